@@ -74,6 +74,7 @@ const (
 	DeclareLost     Action = "declare_lost"
 	DiscardStray    Action = "discard_stray"
 	DiscardUnserved Action = "discard_unserved"
+	DiscardFork     Action = "discard_fork"
 	Rejoin          Action = "rejoin"
 	GiveUpSetAside  Action = "give_up_set_aside"
 )

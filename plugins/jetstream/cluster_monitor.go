@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/base/fork"
 	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -282,6 +283,12 @@ func (c *cluster) unassignedIssues() (issues []HealthIssue) {
 				name.Account, name.Stream, stray.Err)
 			issues = append(issues, HealthIssue{Account: name.Account, Stream: name.Stream, Warning: true, Text: text})
 		}
+	}
+	for _, stray := range c.js.Engine.StreamsOfKind(fork.StrayKind(frontendKind)) {
+		name, state := stray.Name(), stray.State()
+		text := fmt.Sprintf("JetStream stream '%s > %s' %s",
+			name.Account, name.Stream, fork.Describe(state.First, state.Last))
+		issues = append(issues, HealthIssue{Account: name.Account, Stream: name.Stream, Warning: true, Text: text})
 	}
 	slices.SortFunc(issues, func(a, b HealthIssue) int { return cmp.Compare(a.Text, b.Text) })
 	return issues

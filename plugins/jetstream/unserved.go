@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/trellismq/trellis/internal/base/fork"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"
@@ -46,11 +47,30 @@ func (a *account) addUnserved(e *engine.Stream) error {
 	return err
 }
 
+// streamOrStray also finds the messages of another history. Their configuration lets a single server restore them all.
+func (a *account) streamOrStray(name string) (*stream, error) {
+	for _, e := range a.js.Engine.StreamsOfKind(fork.StrayKind(frontendKind)) {
+		if e.Name().Account != a.name || e.Name().Stream != name {
+			continue
+		}
+		config, err := decodeStreamConfig(e.Config())
+		if err != nil {
+			return nil, err
+		}
+		config.Replicas = 1
+		config.Placement = nil
+		config.Retention = api.LimitsRetention
+		config.MaxAge = 0
+		return a.wrapStored(e, config)
+	}
+	return a.stream(name)
+}
+
 // Export writes the archive that STREAM.SNAPSHOT would send, and returns the request that restores it.
 func (u *UnservedAccount) Export(
 	ctx context.Context, name string, to io.Writer, progress Progress,
 ) (*api.RestoreRequest, error) {
-	s, err := u.account.stream(name)
+	s, err := u.account.streamOrStray(name)
 	if err != nil {
 		return nil, err
 	}

@@ -70,6 +70,8 @@ func (s *doctorService) applyLocally(ctx context.Context, q remedyRequest) (loss
 		return s.declareLost(ctx, q)
 	case !q.Apply:
 		return "", nil
+	case q.Action == doctor.DiscardFork:
+		return "", s.discardFork(ctx, q.ID)
 	case q.Action == doctor.ServeReplicas:
 		return "", s.serveReplicas(ctx)
 	case q.Action == doctor.RescueStreaming && node != nil:

@@ -52,6 +52,7 @@ func (s *doctorService) openStreams(kind string) []*engine.Stream {
 // addCopies describes this server's copy of each stream and channel.
 func (s *doctorService) addCopies(ctx context.Context, r *doctor.Report) {
 	s.readScrubbedDamage(ctx)
+	r.Findings = append(r.Findings, s.forks()...)
 	var plain []*engine.Stream
 	if c := s.jetStreamController(); c != nil {
 		r.Copies = s.assignedCopies(ctx, jetStreamKind, c)

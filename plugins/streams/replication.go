@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/internal/streamhost"
@@ -117,6 +118,7 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 	r.Transport.Handle(doctorMethod, func(ctx context.Context, _ string, request []byte) ([]byte, error) {
 		return answerDoctor(ctx, request)
 	})
+	controller.RefuseComparisons(r.Transport)
 	r.Transport.Handle(marksFetchMethod, savedMarksHandler(marksDirectory(o)))
 	r.Node = consensus.NewNode(consensus.Options{
 		Server: s.Broker().Name(), Network: r.Transport, Logger: log, Loading: true,

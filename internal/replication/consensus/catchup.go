@@ -157,7 +157,11 @@ func (g *Group) copyFrom(ctx context.Context, src *source, restoreFirst bool) er
 
 func (g *Group) canCopyFrom(ctx context.Context, src *source) bool {
 	answer := g.ask(ctx, src.disk, Member{Server: src.server}, &frame{kind: kindProbe}, callTicks)
-	return answer != nil && answer.outcome == delivered && answer.complete && answer.applied >= src.least
+	if answer == nil || answer.outcome != delivered || !answer.complete {
+		return false
+	}
+	in := g.instance.Load()
+	return in != nil && in.checkSource(answer) && answer.applied >= src.least
 }
 
 func (s *supervisor) cancelCatchUp() {
@@ -201,6 +205,7 @@ func (s *supervisor) endCatchUp(err error) {
 	d := s.disk.Load()
 	v := d.vote.get()
 	v.term = max(v.term, src.term)
+	v.forked = false
 	ops := []storage.Op{d.vote.set(v)}
 	// If the log continues the copy, it must stay: a leader may have counted its entries towards a commit.
 	var e raft.Log

@@ -155,6 +155,9 @@ type GroupOptions struct {
 	Machine Machine
 	// Repairer is optional.
 	Repairer Repairer
+	// KeepLogged, if set, is called before a replica of another history discards its log. It gets the steps that are
+	// not applied, which that history may have committed. Machine.CatchUp or a rescue follows.
+	KeepLogged func(ctx context.Context, unapplied Steps) error
 	// OnChange, if set, is called when the leader, the membership or a flag of the status has changed. Calls come one
 	// at a time. It must not block, and must not call Close, Delete, Leave or Rescue.
 	OnChange func(Status)

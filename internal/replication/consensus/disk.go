@@ -132,6 +132,8 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 		} else if unused && o.HasData {
 			start.term = 1
 		}
+		wasForked := v != nil && at != nil && v.isForked(at)
+		fresh.forked = wasForked || unused && o.HasData // without a log, nothing shows that the group has that data
 		d.created = true
 		ops := append(d.resetLog(&start, info != nil), d.vote.set(fresh), d.putPosition(&start))
 		return start, d.writer.writeAndWait(ops...)

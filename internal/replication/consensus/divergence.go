@@ -27,7 +27,14 @@ func (a appliedStep) precedes(b appliedStep) bool {
 
 // contradicts reports whether a and b cannot be states of one history.
 func (a appliedStep) contradicts(b appliedStep) bool {
-	return a.index <= b.index && b.precedes(a) || b.index <= a.index && a.precedes(b)
+	return a.hasPassedBy(b) || b.hasPassedBy(a)
+}
+
+// hasPassedBy reports whether a lacks the last step of b, although it has applied the entry of that step, or the one
+// that began its epoch.
+func (a appliedStep) hasPassedBy(b appliedStep) bool {
+	missedEpoch := a.leaderEpoch < b.leaderEpoch && b.leaderEpoch <= a.index
+	return missedEpoch || b.index <= a.index && a.precedes(b)
 }
 
 // leaderState is the body of a heartbeat. Earlier versions send none.
@@ -60,8 +67,8 @@ type heartbeat struct {
 	ownApplied uint64
 }
 
-// checkHistory reports whether an append agrees with what the replica has applied. If not, the replica must discard its
-// state, and takes no more entries.
+// checkHistory reports whether an append agrees with what the replica has applied. If not, the replica must rejoin,
+// and takes no more entries.
 func (in *instance) checkHistory(f *frame) bool {
 	at := in.group.currentPosition()
 	if at.index == 0 || f.term < in.raft().CurrentTerm() { // a deposed leader may have entries that were replaced
@@ -76,6 +83,24 @@ func (in *instance) checkHistory(f *frame) bool {
 	if f.isHeartbeat() {
 		found = in.checkHeartbeatLocked(f, &at)
 	}
+	return in.noteContradictionLocked(found)
+}
+
+// checkSource is checkHistory for the description of a replica that this one is about to copy.
+func (in *instance) checkSource(answer *frame) bool {
+	at := in.group.currentPosition()
+	source, err := decodePosition(answer.position)
+	found := ""
+	if err == nil && at.index > 0 && at.appliedStep().contradicts(source.appliedStep()) {
+		found = fmt.Sprintf("the source has applied %+v, and this replica %+v", source.appliedStep(), at.appliedStep())
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.noteContradictionLocked(found)
+}
+
+// noteContradictionLocked records a contradiction, unless it is "", and reports whether none is known.
+func (in *instance) noteContradictionLocked(found string) bool {
 	in.contradiction = cmp.Or(in.contradiction, found)
 	if in.contradiction != "" {
 		in.group.poke()
@@ -155,7 +180,7 @@ func (in *instance) checkHeartbeatLocked(f *frame, at *position) string {
 	return ""
 }
 
-// superviseHistory makes a replica whose history contradicts its leader's an empty joiner.
+// superviseHistory makes a replica whose history contradicts its leader's a new member.
 func (s *supervisor) superviseHistory() {
 	in := s.instance.Load()
 	if in == nil {
@@ -167,7 +192,6 @@ func (s *supervisor) superviseHistory() {
 	if contradiction == "" {
 		return
 	}
-	s.logger.Error("Replica has another history than its leader; it discards its state and rejoins",
-		"reason", contradiction)
+	s.logger.Error("Replica has another history than its leader; it rejoins", "reason", contradiction)
 	s.rejoin(recovery.HistoryLost)
 }

@@ -27,7 +27,8 @@
 //  6. A replica whose store fails, is full, or answers nothing for five seconds falls silent until the session is
 //     reopened and its state reloaded.
 //  7. A replica that may be an old copy helps to elect no candidate whose log ends before that of a replica that it can
-//     reach; see probation. One whose applied entries contradict its leader's discards them.
+//     reach; see probation. One whose applied entries contradict its leader's rejoins, and tells its machine that
+//     the leader may lack them; see Status.Forked.
 //  8. Time affects only liveness, how long a replica on probation waits for a server, and [Group.HoldsLease].
 //
 // Race builds and simulations assert the first five; see invariants.go.
@@ -120,8 +121,8 @@
 //   - that is connected and has no replica, for 4 seconds, or 2 in a new group;
 //   - that is a voter, without a limit if this replica has no entry although the group has run.
 //
-// It also follows no leader of a term before that of an entry which one of them has applied. It waits for their answers
-// for half a second at most before it follows any leader.
+// It also follows no leader of a term before that of an entry which one of them has applied. Unless it is a founder, it
+// waits for their answers in the same way before it follows any leader.
 //
 // # The lease
 //

@@ -55,6 +55,7 @@ type Group struct {
 
 	plan        atomic.Pointer[recovery.Plan] // of the last survey; nil while there is a leader
 	scrubResult atomic.Pointer[scrubResult]   // nil until a scrub has ended
+	ancestor    atomic.Pointer[ancestor]      // of the latest generation; nil if it is not known
 
 	news      signal // the leader may have something to tell its followers
 	reachable signal // a call that failed may succeed now
@@ -78,6 +79,7 @@ type Group struct {
 	holders     []string                     // the servers that may hold a replica; sorted, without duplicates
 	removed     map[string]recovery.Presence // the holders that have left the cluster
 	superseded  uint64                       // a later generation that another server has reported
+	reportedBy  string                       // that server
 	err         error                        // why the replica has stopped or cannot resume; nil once it has resumed
 	leaderSince time.Time                    // when the supervisor first saw the latest leader epoch
 	leaderLost  time.Time                    // when it last saw a leader go, or else when the replica was opened

@@ -28,7 +28,7 @@ func (g *Group) receive(server string, f *frame) {
 		g.node.refuse(g.id, r)
 	case f.generation != in.generation:
 		g.noteGeneration(server, f.generation)
-		in.answer(r, &frame{outcome: otherGeneration})
+		in.answer(r, &frame{outcome: otherGeneration, body: g.ancestor.Load().encode()})
 	case f.to != 0 && f.to != in.self.Incarnation:
 		in.answer(r, &frame{outcome: otherMember})
 	default:

@@ -15,7 +15,7 @@ import (
 )
 
 // Rescue restarts the group with this replica as its only member, for when a majority is gone for good. Everything in
-// its log is committed; what only the others had is lost. The servers of SetMembers then rejoin, discard their state
+// its log is committed; the group loses what only the others had. The servers of SetMembers then rejoin,
 // and copy this one. It first repairs what it can from those that are up. Without a Repairer, Rescue fails with
 // ErrIncomplete if a catch-up has begun to overwrite this replica's state.
 func (g *Group) Rescue(ctx context.Context) error {
@@ -61,8 +61,10 @@ func (s *supervisor) rescue(e recovery.Event) error {
 	}
 	// The clock orders generations that know nothing of each other, and the random part tells apart simultaneous ones.
 	v := d.vote.get().renewed(s.node.random)
+	former := v.generation
 	now := uint64(max(time.Now().UnixMilli(), 0))
 	v.generation = max(v.generation>>16+1, now)<<16 | s.node.random.Uint64N(1<<16)
+	v.forked = false
 	last, lastTerm := d.log.lastEntry(&at)
 	v.term = max(v.term, lastTerm) + 1
 	alone := votersOf(1, Member{s.node.server, v.incarnation})
@@ -74,6 +76,7 @@ func (s *supervisor) rescue(e recovery.Event) error {
 		at = position{index: foundingIndex, term: v.term, members: alone}
 		ops = d.resetLog(&at, true)
 	} else {
+		s.ancestor.Store(&ancestor{former, v.generation, d.log.termEnds(&at)})
 		data := raft.EncodeConfiguration(alone.configuration())
 		op, err := d.log.add([]*raft.Log{{Index: last + 1, Term: v.term, Type: raft.LogConfiguration, Data: data}})
 		if err != nil {
@@ -100,6 +103,7 @@ func (g *Group) noteGeneration(server string, generation uint64) {
 	trusted := len(g.wanted) == 0 || slices.Contains(g.wanted, server) || slices.Contains(g.holders, server)
 	if trusted && generation > g.superseded {
 		g.superseded = generation
+		g.reportedBy = server
 		g.poke()
 	}
 }
@@ -108,13 +112,16 @@ func (g *Group) noteGeneration(server string, generation uint64) {
 func (s *supervisor) adoptGeneration() {
 	s.mu.Lock()
 	generation, hadState := s.superseded, s.position.index > 0
+	server := s.reportedBy
 	s.mu.Unlock()
 	d := s.disk.Load()
 	if generation <= d.vote.get().generation {
 		return
 	}
 	if hadState {
-		s.logger.Warn("The group was restarted from another replica; this one discards its state and rejoins")
+		s.logger.Warn("The group was restarted from another replica; this one rejoins")
 	}
+	s.halt()
+	s.fetchAncestor(server)
 	s.rejoin(recovery.Superseded)
 }

@@ -1,6 +1,8 @@
 package consensus
 
 import (
+	"fmt"
+	"math"
 	"slices"
 
 	"github.com/trellismq/trellis/internal/replication/recovery"
@@ -88,6 +90,14 @@ func (s *supervisor) rejoin(e recovery.Event) {
 	s.halt()
 	d, at := s.disk.Load(), s.currentPosition()
 	v := d.vote.get().renewed(s.node.random)
+	forks := e == recovery.HistoryLost || e == recovery.Superseded && s.exceedsAncestor(&at)
+	v.forked = forks || v.isForked(&at)
+	if forks {
+		if err := s.keepLogged(at); err != nil {
+			d.writer.fail(fmt.Errorf("keeping the log of another history: %w", err))
+			return
+		}
+	}
 	var ops []storage.Op
 	switch e {
 	case recovery.HistoryLost:
@@ -104,6 +114,19 @@ func (s *supervisor) rejoin(e recovery.Event) {
 		s.setRemovedAt(0)
 	}
 	_ = s.install(e, at, append(ops, d.vote.set(v))) // a failure stops the replica
+}
+
+// keepLogged passes the steps after a position to GroupOptions.KeepLogged.
+func (s *supervisor) keepLogged(at position) error {
+	d := s.disk.Load()
+	if _, last, _ := d.log.extent(); s.options.KeepLogged == nil || at.partial() || last <= at.index {
+		return nil
+	}
+	s.record(recovery.StepFailed) // the store is about to differ from the position
+	if err := d.writer.writeAndWait(); err != nil {
+		return err
+	}
+	return s.options.KeepLogged(s.ctx, s.unapplied(s.ctx, at, math.MaxUint64))
 }
 
 // endProbation lets the replica vote freely.

@@ -26,6 +26,8 @@ type Status struct {
 	Unverified error
 	// Recovery says how far the replica can be trusted.
 	Recovery recovery.State
+	// Forked says that the machine may hold committed steps that the group lacks. Machine.CatchUp must save them first.
+	Forked bool
 
 	Term        uint64
 	Vote        string // the server that got this replica's vote in Term
@@ -85,6 +87,7 @@ func (g *Group) Status() Status {
 	s.Current = g.Current()
 	s.CatchingUp = at.incomplete()
 	s.Recovery = at.state
+	s.Forked = vote.isForked(&at)
 	s.Removed = removedAt > d.log.latest().index && !slices.Contains(wanted, g.node.server)
 	s.Settled = at.members.consistsOf(wanted, observers...)
 	s.LeaderEpoch = at.leaderEpoch

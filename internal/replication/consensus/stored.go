@@ -12,6 +12,7 @@ import (
 // Stored is the Raft state of a replica that is not open.
 type Stored struct {
 	Lineage uint64
+	Forked  bool // see Status.Forked
 	// State has no server and no extent.
 	State ReplicaState
 	// Unapplied reads the steps that a rescue would apply.
@@ -27,7 +28,7 @@ func ReadStored(ctx context.Context, store storage.Reader, id GroupID) (Stored, 
 		none := func(func([]storage.Op, error) bool) {}
 		return Stored{State: ReplicaState{LastTerm: 1}, Unapplied: none}, errors.Join(voteErr, positionErr)
 	}
-	s := Stored{Lineage: v.lineage, State: at.state.Describe("", at.index)}
+	s := Stored{Lineage: v.lineage, Forked: v.isForked(at), State: at.state.Describe("", at.index)}
 	s.State.Generation = v.generation
 	s.State.LastIndex = at.index
 	s.State.LastTerm = at.term

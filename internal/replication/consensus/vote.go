@@ -18,7 +18,8 @@ type vote struct {
 	term, votedTerm uint64
 	votedFor        string
 
-	left bool // the replica was deleted by Leave
+	left   bool // the replica was deleted by Leave
+	forked bool // see Status.Forked; releases before 0.9 ignore it
 }
 
 // renewed returns the vote of a new member, which has promised nothing.
@@ -30,9 +31,12 @@ func (v vote) renewed(random *rand.Rand) vote {
 	return v
 }
 
+// isForked reports whether the state at a position is still that of another history.
+func (v *vote) isForked(at *position) bool { return v.forked && at.state.Data.MayDiffer() }
+
 func (v *vote) encode() []byte {
 	e := encoder(nil).byte(format).uint(v.lineage).uint(v.generation).fixed(v.storeIncarnation).fixed(v.incarnation)
-	return e.uint(v.term).uint(v.votedTerm).string(v.votedFor).flags(v.left)
+	return e.uint(v.term).uint(v.votedTerm).string(v.votedFor).flags(v.left, v.forked)
 }
 
 func decodeVote(data []byte) (vote, error) {
@@ -41,7 +45,7 @@ func decodeVote(data []byte) (vote, error) {
 		lineage: d.uint(), generation: d.uint(), storeIncarnation: d.fixed(), incarnation: d.fixed(),
 		term: d.uint(), votedTerm: d.uint(), votedFor: d.string(),
 	}
-	d.flags(&v.left)
+	d.flags(&v.left, &v.forked)
 	return v, d.finish()
 }
 

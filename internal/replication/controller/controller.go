@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
@@ -116,6 +117,7 @@ type Controller struct {
 	trust   atomic.Uint32 // a Trust
 	removed atomic.Bool
 	shared  sharedStores
+	network atomic.Pointer[transport.Transport] // see Foreign; nil without one
 
 	mu     sync.Mutex
 	copies map[meta.ID]*Copy

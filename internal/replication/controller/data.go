@@ -221,6 +221,9 @@ func (c *Copy) localize(ctx context.Context) error {
 func (c *Copy) deleteData(ctx context.Context, a *meta.Assignment, have LocalState) (err error) {
 	c.suspend()
 	c.leading.Store(false)
+	if err := c.controller.keepForked(ctx, c.stray(), a); err != nil {
+		return err
+	}
 	r := c.Replica()
 	switch have.Data {
 	case Plain:

@@ -15,6 +15,8 @@
 //     If no server has a group, the automatic rescue starts one from the best copy.
 //  3. It deletes data only when a committed change says so. Data without an assignment is a [Stray]: it is deleted if
 //     the cluster has disowned it, adopted if the cluster has never had it, and otherwise kept offline.
+//  4. Before it deletes the copy of a stream that lives on elsewhere, it compares the two, and keeps the messages of
+//     another history; see package fork.
 //
 // # Restored clusters
 //

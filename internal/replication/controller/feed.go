@@ -228,9 +228,14 @@ func (f *Feed) settle(s *Stray, compare func() *comparison) error {
 	if unserved, err := f.unloadIfUnserved(s); unserved {
 		return err
 	}
-	discarded := f.discardIfDisowned(s)
-	if discarded {
-		return nil
+	if f.meta.Disowns(s.ID) {
+		if err := c.keepForked(c.ctx, s, f.meta.Get(s.ID)); err != nil {
+			return err
+		}
+		discarded := f.discardIfDisowned(s)
+		if discarded {
+			return nil
+		}
 	}
 	a := f.meta.Get(s.ID)
 	if a == nil && f.mayHaveRivals(s) {

@@ -75,6 +75,9 @@ func (f *Feed) startForeign() {
 	for _, s := range f.controller.listStrays() {
 		f.restored[s.ID] = f.meta.Restored().Has(s.ID)
 	}
+	f.controller.network.Store(f.Foreign.Transport)
+	f.Foreign.Transport.Handle(survivorMethod, f.controller.answerAsSurvivor)
+	f.stop = append(f.stop, func() { RefuseComparisons(f.Foreign.Transport) })
 	f.Foreign.Transport.Handle(compareMethod, f.answerCompare)
 	f.stop = append(f.stop, func() { f.Foreign.Transport.Handle(compareMethod, nil) })
 }
@@ -239,6 +242,11 @@ func (f *Feed) settleRival(s *Stray, a *meta.Assignment) (isRival bool, err erro
 		return true, err
 	}
 	hasReplicas := a.Change == nil && len(a.Members) >= min(a.Adoption.Replicas, 2)
+	if hasReplicas && a.Role(c.server) == meta.Unrelated {
+		if err := c.keepForked(c.ctx, s, a); err != nil {
+			return true, err
+		}
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	unrelated := a.Role(c.server) == meta.Unrelated && c.Copy(s.ID) == nil && f.meta.Get(s.ID) == a

@@ -87,7 +87,9 @@ func (c *Controller) claimStrays() []*Stray {
 func (c *Controller) unclaim(s *Stray, err error) (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	isReason := func(err error) bool { return err != nil && !errors.Is(err, ErrAwaitsCopies) }
+	isReason := func(err error) bool {
+		return err != nil && !errors.Is(err, ErrAwaitsCopies) && !errors.Is(err, ErrWaiting)
+	}
 	first = !isReason(s.Err) && isReason(err)
 	s.claimed = false
 	s.Err = err

@@ -13,6 +13,7 @@
 //   - A consumer that expects acknowledgements delivers a message only after that delivery is committed.
 //   - Followers decide nothing. One whose state does not fit a step, or differs from the leader's at a periodic check,
 //     copies the stream anew.
+//   - Before a replica copies the stream, it keeps the messages of another history in a stray; see package fork.
 //   - A damaged record is fetched from any replica that can read it, even one that is damaged elsewhere.
 //   - A leader whose store fails to read messages passes its leadership to a replica that has just read them.
 //

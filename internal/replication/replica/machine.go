@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/fork"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -200,6 +201,9 @@ func (m *machine) resync(cause error) {
 // CatchUp implements consensus.Machine.
 func (m *machine) CatchUp(ctx context.Context, source consensus.Source) error {
 	defer m.role.noteChange()
+	if err := m.keepForked(ctx, source); err != nil {
+		return err
+	}
 	if m.damaged.Load() {
 		source = sameHistory{source}
 	}
@@ -213,6 +217,23 @@ func (m *machine) CatchUp(ctx context.Context, source consensus.Source) error {
 		m.damaged.Store(false)
 	}
 	return err
+}
+
+// keepForked saves the messages that only this replica may have, before a copy overwrites them.
+func (m *machine) keepForked(ctx context.Context, source consensus.Source) error {
+	o := &m.options
+	survivor := fork.Survivor{Fetch: source.Inspect, Relation: fork.SameHistory, Config: o.Config}
+	if status := m.group.Status(); status.Forked {
+		survivor.Relation = fork.OtherHistory
+	} else if status.Applied == 0 && source.Diverged() {
+		survivor.Relation = fork.Unknown
+	}
+	return o.Engine.KeepForked(ctx, engine.StoredReplica{ID: o.ID, Name: o.Name, Store: o.Settings.Store}, survivor)
+}
+
+// keepLogged implements consensus.GroupOptions.KeepLogged.
+func (m *machine) keepLogged(ctx context.Context, unapplied consensus.Steps) error {
+	return m.engine.KeepLogged(ctx, unapplied)
 }
 
 // sameHistory lets a copy keep the local messages. The engine still discards them if the newest one differs.

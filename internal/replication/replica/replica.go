@@ -96,7 +96,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 		LogBytes: o.LogBytes, Quota: withDiskReserve(o.Quota, r.session.Opening.Gauge),
 		Machine: &r.machine, Repairer: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
 		OnRejoin: r.role.noteRejoin, SetAside: o.Engine.IsSetAside(o.ID), Transfer: o.Transfer,
-		AwaitsData: o.AwaitsData,
+		AwaitsData: o.AwaitsData, KeepLogged: r.machine.keepLogged,
 	})
 	if err != nil {
 		return nil, errors.Join(err, r.closeSession(ctx))

@@ -49,6 +49,15 @@
 // The operator avoids the manual's exceptions. It restarts no hub that has a leaf cluster, and no server while a stream
 // has two replicas, or while one that the hub publishes to has a single replica.
 //
+// # A run on old folders
+//
+// In TestOldFolders, three servers stop at different times, up to two get an old or an empty folder, and they start in
+// any order. In between, a client creates and scales streams, and publishes.
+//
+//   - Every acknowledged message that could still be exported from a disk is served, or is in a stray that doctor
+//     reports.
+//   - A run with intact folders leaves no stray.
+//
 // # Seeds
 //
 // Each seed runs in a child process, so a search goes on after a panic or a hang. A failure prints the seed and its

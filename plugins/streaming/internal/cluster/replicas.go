@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/fork"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -224,7 +225,21 @@ func (n *Node) discardUnlisted(listed []*registry.Channel) error {
 		if exists {
 			return errors.New("the registry is behind")
 		}
+		if err := n.keepIfForked(stored); err != nil {
+			return err
+		}
 		n.controller.Discard(stored.ID, nil)
 	}
 	return nil
+}
+
+// keepIfForked saves the messages of an unlisted channel while this node has a stray of the registry. The channel may
+// then have been created in another history, and never deleted.
+func (n *Node) keepIfForked(channel engine.StoredReplica) error {
+	e := n.options.Engine
+	ofRegistry := func(s *engine.Stream) bool { return s.Name().Account == store.RegistryName.Account }
+	if !slices.ContainsFunc(e.StreamsOfKind(fork.StrayKind(store.Kind)), ofRegistry) {
+		return nil
+	}
+	return e.KeepForked(n.ctx, channel, fork.Survivor{Relation: fork.OtherHistory})
 }
