@@ -96,7 +96,7 @@ func (c *Channel) acknowledge(s *sender, settled ...*engine.Batch) {
 				replyTo, err = c.settlePart(b, i)
 			}
 			if err != nil {
-				ack = wire.AppendPubAckError(slices.Clip(ack), ErrorText(err))
+				ack = wire.AppendPubAckError(slices.Clip(ack), PublishErrorText(err))
 			}
 			if len(replyTo) > 0 {
 				s.batch = append(s.batch, natsconn.Outgoing{Subject: replyTo, Body: ack})

@@ -211,7 +211,7 @@ func (s *service) addLocked(entry *channelEntry, p *wire.Publish, replyTo []byte
 }
 
 func (s *service) refusePublish(m *natsconn.Message, p *wire.Publish, err error) {
-	reply(s.shared.Conn, string(m.Reply), &pb.PubAck{Guid: string(p.GUID), Error: channel.ErrorText(err)})
+	reply(s.shared.Conn, string(m.Reply), &pb.PubAck{Guid: string(p.GUID), Error: channel.PublishErrorText(err)})
 }
 
 // suitsInline reports whether m is probably a publish of a lone client that waits for each acknowledgement.

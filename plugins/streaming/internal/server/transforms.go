@@ -64,7 +64,7 @@ func (s *service) transformQueuedLocked() {
 			q.refusal = s.addTransformedLocked(q)
 		}
 		if q.refusal != nil || len(q.messages) == 0 { // the publisher does not learn of a drop
-			ack := &pb.PubAck{Guid: string(q.guid), Error: channel.ErrorText(q.refusal)}
+			ack := &pb.PubAck{Guid: string(q.guid), Error: channel.PublishErrorText(q.refusal)}
 			reply(s.shared.Conn, string(q.replyTo), ack)
 		}
 	}
