@@ -216,10 +216,13 @@ func (r *serviceReceiver) Refuse(bufs [][]byte) {
 		return
 	}
 	go func() { // the caller is a publisher in the middle of a write
-		refusal := r.options.Refusal
+		refusal, mayRefuse := r.options.Refusal, r.target.MayRefuse()
 		for _, q := range requests {
 			if q.counts && !r.broker.Interested(q.account, q.reply) { // as behind a stream import
 				r.reportLost(q.account, 1)
+			}
+			if q.counts && !mayRefuse {
+				continue
 			}
 			response := delivery.BuildMessage(nil, q.account, []byte(q.reply), nil, refusal.Header, refusal.Body)
 			response.MarkDelegated()

@@ -100,9 +100,21 @@ func (a *appender) appendBatch(b *Batch) {
 		} else {
 			a.appendEach(b)
 		}
+		a.confirmOwnership(b)
 	}
 	a.wb.appends = append(a.wb.appends, b) // write batches complete in order, so the last one stands for all
 	s.writer.submitLocked()
+}
+
+// confirmOwnership makes the refusals in b wait for a write, which a shared store takes only from its owner.
+func (a *appender) confirmOwnership(b *Batch) {
+	s := a.stream
+	if !s.store.shared || len(a.wb.records) > 0 {
+		return
+	}
+	if f, ok := s.frontend.(contestedFrontend); ok && f.NeedsConfirmation(b) {
+		a.wb.addOps(s.noOp())
+	}
 }
 
 // appendEach appends the messages independently. They may span several write batches.

@@ -24,6 +24,13 @@ type Frontend interface {
 // durableFrontend is a Frontend that knows whether its stream must survive a restart.
 type durableFrontend interface{ Durable() bool }
 
+// contestedFrontend is a Frontend whose store another server may take over without notice.
+type contestedFrontend interface {
+	// NeedsConfirmation reports whether the outcomes of a batch hold only if this server still has the store. It is
+	// called with the stream locked.
+	NeedsConfirmation(b *Batch) bool
+}
+
 // Event is an unsolicited notification about a stream or one of its consumers.
 type Event struct {
 	Kind     EventKind

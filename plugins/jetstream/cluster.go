@@ -67,6 +67,7 @@ type cluster struct {
 	feed       *controller.Feed
 	calls      calls
 	clocks     peerClocks
+	barrier    sharedBarrier
 
 	stopWatching []func()
 	leaving      atomic.Bool // the server is about to stop, and passes on every leadership

@@ -40,7 +40,7 @@ func (c *cluster) refuseObjectWrite(account string, subject []byte) []byte {
 	return wire.NewPubAcks(a.Name, "").AppendError(nil, api.ErrClusterNotAvailable)
 }
 
-// notStored returns the response to a message that a former leader has certainly not stored.
+// notStored returns the response to a message that a change of leader has left unstored. See refusalGate.
 func (p *publisher) notStored(m *engine.Message) broker.Outgoing {
 	if _, ok := objectBucket(m.Subject); ok {
 		return broker.Outgoing{Subject: m.Reply, Body: p.acks.AppendError(nil, api.ErrClusterNotAvailable)}

@@ -139,6 +139,7 @@ func (l *localCopy) interrupt(ctx context.Context, s *stream, successor, consume
 		return release
 	}
 	s.unsubscribeSubjects()
+	s.publisher.gate.beginHandover()
 	s.awaitStored(ctx)
 	l.relayPulls(ctx, relay, consumer)
 	return func() {

@@ -33,6 +33,7 @@ type publisher struct {
 	acks      *wire.PubAcks
 	atomic    *batch.AtomicSet
 	fast      *batch.FastSet
+	gate      refusalGate
 	backoff   inlineBackoff
 	handled   atomic.Int64 // messages of the inbox that are submitted to the engine, or need not be
 	ingesting atomic.Int64 // messages that the ingest transforms have got, until they are handled
@@ -59,7 +60,7 @@ type refusal struct {
 }
 
 func newPublisher(s *stream) *publisher {
-	p := &publisher{stream: s, acks: wire.NewPubAcks(s.Name, s.Domain)}
+	p := &publisher{stream: s, acks: wire.NewPubAcks(s.Name, s.Domain), gate: refusalGate{stream: s}}
 	p.window = intake.NewWindow(&s.Memory().Writes, func() { s.inbox().ExpectProgress() })
 	options := batch.Options{Env: s.Stream, Acks: p.acks, Usage: &s.js.batchUsage, Limits: s.js.batchLimits}
 	p.fast = batch.NewFastSet(options)
@@ -191,7 +192,7 @@ func (p *publisher) appendPrepared(b *engine.Batch) {
 	}
 }
 
-// noResponders is the status for a message that a former leader has certainly not stored. Clients send it again.
+// noResponders is the status for a message that a change of leader has left unstored. Clients send it again.
 var noResponders = header.AppendStatus(nil, "503")
 
 var errStreamEnded = errors.New("it has ended on this server")
@@ -206,12 +207,21 @@ func (p *publisher) decline(b *engine.Batch) {
 			p.reportDrop(drops.StreamClosed, errStreamEnded)
 		}
 	}
-	p.send(out)
+	if len(out) > 0 && p.gate.allows() {
+		p.send(out)
+	} else {
+		out = slices.DeleteFunc(out, p.hasReceiver)
+	}
 	for i := range out {
 		if !out[i].Reached && !p.ingestAbandoned.Load() {
 			p.reportDrop(drops.StreamClosed, errStreamEnded)
 		}
 	}
+}
+
+// hasReceiver reports whether a publisher would miss a response that is withheld. Otherwise a drop must be counted.
+func (p *publisher) hasReceiver(response broker.Outgoing) bool {
+	return p.stream.Broker.Interested(p.stream.Account, string(batch.ResponseSubject(response.Subject)))
 }
 
 // send sends responses and republished messages.
@@ -241,6 +251,7 @@ func (p *publisher) abandonIngest() {
 // feature that tagged the message.
 func (p *publisher) committed(batches []*engine.Batch) {
 	s, config := p.stream, p.stream.config.Load()
+	mayRefuse := !slices.ContainsFunc(batches, hasUnconfirmedRefusal) || p.gate.allows()
 	for _, b := range batches {
 		for i := range b.Messages {
 			m := &b.Messages[i]
@@ -256,11 +267,8 @@ func (p *publisher) committed(batches []*engine.Batch) {
 			}
 			earlier := len(p.out)
 			p.respond(m)
-			if errors.Is(m.Outcome.Err, engine.ErrUnknown) { // an error would say that it was not stored
-				p.out = slices.Delete(p.out, earlier, len(p.out))
-			}
 			if m.Outcome.Err != nil && len(p.out) > earlier {
-				p.refusals = append(p.refusals, refusal{earlier, m.Outcome.Err})
+				p.keepOrWithhold(refusal{earlier, m.Outcome.Err}, mayRefuse)
 			}
 		}
 	}
@@ -287,11 +295,26 @@ func (p *publisher) committed(batches []*engine.Batch) {
 	}
 }
 
+// keepOrWithhold removes the responses to a failed message from the end of p.out, unless it is certainly not stored.
+// mayRefuse is the verdict of the gate.
+func (p *publisher) keepOrWithhold(r refusal, mayRefuse bool) {
+	switch {
+	case errors.Is(r.err, engine.ErrUnknown):
+	case mayRefuse || !isUnconfirmed(r.err):
+		p.refusals = append(p.refusals, r)
+		return
+	case !p.hasReceiver(p.out[r.index]):
+		p.reportDrop(drops.StreamRefused, r.err)
+	}
+	p.out = slices.Delete(p.out, r.index, len(p.out))
+}
+
 // respond adds the responses to one committed message to p.out.
 func (p *publisher) respond(m *engine.Message) {
 	if err := m.Outcome.Err; err != nil {
 		p.stream.js.noteStoreError(p.stream.Name, err)
-		if p.stream.replicated && p.respondToResignation(m, err) {
+		if errors.Is(err, engine.ErrFollowing) && len(m.Reply) > 0 && m.Tag == nil {
+			p.out = append(p.out, p.notStored(m))
 			return
 		}
 	}
@@ -328,21 +351,6 @@ func (p *publisher) reportDrop(cause drops.Cause, err error) {
 	s.Drops().Report(cause, 1, (*delivery.Target)(s.service.Target()).ID(), func() string {
 		return fmt.Sprintf("stream %q in account %q: %s", s.Name, s.Account, redact.Rejection(err))
 	})
-}
-
-// respondToResignation handles a client's message that failed because the leadership ended, and reports whether m is
-// one. If the next leader may still commit it, there is no response: an error would say that it was not stored.
-func (p *publisher) respondToResignation(m *engine.Message, err error) bool {
-	switch {
-	case len(m.Reply) == 0:
-		return false
-	case errors.Is(err, engine.ErrUnknown):
-		return true
-	case errors.Is(err, engine.ErrFollowing) && m.Tag == nil:
-		p.out = append(p.out, p.notStored(m))
-		return true
-	}
-	return false
 }
 
 // appendRepublished appends the republished form of a stored message to out, if the republish mapping applies to it.

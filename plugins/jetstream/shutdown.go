@@ -98,7 +98,7 @@ func (js *JetStream) declineInboxes() {
 	streams.Wait()
 }
 
-// declineInbox ends the stream's writes. Each message in the inbox gets a response or a drop count.
+// declineInbox ends the stream's writes. The messages in the inbox go to publisher.decline.
 func (s *stream) declineInbox() {
 	s.upstreams.Close()
 	s.publisher.window.Close()

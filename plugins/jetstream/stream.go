@@ -104,6 +104,7 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	}
 	(*delivery.Target)(s.service.Target()).TakeBundles(tagPublish, tagBundle)
 	(*delivery.Target)(s.service.Target()).SendForOthers()
+	(*delivery.Target)(s.service.Target()).RefuseOnlyIf(s.publisher.gate.allowsOverflow)
 	s.consumers = consumer.NewSet(consumer.Options{
 		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.LongReplies,
 		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil, Changed: s.consumerChanged,
@@ -172,6 +173,7 @@ func (s *stream) start() (err error) {
 	if s.migration.closed.Load() || awaitsConsumers(config) {
 		return nil
 	}
+	s.publisher.gate.endHandover()
 	for _, name := range config.Subjects {
 		if err := s.service.SubscribeTagged(tagPublish, s.Account, name, ""); err != nil {
 			return err

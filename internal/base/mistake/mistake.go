@@ -6,6 +6,7 @@ type Mistake string
 // Each of these switches one safety measure off.
 const (
 	MissingIsLost      Mistake = "an absent object counts as lost"
+	RefusesUnconfirmed Mistake = "a former leader refuses publishes"
 	SilenceIsDamage    Mistake = "a replica that does not answer counts as damaged"
 	ShrinksUnverified  Mistake = "replicas are deleted before the remaining one is read"
 	ForgetsSetAside    Mistake = "a store that was set aside counts as empty"

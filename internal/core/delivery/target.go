@@ -23,6 +23,7 @@ type Target struct {
 	bundles    *bundleKeys // nil unless the target is a stream
 	hold       *hold       // nil unless the target only stands for a hold
 	takesAll   func() bool // see TakeAllWhile
+	mayRefuse  func() bool // see RefuseOnlyIf
 	out        outbox.Outbox
 	sweeper    *sweeper
 
@@ -167,6 +168,12 @@ func (t *Target) TakeAllWhile(condition func() bool) { t.takesAll = condition }
 // IgnoreDrops declares that a service recovers whatever its inbox refuses, so that nothing counts as dropped. It must
 // precede the target's subscriptions.
 func (t *Target) IgnoreDrops() { t.ignoresDrops = true }
+
+// RefuseOnlyIf sets the condition of MayRefuse. It must be called before the target subscribes.
+func (t *Target) RefuseOnlyIf(condition func() bool) { t.mayRefuse = condition }
+
+// MayRefuse reports whether publishers may be told that the target has not taken their messages. It may block.
+func (t *Target) MayRefuse() bool { return t.mayRefuse == nil || t.mayRefuse() }
 
 // CountsDrops reports whether a message that a service misses on a subscription with this tag is lost. For a stream
 // that holds only for publishes: its consumers recover from a lost acknowledgement or flow control response.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"sync"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 )
@@ -18,7 +18,7 @@ var errOutdated = fmt.Errorf("%w for the latest assignment", ErrWaiting)
 // server loads when it takes the store over.
 type sharedStores struct {
 	// mu is held for reading while a copy in a shared store is reconciled, and for writing while a store comes or goes.
-	mu       sync.RWMutex
+	mu       wait.RWMutex
 	attached map[string]bool
 	unserved unservedCopies
 }

@@ -57,6 +57,7 @@ var safeguards = map[string]safeguard{
 	"plugins/store.wrapped":                 told("lacksSetAside"),
 	"cmd/commands/internal/stopped.wrapper": told("lacksSetAside"),
 	"plugins/engine.durableFrontend":        {}, // not of a store
+	"plugins/engine.contestedFrontend":      {}, // not of a store
 	"plugins/engine.outageHandler":          {}, // not of a store
 
 	// Checks of a driver's name. The manifest carries it, so they hold for that driver in any runtime. The entry says
