@@ -18,6 +18,7 @@
 //
 //   - Every acknowledged message reaches every consumer, mirror, source and MQTT session that should get it, unchanged
 //     or transformed as deployed. A replay has no gaps, even during faults.
+//   - A publish that got an error or "no responders" is in no stream, also after a pause longer than an election.
 //   - No sequence is given twice, and no message ID is stored twice.
 //   - Filters, order per key, confirmed acknowledgements, limits and retention hold. A deleted stream stays deleted.
 //   - A cluster keeps its consumers, also those of a stream that has lost its memory. A deleted one stays deleted.

@@ -22,6 +22,7 @@ var plantedMistakes = []struct {
 	needs   []string
 }{
 	{mistake.MissingIsLost, "^lost|^misdelivered", []string{"objects absent"}},
+	{mistake.RefusesUnconfirmed, "^false refusal", []string{"pause"}},
 	{mistake.SilenceIsDamage, "^lost|^misdelivered", []string{"flipped bit"}},
 	{mistake.ShrinksUnverified, "^lost", []string{"flipped bit", "scale"}},
 	{mistake.ForgetsSetAside, "^lost|^sequence reused", []string{"damaged store"}},

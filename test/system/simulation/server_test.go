@@ -46,6 +46,7 @@ type server struct {
 	restarting  atomic.Bool  // from a planned stop until it has all its connections again
 	diskState   atomic.Int32
 	powerLosses atomic.Int32
+	pauses      atomic.Int32 // in effect
 }
 
 // process is one run of the daemon. Goroutines cannot be killed, so a killed process is cut off from the network and
