@@ -45,6 +45,7 @@ type options struct {
 	console   bool
 	migrate   bool
 	stock     bool
+	burst     bool
 	size      float64       // of the scale or cluster suite, as a fraction of the full size
 	transform bool          // run the transform suite
 	compiled  string        // binary of compiled/main.go
@@ -79,7 +80,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	o := options{run: regexp.MustCompile(""), skip: regexp.MustCompile("^$")}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(errs)
-	flags.IntVar(&o.rounds, "rounds", 7, "measure each server this often, in turn; with -cluster the default is 1")
+	flags.IntVar(&o.rounds, "rounds", 7, "measure each server this often, in turn; by default once with -cluster or -burst")
 	flags.DurationVar(&o.timing.window, "time", time.Second, "measure for this long; some scenarios take longer")
 	flags.DurationVar(&o.timing.warmup, "warmup", 500*time.Millisecond, "load each server for this long before measuring")
 	flags.TextVar(o.run, "run", o.run, "run the scenarios whose name matches this regular expression")
@@ -110,6 +111,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.footprint, "footprint", false, "run the footprint suite: size and idle memory of small builds")
 	flags.BoolVar(&o.migrate, "migrate", false, "run the migration suite: the rate and the pause of trellis migrate")
 	flags.BoolVar(&o.stock, "stock", false, "run the stock suite: nats bench at equal durability, and a large upload")
+	flags.BoolVar(&o.burst, "burst", false, "run the burst suite: the slowest steady reader that is not cut off")
 	flags.BoolVar(&o.console, "console", false, "run the console suite: the time of a page at two sizes")
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of a suite by this")
 	flags.BoolVar(&o.index, "index", false, "run the index suite: memory and restart time with 10 and 100 M messages")
@@ -125,7 +127,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	if o.deploy || o.console || o.memory || o.tenants {
 		o.server = "trellis"
 	}
-	if o.cluster && !isSet(flags, "rounds") {
+	if (o.cluster || o.burst) && !isSet(flags, "rounds") {
 		o.rounds = 1
 	}
 	if o.consumers || o.stock && o.postgres != "" {
@@ -192,6 +194,8 @@ func (o options) check() error {
 		return errors.New("-postgres needs -baseline, -disable or -server trellis, and cannot be used with -store")
 	case o.stock && (o.scale || o.futex || o.streaming || o.cluster || o.transform || o.migrate || o.mosquitto != ""):
 		return errors.New("-stock cannot be used with another suite, -futex or -mosquitto")
+	case o.burst && o.excludesBurst():
+		return errors.New("-burst cannot be used with another suite, -futex, -gen, -server, -open or -store")
 	case o.soak < 0:
 		return errors.New("-soak must not be negative")
 	case o.timing.warmup < 0:
@@ -302,6 +306,12 @@ func (o options) names() (names []string) {
 		}
 		return names
 	}
+	if o.burst {
+		for _, c := range o.burstCells() {
+			names = append(names, c.name())
+		}
+		return names
+	}
 	if o.stock {
 		return o.stockRowNames()
 	}
@@ -389,6 +399,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	}
 	if o.migrate {
 		return benchMigration(ctx, o, programs, dir, out, log)
+	}
+	if o.burst {
+		return benchBurst(ctx, o, programs, dir, out, log)
 	}
 	if o.stock {
 		return benchStock(ctx, o, programs, dir, out, log)
