@@ -17,6 +17,7 @@ const (
 	pacedMaxPending = 8 << 20
 	behindBacklog   = 300 << 10
 	stallingBacklog = pacedMaxPending * 25 / 32 // just above the high-water mark
+	barelyStalling  = pacedMaxPending * 3 / 4   // above it only by the framing
 	timePerBatch    = time.Millisecond
 )
 
@@ -99,8 +100,14 @@ func plainFlood(bytes int) string {
 	return strings.Repeat(fmt.Sprintf("PUB plain %d\r\n%s\r\n", size, strings.Repeat("p", size)), bytes/size)
 }
 
-// stopReceiver leaves the receiver with a backlog from another publisher.
+// stopReceiver is delayReceiver for so long that the receiver no longer counts as reading.
 func (f *pacedFlood) stopReceiver(backlog int) {
+	f.delayReceiver(backlog)
+	time.Sleep(time.Second)
+}
+
+// delayReceiver leaves the receiver with a backlog from another publisher.
+func (f *pacedFlood) delayReceiver(backlog int) {
 	f.receiver.hold()
 	other := plugIn(f.t, f.broker, 3)
 	other.say("%s", plainFlood(backlog))
@@ -166,8 +173,47 @@ func TestLargeReadAfterALookaheadIsStalledForEachWrite(t *testing.T) {
 			t.Errorf("%d writes were stalled for %v", writes, took)
 		}
 		took, _ = f.read(plainFlood(512 << 10))
-		if took != 10*time.Millisecond {
+		if took != (writes/2+1)*2*time.Millisecond {
 			t.Errorf("the next read was stalled for %v", took)
+		}
+	})
+}
+
+func TestStallOfAFloodDependsOnItsBytesAndNotOnItsReads(t *testing.T) {
+	t.Parallel()
+	const (
+		total = 512 << 10
+		want  = total / (64 << 10) * 10 * time.Millisecond
+	)
+	for _, size := range []int{16 << 10, 128 << 10, total} {
+		t.Run(fmt.Sprint("reads of ", size), func(t *testing.T) {
+			t.Parallel()
+			forEachReceiver(t, func(t *testing.T, f *pacedFlood) {
+				f.delayReceiver(barelyStalling)
+				began := time.Now()
+				for range total / size {
+					f.read(plainFlood(size))
+				}
+				took := time.Since(began)
+				if took < want || took > want+want/50 { // the framing counts too
+					t.Errorf("stalled for %v, want %v", took, want)
+				}
+			})
+		})
+	}
+}
+
+func TestFewSmallMessagesAreStalledOnceAndALargeOneByItsSize(t *testing.T) {
+	t.Parallel()
+	const size = 512 << 10
+	large := fmt.Sprintf("PUB plain %d\r\n%s\r\n", size, strings.Repeat("p", size))
+	forEachReceiver(t, func(t *testing.T, f *pacedFlood) {
+		f.delayReceiver(barelyStalling)
+		for lines, steps := range map[string]time.Duration{plainFlood(8 << 10): 1, large: size / (64 << 10)} {
+			took, _ := f.read(lines)
+			if took != steps*2*time.Millisecond {
+				t.Errorf("%d bytes were stalled for %v", len(lines), took)
+			}
 		}
 	})
 }

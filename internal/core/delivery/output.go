@@ -39,7 +39,7 @@ type output struct {
 	// borrowedBatch is set while a service replies inline; small writes wait until that batch ends.
 	borrowedBatch *netio.PollBatch
 
-	stalled   time.Duration // in this batch
+	stalled   time.Duration // since the last flush
 	stalls    atomic.Int64
 	pacing    pacing
 	slowScore int
@@ -84,7 +84,6 @@ func (o *output) flushCounts() {
 func (o *output) flush() {
 	o.flushCounts()
 	o.writeAll()
-	o.pacing.noteFlush(o.stalled)
 	o.size, o.stalled = 0, 0
 }
 

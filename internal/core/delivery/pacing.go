@@ -1,30 +1,23 @@
 package delivery
 
-import (
-	"time"
+import "time"
 
-	"github.com/trellismq/trellis/internal/core/netio"
-)
-
-// pacing keeps a flood through a blocking transform from overrunning its receivers. Stalls are bounded for each write
-// and each flush, so they hold a source back less when it has larger reads and waits for fewer round trips. A source
-// therefore has a [lookahead] only while its receivers keep up.
+// pacing has what the stalls of a source depend on. It also keeps a flood through a blocking transform from overrunning
+// its receivers: a source that waits for fewer round trips is faster, so it has a [lookahead] only while they keep up.
 //
 // The fields describe the current read.
 type pacing struct {
-	called         bool // a blocking publish transform has been called
-	lateWrites     int  // writes since that call which have left their receiver behind
-	lastLateWrites int  // of the previous read
-	// spare is the stall time that a large read may use beyond the limit of each flush.
-	spare time.Duration
+	input          int           // bytes of the messages so far
+	waited         time.Duration // for receivers
+	afterLookahead bool          // the previous read had a lookahead, so this one may be large
+	called         bool          // a blocking publish transform has been called
+	lateWrites     int           // writes since that call which have left their receiver behind
+	lastLateWrites int           // of the previous read
 }
 
-// beginRead starts a read, which may be large if the previous one had a lookahead.
-func (p *pacing) beginRead(large bool) {
-	*p = pacing{lastLateWrites: p.lateWrites}
-	if large {
-		p.spare = (netio.LookaheadReads - 1) * maxStallPerBatch
-	}
+// beginRead starts a read.
+func (p *pacing) beginRead(afterLookahead bool) {
+	*p = pacing{lastLateWrites: p.lateWrites, afterLookahead: afterLookahead}
 }
 
 // noteWrite follows a write to t. If its receiver is behind, the next read has the normal size and single batches.
@@ -45,12 +38,4 @@ func (p *pacing) extend(limit time.Duration) time.Duration {
 		return limit + limit/2
 	}
 	return limit
-}
-
-// maxStall returns how long the source may be stalled between two flushes.
-func (p *pacing) maxStall() time.Duration { return p.extend(maxStallPerBatch) + p.spare }
-
-// noteFlush takes the time for which the source was stalled since the previous flush.
-func (p *pacing) noteFlush(stalled time.Duration) {
-	p.spare = min(p.spare, max(p.maxStall()-stalled, 0))
 }

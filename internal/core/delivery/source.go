@@ -225,6 +225,7 @@ func (s *Source) Publish(m *Message) (accepted, storedDenied bool) {
 func (s *Source) count(m *Message) {
 	s.in.Messages++
 	s.in.Bytes += int64(len(m.Payload))
+	s.output.pacing.input += len(m.Subject) + len(m.Reply) + len(m.Payload) + minFraming
 }
 
 // Reply stages protocol text for the source's own target, in order with its messages.

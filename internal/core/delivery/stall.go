@@ -1,14 +1,27 @@
 package delivery
 
-import "time"
+import (
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/outbox"
+)
 
 // Limits on how long a producer is held back.
 const (
 	stallCongested   = 2 * time.Millisecond
 	stallFull        = 5 * time.Millisecond
 	maxStallPerBatch = 10 * time.Millisecond
+	maxStallPerWrite = 40 * time.Millisecond
 	// maxPause is longer than the time slice for which another process may hold the receiver's processor.
 	maxPause = 8 * time.Millisecond
+)
+
+// A flood may be stalled for maxStallPerBatch in each unit of its input, however large its reads are. The units, in
+// bytes, are the largest reads of nats-server.
+const (
+	stallUnit    = 64 << 10
+	stallUnitTLS = 16 << 10
+	minFraming   = len("PUB  0\r\n\r\n")
 )
 
 // canStall reports whether congested receivers may hold the source back.
@@ -16,22 +29,44 @@ func (o *output) canStall() bool {
 	return o.source.kind == KindClient || o.source.peer != nil || o.source.replays
 }
 
-// Stall implements outbox.Producer.
-func (o *output) Stall(gate <-chan struct{}, full bool) {
-	limit := stallCongested
-	if full {
-		limit = stallFull
+// Stall implements outbox.Producer. The wait may use what is left of the batch's limit, or of the input's allowance.
+func (o *output) Stall(gate <-chan struct{}, c outbox.Congestion) {
+	step := o.pacing.extend(stallCongested)
+	if c.Full {
+		step = o.pacing.extend(stallFull)
 	}
+	forWrite := step
+	if c.Reading { // a large message counts as the writes that small ones would take
+		forWrite *= time.Duration(max(c.Write.Bytes/maxStagedPerTarget, 1))
+	}
+	forMessages := forWrite
+	if c.Reading && o.source.peer == nil {
+		forMessages = max(forWrite, step*time.Duration(c.Write.Messages))
+	}
+	withinBatch := min(forWrite, o.pacing.extend(maxStallPerBatch)-o.stalled)
+	withinInput := min(forMessages, o.stallAllowance(), maxStallPerWrite)
 	o.stalls.Add(1)
 	o.source.dispatcher.stalls.Add(1)
-	o.wait(gate, o.pacing.extend(limit))
+	o.wait(gate, max(withinBatch, withinInput))
+}
+
+// stallAllowance returns the unused stall time for the input of this read. Another server has none, because all its
+// publishers would wait, except to make up for a lookahead.
+func (o *output) stallAllowance() time.Duration {
+	if o.source.peer != nil && !o.pacing.afterLookahead {
+		return 0
+	}
+	perByte := maxStallPerBatch / stallUnit
+	if o.source.link.Encrypted() {
+		perByte = maxStallPerBatch / stallUnitTLS
+	}
+	return time.Duration(o.pacing.input)*perByte - o.pacing.waited
 }
 
 // Pause implements outbox.Producer.
 func (o *output) Pause(drained <-chan struct{}) { o.wait(drained, maxPause-o.stalled) }
 
 func (o *output) wait(done <-chan struct{}, limit time.Duration) {
-	limit = min(limit, o.pacing.maxStall()-o.stalled)
 	if limit <= 0 {
 		return
 	}
@@ -44,7 +79,9 @@ func (o *output) wait(done <-chan struct{}, limit time.Duration) {
 	case <-timeout:
 	}
 	release()
-	o.stalled += clock.Now().Sub(start)
+	waited := clock.Now().Sub(start)
+	o.stalled += waited
+	o.pacing.waited += waited
 }
 
 // Hold implements outbox.Producer.

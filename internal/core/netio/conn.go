@@ -137,6 +137,7 @@ func (c *Conn) Serve(h Handler) {
 	peeked, status := c.peeked, More
 	c.peeked = nil
 	if c.encrypted() {
+		h.Link().encrypted = true
 		r := &tlsReader{transport: c.tls, records: Reader{blocking: c.socket.blocking()}}
 		status = feedAll(&r.plain, h, peeked)
 		in, peeked = r, c.tls.records.in

@@ -46,8 +46,12 @@ type Link struct {
 	// buffer is charged to it.
 	Lookahead *budget.Server
 
-	batch *PollBatch
+	batch     *PollBatch
+	encrypted bool
 }
+
+// Encrypted reports whether the connection is served over TLS.
+func (l *Link) Encrypted() bool { return l.encrypted }
 
 // PollBatch returns the batch in which the poller serves the connection, or nil if it has its own goroutine.
 func (l *Link) PollBatch() *PollBatch { return l.batch }

@@ -12,9 +12,6 @@ const (
 	largeRead  = 1 << 20
 )
 
-// LookaheadReads is the number of normal reads that fit into one for a handler that works ahead.
-const LookaheadReads = largeRead / normalRead
-
 // input receives the bytes that a socket reads. It is a [Reader] or a decoder in front of one.
 type input interface {
 	Space() []byte

@@ -29,12 +29,23 @@ const (
 	maxLag     = 10 * time.Second
 )
 
+// firstReadWithin is how long a receiver counts as reading after its queue began. A burst can fill the queue before the
+// kernel reports the first room, which takes this long at the slowest rate that the default write deadline allows.
+const firstReadWithin = 250 * time.Millisecond
+
 var producerPause = fastpath.Enabled("producer-pause")
+
+// Congestion describes a write to a queue above its high-water mark.
+type Congestion struct {
+	Write   Traffic
+	Full    bool // the queue has reached MaxPending
+	Reading bool // the receiver is a connection that is not known to have stopped reading
+}
 
 // Producer is a sender that can be slowed down. The methods must return after a bounded time.
 type Producer interface {
 	// Stall waits for gate to close while the queue is above its high-water mark, or full.
-	Stall(gate <-chan struct{}, full bool)
+	Stall(gate <-chan struct{}, c Congestion)
 	// Pause waits for drained to close while the queue is short and the receiver may only lack a processor.
 	Pause(drained <-chan struct{})
 	// Hold waits a moment, or until gate closes, however long the producer has waited already.
@@ -89,8 +100,8 @@ func (o *Outbox) Behind() bool {
 	return o.mu.pending > min(pauseMark, o.limits.MaxPending/4)
 }
 
-// throttleLocked stalls or pauses the producer, with the lock released.
-func (o *Outbox) throttleLocked(p Producer) {
+// throttleLocked stalls or pauses the producer of n, with the lock released.
+func (o *Outbox) throttleLocked(p Producer, n Traffic) {
 	for o.mustHoldLocked() {
 		gate := o.mu.gate
 		o.mu.Unlock()
@@ -98,9 +109,9 @@ func (o *Outbox) throttleLocked(p Producer) {
 		o.mu.Lock()
 	}
 	if gate := o.mu.gate; gate != nil {
-		full := o.mu.pending >= o.limits.MaxPending
+		c := Congestion{Write: n, Full: o.mu.pending >= o.limits.MaxPending, Reading: o.readingLocked()}
 		o.mu.Unlock()
-		p.Stall(gate, full)
+		p.Stall(gate, c)
 		o.mu.Lock()
 		return
 	}
@@ -117,6 +128,15 @@ func (o *Outbox) throttleLocked(p Producer) {
 	if o.mu.drained == drained {
 		o.mu.pauses++
 	}
+}
+
+// readingLocked returns [Congestion.Reading].
+func (o *Outbox) readingLocked() bool {
+	if o.limits.Refuse || len(o.mu.queue) == 0 {
+		return false
+	}
+	now := o.clock.Now()
+	return now.Sub(o.mu.lastWrite) < maxSilence || now.Sub(o.mu.queue[0].queued) < firstReadWithin
 }
 
 // mustHoldLocked reports whether a receiver that is reading would soon be closed for the sake of SlowPool.

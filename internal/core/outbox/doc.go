@@ -24,7 +24,7 @@
 //
 //   - A producer waits briefly for a lagging receiver (up to 8 ms, a few times) instead of queueing. Queued output
 //     costs another copy, and the receiver is often just waiting for a CPU. A receiver near max_pending stalls a
-//     producer for at most 10 ms per read; an unbounded wait would let it block producers for good.
+//     producer in proportion to what that sends; an unbounded wait would let it block producers for good.
 //   - The inbox of a service is different: nothing else keeps its messages, and its speed is the server's own. So
 //     producers wait in turn for as long as it makes progress.
 //   - Small writes are delayed only where that pays, which is for a receiver that several producers send to. Each

@@ -110,7 +110,7 @@ func (o *Outbox) Limits() Limits { return *o.limits }
 func (o *Outbox) Send(bufs [][]byte, n Traffic, producer Producer) Result {
 	o.mu.Lock()
 	if producer != nil && o.mu.pending > pauseMark && !o.mu.closing {
-		o.throttleLocked(producer)
+		o.throttleLocked(producer, n)
 	}
 	return o.sendAndUnlock(bufs, n, 0)
 }

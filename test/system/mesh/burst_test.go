@@ -1,0 +1,128 @@
+//go:build integration
+
+package mesh
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+// burst is more than the queue and the socket of its reader hold.
+type burst struct {
+	path             string
+	size, publishers int
+}
+
+// forEachBurst runs a test on every path, with sizes from 128 B to 512 KiB, and one publisher or four.
+func forEachBurst(t *testing.T, seed uint64, test func(*testing.T, burst)) {
+	random := rand.New(rand.NewPCG(seed, 1))
+	for _, path := range burstPaths {
+		for range testsize.Pick(1, 12) {
+			b := burst{path, int(math.Exp2(7 + 12*random.Float64())), 1 + 3*random.IntN(2)}
+			t.Run(fmt.Sprintf("%s %d:1 %d B", b.path, b.publishers, b.size), func(t *testing.T) {
+				vnet.Test(t, func(t *testing.T) { test(t, b) })
+			})
+		}
+	}
+}
+
+func (b burst) crossesServers() bool { return b.path == "route" || b.path == "leaf" }
+
+// maxPending leaves room above the high-water mark for two messages of each publisher.
+func (b burst) maxPending() int { return max(2<<20, 8*b.publishers*b.size) }
+
+// stalledRate is the rate, in bytes per second, to which nats-server slows the publishers: each by 2 ms for a message,
+// but at most 10 ms for a read. It slows no other server; for those, this is the rate with our largest reads.
+func (b burst) stalledRate() float64 {
+	read, sources := 64<<10, b.publishers
+	switch {
+	case b.path == "TLS":
+		read = 16 << 10
+	case b.crossesServers():
+		read, sources = 1<<20, 1
+	}
+	return float64(sources) * max(float64(b.size)/0.002, float64(read)/0.010)
+}
+
+// publish starts the publishers. Each ends with a message "THE END".
+func (b burst) publish(s *burstSite) {
+	messages := (3*b.maxPending() + vnet.BufferSize) / b.publishers / b.size
+	frames := bytes.Repeat([]byte(s.encode("burst", strings.Repeat("x", b.size))), messages)
+	frames = append(frames, s.encode("burst", "THE END")...)
+	var publishers []net.Conn
+	for range b.publishers {
+		publishers = append(publishers, s.connect(s.from, "shop"))
+	}
+	for _, c := range publishers {
+		go func() { _, _ = c.Write(frames) }() // the reader notices a failure
+	}
+}
+
+// read takes payload at a steady rate, in bytes per second, until each publisher has ended.
+func (b burst) read(c net.Conn, rate float64) error {
+	const end = "THE END"
+	buf := make([]byte, 64<<10)
+	for ended, carried := 0, 0; ended < b.publishers; {
+		n, err := c.Read(buf[carried:])
+		if err != nil {
+			return err
+		}
+		got := buf[:carried+n]
+		payload := bytes.Count(got[carried:], []byte("x"))
+		ended += bytes.Count(got, []byte(end))
+		carried = copy(buf, got[max(len(got)-len(end)+1, 0):])
+		time.Sleep(time.Duration(float64(payload) / rate * float64(time.Second)))
+	}
+	return nil
+}
+
+func TestSteadyReaderSurvivesABurst(t *testing.T) {
+	forEachBurst(t, 1, func(t *testing.T, b burst) {
+		s := startBurstSite(t, b.path, b.maxPending())
+		reader := s.subscribe("desk", "burst")
+		b.publish(s)
+		err := b.read(reader, b.stalledRate())
+		if err != nil {
+			t.Errorf("reading at %.1f MB/s: %v", b.stalledRate()/1e6, err)
+		}
+	})
+}
+
+func TestSlowerReaderIsCutOffAndDelaysNoOtherPublisher(t *testing.T) {
+	forEachBurst(t, 2, func(t *testing.T, b burst) {
+		s := startBurstSite(t, b.path, b.maxPending())
+		reader, other := s.subscribe("desk", "burst"), s.subscribe("shop", "other")
+		roundTrip := func() time.Duration {
+			began := time.Now()
+			s.exchange(other, s.encode("other", "echo"), "echo")
+			return time.Since(began)
+		}
+		vnet.EndHandshakes()
+		usual := roundTrip()
+		// The pauses before the first stall would save a fast reader. A client waits for 7 MB/s, but a server must not.
+		rate := min(b.stalledRate()/3, 7e6)
+		b.publish(s)
+		result := make(chan error, 1)
+		go func() { result <- b.read(reader, rate) }()
+		for len(result) == 0 {
+			took := roundTrip()
+			if took > usual {
+				t.Fatalf("another publisher's round trip took %v instead of %v", took, usual)
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+		if <-result == nil {
+			t.Fatalf("the publishers waited for a reader at %.1f MB/s", rate/1e6)
+		}
+		s.to.Log.Await("Slow Consumer Detected")
+	})
+}
