@@ -82,7 +82,8 @@ func TestAuthPluginDecidesWhoLogsIn(t *testing.T) {
 		Config: fmt.Sprintf("accounts { BADGE {} }\nauth: [{ process: %q, config: { file: %q } }]", plugin, badges),
 	})
 	natsgo.Flush(t, natsgo.Connect(t, s.URL("carol:1234"), nats.NoReconnect()))
-	if _, err := nats.Connect(s.URL("carol:4321"), nats.Timeout(server.Patience)); !errors.Is(err, nats.ErrAuthorization) {
+	_, err := nats.Connect(s.URL("carol:4321"), nats.Timeout(server.Patience))
+	if !errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("a wrong badge: got %v, want %v", err, nats.ErrAuthorization)
 	}
 }

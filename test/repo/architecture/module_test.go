@@ -41,7 +41,8 @@ func (p listedPackage) files() []string {
 // listPackages runs go list once for all tests.
 var listPackages = sync.OnceValues(func() ([]byte, error) {
 	const fields = "Dir,ImportPath,Name,GoFiles,IgnoredGoFiles,Imports,TestImports,XTestImports"
-	command := gotool.Command("list", "-C", filepath.Join("..", "..", ".."), "-tags=integration", "-json="+fields, "./...")
+	command := gotool.Command("list", "-C", filepath.Join("..", "..", ".."), "-tags=integration",
+		"-json="+fields, "./...")
 	command.Stderr = os.Stderr
 	return command.Output()
 })

@@ -100,7 +100,8 @@ func TestExtendedTestThatFailsOnceFailsTheRun(t *testing.T) {
 	}
 	var out strings.Builder
 	failures := report(&out, jobs)
-	if failures != 1 || !strings.Contains(out.String(), "run 3 ") || !strings.Contains(out.String(), "FAIL: TestFlaky") {
+	named := strings.Contains(out.String(), "run 3 ") && strings.Contains(out.String(), "FAIL: TestFlaky")
+	if failures != 1 || !named {
 		t.Errorf("got %d failures:\n%s", failures, &out)
 	}
 }

@@ -36,7 +36,8 @@ var findTestFiles = sync.OnceValues(func() (files []testFile, err error) {
 		if err != nil || name == "." {
 			return err
 		}
-		foreign := entry.Name()[0] == '.' || slices.Contains([]string{"testdata", "node_modules", "vendor"}, entry.Name())
+		foreign := entry.Name()[0] == '.' ||
+			slices.Contains([]string{"testdata", "node_modules", "vendor"}, entry.Name())
 		if entry.IsDir() && foreign {
 			return fs.SkipDir
 		}
@@ -122,7 +123,8 @@ func parseCall(u unit, words []string) call {
 
 func (f testFile) isIn(pattern string) bool {
 	parent, recursive := strings.CutSuffix(pattern, "...")
-	return pattern == f.folder || recursive && strings.HasPrefix(f.folder+"/", parent) && !slices.Contains(hidden, f.folder)
+	below := recursive && strings.HasPrefix(f.folder+"/", parent)
+	return pattern == f.folder || below && !slices.Contains(hidden, f.folder)
 }
 
 func (c call) compiles(f testFile) bool {

@@ -51,7 +51,7 @@ func (r record) byUrgency(units []unit) []unit {
 		return r[a.name()].Ended.Compare(r[b.name()].Ended)
 	})
 	oldestOfMode := func(u unit) int {
-		return slices.IndexFunc(byAge, func(other unit) bool { return other.mode == u.mode && stage(other) == stage(u) })
+		return slices.IndexFunc(byAge, func(v unit) bool { return v.mode == u.mode && stage(v) == stage(u) })
 	}
 	return slices.SortedStableFunc(slices.Values(byAge), func(a, b unit) int {
 		return cmp.Or(cmp.Compare(stage(a), stage(b)), cmp.Compare(oldestOfMode(a), oldestOfMode(b)))
