@@ -203,15 +203,15 @@ func TestStallOfAFloodDependsOnItsBytesAndNotOnItsReads(t *testing.T) {
 	}
 }
 
-func TestFewSmallMessagesAreStalledOnceAndALargeOneByItsSize(t *testing.T) {
+func TestFewSmallMessagesOrALargeOneAreStalledOnce(t *testing.T) {
 	t.Parallel()
 	const size = 512 << 10
 	large := fmt.Sprintf("PUB plain %d\r\n%s\r\n", size, strings.Repeat("p", size))
 	forEachReceiver(t, func(t *testing.T, f *pacedFlood) {
 		f.delayReceiver(barelyStalling)
-		for lines, steps := range map[string]time.Duration{plainFlood(8 << 10): 1, large: size / (64 << 10)} {
+		for _, lines := range []string{plainFlood(8 << 10), large} {
 			took, _ := f.read(lines)
-			if took != steps*2*time.Millisecond {
+			if took != 2*time.Millisecond {
 				t.Errorf("%d bytes were stalled for %v", len(lines), took)
 			}
 		}

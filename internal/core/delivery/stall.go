@@ -35,15 +35,11 @@ func (o *output) Stall(gate <-chan struct{}, c outbox.Congestion) {
 	if c.Full {
 		step = o.pacing.extend(stallFull)
 	}
-	forWrite := step
-	if c.Reading { // a large message counts as the writes that small ones would take
-		forWrite *= time.Duration(max(c.Write.Bytes/maxStagedPerTarget, 1))
-	}
-	forMessages := forWrite
+	forMessages := step
 	if c.Reading && o.source.peer == nil {
-		forMessages = max(forWrite, step*time.Duration(c.Write.Messages))
+		forMessages *= time.Duration(max(c.Write.Messages, 1))
 	}
-	withinBatch := min(forWrite, o.pacing.extend(maxStallPerBatch)-o.stalled)
+	withinBatch := min(step, o.pacing.extend(maxStallPerBatch)-o.stalled)
 	withinInput := min(forMessages, o.stallAllowance(), maxStallPerWrite)
 	o.stalls.Add(1)
 	o.source.dispatcher.stalls.Add(1)

@@ -30,7 +30,7 @@ const (
 )
 
 // firstReadWithin is how long a receiver counts as reading after its queue began. A burst can fill the queue before the
-// kernel reports the first room, which takes this long at the slowest rate that the default write deadline allows.
+// kernel reports the first room, which takes this long for a reader of 4 MB/s.
 const firstReadWithin = 250 * time.Millisecond
 
 var producerPause = fastpath.Enabled("producer-pause")

@@ -36,7 +36,8 @@ type Outbox struct {
 		sent    Traffic
 		lost    int64 // messages that were dropped from queue
 		// lastWrite is when a write last took bytes from a queue above its high-water mark, or left some in an inbox.
-		lastWrite time.Time
+		lastWrite  time.Time
+		batchBegan time.Time // see advanceBatchLocked
 
 		gate    chan struct{} // non-nil above the high-water mark; closed when the queue falls below it
 		drained chan struct{} // non-nil while producers pause; closed when the queue is empty
@@ -54,7 +55,7 @@ type Owner interface {
 	// Overflow reports that the queue would exceed MaxPending or its share of SlowPool. The outbox accepts
 	// nothing more.
 	Overflow()
-	// Overdue reports that the oldest queued byte missed the write deadline, and returns whether to keep writing.
+	// Overdue reports that a write batch missed the write deadline, and returns whether to keep writing.
 	Overdue(b QueueStats) (keep bool)
 	// Recovered reports that a receiver which was kept has caught up, took after its oldest byte was queued.
 	Recovered(b QueueStats, took time.Duration)
@@ -72,7 +73,7 @@ type QueueStats struct {
 // Limits bound an outbox. They never change.
 type Limits struct {
 	MaxPending int64         // bytes
-	Deadline   time.Duration // for the oldest queued byte; 0 for none
+	Deadline   time.Duration // for each write batch; 0 for none
 	Refuse     bool          // a full queue refuses new output instead of overflowing
 	Pool       *budget.Pool  // that the queue also counts in; may be nil
 	// SlowPool, if set, bounds the queues of many receivers together. When it is used up, a queue above an equal share

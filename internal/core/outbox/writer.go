@@ -1,7 +1,5 @@
 package outbox
 
-import "time"
-
 // maxInlineWrites is how many chunks of other senders a sender writes before it starts the writer goroutine.
 const maxInlineWrites = 16
 
@@ -31,6 +29,7 @@ func (o *Outbox) handOffLocked() {
 		return
 	}
 	if o.limits.Deadline > 0 {
+		o.mu.batchBegan = o.clock.Now()
 		o.clock.Arm(&o.deadline, o.limits.Deadline, o.checkDeadline)
 	}
 	go o.writeLoop()
@@ -38,11 +37,18 @@ func (o *Outbox) handOffLocked() {
 
 // writeLoop is the writer goroutine. It ends when the queue is empty.
 func (o *Outbox) writeLoop() {
+	var batch Traffic
 	o.mu.Lock()
 	for len(o.mu.queue) > 0 && !o.mu.discard {
-		if _, err := o.writeHeadLocked(o.transport.Write); err != nil {
+		o.advanceBatchLocked(&batch)
+		head := Traffic{Messages: o.mu.queue[0].messages, Bytes: int64(len(o.mu.queue[0].buf.B))}
+		complete, err := o.writeHeadLocked(o.transport.Write)
+		if err != nil {
 			o.failAndUnlock(err)
 			return
+		}
+		if complete {
+			batch.Add(head)
 		}
 	}
 	late, caughtUp := o.mu.late, !o.mu.discard
@@ -78,36 +84,4 @@ func (o *Outbox) failAndUnlock(err error) {
 	o.endWritingLocked()
 	o.mu.Unlock()
 	o.owner.WriteFailed(err)
-}
-
-// checkDeadline runs on the timer wheel while the writer goroutine exists.
-func (o *Outbox) checkDeadline(now time.Time) {
-	o.mu.Lock()
-	if len(o.mu.queue) == 0 || o.mu.discard {
-		o.mu.Unlock()
-		return
-	}
-	b := QueueStats{Since: o.mu.queue[0].queued, Chunks: len(o.mu.queue), Bytes: o.mu.pending}
-	reported := o.mu.late != nil
-	o.mu.Unlock()
-	remaining := o.limits.Deadline - now.Sub(b.Since)
-	if remaining <= 0 {
-		remaining = o.limits.Deadline
-		if !reported && !o.reportOverdue(b) {
-			return
-		}
-	}
-	o.clock.Arm(&o.deadline, remaining, o.checkDeadline)
-}
-
-func (o *Outbox) reportOverdue(b QueueStats) (keep bool) {
-	if !o.owner.Overdue(b) {
-		return false
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if len(o.mu.queue) > 0 {
-		o.mu.late = &b
-	}
-	return true
 }

@@ -126,3 +126,36 @@ func TestSlowerReaderIsCutOffAndDelaysNoOtherPublisher(t *testing.T) {
 		s.to.Log.Await("Slow Consumer Detected")
 	})
 }
+
+// The write deadline is 10 seconds, and each reader takes at least twice as long for its backlog.
+func TestWriteDeadlineAppliesToEachBatch(t *testing.T) {
+	for _, test := range []struct {
+		size int
+		rate float64
+		kept bool
+	}{
+		{size: 128, rate: 60e3, kept: true},
+		{size: 1 << 10, rate: 120e3, kept: true},
+		{size: 128, rate: 20e3},
+		{size: 64 << 10, rate: 250e3},
+	} {
+		t.Run(fmt.Sprintf("%d B at %.0f kB a second", test.size, test.rate/1e3), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				b := burst{"plain", test.size, 1}
+				s := startBurstSite(t, b.path, 64<<20)
+				reader := s.subscribe("desk", "burst")
+				if err := reader.SetDeadline(time.Time{}); err != nil {
+					t.Fatal(err)
+				}
+				b.publish(s)
+				err := b.read(reader, test.rate)
+				if (err == nil) != test.kept {
+					t.Fatalf("reading ended with %v, want kept = %t", err, test.kept)
+				}
+				if !test.kept {
+					s.to.Log.Await("WriteDeadline of 10s exceeded")
+				}
+			})
+		})
+	}
+}
