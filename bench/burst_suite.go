@@ -19,9 +19,11 @@ const (
 )
 
 // Slow readers leave the machine idle, so their trials overlap. A trial takes a slot for each slotRate MB/s begun.
+// Small messages cost more CPU time, and a server that lacks it would seem to keep slower readers.
 const (
-	burstSlots = 16
-	slotRate   = 10
+	burstSlots      = 16
+	slotRate        = 10
+	slotRateOfSmall = 2
 )
 
 func readerRate(step int) float64 {
@@ -40,6 +42,14 @@ func (c burstCell) name() string {
 		size = fmt.Sprintf("%d KiB", c.size>>10)
 	}
 	return fmt.Sprintf("%s %d:1 %s", c.path.name, c.publishers, size)
+}
+
+func (c burstCell) slots(rate float64) int {
+	perSlot := float64(slotRate)
+	if c.size < 1<<10 {
+		perSlot = slotRateOfSmall
+	}
+	return min(int(math.Ceil(rate/perSlot)), burstSlots)
 }
 
 // burstCells returns those that were asked for.
@@ -95,7 +105,7 @@ func bisectAll(searches []*rateSearch, keeps func(s *rateSearch, rate float64) (
 		var trials sync.WaitGroup
 		for _, s := range open {
 			rate := readerRate(s.next())
-			needed := min(int(math.Ceil(rate/slotRate)), burstSlots)
+			needed := s.cell.slots(rate)
 			for range needed {
 				slots <- struct{}{}
 			}
