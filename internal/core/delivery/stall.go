@@ -24,6 +24,9 @@ const (
 	minFraming   = len("PUB  0\r\n\r\n")
 )
 
+// firstRoom is how many bytes a receiver may have to read before the kernel reports room in its socket.
+const firstRoom = 1600 << 10
+
 // canStall reports whether congested receivers may hold the source back.
 func (o *output) canStall() bool {
 	return o.source.kind == KindClient || o.source.peer != nil || o.source.replays
@@ -36,7 +39,7 @@ func (o *output) Stall(gate <-chan struct{}, c outbox.Congestion) {
 		step = o.pacing.extend(stallFull)
 	}
 	forMessages := step
-	if c.Reading && o.source.peer == nil {
+	if c.Reading(firstRoom*o.stallPerByte()) && o.source.peer == nil {
 		forMessages *= time.Duration(max(c.Write.Messages, 1))
 	}
 	withinBatch := min(step, o.pacing.extend(maxStallPerBatch)-o.stalled)
@@ -52,11 +55,14 @@ func (o *output) stallAllowance() time.Duration {
 	if o.source.peer != nil && !o.pacing.afterLookahead {
 		return 0
 	}
-	perByte := maxStallPerBatch / stallUnit
+	return time.Duration(o.pacing.input)*o.stallPerByte() - o.pacing.waited
+}
+
+func (o *output) stallPerByte() time.Duration {
 	if o.source.link.Encrypted() {
-		perByte = maxStallPerBatch / stallUnitTLS
+		return maxStallPerBatch / stallUnitTLS
 	}
-	return time.Duration(o.pacing.input)*perByte - o.pacing.waited
+	return maxStallPerBatch / stallUnit
 }
 
 // Pause implements outbox.Producer.

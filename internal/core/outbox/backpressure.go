@@ -29,17 +29,25 @@ const (
 	maxLag     = 10 * time.Second
 )
 
-// firstReadWithin is how long a receiver counts as reading after its queue began. A burst can fill the queue before the
-// kernel reports the first room, which takes this long for a reader of 4 MB/s.
-const firstReadWithin = 250 * time.Millisecond
+// minReadLag is how long output must have waited for its write to show that the receiver reads. Until then the kernel
+// may only be growing the socket's buffer.
+const minReadLag = 200 * time.Millisecond
 
 var producerPause = fastpath.Enabled("producer-pause")
 
 // Congestion describes a write to a queue above its high-water mark.
 type Congestion struct {
-	Write   Traffic
-	Full    bool // the queue has reached MaxPending
-	Reading bool // the receiver is a connection that is not known to have stopped reading
+	Write Traffic
+	Full  bool // the queue has reached MaxPending
+
+	inbox        bool
+	lag, silence time.Duration // since the oldest queued byte, and since the receiver last read
+}
+
+// Reading reports whether the receiver is a connection that is not known to have stopped reading. A burst can fill the
+// queue before the kernel reports the first room, so the receiver gets some time for that.
+func (c Congestion) Reading(firstReadWithin time.Duration) bool {
+	return !c.inbox && (c.silence < maxSilence || c.lag < firstReadWithin)
 }
 
 // Producer is a sender that can be slowed down. The methods must return after a bounded time.
@@ -109,7 +117,7 @@ func (o *Outbox) throttleLocked(p Producer, n Traffic) {
 		o.mu.Lock()
 	}
 	if gate := o.mu.gate; gate != nil {
-		c := Congestion{Write: n, Full: o.mu.pending >= o.limits.MaxPending, Reading: o.readingLocked()}
+		c := o.congestionLocked(n)
 		o.mu.Unlock()
 		p.Stall(gate, c)
 		o.mu.Lock()
@@ -130,13 +138,15 @@ func (o *Outbox) throttleLocked(p Producer, n Traffic) {
 	}
 }
 
-// readingLocked returns [Congestion.Reading].
-func (o *Outbox) readingLocked() bool {
-	if o.limits.Refuse || len(o.mu.queue) == 0 {
-		return false
-	}
+func (o *Outbox) congestionLocked(n Traffic) Congestion {
 	now := o.clock.Now()
-	return now.Sub(o.mu.lastWrite) < maxSilence || now.Sub(o.mu.queue[0].queued) < firstReadWithin
+	c := Congestion{
+		Write: n, Full: o.mu.pending >= o.limits.MaxPending, inbox: o.limits.Refuse, silence: now.Sub(o.mu.lastWrite),
+	}
+	if len(o.mu.queue) > 0 {
+		c.lag = now.Sub(o.mu.queue[0].queued)
+	}
+	return c
 }
 
 // mustHoldLocked reports whether a receiver that is reading would soon be closed for the sake of SlowPool.

@@ -35,7 +35,7 @@ type Outbox struct {
 		written int64    // bytes ever written from queue
 		sent    Traffic
 		lost    int64 // messages that were dropped from queue
-		// lastWrite is when a write last took bytes from a queue above its high-water mark, or left some in an inbox.
+		// lastWrite is when a write last took bytes from a congested or lagging queue, or left some in an inbox.
 		lastWrite  time.Time
 		batchBegan time.Time // see advanceBatchLocked
 

@@ -81,7 +81,8 @@ func (o *Outbox) writeHeadLocked(write func([][]byte) (int, error)) (complete bo
 	o.mu.pending -= int64(n)
 	o.mu.written += int64(n)
 	inboxBehind := o.limits.Refuse && o.mu.pending > 0
-	if n > 0 && (o.mu.gate != nil || inboxBehind) {
+	hasWaited := o.mu.pending > pauseMark && o.clock.Now().Sub(head.queued) > minReadLag
+	if n > 0 && (o.mu.gate != nil || inboxBehind || hasWaited) {
 		o.mu.lastWrite = o.clock.Now()
 	}
 	o.shrunkLocked()

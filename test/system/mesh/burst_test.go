@@ -4,7 +4,9 @@ package mesh
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"math"
 	"math/rand/v2"
 	"net"
@@ -154,6 +156,35 @@ func TestWriteDeadlineAppliesToEachBatch(t *testing.T) {
 				}
 				if !test.kept {
 					s.to.Log.Await("WriteDeadline of 10s exceeded")
+				}
+			})
+		})
+	}
+}
+
+// The kernel reports room in large steps, so the server sees nothing of a slow reader for a while.
+func TestReaderIsKeptBetweenItsReads(t *testing.T) {
+	for _, readsFirst := range []bool{false, true} {
+		t.Run(fmt.Sprint("has read before: ", readsFirst), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				b := burst{"TLS", 1 << 10, 1}
+				s := startBurstSite(t, b.path, 4<<20)
+				reader := s.subscribe("desk", "burst")
+				if readsFirst {
+					frame := s.encode("burst", strings.Repeat("y", b.size))
+					backlog := strings.Repeat(frame, vnet.BufferSize/b.size+2000)
+					_, writeErr := io.WriteString(s.connect(s.from, "shop"), backlog)
+					time.Sleep(2 * time.Second)
+					_, readErr := io.CopyN(io.Discard, reader, 1<<20)
+					if err := errors.Join(writeErr, readErr); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(50 * time.Millisecond)
+				}
+				b.publish(s)
+				time.Sleep(450 * time.Millisecond)
+				if err := b.read(reader, 5e6); err != nil {
+					t.Error(err)
 				}
 			})
 		})
