@@ -71,7 +71,7 @@
 // For planned changes, use -run 'TestPlannedChanges$'.
 //
 // A seed fixes the features and the kinds of operations and faults, but neither Go's scheduling nor the servers' own
-// random numbers. So repeat a failure with -count, and give its fix a small test of its own.
+// random numbers. So repeat a failure with -count or through test/repo/replay, and give its fix a small test.
 //
 // # Adding to it
 //
