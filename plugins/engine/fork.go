@@ -19,8 +19,12 @@ import (
 
 // KeepForked must succeed before a copy of a stream is overwritten or deleted in favour of another server's. It saves
 // the messages that the survivor may never have had in a stray, in the same store. It does nothing in a volatile store.
-// Internal use: only the server's replication needs it.
-func (e *Engine) KeepForked(ctx context.Context, local StoredReplica, survivor fork.Survivor) error {
+// Internal use: only the server's replication needs it. The last three arguments are the fields of a fork.Survivor.
+func (e *Engine) KeepForked(
+	ctx context.Context, local StoredReplica,
+	fetch func(context.Context, []byte) ([]byte, error), relation uint8, config []byte,
+) error {
+	survivor := fork.Survivor{Fetch: fetch, Relation: fork.Relation(relation), Config: config}
 	session, err := e.stores.Open(ctx, local.Store)
 	if err != nil {
 		return err

@@ -117,8 +117,7 @@ func (c *Controller) keepForked(ctx context.Context, data *Stray, a *meta.Assign
 		return err
 	}
 	remote := remoteSurvivor{network: network, assignment: a, request: survivorRequest{ID: a.ID}}
-	survivor := fork.Survivor{Fetch: remote.fetch, Relation: relation, Config: a.Config}
-	err = c.options.Engine.KeepForked(ctx, local, survivor)
+	err = c.options.Engine.KeepForked(ctx, local, remote.fetch, uint8(relation), a.Config)
 	if errors.Is(err, transport.ErrNoHandler) { // during an upgrade, the assignment alone decides
 		return nil
 	}

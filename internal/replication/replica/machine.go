@@ -228,7 +228,8 @@ func (m *machine) keepForked(ctx context.Context, source consensus.Source) error
 	} else if status.Applied == 0 && source.Diverged() {
 		survivor.Relation = fork.Unknown
 	}
-	return o.Engine.KeepForked(ctx, engine.StoredReplica{ID: o.ID, Name: o.Name, Store: o.Settings.Store}, survivor)
+	local := engine.StoredReplica{ID: o.ID, Name: o.Name, Store: o.Settings.Store}
+	return o.Engine.KeepForked(ctx, local, survivor.Fetch, uint8(survivor.Relation), survivor.Config)
 }
 
 // keepLogged implements consensus.GroupOptions.KeepLogged.

@@ -241,5 +241,5 @@ func (n *Node) keepIfForked(channel engine.StoredReplica) error {
 	if !slices.ContainsFunc(e.StreamsOfKind(fork.StrayKind(store.Kind)), ofRegistry) {
 		return nil
 	}
-	return e.KeepForked(n.ctx, channel, fork.Survivor{Relation: fork.OtherHistory})
+	return e.KeepForked(n.ctx, channel, nil, uint8(fork.OtherHistory), nil)
 }
