@@ -5,6 +5,7 @@ package jscluster
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -34,6 +35,9 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 	app.must("CONSUMER.CREATE.S.W", orderedConfig("S", ""), nil)
 
 	forward, forwardBody := durableRequest("S", "up", `"deliver_policy":"new",`+forwardToT+"}")
+	version, err := exec.Command(released, "-v").Output()
+	check(t, err)
+	releaseForwards := !strings.Contains(string(version), "v0.0.0") // which releases before 0.8 print
 	var last, acked, watched uint64
 	for i, step := range []struct {
 		server  int
@@ -64,7 +68,11 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 		}
 
 		app.expectSelection("S")
-		if i == 1 { // the third server is still old
+		onlyThirdIsOld := i == 1
+		if onlyThirdIsOld && releaseForwards {
+			app.must(forward, forwardBody, nil)
+			app.must("CONSUMER.DELETE.S.up", "", nil)
+		} else if onlyThirdIsOld {
 			app.refused(forward, forwardBody, api.ErrConsumerCreate.Code,
 				"trellis.forward needs all servers of the cluster to be upgraded")
 		}
