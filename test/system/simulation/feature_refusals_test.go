@@ -15,10 +15,9 @@ import (
 
 var _ = register(&features, feature{name: "refusals", share: 0.5, start: startRefusals})
 
-const (
-	falseRefusal  violation = "false refusal"
-	refusalStream           = "ONCE"
-)
+const falseRefusal violation = "false refusal"
+
+const refusalStream = "ONCE"
 
 // refusals publishes each message once, so that a response is about the only attempt. It judges all responses to a
 // message, since any of them could have been the first.
