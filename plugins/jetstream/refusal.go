@@ -131,7 +131,7 @@ func (g *refusalGate) hasNoOtherOwner() bool {
 }
 
 // beginHandover is called when a planned change of leader has unsubscribed the stream. It does not wait. If no message
-// is left it asks nobody, since a follower that confirms a leader delays its next vote.
+// is left it asks no server, since a follower that confirms a leader delays its next vote.
 func (g *refusalGate) beginHandover() {
 	s := g.stream
 	acquired, committed := s.publisher.window.Batches()
