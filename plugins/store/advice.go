@@ -3,12 +3,12 @@ package store
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/shellword"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -24,7 +24,7 @@ func removalAdvice(current, next *Plan, old *Planned) string {
 			break
 		}
 	}
-	keep := "Keep `" + blockText(old.Name, old) + "` in the storage block"
+	keep := "Keep " + next.inStorage(storeBlock(old.Name, old))
 	if old.written == nil {
 		keep = "Leave its role unchanged"
 	}
@@ -36,8 +36,9 @@ func removalAdvice(current, next *Plan, old *Planned) string {
 	case sameLocation(old, heir):
 		return "A store cannot be renamed. " + keep
 	case old.written != nil && heir.Name == Implicit:
-		return fmt.Sprintf("First write `%s, default: %s` in the storage block, reload, and run `%s`",
-			blockText(old.Name, old), Implicit, current.moveCommand(old.Name, heir.Name))
+		return fmt.Sprintf("First write %s, reload, and run `%s`",
+			next.inStorage(storeBlock(old.Name, old), snippet.Set("default", Implicit)),
+			current.moveCommand(old.Name, heir.Name))
 	case old.written == nil || !heir.takesMoveFrom():
 		return fmt.Sprintf("%s, reload, and empty it with `%s`", keep, current.moveCommand(old.Name, heir.Name))
 	}
@@ -56,8 +57,8 @@ func driverChangeError(next *Plan, old *Planned, held string) error {
 	refusal := fmt.Errorf("%w: another driver does not take over %s", errStoreChanges, cmp.Or(held, "its data"))
 	changed := next.find(old.Name)
 	if !changed.takesMoveFrom() {
-		return fmt.Errorf("%w. Keep `%s` in the storage block, and give the new store another name",
-			refusal, blockText(old.Name, old))
+		return fmt.Errorf("%w. Keep %s, and give the new store another name",
+			refusal, next.inStorage(storeBlock(old.Name, old)))
 	}
 	name := old.Name + "2"
 	for n := 3; next.find(name) != nil; n++ {
@@ -68,17 +69,17 @@ func driverChangeError(next *Plan, old *Planned, held string) error {
 
 // entriesAdvice gives the entries that move the data of old to a store of the next plan, which they call name.
 func entriesAdvice(next *Plan, old, heir *Planned, name string) string {
-	entries := []string{blockText(old.Name, old), blockText(name, heir, "move_from: "+configWord(old.Name))}
+	entries := []snippet.Setting{storeBlock(old.Name, old), storeBlock(name, heir, moveFrom(old.Name))}
 	for _, role := range Roles() {
 		mayFollowDefault := role == Streaming || role == Replicated && !next.namesReplicated
 		implied := mayFollowDefault && next.Of(role) == next.Of(Default)
 		if next.Of(role) == heir.Name && !implied {
-			entries = append(entries, role.String()+": "+configWord(name))
+			entries = append(entries, snippet.Set(role.String(), name))
 		}
 	}
-	advice := fmt.Sprintf("To move the data, write this in the storage block instead, and remove %q when empty: `%s`",
-		old.Name, strings.Join(entries, ", "))
-	if strings.Contains(advice, ": ...") {
+	advice := fmt.Sprintf("To move the data, write this in %s instead, and remove %q when empty: %s",
+		next.syntax().Place("storage"), old.Name, next.syntax().Format(entries...))
+	if strings.Contains(advice, " ...") {
 		advice += `. Replace each "..." with the value that you had written`
 	}
 	if decrypts(old, heir) {
@@ -95,8 +96,8 @@ func (p *Plan) leftBehindNote(from, to *Planned, held string) string {
 	}
 	switch {
 	case to.takesMoveFrom():
-		return fmt.Sprintf("%s. To move the data, add `move_from: %s` to store %q and reload, or run `%s`",
-			note, configWord(from.Name), to.Name, p.moveCommand(from.Name, to.Name))
+		return fmt.Sprintf("%s. To move the data, add %s to store %q and reload, or run `%s`",
+			note, p.syntax().Format(moveFrom(from.Name)), to.Name, p.moveCommand(from.Name, to.Name))
 	case to.persistent() || !from.persistent():
 		return note + ". To move the data, run `" + p.moveCommand(from.Name, to.Name) + "`"
 	}
@@ -125,28 +126,24 @@ func (p *Planned) takesMoveFrom() bool { return p.written != nil && p.persistent
 // publicSettings are the texts in a store's block that hold no secret.
 var publicSettings = []string{"driver", "process", "wasm", "dir", "file", "dsn_file", "sync", "sync_interval"}
 
-// blockText returns a store's block with further settings. It has "..." for each value that may be a secret.
-func blockText(name string, p *Planned, further ...string) string {
-	var settings []string
+// storeBlock returns a store's block with further settings. It elides each value that may be a secret.
+func storeBlock(name string, p *Planned, further ...snippet.Setting) snippet.Setting {
+	var settings []snippet.Setting
 	for _, f := range cmp.Or(p.written, new(option.Value)).Fields {
-		value := "..."
+		setting := snippet.Set(f.Key, snippet.Elided{})
 		if f.Value.Kind == option.String && slices.Contains(publicSettings, strings.ToLower(f.Key)) {
-			value = configWord(f.Value.Text)
+			setting = snippet.Set(f.Key, f.Value.Text)
 		}
-		settings = append(settings, configWord(f.Key)+": "+value)
+		settings = append(settings, setting)
 	}
-	return fmt.Sprintf("%s { %s }", configWord(name), strings.Join(append(settings, further...), ", "))
+	return snippet.Block(name, append(settings, further...)...)
 }
 
-var (
-	bareWord      = regexp.MustCompile(`^[A-Za-z][\w.-]*$`)
-	reservedWords = []string{"true", "false", "on", "off", "yes", "no", "include"}
-)
+func moveFrom(store string) snippet.Setting { return snippet.Set("move_from", store) }
 
-// configWord quotes a text if a configuration file would read it as something else.
-func configWord(text string) string {
-	if bareWord.MatchString(text) && !slices.Contains(reservedWords, strings.ToLower(text)) {
-		return text
-	}
-	return strconv.Quote(text)
+func (p *Plan) syntax() snippet.Syntax { return snippet.For(p.configFile) }
+
+// inStorage gives entries of the storage block, and says where they belong.
+func (p *Plan) inStorage(entries ...snippet.Setting) string {
+	return p.syntax().Format(entries...) + " in " + p.syntax().Place("storage")
 }

@@ -25,9 +25,6 @@ var errAdoptionNeedsRestart = errors.New(
 
 // planImplicit plans the implicit store for a configuration that defines others. It is not added to the plan's stores.
 func (p *planner) planImplicit(o *config.Options) {
-	if o.Written != nil {
-		p.plan.configFile = o.Written.Pos().File
-	}
 	p.plan.commandFlags = commandFlags(o)
 	if p.plan.find(Implicit) != nil {
 		return
@@ -39,7 +36,7 @@ func (p *planner) planImplicit(o *config.Options) {
 			return
 		}
 	}
-	own := planner{drivers: p.drivers, plan: new(Plan)}
+	own := planner{drivers: p.drivers, plan: &Plan{configFile: p.plan.configFile}}
 	own.builtIn(Implicit, fileDriver, implicitSettings(o)...)
 	if own.report.Clean() { // otherwise the program has no file driver
 		p.plan.implicit = &own.plan.Stores[0]
@@ -137,18 +134,19 @@ func (s *Stores) reportImplicit() {
 	}
 	const remain = "Existing streams stay in the implicit store, and new ones go to the default store"
 	log := s.log.With("store", to.Name)
+	setting := plan.syntax().Format(moveFrom(Implicit))
 	switch {
 	case plan.dir == "":
 		log.Warn(remain+". The next start finds them only if store_dir names their directory",
 			"dir", plan.implicit.Settings.String("dir"))
 	case to.shared:
-		log.Warn(remain+". To move those with one replica, add `move_from: default` to that store, or run the command",
+		log.Warn(remain+". To move those with one replica, add "+setting+" to that store, or run the command",
 			"online", plan.moveCommand(Implicit, to.Name))
 	case to.Driver.Describe().Capabilities&storage.Persistent == 0:
 		log.Warn(remain + ". They cannot be migrated to it, because it is volatile")
 	default:
 		dir, _ := os.Getwd() // relative paths in the configuration depend on it
-		log.Warn(remain+". To move them, add `move_from: default` to that store, or run the online command, "+
+		log.Warn(remain+". To move them, add "+setting+" to that store, or run the online command, "+
 			"or stop the server and run the other",
 			"online", plan.moveCommand(Implicit, to.Name),
 			"workdir", dir, "command", plan.migrateCommand(Implicit, to.Name))

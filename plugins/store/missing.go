@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/internal/base/shellword"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -23,6 +24,7 @@ type MissingError struct {
 	held                       []labeledLog // what the store has
 	setAside                   bool         // the store has replaced a damaged one, for which replicas still wait
 	known                      bool         // the catalogue lists the identity of the store
+	syntax                     snippet.Syntax
 }
 
 func (e *MissingError) Error() string {
@@ -40,16 +42,16 @@ func (e *MissingError) Error() string {
 		"(a relative path depends on the working directory). %s. "+
 		"Only if the data is lost, run `trellis store restore`, or `trellis store repair`. "+
 		"`trellis doctor -c FILE` shows what is missing, and the exact commands",
-		moveAdvice(e.store))
+		moveAdvice(e.store, e.syntax))
 }
 
 // moveAdvice says how to give a store's data to another driver or location.
-func moveAdvice(name string) string {
+func moveAdvice(name string, syntax snippet.Syntax) string {
 	return fmt.Sprintf("Another driver or location does not take the data along: keep the old settings of %q, and "+
-		"add the new ones as a second store NEW with `move_from: %[3]s`. Or leave that out, and run "+
+		"add the new ones as a second store NEW with %[3]s. Or leave that out, and run "+
 		"`trellis store move --from %[2]s --to NEW -c CONFIG` while the server runs, or "+
 		"`trellis store migrate -c CONFIG --from %[2]s --to NEW` while it is stopped",
-		name, shellword.Quote(name), configWord(name))
+		name, shellword.Quote(name), syntax.Format(moveFrom(name)))
 }
 
 // OpenListed opens the store and compares it with a catalogue, which it then keeps up to date. If logs are missing it
@@ -137,6 +139,7 @@ func (p *Planned) missing(c *Catalogue, lost []storage.LogID, held []labeledLog)
 	for _, id := range lost {
 		e.example = max(e.example, entries[id].label)
 	}
+	e.syntax = p.syntax
 	e.setAside = len(c.SetAside(p.Name)) > 0
 	return e
 }

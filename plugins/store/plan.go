@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/internal/pluginsettings"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/option"
@@ -85,6 +86,7 @@ type Planned struct {
 	written  *option.Value   // the store's block without move_from; nil for a built-in store
 	rebuild  *rebuildOptions // may be nil
 	fallback *seal.Master    // opens the store if it is sealed although Master is nil; may be nil
+	syntax   snippet.Syntax  // of the configuration file
 }
 
 // Of returns the name of the store that has a role.
@@ -178,6 +180,9 @@ func HostTable() *option.Table { return hostTable }
 // an *option.InvalidError that lists all problems. If the configuration needs no storage, the plan has no stores.
 func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	p := planner{drivers: drivers, plan: &Plan{dir: stateDir(o)}}
+	if o.Written != nil {
+		p.plan.configFile = o.Written.Pos().File
+	}
 	if o.Storage != nil || o.JetStream != nil && o.JetStream.Enabled || storesDeployments(o) {
 		if o.JetStream != nil {
 			p.plan.limit = max(o.JetStream.MaxFile, 0)
@@ -293,7 +298,8 @@ func (p *planner) readRole(r Role, entry *option.Node) {
 	}
 	if entry.Kind() == option.Map {
 		entry.Errorf("a store cannot be named %q: the key selects a store for that purpose. "+
-			"Choose another name, such as main, and to select it write %s: main", entry.Key, entry.Key)
+			"Choose another name, such as main, and to select it write %s",
+			entry.Key, p.plan.syntax().Format(snippet.Set(entry.Key, "main")))
 		return
 	}
 	if entry.Kind() != option.String {
@@ -327,7 +333,7 @@ func (p *planner) readStore(entry *option.Node) {
 		Name: entry.Key, Pos: entry.Pos, Driver: driver, origin: origin, external: place.Address != "",
 		Settings: driver.Describe().Options.Read(written),
 		Budget:   int(budgetOption.Get(settings)), Scrub: scrubOption.Get(settings),
-		written: withoutMoveFrom(entry.Value),
+		written: withoutMoveFrom(entry.Value), syntax: p.plan.syntax(),
 	}
 	pluginsettings.Check(origin, planned.Settings, &p.report)
 	if block := sealOption.Get(settings); block != nil {
@@ -419,7 +425,7 @@ func (p *planner) builtIn(name, driver string, fields ...option.Field) {
 	}
 	value := &option.Value{Kind: option.Map, Fields: fields}
 	p.plan.Stores = append(p.plan.Stores, Planned{
-		Name: name, Driver: known,
+		Name: name, Driver: known, syntax: p.plan.syntax(),
 		Settings: known.Describe().Options.Read(option.NewNode(name, option.Position{}, value, &p.report)),
 		Budget:   DefaultBudget, Scrub: 1 << 20,
 	})
