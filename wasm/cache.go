@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Modules from files share one folder of compiled code. Each deployed module has its own, which is deleted with its
-// last program. A server that stops leaves the folders for its next start.
+// Each module has a folder of compiled code. That of a deployed module is deleted with its last program, and
+// cache_files.go has the rule for the others. A server that stops leaves the folders for its next start.
 
 const (
 	deployedCache = "deployed"
@@ -29,7 +29,7 @@ func (g *guest) cacheDir() string {
 	case g.cache == "":
 		return ""
 	case g.digest == "":
-		return filepath.Join(g.cache, "wasm")
+		return filepath.Join(g.cache, "wasm", filesCache, g.sum.String())
 	}
 	return filepath.Join(g.cache, "wasm", deployedCache, g.digest)
 }
@@ -37,7 +37,11 @@ func (g *guest) cacheDir() string {
 // holdCache returns cacheDir, and a function that ends its use.
 func (g *guest) holdCache() (dir string, release func()) {
 	dir = g.cacheDir()
-	if dir == "" || g.digest == "" {
+	if dir == "" {
+		return "", func() {}
+	}
+	if g.digest == "" {
+		claimCache(dir, g.file)
 		return dir, func() {}
 	}
 	cacheUsers.Lock()
@@ -64,8 +68,7 @@ func deleteStaleLocked(parent string) {
 	entries, _ := os.ReadDir(parent) // it may not exist yet
 	for _, entry := range entries {
 		dir := filepath.Join(parent, entry.Name())
-		info, err := entry.Info()
-		if err == nil && cacheUsers.byDir[dir] == 0 && time.Since(info.ModTime()) > staleCache {
+		if cacheUsers.byDir[dir] == 0 && isStale(entry) {
 			_ = os.RemoveAll(dir) // the next compilation tries again
 		}
 	}

@@ -40,6 +40,7 @@ type guest struct {
 	cost    fuel.Cost
 	sum     artefact.Sum // of the original
 	cache   string       // a folder, or empty
+	file    string       // that has the module, unless it is deployed
 	digest  string       // of a deployed module; otherwise empty
 	short   bool         // its fuel is not in slices
 	// scalesFuel is set if the fuel limit is the default, which grows with the size of a message.
@@ -57,7 +58,7 @@ type guest struct {
 func newGuest(ctx context.Context, a *artefact.Artefact, module []byte, sum artefact.Sum) (*guest, error) {
 	g := &guest{
 		name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), sum: sum, cache: a.Cache,
-		figures: new(figures),
+		file: a.Location, figures: new(figures),
 	}
 	g.log = cmp.Or(a.Log, slog.New(slog.DiscardHandler))
 	if a.Content != "" {

@@ -2,9 +2,11 @@ package wasm
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"sync"
 	"time"
 
@@ -129,6 +131,8 @@ func (in *Interpreter) programFor(g *guest) (*program, error) {
 		}
 		// Each instance enforces its own memory limit.
 		unlimited := &guest{limits: limits{memory: maxMemory}, cache: g.cache, log: g.log}
+		unlimited.sum = sha256.Sum256(in.module)
+		unlimited.file, _ = os.Executable() // it only decides how long the code stays in the cache
 		unlimited.cost, err = admit(in.module, budget.Payer{})
 		if err != nil {
 			return nil, err

@@ -3,6 +3,8 @@ package wasm
 import (
 	"fmt"
 	"strings"
+
+	"github.com/trellismq/trellis/internal/base/snippet"
 )
 
 // sandboxHint returns what to append to a guest's text if that reports an error of the sandbox, or else "". The texts
@@ -14,7 +16,8 @@ func (i *instance) sandboxHint(text string) string {
 	has := func(part string) bool { return strings.Contains(text, part) }
 	switch {
 	case i.hostState.files == nil && (has("Not implemented on wasip1") || has("Bad file number")):
-		return ` (a module needs the grant "files" to use files: add grants: { files: "FOLDER" })`
+		return ` (a module needs the grant "files" to use files: add ` +
+			snippet.TOML.Format(snippet.Block("grants", snippet.Set("files", "FOLDER"))) + ")"
 	case has("Connection refused") || has("Connection reset by peer"):
 		return " (a module has no network, and no grant gives it one: run the driver as a process)"
 	}

@@ -190,6 +190,9 @@ func (p *Plugins) findIn(
 	}
 	fresh.source = a
 	fresh.loader = runtime
+	if known := p.unchangedModule(fresh); known != nil {
+		return known
+	}
 	var err error
 	fresh.Plugin, err = p.load(ctx, runtime, a, at.Pos)
 	if readsFile && content == "" {
@@ -258,7 +261,8 @@ func (p *Plugins) takeRenewal(name string) bool {
 func (p *Plugins) load(
 	ctx context.Context, runtime Runtime, a *artefact.Artefact, pos option.Position,
 ) (*artefact.Plugin, error) {
-	if !p.inspectOnly {
+	// Loading a script runs none of its code, and its driver knows more of that code than the manifest.
+	if !p.inspectOnly || runtime.Name() == "script" {
 		return runtime.Load(ctx, a)
 	}
 	return p.inspect(runtime, a, pos)

@@ -58,7 +58,7 @@ func TestAnUnusableModuleCacheOnlyWarns(t *testing.T) {
 	if log := s.Stderr(); strings.Contains(log, cacheWarning) || strings.Contains(log, interpreterWarning) {
 		t.Errorf("a warning without a cause:\n%s", log)
 	}
-	entries, err := filepath.Glob(filepath.Join(cache, "trellis", "wasm", "*", "*"))
+	entries, err := filepath.Glob(filepath.Join(cache, "trellis", "wasm", "files", "*", "wazero-*", "*"))
 	if err != nil || len(entries) == 0 {
 		t.Fatalf("nothing was cached: %v", err)
 	}
