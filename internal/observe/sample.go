@@ -85,6 +85,20 @@ func NewResult(answer *transform.Answer, n int, input transform.Message) Result 
 	return result
 }
 
+// CompleteOutputs adds what [NewResult] has cut from the outputs.
+func (r *Result) CompleteOutputs(answer *transform.Answer, n int, input transform.Message) {
+	whole := answer.Result(n, 0)
+	r.Outputs = nil
+	r.More = 0
+	for i := range whole.Messages {
+		m := whole.Message(i, input)
+		output := NewMessage(m)
+		output.Header = bytes.Clone(m.Header)
+		output.Payload = bytes.Clone(m.Payload)
+		r.Outputs = append(r.Outputs, output)
+	}
+}
+
 // Explain replaces the reason with the cause of a failure.
 func (r *Result) Explain(cause string) { r.Reason = cause[:min(len(cause), MaxPartBytes)] }
 

@@ -22,6 +22,7 @@ type Replay struct {
 	stage      passage.Stage
 	account    string
 	cost       observe.Cost
+	whole      bool // see KeepWholeOutputs
 }
 
 // OpenReplay opens a transform for the messages of an account. It runs at the first of its hooks.
@@ -51,6 +52,9 @@ func OpenReplay(
 // Selects reports whether the transform's filters select a subject.
 func (r *Replay) Selects(subject []byte) bool { return r.generation.selects(subject) }
 
+// KeepWholeOutputs lifts the limits of a sample on the number and the size of its outputs.
+func (r *Replay) KeepWholeOutputs() { r.whole = true }
+
 // Run returns a sample for each of the messages.
 func (r *Replay) Run(ctx context.Context, messages []transform.Message) []observe.Sample {
 	var samples []observe.Sample
@@ -67,6 +71,9 @@ func (r *Replay) Run(ctx context.Context, messages []transform.Message) []observ
 			sample := observe.Sample{
 				On: batch.Hook.String(), Account: r.account,
 				Input: observe.NewMessage(m), Result: observe.NewResult(&answer, i, m),
+			}
+			if r.whole {
+				sample.Result.CompleteOutputs(&answer, i, m)
 			}
 			if sample.Result.Verdict == observe.Failed {
 				explainFailure(&sample.Result, stageOf(&r.stage), m, err)

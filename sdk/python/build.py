@@ -46,7 +46,7 @@ def generate_messages() -> None:
 
 
 def pack(target: Path) -> None:
-    """Replaces the target atomically, since a broker may be running it."""
+    """Replaces the target atomically, since a broker may be running it, and only with an archive that starts."""
     ignore = shutil.ignore_patterns("__pycache__", "*.pyi", "*.proto")
     with tempfile.TemporaryDirectory(dir=target.parent, prefix=".build-") as scratch:
         staged, archive = Path(scratch, "staged"), Path(scratch, "archive")
@@ -55,6 +55,8 @@ def pack(target: Path) -> None:
         (staged / "__main__.py").write_text(ENTRY_POINT)
         zipapp.create_archive(staged, archive, interpreter=LAUNCHER)
         archive.chmod(0o755)
+        if subprocess.run([PYTHON, archive, "manifest"], stdout=subprocess.DEVNULL, check=False).returncode != 0:
+            sys.exit(f"the plugin does not start, so {target} was not written")
         archive.replace(target)
 
 

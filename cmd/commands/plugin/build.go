@@ -48,8 +48,22 @@ func chosenProject(cmd *cli.Command) (*project, error) {
 	return nil, usage.Errorf("one project at a time")
 }
 
-// build builds the artefact and writes its manifest.
-func (p *project) build(ctx context.Context, drivers daemon.Drivers, out, errors io.Writer) error {
+// build builds the artefact and writes its manifest. If that fails, the previous ones stay.
+func (p *project) build(ctx context.Context, drivers daemon.Drivers, out, errOut io.Writer) error {
+	if len(p.Build) == 0 { // the artefact is the source
+		return p.buildInPlace(ctx, drivers, out, errOut)
+	}
+	previous, err := saveFiles(p.artefact(), artefact.ManifestFile(p.artefact()))
+	if err != nil {
+		return err
+	}
+	if err := p.buildInPlace(ctx, drivers, out, errOut); err != nil {
+		return errors.Join(err, previous.restore())
+	}
+	return nil
+}
+
+func (p *project) buildInPlace(ctx context.Context, drivers daemon.Drivers, out, errors io.Writer) error {
 	if err := p.compile(ctx, errors); err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@ Its name may have underscores, but no dashes.
 				Name: "lang", Value: "go", Usage: "`LANGUAGE`: " + strings.Join(scaffold.Languages(), ", "),
 			},
 			&cli.StringFlag{Name: "source", TakesFile: true, Usage: "for a module: the checkout of Trellis in `DIR`"},
+			&cli.BoolFlag{Name: "toml", Usage: "write the configuration in TOML"},
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Args().Len() != 2 {
@@ -56,7 +57,11 @@ Its name may have underscores, but no dashes.
 			p := scaffold.Project{
 				Name: filepath.Base(absolute), Contract: cmd.Args().First(), Language: cmd.String("lang"),
 			}
-			if err := p.Write(folder); err != nil {
+			write := p.Write
+			if cmd.Bool("toml") {
+				write = p.WriteTOML
+			}
+			if err := write(folder); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.Root().Writer,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/newmodule"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/snippet"
 )
 
 // moduleContract is the first argument of "trellis plugin new" for a module.
@@ -23,7 +24,11 @@ func createModule(ctx context.Context, cmd *cli.Command, folder string) error {
 	if source == "" {
 		return usage.Errorf("a module is compiled with the source of Trellis: name a checkout with --source DIR")
 	}
-	p, err := newmodule.Write(ctx, folder, source)
+	syntax := snippet.NATS
+	if cmd.Bool("toml") {
+		syntax = snippet.TOML
+	}
+	p, err := newmodule.Write(ctx, folder, source, syntax)
 	if err != nil {
 		return err
 	}

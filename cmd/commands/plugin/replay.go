@@ -36,7 +36,7 @@ import (
 
 const replayCategory = "Replay"
 
-// replayer is "plugin test --replay".
+// replayer is "plugin test" with --replay or --message.
 type replayer struct {
 	drivers     daemon.Drivers
 	flags       []cli.Flag
@@ -46,6 +46,8 @@ type replayer struct {
 func newReplayer(drivers daemon.Drivers) *replayer {
 	optionFlags, readOptions := deployment.OptionFlags(drivers)
 	own := []cli.Flag{
+		&cli.StringFlag{Name: "message", Category: replayCategory, OnlyOnce: true,
+			Usage: "run one message through the transform instead: `TEXT` is its subject, a space and its payload"},
 		&cli.StringFlag{Name: "replay", Category: replayCategory,
 			Usage: "run the messages of `STREAM` through the transform instead; this changes nothing on the server"},
 		&cli.Uint64Flag{Name: "from", Category: replayCategory, HideDefault: true, Usage: "begin at `SEQUENCE`"},
@@ -59,7 +61,7 @@ func newReplayer(drivers daemon.Drivers) *replayer {
 func (r *replayer) checkUnused(cmd *cli.Command) error {
 	for _, flag := range r.flags {
 		if name := flag.Names()[0]; cmd.IsSet(name) {
-			return usage.Errorf("--%s needs --replay", name)
+			return usage.Errorf("--%s needs --replay or --message", name)
 		}
 	}
 	return nil
@@ -67,13 +69,6 @@ func (r *replayer) checkUnused(cmd *cli.Command) error {
 
 func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 	configured, err := r.configure(ctx, cmd)
-	if err != nil {
-		return err
-	}
-	if g := configured.Grants; g != nil && len(g.KV)+len(g.Ask) > 0 {
-		fmt.Fprintln(cmd.Root().ErrWriter, "warning: a replay has no server, so the grants kv and ask are ignored")
-	}
-	registry, err := host.NewRegistry(r.drivers)
 	if err != nil {
 		return err
 	}
@@ -95,10 +90,9 @@ func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 	if cmd.Bool("verbose") {
 		log = slog.New(slog.NewTextHandler(cmd.Root().ErrWriter, nil))
 	}
-	plugins := host.NewPlugins(registry, nil, daemon.CacheDir())
-	replay, err := transforms.OpenReplay(ctx, *configured, accountOf(conn), plugins, log)
+	replay, err := r.open(ctx, cmd, configured, accountOf(conn), log)
 	if err != nil {
-		return withoutPositions(err)
+		return err
 	}
 	defer replay.Close()
 
@@ -115,6 +109,22 @@ func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	return report.failure
+}
+
+// open opens the transform for the messages of an account.
+func (r *replayer) open(
+	ctx context.Context, cmd *cli.Command, configured *config.Transform, account string, log *slog.Logger,
+) (*transforms.Replay, error) {
+	if g := configured.Grants; g != nil && len(g.KV)+len(g.Ask) > 0 {
+		fmt.Fprintln(cmd.Root().ErrWriter, "warning: a replay has no server, so the grants kv and ask are ignored")
+	}
+	registry, err := host.NewRegistry(r.drivers)
+	if err != nil {
+		return nil, err
+	}
+	plugins := host.NewPlugins(registry, processLog{log}, daemon.CacheDir())
+	replay, err := transforms.OpenReplay(ctx, *configured, account, plugins, log)
+	return replay, withoutPositions(err)
 }
 
 // replayed returns the module to replay through, and its file of cases, which may be empty.
@@ -159,6 +169,9 @@ func (r *replayer) configure(ctx context.Context, cmd *cli.Command) (*config.Tra
 		return nil, err
 	}
 	maps.Copy(options, given)
+	if cmd.IsSet("message") && runtimeOf(module) != processRuntime {
+		grantLog(options)
+	}
 	path, err := filepath.Abs(module)
 	if err != nil {
 		return nil, err

@@ -38,7 +38,11 @@ With --plugin and --cases any plugin can be tested, without a build:
 With --replay, it runs the messages of a stream through a transform on this machine, and counts the verdicts.
 FOLDER may then be a module. The options are those of "trellis plugin deploy".
 
-   trellis plugin test --replay ORDERS --config '{"members":["card"]}' redact.wasm`,
+   trellis plugin test --replay ORDERS --config '{"members":["card"]}' redact.wasm
+
+With --message, it runs one message in the same way, without a server, and prints the result and the plugin's log.
+
+   trellis plugin test --message 'orders.new {"card":"4111"}' mask.ts`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "plugin", TakesFile: true, Usage: "program or module `FILE`"},
 			&cli.StringFlag{Name: "cases", TakesFile: true, Usage: "`FILE` of settings and cases"},
@@ -46,6 +50,9 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "list all tests, with the plugin's log"},
 		}, replay.flags, connect.Flags()),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
+			if cmd.IsSet("message") {
+				return replay.runMessage(ctx, cmd)
+			}
 			if cmd.IsSet("replay") {
 				return replay.run(ctx, cmd)
 			}

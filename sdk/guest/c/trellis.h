@@ -697,6 +697,17 @@ static inline void trellis_fail(trellis_bytes reason) {
     trellis_put(reason.at, reason.size);
 }
 
+/* --- The log ---------------------------------------------------------------------------------
+
+   A guest that logs needs the grant "log", and may write 100 lines per second. */
+
+enum { TRELLIS_LOG_DEBUG = -4, TRELLIS_LOG_INFO = 0, TRELLIS_LOG_WARN = 4, TRELLIS_LOG_ERROR = 8 };
+
+TRELLIS_IMPORT("log") void trellis_host_log(int32_t level, const uint8_t *text, uint32_t size);
+
+/* Writes a line to the broker's log, such as m->subject or trellis_string("opened"). */
+static inline void trellis_log(int32_t level, trellis_bytes line) { trellis_host_log(level, line.at, line.size); }
+
 /* --- JSON: a scanner that copies only to decode escapes -----------------------------------------
 
    It assumes valid JSON, which settings are. For other input the results are unspecified, but it

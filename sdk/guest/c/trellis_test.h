@@ -23,6 +23,12 @@ static inline uint32_t trellis_test_grow(uint32_t pages) {
 
 #include "trellis.h"
 
+/* The log goes to standard error. */
+__attribute__((weak)) void trellis_host_log(int32_t level, const uint8_t *text, uint32_t size) {
+    (void)level;
+    fprintf(stderr, "%.*s\n", (int)size, size > 0 ? (const char *)text : "");
+}
+
 static inline int trellis_test_equal(trellis_bytes got, const char *want) {
     return got.size == strlen(want) && (got.size == 0 || memcmp(got.at, want, got.size) == 0);
 }

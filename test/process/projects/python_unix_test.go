@@ -38,6 +38,18 @@ func TestPythonProjects(t *testing.T) {
 		conforms(t, folder, "")
 	}
 
+	t.Run("a failed build keeps the archive", func(t *testing.T) {
+		archive, source := filepath.Join(auth, "mine.pyz"), readText(t, filepath.Join(auth, "src", "main.py"))
+		good := readText(t, archive)
+		defer write(t, auth, "src/main.py", source)
+		write(t, auth, "src/main.py", "import no_such_module\n"+source)
+		for _, command := range []string{"python3 kit/build.py mine.pyz", "trellis plugin build"} {
+			output, err := terminal(t, auth, command).CombinedOutput()
+			if err == nil || !strings.Contains(string(output), "no_such_module") || readText(t, archive) != good {
+				t.Errorf("%s has replaced the archive, or not failed: %v\n%s", command, err, output)
+			}
+		}
+	})
 	t.Run("auth", func(t *testing.T) {
 		conforms(t, auth, "")
 		serves["auth"](t, server.Start(t, server.Options{Dir: auth, Args: []string{"-c", "mine.conf"}}))

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/build"
+	"github.com/trellismq/trellis/internal/base/snippet"
 )
 
 // The templates, in which MODULE_NAME and COMMANDS are replaced.
@@ -23,6 +24,8 @@ var (
 	testTemplate string
 	//go:embed templates/module.conf
 	configurationTemplate string
+	//go:embed templates/module.toml
+	tomlTemplate string
 	//go:embed templates/README.md
 	readmeTemplate string
 )
@@ -31,13 +34,14 @@ var (
 type Project struct {
 	Name string
 
-	folder string
-	source string // the absolute path of the checkout
+	folder     string
+	configFile string
+	source     string // the absolute path of the checkout
 }
 
 // Write makes a project in a folder that does not exist, or is empty. The folder's name becomes that of the module.
 // source is a checkout of Trellis.
-func Write(ctx context.Context, folder, source string) (Project, error) {
+func Write(ctx context.Context, folder, source string, syntax snippet.Syntax) (Project, error) {
 	absolute, err := filepath.Abs(folder)
 	if err != nil {
 		return Project{}, err
@@ -54,6 +58,12 @@ func Write(ctx context.Context, folder, source string) (Project, error) {
 		return Project{}, err
 	}
 	p.source = dependent.Source
+	p.configFile = p.Name + ".conf"
+	configuration := configurationTemplate
+	if syntax == snippet.TOML {
+		p.configFile = p.Name + ".toml"
+		configuration = tomlTemplate
+	}
 	fill := strings.NewReplacer("MODULE_NAME", p.Name, "COMMANDS", strings.Join(p.commands(), "\n")).Replace
 	return p, writeFiles(folder, map[string]string{
 		".gitignore":     "/broker\n/broker.exe\n",
@@ -61,7 +71,7 @@ func Write(ctx context.Context, folder, source string) (Project, error) {
 		"go.sum":         dependent.GoSum,
 		"module.go":      fill(moduleTemplate),
 		"module_test.go": fill(testTemplate),
-		p.Name + ".conf": fill(configurationTemplate),
+		p.configFile:     fill(configuration),
 		"README.md":      fill(readmeTemplate),
 	})
 }
@@ -76,7 +86,7 @@ func (p Project) commands() []string {
 		"go test ./...",
 		fmt.Sprintf("trellis build --source %s --with %s=. -o broker",
 			shellWord(p.source, runtime.GOOS), p.importPath()),
-		fmt.Sprintf(".%cbroker -c %s.conf", filepath.Separator, p.Name),
+		fmt.Sprintf(".%cbroker -c %s", filepath.Separator, p.configFile),
 	}
 }
 

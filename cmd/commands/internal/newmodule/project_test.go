@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/trellismq/trellis/internal/base/snippet"
 )
 
 const checkout = "../../../.."
@@ -25,7 +27,8 @@ func TestRefusalNamesTheCauseAndWritesNothing(t *testing.T) {
 		{"mine", checkout + "/bench", "it is the Go module github.com/trellismq/trellis/bench"},
 	} {
 		folder := filepath.Join(t.TempDir(), test.name)
-		if _, err := Write(t.Context(), folder, test.source); err == nil || !strings.Contains(err.Error(), test.want) {
+		_, err := Write(t.Context(), folder, test.source, snippet.NATS)
+		if err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s from %s: %v, want %s", test.name, test.source, err, test.want)
 		}
 		if _, err := os.Stat(folder); !os.IsNotExist(err) {
@@ -37,7 +40,7 @@ func TestRefusalNamesTheCauseAndWritesNothing(t *testing.T) {
 func TestProjectIsFormattedAndNeverOverwritten(t *testing.T) {
 	t.Parallel()
 	folder := filepath.Join(t.TempDir(), "web_hook")
-	if _, err := Write(t.Context(), folder, checkout); err != nil {
+	if _, err := Write(t.Context(), folder, checkout, snippet.NATS); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"module.go", "module_test.go"} {
@@ -49,7 +52,8 @@ func TestProjectIsFormattedAndNeverOverwritten(t *testing.T) {
 			t.Errorf("%s is not formatted (%v)", name, err)
 		}
 	}
-	if _, err := Write(t.Context(), folder, checkout); err == nil || !strings.Contains(err.Error(), "is not empty") {
+	_, err := Write(t.Context(), folder, checkout, snippet.NATS)
+	if err == nil || !strings.Contains(err.Error(), "is not empty") {
 		t.Errorf("writing it again: %v", err)
 	}
 }

@@ -6,6 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"github.com/trellismq/trellis/core/config/conf"
+	"github.com/trellismq/trellis/core/config/tomlconf"
 )
 
 // build is how the project is built, as "trellis plugin build" reads it.
@@ -102,6 +105,25 @@ func (p *Project) addConfiguration(f files) error {
 	text := cmp.Or(f[p.Name+".conf"], contracts[p.Contract].configuration)
 	f[p.Name+".conf"] = strings.NewReplacer("NAME", p.Name, "PLACE", place).Replace(text + adminSocketConfig)
 	return nil
+}
+
+// convertToTOML replaces the configuration, and its name in the README.
+func (p *Project) convertToTOML(f files) error {
+	from, to := p.Name+".conf", p.Name+".toml"
+	for name := range f {
+		if strings.EqualFold(name, to) {
+			return fmt.Errorf("the project needs %s for its build: choose another name", name)
+		}
+	}
+	document, err := conf.ParseDocument(from, []byte(strings.ReplaceAll(f[from], from, to)))
+	if err != nil {
+		return err
+	}
+	text, err := tomlconf.Format(document)
+	delete(f, from)
+	f[to] = string(text)
+	f["README.md"] = strings.ReplaceAll(f["README.md"], from, to)
+	return err
 }
 
 //go:embed templates/README.md

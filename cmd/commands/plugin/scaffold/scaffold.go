@@ -56,7 +56,13 @@ var validName = sync.OnceValue(func() *regexp.Regexp {
 })
 
 // Write makes the project in a folder that does not exist, or is empty.
-func (p *Project) Write(folder string) error {
+func (p *Project) Write(folder string) error { return p.write(folder) }
+
+// WriteTOML is Write with the configuration in TOML.
+func (p *Project) WriteTOML(folder string) error { return p.write(folder, p.convertToTOML) }
+
+// write applies further steps to the files before it writes them.
+func (p *Project) write(folder string, further ...func(files) error) error {
 	switch kit := kits[p.Language]; {
 	case !validName().MatchString(p.Name):
 		return fmt.Errorf("%q is not a valid plugin name: want lower-case letters, digits and dashes", p.Name)
@@ -75,7 +81,8 @@ func (p *Project) Write(folder string) error {
 	if err != nil {
 		return err
 	}
-	for _, add := range []func(files) error{p.addCases, p.addConfiguration, p.addConventions, p.addReadme} {
+	steps := []func(files) error{p.addCases, p.addConfiguration, p.addConventions, p.addReadme}
+	for _, add := range append(steps, further...) {
 		if err := add(all); err != nil {
 			return err
 		}
