@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/interpolate"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -104,7 +105,8 @@ func checkIncludedPassword(block *option.Value, report *option.Report) {
 	switch {
 	case !has("user", "username") || has(passwords...):
 	case block.EmptyInclude:
-		report.Errorf(block.Pos, `the user has no password, and an include is empty: add a file, or write password: ""`)
+		report.Errorf(block.Pos, "the user has no password, and an include is empty: add a file, or write %s",
+			snippet.For(block.Pos.File).Format(snippet.Set("password", "")))
 	case block.OptionalInclude:
 		report.Warnf(block.Pos, "the user has no password: a file of its include may be missing")
 	}

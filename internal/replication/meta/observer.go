@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 )
 
@@ -83,7 +84,8 @@ func (b *bootstrap) extend(ctx context.Context, t *Topology, statuses map[string
 	hub := existingCluster(statuses, ID{})
 	if hub == (ID{}) {
 		return errors.New("no hub with a meta group answers on the system account's leaf node connection, which must " +
-			"allow $TRL.>; to run JetStream without the hub, set extension_hint: no_extend")
+			"allow $TRL.>; to run JetStream without the hub, set " +
+			snippet.TOML.Format(snippet.Set("extension_hint", "no_extend")))
 	}
 	if err := b.adopt(ctx, identity{Cluster: hub, Observer: true}); err != nil {
 		return err

@@ -127,7 +127,7 @@ func verifyDurable(ctx context.Context, conn *sql.Conn) error {
 		complain("sync_binlog", syncBinlog, "1 while log_bin is on")
 	}
 	if len(wrong) > 0 {
-		return fmt.Errorf("the server may lose what it has committed (set sync: interval if that is wanted): %w",
+		return fmt.Errorf(`the server may lose what it has committed (set sync = "interval" if that is wanted): %w`,
 			errors.Join(wrong...))
 	}
 	return nil

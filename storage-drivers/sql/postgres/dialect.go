@@ -120,7 +120,8 @@ func (s session) verifyDurable(ctx context.Context, conn *sql.Conn) error {
 			s.log.Warn("The database lacks a durability setting; assuming it is durable", "setting", setting)
 		case value == "off" && setting != "synchronous_commit": // which each transaction turns on
 			return fmt.Errorf(
-				"the server may lose what it has committed: its setting %s is off (turn it on, or set sync: interval)",
+				"the server may lose what it has committed: its setting %s is off "+
+					`(turn it on, or set sync = "interval")`,
 				setting)
 		}
 	}

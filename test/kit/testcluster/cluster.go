@@ -37,6 +37,9 @@ type Options struct {
 type Settings struct {
 	// Standalone leaves the cluster block out.
 	Standalone bool
+	// TOML converts the file to TOML. Appendix is added after that, as it is.
+	TOML     bool
+	Appendix string
 
 	Config  string // top-level options
 	Cluster string // options of the cluster block; they may override the name

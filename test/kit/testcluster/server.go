@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/core/config/syntax"
+	"github.com/trellismq/trellis/core/config/tomlconf"
 	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/internal/standard"
@@ -115,11 +116,24 @@ func (s *Server) ConfigText() string {
 }
 
 func (s *Server) load() (*config.Options, error) {
-	tree, err := conf.Parse(s.Name, []byte(s.ConfigText()), os.LookupEnv, syntax.ReadFile)
+	name, text, parse := s.Name, []byte(s.ConfigText()), conf.Parse
+	if s.Settings.TOML {
+		document, err := conf.ParseDocument(name, text)
+		if err != nil {
+			return nil, err
+		}
+		text, err = tomlconf.Format(document)
+		if err != nil {
+			return nil, err
+		}
+		name += ".toml"
+		parse = tomlconf.Parse
+	}
+	tree, err := parse(name, append(text, s.Settings.Appendix...), os.LookupEnv, syntax.ReadFile)
 	if err != nil {
 		return nil, err
 	}
-	o, report := config.Read(s.Name, tree)
+	o, report := config.Read(name, tree)
 	return o, report.Err()
 }
 

@@ -3,6 +3,7 @@
 package commands
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/conf"
+	"github.com/trellismq/trellis/core/config/tomlconf"
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/internal/standard"
 	"github.com/trellismq/trellis/plugins/host"
@@ -86,6 +88,7 @@ type configChecker struct {
 	t        *testing.T
 	modules  node.Modules
 	registry *host.Registry
+	toml     bool // it converts each text first
 }
 
 func newConfigChecker(t *testing.T) configChecker {
@@ -97,15 +100,48 @@ func newConfigChecker(t *testing.T) configChecker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return configChecker{t, modules, registry}
+	return configChecker{t: t, modules: modules, registry: registry}
+}
+
+func inBothSyntaxes(t *testing.T, test func(*testing.T, configChecker)) {
+	t.Parallel()
+	for _, name := range []string{"NATS", "TOML"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newConfigChecker(t)
+			c.toml = name == "TOML"
+			test(t, c)
+		})
+	}
+}
+
+func (c configChecker) parse(text string) (name string, tree *option.Value, err error) {
+	noVariables := func(string) (string, bool) { return "", false }
+	tree, err = conf.Parse("c.conf", []byte(text), noVariables, nil)
+	if err != nil || !c.toml {
+		return "c.conf", tree, err
+	}
+	document, err := conf.ParseDocument("c.conf", []byte(text))
+	if err != nil {
+		c.t.Fatalf("%s: %v", text, err)
+	}
+	converted, err := tomlconf.Format(document)
+	if errors.Is(err, tomlconf.ErrNotWritable) { // a repeated key, which TOML itself refuses
+		return "c.conf", tree, nil
+	}
+	if err != nil {
+		c.t.Fatalf("%s: %v", text, err)
+	}
+	tree, err = tomlconf.Parse("c.toml", converted, noVariables, nil)
+	return "c.toml", tree, err
 }
 
 func (c configChecker) check(text string) string {
-	tree, err := conf.Parse("c.conf", []byte(text), func(string) (string, bool) { return "", false }, nil)
+	name, tree, err := c.parse(text)
 	if err != nil {
 		return err.Error()
 	}
-	o, report := config.Read("c.conf", tree)
+	o, report := config.Read(name, tree)
 	if !report.Clean() {
 		return report.String()
 	}
@@ -185,8 +221,10 @@ func (c configChecker) has(b *optionBlock, name string) bool {
 }
 
 func TestMisspeltOptionGetsItsName(t *testing.T) {
-	t.Parallel()
-	c := newConfigChecker(t)
+	inBothSyntaxes(t, testMisspeltOptionGetsItsName)
+}
+
+func testMisspeltOptionGetsItsName(t *testing.T, c configChecker) {
 	for _, b := range c.blocks() {
 		for _, o := range b.table.Options() {
 			if !c.has(b, o.Name) {
@@ -201,8 +239,10 @@ func TestMisspeltOptionGetsItsName(t *testing.T) {
 }
 
 func TestMisplacedOptionGetsItsBlock(t *testing.T) {
-	t.Parallel()
-	c := newConfigChecker(t)
+	inBothSyntaxes(t, testMisplacedOptionGetsItsBlock)
+}
+
+func testMisplacedOptionGetsItsBlock(t *testing.T, c configChecker) {
 	move := func(from, to *optionBlock) {
 		for _, o := range from.table.Options() {
 			text := to.with(o.Name + ": 1, zzzz: 1")
@@ -223,8 +263,10 @@ func TestMisplacedOptionGetsItsBlock(t *testing.T) {
 }
 
 func TestDriverSettingOutsideConfigIsSentThere(t *testing.T) {
-	t.Parallel()
-	c := newConfigChecker(t)
+	inBothSyntaxes(t, testDriverSettingOutsideConfigIsSentThere)
+}
+
+func testDriverSettingOutsideConfigIsSentThere(t *testing.T, c configChecker) {
 	for _, b := range c.outermostBlocks() {
 		if !strings.Contains(b.template, "config { @ }") {
 			continue
@@ -265,9 +307,11 @@ func TestStoppedServerIsUnavailableForDeployments(t *testing.T) {
 }
 
 func TestMistypedOptionShowsNoGoType(t *testing.T) {
-	t.Parallel()
+	inBothSyntaxes(t, testMistypedOptionShowsNoGoType)
+}
+
+func testMistypedOptionShowsNoGoType(t *testing.T, c configChecker) {
 	values := []string{"x", "-7", "1.5", "true", "2026-01-02T03:04:05Z", "[1, [x]]", "{ x { y: 1 } }"}
-	c := newConfigChecker(t)
 	for _, b := range c.blocks() {
 		for _, o := range b.table.Options() {
 			for _, value := range values {
@@ -280,8 +324,10 @@ func TestMistypedOptionShowsNoGoType(t *testing.T) {
 }
 
 func TestReservedWordAsANameWorksOrIsExplained(t *testing.T) {
-	t.Parallel()
-	c := newConfigChecker(t)
+	inBothSyntaxes(t, testReservedWordAsANameWorksOrIsExplained)
+}
+
+func testReservedWordAsANameWorksOrIsExplained(t *testing.T, c configChecker) {
 	words := []string{
 		"default", "memory", "streaming", "replicated", "include", "true", "false", "on", "off", "yes", "no", "null",
 		"driver", "config", `"$G"`, `"$SYS"`,
@@ -306,8 +352,10 @@ func TestReservedWordAsANameWorksOrIsExplained(t *testing.T) {
 }
 
 func TestCommonMistakesInAConfigurationGetTheirRemedy(t *testing.T) {
-	t.Parallel()
-	c := newConfigChecker(t)
+	inBothSyntaxes(t, testCommonMistakesInAConfigurationGetTheirRemedy)
+}
+
+func testCommonMistakesInAConfigurationGetTheirRemedy(t *testing.T, c configChecker) {
 	for text, want := range map[string]string{
 		"transform: []":                          `unknown field "transform"; did you mean "transforms"?`,
 		"max-payload: 1":                         `did you mean "max_payload"?`,

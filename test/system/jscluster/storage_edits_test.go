@@ -340,7 +340,16 @@ func TestNoEditOfTheStorageBlockStrandsData(t *testing.T) {
 	}
 }
 
+// runEdits uses TOML for every other seed.
 func runEdits(t *testing.T, size int, seed uint64) {
+	r := startEdits(t, size, seed, seed%2 == 1)
+	for range 14 {
+		r.step()
+	}
+	r.finish()
+}
+
+func startEdits(t *testing.T, size int, seed uint64, toml bool) *editRun {
 	first := editedBlock{roles: [2]string{"default"}}
 	r := &editRun{
 		swapCluster: startSwapCluster(t, size, first.String()),
@@ -348,14 +357,12 @@ func runEdits(t *testing.T, size int, seed uint64) {
 	}
 	for _, s := range r.Servers {
 		r.history[s.Name] = []editedBlock{first}
+		s.Settings.TOML = toml
 	}
 	nc, err := vnet.Connect(r.Servers[0].URL(), r.Servers[0].Dialer(), nats.UserInfo("app", "app"),
 		nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
 	check(t, err)
 	t.Cleanup(nc.Close)
 	r.app = newClient(t, nc)
-	for range 14 {
-		r.step()
-	}
-	r.finish()
+	return r
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/snippet"
 )
 
 // Host is all that the backend can ask of the server.
@@ -137,7 +138,8 @@ func ServeDisabled(w http.ResponseWriter, r *http.Request) {
 		respond(w, http.StatusOK, sessionDocument{})
 		return
 	}
-	respondError(w, failure(http.StatusNotFound, "logins are off; turn them on with console { login: true }"))
+	respondError(w, failure(http.StatusNotFound, "logins are off; turn them on with %s in the console block",
+		snippet.TOML.Format(snippet.Set("login", true))))
 }
 
 // ServeUnavailable responds in place of a backend while the server starts or stops.
