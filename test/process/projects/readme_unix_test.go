@@ -41,6 +41,7 @@ var (
 type reader struct {
 	t           *testing.T
 	dir, source string
+	programs    string         // the folder that "go install" has put trellis into
 	server      *server.Server // of the current section, or nil
 	conn        *nats.Conn
 	seen        *nats.Subscription
@@ -51,7 +52,8 @@ type reader struct {
 func typeReadme(t *testing.T, selected func(section string) bool) {
 	installed.Need(t, "bash")
 	t.Parallel()
-	r := &reader{t: t, dir: shortdir.New(t)}
+	r := &reader{t: t, dir: shortdir.New(t), programs: t.TempDir()}
+	r.must(os.Symlink(server.Binary(t), filepath.Join(r.programs, "trellis")))
 	var err error
 	r.source, err = gotool.ModuleRoot()
 	r.must(err)
@@ -118,6 +120,7 @@ func (r *reader) enter(command string) {
 		}
 		r.server = server.Start(r.t, server.Options{
 			Dir: filepath.Join(r.dir, start[1]), Args: []string{"-c", start[2]}, Timeout: buildTime,
+			Env: []string{"PATH=" + r.programs + string(os.PathListSeparator) + os.Getenv("PATH")},
 		})
 	} else {
 		variables := []string{"SOURCE=" + r.source}
@@ -184,6 +187,14 @@ var readmeResults = map[string]func(r *reader){
 			nc.Close()
 			r.t.Error("a wrong password was accepted")
 		}
+	},
+	"trellis -c mix.toml": func(r *reader) {
+		r.watch("open-sesame", "orders.>")
+		_, err := r.streams().AddStream(&nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
+		r.must(err)
+		_, err = r.streams().Publish("orders.new", []byte(`{"card":"4111"}`))
+		r.must(err)
+		natsgo.Expect(r.t, r.seen, "orders.new", `{"card":"***"}`)
 	},
 	"trellis -c mask.conf": func(r *reader) { r.watch("", "orders.>") },
 	`"card":"4111"`: func(r *reader) {
