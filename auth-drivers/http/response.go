@@ -45,6 +45,8 @@ func (a *authenticator) readStatus(response *http.Response) (decision, error) {
 	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable && retryAfter != "":
 		err := statusError{status, "and asks for fewer requests"}
 		return decision{}, outage.Throttled(err, pauseOf(response.Header, a.host.Now()))
+	case status == http.StatusServiceUnavailable:
+		return decision{}, outage.Unreachable(statusError{status, "so it is not available"})
 	case status/100 == 3:
 		return decision{}, statusError{status, "and no redirect is followed"}
 	case a.requireResult:

@@ -2,6 +2,8 @@ package tlsmap
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/roster"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -48,10 +50,13 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	if attempt.User != "" && !attempt.Default {
 		a.host.Log().Warn("user is taken from the certificate, the user in CONNECT is ignored", "user", attempt.User)
 	}
-	user := a.users.find(namesOf(attempt.TLS.PeerCertificates[0]), attempt.Type)
+	names := namesOf(attempt.TLS.PeerCertificates[0])
+	user := a.users.find(names, attempt.Type)
 	if user == nil {
+		tried := slices.Concat(names.exact, names.subjectTexts)
 		return auth.Verdict{
-			Outcome: auth.Reject, Reason: auth.UnknownCredentials, Detail: "no user for the client certificate",
+			Outcome: auth.Reject, Reason: auth.UnknownCredentials,
+			Detail: fmt.Sprintf("no user for the client certificate; tried the names %q", tried),
 		}, nil
 	}
 	matches, err := user.Password.Authenticates(ctx, a.host, attempt, attempt.Password)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/configured"
@@ -28,6 +29,8 @@ type loginTracer struct {
 	accounts *account.Set
 	keeper   *accounts.Keeper
 	broker   *broker.Broker
+	// certificates is nil without a running server.
+	certificates *certs.Keeper
 }
 
 // loginEndpoint tries a login on the running server.
@@ -36,7 +39,8 @@ func (n *Node) loginEndpoint() system.Endpoint {
 		if !n.serving.Load() {
 			return observe.LoginTrace{}, ErrNotStarted
 		}
-		return *loginTracer{n.Options(), n.auth, n.accounts, n.jwtAccounts, n.broker}.trace(n.ctx, login), nil
+		t := loginTracer{n.Options(), n.auth, n.accounts, n.jwtAccounts, n.broker, n.certificates}
+		return *t.trace(n.ctx, login), nil
 	}))
 }
 
@@ -84,9 +88,20 @@ func (ms Modules) TraceLogin(
 
 // trace takes the steps of a login on the client port, up to the binding to an account.
 func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.LoginTrace {
+	trace := &observe.LoginTrace{Digest: t.options.Digest, TriesKeys: true, Warning: t.tlsWarning(login)}
+	state, err := t.tlsState(login.Certificates)
+	if err != nil {
+		trace.Refusal = "the TLS handshake would fail: " + err.Error()
+		return trace
+	}
 	attempt := &auth.Attempt{
 		Type: auth.Standard, Remote: netip.AddrPortFrom(login.Address, 0), Name: login.Client,
 		User: login.User, Password: login.Password, Token: login.Token,
+		NKey: login.NKey, JWT: login.JWT, TLS: state,
+	}
+	if t.chain.NeedsNonce() {
+		attempt.Nonce = login.Nonce
+		attempt.Signature = login.Signature
 	}
 	settings := t.broker.Sessions().Settings()
 	rules := session.Login{NoAuthUser: settings.NoAuthUser, NoAuthIsNKey: settings.NoAuthIsNKey}
@@ -97,7 +112,8 @@ func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.Lo
 	if err == nil && verdict.Outcome == auth.Accept {
 		err = t.keeper.Admit(ctx, verdict.Identity.Account)
 	}
-	trace := &observe.LoginTrace{Digest: t.options.Digest, Entries: entries, Outage: outage.Is(err)}
+	trace.Entries = entries
+	trace.Outage = outage.Is(err)
 	switch {
 	case err != nil:
 		trace.Refusal = err.Error()

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/internal/observe"
 )
 
@@ -16,21 +17,46 @@ const reloadTimeout = 50 * time.Second
 func (p pluginControl) serveReload(r observe.Request) (any, error) {
 	switch r.Scope {
 	case "":
-		return nil, p.reloadAndLog(r.Name)
+		warning, err := p.reloadAndLog(r.Name)
+		if warning == "" {
+			return nil, err
+		}
+		return observe.Response{Servers: []observe.Report{{Server: p.broker.Name(), Warning: warning}}}, nil
 	case observe.Server:
-		return observe.Report{Unreached: p.unreachedServers()}, p.reloadAndLog(r.Name)
+		unreached := p.unreachedServers()
+		warning, err := p.reloadAndLog(r.Name)
+		return observe.Report{Unreached: unreached, Warning: warning}, err
 	case observe.Cluster:
 		return p.reloadEverywhere(r.Name)
 	}
 	return nil, fmt.Errorf("unknown scope %q, want %s or %s", r.Scope, observe.Server, observe.Cluster)
 }
 
-func (p pluginControl) reloadAndLog(name string) error {
-	err := p.reloadPlugin(name)
-	if err != nil {
+func (p pluginControl) reloadAndLog(name string) (warning string, err error) {
+	if err := p.reloadPlugin(name); err != nil {
 		p.log.Errorf("Failed to reload plugin %s: %v", name, err)
+		return "", err
 	}
-	return err
+	warning = p.uncheckedLogins(name)
+	if warning != "" {
+		p.log.Warnf("Plugin %s: %s", name, warning)
+	}
+	return warning, nil
+}
+
+// uncheckedLogins says how many connections stay on the verdict of a plugin's earlier code, or returns "".
+func (p pluginControl) uncheckedLogins(name string) string {
+	selects := p.auth.NotRechecked(name)
+	if selects == nil {
+		return ""
+	}
+	count := p.broker.Sessions().CountLogins(selects)
+	if count == 0 {
+		return ""
+	}
+	return fmt.Sprintf("connections that stay without a check by the new code: %d. "+
+		"To check them, give the authenticator %s and reload the configuration",
+		count, syntaxOf(p.Options()).Format(snippet.Set("recheck", "5m")))
 }
 
 // reloadEverywhere returns a report for each server. One that has no error has reloaded the plugin.
@@ -38,7 +64,9 @@ func (p pluginControl) reloadEverywhere(name string) (*observe.Response, error) 
 	own := observe.Report{Server: p.broker.Name(), ID: p.broker.ID()}
 	var reloading sync.WaitGroup
 	reloading.Go(func() {
-		if err := p.reloadAndLog(name); err != nil {
+		warning, err := p.reloadAndLog(name)
+		own.Warning = warning
+		if err != nil {
 			own.Error = err.Error()
 		}
 	})

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -40,14 +41,16 @@ func transformsComponent(n *Node) module.Component {
 				return fmt.Errorf("cannot open the transforms: %w", err)
 			}
 			n.warnOfSelections(o)
+			n.warnOfSkips(o)
 			return nil
 		},
 		Prepare: func(ctx context.Context, old, next *config.Options) (config.Change, error) {
 			change, err := n.transforms.Prepare(ctx, old, next)
-			if change != nil {
-				n.warnOfSelections(next)
+			if change == nil {
+				return nil, err
 			}
-			return change, err
+			n.warnOfSelections(next)
+			return pipelineChange{change, n, next}, nil
 		},
 		Stop: func(ctx context.Context) {
 			if err := n.transforms.Close(ctx); err != nil {
@@ -56,7 +59,7 @@ func transformsComponent(n *Node) module.Component {
 		},
 		Monitor: func(s *monitor.Source) {
 			s.Transforms = func() []monitor.Transform { return allTransformStats(n.transforms) }
-			s.Explain = func(o monitor.TransformzOptions) []monitor.Transform { return explain(n.transforms, o) }
+			s.Explain = func(o monitor.TransformzOptions) []monitor.Transform { return n.explain(o) }
 		},
 		Endpoints: func() []system.Endpoint {
 			transformz := func(o monitor.TransformzOptions) (*monitor.Transformz, error) {
@@ -64,6 +67,25 @@ func transformsComponent(n *Node) module.Component {
 			}
 			return []system.Endpoint{system.About(wiring.Transformz.Serve(transformz))}
 		},
+	}
+}
+
+// pipelineChange warns of the new pipeline once that has the deployed transforms too.
+type pipelineChange struct {
+	config.Change
+	node    *Node
+	options *config.Options
+}
+
+// Commit implements config.Change.
+func (c pipelineChange) Commit() {
+	c.Change.Commit()
+	c.node.warnOfSkips(c.options)
+}
+
+func (n *Node) warnOfSkips(o *config.Options) {
+	for _, skip := range n.transforms.Skips(o, "") {
+		n.log.Warnf("%s", skip)
 	}
 }
 
@@ -87,16 +109,21 @@ func transformStats(u transforms.Usage) monitor.Transform {
 const explainTimeout = 2 * time.Second
 
 // explain returns the transforms that a message on the given subject would pass, in order.
-func explain(t *transforms.Transforms, o monitor.TransformzOptions) []monitor.Transform {
+func (n *Node) explain(o monitor.TransformzOptions) []monitor.Transform {
 	ctx, cancel := context.WithTimeout(context.Background(), explainTimeout)
 	defer cancel()
 	query := transforms.Question{Subject: o.Subject, Account: o.Account, Connection: auth.ConnectionType(o.Kind)}
+	if in, found := n.accounts.Lookup(cmp.Or(o.Account, config.DefaultAccount)); found {
+		query.Mappings = in.Mappings()
+	}
 	var all []monitor.Transform
-	for _, e := range t.Explain(ctx, query) {
+	for _, e := range n.transforms.Explain(ctx, query) {
 		stats := transformStats(e.Usage)
 		stats.On, stats.Subject = e.Hook.String(), e.Subject
 		stats.DependsOn, stats.Becomes = e.Dependence.String(), e.Becomes
-		if e.Dependence != transform.OnMessage {
+		if e.Skipped {
+			stats.Answer = "skipped"
+		} else if e.Dependence != transform.OnMessage {
 			stats.Answer = e.Answer.String()
 		}
 		all = append(all, stats)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -64,13 +65,14 @@ func protocolWarnings(o *config.Options) (lines []string) {
 		for _, f := range protocolFamilies {
 			if (f.enabled == nil || f.enabled(o)) && f.coveredBy(t) {
 				contents = append(contents, f.content)
-				patterns = append(patterns, fmt.Sprintf("%q", f.pattern))
+				patterns = append(patterns, f.pattern)
 			}
 		}
 		if len(patterns) > 0 {
 			lines = append(lines, fmt.Sprintf(
-				"%s: transform %q covers protocol subjects (%s); to skip them, add except: [%s]",
-				t.Written.PosOf("subjects"), t.Name, strings.Join(contents, ", "), strings.Join(patterns, ", ")))
+				"%s: transform %q covers protocol subjects (%s); to skip them, add %s",
+				t.Written.PosOf("subjects"), t.Name, strings.Join(contents, ", "),
+				syntaxOf(o).Format(snippet.Set("except", patterns))))
 		}
 	}
 	return lines

@@ -51,7 +51,8 @@ func TestWarningNamesTheProtocolSubjectsThatATransformCovers(t *testing.T) {
 		{"streaming {}\n", `on: publish, subjects: ">", except: ` + all, `["_STAN.>"]`},
 	} {
 		o := options(t, test.top+"transforms: [ { name: m, driver: mapping, "+test.transform+" } ]")
-		if _, got, _ := strings.Cut(strings.Join(protocolWarnings(o), "\n"), "add except: "); got != test.want {
+		_, got, _ := strings.Cut(strings.Join(protocolWarnings(o), "\n"), "add `except: ")
+		if strings.TrimSuffix(got, "`") != test.want {
 			t.Errorf("%s%s: suggests %q, want %q", test.top, test.transform, got, test.want)
 		}
 	}

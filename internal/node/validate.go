@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/plugins/host"
@@ -79,7 +80,12 @@ func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unch
 			errs = append(errs, err)
 		}
 	}
-	_, transformsErr := transforms.NewPlan(o, plugins)
+	pipeline, transformsErr := transforms.NewPlan(o, plugins)
+	if transformsErr == nil {
+		for _, skip := range pipeline.Skips(o, "") {
+			warnings = append(warnings, skip.String())
+		}
+	}
 	settings := ms.checkSettings(o)
 	errs = append(errs, transformsErr, transformcheck.Selection(o, resolves, o.Transforms...), settings.Err())
 	files := filetext.Of(o.Written)
@@ -99,4 +105,12 @@ func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unch
 		unchecked = append(unchecked, warning.String())
 	}
 	return files.Lines(unchecked), files.Err(all.Err())
+}
+
+// syntaxOf returns the syntax in which to suggest settings.
+func syntaxOf(o *config.Options) snippet.Syntax {
+	if o.Written == nil {
+		return snippet.NATS
+	}
+	return snippet.For(o.Written.Pos().File)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/core/natsclient"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -69,7 +70,8 @@ func validateWebSocket(o *config.Options) error {
 	c := o.WebSocket
 	switch t := c.TLS; {
 	case t == nil && !c.NoTLS:
-		return errors.New("websocket requires TLS configuration: add a tls block, or set no_tls: true")
+		return errors.New("websocket requires TLS configuration: add a tls block, or set " +
+			syntaxOf(o).Format(snippet.Set("no_tls", true)))
 	case t != nil && t.Store.Name == "" && len(t.Certificates) == 0:
 		return errors.New("the tls block of websocket needs cert_file and key_file")
 	case c.JWTCookie != "" && !configured.OperatorMode(o):

@@ -22,6 +22,14 @@ type Login struct {
 	Token    string     `json:"token,omitempty"`
 	Client   string     `json:"client,omitempty"`
 	Address  netip.Addr `json:"address"`
+
+	NKey string `json:"nkey,omitempty"`
+	JWT  string `json:"jwt,omitempty"`
+	// Signature is that of Nonce. The command chooses the nonce, so that no seed leaves it.
+	Nonce     []byte `json:"nonce,omitempty"`
+	Signature string `json:"signature,omitempty"`
+	// Certificates are in DER, the leaf first.
+	Certificates [][]byte `json:"certificates,omitempty"`
 }
 
 // LoginTrace is what each entry of the chain says about a login, and the result.
@@ -33,6 +41,10 @@ type LoginTrace struct {
 	Rights  *Rights `json:"rights,omitempty"`
 	Refusal string  `json:"refusal,omitempty"`
 	Outage  bool    `json:"outage,omitempty"`
+	// Warning says how a real connection would differ.
+	Warning string `json:"warning,omitempty"`
+	// TriesKeys is false for a server of 0.8 or earlier, which ignores nkeys, JWTs and certificates.
+	TriesKeys bool `json:"tries_keys,omitempty"`
 }
 
 // LoginEntry is the answer of one entry of the chain.

@@ -86,6 +86,8 @@ type Report struct {
 	Plugins []Plugin `json:"plugins,omitempty"`
 	// Unreached names, after a reload, the servers that may be running although this one has no route to them.
 	Unreached []string `json:"unreached,omitempty"`
+	// Warning says what a successful reload has left as it was.
+	Warning string `json:"warning,omitempty"`
 
 	// Found says whether the server knows the name.
 	Found   bool      `json:"found,omitempty"`

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/transfer"
 	"github.com/trellismq/trellis/plugins/module"
@@ -118,4 +119,13 @@ func ApplyInitial(ctx context.Context, owner config.Owner, o *config.Options) er
 		change.Commit()
 	}
 	return err
+}
+
+// PluginConditions returns what doctor lists of authenticators and transforms. The core provides it.
+type PluginConditions func() []PluginCondition
+
+// PluginCondition is one of those. It is only a note if its state is that of serving.
+type PluginCondition struct {
+	Name string
+	diagnosis.Condition
 }

@@ -291,6 +291,9 @@ func (d *deployments) warningsOf(key string) []string {
 			lines = append(lines, transformcheck.KindWarnings(o, installed.Config)...)
 		}
 	}
+	for _, skip := range d.Transforms().Skips(o, key) {
+		lines = append(lines, skip.String())
+	}
 	return lines
 }
 

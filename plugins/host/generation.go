@@ -14,8 +14,8 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// generation is one driver opened with one set of settings. It is immutable. Chains and calls in progress hold
-// references to it, and it is closed when the last one is released.
+// generation is one driver opened with one set of settings. Only its health changes. Chains and calls in progress
+// hold references to it, and it is closed when the last one is released.
 type generation struct {
 	planned
 	*tenure.Tenure
@@ -28,6 +28,7 @@ type generation struct {
 	stopTicks     func()
 	slots         chan struct{} // one element per call in progress; nil without max_calls
 	formerNames   formerNames
+	health        linkHealth
 }
 
 // openGeneration opens a driver. The caller owns one reference to the result.
@@ -86,6 +87,7 @@ func (g *generation) authenticate(
 		return auth.Verdict{}, err
 	}
 	g.stats.record(began, &res.verdict, res.err)
+	g.health.record(attempt, &res, g.environment.Now)
 	return res.verdict, res.err
 }
 

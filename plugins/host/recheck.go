@@ -35,3 +35,19 @@ func (a *Authentication) RunRechecks(
 func (g *generation) rechecksAtReload() bool {
 	return g.description.Capabilities&auth.Reevaluates != 0 || g.recheck > 0
 }
+
+// NotRechecked selects the identities that an earlier generation of a plugin has accepted, and that a reload does not
+// check again. It returns nil if there can be none. Internal use: only the server needs it.
+func (a *Authentication) NotRechecked(plugin string) func(*auth.Identity) bool {
+	c := a.current.Load()
+	if c == nil {
+		return nil
+	}
+	for _, g := range c.links {
+		isNamed := g.origin != "" && (plugin == g.name || plugin == authContract+"/"+g.name)
+		if isNamed && !g.rechecksAtReload() {
+			return func(id *auth.Identity) bool { return id.Driver == g.name && id.Generation != g.number }
+		}
+	}
+	return nil
+}

@@ -181,6 +181,10 @@ func (s *doctorService) addModules(ctx context.Context, r *doctor.Report) {
 	for _, f := range findings(ctx) {
 		r.Findings = append(r.Findings, s.finding(f.Name, diagnosis.Wait("", f.Summary, f.Advice)))
 	}
+	conditions := wiring.Get[wiring.PluginConditions](s.Contract())
+	for _, c := range conditions() {
+		r.Findings = append(r.Findings, s.finding(c.Name, c.Condition))
+	}
 }
 
 func (s *doctorService) addTransfers(r *doctor.Report) {

@@ -21,11 +21,15 @@ const (
 // so different credentials would become equal.
 func IsText(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, "\x00") }
 
-// Redact returns an error with the text that RedactText makes. Of its chain, only a request to pause is kept.
+// Redact returns an error with the text that RedactText makes. Of its chain, only the marks of package outage
+// are kept.
 func Redact(err error, attempt *auth.Attempt, others ...string) error {
 	redacted := errors.New(RedactText(err.Error(), attempt, others...))
 	if pause, throttled := outage.RetryAfter(err); throttled {
 		return outage.Throttled(redacted, pause)
+	}
+	if outage.IsUnreachable(err) {
+		return outage.Unreachable(redacted)
 	}
 	return redacted
 }

@@ -38,7 +38,10 @@ func reloadCommand() *cli.Command {
 			if cmd.Bool("all") {
 				return reloadEverywhere(ctx, cmd)
 			}
-			_, err := observe.Reload.Ask(ctx, running.Server(cmd), observe.Request{Name: cmd.Args().First()})
+			response, err := observe.Reload.Ask(ctx, running.Server(cmd), observe.Request{Name: cmd.Args().First()})
+			for _, s := range response.Servers {
+				fmt.Fprintln(cmd.Root().ErrWriter, "warning:", observe.Text(s.Warning))
+			}
 			return err
 		},
 	}
@@ -58,6 +61,9 @@ func reloadEverywhere(ctx context.Context, cmd *cli.Command) error {
 	fmt.Fprintln(table, "SERVER\tRESULT")
 	for _, s := range response.Servers {
 		result := "reloaded"
+		if s.Warning != "" {
+			result += "; " + observe.Text(s.Warning)
+		}
 		if s.Error != "" {
 			result = "failed: " + observe.Text(s.Error)
 			failed++

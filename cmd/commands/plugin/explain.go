@@ -163,6 +163,10 @@ func explain(out io.Writer, subject string, applicable []monitor.TransformInfo) 
 // answers describes a transform's result for the subject, as far as it is known.
 func answers(t *monitor.TransformInfo) string {
 	switch {
+	case t.Answer == "skipped":
+		return "skipped: renamed or discarded before"
+	case len(t.Becomes) > 0 && t.Answer == "":
+		return "by message; may become " + strings.Join(t.Becomes, " or ")
 	case len(t.Becomes) > 0:
 		return "becomes " + strings.Join(t.Becomes, " or ")
 	case t.Answer != "":
@@ -173,6 +177,8 @@ func answers(t *monitor.TransformInfo) string {
 
 func cost(t *monitor.TransformInfo) string {
 	switch {
+	case t.Answer == "skipped":
+		return "none"
 	case t.Answer != "":
 		return "none: cached per subject"
 	case t.MessageTime == 0:

@@ -43,6 +43,11 @@ func (m *Manager) AwaitRechecks(ctx context.Context) {
 	}
 }
 
+// CountLogins returns the number of clients and leaf nodes whose identity selects accepts.
+func (m *Manager) CountLogins(selects func(*auth.Identity) bool) int {
+	return len(holders(m.Conns(), m.Leafs(), selects))
+}
+
 // holders returns the clients and leaf nodes whose identity selects accepts.
 func holders(conns []*Conn, leafs []Leaf, selects func(*auth.Identity) bool) (selected []lease.Holder) {
 	for _, c := range conns {

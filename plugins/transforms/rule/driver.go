@@ -38,6 +38,11 @@ func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (t
 	return rules(rulesOption.Get(settings)), nil
 }
 
+// SetsSubject reports whether a rule of the settings changes the subject.
+func (Driver) SetsSubject(settings *option.Settings) bool {
+	return rules(rulesOption.Get(settings)).Sources() != nil
+}
+
 // rules is an open driver.
 type rules []rule
 

@@ -29,7 +29,9 @@ command opens the authenticators itself, and those that need key-value buckets o
 
 With --user and neither a password nor a token, the password is asked for, or read from standard input.
 
-   trellis auth test -c server.conf --user ann`
+   trellis auth test -c server.conf --user ann
+   trellis auth test -c server.conf --creds ann.creds
+   trellis auth test -c server.conf --tlscert ann.pem --tlskey ann-key.pem`
 
 // Command returns the command auth.
 func Command(drivers daemon.Drivers) *cli.Command {
@@ -42,6 +44,10 @@ func Command(drivers daemon.Drivers) *cli.Command {
 			&cli.StringFlag{Name: "user", Usage: "`NAME` of the user"},
 			&cli.StringFlag{Name: "password", Aliases: []string{"pass"}, Usage: "`PASSWORD` of the user"},
 			&cli.StringFlag{Name: "token", Usage: "`TOKEN` to send"},
+			&cli.StringFlag{Name: "creds", TakesFile: true, Usage: "`FILE` of credentials: a JWT and its seed"},
+			&cli.StringFlag{Name: "nkey", TakesFile: true, Usage: "`FILE` with the seed of a user"},
+			&cli.StringFlag{Name: "tlscert", TakesFile: true, Usage: "PEM `FILE` of the client's certificate"},
+			&cli.StringFlag{Name: "tlskey", TakesFile: true, Usage: "PEM `FILE` of its private key"},
 			&cli.StringFlag{Name: "name", Usage: "`NAME` that the client gives itself"},
 			&cli.StringFlag{Name: "address", Value: "127.0.0.1", Usage: "`IP` address of the client"},
 			&cli.BoolFlag{Name: "offline", Usage: "use the file even if its server runs"},
@@ -79,7 +85,13 @@ func run(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) error {
 	if err != nil {
 		return err
 	}
-	if len(trace.Entries) == 0 {
+	if !trace.TriesKeys && (login.Signature != "" || login.Certificates != nil) {
+		return errors.New("the server has an older version, which cannot try keys or certificates; use --offline")
+	}
+	if trace.Warning != "" {
+		fmt.Fprintln(cmd.Root().ErrWriter, "warning:", observe.Text(trace.Warning))
+	}
+	if len(trace.Entries) == 0 && trace.Rights != nil {
 		fmt.Fprintln(cmd.Root().ErrWriter, "warning: the configuration has no authentication")
 	}
 	switch err := trace.Print(cmd.Root().Writer); {
@@ -100,6 +112,12 @@ func loginOf(ctx context.Context, cmd *cli.Command) (login observe.Login, err er
 	login.Address, err = netip.ParseAddr(cmd.String("address"))
 	if err != nil {
 		return login, usage.Errorf("--address must be an IP address, not %q", cmd.String("address"))
+	}
+	if err := addSignature(cmd, &login); err != nil {
+		return login, err
+	}
+	if err := addCertificate(cmd, &login); err != nil {
+		return login, err
 	}
 	if login.User == "" || cmd.IsSet("password") || login.Token != "" {
 		return login, nil

@@ -127,6 +127,10 @@ func (r *Runtime) Open(ctx context.Context, c *rollout.Candidate) (rollout.Insta
 		return nil, withoutPositions(err)
 	}
 	opened := &instance{Deployed: deployed, runtime: r, name: t.Name, lease: lease}
+	if err := deployed.CheckOutputs(); err != nil && !c.Committed {
+		opened.Close()
+		return nil, forbidden("%v", err)
+	}
 	for _, plugin := range r.Plugins.InUse() {
 		if plugin.Location == c.Version.Digest {
 			opened.version = plugin.Version()

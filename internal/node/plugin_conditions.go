@@ -1,0 +1,28 @@
+package node
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/wiring"
+)
+
+// conditions implements [wiring.PluginConditions].
+func (p pluginControl) conditions() (all []wiring.PluginCondition) {
+	for _, o := range p.auth.Outages() {
+		summary := fmt.Sprintf("has failed on every login since %s: %.300s",
+			o.Since.UTC().Format(time.RFC3339), o.Cause)
+		c := diagnosis.Wait("its backend", summary,
+			"Check its service and settings. This ends when it answers a login, such as one of `trellis auth test`.")
+		if !o.Confirmed {
+			c.State = diagnosis.Serving
+		}
+		all = append(all, wiring.PluginCondition{Name: "auth:" + o.Name, Condition: c})
+	}
+	for _, skip := range p.transforms.Skips(p.Options(), "") {
+		note := diagnosis.Condition{State: diagnosis.Serving, Summary: skip.Summary, Advice: skip.Advice}
+		all = append(all, wiring.PluginCondition{Name: "transform:" + skip.Skipped, Condition: note})
+	}
+	return all
+}

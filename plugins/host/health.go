@@ -1,0 +1,133 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"hash/maphash"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// Outage describes an authenticator that has only failed since its last verdict. Internal use: only the server needs
+// it.
+type Outage struct {
+	Name  string
+	Since time.Time
+	Cause string
+	// Confirmed is false if the failures are old, or if one client can have caused them under several names.
+	Confirmed bool
+}
+
+// Outages returns those of the current chain. Internal use: only the server needs it.
+func (a *Authentication) Outages() (all []Outage) {
+	c := a.current.Load()
+	if c == nil {
+		return nil
+	}
+	for _, g := range c.links {
+		if o, failing := g.health.outage(a.environment.Now()); failing {
+			o.Name = g.name
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+const (
+	// several is the number of users, or of addresses, from which failures are taken to have a common cause.
+	several = 3
+	// outageMemory is how long after the last failure an outage is taken to go on.
+	outageMemory = 10 * time.Minute
+)
+
+// linkHealth tells an outage of a link from the failures that a client's input causes. It never calls the driver,
+// because a backend may count that as a login. It is safe for concurrent use.
+type linkHealth struct {
+	mu          sync.Mutex
+	accepted    [1024]uint64 // fingerprints of recently accepted attempts, by their remainder
+	hasAnswered bool
+	failures    failureSeries
+}
+
+// failureSeries describes the failures since the last verdict.
+type failureSeries struct {
+	first, last time.Time
+	cause       error
+	// blameless is set if the input of an attempt cannot be the cause.
+	blameless bool
+	users     []uint64 // fingerprints; at most several
+	addresses []netip.Addr
+}
+
+var fingerprintSeed = maphash.MakeSeed()
+
+func fingerprint(a *auth.Attempt) uint64 {
+	var certificate string
+	if a.TLS != nil && len(a.TLS.PeerCertificates) > 0 {
+		certificate = string(a.TLS.PeerCertificates[0].Signature)
+	}
+	return maphash.Comparable(fingerprintSeed,
+		[...]string{a.User, a.Password, a.Token, a.NKey, a.JWT, a.Name, certificate})
+}
+
+// record notes the result of an attempt. "Not mine" proves nothing, since a driver may say so without its backend.
+func (h *linkHealth) record(attempt *auth.Attempt, res *result, now func() time.Time) {
+	notCalled := res.cached || errors.Is(res.err, wait.ErrQueueTimeout) || errors.Is(res.err, context.Canceled)
+	undecided := res.err == nil && res.verdict.Outcome == auth.NotMine
+	if notCalled || undecided || outage.IsInvalidVerdict(res.err) {
+		return
+	}
+	input := fingerprint(attempt)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	slot := &h.accepted[input%uint64(len(h.accepted))]
+	if res.err != nil {
+		h.failures.add(attempt, res.err, now())
+		h.failures.blameless = h.failures.blameless || *slot == input || outage.IsUnreachable(res.err)
+		return
+	}
+	h.failures = failureSeries{}
+	h.hasAnswered = true
+	if res.verdict.Outcome == auth.Accept {
+		*slot = input
+	}
+}
+
+func (f *failureSeries) add(attempt *auth.Attempt, err error, now time.Time) {
+	if f.cause == nil {
+		f.first = now
+	}
+	f.last = now
+	f.cause = err
+	user := attempt
+	if attempt.User != "" {
+		user = &auth.Attempt{User: attempt.User}
+	}
+	f.users = addUpToSeveral(f.users, fingerprint(user))
+	f.addresses = addUpToSeveral(f.addresses, attempt.Remote.Addr())
+}
+
+func addUpToSeveral[T comparable](set []T, item T) []T {
+	if len(set) == several || slices.Contains(set, item) {
+		return set
+	}
+	return append(set, item)
+}
+
+func (h *linkHealth) outage(now time.Time) (_ Outage, failing bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f := &h.failures
+	if !f.blameless && len(f.users) < several {
+		return Outage{}, false
+	}
+	isGeneral := f.blameless || len(f.addresses) == several || !h.hasAnswered
+	isRecent := now.Sub(f.last) < outageMemory
+	return Outage{Since: f.first, Cause: f.cause.Error(), Confirmed: isGeneral && isRecent}, true
+}

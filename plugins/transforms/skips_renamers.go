@@ -1,0 +1,125 @@
+package transforms
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// renamer is a transform that may change subjects, or the mappings of an account in the form of one.
+type renamer struct {
+	*planned
+	index    int                // in the plan; -1 for an account
+	mappings []*mapping.Setting // nil if only emit says what it produces
+}
+
+func (r *renamer) isAccount() bool { return r.index < 0 }
+
+// renamers returns the accounts, the operator's transforms and then those of tenants. A list that is cut short thus
+// has the operator's skips.
+func (p *Plan) renamers(o *config.Options) (all []*renamer) {
+	addAccount := func(name string, mappings []*mapping.Setting) {
+		t := &config.Transform{On: []string{"publish"}, Subjects: []string{">"}, Accounts: []string{name}}
+		if len(mappings) > 0 {
+			all = append(all, &renamer{planned: &planned{Transform: t}, index: -1, mappings: mappings})
+		}
+	}
+	addAccount(config.DefaultAccount, o.Mappings)
+	for _, a := range o.Accounts {
+		addAccount(a.Name, a.Mappings)
+	}
+	for i := range p.stages {
+		if s := &p.stages[i]; s.mayRename() {
+			all = append(all, &renamer{planned: s, index: i, mappings: s.ownMappings()})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *renamer) int { return b.rank() - a.rank() })
+	return all
+}
+
+// settingsInspector is a compiled-in driver that changes subjects only with some settings.
+type settingsInspector interface {
+	SetsSubject(*option.Settings) bool
+}
+
+// mayRename reports whether the transform may change a subject. It needs no open driver.
+func (p *planned) mayRename() bool {
+	script, isScript := asScript(p.driver)
+	inspector, isInspector := p.driver.(settingsInspector)
+	switch {
+	case p.description.Writes == 0: // such as a plugin whose manifest is not known yet
+		return len(p.Emit) > 0
+	case isScript:
+		return len(p.Emit) > 0 || script.SetsSubject()
+	case isInspector:
+		return inspector.SetsSubject(p.settings)
+	}
+	return p.description.Writes&transform.Subject != 0
+}
+
+// ownMappings returns the settings of the driver mapping, and nil for any other.
+func (p *planned) ownMappings() []*mapping.Setting {
+	if _, isMapping := p.driver.(mapping.Driver); !isMapping {
+		return nil
+	}
+	return mapping.Option().Get(p.settings)
+}
+
+// emits returns the patterns of the subjects that the transform is allowed to produce.
+func (p *planned) emits() []string {
+	if len(p.Emit) == 0 {
+		return p.Subjects
+	}
+	return p.Emit
+}
+
+// outputs returns patterns that cover what the subjects of a pattern may become.
+func (r *renamer) outputs(input string) []string {
+	if r.mappings == nil {
+		return r.emits()
+	}
+	var mapped []string
+	for _, m := range r.mappings {
+		both, overlap := subject.Intersection(input, m.Source)
+		if !overlap {
+			continue
+		}
+		for _, d := range m.Destinations {
+			mapped = append(mapped, mapPattern(both, m.Source, d.Subject))
+		}
+	}
+	return intersections(mapped, r.emits())
+}
+
+// mapPattern applies a valid mapping to a pattern within its source. A computed token becomes a wildcard.
+func mapPattern(pattern, source, destination string) string {
+	tokens, sourceTokens := strings.Split(pattern, "."), strings.Split(source, ".")
+	var matched, mapped []string
+	for i, token := range sourceTokens {
+		if token == "*" {
+			matched = append(matched, tokens[i])
+		}
+	}
+	for token := range strings.SplitSeq(destination, ".") {
+		n, isWildcard := mapping.WildcardIn(token)
+		isCall, lower := strings.Contains(token, "{{"), strings.ToLower(token)
+		switch {
+		case token == ">":
+			mapped = append(mapped, tokens[len(sourceTokens)-1:]...)
+		case isWildcard && 1 <= n && n <= len(matched):
+			mapped = append(mapped, matched[n-1])
+		case isCall && (strings.Contains(lower, "split") || strings.Contains(lower, "slice")):
+			return strings.Join(append(mapped, ">"), ".")
+		case isCall:
+			mapped = append(mapped, "*")
+		default:
+			mapped = append(mapped, token)
+		}
+	}
+	return strings.Join(mapped, ".")
+}
