@@ -145,5 +145,9 @@ func (p *Plan) syntax() snippet.Syntax { return snippet.For(p.configFile) }
 
 // inStorage gives entries of the storage block, and says where they belong.
 func (p *Plan) inStorage(entries ...snippet.Setting) string {
-	return p.syntax().Format(entries...) + " in " + p.syntax().Place("storage")
+	text := p.syntax().Format(entries...) + " in " + p.syntax().Place("storage")
+	if strings.Contains(text, " ...") {
+		text += `, with the value that you had written for each "..."`
+	}
+	return text
 }
