@@ -116,7 +116,8 @@ func (s *Server) ConfigText() string {
 }
 
 func (s *Server) load() (*config.Options, error) {
-	name, text, parse := s.Name, []byte(s.ConfigText()), conf.Parse
+	name, text := s.Name, []byte(s.ConfigText())
+	parse := conf.Parse
 	if s.Settings.TOML {
 		document, err := conf.ParseDocument(name, text)
 		if err != nil {
