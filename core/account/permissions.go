@@ -14,6 +14,8 @@ type Permissions struct {
 	publish   sides
 	subscribe sides
 	responses *auth.Responses
+
+	publishLists auth.Subjects
 }
 
 // sides holds the allow and deny lists of one direction. A nil allow list allows everything, and an empty one nothing.
@@ -42,12 +44,14 @@ func Compile(p *auth.Permissions) (*Permissions, error) {
 		publish:   compileSides(p.Publish, func(entry string) []string { return []string{entry} }),
 		subscribe: compileSides(p.Subscribe, strings.Fields),
 	}
+	c.publishLists = p.Publish
 	if p.Responses != nil {
 		r := withDefaults(*p.Responses)
 		c.responses = &r
 		if c.publish.allow == nil {
 			// With allow_responses, a missing allow list allows nothing instead of everything.
 			c.publish.allow = new(rules)
+			c.publishLists.Allow = []string{}
 		}
 	}
 	return c, nil
@@ -114,6 +118,14 @@ func (p *Permissions) CanPublishAll(pattern string) bool {
 	}
 	denied := p.publish.deny != nil && !p.publish.deny.Intersecting(pattern, func(rule) bool { return false })
 	return !denied && p.publish.allows(pattern, "")
+}
+
+// PublishLists returns the lists by which publishes are judged. The caller must not modify them.
+func (p *Permissions) PublishLists() auth.Subjects {
+	if p == nil {
+		return auth.Subjects{}
+	}
+	return p.publishLists
 }
 
 // PublishDenied reports whether the deny list matches a literal subject, regardless of the allow list.

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/metakey"
+	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -49,7 +50,7 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	if err := s.resolveConsumerMetadata(&body.Config); err != nil {
 		return err
 	}
-	created, err := s.consumers.Create(r, &body, r.clientInfo)
+	created, err := s.consumers.Create(r, &body, r.clientInfo, rights.Read(r.header))
 	r.afterResponse = created.Activate
 	if err != nil {
 		return wire.ClientError(err, api.ErrConsumerCreate)

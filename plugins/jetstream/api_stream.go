@@ -119,7 +119,7 @@ func (r *request) updateStream(response *api.StreamResponse) error {
 	if err := a.checkMetadata(c, s.Config().Metadata); err != nil {
 		return err
 	}
-	if err := cmp.Or(c.Succeed(s.Config()), a.checkReservation(c, false), s.checkConsumerLimits(c)); err != nil {
+	if err := cmp.Or(c.Succeed(s.Config()), a.checkReservation(c, false), s.checkConsumers(c)); err != nil {
 		return err
 	}
 	if a.overlaps(c) {
@@ -132,6 +132,11 @@ func (r *request) updateStream(response *api.StreamResponse) error {
 	response.StreamInfo = s.detailedInfo()
 	response.Domain = r.js.Domain
 	return nil
+}
+
+// checkConsumers rejects a configuration that does not suit the existing consumers.
+func (s *stream) checkConsumers(next *api.StreamConfig) error {
+	return cmp.Or(s.checkConsumerLimits(next), s.consumers.CheckSubjects(next))
 }
 
 // checkConsumerLimits rejects new consumer limits that existing consumers exceed.

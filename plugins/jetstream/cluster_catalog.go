@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -177,7 +178,7 @@ func (r *request) checkUpdate(*api.Response) error {
 			return err
 		}
 	}
-	return s.checkConsumerLimits(&next)
+	return s.checkConsumers(&next)
 }
 
 // reassignStream handles STREAM.UPDATE.
@@ -297,7 +298,7 @@ func (c *cluster) refuseWhileAwaitingStores(ctx context.Context, a *meta.Assignm
 func (c *cluster) askForConsent(ctx context.Context, a *meta.Assignment, old, next *api.StreamConfig) (string, error) {
 	changesStore := next.Metadata[metakey.Store] != old.Metadata[metakey.Store]
 	needsCheck := next.ConsumerLimits != old.ConsumerLimits || changesStore
-	if !needsCheck && next.Replicas >= old.Replicas {
+	if !needsCheck && next.Replicas >= old.Replicas && slices.Equal(next.Subjects, old.Subjects) {
 		return "", nil
 	}
 	_, err := c.askLeader(ctx, a, "CHECK", next, new(api.Response))

@@ -77,8 +77,8 @@ func (a *account) resolveConfig(c *api.StreamConfig, isNew, pedantic bool) (err 
 	if c.Replicas > 1 && a.js.cluster == nil {
 		return api.ErrStreamReplicasNotSupported
 	}
-	// The engine checks this too, but in a cluster only after the assignment, which its servers could never apply.
-	if a.js.cluster != nil && c.FirstSeq > maxFirstSequence {
+	// The engine checks this only at a creation, and in a cluster after the assignment, which could never be applied.
+	if (a.js.cluster != nil || !isNew) && c.FirstSeq > maxFirstSequence {
 		return api.ErrStreamInvalidConfig.With(
 			fmt.Errorf("%w: sequence %d, the maximum is %d", engine.ErrOutOfRange, c.FirstSeq, maxFirstSequence))
 	}

@@ -126,7 +126,7 @@ func (s *Source) mayTrustOrigins(block []byte) bool {
 }
 
 // deniedDelegation returns a subject that m asks the server to use, and that the client may not use itself, or nil.
-// The subjects in a request to another account are not the client's.
+// The subjects in a request to another account are not the client's: see importer.withRights.
 func (s *Source) deniedDelegation(e *matchEntry, m *Message) []byte {
 	switch {
 	case len(e.services) > 0:
@@ -142,7 +142,8 @@ func (s *Source) deniedDelegation(e *matchEntry, m *Message) []byte {
 	return nil
 }
 
-func (s *Source) deniedByConsumer(body []byte) []byte {
+// consumerDestinations returns the subjects that a request for a consumer names. forwards is a pattern.
+func consumerDestinations(body []byte) (deliveries, deadLetters []byte, forwards string) {
 	var request struct {
 		Config struct {
 			DeliverSubject string `json:"deliver_subject"`
@@ -150,9 +151,12 @@ func (s *Source) deniedByConsumer(body []byte) []byte {
 		}
 	}
 	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&request) // JetStream reports a malformed request
-	deliveries := []byte(request.Config.DeliverSubject)
-	deadLetters := []byte(request.Config.Metadata[metakey.DeadLetter])
-	forwards := forward.Pattern(request.Config.Metadata[metakey.Forward])
+	c := &request.Config
+	return []byte(c.DeliverSubject), []byte(c.Metadata[metakey.DeadLetter]), forward.Pattern(c.Metadata[metakey.Forward])
+}
+
+func (s *Source) deniedByConsumer(body []byte) []byte {
+	deliveries, deadLetters, forwards := consumerDestinations(body)
 	switch {
 	case s.deniesDestination(verdict.ConsumerDelivery, deliveries, 0):
 		return deliveries

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -50,6 +51,8 @@ type LeafGate interface {
 	MayReceive(subject []byte) bool
 	// MayReceiveAll is MayReceive for every subject of a pattern.
 	MayReceiveAll(pattern string) bool
+	// UserRights returns the subjects on which the user of the other side may publish.
+	UserRights() rights.Set
 	// MayPresent reports whether the other side may name a subject as the stored subject of a consumer's delivery.
 	MayPresent(subject []byte) bool
 	// TracksReplies reports whether Sending must see the reply subject of every request, to permit its response.

@@ -332,7 +332,8 @@ func needsAuthorization(e *matchEntry, m *Message) bool {
 		len(reply) > 0 && (reply[0] == '_' && len(reply) > 1 && reply[1] != 'I' || reply[0] == '$')
 }
 
-// authorize decides a publish for which needsAuthorization is true, and reports a violation to the sender.
+// authorize decides a publish for which needsAuthorization is true, and reports a violation to the sender. It adds
+// the sender's rights to a request for a consumer.
 func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 	s := &p.source
 	switch delegated := s.deniedDelegation(e, m); {
@@ -344,6 +345,9 @@ func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 		p.logDelegation(m.Subject, delegated)
 	case delegated != nil:
 		s.trace.Refuse(s.sender.DeniedSubject(delegated))
+	case e.delegation == createsConsumer:
+		addUserRights(s, m)
+		return true
 	default:
 		return true
 	}

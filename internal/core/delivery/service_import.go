@@ -23,6 +23,7 @@ const (
 // serviceRoute is a service import that matches an entry's subject.
 type serviceRoute struct {
 	service serviceImport
+	from    *Account    // the importer
 	entry   *matchEntry // in the exporting account
 	hook    *egressHook // the last before the service, or nil
 	renamed *matchEntry // for the latest other subject that a transform produced
@@ -66,7 +67,8 @@ func (e *matchEntry) findServices(s *Source, a *Account) {
 			continue
 		}
 		scope.exports = append(scope.exports, service.Export)
-		route := serviceRoute{service: service, entry: newScopedEntry(s, scope, service.AppendRemote(nil, e.subject))}
+		remote := newScopedEntry(s, scope, service.AppendRemote(nil, e.subject))
+		route := serviceRoute{service: service, from: a, entry: remote}
 		if s.egress.active() {
 			e.addServiceHooks(s, &route, a)
 		}
@@ -179,6 +181,9 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	block := m.Header()
 	if s.egress.active() {
 		block = s.importedBlock(r.service.exporter, m, e.subject)
+	}
+	if e.delegation == createsConsumer {
+		block = im.withRights(r, e, m, block)
 	}
 	block = info.addTo(block, &s.arena)
 	request := im.borrow()

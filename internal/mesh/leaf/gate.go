@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/accounthash"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -242,6 +243,9 @@ func (g *gate) MayReceive(wire []byte) bool {
 func (g *gate) MayReceiveAll(pattern string) bool {
 	return g.inbound.allowsAll(pattern) && g.userSends.allowsAll(pattern)
 }
+
+// UserRights implements [delivery.LeafGate].
+func (g *gate) UserRights() rights.Set { return rights.Of(g.userSends.lists) }
 
 // MayPresent implements [delivery.LeafGate]. The deny lists do not apply: they keep buckets and subjects from being
 // published across the connection, so that they can be watched or mirrored instead.

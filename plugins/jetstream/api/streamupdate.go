@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 )
 
 // Succeed checks that the completed configuration may replace old, and applies the settings that sealing implies.
@@ -30,6 +31,11 @@ func (c *StreamConfig) Succeed(old *StreamConfig) error {
 		return invalid("message schedules can not be disabled")
 	case old.PersistMode != c.PersistMode:
 		return invalid("stream configuration update can not change persist mode")
+	case c.MirrorDirect && old.Mirror == nil && !old.MirrorDirect: // a former mirror may keep it
+		return invalid("stream has no mirror but does have mirror direct")
+	}
+	if err := c.checkAddedSources(old); err != nil {
+		return err
 	}
 	if c.Sealed {
 		c.MaxAge, c.Discard = 0, DiscardNew
@@ -38,6 +44,17 @@ func (c *StreamConfig) Succeed(old *StreamConfig) error {
 		c.AllowRollup = false
 	}
 	return nil
+}
+
+// checkAddedSources is CheckFilters for the filters that old lacks. A stored one may be invalid.
+func (c *StreamConfig) checkAddedSources(old *StreamConfig) error {
+	stored := make(map[string]bool)
+	for _, s := range old.Sources {
+		stored[s.FilterSubject] = true
+	}
+	isStored := func(s *StreamSource) bool { return stored[s.FilterSubject] }
+	added := StreamConfig{Sources: slices.DeleteFunc(slices.Clone(c.Sources), isStored)}
+	return added.CheckFilters()
 }
 
 // sameSource reports whether two sources, either of which may be nil, are the same.

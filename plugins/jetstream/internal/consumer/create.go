@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/panics"
+	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
@@ -29,14 +30,16 @@ type Created struct {
 
 type createRequest struct {
 	*api.ConsumerCreateRequest
-	client func() *api.ClientInfo
+	client  func() *api.ClientInfo
+	granted rights.Set
 }
 
-// Create creates a consumer, or updates the one of the same name. client describes who asks.
+// Create creates a consumer, or updates the one of the same name. client describes who asks, and granted has the
+// subjects on which it may publish.
 func (s *Set) Create(
-	ctx context.Context, request *api.ConsumerCreateRequest, client func() *api.ClientInfo,
+	ctx context.Context, request *api.ConsumerCreateRequest, client func() *api.ClientInfo, granted rights.Set,
 ) (Created, error) {
-	r := &createRequest{request, client}
+	r := &createRequest{request, client, granted}
 	if r.Config.Direct && r.Config.Sourcing && r.Config.Name != "" {
 		return s.createForSource(ctx, r)
 	}
@@ -117,6 +120,9 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 	}
 	var result Created
 	err = s.change(ctx, name, func() (committed bool, err error) {
+		if err := s.checkRights(name, &config, r.granted); err != nil {
+			return false, err
+		}
 		switch existing, err := s.Get(name); {
 		case s.resigned:
 			return false, api.ErrClusterNotAvailable

@@ -42,7 +42,8 @@ func (c *Consumer) update(
 // and the claimed ones.
 func (c *Consumer) checkUpdate(config *api.ConsumerConfig, claimed configSet) error {
 	s, old := c.set, c.Config()
-	if s.stream.Config().Retention == api.WorkQueueRetention && len(config.Filters()) > 0 {
+	competes := s.stream.Config().Retention == api.WorkQueueRetention && !isOfSource(config)
+	if competes && !sameFilters(old, config) { // stored consumers may overlap
 		if err := config.CheckUnique(s.competitors(config, c, claimed)); err != nil {
 			return err
 		}
