@@ -3,6 +3,7 @@ package callout
 import (
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/auth-drivers/internal/grants"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -31,7 +32,9 @@ var (
 			Doc("Accounts that the service may bind users to.")
 	patternsOption = option.Texts("account_patterns").
 			Doc("Patterns of further accounts that the service may bind users to.")
+	algorithmsOption = grants.AlgorithmsOption()
 
 	table = option.NewTable(
-		issuerOption, accountOption, usersOption, xkeyOption, allowedOption, accountsOption, patternsOption)
+		issuerOption, accountOption, usersOption, xkeyOption, allowedOption, accountsOption, patternsOption,
+		algorithmsOption)
 )

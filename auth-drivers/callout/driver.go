@@ -47,6 +47,8 @@ func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (a
 		Key:     a.issuer,
 		XKey:    xkeyOption.Get(settings),
 		Trusts:  a.trusts,
+
+		Algorithms: algorithmsOption.Get(settings),
 	}
 	if !slices.Contains(a.accounts, a.service.Account) {
 		h.Log().Error(fmt.Sprintf("Authorization callout account %q not valid", a.service.Account))

@@ -139,7 +139,7 @@ func (t *trust) activation(i *jwt.Import, now time.Time) *auth.Activation {
 	}
 	claims, err := jwt.DecodeActivationClaims(i.Token)
 	switch {
-	case err != nil, claims.NotBefore > now.Unix():
+	case err != nil, claims.NotBefore > now.Unix(), t.algorithms.Check(i.Token) != nil:
 		return nil
 	case claims.IssuerAccount == "":
 	case claims.IssuerAccount != i.Account:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/auth-drivers/internal/grants"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -37,9 +38,10 @@ var (
 			Check(eachKey("public account key", nkeys.IsValidPublicAccountKey))
 	sentinelOption = option.Text("default_sentinel").
 			Doc("User JWT for clients that send none.")
+	algorithmsOption = grants.AlgorithmsOption()
 
 	table = option.NewTable(operatorOption, trustedOption, systemOption, resolverOption, preloadOption, pinnedOption,
-		sentinelOption)
+		sentinelOption, algorithmsOption)
 )
 
 var (

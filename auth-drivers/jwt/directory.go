@@ -2,6 +2,7 @@ package jwt
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -23,24 +24,30 @@ import (
 )
 
 const (
-	suffix        = ".jwt"
-	deletedSuffix = ".deleted"
+	suffix = ".jwt"
 	// cacheLimit is the default number of JWTs in a cache.
 	cacheLimit = 1000
 )
 
-// directory stores account JWTs as files ACCOUNT.jwt in a directory that only this server uses. It ignores other files.
+// directory stores account JWTs as files ACCOUNT.jwt in a directory that only this server uses. Besides those,
+// it reads only its tombstones.
 type directory struct {
 	path   string
 	host   host.Host
+	trust  *trust
 	cache  bool  // stores only accounts in use, and evicts unused ones
 	limit  int64 // maximum number of files; 0 for no limit
 	ttl    time.Duration
 	delete bool
 	hard   bool
 
-	mu    sync.Mutex
-	index map[string]entry // by account
+	mu        sync.Mutex
+	index     map[string]entry     // by account
+	deleted   map[string]*deletion // the latest of each account
+	expired   map[string]int64     // when the expired JWT of an account was issued
+	preloaded map[string]int64     // when the preloaded JWT of an account was issued; only in a cache
+
+	lastWritten *deletion // one request may name many accounts
 }
 
 // entry is the index entry of a file. It is kept small, because there is one per account.
@@ -49,13 +56,18 @@ type entry struct {
 	id              [sha256.Size / 2]byte // truncated hash of the JWT's ID
 	issued, expires int64                 // Unix seconds; expires is 0 for never
 	used            int64                 // Unix nanoseconds
+	revoked         int32                 // number of revocations
+	trusted         bool                  // its signer is
 }
 
 // expired reports whether the JWT has expired.
 func (e *entry) expired(now time.Time) bool { return e.expires != 0 && e.expires <= now.Unix() }
 
-// olderThan reports whether other replaces e when servers synchronize.
-func (e *entry) olderThan(other *entry) bool { return e.id != other.id && e.issued <= other.issued }
+// olderThan reports whether other replaces e when servers synchronize. Within one second, revocations decide.
+func (e *entry) olderThan(other *entry) bool {
+	order := cmp.Or(cmp.Compare(e.issued, other.issued), cmp.Compare(e.revoked, other.revoked))
+	return order < 0 || order == 0 && e.id != other.id
+}
 
 // idle returns the time since the JWT was last used.
 func (e *entry) idle(now time.Time) time.Duration { return time.Duration(now.UnixNano() - e.used) }
@@ -66,10 +78,12 @@ var (
 )
 
 // openDirectory indexes the directory, and creates it if necessary.
-func openDirectory(r *option.Settings, h host.Host) (*directory, error) {
+func openDirectory(r *option.Settings, h host.Host, t *trust) (*directory, error) {
 	d := &directory{
 		path: dirOption.Get(r), host: h, cache: typeOption.Get(r) == cacheResolver, limit: limitOption.Get(r),
 		ttl: ttlOption.Get(r), delete: deleteOption.Get(r), hard: hardOption.Get(r), index: make(map[string]entry),
+		trust: t, deleted: make(map[string]*deletion), expired: make(map[string]int64),
+		preloaded: make(map[string]int64),
 	}
 	if d.cache && d.limit == 0 {
 		d.limit = cacheLimit
@@ -86,7 +100,31 @@ func openDirectory(r *option.Settings, h host.Host) (*directory, error) {
 			d.indexFile(key)
 		}
 	}
+	for _, file := range files {
+		err := d.indexTombstone(file.Name())
+		switch {
+		case err == nil:
+		case filepath.Ext(file.Name()) == deletionSuffix:
+			return nil, fmt.Errorf("%s of the account resolver: %w: restore the file, or remove it and delete its "+
+				"accounts again", file.Name(), err)
+		default:
+			h.Log().Warn(fmt.Sprintf("ignored %s of the account resolver: %v", file.Name(), err))
+		}
+	}
 	return d, nil
+}
+
+// preload stores a JWT of the configuration, unless a later JWT or a deletion has replaced it.
+func (d *directory) preload(doc *document) error {
+	if d.cache {
+		d.preloaded[doc.key] = doc.issued
+	}
+	_, err := d.save(doc, auth.Copied, true)
+	if errors.Is(err, errOutdated) || errors.Is(err, errUnknownIssuer) {
+		d.host.Log().Info(fmt.Sprintf("resolver_preload of %s is not used: %v", doc.key, err))
+		return nil
+	}
+	return err
 }
 
 // indexFile adds a file to the index. A file that is not the account's JWT is logged and left in place.
@@ -110,19 +148,26 @@ func (d *directory) entry(doc *document) entry {
 	id := sha256.Sum256([]byte(doc.id))
 	e := entry{sum: doc.sum, issued: doc.issued, expires: doc.expires, used: d.host.Now().UnixNano()}
 	copy(e.id[:], id[:])
+	e.revoked = int32(doc.revoked)
+	e.trusted = d.trust.checkSigner(doc) == nil
 	return e
 }
 
 func (d *directory) file(key string) string { return filepath.Join(d.path, key+suffix) }
 
-func (d *directory) read(key string) (string, error) {
-	text, err := textfile.Read(d.file(key))
+func (d *directory) read(key string) (string, error) { return readText(d.file(key)) }
+
+func readText(path string) (string, error) {
+	text, err := textfile.Read(path)
 	return string(bytes.TrimSpace(text)), err
 }
 
 func (d *directory) load(_ context.Context, key string) (string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if account, isDeletion := strings.CutPrefix(key, auth.DeletionPrefix); isDeletion && d.deleted[account] != nil {
+		return d.deleted[account].text, nil
+	}
 	e, ok := d.index[key]
 	if !ok {
 		return "", auth.ErrUnknownAccount
@@ -134,15 +179,25 @@ func (d *directory) load(_ context.Context, key string) (string, error) {
 
 func (d *directory) save(next *document, by auth.Origin, inUse bool) (auth.Saved, error) {
 	saved := auth.Saved{Account: next.key}
-	if d.cache && !inUse && by == auth.Pushed {
-		saved.Skipped = true
-		return saved, nil
-	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before, exists := d.index[next.key]
+	if d.cache && !inUse && !exists && by == auth.Pushed {
+		saved.Skipped = true
+		return saved, nil
+	}
+	if err := d.checkTombstonesLocked(next); err != nil {
+		return saved, err
+	}
 	e := d.entry(next)
-	if exists && (before.sum == e.sum || by == auth.Copied && !before.olderThan(&e)) {
+	switch {
+	case !exists:
+	case e.trusted && !before.trusted && (by == auth.Pushed || e.issued >= before.issued): // its key was withdrawn
+	case before.trusted && !e.trusted:
+		return saved, errUnknownIssuer
+	case e.issued < before.issued:
+		return saved, olderError(e.issued, before.issued)
+	case before.sum == e.sum, by == auth.Copied && !before.olderThan(&e):
 		return saved, nil
 	}
 	if !exists && !d.makeRoomLocked() {
@@ -166,11 +221,17 @@ func (d *directory) makeRoomLocked() bool {
 	}
 	var oldest string
 	for key, e := range d.index {
-		if oldest == "" || e.used < d.index[oldest].used {
+		if d.mayEvictLocked(key) && (oldest == "" || e.used < d.index[oldest].used) {
 			oldest = key
 		}
 	}
-	return d.dropLocked(oldest) == nil
+	return oldest == "" || d.dropLocked(oldest) == nil
+}
+
+// mayEvictLocked is false for a JWT whose place an older, preloaded one would take at the next start.
+func (d *directory) mayEvictLocked(key string) bool {
+	issued, isPreloaded := d.preloaded[key]
+	return !isPreloaded || d.index[key].issued <= issued
 }
 
 // write stores a JWT atomically.
@@ -178,20 +239,25 @@ func (d *directory) write(next *document) error {
 	return fsync.WriteShared(d.file(next.key), []byte(next.text))
 }
 
-// list removes expired and idle JWTs, and returns the rest.
+// list removes expired and idle JWTs, and returns the rest and the deletions.
 func (d *directory) list() ([]auth.Kept, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.host.Now()
-	var kept []auth.Kept
+	kept := d.deletionsLocked()
 	for key, e := range d.index {
-		if e.expired(now) || d.ttl > 0 && e.idle(now) >= d.ttl {
-			if err := d.dropLocked(key); err != nil {
-				return nil, err
-			}
-			continue
+		var err error
+		switch isIdle := d.ttl > 0 && e.idle(now) >= d.ttl; {
+		case e.expired(now):
+			err = d.expireLocked(key)
+		case isIdle && d.mayEvictLocked(key):
+			err = d.dropLocked(key)
+		default:
+			kept = append(kept, auth.Kept{Account: key, Sum: e.sum})
 		}
-		kept = append(kept, auth.Kept{Account: key, Sum: e.sum})
+		if err != nil {
+			return nil, err
+		}
 	}
 	slices.SortFunc(kept, func(a, b auth.Kept) int { return strings.Compare(a.Account, b.Account) })
 	return kept, nil
@@ -209,17 +275,6 @@ func ignoreNotExist(err error) error {
 		return nil
 	}
 	return err
-}
-
-// remove deletes a JWT on request, or renames its file if deletes are soft.
-func (d *directory) remove(key string) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.cache || d.hard {
-		return errors.Join(d.dropLocked(key), ignoreNotExist(fsync.Dir(d.path)))
-	}
-	delete(d.index, key)
-	return ignoreNotExist(fsync.Rename(d.file(key), d.file(key)+deletedSuffix))
 }
 
 func (d *directory) checkDelete() error {

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
-	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -18,6 +18,8 @@ import (
 type document struct {
 	key, text string
 	id        string // of the JWT
+	issuer    string
+	revoked   int // number of revocations
 	issued    int64
 	expires   int64 // 0 means never
 	sum       [sha256.Size]byte
@@ -34,14 +36,23 @@ func readDocument(text string) (*document, error) {
 func documentOf(claims *jwt.AccountClaims, text string) *document {
 	return &document{
 		key: claims.Subject, text: text, id: claims.ID, issued: claims.IssuedAt, expires: claims.Expires,
-		sum: sha256.Sum256([]byte(text)),
+		sum: sha256.Sum256([]byte(text)), issuer: claims.Issuer, revoked: len(claims.Revocations),
 	}
 }
 
 var (
 	errWrongAccount    = errors.New("subject does not match jwt content")
 	errNeedsSigningKey = errors.New("operator requires issuer to be a signing key")
+	errOutdated        = errors.New("it must be re-issued")
 )
+
+// olderError explains why a JWT cannot replace the stored one. The times are in Unix seconds.
+func olderError(issued, stored int64) error {
+	return fmt.Errorf("jwt is older than the stored jwt, %w (issued %s, the stored one %s)",
+		errOutdated, timeText(issued), timeText(stored))
+}
+
+func timeText(seconds int64) string { return time.Unix(seconds, 0).UTC().Format(time.RFC3339) }
 
 // Resolve returns the account that a JWT defines.
 func (a *authenticator) Resolve(ctx context.Context, account string) (*auth.Account, error) {
@@ -61,8 +72,24 @@ func (a *authenticator) Document(ctx context.Context, account string) ([]byte, e
 	return []byte(text), err
 }
 
-// Save stores an account JWT. If the store keeps it but verification fails, the account stays unchanged.
+// Save stores an account JWT, or executes a deletion that another server has kept.
 func (a *authenticator) Save(_ context.Context, account string, text []byte, by auth.Origin) (auth.Saved, error) {
+	if by == auth.Copied && strings.HasPrefix(account, auth.DeletionPrefix) {
+		changed, err := a.copyDeletion(string(text))
+		return auth.Saved{Account: account, Changed: changed}, err
+	}
+	saved, err := a.saveJWT(account, text, by)
+	switch {
+	case !errors.Is(err, errOutdated):
+		return saved, err
+	case by == auth.Copied: // the other server is behind, and catches up by itself
+		return saved, nil
+	}
+	return saved, &auth.DocumentError{Account: saved.Account, Err: err}
+}
+
+// saveJWT stores an account JWT. If the store keeps it but verification fails, the account stays unchanged.
+func (a *authenticator) saveJWT(account string, text []byte, by auth.Origin) (auth.Saved, error) {
 	claims, err := decode(string(text))
 	if err != nil {
 		return auth.Saved{}, err
@@ -79,7 +106,14 @@ func (a *authenticator) Save(_ context.Context, account string, text []byte, by 
 	case by == auth.Pushed && a.trust.forbids(claims.Issuer):
 		return auth.Saved{}, &auth.DocumentError{Account: d.key, Err: errNeedsSigningKey}
 	}
+	// An untrusted JWT must not displace the stored one, which alone keeps older ones out.
+	if err := a.trust.checkSigner(d); err != nil && a.store.shared() {
+		return auth.Saved{}, &auth.DocumentError{Account: d.key, Err: err}
+	}
 	before := a.awaitKnown(d.key)
+	if before != nil && d.issued < before.issued {
+		return auth.Saved{Account: d.key}, olderError(d.issued, before.issued)
+	}
 	var next *record
 	if before != nil && before.sum != d.sum {
 		next, err = a.verify(d.text, d.key)
@@ -114,74 +148,5 @@ func validate(claims *jwt.AccountClaims) error {
 	return nil
 }
 
-// List returns the stored JWTs.
+// List returns the stored JWTs and deletions.
 func (a *authenticator) List(context.Context) ([]auth.Kept, error) { return a.store.list() }
-
-// Errors of delete requests.
-var (
-	errNotSelfSigned = errors.New("not self signed")
-	errNotTrusted    = errors.New("not trusted")
-	errMalformed     = errors.New("malformed request")
-	errDeletesSys    = errors.New("not allowed to delete system account")
-)
-
-// Delete executes a request signed by an operator. Nothing is deleted if any part of the request is invalid.
-func (a *authenticator) Delete(_ context.Context, request []byte) (auth.Deleted, error) {
-	claims, err := jwt.DecodeGeneric(string(request))
-	if err != nil {
-		return auth.Deleted{}, err
-	}
-	done := auth.Deleted{By: claims.Issuer}
-	if err := a.store.checkDelete(); err != nil {
-		return done, err
-	}
-	if claims.Subject != claims.Issuer {
-		return done, errNotSelfSigned
-	}
-	if !a.trust.mayDelete(claims.Issuer) {
-		return done, errNotTrusted
-	}
-	keys, err := a.toDelete(claims)
-	if err != nil {
-		return done, err
-	}
-	for _, key := range keys {
-		if failure := a.store.remove(key); failure != nil {
-			err = errors.Join(err, failure)
-			done.Failed++
-			continue
-		}
-		done.Accounts = append(done.Accounts, key)
-		if r := a.awaitKnown(key); r != nil {
-			a.records.Store(key, r.deleted(a.host.Now()))
-		}
-	}
-	return done, err
-}
-
-// toDelete returns the accounts that a request lists.
-func (a *authenticator) toDelete(claims *jwt.GenericClaims) ([]string, error) {
-	listed, ok := claims.Data["accounts"].([]any)
-	if !ok {
-		return nil, errMalformed
-	}
-	var keys []string
-	for _, item := range listed {
-		key, ok := item.(string)
-		switch {
-		case !ok || !nkeys.IsValidPublicAccountKey(key):
-			return nil, errMalformed
-		case key == a.system:
-			return nil, errDeletesSys
-		}
-		keys = append(keys, key)
-	}
-	return keys, nil
-}
-
-// deleted returns the record of an account whose JWT was deleted.
-func (r *record) deleted(now time.Time) *record {
-	gone := *r.account
-	gone.Expires = now
-	return &record{account: &gone, read: now.Add(-refetchInterval)}
-}

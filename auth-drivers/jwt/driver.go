@@ -60,8 +60,14 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	if r := resolverOption.Get(settings); r != nil {
 		a.timeout = timeoutOption.Get(r)
 	}
+	a.trust.algorithms = algorithmsOption.Get(settings)
+	for _, o := range operators {
+		if err := a.trust.algorithms.Check(o.JWT); err != nil {
+			return nil, fmt.Errorf("operator %s: %w", o.Key, err)
+		}
+	}
 	var err error
-	a.store, err = openStore(ctx, settings, h)
+	a.store, err = openStore(ctx, settings, h, a.trust)
 	return a, err
 }
 
@@ -181,7 +187,12 @@ func (a *authenticator) load(ctx context.Context, key string) (*record, error) {
 		text, err = last, nil
 	}
 	if err == nil {
-		return a.verify(text, key)
+		text = a.newest(key, text)
+		r, err := a.verify(text, key)
+		if errors.Is(err, auth.ErrAccountExpired) && !a.store.shared() {
+			a.lastGood.Store(key, text) // neither an outage nor a reload may bring back the one before it
+		}
+		return r, err
 	}
 	if key == a.system && len(a.trust.operators) == 1 && a.store.awaitsSystem() {
 		return provisional(key, a.host.Now()), nil
@@ -189,8 +200,35 @@ func (a *authenticator) load(ctx context.Context, key string) (*record, error) {
 	return nil, err
 }
 
-// fallback returns the last good JWT of an account if a lookup failed or returned no valid JWT. A definite answer of
-// the store, including "unknown account", discards that JWT.
+// newest returns the JWT that the store has supplied, or the last good one if that is newer.
+func (a *authenticator) newest(key, supplied string) string {
+	last := a.lastTrusted(key)
+	if last == nil || last.text == supplied {
+		return supplied
+	}
+	next, err := readDocument(supplied)
+	if err != nil || next.key != key || next.issued >= last.issued {
+		return supplied
+	}
+	a.host.Log().Warn(fmt.Sprintf("Account [%s] keeps its last JWT: %v", key, olderError(next.issued, last.issued)))
+	return last.text
+}
+
+// lastTrusted returns the last good JWT of an account, or nil if there is none or its signer is no longer trusted.
+func (a *authenticator) lastTrusted(key string) *document {
+	text, found := a.lastGood.Load(key)
+	if !found {
+		return nil
+	}
+	last, err := readDocument(text.(string))
+	if err != nil || a.trust.checkSigner(last) != nil {
+		return nil
+	}
+	return last
+}
+
+// fallback returns the last good JWT of an account if a lookup failed or returned no valid JWT. The answer "unknown
+// account" discards that JWT.
 func (a *authenticator) fallback(key, text string, err error) (string, bool) {
 	last, ok := a.lastGood.Load(key)
 	if !ok {
@@ -199,8 +237,11 @@ func (a *authenticator) fallback(key, text string, err error) (string, bool) {
 	if err == nil {
 		_, err = decode(text)
 	}
-	if err == nil || errors.Is(err, auth.ErrUnknownAccount) || a.store.shared() {
+	if errors.Is(err, auth.ErrUnknownAccount) || a.store.shared() {
 		a.lastGood.Delete(key)
+		return "", false
+	}
+	if err == nil {
 		return "", false
 	}
 	a.host.Log().Warn(fmt.Sprintf("Account [%s] keeps its last JWT: %v", key, err))

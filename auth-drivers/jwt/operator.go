@@ -1,6 +1,8 @@
 package jwt
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -8,6 +10,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/internal/base/armor"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
@@ -76,6 +79,18 @@ type trust struct {
 	operators []*Operator
 	issuers   map[string]bool // of account JWTs
 	strict    map[string]bool // issuers whose accounts must sign with signing keys
+
+	algorithms algorithm.Allowed
+}
+
+var errUnknownIssuer = errors.New("account JWT issuer is not trusted")
+
+// checkSigner returns an error unless a trusted key has signed an account JWT, with an allowed algorithm.
+func (t *trust) checkSigner(d *document) error {
+	if !t.issuers[d.issuer] {
+		return errUnknownIssuer
+	}
+	return cmp.Or(algorithm.CheckKey(d.key), t.algorithms.Check(d.text))
 }
 
 func newTrust(operators []*Operator, keys []string) *trust {

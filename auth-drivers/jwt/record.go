@@ -1,6 +1,7 @@
 package jwt
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -14,7 +15,8 @@ import (
 
 // record holds the contents of a verified account JWT. It is immutable.
 type record struct {
-	sum [sha256.Size]byte // of the JWT
+	sum    [sha256.Size]byte // of the JWT
+	issued int64             // Unix seconds
 	// text is the JWT, if the store cannot supply it again.
 	text           string
 	account        *auth.Account
@@ -101,7 +103,7 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	case claims.NotBefore > now.Unix():
 		return nil, invalid("not before %v", grants.Unix(claims.NotBefore))
 	}
-	if err := validate(claims); err != nil {
+	if err := cmp.Or(t.algorithms.Check(text), validate(claims)); err != nil {
 		return nil, invalid("%w", err)
 	}
 	if err := checkDenials(claims); err != nil {
@@ -109,7 +111,7 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	}
 	claims.Subject = key // shares one copy of the string
 	r := &record{
-		sum: sha256.Sum256([]byte(text)), account: t.describe(claims, now),
+		sum: sha256.Sum256([]byte(text)), issued: claims.IssuedAt, account: t.describe(claims, now),
 		revoked: claims.Revocations, disallowBearer: claims.Limits.DisallowBearer, read: now,
 	}
 	if err := replaceHashes(r.account); err != nil {
@@ -121,6 +123,7 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	}
 	if claims.Authorization.IsEnabled() {
 		r.delegation = newDelegation(key, &claims.Authorization, r.signers)
+		r.delegation.service.Algorithms = t.algorithms
 	}
 	return r, nil
 }

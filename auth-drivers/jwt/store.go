@@ -14,11 +14,12 @@ type store interface {
 	// load returns the JWT of an account. The error is auth.ErrUnknownAccount when
 	// there is none.
 	load(ctx context.Context, key string) (string, error)
-	// save stores a decoded JWT. inUse reports whether the account is loaded.
+	// save stores a decoded JWT. inUse reports whether the account is loaded. The error wraps errOutdated if a
+	// later JWT or deletion rules it out.
 	save(d *document, by auth.Origin, inUse bool) (auth.Saved, error)
 	// list and remove return errors.ErrUnsupported if the store keeps no JWTs.
 	list() ([]auth.Kept, error)
-	remove(key string) error
+	remove(key string, by *deletion) (removed bool, err error)
 	checkDelete() error // returns an error if deleting is disabled
 	// shared reports whether other servers may have JWTs that this one lacks.
 	shared() bool
@@ -28,7 +29,7 @@ type store interface {
 }
 
 // openStore opens the configured store and adds the preloaded JWTs.
-func openStore(ctx context.Context, settings *option.Settings, h host.Host) (store, error) {
+func openStore(ctx context.Context, settings *option.Settings, h host.Host, t *trust) (store, error) {
 	r, preload := resolverOption.Get(settings), preloadOption.Get(settings)
 	if r == nil || typeOption.Get(r) == memoryResolver {
 		return memory(preload), nil
@@ -36,7 +37,7 @@ func openStore(ctx context.Context, settings *option.Settings, h host.Host) (sto
 	if typeOption.Get(r) == urlResolver {
 		return openWeb(ctx, r)
 	}
-	d, err := openDirectory(r, h)
+	d, err := openDirectory(r, h, t)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +47,7 @@ func openStore(ctx context.Context, settings *option.Settings, h host.Host) (sto
 			err = errWrongAccount
 		}
 		if err == nil {
-			_, err = d.save(saved, auth.Copied, true) // keeps a newer JWT that was pushed
+			err = d.preload(saved)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("resolver_preload of %s: %w", key, err)

@@ -1,6 +1,7 @@
 package jwt
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -21,9 +23,13 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	user, text := a.presentedClaims(attempt)
 	if user == nil {
 		if attempt.JWT != "" {
-			return reject(auth.BadCredentials, "cannot decode the user JWT"), nil
+			_, err := jwt.DecodeUserClaims(attempt.JWT)
+			return reject(auth.BadCredentials, "cannot decode the user JWT: %.200q", fmt.Sprint(err)), nil
 		}
 		return auth.Verdict{Outcome: auth.NotMine}, nil
+	}
+	if err := cmp.Or(algorithm.CheckKey(user.Subject), a.trust.algorithms.Check(text)); err != nil {
+		return reject(auth.BadCredentials, "user %.60q: %v", user.Subject, err), nil
 	}
 	now := a.host.Now()
 	if issued, ok := issuanceOf(attempt.Before); ok {

@@ -118,11 +118,11 @@ func (*web) save(d *document, _ auth.Origin, inUse bool) (auth.Saved, error) {
 	return auth.Saved{Account: d.key, Skipped: !inUse, Changed: inUse}, nil
 }
 
-func (*web) list() ([]auth.Kept, error) { return nil, errors.ErrUnsupported }
-func (*web) remove(string) error        { return errors.ErrUnsupported }
-func (*web) checkDelete() error         { return errors.ErrUnsupported }
-func (*web) shared() bool               { return false }
-func (*web) awaitsSystem() bool         { return true }
+func (*web) list() ([]auth.Kept, error)             { return nil, errors.ErrUnsupported }
+func (*web) remove(string, *deletion) (bool, error) { return false, errors.ErrUnsupported }
+func (*web) checkDelete() error                     { return errors.ErrUnsupported }
+func (*web) shared() bool                           { return false }
+func (*web) awaitsSystem() bool                     { return true }
 
 func (w *web) close() error {
 	w.client.CloseIdleConnections()

@@ -69,7 +69,10 @@ func (s *Server) postAccount(w http.ResponseWriter, r *http.Request) error {
 		_, _ = io.WriteString(w, d.pending) // fails only if the client has disconnected
 		return nil
 	}
-	if err := s.store.save(d.document); err != nil {
+	switch err := s.store.save(d.document); {
+	case errors.Is(err, errOlder):
+		return &httpError{http.StatusConflict, errOlder.Error(), nil}
+	case err != nil:
 		return &httpError{http.StatusInternalServerError, "error saving JWT", err}
 	}
 	if err := s.publishUpdate(d.document); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/clientfiles"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 const (
@@ -313,6 +314,9 @@ func (b *brokers) requestPack(ctx context.Context, timeout time.Duration) {
 // mergeLine stores the JWT in a line of a pack if it is newer than the stored one.
 func (s *Server) mergeLine(line string) {
 	key, text, _ := strings.Cut(line, "|")
+	if strings.HasPrefix(key, auth.DeletionPrefix) { // the account server executes no deletions
+		return
+	}
 	d, err := readDocument(text)
 	switch {
 	case err != nil:

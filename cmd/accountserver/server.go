@@ -47,6 +47,7 @@ func New(o *Options, log *logging.Log) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.store.trusted = s.trusted
 	file := o.OperatorFile
 	if file == "" {
 		file = s.store.operator()

@@ -20,6 +20,7 @@ import (
 type store struct {
 	layout
 	readOnly bool
+	trusted  func(issuer string) bool
 
 	writing sync.Mutex // held while a file and the index change
 	mu      sync.RWMutex
@@ -33,11 +34,15 @@ type entry struct {
 	path string
 }
 
-var errReadOnly = errors.New("the store is read-only")
+var (
+	errReadOnly = errors.New("the store is read-only")
+	errOlder    = errors.New("jwt is older than the stored jwt, it must be re-issued")
+)
 
 // openStore checks that the folder exists, and creates it unless it is read-only. It loads no JWT.
 func openStore(o *Store) (*store, error) {
 	s := &store{index: make(map[string]entry), paths: make(map[string]string)}
+	s.trusted = func(string) bool { return true }
 	s.readOnly = o.ReadOnly || o.NSC != ""
 	folder := o.Dir
 	if o.NSC != "" {
@@ -90,7 +95,13 @@ func (s *store) hash() (all [sha256.Size]byte) {
 	return all
 }
 
-// save stores a JWT, even if the stored one is newer.
+// isOutdated reports whether the stored JWT of an account was issued later than d, by a key that is still trusted.
+func (s *store) isOutdated(d *document) bool {
+	before := s.load(d.key)
+	return before != nil && d.issued < before.issued && s.trusted(before.issuer)
+}
+
+// save stores a JWT, or returns errOlder.
 func (s *store) save(d *document) error {
 	_, err := s.saveIf(d, func(before *document) bool { return before == nil || before.sum != d.sum })
 	return err
@@ -110,6 +121,9 @@ func (s *store) saveIf(d *document, wanted func(before *document) bool) (bool, e
 	if !wanted(s.load(d.key)) {
 		return false, nil
 	}
+	if s.isOutdated(d) {
+		return false, errOlder
+	}
 	path := s.file(d.key)
 	if err := writeFile(path, d.text); err != nil {
 		return false, err
@@ -118,7 +132,8 @@ func (s *store) saveIf(d *document, wanted func(before *document) bool) (bool, e
 	return true, nil
 }
 
-// refresh rereads a file and returns its JWT if that has changed. An invalid file leaves the previous JWT in effect.
+// refresh rereads a file and returns its JWT if that has changed. An invalid or older one leaves the previous JWT in
+// effect.
 func (s *store) refresh(path string) (*document, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -136,6 +151,9 @@ func (s *store) refresh(path string) (*document, error) {
 	}
 	if key := s.key(path); key != "" && key != d.key {
 		return nil, fmt.Errorf("%s: %w", path, errWrongAccount)
+	}
+	if s.isOutdated(d) {
+		return nil, fmt.Errorf("%s: %w", path, errOlder)
 	}
 	if before := s.load(d.key); before != nil && before.sum == d.sum && s.accountAt(path) == d.key {
 		return nil, nil

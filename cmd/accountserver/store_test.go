@@ -89,10 +89,10 @@ func TestMergeTakesNewer(t *testing.T) {
 			t.Errorf("took %s: %t, %v", step.d.id, took, err)
 		}
 	}
-	if err := s.save(first); err != nil || s.load(first.key) != first {
+	if err := s.save(first); err != errOlder || s.load(first.key) != second {
 		t.Errorf("what is sent overrules what is newer: %v", err)
 	}
-	if s.hash() != first.sum {
+	if s.hash() != second.sum {
 		t.Error("the hash of one JWT is not its sum")
 	}
 	if err := s.expire(time.Now()); err != nil || len(s.list()) != 1 {

@@ -28,6 +28,7 @@ type Options struct {
 	MaxSubscriptions      int   // per connection, default unlimited
 	MaxSubscriptionTokens int   // per subject, default unlimited
 	MaxControlLine        int   // bytes, default 4096
+	MaxConnectLine        int   // bytes, default MaxControlLine
 	MaxPayload            int   // bytes of header and body, default 1 MiB; negative: unlimited
 	MaxPending            int64 // bytes queued per connection, default 64 MiB
 	MaxClosed             int   // closed connections remembered for monitoring, default 10,000; negative: none

@@ -14,7 +14,7 @@ import (
 var reloadable = []string{
 	"ClientAdvertise", "TLS", "AuthTimeout", "NoAuthUser", "NoAuthIsNKey", "ImpliedNoAuthUser", "TrustedProxies",
 	"MaxConnections", "MaxControlLine", "MaxPayload", "PingInterval", "PingMax", "WriteDeadline", "NoFastProducerStall",
-	"MaxTracedPayload", "TraceHeaders", "TraceSystem", "JetStream",
+	"MaxTracedPayload", "TraceHeaders", "TraceSystem", "JetStream", "MaxConnectLine",
 }
 
 // FixedError says that an option cannot change while the broker runs.

@@ -57,7 +57,8 @@ func (b *Broker) resolve(o *Options) (settings, error) {
 			},
 			TLS:      (*session.TLS)(o.TLS.withDefaults()),
 			HideAuth: o.NoAuthUser != "" && !o.ImpliedNoAuthUser, HideClientIP: o.ProxyProtocol,
-			MaxControlLine: o.MaxControlLine, PingInterval: o.PingInterval, PingMax: o.PingMax,
+			MaxControlLine: o.MaxControlLine, MaxConnectLine: o.MaxConnectLine,
+			PingInterval: o.PingInterval, PingMax: o.PingMax,
 			MaxTracedPayload: o.MaxTracedPayload, TraceHeaders: o.TraceHeaders,
 		},
 	}, nil

@@ -36,6 +36,7 @@ func parseResponse(raw []byte, leaf, issuer *x509.Certificate) (*ocspResponse, e
 // validity holds the rules for a response's validity period.
 type validity struct {
 	skew  time.Duration // tolerated clock difference
+	early time.Duration // the same, but only before the period
 	unset time.Duration // lifetime of a response without NextUpdate; 0 for unlimited
 }
 
@@ -53,7 +54,7 @@ var errOutsideValidity = errors.New("OCSP response is outside its validity perio
 // check returns an error unless the response is valid at now.
 func (v validity) check(a *ocspResponse, now time.Time) error {
 	switch until := v.until(a); {
-	case a.ThisUpdate.After(now.Add(v.skew)):
+	case a.ThisUpdate.After(now.Add(v.skew + v.early)):
 		return fmt.Errorf("%w: not valid before %s", errOutsideValidity, a.ThisUpdate.Format(time.RFC3339))
 	case !until.IsZero() && until.Before(now.Add(-v.skew)):
 		return fmt.Errorf("%w: expired at %s", errOutsideValidity, until.Format(time.RFC3339))

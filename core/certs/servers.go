@@ -10,8 +10,15 @@ import (
 	"golang.org/x/crypto/ocsp"
 )
 
-// stapleSkew is the clock difference that is tolerated in another server's staple.
-const stapleSkew = 30 * time.Second
+const defaultStapleSkew = 30 * time.Second
+
+// stapleSkew returns the clock difference that is tolerated in a staple.
+func (g *generation) stapleSkew() time.Duration {
+	if skew := g.stapling.AllowedClockSkew; skew != nil {
+		return *skew
+	}
+	return defaultStapleSkew
+}
 
 var errNoStaple = errors.New("the other server's certificate has no OCSP staple")
 
@@ -35,7 +42,7 @@ func (k *Keeper) serverConfig(g *generation, own []ownCertificate, peers *peerCh
 	if len(g.staples) > 0 { // as in nats-server, a server that staples expects the same of the others
 		verify := c.VerifyConnection
 		c.VerifyConnection = func(state tls.ConnectionState) error {
-			if err := checkStaple(&state, k.env.Clock.Now()); err != nil || verify == nil {
+			if err := checkStaple(&state, k.env.Clock.Now(), g.stapleSkew()); err != nil || verify == nil {
 				return err
 			}
 			return verify(state)
@@ -45,7 +52,7 @@ func (k *Keeper) serverConfig(g *generation, own []ownCertificate, peers *peerCh
 }
 
 // checkStaple returns an error unless the peer has presented a current OCSP response with the status good.
-func checkStaple(state *tls.ConnectionState, now time.Time) error {
+func checkStaple(state *tls.ConnectionState, now time.Time, skew time.Duration) error {
 	if len(state.OCSPResponse) == 0 {
 		return errNoStaple
 	}
@@ -55,7 +62,7 @@ func checkStaple(state *tls.ConnectionState, now time.Time) error {
 	chain := state.VerifiedChains[0]
 	a, err := parseResponse(state.OCSPResponse, chain[0], chain[min(1, len(chain)-1)])
 	if err == nil {
-		err = validity{skew: stapleSkew}.check(a, now)
+		err = validity{skew: skew}.check(a, now)
 	}
 	if err == nil && a.Status != ocsp.Good {
 		err = &StatusError{a.Status}

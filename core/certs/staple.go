@@ -31,6 +31,7 @@ type stapleSource struct {
 	responders   []string
 	kept         string // file that saves the response across restarts; empty for none
 	strict       bool   // a revoked certificate stops the server
+	rules        validity
 }
 
 // stapleDir is the subdirectory of the data directory. Its name and files are the same as nats-server's.
@@ -51,7 +52,7 @@ const stapleTimeout = 30 * time.Second
 // obtain sets the first response: the saved one if it is current and good, or else a fresh one.
 func (s *staple) obtain(ctx context.Context) error {
 	a, err := readSaved(s.kept, s.leaf, s.issuer)
-	if err != nil || (validity{}).check(a, s.env.Clock.Now()) != nil || a.Status != ocsp.Good {
+	if err != nil || s.rules.check(a, s.env.Clock.Now()) != nil || a.Status != ocsp.Good {
 		a, err = s.ask(ctx)
 		if err != nil {
 			return fmt.Errorf("bad OCSP status update for certificate at '%s': %w", s.file, err)
@@ -71,13 +72,13 @@ func (s *staple) refusal(a *ocspResponse) error {
 func (s *staple) ask(ctx context.Context) (*ocspResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, stapleTimeout)
 	defer cancel()
-	return s.ocspClient.ask(ctx, s.responders, s.leaf, s.issuer, validity{})
+	return s.ocspClient.ask(ctx, s.responders, s.leaf, s.issuer, s.rules)
 }
 
 // current returns the response to staple, or nil if it has expired. Only clients that require a staple then fail.
 func (s *staple) current() []byte {
 	a := s.response.Load()
-	if (validity{}).check(a, s.env.Clock.Now()) != nil {
+	if s.rules.check(a, s.env.Clock.Now()) != nil {
 		return nil
 	}
 	return a.raw

@@ -26,7 +26,8 @@ func (k *Keeper) staple(ctx context.Context, g, before *generation) ([]*staple, 
 			continue
 		}
 		source := stapleSource{
-			file: file, leaf: c.Leaf, strict: strict, kept: stapleFile(g.storeDir, c.Leaf), responders: g.stapling.URLs,
+			rules: validity{early: g.stapleSkew()},
+			file:  file, leaf: c.Leaf, strict: strict, kept: stapleFile(g.storeDir, c.Leaf), responders: g.stapling.URLs,
 		}
 		if len(source.responders) == 0 {
 			source.responders = c.Leaf.OCSPServer
@@ -57,7 +58,8 @@ func (k *Keeper) obtainStaple(
 }
 
 func (s stapleSource) equal(other stapleSource) bool {
-	return s.file == other.file && s.kept == other.kept && s.strict == other.strict &&
+	return s.rules == other.rules &&
+		s.file == other.file && s.kept == other.kept && s.strict == other.strict &&
 		slices.Equal(s.responders, other.responders) &&
 		s.leaf.Equal(other.leaf) && s.issuer.Equal(other.issuer)
 }

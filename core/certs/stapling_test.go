@@ -297,3 +297,19 @@ func TestAnswerNeedsAuthority(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestResponderMayBeAheadByTheAllowedSkew(t *testing.T) {
+	t.Parallel()
+	s := newStapled(t, true)
+	s.responder.Set(s.pair, ocsp.Good)
+	s.responder.Clock(func() time.Time { return time.Now().Add(3 * time.Minute) })
+	k := newKeeper(t, Environment{})
+	if got := k.refusal(t, s.text("ocsp { mode: always }")); !strings.Contains(got, "not valid before") {
+		t.Errorf("with the default: %s", got)
+	}
+	for _, skew := range []string{`"4m"`, "300"} {
+		if got := s.shown(t, k.apply(t, s.text("ocsp { allowed_clockskew: "+skew+" }"))); got != "good" {
+			t.Errorf("with %s: %q", skew, got)
+		}
+	}
+}

@@ -1,7 +1,9 @@
 package config
 
 import (
+	"cmp"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
@@ -17,6 +19,8 @@ type Limits struct {
 	MaxSubscriptionTokens int64
 	// MaxControlLine is the longest protocol line in bytes.
 	MaxControlLine int64
+	// MaxConnectLine is the longest CONNECT line in bytes; zero selects the default, see [Options.ConnectLine].
+	MaxConnectLine int64
 	// MaxPayload of a message in bytes, header included; -1 is no limit.
 	MaxPayload int64
 	// MaxPending bytes of output per connection.
@@ -70,11 +74,22 @@ var limitRows = option.Within(func(o *Options) *Limits { return &o.Limits },
 		Check(subscriptionTokens).
 		Doc("Maximum tokens in a subscription subject, 1 to 255; default: unlimited."),
 		func(l *Limits) *int64 { return &l.MaxSubscriptionTokens }),
-	option.Into(option.Number("max_control_line").Fallback(4096).Unit("bytes").
+	option.Into(option.Number("max_control_line").Fallback(defaultControlLine).Unit("bytes").
 		Reloaded("Reloaded: max_control_line = %v").
 		Check(fits32).
 		Doc("Maximum length of a protocol line."),
 		func(l *Limits) *int64 { return &l.MaxControlLine }),
+	option.Into(option.Number("max_connect_line").Unit("bytes").
+		Reloaded("Reloaded: max_connect_line = %v").
+		Check(func(n *option.Node, size int64) {
+			if size < 0 {
+				n.Errorf("max_connect_line value cannot be negative")
+			}
+			fits32(n, size)
+		}).
+		Doc("Maximum length of a CONNECT line; default: max_control_line, but at least 64 KiB in operator mode or "+
+			"with an auth callout, unless max_control_line is below 4096."),
+		func(l *Limits) *int64 { return &l.MaxConnectLine }),
 	option.Into(option.Number("max_payload").Fallback(1<<20).Unit("bytes").
 		Reloaded("Reloaded: max_payload = %v").
 		Check(fits32).
@@ -198,3 +213,22 @@ var lameDuckRows = option.Within(func(o *Options) *LameDuck { return &o.LameDuck
 		Doc("Time in lame duck mode before the first client is closed; less than lame_duck_duration."),
 		func(l *LameDuck) *time.Duration { return &l.GracePeriod }),
 )
+
+// Default lengths of lines, in bytes.
+const (
+	defaultControlLine = 4096
+	connectLineForJWTs = 64 << 10
+)
+
+// ConnectLine returns the length of the longest CONNECT line of a client, in bytes.
+func (o *Options) ConnectLine() int64 {
+	line := cmp.Or(o.Limits.MaxControlLine, defaultControlLine)
+	hasOperator := len(o.Operator.JWTs) > 0 || len(o.Operator.TrustedKeys) > 0
+	hasCallout := o.Authorization != nil && o.Authorization.Callout != nil
+	hasJWTDriver := slices.ContainsFunc(o.Auth, func(a *Authenticator) bool { return a.Driver == "jwt" })
+	takesJWTs := hasOperator || hasCallout || hasJWTDriver
+	if takesJWTs && line >= defaultControlLine {
+		line = max(line, connectLineForJWTs)
+	}
+	return cmp.Or(o.Limits.MaxConnectLine, line)
+}

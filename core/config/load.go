@@ -81,6 +81,7 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	tree = mergeBlocks(tree) // for a tree that Parse has not made
 	conf.WarnTruncated(tree, report)
 	syntax.WarnInvisible(tree, report)
+	refusePostQuantumKeys(tree, report)
 	hashed := replaceAccountHashes(tree, report)
 	empty := emptyvalue.Check(tree)
 	options := root().Read(option.NewNode("", option.Position{File: name}, hashed, report))
@@ -105,6 +106,9 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	checkMergeBlocks(options, report)
 	checkReplacedTransforms(tree, report)
 	options.ReplacedSecrets = replacedSecrets(tree, location{option: &option.Option{Table: Table()}})
+	if !options.ExpandVariables {
+		options.UnexpandedSecrets = unexpandedSecrets(tree, location{option: &option.Option{Table: Table()}}, false)
+	}
 	options.Digest = digest.Digest(tree)
 	filetext.Files(tree.FileTexts).Report(report)
 	return options, report

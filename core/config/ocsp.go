@@ -1,6 +1,7 @@
 package config
 
 import (
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,6 +21,8 @@ type OCSP struct {
 type Stapling struct {
 	Mode OCSPMode
 	URLs []string
+	// AllowedClockSkew is by how much the clock of a responder or another server may differ; nil means 30 seconds.
+	AllowedClockSkew *time.Duration
 }
 
 // OCSPMode is when the server staples an answer about its certificate. The empty
@@ -37,9 +40,9 @@ const (
 )
 
 var ocspRows = option.Within(func(o *Options) *OCSP { return &o.OCSP },
-	option.Into(option.Custom("ocsp", "boolean, or block of mode and url", readStapling).
+	option.Into(option.Custom("ocsp", "boolean, or block of mode, url and allowed_clockskew", readStapling).
 		Reloaded("Reloaded: OCSP").
-		Doc("OCSP stapling mode: auto, always, must or never."),
+		Doc("OCSP stapling mode: auto, always, must or never. allowed_clockskew is 30s by default, and at most 5m."),
 		func(o *OCSP) *Stapling { return &o.Stapling }),
 	option.Into(option.StructOr("ocsp_cache", "boolean or block", ocspCacheSchema, readOCSPCache).
 		Reloaded("Reloaded OCSP peer cache").
@@ -72,12 +75,29 @@ func readStapling(n *option.Node) Stapling {
 			}
 		case "url", "urls":
 			ocsp.URLs = append(ocsp.URLs, ocspURLs(field)...)
+		case "allowed_clockskew":
+			ocsp.AllowedClockSkew = new(readStapleSkew(field))
 		default:
 			field.Errorf("error parsing ocsp config: unsupported field %q%s",
-				field.Key, suggest.Hint(field.Key, "mode", "url", "urls"))
+				field.Key, suggest.Hint(field.Key, "mode", "url", "urls", "allowed_clockskew"))
 		}
 	}
 	return ocsp
+}
+
+const maxStapleSkew = 5 * time.Minute
+
+func readStapleSkew(n *option.Node) time.Duration {
+	text := n.Value.Text
+	if n.Kind() == option.Int {
+		text = strconv.FormatInt(n.Value.Int, 10) + "s"
+	}
+	skew, err := time.ParseDuration(text)
+	if err != nil || skew < 0 || skew > maxStapleSkew {
+		n.Errorf("error parsing ocsp allowed_clockskew: want whole seconds or a duration in quotes, between 0 and %v",
+			maxStapleSkew)
+	}
+	return skew
 }
 
 func ocspURLs(n *option.Node) []string {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -24,13 +25,15 @@ type Operator struct {
 	PinnedAccounts []string
 	// DefaultSentinel is a bearer JWT for clients that show none.
 	DefaultSentinel string
+	// AllowedAlgorithms limits the algorithms of JWTs, also those of an auth callout. Empty means all.
+	AllowedAlgorithms []string
 }
 
 var operatorRows = option.Within(func(o *Options) *Operator { return &o.Operator },
 	option.Into(option.TextOrList("operator").Alias("operators", "root", "roots", "root_operator", "root_operators").
-		Refused("TrustedOperators").Feature(FeatureOperator).
+		Reloaded("Reloaded: trusted operators").Feature(FeatureOperator).
 		Otherwise("error parsing operators: unsupported type {type}").
-		Doc("Operator JWTs, as files or inline."),
+		Doc("Operator JWTs, as files or inline. A reload takes renewed JWTs of the same operators."),
 		func(o *Operator) *[]string { return &o.JWTs }),
 	option.Into(option.TextOrList("trusted_keys").Alias("trusted").
 		Refused("TrustedKeys").Feature(FeatureOperator).
@@ -65,6 +68,16 @@ var operatorRows = option.Within(func(o *Options) *Operator { return &o.Operator
 		Reloaded("Reloaded: default_sentinel = %v").Feature(FeatureOperator).
 		Doc("Bearer JWT for clients that send none."),
 		func(o *Operator) *string { return &o.DefaultSentinel }),
+	option.Into(option.TextOrList("allowed_algorithms").
+		Reloaded("Reloaded: allowed_algorithms = %v").
+		Check(func(n *option.Node, names []string) {
+			if err := algorithm.Allowed(names).Validate(); err != nil {
+				n.Errorf("%v", err)
+			}
+		}).
+		Doc("Algorithms of JWTs in operator mode and auth callouts: ed25519-nkey, or ed25519 for version 1 too; "+
+			"default: both."),
+		func(o *Operator) *[]string { return &o.AllowedAlgorithms }),
 )
 
 // ResolverType is how account JWTs are found.

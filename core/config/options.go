@@ -75,6 +75,8 @@ type Options struct {
 	ReplacedSecrets []option.Complaint
 	// EmptyValues warns of each option that is meant to protect and is empty. These fail no syntax check either.
 	EmptyValues []option.Complaint
+	// UnexpandedSecrets are taken as they are written, although they look like references.
+	UnexpandedSecrets []UnexpandedSecret
 
 	// Written knows which top-level options the file holds, and where. It is nil
 	// for options that did not come from a file.

@@ -172,14 +172,19 @@ var (
 	urlWithUser = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\w+://[^/\s]+@`) })
 )
 
-func secretsIn(v *option.Value, at location) (secrets []secret) {
-	isSecret := urlWithUser().MatchString(v.Text)
-	if at.option != nil {
-		isSecret = isSecret || at.option.Secret
-	} else if v.Kind != option.Map {
-		isSecret = isSecret || secretName().MatchString(at.path[len(at.path)-1])
+// holdsSecret reports whether a value at the location is a secret.
+func (l location) holdsSecret(v *option.Value) bool {
+	switch {
+	case strings.Contains(v.Text, "@") && urlWithUser().MatchString(v.Text):
+		return true
+	case l.option != nil:
+		return l.option.Secret
 	}
-	if isSecret && (v.Kind != option.String || v.Text != "") {
+	return v.Kind != option.Map && secretName().MatchString(l.path[len(l.path)-1])
+}
+
+func secretsIn(v *option.Value, at location) (secrets []secret) {
+	if at.holdsSecret(v) && (v.Kind != option.String || v.Text != "") {
 		return []secret{{at.String(), string(digest.JSON(v))}}
 	}
 	for _, element := range v.List {

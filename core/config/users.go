@@ -32,6 +32,11 @@ func (u *User) Key() string {
 	return u.Name
 }
 
+// OmitsPassword reports whether the user has a name, and its entry in a file has no password, not even an empty one.
+func (u *User) OmitsPassword() bool {
+	return u.Name != "" && u.written != nil && !u.written.Has("password")
+}
+
 // reloadedNKeys is the log line for users with an nkey that differ.
 const reloadedNKeys = "Reloaded: authorization nkey users"
 

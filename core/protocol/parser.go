@@ -24,6 +24,7 @@ const maxIgnored = 64 << 10
 // calls. Not safe for concurrent use with changes to them.
 type Parser struct {
 	MaxControlLine int  // bytes of a line's arguments
+	MaxConnectLine int  // the same for CONNECT; 0: MaxControlLine
 	MaxPayload     int  // bytes of header and body; negative: unlimited
 	Headers        bool // HPUB allowed
 }
@@ -110,7 +111,11 @@ func (p *Parser) other(b []byte, op *Op) (int, error) {
 		}
 		return eol + 1, nil
 	}
-	line, n, err := p.line(b, start)
+	limits := *p
+	if kind == Connect && p.MaxConnectLine > 0 {
+		limits.MaxControlLine = p.MaxConnectLine
+	}
+	line, n, err := limits.line(b, start)
 	if n == 0 {
 		return 0, err
 	}

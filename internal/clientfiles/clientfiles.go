@@ -1,6 +1,7 @@
 package clientfiles
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/internal/base/armor"
 	"github.com/trellismq/trellis/sdk/textfile"
 	"github.com/trellismq/trellis/sdk/textfile/pemfile"
@@ -75,6 +77,11 @@ func readSeed(path string) (nkeys.KeyPair, error) {
 		return nil, err
 	}
 	defer clear(text)
+	for word := range bytes.FieldsSeq(text) {
+		if err := algorithm.CheckKey(string(word)); err != nil {
+			return nil, err
+		}
+	}
 	return nkeys.ParseDecoratedNKey(text)
 }
 

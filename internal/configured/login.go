@@ -73,3 +73,33 @@ func PasswordMatches(wanted, password string) bool {
 	want, got := sha256.Sum256([]byte(wanted)), sha256.Sum256([]byte(password))
 	return subtle.ConstantTimeCompare(want[:], got[:]) == 1
 }
+
+// MappedConnectionTypes returns the types of the connections on which a certificate can select a listed user.
+func MappedConnectionTypes(o *config.Options) []auth.ConnectionType {
+	maps := func(t *config.TLS) bool { return t != nil && t.VerifyAndMap }
+	var types []auth.ConnectionType
+	if maps(o.Client.TLS) {
+		types = append(types, auth.Standard, auth.Module)
+	}
+	if o.WebSocket != nil && maps(o.WebSocket.TLS) {
+		types = append(types, auth.WebSocket, auth.LeafnodeWS)
+	}
+	if o.MQTT != nil && maps(o.MQTT.TLS) {
+		types = append(types, auth.MQTT, auth.MQTTWS)
+	}
+	if l := o.LeafNodes; l != nil && maps(l.TLS) && !hasOwnUsers(l.Authorization) {
+		types = append(types, auth.Leafnode, auth.LeafnodeWS)
+	}
+	return types
+}
+
+func hasOwnUsers(a *config.LeafAuthorization) bool {
+	return a != nil && (a.User != "" || a.NKey != "" || len(a.Users) > 0 || a.LoginRequired)
+}
+
+// IsNoAuthUser reports whether a user stands for the clients without credentials on some port.
+func IsNoAuthUser(o *config.Options, name string) bool {
+	return name == o.System.NoAuthUser ||
+		o.WebSocket != nil && name == o.WebSocket.NoAuthUser ||
+		o.MQTT != nil && name == o.MQTT.NoAuthUser
+}

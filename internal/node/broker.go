@@ -71,6 +71,7 @@ func configuredBrokerOptions(o *config.Options) broker.Options {
 		MaxSubscriptions:      int(l.MaxSubscriptions),
 		MaxSubscriptionTokens: int(l.MaxSubscriptionTokens),
 		MaxControlLine:        int(l.MaxControlLine),
+		MaxConnectLine:        int(o.ConnectLine()),
 		MaxPayload:            int(l.MaxPayload),
 		MaxPending:            l.MaxPending,
 		MaxClosed:             int(l.MaxClosedClients),

@@ -1,14 +1,17 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/internal/transformcheck"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 // ineffectiveSettings returns a line for each setting that the rest of the configuration leaves without effect.
@@ -32,7 +35,30 @@ func ineffectiveSettings(o *config.Options, resolves bool) []string {
 	for _, warning := range o.EmptyValues {
 		lines = append(lines, warning.String())
 	}
+	for _, weakness := range configured.Weaknesses(o) {
+		lines = append(lines, weakness.String())
+	}
+	lines = append(lines, unusedAlgorithms(o)...)
 	return filetext.Of(o.Written).Lines(lines)
+}
+
+func unusedAlgorithms(o *config.Options) (lines []string) {
+	for _, name := range o.Operator.AllowedAlgorithms {
+		if algorithm.IsPostQuantum(name) {
+			lines = append(lines, fmt.Sprintf("%s: allowed_algorithms: %s has no effect, because post-quantum keys "+
+				"are not supported", o.Pos("allowed_algorithms"), name))
+		}
+	}
+	return lines
+}
+
+// weaknesses returns the findings about the active configuration.
+func (n *Node) weaknesses(context.Context) (findings []module.Finding) {
+	for _, w := range configured.Weaknesses(n.Options()) {
+		summary := fmt.Sprintf("%s (%s)", w.Summary, w.Pos)
+		findings = append(findings, module.Finding{Name: w.Name, Summary: summary, Advice: w.Advice})
+	}
+	return findings
 }
 
 func unusedTemplates(o *config.Options) (lines []string) {

@@ -201,6 +201,7 @@ func leafLimits(o *config.Options) peer.Limits {
 	}
 	return peer.Limits{
 		MaxControlLine: configured.PeerControlLine(o),
+		MaxConnectLine: int(o.ConnectLine()),
 		MaxPayload:     int(positiveOr(l.MaxPayload, defaultMaxPending)),
 		MaxPending:     routePendingFactor * max(l.MaxPending, defaultMaxPending),
 		WriteDeadline:  cmp.Or(c.WriteDeadline, l.WriteDeadline),

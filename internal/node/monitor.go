@@ -32,31 +32,26 @@ func monitorComponent(n *Node) module.Component {
 			n.monitor.AddCollector(&moduleMetrics{Node: n})
 			n.monitor.AddHealthCheck(n.moduleHealth)
 			n.monitor.SetTransfers(n.monitoredTransfers)
-			if err := m.showOperators(o); err != nil {
+			operators, err := ReadOperators(o)
+			if err != nil {
 				return err
 			}
+			m.setOperators(operators)
 			if err := m.serveHTTP(o); err != nil {
 				return fmt.Errorf("Can't start monitoring: %w", err)
 			}
 			return nil
 		},
+		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
+			operators, err := ReadOperators(next)
+			if err != nil {
+				return nil, err
+			}
+			return module.OnCommit(func() { m.setOperators(operators) }), nil
+		},
 		Stop:      m.stop,
 		Endpoints: n.serverEndpoints,
 	}
-}
-
-// showOperators gives the monitor the JWTs of the trusted operators, which a reload cannot change.
-func (m monitoring) showOperators(o *config.Options) error {
-	operators, err := ReadOperators(o)
-	if err != nil {
-		return err
-	}
-	var documents []string
-	for _, operator := range operators {
-		documents = append(documents, operator.JWT)
-	}
-	m.monitor.SetOperators(documents)
-	return nil
 }
 
 func (m monitoring) source() monitor.Source {

@@ -136,6 +136,8 @@ type Node struct {
 	http         *httpserver.Server                            // nil without a monitoring port
 	raftGroups   func(account, group string) report.RaftGroups // nil without module jetstream
 	system       atomic.Pointer[system.System]                 // nil without a system account
+
+	operatorKeys []string // of the trusted operators, sorted; only the start and reloads use them
 }
 
 // loadedOptions are the active options and the time they were applied. They are immutable.

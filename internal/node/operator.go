@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -151,4 +152,46 @@ func checkSentinel(o *config.Options) error {
 		return nil
 	}
 	return jwt.CheckSentinel(o.Operator.DefaultSentinel)
+}
+
+// setOperators records the operators that are in effect.
+func (n *Node) setOperators(operators []*jwt.Operator) {
+	n.operatorKeys = operatorKeys(operators)
+	var documents []string
+	for _, operator := range operators {
+		documents = append(documents, operator.JWT)
+	}
+	n.monitor.SetOperators(documents)
+}
+
+func operatorKeys(operators []*jwt.Operator) (keys []string) {
+	for _, operator := range operators {
+		keys = append(keys, operator.Key)
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// checkOperatorChange refuses a change of the option "operator" that does more than renew JWTs.
+func (n *Node) checkOperatorChange(old, next *config.Options) error {
+	if slices.Equal(old.Operator.JWTs, next.Operator.JWTs) {
+		return nil
+	}
+	active := n.operatorKeys // a running server does not need its old files
+	if active == nil {
+		operators, err := ReadOperators(old)
+		if err != nil {
+			return err
+		}
+		active = operatorKeys(operators)
+	}
+	operators, err := ReadOperators(next)
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(active, operatorKeys(operators)) {
+		return errors.New("config reload not supported for TrustedOperators: " +
+			"adding, removing or replacing an operator needs a restart")
+	}
+	return nil
 }

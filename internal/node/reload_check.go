@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -67,7 +68,7 @@ func (n *Node) admit(old, next *config.Options) ([]*component, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := config.Refused(old, next); err != nil {
+	if err := cmp.Or(n.checkOperatorChange(old, next), config.Refused(old, next)); err != nil {
 		return nil, err
 	}
 	if configured.OperatorMode(old) != configured.OperatorMode(next) ||

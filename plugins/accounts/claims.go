@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -280,7 +281,9 @@ func (c *claims) update(ctx context.Context, reply, account string, document []b
 // save stores a document and applies it.
 func (k *Keeper) save(ctx context.Context, account string, document []byte, by auth.Origin) (auth.Saved, error) {
 	saved, err := k.Save(ctx, account, document, by)
-	if err == nil && saved.Changed {
+	if saved.Changed && strings.HasPrefix(saved.Account, auth.DeletionPrefix) {
+		k.Refresh("") // the request may name any number of accounts
+	} else if err == nil && saved.Changed {
 		if err := k.refresh(ctx, saved.Account); err != nil {
 			k.log.Errorf("Account [%s]: %v", saved.Account, err)
 		}
@@ -304,6 +307,9 @@ func (c *claims) pack(ctx context.Context, reply string, theirs []byte) {
 		c.keeper.log.Errorf("Error syncing account JWTs: %v", err)
 		return
 	}
+	if len(theirs) != sha256.Size { // a tool such as nsc, which expects only accounts
+		kept = slices.DeleteFunc(kept, isDeletion)
+	}
 	if ours := sum(kept); string(ours[:]) != string(theirs) {
 		for _, one := range kept {
 			document, err := c.keeper.Document(ctx, one.Account)
@@ -315,6 +321,8 @@ func (c *claims) pack(ctx context.Context, reply string, theirs []byte) {
 	}
 	c.respond(reply, nil)
 }
+
+func isDeletion(k auth.Kept) bool { return strings.HasPrefix(k.Account, auth.DeletionPrefix) }
 
 // sum returns the hash of a set of documents: the XOR of their digests.
 func sum(kept []auth.Kept) [sha256.Size]byte {
@@ -334,6 +342,7 @@ func (c *claims) list(ctx context.Context, reply string) {
 		c.keeper.log.Errorf("Error listing account JWTs: %v", err)
 		return
 	}
+	kept = slices.DeleteFunc(kept, isDeletion)
 	answer := struct {
 		Server any      `json:"server"`
 		Data   []string `json:"data"`

@@ -16,6 +16,8 @@ import (
 const (
 	defaultInterval = time.Minute
 	defaultTimeout  = 1900 * time.Millisecond
+	// firstSync is early, since the server may have missed revocations and deletions. It leaves routes time to connect.
+	firstSync = 3 * time.Second
 )
 
 // peers exchanges documents with the other servers.
@@ -54,7 +56,7 @@ func (p *peers) join() error {
 		return err
 	}
 	p.keeper.peers.Store(p)
-	p.compareLater()
+	p.compareAfter(min(firstSync, p.options.Interval))
 	return nil
 }
 
@@ -126,9 +128,9 @@ func (p *peers) merge(account string, document []byte) {
 	}
 }
 
-// compareLater schedules the next sync, which also makes the store drop expired documents.
-func (p *peers) compareLater() {
-	p.keeper.wheel.Arm(&p.timer, p.options.Interval, func(time.Time) { go p.later(p.compare) })
+// compareAfter schedules the next sync, which also makes the store drop expired documents.
+func (p *peers) compareAfter(delay time.Duration) {
+	p.keeper.wheel.Arm(&p.timer, delay, func(time.Time) { go p.later(p.compare) })
 }
 
 func (p *peers) compare() {
@@ -144,7 +146,7 @@ func (p *peers) compare() {
 		}
 	}
 	if p.keeper.ctx.Err() == nil {
-		p.compareLater()
+		p.compareAfter(p.options.Interval)
 	}
 }
 

@@ -109,6 +109,7 @@ func calloutRequirement(o *config.Options) *requirement {
 		t.field("allowed_accounts", texts(t, c.AllowedAccounts, asText)),
 		t.field("accounts", texts(t, accounts, asText)),
 	)
+	settings.Fields = append(settings.Fields, t.algorithms(o)...)
 	if len(o.Auth) > 0 && len(o.AccountTemplates) > 0 { // only an entry of auth has a scope that checks the patterns
 		settings.Fields = append(settings.Fields, t.field("account_patterns", texts(t, o.AccountPatterns(), asText)))
 	}

@@ -29,7 +29,15 @@ func operatorSettings(o *config.Options) (option.Position, *option.Value) {
 	if p.Resolver != nil {
 		fields = append(fields, t.field("resolver", t.resolver(p.Resolver, p.ResolverTLS)))
 	}
-	return t.pos, t.block(fields...)
+	return t.pos, t.block(append(fields, t.algorithms(o)...)...)
+}
+
+// algorithms returns the field for allowed_algorithms, if that is set.
+func (t settingsBuilder) algorithms(o *config.Options) []option.Field {
+	if len(o.Operator.AllowedAlgorithms) == 0 {
+		return nil
+	}
+	return []option.Field{t.field("allowed_algorithms", texts(t, o.Operator.AllowedAlgorithms, asText))}
 }
 
 func (t settingsBuilder) resolver(r *config.Resolver, tls *config.TLS) *option.Value {

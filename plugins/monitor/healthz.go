@@ -14,6 +14,8 @@ type HealthzOptions struct {
 	JSMetaOnly    bool `json:"js-meta-only"`
 	// LeafRemotesConnected requires a connection to each enabled remote.
 	LeafRemotesConnected bool `json:"leaf-remotes-connected"`
+	// OperatorsValid requires that the JWT of at least one trusted operator, if there are any, is valid now.
+	OperatorsValid bool `json:"operators-valid"`
 	// Account, Stream and Consumer restrict the check of what JetStream stores.
 	Account  string `json:"account"`
 	Stream   string `json:"stream"`
@@ -80,7 +82,7 @@ func answerHealthz(m *Monitor, q *query) (any, error) {
 		JSEnabled: q.flag("js-enabled"), JSEnabledOnly: q.flag("js-enabled-only"),
 		JSServerOnly: q.flag("js-server-only"), JSMetaOnly: q.flag("js-meta-only"), Details: q.flag("details"),
 		Account: q.text("account"), Stream: q.text("stream"), Consumer: q.text("consumer"),
-		LeafRemotesConnected: q.flag("leaf-remotes-connected"),
+		LeafRemotesConnected: q.flag("leaf-remotes-connected"), OperatorsValid: q.flag("operators-valid"),
 	}
 	if q.err != nil {
 		return nil, q.err
@@ -119,6 +121,11 @@ func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 	}
 	if o.LeafRemotesConnected {
 		if failures := m.disconnectedRemotes(); len(failures) > 0 {
+			return o.unavailable(failures)
+		}
+	}
+	if o.OperatorsValid {
+		if failures := m.invalidOperators(); len(failures) > 0 {
 			return o.unavailable(failures)
 		}
 	}

@@ -66,6 +66,9 @@ var varzMetrics = []metric[*Varz]{
 	{"max_pending", "Maximum pending bytes per connection.", gauge, func(v *Varz) float64 {
 		return float64(v.MaxPending)
 	}},
+	{"max_connect_line", "Maximum CONNECT line length in bytes.", gauge, func(v *Varz) float64 {
+		return float64(v.MaxConnectLine)
+	}},
 	{"max_control_line", "Maximum protocol line length in bytes.", gauge, func(v *Varz) float64 {
 		return float64(v.MaxControlLine)
 	}},

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -83,8 +84,8 @@ type Monitor struct {
 	extra    []prometheus.Collector
 	checks   []func() []HealthError
 
-	transfers func() []Transfer // nil until SetTransfers
-	operators []string          // see SetOperators
+	transfers func() []Transfer        // nil until SetTransfers
+	operators atomic.Pointer[[]string] // see SetOperators
 }
 
 // New makes a monitor.

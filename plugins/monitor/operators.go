@@ -1,16 +1,45 @@
 package monitor
 
-import "github.com/nats-io/jwt/v2"
+import (
+	"fmt"
+	"time"
 
-// SetOperators sets the JWTs of the trusted operators. It must be called before the monitor serves.
-func (m *Monitor) SetOperators(documents []string) { m.operators = documents }
+	"github.com/nats-io/jwt/v2"
+)
 
-// addOperators fills in the trusted operators from their JWTs.
-func (v *Varz) addOperators(documents []string) {
-	v.Operators = documents
+// SetOperators sets the JWTs of the trusted operators.
+func (m *Monitor) SetOperators(documents []string) { m.operators.Store(&documents) }
+
+func (m *Monitor) trustedOperators() (documents []string, all []*jwt.OperatorClaims) {
+	if set := m.operators.Load(); set != nil {
+		documents = *set
+	}
 	for _, document := range documents {
 		if claims, err := jwt.DecodeOperatorClaims(document); err == nil {
-			v.OperatorClaims = append(v.OperatorClaims, claims)
+			all = append(all, claims)
 		}
 	}
+	return documents, all
+}
+
+// invalidOperators returns a failure for each operator, unless the JWT of one is valid now.
+func (m *Monitor) invalidOperators() (failures []HealthError) {
+	fail := func(operator, state string, at int64) {
+		when := time.Unix(at, 0).UTC().Format(time.RFC3339)
+		text := fmt.Sprintf("trusted operator %q JWT %s %s", operator, state, when)
+		failures = append(failures, HealthError{Type: HealthConnection, Error: text})
+	}
+	now := m.source.Now().Unix()
+	_, operators := m.trustedOperators()
+	for _, o := range operators {
+		switch {
+		case o.Expires > 0 && o.Expires <= now:
+			fail(o.Subject, "expired at", o.Expires)
+		case o.NotBefore > now:
+			fail(o.Subject, "is not valid before", o.NotBefore)
+		default:
+			return nil
+		}
+	}
+	return failures
 }

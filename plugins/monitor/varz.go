@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/internal/base/memlimit"
 	"github.com/trellismq/trellis/internal/replication/report"
 )
@@ -44,6 +45,7 @@ type Varz struct {
 	HTTPSPort        int           `json:"https_port"`
 	AuthTimeout      float64       `json:"auth_timeout"`
 	MaxControlLine   int           `json:"max_control_line"`
+	MaxConnectLine   int           `json:"max_connect_line,omitempty"`
 	MaxPayload       int           `json:"max_payload"`
 	MaxPending       int64         `json:"max_pending"`
 	TLSTimeout       float64       `json:"tls_timeout"`
@@ -101,6 +103,9 @@ type Varz struct {
 
 	Operators      []string              `json:"trusted_operators_jwt,omitempty"`
 	OperatorClaims []*jwt.OperatorClaims `json:"trusted_operators_claim,omitempty"`
+
+	AllowedAlgorithms []string `json:"allowed_algorithms,omitempty"`
+	KeyAlgorithms     []string `json:"key_algorithms,omitempty"`
 }
 
 // MQTTVarz holds the settings of the MQTT listener. It is empty without one.
@@ -196,7 +201,7 @@ func (m *Monitor) Varz() *Varz {
 		JetStream: m.jetStreamVarz(),
 	}
 	v.count(b.Overview())
-	v.addOperators(m.operators)
+	v.Operators, v.OperatorClaims = m.trustedOperators()
 	if g := m.source.gateways(GatewayzOptions{}); g != nil {
 		v.addGateways(g)
 	}
@@ -247,6 +252,9 @@ func (v *Varz) configure(o *config.Options) {
 	v.MaxConnections, v.MaxSubscriptions = int(l.MaxConnections), int(max(l.MaxSubscriptions, 0))
 	v.PingInterval, v.PingMax = l.PingInterval, int(l.PingMax)
 	v.MaxControlLine = int(l.MaxControlLine)
+	v.MaxConnectLine = int(o.ConnectLine())
+	v.AllowedAlgorithms = algorithm.Allowed(o.Operator.AllowedAlgorithms).Effective()
+	v.KeyAlgorithms = []string{"ed25519"}
 	v.MaxPayload = int(l.MaxPayload)
 	v.MaxPending = l.MaxPending
 	v.WriteDeadline = l.WriteDeadline

@@ -31,7 +31,8 @@ type Origin uint8
 
 // The origins.
 const (
-	// Pushed means that an administrator sent the document. It replaces the stored one, even if that is newer.
+	// Pushed means that an administrator sent the document. A driver should refuse one that is older than the
+	// stored one, with a *DocumentError.
 	Pushed Origin = iota
 	// Copied means that the document comes from another server. It is saved only if it is newer than the stored one.
 	Copied
@@ -45,6 +46,11 @@ type Saved struct {
 	// Changed is set if the account's definition may have changed.
 	Changed bool
 }
+
+// DeletionPrefix, before the name of an account, names the signed request that has deleted it. A driver that keeps such
+// requests lists them with a zero sum, and returns them as documents. The host copies them to other servers, whose
+// drivers execute them in Save.
+const DeletionPrefix = "-"
 
 // Kept describes one stored document in the result of [Accounts.List].
 type Kept struct {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 )
@@ -26,6 +27,8 @@ type Service struct {
 	// Trusts returns an error unless issuer may sign responses, on behalf of account if that is not empty. It is not
 	// called for encrypted responses.
 	Trusts func(issuer, account string) error
+	// Algorithms are those that responses and their user JWTs may have.
+	Algorithms algorithm.Allowed
 }
 
 // ErrSigner means that a response was signed by an untrusted key.
@@ -119,6 +122,9 @@ func (s *Service) open(h host.Host, body string) (r response, err error) {
 		r.sealed, body = true, string(unsealed)
 	}
 	r.AuthorizationResponseClaims, err = jwt.DecodeAuthorizationResponseClaims(body)
+	if err == nil {
+		err = s.Algorithms.Check(body)
+	}
 	if err != nil {
 		return r, refuse("%s", capitalised(err))
 	}
@@ -147,6 +153,9 @@ func (s *Service) user(r response, server, key string) (*jwt.UserClaims, error) 
 		return nil, refuse("Auth callout service returned an error: %s", r.Error)
 	}
 	user, err := jwt.DecodeUserClaims(r.Jwt)
+	if err == nil {
+		err = s.Algorithms.Check(r.Jwt)
+	}
 	if err != nil {
 		return nil, refuse("%s", capitalised(err))
 	}

@@ -38,7 +38,10 @@ func (s *Server) newCodec(conn *session.Conn) session.Codec {
 
 // Decode implements [session.Codec].
 func (c *codec) Decode(p []byte) (n int, status netio.Status) {
-	c.parser.MaxPayload, c.parser.MaxControlLine = int(c.conn.MaxPayload()), c.server.settings.Load().MaxControlLine
+	settings := c.server.settings.Load()
+	c.parser.MaxPayload = int(c.conn.MaxPayload())
+	c.parser.MaxControlLine = settings.MaxControlLine
+	c.parser.MaxConnectLine = settings.MaxConnectLine
 	if c.conn.LoginPending() && len(p) > 0 && p[0]|0x20 != 'c' { // CONNECT ends the call, so only the first counts
 		c.explainTLS(p)
 		return 0, c.loginWithoutConnect()

@@ -25,6 +25,7 @@ type Settings struct {
 	HideClientIP bool
 
 	MaxControlLine int // bytes
+	MaxConnectLine int // bytes; 0 means MaxControlLine
 	PingInterval   time.Duration
 	PingMax        int
 

@@ -11,6 +11,7 @@ import (
 type Parser struct {
 	Dialect        Dialect
 	MaxControlLine int // bytes after the verb and its separator
+	MaxConnectLine int // the same for CONNECT, if it is larger
 	MaxPayload     int // bytes of header block and body
 	// ImpliedAccount is set if operations carry no account: on leaf connections and per-account routes.
 	ImpliedAccount bool
@@ -112,7 +113,7 @@ func (p *Parser) parse(b []byte, op *Op) (int, error) {
 	if end > start && b[end-1] == '\r' {
 		end--
 	}
-	if end-start > p.MaxControlLine {
+	if end-start > p.MaxControlLine && (v.kind != OpConnect || end-start > p.MaxConnectLine) {
 		return 0, ErrControlLine
 	}
 	if eol < 0 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
@@ -66,6 +67,9 @@ func parseCredentials(text []byte) (c credentials, err error) {
 		case c.jwt == "" && bytes.HasPrefix(line, []byte("eyJ")) && bytes.Count(line, []byte(".")) == 2:
 			c.jwt = string(line)
 		case c.key == nil && bytes.HasPrefix(line, []byte("SU")):
+			if err := algorithm.CheckKey(string(line)); err != nil {
+				return credentials{}, err
+			}
 			c.key, err = nkeys.FromSeed(line)
 			if err != nil {
 				return credentials{}, errors.New("its nkey seed is damaged")

@@ -35,6 +35,7 @@ type Role interface {
 // Limits are the settings of a connection. Only MaxControlLine, MaxPending and WriteDeadline are fixed at its start.
 type Limits struct {
 	MaxControlLine int           // bytes
+	MaxConnectLine int           // bytes of CONNECT, if that may be longer
 	MaxPayload     int           // bytes
 	Allowance      int           // bytes beyond MaxPayload that the servers behind a leaf node connection may add
 	DropOversized  bool          // a leaf node's message above both is dropped, and does not close the connection

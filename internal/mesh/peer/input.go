@@ -54,6 +54,7 @@ func (in *input) init(c *Conn) {
 	in.connected = c.config.Solicited
 	in.link.Outbox = c.target.Outbox()
 	in.parser = peerproto.Parser{Dialect: dialects[c.config.Kind], MaxControlLine: c.config.Limits.MaxControlLine}
+	in.parser.MaxConnectLine = c.config.Limits.MaxConnectLine
 	in.parser.ImpliedAccount = c.config.Kind == delivery.KindLeaf
 }
 

@@ -303,7 +303,8 @@ func deletes(t *testing.T) {
 	if _, err := os.Stat(stored(s, a) + ".deleted"); err != nil {
 		t.Error(err)
 	}
-	updated(t, request(t, nc, updateClaims, a.JWT()), a.Public, "jwt updated")
+	refusedPush(t, nc, a, a.JWT(), "jwt was deleted, it must be re-issued")
+	updated(t, request(t, nc, updateClaims, a.JWTAt(time.Now().Unix()+1)), a.Public, "jwt updated")
 	enter(t, s, a.User())
 
 	s = startProgram(t, r.Config(full("allow_delete: true, hard_delete: true"), r.System, a))
@@ -351,8 +352,8 @@ func newestWins(t *testing.T) {
 	if err := sub.Unsubscribe(); err != nil {
 		t.Fatal(err)
 	}
-	updated(t, request(t, nc, updateClaims, old), a.Public, "jwt updated")
-	if m, err = nc.Request(lookupOf(a), nil, natsgo.Patience); err != nil || string(m.Data) != old {
+	refusedPush(t, nc, a, old, "jwt is older than the stored jwt")
+	if m, err = nc.Request(lookupOf(a), nil, natsgo.Patience); err != nil || string(m.Data) != recent {
 		t.Errorf("after a push: %v, %s", err, m.Data)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/storedir"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
@@ -121,6 +122,9 @@ func (s *stoppedServer) examineAll(ctx context.Context, catalogue *store.Catalog
 			s.remedies[name] = giveUp
 		}
 		findings = append(findings, f)
+	}
+	for _, w := range configured.Weaknesses(s.options) {
+		add("configuration:"+w.Name, diagnosis.Wait("", w.Summary+" ("+w.Pos.String()+")", w.Advice), nil)
 	}
 	if err := s.plan.Settled(); err != nil {
 		add("store_dir", diagnosis.Of(err), nil)

@@ -1,0 +1,3 @@
+// Package algorithm recognizes the signature algorithms of JWTs and nkeys, including the post-quantum ones that
+// Trellis does not support.
+package algorithm

@@ -1,0 +1,86 @@
+package configured
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/sdk/option"
+)
+
+// Weakness is a setting that seems to protect something, and does not. It is valid, since released files have it.
+type Weakness struct {
+	Pos     option.Position
+	Name    string // of the option or the user
+	Summary string // follows the name
+	Advice  string // in sentences
+}
+
+// String returns the warning for a log.
+func (w Weakness) String() string {
+	return fmt.Sprintf("%s: %s %s. %s", w.Pos, w.Name, w.Summary, w.Advice)
+}
+
+// Weaknesses returns those of a configuration. They quote no secret.
+func Weaknesses(o *config.Options) []Weakness {
+	return append(unexpandedSecrets(o), usersWithoutCredentials(o)...)
+}
+
+const escapeAdvice = `with "$${" in place of "${"`
+
+func unexpandedSecrets(o *config.Options) (found []Weakness) {
+	usual := "Set expand_variables to true in the main file. If the text is meant, then write it " + escapeAdvice + "."
+	isKey := func(s config.UnexpandedSecret) bool { return keyAdvice(s.Path) != "" }
+	if i := slices.IndexFunc(o.UnexpandedSecrets, isKey); i >= 0 {
+		usual += " That also changes " + o.UnexpandedSecrets[i].Path + ", so follow its remedy at the same time."
+	}
+	for _, s := range o.UnexpandedSecrets {
+		advice := usual
+		if isKey(s) {
+			advice = "Stored data may be encrypted with that text. Set expand_variables to true in the main file, " +
+				"and in the same edit " + keyAdvice(s.Path)
+		}
+		found = append(found, Weakness{
+			Pos: s.Pos, Name: s.Path, Advice: advice,
+			Summary: `has a "${...}" that is not expanded, so that very text is the secret`,
+		})
+	}
+	return found
+}
+
+// keyAdvice says how to keep data readable if the option at a path is an encryption key. Otherwise it returns "".
+func keyAdvice(path string) string {
+	path = strings.ToLower(path)
+	name := path[strings.LastIndexByte(path, '.')+1:]
+	ofStore := strings.HasPrefix(path, "storage.")
+	switch {
+	case path == "jetstream.key":
+		return "set prev_key to the present text, " + escapeAdvice + ". Then restart."
+	case ofStore && name == "key":
+		return "add the present text to previous, " + escapeAdvice + ". Then restart."
+	case name == "prev_key", name == "previous", name == "encryption_key", name == "key":
+		return "write this text " + escapeAdvice + " for as long as data needs it."
+	}
+	return ""
+}
+
+// usersWithoutCredentials finds the users that seem to need a certificate, but can use no port that asks for theirs.
+func usersWithoutCredentials(o *config.Options) (found []Weakness) {
+	mapped := MappedConnectionTypes(o)
+	if len(mapped) == 0 {
+		return nil
+	}
+	for _, user := range o.AccountUsers() {
+		if !user.OmitsPassword() || slices.ContainsFunc(mapped, user.AllowsType) || IsNoAuthUser(o, user.Name) {
+			continue
+		}
+		found = append(found, Weakness{
+			Pos: user.Pos, Name: fmt.Sprintf("user %q", user.Name),
+			Summary: "logs in by its name alone: it has no password, and its allowed_connection_types exclude every " +
+				"port with verify_and_map",
+			Advice: `Give it a password, or set verify_and_map on its port. If this is meant, add password: "".`,
+		})
+	}
+	return found
+}

@@ -1,0 +1,71 @@
+//go:build integration
+
+package commands
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/core/certs/certstest"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+// expectWeaknesses starts a server, and looks for texts in its log, in -t and in doctor.
+func expectWeaknesses(t *testing.T, config string, texts ...string) *singleServer {
+	s := &singleServer{t: t, options: server.Options{Dir: t.TempDir(), Config: "admin_socket: admin\n" + config}}
+	s.start()
+	s.check(os.WriteFile(s.Path("own.conf"), []byte(s.options.Config), 0o600))
+	for _, text := range texts {
+		s.WaitFor(text)
+	}
+	s.run("-t").expect(t, succeeds, texts...)
+	s.run("doctor").expect(t, fails, texts[0])
+	return s
+}
+
+func TestRemedyForAnUnexpandedKeyKeepsTheData(t *testing.T) {
+	t.Parallel()
+	for previous, config := range map[string]string{
+		"prev_key": `jetstream { store_dir: data, key: "${KEY_OF_THIS_SERVERS_STORED_DATA}" %s }`,
+		"previous": `jetstream { store_dir: data }
+			storage { main { ` + fileStore + `, seal { key: "${KEY_OF_THIS_SERVERS_STORED_DATA}" %s } } }`,
+	} {
+		s := expectWeaknesses(t, fmt.Sprintf(config, ""), "is not expanded", previous)
+		succeeded(s.js.AddStream(&nats.StreamConfig{Name: "S"}))(t)
+		succeeded(s.js.Publish("S", []byte("precious")))(t)
+		s.Stop()
+		if r := s.run("doctor").expect(t, fails, "is not expanded"); strings.Contains(r.stdout+s.Stderr(), "KEY_OF") {
+			t.Error("a warning shows the secret")
+		}
+		s.options.Env = []string{"KEY_OF_THIS_SERVERS_STORED_DATA=" + strings.Repeat("real", 10)}
+		for _, remedy := range []string{", " + previous + `: "$${KEY_OF_THIS_SERVERS_STORED_DATA}"`, ""} {
+			s.options.Config = "expand_variables: true\n" + fmt.Sprintf(config, remedy)
+			succeeded(s.start().GetMsg("S", 1))(t)
+			s.Stop()
+			if strings.Contains(s.Stderr(), "is not expanded") {
+				t.Error("the warning stays")
+			}
+		}
+	}
+}
+
+func TestCredentialsThatAreNoneGetWarnings(t *testing.T) {
+	t.Parallel()
+	pair := certstest.NewAuthority(t, "root").Issue(t, certstest.Localhost())
+	s := expectWeaknesses(t, fmt.Sprintf(`no_auth_user: guest
+		websocket { listen: "127.0.0.1:-1", tls { cert_file: %q, key_file: %q, verify_and_map: true } }
+		PASSWORD: "${file:password}"
+		authorization { users: [
+			{user: bare, clients: [STANDARD]}, {user: meant, pass: "", clients: [STANDARD]}, {user: mapped}
+			{user: guest, clients: [STANDARD]}, {user: literal, pass: $PASSWORD}, {user: odd, pass: "a${b"}
+		] }`, pair.CertFile, pair.KeyFile), `user "bare"`, "authorization.users.password", "Set expand_variables")
+	for _, text := range []string{"by its name alone", "is not expanded"} {
+		if n := strings.Count(s.Stderr(), text); n != 1 {
+			t.Errorf("%d warnings say %q", n, text)
+		}
+	}
+}
