@@ -4,10 +4,7 @@ go 1.26.0
 
 replace github.com/trellismq/trellis => ../../..
 
-tool (
-	github.com/nats-io/nats-server/v2
-	github.com/nats-io/prometheus-nats-exporter
-)
+tool github.com/nats-io/prometheus-nats-exporter
 
 require (
 	github.com/nats-io/jwt/v2 v2.8.3

@@ -234,6 +234,11 @@ var intended = newDifferenceTable(
 		reason: "When a new filter excludes a pending message, nats-server no longer notices its removal and keeps it " +
 			"pending. Trellis does notice, and on an interest stream releases the message at once.",
 	},
+	knownDifference{
+		avoidedBy: "deliverToASchedule",
+		reason: "A schedule goes on firing after another one has delivered to its subject, as in nats-server 2.15.3. " +
+			"In 2.15.4 it ends.",
+	},
 
 	// Zero and extreme times.
 	knownDifference{

@@ -137,8 +137,8 @@ func planUserPermissions(p *accessPlan, user restrictedUser) {
 	u = with(jwt.Permissions{Sub: jwt.Permission{Allow: []string{"a q", "b"}, Deny: []string{"b v.*"}}})
 	p.allowed("queues", subscribes(u, "a q"), subscribes(u, "b"), subscribes(u, "b q"))
 	p.refused("queues", subscribes(u, "a"), subscribes(u, "a r"), subscribes(u, "b v.1"))
-	p.refused("deny matches the text of a subscription", subscribes(with(jwt.Permissions{Sub: deny("a.*")}), "a.>"))
-	p.stricter("allow must cover a subscription", subscribes(with(jwt.Permissions{Sub: allow("a.*")}), "a.>"))
+	p.stricter("deny matches the text of a subscription", subscribes(with(jwt.Permissions{Sub: deny("a.*")}), "a.>"))
+	p.refused("allow must cover a subscription", subscribes(with(jwt.Permissions{Sub: allow("a.*")}), "a.>"))
 	p.refused("responses", publishes(with(jwt.Permissions{Resp: &jwt.ResponsePermission{MaxMsgs: 1}}), "a"))
 }
 
@@ -286,7 +286,8 @@ func TestJWTStrictSigningKeysAndPinnedAccounts(t *testing.T) {
 		})
 	}
 	reader := importer.UserBy(importer.SigningKey())
-	p.allowed("activation by the account key", reaches(u, "p.plain", reader, ">"))
+	// nats-server 2.15.3 accepts this token too, so working imports may depend on it.
+	p.expect("activation by the account key", pair[bool]{trellis: true}, []probe{reaches(u, "p.plain", reader, ">")})
 	p.refused("activation by the account key as a signing key", reaches(u, "p.named", reader, ">"))
 	p.run(fmt.Sprintf("resolver_pinned_accounts: [%s, %s]\n", a.Public, importer.Public))
 }

@@ -165,7 +165,7 @@ func abandonConsumer(g *generator) {
 	})
 }
 
-// deliverToASchedule has the scheduler's headers stored on the subject of a schedule, which must go on firing.
+// deliverToASchedule has the scheduler's headers stored on the subject of a schedule, without waiting for that one.
 func deliverToASchedule(g *generator) {
 	if g.account != "OPEN" {
 		return
@@ -177,15 +177,10 @@ func deliverToASchedule(g *generator) {
 			publishing("x.once", "other", "Nats-Schedule: @at 2001-01-01T00:00:00Z", "Nats-Schedule-Target: x.repeats"),
 			publishing("x.repeats", "other", "Nats-Schedule-Next: purge", "Nats-Scheduler: x.once"),
 		))
-		awaitLast := func(subject, body string) {
-			get := api("message get", "STREAM.MSG.GET."+scratch, object{"last_by_subj": subject})
-			g.await(subject+" ends with "+body, get, func(response any) bool {
-				return field(response, "body", "message", "data") == body
-			})
-		}
-		awaitLast("x.repeats", "other")
-		g.sendUncompared(publishing("x.source", "later"))
-		awaitLast("x.out", "later")
+		get := api("message get", "STREAM.MSG.GET."+scratch, object{"last_by_subj": "x.repeats"})
+		g.await("x.repeats ends with other", get, func(response any) bool {
+			return field(response, "body", "message", "data") == "other"
+		})
 	})
 }
 
