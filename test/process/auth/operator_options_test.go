@@ -121,5 +121,6 @@ func TestPostQuantumKeyIsRefusedByName(t *testing.T) {
 	t.Parallel()
 	const why = "post-quantum keys (ML-DSA-44) are not supported"
 	aborts(t, "authorization { users: [{nkey: UPQ2QDSHI3XJGSAQMJETGD4MKNEGBTV2PJBE7ILDMMYPMVEGEU7FNTG6H73A}] }", why)
-	aborts(t, `leafnodes { remotes: [{url: "nats://127.0.0.1:1", nkey: SUPQ2AG6OU77BXNYWHRKIR6VC2B322MUAVRYINWRVXE72K3RYCM3NHQWZZB3A}] }`, why)
+	aborts(t, `leafnodes { remotes: [{url: "nats://127.0.0.1:1"
+		nkey: SUPQ2AG6OU77BXNYWHRKIR6VC2B322MUAVRYINWRVXE72K3RYCM3NHQWZZB3A}] }`, why)
 }

@@ -33,6 +33,9 @@ var shapes = web.Shapes{
 		http_base_path text
 		auth_timeout float
 		max_control_line int
+		max_connect_line int
+		key_algorithms texts
+		allowed_algorithms texts?
 		max_payload int
 		max_pending int
 		cluster {cluster}

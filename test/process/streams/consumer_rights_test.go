@@ -51,7 +51,8 @@ func TestConsumerPublishesOnlyWhereItsRequesterMay(t *testing.T) {
 	leafAs := func(user string) *server.Server {
 		return server.Start(t, server.Options{Config: fmt.Sprintf(`
 			leafnodes { remotes: [{url: "nats://%s:p@%s"}] }
-			authorization { users: [{user: all, password: p}, {user: few, password: p, permissions { publish: "$JS.>" }}] }`,
+			authorization { users: [{user: all, password: p}
+				{user: few, password: p, permissions { publish: "$JS.>" }}] }`,
 			user, leafPort)})
 	}
 	ownersLeaf := leafAs("owner")

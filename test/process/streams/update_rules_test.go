@@ -77,7 +77,8 @@ func mutated(random *rand.Rand, config jsonFields, choices map[string][]any) jso
 func TestUpdateReachesOnlyWhatCanBeCreated(t *testing.T) {
 	t.Parallel()
 	s := server.Start(t, server.Options{Config: `jetstream { store_dir: data }
-		accounts { U { jetstream: on, users: [{user: u, password: p}] }, C { jetstream: on, users: [{user: c, password: p}] } }`})
+		accounts { U { jetstream: on, users: [{user: u, password: p}] }
+			C { jetstream: on, users: [{user: c, password: p}] } }`})
 	updater, creator := natsgo.Connect(t, s.URL("u:p")), natsgo.Connect(t, s.URL("c:p"))
 	send := func(nc *nats.Conn, verb string, config jsonFields) string {
 		if name, isConsumer := config["durable_name"].(string); isConsumer {
@@ -95,10 +96,11 @@ func TestUpdateReachesOnlyWhatCanBeCreated(t *testing.T) {
 	for seed := range testsize.Pick[uint64](24, 600) {
 		random := rand.New(rand.NewPCG(seed, 7))
 		configs := []jsonFields{
-			{"name": "S", "storage": "memory", "subjects": []string{"a", "b"}, "retention": streamChoices["retention"][seed%3]},
+			{"name": "S", "storage": "memory", "subjects": []string{"a", "b"}},
 			{"durable_name": "a", "ack_policy": "explicit", "filter_subject": "a"},
 			{"durable_name": "b", "ack_policy": "explicit", "filter_subject": "b"},
 		}
+		configs[0]["retention"] = streamChoices["retention"][seed%3]
 		configs[2]["metadata"] = consumerChoices["metadata"][seed%2]
 		if refusal := recreate(updater, configs); refusal != "" {
 			t.Fatal(refusal)

@@ -69,6 +69,8 @@ func testDeletedAccountHealth(t *testing.T, size int) {
 	first.Start()
 	expectHealthy("after a restart")
 
+	app.Claims.Tags.Add("back") // only a JWT that is issued after the deletion counts
+	time.Sleep(time.Second)
 	push(t, first.Connect(r.System.User().Option()), app)
 	expectHealthy("after the account's return")
 	nc = first.Connect(app.User().Option())

@@ -36,7 +36,7 @@ const (
 		"times":[{"start":"00:00:00","end":"13:00:00"},{"start":"12:00:00","end":"01:00:00"}]}}`
 	calloutClaims = `{"iss":"ACCOUNT","sub":"USER","aud":"SERVER",
 		"nats":{"type":"authorization_response","version":2,"jwt":"TOKEN"}}`
-	deleteClaims = `{"iss":"OPERATOR","sub":"OPERATOR","nats":{"version":2,"accounts":["ACCOUNT"]}}`
+	deleteClaims = `{"iss":"OPERATOR","sub":"OPERATOR","iat":4000000000,"nats":{"version":2,"accounts":["ACCOUNT"]}}`
 )
 
 type operator struct {
