@@ -26,8 +26,8 @@ func (k *Keeper) staple(ctx context.Context, g, before *generation) ([]*staple, 
 			continue
 		}
 		source := stapleSource{
+			file: file, leaf: c.Leaf, strict: strict, kept: stapleFile(g.storeDir, c.Leaf), responders: g.stapling.URLs,
 			rules: validity{early: g.stapleSkew()},
-			file:  file, leaf: c.Leaf, strict: strict, kept: stapleFile(g.storeDir, c.Leaf), responders: g.stapling.URLs,
 		}
 		if len(source.responders) == 0 {
 			source.responders = c.Leaf.OCSPServer

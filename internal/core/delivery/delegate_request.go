@@ -152,7 +152,8 @@ func consumerDestinations(body []byte) (deliveries, deadLetters []byte, forwards
 	}
 	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&request) // JetStream reports a malformed request
 	c := &request.Config
-	return []byte(c.DeliverSubject), []byte(c.Metadata[metakey.DeadLetter]), forward.Pattern(c.Metadata[metakey.Forward])
+	forwards = forward.Pattern(c.Metadata[metakey.Forward])
+	return []byte(c.DeliverSubject), []byte(c.Metadata[metakey.DeadLetter]), forwards
 }
 
 func (s *Source) deniedByConsumer(body []byte) []byte {

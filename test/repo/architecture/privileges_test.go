@@ -23,6 +23,7 @@ var driverLibraries = []string{
 	"internal/base/varint", "internal/expression", "internal/script/bundle", "internal/script/bundler",
 	"internal/base/accounthash",
 	"internal/base/accountname",
+	"internal/base/algorithm",
 	"internal/base/certnames",
 	"internal/base/diskspace",
 	"internal/base/printable",

@@ -35,8 +35,8 @@ func (s *Set) checkRights(name string, config *api.ConsumerConfig, granted right
 		}
 		existing, err := s.Get(name)
 		if err != nil || !existing.publishesTheSame(config, d.key) {
-			return api.ErrConsumerCreate.With(fmt.Sprintf("the requester may not publish on %.256q, the consumer's %s: "+
-				"it needs the permission, and from another account a service import", d.pattern, d.key))
+			return api.ErrConsumerCreate.With(fmt.Sprintf("the requester may not publish on %.256q, the consumer's "+
+				"%s: it needs the permission, and from another account a service import", d.pattern, d.key))
 		}
 	}
 	return nil
