@@ -3,6 +3,7 @@ package engine
 import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
+	"github.com/trellismq/trellis/plugins/engine/internal/epochs"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
 	"github.com/trellismq/trellis/plugins/engine/internal/metalog"
 	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
@@ -34,6 +35,9 @@ type contents struct {
 	pendingPurges   []pendingPurge
 	rescuedTo       uint64 // see Replica.markRescued
 	documentDue     bool   // the next write batch must save the stream's document
+
+	epochs    epochs.List
+	ownsEpoch bool // the last one is this writer's
 
 	metadata    metadataLog
 	checkpoints checkpointer

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/epochs"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
@@ -33,6 +34,7 @@ type streamDocument struct {
 	RescuedTo       uint64         `json:",omitempty"` // see Replica.markRescued
 
 	Timeline timeline.Timeline `json:",omitzero"`
+	Epochs   epochs.List       `json:",omitempty"`
 }
 
 // consumerDocument is the stored form of a consumer's settings, in JSON.
@@ -85,6 +87,10 @@ func (s *Stream) saveDocumentLocked(wb *writeBatch) {
 		UndeclaredDrops: s.undeclaredDrops,
 		RescuedTo:       s.rescuedTo,
 		Timeline:        s.timeline,
+		Epochs:          s.epochs,
+	}
+	for len(document.Epochs) > 0 && checkDocument(&s.store.limits, nil, document) != nil {
+		document.Epochs = document.Epochs[(len(document.Epochs)+1)/2:] // they must not stop the stream
 	}
 	wb.putDocument(s.documentKey(), document, s.revision, &s.document)
 }

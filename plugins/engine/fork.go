@@ -1,68 +1,30 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"iter"
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/fork"
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
+	"github.com/trellismq/trellis/plugins/engine/internal/epochs"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// KeepForked must succeed before a copy of a stream is overwritten or deleted in favour of another server's. It saves
-// the messages that the survivor may never have had in a stray, in the same store. It does nothing in a volatile store.
-// Internal use: only the server's replication needs it. The last three arguments are the fields of a fork.Survivor.
-func (e *Engine) KeepForked(
-	ctx context.Context, local StoredReplica,
-	fetch func(context.Context, []byte) ([]byte, error), relation uint8, config []byte,
-) error {
-	survivor := fork.Survivor{Fetch: fetch, Relation: fork.Relation(relation), Config: config}
-	session, err := e.stores.Open(ctx, local.Store)
-	if err != nil {
-		return err
-	}
-	defer session.Close(ctx) //nolint:errcheck // its last write was durable
-	if session.Description.Capabilities&storage.Persistent == 0 {
-		return nil
-	}
-	k := forkKeeper{
-		engine: e, local: local, survivor: survivor, limits: session.Description.Limits, gauge: session.Opening.Gauge,
-	}
-	k.copier = catchup.Copier{
-		ID: local.ID, Store: storeio.NewLocal(numbered(&session)), Fetch: survivor.Fetch,
-		BatchBytes: min(cmp.Or(k.limits.Batch/2, maxReplicatedBatchBytes), maxReplicatedBatchBytes),
-	}
-	return k.run(ctx)
-}
-
-// AnswerComparison serves the requests of KeepForked on the survivor's server. Internal use, like KeepForked.
-func (e *Engine) AnswerComparison(ctx context.Context, s *Stream, request []byte) ([]byte, error) {
-	source := catchup.Source{ID: s.id, Store: copyReader{&s.store, s, s.dropLost}}
-	return source.AnswerComparison(ctx, request, s.documentKey())
-}
-
-// KeepLogged stores the messages of batches that the replica will never follow, so that KeepForked finds them. CatchUp
-// or Salvage must follow.
-func (r *Replica) KeepLogged(ctx context.Context, batches iter.Seq2[[]storage.Op, error]) error {
-	return r.keepMessages(ctx, batches)
-}
-
-// forkKeeper is one call of KeepForked.
+// forkKeeper is one call of fork.Service.Keep.
 type forkKeeper struct {
 	engine   *Engine
-	local    StoredReplica
+	local    fork.Copy
 	survivor fork.Survivor
 	limits   storage.Limits
 	gauge    storage.Gauge
 	copier   catchup.Copier
+	document streamDocument // the local one
 }
 
 func (k *forkKeeper) run(ctx context.Context) error {
@@ -82,11 +44,16 @@ func (k *forkKeeper) run(ctx context.Context) error {
 		return err
 	}
 	absent := storage.Range{First: max(found.Common+1, messages.First), Last: newest.Seq}
-	if !found.Conflict {
-		removed, err := k.survivorHasRemoved(ctx, absent)
-		if removed || err != nil {
+	k.document, err = k.readDocument(ctx)
+	if err != nil {
+		return err
+	}
+	if k.survivor.Fetch != nil && !found.Conflict {
+		removedTo, err := k.lastRemovedBySurvivor(ctx, absent)
+		if err != nil || removedTo == absent.Last {
 			return err
 		}
+		absent.First = max(absent.First, removedTo+1)
 	}
 	if err := k.keep(ctx, absent, newest.Time); err != nil {
 		return fmt.Errorf("keeping messages %d to %d of another history: %w", absent.First, absent.Last, err)
@@ -94,18 +61,42 @@ func (k *forkKeeper) run(ctx context.Context) error {
 	return nil
 }
 
-// survivorHasRemoved reports whether the survivor has had some messages that it lacks now.
-func (k *forkKeeper) survivorHasRemoved(ctx context.Context, absent storage.Range) (bool, error) {
-	if k.survivor.Relation == fork.OtherHistory {
-		return false, nil
+// readDocument returns the local document. One that is damaged or missing counts as that of an unfinished copy.
+func (k *forkKeeper) readDocument(ctx context.Context) (streamDocument, error) {
+	for _, key := range [][]byte{k.copier.ID.ReplicaKey(), k.copier.ID.StreamKey()} {
+		d, err := storeio.Document(ctx, k.copier.Store, key)
+		if err != nil && !isDamage(err) {
+			return streamDocument{}, err
+		}
+		if d != nil && json.Valid(d.Value) {
+			return decodeDocument[streamDocument](d)
+		}
 	}
+	return streamDocument{Incomplete: true}, nil
+}
+
+func isDamage(err error) bool {
+	_, damaged := errors.AsType[*storage.DamageError](err)
+	return damaged
+}
+
+// lastRemovedBySurvivor returns the sequence up to which the survivor has had the messages that it lacks now, or 0.
+func (k *forkKeeper) lastRemovedBySurvivor(ctx context.Context, absent storage.Range) (uint64, error) {
 	last, stored, err := k.copier.FetchEnd(ctx)
 	if err != nil {
-		return false, err
+		return 0, err
 	}
-	document, err := decodeDocument[streamDocument](stored)
-	reaches := last >= absent.Last || k.survivor.Relation == fork.SameHistory // its Raft log has the rest
-	return reaches && !document.Dropped.Overlaps(absent), err
+	theirs, err := decodeDocument[streamDocument](stored)
+	if err != nil || theirs.Dropped.Overlaps(absent) {
+		return 0, err
+	}
+	unfinished, relation := k.document.Incomplete, k.survivor.Relation
+	lacksEpochs := unfinished || theirs.Epochs.NeverHad(absent.Last)
+	reaches := last >= absent.Last || unfinished && relation == fork.SameHistory // its Raft log has the rest
+	if lacksEpochs && reaches && relation != fork.OtherHistory {
+		return absent.Last, nil
+	}
+	return epochs.Common(k.document.Epochs, theirs.Epochs, min(last, absent.Last)), nil
 }
 
 // keep creates the stray. Its ID follows from its messages, so an attempt after a crash finds what the last one left.
@@ -119,11 +110,15 @@ func (k *forkKeeper) keep(ctx context.Context, messages storage.Range, lastTime 
 	if exists {
 		return nil
 	}
-	name := k.local.Name
+	config := k.document.Config
+	if len(config) == 0 {
+		config = k.survivor.Config
+	}
+	name := Name(k.local.Name)
 	name.Kind = fork.StrayKind(name.Kind)
 	name.Stream = fmt.Sprintf("%s.%x", name.Stream, id[:4])
 	value, err := json.Marshal(streamDocument{
-		Name: name, Created: e.clock.Now(), Config: k.survivor.Config,
+		Name: name, Created: e.clock.Now(), Config: config,
 		Settings: Settings{Store: k.local.Store, Sealed: true},
 	})
 	if err != nil {
@@ -141,7 +136,7 @@ func (k *forkKeeper) keep(ctx context.Context, messages storage.Range, lastTime 
 		return err
 	}
 	stray.logger().Error("Kept messages of another history in a stray; run `trellis doctor`",
-		"first", messages.First, "last", messages.Last)
+		"first", messages.First, "last", stray.State().Last)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.streams[id] = stray
@@ -169,6 +164,12 @@ func (k *forkKeeper) write(
 	}
 	if err := k.copier.CopyReadable(ctx, messages, id.Log(layout.Messages), k.gauge); err != nil {
 		return err
+	}
+	if k.local.Logged != nil {
+		err := writeAppended(ctx, k.copier.Store, k.copier.ID, id, messages.Last, k.local.Logged(k.copier.Store))
+		if err != nil {
+			return err
+		}
 	}
 	return k.copier.Store.Apply(ctx, document)
 }

@@ -26,6 +26,8 @@ type durableFrontend interface{ Durable() bool }
 
 // contestedFrontend is a Frontend whose store another server may take over without notice.
 type contestedFrontend interface {
+	// Contested reports whether there are such servers. It is called with the stream locked.
+	Contested() bool
 	// NeedsConfirmation reports whether the outcomes of a batch hold only if this server still has the store. It is
 	// called with the stream locked.
 	NeedsConfirmation(b *Batch) bool

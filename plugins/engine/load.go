@@ -146,6 +146,7 @@ func (c *contents) applyDocument(s *Stream, d *storage.Document) error {
 	c.settings, c.config, c.revision = document.Settings, document.Config, d.Revision
 	c.settings.Store, c.destination = s.store.name, document.Destination
 	c.timeline = document.Timeline
+	c.epochs = document.Epochs
 	c.rescuedTo = document.RescuedTo
 	c.pendingPurges = document.PendingPurges
 	c.undeclaredDrops = document.UndeclaredDrops

@@ -131,6 +131,9 @@ func (e *Engine) LoadCopy(ctx context.Context, id [15]byte, store string) (*Stre
 		return nil, err
 	}
 	if loaded != nil {
+		if err := (forkService{e}).keepBeyond(ctx, loaded, store); err != nil {
+			return nil, err
+		}
 		if err := DiscardCopy(ctx, loaded); err != nil {
 			return nil, err
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
+	"github.com/trellismq/trellis/plugins/engine/internal/epochs"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -100,6 +101,9 @@ func (r *Replica) KeepPartial(
 	if err := r.completeDocument(ctx, settings, config); err != nil {
 		return err
 	}
+	if err := r.storeEpochs(ctx, epochs.List{newEpoch(1)}); err != nil { // it may never have had some messages
+		return err
+	}
 	if err := r.keepMessages(ctx, batches); err != nil {
 		return err
 	}
@@ -151,22 +155,34 @@ func (r *Replica) keepMessages(ctx context.Context, batches iter.Seq2[[]storage.
 	if err != nil {
 		return err
 	}
-	last := messages.Last
+	err = writeAppended(ctx, r.local, s.id, s.id, messages.Last, batches)
+	if err != nil {
+		return err
+	}
+	return r.local.Apply(ctx, s.noOp())
+}
+
+// writeAppended writes the messages that batches append to one stream after a sequence to another, or the same. They
+// become durable with the next durable write.
+func writeAppended(
+	ctx context.Context, store *storeio.Local, from, to layout.StreamID, last uint64,
+	batches iter.Seq2[[]storage.Op, error],
+) error {
 	for ops, err := range batches {
 		if err != nil {
 			return err
 		}
-		records := appendedAfter(r.stream.id, ops, last)
+		records := appendedAfter(from, ops, last)
 		if len(records) == 0 {
 			continue
 		}
 		last = records[len(records)-1].Seq
-		op := storage.Op{Kind: storage.Append, Log: s.id.Log(layout.Messages), Records: records}
-		if err := r.local.Write(ctx, storage.Deferred, op); err != nil {
+		op := storage.Op{Kind: storage.Append, Log: to.Log(layout.Messages), Records: records}
+		if err := store.Write(ctx, storage.Deferred, op); err != nil {
 			return err
 		}
 	}
-	return r.local.Apply(ctx, s.noOp())
+	return nil
 }
 
 // markRescued records the last message of an unfinished copy. The consumers that need these messages may be missing, so

@@ -23,6 +23,7 @@ func (r *Replica) Lead() error {
 	}
 	s.stopped = nil
 	s.clock = streamClock{}
+	s.ownsEpoch = false
 	r.consumers = nil
 	r.restrictLocked(r.ownLimits)
 	s.consumers.reconcileLocked()

@@ -120,6 +120,9 @@ func (w *writer) rejectLocked(wb *writeBatch) {
 // reports whether a metadata snapshot is due that needs batches of its own.
 func (w *writer) addDerivedLocked(wb *writeBatch) (snapshotFollows bool) {
 	s := w.stream
+	if s.stopped == nil && s.state.Last > w.submitted.Last {
+		s.beginEpochLocked(w.submitted.Last + 1)
+	}
 	if s.documentDue {
 		s.saveDocumentLocked(wb)
 	}

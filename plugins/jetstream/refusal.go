@@ -49,10 +49,13 @@ func hasUnconfirmedRefusal(b *engine.Batch) bool {
 	return false
 }
 
+// Contested reports whether other servers may have or take the stream.
+func (s *stream) Contested() bool { return s.js.cluster != nil }
+
 // NeedsConfirmation reports whether a publisher waits for the refusal of a message in b, although another server of the
 // cluster may have taken the store over. The engine calls it with its stream locked.
 func (s *stream) NeedsConfirmation(b *engine.Batch) bool {
-	return s.js.cluster != nil && slices.ContainsFunc(b.Messages, func(m engine.Message) bool {
+	return s.Contested() && slices.ContainsFunc(b.Messages, func(m engine.Message) bool {
 		return len(m.Reply) > 0 && m.Outcome.Err != nil && !errors.Is(m.Outcome.Err, batch.ErrHandled)
 	})
 }

@@ -31,4 +31,6 @@ package buildinfo
 // Format 6 stores this beyond format 5, once a cluster has begun a move into or out of a shared store:
 //
 //	moves of shared stores  in cluster-meta, the format level 4; to and to_shared in an assignment's store_move
+//
+// Releases before 0.9 ignore the optional field Epochs of a stream in a cluster.
 const StoredFormat = 6

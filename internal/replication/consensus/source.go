@@ -103,10 +103,11 @@ func (g *Group) serve(request *frame) *frame {
 		return g.position, g.position.whole() && !g.stale && g.position.index >= request.index &&
 			d.writer.failure() == nil && d.vote.get().generation == request.generation
 	}
-	if request.kind == kindCut && d.writer.writeAndWait() != nil {
+	if _, ok := usable(); !ok {
 		return &frame{outcome: unavailable}
 	}
-	if _, ok := usable(); !ok {
+	storeLags := g.stored.Load() < request.index // the other replica would take its own last steps for a fork
+	if (request.kind == kindCut || storeLags) && d.writer.writeAndWait() != nil {
 		return &frame{outcome: unavailable}
 	}
 	body, err := g.machine.Serve(ctx, request.body)

@@ -41,6 +41,17 @@ func ReadStored(ctx context.Context, store storage.Reader, id GroupID) (Stored, 
 	return s, err
 }
 
+// UnappliedOf returns a function that reads Stored.Unapplied when it is needed.
+func UnappliedOf(ctx context.Context, id GroupID) func(storage.Reader) Steps {
+	return func(store storage.Reader) Steps {
+		stored, err := ReadStored(ctx, store, id)
+		if err != nil {
+			return func(yield func([]storage.Op, error) bool) { yield(nil, err) }
+		}
+		return stored.Unapplied
+	}
+}
+
 // errEnough ends the reading of a stored log.
 var errEnough = errors.New("no further entry is needed")
 

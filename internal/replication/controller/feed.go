@@ -252,6 +252,9 @@ func (f *Feed) settle(s *Stray, compare func() *comparison) error {
 	if a != nil && a.Role(c.server) != meta.Unrelated {
 		return nil // its copy is about to start
 	}
+	if a != nil && f.meta.Disowns(s.ID) {
+		return nil // the next round deletes it
+	}
 	if a != nil || s.Stream == nil {
 		return errNotAssigned
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/transport"
-	"github.com/trellismq/trellis/plugins/engine"
 )
 
 // The change that takes a stream from a server may come from a history that lacks the server's latest messages. So the
@@ -44,15 +43,14 @@ func (c *Controller) answerAsSurvivor(ctx context.Context, _ string, body []byte
 	if local == nil {
 		return nil, errNoSurvivor
 	}
-	stream := local.Stream()
 	mayAnswer := local.Leads() || q.AnyCopy && local.serves()
 	switch {
-	case stream == nil || !mayAnswer:
+	case local.Stream() == nil || !mayAnswer:
 		return nil, errNoSurvivor
 	case q.Request == nil:
 		return nil, nil
 	}
-	return c.options.Engine.AnswerComparison(ctx, stream, q.Request)
+	return fork.ServiceOf(c.options.Engine).Answer(ctx, q.ID, q.Request)
 }
 
 // remoteSurvivor reaches the copy that a stream keeps on another server.
@@ -102,22 +100,27 @@ func (s *remoteSurvivor) find(ctx context.Context) error {
 	return fmt.Errorf("%w for the stream's leader, to compare this old copy before it is deleted", ErrWaiting)
 }
 
-// keepForked must succeed before the data of a stream is deleted that lives on elsewhere.
+// keepForked must succeed before the data of a stream is deleted.
 func (c *Controller) keepForked(ctx context.Context, data *Stray, a *meta.Assignment) error {
-	network := c.network.Load()
-	if network == nil || a == nil || a.Deleted || data.SharedStore != "" {
+	network, deleted := c.network.Load(), a == nil || a.Deleted
+	if network == nil || deleted && !data.reported || data.SharedStore != "" {
 		return nil
 	}
-	local := engine.StoredReplica{ID: data.ID, Name: data.Name, Store: data.replicaStore}
+	forks := fork.ServiceOf(c.options.Engine)
+	local := fork.Copy{ID: data.ID, Name: data.Name, Store: data.replicaStore}
+	local.Logged = consensus.UnappliedOf(ctx, consensus.GroupID(data.ID))
 	if local.Store == "" {
 		local.Store = data.Stream.Settings().Store
+	}
+	if deleted {
+		return forks.Keep(ctx, local, fork.Survivor{})
 	}
 	relation, err := c.storedRelation(ctx, local)
 	if err != nil {
 		return err
 	}
 	remote := remoteSurvivor{network: network, assignment: a, request: survivorRequest{ID: a.ID}}
-	err = c.options.Engine.KeepForked(ctx, local, remote.fetch, uint8(relation), a.Config)
+	err = forks.Keep(ctx, local, fork.Survivor{Fetch: remote.fetch, Relation: relation, Config: a.Config})
 	if errors.Is(err, transport.ErrNoHandler) { // during an upgrade, the assignment alone decides
 		return nil
 	}
@@ -125,7 +128,7 @@ func (c *Controller) keepForked(ctx context.Context, data *Stray, a *meta.Assign
 }
 
 // storedRelation returns what a copy has learned of its group's history.
-func (c *Controller) storedRelation(ctx context.Context, local engine.StoredReplica) (fork.Relation, error) {
+func (c *Controller) storedRelation(ctx context.Context, local fork.Copy) (fork.Relation, error) {
 	session, err := c.options.Engine.OpenSession(ctx, local.Store)
 	if err != nil {
 		return fork.Unknown, err

@@ -228,13 +228,16 @@ func (m *machine) keepForked(ctx context.Context, source consensus.Source) error
 	} else if status.Applied == 0 && source.Diverged() {
 		survivor.Relation = fork.Unknown
 	}
-	local := engine.StoredReplica{ID: o.ID, Name: o.Name, Store: o.Settings.Store}
-	return o.Engine.KeepForked(ctx, local, survivor.Fetch, uint8(survivor.Relation), survivor.Config)
+	local := fork.Copy{ID: o.ID, Name: o.Name, Store: o.Settings.Store}
+	if !source.Diverged() { // or else the log is already the survivor's
+		local.Logged = consensus.UnappliedOf(ctx, o.ID)
+	}
+	return fork.ServiceOf(o.Engine).Keep(ctx, local, survivor)
 }
 
 // keepLogged implements consensus.GroupOptions.KeepLogged.
 func (m *machine) keepLogged(ctx context.Context, unapplied consensus.Steps) error {
-	return m.engine.KeepLogged(ctx, unapplied)
+	return fork.ServiceOf(m.options.Engine).StoreLogged(ctx, m.options.ID, unapplied)
 }
 
 // sameHistory lets a copy keep the local messages. The engine still discards them if the newest one differs.

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -75,8 +76,11 @@ func (s *simulation) run(seed uint64) (string, error) {
 	case strings.Contains(string(out), "no tests to run"):
 		return "", fmt.Errorf("%s has no test %s", s.folder, s.test)
 	}
-	return string(out), err
+	return processID.ReplaceAllString(string(out), "[PID] $1"), err
 }
+
+// processID matches the beginning of a server's log line.
+var processID = regexp.MustCompile(`\[\d+\] (\d{4}/|\[[A-Z]{3}\])`)
 
 // compareJournals names the first line that differs.
 func compareJournals(first, second string) error {

@@ -4,6 +4,7 @@ package jscluster
 
 import (
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,13 +13,15 @@ import (
 )
 
 // forkHistory returns a client of n2 and n3, which run without what `lost` has done. Only n1 has that, and is stopped.
-// Both histories begin with three messages in the stream S.
+// Both histories begin with three messages in the stream S, and two in ONE, which is only on n2.
 func forkHistory(t *testing.T, lost func(*cluster, *client), announced bool) (*cluster, *client) {
 	c := startCluster(t, 3)
 	n1, n2, n3 := c.Servers[0], c.Servers[1], c.Servers[2]
 	app, saved := connect(t, n1, "app"), t.TempDir()
 	app.create("S", 3, "")
 	app.publish("S", 1, 3)
+	app.create("ONE", 1, on("n2"))
+	app.publish("ONE", 1, 2)
 	n2.Stop()
 	check(t, os.CopyFS(saved, os.DirFS(directoryOf(n2))))
 	n2.Start()
@@ -59,7 +62,22 @@ func TestMessagesOfAnotherHistoryStayUntilTheirLossIsAccepted(t *testing.T) {
 		"purged": {func(app *client) {
 			app.publish("S", 4, 30)
 			app.must("STREAM.PURGE.S", "", nil)
-		}, "1 to 13"},
+		}, "4 to 13"},
+		"purged and scaled down": {func(app *client) {
+			app.publish("S", 4, 30)
+			app.must("STREAM.PURGE.S", "", nil)
+			app.update("S", 1, "")
+		}, "4 to 13"},
+		"purged beyond the Raft log": {func(app *client) {
+			for range 80 {
+				app.publishWith("S.x", strings.Repeat("x", 1_000_000), nil)
+				app.must("STREAM.PURGE.S", "", nil)
+			}
+			for range 2 { // the last leader's epoch then begins after all that n1 has applied
+				app.must("STREAM.LEADER.STEPDOWN.S", "", nil)
+				time.Sleep(5 * time.Second)
+			}
+		}, "4 to 13"},
 		"scaled down": {func(app *client) {
 			app.publish("S", 4, 30)
 			app.update("S", 1, "")
@@ -102,21 +120,55 @@ func TestStreamCreatedInAnotherHistoryIsNotTakenForDeleted(t *testing.T) {
 }
 
 func TestStrayHasTheMessagesThatWereOnlyInTheRaftLog(t *testing.T) {
-	vnet.Test(t, func(t *testing.T) {
-		c, _ := forkHistory(t, func(c *cluster, app *client) {
-			publishTen(c, app)
-			link := c.Link(c.Servers[0], c.Servers[1])
-			link.Stall()
-			defer link.Heal()
-			_, err := app.tryPublish("S.x", "open")
-			if err == nil {
-				t.Fatal("a leader without a majority has acknowledged a message")
-			}
-			stopWhenIdle(c.Servers[:2]...)
-		}, false)
-		c.Servers[0].Start()
-		doctorOf(t, c.Servers[1]).await("stray:n1:APP/S.", "messages 4 to 14")
-	})
+	for name, replicas := range map[string]int{"replica stays": 3, "replica leaves": 1} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				c, app := forkHistory(t, func(c *cluster, app *client) {
+					publishTen(c, app)
+					link := c.Link(c.Servers[0], c.Servers[1])
+					link.Stall()
+					defer link.Heal()
+					_, err := app.tryPublish("S.x", "open")
+					if err == nil {
+						t.Fatal("a leader without a majority has acknowledged a message")
+					}
+					stopWhenIdle(c.Servers[:2]...)
+				}, false)
+				app.must("STREAM.UPDATE.S", streamConfig("S", replicas, ""), nil)
+				time.Sleep(10 * time.Second) // for the change of servers
+				c.Servers[0].Start()
+				doctorOf(t, c.Servers[1]).await("stray:n1:APP/S.", "messages 4 to 14")
+			})
+		})
+	}
+}
+
+func TestReportedCopyOutlastsChangesOfItsStream(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(app *client)
+		kept   string
+	}{
+		"moved there": {func(app *client) { app.update("ONE", 1, on("n1")) }, "3 to 6"},
+		"deleted":     {func(app *client) { app.must("STREAM.DELETE.ONE", "", nil) }, "1 to 6"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				c, app := forkHistory(t, func(c *cluster, app *client) {
+					app.update("ONE", 1, on("n1"))
+					time.Sleep(10 * time.Second) // for the change of servers
+					app.publish("ONE", 3, 6)
+				}, false)
+				app.publish("ONE", 3, 10)
+				app.must("STREAM.PURGE.ONE", "", nil)
+				c.Servers[0].Start()
+				d := doctorOf(t, c.Servers[1])
+				d.await("stray:n1:APP/ONE ")
+				test.change(app)
+				d.accept(d.await("stray:n1:APP/ONE.", "messages "+test.kept).Name)
+				d.awaitWell()
+			})
+		})
+	}
 }
 
 func TestAnnouncedRestoreStartsNoOtherHistory(t *testing.T) {
@@ -130,7 +182,7 @@ func TestAnnouncedRestoreStartsNoOtherHistory(t *testing.T) {
 	})
 }
 
-// rescueOnN3 restarts the stream S from n3 once `before` has stopped the others, and starts them again.
+// rescueOnN3 restarts the stream S from n3 once `before` has stopped the others. Then all three start again.
 func rescueOnN3(t *testing.T, before func(*cluster, *client)) doctorClient {
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[1], "app")
@@ -142,10 +194,13 @@ func rescueOnN3(t *testing.T, before func(*cluster, *client)) doctorClient {
 	d.accept("metadata")
 	d.await("APP/S", "loses messages")
 	d.accept("APP/S")
+	stopWhenIdle(c.Servers[2])
+	c.Servers[2].Start()
+	time.Sleep(15 * time.Second) // it leads
 	c.Servers[0].Start()
 	c.Servers[1].Start()
 	c.awaitHealthy()
-	return d
+	return doctorOf(t, c.Servers[2])
 }
 
 func TestServersThatReturnAfterARescueKeepWhatItLost(t *testing.T) {
@@ -165,7 +220,7 @@ func TestReplicaThatLagsBehindARescueLeavesNoStray(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		d := rescueOnN3(t, func(c *cluster, app *client) {
 			stopWhenIdle(c.Servers[0])
-			app.must("STREAM.PURGE.S", "", nil) // so that only the logs show that n1 lags
+			app.must("STREAM.PURGE.S", "", nil) // so that no message shows that n1 lags
 			stopWhenIdle(c.Servers[1])
 		})
 		d.awaitWell()

@@ -106,6 +106,9 @@ func (r *folderRun) work() {
 		r.d.sleep(poll, 5*time.Second)
 	}
 	for _, config := range r.configs {
+		if config.MaxMsgsPerSubject > 0 && r.d.chance(0.5) {
+			r.overwrite(config.Name, r.d.IntN(40))
+		}
 		r.publish(config.Name, r.d.IntN(12))
 	}
 	r.d.sleep(time.Millisecond, 5*time.Second)
@@ -113,6 +116,8 @@ func (r *folderRun) work() {
 
 func (r *folderRun) create(replicas int) {
 	config := jetstream.StreamConfig{Name: fmt.Sprint("S", len(r.configs)), Replicas: replicas}
+	config.Subjects = []string{config.Name + ".*"}
+	config.MaxMsgsPerSubject = pick[int64](r.d, 0, 1, 1)
 	r.configs = append(r.configs, config)
 	_, err := r.admin.CreateStream(context.Background(), config)
 	r.logf("create %s with %d replicas: %v", config.Name, replicas, err)
@@ -122,12 +127,22 @@ func (r *folderRun) publish(stream string, count int) {
 	for range count {
 		r.sent++
 		payload := fmt.Sprint(stream, "-", r.sent)
-		ack, err := r.admin.Publish(context.Background(), stream, []byte(payload))
+		ack, err := r.admin.Publish(context.Background(), stream+"."+payload, []byte(payload))
 		if err != nil {
 			return
 		}
 		r.tracef("%s is acknowledged as %d", payload, ack.Sequence)
 		r.owed[payload] = true
+	}
+}
+
+// overwrite uses up sequences whose messages the stream removes, as a busy key of a bucket does.
+func (r *folderRun) overwrite(stream string, count int) {
+	for range count {
+		_, err := r.admin.Publish(context.Background(), stream+".busy", nil)
+		if err != nil {
+			return
+		}
 	}
 }
 

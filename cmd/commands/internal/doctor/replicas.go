@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/base/fork"
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/configured"
@@ -26,14 +27,15 @@ const (
 	streamKeyLetter  = 's'
 )
 
-// storedStreams are the names of JetStream's streams in the stores that were examined.
-type storedStreams struct{ replicas, plain []string }
+// storedStreams are the names of the streams in the stores that were examined.
+type storedStreams struct {
+	replicas, plain []string // JetStream's, on a single server
+	strays          []string // with messages of another history
+}
 
-// noteStreams adds the streams of a single server's store.
+// noteStreams adds the streams of a store.
 func (s *stoppedServer) noteStreams(ctx context.Context, opened *store.Store) error {
-	if configured.Replicated(s.options) || !configured.JetStream(s.options) {
-		return nil
-	}
+	single := !configured.Replicated(s.options) && configured.JetStream(s.options)
 	lists := map[byte]*[]string{replicaKeyLetter: &s.streams.replicas, streamKeyLetter: &s.streams.plain}
 	session, _ := opened.Session()
 	return storage.EachDocument(ctx, session, func(d *storage.Document) error {
@@ -41,11 +43,16 @@ func (s *stoppedServer) noteStreams(ctx context.Context, opened *store.Store) er
 			return nil
 		}
 		var stream struct{ Name engine.Name }
-		if err := json.Unmarshal(d.Value, &stream); err != nil || stream.Name.Kind != "js" {
+		if err := json.Unmarshal(d.Value, &stream); err != nil {
 			return err
 		}
-		list := lists[d.Key[0]]
-		*list = append(*list, diagnosis.StreamName(stream.Name.Account, stream.Name.Stream))
+		name := stream.Name
+		if kind, isStray := fork.KindBefore(name.Kind); isStray {
+			s.streams.strays = append(s.streams.strays, diagnosis.Name(kind, name.Account, name.Stream))
+		} else if single && name.Kind == "js" {
+			list := lists[d.Key[0]]
+			*list = append(*list, diagnosis.StreamName(name.Account, name.Stream))
+		}
 		return nil
 	})
 }

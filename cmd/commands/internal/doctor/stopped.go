@@ -140,6 +140,10 @@ func (s *stoppedServer) examineAll(ctx context.Context, catalogue *store.Catalog
 	if c, serve, found := s.examineReplicas(); found {
 		add(doctor.Replicas, c, serve)
 	}
+	for _, name := range s.streams.strays {
+		add("stray:"+s.options.Identity.Name+":"+name, diagnosis.Wait("an operator", "has messages of another history",
+			"To keep them, run `trellis store export`. To delete them, start the server and run doctor again."), nil)
+	}
 	for name, logs := range unconfigured {
 		add(doctor.StoreName(name), doctor.NotConfigured(logs), nil)
 	}

@@ -241,5 +241,7 @@ func (n *Node) keepIfForked(channel engine.StoredReplica) error {
 	if !slices.ContainsFunc(e.StreamsOfKind(fork.StrayKind(store.Kind)), ofRegistry) {
 		return nil
 	}
-	return e.KeepForked(n.ctx, channel, nil, uint8(fork.OtherHistory), nil)
+	local := fork.Copy{ID: channel.ID, Name: channel.Name, Store: channel.Store}
+	local.Logged = consensus.UnappliedOf(n.ctx, channel.ID)
+	return fork.ServiceOf(e).Keep(n.ctx, local, fork.Survivor{})
 }

@@ -1,0 +1,47 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"math/rand/v2"
+
+	"github.com/trellismq/trellis/plugins/engine/internal/epochs"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+)
+
+// beginEpochLocked is called for each write batch that assigns sequences. The first one of a writer stores its epoch,
+// unless no other server can have a copy of the stream.
+func (s *Stream) beginEpochLocked(first uint64) {
+	if s.ownsEpoch {
+		return
+	}
+	f, ok := s.frontend.(contestedFrontend)
+	mayHaveCopies := s.replica != nil || len(s.epochs) > 0 || ok && f.Contested()
+	if !mayHaveCopies {
+		return
+	}
+	s.epochs = s.epochs.Begin(newEpoch(first))
+	s.ownsEpoch = true
+	s.documentDue = true
+}
+
+func newEpoch(first uint64) epochs.Epoch { return epochs.Epoch{ID: rand.Uint32(), First: first} }
+
+// storeEpochs replaces the epochs of a replica that gets messages without following their batches.
+func (r *Replica) storeEpochs(ctx context.Context, list epochs.List) error {
+	d, err := storeio.Document(ctx, r.local, r.stream.id.ReplicaKey())
+	if d == nil {
+		return cmp.Or(err, ErrIncomplete)
+	}
+	document, err := decodeDocument[streamDocument](d)
+	if err != nil {
+		return err
+	}
+	document.Epochs = list
+	value, err := json.Marshal(document)
+	if err != nil {
+		return err
+	}
+	return r.local.Apply(ctx, storeio.PutDocument(d.Key, value, d.Revision))
+}
