@@ -35,6 +35,7 @@ type streamDocument struct {
 
 	Timeline timeline.Timeline `json:",omitzero"`
 	Epochs   epochs.List       `json:",omitempty"`
+	Listed   bool              `json:",omitempty"` // see fork.Service.MarkListed; a stream that serves again omits it
 }
 
 // consumerDocument is the stored form of a consumer's settings, in JSON.
@@ -93,6 +94,20 @@ func (s *Stream) saveDocumentLocked(wb *writeBatch) {
 		document.Epochs = document.Epochs[(len(document.Epochs)+1)/2:] // they must not stop the stream
 	}
 	wb.putDocument(s.documentKey(), document, s.revision, &s.document)
+}
+
+// editDocument changes the stored document of a stream that does not serve.
+func editDocument(ctx context.Context, store *storeio.Local, d *storage.Document, edit func(*streamDocument)) error {
+	document, err := decodeDocument[streamDocument](d)
+	if err != nil {
+		return err
+	}
+	edit(&document)
+	value, err := json.Marshal(document)
+	if err != nil {
+		return err
+	}
+	return store.Apply(ctx, storeio.PutDocument(d.Key, value, d.Revision))
 }
 
 // documentKey returns the key of the stream's document.

@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"math/rand/v2"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/epochs"
@@ -34,14 +33,5 @@ func (r *Replica) storeEpochs(ctx context.Context, list epochs.List) error {
 	if d == nil {
 		return cmp.Or(err, ErrIncomplete)
 	}
-	document, err := decodeDocument[streamDocument](d)
-	if err != nil {
-		return err
-	}
-	document.Epochs = list
-	value, err := json.Marshal(document)
-	if err != nil {
-		return err
-	}
-	return r.local.Apply(ctx, storeio.PutDocument(d.Key, value, d.Revision))
+	return editDocument(ctx, r.local, d, func(document *streamDocument) { document.Epochs = list })
 }

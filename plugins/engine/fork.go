@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -28,6 +29,10 @@ type forkKeeper struct {
 }
 
 func (k *forkKeeper) run(ctx context.Context) error {
+	err := k.readDocument(ctx)
+	if err != nil || k.survivor.Deleted && !k.document.Listed {
+		return err
+	}
 	messages, err := storeio.LogState(ctx, k.copier.Store, k.copier.ID.Log(layout.Messages))
 	if messages == nil || messages.Count == 0 {
 		return err
@@ -44,10 +49,6 @@ func (k *forkKeeper) run(ctx context.Context) error {
 		return err
 	}
 	absent := storage.Range{First: max(found.Common+1, messages.First), Last: newest.Seq}
-	k.document, err = k.readDocument(ctx)
-	if err != nil {
-		return err
-	}
 	if k.survivor.Fetch != nil && !found.Conflict {
 		removedTo, err := k.lastRemovedBySurvivor(ctx, absent)
 		if err != nil || removedTo == absent.Last {
@@ -61,18 +62,29 @@ func (k *forkKeeper) run(ctx context.Context) error {
 	return nil
 }
 
-// readDocument returns the local document. One that is damaged or missing counts as that of an unfinished copy.
-func (k *forkKeeper) readDocument(ctx context.Context) (streamDocument, error) {
-	for _, key := range [][]byte{k.copier.ID.ReplicaKey(), k.copier.ID.StreamKey()} {
-		d, err := storeio.Document(ctx, k.copier.Store, key)
+// readDocument reads the local document. One that is damaged or missing counts as that of an unfinished copy.
+func (k *forkKeeper) readDocument(ctx context.Context) error {
+	d, err := readableDocument(ctx, k.copier.Store, k.copier.ID)
+	if d == nil {
+		k.document.Incomplete = true
+		return err
+	}
+	k.document, err = decodeDocument[streamDocument](d)
+	return err
+}
+
+// readableDocument returns the document of a stream or replica, or nil if it is damaged or missing.
+func readableDocument(ctx context.Context, store storage.Reader, id layout.StreamID) (*storage.Document, error) {
+	for _, key := range [][]byte{id.ReplicaKey(), id.StreamKey()} {
+		d, err := storeio.Document(ctx, store, key)
 		if err != nil && !isDamage(err) {
-			return streamDocument{}, err
+			return nil, err
 		}
 		if d != nil && json.Valid(d.Value) {
-			return decodeDocument[streamDocument](d)
+			return d, nil
 		}
 	}
-	return streamDocument{Incomplete: true}, nil
+	return nil, nil
 }
 
 func isDamage(err error) bool {
@@ -87,8 +99,14 @@ func (k *forkKeeper) lastRemovedBySurvivor(ctx context.Context, absent storage.R
 		return 0, err
 	}
 	theirs, err := decodeDocument[streamDocument](stored)
-	if err != nil || theirs.Dropped.Overlaps(absent) {
+	if err != nil {
 		return 0, err
+	}
+	for _, lost := range theirs.Dropped {
+		lost = storage.Range{First: max(lost.First, absent.First), Last: min(lost.Last, absent.Last)}
+		if held, err := k.copier.NewestReadable(ctx, lost); held != nil || err != nil {
+			return 0, err
+		}
 	}
 	unfinished, relation := k.document.Incomplete, k.survivor.Relation
 	lacksEpochs := unfinished || theirs.Epochs.NeverHad(absent.Last)
@@ -114,7 +132,7 @@ func (k *forkKeeper) keep(ctx context.Context, messages storage.Range, lastTime 
 	if len(config) == 0 {
 		config = k.survivor.Config
 	}
-	name := Name(k.local.Name)
+	name := cmp.Or(Name(k.local.Name), k.document.Name)
 	name.Kind = fork.StrayKind(name.Kind)
 	name.Stream = fmt.Sprintf("%s.%x", name.Stream, id[:4])
 	value, err := json.Marshal(streamDocument{

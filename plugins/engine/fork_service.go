@@ -38,6 +38,21 @@ func (f forkService) Keep(ctx context.Context, local fork.Copy, survivor fork.Su
 	return k.run(ctx)
 }
 
+// MarkListed implements fork.Service.
+func (f forkService) MarkListed(ctx context.Context, local fork.Copy) error {
+	session, err := f.engine.stores.Open(ctx, local.Store)
+	if err != nil {
+		return err
+	}
+	defer session.Close(ctx) //nolint:errcheck // its write was durable
+	store := storeio.NewLocal(numbered(&session))
+	d, err := readableDocument(ctx, store, local.ID)
+	if d == nil {
+		return err
+	}
+	return editDocument(ctx, store, d, func(document *streamDocument) { document.Listed = true })
+}
+
 // keepBeyond is Keep for a stream whose survivor is in another store of this server.
 func (f forkService) keepBeyond(ctx context.Context, s *Stream, store string) error {
 	session, err := f.engine.stores.Open(ctx, store)

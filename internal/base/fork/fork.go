@@ -14,6 +14,8 @@ type Service interface {
 	// Keep must succeed before a copy is overwritten or deleted in favour of another. It saves the messages that the
 	// survivor may never have had in a stray, in the same store. It does nothing in a volatile store.
 	Keep(ctx context.Context, local Copy, survivor Survivor) error
+	// MarkListed records that doctor lists a copy which does not serve. Only an operator may then give up its messages.
+	MarkListed(ctx context.Context, local Copy) error
 	// Answer serves the requests of Keep on the survivor's server.
 	Answer(ctx context.Context, id [15]byte, request []byte) ([]byte, error)
 	// StoreLogged stores the messages of batches that an open replica will never follow, so that Keep finds them. The
@@ -30,7 +32,7 @@ type Batches = iter.Seq2[[]storage.Op, error]
 // Copy is a stream's data on this server.
 type Copy struct {
 	ID    [15]byte
-	Name  struct{ Kind, Account, Stream string }
+	Name  struct{ Kind, Account, Stream string } // by default the stored one
 	Store string
 	// Logged, if set, reads the batches that are only in its Raft log. A stray gets their messages too.
 	Logged func(storage.Reader) Batches
@@ -41,6 +43,7 @@ type Survivor struct {
 	// Fetch sends it a request of the engine, and returns the response. It is nil if the other history lacks the
 	// stream.
 	Fetch    func(ctx context.Context, request []byte) ([]byte, error)
+	Deleted  bool // the stream was deleted, which leaves only the messages of a listed copy
 	Relation Relation
 	Config   []byte // the frontend's configuration, for a copy that has lost its own
 }

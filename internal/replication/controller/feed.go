@@ -47,6 +47,7 @@ type Feed struct {
 	// Only run uses these.
 	restored       map[meta.ID]bool     // the strays that a backup has brought before this start
 	withheld       map[meta.ID]bool     // the streams whose replica must not overwrite a stray
+	marked         map[meta.ID]bool     // see markIfListed
 	withoutHandler map[string]time.Time // since when each of these servers has not known compareMethod
 	loggedWait     bool
 
@@ -60,7 +61,7 @@ type Feed struct {
 func NewFeed(c *Controller, m *meta.Cluster, describe Describer) *Feed {
 	return &Feed{
 		controller: c, meta: m, describe: describe, wake: make(chan struct{}, 1), generation: m.Generation(),
-		restored: make(map[meta.ID]bool), withheld: make(map[meta.ID]bool),
+		restored: make(map[meta.ID]bool), withheld: make(map[meta.ID]bool), marked: make(map[meta.ID]bool),
 		withoutHandler: make(map[string]time.Time),
 		restarts:       make(map[meta.ID]*meta.Assignment),
 	}
@@ -148,6 +149,7 @@ func (f *Feed) advance(uptime time.Duration) {
 	confirmed := f.meta.Current() && f.confirm()
 	if confirmed {
 		f.settleStrays()
+		f.settleUnserved()
 		f.settleUnusedLogs()
 		f.resumeWithheld()
 		f.logAwaitedCopies(uptime)
@@ -213,6 +215,7 @@ func (f *Feed) settleStrays() {
 		for _, passing := range []error{meta.ErrNoLeader, meta.ErrUnknown, meta.ErrUnknownServer, ErrAwaitsCopies} {
 			answered = answered && !errors.Is(err, passing)
 		}
+		f.markIfListed(s, err)
 		first := c.unclaim(s, err)
 		if first && c.ctx.Err() == nil {
 			c.log.Error("A stored stream is offline", "account", s.Name.Account, "stream", s.Name.Stream, "error", err)
@@ -229,7 +232,7 @@ func (f *Feed) settle(s *Stray, compare func() *comparison) error {
 		return err
 	}
 	if f.meta.Disowns(s.ID) {
-		if err := c.keepForked(c.ctx, s, f.meta.Get(s.ID)); err != nil {
+		if err := f.keepDisowned(s); err != nil {
 			return err
 		}
 		discarded := f.discardIfDisowned(s)

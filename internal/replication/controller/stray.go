@@ -20,7 +20,6 @@ type Stray struct {
 	replicaStore string
 	claimed      bool       // its fate is being decided
 	ordered      bool       // an operator has asked for its adoption
-	reported     bool       // doctor has listed it, so only an operator may give up its messages
 	inspected    *candidate // nil until it has been read
 }
 
@@ -92,7 +91,6 @@ func (c *Controller) unclaim(s *Stray, err error) (first bool) {
 		return err != nil && !errors.Is(err, ErrAwaitsCopies) && !errors.Is(err, ErrWaiting)
 	}
 	first = !isReason(s.Err) && isReason(err)
-	s.reported = s.reported || errors.Is(err, errNotAssigned) || errors.Is(err, errAbandoned)
 	s.claimed = false
 	s.Err = err
 	return first

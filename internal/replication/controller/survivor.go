@@ -100,21 +100,56 @@ func (s *remoteSurvivor) find(ctx context.Context) error {
 	return fmt.Errorf("%w for the stream's leader, to compare this old copy before it is deleted", ErrWaiting)
 }
 
-// keepForked must succeed before the data of a stream is deleted.
+// forkCopy describes a stray to the engine.
+func (s *Stray) forkCopy(ctx context.Context) fork.Copy {
+	local := fork.Copy{ID: s.ID, Name: s.Name, Store: s.replicaStore}
+	local.Logged = consensus.UnappliedOf(ctx, consensus.GroupID(s.ID))
+	if local.Store == "" {
+		local.Store = s.Stream.Settings().Store
+	}
+	return local
+}
+
+// markListed lets the messages of a copy outlast the deletion of its stream. It reports whether that is stored.
+func (c *Controller) markListed(local fork.Copy) bool {
+	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
+	defer cancel()
+	err := fork.ServiceOf(c.options.Engine).MarkListed(ctx, local)
+	if err != nil {
+		c.log.Debug("Failed to mark an old copy of a stream", "store", local.Store, "error", err)
+	}
+	return err == nil
+}
+
+// markIfListed is markListed for a claimed stray that waits for an operator beside its stream.
+func (f *Feed) markIfListed(s *Stray, reason error) {
+	waits := errors.Is(reason, errNotAssigned) || errors.Is(reason, errAbandoned)
+	if !waits || f.marked[s.ID] {
+		return
+	}
+	f.mu.Lock() // so that no copy starts with its data
+	defer f.mu.Unlock()
+	if c := f.controller; c.Copy(s.ID) == nil {
+		f.marked[s.ID] = c.markListed(s.forkCopy(c.ctx))
+	}
+}
+
+// keepDisowned must succeed before a stray is deleted that the cluster has disowned.
+func (f *Feed) keepDisowned(s *Stray) error {
+	c := f.controller
+	if a := f.meta.Get(s.ID); a != nil && !a.Deleted {
+		return c.keepForked(c.ctx, s, a)
+	}
+	return fork.ServiceOf(c.options.Engine).Keep(c.ctx, s.forkCopy(c.ctx), fork.Survivor{Deleted: true})
+}
+
+// keepForked must succeed before the data of a stream is deleted that lives on elsewhere.
 func (c *Controller) keepForked(ctx context.Context, data *Stray, a *meta.Assignment) error {
-	network, deleted := c.network.Load(), a == nil || a.Deleted
-	if network == nil || deleted && !data.reported || data.SharedStore != "" {
+	network := c.network.Load()
+	if network == nil || a.Deleted || data.SharedStore != "" {
 		return nil
 	}
-	forks := fork.ServiceOf(c.options.Engine)
-	local := fork.Copy{ID: data.ID, Name: data.Name, Store: data.replicaStore}
-	local.Logged = consensus.UnappliedOf(ctx, consensus.GroupID(data.ID))
-	if local.Store == "" {
-		local.Store = data.Stream.Settings().Store
-	}
-	if deleted {
-		return forks.Keep(ctx, local, fork.Survivor{})
-	}
+	forks, local := fork.ServiceOf(c.options.Engine), data.forkCopy(ctx)
 	relation, err := c.storedRelation(ctx, local)
 	if err != nil {
 		return err

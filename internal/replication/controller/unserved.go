@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/fork"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 )
@@ -49,6 +50,7 @@ func (c *Controller) findUnservedCopies(ctx context.Context, store string, store
 			return err
 		}
 		if found {
+			c.markListed(fork.Copy{ID: id, Store: store})
 			copies = append(copies, UnservedCopy{ID: id, Store: store})
 		}
 	}
@@ -77,7 +79,45 @@ func (f *Feed) unloadIfUnserved(s *Stray) (unserved bool, err error) {
 	}
 	c.dropStray(s.ID)
 	c.shared.unserved.add([]UnservedCopy{{ID: s.ID, Store: s.SharedStore}})
-	return true, engine.UnloadCopy(c.ctx, s.Stream)
+	err = engine.UnloadCopy(c.ctx, s.Stream)
+	c.markListed(fork.Copy{ID: s.ID, Store: s.SharedStore})
+	return true, err
+}
+
+// settleUnserved turns the unserved copies of deleted streams into strays of another history.
+func (f *Feed) settleUnserved() {
+	c := f.controller
+	for _, u := range c.shared.unserved.list() {
+		a := f.meta.Get(u.ID)
+		deleted := (a == nil || a.Deleted) && f.meta.Disowns(u.ID)
+		if !deleted {
+			continue
+		}
+		if err := c.keepUnserved(u); err != nil {
+			c.log.Debug("Failed to keep the old copy of a deleted stream", "store", u.Store, "error", err)
+		}
+	}
+}
+
+func (c *Controller) keepUnserved(u UnservedCopy) error {
+	c.shared.mu.RLock()
+	defer c.shared.mu.RUnlock()
+	if !c.shared.attached[u.Store] {
+		return nil
+	}
+	err := fork.ServiceOf(c.options.Engine).Keep(c.ctx, fork.Copy{ID: u.ID, Store: u.Store}, fork.Survivor{})
+	if err != nil {
+		return err
+	}
+	return c.discardUnserved(c.ctx, u)
+}
+
+func (c *Controller) discardUnserved(ctx context.Context, u UnservedCopy) error {
+	if err := c.options.Engine.DiscardUnservedCopy(ctx, u.ID, u.Store); err != nil {
+		return err
+	}
+	c.shared.unserved.forget(func(other UnservedCopy) bool { return other == u })
+	return nil
 }
 
 // UnservedCopies returns the unserved copies in the shared stores that this server owns, each with its stream's
@@ -101,10 +141,9 @@ func (c *Controller) DiscardUnservedCopies(ctx context.Context, id meta.ID) (fou
 			continue
 		}
 		found = true
-		if err := c.options.Engine.DiscardUnservedCopy(ctx, id, u.Store); err != nil {
+		if err := c.discardUnserved(ctx, u); err != nil {
 			return true, err
 		}
-		c.shared.unserved.forget(func(other UnservedCopy) bool { return other == u })
 	}
 	return found, nil
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -150,6 +151,12 @@ func TestReportedCopyOutlastsChangesOfItsStream(t *testing.T) {
 	}{
 		"moved there": {func(app *client) { app.update("ONE", 1, on("n1")) }, "3 to 6"},
 		"deleted":     {func(app *client) { app.must("STREAM.DELETE.ONE", "", nil) }, "1 to 6"},
+		"deleted while its server is down": {func(app *client) {
+			n1 := app.cluster.Servers[0]
+			stopWhenIdle(n1)
+			app.must("STREAM.DELETE.ONE", "", nil)
+			n1.Start()
+		}, "1 to 6"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {
@@ -163,12 +170,30 @@ func TestReportedCopyOutlastsChangesOfItsStream(t *testing.T) {
 				c.Servers[0].Start()
 				d := doctorOf(t, c.Servers[1])
 				d.await("stray:n1:APP/ONE ")
+				app.cluster = c
 				test.change(app)
 				d.accept(d.await("stray:n1:APP/ONE.", "messages "+test.kept).Name)
 				d.awaitWell()
 			})
 		})
 	}
+}
+
+func TestEarlierLossMakesNoStrayOfALaggingReplica(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, app := forkHistory(t, publishTen, false)
+		n1, d := c.Servers[0], doctorOf(t, c.Servers[1])
+		n1.Start()
+		d.accept(d.await("stray:n1:APP/S.").Name)
+		app.settled("S")
+		app.publish("S", 14, 14) // the stream has recorded 4 to 13 as lost
+		stopWhenIdle(n1)
+		app.must("STREAM.MSG.DELETE.S", `{"seq":14}`, nil)
+		app.update("S", 1, "")
+		n1.Start()
+		time.Sleep(10 * time.Second) // it compares its copy
+		d.until(func(r doctor.Result) bool { return r.OK })
+	})
 }
 
 func TestAnnouncedRestoreStartsNoOtherHistory(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-func TestBackupFromBeforeAMoveDoesNotOverwriteTheSharedCopy(t *testing.T) {
-	t.Parallel()
+// restoreFromBeforeAMove returns a cluster that serves the stream S from a backup, while a database has it too.
+func restoreFromBeforeAMove(t *testing.T) (*swapCluster, *client, doctorClient) {
 	block := mainBlock + "db " + startDatabase(t, "postgres")("a_") + ", default: main"
 	c := startSwapCluster(t, 3, block)
 	holder := c.Servers[0]
@@ -41,6 +41,24 @@ func TestBackupFromBeforeAMoveDoesNotOverwriteTheSharedCopy(t *testing.T) {
 	c.sharedOwner()
 	d := doctorOf(t, c.Servers[0])
 	d.await("stray:db:APP/S", "may be newer")
+	return c, app, d
+}
+
+func TestListedSharedCopyOutlastsItsStream(t *testing.T) {
+	t.Parallel()
+	c, app, d := restoreFromBeforeAMove(t)
+	app.must("STREAM.DELETE.S", "", nil)
+	stray := d.await("APP/S.", "messages 1 to 5")
+	c.Servers[0].Stop()
+	c.Servers[0].Start()
+	d = doctorOf(t, c.Servers[0])
+	d.accept(d.await(stray.Name, "messages 1 to 5").Name)
+	d.awaitWell()
+}
+
+func TestBackupFromBeforeAMoveDoesNotOverwriteTheSharedCopy(t *testing.T) {
+	t.Parallel()
+	c, app, d := restoreFromBeforeAMove(t)
 	app.edit("S", inStore("db"))
 	c.Servers[0].Log.Await("the target has another copy of the stream")
 	app.awaitMessages("S", 5)
