@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // recordOverhead is about the most that a driver adds to a record, besides a share of its size.
@@ -126,6 +127,9 @@ func notesOn(inv *inventory, source, target *store.Store) (notes []string) {
 	if source.Sealed() && !target.Sealed() {
 		notes = append(notes, fmt.Sprintf("store %q is encrypted, but store %q is not", source.Name(), target.Name()))
 	}
+	if !source.Sealed() && target.Sealed() && source.Description().Capabilities&storage.Persistent != 0 {
+		notes = append(notes, noteOnPlainText(source))
+	}
 	if inv.stale > 0 {
 		notes = append(notes, fmt.Sprintf("store %q has stale copies of %d logs: delete its data when you remove it",
 			source.Name(), inv.stale))
@@ -135,6 +139,15 @@ func notesOn(inv *inventory, source, target *store.Store) (notes []string) {
 		notes = append(notes, fmt.Sprintf("keep the directory of store %q, which also holds %q", source.Name(), name))
 	}
 	return notes
+}
+
+// noteOnPlainText says how to get rid of what removed messages have left in an unsealed store.
+func noteOnPlainText(source *store.Store) string {
+	const remains = "the files of store %q keep unencrypted copies of the moved messages: %s"
+	if source.Name() == store.Implicit {
+		return fmt.Sprintf(remains, source.Name(), "reload or stop the server after the move, which deletes them")
+	}
+	return fmt.Sprintf(remains, source.Name(), "delete its data when you have removed it from the configuration")
 }
 
 // foreignEntry returns an entry of a store's directory that is not the store's, such as another store or a key, or "".

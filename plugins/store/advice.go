@@ -24,6 +24,11 @@ func removalAdvice(current, next *Plan, old *Planned) string {
 			break
 		}
 	}
+	for i := range next.Stores { // a store without a role may be renamed too
+		if added := &next.Stores[i]; current.find(added.Name) == nil && sameLocation(old, added) {
+			heir = added
+		}
+	}
 	keep := "Keep " + next.inStorage(storeBlock(old.Name, old))
 	if old.written == nil {
 		keep = "Leave its role unchanged"
@@ -34,7 +39,7 @@ func removalAdvice(current, next *Plan, old *Planned) string {
 	case heir == nil || old.persistent() && !heir.persistent():
 		return keep + ", until its data is deleted or has moved to a persistent store"
 	case sameLocation(old, heir):
-		return "A store cannot be renamed. " + keep
+		return renameAdvice(next, old, heir)
 	case old.written != nil && heir.Name == Implicit:
 		return fmt.Sprintf("First write %s, reload, and run `%s`",
 			next.inStorage(storeBlock(old.Name, old), snippet.Set("default", Implicit)),
@@ -68,8 +73,9 @@ func driverChangeError(next *Plan, old *Planned, held string) error {
 }
 
 // entriesAdvice gives the entries that move the data of old to a store of the next plan, which they call name.
-func entriesAdvice(next *Plan, old, heir *Planned, name string) string {
-	entries := []snippet.Setting{storeBlock(old.Name, old), storeBlock(name, heir, moveFrom(old.Name))}
+func entriesAdvice(next *Plan, old, heir *Planned, name string, further ...snippet.Setting) string {
+	further = append(further, moveFrom(old.Name))
+	entries := []snippet.Setting{storeBlock(old.Name, old), storeBlock(name, heir, further...)}
 	for _, role := range Roles() {
 		mayFollowDefault := role == Streaming || role == Replicated && !next.namesReplicated
 		implied := mayFollowDefault && next.Of(role) == next.Of(Default)
@@ -124,7 +130,7 @@ func (p *Planned) persistent() bool { return p.Driver.Describe().Capabilities&st
 func (p *Planned) takesMoveFrom() bool { return p.written != nil && p.persistent() }
 
 // publicSettings are the texts in a store's block that hold no secret.
-var publicSettings = []string{"driver", "process", "wasm", "dir", "file", "dsn_file", "sync", "sync_interval"}
+var publicSettings = []string{"driver", "process", "wasm", "dir", "file", "dsn_file", "prefix", "sync", "sync_interval"}
 
 // storeBlock returns a store's block with further settings. It elides each value that may be a secret.
 func storeBlock(name string, p *Planned, further ...snippet.Setting) snippet.Setting {

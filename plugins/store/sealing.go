@@ -19,7 +19,7 @@ var (
 	ErrSealed = errors.New("the store is sealed, and no key is configured for it")
 	// ErrNotSealed means that a key is configured for a store that was written without one.
 	ErrNotSealed = errors.New("the store holds unsealed data, and a key is configured: " +
-		"move it to a sealed store with `trellis store migrate`")
+		"take that key out again, and give it to a new store in another location, with `seal` and `move_from`")
 )
 
 // initSealer sets up encryption for a store that was just opened, and creates or rewraps its envelope if necessary.

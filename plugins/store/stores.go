@@ -155,7 +155,7 @@ func (c *change) openNew(ctx context.Context) error {
 				continue
 			}
 			if err != nil {
-				return err
+				return c.plan.explainUnsealed(err, &planned)
 			}
 			c.opened[planned.Name] = &managedStore{planned: planned, store: fresh}
 			if err := fresh.Finished(ctx); err != nil {
@@ -300,7 +300,6 @@ func (c *change) Commit() {
 			s.forgetShared(name)
 		}
 	}
-	c.logs = nil // the stores keep c for its limit
 	if volatile != nil {
 		s.log.Warn("The default store is volatile: new streams with file storage are lost at the next restart",
 			"store", volatile.planned.Name)
@@ -311,17 +310,31 @@ func (c *change) Commit() {
 	if idle != nil {
 		s.closeCatalogue(idle)
 	}
-	for name, logs := range s.Missing() {
-		log := s.log.With("store", name, "logs", logs)
-		if name != Implicit && c.plan.Of(Default) == Implicit {
+	s.eraseImplicit(context.Background(), s.catalogue)
+	c.reportMissing()
+	c.logs = nil // the stores keep c for its limit
+	c.reportLeftBehind(before)
+	s.reportImplicit()
+	s.reportReplicaStore()
+}
+
+// reportMissing logs the stores that hold logs and are not configured.
+func (c *change) reportMissing() {
+	for name, logs := range c.stores.Missing() {
+		log := c.stores.log.With("store", name, "logs", logs)
+		switch renamed := c.renamedStore(name); {
+		case name == Implicit:
+		case renamed != nil && renamed.written != nil:
+			old := *renamed
+			old.Name = name
+			log = log.With("remedy", fmt.Sprintf("if you have renamed it to %q, stop the server. %s",
+				renamed.Name, renameAdvice(c.plan, &old, renamed)))
+		case c.plan.Of(Default) == Implicit:
 			log = log.With("remedy", "configure the store again; to do without it, then stop the server and run: "+
 				c.plan.migrateCommand(name, Implicit))
 		}
 		log.Warn("Logs are offline: their store is not configured")
 	}
-	c.reportLeftBehind(before)
-	s.reportImplicit()
-	s.reportReplicaStore()
 }
 
 // logOpened logs that a store was opened.
@@ -479,6 +492,9 @@ func (s *Stores) Close(ctx context.Context) {
 		closing.Go(func() { s.closeAndRecord(ctx, managed) })
 	}
 	closing.Wait()
+	if all[Implicit] != nil {
+		s.eraseImplicit(ctx, catalogue)
+	}
 	if catalogue != nil {
 		s.closeCatalogue(catalogue)
 	}

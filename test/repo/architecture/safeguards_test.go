@@ -67,6 +67,7 @@ var safeguards = map[string]safeguard{
 	"plugins/store/safeguards.go":               told("lacksReserve"),
 	"cmd/commands/internal/stopped/files.go":    told("lacksSetAside"),
 	"plugins/migration/changeover.go":           told("lacksReserve"), // only the gauge stops an import that is too large
+	"plugins/store/advice_relocate.go":          {},                   // the advice asks for another location, and suggests none
 	"plugins/store/implicit.go":                 {},                   // the implicit store is always a file store
 	"cmd/commands/internal/stopped/metadata.go": {},                   // as is the store of the cluster's metadata
 }
