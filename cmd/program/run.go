@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon/logging"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/internal/node"
@@ -77,11 +78,7 @@ func Run(ctx context.Context, p Process, list ...module.Module) int {
 	case command.Test:
 		return p.test(command, modules, registry)
 	}
-	options, err := p.configure(command, modules, registry)
-	if err != nil {
-		return p.fail(err)
-	}
-	return p.serve(ctx, command, options, modules, registry)
+	return p.serve(ctx, command, modules, registry)
 }
 
 // misused answers a command line that cannot be understood.
@@ -115,8 +112,14 @@ func (p Process) fail(err error) int {
 
 // serve runs a server until a signal or ctx ends it.
 func (p Process) serve(
-	ctx context.Context, command *config.CommandLine, o *config.Options, modules node.Modules, registry *host.Registry,
+	ctx context.Context, command *config.CommandLine, modules node.Modules, registry *host.Registry,
 ) int {
+	variables := new(admin.Variables)
+	p.Environment = variables.Record(p.Environment)
+	o, err := p.configure(command, modules, registry)
+	if err != nil {
+		return p.fail(err)
+	}
 	program := filepath.Base(cmp.Or(p.Program, name))
 	log, err := logging.Open(&o.Logging, logging.Process{Name: program, PID: os.Getpid(), Stderr: p.Stderr})
 	if err != nil {
@@ -137,7 +140,7 @@ func (p Process) serve(
 		Modules: modules, Registry: registry, Options: o, File: command.Config,
 		Log: log, Quit: quit, DrainContext: drainCtx, Starting: p.Starting,
 		ForceDebugf: log.ForceDebugf, ForceTracef: log.ForceTracef,
-		CommandLine: os.Args, Hooks: node.HooksFrom(ctx), DefaultAdminSocket: true,
+		CommandLine: os.Args, Hooks: node.HooksFrom(ctx), DefaultAdminSocket: true, Variables: variables,
 		DontListen: p.streaming() && o.Streaming.NATSURL != "",
 	}
 	if command.Config != "" {

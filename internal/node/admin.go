@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -150,7 +151,7 @@ func (a *adminSocket) serve(l *socketListener) {
 
 func (a *adminSocket) handler() http.Handler {
 	mux := http.NewServeMux()
-	for _, e := range append(a.endpoints(), a.loginEndpoint()) {
+	for _, e := range append(a.endpoints(), a.loginEndpoint(), system.About(admin.AskOrigin.Serve(a.origin))) {
 		mux.Handle("POST /"+e.Name(), endpointHandler(a.log, e))
 	}
 	backup, found := module.Find[wiring.Backup](a.host)
@@ -160,6 +161,14 @@ func (a *adminSocket) handler() http.Handler {
 	mux.Handle("POST /"+admin.StoreBackup.Name(), backup)
 	mux.HandleFunc("POST /"+admin.PluginConnect.Name(), a.serveDeployer)
 	return mux
+}
+
+func (a *adminSocket) origin(struct{}) (origin admin.Origin, err error) {
+	origin.Variables = a.config.Variables.Hashes()
+	if a.config.File != "" {
+		origin.File, err = filepath.Abs(a.config.File)
+	}
+	return origin, err
 }
 
 // remove closes a listener, which may be nil. Its connections stay open, since one may have requested this reload.

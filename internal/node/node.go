@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/httpserver"
 	"github.com/trellismq/trellis/internal/core/filetext"
@@ -76,6 +77,8 @@ type Config struct {
 	TemporaryStore bool
 	// DefaultAdminSocket adds the socket that commands find by File.
 	DefaultAdminSocket bool
+	// Variables are those that the configuration has looked up. It may be nil.
+	Variables *admin.Variables
 	// CommandLine is what monitoring reports as the program's arguments.
 	CommandLine []string
 	// Process holds the components for process-wide matters, such as the pid file.

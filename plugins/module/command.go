@@ -3,8 +3,10 @@ package module
 import (
 	"context"
 	"encoding/json"
+	"errors"
 
 	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/internal/configured"
 )
 
 // Command is a subcommand of the program, as in "broker NAME ARGUMENT...".
@@ -27,7 +29,12 @@ func Ask(ctx context.Context, socket, endpoint string, request, response any) er
 }
 
 // FindSocket returns the admin socket of the daemon that runs with a configuration file, or "". Unlike [Module.Load] it
-// does not read the file, so it needs none of the daemon's variables. It fails if several daemons run with the file.
+// needs none of the daemon's variables, but passes over a daemon whose values differ from those that are set. It fails
+// if several daemons remain.
 func FindSocket(ctx context.Context, file string) (string, error) {
-	return admin.FindByFile(ctx, file)
+	socket, err := configured.DefaultSocket(ctx, file)
+	if errors.Is(err, configured.ErrNoServer) {
+		return "", nil
+	}
+	return socket, err
 }

@@ -42,8 +42,6 @@ func (m Module) Load(file string) (*config.Options, *option.Settings, error) {
 	if m.Check != nil && report.Err() == nil {
 		m.Check(o, settings, report)
 	}
-	if socket, err := configured.AdminSocket(context.Background(), file); err == nil { // not every command needs one
-		o.Files.AdminSocket = socket
-	}
+	o.Files.AdminSocket, _ = configured.AdminSocket(context.Background(), file) // not every command needs one
 	return o, settings, report.Err()
 }

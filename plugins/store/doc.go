@@ -58,8 +58,12 @@
 //   - Store.deleteOldCopy empties the source of an earlier migration before it is written again: it was marked after
 //     a verified copy, and the server has opened its successor, or a command has named it as its target.
 //   - mover.finish empties the source: the copy was verified, and the target has just been opened with all its logs.
+//   - Stores.eraseImplicit deletes the files of the implicit store: it was opened without damage, and neither it nor
+//     the catalogue lists any data in it.
 //   - restore, import and repair replace or remove logs and records: the operator's command. With --keep-set-aside,
 //     restore replaces no stream that the catalogue notes as set aside, or that has later messages than the backup.
+//     With --replace, the restore of a server also deletes the other copies and namesakes of the streams that it has
+//     written and verified. It replaces no shared store that has data, and no account JWT with an older one.
 //
 // The engine and its frontends:
 //

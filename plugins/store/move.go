@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -148,9 +146,6 @@ func (m *mover) prepare(ctx context.Context, resuming bool) error {
 	if err := m.checkSource(ctx); err != nil {
 		return err
 	}
-	if err := m.checkWorkingDirectory(); err != nil {
-		return err
-	}
 	if err := m.open(ctx); err != nil {
 		return err
 	}
@@ -167,29 +162,6 @@ func (m *mover) prepare(ctx context.Context, resuming bool) error {
 		return err
 	}
 	return deleteFrom(ctx, m.to, m.from) // older copies, which a restore or an interrupted live move has left
-}
-
-// checkWorkingDirectory refuses to create the target where the server is unlikely to look for it. A relative path
-// depends on the working directory, and with an absolute store_dir the source is found from any.
-func (m *mover) checkWorkingDirectory() error {
-	to := m.plan.find(m.record.To)
-	if to == nil || to.path() == "" || filepath.IsAbs(to.path()) || !filepath.IsAbs(m.plan.dir) {
-		return nil
-	}
-	if _, err := os.Stat(to.path()); err == nil {
-		return nil
-	}
-	here, err := os.Stat(".")
-	if err != nil {
-		return err
-	}
-	for _, usual := range []string{filepath.Dir(m.plan.configFile), m.plan.dir, filepath.Dir(m.plan.dir)} {
-		if dir, err := os.Stat(usual); err == nil && os.SameFile(dir, here) {
-			return nil
-		}
-	}
-	return fmt.Errorf("store %q has a relative path, and %s does not exist: "+
-		"run the command in the server's working directory, or make the path absolute", to.Name, absolute(to.path()))
 }
 
 func (m *mover) checkSource(ctx context.Context) error {

@@ -2,7 +2,9 @@ package store
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -42,6 +44,39 @@ func (s *Store) Snapshot(ctx context.Context) (*Snapshot, error) {
 		return nil, err
 	}
 	return &Snapshot{s, view}, nil
+}
+
+// SnapshotAll takes snapshots of several stores at one moment: none has a batch that was submitted after the completion
+// of one that another lacks. The writers of each store wait only for its own snapshot. Internal use: only the server's
+// backup needs it.
+func SnapshotAll(ctx context.Context, stores []*Store) ([]*Snapshot, error) {
+	for _, s := range stores {
+		s.mu.Lock()
+		s.barriers++
+		s.mu.Unlock()
+	}
+	snapshots, failures := make([]*Snapshot, len(stores)), make([]error, len(stores))
+	var captures sync.WaitGroup
+	for i, s := range stores {
+		captures.Go(func() {
+			snapshots[i], failures[i] = s.Snapshot(ctx)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.barriers--
+			s.startDrainLocked()
+		})
+	}
+	captures.Wait()
+	failed := slices.Index(snapshots, nil)
+	if failed < 0 {
+		return snapshots, nil
+	}
+	for _, snapshot := range snapshots {
+		if snapshot != nil {
+			snapshot.Release()
+		}
+	}
+	return nil, fmt.Errorf("store %q: %w", stores[failed].name, failures[failed])
 }
 
 // capture syncs the store and fills a view. It starts over if the store is reopened meanwhile. The caller has raised

@@ -294,6 +294,7 @@ func (c *change) Commit() {
 	}
 	if c.catalogue != nil {
 		_ = c.catalogue.Forget(incompleteMarker) // if it stays, no store is set aside
+		s.recordWorkdir()
 	}
 	for _, name := range s.Shared() {
 		if s.Store(name) == nil {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/trellismq/trellis/internal/replication/deletions"
+	"github.com/trellismq/trellis/internal/serverbackup"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/store"
@@ -17,8 +18,13 @@ import (
 
 func (m *storeManager) serveBackup(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Trailer", wiring.BackupFailure)
-	name := cmp.Or(r.URL.Query().Get("store"), m.stores.NameOf(store.Default))
-	if err := m.backup(r.Context(), name, w); err != nil {
+	var err error
+	if query := r.URL.Query(); query.Has(serverbackup.AllParameter) {
+		err = m.backUpAll(r.Context(), w)
+	} else {
+		err = m.backup(r.Context(), cmp.Or(query.Get("store"), m.stores.NameOf(store.Default)), w)
+	}
+	if err != nil {
 		m.Logger.Warnf("Backup failed: %v", err)
 		w.Header().Set(wiring.BackupFailure, err.Error())
 	}
@@ -48,6 +54,7 @@ func (m *storeManager) backup(ctx context.Context, name string, to http.Response
 		return err
 	}
 	to.Header().Set(wiring.BackupRecords, strconv.FormatUint(records, 10))
+	to.Header().Set(serverbackup.LeftOutHeader, serverbackup.Omissions(m.Options(), m.otherStores(name)))
 	_, err = transfer.Backup(ctx, content, nil, to, nil)
 	return err
 }

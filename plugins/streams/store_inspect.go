@@ -18,9 +18,7 @@ const inspectTimeout = 30 * time.Second
 
 // inspect answers `trellis store inspect`.
 func (m *storeManager) inspect(q streamhost.InspectRequest) (result streamhost.Inspection, _ error) {
-	names := slices.Concat(streamhost.NewStoreSet(m.stores).Names(), m.stores.Shared())
-	names = slices.AppendSeq(names, maps.Keys(m.stores.Missing()))
-	slices.Sort(names)
+	names := m.storeNames()
 	switch {
 	case len(names) == 0:
 		return result, fmt.Errorf("server %q has no storage", m.Broker().Name())
@@ -30,7 +28,7 @@ func (m *storeManager) inspect(q streamhost.InspectRequest) (result streamhost.I
 	default:
 		return result, fmt.Errorf("there is no store %q in the configuration", q.Store)
 	}
-	for _, name := range slices.Compact(names) {
+	for _, name := range names {
 		contents, err := m.inspectStore(name)
 		if err != nil {
 			contents.Offline = err.Error()
@@ -39,6 +37,14 @@ func (m *storeManager) inspect(q streamhost.InspectRequest) (result streamhost.I
 		result.Stores = append(result.Stores, contents)
 	}
 	return result, nil
+}
+
+// storeNames returns the stores that are open, shared or listed in the catalogue, in order.
+func (m *storeManager) storeNames() []string {
+	names := slices.Concat(streamhost.NewStoreSet(m.stores).Names(), m.stores.Shared())
+	names = slices.AppendSeq(names, maps.Keys(m.stores.Missing()))
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func (m *storeManager) inspectStore(name string) (c streamhost.StoreContents, err error) {

@@ -1,20 +1,21 @@
 package store
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
-	"path/filepath"
+	"slices"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/replication/deletions"
+	"github.com/trellismq/trellis/internal/serverbackup"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
@@ -24,89 +25,71 @@ import (
 func backupCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "backup",
-		Usage: "back up a store to a file",
+		Usage: "back up a whole server, or one store, to a file",
 		Description: `The backup of an encrypted store is not encrypted: protect it like the key. The file gets its ` +
 			`name only when complete. A running server is backed up through its admin socket, consistently and ` +
 			`without stopping.
 
+   trellis store backup -c server.conf --all --out server.backup
    trellis store backup -c server.conf --store main --out main.backup`,
 		Flags: []cli.Flag{
-			configFlag(), storeFlag(), socketFlag(),
+			configFlag(), hereFlag(), storeFlag(), socketFlag(),
+			&cli.BoolFlag{Name: "all", Usage: "take every durable store, and the resolver's account JWTs"},
 			&cli.StringFlag{Name: "out", Required: true, TakesFile: true, Usage: "`FILE` to write; it must not exist"},
 		},
-		Action: orOnline(backUpOnline, action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
-			opened, err := s.source(ctx, cmd.String("store"))
-			if err != nil {
-				return err
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			switch {
+			case !cmd.Bool("all"):
+				return orOnline(backUpOnline, action(drivers, reads, backUpStore))(ctx, cmd)
+			case cmd.IsSet("store"):
+				return usage.Errorf("give either --all or --store")
 			}
-			session, _ := opened.Session()
-			content, err := deletions.ForBackup(session, streamhost.StateDirectory(s.options))
-			if err != nil {
-				return err
-			}
-			progress := newBar(cmd.Root().ErrWriter)
-			defer progress.end()
-			return writeAtomically(cmd.String("out"), func(file io.Writer) error {
-				report, err := transfer.Backup(ctx, content, nil, file, progress.show)
-				if err == nil {
-					progress.end()
-					printReport(cmd, "backed up", report)
-				}
-				return err
-			})
-		})),
+			return orOnline(backUpAllOnline, unlockedAction(drivers, backUpAll))(ctx, cmd)
+		},
 	}
 }
 
-func restoreCommand(drivers daemon.Drivers) *cli.Command {
-	return &cli.Command{
-		Name:  "restore",
-		Usage: "restore a backup into a store, or announce a restored snapshot",
-		Description: `The whole backup is verified before anything is written. The restored data is then read back ` +
-			`and compared. --keep-set-aside is for a damaged store whose repaired files are back in place: it ` +
-			`restores the store that had replaced them, except for the replicas that waited for them and the ` +
-			`streams that have later messages in them. Use --snapshot after you have put back a snapshot or a ` +
-			`copy of the directories of a server in a cluster: its replicas then vote only once they have caught up.
+func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+	opened, err := s.source(ctx, cmd.String("store"))
+	if err != nil {
+		return err
+	}
+	session, _ := opened.Session()
+	content, err := deletions.ForBackup(session, streamhost.StateDirectory(s.options))
+	if err != nil {
+		return err
+	}
+	var report *transfer.Report
+	err = writeAtomically(cmd.String("out"), func(file *os.File) (err error) {
+		progress := newBar(cmd.Root().ErrWriter)
+		defer progress.end()
+		report, err = transfer.Backup(ctx, content, nil, file, progress.show)
+		return err
+	})
+	if err == nil {
+		printBackup(cmd, report, serverbackup.Omissions(s.options, s.otherStores(opened.Name())))
+	}
+	return err
+}
 
-   trellis store restore -c server.conf --store main --from main.backup
-   trellis store restore -c server.conf --snapshot`,
-		Flags: []cli.Flag{
-			configFlag(), storeFlag(),
-			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "backup `FILE`"},
-			&cli.BoolFlag{Name: "snapshot", Usage: "mark all stores as restored from a snapshot, in place of --from"},
-			&cli.BoolFlag{Name: "replace", Usage: "replace existing logs and documents"},
-			&cli.BoolFlag{Name: "keep-set-aside", Usage: "like --replace, but keep the replicas that were set aside"},
-		},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
-			if cmd.Bool("snapshot") {
-				return s.announceSnapshot(ctx, cmd)
-			}
-			if cmd.String("from") == "" {
-				return usage.Errorf("give either --from or --snapshot")
-			}
-			return s.load(ctx, cmd, cmd.String("from"), func(file io.ReadSeeker, to target, progress *bar) error {
-				if cmd.Bool("keep-set-aside") {
-					return s.restoreNewer(ctx, cmd, file, to, progress)
-				}
-				before, err := messageLogsOf(ctx, to.store)
-				if err != nil {
-					return err
-				}
-				report, err := transfer.Restore(ctx, file, to.Target, cmd.Bool("replace"), progress.show)
-				if errors.Is(err, transfer.ErrExists) {
-					return fmt.Errorf("%w: use --replace to overwrite it", err)
-				}
-				if err != nil {
-					return err
-				}
-				progress.end()
-				if err := to.store.EndIncarnation(ctx); err != nil {
-					return err
-				}
-				printReport(cmd, "restored", report)
-				return s.finishRestore(ctx, cmd.Root().Writer, to.store, before, report)
-			})
-		}),
+// otherStores names the stores that may have durable data, except one.
+func (s *storeSet) otherStores(except string) []string {
+	names := slices.Collect(maps.Keys(s.catalogue.Stores()))
+	for _, p := range s.plan.Stores {
+		names = append(names, p.Name)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		p := s.plan.Find(name)
+		return name == except || p != nil && !isDurable(p)
+	})
+}
+
+// printBackup reports the backup of one store. omissions may be empty.
+func printBackup(cmd *cli.Command, report *transfer.Report, omissions string) {
+	printReport(cmd, "backed up", report)
+	if omissions != "" && cmd.String("store") == "" {
+		fmt.Fprintf(cmd.Root().ErrWriter, "not in this backup: %s; --all takes the whole server\n", omissions)
 	}
 }
 
@@ -114,18 +97,22 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 func (s *storeSet) load(
 	ctx context.Context, cmd *cli.Command, name string, write func(io.ReadSeeker, target, *bar) error,
 ) error {
-	file, err := os.Open(name)
+	file, err := openInput(name)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
+	content, err := partFor(file, cmp.Or(cmd.String("store"), s.plan.Of(store.Default)))
+	if err != nil {
+		return err
+	}
 	to, err := s.target(ctx, cmd.String("store"))
 	if err != nil {
 		return err
 	}
 	progress := newBar(cmd.Root().ErrWriter)
 	defer progress.end()
-	if err := write(file, to, progress); err != nil {
+	if err := write(content, to, progress); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil
@@ -146,6 +133,7 @@ func (s *storeSet) target(ctx context.Context, name string) (target, error) {
 	if err != nil {
 		return target{}, err
 	}
+	s.announce(opened.Name())
 	to, err := newTarget(opened)
 	to.missing = missing
 	return to, err
@@ -178,29 +166,12 @@ func printReport(cmd *cli.Command, done string, r *transfer.Report) {
 	for _, l := range r.Logs {
 		fmt.Fprintf(out, "%v  %s  sha256:%v  %s\n", l.ID, terminal.Counted(l.Records, "record"), l.Digest, l.Label)
 	}
-	fmt.Fprintf(out, "%s %s, %s, %s, %s\n",
-		done, terminal.Counted(len(r.Logs), "log"), terminal.Counted(r.Records, "record"),
-		size(r.Bytes), terminal.Counted(r.Documents, "document"))
+	fmt.Fprintln(out, done, summary(r))
 }
 
-// writeAtomically creates a file that gets its name only when it is complete and synced.
-func writeAtomically(name string, write func(io.Writer) error) (err error) {
-	if _, err := os.Lstat(name); err == nil {
-		return usage.Errorf("%s exists already", name)
-	}
-	file, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".part-")
-	if err != nil {
-		return err
-	}
-	err = write(file)
-	err = errors.Join(err, file.Sync(), file.Close())
-	if err == nil {
-		err = fsync.Rename(file.Name(), name)
-	}
-	if err != nil {
-		err = errors.Join(err, os.Remove(file.Name()))
-	}
-	return err
+func summary(r *transfer.Report) string {
+	return fmt.Sprintf("%s, %s, %s, %s", terminal.Counted(len(r.Logs), "log"), terminal.Counted(r.Records, "record"),
+		size(r.Bytes), terminal.Counted(r.Documents, "document"))
 }
 
 // logOf finds a log by its id, or by a label or other name that is unique.

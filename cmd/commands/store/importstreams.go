@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/plugins/jetstream"
@@ -23,7 +23,11 @@ type streamImport struct {
 
 // importStreams imports the backup of a stream or of an account.
 func (s *storeSet) importStreams(ctx context.Context, cmd *cli.Command) error {
-	backups, err := readStreamBackups(cmd.String("from"))
+	var backups []streamBackup
+	err := stopped.AsInvoker(func() (err error) {
+		backups, err = readStreamBackups(cmd.String("from"))
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -95,7 +99,7 @@ func (im *streamImport) importAll(ctx context.Context, backups []streamBackup) e
 }
 
 func (im *streamImport) importOne(ctx context.Context, b streamBackup, progress *bar) error {
-	file, err := os.Open(b.archive)
+	file, err := openInput(b.archive)
 	if err != nil {
 		return err
 	}

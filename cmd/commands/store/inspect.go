@@ -32,18 +32,20 @@ func inspectCommand(drivers daemon.Drivers) *cli.Command {
    trellis store inspect -c server.conf
    trellis store inspect -c server.conf --store main --json`,
 		Flags: []cli.Flag{
-			configFlag(), socketFlag(),
+			configFlag(), hereFlag(), socketFlag(),
 			&cli.StringFlag{Name: "store", Usage: "`NAME` of the store to inspect; default: all"},
 			&cli.BoolFlag{Name: "json", Usage: "print a JSON document"},
 		},
-		Action: orOnline(inspectOnline, action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
-			found, err := s.inspect(ctx, cmd.String("store"))
-			if len(found) == 0 && err != nil {
-				return err
-			}
-			return cmp.Or(printStores(cmd, found), err)
-		})),
+		Action: orOnline(inspectOnline, action(drivers, reads, inspectStopped)),
 	}
+}
+
+func inspectStopped(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+	found, err := s.inspect(ctx, cmd.String("store"))
+	if len(found) == 0 && err != nil {
+		return err
+	}
+	return cmp.Or(printStores(cmd, found), err)
 }
 
 type contents = streamhost.StoreContents
@@ -84,6 +86,9 @@ func (s *storeSet) inspect(ctx context.Context, only string) ([]contents, error)
 		c, err := s.inspectStore(ctx, p.Name)
 		if err != nil {
 			c.Offline = err.Error()
+			c.Sealed = p.Master != nil && s.isUncreated(err)
+		}
+		if err != nil && !s.isUncreated(err) {
 			failed = append(failed, p.Name)
 		}
 		c.Driver = p.Driver.Describe().Name

@@ -26,7 +26,7 @@ func exportCommand(drivers daemon.Drivers) *cli.Command {
    trellis store export -c server.conf --stream ORDERS --out orders
    trellis store export -c server.conf --log ORDERS --lines > orders.jsonl`,
 		Flags: []cli.Flag{
-			configFlag(), storeFlag(),
+			configFlag(), hereFlag(), storeFlag(),
 			accountFlag(),
 			&cli.StringFlag{Name: "stream", Usage: "`NAME` of the stream to write"},
 			&cli.StringFlag{Name: "log", Usage: "`LOG` to write: its id, its label or the name of its stream"},
@@ -37,7 +37,7 @@ func exportCommand(drivers daemon.Drivers) *cli.Command {
 				Usage:     "`FILE` to write; standard output when not set. For a stream, the folder to make",
 			},
 		},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+		Action: action(drivers, reads, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			if (cmd.String("stream") == "") == (cmd.String("log") == "") {
 				return usage.Errorf("give either --stream or --log")
 			}
@@ -85,7 +85,7 @@ func exportLines(ctx context.Context, cmd *cli.Command, from storage.Reader, l *
 	defer progress.end()
 	export := func(to io.Writer) error { return transfer.Export(ctx, from, l, to, progress.show) }
 	if name := cmd.String("out"); name != "" {
-		return writeAtomically(name, export)
+		return writeAtomically(name, func(file *os.File) error { return export(file) })
 	}
 	return export(cmd.Root().Writer)
 }
@@ -107,19 +107,19 @@ Without --from, it is the one that the streaming block names.
    trellis store import -c server.conf --from /data/stan
    trellis store import -c server.conf --sql-driver postgres --from "dbname=stan"`,
 		Flags: append([]cli.Flag{
-			configFlag(), storeFlag(),
+			configFlag(), hereFlag(), storeFlag(),
 			accountFlag(),
 			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "`FILE` or folder to read"},
 			&cli.BoolFlag{Name: "skip-existing", Usage: "skip streams that exist, as after an interrupted import"},
 		}, streamingFlags()...),
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+		Action: action(drivers, creates, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			if source, err := s.streamingSource(ctx, cmd); err != nil {
 				return err
 			} else if source != nil {
 				defer source.Close()
 				return s.importStreaming(ctx, cmd, source)
 			}
-			if info, err := os.Stat(cmd.String("from")); err == nil && info.IsDir() {
+			if isFolder(cmd.String("from")) {
 				return s.importStreams(ctx, cmd)
 			}
 			return s.load(ctx, cmd, cmd.String("from"), func(file io.ReadSeeker, to target, progress *bar) error {

@@ -16,7 +16,7 @@ import (
 )
 
 func migrateCommand(drivers daemon.Drivers) *cli.Command {
-	migrate := action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+	migrate := action(drivers, changes, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		switch from, to := cmd.String("from"), cmd.String("to"); {
 		case from == to:
 			return usage.Errorf("a store cannot be copied to itself")
@@ -38,7 +38,7 @@ The source keeps an old copy, which is not served, until it is written again. If
 
    trellis store migrate -c server.conf --from default --to main`,
 		Flags: []cli.Flag{
-			configFlag(),
+			configFlag(), hereFlag(),
 			&cli.StringFlag{Name: "from", Required: true, Usage: "`NAME` of the store to copy"},
 			&cli.StringFlag{Name: "to", Required: true, Usage: "`NAME` of the store to write to"},
 			&cli.StringFlag{Name: "store_dir", TakesFile: true, Usage: "store `DIR`, if the server gets it by a flag"},
@@ -65,6 +65,7 @@ func (s *storeSet) copy(ctx context.Context, cmd *cli.Command, fromName, toName 
 	if err != nil {
 		return err
 	}
+	s.announce(toName)
 	opened.RevealOldCopy() // the copy resumes from it
 	to, err := newTarget(opened)
 	if err != nil {
@@ -92,8 +93,14 @@ func (s *storeSet) copy(ctx context.Context, cmd *cli.Command, fromName, toName 
 
 // move migrates from or to the implicit store, and empties the source.
 func (s *storeSet) move(ctx context.Context, cmd *cli.Command, from, to string) error {
+	for _, p := range s.plan.Stores {
+		if err := s.workdir.CheckStores(p); err != nil && (p.Name == from || p.Name == to) {
+			return err
+		}
+	}
 	var report *transfer.Report
 	err := s.plan.Move(ctx, s.log, s.catalogue, from, to, func(source storage.Reader, opened *store.Store) error {
+		s.announce(to)
 		target, err := newTarget(opened)
 		if err == nil {
 			report, err = s.transfer(ctx, cmd, source, target)

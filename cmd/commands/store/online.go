@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"strconv"
 
 	"github.com/urfave/cli/v3"
@@ -18,15 +19,15 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/serverbackup"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 )
 
 // servedError means that another process has locked the stores. It holds the configuration that an online backup needs.
 type servedError struct {
 	error
-	socket, defaultStore string
+	defaultStore string
 }
 
 func socketFlag() cli.Flag {
@@ -45,9 +46,9 @@ func orOnline(online onlineAction, offline cli.ActionFunc) cli.ActionFunc {
 		file, socket := cmd.String("c"), cmd.String("socket")
 		var several error
 		if socket == "" && !stopped.HasIdleStores(file) {
-			socket, several = admin.FindByFile(ctx, file)
+			socket, several = configured.DefaultSocket(ctx, file)
 		}
-		if several != nil { // the file's admin_socket may tell them apart
+		if several != nil && !errors.Is(several, configured.ErrNoServer) { // admin_socket may tell them apart
 			var err error
 			socket, err = configured.AdminSocket(ctx, file)
 			if err != nil {
@@ -61,23 +62,30 @@ func orOnline(online onlineAction, offline cli.ActionFunc) cli.ActionFunc {
 		if err := offline(ctx, cmd); !errors.As(err, &served) {
 			return err
 		}
-		if served.socket == "" {
+		socket, err := configured.AdminSocket(ctx, file)
+		if err != nil {
 			return fmt.Errorf("%w. To ask that server, run this as its user and with its file, or give it an "+
 				"admin_socket", served)
 		}
-		return online(ctx, cmd, served.socket, served.defaultStore)
+		return online(ctx, cmd, socket, served.defaultStore)
 	}
 }
 
 func backUpOnline(ctx context.Context, cmd *cli.Command, socket, defaultStore string) error {
 	var report *transfer.Report
-	name := cmp.Or(cmd.String("store"), defaultStore)
-	err := writeAtomically(cmd.String("out"), func(file io.Writer) (err error) {
-		report, err = fetchBackup(ctx, socket, name, file, newBar(cmd.Root().ErrWriter))
+	var omissions string
+	err := writeAtomically(cmd.String("out"), func(file *os.File) error {
+		response, err := requestBackup(ctx, socket, "store="+url.QueryEscape(cmp.Or(cmd.String("store"), defaultStore)))
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close() //nolint:errcheck // it was read
+		omissions = response.Header.Get(serverbackup.LeftOutHeader)
+		report, err = receiveBackup(response, file, newBar(cmd.Root().ErrWriter))
 		return err
 	})
 	if err == nil {
-		printReport(cmd, "backed up", report)
+		printBackup(cmd, report, omissions)
 	}
 	return err
 }
@@ -85,18 +93,22 @@ func backUpOnline(ctx context.Context, cmd *cli.Command, socket, defaultStore st
 // maxReason bounds the text of a refusal, in bytes.
 const maxReason = 1024
 
-// fetchBackup downloads a backup from a server, and verifies it while writing.
-func fetchBackup(ctx context.Context, socket, name string, to io.Writer, progress *bar) (*transfer.Report, error) {
-	defer progress.end()
-	response, err := connect.Admin(ctx, socket, daemon.BackupVerb+"?store="+url.QueryEscape(name), nil)
+func requestBackup(ctx context.Context, socket, query string) (*http.Response, error) {
+	response, err := connect.Admin(ctx, socket, daemon.BackupVerb+"?"+query, nil)
 	if err != nil {
 		return nil, fmt.Errorf("the stores are in use, and no server responds: %w", err)
 	}
-	defer response.Body.Close() //nolint:errcheck // it was read
-	if response.StatusCode != http.StatusOK {
-		reason, _ := io.ReadAll(io.LimitReader(response.Body, maxReason)) // the status stands without it
-		return nil, fmt.Errorf("%s: %s: %s", socket, response.Status, bytes.TrimSpace(reason))
+	if response.StatusCode == http.StatusOK {
+		return response, nil
 	}
+	defer response.Body.Close()                                       //nolint:errcheck // it was read
+	reason, _ := io.ReadAll(io.LimitReader(response.Body, maxReason)) // the status stands without it
+	return nil, fmt.Errorf("%s: %s: %s", socket, response.Status, bytes.TrimSpace(reason))
+}
+
+// receiveBackup downloads the backup of a store, and verifies it while writing.
+func receiveBackup(response *http.Response, to io.Writer, progress *bar) (*transfer.Report, error) {
+	defer progress.end()
 	records, _ := strconv.ParseUint(response.Header.Get(daemon.BackupRecords), 10, 64) // only the bar needs it
 
 	file := bufio.NewWriter(to) // keeps a write error, even if the reader drops it

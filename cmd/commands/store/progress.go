@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/base/bytesize"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/migrate/stan"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 )
@@ -15,6 +16,7 @@ import (
 type bar struct {
 	out   io.Writer
 	shown bool
+	lines bool // without a terminal, it prints a line now and then
 	last  time.Time
 }
 
@@ -23,14 +25,51 @@ const barInterval = 100 * time.Millisecond
 
 func newBar(out io.Writer) *bar { return &bar{out: out, shown: terminal.Is(out)} }
 
-// show draws the progress; it is called often.
-func (b *bar) show(p transfer.Progress) {
-	if !b.shown || time.Since(b.last) < barInterval {
+// newBarOrLines returns a bar that also shows in the log of a scheduled job.
+func newBarOrLines(out io.Writer) *bar {
+	if terminal.Is(out) {
+		return newBar(out)
+	}
+	return &bar{out: out, lines: true, last: time.Now()}
+}
+
+// draw shows a share of the work; it is called often.
+func (b *bar) draw(done, of uint64, format string, args ...any) {
+	switch since := time.Since(b.last); {
+	case b.shown && since >= barInterval:
+		part := float64(done) / float64(max(of, 1))
+		fmt.Fprintf(b.out, "\r%s  %s\x1b[K", terminal.Bar(part), fmt.Sprintf(format, args...))
+	case b.lines && since >= progressLineInterval:
+		fmt.Fprintln(b.out, printable.Line(fmt.Sprintf(format, args...)))
+	default:
 		return
 	}
 	b.last = time.Now()
-	part := float64(p.Records) / float64(max(p.Of, 1))
-	fmt.Fprintf(b.out, "\r%s  %d of %d records  %s\x1b[K", terminal.Bar(part), p.Records, p.Of, p.Log)
+}
+
+// show draws the progress of a transfer.
+func (b *bar) show(p transfer.Progress) {
+	if b.shown || b.lines {
+		b.draw(p.Records, p.Of, "%d of %d records  %s", p.Records, p.Of, p.Log)
+	}
+}
+
+// check draws the progress of verifying a backup.
+func (b *bar) check(p transfer.Progress) {
+	b.draw(p.Records, p.Of, "checked %d of %d records  %s", p.Records, p.Of, p.Log)
+}
+
+// download draws how many bytes were written to it.
+type download struct {
+	bar         *bar
+	done, total uint64
+}
+
+func (d *download) Write(p []byte) (int, error) {
+	d.done += uint64(len(p))
+	d.total = max(d.total, d.done)
+	d.bar.draw(d.done, d.total, "%s of about %s", size(d.done), size(d.total))
+	return len(p), nil
 }
 
 // stream draws how many messages of a stream are done.

@@ -1,14 +1,12 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/urfave/cli/v3"
 
@@ -29,17 +27,16 @@ func putBackCommand(drivers daemon.Drivers) *cli.Command {
 
    trellis store put-back -c server.conf --store main --from /snapshot/main`,
 		Flags: []cli.Flag{
-			configFlag(), storeFlag(),
+			configFlag(), hereFlag(), storeFlag(),
 			&cli.StringFlag{Name: "from", Required: true, TakesFile: true, Usage: "`DIRECTORY` with the intact files"},
 			&cli.BoolFlag{Name: "yes", Usage: "take a copy that lacks streams or messages"},
 		},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
-			name := cmp.Or(cmd.String("store"), s.plan.Of(store.Default))
-			i := slices.IndexFunc(s.plan.Stores, func(p store.Planned) bool { return p.Name == name })
-			if i < 0 {
-				return fmt.Errorf("there is no store %q in the configuration", name)
+		Action: action(drivers, changes, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+			p, err := s.planned(cmd.String("store"))
+			if err != nil {
+				return err
 			}
-			return s.putBack(ctx, cmd, &s.plan.Stores[i])
+			return s.putBack(ctx, cmd, p)
 		}),
 	}
 }
@@ -76,7 +73,7 @@ func (s *storeSet) putBack(ctx context.Context, cmd *cli.Command, p *store.Plann
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.Root().Writer, "the present files go to %s\n", replaced)
+	fmt.Fprintf(cmd.Root().Writer, "the present files go to %s\n", stopped.Absolute(replaced))
 	if newer == nil {
 		return s.swap(ctx, p, incoming, replaced, check)
 	}
@@ -94,13 +91,11 @@ func (s *storeSet) putBack(ctx context.Context, cmd *cli.Command, p *store.Plann
 
 func (s *storeSet) backUpAndClose(ctx context.Context, opened *store.Store, path string) error {
 	session, _ := opened.Session()
-	err := writeAtomically(path, func(file io.Writer) error {
+	err := writeAtomically(path, func(file *os.File) error {
 		_, err := transfer.Backup(ctx, session, nil, file, func(transfer.Progress) {})
 		return err
 	})
-	s.open = slices.DeleteFunc(s.open, func(other *store.Store) bool { return other == opened })
-	_, closing := opened.Close(ctx)
-	return errors.Join(err, closing)
+	return errors.Join(err, s.closeStore(ctx, opened))
 }
 
 // swap puts the incoming files in the place of a closed store. It undoes that if they cannot be opened, or fail the

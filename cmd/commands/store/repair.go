@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 
 	"github.com/urfave/cli/v3"
@@ -35,63 +34,73 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 
    trellis store repair -c server.conf --store main --from main.backup --yes`,
 		Flags: []cli.Flag{
-			configFlag(), storeFlag(),
+			configFlag(), hereFlag(), storeFlag(),
 			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "backup `FILE` to take damaged records from"},
 			&cli.BoolFlag{Name: "yes", Usage: "do it"},
 		},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
-			opened, missing, err := s.openStore(ctx, cmd.String("store"), cmd.Bool("yes"))
-			if _, lacks := errors.AsType[*store.MissingError](err); lacks {
-				return fmt.Errorf("%w; --yes discards the missing logs", err)
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			if cmd.Bool("yes") {
+				return action(drivers, changes, repairStore)(ctx, cmd)
 			}
-			if err != nil {
-				return err
-			}
-			opened.RevealOldCopy()
-			if err := s.reinstate(ctx, cmd, opened); err != nil {
-				return err
-			}
-			if len(missing) > 0 && cmd.IsSet("from") {
-				return errMissingWithBackup
-			}
-			if len(missing) > 0 {
-				if err := opened.EndIncarnation(ctx); err != nil {
-					return err
-				}
-			}
-			if err := s.forgetMissing(cmd.Root().Writer, missing); err != nil {
-				return err
-			}
-			found, err := examine(ctx, opened, newBar(cmd.Root().ErrWriter))
-			if err != nil {
-				return err
-			}
-			out := cmd.Root().Writer
-			printFindings(out, found)
-			if !found.Damaged() {
-				return nil
-			}
-			r := repair{store: opened, found: found, out: out}
-			if file := cmd.String("from"); file != "" {
-				if err := r.search(file); err != nil {
-					return err
-				}
-			}
-			r.plan()
-			if !cmd.Bool("yes") {
-				return errUnconfirmed
-			}
-			session, opening := opened.Session()
-			err = transfer.Target{Store: session, Opening: opening}.Write(ctx, r.ops...)
-			if err == nil {
-				err = opened.EndIncarnation(ctx)
-			}
-			if err == nil && r.unrepairable {
-				return errDamaged
-			}
-			return err
-		}),
+			return action(drivers, reads, repairStore)(ctx, cmd)
+		},
 	}
+}
+
+func repairStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+	opened, missing, err := s.openStore(ctx, cmd.String("store"), cmd.Bool("yes"))
+	if _, lacks := errors.AsType[*store.MissingError](err); lacks {
+		return fmt.Errorf("%w; --yes discards the missing logs", err)
+	}
+	if err != nil {
+		return err
+	}
+	opened.RevealOldCopy()
+	if cmd.Bool("yes") {
+		s.announce(opened.Name())
+	}
+	if err := s.reinstate(ctx, cmd, opened); err != nil {
+		return err
+	}
+	if len(missing) > 0 && cmd.IsSet("from") {
+		return errMissingWithBackup
+	}
+	if len(missing) > 0 {
+		if err := opened.EndIncarnation(ctx); err != nil {
+			return err
+		}
+	}
+	if err := s.forgetMissing(cmd.Root().Writer, missing); err != nil {
+		return err
+	}
+	found, err := examine(ctx, opened, newBar(cmd.Root().ErrWriter))
+	if err != nil {
+		return err
+	}
+	out := cmd.Root().Writer
+	printFindings(out, found)
+	if !found.Damaged() {
+		return nil
+	}
+	r := repair{store: opened, found: found, out: out}
+	if file := cmd.String("from"); file != "" {
+		if err := r.search(file); err != nil {
+			return err
+		}
+	}
+	r.plan()
+	if !cmd.Bool("yes") {
+		return errUnconfirmed
+	}
+	session, opening := opened.Session()
+	err = transfer.Target{Store: session, Opening: opening}.Write(ctx, r.ops...)
+	if err == nil {
+		err = opened.EndIncarnation(ctx)
+	}
+	if err == nil && r.unrepairable {
+		return errDamaged
+	}
+	return err
 }
 
 // reinstate makes an old copy current again, if the store with the newer data has left the configuration.
@@ -146,13 +155,17 @@ type repair struct {
 
 // search looks for damaged records and documents in a backup.
 func (r *repair) search(name string) error {
-	file, err := os.Open(name)
+	file, err := openInput(name)
 	if err != nil {
 		return err
 	}
+	content, err := partFor(file, r.store.Name())
+	if err != nil {
+		return errors.Join(err, file.Close())
+	}
 	r.spare = make(map[storage.LogID][]storage.Record)
 	r.documents = make(map[string]*storage.Document)
-	err = transfer.Contents(file, func(log storage.LogID, record *storage.Record) {
+	err = transfer.Contents(content, func(log storage.LogID, record *storage.Record) {
 		for _, d := range r.found.Damage {
 			if d.Key == nil && d.Log == log && d.Range.Contains(record.Seq) {
 				r.spare[log] = append(r.spare[log], *record)

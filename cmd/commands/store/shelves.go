@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/trellismq/trellis/plugins/engine"
@@ -47,6 +48,9 @@ func (s *storeSet) openRest(ctx context.Context) error {
 	}
 	for _, p := range s.plan.Stores {
 		opened, _, err := s.openStore(ctx, p.Name, false)
+		if errors.Is(err, errNoData) && (s.catalogued || s.mayHaveData()) {
+			continue
+		}
 		if err == nil {
 			err = opened.Finished(ctx)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/store"
@@ -17,10 +18,21 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// announceSnapshot ends the incarnations of all stores that belong to this server alone.
-func (s *storeSet) announceSnapshot(ctx context.Context, cmd *cli.Command) error {
+func restoreSnapshot(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) error {
 	if slices.ContainsFunc([]string{"from", "store", "replace", "keep-set-aside"}, cmd.IsSet) {
-		return usage.Errorf("--snapshot applies to all stores as they are, and takes no other flag than -c")
+		return usage.Errorf("--snapshot applies to all stores as they are, and takes no other flag than -c and --here")
+	}
+	err := action(drivers, reads, announceSnapshot)(ctx, cmd) // it writes only to stores that exist
+	if errors.Is(err, errNoData) {
+		return fmt.Errorf("%w: put the snapshot in place first", err)
+	}
+	return err
+}
+
+// announceSnapshot ends the incarnations of all stores that belong to this server alone.
+func announceSnapshot(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+	if dir := s.plan.Dir(); dir != "" && stopped.IsAbsent(dir) {
+		return s.noState()
 	}
 	ctx = storage.RequireExisting(ctx)
 	for _, p := range s.plan.Stores {
@@ -28,6 +40,9 @@ func (s *storeSet) announceSnapshot(ctx context.Context, cmd *cli.Command) error
 		shared := capabilities&storage.Local == 0 && configured.Replicated(s.options)
 		if shared || capabilities&storage.Persistent == 0 {
 			continue
+		}
+		if err := s.workdir.CheckStores(p); err == nil && lacksFiles(&p) {
+			return absent(&p)
 		}
 		if _, _, err := s.openStore(ctx, p.Name, false); err != nil {
 			return err
@@ -40,6 +55,7 @@ func (s *storeSet) announceSnapshot(ctx context.Context, cmd *cli.Command) error
 		return errors.New("the server has no store of its own: put the snapshot in place first")
 	}
 	for _, opened := range s.open {
+		s.announce(opened.Name())
 		if err := opened.EndIncarnation(ctx); err != nil {
 			return fmt.Errorf("store %q: %w", opened.Name(), err)
 		}

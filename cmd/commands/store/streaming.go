@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/migrate/stan"
@@ -41,10 +41,15 @@ func (s *storeSet) streamingSource(ctx context.Context, cmd *cli.Command) (stan.
 		}
 		return nil, usage.Errorf("--from is required unless the streaming block names a file store or a database")
 	}
-	if info, err := os.Stat(from); err != nil || !info.IsDir() {
+	if !isFolder(from) {
 		return nil, nil
 	}
-	if backups, err := streamFolders(from); err != nil || len(backups) > 0 {
+	var backups []string
+	err := stopped.AsInvoker(func() (err error) {
+		backups, err = streamFolders(from)
+		return err
+	})
+	if err != nil || len(backups) > 0 {
 		return nil, err
 	}
 	source := stan.Dir(from)
@@ -73,6 +78,7 @@ func (s *storeSet) importStreaming(ctx context.Context, cmd *cli.Command, from s
 	if err := checkPersistent(s.Store(name)); err != nil {
 		return err
 	}
+	s.announce(name)
 	e, err := engine.Open(ctx, engine.Options{Stores: daemon.Shelves(s), Log: s.log})
 	if err != nil {
 		return err

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
@@ -62,12 +62,12 @@ func (s *storeSet) exportStream(ctx context.Context, cmd *cli.Command, account, 
 	if dir == "" {
 		return usage.Errorf("stream %q needs a folder as --out; --log with --lines writes its messages as text", name)
 	}
-	if err := os.Mkdir(dir, 0o700); err != nil {
+	if err := stopped.AsInvoker(func() error { return os.Mkdir(dir, 0o700) }); err != nil {
 		return err
 	}
 	var about *api.RestoreRequest
 	err := s.streams(ctx, account, readOnlyStores{daemon.Shelves(s)}, "", func(r *jetstream.UnservedAccount) error {
-		return writeAtomically(filepath.Join(dir, archiveFile), func(to io.Writer) (err error) {
+		return writeAtomically(filepath.Join(dir, archiveFile), func(to *os.File) (err error) {
 			progress := newBar(cmd.Root().ErrWriter)
 			defer progress.end()
 			about, err = r.Export(ctx, name, to, progress.stream)
@@ -76,13 +76,14 @@ func (s *storeSet) exportStream(ctx context.Context, cmd *cli.Command, account, 
 	})
 	if err == nil {
 		err = writeAtomically(filepath.Join(dir, aboutFile),
-			func(to io.Writer) error { return json.NewEncoder(to).Encode(about) })
+			func(to *os.File) error { return json.NewEncoder(to).Encode(about) })
 	}
 	if err == nil {
-		err = fsync.Dir(filepath.Dir(filepath.Clean(dir)))
+		err = stopped.AsInvoker(func() error { return fsync.Dir(filepath.Dir(filepath.Clean(dir))) })
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("stream %q: %w", name, err), os.RemoveAll(dir))
+		removal := stopped.AsInvoker(func() error { return os.RemoveAll(dir) })
+		return errors.Join(fmt.Errorf("stream %q: %w", name, err), removal)
 	}
 	printStream(cmd, "exported", about)
 	return nil

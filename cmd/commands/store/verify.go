@@ -25,8 +25,8 @@ func verifyCommand(drivers daemon.Drivers) *cli.Command {
 		Description: `Prints a line for each damaged or truncated item. The exit code is 0 only if there is none.
 
    trellis store verify -c server.conf --store main`,
-		Flags: []cli.Flag{configFlag(), storeFlag()},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+		Flags: []cli.Flag{configFlag(), hereFlag(), storeFlag()},
+		Action: action(drivers, reads, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			opened, err := s.store(ctx, cmd.String("store"))
 			if err != nil {
 				return err

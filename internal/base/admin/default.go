@@ -100,21 +100,12 @@ func socketsIn(folder string, matches func(parts []string) bool) (paths []string
 	return paths
 }
 
-// FindByFile returns the default socket of the daemon that runs with a configuration file, or "". It does not read the
-// file, and fails only if several daemons run with it.
-func FindByFile(ctx context.Context, file string) (string, error) {
+// FindByFile returns the default sockets of the daemons that run with a configuration file. It does not read the file.
+func FindByFile(ctx context.Context, file string) []string {
 	given, resolved := fileHashes(file)
-	found := listening(ctx, clientFolders(file), func(parts []string) bool {
+	return listening(ctx, clientFolders(file), func(parts []string) bool {
 		return parts[givenPart] == given || parts[resolvedPart] == resolved
 	})
-	switch len(found) {
-	case 0:
-		return "", nil
-	case 1:
-		return found[0], nil
-	}
-	return "", fmt.Errorf("%d servers run with %s. Choose one with --socket; each name begins with a process ID: %s",
-		len(found), file, strings.Join(found, " "))
 }
 
 // FindByProcess returns the default socket of a process, or "".

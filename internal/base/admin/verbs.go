@@ -18,6 +18,7 @@ var (
 	Build            = declare(Verb{name: "BUILDZ", module: core})
 	Consumerz        = declare(Verb{name: "CONSUMERZ", module: core})
 	Transferz        = declare(Verb{name: "TRANSFERZ", module: core})
+	ConfigOrigin     = declare(Verb{name: "CONFIG.ORIGIN", module: core, socketOnly: true})
 	ConfigReload     = declare(Verb{name: "CONFIG.RELOAD", module: core})
 	PluginConnect    = declare(Verb{name: "PLUGIN.CONNECT", module: core, socketOnly: true})
 	PluginLogs       = declare(Verb{name: "PLUGIN.LOGS", module: core})

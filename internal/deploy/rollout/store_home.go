@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -25,6 +26,9 @@ func (r *Record) needsMarker() bool { return r.Current() != nil && r.Current().D
 func IsModuleLog(id storage.LogID) bool {
 	return string(id[:len(moduleMagic)]) == moduleMagic && id[len(id)-1] == moduleTag
 }
+
+// IsRecordKey reports whether a document holds the record of a deployment.
+func IsRecordKey(key []byte) bool { return bytes.HasPrefix(key, []byte(recordPrefix)) }
 
 // ListedStores returns the sorted names of the stores in which a catalogue lists deployments.
 func ListedStores(c *store.Catalogue) (names []string) {

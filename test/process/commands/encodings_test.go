@@ -135,7 +135,7 @@ const sealedLog = `{"log":"0f000000000000000000000000000000","first":1,"last":1}
 func storeCommand(t *testing.T, dir, sealing, variable string, args ...string) result {
 	t.Helper()
 	config := file(t, "a.toml", "store_dir = 'state'\n"+sealing+"\n[storage.main]\ndriver = 'file'\ndir = 'main'\n")
-	args = append(append([]string{"store"}, args...), "-c", config)
+	args = append(append([]string{"store"}, args...), "-c", config, "--here")
 	return command{args: args, dir: dir, env: []string{"KEY=" + variable}}.run(t)
 }
 

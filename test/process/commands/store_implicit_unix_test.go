@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -123,10 +124,11 @@ func (s *swap) runLoggedCommand() result {
 // expectSettled requires that nothing remains of the implicit store or of a migration.
 func (s *swap) expectSettled(dir string) {
 	s.t.Helper()
+	state := []string{"trellis.catalogue", "trellis.marks", "trellis.lock", "trellis.workdir"}
 	entries, err := os.ReadDir(s.path(dir))
 	s.check(err)
 	for _, entry := range entries {
-		if name := entry.Name(); name != "trellis.catalogue" && name != "trellis.marks" && name != "trellis.lock" {
+		if name := entry.Name(); !slices.Contains(state, name) {
 			s.t.Errorf("%s remains in the store directory", name)
 		}
 	}
@@ -301,7 +303,9 @@ func TestDefaultNamesOnlyTheImplicitStore(t *testing.T) {
 
 func TestMigratingAnEmptyStoreFails(t *testing.T) {
 	t.Parallel()
-	newStorehouse(t).store(t, "migrate", "--from", "main", "--to", "archive").expect(t, fails, `store "main" is empty`)
+	h := newStorehouse(t)
+	h.createStores(t)
+	h.store(t, "migrate", "--from", "main", "--to", "archive").expect(t, fails, `store "main" is empty`)
 }
 
 func TestKilledMoveIsUndoneAtTheStartOrResumed(t *testing.T) {

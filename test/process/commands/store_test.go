@@ -61,6 +61,12 @@ func (h storehouse) store(t *testing.T, name string, args ...string) result {
 	return r
 }
 
+// createStores lets a server create the empty stores.
+func (h storehouse) createStores(t *testing.T) {
+	t.Helper()
+	server.Start(t, server.Options{Dir: h.dir, Config: storehouseConfig}).Stop()
+}
+
 // entries are the names in the directory.
 func (h storehouse) entries(t *testing.T) string {
 	t.Helper()
@@ -303,7 +309,7 @@ func TestStoreRepairOfDocuments(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	t.Parallel()
 	h := newStorehouse(t)
-	h.store(t, "verify", "--store", "archive").expect(t, succeeds)
+	h.createStores(t)
 	for i, key := range []string{"a", "b", "c"} {
 		d := storage.Document{Key: []byte(key), Value: []byte("value"), Revision: uint64(10 + i)}
 		statement(t, h.path("archive.db"), fmt.Sprintf("INSERT INTO documents (name, revision, value, sum) VALUES (x'%x', %d, x'%x', %d)",
@@ -426,7 +432,7 @@ func manyLines(records int) string {
 func TestStoreUnfinished(t *testing.T) {
 	t.Parallel()
 	h := newStorehouse(t)
-	h.store(t, "verify", "--store", "archive").expect(t, succeeds)
+	h.createStores(t)
 	db, err := sql.Open("sqlite", h.path("archive.db"))
 	if err != nil {
 		t.Fatal(err)

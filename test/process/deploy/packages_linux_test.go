@@ -88,7 +88,7 @@ func TestDebServesAStreamAndKeepsItThroughUpgradeAndRemoval(t *testing.T) {
 	// Root's files in the data folder would keep the server from starting.
 	const config = " -c /etc/trellis/trellis.conf"
 	m.run("trellis store backup -out online.backup" + config + " && test -s online.backup && systemctl stop trellis")
-	m.expect("! trellis store inspect"+config, `...belongs to user trellis..."runuser -u trellis --"...`)
+	m.run("trellis store inspect" + config)
 	m.expect("find /var/lib/trellis ! -user trellis | wc -l", "0")
 	m.run("runuser -u trellis -- trellis store verify" + config + " && systemctl start trellis")
 	m.run(": >/var/log/trellis/trellis.log")

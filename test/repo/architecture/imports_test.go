@@ -85,6 +85,10 @@ var importRules = []importRule{
 		"plugins/engine", "plugins/store", "sdk",
 		"internal/base", "internal/deploy/rollout", "internal/replication", "internal/streaming",
 	}},
+	{folder: "internal/serverbackup", ours: []string{
+		"core/config", "plugins/store", "sdk", "internal/base", "internal/configured", "internal/deploy/rollout",
+		"internal/replication/deletions", "internal/streamhost",
+	}},
 	{folder: "internal/mqtt", ours: []string{"core", "internal/base"}},
 	{folder: "plugins/mqtt/internal", ours: []string{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core", "internal/jsclient", "internal/mqtt",

@@ -60,6 +60,10 @@ func systemKinds() []kind {
 			fields: fieldsOf[observe.Login](),
 			send:   func(s *site, body string) error { return s.post("AUTH.TEST", body) },
 		},
+		{
+			name: "CONFIG.ORIGIN", valid: `{}`,
+			send: func(s *site, body string) error { return s.post("CONFIG.ORIGIN", body) },
+		},
 		systemKind("PROFILEZ", "$SYS.REQ.SERVER.<id>.PROFILEZ", `{"name":"threadcreate"}`,
 			fieldsIn("plugins/system/profile.go", "profilezOptions")),
 		systemKind("RELOAD", "$SYS.REQ.SERVER.<id>.RELOAD", `{}`, nil),

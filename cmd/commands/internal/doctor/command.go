@@ -61,7 +61,13 @@ func run(ctx context.Context, cmd *cli.Command, drivers host.Drivers) error {
 	}
 	var server target = runningServer{cmd}
 	if isStopped(ctx, cmd) {
-		server = &stoppedServer{file: cmd.String("c"), drivers: drivers, steps: cmd.Root().ErrWriter}
+		local := &stoppedServer{file: cmd.String("c"), drivers: drivers, steps: cmd.Root().ErrWriter}
+		restoreUser, err := local.load()
+		if err != nil {
+			return err
+		}
+		defer restoreUser()
+		server = local
 	}
 	if name != "" {
 		outcome, err := server.accept(ctx, doctor.AcceptRequest{Name: name, Apply: cmd.Bool("yes")})
@@ -99,7 +105,7 @@ func isStopped(ctx context.Context, cmd *cli.Command) bool {
 
 // isOtherServer reports whether a socket is only that of a server with the same file, but with other stores.
 func isOtherServer(ctx context.Context, file, socket string) bool {
-	byDefault, _ := admin.FindByFile(ctx, file) // both are empty if there are several such servers
+	byDefault, _ := configured.DefaultSocket(ctx, file) // both are empty if there are several such servers
 	return socket == byDefault && stopped.HasIdleStores(file)
 }
 

@@ -26,9 +26,6 @@ func (s *stoppedServer) metadata() stopped.Files {
 }
 
 func (s *stoppedServer) giveUpMembership(apply bool) (none doctor.Outcome, err error) {
-	if err := s.load(); err != nil {
-		return none, err
-	}
 	if dir := s.metadata().Dir; storedir.LacksFileStore(dir) {
 		return none, fmt.Errorf("the server has no store for a cluster's metadata alone in %s", dir)
 	}

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,7 @@ type stoppedServer struct {
 	drivers host.Drivers
 	steps   io.Writer // gets the output of the commands that a remedy runs
 
-	// These are set by diagnose.
+	// These are set by load and diagnose.
 	options  *config.Options
 	plan     *store.Plan
 	remedies map[string]remedy // by the name of the finding
@@ -39,11 +40,8 @@ type stoppedServer struct {
 type remedy func(context.Context) error
 
 func (s *stoppedServer) diagnose(ctx context.Context, q doctor.Request) (result doctor.Result, err error) {
-	if err := s.load(); err != nil {
-		return result, err
-	}
 	if problem := missingVolume(s.plan.Dir()); problem != "" {
-		c := diagnosis.Wait("its volume", s.plan.Dir()+" "+problem,
+		c := diagnosis.Wait("its volume", stopped.Absolute(s.plan.Dir())+" "+problem,
 			"Mount its volume, or correct store_dir. A server that starts without it is a new one.")
 		return doctor.NewResult([]doctor.Finding{{Name: "store_dir", Condition: c}}), nil
 	}
@@ -81,12 +79,22 @@ func missingVolume(dir string) string {
 	return "" // locking it reports any other error
 }
 
-func (s *stoppedServer) load() (err error) {
+// load reads the configuration, and acts as the server's user until restoreUser.
+func (s *stoppedServer) load() (restoreUser func(), err error) {
 	s.options, s.plan, err = stopped.Load(s.file, "", s.drivers)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return stopped.CheckOwner(s.plan.Dir())
+	dir := s.plan.Dir()
+	workdir := stopped.ExamineWorkdir(s.file, dir, false)
+	err = cmp.Or(stopped.CheckHasStores(s.file, s.plan), workdir.Check("store_dir", dir))
+	if err == nil && missingVolume(dir) == "" {
+		err = workdir.CheckStores(s.plan.Stores...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return stopped.ActAsOwner(dir)
 }
 
 // copyCatalogue opens a temporary copy. Opening the catalogue itself would rewrite it, and so hide from the server that
@@ -189,6 +197,6 @@ func (s *stoppedServer) moveAway(files stopped.Files) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(s.steps, "the files go to %s\n", folder)
+	fmt.Fprintf(s.steps, "the files go to %s\n", stopped.Absolute(folder))
 	return files.Move(files.Dir, folder)
 }

@@ -22,7 +22,11 @@ func HasIdleStores(file string) bool {
 	if !hasStores || !configured.StoreDir(o) {
 		return false
 	}
-	lock := flock.New(filepath.Join(store.Directory(o), lockName), flock.SetFlag(os.O_RDONLY))
+	dir := store.Directory(o)
+	if ExamineWorkdir(file, dir, true).Check("store_dir", dir) != nil {
+		return false
+	}
+	lock := flock.New(filepath.Join(dir, lockName), flock.SetFlag(os.O_RDONLY))
 	defer lock.Close() //nolint:errcheck // nothing was written
 	free, err := lock.TryRLock()
 	return err == nil && free

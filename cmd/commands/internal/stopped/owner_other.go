@@ -2,5 +2,5 @@
 
 package stopped
 
-// CheckOwner accepts every user: on Windows, new files inherit the access rights of their directory.
-func CheckOwner(string) error { return nil }
+// ActAsOwner does nothing: on Windows, new files inherit the access rights of their directory.
+func ActAsOwner(string) (undo func(), err error) { return func() {}, nil }

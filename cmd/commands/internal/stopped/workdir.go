@@ -1,0 +1,114 @@
+package stopped
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/trellismq/trellis/internal/base/storedir"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// ErrWorkdir means that a relative path may not lead to the server's data from this working directory.
+var ErrWorkdir = errors.New("run the command in the server's working directory, or make the path absolute")
+
+// Workdir is what is known of whether the command runs in the server's working directory. The zero value says that it
+// does.
+type Workdir struct {
+	objection string // why it does not; empty if nothing speaks against it
+	configDir string // set if nothing speaks for it either
+}
+
+// ExamineWorkdir looks for the traces that the server of a file has left. running says whether a daemon runs with it.
+func ExamineWorkdir(file, storeDir string, running bool) Workdir {
+	configDir := filepath.Dir(file)
+	isHere := func(dir string) bool { return storedir.SameFile(dir, ".") }
+	relative := storeDir != "" && !filepath.IsAbs(storeDir)
+	if record, found := storedir.ReadWorkdir(storeDir); found && !IsAbsent(record.Dir) {
+		switch {
+		case !isHere(record.Dir):
+			return Workdir{objection: "the server has last run in " + record.Dir}
+		case relative && !isHere(configDir) && configured.IsOtherFile(record.File, file):
+			return Workdir{objection: "that belongs to the server of " + record.File}
+		}
+		return Workdir{}
+	}
+	// The server is new, was moved, or has last run an earlier release.
+	nearStoreDir := filepath.IsAbs(storeDir) && (isHere(storeDir) || isHere(filepath.Dir(filepath.Clean(storeDir))))
+	switch {
+	case (isHere(configDir) || nearStoreDir) && !running:
+		return Workdir{}
+	case !relative:
+		return Workdir{configDir: configDir}
+	case !mayListLogs(storeDir):
+		return Workdir{objection: "no server has stored anything there"}
+	case !isHere(configDir) && mayListLogs(filepath.Join(configDir, storeDir)):
+		return Workdir{objection: "there is also " + Absolute(filepath.Join(configDir, storeDir))}
+	}
+	return Workdir{}
+}
+
+// Check fails with ErrWorkdir if one of the paths of a setting may not be the one that the server uses.
+func (w Workdir) Check(setting string, paths ...string) error {
+	for _, path := range paths {
+		if objection := w.objectionTo(path); objection != "" {
+			return fmt.Errorf("%s has a relative path, which leads to %s from here, but %s: %w",
+				setting, Absolute(path), objection, ErrWorkdir)
+		}
+	}
+	return nil
+}
+
+// CheckStores is Check for the paths of stores.
+func (w Workdir) CheckStores(stores ...store.Planned) error {
+	for _, p := range stores {
+		if err := w.Check(fmt.Sprintf("store %q", p.Name), p.Paths()...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w Workdir) objectionTo(path string) string {
+	switch besideConfig := filepath.Join(w.configDir, path); {
+	case path == "" || filepath.IsAbs(path):
+		return ""
+	case w.configDir == "":
+		return w.objection
+	case IsAbsent(path):
+		return "that does not exist"
+	case configured.IsOtherFile(besideConfig, path):
+		return "there is also " + Absolute(besideConfig)
+	}
+	return ""
+}
+
+func mayListLogs(storeDir string) bool {
+	info, err := os.Stat(filepath.Join(storeDir, storedir.Catalogue))
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	return info.Size() > 0
+}
+
+// IsUnused reports whether no server or command has opened a state directory.
+func IsUnused(dir string) bool {
+	return IsAbsent(filepath.Join(dir, lockName)) && IsAbsent(filepath.Join(dir, storedir.Catalogue))
+}
+
+// IsAbsent reports whether a path certainly does not exist.
+func IsAbsent(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// Absolute returns a path for a message.
+func Absolute(path string) string {
+	if absolute, err := filepath.Abs(path); err == nil {
+		return absolute
+	}
+	return path
+}

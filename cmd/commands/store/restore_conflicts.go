@@ -1,0 +1,155 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/deploy/rollout"
+	"github.com/trellismq/trellis/internal/serverbackup"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// This file finds the data that the backup of a whole server would overwrite or duplicate.
+
+// incoming is what a backup has.
+type incoming struct {
+	stores map[store.StreamID]string // the target of each stream
+	names  map[engine.Name]bool
+}
+
+// checkConflicts refuses such data, or with --replace notes the streams that the backup supersedes without overwriting
+// them: those that have since moved to another store, or were created again.
+func (r *serverRestore) checkConflicts(ctx context.Context) error {
+	var used []*store.Store
+	for _, opened := range r.open {
+		logs, err := opened.Logs(ctx, storage.LogID{}, 1)
+		if err != nil {
+			return err
+		}
+		if len(logs) > 0 {
+			used = append(used, opened)
+		}
+	}
+	if len(used) == 0 {
+		return nil
+	}
+	backup := incoming{stores: make(map[store.StreamID]string), names: make(map[engine.Name]bool)}
+	for _, part := range r.parts {
+		if err := r.readPart(ctx, part, backup, used); err != nil {
+			return err
+		}
+	}
+	for _, opened := range used {
+		if err := r.checkStore(ctx, opened, backup); err != nil {
+			return fmt.Errorf("store %q: %w", opened.Name(), err)
+		}
+	}
+	return nil
+}
+
+// readPart adds a part to backup, and refuses a deployment that exists with another history.
+func (r *serverRestore) readPart(ctx context.Context, part restoredPart, backup incoming, used []*store.Store) error {
+	for _, l := range part.report.Logs {
+		if !rollout.IsModuleLog(l.ID) { // its ID stands for its content
+			backup.stores[store.StreamOfLog(l.ID)] = part.into.Name
+		}
+	}
+	var refusal error
+	into, skip := r.Store(part.into.Name), func(storage.LogID, *storage.Record) {}
+	err := transfer.Contents(r.archive.Reader(part.Store), skip, func(d *storage.Document) {
+		if name, isStream := streamName(d); isStream {
+			backup.names[name] = true
+		}
+		if refusal != nil || r.replace || !rollout.IsRecordKey(d.Key) || !slices.Contains(used, into) {
+			return
+		}
+		existing, err := documentOf(ctx, into, d.Key)
+		refusal = err
+		if existing != nil && !bytes.Equal(existing.Value, d.Value) {
+			refusal = fmt.Errorf("store %q: document %q: %w", into.Name(), d.Key, transfer.ErrExists)
+		}
+	})
+	return cmp.Or(err, refusal)
+}
+
+func streamName(d *storage.Document) (name engine.Name, isStream bool) {
+	var stream struct{ Name engine.Name } // see the engine's streamDocument
+	if !serverbackup.IsStreamDocument(d.Key) || json.Unmarshal(d.Value, &stream) != nil {
+		return name, false
+	}
+	return stream.Name, stream.Name.Stream != ""
+}
+
+func (r *serverRestore) checkStore(ctx context.Context, in *store.Store, backup incoming) error {
+	session, _ := in.Session()
+	names, err := engine.Names(ctx, session)
+	if _, damaged := errors.AsType[*storage.DamageError](err); err != nil && (!damaged || !r.replace) {
+		return err
+	}
+	r.stale[in] = make(streamSet)
+	return storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
+		id := store.StreamOfLog(l.ID)
+		target, restored := backup.stores[id]
+		// In a cluster, the metadata decides between two streams of one name.
+		namesake := backup.names[names[l.ID]] && !configured.Replicated(r.options)
+		switch {
+		case !restored && !namesake:
+		case !r.replace:
+			return fmt.Errorf("log %s: %w", cmp.Or(l.Label, l.ID.String()), transfer.ErrExists)
+		case target != in.Name():
+			r.stale[in][id] = true
+		}
+		return nil
+	})
+}
+
+// deleteStreams deletes the logs and documents of streams, each stream atomically.
+func (r *serverRestore) deleteStreams(ctx context.Context, in *store.Store, streams streamSet) error {
+	if len(streams) == 0 {
+		return nil
+	}
+	ops := make(map[store.StreamID][]storage.Op)
+	session, _ := in.Session()
+	documentsErr := storage.EachDocument(ctx, session, func(d *storage.Document) error {
+		if id, ofStream := store.StreamOfDocument(d.Key); ofStream && streams[id] {
+			document := storage.Document{Key: slices.Clone(d.Key)}
+			ops[id] = append(ops[id], storage.Op{Kind: storage.Delete, Document: document})
+		}
+		return nil
+	})
+	logsErr := storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
+		if id := store.StreamOfLog(l.ID); streams[id] {
+			ops[id] = append(ops[id], storage.Op{Kind: storage.Drop, Log: l.ID})
+		}
+		return nil
+	})
+	if err := cmp.Or(documentsErr, logsErr); err != nil {
+		return err
+	}
+	for _, batch := range ops {
+		if err := apply(ctx, in, batch...); err != nil {
+			return err
+		}
+	}
+	for _, log := range r.catalogue.In(in.Name()) {
+		if !streams[store.StreamOfLog(log)] {
+			continue
+		}
+		if err := r.catalogue.Forget(log); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintf(r.out, "deleted %s of store %q that the backup replaces\n",
+		terminal.Counted(len(streams), "stream"), in.Name())
+	return in.EndIncarnation(ctx)
+}

@@ -1,0 +1,177 @@
+package serverbackup
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/kit/proptest"
+)
+
+var account = strings.Repeat("A", 56) + ".jwt"
+
+func token(issued int) string {
+	return "h." + base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, `{"iat":%d}`, issued)) + ".s"
+}
+
+func folderWith(tb testing.TB, files map[string]string) string {
+	dir := tb.TempDir()
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	return dir
+}
+
+// documents is a store without logs.
+type documents struct {
+	storage.Reader
+	value func() []byte
+}
+
+func (documents) Logs(context.Context, storage.LogID, int) ([]storage.LogInfo, error) {
+	return nil, nil
+}
+
+func (d documents) Documents(context.Context, []byte, []byte, int) ([]storage.Document, error) {
+	return []storage.Document{{Key: []byte("key"), Value: d.value(), Revision: 1}}, nil
+}
+
+func backupOf(tb testing.TB, value func() []byte) []byte {
+	o := config.Default()
+	o.Operator.TrustedKeys = []string{"operator"}
+	o.Operator.Resolver = &config.Resolver{Dir: folderWith(tb, map[string]string{
+		account: token(5), "3-ab.deletion": token(3), "operator.nk": "a secret",
+	})}
+	catalogue, _ := store.OpenCatalogue("")
+	source := Source{Reader: documents{value: value}, Store: "a/b", Unguarded: true}
+	contents := Contents{Options: o, Catalogue: catalogue, Sources: []Source{source}}
+	var file bytes.Buffer
+	if err := contents.Write(tb.Context(), &file, nil); err != nil {
+		tb.Fatal(err)
+	}
+	return file.Bytes()
+}
+
+func constant() []byte { return []byte("value") }
+
+func verified(file []byte) (*Archive, string, error) {
+	a, err := Open(bytes.NewReader(file), int64(len(file)))
+	if err != nil {
+		return nil, "", err
+	}
+	reports, err := a.Verify(context.Background(), func(transfer.Progress) {})
+	contents := []any{a.Manifest, reports}
+	_ = a.eachAccountFile(func(f AccountFile) error {
+		contents = append(contents, f)
+		return nil
+	})
+	text, _ := json.Marshal(contents)
+	return a, string(text), err
+}
+
+func TestRestoreTakesBackNoRevocationOrDeletion(t *testing.T) {
+	t.Parallel()
+	a, _, err := verified(backupOf(t, constant))
+	if err != nil || a.Accounts != 2 {
+		t.Fatal(a, err)
+	}
+	for _, c := range []struct{ name, existing, want string }{
+		{"other", "", token(5)},
+		{account, token(4), token(5)},
+		{account, "damaged", token(5)},
+		{account, token(6), token(6)},
+		{account + ".deleted", token(4), token(5)},
+		{account + ".deleted", token(5), ""},
+		{account + ".expired", token(6), ""},
+	} {
+		dir := folderWith(t, map[string]string{c.name: c.existing})
+		_, err := a.RestoreAccounts(dir)
+		got, _ := os.ReadFile(filepath.Join(dir, account))
+		deletion, _ := os.ReadFile(filepath.Join(dir, "3-ab.deletion"))
+		if err != nil || string(got) != c.want || string(deletion) != token(3) {
+			t.Errorf("%v: %q, %q, %v", c, got, deletion, err)
+		}
+	}
+}
+
+func TestSharedStoreThatChangesIsLeftOut(t *testing.T) {
+	t.Parallel()
+	a, _, err := verified(backupOf(t, func() []byte { return []byte(rand.Text()) }))
+	if err != nil || a.Reader("a/b") != nil || len(a.LeftOut) != 1 {
+		t.Fatal(a, err)
+	}
+}
+
+func TestTruncatedBackupIsRefusedEvenIfItHoldsAnother(t *testing.T) {
+	t.Parallel()
+	inner := backupOf(t, constant)
+	outer := backupOf(t, func() []byte { return inner })
+	for size := range len(outer) {
+		if _, _, err := verified(outer[:size]); !errors.Is(err, transfer.ErrDamagedBackup) {
+			t.Fatalf("%d of %d bytes: %v", size, len(outer), err)
+		}
+	}
+}
+
+func TestChangedBackupIsRefusedOrReadsTheSame(t *testing.T) {
+	t.Parallel()
+	file := backupOf(t, constant)
+	_, want, _ := verified(file)
+	proptest.Check(t, func(t *rapid.T) {
+		changed := bytes.Clone(file)
+		changed[rapid.IntRange(0, len(file)-1).Draw(t, "offset")] ^= rapid.ByteMin(1).Draw(t, "bits")
+		if _, got, err := verified(changed); err == nil && got != want {
+			t.Fatalf("read %s", got)
+		}
+	})
+}
+
+func FuzzArchive(f *testing.F) {
+	f.Add(backupOf(f, constant))
+	f.Fuzz(func(t *testing.T, file []byte) {
+		if a, _, err := verified(file); err == nil && len(a.parts) != len(a.Parts) {
+			t.Errorf("accepted %+v", a)
+		}
+	})
+}
+
+func TestOneCopyOfAMovingStreamCounts(t *testing.T) {
+	t.Parallel()
+	from, to, shared := &Source{Store: "from"}, &Source{Store: "to"}, &Source{Store: "db", Shared: true}
+	whole := func(s *Source, last uint64) streamCopy {
+		return streamCopy{source: s, last: last, complete: true, moving: true}
+	}
+	for name, c := range map[string]struct {
+		copies       []streamCopy
+		listed, want string
+	}{
+		"while it is copied":   {[]streamCopy{whole(from, 9), {source: to, moving: true}}, "", "from"},
+		"before the switch":    {[]streamCopy{whole(from, 9), whole(to, 9)}, "from", "from"},
+		"during the switch":    {[]streamCopy{whole(from, 9), whole(to, 9)}, "", "refused"},
+		"after the switch":     {[]streamCopy{whole(from, 9), whole(to, 10)}, "to", "to"},
+		"with an old listing":  {[]streamCopy{whole(from, 9), whole(to, 10)}, "from", "refused"},
+		"from memory":          {[]streamCopy{{source: to, moving: true}}, "memory", ""},
+		"into a shared store":  {[]streamCopy{whole(from, 9), whole(shared, 9)}, "from", "refused"},
+		"a log without stream": {[]streamCopy{{source: from}, {source: to}}, "", "refused"},
+	} {
+		if home, known := new(Contents).homeOf(c.copies, c.listed); known && home != c.want || !known && c.want != "refused" {
+			t.Errorf("%s: %q, %v", name, home, known)
+		}
+	}
+}

@@ -1,0 +1,171 @@
+//go:build integration && unix
+
+package commands
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
+)
+
+const twoStores = plainJetStream + `storage {
+	default: main
+	main { driver: file, dir: main }
+	lite { driver: sqlite, file: lite.db }
+}
+`
+
+func (s *swap) moveStream(name, from, to string) {
+	s.t.Helper()
+	if r := s.store(s.t, "move", "--stream", name, "--from", from, "--to", to); r.code == fails {
+		s.t.Fatal(r)
+	}
+}
+
+// backedUpSwap has OLD in main and SECOND in lite, and both in the file "all".
+func backedUpSwap(t *testing.T) *swap {
+	s := newSwap(t, twoStores)
+	s.create("SECOND")
+	s.moveStream("SECOND", "main", "lite")
+	s.store(t, "backup", "--all", "--out", "all").expect(t, succeeds, `"main": 3 logs`, `"lite": 3 logs`)
+	return s
+}
+
+func TestBackupOfTheDefaultStoreNamesTheOthers(t *testing.T) {
+	t.Parallel()
+	s := newSwap(t, twoStores)
+	s.store(t, "backup", "--out", "online").expect(t, succeeds, `not in this backup: store "lite"; --all`)
+	s.Stop()
+	s.store(t, "backup", "--out", "offline").expect(t, succeeds, `not in this backup: store "lite"; --all`)
+}
+
+func TestBackupOfAServerFailsWhileAStoreIsOffline(t *testing.T) {
+	t.Parallel()
+	s := backedUpSwap(t)
+	s.Stop()
+	s.start(strings.Replace(twoStores, "lite {", "# {", 1))
+	s.store(t, "backup", "--all", "--out", "b").expect(t, fails, `store "lite" holds data`)
+	s.Stop()
+	s.store(t, "backup", "--all", "--out", "b").expect(t, fails, `store "lite" holds data`)
+}
+
+func TestRestoreOfAServerChecksEverythingFirst(t *testing.T) {
+	t.Parallel()
+	backup := backedUpSwap(t).path("all")
+	content, err := os.ReadFile(backup)
+	must(t, err)
+	content[bytes.LastIndex(content, []byte("confidential"))]++
+	for _, c := range []struct{ config, backup, want string }{
+		{plainJetStream + liteBlock, backup, `it has store "main"`},
+		{strings.Replace(twoStores, "file, dir: main", "memory", 1), backup, `it has store "main"`},
+		{twoStores, file(t, "changed", string(content)), "damaged"},
+		{twoStores, file(t, "short", string(content[:len(content)/2])), "cut short"},
+	} {
+		h := storehouse{t.TempDir()}
+		h.write(t, "server.conf", c.config)
+		h.store(t, "restore", "--from", c.backup).expect(t, fails, c.want)
+		if names := h.entries(t); names != "server.conf" {
+			t.Errorf("%s: the folder has %s", c.want, names)
+		}
+	}
+}
+
+func TestRestoreOfAServerReplacesMovedAndRecreatedStreamsOnRequest(t *testing.T) {
+	t.Parallel()
+	s := backedUpSwap(t)
+	s.moveStream("SECOND", "lite", "main")
+	s.check(s.js.DeleteStream(t.Context(), "OLD"))
+	_, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "OLD"})
+	s.check(err)
+	s.create("LATER")
+	s.Stop()
+	s.store(t, "restore", "--from", "all").expect(t, fails, "use --replace")
+	s.store(t, "inspect", "--store", "lite").expect(t, succeeds, "logs: 0")
+	s.store(t, "restore", "--from", "all", "--replace").expect(t, succeeds, "deleted 2 streams")
+	s.store(t, "restore", "--from", "all", "--replace", "--store", "lite").expect(t, succeeds, "restored 3 logs")
+	s.start(twoStores)
+	s.expect("OLD", "SECOND", "LATER")
+}
+
+func TestInterruptedRestoreOfAServerBlocksItsStartAndResumes(t *testing.T) {
+	t.Parallel()
+	s := backedUpSwap(t)
+	s.Stop()
+	backup := s.path("all")
+	s.dir = t.TempDir()
+	s.write(t, "server.conf", twoStores)
+	// The report on the first store ends the command, with SIGPIPE.
+	reader, writer, err := os.Pipe()
+	s.check(err)
+	defer writer.Close()
+	s.check(reader.Close())
+	restore := exec.Command(server.Binary(t), "store", "restore", "-c", "server.conf", "--from", backup)
+	restore.Dir, restore.Stdout = s.dir, writer
+	if restore.Run() == nil {
+		t.Fatal("the restore was not interrupted")
+	}
+	if code := server.Launch(t, server.Options{Config: twoStores, Dir: s.dir}).Wait(); code != fails {
+		t.Errorf("the server ends with %d", code)
+	}
+	s.store(t, "verify").expect(t, fails, "run it again")
+	s.store(t, "restore", "--from", backup).expect(t, succeeds)
+	s.start(twoStores)
+	s.expect("OLD", "SECOND")
+}
+
+func TestMovingStreamIsInABackupOnce(t *testing.T) {
+	t.Parallel()
+	s := newSwap(t, twoStores)
+	o := startOrders(t, s.js, map[string]int{"main": 1})
+	ctx, cancel := context.WithCancel(t.Context())
+	var mover sync.WaitGroup
+	defer mover.Wait()
+	defer cancel()
+	mover.Go(func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			metadata := map[string]string{"trellis.store": []string{"lite", "main"}[i/20%2]}
+			_, _ = s.js.UpdateStream(ctx, jetstream.StreamConfig{Name: "main", Metadata: metadata})
+		}
+	})
+	backups := make(map[string]uint64)
+	for len(backups) < testsize.Pick(5, 40) && !t.Failed() {
+		acked, name := o.acked.Load(), s.path(fmt.Sprint(len(backups)))
+		if r := s.store(t, "backup", "--all", "--out", name); r.code != succeeds {
+			r.expect(t, fails, "moving between stores")
+			continue
+		}
+		backups[name] = acked
+	}
+	cancel()
+	o.stop()
+	for name, acked := range backups {
+		options := restoreAnew(t, twoStores, "", name)
+		if r := (storehouse{options.Dir}).store(t, "inspect"); strings.Count(r.stdout, "$G/main messages") != 1 {
+			t.Errorf("not one copy:\n%s", r.stdout)
+		}
+		restored := server.Start(t, options)
+		o.expect(t, jetStreamOf(t, restored), acked)
+		restored.Kill()
+	}
+}
+
+// testdata/server1.backup was written by backedUpSwap, in format 1.
+func TestServerBackupOfFormat1IsRestored(t *testing.T) {
+	t.Parallel()
+	backup, err := filepath.Abs("testdata/server1.backup")
+	must(t, err)
+	s := &swap{storehouse: storehouse{restoreAnew(t, twoStores, "", backup).Dir}, t: t}
+	s.start(twoStores)
+	s.expect("OLD", "SECOND")
+}

@@ -1,0 +1,221 @@
+//go:build integration && unix
+
+package commands
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
+)
+
+// commandsWithConfig has a use of each command that takes -c. FILES is a folder with inputs, and OUT a new path. The
+// commands that change data come last.
+var commandsWithConfig = []string{
+	"config check", "config show", "config reload", "auth test", "doctor", "declare status", "cluster rescue",
+	"plugin list", "plugin status", "plugin explain orders.new", "plugin logs absent", "plugin tap absent",
+	"plugin reload absent", "plugin quarantine absent", "plugin deploy pass FILES/pass.js --on publish --subjects none",
+	"plugin history pass", "plugin rollback pass", "plugin remove pass",
+	"store inspect", "store verify", "store repair", "store backup --out OUT", "store backup --all --out OUT",
+	"store export --stream OLD --out OUT", "store export --log OLD --lines", "store declare-lost --channel absent",
+	"store put-back --from FILES", "store repair --yes", "store restore --snapshot",
+	"store restore --from FILES/one --replace", "store restore --from FILES/all --replace",
+	"store import --from FILES/orders.jsonl", "store move --from lite --to other",
+	"store migrate --from lite --to default", "store migrate --from default --to other",
+}
+
+// filesIn lists everything below a folder.
+func filesIn(t *testing.T, dir string) (paths []string) {
+	t.Helper()
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		paths = append(paths, path)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return paths[1:]
+}
+
+var counts = regexp.MustCompile(`\d+ logs?, \d+ records?|logs: \d+|\d+ messages`)
+
+func TestCommandsUseTheServersDataOrRefuse(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	const lite = "lite { driver: sqlite, file: lite.db }"
+	for stores, block := range map[string]string{
+		"implicit store": "",
+		"one store":      "storage { " + lite + " }",
+		"two stores":     "storage { default: lite, " + lite + ", other { driver: file, dir: other } }",
+	} {
+		for _, path := range []string{"relative", "absolute"} {
+			for _, state := range []string{"running", "stopped"} {
+				t.Run(stores+", "+path+" store_dir, "+state, func(t *testing.T) {
+					t.Parallel()
+					compareFolders(t, block, path == "absolute", state == "running")
+				})
+			}
+		}
+	}
+}
+
+// compareFolders gives each command to two equal servers: to one in its folder, and to the other from elsewhere.
+func compareFolders(t *testing.T, block string, absolute, running bool) {
+	prepare := func() (*swap, func(line, dir string) result) {
+		storeDir := "state"
+		if absolute {
+			storeDir = t.TempDir()
+		}
+		s := newSwap(t, fmt.Sprintf("jetstream { store_dir: %q }\ndeployments {}\n%s", storeDir, block))
+		files := newStorehouse(t)
+		files.write(t, "pass.js", "export default function () {}")
+		s.store(t, "backup", "--out", files.path("one")).expect(t, succeeds)
+		s.store(t, "backup", "--all", "--out", files.path("all")).expect(t, succeeds)
+		if !running {
+			s.Stop()
+		}
+		return s, func(line, dir string) result {
+			paths := strings.NewReplacer("FILES", files.dir, "OUT", filepath.Join(t.TempDir(), "out"))
+			args := append(strings.Fields(line), "-c", s.path("server.conf"))
+			for i := range args {
+				args[i] = paths.Replace(args[i])
+			}
+			return command{args: args, dir: dir}.run(t)
+		}
+	}
+	twin, onTwin := prepare()
+	s, onServer := prepare()
+	for _, line := range commandsWithConfig {
+		elsewhere := t.TempDir()
+		want, got := onTwin(line, twin.dir), onServer(line, elsewhere)
+		if left := filesIn(t, elsewhere); len(left) > 0 {
+			t.Errorf("%s has left %s", line, left[0])
+		}
+		switch {
+		case want.code == misused:
+			t.Errorf("%s: %s", line, want.stderr)
+		case got.code != succeeds && want.code == succeeds:
+			got.expect(t, fails, elsewhere)
+			onServer(line, s.dir).expect(t, succeeds)
+		case got.code != succeeds:
+		case want.code != succeeds,
+			!running && !slices.Equal(counts.FindAllString(got.stdout, -1), counts.FindAllString(want.stdout, -1)),
+			strings.Contains(got.stdout, "OLD") != strings.Contains(want.stdout, "OLD"):
+			t.Errorf("%s from elsewhere: %v\nin the server's folder: %v", line, got, want)
+		}
+	}
+}
+
+func TestCommandsThatNeedDataCreateNone(t *testing.T) {
+	t.Parallel()
+	for _, config := range []string{plainJetStream, plainJetStream + liteBlock, liteBlock, `jetstream { store_dir: "DIR/x" }`} {
+		h := storehouse{t.TempDir()}
+		h.write(t, "server.conf", strings.ReplaceAll(config, "DIR", h.dir))
+		for _, line := range []string{
+			"inspect", "verify", "repair", "backup --out b", "backup --all --out b", "export --log L",
+		} {
+			words := strings.Fields(line)
+			h.store(t, words[0], words[1:]...).expect(t, fails, h.dir)
+		}
+		h.store(t, "restore", "--snapshot").expect(t, fails, h.dir, "put the snapshot in place first")
+		if names := h.entries(t); names != "server.conf" {
+			t.Errorf("with %s, the folder has %s", config, names)
+		}
+	}
+}
+
+func TestCommandsDoNotTakeOtherDataOfTheSameRelativePath(t *testing.T) {
+	t.Parallel()
+	neighbour := newSwap(t, plainJetStream+liteBlock)
+	neighbour.create("NEIGHBOUR")
+	neighbour.Stop()
+	leftover := storehouse{t.TempDir()} // as a backup of release 0.8 has left it
+	neighbour.check(os.Mkdir(leftover.path("data"), 0o700))
+	for _, name := range []string{"data/trellis.catalogue", "data/trellis.lock", "lite.db"} {
+		leftover.write(t, name, "")
+	}
+	for _, storeDir := range []string{"data", t.TempDir()} {
+		s := newSwap(t, fmt.Sprintf("jetstream { store_dir: %q }\n", storeDir)+liteBlock)
+		in := func(dir string, args ...string) result {
+			return command{args: append(args, "-c", s.path("server.conf")), dir: dir}.run(t)
+		}
+		for i, dir := range []string{neighbour.dir, leftover.dir} {
+			in(dir, "store", "backup", "--out", s.path(fmt.Sprint(i))).expect(t, succeeds, "backed up 3 logs")
+		}
+		s.Stop()
+		for _, dir := range []string{neighbour.dir, leftover.dir} {
+			in(dir, "store", "verify").expect(t, fails, dir)
+			in(dir, "doctor").expect(t, fails, dir)
+			in(dir, "store", "restore", "--replace", "--from", s.path("0")).expect(t, fails, dir)
+		}
+		in(s.dir, "store", "restore", "--replace", "--from", s.path("0")).expect(t, succeeds, s.path("lite.db"))
+	}
+}
+
+func TestRestoreCreatesAServerInAnyFolderOnRequest(t *testing.T) {
+	t.Parallel()
+	s := newSwap(t, plainJetStream+liteBlock)
+	s.store(t, "backup", "--out", "backup").expect(t, succeeds)
+	s.Stop()
+	args := []string{"store", "restore", "-c", s.path("server.conf"), "--from", s.path("backup")}
+	s.dir = t.TempDir()
+	command{args: args, dir: s.dir}.run(t).expect(t, fails, "--here")
+	command{args: append(args, "--here"), dir: s.dir}.run(t).expect(t, succeeds, s.path("lite.db"))
+	s.start(plainJetStream + liteBlock)
+	s.expect("OLD")
+}
+
+func TestVariablesSelectAmongTheServersOfAFile(t *testing.T) {
+	t.Parallel()
+	conf := file(t, "shared.conf", fmt.Sprintf(`expand_variables: true
+		server_name: "${SITE:-live}"
+		jetstream { store_dir: "%s/${SITE:-live}" }
+		authorization { token: $SITE_TOKEN }
+		deployments {}`, t.TempDir()))
+	start := func(env ...string) *server.Server {
+		return server.Start(t, server.Options{Args: []string{"-c", conf}, Env: append(env, "SITE_TOKEN=t")})
+	}
+	with := func(env, line string) result {
+		return command{args: append(strings.Fields(line), "-c", conf), env: strings.Fields(env)}.run(t)
+	}
+	deploy := "plugin deploy pass " + file(t, "pass.js", "export default function () {}") + " --on publish --subjects x"
+	live, test := start(), start("SITE=test")
+	with("SITE=test", deploy).expect(t, succeeds)
+	with("", deploy).expect(t, fails, "2 servers")
+	test.Stop()
+	for _, env := range []string{"SITE=test", "SITE=test SITE_TOKEN=t"} {
+		for _, line := range []string{deploy, "config reload", "plugin status", "declare status"} {
+			if r := with(env, line); r.code == succeeds {
+				t.Errorf("%s %s has reached the other server: %s", env, line, r.stdout)
+			}
+		}
+	}
+	with("SITE=test", "config reload").expect(t, fails, "another value of SITE")
+	with("SITE=new SITE_TOKEN=t", "store inspect").expect(t, fails, "/new")
+	for _, env := range []string{"", "SITE=live", "SITE_TOKEN=other"} {
+		if r := with(env, "plugin status").expect(t, succeeds); strings.Contains(r.stdout, "pass") {
+			t.Errorf("the live server has the deployment: %s", r.stdout)
+		}
+	}
+	live.Stop()
+	start("SITE=test")
+	with("", "plugin status").expect(t, succeeds, "pass")
+}
+
+func TestRelativeAdminSocketOfAnotherServerIsNotUsed(t *testing.T) {
+	t.Parallel()
+	const config = plainJetStream + "admin_socket: admin"
+	s, neighbour := newSwap(t, config), newSwap(t, config)
+	reload := command{args: []string{"config", "reload", "-c", s.path("server.conf")}, dir: neighbour.dir}
+	reload.run(t).expect(t, succeeds)
+	s.WaitFor("Reloaded server configuration")
+	s.Stop()
+	reload.run(t).expect(t, fails, "no server")
+}
