@@ -8,23 +8,26 @@ const maxWaiting = 256
 
 // admission is a snapshot of a breaker. It decides which delivery starts next, and how many messages are pulled.
 type admission struct {
-	isOpen, isUnreachable, prefersUntried bool
-	repeatAt, untriedAt                   time.Time
-	succeededAt, reloadedAt               tick
+	streak
+	succeededAt, reloadedAt tick
 }
 
-// needsProbe reports whether an event can be sent only as a probe, of which one is open at a time.
-func (a admission) needsProbe(t *trial) bool { return a.isOpen || t.failedAt > a.succeededAt }
+// isOpen reports whether only probes are sent.
+func (a admission) isOpen() bool { return a.latest.isOutage() || !a.heldUntil.IsZero() }
 
-func (a admission) dueAt(t *trial) (due time.Time) {
+// needsProbe reports whether an event can be sent only as a probe, of which one is open at a time.
+func (a admission) needsProbe(t *trial) bool { return a.isOpen() || t.failedAt > a.succeededAt }
+
+func (a admission) dueAt(t *trial) time.Time {
+	due := a.heldUntil
 	if t.failedAt > a.reloadedAt {
-		due = t.notBefore
+		due = later(due, t.notBefore)
 	}
 	switch {
 	case !a.needsProbe(t):
 		return due
 	case t.isUntried():
-		return a.untriedAt
+		return later(due, a.untriedAt)
 	}
 	return later(due, a.repeatAt)
 }
@@ -54,10 +57,11 @@ func (a admission) next(queue []*delivery, isProbing bool) (index int, wait time
 // for neither.
 func (a admission) demand(queue []*delivery, busySlots, concurrency, ahead int) int {
 	held, wanted := len(queue)+busySlots, concurrency-busySlots+ahead
-	if a.isUnreachable && held > 0 {
+	if a.latest == unreachable && held > 0 {
 		return 0 // another message would fare no better
 	}
-	if a.isOpen {
+	if a.isOpen() || a.isSlow() {
+		ahead = 0
 		wanted = min(wanted, 1)
 	}
 	for _, d := range queue {
@@ -65,7 +69,7 @@ func (a admission) demand(queue []*delivery, busySlots, concurrency, ahead int) 
 			wanted--
 		}
 	}
-	if wanted < ahead/2 && !a.isOpen {
+	if wanted < ahead/2 {
 		return 0 // a later pull gets more at once
 	}
 	return min(wanted, concurrency+maxWaiting-held)

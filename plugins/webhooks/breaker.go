@@ -1,6 +1,7 @@
 package webhooks
 
 import (
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -10,17 +11,14 @@ const (
 	// The bounds of the back-off between probes.
 	firstProbeDelay = time.Second
 	maxProbeDelay   = 20 * time.Second
-	// maxStreak is how many different messages may fail ambiguously in a row before only probes are sent. A receiver
-	// that refuses every second message keeps its rate.
-	maxStreak = 32
-	// maxRelapses is the relapse at which a failure is the message's own, although other messages fail too.
-	maxRelapses = 3
-	// A path is flaky for flakyPeriod after a repeat has succeeded, as when some servers behind a proxy are down. A
-	// failure among successes then proves little, so maxFlakyRelapses replaces maxRelapses.
-	flakyPeriod      = 5 * time.Second
-	maxFlakyRelapses = 24
-	// loneGrace is how long a message is repeated uncounted if there is no other one to compare it with.
-	loneGrace = time.Minute
+	// After maxStreak failures in a row, requests start slowInterval apart. So a wrong URL does not use up a delivery
+	// of each message at once, while a receiver that fails for every second message keeps its rate.
+	maxStreak    = 32
+	slowInterval = 80 * time.Millisecond
+	// A path is flaky for flakyPeriod after a repeat has succeeded, as when some servers behind a proxy are down. One
+	// relapse then proves little, so it takes maxRelapses.
+	flakyPeriod = 5 * time.Second
+	maxRelapses = 24
 )
 
 // tick is a logical time, which orders the requests and failures of one breaker. It starts at 1.
@@ -37,14 +35,14 @@ type trial struct {
 
 func (t *trial) isUntried() bool { return t.failedAt == 0 }
 
-// streak describes the failures since the last success, except those that are a message's own.
+// streak describes the failures since the last success.
 type streak struct {
-	events    map[string]bool // the IDs of up to maxStreak
-	startedAt tick
-	since     time.Time
-	graceEnd  time.Time // of a lone message
-	latest    outcome
-	cause     string // of the outage; empty while the receiver counts as up
+	failures int
+	since    time.Time
+	latest   outcome
+	cause    string // of the outage; empty while the receiver counts as up
+	downAt   tick   // the latest failure that has used no delivery, or 0
+	loneID   string // the event that has had all such failures, or ""
 
 	delay     time.Duration // of the back-off
 	repeatAt  time.Time     // the next probe with a message that has failed
@@ -54,14 +52,10 @@ type streak struct {
 	prefersUntried bool
 }
 
-func (s *streak) isLone() bool { return len(s.events) == 1 }
+func (s streak) isSlow() bool          { return s.failures >= maxStreak }
+func (s streak) isLone(id string) bool { return s.downAt == 0 || s.loneID == id }
 
-// isOpen reports whether only probes are sent.
-func (s *streak) isOpen() bool {
-	return s.latest.isOutage() || len(s.events) >= maxStreak || !s.heldUntil.IsZero()
-}
-
-// breaker is a circuit breaker. It tells an outage from a message's own failure, by comparing different messages.
+// breaker is a circuit breaker. It decides which failures use up a delivery, and slows requests while none succeeds.
 type breaker struct {
 	log *slog.Logger
 	// changed is raised when a reload has ended the waits.
@@ -72,33 +66,21 @@ type breaker struct {
 	succeededAt tick // the start of the latest request that has succeeded
 	reloadedAt  tick
 	streak      streak
-	culprit     string // the ID of the latest event that has failed alone among successes
+	culprit     string // the ID of the latest event that has failed ambiguously among successes
 	flakyUntil  time.Time
 }
 
 func newBreaker(log *slog.Logger) *breaker { return &breaker{log: log, changed: newSignal()} }
 
-// outage returns why the receiver is down, or "", and the time of the next probe.
-func (b *breaker) outage() (cause string, probeAt time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.streak.cause, later(b.streak.repeatAt, b.streak.heldUntil)
-}
-
 // admission returns what may be sent now.
 func (b *breaker) admission() admission {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := &b.streak
-	return admission{
-		isOpen: s.isOpen(), isUnreachable: s.latest == unreachable, prefersUntried: s.prefersUntried,
-		repeatAt: later(s.repeatAt, s.heldUntil), untriedAt: later(s.untriedAt, s.heldUntil),
-		succeededAt: b.succeededAt, reloadedAt: b.reloadedAt,
-	}
+	return admission{b.streak, b.succeededAt, b.reloadedAt}
 }
 
 // call sends the request of an event. An ambiguous outcome becomes failed once it has proved to be the event's own.
-func (b *breaker) call(id string, t *trial, send func() result) result {
+func (b *breaker) call(e event, t *trial, send func() result) result {
 	b.mu.Lock()
 	b.clock++
 	startedAt := b.clock
@@ -109,105 +91,100 @@ func (b *breaker) call(id string, t *trial, send func() result) result {
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if r.outcome == accepted && !t.isUntried() {
-		b.flakyUntil = time.Now().Add(flakyPeriod)
-	}
-	if !r.outcome.isUndecided() {
-		b.recordAnswerLocked(r, startedAt)
-		return r
-	}
 	if followsSuccess {
 		t.relapses++
 	}
-	// A timeout takes long enough for the comparison to happen meanwhile.
-	wasOvertaken := r.label == timeoutLabel && b.succeededAt > startedAt
-	failsAlone := (followsSuccess || wasOvertaken) && len(b.streak.events) == 0
-	if failsAlone && !r.outcome.isOutage() {
-		b.culprit = id
-	}
-	b.extendStreakLocked(id, r)
-	isLoneCause := b.streak.isLone() && (id == b.culprit || time.Now().After(b.streak.graceEnd))
-	keepsRelapsing := followsSuccess && t.relapses >= maxRelapses
-	if time.Now().Before(b.flakyUntil) {
-		isLoneCause = false
-		keepsRelapsing = followsSuccess && t.relapses >= maxFlakyRelapses
-	}
-	if !r.outcome.isOutage() && (isLoneCause || keepsRelapsing) {
-		b.streak.cause = ""
+	if r.outcome == ambiguous && b.isOwnFailureLocked(e.id, t, followsSuccess) {
+		b.culprit = e.id
 		r.outcome = failed
-		return r
 	}
-	b.reportOutageLocked(r)
-	b.backOffLocked(t, r)
+	if r.outcome.isUndecided() {
+		b.backOffLocked(e.id, t, r)
+	} else {
+		b.recordAnswerLocked(t, r, startedAt)
+	}
+	if r.outcome.isUndecided() || r.outcome == failed {
+		b.countFailureLocked(e, r)
+	}
 	return r
 }
 
-func (b *breaker) recordAnswerLocked(r result, startedAt tick) {
+// isOwnFailureLocked judges an ambiguous failure. The culprit's later deliveries need no further success.
+func (b *breaker) isOwnFailureLocked(id string, t *trial, followsSuccess bool) bool {
+	if time.Now().Before(b.flakyUntil) {
+		return followsSuccess && t.relapses >= maxRelapses
+	}
+	return followsSuccess || id == b.culprit && b.streak.isLone(id)
+}
+
+func (b *breaker) recordAnswerLocked(t *trial, r result, startedAt tick) {
+	s := &b.streak
 	if r.outcome == accepted {
 		b.succeededAt = max(b.succeededAt, startedAt)
+		s.failures = 0
+		if !t.isUntried() {
+			b.flakyUntil = time.Now().Add(flakyPeriod)
+		}
 	}
-	if startedAt < b.streak.startedAt {
-		return // the request is older than the failures
+	if startedAt < s.downAt {
+		return // the request is older than the outage
 	}
-	if b.streak.cause != "" {
+	if s.cause != "" && !s.showsOutage(r) {
 		b.log.Info("The receiver of a webhook is up again")
+		s.cause = ""
 	}
 	if r.outcome == accepted {
-		b.streak = streak{}
-		return
-	}
-	// A refusal shows that the receiver can be reached, but not that it takes any message.
-	b.streak.latest = r.outcome
-	b.streak.cause = ""
-	b.streak.heldUntil = time.Time{}
-}
-
-func (b *breaker) extendStreakLocked(id string, r result) {
-	s, now := &b.streak, time.Now()
-	b.clock++
-	if len(s.events) == 0 {
-		*s = streak{events: make(map[string]bool), startedAt: b.clock, since: now, graceEnd: now.Add(loneGrace)}
-	}
-	if len(s.events) < maxStreak {
-		s.events[id] = true
-	}
-	if r.outcome != ambiguous {
-		s.graceEnd = now.Add(loneGrace)
-	}
-	if r.outcome.isOutage() {
-		s.startedAt = b.clock // no request that is still open may end this outage
+		*s = streak{}
 	}
 	s.latest = r.outcome
+	s.heldUntil = time.Time{}
 }
 
-func (b *breaker) reportOutageLocked(r result) {
+// showsOutage reports whether the receiver counts as down after r. A wrong secret stops all messages, however few.
+func (s streak) showsOutage(r result) bool {
+	return r.outcome.isUndecided() || r.outcome == failed && (s.isSlow() || r.label == "401")
+}
+
+func (b *breaker) countFailureLocked(e event, r result) {
 	s := &b.streak
-	if !r.outcome.isOutage() && r.retryAfter == 0 && time.Since(s.since) < firstProbeDelay {
-		return // the next success may be moments away
+	if s.failures == 0 {
+		s.since = time.Now()
+	}
+	s.failures++
+	successMayFollow := b.succeededAt > 0 && time.Since(s.since) < firstProbeDelay
+	isCertain := r.outcome.isOutage() || r.retryAfter > 0 || !successMayFollow
+	if !isCertain || !s.showsOutage(r) {
+		return
 	}
 	if s.cause == "" {
-		b.log.Warn("The receiver of a webhook is down", "error", r.reason)
+		b.log.Warn("The receiver of a webhook is down", "sequence", e.sequence, "error", r.reason)
 	}
-	s.cause = r.reason
+	s.cause = fmt.Sprintf("%s, for message %d", r.reason, e.sequence)
 }
 
 // backOffLocked sets the times of the next probe, and of the event's next request.
-func (b *breaker) backOffLocked(t *trial, r result) {
+func (b *breaker) backOffLocked(id string, t *trial, r result) {
 	s, now := &b.streak, time.Now()
+	isLone := s.isLone(id)
+	s.loneID = ""
+	if isLone {
+		s.loneID = id
+	}
+	b.clock++
+	s.downAt = b.clock
+	s.latest = r.outcome
 	if s.delay == 0 || t.isProbe {
 		s.delay = min(max(2*s.delay, firstProbeDelay), maxProbeDelay)
 		s.repeatAt = now.Add(jitter(s.delay))
 		s.untriedAt = s.repeatAt
-		s.prefersUntried = t.isProbe && !t.isUntried()
-		mayBeTheMessages := !r.outcome.isOutage() || s.isLone()
-		if t.isProbe && mayBeTheMessages {
+		s.prefersUntried = t.isProbe && !t.isUntried() && r.outcome != unreachable
+		if s.prefersUntried && isLone { // the message may be the cause
 			s.untriedAt = now.Add(firstProbeDelay)
 		}
 	}
 	t.failedAt = b.clock
 	t.notBefore = now.Add(r.retryAfter)
-	concernsAll := r.outcome.isOutage() || !s.isLone()
-	if r.retryAfter > 0 && concernsAll {
+	if r.retryAfter > 0 && (r.outcome.isOutage() || !isLone) {
 		s.heldUntil = later(s.heldUntil, t.notBefore)
 	}
 	if r.outcome == unavailable && t.relapses > 0 {

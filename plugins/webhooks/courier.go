@@ -71,7 +71,7 @@ func (c *courier) postParts(d *delivery) string {
 		switch {
 		case !sent:
 			return giveBack // for another server, or the next start
-		case r.outcome == failed:
+		case r.outcome == refused, r.outcome == failed:
 			return c.answerFailure(d.stored, r)
 		case r.outcome.isUndecided():
 			return ""
@@ -81,7 +81,7 @@ func (c *courier) postParts(d *delivery) string {
 		if d.next == len(d.parts) {
 			return ack
 		}
-		if c.breaker.admission().isOpen {
+		if c.breaker.admission().isOpen() {
 			return ""
 		}
 	}
@@ -95,7 +95,7 @@ func (c *courier) post(e event, t *trial) (r result, sent bool) {
 				return r, false
 			}
 		}
-		r = c.breaker.call(e.id, t, func() result { return c.target.Load().post(c.requests, e) })
+		r = c.breaker.call(e, t, func() result { return c.target.Load().post(c.requests, e) })
 		c.counts.noteRequest(r)
 		if r.outcome != gone {
 			return r, true
@@ -131,6 +131,10 @@ func (c *courier) answerFailure(stored *nats.MsgMetadata, r result) string {
 	if !isLast(consumer) {
 		c.logFailure(stored, r)
 		delay := max(c.target.Load().retryDelay(stored.NumDelivered), r.retryAfter)
+		if c.breaker.admission().isSlow() && consumer.backlog > uint64(consumer.unacked) {
+			// The consumer delivers retries first. They must leave a third of the requests to the later messages.
+			delay = max(delay, time.Duration(consumer.unacked)*slowInterval*3/2)
+		}
 		return fmt.Sprintf(`%s {"delay":%d}`, nak, delay)
 	}
 	c.counts.noteExhausted()

@@ -198,7 +198,6 @@ func TestResponseThatEchoesTheRequestRevealsNoSecret(t *testing.T) {
 		s := startSite(t, 1, endpoints(r.endpoint("billing", "")))
 		s.createConsumer("billing", 1)
 		s.publish("a")
-		time.Sleep(time.Minute) // a lone message is repeated for this long
 		if got := s.awaitDeadLetters(1); got["a"] != "no valid HTTP response" {
 			t.Errorf("the dead letters are %q", got)
 		}

@@ -22,9 +22,9 @@ import (
 type fault string
 
 var (
-	ownFaults   = []fault{"400", "413", "422", "500"}
-	pauseFaults = []fault{"429", "503"}
-	pathFaults  = []fault{"301", "401", "403", "404", "408", "502", "504", "522", "closed", "garbage", "silent"}
+	countedFaults = []fault{"301", "400", "401", "403", "404", "408", "413", "422", "500", "522", "garbage", "silent"}
+	pauseFaults   = []fault{"429", "503"}
+	gatewayFaults = []fault{"502", "504", "closed"}
 )
 
 func (f fault) inflict(w http.ResponseWriter, got request) {
@@ -48,113 +48,221 @@ func (f fault) inflict(w http.ResponseWriter, got request) {
 
 // faultCase has numbered messages. A fault hits the first ones, until the receiver recovers.
 type faultCase struct {
-	fault         fault
-	messages, hit int
-	recoversAfter time.Duration // 0 is never
-	concurrency   int
-	keys          int // of order_by; 0 is no order
+	name                      string
+	fault                     fault
+	messages, hit             int
+	recoversAfter             time.Duration // 0 is never
+	options                   string        // of the endpoint
+	keys                      int           // of order_by; 0 is no order
+	maxDeliver, maxAckPending int
+	hasTraffic                bool // further messages keep arriving
+
+	finding    string        // of doctor, before the recovery
+	nextWithin time.Duration // the first success, from the recovery or else the start
+	dead       int
+	failures   int // the exact number of failed requests, unless it is 0
+	inOrder    bool
+	unfinished bool // some messages still wait at the end
 }
 
-// faultCases returns each fault in each extent. The default size draws two extents, with a layout each.
-func faultCases() (cases []faultCase) {
+const (
+	quick   = `retry: "1s", timeout: "1s"`
+	oneSlot = quick + ", concurrency: 1"
+)
+
+var namedFaultCases = []faultCase{
+	{name: "two 404 in strict order", fault: "404", messages: 3, hit: 2, options: quick, maxDeliver: 3,
+		maxAckPending: 1, nextWithin: 6 * time.Second, dead: 2, failures: 6},
+	{name: "300 times 404", fault: "404", messages: 301, hit: 300, options: quick, maxDeliver: 3,
+		nextWithin: 90 * time.Second, dead: 300, failures: 900},
+	{name: "endless retries", fault: "404", messages: 101, hit: 100, options: quick,
+		nextWithin: time.Minute, unfinished: true},
+	{name: "300 times 400", fault: "400", messages: 301, hit: 300, options: quick, maxDeliver: 1,
+		nextWithin: 3 * time.Second, dead: 300, failures: 300},
+	{name: "two timeouts", fault: "silent", messages: 2, hit: 2, options: quick, maxDeliver: 1, dead: 2, failures: 2},
+	{name: "503 with one slot", fault: "503", messages: 20, hit: 20, recoversAfter: 8 * time.Second,
+		options: oneSlot, maxDeliver: 1, inOrder: true},
+	{name: "502 with one slot", fault: "502", messages: 20, hit: 20, recoversAfter: 8 * time.Second,
+		options: oneSlot, maxDeliver: 1, inOrder: true},
+	{name: "twelve seconds of 504", fault: "504", messages: 20, hit: 20, recoversAfter: 12 * time.Second,
+		options: quick, maxDeliver: 1},
+	{name: "six minutes of 504", fault: "504", messages: 300, hit: 300, recoversAfter: 6 * time.Minute,
+		options: quick, maxDeliver: 1, nextWithin: 25 * time.Second},
+	{name: "504 with one key", fault: "504", messages: 20, hit: 20, recoversAfter: 2 * time.Minute, options: quick,
+		keys: 1, maxDeliver: 1},
+	{name: "one 502 with default options", fault: "502", messages: 50, hit: 1, nextWithin: 2 * time.Second,
+		unfinished: true},
+	{name: "one 502 with one slot", fault: "502", messages: 5, hit: 1, recoversAfter: 2 * time.Minute,
+		options: oneSlot, maxDeliver: 1, finding: "HTTP 502 Bad Gateway, for message 1", inOrder: true},
+	{name: "25 seconds of 404", fault: "404", messages: 1200, hit: 1200, recoversAfter: 25 * time.Second,
+		finding: "HTTP 404", nextWithin: time.Second, unfinished: true},
+	{name: "wrong secret", fault: "401", messages: 1, hit: 1, recoversAfter: 3 * time.Second,
+		finding: "is down, with a backlog of 1: HTTP 401"},
+}
+
+// generatedFaultCases returns each fault in each extent. The default size draws two extents, with a layout each.
+func generatedFaultCases() (cases []faultCase) {
 	random := rand.New(rand.NewPCG(1, 2))
 	layouts := [][2]int{{1, 0}, {8, 0}, {1, 12}, {8, 12}}
-	for _, f := range slices.Concat(ownFaults, pauseFaults, pathFaults) {
-		extents := []faultCase{
-			{messages: 1, hit: 1, recoversAfter: 12 * time.Second},
-			{messages: 20, hit: 20, recoversAfter: 80 * time.Second},
-			{messages: 20, hit: 1},
-			{messages: 20, hit: 9},
-		}
-		for _, extent := range random.Perm(len(extents))[:testsize.Pick(2, len(extents))] {
-			c := extents[extent]
-			for _, i := range random.Perm(len(layouts))[:testsize.Pick(1, len(layouts))] {
-				c.fault, c.concurrency, c.keys = f, layouts[i][0], layouts[i][1]
-				cases = append(cases, c)
+	extents := [][2]int{{1, 1}, {20, 20}, {20, 1}, {20, 9}}
+	for _, f := range slices.Concat(countedFaults, pauseFaults, gatewayFaults) {
+		for _, e := range random.Perm(len(extents))[:testsize.Pick(2, len(extents))] {
+			for _, l := range random.Perm(len(layouts))[:testsize.Pick(1, len(layouts))] {
+				cases = append(cases, generatedFaultCase(f, extents[e][0], extents[e][1], layouts[l][0], layouts[l][1]))
 			}
 		}
 	}
-	return append(cases,
-		faultCase{fault: "504", messages: 20, hit: 20, recoversAfter: 30 * time.Second, concurrency: 8, keys: 1},
-		faultCase{fault: "504", messages: 300, hit: 300, recoversAfter: 6 * time.Minute, concurrency: 8},
-		faultCase{fault: "502", messages: 20, hit: 1, concurrency: 1},
-		faultCase{fault: "404", messages: 100, hit: 60, concurrency: 8})
+	return cases
 }
 
-func TestFailuresUseUpDeliveriesOnlyOfTheMessagesThatCauseThem(t *testing.T) {
-	for _, c := range faultCases() {
-		name := fmt.Sprintf("%s for %d of %d, concurrency %d, %d keys",
-			c.fault, c.hit, c.messages, c.concurrency, c.keys)
-		t.Run(name, func(t *testing.T) { vnet.Test(t, c.run) })
+func generatedFaultCase(f fault, messages, hit, slots, keys int) faultCase {
+	c := faultCase{
+		name:  fmt.Sprintf("%s for %d of %d, %d slots, %d keys", f, hit, messages, slots, keys),
+		fault: f, messages: messages, hit: hit, keys: keys, maxDeliver: 2,
+		options: fmt.Sprint(quick, ", concurrency: ", slots),
 	}
+	switch {
+	case slices.Contains(countedFaults, f):
+		c.dead = hit
+		c.failures = hit * c.maxDeliver
+	case hit == messages || slots == 1:
+		c.recoversAfter = 80 * time.Second
+		c.finding = "is down"
+		c.inOrder = slots == 1 && keys == 0
+	case slices.Contains(pauseFaults, f):
+		c.hasTraffic = true
+		c.unfinished = true
+	default:
+		c.hasTraffic = true
+		c.dead = hit
+	}
+	return c
+}
+
+func TestOutagesUseNoDeliveriesAndBadMessagesBlockNoOthers(t *testing.T) {
+	for _, c := range slices.Concat(namedFaultCases, generatedFaultCases()) {
+		t.Run(c.name, func(t *testing.T) { vnet.Test(t, c.run) })
+	}
+}
+
+// faultyHandler plays the receiver of a case.
+type faultyHandler struct {
+	faultCase
+	hasRecovered atomic.Bool
+	failed       atomic.Int32
+
+	mu       sync.Mutex
+	accepted []int
+}
+
+func (h *faultyHandler) handle(w http.ResponseWriter, got request) {
+	number, err := strconv.Atoi(strings.Fields(got.body)[1])
+	if err != nil {
+		return
+	}
+	if number < h.hit && !h.hasRecovered.Load() {
+		h.failed.Add(1)
+		h.fault.inflict(w, got)
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.accepted = append(h.accepted, number)
+}
+
+func (h *faultyHandler) acceptedSoFar() []int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.accepted)
 }
 
 func (c faultCase) run(t *testing.T) {
-	var hasRecovered atomic.Bool
-	var mu sync.Mutex
-	var accepted []int
-	acceptedSoFar := func() []int {
-		mu.Lock()
-		defer mu.Unlock()
-		return slices.Clone(accepted)
-	}
-	r := newReceiver(t).start(func(w http.ResponseWriter, got request) {
-		number, err := strconv.Atoi(strings.Fields(got.body)[1])
-		if err != nil {
-			return
-		}
-		if number < c.hit && !hasRecovered.Load() {
-			c.fault.inflict(w, got)
-			return
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		accepted = append(accepted, number)
-	})
-	s := startSite(t, 1, endpoints(r.endpoint("billing",
-		fmt.Sprint(`retry: "1s", timeout: "1s", concurrency: `, c.concurrency))))
+	h := &faultyHandler{faultCase: c}
+	r := newReceiver(t).start(h.handle)
+	s := startSite(t, 1, endpoints(r.endpoint("billing", c.options)))
 	metadata, keys := map[string]string{"trellis.dead_letter": "dead.billing"}, c.messages
 	if c.keys > 0 {
 		metadata["trellis.order_by"] = "subject"
 		keys = c.keys
 	}
-	s.create(jetstream.ConsumerConfig{Durable: "billing", MaxDeliver: 2, Metadata: metadata})
 	for i := range c.messages {
 		s.publish(fmt.Sprint(i%keys, i))
 	}
-
-	dead := 0
-	switch {
-	case slices.Contains(ownFaults, c.fault):
-		dead = c.hit
-		s.last().Log.Await("A delivery of a webhook has failed")
-	case c.recoversAfter > 0:
-		time.Sleep(c.recoversAfter)
-		s.awaitMetric("up", "billing", "0")
-		if got := len(r.all()); got > 40+int(c.recoversAfter.Seconds()) {
-			t.Errorf("the receiver got %d requests during its outage", got)
-		}
-		hasRecovered.Store(true)
-	case slices.Contains(pauseFaults, c.fault):
-		s.trickleUntil(func() bool { return len(acceptedSoFar()) >= keys-c.hit })
-		hasRecovered.Store(true)
-	default:
-		dead = c.hit
-		s.trickleUntil(func() bool { return s.metric("exhausted_total", "billing") == strconv.Itoa(dead) })
+	s.create(jetstream.ConsumerConfig{
+		Durable: "billing", MaxDeliver: c.maxDeliver, MaxAckPending: c.maxAckPending, Metadata: metadata,
+	})
+	r.await(1)
+	if c.recoversAfter > 0 {
+		c.sitOutOutage(s, r)
+		h.hasRecovered.Store(true)
 	}
-	s.awaitDone("billing")
-	s.awaitDeadLetters(uint64(dead))
-	got := acceptedSoFar()
-	if len(got) != c.messages-dead {
-		t.Errorf("the receiver has accepted %v, want %d messages", got, c.messages-dead)
+	unhindered := keys - c.hit // messages that are neither hit nor behind one with their key
+	if c.nextWithin > 0 {
+		time.Sleep(c.nextWithin)
+		if got := h.acceptedSoFar(); len(got) < max(unhindered, 1) {
+			t.Fatalf("after %v, the receiver has accepted %v", c.nextWithin, got)
+		}
+	}
+	if c.hasTraffic {
+		s.trickleUntil(func() bool {
+			return len(h.acceptedSoFar()) >= unhindered && s.metric("exhausted_total", "billing") == fmt.Sprint(c.dead)
+		})
+	}
+	if !c.unfinished {
+		s.awaitDone("billing")
+	}
+	s.awaitDeadLetters(uint64(c.dead))
+	if got := int(h.failed.Load()); c.failures > 0 && got != c.failures {
+		t.Errorf("%d requests have failed, want %d", got, c.failures)
+	}
+	c.checkAccepted(t, h.acceptedSoFar(), keys)
+}
+
+func (c faultCase) sitOutOutage(s *site, r *receiver) {
+	time.Sleep(c.recoversAfter)
+	perSecond := 13
+	if c.messages < 32 {
+		perSecond = 1
+	}
+	if got := len(r.all()); got > 40+perSecond*int(c.recoversAfter.Seconds()) {
+		s.t.Errorf("the receiver got %d requests during its outage", got)
+	}
+	s.awaitMetric("up", "billing", "0")
+	s.awaitDoctor("billing", c.finding)
+}
+
+func (c faultCase) checkAccepted(t *testing.T, got []int, keys int) {
+	if !c.unfinished && len(got) != c.messages-c.dead {
+		t.Errorf("the receiver has accepted %v, want %d messages", got, c.messages-c.dead)
+	}
+	if c.inOrder {
+		keys = 1
 	}
 	next := make(map[int]int) // by key
 	for _, number := range got {
 		if number < next[number%keys] {
-			t.Errorf("%d is repeated or out of order in %v", number, got)
+			t.Fatalf("%d is repeated or out of order in %v", number, got)
 		}
 		next[number%keys] = number + 1
 	}
+}
+
+func TestDeletingTheMessageThatBlocksTheOnlySlotLetsOthersPass(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		h := &faultyHandler{faultCase: faultCase{fault: "502", hit: 1}}
+		s := startSite(t, 1, endpoints(newReceiver(t).start(h.handle).endpoint("billing", oneSlot)))
+		s.createConsumer("billing", 3)
+		s.publish("a 0", "a 1", "a 2")
+		s.awaitDoctor("for message 1")
+		stream, err := s.js.Stream(t.Context(), "ORDERS")
+		check(t, err)
+		check(t, stream.DeleteMsg(t.Context(), 1))
+		s.awaitDone("billing")
+		s.awaitDoctor()
+		if got := h.acceptedSoFar(); !slices.Equal(got, []int{1, 2}) {
+			t.Errorf("the receiver has accepted %v", got)
+		}
+	})
 }
 
 // trickleUntil publishes a message that the receiver takes every few seconds.
@@ -175,8 +283,8 @@ func TestWrongSecretIsReportedAndLosesNothing(t *testing.T) {
 				w.WriteHeader(http.StatusUnauthorized)
 			}
 		})
-		s := startSite(t, 3, endpoints(r.endpoint("billing", "")))
-		s.createConsumer("billing", 1)
+		s := startSite(t, 3, endpoints(r.endpoint("billing", `retry: "5s"`)))
+		s.createConsumer("billing", 10)
 		const messages = 100
 		s.awaitDoctor()
 		for i := range messages {
@@ -185,7 +293,7 @@ func TestWrongSecretIsReportedAndLosesNothing(t *testing.T) {
 		s.last().Log.Await("HTTP 401 Unauthorized")
 		s.awaitDoctor("billing", "HTTP 401 Unauthorized")
 		s.reload(endpoints(r.endpoint("billing", `secrets: "`+otherSecret+`"`)))
-		s.expectDeliveries("billing", messages)
+		s.awaitDone("billing")
 		s.awaitDeadLetters(0)
 	})
 }
@@ -202,9 +310,11 @@ func TestRetryAfterIsObeyedWithEveryFailure(t *testing.T) {
 						w.WriteHeader(status)
 					}
 				})
-				s := startSite(t, 1, endpoints(r.endpoint("billing", `retry: "1s", concurrency: 1`)))
+				s := startSite(t, 1, endpoints(r.endpoint("billing", `retry: "1s"`)))
 				s.createConsumer("billing", 2)
-				s.publish("a", "b")
+				s.publish("a")
+				r.await(1)
+				s.publish("b")
 				got := r.await(3)
 				if wait := got[2].at.Sub(got[0].at); got[2].body != "a" || wait < 20*time.Second {
 					t.Errorf("the third request has %q, after %v", got[2].body, wait)
@@ -256,7 +366,7 @@ func TestReceiverThatIsPartlyDownCausesNoDeadLetters(t *testing.T) {
 				w.WriteHeader(http.StatusBadGateway)
 			}
 		})
-		s := startSite(t, 1, endpoints(r.endpoint("billing", "concurrency: 1")))
+		s := startSite(t, 1, endpoints(r.endpoint("billing", "concurrency: 2")))
 		s.createConsumer("billing", 1)
 		s.publish("0")
 		r.await(1)

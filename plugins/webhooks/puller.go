@@ -55,14 +55,15 @@ type puller struct {
 	surplus        *time.Timer // runs while watchesSurplus is set
 	watchesSurplus bool
 
-	partial  *delivery          // a split message whose last part has not arrived
-	queue    []*delivery        // those that wait for a slot or for the breaker
-	due      *time.Timer        // ends the wait for the breaker
-	probe    *delivery          // in a slot, or nil
-	held     map[*delivery]bool // those in the queue and in the slots
-	heldSize int                // their bytes
-	finished chan *delivery
-	idle     chan *delivery // to the workers that wait for their next delivery
+	partial   *delivery          // a split message whose last part has not arrived
+	queue     []*delivery        // those that wait for a slot or for the breaker
+	due       *time.Timer        // ends the wait for the breaker
+	slowUntil time.Time          // no request starts before, while none succeeds
+	probe     *delivery          // in a slot, or nil
+	held      map[*delivery]bool // those in the queue and in the slots
+	heldSize  int                // their bytes
+	finished  chan *delivery
+	idle      chan *delivery // to the workers that wait for their next delivery
 
 	ackWait  time.Duration
 	progress *time.Ticker
@@ -164,6 +165,11 @@ func (p *puller) pull() {
 		return
 	}
 	concurrency, ahead := p.target.Load().concurrency, 0
+	// With one slot, nothing overtakes a message that waits for a repeat, unless that has left the stream.
+	isPending := func(d *delivery) bool { return d.stored.Sequence.Stream > consumer.floor }
+	if concurrency == 1 && slices.ContainsFunc(p.queue, isPending) {
+		return
+	}
 	if p.heldSize < prefetchBytes {
 		ahead = p.prefetch.messages(concurrency, consumer)
 	}
@@ -292,10 +298,17 @@ func (p *puller) choose() int {
 		return 0 // its worker gives it back
 	}
 	a := p.breaker.admission()
+	if a.isSlow() && time.Now().Before(p.slowUntil) {
+		p.due.Reset(time.Until(p.slowUntil))
+		return -1
+	}
 	i, wait := a.next(p.queue, p.probe != nil)
 	if i < 0 {
 		p.due.Reset(wait)
 		return i
+	}
+	if a.isSlow() {
+		p.slowUntil = time.Now().Add(slowInterval)
 	}
 	d := p.queue[i]
 	d.trial.isProbe = a.needsProbe(&d.trial)

@@ -66,8 +66,7 @@ type status struct {
 }
 
 func (e *endpoint) status() status {
-	s := status{consumerState: e.watcher.current()}
-	s.outage, _ = e.breaker.outage()
+	s := status{consumerState: e.watcher.current(), outage: e.breaker.admission().cause}
 	e.counts.mu.Lock()
 	defer e.counts.mu.Unlock()
 	s.tally = e.counts.tally

@@ -12,20 +12,17 @@ import (
 	"time"
 )
 
-const (
-	maxRetryAfter = time.Hour
-	timeoutLabel  = "timeout"
-)
+const maxRetryAfter = time.Hour
 
 // outcome is what the result of a request means.
 type outcome uint8
 
 const (
 	accepted    outcome = iota
-	failed              // the message's own failure, which uses up a delivery
+	refused             // the receiver finds fault with the message, which uses up a delivery
+	failed              // any other failure that uses one up
 	gone                // the receiver wants no more messages
-	ambiguous           // the message or the path may be the cause
-	badGateway          // likewise, but it is the path unless other messages succeed
+	ambiguous           // the receiver is down, unless another message succeeds
 	unavailable         // the receiver asks for a pause
 	unreachable         // the receiver has not seen the message
 )
@@ -34,7 +31,7 @@ const (
 func (o outcome) isOutage() bool { return o == unavailable || o == unreachable }
 
 // isUndecided reports whether the request is repeated within the same delivery.
-func (o outcome) isUndecided() bool { return o == ambiguous || o == badGateway || o.isOutage() }
+func (o outcome) isUndecided() bool { return o == ambiguous || o.isOutage() }
 
 // result describes one request. It quotes neither the URL nor the body of the response.
 type result struct {
@@ -60,16 +57,16 @@ func outcomeOfStatus(status int) outcome {
 	}
 	switch status {
 	case http.StatusBadRequest, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType,
-		http.StatusUnprocessableEntity, http.StatusRequestHeaderFieldsTooLarge, http.StatusInternalServerError:
-		return failed
+		http.StatusUnprocessableEntity, http.StatusRequestHeaderFieldsTooLarge:
+		return refused
 	case http.StatusGone:
 		return gone
-	case http.StatusBadGateway:
-		return badGateway
+	case http.StatusBadGateway, http.StatusGatewayTimeout:
+		return ambiguous
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		return unavailable
 	}
-	return ambiguous
+	return failed
 }
 
 func resultOfError(err error, connected bool) result {
@@ -80,12 +77,12 @@ func resultOfError(err error, connected bool) result {
 	case !connected || isTLSAlert:
 		return result{outcome: unreachable, label: "no_connection", reason: fmt.Sprintf("no connection: %.200v", err)}
 	case errors.Is(err, context.DeadlineExceeded):
-		return result{outcome: ambiguous, label: timeoutLabel, reason: "no response within the timeout"}
+		return result{outcome: failed, label: "timeout", reason: "no response within the timeout"}
 	case network != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return result{outcome: ambiguous, label: "error", reason: "the connection was closed without a response"}
 	}
 	// err may quote the response, and that may echo the request with its URL and credentials.
-	return result{outcome: ambiguous, label: "error", reason: "no valid HTTP response"}
+	return result{outcome: failed, label: "error", reason: "no valid HTTP response"}
 }
 
 // parseRetryAfter reads seconds or a date, and returns 0 for anything else.

@@ -53,6 +53,7 @@ type consumerState struct {
 	// backlog counts the messages that are not acknowledged yet. It was last seen to be 0 at emptyAt.
 	backlog uint64
 	emptyAt time.Time
+	unacked int // those of the backlog that have been delivered
 	// floor is the ack floor, which has stood still with a backlog since floorSince.
 	floor      uint64
 	floorSince time.Time
@@ -193,7 +194,7 @@ func (w *watcher) update(info *consumerInfo) {
 	old := w.state
 	w.state = consumerState{
 		config: &info.Config, paused: info.Paused, backlog: info.NumPending + uint64(info.NumAckPending),
-		floor: info.AckFloor.Stream, floorSince: old.floorSince, emptyAt: old.emptyAt,
+		floor: info.AckFloor.Stream, floorSince: old.floorSince, emptyAt: old.emptyAt, unacked: info.NumAckPending,
 		readAt: time.Now(), movedAt: old.movedAt, missed: info.missed, takesBack: info.countsMissed,
 	}
 	if last := info.AckFloor.Last; last != nil {
