@@ -386,6 +386,11 @@ func (a *appender) store(m *Message, r *storage.Record) Outcome {
 	if len(m.Replaces) > 0 {
 		s.trimSubjectLocked(wb, s.index.Lookup(m.Replaces), 0)
 	}
+	if m.Supersedes != 0 && m.Supersedes < r.Seq {
+		if _, exists := s.index.Get(m.Supersedes); exists {
+			s.removeLocked(wb, m.Supersedes)
+		}
+	}
 	if s.settings.MaxPerSubject > 0 {
 		s.evictor.trimSubjectLocked(wb, id, s.settings.MaxPerSubject)
 	}

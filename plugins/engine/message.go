@@ -22,6 +22,8 @@ type Message struct {
 	Rollup Rollup
 	// Replaces, if not empty, is a literal subject whose messages are removed when this one is stored.
 	Replaces []byte
+	// Supersedes, if not 0, is the sequence of an earlier message that is removed when this one is stored.
+	Supersedes uint64
 	// Receipt, if not empty, is a literal subject on which an empty message is committed just before this one. While
 	// that exists, a message with the same Receipt is a duplicate, whatever the duplicate window. An interest stream
 	// stores no receipt unless it would keep both. An atomic batch ignores it.

@@ -80,6 +80,9 @@ func (s *stream) validate(c *api.StreamConfig, m *engine.Message, h *wire.Publis
 			m.Refusals[engine.AfterSequences] = err
 		}
 	}
+	if c.AllowSchedules {
+		m.Supersedes = s.scheduler.EndedBy(m)
+	}
 	if c.AllowCounter {
 		s.counters.Attach(m, h.Increment)
 	}

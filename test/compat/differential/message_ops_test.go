@@ -39,6 +39,10 @@ func (g *generator) message(stream string) request {
 			r.headers = append(r.headers, header)
 		}
 	}
+	if strings.Contains(strings.Join(r.headers, ""), "Nats-Schedule:") {
+		// No plain message may end the schedule, since only nats-server would keep the schedule's message.
+		r.subject = prefix(stream) + ".x.3"
+	}
 	return r
 }
 

@@ -26,7 +26,7 @@ func (s *Scheduler) Recover(lastWrite time.Time) {
 	s.env.Wheel.Arm(&s.recoverTimer, 0, func(time.Time) {
 		s.stream.Go(func(ctx context.Context) {
 			for name, r := range s.scan(ctx) {
-				s.add(name, r.seq, r.pattern.skipUntil(r.due, lastWrite))
+				s.add(&Entry{subject: name, seq: r.seq, due: r.pattern.skipUntil(r.due, lastWrite)})
 			}
 		})
 	})
@@ -85,20 +85,28 @@ func (s *Scheduler) scan(ctx context.Context) map[string]*recovered {
 }
 
 // scanSubject examines the last message of a subject, and also the first if that may be an active schedule. Whether a
-// message in between has ended it shows when it is due.
+// message in between has ended it shows when it is due. A schedule whose cancellation is going to expire is removed:
+// an earlier release or a crash can leave one behind.
 func (s *Scheduler) scanSubject(ctx context.Context, last *storage.Record, found findings) error {
-	if endsSchedule(last.Header) {
+	ends := endsSchedule(last.Header)
+	switch {
+	case !ends:
+		found.addAnnouncement(last)
+	case header.Has(last.Header, wire.HeaderSchedule), !header.Has(last.Header, wire.HeaderTTL):
 		found.addSchedule(last)
 		return nil
 	}
-	found.addAnnouncement(last)
 	var page storage.Frame
 	first := engine.Lookup{Select: engine.From, Seq: 1, Filters: []string{string(last.Subject)}}
 	_, err := s.stream.Engine().Get(ctx, &first, &page)
 	_, isLost := engine.LostRange(err)
 	switch {
-	case err == nil:
+	case err == nil && !ends:
 		found.addSchedule(&page.Records[0])
+	case err == nil:
+		if m := &page.Records[0]; m.Seq < last.Seq && header.Has(m.Header, wire.HeaderSchedule) {
+			s.removeSoon(string(m.Subject), m.Seq)
+		}
 	case isLost, errors.Is(err, engine.ErrNotFound):
 		return nil
 	}

@@ -61,6 +61,7 @@ type Entry struct {
 	due     time.Time
 	next    time.Time // while it is firing: the following due time, or zero if this is the last
 	firing  firing
+	ended   bool // it does not fire, and only its message has yet to be removed
 }
 
 // firing is what the attempts to store one message of a schedule share.
@@ -95,9 +96,10 @@ func (s *Scheduler) Stored(m *engine.Message) {
 		return
 	}
 	if !header.Has(m.Header, wire.HeaderSchedule) {
-		s.remove(m.Subject)
+		s.cancel(m)
 	} else if d, err := parseDefinition(m.Header); err == nil {
-		s.add(string(m.Subject), m.Outcome.Seq, d.pattern.after(time.Unix(0, m.Outcome.Time)))
+		due := d.pattern.after(time.Unix(0, m.Outcome.Time))
+		s.add(&Entry{subject: string(m.Subject), seq: m.Outcome.Seq, due: due})
 	}
 }
 
@@ -121,7 +123,7 @@ func (s *Scheduler) Committed(e *Entry, err error) {
 }
 
 // add activates a schedule, unless its subject already has a later one.
-func (s *Scheduler) add(name string, seq uint64, due time.Time) {
+func (s *Scheduler) add(e *Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.bySubject == nil {
@@ -130,14 +132,14 @@ func (s *Scheduler) add(name string, seq uint64, due time.Time) {
 			return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.subject, b.subject)) < 0
 		}, btree.Options{NoLocks: true})
 	}
-	if old := s.bySubject[name]; old != nil {
-		if old.seq > seq {
+	if old := s.bySubject[e.subject]; old != nil {
+		if old.seq > e.seq || old.seq == e.seq && old.ended {
 			return
 		}
 		s.queue.Delete(old)
 	}
-	e := &Entry{subject: name, seq: seq, checked: seq, due: due}
-	s.bySubject[name] = e
+	e.checked = e.seq
+	s.bySubject[e.subject] = e
 	s.queue.Set(e)
 	s.armLocked()
 }
@@ -225,6 +227,9 @@ func (s *Scheduler) fire(ctx context.Context) {
 func (s *Scheduler) produce(ctx context.Context, e *Entry, now time.Time, b *engine.Batch) error {
 	var own, source storage.Frame
 	stream := s.stream.Engine()
+	if e.ended {
+		return cmp.Or(stream.Remove(ctx, e.seq, false), engine.ErrNotFound)
+	}
 	last, err := s.load(ctx, e, &own)
 	if err != nil {
 		return err

@@ -11,11 +11,40 @@ import (
 )
 
 // A schedule rolls up its subject, so it is the first message there. It is active until a message follows that ends it.
+// That one may expire, or be acknowledged or deleted, so the schedule's message is removed. Recovery would otherwise
+// take it for active.
 
 // endsSchedule reports whether a message with this header block ends the schedule on its own subject. One that another
 // schedule has produced, or that cancels another, does not.
 func endsSchedule(block []byte) bool {
 	return header.Has(block, wire.HeaderSchedule) || len(header.Get(block, wire.HeaderScheduler)) == 0
+}
+
+// EndedBy returns the sequence of the schedule that a plain message on its subject ends, or 0.
+func (s *Scheduler) EndedBy(m *engine.Message) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.bySubject[string(m.Subject)]
+	if e == nil || !endsSchedule(m.Header) || header.Has(m.Header, wire.HeaderSchedule) {
+		return 0
+	}
+	return e.seq
+}
+
+// cancel ends the schedule on the subject of a stored plain message.
+func (s *Scheduler) cancel(m *engine.Message) {
+	switch seq := s.EndedBy(m); seq {
+	case 0:
+	case m.Supersedes:
+		s.remove(m.Subject)
+	default: // the schedule was not committed or recovered yet when m was validated
+		s.removeSoon(string(m.Subject), seq)
+	}
+}
+
+// removeSoon ends a schedule, and removes its message in the background.
+func (s *Scheduler) removeSoon(name string, seq uint64) {
+	s.add(&Entry{subject: name, seq: seq, due: s.env.Time.Wall(), ended: true})
 }
 
 // load reads the message of a schedule into page, and returns the last sequence of its subject. It fails with
