@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -64,20 +65,30 @@ func (t *transformer) hasFailedTooLong(since time.Time) bool {
 	return ok && h.FailureBudget() > 0 && time.Since(since) > h.FailureBudget()
 }
 
-// failureReason returns the publisher's error text for a failure that ended an instance.
-func failureReason(err error) string {
+// failureCause returns the publisher's error text for a failure that ended an instance.
+func failureCause(err error) rejection.Cause {
 	if refusal, ok := errors.AsType[*budget.MemoryError](err); ok {
-		return refusal.Error()
+		return rejection.Unavailable.Because(refusal.Error())
 	}
 	switch {
 	case errors.Is(err, ErrFuel):
-		return "out of fuel"
+		return rejection.Refused.Because("out of fuel")
 	case errors.Is(err, ErrTrap):
-		return "trap"
+		return rejection.Refused.Because("trap")
 	case errors.Is(err, ErrTime):
-		return "timeout"
+		return rejection.Unavailable.Because("timeout")
 	case errors.Is(err, ErrAnswer):
-		return "invalid result"
+		return rejection.Refused.Because("invalid result")
 	}
-	return "out of memory"
+	return rejection.Refused.Because("out of memory")
+}
+
+// failNext leaves the next message without a result.
+func failNext(answer *transform.Answer, cause rejection.Cause) {
+	message := answer.Answered()
+	answer.Skip()
+	answer.Fail(message, cause.Reason)
+	if cause.Kind == rejection.Unavailable {
+		answer.MarkTemporary(message)
+	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto/frame"
@@ -185,11 +186,12 @@ func (t scriptTransformer) transformPortion(
 			return true
 		}
 		text, place := s.Explain(thrown.Reason)
-		reason := "script error at " + place
+		cause := rejection.Refused.Because("script error at " + place)
 		if i.charge.refusal != nil {
-			reason = i.charge.refusal.Error()
+			cause = rejection.Unavailable.Because(i.charge.refusal.Error())
 		}
-		failures.add(answer, reason, i.withRefusal(redact.Quoting(errors.New(text), withExplanation(reason, text))))
+		explained := redact.Quoting(errors.New(text), withExplanation(cause.Reason, text))
+		failures.add(answer, cause, i.withRefusal(explained))
 		return true
 	}
 	answer.Truncate(at)
@@ -197,7 +199,7 @@ func (t scriptTransformer) transformPortion(
 	t.plugin.failed(err)
 	t.singleCalls.Store(singleCallsAfterFailure)
 	if n == 1 {
-		failures.add(answer, failureReason(err), err)
+		failures.add(answer, failureCause(err), err)
 	}
 	return false
 }
@@ -211,10 +213,9 @@ type messageError struct {
 }
 
 // add fails the next message with a reason for its publisher.
-func (m *messageErrors) add(answer *transform.Answer, reason string, err error) {
+func (m *messageErrors) add(answer *transform.Answer, cause rejection.Cause, err error) {
 	message := answer.Answered()
-	answer.Skip()
-	answer.Fail(message, reason)
+	failNext(answer, cause)
 	*m = append(*m, messageError{message, err})
 }
 

@@ -167,8 +167,7 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 		if n == 1 || t.effects {
 			fault = err
 			for range n {
-				answer.Skip()
-				answer.Fail(answer.Answered()-1, failureReason(err))
+				failNext(answer, failureCause(err))
 			}
 			at += n
 		}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -36,8 +37,8 @@ func (b *Broker) Ingest(accountName string, batch []transform.Message, take func
 func (b *Broker) IngestFrom(
 	accountName string, batch []transform.Message, connections []uint64, take func(n int, became Ingested),
 ) error {
-	result := func(n int, outputs []transform.Message, stage, reason string) {
-		take(n, Ingested{Messages: outputs, By: stage, Reason: reason})
+	result := func(n int, outputs []transform.Message, r rejection.Rejection) {
+		take(n, Ingested{Messages: outputs, By: r.By, Reason: r.Reason})
 	}
 	return b.dispatcher.Ingest(accountName, batch, connections, result)
 }

@@ -124,7 +124,10 @@ func (p *Passage) Came(n int) (outputs []Traveller) {
 }
 
 // Refused reports whether a stage rejected input n or a message made of it.
-func (p *Passage) Refused(n int) (by, reason string, refused bool) { return p.run.Rejection(n) }
+func (p *Passage) Refused(n int) (by, reason string, refused bool) {
+	r, refused := p.run.Rejection(n)
+	return r.By, r.Reason, refused
+}
 
 // Release ends the passage.
 func (p *Passage) Release() { p.run.Release() }

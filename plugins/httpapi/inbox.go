@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nuid"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // inbox receives the responses to requests. It subscribes at the first one, so that a user who may only publish causes
@@ -187,7 +189,7 @@ func refusalIn(m *nats.Msg) error {
 	case isStored(m):
 	case code == "503" && len(m.Data) == 0:
 		return errNoResponders
-	case code == "403" && isRejection(text):
+	case code == "403" && api.IsRejection(text):
 		return failure(http.StatusForbidden, "%s", text)
 	}
 	return nil
@@ -211,6 +213,3 @@ func storedSequence(m *nats.Msg) string {
 	}
 	return values[len(values)-1]
 }
-
-// isRejection reports whether the text of an error is that of a transform.
-func isRejection(text string) bool { return strings.HasPrefix(text, "rejected by ") }

@@ -47,7 +47,7 @@ func decodeResponse(m *nats.Msg, to any) error {
 	status := statusByErrCode[e.Code]
 	switch {
 	case status != 0:
-	case isRejection(e.Description):
+	case api.IsRejection(e.Description):
 		status = http.StatusForbidden
 	case e.Status == http.StatusBadRequest, e.Status == http.StatusNotFound, e.Status == http.StatusConflict,
 		e.Status == http.StatusTooManyRequests, e.Status == http.StatusServiceUnavailable:

@@ -3,10 +3,11 @@ package httpapi
 import (
 	"context"
 	"net/http"
-	"strings"
 	"sync"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // keptRequests is how many of its latest requests an event stream can at least respond to.
@@ -93,7 +94,7 @@ func (rs *responders) publish(ctx context.Context, login *client, m *nats.Msg) (
 		resume := receiver.pipe.feed.Load().unthrottle() // the confirmation may be behind unread events
 		err = receiver.publish(ctx, m)
 		resume()
-		usedUp := hasStatus(err, http.StatusForbidden) && !strings.Contains(err.Error(), "rejected by ")
+		usedUp := hasStatus(err, http.StatusForbidden) && !api.QuotesRejection(err.Error())
 		if !usedUp {
 			break
 		}

@@ -2,10 +2,10 @@ package jetstream
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/marker"
@@ -75,27 +75,28 @@ func (p *publisher) runIngest() {
 	publishes := q.publishes
 	var earlier []transform.Message // the results for the earlier parts of publishes[0]
 	unsubmitted := 0                // bytes
-	err := s.Broker.IngestFrom(s.Account, q.messages, q.connections, func(n int, result broker.Ingested) {
+	take := func(n int, outputs []transform.Message, r rejection.Rejection) {
 		current := &publishes[0]
-		if result.By != "" && current.rejection == nil {
-			current.rejection = transformRejection(result)
+		if r.By != "" && current.rejection == nil {
+			current.rejection = r
 		}
 		if n < current.last {
-			earlier = appendClones(earlier, result.Messages)
+			earlier = appendClones(earlier, outputs)
 			return
 		}
 		if len(earlier) > 0 {
-			result.Messages = append(earlier, result.Messages...)
+			outputs = append(earlier, outputs...)
 		}
-		p.addIngested(current, &q.messages[n], result.Messages)
-		unsubmitted += ingestedSize(result.Messages)
+		p.addIngested(current, &q.messages[n], outputs)
+		unsubmitted += ingestedSize(outputs)
 		if unsubmitted >= pipeline.StepBytes {
 			p.submit()
 			unsubmitted = 0
 		}
 		earlier = nil
 		publishes = publishes[1:]
-	})
+	}
+	err := s.Delegate().IngestPublished(q.messages, q.connections, take)
 	if errors.Is(err, delivery.ErrIngestCancelled) {
 		p.window.Close()
 		q.publishes = publishes
@@ -131,10 +132,6 @@ func appendClones(dst, messages []transform.Message) []transform.Message {
 		})
 	}
 	return dst
-}
-
-func transformRejection(result broker.Ingested) error {
-	return api.ErrStreamStoreFailed.With(fmt.Sprintf("rejected by %s: %s", result.By, result.Reason))
 }
 
 // Append validates and submits a batch of copied or scheduled messages. needsIngest selects those that pass the ingest
@@ -181,15 +178,14 @@ func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func
 	}
 	out, next := new(engine.Batch), 0 // out refers to the memory of in, which is therefore not recycled
 	unsubmitted := 0                  // bytes
-	err := s.Delegate().Ingest(inputs, repeated, func(n int, outputs []transform.Message, by, reason string) {
-		result := broker.Ingested{Messages: outputs, By: by, Reason: reason}
-		if by != "" {
+	err := s.Delegate().Ingest(inputs, repeated, func(n int, outputs []transform.Message, r rejection.Rejection) {
+		if r.By != "" {
 			retriedOf(in.Messages[indexes[n]:]).NoteRejected()
 		}
 		out.Messages = append(out.Messages, in.Messages[next:indexes[n]]...)
 		next = indexes[n] + 1
-		appendIngested(out, in.Messages[indexes[n]], route, result)
-		unsubmitted += ingestedSize(result.Messages)
+		appendIngested(out, in.Messages[indexes[n]], route, outputs, r)
+		unsubmitted += ingestedSize(outputs)
 		if unsubmitted >= pipeline.StepBytes && next < len(in.Messages) && !in.Messages[next-1].Continued {
 			s.validateAndSubmit(out, route)
 			out, unsubmitted = new(engine.Batch), 0
@@ -214,11 +210,12 @@ func retriedOf(messages []engine.Message) intake.Retried {
 }
 
 // appendIngested appends the outputs of the ingest transforms for one message to a batch.
-func appendIngested(b *engine.Batch, original engine.Message, route intake.Route, result broker.Ingested) {
-	outputs := result.Messages
+func appendIngested(
+	b *engine.Batch, original engine.Message, route intake.Route, outputs []transform.Message, r rejection.Rejection,
+) {
 	switch {
-	case result.By != "":
-		original.Refusals[engine.OnArrival], outputs = transformRejection(result), nil
+	case r.By != "":
+		original.Refusals[engine.OnArrival], outputs = r, nil
 	case len(outputs) == 0:
 		original.Refusals[engine.OnArrival], original.Chain = intake.ErrDropped, nil
 	case route == intake.Mirrored && len(outputs) > 1:

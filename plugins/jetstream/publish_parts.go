@@ -36,7 +36,7 @@ func (p *publisher) addIngested(q *queuedPublish, original *transform.Message, p
 	dropped := len(parts) == 0 && q.rejection == nil
 	awaitsAck := len(q.reply) > 0 && !q.collected
 	if dropped && awaitsAck && forward.IsCopy(original.Header) {
-		q.rejection = transformRejection(broker.Ingested{By: "an ingest transform", Reason: forward.Dropped})
+		q.rejection = forward.DroppedBy("an ingest transform")
 	}
 	if q.collected && (s.Config().NoAck || dropped) {
 		s.Send(s.service, []broker.Outgoing{{Subject: q.reply, Header: []byte(split.NoAck)}})

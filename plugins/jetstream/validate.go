@@ -117,7 +117,7 @@ func checkSizeAndSeal(c *api.StreamConfig, m *engine.Message) error {
 	size := len(m.Header) + len(m.Body)
 	switch {
 	case c.Storage == api.FileStorage && fileOverhead+fileHeaderOverhead+len(m.Subject)+size > maxRecordSize:
-		return api.ErrStreamStoreFailed.With("message too large")
+		return api.ErrStreamStoreFailed.With(api.LimitMessageSize)
 	case c.Sealed:
 		return api.ErrStreamSealed
 	case c.MaxMsgSize >= 0 && size > int(c.MaxMsgSize):

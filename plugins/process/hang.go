@@ -136,10 +136,11 @@ func (t *transformer) repeatSingly(
 	return fault
 }
 
-// failMessage leaves the next message without a result.
+// failMessage leaves the next message without a result, because the plugin has hung or exited.
 func failMessage(answer *transform.Answer, reason string) {
 	answer.Skip()
 	answer.Fail(answer.Answered()-1, reason)
+	answer.MarkTemporary(answer.Answered() - 1)
 }
 
 // reportStuck has the supervisor replace the plugin. It reports whether this is the first report.

@@ -2,7 +2,6 @@ package streaming
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/pipeline"
@@ -26,7 +25,7 @@ func (t streamingTransforms) Run(
 	take := func(n int, r pipeline.Result) bool {
 		transformed := channel.Transformed{Messages: r.Outputs, Failed: r.Failed}
 		if r.Stage != "" {
-			transformed.Refusal = fmt.Errorf("rejected by %s: %s", r.Stage, r.Reason)
+			transformed.Refusal = r.At(r.Stage)
 		}
 		result(n, transformed)
 		return hook != transform.OnDeliver || !r.Full // a page of deliveries may end early

@@ -14,7 +14,7 @@ import (
 // callAside gets a stage's results for messages that are not on their way to a receiver. Every message gets one, which
 // may be a failure, unless the answer has a limit. A tenant is charged, but the call does not wait for its budget.
 func callAside(ctx context.Context, s *passage.Stage, batch *transform.Batch, answer *transform.Answer) error {
-	defer func() { pipeline.FailRest(answer, pipeline.Handled(answer, len(batch.Messages)), pipeline.NoResult) }()
+	defer func() { pipeline.FailRest(answer, pipeline.Handled(answer, len(batch.Messages)), pipeline.Unanswered) }()
 	inner := stageOf(s)
 	held := inner.TryHold()
 	if !held {

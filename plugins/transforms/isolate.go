@@ -36,7 +36,7 @@ func (s *stage) isolate(ctx context.Context, batch *transform.Batch, answer *tra
 	answer.Truncate(answered)
 	if blamesNoMessage(err) || ctx.Err() != nil || s.description.Effects && n-answered > 1 {
 		i.err = err
-		pipeline.FailRest(answer, n, publicReason(err))
+		pipeline.FailRest(answer, n, publicCause(err))
 	} else {
 		i.search(answered, n, err)
 	}
@@ -50,7 +50,7 @@ func (s *stage) isolate(ctx context.Context, batch *transform.Batch, answer *tra
 func (i *isolation) search(from, to int, why error) {
 	if to-from == 1 {
 		i.quarantine(i.batch, &i.batch.Messages[from], why)
-		pipeline.FailRest(i.answer, to, publicReason(why))
+		pipeline.FailRest(i.answer, to, publicCause(why))
 		return
 	}
 	middle := from + (to-from)/2
@@ -65,7 +65,7 @@ func (i *isolation) retry(from, to int, why error) {
 	}
 	if i.retries == maxRetries || i.ctx.Err() != nil || blamesNoMessage(why) {
 		i.err = why
-		pipeline.FailRest(i.answer, to, publicReason(why))
+		pipeline.FailRest(i.answer, to, publicCause(why))
 		return
 	}
 	i.retries++
@@ -97,7 +97,7 @@ func (s *stage) quarantineSkipped(batch *transform.Batch, answer *transform.Answ
 		}
 		s.quarantine(batch, &batch.Messages[i], errorOf(err, i))
 		if len(r.Reason()) == 0 {
-			answer.Fail(i, publicReason(err))
+			pipeline.Fail(answer, i, publicCause(err))
 		}
 	}
 }

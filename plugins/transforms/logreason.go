@@ -20,7 +20,7 @@ func (s *stage) logReason(err error) string {
 	case marked:
 		return text
 	case errors.Is(err, errInvalidSubject), errors.Is(err, errSubject): // the subject may be made of the payload
-		return publicReason(err)
+		return publicCause(err).Reason
 	case errors.As(err, new(*frame.FailureError)):
 		return driverFailed
 	case errors.As(err, new(*tenure.Panic)):

@@ -60,7 +60,7 @@ func (s *stage) evaluateMarkers(ctx context.Context, batch *transform.Batch, ans
 			continue
 		}
 		if err := s.answerMarker(ctx, batch, &batch.Messages[i], &result, answer); err != nil {
-			pipeline.FailRest(answer, len(batch.Messages), publicReason(err))
+			pipeline.FailRest(answer, len(batch.Messages), publicCause(err))
 			break
 		}
 	}
@@ -104,11 +104,18 @@ func (s *stage) answerMarker(
 		answer.Drop()
 	case r.Verdict == transform.Rejected:
 		answer.Reject(string(r.Reason()))
+		if r.Temporary() {
+			answer.MarkTemporary(answer.Answered() - 1)
+		}
 	default:
 		err = cmp.Or(err, errInvalidResult)
 		s.stats.failures.Add(1)
 		s.quarantine(batch, m, errorOf(err, 0))
-		pipeline.FailRest(answer, answer.Answered()+1, cmp.Or(string(r.Reason()), publicReason(err)))
+		cause := publicCause(err)
+		if len(r.Reason()) > 0 {
+			cause = pipeline.CauseOf(&r)
+		}
+		pipeline.FailRest(answer, answer.Answered()+1, cause)
 	}
 	return nil
 }

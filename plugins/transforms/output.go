@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -36,7 +37,7 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 			answer.Read(i, j, &r)
 			err := cmp.Or(s.checkResult(&r, &valid), s.checkBypass(batch.Hook, &batch.Messages[i], &r))
 			if err != nil {
-				answer.Fail(i, publicReason(err))
+				pipeline.Fail(answer, i, publicCause(err))
 				s.quarantine(batch, &batch.Messages[i], err)
 				first = cmp.Or(first, err)
 				break
@@ -46,28 +47,29 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 	return first
 }
 
-// publicReason is the part of err that the publisher may see. It never quotes the output, which may belong to another
+// publicCause is the part of err that the publisher may see. It never quotes the output, which may belong to another
 // account.
-func publicReason(err error) string {
+func publicCause(err error) rejection.Cause {
 	for _, public := range []error{errInvalidSubject, errInvalidHeader, errInvalidResult} {
 		if errors.Is(err, public) {
-			return public.Error()
+			return rejection.Refused.Because(public.Error())
 		}
 	}
 	if refusal, ok := errors.AsType[*budget.MemoryError](err); ok {
-		return refusal.Error()
+		return rejection.Unavailable.Because(refusal.Error())
 	}
 	switch {
 	case errors.Is(err, errSubject):
-		return errInvalidSubject.Error() + ": the option emit (--emit in a deployment) must allow it"
+		const remedy = ": the option emit (--emit in a deployment) must allow it"
+		return rejection.Refused.Because(errInvalidSubject.Error() + remedy)
 	case errors.Is(err, errReserved):
-		return errInvalidSubject.Error()
+		return rejection.Refused.Because(errInvalidSubject.Error())
 	case errors.Is(err, transform.ErrUnavailable):
-		return "plugin is not running"
+		return rejection.Unavailable.Because("plugin is not running")
 	case errors.Is(err, context.DeadlineExceeded):
 		return pipeline.TimedOut
 	}
-	return "internal error"
+	return rejection.Refused.Because("internal error")
 }
 
 // validParts are the last subject and header of an answer that have passed their checks. Consecutive outputs often

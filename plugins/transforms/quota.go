@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -83,7 +84,7 @@ func (s *stage) evaluateMetered(ctx context.Context, batch *transform.Batch, ans
 	}
 	turn, err := s.awaitTurn(ctx)
 	if err != nil {
-		pipeline.FailRest(answer, len(batch.Messages), errQuota.Error())
+		pipeline.FailRest(answer, len(batch.Messages), rejection.Unavailable.Because(errQuota.Error()))
 		return errQuota
 	}
 	if s.callTimeout > 0 {

@@ -56,11 +56,12 @@ type span struct{ from, to int }
 
 // entry is one alternative result for a message.
 type entry struct {
-	verdict Verdict
-	once    bool
-	share   int
-	changes span
-	reason  span // in Answer.bytes
+	verdict   Verdict
+	once      bool
+	temporary bool
+	share     int
+	changes   span
+	reason    span // in Answer.bytes
 }
 
 // replacement is one of the messages of a Replaced verdict.
@@ -212,6 +213,7 @@ func (a *Answer) add(verdict Verdict, changes, reason span) {
 	e := &a.entries[n-1]
 	e.verdict = verdict
 	e.once = a.once
+	e.temporary = false
 	e.share = share
 	e.changes = changes
 	e.reason = reason

@@ -70,6 +70,14 @@ func (a *Answer) Fail(message int, reason string) {
 	}
 }
 
+// MarkTemporary says that the rejection or failure of a message has a cause that passes, such as a rate limit. A
+// forward then waits, and does not give the message up. The mark does not leave a process plugin or a WASM guest.
+func (a *Answer) MarkTemporary(message int) {
+	for i := range a.Alternatives(message) {
+		a.entries[a.messages[message].from+i].temporary = true
+	}
+}
+
 // Truncate discards the results for message n and all later messages.
 func (a *Answer) Truncate(n int) {
 	a.messages = a.messages[:min(n, len(a.messages))]
@@ -85,6 +93,9 @@ func (r Result) Reason() []byte {
 	}
 	return r.answer.bytesAt(r.entry.reason)
 }
+
+// Temporary reports whether [Answer.MarkTemporary] was called for the result.
+func (r Result) Temporary() bool { return r.entry != nil && r.entry.temporary }
 
 // Changes returns the parts in which replacement n differs from the original message.
 func (r Result) Changes(n int) Parts { return r.answer.changeOf(r.entry, n).parts }

@@ -4,12 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/internal/base/rejection"
 )
 
 const (
@@ -23,7 +22,7 @@ const (
 // of replies to the same request before it.
 func refusal(m *nats.Msg, earlier int) error {
 	if len(m.Data) > 0 {
-		return rejection(m.Data)
+		return rejectionIn(m.Data)
 	}
 	status, _ := strconv.Atoi(m.Header.Get("Status")) // 0 if there is none
 	endsBatch := earlier > 0 && (status == statusNotFound || status == statusTimeout || status == statusConflict)
@@ -49,12 +48,12 @@ func errorIn(body []byte) apiError {
 	return response.Error
 }
 
-func rejection(body []byte) error {
-	e := errorIn(body)
-	if e.Code != api.ErrStreamStoreFailed.Code || !strings.HasPrefix(e.Description, "rejected by ") {
+func rejectionIn(body []byte) error {
+	r, ok := rejection.Parse(body)
+	if !ok {
 		return nil
 	}
-	return fmt.Errorf("%q", e.Description)
+	return fmt.Errorf("%q", r.Error())
 }
 
 // reportedError returns the error that a reply of JetStream, the system account or a service reports, if any.

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/trellismq/trellis/internal/base/rejection"
 )
 
 // replacedError is an error with another text.
@@ -77,19 +79,9 @@ func Summarized(err error) error {
 	return err
 }
 
-// rejection begins the refusal of a message by a transform: "rejected by NAME: REASON".
-const rejection = "rejected by "
-
 // Rejection returns an error's text without the reason for which a transform has rejected a message, which may quote
 // that. It works on the text, because such errors also arrive in responses.
-func Rejection(err error) string {
-	before, after, found := strings.Cut(fmt.Sprint(err), rejection)
-	if !found {
-		return before
-	}
-	name, _, _ := strings.Cut(after, ": ")
-	return before + rejection + name
-}
+func Rejection(err error) string { return rejection.WithoutReason(fmt.Sprint(err)) }
 
 // IsPanic recognizes the first line that a Go or Rust program prints when it panics. Its text may quote a message.
 func IsPanic(line string) bool {

@@ -71,7 +71,7 @@ func (p *Peer) cutDelegatedMark(queues []byte) (rest []byte, marked bool) {
 
 // checksDelegated reports whether a destination may refuse the delegated message m, or needs a mark on it.
 func (e *matchEntry) checksDelegated(m *Message) bool {
-	return e.reachesCommand || e.hasPeers && m.needsDelegatedMark()
+	return e.reachesCommand || (e.hasPeers || e.storesImported) && m.needsDelegatedMark()
 }
 
 // useResponse reports whether allow_responses permits a message on the subject of e. If so, it uses up one response

@@ -41,6 +41,11 @@ func (g Delegate) Ingest(batch []transform.Message, repeated []int, result Inges
 	return g.dispatcher.ingest(g.account, batch, nil, repeated, result)
 }
 
+// IngestPublished is [Dispatcher.Ingest] in the delegate's account.
+func (g Delegate) IngestPublished(batch []transform.Message, connections []uint64, result IngestResult) error {
+	return g.dispatcher.Ingest(g.account, batch, connections, result)
+}
+
 // ReadOriginals lets a service receive stored messages and their copies, even if deliver transforms select them. It
 // must precede the service's subscriptions, whose subjects users must not be able to guess. The service must pass what
 // it shows to users through [Delegate.Deliver] or [Delegate.Run], and what it stores through [Delegate.MarkCopy].
@@ -102,8 +107,9 @@ func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed)
 		run.MarkRepeated(0)
 	}
 	run.Execute(ctx)
-	if stage, reason, rejected := run.Rejection(0); rejected {
-		return nil, fmt.Errorf("rejected by %s: %.512s", stage, reason)
+	if r, rejected := run.Rejection(0); rejected {
+		r.Reason = fmt.Sprintf("%.512s", r.Reason)
+		return nil, r
 	}
 	var outputs []transform.Message
 	for _, item := range run.Outputs(0) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
@@ -123,9 +124,16 @@ func (s *Source) deliverEach(e *matchEntry, m *Message) offerResult {
 
 // offerAll offers m to the plain destinations and the queue groups of e.
 func (s *Source) offerAll(e *matchEntry, m *Message) offerResult {
-	var result offerResult
+	crossing := forward.Unaffected
+	if e.storesImported && m.delegated {
+		crossing = e.crossingOf(s, m)
+		e.reportCrossing(s, m, crossing)
+	}
+	result := offerResult{accepted: !crossing.Passes()}
 	for i := range e.plain {
-		result = result.merge(s.offer(&e.plain[i], m))
+		if d := &e.plain[i]; crossing.Passes() || !d.isOneWay(m.Reply) {
+			result = result.merge(s.offer(d, m))
+		}
 	}
 	for i := range e.queues {
 		if g := &e.queues[i]; !e.routed(s) || g.namedIn(m) {

@@ -143,30 +143,30 @@ func (eg *egress) deliverItem(it *egressItem) {
 
 // reportRejection informs the publisher if a hook rejected the message. Without a publisher it logs the rejection.
 func (eg *egress) reportRejection(it *egressItem) {
-	stage, reason, rejected := it.rejection()
+	first, rejected := it.rejection()
 	if !rejected {
 		return
 	}
 	eg.rejections++
 	m, source := it.message, eg.source
 	if stored := it.storedSubject(); stored != nil {
-		source.dispatcher.logRejection(stored, stage, reason)
+		source.dispatcher.logRejection(stored, first.By, first.Reason)
 		return
 	}
 	if scope := it.entry.scope; scope != nil { // an imported request: the requester waits on its own reply subject
 		r := scope.account.responses.find(m.Reply)
 		if r == nil {
-			source.dispatcher.logRejection(m.Subject, stage, reason)
+			source.dispatcher.logRejection(m.Subject, first.By, first.Reason)
 			return
 		}
 		m.Reply = []byte(r.reply)
 		r.finish(statusNoResponders, nil)
 	}
 	if source.sender == nil {
-		source.dispatcher.logRejection(m.Subject, stage, reason)
+		source.dispatcher.logRejection(m.Subject, first.By, first.Reason)
 		return
 	}
-	source.sender.Rejected(m.Subject, m.Reply, stage, reason)
+	source.sender.Rejected(m.Subject, m.Reply, first)
 }
 
 // sendOutputs sends d the messages that its hooks made of m.

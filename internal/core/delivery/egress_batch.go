@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/withheld"
@@ -83,15 +84,15 @@ func (it *egressItem) outputsOf(h *egressHook) *hookOutputs {
 }
 
 // rejection reports whether any hook rejected the message or one made of it.
-func (it *egressItem) rejection() (stage, reason string, rejected bool) {
+func (it *egressItem) rejection() (rejection.Rejection, bool) {
 	for _, o := range it.outputs {
 		for n := o.first; n < o.first+o.count; n++ {
-			if stage, reason, rejected = o.run.Rejection(n); rejected {
-				return stage, reason, true
+			if r, rejected := o.run.Rejection(n); rejected {
+				return r, true
 			}
 		}
 	}
-	return "", "", false
+	return rejection.Rejection{}, false
 }
 
 // splitsBetweenAccounts reports whether an export or import hook has split a message that a stream may store.

@@ -15,8 +15,8 @@ func (it *egressItem) reportAt(h *egressHook) *withheld.Report {
 	for ; h != nil; h = h.previous {
 		o := &it.outputs[h.index]
 		for n := o.first; n < o.first+o.count; n++ {
-			if stage, reason, rejected := o.run.Rejection(n); rejected && report.Cause != withheld.Failed {
-				report = withheld.NewRejection(stage, reason, o.run.Failed(n))
+			if r, rejected := o.run.Rejection(n); rejected && report.Cause != withheld.Failed {
+				report = withheld.NewRejection(r.By, r.Reason, o.run.Failed(n))
 			}
 		}
 	}

@@ -56,6 +56,7 @@ type matchEntry struct {
 
 	command        bool // the subject is that of a command
 	reachesCommand bool // a destination gets the messages as commands
+	storesImported bool // a destination behind a stream import may store them
 
 	subject []byte
 	scope   *importScope // nil in the source's own account
@@ -232,6 +233,10 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	}
 	if e.hasPeers {
 		e.mergePeers()
+	}
+	e.storesImported = false
+	for i := range e.plain {
+		e.storesImported = e.storesImported || e.plain[i].mayStoreImported()
 	}
 	e.findSafeSize()
 	e.findStream(s, a, found.Plain)

@@ -1,9 +1,9 @@
 package delivery
 
 import (
-	"cmp"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -39,11 +39,12 @@ type ingressQueue struct {
 // ingressItem is a queued message.
 type ingressItem struct {
 	Message
-	stage     *pipeline.Stage   // to be called next, or that discarded it; nil if not yet looked up
-	nextStage int               // index of the publish transform after stage
-	result    int               // index in ingressQueue.results
-	verdict   transform.Verdict // Dropped or Rejected once it is discarded, and Unanswered until then
-	reason    string
+	stage      *pipeline.Stage   // to be called next, or that discarded it; nil if not yet looked up
+	nextStage  int               // index of the publish transform after stage
+	result     int               // index in ingressQueue.results
+	verdict    transform.Verdict // Dropped or Rejected once it is discarded, and Unanswered until then
+	rejectedAs rejection.Kind    // beside verdict, where it takes no room
+	reason     string
 }
 
 var ingressQueues = sync.Pool{New: func() any { return &ingressQueue{io: new(transformCall)} }}
@@ -173,23 +174,23 @@ func (q *ingressQueue) discard(it *ingressItem) {
 		q.passRejected(it)
 	}
 	if it.verdict == transform.Rejected && !result.rejected {
-		q.reject(result, it.Reply, it.stage.Name, it.reason)
+		q.reject(result, it.Reply, it.rejectedAs.Because(it.reason).At(it.stage.Name))
 	}
 	droppedWhole := it.verdict == transform.Dropped && result.splitBy == nil
 	if droppedWhole && q.publisher.source.leaf != nil && forward.IsCopy(it.Header()) {
-		q.publisher.rejectLeafRequest(result.subject, it.Reply, "rejected by "+it.stage.Name+": "+forward.Dropped)
+		q.publisher.rejectLeafRequest(result.subject, it.Reply, forward.DroppedBy(it.stage.Name))
 	}
 	q.completeSplit(result)
 	q.publisher.complete(result, &it.Message)
 }
 
 // reject tells the sender that a transform has rejected its message.
-func (q *ingressQueue) reject(result *publishResult, reply []byte, stage, reason string) {
+func (q *ingressQueue) reject(result *publishResult, reply []byte, r rejection.Rejection) {
 	result.rejected = true
 	q.publisher.source.reportRefusal()
-	q.publisher.source.sender.Rejected(result.subject, reply, stage, reason)
+	q.publisher.source.sender.Rejected(result.subject, reply, r)
 	if q.publisher.source.leaf != nil {
-		q.publisher.rejectLeafRequest(result.subject, reply, "rejected by "+stage+": "+reason)
+		q.publisher.rejectLeafRequest(result.subject, reply, r)
 	}
 }
 
@@ -221,7 +222,7 @@ func (q *ingressQueue) rewriteHead(e *matchEntry, choice int) {
 		q.publisher.source.traceResult(e.stage, &r)
 		q.expand(&it, &r)
 	case o.verdict != transform.Unchanged && o.verdict != transform.Replaced:
-		it.stop(o.verdict, o.reason)
+		it.stop(o.verdict, o.cause)
 		q.replaced = append(q.replaced, it)
 	case !q.split(&it, len(o.entries)):
 		q.replaced = append(q.replaced, it)
@@ -265,13 +266,13 @@ func (q *ingressQueue) apply(it *ingressItem, r *transform.Result, n int) {
 		sender, size := q.publisher.source.sender, len(out.Header)+len(out.Payload)
 		if limit := sender.MaxPayload(); limit >= 0 && int64(size) > limit {
 			sender.Errorf("Transform %s: a message of %d bytes exceeds the maximum payload", it.stage.Name, size)
-			it.stop(transform.Unanswered, "")
+			it.stop(transform.Unanswered, pipeline.ExcessOutput)
 			return
 		}
 		it.importParts(parts, &out, &q.arena)
 		it.stage = nil
 	default:
-		it.stop(r.Verdict, string(r.Reason()))
+		it.stop(r.Verdict, pipeline.CauseOf(r))
 	}
 }
 
@@ -284,7 +285,7 @@ func (q *ingressQueue) split(it *ingressItem, n int) bool {
 	if result.outputs+n > pipeline.MaxOutputs {
 		q.publisher.source.sender.Errorf("Transform %s: a message on %q becomes more than %d",
 			it.stage.Name, result.subject, pipeline.MaxOutputs)
-		it.stop(transform.Unanswered, "")
+		it.stop(transform.Unanswered, pipeline.ExcessOutput)
 		return false
 	}
 	result.splitBy = it.stage
@@ -295,14 +296,16 @@ func (q *ingressQueue) split(it *ingressItem, n int) bool {
 
 // stop applies a verdict of Dropped or Rejected, or for Unanswered the stage's failure policy. The sender is told when
 // the item reaches the head.
-func (it *ingressItem) stop(v transform.Verdict, reason string) {
+func (it *ingressItem) stop(v transform.Verdict, cause rejection.Cause) {
 	if v == transform.Unanswered {
-		v, reason = it.stage.Failure, cmp.Or(reason, pipeline.NoResult)
+		v = it.stage.Failure
 	}
 	if v == transform.Unchanged {
 		it.stage = nil
 	} else {
-		it.verdict, it.reason = v, reason
+		it.verdict = v
+		it.rejectedAs = cause.Kind
+		it.reason = cause.Reason
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -59,7 +60,7 @@ func (q *ingressQueue) deliverParts(result *publishResult) {
 		part := &q.parts[i]
 		e := p.finalEntry(part.Subject)
 		if len(q.parts) > 1 && p.source.reachesOlderStream(e, part) {
-			q.reject(result, part.Reply, result.splitBy.Name, olderPeer)
+			q.reject(result, part.Reply, rejection.Refused.Because(olderPeer).At(result.splitBy.Name))
 			return
 		}
 		if oneSubject || e.reachesOlderPeer() { // such a peer reports no outcome

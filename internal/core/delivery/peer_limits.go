@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/split"
@@ -119,7 +120,7 @@ func (s *Source) reportExcess(e *matchEntry, m *Message, cause string, accepted 
 		s.respondIn(e.account(s), m.Reply, excessStatus(cause), nil)
 		return true
 	case s.kind == KindClient && s.sender != nil && e.scope == nil:
-		s.sender.Rejected(m.Subject, nil, "another server", cause)
+		s.sender.Rejected(m.Subject, nil, rejection.Refused.Because(cause).At("another server"))
 	}
 	return accepted
 }

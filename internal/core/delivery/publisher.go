@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/pipeline"
@@ -40,7 +41,7 @@ type Sender interface {
 	DeniedSubject(subject []byte) string
 	DeniedReply(reply []byte) string
 	// Rejected reports that a transform rejected a message.
-	Rejected(subject, reply []byte, stage, reason string)
+	Rejected(subject, reply []byte, r rejection.Rejection)
 	// NoResponders reports that a request had no receiver.
 	NoResponders(subject, reply []byte)
 }

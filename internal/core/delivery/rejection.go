@@ -2,32 +2,27 @@ package delivery
 
 import (
 	"bytes"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/printable"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
-// publishError is the error with which a stream answers a rejection on ingest. JetStream clients ignore the status of
-// a publish response, and read only its body.
-const publishError = `{"error":{"code":503,"err_code":10077,"description":%s}}`
-
 // RejectionResponse returns the response to a request on the subject name that a transform has rejected. The body does
 // not depend on a stream being known here: one may be behind an import, another server or a later transform.
-func RejectionResponse(name []byte, detail string) (payload []byte, headerSize int) {
+// JetStream clients ignore the status of a publish response, and read only its body.
+func RejectionResponse(name []byte, detail string, kind rejection.Kind) (payload []byte, headerSize int) {
 	detail = strings.Join(strings.FieldsFunc(detail, printable.IsControl), " ")
 	payload = header.AppendStatus(nil, "403 "+detail)
 	headerSize = len(payload)
 	if !asksForStoredMessages(name) {
-		description, _ := json.Marshal(detail) // a string always encodes
-		payload = fmt.Appendf(payload, publishError, description)
+		payload = rejection.AppendAck(payload, detail, kind)
 	}
 	return payload, headerSize
 }
@@ -48,6 +43,15 @@ func (s *Source) respondIn(a *Account, reply, block, body []byte) {
 	s.deliver(to, &response)
 }
 
+// respond is respondIn from a source of its own, which also reaches the connection that the request came from.
+func (d *Dispatcher) respond(a *Account, reply, block, body []byte) {
+	responder := newServiceSource(d, a)
+	defer responder.Close()
+	response := BuildMessage(nil, a.name, reply, nil, block, body)
+	response.MarkDelegated()
+	responder.Publish(&response)
+}
+
 // refuseCopy answers a forwarded message or a dead letter of which the hooks of a service import have left nothing.
 // Its consumer would take silence for an outage.
 func (im *importer) refuseCopy(m *Message) {
@@ -55,21 +59,23 @@ func (im *importer) refuseCopy(m *Message) {
 	if !m.expectsResponse() || !forward.IsCopy(m.Header()) {
 		return
 	}
-	stage, reason, rejected := m.transformed.rejection()
-	if rejected && s.sender != nil { // reportRejection answers it
+	r, rejected := m.transformed.rejection()
+	if rejected && s.sender != nil && s.leaf == nil { // reportRejection answers it
 		return
 	}
-	detail := "rejected by a transform between accounts: " + forward.Dropped
-	if rejected {
-		detail = "rejected by " + stage + ": " + reason
+	if rejected && s.leaf != nil && s.hasReceiverBehindLeaf(m.Subject) { // whose response this could overtake
+		return
 	}
-	payload, headerSize := RejectionResponse(m.Subject, detail)
-	s.respondIn(m.transformed.entry.account(s), m.Reply, payload[:headerSize], payload[headerSize:])
+	if !rejected {
+		r = forward.DroppedBy("a transform between accounts")
+	}
+	payload, headerSize := RejectionResponse(m.Subject, r.Error(), r.Kind)
+	s.dispatcher.respond(m.transformed.entry.account(s), m.Reply, payload[:headerSize], payload[headerSize:])
 }
 
 // rejectLeafRequest answers a rejected request of a leaf node connection. It sends nothing if the other side has a
 // receiver of its own, whose response the rejection could overtake.
-func (p *Publisher) rejectLeafRequest(name, reply []byte, detail string) {
+func (p *Publisher) rejectLeafRequest(name, reply []byte, r rejection.Rejection) {
 	if _, _, isCopy := mqttcopy.CutStream(name); isCopy { // publishCopy has the stream answer it
 		return
 	}
@@ -78,7 +84,7 @@ func (p *Publisher) rejectLeafRequest(name, reply []byte, detail string) {
 	if !awaited || !s.own.headers.Load() || !s.leaf.Gate.MaySend(reply, "") || s.hasReceiverBehindLeaf(name) {
 		return
 	}
-	payload, headerSize := RejectionResponse(name, detail)
+	payload, headerSize := RejectionResponse(name, r.Error(), r.Kind)
 	peer := s.own.peer
 	frame := peer.Dialect.AppendMessageLine(nil, peerproto.AppendPrefix(nil, "", reply),
 		&peerproto.MessageLine{HeaderSize: headerSize, Size: len(payload)})

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -19,7 +20,7 @@ type outcome struct {
 	upTo       int // cumulative share, in parts of transform.Whole
 	verdict    transform.Verdict
 	perMessage bool // the subjects differ for each message, so the transform is called again
-	reason     string
+	cause      rejection.Cause
 	entries    []*matchEntry // of the resulting subjects
 }
 
@@ -41,7 +42,7 @@ func newCachedRewrite(s *Source, e *matchEntry, answer *transform.Answer, firstS
 		}
 		switch {
 		case r.Verdict == transform.Rejected:
-			o.reason = string(r.Reason())
+			o.cause = pipeline.CauseOf(&r)
 		case r.Verdict == transform.Unchanged && firstStage > 0:
 			add(e.subject)
 		case o.perMessage && e.scope == nil:
@@ -199,7 +200,8 @@ func (e *matchEntry) callStage(s *Source, stage *pipeline.Stage) *cachedRewrite 
 	switch r := answer.Result(0, 0); {
 	case r.Verdict == transform.Unanswered:
 		e.policy = noPolicy
-		return &cachedRewrite{outcomes: []outcome{{upTo: transform.Whole, verdict: r.Verdict, reason: string(r.Reason())}}}
+		failure := outcome{upTo: transform.Whole, verdict: r.Verdict, cause: pipeline.CauseOf(&r)}
+		return &cachedRewrite{outcomes: []outcome{failure}}
 	case r.Verdict == transform.Unchanged && r.Share == transform.Whole:
 		return nil
 	}

@@ -100,7 +100,7 @@ func (s *Source) traceOutcome(stage *pipeline.Stage, o *outcome) {
 	if o.verdict == transform.Replaced && len(o.entries) == 1 {
 		subject = o.entries[0].subject
 	}
-	s.traceStage(stage, o.verdict, o.reason, subject)
+	s.traceStage(stage, o.verdict, o.cause.Reason, subject)
 }
 
 // traceRun makes a run of egress transforms record their verdicts. Those of other accounts stay hidden.

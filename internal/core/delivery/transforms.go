@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -110,8 +111,8 @@ func (d *Dispatcher) IngestOutage(accountName string, patterns []string) error {
 	return nil
 }
 
-// IngestResult receives the outputs of message n, and the stage and reason of a rejection, if there was one.
-type IngestResult func(n int, outputs []transform.Message, stage, reason string)
+// IngestResult receives the outputs of message n, and its rejection or the zero value.
+type IngestResult func(n int, outputs []transform.Message, r rejection.Rejection)
 
 // Ingest runs the ingest transforms of an account on messages that a stream is about to store, and calls result for
 // each message in order. Outputs are valid during that call. connections has the Message.Connection of each, or is nil.
@@ -137,7 +138,7 @@ func (d *Dispatcher) ingest(
 	}
 	if p == nil || len(p.At(transform.OnIngest)) == 0 {
 		for n := range batch {
-			result(n, batch[n:n+1:n+1], "", "")
+			result(n, batch[n:n+1:n+1], rejection.Rejection{})
 		}
 		return nil
 	}
@@ -170,7 +171,7 @@ func (d *Dispatcher) ingest(
 		if r.Stage != "" {
 			d.logRejection(batch[n].Subject, r.Stage, r.Reason)
 		}
-		result(n, r.Outputs, r.Stage, r.Reason)
+		result(n, r.Outputs, r.At(r.Stage))
 	}
 	return nil
 }

@@ -1,6 +1,9 @@
 package forward
 
-import "github.com/trellismq/trellis/internal/base/header"
+import (
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/rejection"
+)
 
 // The message IDs of forwarded messages and of dead letters begin with these.
 const (
@@ -8,9 +11,11 @@ const (
 	DeadLetterIDPrefix = "dead."
 )
 
-// Dropped is the reason with which a copy is rejected if a transform drops it. Without a response, its consumer would
-// take the drop for an outage.
-const Dropped = "the message was dropped"
+// DroppedBy returns the rejection of a copy that a transform drops. Without a response, its consumer would take the
+// drop for an outage.
+func DroppedBy(transform string) rejection.Rejection {
+	return rejection.Refused.Because("the message was dropped").At(transform)
+}
 
 // IsCopy reports whether a header block is that of a forwarded message or of a dead letter.
 func IsCopy(block []byte) bool {

@@ -2,17 +2,17 @@ package natsclient
 
 import (
 	"github.com/trellismq/trellis/core/protocol"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/core/session"
 )
 
 // Rejected answers a rejected request with status 403, if the client waits for a reply and takes headers.
-func (c *codec) Rejected(subject, reply []byte, err *session.Error) (handled bool) {
+func (c *codec) Rejected(subject, reply []byte, r rejection.Rejection) (handled bool) {
 	sub := c.conn.Publisher().FindReplySubscription(reply)
 	if sub == nil || !c.conn.Target().Headers() {
 		return false
 	}
-	payload, headerSize := delivery.RejectionResponse(subject, err.Detail)
+	payload, headerSize := delivery.RejectionResponse(subject, r.Error(), r.Kind)
 	prefix := protocol.AppendPrefix(nil, reply, sub.Key())
 	c.conn.Reply(string(protocol.AppendMessage(nil, prefix, nil, headerSize, payload, true)))
 	c.Accepted()

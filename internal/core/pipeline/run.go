@@ -1,13 +1,13 @@
 package pipeline
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -56,9 +56,9 @@ type input struct {
 	maxOutputs, outputs int
 	repeated            bool // see MarkRepeated
 	rejected            bool
-	failed              bool   // a rejection is the failure policy's, and not a transform's verdict
-	stage, reason       string // of the first rejection
-	from, to            int    // its range in outputs
+	failed              bool // a rejection is the failure policy's, and not a transform's verdict
+	first               rejection.Rejection
+	from, to            int // its range in outputs
 }
 
 // Item is a message inside a run, or one of its outputs.
@@ -127,9 +127,9 @@ func (r *Run) Outputs(n int) []Item {
 }
 
 // Rejection reports whether a stage rejected input n or a message made of it.
-func (r *Run) Rejection(n int) (stage, reason string, rejected bool) {
+func (r *Run) Rejection(n int) (first rejection.Rejection, rejected bool) {
 	in := r.finished(n)
-	return in.stage, in.reason, in.rejected
+	return in.first, in.rejected
 }
 
 // Failed reports whether input n, or a message made of it, was rejected because a stage had no result for it.
@@ -312,9 +312,9 @@ func (r *Run) apply(s *Stage, item *Item, result transform.Result) {
 		r.replace(s, item, result)
 	case transform.Dropped:
 	case transform.Rejected:
-		r.reject(s, item, string(result.Reason()))
+		r.reject(s, item, CauseOf(&result))
 	default:
-		r.fail(s, item, string(result.Reason()))
+		r.fail(s, item, CauseOf(&result))
 	}
 }
 
@@ -322,7 +322,7 @@ func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
 	in := &r.inputs[item.input]
 	if result.Messages > 1 && in.outputs+result.Messages-1 > in.maxOutputs {
 		r.owner.Report(s.Name, fmt.Errorf("a message on %q becomes more than %d", item.Subject, MaxOutputs))
-		r.fail(s, item, "")
+		r.fail(s, item, ExcessOutput)
 		return
 	}
 	in.outputs += result.Messages - 1
@@ -343,29 +343,30 @@ func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
 		}
 		if size := len(next.Header) + len(next.Payload); limit >= 0 && int64(size) > limit {
 			r.owner.Report(s.Name, fmt.Errorf("a message of %d bytes exceeds the maximum payload", size))
-			r.fail(s, item, "")
+			r.fail(s, item, ExcessOutput)
 			continue
 		}
 		r.next = append(r.next, next)
 	}
 }
 
-// fail applies the stage's failure policy. The reason may be empty.
-func (r *Run) fail(s *Stage, item *Item, reason string) {
+// fail applies the stage's failure policy.
+func (r *Run) fail(s *Stage, item *Item, cause rejection.Cause) {
 	switch s.Failure {
 	case transform.Unchanged:
 		r.next = append(r.next, *item)
 	case transform.Rejected:
 		r.inputs[item.input].failed = true
-		r.reject(s, item, cmp.Or(reason, NoResult))
+		r.reject(s, item, cause)
 	}
 }
 
-func (r *Run) reject(s *Stage, item *Item, reason string) {
+func (r *Run) reject(s *Stage, item *Item, cause rejection.Cause) {
 	if s.Rejected != nil && !IsRejectCopy(item.Header) && !r.inputs[item.input].repeated {
-		s.Rejected(r.chain.Account, r.chain.presented(s, item), reason)
+		s.Rejected(r.chain.Account, r.chain.presented(s, item), cause.Reason)
 	}
 	if in := &r.inputs[item.input]; !in.rejected {
-		in.rejected, in.stage, in.reason = true, s.Name, reason
+		in.rejected = true
+		in.first = cause.At(s.Name)
 	}
 }

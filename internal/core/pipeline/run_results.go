@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -13,7 +14,8 @@ type Result struct {
 	// Outputs are valid until the next result. There are none if the input was dropped or rejected.
 	Outputs []transform.Message
 	// Stage is the transform that has rejected the message or a part of it, or "".
-	Stage, Reason string
+	Stage string
+	rejection.Cause
 	// Failed means that the rejection is for lack of a result, or of memory for it.
 	Failed bool
 	// Refusal is set if the budget has no memory for the outputs.
@@ -38,7 +40,7 @@ func (r *Run) Results(inputs []transform.Message, lease *budget.Lease) iter.Seq2
 			}
 			outputs = r.appendOutputs(outputs[:0], n, inputs[n].Subject)
 			in := &r.inputs[n]
-			result := Result{Outputs: outputs, Stage: in.stage, Reason: in.reason, Failed: in.failed}
+			result := Result{Outputs: outputs, Stage: in.first.By, Cause: in.first.Cause, Failed: in.failed}
 			growth := max(messagesSize(outputs)-messagesSize(inputs[n:n+1]), 0)
 			grown += growth
 			if growth > 0 && grown > smallOutput && lease != nil {
@@ -74,7 +76,8 @@ func (r *Run) chargeCopies(result *Result, bytes int64, lease *budget.Lease) {
 	}
 	err := lease.Take(bytes)
 	if err != nil {
-		*result = Result{Stage: r.chain.stages[i].Name, Reason: err.Error(), Failed: true, Refusal: err}
+		cause := rejection.Unavailable.Because(err.Error())
+		*result = Result{Stage: r.chain.stages[i].Name, Cause: cause, Failed: true, Refusal: err}
 		return
 	}
 	result.Charged = bytes

@@ -98,8 +98,8 @@ func along(t *testing.T, o *owner, stages []pipeline.Stage, messages ...string) 
 		for _, c := range p.Outputs(i) {
 			texts = append(texts, fmt.Sprintf("%s=%s", c.Subject, c.Payload))
 		}
-		if by, reason, refused := p.Rejection(i); refused {
-			texts = append(texts, by+" rejected: "+reason)
+		if r, refused := p.Rejection(i); refused {
+			texts = append(texts, r.By+" rejected: "+r.Reason)
 		}
 		came = append(came, strings.Join(texts, ","))
 	}

@@ -13,20 +13,7 @@ const (
 	MaxBatch = 256
 	// MaxOutputs is the largest number of messages that transforms may make of one.
 	MaxOutputs = 1024
-	// NoResult is the reason given for a message that is rejected because its transform returned no result.
-	NoResult = "no answer"
-	// TimedOut is the reason given if the transform did not return in time.
-	TimedOut = "timeout"
 )
-
-// FailRest gives a reason to the messages of a batch of n that come after the answered ones.
-func FailRest(answer *transform.Answer, n int, reason string) {
-	answer.Truncate(answer.Answered())
-	for i := answer.Answered(); i < n; i++ {
-		answer.Skip()
-		answer.Fail(i, reason)
-	}
-}
 
 // Stage is a transform at one hook. core/passage.Stage, its public form, documents the fields.
 type Stage struct {

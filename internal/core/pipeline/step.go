@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -68,7 +69,7 @@ func (s *Stage) ChargeOutput(c *Charges, end int, messages []transform.Message, 
 	err := account.Reserve(bytes)
 	if err != nil {
 		*answer = transform.Answer{}
-		FailRest(answer, len(messages), err.Error())
+		FailRest(answer, len(messages), rejection.Unavailable.Because(err.Error()))
 		return err
 	}
 	*c = append(*c, charge{account, bytes, end})

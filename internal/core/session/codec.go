@@ -1,6 +1,7 @@
 package session
 
 import (
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 )
@@ -26,7 +27,7 @@ type Codec interface {
 	// Accepted is called with [Options].Acks for each message that passed permissions and transforms.
 	Accepted()
 	// Rejected is called for a message that a transform rejected. Unless it reports true, err is sent to the client.
-	Rejected(subject, reply []byte, err *Error) (handled bool)
+	Rejected(subject, reply []byte, r rejection.Rejection) (handled bool)
 	// NoResponders is called for a request that had no receiver.
 	NoResponders(subject, reply []byte)
 
@@ -43,7 +44,7 @@ func (BaseCodec) Start()                                                        
 func (BaseCodec) Stop()                                                         {}
 func (BaseCodec) Received(*delivery.Message, []byte)                            {}
 func (BaseCodec) Accepted()                                                     {}
-func (BaseCodec) Rejected([]byte, []byte, *Error) bool                          { return false }
+func (BaseCodec) Rejected([]byte, []byte, rejection.Rejection) bool             { return false }
 func (BaseCodec) NoResponders(_, _ []byte)                                      {}
 func (BaseCodec) LogDelivery(*delivery.Subscription, []byte, *delivery.Message) {}
 func (BaseCodec) LogUnsubscribe(*delivery.Subscription)                         {}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/printable"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -124,14 +125,14 @@ func (s *sender) DeniedReply(reply []byte) string {
 	return err.Text
 }
 
-func (s *sender) Rejected(subject, reply []byte, stage, reason string) {
-	reason = printable.Line(reason)
-	s.conn().Debugf("Publish on %q rejected by transform %s: %s", subject, stage, reason)
-	detail := "rejected by " + stage + ": " + reason
+func (s *sender) Rejected(subject, reply []byte, r rejection.Rejection) {
+	r.Reason = printable.Line(r.Reason)
+	s.conn().Debugf("Publish on %q rejected by transform %s: %s", subject, r.By, r.Reason)
+	detail := r.Error()
 	quotable := strings.ReplaceAll(detail, "'", "`") // single quotes enclose the text of a protocol error
 	err := violation(CodeRejected, "Publish to %q: %s", subject, quotable)
 	err.Detail = detail
-	handled := s.codec.Rejected(subject, reply, err)
+	handled := s.codec.Rejected(subject, reply, r)
 	if !handled {
 		s.conn().Report(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/rejection"
 )
 
 // Suffix follows the ack subject in a report to a consumer without acknowledgements.
@@ -35,7 +36,7 @@ type Report struct {
 
 // NewRejection returns the report for a message that a transform has rejected, or has failed on.
 func NewRejection(transform, reason string, failed bool) Report {
-	r := Report{Cause: Rejected, Reason: "rejected by " + transform + ": " + reason[:min(len(reason), maxReason)]}
+	r := Report{Cause: Rejected, Reason: rejection.Text(transform, reason[:min(len(reason), maxReason)])}
 	if failed {
 		r.Cause = Failed
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
@@ -233,6 +234,6 @@ func (s *leafSender) DeniedSubject(subject []byte) string {
 	return ""
 }
 
-func (s *leafSender) Rejected(subject, _ []byte, stage, reason string) {
-	(*Conn)(s).Debugf("Publish on %q rejected by transform %s: %s", subject, stage, Printable(reason))
+func (s *leafSender) Rejected(subject, _ []byte, r rejection.Rejection) {
+	(*Conn)(s).Debugf("Publish on %q rejected by transform %s: %s", subject, r.By, Printable(r.Reason))
 }

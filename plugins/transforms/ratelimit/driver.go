@@ -75,6 +75,7 @@ func (l *limiter) Transform(_ context.Context, batch *transform.Batch, answer *t
 			b, err = l.bucket(l.keyOf(batch, m), now)
 			if err != nil {
 				answer.Reject(err.Error())
+				answer.MarkTemporary(answer.Answered() - 1)
 				continue
 			}
 		}
@@ -92,6 +93,7 @@ func (l *limiter) Transform(_ context.Context, batch *transform.Batch, answer *t
 			answer.Reject(fmt.Sprintf("rate limit exceeded: %d bytes are more than the burst of %d", cost, l.burst))
 		default:
 			answer.Reject(l.reason)
+			answer.MarkTemporary(answer.Answered() - 1)
 		}
 	}
 	return nil

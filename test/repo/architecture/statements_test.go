@@ -27,9 +27,9 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 279},
-	{"assignments of three or more values", countWideAssignments, 164},
-	{"lines over 120 columns", countLongLines, 152},
+	{"changes of state inside an if or switch", countHiddenChanges, 278},
+	{"assignments of three or more values", countWideAssignments, 163},
+	{"lines over 120 columns", countLongLines, 151},
 }
 
 // plainFolders are free of all habits. An entry may also be the start of a file's name.

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -76,6 +78,8 @@ type copier struct {
 	// storedParts has the digests of the parts that a stream has, by the sequence of their unfinished message. Retries
 	// leave them out, since the wait for another part may outlast the duplicate window.
 	storedParts map[uint64][]uint64
+	// importedParts likewise has the numbers of the parts that have passed a stream import.
+	importedParts map[uint64][]uint64
 
 	lastSerial     uint64
 	answeredSerial uint64 // of the latest response
@@ -100,7 +104,7 @@ func newCopier(c *Consumer, owner copyOwner, inbox *copyInbox, window int) *copi
 	return &copier{
 		consumer: c, owner: owner, inbox: inbox, window: window,
 		sent: make(map[uint64]*pendingCopy), waiting: make(map[uint64]*pendingCopy),
-		storedParts: make(map[uint64][]uint64),
+		storedParts: make(map[uint64][]uint64), importedParts: make(map[uint64][]uint64),
 	}
 }
 
@@ -161,9 +165,7 @@ func (p *copier) add(m *pendingCopy, parts []transform.Message, err error) {
 		if len(stored) > 0 && slices.Contains(stored, m.digests[i]) {
 			continue
 		}
-		reply := append(make([]byte, 0, len(p.replyPrefix)+16), p.replyPrefix...)
-		reply = strconv.AppendUint(reply, m.seq, 10)
-		reply = strconv.AppendInt(append(reply, '.'), int64(i), 10)
+		reply := p.replySubject(m.seq, uint64(i))
 		out := broker.Outgoing{Subject: part.Subject, Reply: reply, Header: part.Header, Body: part.Payload}
 		p.out = append(p.out, out)
 		p.outSeqs = append(p.outSeqs, m.seq)
@@ -178,6 +180,24 @@ func (p *copier) add(m *pendingCopy, parts []transform.Message, err error) {
 	m.serial = p.lastSerial
 	p.sent[m.seq] = m
 	p.charge(m.bytes)
+}
+
+func (p *copier) replySubject(seq, part uint64) []byte {
+	reply := append(make([]byte, 0, len(p.replyPrefix)+24), p.replyPrefix...)
+	reply = strconv.AppendUint(reply, seq, 10)
+	reply = strconv.AppendUint(append(reply, '.'), part, 10)
+	if slices.Contains(p.importedParts[seq], part) {
+		return append(reply, forward.ImportedMark...)
+	}
+	return append(reply, forward.NotImportedMark...)
+}
+
+// noteImported keeps the retries of a part from passing a stream import again.
+func (p *copier) noteImported(seq, part uint64) {
+	m := cmp.Or(p.sent[seq], p.waiting[seq])
+	if m != nil && slices.Contains(m.unanswered, part) && !slices.Contains(p.importedParts[seq], part) {
+		p.importedParts[seq] = append(p.importedParts[seq], part)
+	}
 }
 
 func (p *copier) flush() {
@@ -233,6 +253,7 @@ func (p *copier) handleResponse(seq, part uint64, err error) {
 func (p *copier) complete(m *pendingCopy, now int64) {
 	p.take(m.seq)
 	delete(p.storedParts, m.seq)
+	delete(p.importedParts, m.seq)
 	p.owner.stored(m)
 	p.progress.advance(m.seq, now)
 	if p.target == targetProbed { // the outage has ended, and new messages should not overtake the waiting ones
@@ -279,7 +300,9 @@ func (p *copier) tick(now int64) {
 	}
 	p.expire(now)
 	p.retry(now)
-	maps.DeleteFunc(p.storedParts, func(seq uint64, _ []uint64) bool { return !p.isUnacked(seq) })
+	isGone := func(seq uint64, _ []uint64) bool { return !p.isUnacked(seq) }
+	maps.DeleteFunc(p.storedParts, isGone)
+	maps.DeleteFunc(p.importedParts, isGone)
 	hasFailures := p.progress.prune(p.isUnacked)
 	p.roundAt = now + int64(retryInterval)
 	if len(p.sent)+len(p.waiting) == 0 && !hasFailures {
@@ -309,7 +332,10 @@ func (p *copier) expire(now int64) {
 		largest = max(largest, m.bytes)
 	}
 	timeout := min(p.timeout, int64(responseTimeout)+largest*int64(timePerByte))
-	overdue := fmt.Errorf("no stream has acknowledged the message on %q", p.inbox.prefix+">")
+	// The hint is unconditional, since nats-server and earlier releases do not report a stream import.
+	overdue := fmt.Errorf(
+		"no stream has acknowledged the message on %q (one in another account needs a service import)",
+		p.inbox.prefix+">")
 	for _, m := range p.sent {
 		since := m.sentAt
 		if m.serial > p.answeredSerial {

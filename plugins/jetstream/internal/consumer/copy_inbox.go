@@ -7,12 +7,14 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 // copyInbox receives the publish acks for one kind of copier of a stream, on
-// <prefix><random>.<copier>.<sequence>.<part>. No other stream, leader or process has the same random token.
+// <prefix><random>.<copier>.<sequence>.<part><mark>. No other stream, leader or process has the same random token.
 //
 // It has a service of its own while it has copiers. The stream's service would queue the acks behind publishes, and
 // gets no status that its own messages cause. It is safe for concurrent use.
@@ -70,13 +72,19 @@ func (in *copyInbox) leave(id uint64) {
 }
 
 func (in *copyInbox) handle(m *broker.Message) {
-	rest, part := cutLastNumber(m.Subject)
+	rest, _ := forward.CutMark(m.Subject)
+	rest, part := cutLastNumber(rest)
 	rest, seq := cutLastNumber(rest)
 	_, id := cutLastNumber(rest)
 	in.mu.Lock()
 	p := in.copiers[id]
 	in.mu.Unlock()
-	if p != nil {
+	status, _ := header.Status(m.Header())
+	switch {
+	case p == nil:
+	case string(status) == forward.StatusImported:
+		p.consumer.post(func() { p.noteImported(seq, part) })
+	default:
 		err := parseCopyResponse(m.Header(), m.Body())
 		p.consumer.post(func() { p.handleResponse(seq, part, err) })
 	}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/forward"
@@ -19,7 +20,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-var errDropped = permanentError{errors.New("rejected by a publish transform: " + forward.Dropped)}
+var errDropped = permanentError{forward.DroppedBy("a publish transform")}
 
 // fingerprint identifies a consumer among those of the same name in other accounts, at other sites and at other times.
 // It is the same on every replica and after a restart. Stored headers contain it, so it must not change.
@@ -56,10 +57,11 @@ func (c *Consumer) admitCopy(m transform.Message, original []byte) ([]transform.
 	}
 	delegate := c.env.Delegate()
 	parts, err := delegate.Admit(c.ctx, m, delegate.PassedOn(original))
+	r, isRejection := errors.AsType[rejection.Rejection](err)
 	switch {
 	case c.ctx.Err() != nil:
 		return nil, c.ctx.Err()
-	case err != nil && isVerdict(err.Error()):
+	case isRejection && r.Kind == rejection.Refused:
 		return nil, permanentError{err}
 	case err != nil:
 		return nil, err

@@ -8,8 +8,13 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/forward"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
@@ -69,4 +74,18 @@ func FuzzCopyResponse(f *testing.F) {
 			t.Fatalf("%q confirms a copy", body)
 		}
 	})
+}
+
+func TestStoreLimitsMatchTheErrorsAndNoRejection(t *testing.T) {
+	t.Parallel()
+	for limit, err := range map[api.StoreLimit]error{
+		api.LimitMessages: engine.ErrMaxMessages, api.LimitBytes: engine.ErrMaxBytes,
+		api.LimitPerSubject: engine.ErrMaxPerSubject, api.LimitMappedSubject: intake.ErrLongSubject,
+		api.LimitStoreSpace: storage.ErrFull, api.LimitStoreRecord: storage.ErrTooLarge,
+	} {
+		quoted := rejection.Refused.Because(err.Error()).At("check")
+		if !api.Exceeds(wire.PublishError(err), limit) || api.Exceeds(wire.PublishError(quoted), limit) {
+			t.Errorf("%q does not tell %q from %q", limit, err, quoted)
+		}
+	}
 }

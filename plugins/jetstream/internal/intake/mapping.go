@@ -15,7 +15,7 @@ const maxAdded, maxFactor = 1024, 4
 
 // ErrLongSubject rejects a message whose subject a mapping would make too long.
 var ErrLongSubject = api.ErrStreamStoreFailed.With(
-	"the mapped subject is longer than 1024 bytes plus 4 times the original, or than 65535 bytes")
+	api.LimitMappedSubject + " 1024 bytes plus 4 times the original, or than 65535 bytes")
 
 // Mapping is a compiled subject transform of a stream configuration. A nil Mapping changes no subject.
 type Mapping struct {

@@ -2,9 +2,11 @@ package wire
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
@@ -53,6 +55,9 @@ func (a *PubAcks) AppendBatch(dst []byte, seq uint64, id string, count uint64) [
 // AppendError appends the response to a rejected message.
 func (a *PubAcks) AppendError(dst []byte, err error) []byte {
 	dst = append(append(dst, `{"error":`...), MustMarshal(PublishError(err))...)
+	if r, ok := errors.AsType[rejection.Rejection](err); ok {
+		dst = rejection.AppendKind(dst, r.Kind)
+	}
 	dst = append(append(dst, `,"stream":`...), a.stream...)
 	return append(dst, `,"seq":0}`...)
 }

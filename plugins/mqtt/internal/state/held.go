@@ -106,8 +106,7 @@ func (in *inbound) storeHeldLocked(block, payload []byte, op *operation) {
 
 // subjectInUse reports whether the held stream has refused a message because it has one with that identifier.
 func subjectInUse(err error) bool {
-	e, ok := errors.AsType[*api.Error](err)
-	return ok && strings.Contains(e.Description, "per subject")
+	return api.Exceeds(err, api.LimitPerSubject)
 }
 
 func (in *inbound) heldSubject(id uint16) string {

@@ -3,12 +3,9 @@ package state
 import (
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
-	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // refusal is an error response of JetStream. Its text has the error code, and those of limits match ErrQuota.
@@ -18,9 +15,6 @@ func (r refusal) Error() string { return fmt.Sprintf("%s (%d)", r.cause.Descript
 
 func (r refusal) Unwrap() error { return r.cause }
 
-// storeLimits begin the descriptions of the limits that share api.ErrStreamStoreFailed with failures and rejections.
-var storeLimits = []string{"maximum messages", "maximum bytes", "message too large", storage.ErrFull.Error()}
-
 func (r refusal) Is(target error) bool {
 	if target != ErrQuota {
 		return false
@@ -29,11 +23,9 @@ func (r refusal) Is(target error) bool {
 	case api.ErrAccountResourcesExceeded.Code, api.ErrInsufficientResources.Code, api.ErrMaximumConsumersLimit.Code,
 		api.ErrStorageResourcesExceeded.Code:
 		return true
-	case api.ErrStreamStoreFailed.Code:
-		begins := func(text string) bool { return strings.HasPrefix(r.cause.Description, text) }
-		return slices.ContainsFunc(storeLimits, begins)
 	}
-	return false
+	return api.Exceeds(r.cause,
+		api.LimitMessages, api.LimitPerSubject, api.LimitBytes, api.LimitMessageSize, api.LimitStoreSpace)
 }
 
 // responseError returns the error in a response, or nil.
