@@ -42,7 +42,10 @@ func (e statusError) Error() string {
 func (a *authenticator) readStatus(response *http.Response) (decision, error) {
 	status, retryAfter := response.StatusCode, response.Header.Get("Retry-After")
 	switch {
-	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable && retryAfter != "":
+	case status == http.StatusServiceUnavailable && retryAfter != "":
+		err := outage.Unreachable(statusError{status, "and asks for fewer requests"})
+		return decision{}, outage.Throttled(err, pauseOf(response.Header, a.host.Now()))
+	case status == http.StatusTooManyRequests:
 		err := statusError{status, "and asks for fewer requests"}
 		return decision{}, outage.Throttled(err, pauseOf(response.Header, a.host.Now()))
 	case status == http.StatusServiceUnavailable:

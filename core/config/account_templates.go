@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/accountname"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -46,7 +47,7 @@ func accountTemplatesOption() *option.Of[[]*AccountTemplate] {
 }
 
 func readAccountTemplates(n *option.Node) (templates []*AccountTemplate) {
-	const example = `{ NAME { match: "c-*" } }`
+	example := snippet.For(n.Pos.File).Format(snippet.Block("NAME", snippet.Set("match", "c-*")))
 	if n.Kind() != option.Map {
 		n.Errorf("expected %s to have a block for each template: %s", accountTemplatesKey, example)
 		return nil

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -97,7 +98,7 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 var pluginRows = []option.Binding[*Options]{
 	option.Into(option.Custom("auth", option.TypeBlocks, func(n *option.Node) []*Authenticator {
 		if n.Kind() != option.List {
-			n.Errorf("expected auth to be a list of blocks: [ { ... } ]")
+			n.Errorf("expected auth to be a list of blocks: %s", snippet.For(n.Pos.File).BlockList(n.Key))
 			return nil
 		}
 		return authenticatorSchema.List(n, func(item *option.Node) {

@@ -1,6 +1,9 @@
 package config
 
-import "github.com/trellismq/trellis/sdk/option"
+import (
+	"github.com/trellismq/trellis/internal/base/snippet"
+	"github.com/trellismq/trellis/sdk/option"
+)
 
 // Budgets bound the memory and CPU time that one server spends on each account's transforms, filters and held keys.
 type Budgets struct {
@@ -52,8 +55,11 @@ var budgetsRows = []option.Binding[*Options]{
 }
 
 func readAccountBudgets(n *option.Node) map[string]*Budget {
+	example := func(account string) string {
+		return snippet.For(n.Pos.File).Format(snippet.Block(account, snippet.Set("max_memory", "1GB")))
+	}
 	if n.Kind() != option.Map {
-		n.Errorf("expected accounts to have a block for each account: { NAME { max_memory: 1GB } }")
+		n.Errorf("expected accounts to have a block for each account: %s", example("NAME"))
 		return nil
 	}
 	all := make(map[string]*Budget)
@@ -61,7 +67,7 @@ func readAccountBudgets(n *option.Node) map[string]*Budget {
 		switch {
 		case field.Referenced: // a variable, not an account
 		case field.Kind() != option.Map:
-			field.Errorf("expected the budget of account %q to be a block: { max_memory: 1GB }", field.Key)
+			field.Errorf("expected the budget of account %q to be a block: %s", field.Key, example(field.Key))
 		default:
 			all[field.Key] = accountBudgetSchema.Read(field)
 		}

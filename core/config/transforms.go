@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -188,7 +189,7 @@ func texts[T ~string](values []T) []string {
 func transformsOption() *option.Of[[]*Transform] {
 	return option.Custom("transforms", option.TypeBlocks, func(n *option.Node) []*Transform {
 		if n.Kind() != option.List {
-			n.Errorf("expected transforms to be a list of blocks: [ { ... } ]")
+			n.Errorf("expected transforms to be a list of blocks: %s", snippet.For(n.Pos.File).BlockList(n.Key))
 			return nil
 		}
 		transforms := transformSchema.List(n, func(item *option.Node) {

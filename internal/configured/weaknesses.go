@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -79,7 +80,8 @@ func usersWithoutCredentials(o *config.Options) (found []Weakness) {
 			Pos: user.Pos, Name: fmt.Sprintf("user %q", user.Name),
 			Summary: "logs in by its name alone: it has no password, and its allowed_connection_types exclude every " +
 				"port with verify_and_map",
-			Advice: `Give it a password, or set verify_and_map on its port. If this is meant, add password: "".`,
+			Advice: "Give it a password, or set verify_and_map on its port. If this is meant, add " +
+				snippet.For(user.Pos.File).Format(snippet.Set("password", "")) + ".",
 		})
 	}
 	return found

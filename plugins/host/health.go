@@ -41,7 +41,7 @@ func (a *Authentication) Outages() (all []Outage) {
 
 const (
 	// several is the number of users, or of addresses, from which failures are taken to have a common cause.
-	several = 3
+	several = 2
 	// outageMemory is how long after the last failure an outage is taken to go on.
 	outageMemory = 10 * time.Minute
 )

@@ -25,11 +25,11 @@ func IsText(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, 
 // are kept.
 func Redact(err error, attempt *auth.Attempt, others ...string) error {
 	redacted := errors.New(RedactText(err.Error(), attempt, others...))
+	if outage.IsUnreachable(err) {
+		redacted = outage.Unreachable(redacted)
+	}
 	if pause, throttled := outage.RetryAfter(err); throttled {
 		return outage.Throttled(redacted, pause)
-	}
-	if outage.IsUnreachable(err) {
-		return outage.Unreachable(redacted)
 	}
 	return redacted
 }

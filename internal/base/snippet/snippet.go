@@ -59,6 +59,14 @@ func (s Syntax) Place(block string) string {
 	return "the " + block + " block"
 }
 
+// BlockList shows how a top-level list of blocks is written.
+func (s Syntax) BlockList(key string) string {
+	if s == TOML {
+		return "begin each with `[[" + s.key(key) + "]]`"
+	}
+	return "[ { ... } ]"
+}
+
 func (s Syntax) join(settings []Setting, separator string) string {
 	texts := make([]string, len(settings))
 	for i, setting := range settings {

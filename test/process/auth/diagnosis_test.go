@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -66,6 +67,57 @@ func TestDoctorTellsAnOutageOfAnAuthenticatorFromBadInput(t *testing.T) {
 	after(false, "new:pw")
 }
 
+func TestDoctorFindsAnOutageBehindAProxy(t *testing.T) {
+	t.Parallel()
+	for status, logins := range map[int][]string{
+		http.StatusBadGateway:         {"ann:pw", "bob:pw"},
+		http.StatusServiceUnavailable: {"ann:pw"},
+	} {
+		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Retry-After", "1")
+			w.WriteHeader(status)
+		}))
+		t.Cleanup(proxy.Close)
+		s := startProgram(t, fmt.Sprintf("auth: [{ driver: http, config: { url: %q } }]", proxy.URL))
+		for _, credentials := range logins {
+			if nc, err := nats.Connect(s.URL(credentials), nats.Timeout(server.Patience)); err == nil {
+				nc.Close()
+				t.Fatalf("status %d admits %s", status, credentials)
+			}
+		}
+		expectCommand(t, s, false, fmt.Sprint("status ", status), "doctor")
+	}
+}
+
+func TestRemediesForATOMLFileCanBePasted(t *testing.T) {
+	t.Parallel()
+	pair := newAuthority(t).Issue(t, certstest.Leaf{Subject: []string{"CN=server"}})
+	mapped := fmt.Sprintf("tls = { cert_file = %q, key_file = %q, verify_and_map = true }\n",
+		pair.CertFile, pair.KeyFile)
+	for _, c := range []struct{ file, mistake string }{
+		{"%s\ndriver = 'token'\nconfig.token = 'x'", "[auth]"},
+		{"%s\nname = 'm'\non = 'publish'\nsubjects = 'a'\ndriver = 'mapping'\nconfig.mappings.a = 'a'",
+			"[transforms]"},
+		{"[accounts.A]\n[budgets.accounts]\n%s", "A = '1GB'"},
+		{"[account_templates]\n%s", "match = 'c-*'"},
+		{mapped + "[[authorization.users]]\nuser = 'a'\nallowed_connection_types = ['WEBSOCKET']\n%s", ""},
+	} {
+		check := func(line string) (string, bool) {
+			dir := t.TempDir()
+			if err := os.WriteFile(filepath.Join(dir, "c.toml"), fmt.Appendf(nil, c.file, line), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			return runIn(t, dir, "", "config", "check", "-c", "c.toml")
+		}
+		before, _ := check(c.mistake)
+		_, remedy, _ := strings.Cut(before, "`")
+		remedy, _, _ = strings.Cut(remedy, "`")
+		if after, ok := check(remedy); !ok || strings.Contains(after, remedy) {
+			t.Errorf("the remedy of\n%s\nresults in\n%s", before, after)
+		}
+	}
+}
+
 func TestAuthTestTriesAnNkey(t *testing.T) {
 	t.Parallel()
 	known, _ := nkeys.CreateUser()
@@ -77,6 +129,7 @@ func TestAuthTestTriesAnNkey(t *testing.T) {
 		s.Write("user.nk", "\ufeff"+string(seed)+"\r\n")
 		expectCommand(t, s, key == known, want, "auth", "test", "--nkey", "user.nk")
 		expectCommand(t, s, key == known, want, "auth", "test", "--nkey", "user.nk", "--offline")
+		expectCommand(t, s, false, "use --nkey", "auth", "test", "--creds", "user.nk")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
@@ -44,6 +45,10 @@ func addSignature(cmd *cli.Command, login *observe.Login) error {
 		login.JWT, err = client.UserJWT()
 		if err != nil {
 			return err
+		}
+		// Without a JWT in the file, the client library returns all its text, which has the seed.
+		if _, err := nkeys.ParseDecoratedNKey([]byte(login.JWT)); err == nil {
+			return usage.Errorf("%s has a seed but no JWT: use --nkey", cmd.String("creds"))
 		}
 	}
 	login.NKey = client.Nkey
