@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 )
 
 // Applier is the simple, synchronous way to write a store. It is a [Store] without the ordering, the byte budget and
@@ -27,13 +28,14 @@ type Applier interface {
 
 // Serial implements [Store] on top of an [Applier]. It passes all queued batches to one Apply call, so that the applier
 // can commit them in one transaction. Between two calls it lets the submitters that it has just woken queue their next
-// batches; see [Gather].
+// batches; see [Gather]. After a call of a millisecond or more it may wait for them, for up to half as long.
 type Serial struct {
 	Applier
 	limits      Limits
 	budget      int
 	cancelApply context.CancelFunc // cancels the context of Apply
 	ended       chan struct{}      // closed when run returns
+	backoff     delayBackoff       // belongs to run
 
 	work sync.Mutex // held during the applier's Apply, Sync, Reopen and Close; locked before mu
 
@@ -130,7 +132,13 @@ func (s *Serial) run(ctx context.Context) {
 		for i := range group {
 			batches = append(batches, group[i].batch)
 		}
-		s.finish(group, s.apply(ctx, batches, stopped))
+		began := time.Now()
+		result := s.apply(ctx, batches, stopped)
+		if took := time.Since(began); took >= slowCommit {
+			s.finishSlow(group, result, took)
+		} else {
+			s.finish(group, result)
+		}
 		Gather(len(group), s.queued)
 	}
 }
