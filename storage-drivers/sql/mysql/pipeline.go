@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/hex"
@@ -30,8 +31,9 @@ func requireRow(update string) string {
 }
 
 // send implements [rowstore.Pipeline.Send].
-func send(ctx context.Context, conn *sql.Conn, statements []rowstore.Statement, into []any) (err error) {
+func send(ctx context.Context, conn *sql.Conn, statements []rowstore.Statement) (err error) {
 	var query []byte
+	var targets [][]any
 	for i, s := range statements {
 		if i > 0 {
 			query = append(query, ';')
@@ -40,12 +42,34 @@ func send(ctx context.Context, conn *sql.Conn, statements []rowstore.Statement, 
 		if err != nil {
 			return err
 		}
+		if len(s.Into) > 0 {
+			targets = append(targets, s.Into)
+		}
 	}
-	if len(into) > 0 {
-		return conn.QueryRowContext(ctx, string(query)).Scan(into...)
+	if len(targets) > 0 {
+		return scanResults(ctx, conn, string(query), targets)
 	}
 	_, err = conn.ExecContext(ctx, string(query))
 	return err
+}
+
+// scanResults runs a query, and scans the first row of each of its results.
+func scanResults(ctx context.Context, conn *sql.Conn, query string, targets [][]any) error {
+	rows, err := conn.QueryContext(ctx, query)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for _, into := range targets {
+		if !rows.Next() {
+			return cmp.Or(rows.Err(), sql.ErrNoRows)
+		}
+		if err := rows.Scan(into...); err != nil {
+			return err
+		}
+		rows.NextResultSet() // after the last result, this reads the errors of the remaining statements
+	}
+	return rows.Err()
 }
 
 // appendStatement writes the arguments as digits, so that no character set or SQL mode can turn data into SQL.

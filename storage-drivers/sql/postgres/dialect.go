@@ -30,6 +30,7 @@ func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 		Numbered:   true,
 		Upsert:     rowstore.OnConflict,
 		Arrays:     arrayType,
+		AmongArray: amongArray,
 		Migrations: migrations,
 		Views:      views,
 		Evict:      evict,

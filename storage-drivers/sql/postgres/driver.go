@@ -87,5 +87,5 @@ func namedConnector(config *pgx.ConnConfig) driver.Connector {
 	if config.RuntimeParams["application_name"] == "" {
 		config.RuntimeParams["application_name"] = "trellis"
 	}
-	return stdlib.GetConnector(*config)
+	return stdlib.GetConnector(*config, stdlib.OptionAfterConnect(avoidCachedPlans))
 }

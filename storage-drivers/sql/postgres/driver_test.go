@@ -77,6 +77,11 @@ func TestACommitTakesOneRoundTrip(t *testing.T) {
 	subject.RoundTrips(t, serverSocket(t))
 }
 
+func TestAbandonedReadsKeepTheirConnections(t *testing.T) {
+	t.Parallel()
+	subject.AbandonedReads(t, serverSocket(t))
+}
+
 func TestNothingIsStoredBehindAFailedFence(t *testing.T) {
 	t.Parallel()
 	subject.Fence(t)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -25,9 +26,9 @@ func requireRow(update string) string {
 }
 
 // send implements [rowstore.Pipeline.Send].
-func send(ctx context.Context, conn *sql.Conn, statements []rowstore.Statement, into []any) error {
+func send(ctx context.Context, conn *sql.Conn, statements []rowstore.Statement) error {
 	return conn.Raw(func(raw any) error {
-		return senderOf(raw.(*stdlib.Conn).Conn()).send(ctx, statements, into)
+		return senderOf(raw.(*stdlib.Conn).Conn()).send(ctx, statements)
 	})
 }
 
@@ -37,6 +38,7 @@ func send(ctx context.Context, conn *sql.Conn, statements []rowstore.Statement, 
 type sender struct {
 	conn      *pgx.Conn
 	mode      pgx.QueryExecMode
+	replans   bool                                    // see avoidCachedPlans
 	described map[string]*pgconn.StatementDescription // by the text, of which a store has a fixed number
 	builder   pgx.ExtendedQueryBuilder
 }
@@ -54,7 +56,10 @@ func senderOf(conn *pgx.Conn) *sender {
 	return s
 }
 
-func (s *sender) send(ctx context.Context, statements []rowstore.Statement, into []any) error {
+func (s *sender) send(ctx context.Context, statements []rowstore.Statement) error {
+	if s.replans && strings.HasPrefix(statements[0].Text, "BEGIN") {
+		statements = slices.Concat(statements[:1], []rowstore.Statement{{Text: cachePlans}}, statements[1:])
+	}
 	steps, last := plan(statements)
 	if err := s.describe(ctx, steps); err != nil {
 		return err
@@ -72,7 +77,7 @@ func (s *sender) send(ctx context.Context, statements []rowstore.Statement, into
 	}
 	err := p.Flush()
 	if err == nil {
-		err = s.receive(p, last+1, into)
+		err = s.receive(p, steps[:last+1])
 	}
 	return cmp.Or(err, p.Close()) // which reads the results of the last guard
 }
@@ -128,7 +133,7 @@ func (s *sender) describe(ctx context.Context, steps []step) error {
 			continue
 		}
 		name := ""
-		if s.mode == pgx.QueryExecModeCacheStatement {
+		if s.mode == pgx.QueryExecModeCacheStatement && !searchesTable(statement.Text) {
 			name = "t" + strconv.Itoa(len(s.described))
 		}
 		description, err := s.conn.Prepare(ctx, name, statement.Text)
@@ -156,9 +161,9 @@ func (s *sender) queue(p *pgconn.Pipeline, statement rowstore.Statement) error {
 	return nil
 }
 
-// receive reads the results of some statements until one has failed, and scans the first row of the last.
-func (s *sender) receive(p *pgconn.Pipeline, statements int, into []any) error {
-	for statements > 0 {
+// receive reads the results of some steps until one has failed, and scans the rows that they ask for.
+func (s *sender) receive(p *pgconn.Pipeline, steps []step) error {
+	for len(steps) > 0 {
 		result, err := p.GetResults()
 		if err != nil {
 			return err
@@ -170,9 +175,10 @@ func (s *sender) receive(p *pgconn.Pipeline, statements int, into []any) error {
 		if !isRows {
 			return fmt.Errorf("the server has answered a statement with %T", result)
 		}
-		statements--
+		into := steps[0].Into
+		steps = steps[1:]
 		var scanned error
-		if statements == 0 && len(into) > 0 {
+		if len(into) > 0 {
 			scanned = s.scanFirst(rows, into)
 		}
 		if _, err := rows.Close(); err != nil || scanned != nil {

@@ -35,7 +35,7 @@ func TestNothingIsCommittedAfterABeginThatFails(t *testing.T) {
 				insert := rowstore.Statement{Text: "INSERT INTO written VALUES (1)"}
 				return senderOf(conn).send(ctx, []rowstore.Statement{
 					{Text: begin}, {Text: "SET LOCAL enable_sort = off"}, insert, insert, insert, {Text: "COMMIT"},
-				}, nil)
+				})
 			}
 			run("CREATE TEMPORARY TABLE written (n INT)")
 			if err := commit("BEGIN"); err != nil {

@@ -107,6 +107,7 @@ func TestNothingLeaksToOtherClientsOfAPool(t *testing.T) {
 	for query, want := range map[string]string{
 		"SHOW synchronous_commit":                     "on",
 		"SHOW idle_in_transaction_session_timeout":    "0",
+		"SHOW plan_cache_mode":                        "auto",
 		"SHOW enable_sort":                            "on",
 		"SELECT COUNT(*) FROM pg_prepared_statements": "0",
 	} {

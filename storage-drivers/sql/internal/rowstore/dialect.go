@@ -31,6 +31,9 @@ type Dialect struct {
 	// Arrays returns the type of an array of bytes or numbers, for inserting one array per column with unnest. That is
 	// faster than a parameter per value. It is nil if the database cannot do that.
 	Arrays func(bytes bool) string
+	// AmongArray is a condition for records that takes a log's number and an array of sequences. If it is empty, each
+	// sequence is a parameter.
+	AmongArray string
 	// Migrations make the tables, in order. See [Migration].
 	Migrations []Migration
 	// Views are made in this order. The last one is "messages".

@@ -38,7 +38,8 @@
 //
 // A page has at most 512 records and 1 MiB, or one larger record. Its first statement returns the size of each row and
 // the contents of small rows, and a second one the larger rows that fit. Records are always read whole, because the
-// checksum covers all fields.
+// checksum covers all fields. On a database server, one statement can list all sequences of a page (lists.go). A caller
+// that gives up does not interrupt its statement at once (readers.go).
 //
 // One transaction deletes about 4,000 rows or 8 MB, plus twice what it inserts. The rest goes to removals, and is
 // deleted in transactions of about 25 ms. After an error, that is retried every 10 seconds, as is the second step of a

@@ -80,8 +80,11 @@ func (s *Store) Documents(ctx context.Context, from, to []byte, n int) ([]storag
 	if to != nil {
 		text, args = s.texts.documentsTo, []any{notNull(from), to, n}
 	}
-	ctx, cancel := s.bounded(ctx)
-	defer cancel()
+	ctx, release, err := s.acquireReader(ctx)
+	if err != nil {
+		return nil, s.failed("listing documents", err)
+	}
+	defer release()
 	rows, err := s.query(ctx, text, args...)
 	if err != nil {
 		return nil, s.failed("listing documents", err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -139,7 +140,7 @@ func (g *group) truncateAfter(ctx context.Context, log *logRow, seq uint64) erro
 	if err := g.flush(ctx); err != nil {
 		return err
 	}
-	if err := g.removeRange(ctx, r); err != nil {
+	if err := g.measureAndDelete(ctx, &deletion{removal: r}); err != nil {
 		return err
 	}
 	log.last = seq
@@ -194,27 +195,36 @@ func (g *group) finish(ctx context.Context) error {
 	if err := g.writeDocuments(ctx); err != nil {
 		return err
 	}
-	for _, log := range g.stale {
-		if err := g.findFirst(ctx, log); err != nil {
+	for len(g.stale) > 0 {
+		if err := g.advanceFirsts(ctx); err != nil {
 			return err
 		}
 	}
 	return g.writeLogs(ctx)
 }
 
-// findFirst looks for a log's first record that is not hidden.
-func (g *group) findFirst(ctx context.Context, log *logRow) error {
-	for seq := log.hidden.above(log.first); seq <= log.last; seq = log.hidden.above(seq) {
-		err := g.writer.first(ctx, g.store.texts.firstFrom, []any{log.no, int64(seq)}, &seq)
-		if errors.Is(err, sql.ErrNoRows) {
-			break
+// advanceFirsts looks for the next row of all stale logs, in one round trip. A log stays stale if that row is hidden.
+func (g *group) advanceFirsts(ctx context.Context) error {
+	logs := slices.Collect(maps.Values(g.stale))
+	found := make([]uint64, len(logs)) // 0: there is none
+	for i, log := range logs {
+		from := log.hidden.above(log.first)
+		if from > log.last {
+			continue
 		}
-		if err != nil || !log.hidden.contains(seq) {
-			log.first = seq
+		if err := g.writer.request(ctx, g.store.texts.firstFrom, []any{log.no, int64(from)}, &found[i]); err != nil {
 			return err
 		}
 	}
-	log.first = log.last + 1
+	if err := g.writer.await(ctx); err != nil {
+		return err
+	}
+	for i, log := range logs {
+		log.first = cmp.Or(found[i], log.last+1)
+		if found[i] == 0 || !log.hidden.contains(log.first) {
+			delete(g.stale, log.id)
+		}
+	}
 	return nil
 }
 

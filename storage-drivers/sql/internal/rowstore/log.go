@@ -130,8 +130,11 @@ func (s *Store) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.
 func (s *Store) listLogs(
 	ctx context.Context, from storage.LogID, n int,
 ) (rows []*logRow, hiding map[storage.LogID]bool, err error) {
-	ctx, cancel := s.bounded(ctx)
-	defer cancel()
+	ctx, release, err := s.acquireReader(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer release()
 	for stable := false; !stable; {
 		s.mu.RLock()
 		before := s.unhidden

@@ -97,7 +97,7 @@ func (g *group) fence(ctx context.Context, last position) error {
 		int64(s.epoch), s.holder, int64(s.applied.epoch), int64(s.applied.number),
 	}
 	if q := g.writer.queue; q != nil {
-		q.add(Statement{q.RequireRow(s.texts.fence), args})
+		q.add(Statement{Text: q.RequireRow(s.texts.fence), Args: args})
 		return nil
 	}
 	n, err := g.writer.run(ctx, s.texts.fence, args...)

@@ -9,9 +9,8 @@ import (
 
 // Pipeline sends several statements to a database server in one round trip.
 type Pipeline struct {
-	// Send runs statements in order, and none takes effect after one that fails. If into is not empty, it receives the
-	// first row of the last statement, or the error is sql.ErrNoRows.
-	Send func(ctx context.Context, conn *sql.Conn, statements []Statement, into []any) error
+	// Send runs statements in order, and none takes effect after one that fails.
+	Send func(ctx context.Context, conn *sql.Conn, statements []Statement) error
 	// RequireRow makes an UPDATE fail with the fault Unmatched if it matches no row.
 	RequireRow func(update string) string
 	// MaxBytes limits the statements of one Send. A larger statement is sent by itself.
@@ -22,6 +21,9 @@ type Pipeline struct {
 type Statement struct {
 	Text string
 	Args []any
+	// Into, if not empty, receives the first row, or the error is sql.ErrNoRows. Only the last statement of a pipeline
+	// may lack that row.
+	Into []any
 }
 
 // size estimates the bytes of a statement.
@@ -71,18 +73,18 @@ func (q *queue) offer(ctx context.Context, s Statement) (queued bool, err error)
 }
 
 // send empties the queue; see Pipeline.Send.
-func (q *queue) send(ctx context.Context, into ...any) error {
+func (q *queue) send(ctx context.Context) error {
 	statements := q.statements
 	if len(statements) == 0 {
 		return nil
 	}
 	q.statements = nil
 	q.bytes = 0
-	return q.Send(ctx, q.conn, statements, into)
+	return q.Send(ctx, q.conn, statements)
 }
 
-// pipelined runs a function in a transaction of the writer, whose statements wait until one returns a row or the
-// transaction ends. The function may use only the writer's exec and first.
+// pipelined runs a function in a transaction of the writer, whose statements wait until a row is needed or the
+// transaction ends. The function may use only the writer's exec, first, request and await.
 func (s *Store) pipelined(ctx context.Context, do func() error) error {
 	w := s.writer
 	if s.tables.Pipeline == nil {

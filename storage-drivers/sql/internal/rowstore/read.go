@@ -98,14 +98,16 @@ func (p *page) fill(ctx context.Context) error {
 		f.Reset()
 		p.rows = p.rows[:0]
 		p.records, p.bytes = withDefault(q.MaxRecords, pageRecords), withDefault(q.MaxBytes, pageBytes)
-		ctx, cancel := p.store.bounded(ctx)
-		var err error
+		ctx, release, err := p.store.acquireReader(ctx)
+		if err != nil {
+			return err
+		}
 		if len(q.Seqs) > 0 {
 			err = p.readListed(ctx, int(next))
 		} else {
 			err = p.readRange(ctx)
 		}
-		cancel()
+		release()
 		if err != nil || len(f.Records) > 0 || !f.More {
 			return err
 		}
@@ -168,27 +170,29 @@ func (p *page) readRange(ctx context.Context) error {
 		return p.fetchListed(ctx, absent)
 	}
 	args := []any{log.no, int64(slices.Min(absent)), int64(slices.Max(absent)), int64(inline)}
-	return p.fetch(ctx, texts.larger, args)
+	return p.fetch(ctx, Statement{Text: texts.larger, Args: args})
 }
 
 // readListed reads a page of the listed records, starting at an index, as many per statement as it can name.
 func (p *page) readListed(ctx context.Context, at int) error {
 	all, f := p.query.Seqs, p.frame
 	var copies storage.Frame
-	found := make(map[uint64]int, listed) // index into copies and rows
+	lists := p.store.texts.lists
+	found := make(map[uint64]int, min(len(all), lists.longest())) // index into copies and rows
 	var rows []pageRow
 	for at < len(all) && !f.More {
 		if len(f.Records) > 0 && (p.records == 0 || p.bytes <= 0) {
 			f.More, f.Next = true, uint64(at)
 			break
 		}
-		some := all[at:min(at+min(listed, p.records), len(all))]
+		some := all[at:min(at+min(lists.lengthFor(p.log, p.bytes), p.records), len(all))]
 		asked := slices.DeleteFunc(slices.Clone(some), p.log.hidden.contains)
 		copies.Reset()
 		clear(found)
 		rows = rows[:0]
 		if len(asked) > 0 {
-			err := p.probe(ctx, &p.store.texts.listed, p.inline(len(asked)), listArgs(p.log.no, asked),
+			texts, args := lists.of(p.log.no, asked)
+			err := p.probe(ctx, &texts.records, p.inline(len(asked)), args,
 				func(r *storage.Record, row pageRow) bool {
 					found[r.Seq], rows = len(rows), append(rows, row)
 					copies.Add(r, storage.AllFields)
@@ -283,20 +287,22 @@ func (p *page) fetchListed(ctx context.Context, seqs []uint64) error {
 	if len(seqs) == 0 {
 		return nil
 	}
-	var statements [][]any
-	for some := range slices.Chunk(seqs, listed) {
-		statements = append(statements, listArgs(p.log.no, some))
+	var statements []Statement
+	lists := p.store.texts.lists
+	for some := range slices.Chunk(seqs, lists.longest()) {
+		texts, args := lists.of(p.log.no, some)
+		statements = append(statements, Statement{Text: texts.records.whole, Args: args})
 	}
-	return p.fetch(ctx, p.store.texts.listed.whole, statements...)
+	return p.fetch(ctx, statements...)
 }
 
-// fetch runs a statement with each list of arguments, and puts its rows in the place of the absent records. Those that
-// it does not return have been removed since the probe, and leave the page.
-func (p *page) fetch(ctx context.Context, text string, arguments ...[]any) error {
+// fetch runs statements, and puts their rows in the place of the absent records. Those that they do not return have
+// been removed since the probe, and leave the page.
+func (p *page) fetch(ctx context.Context, statements ...Statement) error {
 	f, n := p.frame, len(p.rows)
 	fetched := make(map[uint64]int) // index into the frame, behind the page
-	for _, args := range arguments {
-		err := p.probe(ctx, &selection{whole: text}, math.MaxInt, args, func(r *storage.Record, _ pageRow) bool {
+	for _, s := range statements {
+		err := p.probe(ctx, &selection{whole: s.Text}, math.MaxInt, s.Args, func(r *storage.Record, _ pageRow) bool {
 			fetched[r.Seq] = len(f.Records)
 			f.Add(r, storage.AllFields)
 			return true

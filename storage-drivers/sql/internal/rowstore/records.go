@@ -3,6 +3,7 @@ package rowstore
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -28,120 +29,115 @@ func notNull(b []byte) []byte {
 	return b
 }
 
-// removeRecords applies the queued removals.
+// deletion is rows that one statement deletes, after another has counted them.
+type deletion struct {
+	removal
+	seqs         []uint64 // nil for all of the range
+	charged      int64    // the work that a range was expected to take
+	count, bytes uint64   // set by measure
+}
+
+// removeRecords applies the queued removals. It counts the rows of all logs first, so that this takes one round trip.
 func (g *group) removeRecords(ctx context.Context) error {
-	slices.SortFunc(g.gone, func(a, b removal) int { return cmp.Compare(a.log.no, b.log.no) })
-	var list []storage.Range
-	for i, r := range g.gone {
-		list = append(list, r.Range)
-		if i+1 < len(g.gone) && g.gone[i+1].log == r.log {
-			continue
-		}
-		if err := g.removeFrom(ctx, r.log, ranges(nil).union(list)); err != nil {
-			return err
-		}
-		list = list[:0]
+	if len(g.gone) == 0 {
+		return nil
+	}
+	byLog := make(map[*logRow][]storage.Range)
+	for _, r := range g.gone {
+		byLog[r.log] = append(byLog[r.log], r.Range)
 	}
 	g.gone = g.gone[:0]
+	logs := slices.SortedFunc(maps.Keys(byLog), func(a, b *logRow) int { return cmp.Compare(a.no, b.no) })
+	var deletions []*deletion
+	postponed := make(map[*logRow]ranges)
+	for _, log := range logs {
+		now, later := g.planDeletions(log, ranges(nil).union(byLog[log]))
+		deletions = append(deletions, now...)
+		postponed[log] = later
+	}
+	if err := g.measure(ctx, deletions...); err != nil {
+		return err
+	}
+	for _, d := range deletions {
+		if d.seqs == nil && !g.affords(work(d.count, d.bytes)-d.charged) {
+			postponed[d.log] = append(postponed[d.log], d.Range)
+		} else if err := g.delete(ctx, d); err != nil {
+			return err
+		}
+	}
+	for _, log := range logs {
+		if err := g.postpone(ctx, log, ranges(nil).union(postponed[log])); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
-// removeFrom deletes the ranges of a log that the transaction can afford, and postpones the others.
-func (g *group) removeFrom(ctx context.Context, log *logRow, list ranges) error {
+// planDeletions divides the ranges of a log into those that the transaction can probably afford, and the others.
+func (g *group) planDeletions(log *logRow, list ranges) (now []*deletion, later ranges) {
 	var singles []uint64
-	var later ranges
 	for _, r := range list {
 		rows := min(r.Last-r.First+1, log.count)
 		expected := work(rows, rows*uint64(log.meanSize()))
-		if r.First == r.Last && g.affords(expected+2*statementWork/listed) {
+		switch {
+		case r.First == r.Last && g.affords(expected+2*statementWork/shortList):
 			singles = append(singles, r.First)
-			continue
-		}
-		if r.First == r.Last || !g.affords(expected+2*statementWork) {
+		case r.First != r.Last && g.affords(expected+2*statementWork):
+			now = append(now, &deletion{removal: removal{log, r}, charged: expected})
+		default:
 			later = append(later, r)
-			continue
 		}
-		count, bytes, err := g.measure(ctx, removal{log, r})
-		if err != nil {
-			return err
-		}
-		if !g.affords(work(count, bytes) - expected) {
-			later = append(later, r)
-		} else if err := g.deleteRange(ctx, removal{log, r}, count, bytes); err != nil {
+	}
+	for some := range slices.Chunk(singles, g.store.texts.lists.longest()) {
+		now = append(now, listedDeletion(log, some))
+	}
+	return now, later
+}
+
+// listedDeletion takes sequences in ascending order.
+func listedDeletion(log *logRow, seqs []uint64) *deletion {
+	return &deletion{removal: removal{log, storage.Range{First: seqs[0], Last: seqs[len(seqs)-1]}}, seqs: seqs}
+}
+
+// statements returns those that count and delete the rows, and the arguments of both.
+func (d *deletion) statements(all *texts) (measure, remove string, args []any) {
+	if len(d.seqs) <= 1 {
+		return all.measure, all.remove, []any{d.log.no, int64(d.First), int64(d.Last)}
+	}
+	listed, args := all.lists.of(d.log.no, d.seqs)
+	return listed.measure, listed.remove, args
+}
+
+// measure counts the rows of deletions.
+func (g *group) measure(ctx context.Context, deletions ...*deletion) error {
+	for _, d := range deletions {
+		text, _, args := d.statements(&g.store.texts)
+		if err := g.writer.request(ctx, text, args, &d.count, &d.bytes); err != nil {
 			return err
 		}
 	}
-	for some := range slices.Chunk(singles, listed) {
-		if err := g.removeSingle(ctx, log, some); err != nil {
-			return err
-		}
-	}
-	return g.postpone(ctx, log, later)
+	return g.writer.await(ctx)
 }
 
-// measure counts the rows of a range.
-func (g *group) measure(ctx context.Context, r removal) (count, bytes uint64, err error) {
-	err = g.writer.first(ctx, g.store.texts.measure, []any{r.log.no, int64(r.First), int64(r.Last)}, &count, &bytes)
-	return count, bytes, err
-}
-
-// removeRange deletes the rows of a range, however many.
-func (g *group) removeRange(ctx context.Context, r removal) error {
-	count, bytes, err := g.measure(ctx, r)
-	if err != nil {
+// measureAndDelete deletes rows, however many.
+func (g *group) measureAndDelete(ctx context.Context, d *deletion) error {
+	if err := g.measure(ctx, d); err != nil {
 		return err
 	}
-	return g.deleteRange(ctx, r, count, bytes)
+	return g.delete(ctx, d)
 }
 
-// deleteRange deletes the rows of a range, which have been counted.
-func (g *group) deleteRange(ctx context.Context, r removal, count, bytes uint64) error {
-	if count > 0 {
-		if err := g.writer.exec(ctx, g.store.texts.remove, r.log.no, int64(r.First), int64(r.Last)); err != nil {
+// delete deletes rows that have been counted.
+func (g *group) delete(ctx context.Context, d *deletion) error {
+	if d.count > 0 {
+		_, text, args := d.statements(&g.store.texts)
+		if err := g.writer.exec(ctx, text, args...); err != nil {
 			return err
 		}
 	}
-	g.subtract(r.log, r.Range, count, bytes)
+	d.log.subtract(d.count, d.bytes)
+	if d.Contains(d.log.first) {
+		g.stale[d.log.id] = d.log
+	}
 	return nil
-}
-
-// removeSingle removes records that are not adjacent.
-func (g *group) removeSingle(ctx context.Context, log *logRow, seqs []uint64) error {
-	switch len(seqs) {
-	case 0:
-		return nil
-	case 1:
-		return g.removeRange(ctx, removal{log, storage.Range{First: seqs[0], Last: seqs[0]}})
-	}
-	var count, bytes uint64
-	args := listArgs(log.no, seqs)
-	if err := g.writer.first(ctx, g.store.texts.measureListed, args, &count, &bytes); err != nil {
-		return err
-	}
-	if err := g.writer.exec(ctx, g.store.texts.removeListed, args...); err != nil {
-		return err
-	}
-	g.subtract(log, storage.Range{First: seqs[0], Last: seqs[len(seqs)-1]}, count, bytes)
-	return nil
-}
-
-// listArgs returns the arguments of a statement with listed sequences. It repeats the last one as padding.
-func listArgs(log int64, seqs []uint64) []any {
-	args := make([]any, 0, 1+listed)
-	args = append(args, log)
-	for i := range listed {
-		args = append(args, bound(seqs[min(i, len(seqs)-1)]))
-	}
-	return args
-}
-
-// bound clamps a sequence to the databases' signed range.
-func bound(seq uint64) int64 { return int64(min(seq, storage.MaxSequence)) }
-
-// subtract deducts the records that were removed from a range.
-func (g *group) subtract(log *logRow, r storage.Range, count, bytes uint64) {
-	log.subtract(count, bytes)
-	if r.Contains(log.first) {
-		g.stale[log.id] = log
-	}
 }

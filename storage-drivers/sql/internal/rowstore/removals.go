@@ -124,9 +124,20 @@ func (g *group) postpone(ctx context.Context, log *logRow, list ranges) error {
 
 // empty removes all records of a log. Its first and last sequence are left to the caller.
 func (g *group) empty(ctx context.Context, log *logRow) error {
-	if err := g.flush(ctx); err != nil {
+	flush := g.insertRecords // the removals of other logs stay queued, to share a round trip
+	if g.erases {            // erased rows must not be left to the background
+		flush = g.flush
+	}
+	if err := flush(ctx); err != nil {
 		return err
 	}
+	first := log.first
+	for _, r := range g.gone { // a queued truncation has raised log.first above its rows
+		if r.log == log {
+			first = min(first, r.First)
+		}
+	}
+	g.gone = slices.DeleteFunc(g.gone, func(r removal) bool { return r.log == log })
 	texts := &g.store.texts
 	rows := log.count
 	bytes := log.bytes
@@ -141,7 +152,7 @@ func (g *group) empty(ctx context.Context, log *logRow) error {
 			return nil
 		}
 		// From the first record on: PostgreSQL would go through all that it has not vacuumed yet.
-		return g.writer.exec(ctx, texts.remove, log.no, bound(log.first), bound(log.last))
+		return g.writer.exec(ctx, texts.remove, log.no, bound(first), bound(log.last))
 	}
 	old := log.no
 	log.no = g.next
@@ -278,14 +289,18 @@ func (g *group) numbered(no int64) *logRow {
 	return &logRow{no: no}
 }
 
-// step deletes the first rows of a task.
+// step deletes the first rows of a task. Short ranges share a statement.
 func (g *group) step(ctx context.Context, log *logRow, t *task) error {
-	var singles []uint64
-	for len(t.ranges) > 0 && len(singles) < listed && t.ranges[0].First == t.ranges[0].Last {
-		singles, t.ranges = append(singles, t.ranges[0].First), t.ranges[1:]
+	var seqs []uint64
+	limit := g.store.texts.lists.lengthFor(log, stepBytes)
+	for len(t.ranges) > 0 && t.ranges[0].Last-t.ranges[0].First < uint64(min(shortList, limit-len(seqs))) {
+		for seq := t.ranges[0].First; seq <= t.ranges[0].Last; seq++ {
+			seqs = append(seqs, seq)
+		}
+		t.ranges = t.ranges[1:]
 	}
-	if len(singles) > 0 {
-		return g.removeSingle(ctx, log, singles)
+	if len(seqs) > 0 {
+		return g.measureAndDelete(ctx, listedDeletion(log, seqs))
 	}
 	r := t.ranges[0]
 	var count, bytes uint64
@@ -301,7 +316,7 @@ func (g *group) step(ctx context.Context, log *logRow, t *task) error {
 	} else {
 		r.Last, t.ranges[0].First = next-1, next
 	}
-	return g.deleteRange(ctx, removal{log, r}, count, bytes)
+	return g.delete(ctx, &deletion{removal: removal{log, r}, count: count, bytes: bytes})
 }
 
 // saveTask writes what is left of a task. A log's hidden ranges stay until its last task is done: hiding rows that are

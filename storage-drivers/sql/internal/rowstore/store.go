@@ -39,6 +39,7 @@ type Store struct {
 	holder  string        // what this store writes into the row to own it
 	closed  chan struct{} // closed by release
 	kick    chan struct{} // to the background goroutine: there are tasks
+	reading chan struct{} // see acquireReader
 	commits atomic.Uint64 // transactions, ever
 
 	writing   chan struct{} // see acquire; guards what follows
@@ -84,6 +85,7 @@ func open(ctx context.Context, db *sql.DB, config Config) (*storage.Serial, stor
 		closed: make(chan struct{}), kick: make(chan struct{}, 1), writing: make(chan struct{}, 1), next: 1,
 	}
 	s.texts = s.tables.texts()
+	s.reading = make(chan struct{}, config.Readers)
 	s.holder = newHolder()
 	s.reads.source, s.reads.unprepared = db, config.Dialect.Unprepared
 	db.SetMaxOpenConns(config.Readers + 1)

@@ -11,20 +11,23 @@ var (
 	documentColumns = []string{"name", "revision", "value", "sum"}
 )
 
-// listed is the number of sequences in a statement with a list.
-const listed = 16
+const (
+	selectRecords  = "SELECT seq, time, subject, header, payload, sum FROM {records}"
+	measureRecords = "SELECT COUNT(*), COALESCE(SUM(size), 0) FROM {records}"
+)
 
 // texts are the statements of one store. Statements that insert are made for several numbers of rows; see bulk.
 type texts struct {
 	fence, storeRow                                  string
 	allLogs, logs, dropLog                           string
-	forward, backward, listed                        selection
+	lists                                            lists
+	forward, backward                                selection
 	larger                                           string // records of a range above a size
 	sizes                                            string // sequence and size
 	allTasks, tasksOf, firstTask, anyTask            string
 	updateTask, dropTask, dropTasks                  string
-	measure, measureListed                           string // count and bytes
-	remove, removeListed                             string
+	measure                                          string // count and bytes
+	remove                                           string
 	firstFrom, record, repair                        string
 	revision, deleteDocument, documents, documentsTo string
 	deleteName, missing                              string // of documents
@@ -39,48 +42,45 @@ type selection struct {
 	probe string // takes a size three times before the other arguments, and leaves out the contents of larger records
 }
 
+// recordSize is the expression for the size of a record.
+func (t *tables) recordSize() string { return cmp.Or(t.Size, "size") }
+
+func (t *tables) selecting(where string) selection {
+	small := func(column string) string { return "CASE WHEN " + t.recordSize() + " <= ? THEN " + column + " END, " }
+	probe := "SELECT seq, time, " + small("subject") + small("header") + small("payload") + "sum, " + t.recordSize()
+	return selection{t.sql(selectRecords + where), t.sql(probe + " FROM {records}" + where)}
+}
+
 func (t *tables) texts() texts {
-	const size = "COUNT(*), COALESCE(SUM(size), 0) FROM {records}"
 	const between = " WHERE log = ? AND seq BETWEEN ? AND ?"
-	among := " WHERE log = ? AND seq IN (" + list("?", listed) + ")"
+	const firstFrom = "SELECT seq FROM {records} WHERE log = ? AND seq >= ? ORDER BY seq LIMIT 1"
 	selectLogs := "SELECT " + strings.Join(logColumns, ", ") + " FROM {logs}"
-	selectRecords := "SELECT seq, time, subject, header, payload, sum" + " FROM {records}"
-	recordSize := cmp.Or(t.Size, "size")
-	small := func(column string) string { return "CASE WHEN " + recordSize + " <= ? THEN " + column + " END, " }
-	probeRecords := "SELECT seq, time, " + small("subject") + small("header") + small("payload") + "sum, " +
-		recordSize +
-		" FROM {records}"
-	selecting := func(where string) selection {
-		return selection{t.sql(selectRecords + where), t.sql(probeRecords + where)}
-	}
 	selectTasks := "SELECT " + strings.Join(removalColumns, ", ") + " FROM {removals}"
 	selectDocuments := "SELECT " + strings.Join(documentColumns, ", ") + " FROM {documents}"
 	const unchanged = " WHERE epoch = ? AND holder = ? AND batch_epoch = ? AND batch = ?"
 	return texts{
-		fence:         t.sql("UPDATE {store} SET batch_epoch = ?, batch = ?" + unchanged),
-		storeRow:      t.sql("SELECT epoch, batch_epoch, batch, holder FROM {store}"),
-		allLogs:       t.sql(selectLogs),
-		logs:          t.sql(selectLogs + " WHERE id >= ? ORDER BY id LIMIT ?"),
-		dropLog:       t.sql("DELETE FROM {logs} WHERE no = ?"),
-		forward:       selecting(between + " ORDER BY seq LIMIT ?"),
-		backward:      selecting(between + " ORDER BY seq DESC LIMIT ?"),
-		listed:        selecting(among),
-		larger:        t.sql(selectRecords + between + " AND " + recordSize + " > ?"),
-		sizes:         t.sql("SELECT seq, size FROM {records}" + between + " ORDER BY seq LIMIT ?"),
-		allTasks:      t.sql(selectTasks),
-		tasksOf:       t.sql(selectTasks + " WHERE log = ?"),
-		firstTask:     t.sql(selectTasks + " ORDER BY log, no LIMIT 1"),
-		anyTask:       t.sql("SELECT no FROM {removals} WHERE log = ? LIMIT 1"),
-		updateTask:    t.sql("UPDATE {removals} SET ranges = ?, sum = ? WHERE log = ? AND no = ?"),
-		dropTask:      t.sql("DELETE FROM {removals} WHERE log = ? AND no = ?"),
-		dropTasks:     t.sql("DELETE FROM {removals} WHERE log = ?"),
-		insertTasks:   t.bulk(target{table: "removals", columns: removalColumns}),
-		measure:       t.sql("SELECT " + size + between),
-		measureListed: t.sql("SELECT " + size + among),
-		remove:        t.sql("DELETE FROM {records}" + between),
-		removeListed:  t.sql("DELETE FROM {records}" + among),
-		firstFrom:     t.sql("SELECT seq FROM {records} WHERE log = ? AND seq >= ? ORDER BY seq LIMIT 1"),
-		record:        t.sql(selectRecords + " WHERE log = ? AND seq = ?"),
+		fence:       t.sql("UPDATE {store} SET batch_epoch = ?, batch = ?" + unchanged),
+		storeRow:    t.sql("SELECT epoch, batch_epoch, batch, holder FROM {store}"),
+		allLogs:     t.sql(selectLogs),
+		logs:        t.sql(selectLogs + " WHERE id >= ? ORDER BY id LIMIT ?"),
+		dropLog:     t.sql("DELETE FROM {logs} WHERE no = ?"),
+		forward:     t.selecting(between + " ORDER BY seq LIMIT ?"),
+		backward:    t.selecting(between + " ORDER BY seq DESC LIMIT ?"),
+		lists:       t.lists(),
+		larger:      t.sql(selectRecords + between + " AND " + t.recordSize() + " > ?"),
+		sizes:       t.sql("SELECT seq, size FROM {records}" + between + " ORDER BY seq LIMIT ?"),
+		allTasks:    t.sql(selectTasks),
+		tasksOf:     t.sql(selectTasks + " WHERE log = ?"),
+		firstTask:   t.sql(selectTasks + " ORDER BY log, no LIMIT 1"),
+		anyTask:     t.sql("SELECT no FROM {removals} WHERE log = ? LIMIT 1"),
+		updateTask:  t.sql("UPDATE {removals} SET ranges = ?, sum = ? WHERE log = ? AND no = ?"),
+		dropTask:    t.sql("DELETE FROM {removals} WHERE log = ? AND no = ?"),
+		dropTasks:   t.sql("DELETE FROM {removals} WHERE log = ?"),
+		insertTasks: t.bulk(target{table: "removals", columns: removalColumns}),
+		measure:     t.sql(measureRecords + between),
+		remove:      t.sql("DELETE FROM {records}" + between),
+		firstFrom:   t.sql("SELECT COALESCE((" + firstFrom + "), 0)"),
+		record:      t.sql(selectRecords + " WHERE log = ? AND seq = ?"),
 		repair: t.sql(
 			"UPDATE {records} SET time = ?, subject = ?, header = ?, payload = ?, sum = ?, size = ? WHERE log = ? " +
 				"AND seq = ?"),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"slices"
 )
 
 // writer is the connection that all batches go through. One goroutine at a time uses it.
@@ -25,7 +26,7 @@ func newWriter(conn *sql.Conn, unprepared bool) *writer {
 // exec runs or queues a statement that changes rows. The contents of its arguments must last until the commit.
 func (w *writer) exec(ctx context.Context, text string, args ...any) error {
 	if w.queue != nil {
-		queued, err := w.queue.offer(ctx, Statement{text, args})
+		queued, err := w.queue.offer(ctx, Statement{Text: text, Args: args})
 		if queued || err != nil {
 			return err
 		}
@@ -39,13 +40,34 @@ func (w *writer) first(ctx context.Context, text string, args []any, into ...any
 	if w.queue == nil {
 		return w.statements.first(ctx, text, args, into...)
 	}
-	w.queue.add(Statement{text, args})
-	return w.queue.send(ctx, into...)
+	w.queue.add(Statement{Text: text, Args: args, Into: into})
+	return w.queue.send(ctx)
+}
+
+// request is first for a statement that always returns a row. into is valid after await, so that many requests can
+// share a round trip.
+func (w *writer) request(ctx context.Context, text string, args []any, into ...any) error {
+	if w.queue != nil {
+		queued, err := w.queue.offer(ctx, Statement{Text: text, Args: args, Into: into})
+		if queued || err != nil {
+			return err
+		}
+	}
+	return w.first(ctx, text, args, into...)
+}
+
+// await waits for the rows of all requests.
+func (w *writer) await(ctx context.Context) error {
+	isRequest := func(s Statement) bool { return len(s.Into) > 0 }
+	if w.queue == nil || !slices.ContainsFunc(w.queue.statements, isRequest) {
+		return nil
+	}
+	return w.queue.send(ctx)
 }
 
 // run runs a statement that changes rows, and returns their number. It calls the database's driver directly, because
 // database/sql converts and copies each argument, which is a quarter of the cost of an insert in SQLite. So arguments
-// must be int64, string or []byte, which every driver accepts.
+// must be int64, string or []byte, which every driver accepts, or an array that the dialect has asked for.
 func (w *writer) run(ctx context.Context, text string, args ...any) (int64, error) {
 	w.args = w.args[:0]
 	for i, arg := range args {

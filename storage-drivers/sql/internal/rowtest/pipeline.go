@@ -10,8 +10,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/kit/relay"
 )
 
 // RoundTrips counts how often a commit waits for the server, which listens on a Unix socket.
@@ -37,6 +39,80 @@ func (s Subject) RoundTrips(t *testing.T, socket string) {
 	require("an append", 1, w.Append(logA, 1, 100))
 	require("an append of several records", 1, w.Append(logA, 13, 100))
 	require("an append at a limit", 3, w.Append(logA, 1, 100), truncation(storage.TruncateBefore, 3))
+	for _, size := range []int{5, 50} {
+		manyRoundTrips(t, store, w, size, trips)
+	}
+}
+
+// manyRoundTrips requires that the round trips of a commit or a read do not depend on how much it names.
+func manyRoundTrips(t *testing.T, store storage.Store, w *Writer, size int, trips *atomic.Int64) {
+	require := func(what string, want int64, do func(round uint64)) {
+		do(0) // prepares the statements
+		before := trips.Load()
+		do(1)
+		if got := trips.Load() - before; got > want {
+			t.Errorf("%s, at size %d: %d round trips, want %d", what, size, got, want)
+		}
+	}
+	firsts := make(map[storage.LogID]uint64)
+	for i := range size {
+		log := storage.LogID{0xee, byte(size), byte(i)}
+		firsts[log] = w.Seq + 1
+		w.Must(t, Create(log), w.Append(log, 3, 10))
+	}
+	require("logs at their limits", 3, func(round uint64) {
+		var ops []storage.Op
+		for log, first := range firsts {
+			ops = append(ops, storage.Op{Kind: storage.TruncateBefore, Log: log, Seq: first + round + 1})
+		}
+		w.Must(t, ops...)
+	})
+	first := w.Seq + 1
+	w.Must(t, w.Append(logA, 20*size, 10))
+	require("a list of records", 2, func(uint64) { // one may be a ping
+		q := storage.Query{Log: logA}
+		for seq := first; seq <= w.Seq; seq += 2 {
+			q.Seqs = append(q.Seqs, seq)
+		}
+		var f storage.Frame
+		if err := store.Read(t.Context(), &q, &f); err != nil || len(f.Records) != len(q.Seqs) {
+			t.Errorf("read %d of %d records: %v", len(f.Records), len(q.Seqs), err)
+		}
+	})
+	require("scattered removals", 2, func(round uint64) {
+		op := storage.Op{Kind: storage.Remove, Log: logA}
+		for seq := first + 10*round; seq <= w.Seq; seq += 20 {
+			op.Ranges = append(op.Ranges,
+				storage.Range{First: seq, Last: seq}, storage.Range{First: seq + 2, Last: seq + 3})
+		}
+		w.Must(t, op)
+	})
+}
+
+// AbandonedReads requires that readers who give up on a healthy database cost no connection.
+func (s Subject) AbandonedReads(t *testing.T, socket string) {
+	const roundTrip = 4 * time.Millisecond
+	link, err := relay.Start(socket, roundTrip)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer link.Close()
+	store, opening := s.Open(t, link.Redirect(s.Settings(t)))
+	defer store.Close(context.Background())
+	w := NewWriter(store, opening, 0)
+	w.Must(t, Create(logA), w.Append(logA, 2, 100))
+	before := link.Connections()
+	for range 20 {
+		ctx, cancel := context.WithTimeout(t.Context(), roundTrip/2)
+		_ = store.Read(ctx, &storage.Query{Log: logA}, new(storage.Frame)) // either result is right
+		cancel()
+		if err := store.Read(t.Context(), &storage.Query{Log: logA}, new(storage.Frame)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if opened := link.Connections() - before; opened > 4 {
+		t.Errorf("20 abandoned reads have opened %d connections, more than the readers have", opened)
+	}
 }
 
 // countRoundTrips forwards connections, and counts how often a client writes after it has been answered.
