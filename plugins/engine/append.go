@@ -109,7 +109,7 @@ func (a *appender) appendBatch(b *Batch) {
 // confirmOwnership makes the refusals in b wait for a write, which a shared store takes only from its owner.
 func (a *appender) confirmOwnership(b *Batch) {
 	s := a.stream
-	if !s.store.shared || len(a.wb.records) > 0 {
+	if !s.store.shared.Load() || len(a.wb.records) > 0 {
 		return
 	}
 	if f, ok := s.frontend.(contestedFrontend); ok && f.NeedsConfirmation(b) {

@@ -17,6 +17,10 @@ func (c *Consumer) isForeignLocked(a *Acknowledgement) bool {
 		return true
 	}
 	stored, held := c.acks.MessageTime(a.Seq)
+	if stored == 0 && held && s.store.shared.Load() {
+		c.readMessageTimesLocked(a.Seq)
+		stored, held = c.acks.MessageTime(a.Seq)
+	}
 	if stored != 0 {
 		return stored != a.Time
 	}
@@ -28,4 +32,32 @@ func (c *Consumer) isForeignLocked(a *Acknowledgement) bool {
 	record, found, err := s.reader.timeFrom(s.engine.ctx, a.Seq, a.Seq, new(storage.Frame))
 	s.mu.Lock()
 	return err != nil || found && record.Time != a.Time
+}
+
+// readMessageTimesLocked reads the time of an unacknowledged message, and of those around it, whose acknowledgements
+// are likely to follow. It releases the stream's lock for the read.
+func (c *Consumer) readMessageTimesLocked(seq uint64) {
+	s := c.stream
+	seqs := []uint64{seq}
+	seen := 0
+	for d := range c.acks.UnackedFrom(seq - min(seq, groupMessages/2)) {
+		seen++
+		if seen == groupMessages {
+			break
+		}
+		if known, _ := c.acks.MessageTime(d.Seq); known == 0 && d.Seq != seq {
+			seqs = append(seqs, d.Seq)
+		}
+	}
+	generation := s.reader.generation
+	var f storage.Frame
+	s.mu.Unlock()
+	err := s.reader.read(withoutDownloads(s.engine.ctx), seqs, &f)
+	s.mu.Lock()
+	if err != nil || generation != s.reader.generation || c.frozenLocked() {
+		return // the caller reads its message alone
+	}
+	for i := range f.Records {
+		c.acks.SetMessageTime(f.Records[i].Seq, f.Records[i].Time)
+	}
 }

@@ -46,6 +46,7 @@ func (e *Engine) discover(ctx context.Context) error {
 			allListed = false
 		}
 	}
+	loads := newStreamLoads()
 	for id, copies := range found.copies {
 		if r, ok := e.storedReplicas[id]; ok && r.Store == e.stores.Where(id.Log(layout.Messages)) {
 			continue // a move has left these copies, before the stream was replicated
@@ -56,11 +57,15 @@ func (e *Engine) discover(ctx context.Context) error {
 			delete(found.moving, id)
 			continue
 		}
-		s, err := e.loadStream(ctx, id, store, copies[store])
-		if err != nil {
-			return err
-		}
-		e.streams[id], e.recovered = s, append(e.recovered, s)
+		loads.start(store, func() (*Stream, error) { return e.loadStream(ctx, id, store, copies[store]) })
+	}
+	loaded, err := loads.wait()
+	for _, s := range loaded {
+		e.streams[s.id] = s
+	}
+	e.recovered = append(e.recovered, loaded...)
+	if err != nil {
+		return err
 	}
 	for id := range found.moving {
 		if _, live := e.liveCopy(id); live {
@@ -150,6 +155,9 @@ func (e *Engine) loadStream(
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("stream %q: %w", s.name.Stream, err), s.store.close(ctx))
+	}
+	if s.store.shared.Load() && s.Settings().MaxAge > 0 { // loads overlap, but adoptions do not
+		_, _ = s.FirstTime(ctx) // after a failure, expiry reads it again
 	}
 	// A catalogue that was rebuilt from an encrypted store lacks the label, which identifies the stream when offline.
 	if e.stores.Where(id.Log(layout.Messages)) == store {

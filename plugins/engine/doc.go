@@ -20,6 +20,8 @@
 // the index, and recheck.go logs and retries what cannot be read. A lost message stays in its store until the stream is
 // copied; see lost.go, unindexed.go and consumer_missed.go.
 //
+// A read may be a round trip to a database. Code that has many lookups at hand runs them as a [GetGroup].
+//
 // # Consumers
 //
 // A [Consumer] delivers the messages that match its filters, a [Page] at a time, and tracks their acknowledgements.

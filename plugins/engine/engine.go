@@ -174,10 +174,10 @@ func (e *Engine) Close(ctx context.Context) error {
 	for _, r := range replicas {
 		errs = append(errs, r.Detach(ctx))
 	}
-	for _, s := range all {
+	errs = append(errs, closeEach(all, func(s *Stream) error {
 		catchUpCheckpoints(ctx, s)
-		errs = append(errs, s.writer.close(ctx))
-	}
+		return s.writer.close(ctx)
+	}))
 	e.wheel.Close()
 	e.cancel()
 	e.tasks.Wait()

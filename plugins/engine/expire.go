@@ -134,13 +134,13 @@ func (x *expirer) expireByAge(ctx context.Context, now int64) (next int64, err e
 		s.removeUnindexedBefore(end)
 	}
 	s.mu.Unlock()
-	oldest, ok, err := s.reader.timeFrom(ctx, end, 0, new(storage.Frame))
+	oldest, ok, err := s.reader.timeOfFirst(ctx, end)
 	if !ok {
 		return 0, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return ttl.ExpiresAt(s.timeline.TimeOf(oldest.Time), maxAge), nil
+	return ttl.ExpiresAt(s.timeline.TimeOf(oldest), maxAge), nil
 }
 
 // listAged returns up to expiryBatchSize sequences in [from, end) that are subject to MaxAge, and where to continue.

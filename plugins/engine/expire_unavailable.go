@@ -17,6 +17,9 @@ import (
 // firstUnexpired is reader.firstSince, but goes past the unavailable messages that are certain to be older than cutoff.
 func (x *expirer) firstUnexpired(ctx context.Context, cutoff time.Time) (uint64, error) {
 	r := &x.stream.reader
+	if first, known := r.knownFirst(); known && !time.Unix(0, first.time).Before(cutoff) {
+		return first.seq, nil
+	}
 	end, err := r.firstSince(ctx, cutoff)
 	if _, exact := storeio.UnreadableRange(err); !exact {
 		return end, err

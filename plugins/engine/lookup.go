@@ -24,7 +24,7 @@ type Lookup struct {
 	Messages int  // maximum number of messages in the page; 0 means 1
 	Bytes    int  // the page ends with the message that brings it to this size; 0: no limit
 	Count    bool // From: set LookupResult.Left
-	// Now makes Get fail with ErrNotYet where it would wait for a commit, or load a page of the index.
+	// Now makes Get fail with ErrNotYet where it would wait for a commit or a slow store, or load a page of the index.
 	Now bool
 }
 

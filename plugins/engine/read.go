@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/fastpath"
@@ -31,10 +32,11 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 			s.mu.Unlock()
 			return LookupResult{}, err
 		}
-		if r.pager.seqs != nil {
-			s.writer.flushLaterLocked() // ages the pager
-		}
 		visible, values := r.watchVisibleLocked(seqs), r.valuesLocked(q, seqs)
+		step := r.stepLocked(q, seqs, values, walkMessages)
+		if retried && step.record == nil {
+			step.record = r.cloneUncommittedLocked(seqs)
+		}
 		s.mu.Unlock()
 		if err == nil && q.Now && !visible.Committed() {
 			err = ErrNotYet
@@ -48,7 +50,7 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 		if len(seqs) == 0 {
 			return result, fmt.Errorf("%w in stream %q", ErrNotFound, s.name.Stream)
 		}
-		if err := r.readCached(ctx, seqs, values, f); err != nil {
+		if err := r.readCached(ctx, q, seqs, values, step, f); err != nil {
 			return result, err
 		}
 		if len(f.Records) == 0 && q.Select == Exactly && retried { // a gap among unindexed messages
@@ -92,6 +94,9 @@ func (r *reader) findLocked(q *Lookup) (seqs []uint64, result LookupResult, err 
 		failure = s.queryLocked(&pins, find)
 	}
 	pins.Release()
+	if r.pager.seqs != nil {
+		s.writer.flushLaterLocked() // ages the pager
+	}
 	if failure != nil {
 		return nil, LookupResult{}, failure
 	}
@@ -119,14 +124,14 @@ func (s *Stream) FirstTime(ctx context.Context) (time.Time, error) {
 	if state.Messages == 0 {
 		return time.Time{}, nil
 	}
-	first, ok, err := s.reader.timeFrom(ctx, state.First, 0, new(storage.Frame))
+	first, ok, err := s.reader.timeOfFirst(ctx, state.First)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("reading the first message of stream %q: %w", s.name.Stream, err)
 	}
 	if !ok {
 		return time.Time{}, nil
 	}
-	return time.Unix(0, first.Time).UTC(), nil
+	return time.Unix(0, first).UTC(), nil
 }
 
 // reader reads a stream's messages from its caches or its store.
@@ -135,15 +140,33 @@ type reader struct {
 	tail     cache.Tail    // filled only while consumers are listening
 	tailGrew bool          // since the last ageLocked
 	values   *cache.Values // nil until needed
+	walks    *walks        // nil until needed
 	pager    latestPager
+	first    messageTime // see timeOfFirst
+	wasSlow  atomic.Bool // see ReadsSlowly
+
+	generation uint64 // rises when copies of messages may no longer be used
 }
 
-// readCached is read through a value cache, which may be nil.
-func (r *reader) readCached(ctx context.Context, seqs []uint64, values *cache.Values, f *storage.Frame) error {
+// readCached is read for a lookup, through its walk and its value cache, which may be nil.
+func (r *reader) readCached(
+	ctx context.Context, q *Lookup, seqs []uint64, values *cache.Values, step walkStep, f *storage.Frame,
+) (err error) {
 	if values != nil && values.Read(seqs[0], f) {
 		return nil
 	}
-	err := r.read(ctx, seqs, f)
+	if step.record == nil && q.Now && ReadsSlowly(r.stream) {
+		return ErrNotYet
+	}
+	if len(step.next) > 0 {
+		step.record = r.readStep(ctx, seqs[0], step)
+	}
+	if step.record == nil {
+		err = r.readTimed(ctx, seqs, f)
+	} else {
+		f.Reset()
+		f.Records = append(f.Records, *step.record)
+	}
 	if values != nil && err == nil && len(f.Records) == 1 {
 		values.Add(&f.Records[0])
 	}
@@ -165,6 +188,11 @@ func (r *reader) valuesLocked(q *Lookup, seqs []uint64) *cache.Values {
 }
 
 func (r *reader) dropValuesLocked() {
+	r.generation++
+	if r.walks != nil {
+		r.walks.ahead.Close()
+		r.walks = nil
+	}
 	if r.values != nil {
 		r.values.Close()
 		r.values = nil
@@ -295,6 +323,20 @@ func (r *reader) ageLocked() {
 	if r.pager.age() || keepTail {
 		r.stream.writer.flushLaterLocked()
 	}
+}
+
+// cloneUncommittedLocked copies the only message of a lookup if it is not committed yet, or returns nil. The store may
+// never return it: the same commit or the next can replace it.
+func (r *reader) cloneUncommittedLocked(seqs []uint64) *storage.Record {
+	if len(seqs) != 1 || seqs[0] <= r.stream.writer.queue.Committed().Last {
+		return nil
+	}
+	clone, ok := r.cloneRecentLocked(seqs[0])
+	if !ok {
+		return nil
+	}
+	clone.Sum = storage.RecordSum(&clone)
+	return &clone
 }
 
 // cloneRecentLocked copies a message from the tail cache or from a write batch in flight. It returns false if only the

@@ -44,6 +44,7 @@ func (e *Engine) LoadCurrentCopies(
 			e.log.Warn("Failed to delete the stale copy of a moved stream", "id", id.String(), "error", err)
 		}
 	}
+	loads := newStreamLoads()
 	for id, copies := range found.copies {
 		_, elsewhere := e.liveCopy(id)
 		moved := len(found.moving[id]) > 0
@@ -55,12 +56,12 @@ func (e *Engine) LoadCurrentCopies(
 			e.log.Error("Stream is offline: a move between stores was interrupted; start the server once without its "+
 				"cluster block", "id", id.String(), "store", store)
 		case !elsewhere:
-			s, err := e.register(ctx, id, store, copies[store], moved)
-			if err != nil {
-				return nil, errors.Join(err, e.UnloadStore(ctx, store))
-			}
-			loaded = append(loaded, s)
+			loads.start(store, func() (*Stream, error) { return e.register(ctx, id, store, copies[store], moved) })
 		}
+	}
+	loaded, err = loads.wait()
+	if err != nil {
+		return nil, errors.Join(err, e.UnloadStore(ctx, store))
 	}
 	return loaded, nil
 }
@@ -88,16 +89,16 @@ func (e *Engine) register(
 // UnloadStore closes the unreplicated streams of a store, and leaves their data in it. They must not be used
 // afterwards.
 func (e *Engine) UnloadStore(ctx context.Context, store string) error {
-	var errs []error
+	var streams []*Stream
 	for _, s := range e.Streams() {
 		s.mu.Lock()
 		here := s.store.name == store
 		s.mu.Unlock()
 		if here {
-			errs = append(errs, unload(ctx, s))
+			streams = append(streams, s)
 		}
 	}
-	return errors.Join(errs...)
+	return closeEach(streams, func(s *Stream) error { return unload(ctx, s) })
 }
 
 // unload closes an unreplicated stream, and leaves its data in its store.

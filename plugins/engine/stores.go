@@ -49,7 +49,7 @@ type streamStore struct {
 	closed     atomic.Bool
 	name       string
 	persistent bool           // its contents survive the process
-	shared     bool           // other servers can open it
+	shared     atomic.Bool    // other servers can open it
 	remote     bool           // it moves old messages to an object store
 	objects    storage.Remote // nil unless remote
 	removeGate func()         // nil until the stream has had a gate
@@ -79,7 +79,7 @@ func (st *streamStore) open(ctx context.Context, s *Stream, name string) error {
 func (st *streamStore) describe(e *Engine, name string, session *Session) {
 	st.name, st.limits, st.gauge = name, session.Description.Limits, session.Opening.Gauge
 	st.persistent = session.Description.Capabilities&storage.Persistent != 0 || e.treatAllPersistent
-	st.shared = session.Description.Capabilities&(storage.Persistent|storage.Local) == storage.Persistent
+	st.shared.Store(session.Description.Capabilities&(storage.Persistent|storage.Local) == storage.Persistent)
 	st.remote = session.Opening.Remote != nil
 	st.objects = session.Opening.Remote
 	st.batchBytes = maxBatchBytes

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -41,14 +43,35 @@ func (r *request) listStreams(response *api.StreamListResponse) error {
 		return err
 	}
 	found := r.account.listPage(body, infosPerPage)
-	for _, s := range found.streams {
-		info := s.info()
+	for _, info := range infosOf(found.streams) {
 		info.Domain = r.js.Domain
 		response.Streams = append(response.Streams, info)
 	}
 	response.Page = found.page
 	response.Offline, response.Missing = found.offline, slices.Sorted(maps.Keys(found.offline))
 	return nil
+}
+
+// overlappingInfos is how many streams of a listing read their first message at a time.
+const overlappingInfos = 8
+
+// infosOf describes streams for a listing. Their reads of slow stores overlap.
+func infosOf(streams []*stream) []*api.StreamInfo {
+	infos := make([]*api.StreamInfo, len(streams))
+	var reads errgroup.Group
+	reads.SetLimit(overlappingInfos)
+	for i, s := range streams {
+		if !engine.ReadsSlowly(s.engine) {
+			infos[i] = s.info()
+			continue
+		}
+		reads.Go(func() error {
+			infos[i] = s.info()
+			return nil
+		})
+	}
+	_ = reads.Wait() // none fails
+	return infos
 }
 
 // streamPage is one page of a listing.

@@ -102,9 +102,26 @@ func (c *cluster) gatherStreams(ctx context.Context, streams []*meta.Assignment)
 	return found
 }
 
+// infosOfLed is infosOf for those of the streams that this server leads.
+func (c *cluster) infosOfLed(ids []meta.ID) map[*stream]*api.StreamInfo {
+	var streams []*stream
+	for _, id := range ids {
+		if l := c.localCopy(id); l != nil {
+			streams = append(streams, l.leader())
+		}
+	}
+	streams = slices.DeleteFunc(streams, func(s *stream) bool { return s == nil })
+	infos := make(map[*stream]*api.StreamInfo, len(streams))
+	for i, info := range infosOf(streams) {
+		infos[streams[i]] = info
+	}
+	return infos
+}
+
 // describeStreams describes those of the streams that this server leads, or that have no leader.
 func (c *cluster) describeStreams(_ context.Context, ids *[]meta.ID) map[meta.ID]describedStream {
 	described := make(map[meta.ID]describedStream)
+	led := c.infosOfLed(*ids)
 	for _, id := range *ids {
 		l := c.localCopy(id)
 		if l == nil {
@@ -113,7 +130,10 @@ func (c *cluster) describeStreams(_ context.Context, ids *[]meta.ID) map[meta.ID
 		var d describedStream
 		switch s := l.leader(); {
 		case s != nil:
-			d.Info = s.info()
+			d.Info = led[s]
+			if d.Info == nil { // it has just become the leader
+				d.Info = s.info()
+			}
 			d.Leads = true
 		case l.AwaitsStores():
 			d.Offline = missingDataReason

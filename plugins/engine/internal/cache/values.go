@@ -8,9 +8,11 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
+// MaxValueBytes is the largest [Cost] of a message that [Values] takes.
+const MaxValueBytes = 16 << 10
+
 const (
-	maxValuesBytes = 4 << 20  // per stream
-	maxValueBytes  = 16 << 10 // per message
+	maxValuesBytes = 4 << 20 // per stream
 	valuesLifetime = 10 * time.Second
 )
 
@@ -33,11 +35,16 @@ func NewValues(budget *Budget, wheel *clock.Wheel) *Values {
 	return &Values{budget: budget, wheel: wheel}
 }
 
+// Find returns the record of a sequence, which must not be changed, or nil.
+func (v *Values) Find(seq uint64) *storage.Record {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.records[seq]
+}
+
 // Read fills f with the record of a sequence, and reports whether it was cached.
 func (v *Values) Read(seq uint64, f *storage.Frame) bool {
-	v.mu.Lock()
-	record := v.records[seq]
-	v.mu.Unlock()
+	record := v.Find(seq)
 	if record != nil {
 		f.Reset()
 		f.Records = append(f.Records, *record)
@@ -50,7 +57,10 @@ func (v *Values) Add(record *storage.Record) {
 	size := Cost(record)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.closed || size > maxValueBytes || v.bytes+size > maxValuesBytes || v.budget.Exceeded() {
+	if v.closed || size > MaxValueBytes || v.bytes+size > maxValuesBytes || v.budget.Exceeded() {
+		return
+	}
+	if v.records[record.Seq] != nil {
 		return
 	}
 	if v.records == nil {
@@ -61,6 +71,26 @@ func (v *Values) Add(record *storage.Record) {
 	v.records[clone.Seq] = &clone
 	v.bytes += size
 	v.budget.Add(size)
+}
+
+// Take is Find, and removes the record.
+func (v *Values) Take(seq uint64) *storage.Record {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	record := v.records[seq]
+	if record != nil {
+		delete(v.records, seq)
+		v.bytes -= Cost(record)
+		v.budget.Add(-Cost(record))
+	}
+	return record
+}
+
+// HasRoom reports whether Add would take records of so many bytes.
+func (v *Values) HasRoom(bytes int) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.bytes+bytes <= maxValuesBytes && !v.budget.Exceeded()
 }
 
 // Close empties the cache for good, so that reads still in flight cannot refill it.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
@@ -66,12 +67,19 @@ func (h *Handle) Read(ctx context.Context, q *storage.Query, f *storage.Frame) e
 		return nil
 	case errors.Is(err, storage.ErrNoLog):
 		h.OnMissingLog()
-	case errors.Is(ctx.Err(), context.Canceled), errors.Is(err, storage.ErrWaitDeclined):
+	case hasGivenUp(ctx), errors.Is(err, storage.ErrWaitDeclined):
 	case errors.Is(err, storage.ErrClosed):
 	case log == layout.Messages:
 		return h.Losses.Classify(h.failure(q, err))
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, err)
+}
+
+// hasGivenUp reports whether a reader no longer waits, which says nothing about the store. A socket or a plugin can
+// notice a deadline before the context does.
+func hasGivenUp(ctx context.Context) bool {
+	deadline, limited := ctx.Deadline()
+	return ctx.Err() != nil || limited && !time.Now().Before(deadline)
 }
 
 // maxSuspects bounds the sequences that are read again after a failure that names no messages.

@@ -102,7 +102,7 @@ func (d *deadLetters) tick(now int64) int64 {
 	p := d.copier
 	p.tick(now)
 	for hadRoom := true; hadRoom && len(d.queued) > 0; {
-		hadRoom = p.send(now, func(int) { d.readNext() })
+		hadRoom = p.send(now, d.readQueued)
 	}
 	backlog := len(d.queued) + len(p.sent) + len(p.waiting)
 	d.backlog.Store(uint64(backlog))
@@ -114,12 +114,31 @@ func (d *deadLetters) tick(now int64) int64 {
 	return p.dueAt()
 }
 
-// readNext gives the copier the first queued dead letter. A message that has left the stream counts as done.
-func (d *deadLetters) readNext() {
-	c, letter := d.consumer, d.queued[0]
-	d.queued = d.queued[1:]
+// readQueued gives the copier up to limit dead letters, within about the bytes of assumedRead.
+func (d *deadLetters) readQueued(limit int) {
+	c := d.consumer
+	lookups := make([]*engine.Lookup, min(limit, len(d.queued)))
+	for i := range lookups {
+		lookups[i] = &engine.Lookup{Seq: d.queued[i].seq}
+	}
+	group := engine.NewGetGroup(c.engine.Stream(), lookups)
 	var page storage.Frame
-	_, err := c.engine.Stream().Get(c.ctx, &engine.Lookup{Seq: letter.seq}, &page)
+	for i, bytes := 0, 0; i < len(lookups) && bytes < assumedRead/2; i++ {
+		letter := d.queued[0]
+		d.queued = d.queued[1:]
+		_, err := group.Get(c.ctx, i, &page)
+		var own storage.Frame // the copier holds the message beyond the next Get
+		if err == nil {
+			own.Add(&page.Records[0], storage.AllFields)
+			bytes += page.Records[0].Size()
+		}
+		d.copy(letter, &own, err)
+	}
+}
+
+// copy gives the copier a dead letter, with the result of its read. A message that has left the stream counts as done.
+func (d *deadLetters) copy(letter deadLetter, page *storage.Frame, err error) {
+	c := d.consumer
 	var copied []transform.Message
 	switch {
 	case errors.Is(err, engine.ErrNotFound):

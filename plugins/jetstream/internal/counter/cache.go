@@ -59,7 +59,7 @@ func (c *Cache) Attach(m *engine.Message, increment []byte) {
 func (c *Cache) preload(ctx context.Context, name []byte) error {
 	stream := c.stream.Engine()
 	for range preloadAttempts {
-		if last := stream.LastOf(name); last == 0 || c.get(name, last).seq == last {
+		if !c.lacks(name) {
 			return nil
 		}
 		var page storage.Frame
@@ -72,6 +72,37 @@ func (c *Cache) preload(ctx context.Context, name []byte) error {
 		}
 	}
 	return nil
+}
+
+// lacks reports whether a subject has a total that is not cached.
+func (c *Cache) lacks(name []byte) bool {
+	last := c.stream.Engine().LastOf(name)
+	return last != 0 && c.get(name, last).seq != last
+}
+
+// prefetch reads the totals that a batch needs together. It stops at a failure, which preload then finds.
+func (c *Cache) prefetch(ctx context.Context, b *engine.Batch) {
+	var lookups []*engine.Lookup
+	for i := range b.Messages {
+		if m := &b.Messages[i]; m.Deriver != nil && c.lacks(m.Subject) {
+			lookups = append(lookups, &engine.Lookup{Select: engine.Latest, Filters: []string{string(m.Subject)}})
+		}
+	}
+	if len(lookups) < 2 {
+		return
+	}
+	ctx = storage.WithDownloadHook(ctx, func(<-chan struct{}) error { return errDownloading })
+	stream := c.stream.Engine()
+	group := engine.NewGetGroup(stream, lookups)
+	var page storage.Frame
+	for i := range lookups {
+		if _, err := group.Get(ctx, i, &page); err != nil {
+			return
+		}
+		if m := &page.Records[0]; stream.LastOf(m.Subject) == m.Seq && c.lacks(m.Subject) {
+			c.put(m.Subject, parseTotal(m))
+		}
+	}
 }
 
 // Derive implements [engine.Deriver]. It replaces the message's body with the new total.

@@ -57,6 +57,9 @@ func NewLoader(cache *Cache, submit func(*engine.Batch)) *Loader {
 // Prepare reads the totals for a batch that is about to be appended. It rejects the increments whose total cannot be
 // read. Those that it holds back stay in the batch as rejected messages without a reply subject.
 func (l *Loader) Prepare(ctx context.Context, b *engine.Batch) {
+	if engine.ReadsSlowly(l.cache.stream.Engine()) {
+		l.cache.prefetch(ctx, b)
+	}
 	ctx = storage.WithDownloadHook(ctx, l.awaitBriefly)
 	for i := range b.Messages {
 		m := &b.Messages[i]

@@ -29,6 +29,7 @@ const (
 // batchState tracks a response of several messages.
 type batchState struct {
 	reply        []byte
+	notFound     string // the status for an empty result
 	noHeaders    bool
 	messagesLeft int
 	bytesLeft    int
@@ -39,18 +40,18 @@ type batchState struct {
 	upToSeq uint64 // for multi_last: the stream's last sequence when the first page was read
 }
 
-// getBatch responds with consecutive matching messages.
-func (r *responder) getBatch(reply []byte, request *api.MsgGetRequest) {
+// getBatch asks for consecutive matching messages.
+func getBatch(reply []byte, request *api.MsgGetRequest) get {
 	q := Lookup(request)
 	q.Select, q.Count = engine.From, true
-	r.sendPages(r.impatient, q, statusNotFound, &batchState{
-		reply: reply, noHeaders: request.NoHeaders,
+	return getPages(q, &batchState{
+		reply: reply, notFound: statusNotFound, noHeaders: request.NoHeaders,
 		messagesLeft: request.Batch, bytesLeft: cmp.Or(request.MaxBytes, defaultMaxBytes),
 	})
 }
 
-// getLastOfEach responds with the last message of each matching subject.
-func (r *responder) getLastOfEach(reply []byte, request *api.MsgGetRequest) {
+// getLastOfEach asks for the last message of each matching subject.
+func getLastOfEach(reply []byte, request *api.MsgGetRequest) get {
 	q := &engine.Lookup{
 		Select: engine.LatestOfEach, Filters: request.MultiLast, Seq: request.Seq, UpTo: request.UpToSeq,
 		Subjects: maxSubjects,
@@ -61,29 +62,37 @@ func (r *responder) getLastOfEach(reply []byte, request *api.MsgGetRequest) {
 	if request.UpToTime != nil {
 		q.Before = nanotime.Clamp(*request.UpToTime)
 	}
-	r.sendPages(r.impatient, q, statusNoResults, &batchState{
-		reply:        reply,
+	return getPages(q, &batchState{
+		reply: reply, notFound: statusNoResults,
 		messagesLeft: cmp.Or(request.Batch, maxSubjects), bytesLeft: cmp.Or(request.MaxBytes, defaultMaxBytes),
 	})
 }
 
-// sendPages sends the result of a lookup page by page, then the end-of-batch status. notFound is the status for an
-// empty result.
-func (r *responder) sendPages(ctx context.Context, q *engine.Lookup, notFound string, b *batchState) {
+func getPages(q *engine.Lookup, b *batchState) get {
+	b.limitPage(q)
+	return get{reply: b.reply, lookup: q, batch: b}
+}
+
+func (b *batchState) limitPage(q *engine.Lookup) {
+	q.Messages, q.Bytes = min(b.messagesLeft, pageMessages), min(b.bytesLeft, pageBytes)
+}
+
+// sendPages sends the result of a lookup page by page, then the end-of-batch status.
+func (r *responder) sendPages(ctx context.Context, q *engine.Lookup, b *batchState) {
 	for b.messagesLeft > 0 && b.bytesLeft > 0 {
-		q.Messages, q.Bytes = min(b.messagesLeft, pageMessages), min(b.bytesLeft, pageBytes)
-		found, err := r.stream.Get(ctx, q, &r.page)
+		b.limitPage(q)
+		found, err := r.read(ctx, q)
 		if q.Select == engine.LatestOfEach { // all pages show the stream as the first one saw it
 			b.upToSeq = cmp.Or(b.upToSeq, found.UpTo)
 			q.UpTo, q.Before = b.upToSeq, time.Time{}
 		}
 		if errors.Is(err, errWouldWait) {
-			r.detach(func(ctx context.Context, r *responder) { r.sendPages(ctx, q, notFound, b) })
+			r.detach(func(ctx context.Context, r *responder) { r.sendPages(ctx, q, b) })
 			return
 		}
 		if err != nil {
 			if !errors.Is(err, engine.ErrNotFound) || b.lastSeq == 0 && found.Subjects == 0 {
-				r.addError(b.reply, err, notFound) // an end-of-batch status would pass for a complete result
+				r.addError(b.reply, err, b.notFound) // an end-of-batch status would pass for a complete result
 				return
 			}
 			break // the client has already had every page, or the rest was removed meanwhile

@@ -28,7 +28,7 @@ type detachedGets struct {
 	done  sync.WaitGroup
 }
 
-// detach continues a get that has failed with errWouldWait. It is called on the service goroutine.
+// detach continues a get that has failed with errWouldWait. Its callers take turns.
 func (r *responder) detach(resume func(context.Context, *responder)) {
 	s := r.Service
 	if s.detached.count.Load() >= maxDetached {

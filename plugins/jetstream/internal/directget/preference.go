@@ -5,7 +5,7 @@ import "time"
 // A leader has every acknowledged message, so it answers all gets that enter at its server. Those that enter at a
 // follower stay spread, or a follower that lags would answer all of them.
 
-// stallTime is how long the service goroutine may work on a batch of gets before it counts as stalled.
+// stallTime is how long the service may work on a batch of gets before it counts as stalled.
 const stallTime = 50 * time.Millisecond
 
 // takesAll reports whether the replica is preferred to the others of its queue group. Any goroutine may call it.
@@ -15,6 +15,9 @@ func (s *Service) takesAll() bool {
 
 func (s *Service) stalled() bool {
 	since := s.workingSince.Load()
+	if s.groups.running.Load() > 0 {
+		since = s.groups.progressAt.Load()
+	}
 	return since != 0 && s.env.Clock.Now().UnixNano()-since > int64(stallTime)
 }
 

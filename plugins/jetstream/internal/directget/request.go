@@ -22,6 +22,29 @@ const (
 	statusTooManyResults = "413 Too Many Results"
 )
 
+// get is a request that is ready to be served.
+type get struct {
+	reply     []byte
+	refusal   string         // the status of an invalid request
+	lookup    *engine.Lookup // for the first page
+	batch     *batchState    // nil if it asks for one message
+	noHeaders bool
+}
+
+func parseGet(m *broker.Message) get {
+	reply := bytes.Clone(m.Reply)
+	request, status := parseRequest(m)
+	switch {
+	case status != "":
+		return get{reply: reply, refusal: status}
+	case len(request.MultiLast) > 0:
+		return getLastOfEach(reply, request)
+	case request.Batch > 0:
+		return getBatch(reply, request)
+	}
+	return get{reply: reply, lookup: Lookup(request), noHeaders: request.NoHeaders}
+}
+
 // parseRequest returns the request in a message, or the status that rejects it.
 func parseRequest(m *broker.Message) (request *api.MsgGetRequest, status string) {
 	if wire.NeedsNewerAPI(m.Header()) {

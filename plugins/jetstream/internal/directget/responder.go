@@ -1,7 +1,6 @@
 package directget
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -20,7 +19,9 @@ const maxArena = 64 << 10
 // responder holds the buffers in which one goroutine builds responses.
 type responder struct {
 	*Service
-	inline *broker.Message // the request, during an inline get; nil on the service goroutine
+	inline *broker.Message  // the request, during an inline get; nil on the service goroutine
+	group  *engine.GetGroup // if set, it has the next lookup at the index member
+	member int
 	page   storage.Frame
 	out    []broker.Outgoing
 	arena  []byte // headers and bodies of out; slices of it stay valid when it grows
@@ -37,24 +38,39 @@ func (r *responder) handle(m *broker.Message) {
 		r.awaited, _ = r.service.Target().Sent()
 		r.replica.WaitReadable(r.ctx)
 	}
-	reply := bytes.Clone(m.Reply)
-	request, status := parseRequest(m)
-	switch {
-	case status != "":
-		r.out = append(r.out, wire.Status(reply, status))
-	case len(request.MultiLast) > 0:
-		r.getLastOfEach(reply, request)
-	case request.Batch > 0:
-		r.getBatch(reply, request)
-	default:
-		r.getOne(r.impatient, reply, Lookup(request), request.NoHeaders)
+	g := parseGet(m)
+	if r.needsGroup() {
+		r.addToGroup(g)
+	} else {
+		r.serve(&g)
 	}
+}
+
+func (r *responder) serve(g *get) {
+	switch {
+	case g.refusal != "":
+		r.out = append(r.out, wire.Status(g.reply, g.refusal))
+	case g.batch != nil:
+		r.sendPages(r.impatient, g.lookup, g.batch)
+	default:
+		r.getOne(r.impatient, g.reply, g.lookup, g.noHeaders)
+	}
+}
+
+// read fills the page with the result of a lookup.
+func (r *responder) read(ctx context.Context, q *engine.Lookup) (engine.LookupResult, error) {
+	group := r.group
+	if group == nil {
+		return r.stream.Get(ctx, q, &r.page)
+	}
+	r.group = nil
+	return group.Get(ctx, r.member, &r.page)
 }
 
 // getOne responds with one message. If an inline lookup fails, it returns false without responding, so that the service
 // goroutine can try again.
 func (r *responder) getOne(ctx context.Context, reply []byte, q *engine.Lookup, noHeaders bool) (served bool) {
-	if _, err := r.stream.Get(ctx, q, &r.page); err != nil {
+	if _, err := r.read(ctx, q); err != nil {
 		if q.Now && !errors.Is(err, engine.ErrNotFound) {
 			return false
 		}

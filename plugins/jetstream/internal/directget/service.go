@@ -39,6 +39,7 @@ type Service struct {
 	cancel    context.CancelFunc
 	impatient context.Context // ctx for reads on shared goroutines; see errWouldWait
 	detached  detachedGets
+	groups    groupQueue
 	responder responder      // of the service goroutine
 	deadline  sharedDeadline // of inline gets
 
@@ -103,6 +104,7 @@ func start(s *Service, name string) (*Service, error) {
 
 func (s *Service) drained() {
 	s.responder.finish()
+	s.startGroup()
 	s.workingSince.Store(0)
 }
 
@@ -110,6 +112,7 @@ func (s *Service) drained() {
 func (s *Service) Close() {
 	s.cancel()
 	s.service.Close()
+	s.groups.done.Wait()
 	s.detached.done.Wait()
 }
 
@@ -120,6 +123,9 @@ var inlineResponders = sync.Pool{New: func() any { return new(responder) }}
 func (s *Service) tryInline(m *broker.Message) bool {
 	if m.Tag != tagGetLast || len(m.Reply) == 0 || len(m.Payload) > 0 || subject.HasWildcard(subject.View(m.Subject)) ||
 		s.following() {
+		return false
+	}
+	if s.groups.running.Load() > 0 { // it would overtake them
 		return false
 	}
 	r := inlineResponders.Get().(*responder)
@@ -135,7 +141,7 @@ func (s *Service) tryInline(m *broker.Message) bool {
 	return served
 }
 
-// inlineTimeout is the least time that an inline get may wait for the store; the most is twice that.
+// inlineTimeout is the least time that an inline get may wait for a local store; the most is twice that.
 const inlineTimeout = 5 * time.Millisecond
 
 // sharedDeadline gives one context to all inline gets that start at about the same time. A timer for each would cost

@@ -59,8 +59,12 @@ func (s *Scheduler) scan(ctx context.Context) map[string]*recovered {
 	q := engine.Lookup{Select: engine.LatestOfEach, Seq: 1, Messages: recoverPage}
 	for warned := false; ctx.Err() == nil && !s.closed.Load(); {
 		_, err := s.stream.Engine().Get(ctx, &q, &page)
+		var firsts *engine.GetGroup
+		if err == nil {
+			firsts = s.findFirsts(page.Records)
+		}
 		for i := 0; err == nil && i < len(page.Records); i++ {
-			err = s.scanSubject(ctx, &page.Records[i], found)
+			err = s.scanSubject(ctx, &page.Records[i], found, firsts, i)
 			if err == nil {
 				q.Seq = page.Records[i].Seq + 1
 			}
@@ -84,10 +88,23 @@ func (s *Scheduler) scan(ctx context.Context) map[string]*recovered {
 	return nil
 }
 
+// findFirsts looks up the first message of each subject for which scanSubject may need it.
+func (s *Scheduler) findFirsts(lasts []storage.Record) *engine.GetGroup {
+	lookups := make([]*engine.Lookup, len(lasts))
+	for i := range lasts {
+		if !endsSchedule(lasts[i].Header) || header.Has(lasts[i].Header, wire.HeaderTTL) {
+			lookups[i] = &engine.Lookup{Select: engine.From, Seq: 1, Filters: []string{string(lasts[i].Subject)}}
+		}
+	}
+	return engine.NewGetGroup(s.stream.Engine(), lookups)
+}
+
 // scanSubject examines the last message of a subject, and also the first if that may be an active schedule. Whether a
 // message in between has ended it shows when it is due. A schedule whose cancellation is going to expire is removed:
 // an earlier release or a crash can leave one behind.
-func (s *Scheduler) scanSubject(ctx context.Context, last *storage.Record, found findings) error {
+func (s *Scheduler) scanSubject(
+	ctx context.Context, last *storage.Record, found findings, firsts *engine.GetGroup, i int,
+) error {
 	ends := endsSchedule(last.Header)
 	switch {
 	case !ends:
@@ -97,8 +114,7 @@ func (s *Scheduler) scanSubject(ctx context.Context, last *storage.Record, found
 		return nil
 	}
 	var page storage.Frame
-	first := engine.Lookup{Select: engine.From, Seq: 1, Filters: []string{string(last.Subject)}}
-	_, err := s.stream.Engine().Get(ctx, &first, &page)
+	_, err := firsts.Get(ctx, i, &page)
 	_, isLost := engine.LostRange(err)
 	switch {
 	case err == nil && !ends:

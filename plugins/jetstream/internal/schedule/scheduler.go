@@ -201,7 +201,8 @@ func (s *Scheduler) fire(ctx context.Context) {
 	}
 	b := intake.NewBatch()
 	submit := func() { s.stream.Append(b, intake.Scheduled, func(*engine.Message) bool { return true }) }
-	for _, e := range due {
+	for next := range s.inGroups(due) {
+		e := next.Entry
 		if ctx.Err() != nil { // the others stay in the stream, and are due when it is served again
 			break
 		}
@@ -209,7 +210,7 @@ func (s *Scheduler) fire(ctx context.Context) {
 			submit()
 			b = intake.NewBatch()
 		}
-		if err := s.produce(ctx, e, now, b); errors.Is(err, engine.ErrNotFound) {
+		if err := s.produce(ctx, next, now, b); errors.Is(err, engine.ErrNotFound) {
 			s.end(e)
 		} else if errors.Is(err, intake.ErrDropped) {
 			s.Committed(e, err)
@@ -224,13 +225,14 @@ func (s *Scheduler) fire(ctx context.Context) {
 
 // produce adds the message of one schedule to a batch. It is stored only if the schedule's subject has not changed
 // meanwhile.
-func (s *Scheduler) produce(ctx context.Context, e *Entry, now time.Time, b *engine.Batch) error {
+func (s *Scheduler) produce(ctx context.Context, due dueEntry, now time.Time, b *engine.Batch) error {
 	var own, source storage.Frame
 	stream := s.stream.Engine()
+	e := due.Entry
 	if e.ended {
 		return cmp.Or(stream.Remove(ctx, e.seq, false), engine.ErrNotFound)
 	}
-	last, err := s.load(ctx, e, &own)
+	last, err := s.load(ctx, due, &own)
 	if err != nil {
 		return err
 	}

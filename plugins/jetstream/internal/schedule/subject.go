@@ -3,6 +3,8 @@ package schedule
 import (
 	"context"
 	"errors"
+	"iter"
+	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -47,11 +49,40 @@ func (s *Scheduler) removeSoon(name string, seq uint64) {
 	s.add(&Entry{subject: name, seq: seq, due: s.env.Time.Wall(), ended: true})
 }
 
+// dueEntry is a due schedule, whose subject's last message is the lookup at an index of a group.
+type dueEntry struct {
+	*Entry
+	messages *engine.GetGroup
+	index    int
+}
+
+// inGroups yields due schedules so that they share the reads of their messages.
+func (s *Scheduler) inGroups(due []*Entry) iter.Seq[dueEntry] {
+	return func(yield func(dueEntry) bool) {
+		for some := range slices.Chunk(due, recoverPage) {
+			lookups := make([]*engine.Lookup, len(some))
+			for i, e := range some {
+				lookups[i] = &engine.Lookup{Select: engine.Latest, Filters: []string{e.subject}}
+			}
+			messages := engine.NewGetGroup(s.stream.Engine(), lookups)
+			for i, e := range some {
+				if !yield(dueEntry{e, messages, i}) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // load reads the message of a schedule into page, and returns the last sequence of its subject. It fails with
 // [engine.ErrNotFound] if the schedule was removed or has ended.
-func (s *Scheduler) load(ctx context.Context, e *Entry, page *storage.Frame) (last uint64, err error) {
+func (s *Scheduler) load(ctx context.Context, e dueEntry, page *storage.Frame) (last uint64, err error) {
 	stream, filters := s.stream.Engine(), []string{e.subject}
-	if _, err := stream.Get(ctx, &engine.Lookup{Select: engine.Latest, Filters: filters}, page); err != nil {
+	_, err = e.messages.Get(ctx, e.index, page)
+	if err == nil && page.Records[0].Seq != stream.LastOf([]byte(e.subject)) { // it has changed while others fired
+		_, err = stream.Get(ctx, &engine.Lookup{Select: engine.Latest, Filters: filters}, page)
+	}
+	if err != nil {
 		return 0, err
 	}
 	last = page.Records[0].Seq
