@@ -130,7 +130,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	if (o.cluster || o.burst) && !isSet(flags, "rounds") {
 		o.rounds = 1
 	}
-	if o.consumers || o.stock && o.postgres != "" {
+	if o.consumers || o.stock && o.postgres != "" && !o.hasBaseline() {
 		o.server = "trellis"
 	}
 	if o.index || o.tiered || o.soak > 0 {

@@ -14,6 +14,10 @@ type stockRow struct {
 	// stream is the one whose leader the command connects to, in a cluster.
 	stream     string
 	onFollower bool
+
+	store           *stockStore // nil for that of the program
+	fill            stockFill   // if set, it replaces prepare
+	baselineWithout string      // a fast path to turn off in an earlier release
 }
 
 const (

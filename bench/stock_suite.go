@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -22,7 +23,14 @@ const postgresStorage = "postgres"
 
 // stockRows returns those that were asked for. A comparison of stores has only the rows with streams on one server.
 func (o options) stockRows() []stockRow {
-	return slices.DeleteFunc(stockRows(), func(r stockRow) bool {
+	rows := stockRows()
+	switch {
+	case o.postgres != "" && o.hasBaseline():
+		rows = storeRows()
+	case o.postgres != "":
+		rows = append(rows, storeRows()...)
+	}
+	return slices.DeleteFunc(rows, func(r stockRow) bool {
 		lacksStore := o.comparesStores() && (r.regime == nil || r.servers > 1)
 		return lacksStore || !o.selects(target{name: r.name})
 	})
@@ -46,11 +54,17 @@ func (o options) stockRowNames() (names []string) {
 
 // benchStock runs the stock suite. A failure leaves a hole in the table, and is part of the error.
 func benchStock(ctx context.Context, o options, programs []program, dir string, out, log io.Writer) (failed error) {
-	if o.postgres != "" {
+	builds := programs
+	takesProgramsStore := func(r stockRow) bool { return r.store == nil }
+	if o.postgres != "" && slices.ContainsFunc(o.stockRows(), takesProgramsStore) {
 		programs = programs[0].beside(postgresStorage)
 	}
 	cells := [][]string{{"nats bench", "messages/s"}}
 	for _, row := range o.stockRows() {
+		programs := programs
+		if row.store != nil {
+			programs = builds
+		}
 		rates := make([][]float64, len(programs))
 		for range o.rounds {
 			for i, p := range programs {
@@ -97,11 +111,18 @@ func (r stockRow) run(ctx context.Context, o options, p program, dir string) (ra
 	if o.comparesStores() {
 		p.streams = durable.of(p.name) // as the other stores are
 	}
+	var roundTrip time.Duration
+	if r.store != nil {
+		p.storage, roundTrip = r.store.storage, r.store.roundTrip
+	}
+	if p.baseline {
+		p.disabled = strings.Trim(p.disabled+","+r.baselineWithout, ",")
+	}
 	if p.storage == postgresStorage {
 		db := &database{programs: o.postgres}
 		defer func() { err = errors.Join(err, db.stop()) }()
 		p.storage = ""
-		p.more, err = db.start(ctx, 0)
+		p.more, err = db.start(ctx, roundTrip)
 		if err != nil {
 			return 0, err
 		}
@@ -111,9 +132,16 @@ func (r stockRow) run(ctx context.Context, o options, p program, dir string) (ra
 		return 0, err
 	}
 	defer s.stop()
-	if err := r.prepareAt(ctx, s, messages); err != nil {
+	var args string
+	if r.fill != nil {
+		args, err = r.fill.at(ctx, s, messages)
+	} else {
+		err = r.prepareAt(ctx, s, messages)
+	}
+	if err != nil {
 		return 0, err
 	}
+	r.measure += " " + args
 	return r.measureAt(ctx, s, messages)
 }
 

@@ -54,6 +54,7 @@ type Server struct {
 	signal func(os.Signal) error
 	dir    string
 	file   string // name of the configuration file, empty when there is none
+	varied bool   // Variant has changed that file
 	addr   string
 	stderr *log
 	stdout bytes.Buffer
@@ -129,7 +130,7 @@ func (s *Server) arguments(o Options) []string {
 	var args []string
 	if o.Config != "" {
 		s.file = cmp.Or(o.File, "server.conf")
-		s.Write(s.file, o.Config)
+		s.writeConfig(o.Config)
 		args = append(args, "-c", s.file)
 		if o.InProcess != nil {
 			args[1] = s.Path(s.file)
@@ -220,7 +221,7 @@ func (s *Server) await(seen int, what string, meant func(Line) bool) Line {
 // at the end of that: that it did, or why not.
 func (s *Server) Reload(config string) Line {
 	s.tb.Helper()
-	s.Write(s.file, config)
+	s.writeConfig(config)
 	seen := len(s.Log())
 	s.Signal(syscall.SIGHUP)
 	return s.await(seen, "the end of a reload", func(line Line) bool {
@@ -296,6 +297,9 @@ func (s *Server) cleanup() {
 		}
 	}
 	for _, line := range s.Log() {
+		if s.varied && Variant.Forbids(line) {
+			s.tb.Errorf("the program has logged: %s", line.Raw)
+		}
 		if strings.HasPrefix(line.Raw, "panic: ") || strings.HasPrefix(line.Raw, "fatal error: ") || line.Raw == "WARNING: DATA RACE" {
 			s.tb.Errorf("the program crashed or raced; its log:\n%s", s.stderr)
 			return

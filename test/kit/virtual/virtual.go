@@ -27,6 +27,9 @@ import (
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
+// MoreStorage is further drivers for all servers. Only TestMain may set it.
+var MoreStorage []storage.Driver
+
 // NewClock returns a clock at the current second, because JWT libraries and clients stamp real time.
 func NewClock() *clocktest.Manual { return clocktest.NewAt(time.Now().Truncate(time.Second)) }
 
@@ -59,7 +62,7 @@ func inProcess(clock *clocktest.Manual, o server.Options) server.Options {
 			jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{},
 			oidc.Driver{},
 		},
-		Storage: []storage.Driver{file.Driver{}, memory.Driver{}},
+		Storage: append([]storage.Driver{file.Driver{}, memory.Driver{}}, MoreStorage...),
 	}
 	hooks := node.Hooks{Provide: streamhost.EngineOpener(enginetest.Opener).Provide}
 	if clock != nil {

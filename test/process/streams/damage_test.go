@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/distant"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/web"
 )
@@ -25,6 +26,7 @@ func spoil(t *testing.T, dir, text string) {
 }
 
 func TestLostMessagesAreTold(t *testing.T) {
+	distant.NeedsFiles(t)
 	t.Parallel()
 	dir := t.TempDir()
 	s, c := startIn(t, dir)

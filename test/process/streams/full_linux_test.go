@@ -10,11 +10,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/trellismq/trellis/test/kit/distant"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
 // Streams that may have more than the disk has leave enough of it to be purged and deleted.
 func TestStreamThatFillsTheDiskCanBeRemoved(t *testing.T) {
+	distant.NeedsFiles(t)
 	t.Parallel()
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=16m"); err != nil {

@@ -6,7 +6,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/distant"
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.MainReplaying(m)) }
+func TestMain(m *testing.M) { os.Exit(distant.Main(m, server.MainReplaying)) }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/distant"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
 )
@@ -81,6 +82,7 @@ func TestAsyncPersistMode(t *testing.T) {
 }
 
 func TestSyncing(t *testing.T) {
+	distant.NeedsFiles(t)
 	t.Parallel()
 	s := server.Start(t, server.Options{Config: "jetstream { store_dir: data, sync_interval: always }"})
 	t.Run("spec 05 #134 sync always acknowledges after fsync", func(t *testing.T) {

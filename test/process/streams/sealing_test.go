@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/distant"
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
@@ -27,6 +28,7 @@ func holds(t *testing.T, dir, text string) (found bool) {
 }
 
 func TestSealing(t *testing.T) {
+	distant.NeedsFiles(t)
 	t.Parallel()
 	dir := t.TempDir()
 	// with runs a server that has a key, or none, for what is to be done.

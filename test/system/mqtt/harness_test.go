@@ -12,12 +12,13 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
+	"github.com/trellismq/trellis/test/kit/distant"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/virtual"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(distant.Main(m, server.Main)) }
 
 // broker is a server in this process with JetStream, MQTT and a virtual clock.
 type broker struct {

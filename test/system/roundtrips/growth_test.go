@@ -101,9 +101,13 @@ func getKey(i int) *nats.Msg { return api("DIRECT.GET.S."+key(i), "") }
 var workloads = []workload{
 	{"publishes", 0, onStream("", func(s *site, n int) { s.publish(n) })},
 	{"overwrites", 0, onStream(`, "max_msgs_per_subject": 1`, func(s *site, n int) { s.publish(n) })},
-	{"rollups", 0, onStream(`, "allow_rollup_hdrs": true`, func(s *site, n int) { s.publish(n, "Nats-Rollup", "sub") })},
+	{"rollups", 0, onStream(`, "allow_rollup_hdrs": true`, func(s *site, n int) {
+		s.publish(n, "Nats-Rollup", "sub")
+	})},
 	{"direct gets of keys", 0, requests(1, getKey)},
-	{"direct gets of sequences", 0, requests(1, func(i int) *nats.Msg { return api("DIRECT.GET.S", `{"seq": %d}`, i+1) })},
+	{"direct gets of sequences", 0, requests(1, func(i int) *nats.Msg {
+		return api("DIRECT.GET.S", `{"seq": %d}`, i+1)
+	})},
 	{"direct gets of batches", 0, requests(3, func(i int) *nats.Msg {
 		return api("DIRECT.GET.S", `{"seq": %d, "batch": 2}`, i+1)
 	})},
