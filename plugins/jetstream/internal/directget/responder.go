@@ -106,7 +106,9 @@ func (r *responder) addError(reply []byte, err error, notFound string) {
 	case errors.Is(err, engine.ErrTooMany):
 		status = statusTooManyResults
 	case !errors.Is(err, engine.ErrNotFound):
-		r.env.Log.Warn("A direct get failed", "error", err)
+		if r.ctx.Err() == nil { // otherwise Close has interrupted it
+			r.env.Log.Warn("A direct get failed", "error", err)
+		}
 		status = "500 " + wire.Redact(err).Error()
 	}
 	r.out = append(r.out, wire.Status(reply, status))
