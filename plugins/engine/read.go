@@ -136,14 +136,14 @@ func (s *Stream) FirstTime(ctx context.Context) (time.Time, error) {
 
 // reader reads a stream's messages from its caches or its store.
 type reader struct {
-	stream   *Stream
-	tail     cache.Tail    // filled only while consumers are listening
-	tailGrew bool          // since the last ageLocked
-	values   *cache.Values // nil until needed
-	walks    *walks        // nil until needed
-	pager    latestPager
-	first    messageTime // see timeOfFirst
-	wasSlow  atomic.Bool // see ReadsSlowly
+	stream    *Stream
+	tail      cache.Tail    // filled only while consumers are listening
+	tailGrew  bool          // since the last ageLocked
+	values    *cache.Values // nil until needed
+	walks     *walks        // nil until needed
+	pager     latestPager
+	first     messageTime  // see timeOfFirst
+	slowReads atomic.Int32 // see ReadsSlowly
 
 	generation uint64 // rises when copies of messages may no longer be used
 }

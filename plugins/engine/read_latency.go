@@ -7,18 +7,27 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// slowRead is the duration from which a local store is treated like one across a network.
-const slowRead = time.Millisecond
+// A local store is treated like one across a network after some slow reads in a row. One may be a busy processor's.
+const (
+	slowRead       = time.Millisecond
+	slowReadsInRow = 2
+)
 
-// ReadsSlowly reports whether a stream's store may be on another machine, or was slow at the last lookup. Callers that
+// ReadsSlowly reports whether a stream's store may be on another machine, or was slow at the last lookups. Callers that
 // serve several clients should then use a [GetGroup]. Internal use, like that type.
-func ReadsSlowly(s *Stream) bool { return s.store.shared.Load() || s.reader.wasSlow.Load() }
+func ReadsSlowly(s *Stream) bool {
+	return s.store.shared.Load() || s.reader.slowReads.Load() == slowReadsInRow
+}
 
 // readTimed is read for lookups. It takes real time, which is what their clients wait.
 func (r *reader) readTimed(ctx context.Context, seqs []uint64, f *storage.Frame) error {
 	began := time.Now()
 	err := r.read(ctx, seqs, f)
-	r.wasSlow.Store(time.Since(began) >= slowRead)
+	var inRow int32
+	if time.Since(began) >= slowRead {
+		inRow = min(r.slowReads.Load()+1, slowReadsInRow)
+	}
+	r.slowReads.Store(inRow)
 	return err
 }
 

@@ -40,5 +40,5 @@
 //	stan-deliver-from-batch  a subscription is caught up               a read of the store
 //
 // The inline publish and commit pause while the store is slow: after two commits above 5 ms, or one above 25 ms.
-// An inline get reads no store that may be on another machine, or whose last read has taken a millisecond.
+// An inline get reads no store that may be on another machine, or whose last two reads took a millisecond each.
 package fastpath

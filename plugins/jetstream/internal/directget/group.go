@@ -66,6 +66,9 @@ func (s *Service) startGroup() {
 		q.progressAt.Store(s.env.Clock.Now().UnixNano())
 		q.running.Add(-1)
 	})
+	if !engine.ReadsSlowly(s.stream) { // or each group would make the next one necessary
+		<-finished
+	}
 	if len(q.finished) == maxGroups {
 		<-q.finished[0]
 		q.finished = q.finished[1:]
