@@ -4,12 +4,14 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
+	"github.com/trellismq/trellis/test/kit/relay"
 	"github.com/trellismq/trellis/test/kit/testdb"
 	"github.com/trellismq/trellis/test/kit/testrun"
 	"github.com/trellismq/trellis/test/kit/testsize"
@@ -73,7 +75,12 @@ func TestACommitTakesOneRoundTrip(t *testing.T) {
 
 func TestAbandonedReadsKeepTheirConnections(t *testing.T) {
 	t.Parallel()
-	subject.AbandonedReads(t, serverSocket(t))
+	link, err := relay.Start(serverSocket(t), 4*time.Millisecond)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer link.Close()
+	subject.AbandonedReads(t, link)
 }
 
 func TestNothingIsStoredBehindAFailedFence(t *testing.T) {

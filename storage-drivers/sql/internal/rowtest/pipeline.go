@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/kit/relay"
 )
 
 // RoundTrips counts how often a commit waits for the server, which listens on a Unix socket.
@@ -89,21 +88,21 @@ func manyRoundTrips(t *testing.T, store storage.Store, w *Writer, size int, trip
 	})
 }
 
+// Link is a relay in front of the database, whose round trip takes more than a millisecond.
+type Link interface {
+	Redirect(dsn string) string
+	Connections() int64
+}
+
 // AbandonedReads requires that readers who give up on a healthy database cost no connection.
-func (s Subject) AbandonedReads(t *testing.T, socket string) {
-	const roundTrip = 4 * time.Millisecond
-	link, err := relay.Start(socket, roundTrip)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer link.Close()
+func (s Subject) AbandonedReads(t *testing.T, link Link) {
 	store, opening := s.Open(t, link.Redirect(s.Settings(t)))
 	defer store.Close(context.Background())
 	w := NewWriter(store, opening, 0)
 	w.Must(t, Create(logA), w.Append(logA, 2, 100))
 	before := link.Connections()
 	for range 20 {
-		ctx, cancel := context.WithTimeout(t.Context(), roundTrip/2)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		_ = store.Read(ctx, &storage.Query{Log: logA}, new(storage.Frame)) // either result is right
 		cancel()
 		if err := store.Read(t.Context(), &storage.Query{Log: logA}, new(storage.Frame)); err != nil {
