@@ -11,7 +11,8 @@ import (
 
 // beginEpochLocked is called for each write batch that assigns sequences. The first one of a writer stores its epoch,
 // unless no other server can have a copy of the stream.
-func (s *Stream) beginEpochLocked(first uint64) {
+func (w *writer) beginEpochLocked() {
+	s := w.stream
 	if s.ownsEpoch {
 		return
 	}
@@ -20,7 +21,7 @@ func (s *Stream) beginEpochLocked(first uint64) {
 	if !mayHaveCopies {
 		return
 	}
-	s.epochs = s.epochs.Begin(newEpoch(first))
+	s.epochs = s.epochs.Begin(newEpoch(w.submitted.Last + 1))
 	s.ownsEpoch = true
 	s.documentDue = true
 }

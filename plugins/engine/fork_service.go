@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/trellismq/trellis/internal/base/fork"
+	"github.com/trellismq/trellis/internal/fork"
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
@@ -15,7 +15,10 @@ import (
 // forkService implements fork.Service.
 type forkService struct{ engine *Engine }
 
-func init() { fork.ServiceOf = func(e any) fork.Service { return forkService{e.(*Engine)} } }
+var _ fork.Service = forkService{}
+
+// Forks returns a value of an internal type. Internal use: only the server's replication needs it.
+func (e *Engine) Forks() any { return forkService{e} }
 
 // Keep implements fork.Service.
 func (f forkService) Keep(ctx context.Context, local fork.Copy, survivor fork.Survivor) error {

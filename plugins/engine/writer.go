@@ -121,7 +121,7 @@ func (w *writer) rejectLocked(wb *writeBatch) {
 func (w *writer) addDerivedLocked(wb *writeBatch) (snapshotFollows bool) {
 	s := w.stream
 	if s.stopped == nil && s.state.Last > w.submitted.Last {
-		s.beginEpochLocked(w.submitted.Last + 1)
+		w.beginEpochLocked()
 	}
 	if s.documentDue {
 		s.saveDocumentLocked(wb)

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/base/fork"
 	"github.com/trellismq/trellis/internal/doctor"
+	"github.com/trellismq/trellis/internal/fork"
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/base/fork"
+	"github.com/trellismq/trellis/internal/fork"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 )

@@ -64,7 +64,10 @@ var importRules = []importRule{
 	{folder: "internal/marker", ours: []string{"sdk", "internal/base"}},
 	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base", "internal/marker"}},
 	{folder: "internal/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
-	{folder: "internal/replication", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal/base"}},
+	{folder: "internal/fork", ours: []string{"sdk"}},
+	{folder: "internal/replication", ours: []string{
+		"core", "plugins/engine", "plugins/store", "sdk", "internal/base", "internal/fork",
+	}},
 	{folder: "internal/deploy", ours: []string{"core", "plugins", "sdk", "internal"}},
 	{folder: "internal/transformcheck", ours: []string{"core", "sdk", "internal/base"}},
 	{folder: "internal/script", ours: []string{"sdk", "internal/base"}},
@@ -79,6 +82,7 @@ var importRules = []importRule{
 	{folder: "plugins/streaming/internal", ours: []string{
 		"core", "plugins/engine", "plugins/store", "plugins/jetstream/api", "sdk", "internal/streaming",
 		"internal/base", "internal/core/delivery", "internal/core/origin", "internal/jsclient", "internal/replication",
+		"internal/fork",
 		"internal/timebase",
 	}},
 	{folder: "internal/storemove", ours: []string{

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/fork"
+	"github.com/trellismq/trellis/internal/fork"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 

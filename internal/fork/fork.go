@@ -23,8 +23,8 @@ type Service interface {
 	StoreLogged(ctx context.Context, id [15]byte, batches Batches) error
 }
 
-// ServiceOf returns the service of an *engine.Engine. That public package sets it, and so need not export any of this.
-var ServiceOf func(engine any) Service
+// ServiceOf returns the service of an engine, whose public package must not name these types.
+func ServiceOf(engine interface{ Forks() any }) Service { return engine.Forks().(Service) }
 
 // Batches yields the operations of write batches in order. It ends after an error.
 type Batches = iter.Seq2[[]storage.Op, error]
