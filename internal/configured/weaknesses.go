@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -21,6 +22,12 @@ type Weakness struct {
 // String returns the warning for a log.
 func (w Weakness) String() string {
 	return fmt.Sprintf("%s: %s %s. %s", w.Pos, w.Name, w.Summary, w.Advice)
+}
+
+// Condition returns the warning for doctor. It does not fail that command, for which a rollout may wait.
+func (w Weakness) Condition() diagnosis.Condition {
+	summary := fmt.Sprintf("%s (%s)", w.Summary, w.Pos)
+	return diagnosis.Condition{State: diagnosis.Serving, Summary: summary, Advice: w.Advice}
 }
 
 // Weaknesses returns those of a configuration. They quote no secret.

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/internal/transformcheck"
-	"github.com/trellismq/trellis/plugins/module"
 )
 
 // ineffectiveSettings returns a line for each setting that the rest of the configuration leaves without effect.
@@ -50,15 +48,6 @@ func unusedAlgorithms(o *config.Options) (lines []string) {
 		}
 	}
 	return lines
-}
-
-// weaknesses returns the findings about the active configuration.
-func (n *Node) weaknesses(context.Context) (findings []module.Finding) {
-	for _, w := range configured.Weaknesses(n.Options()) {
-		summary := fmt.Sprintf("%s (%s)", w.Summary, w.Pos)
-		findings = append(findings, module.Finding{Name: w.Name, Summary: summary, Advice: w.Advice})
-	}
-	return findings
 }
 
 func unusedTemplates(o *config.Options) (lines []string) {

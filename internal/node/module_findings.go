@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,13 +27,12 @@ func (n *Node) findings(ctx context.Context) []module.Finding {
 
 func (c *component) findings(ctx context.Context) (named []module.Finding) {
 	findings := c.Findings(ctx)
-	owner := cmp.Or(c.module, c.Name)
 	for _, f := range findings[:min(len(findings), maxFindings)] {
-		f.Name = owner + ":" + f.Name
+		f.Name = c.module + ":" + f.Name
 		named = append(named, f)
 	}
 	if more := len(findings) - maxFindings; more > 0 {
-		named = append(named, module.Finding{Name: owner, Summary: fmt.Sprintf("has %d more findings", more)})
+		named = append(named, module.Finding{Name: c.module, Summary: fmt.Sprintf("has %d more findings", more)})
 	}
 	return named
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/wiring"
 )
 
@@ -23,6 +24,14 @@ func (p pluginControl) conditions() (all []wiring.PluginCondition) {
 	for _, skip := range p.transforms.Skips(p.Options(), "") {
 		note := diagnosis.Condition{State: diagnosis.Serving, Summary: skip.Summary, Advice: skip.Advice}
 		all = append(all, wiring.PluginCondition{Name: "transform:" + skip.Skipped, Condition: note})
+	}
+	weaknesses := configured.Weaknesses(p.Options())
+	for _, w := range weaknesses[:min(len(weaknesses), maxFindings)] {
+		all = append(all, wiring.PluginCondition{Name: "configuration:" + w.Name, Condition: w.Condition()})
+	}
+	if more := len(weaknesses) - maxFindings; more > 0 {
+		note := diagnosis.Condition{State: diagnosis.Serving, Summary: fmt.Sprintf("has %d more warnings", more)}
+		all = append(all, wiring.PluginCondition{Name: "configuration", Condition: note})
 	}
 	return all
 }

@@ -110,7 +110,6 @@ func configurationComponent(n *Node) module.Component {
 			n.warnOfIneffectiveSettings(next)
 			return nil, nil
 		},
-		Findings: n.weaknesses,
 		Endpoints: func() []system.Endpoint {
 			return []system.Endpoint{system.About(wiring.Reload.Serve(n.reloadAndReport)).Slowly()}
 		},

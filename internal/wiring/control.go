@@ -121,7 +121,7 @@ func ApplyInitial(ctx context.Context, owner config.Owner, o *config.Options) er
 	return err
 }
 
-// PluginConditions returns what doctor lists of authenticators and transforms. The core provides it.
+// PluginConditions returns what doctor lists of authenticators, transforms and weak secrets. The core provides it.
 type PluginConditions func() []PluginCondition
 
 // PluginCondition is one of those. It is only a note if its state is that of serving.

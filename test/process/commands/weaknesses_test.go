@@ -23,7 +23,7 @@ func expectWeaknesses(t *testing.T, config string, texts ...string) *singleServe
 		s.WaitFor(text)
 	}
 	s.run("-t").expect(t, succeeds, texts...)
-	s.run("doctor").expect(t, fails, texts[0])
+	s.run("doctor").expect(t, succeeds, texts[0])
 	return s
 }
 
@@ -38,7 +38,8 @@ func TestRemedyForAnUnexpandedKeyKeepsTheData(t *testing.T) {
 		succeeded(s.js.AddStream(&nats.StreamConfig{Name: "S"}))(t)
 		succeeded(s.js.Publish("S", []byte("precious")))(t)
 		s.Stop()
-		if r := s.run("doctor").expect(t, fails, "is not expanded"); strings.Contains(r.stdout+s.Stderr(), "KEY_OF") {
+		r := s.run("doctor").expect(t, succeeds, "is not expanded")
+		if strings.Contains(r.stdout+s.Stderr(), "KEY_OF") {
 			t.Error("a warning shows the secret")
 		}
 		s.options.Env = []string{"KEY_OF_THIS_SERVERS_STORED_DATA=" + strings.Repeat("real", 10)}

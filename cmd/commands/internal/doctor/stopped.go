@@ -132,7 +132,7 @@ func (s *stoppedServer) examineAll(ctx context.Context, catalogue *store.Catalog
 		findings = append(findings, f)
 	}
 	for _, w := range configured.Weaknesses(s.options) {
-		add("configuration:"+w.Name, diagnosis.Wait("", w.Summary+" ("+w.Pos.String()+")", w.Advice), nil)
+		add("configuration:"+w.Name, w.Condition(), nil)
 	}
 	if err := s.plan.Settled(); err != nil {
 		add("store_dir", diagnosis.Of(err), nil)
