@@ -50,7 +50,9 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	if err := s.resolveConsumerMetadata(&body.Config); err != nil {
 		return err
 	}
-	created, err := s.consumers.Create(r, &body, r.clientInfo, rights.Read(r.header))
+	created, err := s.consumers.Create(r, &body, consumer.Requester{
+		Client: r.clientInfo, Rights: rights.Read(r.header), Imports: header.Has(r.header, wire.HeaderRequestInfo),
+	})
 	r.afterResponse = created.Activate
 	if err != nil {
 		return wire.ClientError(err, api.ErrConsumerCreate)

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/internal/base/header"
@@ -10,20 +11,25 @@ import (
 
 // A request for a consumer carries its requester's rights to the stream's leader; see package rights.
 
-// cutConsumerRequest returns what precedes the operation in the subject of a request to create or update a consumer.
-// Any prefix counts, since another import or server may still rename it.
-func cutConsumerRequest(name []byte) (prefix []byte, found bool) {
-	prefix, _, found = bytes.Cut(name, []byte("CONSUMER.CREATE."))
+// cutConsumerRequest returns what precedes and follows the operation in the subject of a request to create or update a
+// consumer. Any prefix counts, since another import or server may still rename it.
+func cutConsumerRequest(name []byte) (prefix, arguments []byte, found bool) {
+	prefix, arguments, found = bytes.Cut(name, []byte("CONSUMER.CREATE."))
 	if !found {
-		prefix, _, found = bytes.Cut(name, []byte("CONSUMER.DURABLE.CREATE."))
+		prefix, arguments, found = bytes.Cut(name, []byte("CONSUMER.DURABLE.CREATE."))
 	}
-	return prefix, found
+	return prefix, arguments, found
 }
 
-// streamCreation returns the pattern of the requests that create streams, in the API of a request for a consumer.
-func streamCreation(name []byte) string {
-	prefix, _ := cutConsumerRequest(name)
-	return string(prefix) + "STREAM.CREATE.*"
+// republishRequests takes the subject of a request for a consumer. It returns the patterns in the same API that each
+// suffice to have a stream republish on any subject: to create any stream, and to update the consumer's.
+func republishRequests(name []byte) []string {
+	prefix, arguments, _ := cutConsumerRequest(name)
+	patterns := []string{string(prefix) + "STREAM.CREATE.*"}
+	if stream, _, _ := bytes.Cut(arguments, []byte(".")); len(stream) > 0 {
+		patterns = append(patterns, string(prefix)+"STREAM.UPDATE."+string(stream))
+	}
+	return patterns
 }
 
 // userRights returns the subjects of its own account on which a source may publish.
@@ -57,8 +63,7 @@ func (im *importer) withRights(r *serviceRoute, e *matchEntry, m *Message, block
 		}
 	}
 	granted = granted.Across(imports)
-	// A requester who may create any stream can already have it republish on any subject.
-	administers := len(e.services) == 0 && granted.Covers(streamCreation(r.entry.subject))
+	administers := len(e.services) == 0 && slices.ContainsFunc(republishRequests(r.entry.subject), granted.Covers)
 	if administers {
 		granted = rights.All()
 	}
@@ -74,8 +79,9 @@ func blockWithRights(s *Source, name, block, body []byte, granted rights.Set) []
 	}
 	value := granted.String()
 	if len(value) > room {
-		_, deadLetters, forwards := consumerDestinations(body)
-		value = granted.Only(string(deadLetters), forwards, streamCreation(name)).String()
+		deliveries, deadLetters, forwards := consumerDestinations(body)
+		needed := append(republishRequests(name), string(deliveries), string(deadLetters), forwards)
+		value = granted.Only(needed...).String()
 	}
 	return header.AppendSet(nil, block, rights.Field, []byte(value))
 }

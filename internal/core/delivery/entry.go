@@ -142,7 +142,7 @@ func (e *matchEntry) build(s *Source, name []byte) {
 func (e *matchEntry) buildInScope(s *Source, name []byte) {
 	e.reset(s, e.scope.account, name)
 	e.findDestinations(s, e.scope.account)
-	_, isRequest := cutConsumerRequest(e.subject)
+	_, _, isRequest := cutConsumerRequest(e.subject)
 	leadsToRequest := func(r serviceRoute) bool { return r.entry.delegation == createsConsumer }
 	e.delegation = noDelegation
 	if isRequest || slices.ContainsFunc(e.services, leadsToRequest) {

@@ -91,10 +91,14 @@ func (s Set) Only(patterns ...string) (kept Set) {
 
 // Intersect returns the subjects that are in both sets, or none if the sets are too large to compare.
 func (s Set) Intersect(other Set) Set {
+	both := Set{deny: slices.Concat(s.deny, other.deny)}
+	if slices.Equal(s.allow, other.allow) { // an import meets the rights that its own server has just added
+		both.allow = s.allow
+		return both
+	}
 	if len(s.allow)*len(other.allow) > maxComparisons {
 		return Set{}
 	}
-	both := Set{deny: slices.Concat(s.deny, other.deny)}
 	for _, pattern := range other.allow {
 		both.allow = append(both.allow, within(s.allow, pattern)...)
 	}

@@ -1,6 +1,7 @@
 package rights
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -28,6 +29,18 @@ func TestIntersectionSurvivesTheHeader(t *testing.T) {
 				t.Fatalf("%v and %v give %v, which is wrong about %s", a, b, both, pattern)
 			}
 		}
+	}
+}
+
+func TestLongListSurvivesBeingAppliedTwice(t *testing.T) {
+	t.Parallel()
+	var user Set
+	for i := range 1000 {
+		user.allow = append(user.allow, fmt.Sprint("s.", i))
+	}
+	twice := parse(All().Intersect(user).String()).Intersect(user)
+	if !twice.Covers("s.7") || twice.Covers("s.x") {
+		t.Errorf("got %.40s", twice)
 	}
 }
 

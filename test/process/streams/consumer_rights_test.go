@@ -35,6 +35,8 @@ accounts {
   WHOLE { imports: [{service: {account: A, subject: "$JS.API.>"}, to: "a.>"}], exports: [{service: "a.>"}], users: [
     {user: whole, password: p}
     {user: whole-careful, password: p, permissions { publish { deny: "a.STREAM.DELETE.*" } }}
+    {user: whole-but-one, password: p, permissions { publish { deny: "a.STREAM.*.SECRET" } }}
+    {user: whole-news, password: p, permissions { publish: ["a.CONSUMER.>", "a.STREAM.*.NEWS"] }}
     {user: whole-manager, password: p, permissions { publish: "a.CONSUMER.>" }}
   ] }
   FAR { users: [{user: far, password: p}], imports: [{service: {account: WHOLE, subject: "a.CONSUMER.>"}}] }
@@ -70,6 +72,7 @@ func TestConsumerPublishesOnlyWhereItsRequesterMay(t *testing.T) {
 		{hub, "publisher", own, true}, {hub, "reader", imported, false}, {hub, "reader", "make.", false},
 		{hub, "writer", imported, true}, {hub, "writer-denied", imported, false}, {hub, "whole", imported, true},
 		{hub, "whole-careful", imported, true}, {hub, "whole-manager", imported, false},
+		{hub, "whole-but-one", imported, true}, {hub, "whole-news", imported, true},
 		{hub, "far", imported, false}, {hub, "far-whole", imported, true},
 		{ownersLeaf, "all", own, true}, {ownersLeaf, "few", own, false}, {leafAs("denied"), "all", own, false},
 		{leafAs("reader"), "all", imported, false}, {leafAs("writer"), "all", imported, true},
@@ -113,5 +116,31 @@ func TestConsumerPublishesOnlyWhereItsRequesterMay(t *testing.T) {
 	m, err := natsgo.Connect(t, hub.URL("reader:p")).RequestMsg(forged, natsgo.Patience)
 	if err != nil || !strings.Contains(string(m.Data), "may not publish") {
 		t.Errorf("with rights of its own choice: %v, %v", m, err)
+	}
+}
+
+func TestImporterDeliversIntoAStreamOnlyIfItMayPublishThere(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Config: rightsAccounts + "jetstream { store_dir: data }"})
+	owner := natsgo.Connect(t, s.URL("owner:p"))
+	for name, subject := range map[string]string{"NEWS": "news.>", "OUT": "out.>", "AUDIT": "audited.>"} {
+		stream := jsonFields{"name": name, "subjects": []string{subject}, "no_ack": name == "AUDIT"}
+		if refusal := apiRefusal(t, owner, "$JS.API.STREAM.CREATE."+name, stream); refusal != "" {
+			t.Fatal(refusal)
+		}
+	}
+	for _, r := range []struct {
+		user, name, to string
+		may            bool
+	}{
+		{"reader", "a", "out.price", false}, {"reader", "a", "deliver.a", true}, {"reader", "a", "out.price", false},
+		{"reader", "b", "audited.b", true}, {"whole", "c", "out.c", true}, {"writer", "d", "out.d", true},
+		{"reader", "d", "out.d", true},
+	} {
+		body := jsonFields{"stream_name": "NEWS", "config": jsonFields{"durable_name": r.name, "deliver_subject": r.to}}
+		refusal := apiRefusal(t, natsgo.Connect(t, s.URL(r.user+":p")), "a.CONSUMER.CREATE.NEWS."+r.name, body)
+		if r.may && refusal != "" || !r.may && !strings.Contains(refusal, "may not publish") {
+			t.Errorf("%+v: got %q", r, refusal)
+		}
 	}
 }

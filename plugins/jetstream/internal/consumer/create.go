@@ -28,18 +28,21 @@ type Created struct {
 	Activate func()
 }
 
-type createRequest struct {
-	*api.ConsumerCreateRequest
-	client  func() *api.ClientInfo
-	granted rights.Set
+// Requester is who asks for a consumer.
+type Requester struct {
+	Client  func() *api.ClientInfo
+	Rights  rights.Set // the subjects on which it may publish
+	Imports bool       // it belongs to another account
 }
 
-// Create creates a consumer, or updates the one of the same name. client describes who asks, and granted has the
-// subjects on which it may publish.
-func (s *Set) Create(
-	ctx context.Context, request *api.ConsumerCreateRequest, client func() *api.ClientInfo, granted rights.Set,
-) (Created, error) {
-	r := &createRequest{request, client, granted}
+type createRequest struct {
+	*api.ConsumerCreateRequest
+	by Requester
+}
+
+// Create creates a consumer, or updates the one of the same name.
+func (s *Set) Create(ctx context.Context, request *api.ConsumerCreateRequest, by Requester) (Created, error) {
+	r := &createRequest{request, by}
 	if r.Config.Direct && r.Config.Sourcing && r.Config.Name != "" {
 		return s.createForSource(ctx, r)
 	}
@@ -106,7 +109,7 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 	if err := s.checkServersForward(&config); err != nil {
 		return Created{}, err
 	}
-	admitted, err := s.checkSelection(&config, r.client)
+	admitted, err := s.checkSelection(&config, r.by.Client)
 	if err != nil {
 		return Created{}, err
 	}
@@ -118,9 +121,10 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 			name = ""
 		}
 	}
+	denied := s.deniedDestinations(&config, r.by)
 	var result Created
 	err = s.change(ctx, name, func() (committed bool, err error) {
-		if err := s.checkRights(name, &config, r.granted); err != nil {
+		if err := s.checkRights(name, &config, denied); err != nil {
 			return false, err
 		}
 		switch existing, err := s.Get(name); {

@@ -3,16 +3,18 @@ package consumer
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/core/forward"
-	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
+const deliverSubject = "deliver_subject"
+
 // A destination is a setting by which the server publishes a consumer's messages.
 type destination struct {
-	key     string // in the metadata
+	key     string // in the metadata, or deliverSubject
 	pattern string // matches every subject of a copy
 }
 
@@ -26,13 +28,29 @@ func destinationsOf(config *api.ConsumerConfig) (all []destination) {
 	return all
 }
 
-// checkRights refuses a configuration with a destination on which its requester may not publish, unless the consumer
-// sends the same there already. The caller has locked the name.
-func (s *Set) checkRights(name string, config *api.ConsumerConfig, granted rights.Set) error {
-	for _, d := range destinationsOf(config) {
-		if granted.Covers(d.pattern) {
-			continue
-		}
+// deniedDestinations returns the destinations of a configuration on which its requester may not publish.
+func (s *Set) deniedDestinations(config *api.ConsumerConfig, by Requester) []destination {
+	all := destinationsOf(config)
+	if by.Imports && s.deliversIntoStream(config) {
+		all = append(all, destination{deliverSubject, config.DeliverSubject})
+	}
+	return slices.DeleteFunc(all, func(d destination) bool { return by.Rights.Covers(d.pattern) })
+}
+
+// deliversIntoStream reports whether a stream would store a consumer's deliveries. A stream that records inboxes, or
+// acknowledges nothing, does not count: it audits traffic that is meant for others.
+func (s *Set) deliversIntoStream(config *api.ConsumerConfig) bool {
+	if !config.Push() || strings.HasPrefix(config.DeliverSubject, "_INBOX.") {
+		return false
+	}
+	target := s.stream.Capturing(config.DeliverSubject)
+	return target != nil && !target.NoAck
+}
+
+// checkRights refuses a configuration with a denied destination, unless the consumer sends the same there already. The
+// caller has locked the name.
+func (s *Set) checkRights(name string, config *api.ConsumerConfig, denied []destination) error {
+	for _, d := range denied {
 		existing, err := s.Get(name)
 		if err != nil || !existing.publishesTheSame(config, d.key) {
 			return api.ErrConsumerCreate.With(fmt.Sprintf("the requester may not publish on %.256q, the consumer's "+
@@ -48,6 +66,9 @@ func (c *Consumer) publishesTheSame(next *api.ConsumerConfig, key string) bool {
 		return false
 	}
 	old := c.Config()
+	if key == deliverSubject && old.DeliverSubject != next.DeliverSubject {
+		return false
+	}
 	differs := func(key string) bool { return old.Metadata[key] != next.Metadata[key] }
 	sameMetadata := !slices.ContainsFunc([]string{key, metakey.Filter, metakey.Transform}, differs)
 	return sameMetadata && sameFilters(old, next) && old.HeadersOnly == next.HeadersOnly

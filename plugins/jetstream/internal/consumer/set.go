@@ -29,6 +29,8 @@ type Stream interface {
 	MaxConsumers(replicas int) int
 	// MaxMessageSize returns the size in bytes of the largest message that the stream can hold.
 	MaxMessageSize() int64
+	// Capturing returns the configuration of the account's stream that captures a subject, or nil.
+	Capturing(subject string) *api.StreamConfig
 }
 
 // Options are the dependencies of a [Set].
