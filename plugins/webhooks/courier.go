@@ -2,6 +2,7 @@ package webhooks
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -73,6 +74,8 @@ func (c *courier) postParts(d *delivery) string {
 			return giveBack // for another server, or the next start
 		case r.outcome == refused, r.outcome == failed:
 			return c.answerFailure(d.stored, r)
+		case d.trial.mayBlockOthers(r.outcome) && c.isWithdrawn(d.stored):
+			return giveBack // which loses nothing if the consumer has it after all
 		case r.outcome.isUndecided():
 			return ""
 		}
@@ -85,6 +88,25 @@ func (c *courier) postParts(d *delivery) string {
 			return ""
 		}
 	}
+}
+
+// isWithdrawn reports whether a message is known to have left its consumer or its stream.
+func (c *courier) isWithdrawn(stored *nats.MsgMetadata) bool {
+	ctx, cancel := context.WithTimeout(c.ctx, retryInterval)
+	defer cancel()
+	info, err := c.watcher.requestInfo(ctx, c.js.Conn())
+	if err != nil {
+		return false
+	}
+	if info.NumAckPending == 0 || info.AckFloor.Stream >= stored.Sequence.Stream {
+		return true
+	}
+	// An earlier message that waits for its retry holds the ack floor back.
+	stream, err := c.js.Stream(ctx, c.stream)
+	if err == nil {
+		_, err = stream.GetMsg(ctx, stored.Sequence.Stream)
+	}
+	return errors.Is(err, jetstream.ErrMsgNotFound)
 }
 
 // post sends a request, and repeats it after the pause that a 410 causes. It reports false if the courier ends first.

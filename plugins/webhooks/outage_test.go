@@ -265,6 +265,46 @@ func TestDeletingTheMessageThatBlocksTheOnlySlotLetsOthersPass(t *testing.T) {
 	})
 }
 
+func TestWithdrawnMessageIsNotRepeatedAndBlocksNoOthers(t *testing.T) {
+	withdrawals := map[string]func(*site){
+		"deleted message": func(s *site) {
+			stream, err := s.js.Stream(s.t.Context(), "ORDERS")
+			check(s.t, err)
+			check(s.t, stream.DeleteMsg(s.t.Context(), 2))
+		},
+		"recreated stream": func(s *site) {
+			check(s.t, s.js.DeleteStream(s.t.Context(), "ORDERS"))
+			s.createStream("ORDERS")
+			s.createConsumer("billing", 3)
+		},
+		"recreated consumer": func(s *site) {
+			check(s.t, s.js.DeleteConsumer(s.t.Context(), "ORDERS", "billing"))
+			s.create(jetstream.ConsumerConfig{Durable: "billing", FilterSubject: "orders.200"})
+		},
+	}
+	test := func(t *testing.T, status string, withdraw func(*site)) {
+		r := newReceiver(t).start(func(w http.ResponseWriter, got request) { fault(got.body).inflict(w, got) })
+		s := startSite(t, 1, endpoints(r.endpoint("billing", `concurrency: 1, retry: "1h"`)))
+		s.createConsumer("billing", 3)
+		s.publish("404", status)
+		s.awaitDoctor("for message 2")
+		withdraw(s)
+		s.publish("200")
+		time.Sleep(2 * time.Minute)
+		got := r.all()
+		if last := got[len(got)-1].body; last != "200" {
+			t.Errorf("the last of %d requests has %q", len(got), last)
+		}
+	}
+	for name, withdraw := range withdrawals {
+		for _, status := range []string{"502", "503"} {
+			t.Run(name+" "+status, func(t *testing.T) {
+				vnet.Test(t, func(t *testing.T) { test(t, status, withdraw) })
+			})
+		}
+	}
+}
+
 // trickleUntil publishes a message that the receiver takes every few seconds.
 func (s *site) trickleUntil(isDone func() bool) {
 	s.t.Helper()

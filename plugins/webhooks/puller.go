@@ -165,10 +165,8 @@ func (p *puller) pull() {
 		return
 	}
 	concurrency, ahead := p.target.Load().concurrency, 0
-	// With one slot, nothing overtakes a message that waits for a repeat, unless that has left the stream.
-	isPending := func(d *delivery) bool { return d.stored.Sequence.Stream > consumer.floor }
-	if concurrency == 1 && slices.ContainsFunc(p.queue, isPending) {
-		return
+	if concurrency == 1 && len(p.queue) > 0 {
+		return // nothing overtakes a message that waits for a repeat
 	}
 	if p.heldSize < prefetchBytes {
 		ahead = p.prefetch.messages(concurrency, consumer)
