@@ -143,11 +143,12 @@ func notesOn(inv *inventory, source, target *store.Store) (notes []string) {
 
 // noteOnPlainText says how to get rid of what removed messages have left in an unsealed store.
 func noteOnPlainText(source *store.Store) string {
-	const remains = "the files of store %q keep unencrypted copies of the moved messages: %s"
+	const remains = "the files of store %q keep unencrypted copies of the moved messages%s"
 	if source.Name() == store.Implicit {
-		return fmt.Sprintf(remains, source.Name(), "reload or stop the server after the move, which deletes them")
+		return fmt.Sprintf(remains, source.Name(),
+			" until the server deletes them, which it logs: when move_from is done, or else at a reload or stop")
 	}
-	return fmt.Sprintf(remains, source.Name(), "delete its data when you have removed it from the configuration")
+	return fmt.Sprintf(remains, source.Name(), ": delete its data when you have removed it from the configuration")
 }
 
 // foreignEntry returns an entry of a store's directory that is not the store's, such as another store or a key, or "".

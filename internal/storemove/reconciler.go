@@ -28,6 +28,7 @@ type Reconciler struct {
 	stores *store.Stores
 	self   string // the server's ID
 	gather func(Request) ([]Report, error)
+	erase  func(context.Context)
 	log    *slog.Logger
 	wake   chan struct{}
 
@@ -45,11 +46,13 @@ type trackedMove struct {
 }
 
 // NewReconciler returns the reconciler of the server with the ID self. gather returns the reports of all servers.
+// erase is called when the implicit store has moved, and may close it.
 func NewReconciler(
-	stores *store.Stores, self string, gather func(Request) ([]Report, error), log *slog.Logger,
+	stores *store.Stores, self string, gather func(Request) ([]Report, error), erase func(context.Context),
+	log *slog.Logger,
 ) *Reconciler {
 	return &Reconciler{
-		stores: stores, self: self, gather: gather, log: log,
+		stores: stores, self: self, gather: gather, erase: erase, log: log,
 		wake: make(chan struct{}, 1), moves: make(map[Selection]trackedMove),
 	}
 }
@@ -125,10 +128,15 @@ func (r *Reconciler) check(ctx context.Context, move store.PlannedMove) {
 			r.log.Warn(move.Warning)
 		}
 		status = a.run(ctx)
+		if status.State == Done && q.From == store.Implicit {
+			r.erase(ctx)
+		}
 	case r.stores.Locked(q.From):
 		status = q.status(Failed, "its key is missing or wrong")
 	case offline > 0:
 		status = q.status(Failed, fmt.Sprintf("it holds %d logs, but is not configured; put its block back", offline))
+	case r.tracked(q).fresh && r.tracked(q).status.State == Done: // the source was erased
+		status = r.tracked(q).status
 	default:
 		status = q.status(NoSource, move.Warning)
 	}

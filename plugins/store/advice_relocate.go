@@ -45,7 +45,8 @@ func (p *Plan) explainUnsealed(err error, plain *Planned) error {
 		if p.Of(Default) == Implicit {
 			entries = append(entries, snippet.Set("default", name))
 		}
-		return fmt.Errorf(`%w. Write %s, with the key in place of "..."`, err, p.inStorage(entries...))
+		return fmt.Errorf(`%w. Write %s in %s, with the key in place of "..."`,
+			err, p.syntax().Format(entries...), p.syntax().Place("storage"))
 	}
 	old := *plain
 	old.Master = nil

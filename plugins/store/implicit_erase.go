@@ -6,8 +6,26 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/sdk/storage"
 )
+
+// PrepareErasure returns the change that closes the implicit store and deletes its plain files, after its move to a
+// sealed store. It returns nil without such a move, or if the store is needed. Internal use: only the server needs it.
+func (s *Stores) PrepareErasure(users storeUsers) config.Change {
+	plan, source := s.plan, s.Store(Implicit)
+	if source == nil || source.Sealed() || plan.implicit == nil || plan.dir == "" {
+		return nil
+	}
+	if target := plan.find(plan.moveTarget(Implicit)); target == nil || target.Master == nil {
+		return nil
+	}
+	hasRole := len(s.rolesOf(Implicit)) > 0 || plan.localOf(Default) == Implicit
+	if hasRole || users.Vacate(Implicit, false) != "" || s.catalogue.Stores()[Implicit] > 0 {
+		return nil
+	}
+	return &change{stores: s, plan: plan.excludeImplicit(), users: users}
+}
 
 // eraseImplicit deletes the files of the implicit store once that is closed and empty, if the server has a sealed
 // store. Its journal and spare files keep the plain text of the messages that have moved away.

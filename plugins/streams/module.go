@@ -26,7 +26,9 @@ func Module() module.Module {
 			return slices.Concat(
 				[]module.Component{storesComponent(h, reloader), replicationComponent(h)},
 				guard.components(),
-				[]module.Component{engineComponent(h, guard, reloader), storeMoveComponent(h), doctorComponent(h)},
+				[]module.Component{
+					engineComponent(h, guard, reloader), storeMoveComponent(h, reloader), doctorComponent(h),
+				},
 			)
 		},
 	}

@@ -34,6 +34,20 @@ func (r *storeReloader) prepare(ctx context.Context, next *config.Options) (conf
 	return c, nil
 }
 
+// eraseImplicit closes and deletes the implicit store if its data has moved to a sealed one. It takes the control lock.
+func (r *storeReloader) eraseImplicit(ctx context.Context) {
+	_ = r.WhileServing(ctx, func() error { // it fails only if the server stops, which erases the store too
+		c := &storeChange{storeReloader: r, next: r.Options()}
+		c.stores = r.Stores().PrepareErasure(c)
+		if c.stores == nil {
+			c.unblock()
+		} else {
+			c.Commit()
+		}
+		return nil
+	})
+}
+
 // localStores returns the names of the open stores. It leaves out the shared ones, whose owner loads their streams.
 func (r *storeReloader) localStores() []string {
 	shared := r.Stores().Shared()

@@ -26,11 +26,12 @@ var errStarting = errors.New("it is starting")
 // storeMoveService answers the requests of `trellis store move`, and runs the moves of move_from.
 type storeMoveService struct {
 	streamhost.Host
-	service *storemove.Service // set by Start; read it under the control lock
+	reloader *storeReloader
+	service  *storemove.Service // set by Start; read it under the control lock
 }
 
-func storeMoveComponent(h streamhost.Host) module.Component {
-	s := &storeMoveService{Host: h}
+func storeMoveComponent(h streamhost.Host, reloader *storeReloader) module.Component {
+	s := &storeMoveService{Host: h, reloader: reloader}
 	module.Provide[streamhost.MoveInquiry](h.Contract(), s.answerPeer)
 	module.Provide[wiring.MoveProgress](h.Contract(), s.progress)
 	var stopReconciler func()

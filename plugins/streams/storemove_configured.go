@@ -39,7 +39,7 @@ func checkStores(o *config.Options, plugins *host.Plugins) (warnings []string, e
 
 // startReconciler returns the function that stops it.
 func (s *storeMoveService) startReconciler() (stop func()) {
-	reconciler := storemove.NewReconciler(s.Stores(), s.Broker().ID(), s.gather, s.Log)
+	reconciler := storemove.NewReconciler(s.Stores(), s.Broker().ID(), s.gather, s.reloader.eraseImplicit, s.Log)
 	module.Provide(s.Contract(), reconciler)
 	ctx, cancel := context.WithCancel(s.Context)
 	stopped := make(chan struct{})

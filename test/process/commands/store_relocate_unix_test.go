@@ -51,6 +51,7 @@ const keyedJetStream = "jetstream { store_dir: data, key: k }\n"
 func TestAdviceForANewKeyLeavesNoPlainMessageInTheImplicitStore(t *testing.T) {
 	t.Parallel()
 	for name, step := range map[string]func(s *swap, config string){
+		"move":   func(*swap, string) {},
 		"reload": func(s *swap, config string) { s.Reload(config) },
 		"stop":   func(s *swap, _ string) { s.Stop() },
 		"crash": func(s *swap, config string) {
