@@ -21,7 +21,9 @@ var (
 		`(CREDENTIALS|RUNTIME|STATE|CACHE|LOGS|CONFIGURATION)_DIRECTORY)$`)
 	// credentialKey matches the options for which a shell may have a placeholder, or a newer value.
 	credentialKey = regexp.MustCompile(`(?i)pass|token|secret|key|seed|cred|cert|previous`)
-	urlPassword   = regexp.MustCompile(`(://[^:/@]*):[^@]*@`)
+	// tuningKey matches the options that do not tell two servers apart.
+	tuningKey   = regexp.MustCompile(`(?i)^(debug|trace\w*|logtime\w*|max_\w+)$`)
+	urlPassword = regexp.MustCompile(`(://[^:/@]*):[^@]*@`)
 )
 
 // mayUseVariables reports false if no variable of this process affects a file.
@@ -67,7 +69,7 @@ func valueOrPlaceholder(name string) (string, bool) {
 	return "unset", true
 }
 
-// settingsOf lists the keys and values of a file, except credentials. It reads no ${file:} reference.
+// settingsOf lists the keys and values of a file, except credentials and tuning. It reads no ${file:} reference.
 func settingsOf(file string, env config.Environment) ([]string, error) {
 	source := syntax.NewSource(syntax.ReadFile)
 	source.ReadValue = func(path string) ([]byte, error) { return fmt.Appendf(nil, "x%x", path), nil }
@@ -84,7 +86,8 @@ func appendSettings(list []string, v *option.Value) []string {
 		list = appendSettings(list, element)
 	}
 	for _, f := range v.Fields {
-		if f.Value.Kind == option.Map || !credentialKey.MatchString(f.Key) {
+		isIgnored := credentialKey.MatchString(f.Key) || tuningKey.MatchString(f.Key)
+		if f.Value.Kind == option.Map || !isIgnored {
 			list = appendSettings(append(list, f.Key), f.Value)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/fsync"
@@ -100,8 +101,17 @@ func (a *Archive) RestoreAccounts(dir string) (written int, _ error) {
 	if err := fsync.MkdirAll(dir, 0o700); err != nil {
 		return 0, err
 	}
+	var live string // the latest JWT; the files are sorted, so it directly precedes its tombstones
 	err := a.eachAccountFile(func(file AccountFile) error {
 		path := filepath.Join(dir, file.Name)
+		switch extension := filepath.Ext(path); {
+		case extension == ".jwt":
+			live = path
+		case extension != ".deletion" && path != live+extension:
+			if err := removeUnlessNewer(strings.TrimSuffix(path, extension), issuedAt(file.Content)); err != nil {
+				return err
+			}
+		}
 		for _, suffix := range []string{"", ".deleted", ".expired"} {
 			existing, err := os.ReadFile(path + suffix)
 			if errors.Is(err, fs.ErrNotExist) {
@@ -115,6 +125,18 @@ func (a *Archive) RestoreAccounts(dir string) (written int, _ error) {
 		return fsync.WriteShared(path, file.Content)
 	})
 	return written, err
+}
+
+// removeUnlessNewer deletes a JWT that a tombstone supersedes. The server would prefer it to the tombstone.
+func removeUnlessNewer(path string, issued int64) error {
+	existing, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil || issuedAt(existing) > issued {
+		return err
+	}
+	return errors.Join(os.Remove(path), fsync.Dir(filepath.Dir(path)))
 }
 
 // issuedAt returns when a JWT was issued, in Unix seconds, or 0 for any other text. The server checks its signature.

@@ -53,11 +53,15 @@ func (d documents) Documents(context.Context, []byte, []byte, int) ([]storage.Do
 }
 
 func backupOf(tb testing.TB, value func() []byte) []byte {
+	return backupWith(tb, value, map[string]string{
+		account: token(5), "3-ab.deletion": token(3), "operator.nk": "a secret",
+	})
+}
+
+func backupWith(tb testing.TB, value func() []byte, resolver map[string]string) []byte {
 	o := config.Default()
 	o.Operator.TrustedKeys = []string{"operator"}
-	o.Operator.Resolver = &config.Resolver{Dir: folderWith(tb, map[string]string{
-		account: token(5), "3-ab.deletion": token(3), "operator.nk": "a secret",
-	})}
+	o.Operator.Resolver = &config.Resolver{Dir: folderWith(tb, resolver)}
 	catalogue, _ := store.OpenCatalogue("")
 	source := Source{Reader: documents{value: value}, Store: "a/b", Unguarded: true}
 	contents := Contents{Options: o, Catalogue: catalogue, Sources: []Source{source}}
@@ -106,6 +110,33 @@ func TestRestoreTakesBackNoRevocationOrDeletion(t *testing.T) {
 		deletion, _ := os.ReadFile(filepath.Join(dir, "3-ab.deletion"))
 		if err != nil || string(got) != c.want || string(deletion) != token(3) {
 			t.Errorf("%v: %q, %q, %v", c, got, deletion, err)
+		}
+	}
+}
+
+func TestRestoredTombstoneLeavesOnlyANewerJWT(t *testing.T) {
+	t.Parallel()
+	for _, tombstone := range []string{account + ".deleted", account + ".expired"} {
+		for _, c := range []struct {
+			backup         map[string]string
+			existing, want string
+		}{
+			{map[string]string{tombstone: token(5)}, token(4), ""},
+			{map[string]string{tombstone: token(5)}, token(5), ""},
+			{map[string]string{tombstone: token(5)}, token(6), token(6)},
+			{map[string]string{tombstone: token(5), account: token(5)}, token(4), token(5)},
+		} {
+			a, _, err := verified(backupWith(t, constant, c.backup))
+			if err != nil {
+				t.Fatal(err)
+			}
+			dir := folderWith(t, map[string]string{account: c.existing})
+			_, err = a.RestoreAccounts(dir)
+			got, _ := os.ReadFile(filepath.Join(dir, account))
+			restored, _ := os.ReadFile(filepath.Join(dir, tombstone))
+			if err != nil || string(got) != c.want || string(restored) != token(5) {
+				t.Errorf("%v: %q, %q, %v", c, got, restored, err)
+			}
 		}
 	}
 }

@@ -54,6 +54,9 @@ func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkNotLeftover(ctx); err != nil {
+		return err
+	}
 	session, _ := opened.Session()
 	content, err := deletions.ForBackup(session, streamhost.StateDirectory(s.options))
 	if err != nil {

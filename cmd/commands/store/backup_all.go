@@ -20,6 +20,7 @@ import (
 	"github.com/trellismq/trellis/internal/serverbackup"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
@@ -37,6 +38,9 @@ func backUpAll(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	}
 	contents, err := s.serverContents(ctx)
 	if err != nil {
+		return err
+	}
+	if err := s.checkNotLeftover(ctx); err != nil {
 		return err
 	}
 	if err := contents.ChooseCopies(ctx, serverbackup.LocationsIn(s.catalogue)); err != nil {
@@ -82,7 +86,7 @@ func (s *storeSet) addSource(ctx context.Context, contents *serverbackup.Content
 	var err error
 	if p.IsShared() {
 		contents.HasShared = true
-		opened, err = s.peek(ctx, p)
+		opened, err = s.peek(storage.RequireExisting(ctx), p)
 	} else {
 		opened, _, err = s.openStore(ctx, p.Name, false)
 	}
@@ -110,7 +114,7 @@ func (s *storeSet) peek(ctx context.Context, p *store.Planned) (*store.Store, er
 	if err == nil {
 		s.open = append(s.open, opened)
 	}
-	return opened, err
+	return opened, explainAbsence(err, p)
 }
 
 // backUpAllOnline backs up a whole server that runs.

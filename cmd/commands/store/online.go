@@ -65,7 +65,7 @@ func orOnline(online onlineAction, offline cli.ActionFunc) cli.ActionFunc {
 		socket, err := configured.AdminSocket(ctx, file)
 		if err != nil {
 			return fmt.Errorf("%w. To ask that server, run this as its user and with its file, or give it an "+
-				"admin_socket", served)
+				"admin_socket. %w", served, err)
 		}
 		return online(ctx, cmd, socket, served.defaultStore)
 	}

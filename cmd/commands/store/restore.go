@@ -9,10 +9,13 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
+	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/serverbackup"
+	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 func restoreCommand(drivers daemon.Drivers) *cli.Command {
@@ -108,5 +111,26 @@ func (s *storeSet) restoreStore(
 	if err := to.store.EndIncarnation(ctx); err != nil {
 		return err
 	}
-	return s.finishRestore(ctx, out, to.store, before, report)
+	if err := s.finishRestore(ctx, out, to.store, before, report); err != nil {
+		return err
+	}
+	return s.reportStillMissing(ctx, out, to.store)
+}
+
+// reportStillMissing says what to do about lost logs that are newer than the backup.
+func (s *storeSet) reportStillMissing(ctx context.Context, out io.Writer, in *store.Store) error {
+	missing := make(map[storage.LogID]bool)
+	for _, id := range s.catalogue.In(in.Name()) {
+		missing[id] = true
+	}
+	session, _ := in.Session()
+	err := storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
+		delete(missing, l.ID)
+		return nil
+	})
+	if err == nil && len(missing) > 0 {
+		fmt.Fprintf(out, "store %q still lacks %s that the backup does not have, so the server may not start: "+
+			"`trellis doctor -c FILE` shows how to give that up\n", in.Name(), terminal.Counted(len(missing), "log"))
+	}
+	return err
 }

@@ -117,7 +117,10 @@ func (r *serverRestore) storeFor(part serverbackup.Part) *store.Planned {
 // openExisting opens the stores that may hold data, and recognizes an interrupted restore of the same backup.
 func (r *serverRestore) openExisting(ctx context.Context) error {
 	for _, p := range r.plan.Stores {
-		var err error
+		err := r.checkLocation(&p)
+		if err != nil {
+			return err
+		}
 		switch isTarget := slices.ContainsFunc(r.parts, goesInto(p.Name)); {
 		case p.IsShared() && isTarget:
 			err = r.keepIfInUse(ctx, &p)

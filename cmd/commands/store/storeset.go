@@ -133,7 +133,11 @@ func (s *storeSet) lock(mode access) (err error) {
 			return err
 		}
 	}
-	s.restoreUser, err = stopped.ActAsOwner(cmp.Or(s.plan.Dir(), serverbackup.ResolverDir(s.options)))
+	owned := cmp.Or(s.plan.Dir(), serverbackup.ResolverDir(s.options))
+	if mode == creates && owned != "" {
+		owned = stopped.NearestExisting(owned)
+	}
+	s.restoreUser, err = stopped.ActAsOwner(owned)
 	if err != nil {
 		if admin.Socket(s.options.Files.AdminSocket).Probe(context.Background()) == nil {
 			return s.served(err) // an online backup opens no store
@@ -173,7 +177,18 @@ func lacksFiles(p *store.Planned) bool {
 }
 
 func absent(p *store.Planned) error {
+	if len(p.Paths()) == 0 {
+		return fmt.Errorf("store %q %s %w where its settings point", p.Name, location(p), errNoData)
+	}
 	return fmt.Errorf("store %q %w %s", p.Name, errNoData, location(p))
+}
+
+// explainAbsence replaces the error of a store that does not exist, and of which the catalogue lists nothing.
+func explainAbsence(err error, p *store.Planned) error {
+	if missing, lacks := errors.AsType[*store.MissingError](err); lacks && len(missing.Logs) == 0 {
+		return absent(p)
+	}
+	return err
 }
 
 func (s *storeSet) noState() error {
@@ -187,7 +202,30 @@ func (s *storeSet) planned(name string) (*store.Planned, error) {
 	if i < 0 {
 		return nil, fmt.Errorf("there is no store %q in the configuration", name)
 	}
-	return &s.plan.Stores[i], s.workdir.CheckStores(s.plan.Stores[i])
+	return &s.plan.Stores[i], s.checkLocation(&s.plan.Stores[i])
+}
+
+// checkLocation fails if the relative paths of a store may not lead to the server's data.
+func (s *storeSet) checkLocation(p *store.Planned) error {
+	workdir := s.workdir
+	mayBeElsewhere := filepath.IsAbs(s.plan.Dir()) && len(s.catalogue.In(p.Name)) > 0 && lacksFiles(p)
+	if mayBeElsewhere && s.access != reads {
+		workdir = workdir.Doubt("its data is not there")
+	}
+	return workdir.CheckStores(*p)
+}
+
+// checkNotLeftover refuses a state directory without logs, unless a server has run in it. A command may have left it.
+func (s *storeSet) checkNotLeftover(ctx context.Context) error {
+	if len(s.catalogue.Stores()) > 0 || len(s.open) == 0 {
+		return nil
+	}
+	for _, opened := range s.open {
+		if logs, err := opened.Logs(ctx, storage.LogID{}, 1); err != nil || len(logs) > 0 {
+			return err
+		}
+	}
+	return s.workdir.Doubt("no server has stored anything there").Check("store_dir", s.plan.Dir())
 }
 
 // store opens the named store, or the default one for "". It fails if the store lacks logs of the catalogue. A command
@@ -224,9 +262,12 @@ func (s *storeSet) openPlanned(
 		}
 		return nil, nil, absent(p)
 	}
+	if mustExist && len(p.Paths()) == 0 {
+		ctx = storage.RequireExisting(ctx)
+	}
 	opened, err := p.OpenListed(ctx, s.log, s.catalogue, accept)
 	if opened == nil {
-		return nil, nil, err
+		return nil, nil, explainAbsence(err, p)
 	}
 	s.open = append(s.open, opened)
 	if missing, lacks := errors.AsType[*store.MissingError](err); lacks {

@@ -21,6 +21,7 @@ const (
 	unknownConnection    = 1094
 	tableFull            = 1114
 	commandDenied        = 1142
+	tableMissing         = 1146
 	unknownVariable      = 1193
 	tableCrashed         = 1194
 	lockTimeout          = 1205
@@ -54,6 +55,8 @@ func fault(err error) rowstore.Fault {
 		return rowstore.RolledBack
 	case subqueryNotScalar:
 		return rowstore.Unmatched
+	case tableMissing:
+		return rowstore.NoTable
 	case tableExists:
 		return rowstore.Exists
 	case tableCorrupt, tableCrashed:

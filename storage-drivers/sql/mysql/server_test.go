@@ -159,7 +159,8 @@ func TestDurability(t *testing.T) {
 func TestFault(t *testing.T) {
 	for number, want := range map[uint16]rowstore.Fault{
 		diskFull: rowstore.Full, tableFull: rowstore.Full, readOnlyServer: rowstore.ReadOnly, deadlock: rowstore.RolledBack, lockTimeout: rowstore.RolledBack,
-		tableCorrupt: rowstore.Corrupt, serverShutdown: rowstore.Unavailable, 1146: rowstore.Unknown,
+		tableCorrupt: rowstore.Corrupt, serverShutdown: rowstore.Unavailable, 1146: rowstore.NoTable,
+		commandDenied: rowstore.Unknown,
 	} {
 		if got := fault(fmt.Errorf("doing: %w", &mysql.MySQLError{Number: number})); got != want {
 			t.Errorf("%d: %v, want %v", number, got, want)

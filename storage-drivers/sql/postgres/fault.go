@@ -14,6 +14,7 @@ const (
 	invalidAuthorization  = "28000"
 	databaseMissing       = "3D000"
 	insufficientPrivilege = "42501"
+	tableMissing          = "42P01"
 	unknownParameter      = "42704"
 	featureMissing        = "0A000"
 	divisionByZero        = "22012"
@@ -47,6 +48,8 @@ func fault(err error) rowstore.Fault {
 		return rowstore.Unavailable
 	case divisionByZero:
 		return rowstore.Unmatched
+	case tableMissing:
+		return rowstore.NoTable
 	case diskFull:
 		return rowstore.Full
 	case readOnlyTransaction:

@@ -181,7 +181,8 @@ func TestReadOnly(t *testing.T) {
 func TestFault(t *testing.T) {
 	for code, want := range map[string]rowstore.Fault{
 		diskFull: rowstore.Full, readOnlyTransaction: rowstore.ReadOnly, serializationFailure: rowstore.RolledBack, deadlock: rowstore.RolledBack,
-		dataCorrupted: rowstore.Corrupt, "57P01": rowstore.Unavailable, "08006": rowstore.Unavailable, "42P01": rowstore.Unknown, "40003": rowstore.Unknown,
+		dataCorrupted: rowstore.Corrupt, "57P01": rowstore.Unavailable, "08006": rowstore.Unavailable,
+		"42P01": rowstore.NoTable, "40003": rowstore.Unknown,
 	} {
 		if got := fault(fmt.Errorf("doing: %w", &pgconn.PgError{Code: code})); got != want {
 			t.Errorf("%s: %v, want %v", code, got, want)

@@ -169,3 +169,12 @@ func TestServerBackupOfFormat1IsRestored(t *testing.T) {
 	s.start(twoStores)
 	s.expect("OLD", "SECOND")
 }
+
+func TestRestoreReportsLostLogsThatAreNewerThanTheBackup(t *testing.T) {
+	t.Parallel()
+	s := backedUpSwap(t)
+	s.create("LATER")
+	s.Stop()
+	s.check(os.RemoveAll(s.path("main")))
+	s.store(t, "restore", "--from", "all", "--replace").expect(t, succeeds, `store "main" still lacks 3 logs`)
+}

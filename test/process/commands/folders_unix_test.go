@@ -12,7 +12,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testdb"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
@@ -177,10 +179,12 @@ func TestVariablesSelectAmongTheServersOfAFile(t *testing.T) {
 	conf := file(t, "shared.conf", fmt.Sprintf(`expand_variables: true
 		server_name: "${SITE:-live}"
 		jetstream { store_dir: "%s/${SITE:-live}" }
+		debug: $SITE_DEBUG
 		authorization { token: $SITE_TOKEN }
 		deployments {}`, t.TempDir()))
 	start := func(env ...string) *server.Server {
-		return server.Start(t, server.Options{Args: []string{"-c", conf}, Env: append(env, "SITE_TOKEN=t")})
+		env = append(env, "SITE_TOKEN=t", "SITE_DEBUG=false")
+		return server.Start(t, server.Options{Args: []string{"-c", conf}, Env: env})
 	}
 	with := func(env, line string) result {
 		return command{args: append(strings.Fields(line), "-c", conf), env: strings.Fields(env)}.run(t)
@@ -190,7 +194,7 @@ func TestVariablesSelectAmongTheServersOfAFile(t *testing.T) {
 	with("SITE=test", deploy).expect(t, succeeds)
 	with("", deploy).expect(t, fails, "2 servers")
 	test.Stop()
-	for _, env := range []string{"SITE=test", "SITE=test SITE_TOKEN=t"} {
+	for _, env := range []string{"SITE=test", "SITE=test SITE_TOKEN=t SITE_DEBUG=false"} {
 		for _, line := range []string{deploy, "config reload", "plugin status", "declare status"} {
 			if r := with(env, line); r.code == succeeds {
 				t.Errorf("%s %s has reached the other server: %s", env, line, r.stdout)
@@ -198,8 +202,8 @@ func TestVariablesSelectAmongTheServersOfAFile(t *testing.T) {
 		}
 	}
 	with("SITE=test", "config reload").expect(t, fails, "another value of SITE")
-	with("SITE=new SITE_TOKEN=t", "store inspect").expect(t, fails, "/new")
-	for _, env := range []string{"", "SITE=live", "SITE_TOKEN=other"} {
+	with("SITE=new SITE_TOKEN=t SITE_DEBUG=false", "store inspect").expect(t, fails, "/new")
+	for _, env := range []string{"", "SITE=live", "SITE_TOKEN=other", "SITE_DEBUG=true"} {
 		if r := with(env, "plugin status").expect(t, succeeds); strings.Contains(r.stdout, "pass") {
 			t.Errorf("the live server has the deployment: %s", r.stdout)
 		}
@@ -218,4 +222,57 @@ func TestRelativeAdminSocketOfAnotherServerIsNotUsed(t *testing.T) {
 	s.WaitFor("Reloaded server configuration")
 	s.Stop()
 	reload.run(t).expect(t, fails, "no server")
+}
+
+func TestCommandsThatReadCreateNoTables(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	for driver, kind := range map[string]dbserver.Kind{"postgres": dbserver.Postgres, "mysql": dbserver.MariaDB} {
+		t.Run(driver, func(t *testing.T) {
+			t.Parallel()
+			s := newSwap(t, plainJetStream)
+			s.Stop()
+			s.write(t, "server.conf", fmt.Sprintf("%sstorage { db { driver: %s, dsn: %q } }",
+				plainJetStream, driver, testdb.Start(t, kind).DSN))
+			s.store(t, "inspect").expect(t, succeeds, "does not exist")
+			command{args: []string{"doctor", "-c", "server.conf"}, dir: s.dir}.run(t).expect(t, succeeds)
+			s.store(t, "backup", "--all", "--out", "all").expect(t, succeeds, "has not created it")
+			s.store(t, "backup", "--out", "one").expect(t, fails, "does not exist")
+			s.store(t, "verify").expect(t, fails, "does not exist")
+			s.store(t, "migrate", "--from", "default", "--to", "db").expect(t, succeeds)
+			s.store(t, "verify").expect(t, succeeds, "3 logs")
+		})
+	}
+}
+
+func TestRestoreCreatesNoSecondStoreForAServerWithoutARecordedFolder(t *testing.T) {
+	t.Parallel()
+	state, elsewhere := t.TempDir(), storehouse{t.TempDir()}
+	config := fmt.Sprintf("jetstream { store_dir: %q }\n", state) + liteBlock
+	s := newSwap(t, config)
+	s.store(t, "backup", "--out", "one").expect(t, succeeds)
+	s.store(t, "backup", "--all", "--out", "all").expect(t, succeeds)
+	s.Stop()
+	s.check(os.Remove(filepath.Join(state, "trellis.workdir")))
+	elsewhere.write(t, "server.conf", config)
+	elsewhere.store(t, "repair", "--yes").expect(t, fails, "--here")
+	for _, name := range []string{"one", "all"} {
+		elsewhere.store(t, "restore", "--replace", "--from", s.path(name)).expect(t, fails, elsewhere.path("lite.db"))
+		s.store(t, "restore", "--replace", "--from", name).expect(t, succeeds)
+	}
+	if names := elsewhere.entries(t); names != "server.conf" {
+		t.Errorf("the folder has %s", names)
+	}
+}
+
+func TestEmptyStoreIsBackedUpOnlyIfAServerHasRunInIt(t *testing.T) {
+	t.Parallel()
+	h := storehouse{t.TempDir()}
+	server.Start(t, server.Options{Config: plainJetStream, Dir: h.dir}).Stop()
+	h.write(t, "server.conf", plainJetStream)
+	h.store(t, "backup", "--out", "a").expect(t, succeeds, "0 logs")
+	must(t, os.Remove(h.path("data/trellis.workdir")))
+	h.store(t, "backup", "--out", "b").expect(t, fails, h.path("data"))
+	h.store(t, "backup", "--all", "--out", "b").expect(t, fails, h.path("data"))
+	h.store(t, "backup", "--here", "--out", "b").expect(t, succeeds, "0 logs")
 }

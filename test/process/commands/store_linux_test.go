@@ -63,6 +63,26 @@ func TestRootReadsTheSecretsAndOpensTheStoresAsTheirOwner(t *testing.T) {
 	s.expect("OLD")
 }
 
+func TestRootRestoresANewStoreDirForTheOwnerOfItsParent(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("NOT TESTED: another user's stores, without root")
+	}
+	const owner = 65534
+	home, err := os.MkdirTemp("/tmp", "trellis-owned-") // the folders of tests are closed to other users
+	must(t, err)
+	t.Cleanup(func() { must(t, os.RemoveAll(home)) })
+	must(t, os.Chown(home, owner, owner))
+	h := storehouse{home}
+	h.write(t, "server.conf", twoStores)
+	h.store(t, "restore", "--from", backedUpSwap(t).path("all")).expect(t, succeeds)
+	for _, name := range []string{"data", "main", "lite.db"} {
+		if info, err := os.Stat(h.path(name)); err != nil || info.Sys().(*syscall.Stat_t).Uid != owner {
+			t.Errorf("%s is not the owner's: %v", name, err)
+		}
+	}
+}
+
 // anonymousMiB returns the resident memory of a process without its mapped files, or 0 once it has ended.
 func anonymousMiB(pid int) (size int) {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))

@@ -183,7 +183,8 @@ func (s *stoppedServer) accept(ctx context.Context, q doctor.AcceptRequest) (non
 
 // repair runs `trellis store repair --yes`.
 func (s *stoppedServer) repair(ctx context.Context, name string) error {
-	return stopped.Run(ctx, storecommand.Command(s.drivers), s.steps, "repair", "-c", s.file, "--store", name, "--yes")
+	return stopped.Run(ctx, storecommand.Command(s.drivers), s.steps,
+		"repair", "-c", s.file, "--store", name, "--yes", "--here") // load has checked the working directory
 }
 
 // moveAway moves the files of a store to a folder that no server reads.

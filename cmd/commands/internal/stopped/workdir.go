@@ -20,6 +20,7 @@ var ErrWorkdir = errors.New("run the command in the server's working directory, 
 type Workdir struct {
 	objection string // why it does not; empty if nothing speaks against it
 	configDir string // set if nothing speaks for it either
+	presumed  bool   // it is a usual place, but no server has recorded it
 }
 
 // ExamineWorkdir looks for the traces that the server of a file has left. running says whether a daemon runs with it.
@@ -40,7 +41,7 @@ func ExamineWorkdir(file, storeDir string, running bool) Workdir {
 	nearStoreDir := filepath.IsAbs(storeDir) && (isHere(storeDir) || isHere(filepath.Dir(filepath.Clean(storeDir))))
 	switch {
 	case (isHere(configDir) || nearStoreDir) && !running:
-		return Workdir{}
+		return Workdir{presumed: true}
 	case !relative:
 		return Workdir{configDir: configDir}
 	case !mayListLogs(storeDir):
@@ -49,6 +50,14 @@ func ExamineWorkdir(file, storeDir string, running bool) Workdir {
 		return Workdir{objection: "there is also " + Absolute(filepath.Join(configDir, storeDir))}
 	}
 	return Workdir{}
+}
+
+// Doubt adds an objection, unless there is evidence that this is the server's working directory.
+func (w Workdir) Doubt(objection string) Workdir {
+	if w.presumed {
+		return Workdir{objection: objection}
+	}
+	return w
 }
 
 // Check fails with ErrWorkdir if one of the paths of a setting may not be the one that the server uses.
@@ -103,6 +112,14 @@ func IsUnused(dir string) bool {
 func IsAbsent(path string) bool {
 	_, err := os.Stat(path)
 	return errors.Is(err, fs.ErrNotExist)
+}
+
+// NearestExisting returns a path, or the folder in which its missing part would be created.
+func NearestExisting(path string) string {
+	for IsAbsent(path) && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+	}
+	return path
 }
 
 // Absolute returns a path for a message.

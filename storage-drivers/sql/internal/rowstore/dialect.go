@@ -78,6 +78,7 @@ const (
 	Unavailable       // unreachable, perhaps temporarily
 	Exists            // the table or view already exists
 	Unmatched         // see Pipeline.RequireRow
+	NoTable           // the table does not exist
 )
 
 // tables generates SQL for one dialect and one store's table names.

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 	"time"
+
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // Migration is one step of the schema. A released step never changes; add another instead. {name} in a statement is the
@@ -51,7 +53,10 @@ func (t *tables) version(ctx context.Context, conn *sql.Conn) (int, error) {
 	if err == nil {
 		return version, nil
 	}
-	if t.Fault(err) != Unknown {
+	switch fault := t.Fault(err); {
+	case fault == NoTable && storage.ExistingRequired(ctx):
+		return 0, storage.ErrNoStore
+	case fault != NoTable && fault != Unknown:
 		return 0, err
 	}
 	_, err = conn.ExecContext(ctx,
