@@ -30,6 +30,7 @@ type deletion struct {
 	issuer   string
 	issued   int64 // Unix seconds
 	accounts []string
+	copied   bool // from another server, so it may precede a JWT that is dated in the future
 }
 
 // deletionOf reads the claims of a request. Its issuer may be untrusted.
@@ -101,6 +102,7 @@ func (a *authenticator) copyDeletion(text string) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	request.copied = true
 	for _, key := range request.accounts {
 		removed, failure := a.deleteAccount(key, request)
 		changed = changed || removed

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/issuetime"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -195,6 +196,7 @@ func (d *directory) save(next *document, by auth.Origin, inUse bool) (auth.Saved
 	case e.trusted && !before.trusted && (by == auth.Pushed || e.issued >= before.issued): // its key was withdrawn
 	case before.trusted && !e.trusted:
 		return saved, errUnknownIssuer
+	case by == auth.Pushed && issuetime.Corrects(e.issued, before.issued, d.host.Now()):
 	case e.issued < before.issued:
 		return saved, olderError(e.issued, before.issued)
 	case before.sum == e.sum, by == auth.Copied && !before.olderThan(&e):

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"github.com/trellismq/trellis/internal/base/issuetime"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -111,7 +112,7 @@ func (a *authenticator) saveJWT(account string, text []byte, by auth.Origin) (au
 		return auth.Saved{}, &auth.DocumentError{Account: d.key, Err: err}
 	}
 	before := a.awaitKnown(d.key)
-	if before != nil && d.issued < before.issued {
+	if before != nil && issuetime.Outdated(d.issued, before.issued, a.host.Now()) {
 		return auth.Saved{Account: d.key}, olderError(d.issued, before.issued)
 	}
 	var next *record

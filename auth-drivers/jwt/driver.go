@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/internal/base/issuetime"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -85,8 +86,9 @@ type authenticator struct {
 	mu      sync.Mutex // guards flights
 	flights map[string]*flight
 	records sync.Map // string to *record: the accounts in use
-	// lastGood maps account keys to their last verified JWT. It survives reloads.
-	lastGood *sync.Map
+	// lastGood maps account keys to their last verified or preloaded JWT. It survives reloads.
+	lastGood  *sync.Map
+	firstLoad sync.Once
 }
 
 // flight is a lookup in progress, shared by all its callers.
@@ -182,6 +184,7 @@ func (a *authenticator) runFlight(f *flight, key string) {
 
 // load returns the record of a stored JWT. The system account gets a provisional record if its JWT can still arrive.
 func (a *authenticator) load(ctx context.Context, key string) (*record, error) {
+	a.firstLoad.Do(a.rememberPreloaded)
 	text, err := a.store.load(ctx, key)
 	if last, ok := a.fallback(key, text, err); ok {
 		text, err = last, nil
@@ -200,6 +203,24 @@ func (a *authenticator) load(ctx context.Context, key string) (*record, error) {
 	return nil, err
 }
 
+// rememberPreloaded notes the JWTs of a memory store, so that a reload cannot roll back an unused account. Open cannot
+// do that, since its reload may still fail.
+func (a *authenticator) rememberPreloaded() {
+	preloaded, _ := a.store.(memory)
+	for key, text := range preloaded {
+		last, _ := a.lastGood.LoadOrStore(key, text)
+		if last != text && a.validOrExpired(key, text) {
+			a.lastGood.CompareAndSwap(key, last, a.newest(key, text))
+		}
+	}
+}
+
+// validOrExpired reports whether a JWT is fit to rule out older ones.
+func (a *authenticator) validOrExpired(key, text string) bool {
+	_, err := a.verify(text, key)
+	return err == nil || errors.Is(err, auth.ErrAccountExpired)
+}
+
 // newest returns the JWT that the store has supplied, or the last good one if that is newer.
 func (a *authenticator) newest(key, supplied string) string {
 	last := a.lastTrusted(key)
@@ -207,7 +228,10 @@ func (a *authenticator) newest(key, supplied string) string {
 		return supplied
 	}
 	next, err := readDocument(supplied)
-	if err != nil || next.key != key || next.issued >= last.issued {
+	if err != nil || next.key != key || !issuetime.Outdated(next.issued, last.issued, a.host.Now()) {
+		return supplied
+	}
+	if !a.validOrExpired(key, last.text) {
 		return supplied
 	}
 	a.host.Log().Warn(fmt.Sprintf("Account [%s] keeps its last JWT: %v", key, olderError(next.issued, last.issued)))

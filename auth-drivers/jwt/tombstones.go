@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/issuetime"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -41,6 +42,7 @@ func (d *directory) indexTombstone(name string) error {
 		case isBack, d.trust.checkSigner(gone) != nil:
 		case kind == expiredSuffix:
 			d.expired[key] = gone.issued
+		case issuetime.InFuture(gone.issued, d.host.Now()): // it says nothing about the time of the request
 		default: // the request may be unknown, but it was not issued before the JWT
 			d.noteDeletion(key, &deletion{issued: gone.issued})
 		}
@@ -92,7 +94,8 @@ func (d *directory) remove(key string, request *deletion) (removed bool, err err
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	e, exists := d.index[key]
-	if exists && e.trusted && e.issued > request.issued {
+	corrects := !request.copied && issuetime.Corrects(request.issued, e.issued, d.host.Now())
+	if exists && e.trusted && e.issued > request.issued && !corrects {
 		return false, errReissued
 	}
 	// The request is written first, so that the account stays deleted if the process ends before the next step.

@@ -33,6 +33,7 @@ func Run(ctx context.Context, load func() (*Options, error), reload <-chan os.Si
 			}
 			current.Stop()
 			log.Close()
+			next.store.inherit(current.store)
 			current, log = next, nextLog
 			if err := start(ctx, current, log); err != nil {
 				return err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/issuetime"
 )
 
 // store holds the account JWTs of a folder. It serves reads from memory, and rereads a file when the watcher reports a
@@ -64,6 +65,18 @@ func openStore(o *Store) (*store, error) {
 	return s, nil
 }
 
+// inherit copies the index of the store that s replaces in a reload, so that older files stay ignored. s must not be
+// in use yet.
+func (s *store) inherit(previous *store) {
+	if s.layout != previous.layout {
+		return
+	}
+	previous.mu.RLock()
+	defer previous.mu.RUnlock()
+	s.index = maps.Clone(previous.index)
+	s.paths = maps.Clone(previous.paths)
+}
+
 // load returns the JWT of an account, nil when there is none.
 func (s *store) load(key string) *document {
 	s.mu.RLock()
@@ -98,12 +111,16 @@ func (s *store) hash() (all [sha256.Size]byte) {
 // isOutdated reports whether the stored JWT of an account was issued later than d, by a key that is still trusted.
 func (s *store) isOutdated(d *document) bool {
 	before := s.load(d.key)
-	return before != nil && d.issued < before.issued && s.trusted(before.issuer)
+	return before != nil && issuetime.Outdated(d.issued, before.issued, time.Now()) && s.trusted(before.issuer)
 }
 
 // save stores a JWT, or returns errOlder.
 func (s *store) save(d *document) error {
-	_, err := s.saveIf(d, func(before *document) bool { return before == nil || before.sum != d.sum })
+	_, err := s.saveIf(d, func(before *document) bool {
+		onDisk, err := readJWT(s.file(d.key)) // may be an older one, which refresh has ignored
+		isWritten := err == nil && onDisk == d.text
+		return before == nil || before.sum != d.sum || !isWritten
+	})
 	return err
 }
 

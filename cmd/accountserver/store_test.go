@@ -1,6 +1,7 @@
 package accountserver
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -97,5 +98,44 @@ func TestMergeTakesNewer(t *testing.T) {
 	}
 	if err := s.expire(time.Now()); err != nil || len(s.list()) != 1 {
 		t.Errorf("what never expires is removed: %v", err)
+	}
+}
+
+func TestSaveReplacesAFutureDatedJWTAndAnIgnoredFile(t *testing.T) {
+	t.Parallel()
+	s, err := openStore(&Store{Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	account := newAccount(t)
+	future, current := made(t, account, "future"), made(t, account, "current")
+	future.issued = time.Now().Add(time.Hour).Unix()
+	path := s.file(current.key)
+	if err := errors.Join(s.save(future), s.save(current), writeFile(path, future.text), s.save(current)); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := readJWT(path); text != current.text {
+		t.Errorf("the file has %q, %v", text, err)
+	}
+}
+
+func TestOlderFileStaysIgnoredAfterAReload(t *testing.T) {
+	t.Parallel()
+	options := &Store{Dir: t.TempDir()}
+	previous, err := openStore(options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	account := newAccount(t)
+	older, newer := made(t, account, "older"), made(t, account, "newer")
+	newer.issued++
+	path := previous.file(newer.key)
+	next, err := openStore(options)
+	if err := errors.Join(err, previous.save(newer), writeFile(path, older.text)); err != nil {
+		t.Fatal(err)
+	}
+	next.inherit(previous)
+	if _, err := next.refresh(path); !errors.Is(err, errOlder) || next.load(newer.key) != newer {
+		t.Errorf("got %+v, %v", next.load(newer.key), err)
 	}
 }

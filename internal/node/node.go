@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/auth-drivers/jwt"
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/certs"
@@ -140,7 +141,7 @@ type Node struct {
 	raftGroups   func(account, group string) report.RaftGroups // nil without module jetstream
 	system       atomic.Pointer[system.System]                 // nil without a system account
 
-	operatorKeys []string // of the trusted operators, sorted; only the start and reloads use them
+	operators []*jwt.Operator // the trusted ones; only the start and reloads use them
 }
 
 // loadedOptions are the active options and the time they were applied. They are immutable.

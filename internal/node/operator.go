@@ -6,12 +6,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/auth-drivers/jwt"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/issuetime"
 	"github.com/trellismq/trellis/internal/configured"
 )
 
@@ -156,7 +158,7 @@ func checkSentinel(o *config.Options) error {
 
 // setOperators records the operators that are in effect.
 func (n *Node) setOperators(operators []*jwt.Operator) {
-	n.operatorKeys = operatorKeys(operators)
+	n.operators = operators
 	var documents []string
 	for _, operator := range operators {
 		documents = append(documents, operator.JWT)
@@ -174,24 +176,44 @@ func operatorKeys(operators []*jwt.Operator) (keys []string) {
 
 // checkOperatorChange refuses a change of the option "operator" that does more than renew JWTs.
 func (n *Node) checkOperatorChange(old, next *config.Options) error {
-	if slices.Equal(old.Operator.JWTs, next.Operator.JWTs) {
+	sameSources := slices.Equal(old.Operator.JWTs, next.Operator.JWTs)
+	if sameSources && n.operators == nil {
 		return nil
 	}
-	active := n.operatorKeys // a running server does not need its old files
+	active := n.operators // a running server does not need its old files
 	if active == nil {
 		operators, err := ReadOperators(old)
 		if err != nil {
 			return err
 		}
-		active = operatorKeys(operators)
+		active = operators
 	}
 	operators, err := ReadOperators(next)
 	if err != nil {
 		return err
 	}
-	if !slices.Equal(active, operatorKeys(operators)) {
+	if !sameSources && !slices.Equal(operatorKeys(active), operatorKeys(operators)) {
 		return errors.New("config reload not supported for TrustedOperators: " +
 			"adding, removing or replacing an operator needs a restart")
+	}
+	for _, operator := range operators {
+		if err := checkOperatorAge(operator, active); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkOperatorAge refuses a JWT that is older than its operator's active one. It could restore a withdrawn key.
+func checkOperatorAge(next *jwt.Operator, active []*jwt.Operator) error {
+	if slices.ContainsFunc(active, func(o *jwt.Operator) bool { return o.JWT == next.JWT }) {
+		return nil
+	}
+	for _, o := range active {
+		if o.Key == next.Key && issuetime.Outdated(next.Issued.Unix(), o.Issued.Unix(), time.Now()) {
+			return fmt.Errorf("the JWT of operator %s is older than the active one of %s: re-issue it, or restart",
+				o.Key, o.Issued.UTC().Format(time.RFC3339))
+		}
 	}
 	return nil
 }

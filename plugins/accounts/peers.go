@@ -34,7 +34,7 @@ type peers struct {
 // pendingLookup is a lookup that was sent to the other servers.
 type pendingLookup struct {
 	answered chan struct{}
-	document []byte // the result; nil if no server has it
+	document []byte // the result; empty if no server has it
 	without  int    // number of empty responses
 }
 
@@ -157,7 +157,7 @@ func (k *Keeper) fetch(ctx context.Context, account string) bool {
 		return false
 	}
 	document := p.ask(ctx, account)
-	if document == nil {
+	if len(document) == 0 {
 		return false
 	}
 	_, err := k.Save(ctx, account, document, auth.Copied)
@@ -167,7 +167,7 @@ func (k *Keeper) fetch(ctx context.Context, account string) bool {
 	return err == nil
 }
 
-// ask returns the first document that another server has for an account, or nil. Concurrent callers share one lookup.
+// ask returns the first document that another server has for an account, if any. Concurrent callers share one lookup.
 func (p *peers) ask(ctx context.Context, account string) []byte {
 	p.mu.Lock()
 	q := p.waiting[account]

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/jwt/v2"
 	v1 "github.com/nats-io/jwt/v2/v1compat"
@@ -46,7 +47,8 @@ func TestReloadTakesARenewedOperator(t *testing.T) {
 	r.JWT = realm.Encode(t, claims, r.Key)
 	expectReload(t, s, config(), "Reloaded server configuration")
 	site.Get("/healthz?operators-valid=true")
-	updated(t, request(t, nc, updateClaims, realm.EncodeAt(t, a.Claims, added, 1<<33)), a.Public, "jwt updated")
+	later := time.Now().Add(time.Minute).Unix()
+	updated(t, request(t, nc, updateClaims, realm.EncodeAt(t, a.Claims, added, later)), a.Public, "jwt updated")
 	live := natsgo.Connect(t, s.URL(""), a.User().Option(), nats.NoReconnect())
 
 	claims.SigningKeys.Remove(added.Public)

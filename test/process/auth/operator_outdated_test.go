@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
@@ -92,4 +93,81 @@ func TestDeletionsInADirectoryHold(t *testing.T) {
 	s.Stop()
 	write(t, dir, "1.deletion", "damaged")
 	aborts(t, config, "1.deletion of the account resolver")
+}
+
+func TestReloadKeepsTheNewerJWTOfAnUnusedAccount(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	a := r.Account("A")
+	u := a.User()
+	config := func(issued int64) string {
+		return strings.Replace(r.Config("MEMORY", r.System, a), a.JWT(), a.JWTAt(issued), 1)
+	}
+	older := config(1)
+	a.Claims.Revoke(u.Public)
+	for _, configs := range [][]string{{config(2), older}, {older, config(2), older, older}} {
+		s := startProgram(t, configs[0])
+		for _, next := range configs[1:] {
+			expectReload(t, s, next, "Reloaded server configuration")
+		}
+		shutOut(t, s, u)
+		enter(t, s, a.User())
+	}
+}
+
+func TestReloadRefusesAnOlderOperator(t *testing.T) {
+	t.Parallel()
+	var claims *jwt.OperatorClaims
+	r := realm.New(t, func(o *jwt.OperatorClaims) { claims = o })
+	dir := t.TempDir()
+	write(t, dir, "operator.jwt", r.JWT)
+	r.JWT = filepath.Join(dir, "operator.jwt")
+	config := r.Config("MEMORY", r.System)
+	s := startProgram(t, config)
+	expectReload(t, s, config, "Reloaded server configuration")
+	write(t, dir, "operator.jwt", realm.EncodeAt(t, claims, r.Key, 1))
+	expectReload(t, s, config, "is older than the active one")
+}
+
+func TestFutureDatedJWTBlocksNoRevocationOrDeletion(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	a := r.Account("A")
+	options := server.Options{Config: r.Config(full("allow_delete: true"), r.System), Dir: t.TempDir()}
+	s := server.Start(t, options)
+	nc, u, now := administrator(t, s, r), a.User(), time.Now().Unix()
+	const day = 24 * 60 * 60
+	request(t, nc, updateClaims, a.JWTAt(now+day))
+	enter(t, s, u)
+	refusedPush(t, nc, a, a.JWTAt(now-day), "older")
+	refusedPush(t, nc, a, a.JWTAt(now+day-1), "older")
+	a.Claims.Revoke(u.Public)
+	request(t, nc, updateClaims, a.JWTAt(now))
+	shutOut(t, s, u)
+
+	updated(t, request(t, nc, updateClaims, a.JWTAt(now+day)), a.Public, "jwt updated")
+	request(t, nc, "$SYS.REQ.CLAIMS.DELETE", r.DeletionAt(now, a.Public))
+	shutOut(t, s, a.User())
+	s.Stop()
+	s = server.Start(t, options)
+	shutOut(t, s, a.User())
+	request(t, administrator(t, s, r), updateClaims, a.JWTAt(now+1))
+	enter(t, s, a.User())
+}
+
+func TestEmptyLookupResponseIsNoError(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	s := startProgram(t, r.Config(full(""), r.System))
+	nc := administrator(t, s, r)
+	_, err := nc.Subscribe("$SYS.REQ.ACCOUNT.*.CLAIMS.LOOKUP", func(m *nats.Msg) { _ = m.Respond(nil) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	listed(t, nc) // the subscription has arrived
+	shutOut(t, s, r.Account("A").User())
+	s.Stop()
+	if log := s.Stderr(); strings.Contains(log, "Error fetching") {
+		t.Error(log)
+	}
 }

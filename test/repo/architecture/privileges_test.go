@@ -24,6 +24,7 @@ var driverLibraries = []string{
 	"internal/base/accounthash",
 	"internal/base/accountname",
 	"internal/base/algorithm",
+	"internal/base/issuetime",
 	"internal/base/certnames",
 	"internal/base/diskspace",
 	"internal/base/printable",
