@@ -25,7 +25,9 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 	if err != nil {
 		return LookupResult{}, err
 	}
-	for retried := false; ; retried = true {
+	var held heldMessages
+	for attempt := 1; ; attempt++ {
+		retried := attempt > 1
 		s.mu.Lock()
 		seqs, result, err := r.findLocked(q)
 		if errors.Is(err, ErrIncomplete) {
@@ -37,7 +39,14 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 		if retried && step.record == nil {
 			step.record = r.cloneUncommittedLocked(seqs)
 		}
+		readsEarly := false
+		if retried && err == nil && q.needsEverySubject() {
+			readsEarly = r.holdUncommittedLocked(seqs, &held)
+		}
 		s.mu.Unlock()
+		if readsEarly {
+			err = r.readBeforeCommit(ctx, seqs, &held, f)
+		}
 		if err == nil && q.Now && !visible.Committed() {
 			err = ErrNotYet
 		}
@@ -50,14 +59,19 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 		if len(seqs) == 0 {
 			return result, fmt.Errorf("%w in stream %q", ErrNotFound, s.name.Stream)
 		}
-		if err := r.readCached(ctx, q, seqs, values, step, f); err != nil {
-			return result, err
+		if !readsEarly {
+			if err := r.readCached(ctx, q, seqs, values, step, f); err != nil {
+				return result, err
+			}
 		}
 		if len(f.Records) == 0 && q.Select == Exactly && retried { // a gap among unindexed messages
 			return result, fmt.Errorf("%w in stream %q", ErrNotFound, s.name.Stream)
 		}
 		if len(f.Records) == 0 {
 			continue // all of them were removed meanwhile
+		}
+		if q.needsEverySubject() && omitsSome(seqs, f) && attempt < maxSnapshotAttempts {
+			continue
 		}
 		if f.More {
 			read, _ := slices.BinarySearch(seqs, f.Records[len(f.Records)-1].Seq+1)
@@ -142,8 +156,9 @@ type reader struct {
 	values    *cache.Values // nil until needed
 	walks     *walks        // nil until needed
 	pager     latestPager
-	first     messageTime  // see timeOfFirst
-	slowReads atomic.Int32 // see ReadsSlowly
+	first     messageTime   // see timeOfFirst
+	slowReads atomic.Int32  // see ReadsSlowly
+	lateFinds atomic.Uint64 // see GetGroup.catchUp
 
 	generation uint64 // rises when copies of messages may no longer be used
 }

@@ -57,10 +57,19 @@ func (r *reader) mayBeAboutAnother(err error, first uint64) bool {
 	return len(r.stream.store.Losses.Declared()) > 0
 }
 
+// omitsSome reports whether a page lacks any of seqs, other than those that are left for the next page.
+func omitsSome(seqs []uint64, f *storage.Frame) bool {
+	n := len(f.Records)
+	if n == len(seqs) {
+		return false
+	}
+	return !f.More || n > 0 && f.Records[n-1].Seq != seqs[n-1]
+}
+
 // cutAtAbsent ends a page before the first of seqs that the store has left out although the index has it.
 func (r *reader) cutAtAbsent(seqs []uint64, f *storage.Frame) error {
 	s, n := r.stream, len(f.Records)
-	if n == len(seqs) || f.More && (n == 0 || f.Records[n-1].Seq == seqs[n-1]) {
+	if !omitsSome(seqs, f) {
 		return nil
 	}
 	s.mu.Lock()

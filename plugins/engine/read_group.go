@@ -21,8 +21,9 @@ const (
 // stream at the group's creation or later. It is not safe for concurrent use. Internal use: only the server's frontends
 // need it.
 type GetGroup struct {
-	reader *reader
-	gets   []plannedGet
+	reader    *reader
+	gets      []plannedGet
+	lateFinds uint64 // of the reader, when the plans were last checked
 
 	page     storage.Frame
 	inPage   map[uint64]*storage.Record // nil for a message that the read has not returned
@@ -44,7 +45,7 @@ type plannedGet struct {
 
 // NewGetGroup finds the messages of some lookups, without waiting for the store. A nil lookup only takes up its index.
 func NewGetGroup(s *Stream, lookups []*Lookup) *GetGroup {
-	g := &GetGroup{reader: &s.reader, gets: make([]plannedGet, len(lookups))}
+	g := &GetGroup{reader: &s.reader, gets: make([]plannedGet, len(lookups)), lateFinds: s.reader.lateFinds.Load()}
 	room := groupCopyBytes
 	for i, q := range lookups {
 		p := &g.gets[i]
@@ -148,8 +149,9 @@ func (g *GetGroup) awaitVisible(ctx context.Context, p *plannedGet) bool {
 // Get is [Stream.Get] for the lookup at an index. Indexes must ascend. The messages are valid until the next call.
 func (g *GetGroup) Get(ctx context.Context, i int, f *storage.Frame) (LookupResult, error) {
 	s, p := g.reader.stream, &g.gets[i]
+	g.catchUp(i)
 	if !g.awaitVisible(ctx, p) {
-		return s.Get(ctx, p.lookup, f)
+		return g.getAlone(ctx, p, f)
 	}
 	if len(p.seqs) == 0 {
 		return p.result, fmt.Errorf("%w in stream %q", ErrNotFound, s.name.Stream)
@@ -160,9 +162,10 @@ func (g *GetGroup) Get(ctx context.Context, i int, f *storage.Frame) (LookupResu
 		g.read(ctx, i)
 		g.collect(p, f)
 	}
-	lacksSome := len(f.Records) == 0 || f.More && !g.page.More
+	mayEndEarly := g.page.More && !p.lookup.needsEverySubject()
+	lacksSome := len(f.Records) == 0 || f.More && !mayEndEarly
 	if lacksSome || g.outdated(p) {
-		return s.Get(ctx, p.lookup, f)
+		return g.getAlone(ctx, p, f)
 	}
 	if p.values != nil {
 		p.values.Add(&f.Records[0])
@@ -170,6 +173,47 @@ func (g *GetGroup) Get(ctx context.Context, i int, f *storage.Frame) (LookupResu
 	result := p.result
 	result.Left += uint64(len(p.seqs) - len(f.Records))
 	return result, nil
+}
+
+// getAlone runs a lookup without its plan.
+func (g *GetGroup) getAlone(ctx context.Context, p *plannedGet, f *storage.Frame) (LookupResult, error) {
+	defer g.reader.lateFinds.Add(1)
+	return g.reader.stream.Get(ctx, p.lookup, f)
+}
+
+// catchUp renews the plans for last messages from an index on, if a lookup of any group was repeated since they were
+// made. A key's older value would otherwise follow the newer one that the repeated lookup has returned.
+func (g *GetGroup) catchUp(from int) {
+	lateFinds := g.reader.lateFinds.Load()
+	if lateFinds == g.lateFinds {
+		return
+	}
+	g.lateFinds = lateFinds
+	clear(g.gets[:from]) // frees their copies
+	room := groupCopyBytes
+	for i := from; i < len(g.gets); i++ {
+		p := &g.gets[i]
+		if p.planned && p.lookup.Select == Latest && g.superseded(p) {
+			*p = plannedGet{lookup: p.lookup}
+			g.plan(p, room > 0)
+			g.to = min(g.to, i)
+			g.lateFinds = g.reader.lateFinds.Add(1)
+		}
+		if p.record != nil {
+			room -= p.record.Size()
+		}
+	}
+}
+
+// superseded reports whether a lookup may now find other messages than its plan has.
+func (g *GetGroup) superseded(p *plannedGet) bool {
+	s := g.reader.stream
+	q := *p.lookup
+	q.Now = true
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	seqs, _, err := g.reader.findLocked(&q)
+	return err != nil || !slices.Equal(seqs, p.seqs)
 }
 
 // collect puts a lookup's messages into f, up to the first that is not at hand.

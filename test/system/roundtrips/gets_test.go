@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,6 +51,61 @@ func TestAKeyThatKeepsChangingCanBeRead(t *testing.T) {
 			t.Errorf("the gets have taken %d round trips", trips)
 		}
 		time.Sleep(2 * time.Second)
+	})
+}
+
+// overwrite creates S with one message for each key, and overwrites them with rising numbers until stop is called.
+func (s *site) overwrite(keys int) (stop func()) {
+	s.fill(keys, `, "max_msgs_per_subject": 1`)
+	publisher := s.server.Connect()
+	var stopped atomic.Bool
+	var done sync.WaitGroup
+	done.Go(func() {
+		r := rand.New(rand.NewPCG(1, 0))
+		for i := keys; !stopped.Load(); i++ {
+			_ = publisher.Publish(key(r.IntN(keys)), []byte(strconv.Itoa(i)))
+			time.Sleep(2 * time.Millisecond)
+		}
+	})
+	return func() {
+		stopped.Store(true)
+		done.Wait()
+	}
+}
+
+func TestAnOlderValueNeverFollowsANewerOne(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const keys, gets = 8, 1000
+		s := start(t, new(distantDriver))
+		defer s.overwrite(keys)()
+		r := rand.New(rand.NewPCG(2, 0))
+		newest := make(map[string]int)
+		for _, m := range s.burst(gets, func(int) *nats.Msg {
+			time.Sleep(3 * time.Millisecond)
+			return getKey(r.IntN(keys))
+		}) {
+			value, err := strconv.Atoi(string(m.Data))
+			s.check(err)
+			name := m.Header.Get("Nats-Subject")
+			if value < newest[name] {
+				t.Fatalf("%s: got %d after %d", name, value, newest[name])
+			}
+			newest[name] = value
+		}
+	})
+}
+
+func TestMultiLastIncludesKeysThatKeepChanging(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const keys = 8
+		s := start(t, new(distantDriver))
+		defer s.overwrite(keys)()
+		for range 20 {
+			first := s.call(api("DIRECT.GET.S", `{"multi_last": ["S.>"]}`))
+			if pending := first.Header.Get("Nats-Num-Pending"); pending != strconv.Itoa(keys-1) {
+				t.Fatalf("%s keys follow the first, want %d", pending, keys-1)
+			}
+		}
 	})
 }
 
