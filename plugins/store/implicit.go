@@ -3,8 +3,10 @@ package store
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
@@ -19,6 +21,9 @@ const Implicit = "default"
 
 // implicitFiles are the file driver's entries in the store directory. The directory also holds other state.
 var implicitFiles = []string{"checkpoint.1", "checkpoint.2", "journal", "segments", "lock"}
+
+// driverFileName matches the files in the file driver's folders.
+var driverFileName = regexp.MustCompile(`^[0-9a-f]{16}\.(journal|segment)$`)
 
 var errAdoptionNeedsRestart = errors.New(
 	"its dir is the store directory, whose store is open: restart the server to give that store this name")
@@ -95,11 +100,42 @@ func implicitExists(dir string) bool {
 // removeImplicit deletes the files of the implicit store, which must be closed.
 func removeImplicit(dir string) error {
 	for _, name := range implicitFiles {
-		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+		if err := removeDriverFiles(filepath.Join(dir, name)); err != nil {
 			return err
 		}
 	}
 	return fsync.Dir(dir)
+}
+
+// removeDriverFiles deletes a file or folder of the file driver. Other entries of a folder stay, such as a store.
+func removeDriverFiles(path string) error {
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return os.Remove(path)
+	}
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return err
+	}
+	hasOthers := false
+	for _, entry := range entries {
+		if !driverFileName.MatchString(entry.Name()) {
+			hasOthers = true
+			continue
+		}
+		if err := os.Remove(filepath.Join(path, entry.Name())); err != nil {
+			return err
+		}
+	}
+	if hasOthers {
+		return fsync.Dir(path)
+	}
+	return os.Remove(path)
 }
 
 // keepImplicit adds the implicit store to the plan if it is still needed.

@@ -104,3 +104,21 @@ func TestAdviceForARenamedStoreGivesItsDataTheNewName(t *testing.T) {
 		}
 	}
 }
+
+func TestErasureOfTheImplicitStoreSparesAStoreInItsFolders(t *testing.T) {
+	t.Parallel()
+	for _, dir := range []string{"data/journal", "data/segments/sealed"} {
+		s := newSwap(t, plainJetStream)
+		s.Stop()
+		config := plainJetStream +
+			`storage { sealed { driver: file, dir: "` + dir + `", seal { key: k }, move_from: default } }`
+		s.start(config)
+		s.WaitFor("Deleted the unencrypted files")
+		s.Stop()
+		if files := s.plainFiles(); len(files) > 0 {
+			t.Errorf("plain messages remain in %v", files)
+		}
+		s.start(config)
+		s.expect("OLD")
+	}
+}
