@@ -3,6 +3,8 @@ package serverbackup
 import (
 	"fmt"
 	"net/url"
+
+	"github.com/trellismq/trellis/internal/base/storedir"
 )
 
 // The entries of the archive.
@@ -24,6 +26,8 @@ type Manifest struct {
 	Accounts int `json:"accounts"`
 	// LeftOut describes the server's data that the backup does not have.
 	LeftOut []string `json:"left_out,omitempty"`
+	// Origin is where the server has run, if its store directory records that.
+	Origin *storedir.Workdir `json:"origin,omitempty"`
 }
 
 // Part is the backup of one store.

@@ -11,6 +11,7 @@ import (
 	"io"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
 	"github.com/trellismq/trellis/internal/replication/deletions"
 	"github.com/trellismq/trellis/internal/streamhost"
@@ -90,6 +91,9 @@ func (c *Contents) Write(ctx context.Context, to io.Writer, progress func(transf
 		c.LeaveOut("NATS Streaming: its store belongs to a fault tolerance group")
 	}
 	w.manifest.LeftOut = c.leftOut
+	if origin, found := storedir.ReadWorkdir(streamhost.StateDirectory(c.Options)); found {
+		w.manifest.Origin = &origin
+	}
 	text, _ := json.Marshal(w.manifest) // strings and numbers always encode
 	if err := w.writeEntry(manifestEntry, text); err != nil {
 		return err

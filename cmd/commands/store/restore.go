@@ -1,10 +1,13 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 
 	"github.com/urfave/cli/v3"
 
@@ -74,8 +77,17 @@ func restoreFile(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	if err := stopped.CheckHasStores(cmd.String("c"), s.plan); err != nil {
 		return err
 	}
+	if err := s.checkBeforeCreating(ctx, file, cmp.Or(cmd.String("store"), s.plan.Of(store.Default))); err != nil {
+		return err
+	}
+	dir := s.plan.Dir()
+	isGuess := dir != "" && !filepath.IsAbs(dir) && stopped.IsUnused(dir) && !cmd.Bool("here")
 	if err := s.lock(creates); err != nil {
 		return err
+	}
+	if isGuess && cmd.Bool("replace") {
+		fmt.Fprintf(s.notes, "warning: store_dir %s is new: only a server that runs in this folder, without -sd, "+
+			"will find it\n", stopped.Absolute(dir))
 	}
 	return s.load(ctx, cmd, name, func(file io.ReadSeeker, to target, progress *bar) error {
 		if cmd.Bool("keep-set-aside") {
@@ -94,6 +106,30 @@ func restoreFile(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		}
 		return clearRestoreMark(ctx, to.store) // an operator may finish the restore of a server store by store
 	})
+}
+
+// checkBeforeCreating verifies the backup for a store that may not exist yet, so that a refusal creates nothing.
+func (s *storeSet) checkBeforeCreating(ctx context.Context, file *os.File, name string) error {
+	p := s.plan.Find(name)
+	if p == nil {
+		return unknownStore(name)
+	}
+	if len(p.Paths()) > 0 && !lacksFiles(p) {
+		return nil
+	}
+	if err := s.workdir.Check("store_dir", s.plan.Dir()); err != nil {
+		return err
+	}
+	content, err := partFor(file, name)
+	if err != nil {
+		return err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = file.Close() }) // Inspect takes no context
+	defer stop()
+	if _, err := transfer.Inspect(content, nil); err != nil {
+		return fmt.Errorf("%s: %w", file.Name(), cmp.Or(ctx.Err(), err))
+	}
+	return nil
 }
 
 // restoreStore calls write, and prepares what that has restored for the next start.

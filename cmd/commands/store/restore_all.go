@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/base/shellword"
+	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/serverbackup"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
@@ -53,6 +55,11 @@ func (s *storeSet) restoreServer(ctx context.Context, cmd *cli.Command, file *os
 		replace: cmd.Bool("replace"), stale: make(map[*store.Store]streamSet),
 	}
 	defer r.progress.end()
+	if !cmd.Bool("here") {
+		if err := r.checkOrigin(cmd.String("c")); err != nil {
+			return err
+		}
+	}
 	if err := r.matchConfiguration(ctx); err != nil {
 		return err
 	}
@@ -66,6 +73,26 @@ func (s *storeSet) restoreServer(ctx context.Context, cmd *cli.Command, file *os
 		return err
 	}
 	return r.write(ctx)
+}
+
+// checkOrigin refuses to create data where the backup shows that the server of the same file would not look.
+func (r *serverRestore) checkOrigin(file string) error {
+	origin, dir := r.archive.Origin, r.plan.Dir()
+	if origin == nil || !storedir.SameFile(origin.File, file) || stopped.IsAbsent(origin.Dir) {
+		return nil
+	}
+	if _, hasRun := storedir.ReadWorkdir(dir); hasRun {
+		return nil
+	}
+	if !storedir.SameFile(origin.Dir, ".") {
+		r.workdir = r.workdir.Doubt("the server of the backup has run in " + origin.Dir)
+	}
+	if filepath.IsAbs(dir) || dir != "" && filepath.Join(origin.Dir, dir) == origin.StoreDir {
+		return nil
+	}
+	return fmt.Errorf("its server has used the store directory %s, but the configuration leads to %s: "+
+		"set store_dir if the server gets it by a flag, or add --here to restore all the same",
+		origin.StoreDir, stopped.Absolute(store.Directory(r.options)))
 }
 
 // matchConfiguration verifies the backup, and finds a place for each part. It opens and creates nothing.
@@ -125,7 +152,7 @@ func (r *serverRestore) openExisting(ctx context.Context) error {
 		case p.IsShared() && isTarget:
 			err = r.keepIfInUse(ctx, &p)
 		case isDurable(&p) && !p.IsShared() && !lacksFiles(&p):
-			_, _, err = r.openPlanned(ctx, &p, true)
+			err = r.openIfExists(ctx, &p)
 		}
 		if err != nil {
 			return err
@@ -139,6 +166,18 @@ func (r *serverRestore) openExisting(ctx context.Context) error {
 		r.replace = r.replace || mark != nil && string(mark.Value) == r.archive.ID
 	}
 	return nil
+}
+
+// openIfExists opens a store, but creates no tables in an empty database.
+func (r *serverRestore) openIfExists(ctx context.Context, p *store.Planned) error {
+	if len(p.Paths()) == 0 {
+		ctx = storage.RequireExisting(ctx)
+	}
+	_, _, err := r.openPlanned(ctx, p, true)
+	if _, lost := errors.AsType[*store.MissingError](err); lost || errors.Is(err, errNoData) {
+		return nil
+	}
+	return err
 }
 
 func goesInto(name string) func(restoredPart) bool {

@@ -200,9 +200,13 @@ func (s *storeSet) planned(name string) (*store.Planned, error) {
 	name = cmp.Or(name, s.plan.Of(store.Default))
 	i := slices.IndexFunc(s.plan.Stores, func(p store.Planned) bool { return p.Name == name })
 	if i < 0 {
-		return nil, fmt.Errorf("there is no store %q in the configuration", name)
+		return nil, unknownStore(name)
 	}
 	return &s.plan.Stores[i], s.checkLocation(&s.plan.Stores[i])
+}
+
+func unknownStore(name string) error {
+	return fmt.Errorf("there is no store %q in the configuration", name)
 }
 
 // checkLocation fails if the relative paths of a store may not lead to the server's data.

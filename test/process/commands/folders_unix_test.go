@@ -237,6 +237,8 @@ func TestCommandsThatReadCreateNoTables(t *testing.T) {
 			s.store(t, "inspect").expect(t, succeeds, "does not exist")
 			command{args: []string{"doctor", "-c", "server.conf"}, dir: s.dir}.run(t).expect(t, succeeds)
 			s.store(t, "backup", "--all", "--out", "all").expect(t, succeeds, "has not created it")
+			s.store(t, "restore", "--from", "all").expect(t, fails, "use --replace")
+			s.store(t, "restore", "--from", "server.conf").expect(t, fails, "damaged")
 			s.store(t, "backup", "--out", "one").expect(t, fails, "does not exist")
 			s.store(t, "verify").expect(t, fails, "does not exist")
 			s.store(t, "migrate", "--from", "default", "--to", "db").expect(t, succeeds)
@@ -275,4 +277,52 @@ func TestEmptyStoreIsBackedUpOnlyIfAServerHasRunInIt(t *testing.T) {
 	h.store(t, "backup", "--out", "b").expect(t, fails, h.path("data"))
 	h.store(t, "backup", "--all", "--out", "b").expect(t, fails, h.path("data"))
 	h.store(t, "backup", "--here", "--out", "b").expect(t, succeeds, "0 logs")
+}
+
+func TestRestoreOfAServerCreatesNoStoreThatItWouldNotFind(t *testing.T) {
+	t.Parallel()
+	for _, flags := range [][]string{nil, {"-sd", "other"}} {
+		etc, home := storehouse{t.TempDir()}, storehouse{t.TempDir()}
+		if flags != nil {
+			home = etc
+		}
+		etc.write(t, "server.conf", plainJetStream)
+		s := server.Start(t, server.Options{Args: append(flags, "-c", etc.path("server.conf")), Dir: home.dir})
+		etc.store(t, "backup", "--all", "--out", "all").expect(t, succeeds)
+		etc.store(t, "backup", "--out", "one").expect(t, succeeds)
+		s.Stop()
+		before := etc.entries(t)
+		etc.store(t, "restore", "--from", "all").expect(t, fails, home.dir, etc.path("data"), "--here")
+		if names := etc.entries(t); names != before {
+			t.Errorf("the folder has %s", names)
+		}
+		etc.store(t, "restore", "--from", "one", "--replace").expect(t, succeeds, etc.path("data")+" is new")
+		etc.store(t, "restore", "--from", "all", "--here").expect(t, succeeds)
+	}
+}
+
+func TestUnchangedCopyOfTheConfigurationWorksInTheServersFolder(t *testing.T) {
+	t.Parallel()
+	s := newSwap(t, plainJetStream)
+	s.Stop()
+	text, err := os.ReadFile(s.path("server.conf"))
+	s.check(err)
+	copied, other := file(t, "copy.conf", string(text)), file(t, "other.conf", plainJetStream+"server_name: other")
+	for _, words := range [][]string{{"store", "verify"}, {"doctor"}} {
+		command{args: append(words, "-c", copied), dir: s.dir}.run(t).expect(t, succeeds)
+		command{args: append(words, "-c", other), dir: s.dir}.run(t).expect(t, fails, "an edited copy")
+	}
+}
+
+func TestRefusedRestoreOfOneStoreCreatesNothing(t *testing.T) {
+	t.Parallel()
+	all := backedUpSwap(t).path("all")
+	h := storehouse{t.TempDir()}
+	h.write(t, "server.conf", plainJetStream)
+	h.store(t, "restore", "--from", "server.conf").expect(t, fails, "damaged")
+	h.store(t, "restore", "--from", all, "--store", "lite").expect(t, fails, `no store "lite"`)
+	h.store(t, "restore", "--from", all, "--store", "default").expect(t, fails, `has no store "default"`)
+	if names := h.entries(t); names != "server.conf" {
+		t.Errorf("the folder has %s", names)
+	}
 }

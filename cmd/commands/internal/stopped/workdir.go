@@ -1,6 +1,7 @@
 package stopped
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -33,7 +34,11 @@ func ExamineWorkdir(file, storeDir string, running bool) Workdir {
 		case !isHere(record.Dir):
 			return Workdir{objection: "the server has last run in " + record.Dir}
 		case relative && !isHere(configDir) && configured.IsOtherFile(record.File, file):
-			return Workdir{objection: "that belongs to the server of " + record.File}
+			hasOwnServer := running || mayListLogs(filepath.Join(configDir, storeDir))
+			if hasOwnServer || !sameContent(record.File, file) {
+				return Workdir{objection: "that belongs to the server of " + record.File +
+					" (an edited copy of that file must be in this folder)"}
+			}
 		}
 		return Workdir{}
 	}
@@ -93,6 +98,12 @@ func (w Workdir) objectionTo(path string) string {
 		return "there is also " + Absolute(besideConfig)
 	}
 	return ""
+}
+
+func sameContent(a, b string) bool {
+	textA, errA := os.ReadFile(a)
+	textB, errB := os.ReadFile(b)
+	return errA == nil && errB == nil && bytes.Equal(textA, textB)
 }
 
 func mayListLogs(storeDir string) bool {
