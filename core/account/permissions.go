@@ -15,7 +15,7 @@ type Permissions struct {
 	subscribe sides
 	responses *auth.Responses
 
-	publishLists auth.Subjects
+	publishLists *auth.Subjects // a pointer keeps the type comparable
 }
 
 // sides holds the allow and deny lists of one direction. A nil allow list allows everything, and an empty one nothing.
@@ -44,7 +44,7 @@ func Compile(p *auth.Permissions) (*Permissions, error) {
 		publish:   compileSides(p.Publish, func(entry string) []string { return []string{entry} }),
 		subscribe: compileSides(p.Subscribe, strings.Fields),
 	}
-	c.publishLists = p.Publish
+	c.publishLists = new(p.Publish)
 	if p.Responses != nil {
 		r := withDefaults(*p.Responses)
 		c.responses = &r
@@ -122,10 +122,10 @@ func (p *Permissions) CanPublishAll(pattern string) bool {
 
 // PublishLists returns the lists by which publishes are judged. The caller must not modify them.
 func (p *Permissions) PublishLists() auth.Subjects {
-	if p == nil {
+	if p == nil || p.publishLists == nil {
 		return auth.Subjects{}
 	}
-	return p.publishLists
+	return *p.publishLists
 }
 
 // PublishDenied reports whether the deny list matches a literal subject, regardless of the allow list.
