@@ -9,8 +9,7 @@
 // process of its own, on one processor and without the garbage collector. The first use compiles everything again.
 //
 // A journal repeats only for the same code, Go version and kind of processor. This schedule never interrupts running
-// code, so ordinary runs find faults that it cannot. The journals of whole servers do not repeat: their logs have the
-// process ID, and may differ in more.
+// code, so ordinary runs find faults that it cannot. That journals repeat is checked only for consensus.
 //
 // With a Go version that it does not know, or a toolchain in the module cache, it says so and runs the seeds on the
 // ordinary runtime. To add a version, change knownVersion, adapt the edits that no longer match, and run the unit
