@@ -62,7 +62,8 @@ func (w *watcher) poll() bool {
 	return true
 }
 
-// fingerprint hashes the name, size and time of each file. A path that is missing or unreadable counts as empty.
+// fingerprint hashes the name, size, time and permissions of each file: a renewed key may become readable only after
+// it was written. A path that is missing or unreadable counts as empty.
 func (w *watcher) fingerprint() uint64 {
 	hash := fnv.New64a()
 	for _, path := range w.paths {
@@ -78,7 +79,7 @@ func (w *watcher) fingerprint() uint64 {
 				return filepath.SkipAll
 			}
 			if info, err := os.Stat(name); err == nil && !info.IsDir() {
-				fmt.Fprintln(hash, name, info.Size(), info.ModTime().UnixNano())
+				fmt.Fprintln(hash, name, info.Size(), info.ModTime().UnixNano(), info.Mode(), isReadable(name))
 			}
 			return nil
 		})

@@ -43,6 +43,16 @@ func TestReloadOnChangeFollowsAVolumeAndSurvivesABadVersion(t *testing.T) {
 	natsgo.Connect(t, s.URL("a:two"))
 }
 
+// The unit vm has a key that the server's user cannot read at first.
+func TestReloadOnChangeSeesNewPermissions(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Config: `reload_on_change: [server.conf]`})
+	if err := os.Chmod(s.Path("server.conf"), 0o440); err != nil {
+		t.Fatal(err)
+	}
+	s.WaitFor("Reloaded server configuration")
+}
+
 func TestReplacedSecretIsLoggedAtStartAndReload(t *testing.T) {
 	t.Parallel()
 	const config = "authorization { token: s3cret }\nauthorization { timeout: 1 }\n"
