@@ -114,11 +114,20 @@ func (p Process) fail(err error) int {
 func (p Process) serve(
 	ctx context.Context, command *config.CommandLine, modules node.Modules, registry *host.Registry,
 ) int {
-	variables := new(admin.Variables)
-	p.Environment = variables.Record(p.Environment)
-	o, err := p.configure(command, modules, registry)
+	exitInvalid, err := p.refusalCode()
 	if err != nil {
 		return p.fail(err)
+	}
+	variables := new(admin.Variables)
+	p.Environment = variables.Record(p.Environment)
+	configure := func() (*config.Options, error) { return p.configure(command, modules, registry) }
+	o, err := configure()
+	if err != nil && exitInvalid != exitFailed {
+		o, err = awaitValid(ctx, configure)
+	}
+	if err != nil {
+		p.fail(err)
+		return exitInvalid
 	}
 	program := filepath.Base(cmp.Or(p.Program, name))
 	log, err := logging.Open(&o.Logging, logging.Process{Name: program, PID: os.Getpid(), Stderr: p.Stderr})
@@ -157,6 +166,9 @@ func (p Process) serve(
 		logFatal(log, err)
 		p.repeatOnStderr(o, err)
 		n.Shutdown()
+		if errors.As(err, new(*option.InvalidError)) {
+			return exitInvalid // a plugin has refused its settings
+		}
 		return exitFailed
 	}
 	if p.Ready != nil && ctx.Err() == nil {

@@ -108,6 +108,16 @@ func testUnit(t *testing.T, d *howto.Dir) {
 		})
 		m.run("curl -sS http://127.0.0.1:8222/healthz && systemctl stop trellis")
 	})
+	t.Run("keeps trying while the database is down", func(t *testing.T) {
+		m.write("/etc/trellis/trellis.conf", serviceConfig+`jetstream { store_dir: "/var/lib/trellis" }
+			storage { sql { driver: postgres, dsn: "host=127.0.0.1 user=trellis" } }`)
+		m.run(`systemctl start trellis && exit 1
+			until [ $(systemctl show -P NRestarts trellis) -gt 7 ]; do
+				systemctl is-failed trellis && exit 1
+				sleep 0.5
+			done
+			systemctl stop trellis`)
+	})
 }
 
 // A unit written for nats-server does what it did.
