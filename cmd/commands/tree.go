@@ -103,7 +103,7 @@ func settle(cmd *cli.Command) {
 		cmd.CommandNotFound = showOwnHelp
 	}
 	if cmd.Action != nil {
-		cmd.Action = blaming(cmd.Action)
+		cmd.Action = blaming(suggestingFile(cmd.Action))
 	}
 	for _, sub := range cmd.Commands {
 		settle(sub)

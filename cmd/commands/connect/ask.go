@@ -70,7 +70,7 @@ func askSystem(ctx context.Context, cmd *cli.Command, verb string, body []byte, 
 	defer nc.Close()
 	m, err := nc.RequestWithContext(ctx, operatorSubject(nc, verb), body)
 	if errors.Is(err, nats.ErrNoResponders) {
-		return errors.New("no response: is the user in the system account?")
+		return admin.NotServedError("no response: a client must be a user of the system account for this")
 	}
 	if err != nil {
 		return err

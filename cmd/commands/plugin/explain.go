@@ -126,7 +126,7 @@ func askByNATS(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 	}
 	m, err := nc.Request("$SYS.REQ.SERVER.PING."+wiring.Transformz.Name(), question, responseTimeout)
 	if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrTimeout) {
-		return nil, errors.New("no response: connect as a user of the system account, or use -c or --monitor")
+		return nil, admin.NotServedError("no response: connect as a user of the system account, or use -c or --monitor")
 	}
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/storemove"
 	"github.com/trellismq/trellis/plugins/store"
 )
@@ -23,8 +24,8 @@ const (
 	progressLineInterval = 5 * time.Second
 )
 
-var errMoveNotServed = errors.New("no response: connect through the admin socket, or as a user of the system " +
-	"account; if you have, the server is still starting, or needs an upgrade")
+const errMoveNotServed = admin.NotServedError("no response: connect through the admin socket, or as a user of the " +
+	"system account; if you have, the server is still starting, or needs an upgrade")
 
 func moveCommand() *cli.Command {
 	return &cli.Command{

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -115,6 +116,24 @@ func FindByProcess(ctx context.Context, pid int) string {
 		return ""
 	}
 	return found[0]
+}
+
+// RunningFiles returns the configuration files of the daemons that this user can reach, and that respond before ctx
+// ends. Releases before 0.9 do not report theirs.
+func RunningFiles(ctx context.Context) []string {
+	sockets := listening(ctx, clientFolders(""), func([]string) bool { return true })
+	files := make([]string, len(sockets))
+	var asking sync.WaitGroup
+	for i, socket := range sockets {
+		asking.Go(func() {
+			var origin Origin
+			_ = Socket(socket).Exchange(ctx, AskOrigin.Name(), nil, &origin) // a failure leaves it empty
+			files[i] = origin.File
+		})
+	}
+	asking.Wait()
+	slices.Sort(files)
+	return slices.DeleteFunc(slices.Compact(files), func(file string) bool { return file == "" })
 }
 
 func listening(ctx context.Context, folders []string, matches func(parts []string) bool) (paths []string) {

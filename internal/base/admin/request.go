@@ -37,3 +37,8 @@ func (r Request[Q, R]) Ask(ctx context.Context, conn Conn, q Q) (R, error) {
 	err := conn.Ask(ctx, r.name, q, &response)
 	return response, err
 }
+
+// NotServedError means that a server has not responded to a client's request, which the admin socket may serve.
+type NotServedError string
+
+func (e NotServedError) Error() string { return string(e) }

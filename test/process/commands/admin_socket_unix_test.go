@@ -5,6 +5,7 @@ package commands
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -108,4 +109,29 @@ func TestConfigReloadSaysWhatStaysInTheFormerDefaultStore(t *testing.T) {
 	s.Write("server.conf", plainJetStream+liteBlock)
 	run(t, "config", "reload", "-c", s.Path("server.conf")).
 		expect(t, succeeds, `store "default" keeps stream "$G/S"`, "`move_from: default`")
+}
+
+func TestCommandWithoutAccessPrintsTheOneThatWorks(t *testing.T) {
+	t.Parallel()
+	commands := [][]string{
+		{"doctor"}, {"doctor", "--json", "--all"}, {"config", "reload"}, {"plugin", "status"},
+		{"plugin", "explain", "orders.new"},
+	}
+	for _, users := range []string{
+		"",
+		"authorization { user: ann, password: other }",
+		"authorization { users: [{ user: ann, password: s3cret }] }",
+	} {
+		s := server.Start(t, server.Options{Config: plainJetStream + "\n" + users})
+		folder := filepath.Join(filepath.Base(filepath.Dir(s.Path(""))), filepath.Base(s.Path("")))
+		for _, args := range commands {
+			refused := run(t, append(args, "-s", s.URL(""), "--user=ann", "--pass", "s3cret")...).expect(t, fails)
+			lines := strings.Split(refused.stderr, "\n")
+			i := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, folder) })
+			if i < 0 || strings.Contains(refused.stderr, "s3cret") || !strings.Contains(lines[i], args[len(args)-1]) {
+				t.Fatalf("%q with %q printed:\n%s", args, users, refused.stderr)
+			}
+			run(t, strings.Fields(lines[i])[1:]...).expect(t, succeeds)
+		}
+	}
 }

@@ -1,0 +1,107 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/internal/base/shellword"
+)
+
+// searchTimeout bounds the search for the servers of this machine, one of which may be frozen.
+const searchTimeout = 3 * time.Second
+
+// suggestingFile runs an action. If that gets no access as a client, the error shows the same command with -c.
+func suggestingFile(action cli.ActionFunc) cli.ActionFunc {
+	return func(ctx context.Context, cmd *cli.Command) error {
+		err := action(ctx, cmd)
+		if lacksAccess(err) && couldUseFile(cmd) {
+			return fmt.Errorf("%w\n%s", err, fileHint(ctx, cmd))
+		}
+		return err
+	}
+}
+
+func lacksAccess(err error) bool {
+	return errors.As(err, new(admin.NotServedError)) || errors.As(err, new(*connect.Error)) ||
+		errors.Is(err, nats.ErrPermissionViolation)
+}
+
+// couldUseFile reports whether a command has connected to this machine as a client, and can use an admin socket too.
+func couldUseFile(cmd *cli.Command) bool {
+	hasSocketFlags := flagNamed(cmd.Flags, "c") != nil && flagNamed(cmd.Flags, "socket") != nil
+	return hasSocketFlags && !cmd.IsSet("c") && !cmd.IsSet("socket") && isLoopback(cmd.String("server"))
+}
+
+func isLoopback(server string) bool {
+	if !strings.Contains(server, "://") {
+		server = "nats://" + server
+	}
+	address, err := url.Parse(server)
+	return err == nil && (address.Hostname() == "localhost" || net.ParseIP(address.Hostname()).IsLoopback())
+}
+
+func fileHint(ctx context.Context, cmd *cli.Command) string {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	hint := "To act as the operator of a server on this machine, name its configuration file:"
+	files := admin.RunningFiles(ctx)
+	if len(files) == 0 {
+		hint = "For a server on this machine, name its configuration file, and run this as its user or as root:"
+		files = []string{packagedFile()}
+	}
+	for _, file := range files {
+		hint += "\n  " + commandWithFile(cmd, file)
+	}
+	return hint
+}
+
+// packagedFile returns the configuration file of the packaged service, or a placeholder.
+func packagedFile() string {
+	const usual = "/etc/trellis/trellis.conf"
+	if _, err := os.Stat("/etc/systemd/system/trellis.service.d/from-nats-server.conf"); err == nil {
+		return "/etc/nats-server.conf"
+	}
+	if _, err := os.Stat(usual); err == nil {
+		return usual
+	}
+	return "FILE"
+}
+
+// commandWithFile returns the command line with -c in place of the flags of a client, which may hold secrets.
+func commandWithFile(cmd *cli.Command, file string) string {
+	words := []string{cmd.FullName(), "-c", shellword.Quote(file)}
+	args := cmd.Lineage()[1].Args().Tail()
+	for i := 0; i < len(args); i++ {
+		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
+		flag := flagNamed(connect.Flags(), name)
+		_, takesValue := flag.(*cli.StringFlag)
+		switch {
+		case flag == nil || !strings.HasPrefix(args[i], "-"):
+			words = append(words, shellword.Quote(args[i]))
+		case takesValue && !hasValue:
+			i++
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+func flagNamed(flags []cli.Flag, name string) cli.Flag {
+	for _, flag := range flags {
+		if slices.Contains(flag.Names(), name) {
+			return flag
+		}
+	}
+	return nil
+}
