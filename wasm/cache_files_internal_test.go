@@ -52,3 +52,21 @@ func TestCompiledCodeStaysOnlyWhileAFileNeedsIt(t *testing.T) {
 	expect("old code of a deleted file", third, false)
 	expect("old code of an earlier release", shared, false)
 }
+
+func TestEveryModuleFindsTheCodeOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	cache, longAgo := t.TempDir(), time.Now().Add(-2*staleCache)
+	shared := filepath.Join(cache, "wazero-v1")
+	err := errors.Join(os.Mkdir(shared, 0o700), os.WriteFile(filepath.Join(shared, "key"), []byte("code"), 0o600),
+		os.Chtimes(shared, longAgo, longAgo))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, module := range []string{"first", "second"} {
+		dir := filepath.Join(cache, filesCache, module)
+		claimCache(dir, module+".wasm")
+		if code, err := os.ReadFile(filepath.Join(dir, "wazero-v1", "key")); string(code) != "code" {
+			t.Errorf("the %s module finds %q: %v", module, code, err)
+		}
+	}
+}

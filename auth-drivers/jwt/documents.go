@@ -107,11 +107,14 @@ func (a *authenticator) saveJWT(account string, text []byte, by auth.Origin) (au
 	case by == auth.Pushed && a.trust.forbids(claims.Issuer):
 		return auth.Saved{}, &auth.DocumentError{Account: d.key, Err: errNeedsSigningKey}
 	}
-	// An untrusted JWT must not displace the stored one, which alone keeps older ones out.
-	if err := a.trust.checkSigner(d); err != nil && a.store.shared() {
+	before := a.awaitKnown(d.key)
+	// An untrusted JWT must not displace the stored one, which alone keeps older ones out. That of a new account is
+	// stored, and counts once its signer is trusted.
+	err = a.trust.checkSigner(d)
+	mayWait := errors.Is(err, errUnknownIssuer) && before == nil && isNewTo(a.store, d.key)
+	if err != nil && a.store.shared() && !mayWait {
 		return auth.Saved{}, &auth.DocumentError{Account: d.key, Err: err}
 	}
-	before := a.awaitKnown(d.key)
 	if before != nil && issuetime.Outdated(d.issued, before.issued, a.host.Now()) {
 		return auth.Saved{Account: d.key}, olderError(d.issued, before.issued)
 	}

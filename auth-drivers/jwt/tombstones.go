@@ -89,6 +89,17 @@ func (d *directory) checkTombstonesLocked(next *document) error {
 	return nil
 }
 
+// isNewTo reports whether a store is a directory with neither a trusted JWT nor a tombstone of an account.
+func isNewTo(s store, key string) bool {
+	d, isDirectory := s.(*directory)
+	if !isDirectory {
+		return false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !d.index[key].trusted && d.deleted[key] == nil && d.expired[key] == 0
+}
+
 // remove records a request, and deletes the account's JWT or renames its file if deletes are soft.
 func (d *directory) remove(key string, request *deletion) (removed bool, err error) {
 	d.mu.Lock()

@@ -33,7 +33,8 @@ func avoidCachedPlans(ctx context.Context, conn *pgx.Conn) error {
 	}
 	_, err := conn.Exec(ctx, "SET plan_cache_mode = force_custom_plan")
 	s.replans = err == nil
-	if err == nil || unknownSetting(err) {
+	wasRefused := code(err) != "" && !conn.IsClosed() // by an older server or a proxy, which costs only speed
+	if err == nil || wasRefused {
 		return nil
 	}
 	_ = conn.Close(ctx) // nothing else closes it

@@ -27,6 +27,25 @@ func expectReload(t *testing.T, s *server.Server, config, text string) {
 	}
 }
 
+func TestOnlyANewAccountCanBePushedBeforeItsSignerIsTrusted(t *testing.T) {
+	t.Parallel()
+	var claims *jwt.OperatorClaims
+	r := realm.New(t, func(o *jwt.OperatorClaims) { claims = o })
+	known, fresh, added := r.Account("KNOWN"), r.Account("FRESH"), realm.NewKey(t, nkeys.CreateOperator)
+	s := startProgram(t, r.Config(full(""), r.System))
+	nc := administrator(t, s, r)
+	push(t, s, r, known)
+	refusedPush(t, nc, known, realm.Encode(t, known.Claims, added), "account JWT issuer is not trusted")
+	updated(t, request(t, nc, updateClaims, realm.Encode(t, fresh.Claims, added)), fresh.Public, "jwt updated")
+	shutOut(t, s, fresh.User())
+
+	claims.SigningKeys.Add(added.Public)
+	r.JWT = realm.Encode(t, claims, r.Key)
+	expectReload(t, s, r.Config(full(""), r.System), "Reloaded server configuration")
+	enter(t, s, fresh.User())
+	enter(t, s, known.User())
+}
+
 func TestReloadTakesARenewedOperator(t *testing.T) {
 	t.Parallel()
 	var claims *jwt.OperatorClaims
