@@ -1,9 +1,12 @@
 package architecture
 
 import (
+	"bytes"
 	"go/ast"
 	"go/types"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -34,21 +37,44 @@ func TestLargeTypesGetNoMoreMethods(t *testing.T) {
 	}
 }
 
-// countMethods counts the methods of a type under all build constraints, without those of tests.
-func countMethods(t *testing.T, folder, name string) (n int) {
+// maxDeliveryLines may only fall.
+const maxDeliveryLines = 14_978
+
+func TestDeliveryGetsNoLonger(t *testing.T) {
+	t.Parallel()
+	lines := 0
+	for _, path := range sourcesIn(t, "internal/core/delivery") {
+		source, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines += bytes.Count(source, []byte("\n"))
+	}
+	if lines == 0 || lines > maxDeliveryLines {
+		t.Errorf("delivery has %d lines, want at most %d: put a new decision into a package without state",
+			lines, maxDeliveryLines)
+	}
+}
+
+// sourcesIn returns the Go files of a folder, without those of tests.
+func sourcesIn(t *testing.T, folder string) []string {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(root(t), folder, "*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
+	return slices.DeleteFunc(paths, func(path string) bool { return strings.HasSuffix(path, "_test.go") })
+}
+
+// countMethods counts the methods of a type under all build constraints, without those of tests.
+func countMethods(t *testing.T, folder, name string) (n int) {
+	t.Helper()
 	isMethod := func(node ast.Node) bool {
 		f, ok := node.(*ast.FuncDecl)
 		return ok && f.Recv != nil && strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*") == name
 	}
-	for _, path := range paths {
-		if !strings.HasSuffix(path, "_test.go") {
-			n += countNodes(parse(t, path), isMethod)
-		}
+	for _, path := range sourcesIn(t, folder) {
+		n += countNodes(parse(t, path), isMethod)
 	}
 	return n
 }
