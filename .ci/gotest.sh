@@ -24,7 +24,7 @@ keep_results() {
 }
 
 # test_timeout prints the time after which a package that hangs ends with the stacks of its goroutines.
-test_timeout() { if [ "$tier" = search ]; then echo 45m; else echo 15m; fi; }
+test_timeout() { if [ "$tier" = search ]; then echo 45m; else echo "${time_limit:-15m}"; fi; }
 
 # go_test ARGUMENT... runs go test in the unit's mode. Shards divide the tests by name. The result cache is off, because
 # it does not know the installed tools. Vetting is a unit of its own.

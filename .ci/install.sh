@@ -35,6 +35,10 @@ interop   /usr/include/nats/nats.h - libnats-dev
 deploy    docker-registry 2.8 docker-registry
 deploy    rpm 4.18 rpm
 deploy    systemd-analyze 252 systemd
+vm        lintian 2.116 lintian
+vm        mmdebstrap 1.3 mmdebstrap
+vm        qemu-system-x86_64 7.2 qemu-system-x86
+vm        /usr/sbin/mke2fs - e2fsprogs
 wasm      clang 14 clang
 wasm      wasm-ld 14 lld
 wasm      /usr/lib/llvm-14/lib/clang/*/lib/wasi - libclang-rt-14-dev-wasm32
@@ -182,6 +186,7 @@ install_group() {
       ;;
     qemu) install_emulation_packages ;;
     wine) install_emulation_packages && install_wine && install_windows_go ;;
+    vm) install_tools deploy,wasm && install_virtual_machine ;;
     kubernetes) install_deployment_tools && install_control_plane ;;
     *) echo "there is no group of tools $1" && return 1 ;;
   esac

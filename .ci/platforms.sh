@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Runs test/process/platforms on windows/amd64 under Wine and on linux/arm64 under qemu-user, and installs the Helm
-# chart on a Kubernetes control plane. That needs root on Debian for amd64, and micromamba. Sourced by .ci/unit.
+# chart on a Kubernetes control plane and the deb package in a virtual machine. That needs root on Debian for amd64, and
+# micromamba. Sourced by .ci/unit.
 # shellcheck disable=SC2154
 
 readonly wine_root=$tools/wine windows_go=$tools/go-windows control_plane=$tools/kubernetes
@@ -57,6 +58,16 @@ install_control_plane() {
     echo "${packages[*]}" >"$control_plane/installed"
 }
 
+# install_virtual_machine makes the disk that the unit vm copies, unless this version of the script has made it.
+install_virtual_machine() {
+  local script=test/process/deploy/testdata/vm.sh
+  ! cmp -s $script "$tools/vm/built-by" || return 0
+  [ "$(id -u)" = 0 ] || { echo "this unit needs root, for mmdebstrap"; return 1; }
+  { apt-get update -qq && VM=$tools/vm $script build postgresql nats-server; } >"$logs/vm.log" 2>&1 ||
+    { tail -n 5 "$logs/vm.log"; return 1; }
+  cp $script "$tools/vm/built-by"
+}
+
 # This also fetches the package lists in which download_from_debian_13 finds the mirror.
 install_emulation_packages() {
   [ "$(id -u)" = 0 ] || { echo "this unit needs root, for apt-get, mounts and chroot"; return 1; }
@@ -108,4 +119,13 @@ test_chart() {
     git archive "$(last_release):deploy/helm/trellis" | tar -x -C "$released" &&
     PATH=$control_plane/bin:$PATH TRELLIS_TEST_RELEASED_CHART=$released \
       go_test ./test/process/platforms -run Chart
+}
+
+# The package of the last release is installed, and upgraded to this one.
+test_virtual_machine() {
+  local released
+  released=$tools/packages/$(last_release)
+  build_released_package "$released" &&
+    TRELLIS_TEST_VM=$tools/vm TRELLIS_TEST_RELEASED_PACKAGE=$released time_limit=45m \
+      go_test ./test/process/deploy -run 'VirtualMachine|Lintian'
 }

@@ -15,6 +15,16 @@ build_release() {
     go build -C "$scratch/release" -trimpath -ldflags=-w -o "$program" ./cmd/trellis && rm -rf "$scratch/release"
 }
 
+# build_released_package FOLDER builds the deb package of the last release, unless that has been done.
+build_released_package() {
+  local version commit
+  [ ! -e "$1/SHA256SUMS" ] || return 0
+  read -r version commit < <(releases | tail -n 1)
+  git clone --quiet --no-checkout . "$scratch/release" && git -C "$scratch/release" checkout --quiet "$commit" &&
+    GOGC=$compiler_gc go run -C "$scratch/release" -trimpath ./deploy/release -o "$1" -version "$version.0" \
+      -platforms host -formats deb
+}
+
 # upgrade_from VERSION VARIABLES FLAG... upgrades clusters one server at a time. The tests get the program of that
 # release in each of some variables, which commas separate.
 upgrade_from() {

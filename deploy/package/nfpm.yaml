@@ -35,7 +35,8 @@ contents:
   - {src: deploy/grafana, dst: /usr/share/trellis/grafana, type: tree}
   - {src: systemd/from-nats-server.conf, dst: /usr/share/trellis/from-nats-server.conf}
   - {src: doc, dst: /usr/share/doc/trellis, type: tree}
-  - {src: LICENSE, dst: /usr/share/doc/trellis/copyright, packager: deb}
+  - {src: copyright, dst: /usr/share/doc/trellis/copyright, packager: deb}
+  - {src: lintian-overrides, dst: /usr/share/lintian/overrides/trellis, packager: deb}
   - {src: THIRD-PARTY-NOTICES, dst: /usr/share/doc/trellis/THIRD-PARTY-NOTICES}
 
 scripts:

@@ -7,6 +7,8 @@
 //
 // The tests that need minutes or a machine run when TRELLIS_DEPLOY is set.
 //
+// What needs a kernel of its own, such as a reboot or a memory limit, runs in a virtual machine: bash .ci/run vm.
+//
 // # The chart and the compose file
 //
 // The tests lint and render both, and validate the manifests strictly against the schemas of Kubernetes 1.25 and 1.37,
