@@ -47,7 +47,7 @@ func (e *matchEntry) crossingOf(s *Source, m *Message) forward.Crossing {
 	switch {
 	case oneWay == 0:
 		return forward.Unaffected
-	case seesAllReceivers && !hasOtherReceiver:
+	case seesAllReceivers && !hasOtherReceiver && crossing != forward.First:
 		return forward.Futile
 	}
 	return crossing

@@ -10,6 +10,7 @@ import "bytes"
 const (
 	NotImportedMark = "~new"
 	ImportedMark    = "~imported"
+	InheritedMark   = "~inherited"
 )
 
 // The statuses with which the server that applies a stream import responds to a copy.
@@ -25,8 +26,9 @@ type Crossing uint8
 const (
 	Unaffected Crossing = iota // it is no copy, or there is no such import
 	First                      // it passes, with the response StatusImported
+	Inherited                  // like First, but it may have passed before a restart or a change of leader
 	Repeated                   // it has passed before, and does not again
-	Futile                     // no receiver could acknowledge it, so it gets StatusWithheld instead of passing
+	Futile                     // it may have passed, and no receiver could acknowledge it: it gets StatusWithheld
 )
 
 // CutMark returns a reply subject without its mark, and the crossing that the mark asks for.
@@ -37,16 +39,19 @@ func CutMark(reply []byte) ([]byte, Crossing) {
 	if rest, found := bytes.CutSuffix(reply, []byte(ImportedMark)); found {
 		return rest, Repeated
 	}
+	if rest, found := bytes.CutSuffix(reply, []byte(InheritedMark)); found {
+		return rest, Inherited
+	}
 	return reply, Unaffected
 }
 
 // Passes reports whether the receivers behind those imports get the message.
-func (c Crossing) Passes() bool { return c == Unaffected || c == First }
+func (c Crossing) Passes() bool { return c == Unaffected || c == First || c == Inherited }
 
 // Status returns the status of the response, or "" for none.
 func (c Crossing) Status() string {
 	switch c {
-	case First:
+	case First, Inherited:
 		return StatusImported
 	case Futile:
 		return StatusWithheld

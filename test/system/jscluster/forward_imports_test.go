@@ -39,7 +39,7 @@ func TestForwardThroughAStreamImportStoresNothingTwiceAndAsksForAServiceImport(t
 		app.storeAll("S.a", "1", "2", "3")
 		time.Sleep(70 * time.Second)
 		stored := hub.info("T").State.Messages
-		if stored > 3 || app.server == hub.server && stored > 0 {
+		if stored != 3 {
 			t.Fatalf("T has %q", hub.storedPayloads("T"))
 		}
 		doctorClient{connect(t, app.server, "sys")}.await("forward:APP/S/up", "is stalled", "needs a service import")
@@ -49,6 +49,24 @@ func TestForwardThroughAStreamImportStoresNothingTwiceAndAsksForAServiceImport(t
 		}
 		app.awaitSettled("S", "up")
 		hub.awaitMessages("T", stored+3)
+	})
+}
+
+func TestRestartRepeatsNoForwardThroughAStreamImport(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s, _ := startLayout(t, "one server", twoAccounts(exportsT, importsT))
+		app, hub := connect(t, s, "app"), connect(t, s, "hub")
+		hub.putLocalStream("T", shortWindow)
+		app.putLocalStream("S", "")
+		app.putConsumer("S", "up", forwardToT+"}")
+		app.storeAll("S.a", "1", "2")
+		hub.awaitPayloads("T", "1", "2")
+		s.Stop()
+		time.Sleep(10 * time.Second)
+		s.Start()
+		connect(t, s, "app").storeAll("S.a", "3")
+		time.Sleep(70 * time.Second)
+		connect(t, s, "hub").awaitPayloads("T", "1", "2", "3")
 	})
 }
 

@@ -80,6 +80,8 @@ type copier struct {
 	storedParts map[uint64][]uint64
 	// importedParts likewise has the numbers of the parts that have passed a stream import.
 	importedParts map[uint64][]uint64
+	// inheritedTo is the last sequence that an earlier copier may have sent.
+	inheritedTo uint64
 
 	lastSerial     uint64
 	answeredSerial uint64 // of the latest response
@@ -102,7 +104,7 @@ const (
 
 func newCopier(c *Consumer, owner copyOwner, inbox *copyInbox, window int) *copier {
 	return &copier{
-		consumer: c, owner: owner, inbox: inbox, window: window,
+		consumer: c, owner: owner, inbox: inbox, window: window, inheritedTo: c.engine.State().Delivered.Stream,
 		sent: make(map[uint64]*pendingCopy), waiting: make(map[uint64]*pendingCopy),
 		storedParts: make(map[uint64][]uint64), importedParts: make(map[uint64][]uint64),
 	}
@@ -188,6 +190,9 @@ func (p *copier) replySubject(seq, part uint64) []byte {
 	reply = strconv.AppendUint(append(reply, '.'), part, 10)
 	if slices.Contains(p.importedParts[seq], part) {
 		return append(reply, forward.ImportedMark...)
+	}
+	if seq <= p.inheritedTo {
+		return append(reply, forward.InheritedMark...)
 	}
 	return append(reply, forward.NotImportedMark...)
 }
