@@ -28,8 +28,6 @@ var exceptions = []string{
 	// The driver reads them by name.
 	"storage-drivers/file/config.go: journalOption", "storage-drivers/file/config.go: reserveOption",
 	"storage-drivers/file/config.go: segmentOption",
-	// The parsers read it by name, before the options exist.
-	"core/config/load.go: ExpandVariables",
 	// The module copies every field that is written into its request.
 	"plugins/declare/options.go: startSequence", "plugins/declare/options.go: startTime",
 }
