@@ -16,6 +16,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	ownbuild "github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/test/kit/gotool"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -105,7 +106,8 @@ func TestBuildForAConfigurationHasOnlyWhatItNeeds(t *testing.T) {
 	w.build([]string{"-c", "my server.conf", "--keep", "my project"}, true,
 		"streams, jetstream\n", "userpass\n", "file, memory\n", "it accepts my server.conf")
 	w.expectStreams(configuration, "ann:secret")
-	w.run(w.path("broker"), []string{"version"}, true, "v0.8.0-devel", "modules: drivers, jetstream, streams\n")
+	w.run(w.path("broker"), []string{"version"}, true, "v"+ownbuild.ComingVersion+"-devel",
+		"modules: drivers, jetstream, streams\n")
 
 	info, err := buildinfo.ReadFile(w.path("broker"))
 	if err != nil {
