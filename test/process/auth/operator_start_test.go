@@ -6,8 +6,6 @@ import (
 	"encoding/pem"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,15 +19,6 @@ import (
 	"github.com/trellismq/trellis/test/kit/virtual"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
-
-// aborts expects a start to fail with this text.
-func aborts(t *testing.T, config, text string) {
-	t.Helper()
-	s := server.Launch(t, server.Options{Config: config})
-	if code := s.Wait(); code != 1 || !strings.Contains(s.Stderr(), text) {
-		t.Errorf("exit code %d, want the text %q in:\n%s\nwith:\n%.300s", code, text, s.Stderr(), config)
-	}
-}
 
 func TestOperatorStart(t *testing.T) {
 	t.Parallel()
@@ -131,14 +120,6 @@ func TestOperatorStart(t *testing.T) {
 		}
 		kept.Sync()
 	})
-}
-
-// write puts a file into a directory.
-func write(t *testing.T, dir, name, text string) {
-	t.Helper()
-	if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // accountServer is a server of account JWTs that tests control.
