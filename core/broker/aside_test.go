@@ -18,8 +18,8 @@ import (
 )
 
 // rejectionResponse follows the sid in the response to a rejected request.
-const rejectionResponse = "37 135\r\nNATS/1.0 403 rejected by test: no\r\n\r\n" +
-	`{"error":{"code":503,"err_code":10077,"description":"rejected by test: no"},"rejection":"refused"}` + "\r\n"
+const rejectionResponse = "37 113\r\nNATS/1.0 403 rejected by test: no\r\n\r\n" +
+	`{"error":{"code":503,"err_code":10077,"description":"rejected by test: no"}}` + "\r\n"
 
 // trade is a broker with two accounts. shop exports the streams orders.> and the services
 // ask.*, desk imports them as in.orders.> and ask.*.

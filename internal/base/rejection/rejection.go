@@ -73,11 +73,15 @@ func WithoutReason(text string) string {
 func AppendAck(dst []byte, text string, kind Kind) []byte {
 	description, _ := json.Marshal(text) // a string always encodes
 	dst = fmt.Appendf(dst, `{"error":{"code":503,"err_code":%d,"description":%s}`, errorCode, description)
-	return append(AppendKind(dst, kind), '}')
+	return append(AppendKind(dst, text, kind), '}')
 }
 
-// AppendKind appends a comma and the member of a publish ack that has the kind.
-func AppendKind(dst []byte, kind Kind) []byte {
+// AppendKind appends a comma and the member of a publish ack that has the kind, unless [Parse] infers that kind from
+// the ack's text. The published schema of an ack allows no further member.
+func AppendKind(dst []byte, text string, kind Kind) []byte {
+	if _, reason, _ := strings.Cut(text, separator); defaultKind(reason) == kind {
+		return dst
+	}
 	return fmt.Appendf(dst, `,"rejection":%q`, kind.String())
 }
 
@@ -99,7 +103,7 @@ func Parse(body []byte) (r Rejection, ok bool) {
 	r.By, r.Reason, _ = strings.Cut(rest, separator)
 	switch ack.Kind {
 	case "":
-		r.Kind = legacyKind(r.Reason)
+		r.Kind = defaultKind(r.Reason)
 	case Refused.String():
 		r.Kind = Refused
 	default:
@@ -108,8 +112,8 @@ func Parse(body []byte) (r Rejection, ok bool) {
 	return r, true
 }
 
-// legacyKind infers the kind from the reasons of releases up to 0.8, which send none.
-func legacyKind(reason string) Kind {
+// defaultKind is the kind of an ack that has none. Servers of different releases must agree on it.
+func defaultKind(reason string) Kind {
 	switch reason {
 	case "no answer", "timeout", "plugin is not running", "process exited":
 		return Unavailable

@@ -54,9 +54,10 @@ func (a *PubAcks) AppendBatch(dst []byte, seq uint64, id string, count uint64) [
 
 // AppendError appends the response to a rejected message.
 func (a *PubAcks) AppendError(dst []byte, err error) []byte {
-	dst = append(append(dst, `{"error":`...), MustMarshal(PublishError(err))...)
+	refusal := PublishError(err)
+	dst = append(append(dst, `{"error":`...), MustMarshal(refusal)...)
 	if r, ok := errors.AsType[rejection.Rejection](err); ok {
-		dst = rejection.AppendKind(dst, r.Kind)
+		dst = rejection.AppendKind(dst, refusal.Description, r.Kind)
 	}
 	dst = append(append(dst, `,"stream":`...), a.stream...)
 	return append(dst, `,"seq":0}`...)
