@@ -16,6 +16,7 @@ python    python3 3.11 python3
 rust      cargo 1.63 cargo
 rust      rustc 1.63 rustc
 cli       curl 7.88 curl
+cli       fish 3.6 fish
 cli       git 2.30 git
 cli       ip 5 iproute2
 cli       logrotate 3.21 logrotate
@@ -23,6 +24,7 @@ cli       make 4.3 make
 cli       openssl 3.0 openssl
 cli       patch 2.7 patch
 cli       ps 3.3 procps
+cli       zsh 5.9 zsh
 db        mariadbd 10.11 mariadb-server
 db        pgbouncer 1.18 pgbouncer
 db        /usr/lib/postgresql/*/bin/initdb 15 postgresql
