@@ -43,7 +43,7 @@ func TestReloadOnChangeFollowsAVolumeAndSurvivesABadVersion(t *testing.T) {
 	natsgo.Connect(t, s.URL("a:two"))
 }
 
-// The unit vm has a key that the server's user cannot read at first.
+// The unit vm tests this with a key that becomes readable for the server's user.
 func TestReloadOnChangeSeesNewPermissions(t *testing.T) {
 	t.Parallel()
 	s := server.Start(t, server.Options{Config: `reload_on_change: [server.conf]`})
