@@ -23,20 +23,31 @@ download_from_debian_13() {
   apt-get "${options[@]}" update && (cd "$folder" && apt-get "${options[@]}" download "$@")
 }
 
+# add_zlib_to_wine stands in for the package's own script, which does not run here. The certificate store needs zlib in
+# system32, and Wine puts a library there only if it has Wine's signature after its DOS header.
+add_zlib_to_wine() {
+  local library=$wine_root/usr/lib/x86_64-linux-gnu/wine/x86_64-windows/zlib1.dll
+  cp "$wine_root/usr/x86_64-w64-mingw32/lib/zlib1.dll" "$library" &&
+    printf 'Wine builtin DLL\0' | dd of="$library" bs=1 seek=64 conv=notrunc status=none
+}
+
 # install_wine unpacks Wine into a folder that serves as its root.
 install_wine() {
   local package downloads=$wine_root/downloads
-  [ ! -e "$wine_root/installed" ] || return 0
+  ! wine_is_current || return 0
   rm -rf "$wine_root"
   download_from_debian_13 "$downloads" "${wine_packages[@]}" || return 1
   for package in "$downloads"/*.deb; do
     dpkg-deb --extract "$package" "$wine_root" || return 1
   done
-  # The package's own script, which does not run here, would put zlib among Wine's libraries.
-  cp "$wine_root/usr/x86_64-w64-mingw32/lib/zlib1.dll" "$wine_root/usr/lib/x86_64-linux-gnu/wine/x86_64-windows/" &&
+  add_zlib_to_wine &&
     ln -s usr/lib usr/lib64 "$wine_root/" && mkdir "$wine_root"/{dev,proc,tmp,root,programs,source,go,cache} &&
-    rm -rf "$downloads" && touch "$wine_root/installed"
+    rm -rf "$downloads" && wine_recipe >"$wine_root/installed"
 }
+
+wine_recipe() { echo "${wine_packages[*]}" && declare -f install_wine add_zlib_to_wine; }
+
+wine_is_current() { [ "$(cat "$wine_root/installed" 2>/dev/null)" = "$(wine_recipe)" ]; }
 
 # install_windows_go makes a GOROOT for Windows from the sources of the installed Go, for "trellis plugin build".
 install_windows_go() {
@@ -71,7 +82,7 @@ install_virtual_machine() {
 # This also fetches the package lists in which download_from_debian_13 finds the mirror.
 install_emulation_packages() {
   [ "$(id -u)" = 0 ] || { echo "this unit needs root, for apt-get, mounts and chroot"; return 1; }
-  if present qemu-aarch64 && present ip && [ -e "$wine_root/installed" ]; then return 0; fi
+  if present qemu-aarch64 && present ip && wine_is_current; then return 0; fi
   { apt-get update -qq && apt-get install -y -qq --no-install-recommends qemu-user iproute2; } >"$logs/apt.log" 2>&1 ||
     { tail -n 5 "$logs/apt.log"; return 1; }
 }
