@@ -136,6 +136,9 @@ func search(
 	}
 	flags := location | windows.CERT_STORE_READONLY_FLAG | windows.CERT_STORE_OPEN_EXISTING_FLAG
 	store, err := windows.CertOpenStore(windows.CERT_STORE_PROV_SYSTEM, 0, 0, flags, uintptr(unsafe.Pointer(storeName)))
+	if errors.Is(err, windows.ERROR_FILE_NOT_FOUND) {
+		return nil // a store may not exist until something is put in it
+	}
 	if err != nil {
 		return fmt.Errorf("the certificate store %s cannot be opened: %w", name, err)
 	}
