@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/gotool"
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
@@ -164,10 +165,13 @@ func TestServerChecksGiveTheSameVerdicts(t *testing.T) {
 // startExporter runs prometheus-nats-exporter with all collectors, and returns the URL of its metrics.
 func startExporter(t *testing.T, site string) string {
 	t.Helper()
-	build := server.Command(t, "go", "-C", "test/compat/differential", "tool", "-n", "prometheus-nats-exporter")
+	build := gotool.Command("-C", "test/compat/differential", "tool", "-n", "prometheus-nats-exporter")
 	path, err := build.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		t.Fatalf("building the exporter: %v\n%s", err, exit.Stderr)
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 	address := freeport.Addr(t)
 	host, port, _ := net.SplitHostPort(address)
