@@ -118,6 +118,8 @@ func (s fieldSet) types() fieldSet {
 func compareFields(operation string, sets pair[fieldSet]) error {
 	paths := maps.Clone(sets.trellis)
 	maps.Copy(paths, sets.reference)
+	// Either server has this field only if its build recorded a commit.
+	maps.DeleteFunc(paths, func(path string, _ []string) bool { return strings.HasSuffix(path, "git_commit") })
 	var found []string
 	for _, path := range slices.Sorted(maps.Keys(paths)) {
 		values := both(sets, func(s fieldSet) any {
