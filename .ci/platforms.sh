@@ -106,9 +106,9 @@ test_windows() {
   local failed=0
   build_for windows/amd64 -o "$scratch/windows/" ./cmd/trellis &&
     GOGC=$compiler_gc GOOS=windows GOARCH=amd64 go test -c -tags integration -vet=off -ldflags=-w \
-      -o "$scratch/windows/" ./core/certs ./internal/namedsignal ./cmd/program ./test/process/platforms || return 1
+      -o "$scratch/windows/" ./core/certs ./internal/base/namedsignal ./cmd/program ./test/process/platforms || return 1
   in_wine core/certs -test.run Store || failed=1
-  in_wine internal/namedsignal || failed=1
+  in_wine internal/base/namedsignal || failed=1
   in_wine cmd/program -test.run '^TestService' || failed=1
   in_wine test/process/platforms || failed=1
   return $failed

@@ -4,9 +4,9 @@ import (
 	"net"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/embedded"
-	"github.com/trellismq/trellis/internal/node"
-	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/internal/server/embedded"
+	"github.com/trellismq/trellis/internal/server/node"
+	"github.com/trellismq/trellis/internal/server/standard"
 )
 
 // Errors of calls that come at the wrong point in a server's life.

@@ -12,8 +12,8 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/node"
-	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/internal/server/node"
+	"github.com/trellismq/trellis/internal/server/standard"
 	"github.com/trellismq/trellis/plugins/module"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/node"
-	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/internal/server/node"
+	"github.com/trellismq/trellis/internal/server/standard"
 )
 
 // Exit codes.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/trellismq/trellis/cmd/program"
-	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/internal/server/standard"
 	"github.com/trellismq/trellis/plugins/host"
 )
 

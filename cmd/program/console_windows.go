@@ -6,7 +6,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/trellismq/trellis/internal/namedsignal"
+	"github.com/trellismq/trellis/internal/base/namedsignal"
 	"github.com/trellismq/trellis/plugins/module"
 )
 

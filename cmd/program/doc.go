@@ -17,7 +17,7 @@
 //     ignores SIGTERM, which keeps nats-server's usual systemd unit working.
 //   - TRELLIS_CONFIG names the default configuration file, so that the container image needs no shell.
 //   - Windows service controls become signals, so reload and lame duck mode have one implementation. A console
-//     process gets the same signals through package internal/namedsignal.
+//     process gets the same signals through package internal/base/namedsignal.
 //
 // The daemon's flags come from the option table and not from a library, because they must behave as nats-server's do.
 package program

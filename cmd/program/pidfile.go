@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/module"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/core/filetext"
-	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/option"

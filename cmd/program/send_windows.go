@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/windows/svc"
 	"golang.org/x/sys/windows/svc/mgr"
 
-	"github.com/trellismq/trellis/internal/namedsignal"
+	"github.com/trellismq/trellis/internal/base/namedsignal"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
-	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/httpserver"
-	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/console/internal/backend"
 	"github.com/trellismq/trellis/plugins/console/internal/pages"
 	"github.com/trellismq/trellis/plugins/module"

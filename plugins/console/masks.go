@@ -1,7 +1,7 @@
 package console
 
 import (
-	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

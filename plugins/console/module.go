@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/console/internal/pages"
 	"github.com/trellismq/trellis/plugins/module"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/highwater"
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/timebase"
+	"github.com/trellismq/trellis/internal/core/timebase"
 	"github.com/trellismq/trellis/plugins/engine/internal/cache"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/commit"

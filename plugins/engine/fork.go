@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/fork"
+	"github.com/trellismq/trellis/internal/streams/fork"
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
 	"github.com/trellismq/trellis/plugins/engine/internal/epochs"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"

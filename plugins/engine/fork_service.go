@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/trellismq/trellis/internal/fork"
+	"github.com/trellismq/trellis/internal/streams/fork"
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/hostservice"
+	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/hostservice"
-	"github.com/trellismq/trellis/internal/requester"
+	"github.com/trellismq/trellis/internal/core/requester"
+	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 	sdk "github.com/trellismq/trellis/sdk/host"
 )

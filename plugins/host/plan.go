@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/pluginsettings"
+	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/nameindex"
-	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

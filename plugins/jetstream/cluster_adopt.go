@@ -9,8 +9,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/replication/controller"
-	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/replication/controller"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/replication/controller"
+	"github.com/trellismq/trellis/internal/streams/replication/controller"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/roster"

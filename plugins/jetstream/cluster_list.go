@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

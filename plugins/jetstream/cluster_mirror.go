@@ -1,8 +1,8 @@
 package jetstream
 
 import (
-	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/internal/replication/replica"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/replication/replica"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

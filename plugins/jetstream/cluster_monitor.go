@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/doctor"
-	"github.com/trellismq/trellis/internal/fork"
-	"github.com/trellismq/trellis/internal/replication/consensus"
-	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/internal/replication/report"
+	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/internal/streams/fork"
+	"github.com/trellismq/trellis/internal/streams/replication/consensus"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/replication/report"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/internal/replication/report"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 )

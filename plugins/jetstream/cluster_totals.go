@@ -3,7 +3,7 @@ package jetstream
 import (
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

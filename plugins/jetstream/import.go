@@ -3,7 +3,7 @@ package jetstream
 import (
 	"context"
 
-	"github.com/trellismq/trellis/internal/migrate/natsstore"
+	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/importer"

@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/migrate/transfer"
+	"github.com/trellismq/trellis/internal/streams/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 

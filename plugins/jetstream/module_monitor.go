@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/replication/report"
+	"github.com/trellismq/trellis/internal/streams/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/store"

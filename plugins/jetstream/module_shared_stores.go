@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/configured"
-	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/storage"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
 )
 
 // maxShutdownStall is how long a shutdown waits for a store that commits nothing.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"github.com/trellismq/trellis/internal/fork"
+	"github.com/trellismq/trellis/internal/streams/fork"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"

@@ -6,8 +6,8 @@ import (
 	"os"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/configured"
-	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/migration/internal/changeover"
 	"github.com/trellismq/trellis/plugins/module"

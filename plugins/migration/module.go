@@ -1,8 +1,8 @@
 package migration
 
 import (
-	"github.com/trellismq/trellis/internal/streamhost"
-	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/module"
 )
 

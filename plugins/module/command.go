@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/core/configured"
 )
 
 // Command is a subcommand of the program, as in "broker NAME ARGUMENT...".

@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/trellismq/trellis/internal/base/buildinfo"
-	"github.com/trellismq/trellis/internal/streaming"
-	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/internal/streams/streaming"
+	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 )
 
 // StreamingServer is the NATS Streaming server of this module, as monitoring reads it. Lists are sorted.

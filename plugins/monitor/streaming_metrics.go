@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/trellismq/trellis/internal/base/buildinfo"
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streams/streaming"
 )
 
 // streamingNamespace begins the names of the NATS Streaming metrics, as in prometheus-nats-exporter.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject/mapping"
-	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/core/configured"
 )
 
 // domains implements state.Config.Domain. An account's subject mappings may redirect the JetStream API to another

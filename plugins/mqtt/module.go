@@ -2,7 +2,7 @@ package mqtt
 
 import (
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/module"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/snippet"
-	"github.com/trellismq/trellis/internal/pluginsettings"
+	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/option/suggest"

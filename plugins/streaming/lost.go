@@ -3,7 +3,7 @@ package streaming
 import (
 	"errors"
 
-	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/monitor"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/streaming"
-	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/internal/streams/streaming"
+	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
 )
 

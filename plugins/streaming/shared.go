@@ -7,8 +7,8 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/pagecache"
-	"github.com/trellismq/trellis/internal/migrate/stan"
-	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/streams/migrate/stan"
+	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
 )

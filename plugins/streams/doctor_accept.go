@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/doctor"
-	"github.com/trellismq/trellis/internal/replication/controller"
-	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/internal/streams/replication/controller"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
 )

@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/doctor"
-	"github.com/trellismq/trellis/internal/fork"
-	"github.com/trellismq/trellis/internal/replication/controller"
-	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/internal/streams/fork"
+	"github.com/trellismq/trellis/internal/streams/replication/controller"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
 )

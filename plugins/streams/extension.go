@@ -4,9 +4,9 @@ import (
 	"errors"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/configured"
-	"github.com/trellismq/trellis/internal/mesh/leaf"
-	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/core/mesh/leaf"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
 )
 
 // This file decides whether a leaf node extends its hub's JetStream domain.

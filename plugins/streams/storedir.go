@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/store"
 )
 

@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/mesh/routing"
-	"github.com/trellismq/trellis/internal/observe"
-	"github.com/trellismq/trellis/internal/replication/transport"
-	"github.com/trellismq/trellis/internal/storemove"
-	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/core/mesh/routing"
+	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/internal/streams/replication/transport"
+	"github.com/trellismq/trellis/internal/streams/storemove"
+	"github.com/trellismq/trellis/internal/streams/streamhost"
 )
 
 // This file collects the reports of `trellis store move`. JetStream servers and the nodes of NATS Streaming are asked

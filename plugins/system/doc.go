@@ -7,9 +7,9 @@
 // In a cluster, it also tracks the other servers from their heartbeats and their connection counts, which the accounts'
 // connection limits include. The messages are nats-server's.
 //
-// Each monitoring document comes from an [Endpoint], which internal/node builds from plugins/monitor. internal/node
-// calls [Start] after creating the broker and before accepting clients, and closes the System before shutting the
-// broker down. [Share] adds the automatic exports and imports between the system account and the other accounts.
+// Each monitoring document comes from an [Endpoint], which internal/server/node builds from plugins/monitor. That
+// package calls [Start] after creating the broker and before accepting clients, and closes the System before shutting
+// the broker down. [Share] adds the automatic exports and imports between the system account and the other accounts.
 //
 // Events wait in a bounded queue, whose overflow is dropped, counted and logged; otherwise a subscriber could stall the
 // server. They are numbered and sent under one lock, because readers expect rising sequence numbers. When an account is

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/marker"
+	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

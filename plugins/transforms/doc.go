@@ -12,7 +12,7 @@
 // messages pay nothing for them. A shadow run records the installed version's real results instead of calling it
 // again, because that version may have state or effects.
 //
-// internal/node creates and reloads [Transforms]; core/broker calls the transformers.
+// internal/server/node creates and reloads [Transforms]; core/broker calls the transformers.
 //
 // A transformer marks a change by a call such as WithPayload, not by a non-nil slice, because a redaction to nothing
 // must not pass the original on.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/plugin/observe"
 )
 
 // Usage holds the statistics of a transform since the program started, across all its generations.

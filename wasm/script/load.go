@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/script/bundle"
-	"github.com/trellismq/trellis/internal/script/bundler"
+	"github.com/trellismq/trellis/internal/plugin/script/bundle"
+	"github.com/trellismq/trellis/internal/plugin/script/bundler"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"

@@ -3,7 +3,7 @@
 package script
 
 import (
-	"github.com/trellismq/trellis/internal/script/bundle"
+	"github.com/trellismq/trellis/internal/plugin/script/bundle"
 	"github.com/trellismq/trellis/sdk/artefact"
 )
 

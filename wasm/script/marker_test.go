@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/marker"
+	"github.com/trellismq/trellis/internal/core/marker"
 )
 
 func TestMarkerReportsThePartsThatTheBytecodeUses(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/node"
-	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/internal/server/node"
+	"github.com/trellismq/trellis/internal/server/standard"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/option"
 )

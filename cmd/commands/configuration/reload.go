@@ -18,7 +18,7 @@ import (
 	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
 )
 
 const orSignalFlag = "or-signal"

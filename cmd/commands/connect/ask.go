@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/core/configured"
 )
 
 // ServerFlags returns the flags that select a running server.

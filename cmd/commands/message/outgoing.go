@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
-	denial "github.com/trellismq/trellis/internal/jsclient/refusal"
+	denial "github.com/trellismq/trellis/internal/plugin/jsclient/refusal"
 )
 
 // outgoing holds the messages that a command sends, and its connection.

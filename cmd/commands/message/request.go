@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
-	denial "github.com/trellismq/trellis/internal/jsclient/refusal"
+	denial "github.com/trellismq/trellis/internal/plugin/jsclient/refusal"
 )
 
 // Request returns the command request.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
-	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/plugin/observe"
 )
 
 func logsCommand() *cli.Command {

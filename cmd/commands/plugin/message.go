@@ -13,8 +13,8 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

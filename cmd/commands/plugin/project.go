@@ -12,7 +12,7 @@ import (
 	"runtime"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/script/bundle"
+	"github.com/trellismq/trellis/internal/plugin/script/bundle"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/jsclient/refusal"
+	"github.com/trellismq/trellis/internal/plugin/jsclient/refusal"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 	"unicode/utf8"
 
-	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/plugin/observe"
 )
 
 const (

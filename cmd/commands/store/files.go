@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/base/fsync"
-	"github.com/trellismq/trellis/internal/serverbackup"
+	"github.com/trellismq/trellis/internal/streams/serverbackup"
 )
 
 // This file opens what the command line names. That belongs to the command's user, who need not be the server's.

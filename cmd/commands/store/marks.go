@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/highwater"
-	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"

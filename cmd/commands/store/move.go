@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/storemove"
+	"github.com/trellismq/trellis/internal/streams/storemove"
 	"github.com/trellismq/trellis/plugins/store"
 )
 

@@ -19,8 +19,8 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/internal/configured"
-	"github.com/trellismq/trellis/internal/serverbackup"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 )
 

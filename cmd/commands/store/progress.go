@@ -8,7 +8,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/base/bytesize"
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/internal/migrate/stan"
+	"github.com/trellismq/trellis/internal/streams/migrate/stan"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 )
 

@@ -10,9 +10,9 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
-	"github.com/trellismq/trellis/internal/configured"
-	"github.com/trellismq/trellis/internal/deploy/rollout"
-	"github.com/trellismq/trellis/internal/serverbackup"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
+	"github.com/trellismq/trellis/internal/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"

@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/accounthash"
-	"github.com/trellismq/trellis/internal/marker"
+	"github.com/trellismq/trellis/internal/core/marker"
 )
 
 // responseMapping leads from the reply subject that a service was given back to the requester's own.

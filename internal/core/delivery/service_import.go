@@ -6,9 +6,9 @@ import (
 
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/verdict"
-	"github.com/trellismq/trellis/internal/marker"
 )
 
 // maxImportDepth bounds the number of service imports that one request passes.

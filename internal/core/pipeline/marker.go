@@ -1,7 +1,7 @@
 package pipeline
 
 import (
-	"github.com/trellismq/trellis/internal/marker"
+	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/expression"
-	"github.com/trellismq/trellis/internal/marker"
+	"github.com/trellismq/trellis/internal/core/marker"
+	"github.com/trellismq/trellis/internal/plugin/expression"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"

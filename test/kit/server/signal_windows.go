@@ -5,7 +5,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/trellismq/trellis/internal/namedsignal"
+	"github.com/trellismq/trellis/internal/base/namedsignal"
 )
 
 // words maps signals to the arguments of --signal.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/script/bundler"
+	"github.com/trellismq/trellis/internal/plugin/script/bundler"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )

@@ -33,7 +33,9 @@ func readme(t *testing.T, folder string) string {
 
 func TestReadmesHaveOneRowForEachSubfolder(t *testing.T) {
 	t.Parallel()
-	for _, parent := range []string{"plugins", "internal"} {
+	for _, parent := range []string{
+		"plugins", "internal", "internal/server", "internal/streams", "internal/plugin",
+	} {
 		found := make(map[string]bool)
 		for _, p := range packages(t) {
 			if below, ok := strings.CutPrefix(p.path(), parent+"/"); ok {

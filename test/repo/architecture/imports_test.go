@@ -15,15 +15,15 @@ type importRule struct {
 }
 
 // nodePackage assembles a server. Unlike the rest of internal/, it is above core and the plugins.
-const nodePackage = "internal/node"
+const nodePackage = "internal/server/node"
 
 // moduleTestPackage runs whole servers for the tests of modules. Unlike the rest of plugins/, it is above cmd.
 const moduleTestPackage = "plugins/module/moduletest"
 
 // nodeUsers are the folders that may import it. No module does.
-var nodeUsers = []string{"server", "cmd", "test", "internal/embedded", "internal/standard"}
+var nodeUsers = []string{"server", "cmd", "test", "internal/server/embedded", "internal/server/standard"}
 
-var transformDriverImports = []string{"sdk", "internal/base", "internal/expression", "internal/marker"}
+var transformDriverImports = []string{"sdk", "internal/base", "internal/plugin/expression", "internal/core/marker"}
 
 // importRules go from the particular to the general: a package obeys the first rule whose folder contains it. A folder
 // may always import itself. TestArrows checks the order within folders.
@@ -33,79 +33,86 @@ var importRules = []importRule{
 	{folder: "sdk/conformance", ours: []string{"sdk"}},
 	{folder: "sdk", standard: true},
 	{folder: nodePackage, ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers/jwt"}},
-	{folder: "internal/embedded", ours: []string{"core", "plugins/host", "plugins/module", "sdk", nodePackage}},
-	{folder: "internal/standard", ours: []string{"plugins", nodePackage}},
-	{folder: "internal/wiring", ours: []string{
-		"core", "plugins", "sdk", "internal/base", "internal/core", "internal/mesh", "internal/observe",
+	{folder: "internal/server/embedded", ours: []string{"core", "plugins/host", "plugins/module", "sdk", nodePackage}},
+	{folder: "internal/server/standard", ours: []string{"plugins", nodePackage}},
+	{folder: "internal/plugin/wiring", ours: []string{
+		"core", "plugins", "sdk", "internal/base", "internal/core", "internal/plugin/observe",
 	}},
-	{folder: "internal/streamhost", ours: []string{"core", "plugins", "sdk", "internal"}},
-	{folder: "internal/doctor", ours: []string{"internal/base", "internal/replication/meta"}},
-	{folder: "internal/configured", ours: []string{"core", "sdk", "internal/core/session", "internal/base"}},
-	{folder: "internal/provided", standard: true},
-	{folder: "internal/machine"},
-	{folder: "internal/namedsignal"},
-	{folder: "internal/timebase", ours: []string{"core/clock"}},
+	{folder: "internal/streams/streamhost", ours: []string{"core", "plugins", "sdk", "internal"}},
+	{folder: "internal/streams/doctor", ours: []string{"internal/base", "internal/streams/replication/meta"}},
+	{folder: "internal/core/configured", ours: []string{"core", "sdk", "internal/core/session", "internal/base"}},
+	{folder: "internal/plugin/provided", standard: true},
+	{folder: "internal/base/machine"},
+	{folder: "internal/base/namedsignal"},
+	{folder: "internal/core/timebase", ours: []string{"core/clock"}},
 	{folder: "internal/base/password", ours: []string{"internal/base"}},
+	{folder: "internal/base/clientfiles", ours: []string{"sdk", "internal/base"}},
 	{folder: "internal/base", standard: true},
-	{folder: "internal/observe", ours: []string{"sdk", "internal/base"}},
-	{folder: "internal/pluginsettings", ours: []string{"sdk"}},
+	{folder: "internal/plugin/observe", ours: []string{"sdk", "internal/base"}},
+	{folder: "internal/plugin/pluginsettings", ours: []string{"sdk"}},
 	{folder: "plugins/console/internal/backend", ours: []string{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core/mqttcopy", "internal/core/origin",
-		"internal/deploy/api", "internal/deploy/client", "internal/expression", "internal/mqtt/topic",
-		"internal/observe", "internal/jsclient/refusal",
+		"internal/streams/deploy/api", "internal/streams/deploy/client", "internal/plugin/expression",
+		"internal/streams/mqtt/topic",
+		"internal/plugin/observe", "internal/plugin/jsclient/refusal",
 	}},
 	{folder: "plugins/console/internal/pages", standard: true},
-	{folder: "internal/expression", ours: []string{"sdk", "internal/base"}},
+	{folder: "internal/plugin/expression", ours: []string{"sdk", "internal/base"}},
 	{folder: "plugins/transforms/identity", ours: transformDriverImports},
 	{folder: "plugins/transforms/ratelimit", ours: transformDriverImports},
 	{folder: "plugins/transforms/rule", ours: transformDriverImports},
 	{folder: "plugins/transforms/schema", ours: transformDriverImports},
-	{folder: "internal/clientfiles", ours: []string{"sdk", "internal/base"}},
-	{folder: "internal/marker", ours: []string{"sdk", "internal/base"}},
-	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base", "internal/marker"}},
-	{folder: "internal/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
-	{folder: "internal/fork", ours: []string{"sdk"}},
-	{folder: "internal/replication", ours: []string{
-		"core", "plugins/engine", "plugins/store", "sdk", "internal/base", "internal/fork",
+	{folder: "internal/core/marker", ours: []string{"sdk", "internal/base"}},
+	{folder: "internal/core/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
+	{folder: "internal/streams/fork", ours: []string{"sdk"}},
+	{folder: "internal/streams/replication", ours: []string{
+		"core", "plugins/engine", "plugins/store", "sdk", "internal/base", "internal/streams/fork",
 	}},
-	{folder: "internal/deploy", ours: []string{"core", "plugins", "sdk", "internal"}},
-	{folder: "internal/transformcheck", ours: []string{"core", "sdk", "internal/base"}},
-	{folder: "internal/script", ours: []string{"sdk", "internal/base"}},
-	{folder: "wasm/script", ours: []string{"sdk", "internal/base", "internal/script", "wasm"}},
-	{folder: "internal/requester", ours: []string{"core", "sdk", "internal/base"}},
-	{folder: "internal/hostservice", ours: []string{
-		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/jsclient", "internal/requester",
+	{folder: "internal/streams/deploy", ours: []string{"core", "plugins", "sdk", "internal"}},
+	{folder: "internal/plugin/transformcheck", ours: []string{"core", "sdk", "internal/base"}},
+	{folder: "internal/plugin/script", ours: []string{"sdk", "internal/base"}},
+	{folder: "wasm/script", ours: []string{"sdk", "internal/base", "internal/plugin/script", "wasm"}},
+	{folder: "internal/core/requester", ours: []string{"core", "sdk", "internal/base"}},
+	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base"}},
+	{folder: "internal/plugin/hostservice", ours: []string{
+		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/plugin/jsclient", "internal/core/requester",
 		"internal/core/delivery", "internal/core/pipeline",
 	}},
-	{folder: "internal/jsclient", ours: []string{"core", "plugins/jetstream/api", "internal/base"}},
-	{folder: "internal/streaming", ours: []string{"core", "plugins/engine", "sdk", "internal/base"}},
+	{folder: "internal/plugin/jsclient", ours: []string{"core", "plugins/jetstream/api", "internal/base"}},
+	{folder: "internal/streams/streaming", ours: []string{"core", "plugins/engine", "sdk", "internal/base"}},
 	{folder: "plugins/streaming/internal", ours: []string{
-		"core", "plugins/engine", "plugins/store", "plugins/jetstream/api", "sdk", "internal/streaming",
-		"internal/base", "internal/core/delivery", "internal/core/origin", "internal/jsclient", "internal/replication",
-		"internal/fork",
-		"internal/timebase",
+		"core", "plugins/engine", "plugins/store", "plugins/jetstream/api", "sdk", "internal/streams/streaming",
+		"internal/base", "internal/core/delivery", "internal/core/origin", "internal/plugin/jsclient",
+		"internal/streams/replication",
+		"internal/streams/fork",
+		"internal/core/timebase",
 	}},
-	{folder: "internal/storemove", ours: []string{
+	{folder: "internal/streams/storemove", ours: []string{
 		"plugins/engine", "plugins/store", "sdk",
-		"internal/base", "internal/deploy/rollout", "internal/replication", "internal/streaming",
+		"internal/base", "internal/streams/deploy/rollout", "internal/streams/replication",
+		"internal/streams/streaming",
 	}},
-	{folder: "internal/serverbackup", ours: []string{
-		"core/config", "plugins/store", "sdk", "internal/base", "internal/configured", "internal/deploy/rollout",
-		"internal/replication/deletions", "internal/streamhost",
+	{folder: "internal/streams/serverbackup", ours: []string{
+		"core/config", "plugins/store", "sdk", "internal/base", "internal/core/configured",
+		"internal/streams/deploy/rollout",
+		"internal/streams/replication/deletions", "internal/streams/streamhost",
 	}},
-	{folder: "internal/mqtt", ours: []string{"core", "internal/base"}},
+	{folder: "internal/streams/mqtt", ours: []string{"core", "internal/base"}},
 	{folder: "plugins/mqtt/internal", ours: []string{
-		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core", "internal/jsclient", "internal/mqtt",
-		"internal/timebase",
+		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core", "internal/plugin/jsclient",
+		"internal/streams/mqtt",
+		"internal/core/timebase",
 	}},
-	{folder: "internal/migrate/natsstore", ours: []string{"internal/base"}},
-	{folder: "internal/migrate/stanstore", standard: true},
-	{folder: "internal/migrate/online", ours: []string{
-		"core", "plugins/jetstream/api", "internal/base", "internal/jsclient", "internal/migrate/transfer",
+	{folder: "internal/streams/migrate/natsstore", ours: []string{"internal/base"}},
+	{folder: "internal/streams/migrate/stanstore", standard: true},
+	{folder: "internal/streams/migrate/online", ours: []string{
+		"core", "plugins/jetstream/api", "internal/base", "internal/plugin/jsclient",
+		"internal/streams/migrate/transfer",
 	}},
-	{folder: "internal/migrate", ours: []string{
-		"core", "plugins/engine", "plugins/jetstream", "plugins/store", "sdk", "internal/base", "internal/streaming",
-		"internal/replication",
+	{folder: "internal/streams/migrate", ours: []string{
+		"core", "plugins/engine", "plugins/jetstream", "plugins/store", "sdk", "internal/base",
+		"internal/streams/streaming",
+		"internal/streams/replication",
 	}},
 	{folder: "core", ours: []string{"sdk", "internal/base", "internal/core"}},
 	{folder: "wasm/fuel", standard: true},
@@ -177,6 +184,27 @@ func TestImports(t *testing.T) {
 		for _, imported := range append(p.TestImports, p.XTestImports...) {
 			if strings.Contains(imported, "nats-server") {
 				t.Errorf("the tests of %s import nats-server", p.path())
+			}
+		}
+	}
+}
+
+// floors are the folders of internal, from the top down.
+var floors = []string{"internal/server", "internal/streams", "internal/plugin", "internal/core", "internal/base"}
+
+func floorOf(pkg string) int {
+	return slices.IndexFunc(floors, func(floor string) bool { return within(pkg, floor) })
+}
+
+func TestNoFloorImportsAHigherOne(t *testing.T) {
+	t.Parallel()
+	for pkg, imports := range graphOf(packages(t)) {
+		if within(pkg, "internal") && floorOf(pkg) < 0 {
+			t.Errorf("%s is on none of the floors %v", pkg, floors)
+		}
+		for _, imported := range imports {
+			if within(imported, "internal") && floorOf(imported) < floorOf(pkg) {
+				t.Errorf("%s imports %s, which is on a higher floor", pkg, imported)
 			}
 		}
 	}
@@ -254,12 +282,12 @@ func TestViolation(t *testing.T) {
 		{"cmd/trellis", "github.com/nats-io/nats-server/v2/server", false},
 		{"test/compat/interop", module + "/test/kit/server", true},
 		{"core/broker", "C", false},
-		{"server", module + "/internal/node", true},
-		{"storage-drivers/file", module + "/internal/node", false},
-		{"internal/node", module + "/storage-drivers/file", false},
+		{"server", module + "/internal/server/node", true},
+		{"storage-drivers/file", module + "/internal/server/node", false},
+		{"internal/server/node", module + "/storage-drivers/file", false},
 		{"storage-drivers/file", module + "/internal/base/fsync", true},
 		{"storage-drivers/file", module + "/internal/core/buffer", false},
-		{"core/broker", module + "/internal/mesh/peer", false},
+		{"internal/core/session", module + "/internal/plugin/observe", false},
 		{"internal/base/header", module + "/core/subject", false},
 	} {
 		rule, known := ruleFor(test.importing)

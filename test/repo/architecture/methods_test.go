@@ -17,8 +17,8 @@ var largeTypes = []struct {
 	maxMethods   int
 }{
 	{"internal/core/delivery", "Source", 151},
-	{"internal/replication/consensus", "Group", 111},
-	{"internal/replication/meta", "Cluster", 134},
+	{"internal/streams/replication/consensus", "Group", 111},
+	{"internal/streams/replication/meta", "Cluster", 134},
 	{"plugins/engine", "Stream", 127},
 	{"plugins/store", "Store", 113},
 	{"storage-drivers/file/image", "Image", 118},

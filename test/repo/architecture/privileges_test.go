@@ -20,7 +20,8 @@ var driverFolders = []string{
 var driverLibraries = []string{
 	"internal/base/armor", "internal/base/fastpath", "internal/base/fsync", "internal/base/header",
 	"internal/base/mistake", "internal/base/pattern", "internal/base/redact",
-	"internal/base/varint", "internal/expression", "internal/script/bundle", "internal/script/bundler",
+	"internal/base/varint", "internal/plugin/expression", "internal/plugin/script/bundle",
+	"internal/plugin/script/bundler",
 	"internal/base/accounthash",
 	"internal/base/accountname",
 	"internal/base/algorithm",
@@ -40,7 +41,7 @@ var driverPrivileges = map[string]string{
 	"internal/base/password":  "all password hashes of the process share one queue",
 	"internal/base/storedir":  "it names files and logs in the formats of the file and tiered drivers",
 	"internal/base/wait":      "a library, but for the deadline of the queue of password hashes",
-	"internal/marker":         "rules and scripts declare every part, and report late whether they read the payload",
+	"internal/core/marker":    "rules and scripts declare every part, and report late whether they read the payload",
 }
 
 // driverNameChecks are the files outside the drivers that treat a built-in driver specially, and why.
@@ -48,7 +49,7 @@ var driverNameChecks = map[string]string{
 	"plugins/migration/changeover.go": "it reads the directory from the settings of the file and SQLite drivers",
 	"plugins/store/plan_streaming.go": "the options of NATS Streaming name SQL dialects",
 	"plugins/store/safeguards.go":     "plugins of earlier releases announce no features",
-	"plugins/transforms/marker.go":    "see internal/marker",
+	"plugins/transforms/marker.go":    "see internal/core/marker",
 	"plugins/transforms/stage.go":     "a rule edits single header fields",
 }
 

@@ -34,9 +34,10 @@ var habits = []habit{
 
 // plainFolders are free of all habits. An entry may also be the start of a file's name.
 var plainFolders = []string{
-	"internal/base/", "internal/mesh/", "internal/mqtt/", "internal/replication/",
+	"internal/base/", "internal/core/mesh/", "internal/streams/mqtt/", "internal/streams/replication/",
 	"plugins/streaming/internal/cluster/", "plugins/mqtt/internal/",
-	"internal/configured/", "internal/provided/", "internal/streamhost/", "internal/wiring/", "plugins/module/",
+	"internal/core/configured/", "internal/plugin/provided/", "internal/streams/streamhost/", "internal/plugin/wiring/",
+	"plugins/module/",
 	"plugins/engine/replica", "plugins/host/", "plugins/jetstream/cluster", "plugins/store/", "plugins/system/",
 	"plugins/transforms/", "sdk/", "storage-drivers/file/",
 	"auth-drivers/", "storage-drivers/memory/", "storage-drivers/sql/", "wasm/",

@@ -15,7 +15,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/storedir"
-	"github.com/trellismq/trellis/internal/storemove"
+	"github.com/trellismq/trellis/internal/streams/storemove"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"

@@ -14,9 +14,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	deployapi "github.com/trellismq/trellis/internal/deploy/api"
-	deployclient "github.com/trellismq/trellis/internal/deploy/client"
-	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/internal/server/standard"
+	deployapi "github.com/trellismq/trellis/internal/streams/deploy/api"
+	deployclient "github.com/trellismq/trellis/internal/streams/deploy/client"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/kit/freeport"

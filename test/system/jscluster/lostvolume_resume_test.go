@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/machine"
+	"github.com/trellismq/trellis/internal/base/machine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/replication/consensus"
-	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/replication/consensus"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"

@@ -18,8 +18,8 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/drops"
-	"github.com/trellismq/trellis/internal/standard"
-	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/internal/server/standard"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/host"

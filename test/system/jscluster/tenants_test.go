@@ -12,11 +12,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	deployapi "github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/node"
-	"github.com/trellismq/trellis/internal/observe"
-	"github.com/trellismq/trellis/internal/standard"
-	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/internal/server/node"
+	"github.com/trellismq/trellis/internal/server/standard"
+	deployapi "github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/natsgo"

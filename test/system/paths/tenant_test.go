@@ -11,9 +11,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/deploy/client"
-	"github.com/trellismq/trellis/internal/script/bundler"
+	"github.com/trellismq/trellis/internal/plugin/script/bundler"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/client"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 

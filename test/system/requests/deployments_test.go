@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/wasm"
 )
 

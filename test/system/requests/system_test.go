@@ -11,10 +11,10 @@ import (
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/doctor"
-	"github.com/trellismq/trellis/internal/observe"
-	"github.com/trellismq/trellis/internal/storemove"
-	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/internal/streams/storemove"
+	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -28,7 +28,7 @@ func startWithModules(s *site) {
 }
 
 func systemKinds() []kind {
-	rescue := fieldsIn("internal/streamhost/requests.go", "encodedRescue")
+	rescue := fieldsIn("internal/streams/streamhost/requests.go", "encodedRescue")
 	declare := fieldsIn("plugins/declare/endpoints.go", "request")
 	all := []kind{
 		serverKind("CONNZ", `{"subscriptions":true,"auth":true,"offset":1}`, fieldsOf[monitor.ConnzOptions]()),
@@ -40,7 +40,7 @@ func systemKinds() []kind {
 		serverKind("JSZ", `{"accounts":true,"consumer":true,"offset":1}`, fieldsOf[monitor.JszOptions]()),
 		serverKind("HEALTHZ", `{"account":"APP","stream":"S"}`, fieldsOf[monitor.HealthzOptions]()),
 		serverKind("IPQUEUESZ", `{}`, fieldsOf[monitor.IPQueueszOptions]()),
-		serverKind("RAFTZ", `{}`, fieldsIn("internal/node/endpoints.go", "raftzOptions")),
+		serverKind("RAFTZ", `{}`, fieldsIn("internal/server/node/endpoints.go", "raftzOptions")),
 		serverKind("TRANSFERZ", `{"account":"APP","stream":"S","offset":1}`, fieldsOf[monitor.ConsumerzOptions]()),
 		serverKind("CONSUMERZ", `{"account":"APP","stream":"S","offset":1}`, fieldsOf[monitor.ConsumerzOptions]()),
 		serverKind("TRANSFORMZ", `{"subject":"id.a","account":"APP"}`, fieldsOf[monitor.TransformzOptions]()),

@@ -17,7 +17,7 @@ import (
 
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/transforms/rule"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/storage"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/internal/server/standard"
 	"github.com/trellismq/trellis/server"
 )
 

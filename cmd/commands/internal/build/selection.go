@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/internal/server/standard"
 )
 
 // selection is what a program has besides the core. The zero value is empty.

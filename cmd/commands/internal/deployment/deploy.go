@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/plugins/host"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/configured"
-	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
 )
 
 // socketTimeout limits each step of connecting through the admin socket.

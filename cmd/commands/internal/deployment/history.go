@@ -15,8 +15,8 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
 )
 
 func historyCommand() *cli.Command {

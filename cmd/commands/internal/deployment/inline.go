@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/deploy/client"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/client"
 	"github.com/trellismq/trellis/plugins/transforms/schema"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/oci"
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/wasm/fuel"
 )
 

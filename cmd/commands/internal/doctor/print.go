@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/doctor"
+	"github.com/trellismq/trellis/internal/streams/doctor"
 )
 
 // printResult fails unless all is well.

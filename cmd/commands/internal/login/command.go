@@ -17,9 +17,9 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/configured"
-	"github.com/trellismq/trellis/internal/observe"
-	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/internal/server/standard"
 	"github.com/trellismq/trellis/plugins/host"
 )
 

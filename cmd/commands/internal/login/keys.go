@@ -10,8 +10,8 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/clientfiles"
-	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/base/clientfiles"
+	"github.com/trellismq/trellis/internal/plugin/observe"
 	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
 

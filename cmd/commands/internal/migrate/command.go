@@ -13,7 +13,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/migrate/online"
+	"github.com/trellismq/trellis/internal/streams/migrate/online"
 )
 
 // planTimeout is how long plan and sync wait for a stream without a leader before they list it as a problem.

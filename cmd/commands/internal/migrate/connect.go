@@ -10,9 +10,9 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/clientfiles"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/clientfiles"
-	"github.com/trellismq/trellis/internal/migrate/online"
+	"github.com/trellismq/trellis/internal/streams/migrate/online"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/base/bytesize"
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/internal/migrate/online"
+	"github.com/trellismq/trellis/internal/streams/migrate/online"
 )
 
 func printPlan(out io.Writer, p *online.Plan) error {

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/internal/server/standard"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/store"
 )
 

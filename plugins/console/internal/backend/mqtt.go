@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
 	"github.com/trellismq/trellis/plugins/console/internal/backend/browse"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	deploy "github.com/trellismq/trellis/internal/deploy/api"
+	deploy "github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/plugins/console/internal/backend/userconn"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )

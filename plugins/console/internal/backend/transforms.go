@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/admin"
-	deploy "github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/deploy/client"
-	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/plugin/observe"
+	deploy "github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/client"
 )
 
 type transformz struct {

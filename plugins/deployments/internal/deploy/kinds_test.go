@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
 )
 
 func TestExceptKindsIsStoredAsEarlierReleasesReadIt(t *testing.T) {

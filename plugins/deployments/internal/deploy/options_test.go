@@ -7,8 +7,8 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/deploy/rollout"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
 )
 
 func TestUpgradesKeepTheOptionsThatTheyDoNotName(t *testing.T) {

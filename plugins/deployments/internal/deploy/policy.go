@@ -7,9 +7,9 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/signature"
-	"github.com/trellismq/trellis/internal/configured"
-	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/deploy/rollout"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/textfile"
 	"github.com/trellismq/trellis/sdk/transform"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/panics"
-	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/deploy/rollout"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
 )
 
 const (

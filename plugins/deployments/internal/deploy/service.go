@@ -12,8 +12,8 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/deploy/rollout"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

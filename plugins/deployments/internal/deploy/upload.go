@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/timebase"
+	"github.com/trellismq/trellis/internal/core/timebase"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/drops"
-	"github.com/trellismq/trellis/internal/timebase"
+	"github.com/trellismq/trellis/internal/core/timebase"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/metakey"
-	"github.com/trellismq/trellis/internal/expression"
-	"github.com/trellismq/trellis/internal/marker"
+	"github.com/trellismq/trellis/internal/core/marker"
+	"github.com/trellismq/trellis/internal/plugin/expression"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/transform"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/migrate/natsstore"
+	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

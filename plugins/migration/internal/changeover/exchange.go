@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/migrate/importstate"
-	"github.com/trellismq/trellis/internal/replication/transport"
+	"github.com/trellismq/trellis/internal/streams/migrate/importstate"
+	"github.com/trellismq/trellis/internal/streams/replication/transport"
 )
 
 const (

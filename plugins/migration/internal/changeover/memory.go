@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/migrate/natsstore"
+	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
 	"github.com/trellismq/trellis/plugins/jetstream"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/migrate/natsstore"
+	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
 )
 
 type streams = []*natsstore.Stream

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/core/timebase"
 	"github.com/trellismq/trellis/internal/core/timing"
-	"github.com/trellismq/trellis/internal/timebase"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
 	"github.com/trellismq/trellis/sdk/auth"
 )

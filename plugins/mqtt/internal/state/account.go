@@ -11,7 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/internal/plugin/jsclient"
 )
 
 // inboxSize bounds the responses and deliveries that wait for an account's goroutine, in bytes.

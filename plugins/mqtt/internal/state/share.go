@@ -12,8 +12,8 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/jsclient"
-	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/internal/plugin/jsclient"
+	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/jsclient"
-	"github.com/trellismq/trellis/internal/mqtt/streamname"
+	"github.com/trellismq/trellis/internal/plugin/jsclient"
+	"github.com/trellismq/trellis/internal/streams/mqtt/streamname"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

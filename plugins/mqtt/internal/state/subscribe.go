@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
 )
 
 // Subscriptions returns the filters of the session, in the order of their subjects. At level 4 they have no options.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/jsclient"
-	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/internal/plugin/jsclient"
+	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/jsclient"
-	"github.com/trellismq/trellis/internal/streaming/store"
+	"github.com/trellismq/trellis/internal/plugin/jsclient"
+	"github.com/trellismq/trellis/internal/streams/streaming/store"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	"github.com/trellismq/trellis/sdk/storage"

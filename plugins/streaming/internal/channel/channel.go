@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/streaming/limits"
-	"github.com/trellismq/trellis/internal/streaming/registry"
-	"github.com/trellismq/trellis/internal/timebase"
+	"github.com/trellismq/trellis/internal/core/timebase"
+	"github.com/trellismq/trellis/internal/streams/streaming/limits"
+	"github.com/trellismq/trellis/internal/streams/streaming/registry"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	"github.com/trellismq/trellis/sdk/storage"

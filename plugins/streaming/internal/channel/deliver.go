@@ -8,8 +8,8 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/streaming/store"
-	"github.com/trellismq/trellis/internal/timebase"
+	"github.com/trellismq/trellis/internal/core/timebase"
+	"github.com/trellismq/trellis/internal/streams/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )

@@ -1,7 +1,7 @@
 package channel
 
 import (
-	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 

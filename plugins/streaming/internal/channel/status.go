@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streams/streaming"
 )
 
 // Count returns the number of subscriptions, including offline ones.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/core/origin"
-	"github.com/trellismq/trellis/internal/streaming/store"
+	"github.com/trellismq/trellis/internal/streams/streaming/store"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
 )

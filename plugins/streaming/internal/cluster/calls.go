@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/trellismq/trellis/internal/replication/consensus"
-	"github.com/trellismq/trellis/internal/replication/transport"
-	"github.com/trellismq/trellis/internal/streaming/registry"
+	"github.com/trellismq/trellis/internal/streams/replication/consensus"
+	"github.com/trellismq/trellis/internal/streams/replication/transport"
+	"github.com/trellismq/trellis/internal/streams/streaming/registry"
 )
 
 // callTimeout bounds a call to another node.

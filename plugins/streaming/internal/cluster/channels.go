@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streaming/registry"
+	"github.com/trellismq/trellis/internal/streams/streaming/registry"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 

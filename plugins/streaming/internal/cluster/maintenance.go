@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/replication/consensus"
-	"github.com/trellismq/trellis/internal/streaming/registry"
+	"github.com/trellismq/trellis/internal/streams/replication/consensus"
+	"github.com/trellismq/trellis/internal/streams/streaming/registry"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 

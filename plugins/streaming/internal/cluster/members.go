@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/streaming/registry"
+	"github.com/trellismq/trellis/internal/streams/streaming/registry"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 )
 

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/fork"
-	"github.com/trellismq/trellis/internal/replication/consensus"
-	"github.com/trellismq/trellis/internal/replication/controller"
-	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/internal/replication/replica"
-	"github.com/trellismq/trellis/internal/streaming/registry"
-	"github.com/trellismq/trellis/internal/streaming/store"
+	"github.com/trellismq/trellis/internal/streams/fork"
+	"github.com/trellismq/trellis/internal/streams/replication/consensus"
+	"github.com/trellismq/trellis/internal/streams/replication/controller"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/replication/replica"
+	"github.com/trellismq/trellis/internal/streams/streaming/registry"
+	"github.com/trellismq/trellis/internal/streams/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/streaming/limits"
-	"github.com/trellismq/trellis/internal/streaming/store"
+	"github.com/trellismq/trellis/internal/streams/streaming/limits"
+	"github.com/trellismq/trellis/internal/streams/streaming/store"
 	"github.com/trellismq/trellis/plugins/streaming/internal/bridge"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
 )

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streams/streaming"
 )
 
 // Status summarizes the server.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/streaming"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/cluster"
 )

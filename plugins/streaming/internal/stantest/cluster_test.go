@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/stan.go"
 
-	"github.com/trellismq/trellis/internal/streaming"
-	"github.com/trellismq/trellis/internal/streaming/importer"
-	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/internal/streams/streaming"
+	"github.com/trellismq/trellis/internal/streams/streaming/importer"
+	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
 	"github.com/trellismq/trellis/test/kit/vnet"

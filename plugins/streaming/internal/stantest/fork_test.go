@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/fork"
+	"github.com/trellismq/trellis/internal/streams/fork"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 

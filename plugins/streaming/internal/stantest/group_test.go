@@ -5,7 +5,7 @@ import (
 
 	"github.com/nats-io/stan.go"
 
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streams/streaming"
 	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
 )
 

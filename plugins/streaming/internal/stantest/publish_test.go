@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/stan.go"
 	"github.com/nats-io/stan.go/pb"
 
-	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/stan.go"
 
-	"github.com/trellismq/trellis/internal/streaming"
-	"github.com/trellismq/trellis/internal/streaming/importer"
+	"github.com/trellismq/trellis/internal/streams/streaming"
+	"github.com/trellismq/trellis/internal/streams/streaming/importer"
 )
 
 func TestRestart(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/stan.go"
 
-	"github.com/trellismq/trellis/internal/streaming"
-	"github.com/trellismq/trellis/internal/streaming/limits"
+	"github.com/trellismq/trellis/internal/streams/streaming"
+	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 )
 
 // startStandby starts a member of a fault-tolerant group that has the store of first, if that is not nil.

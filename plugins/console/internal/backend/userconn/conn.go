@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/internal/jsclient/refusal"
+	"github.com/trellismq/trellis/internal/plugin/jsclient/refusal"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

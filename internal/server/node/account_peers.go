@@ -1,0 +1,140 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/mesh/peer"
+	"github.com/trellismq/trellis/plugins/accounts"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// A server without JetStream sends its clients' API requests to the servers that subscribe to them, and these subscribe
+// only in accounts that they have loaded. So it shows them the accounts of its clients by interest in demandSubject.
+
+const (
+	demandSubject = "$JS.DEMAND"
+	apiSubjects   = "$JS.API.>"
+	// demandTimeout bounds how long a login waits for another server to serve its account's JetStream API.
+	demandTimeout = time.Second
+	// demandInterval is the time between two searches for accounts that have no clients any more.
+	demandInterval = 10 * time.Second
+)
+
+// routeActivation says which accounts the server loads for the other servers of its cluster. Other clusters may reach
+// their interest only through this server, so with gateways that is nearly all.
+func (n *Node) routeActivation() peer.Activation {
+	return peer.Activation{Load: n.jwtAccounts.Load, Wants: func(name, subject, queue string) bool {
+		o := n.Options()
+		if !configured.Gateways(o) {
+			return subject == demandSubject && configured.JetStream(o)
+		}
+		// Servers would otherwise keep loading an unused account for each other.
+		mayBeForgotten := o.AccountTemplate(name) != nil && !n.accounts.IsConfigured(name)
+		return !mayBeForgotten || !delivery.IsStandingInterest(subject, queue)
+	}}
+}
+
+// gatewayActivation says which accounts the server loads for other clusters.
+func (n *Node) gatewayActivation() peer.Activation {
+	return peer.Activation{
+		Load:  n.jwtAccounts.Load,
+		Wants: func(_, subject, _ string) bool { return subject == demandSubject },
+	}
+}
+
+// logins is the broker's authenticator: the keeper, and the demand for other servers' JetStream that a login causes.
+type logins struct {
+	*accounts.Keeper
+	node *Node
+
+	mu       sync.Mutex      // guards the fields below
+	service  *broker.Service // holds the interest in demandSubject; nil until there is some
+	demanded map[string]bool // by account: whether it has had a login since the last search
+}
+
+// Authenticate implements broker.Authenticator.
+func (l *logins) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+	verdict, err := l.Keeper.Authenticate(ctx, attempt)
+	isLogin := err == nil && verdict.Outcome == auth.Accept && attempt.Before == nil
+	if isLogin && l.needsRemoteJetStream(verdict.Identity.Account) {
+		if err := l.demand(verdict.Identity.Account); err != nil {
+			l.node.log.Debugf("Cannot ask other servers to load account %q: %v", verdict.Identity.Account, err)
+		}
+		l.awaitJetStream(ctx, verdict.Identity.Account)
+	}
+	if isLogin {
+		l.node.holdLogin(attempt, verdict.Identity.Account)
+	}
+	return verdict, err
+}
+
+func (l *logins) needsRemoteJetStream(name string) bool {
+	o := l.node.Options()
+	if configured.JetStream(o) || !configured.Peers(o) {
+		return false
+	}
+	a, found := l.node.accounts.Lookup(name)
+	return found && len(a.Streams()) > 0 // a configured account has none, and every server has loaded it
+}
+
+// demand subscribes to demandSubject until the account has no connections.
+func (l *logins) demand(name string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.service == nil {
+		service, err := l.node.broker.NewService(broker.ServiceOptions{
+			Name: "account demand", Handle: func(*broker.Message) {},
+		})
+		if err != nil {
+			return err
+		}
+		l.service, l.demanded = service, make(map[string]bool)
+		go l.withdrawUnused() // it ends with the node
+	}
+	l.demanded[name] = true
+	return l.service.Subscribe(name, demandSubject, "")
+}
+
+func (l *logins) withdrawUnused() {
+	n := l.node
+	for wait.SleepOn(n.ctx, n.clock, demandInterval) {
+		l.mu.Lock()
+		for name, isRecent := range l.demanded {
+			l.demanded[name] = false
+			a, found := n.accounts.Lookup(name)
+			if isRecent || found && (a.Connections() > 0 || n.broker.Sessions().LeafCount(name) > 0) {
+				continue
+			}
+			delete(l.demanded, name)
+			err := l.service.Unsubscribe(name, demandSubject, "")
+			if err != nil && !errors.Is(err, broker.ErrNoAccount) {
+				n.log.Debugf("Cannot withdraw the demand for account %q: %v", name, err)
+			}
+		}
+		l.mu.Unlock()
+	}
+}
+
+// awaitJetStream gives the servers with JetStream time to load an account, so that the client's first request finds a
+// responder. The login needs no JetStream, and goes on in any case. In operator mode it does not wait, because the
+// other servers may be ones that ignore the demand.
+func (l *logins) awaitJetStream(ctx context.Context, name string) {
+	n := l.node
+	isServed := func(name string) bool { return n.broker.Listens(name, apiSubjects, delivery.APIQueue) }
+	if configured.OperatorMode(n.Options()) || !isServed(account.Default) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, demandTimeout)
+	defer cancel()
+	pause := wait.Backoff{First: time.Millisecond, Limit: 20 * time.Millisecond}
+	for !isServed(name) && wait.Sleep(ctx, pause.Next()) {
+	}
+}

@@ -1,0 +1,141 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/certs"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/plugins/accounts"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/system"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// loginTracer tries logins for `trellis auth test`.
+type loginTracer struct {
+	options  *config.Options
+	chain    *host.Authentication
+	accounts *account.Set
+	keeper   *accounts.Keeper
+	broker   *broker.Broker
+	// certificates is nil without a running server.
+	certificates *certs.Keeper
+}
+
+// loginEndpoint tries a login on the running server.
+func (n *Node) loginEndpoint() system.Endpoint {
+	return system.About(observe.TryLogin.Serve(func(login observe.Login) (observe.LoginTrace, error) {
+		if !n.serving.Load() {
+			return observe.LoginTrace{}, ErrNotStarted
+		}
+		t := loginTracer{n.Options(), n.auth, n.accounts, n.jwtAccounts, n.broker, n.certificates}
+		return *t.trace(n.ctx, login), nil
+	}))
+}
+
+// TraceLogin opens the authenticators of a configuration without a server, and tries a login.
+func (ms Modules) TraceLogin(
+	ctx context.Context, o *config.Options, registry *host.Registry, log host.Logger, login observe.Login,
+) (_ *observe.LoginTrace, err error) {
+	if err := ms.validate(o, nil); err != nil {
+		return nil, err
+	}
+	if configured.OperatorMode(o) {
+		return nil, errors.New("in operator mode, only a running server with an admin_socket can try a login")
+	}
+	t := loginTracer{options: o, accounts: account.NewSet()}
+	definitions, err := accountDefinitions(o)
+	if err != nil {
+		return nil, err
+	}
+	change, err := t.accounts.Prepare(definitions)
+	if err != nil {
+		return nil, err
+	}
+	change.Commit()
+	options := configuredBrokerOptions(o)
+	t.broker, err = broker.New(broker.Options{
+		DontListen: true, Accounts: t.accounts, AuthTimeout: options.AuthTimeout,
+		NoAuthUser: options.NoAuthUser, NoAuthIsNKey: options.NoAuthIsNKey,
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer t.broker.Shutdown()
+	t.chain = host.NewAuthentication(host.NewPlugins(registry, log, CacheDir()), host.Environment{
+		Log: log, Broker: func() *broker.Broker { return t.broker }, Server: serverDescription(o),
+	})
+	defer func() { err = errors.Join(err, t.chain.Close(ctx)) }()
+	if err := wiring.ApplyInitial(ctx, t.chain, o); err != nil {
+		return nil, fmt.Errorf("cannot open the authenticators: %w", err)
+	}
+	t.keeper = accounts.NewKeeper(t.chain, t.accounts, log)
+	defer t.keeper.Close()
+	t.keeper.SetTemplates(accountTemplates(o))
+	return t.trace(ctx, login), nil
+}
+
+// trace takes the steps of a login on the client port, up to the binding to an account.
+func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.LoginTrace {
+	trace := &observe.LoginTrace{Digest: t.options.Digest, TriesKeys: true, Warning: t.tlsWarning(login)}
+	state, err := t.tlsState(login.Certificates)
+	if err != nil {
+		trace.Refusal = "the TLS handshake would fail: " + err.Error()
+		return trace
+	}
+	attempt := &auth.Attempt{
+		Type: auth.Standard, Remote: netip.AddrPortFrom(login.Address, 0), Name: login.Client,
+		User: login.User, Password: login.Password, Token: login.Token,
+		NKey: login.NKey, JWT: login.JWT, TLS: state,
+	}
+	if t.chain.NeedsNonce() {
+		attempt.Nonce = login.Nonce
+		attempt.Signature = login.Signature
+	}
+	settings := t.broker.Sessions().Settings()
+	rules := session.Login{NoAuthUser: settings.NoAuthUser, NoAuthIsNKey: settings.NoAuthIsNKey}
+	rules.ApplyDefaultUser(attempt)
+	ctx, cancel := context.WithTimeout(ctx, settings.AuthTimeout)
+	defer cancel()
+	entries, verdict, err := t.chain.Trace(ctx, attempt)
+	if err == nil && verdict.Outcome == auth.Accept {
+		err = t.keeper.Admit(ctx, verdict.Identity.Account)
+	}
+	trace.Entries = entries
+	trace.Outage = outage.Is(err)
+	switch {
+	case err != nil:
+		trace.Refusal = err.Error()
+	case verdict.Outcome != auth.Accept:
+		trace.Refusal = cmp.Or(verdict.Detail, verdict.Reason.String())
+	case t.broker.Sessions().Len() >= settings.MaxConnections:
+		trace.Refusal = fmt.Sprintf("the server has reached its limit of %d connections", settings.MaxConnections)
+	default:
+		trace.Rights, trace.Refusal = t.rights(verdict.Identity)
+	}
+	return trace
+}
+
+func (t loginTracer) rights(id *auth.Identity) (_ *observe.Rights, refusal string) {
+	name := cmp.Or(id.Account, account.Default)
+	in, found := t.accounts.Lookup(name)
+	if !found {
+		return nil, fmt.Sprintf("the account %q does not exist", name)
+	}
+	if limit := in.Limits().MaxConnections; limit >= 0 && in.Connections() >= limit {
+		return nil, fmt.Sprintf("the account %q has reached its limit of %d connections", name, limit)
+	}
+	permissions := cmp.Or(session.RulesOf(id, in), new(auth.Permissions))
+	return &observe.Rights{User: id.User, Account: name, Permissions: *permissions, Expires: id.Expires}, ""
+}

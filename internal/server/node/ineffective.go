@@ -1,0 +1,90 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/algorithm"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/core/filetext"
+	"github.com/trellismq/trellis/internal/plugin/transformcheck"
+)
+
+// ineffectiveSettings returns a line for each setting that the rest of the configuration leaves without effect.
+// resolves says whether an authenticator defines accounts.
+func ineffectiveSettings(o *config.Options, resolves bool) []string {
+	lines := append(unusedBudgets(o, resolves), unusedTemplates(o)...)
+	if d := o.Deployments; d != nil && d.MaxCPU != 0 && len(d.Accounts) == 0 {
+		lines = append(lines, fmt.Sprintf("%s: deployments: max_cpu has no effect, because accounts lists no tenant",
+			o.Pos("deployments")))
+	}
+	if j := o.JetStream; j != nil && j.TPM != nil {
+		lines = append(lines, fmt.Sprintf("%s: jetstream: tpm has no effect and encrypts nothing; only key does",
+			o.Pos("jetstream")))
+	}
+	if o.WebSocket != nil {
+		lines = append(lines, unusedListenerLogin(o, "websocket", o.WebSocket.Authorization)...)
+	}
+	if o.MQTT != nil {
+		lines = append(lines, unusedListenerLogin(o, "mqtt", o.MQTT.Authorization)...)
+	}
+	for _, warning := range o.EmptyValues {
+		lines = append(lines, warning.String())
+	}
+	for _, weakness := range configured.Weaknesses(o) {
+		lines = append(lines, weakness.String())
+	}
+	lines = append(lines, unusedAlgorithms(o)...)
+	return filetext.Of(o.Written).Lines(lines)
+}
+
+func unusedAlgorithms(o *config.Options) (lines []string) {
+	for _, name := range o.Operator.AllowedAlgorithms {
+		if algorithm.IsPostQuantum(name) {
+			lines = append(lines, fmt.Sprintf("%s: allowed_algorithms: %s has no effect, because post-quantum keys "+
+				"are not supported", o.Pos("allowed_algorithms"), name))
+		}
+	}
+	return lines
+}
+
+func unusedTemplates(o *config.Options) (lines []string) {
+	for _, t := range o.AccountTemplates {
+		assigns := func(entry *config.Authenticator) bool { return slices.Contains(entry.Accounts, t.Match) }
+		if !slices.ContainsFunc(o.Auth, assigns) {
+			lines = append(lines, fmt.Sprintf("%s: template %q: no client can log in, "+
+				"because no entry of auth has %q in its accounts", t.Pos, t.Name, t.Match))
+		}
+	}
+	return lines
+}
+
+func unusedBudgets(o *config.Options, resolves bool) (lines []string) {
+	if o.Budgets == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Budgets.Accounts)) {
+		if err := transformcheck.Account(o, resolves, name); err != nil {
+			lines = append(lines, fmt.Sprintf("%s: budgets: accounts: %v", o.Pos("budgets"), err))
+		}
+	}
+	return lines
+}
+
+func unusedListenerLogin(o *config.Options, block string, a *config.FrontAuthorization) []string {
+	hasCredentials := a != nil && (a.User != "" || a.Token != "")
+	if !hasCredentials || configured.ListenerLogin(o, a, "").Authenticate != nil {
+		return nil
+	}
+	return []string{fmt.Sprintf(
+		"%s: %s: authorization: its user or token has no effect in operator mode or with an auth callout",
+		o.Pos(block), block)}
+}
+
+func (n *Node) warnOfIneffectiveSettings(o *config.Options) {
+	for _, line := range ineffectiveSettings(o, n.auth.ResolvesAccounts()) {
+		n.log.Warnf("%s", line)
+	}
+}

@@ -1,0 +1,85 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/snippet"
+	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/plugin/transformcheck"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// protocolFamily is a set of subjects that carry a protocol's own messages.
+type protocolFamily struct {
+	pattern string // covers the family; the warning suggests it for except
+	content string
+	// used are the parts of the family that matter. They are narrower than pattern, so that "*.orders" overlaps none.
+	used []string
+	// stored families pass only the ingest hook, and the others only the remaining hooks.
+	stored  bool
+	enabled func(*config.Options) bool // nil means always
+}
+
+var protocolFamilies = []protocolFamily{
+	{pattern: "$JS.>", content: "JetStream requests", used: []string{"$JS.API.>", "$JS.ACK.>", "$JS.FC.>"}},
+	{pattern: "$SYS.>", content: "system requests", used: []string{"$SYS.REQ.>"}},
+	{pattern: "_INBOX.>", content: "responses", used: []string{"_INBOX.0", "_INBOX.0.0"}},
+	{
+		pattern: "_STAN.>", content: "NATS Streaming requests", used: []string{"_STAN.discover.>", "_STAN.pub.>"},
+		enabled: func(o *config.Options) bool { return o.Streaming != nil },
+	},
+	{
+		pattern: "$MQTT.>", content: "MQTT sessions", used: []string{"$MQTT.sess.>"},
+		stored: true, enabled: configured.MQTT,
+	},
+}
+
+// coveredBy reports whether a transform sees messages of the family.
+func (f *protocolFamily) coveredBy(t *config.Transform) bool {
+	passes := func(hook string) bool {
+		return hook != config.ConsumerHook && f.stored == (hook == transform.OnIngest.String())
+	}
+	if !slices.ContainsFunc(t.On, passes) {
+		return false
+	}
+	for _, selected := range t.Subjects {
+		for _, used := range f.used {
+			both, overlaps := subject.Intersection(selected, used)
+			excepted := func(except string) bool { return subject.SubsetOf(both, except) }
+			if overlaps && !slices.ContainsFunc(t.Except, excepted) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// protocolWarnings returns a line for each transform that covers protocol subjects.
+func protocolWarnings(o *config.Options) (lines []string) {
+	for _, t := range o.Transforms {
+		var contents, patterns []string
+		for _, f := range protocolFamilies {
+			if (f.enabled == nil || f.enabled(o)) && f.coveredBy(t) {
+				contents = append(contents, f.content)
+				patterns = append(patterns, f.pattern)
+			}
+		}
+		if len(patterns) > 0 {
+			lines = append(lines, fmt.Sprintf(
+				"%s: transform %q covers protocol subjects (%s); to skip them, add %s",
+				t.Written.PosOf("subjects"), t.Name, strings.Join(contents, ", "),
+				syntaxOf(o).Format(snippet.Set("except", patterns))))
+		}
+	}
+	return lines
+}
+
+func (n *Node) warnOfSelections(o *config.Options) {
+	for _, line := range append(protocolWarnings(o), transformcheck.Warnings(o)...) {
+		n.log.Warnf("%s", line)
+	}
+}

@@ -1,0 +1,328 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/engine"
+)
+
+const (
+	// hubWait is how long an observer waits for the meta leader after a start.
+	hubWait = 3 * time.Second
+	// requestTimeout bounds one request to the meta leader.
+	requestTimeout = 10 * time.Second
+)
+
+// ErrUnfinished is the result of a [Describer] for a stream that was being restored when the server stopped.
+var ErrUnfinished = errors.New("the stream is unfinished")
+
+var errNotAssigned = errors.New("the cluster has not assigned it to this server")
+
+// Describer returns the specification of a stream that is about to join the cluster. After [ErrUnfinished] the stream
+// is deleted, and after another error it stays offline.
+type Describer func(*engine.Stream) (meta.Spec, error)
+
+// Feed passes the meta group's assignments to a controller, and settles its strays. It is safe for concurrent use.
+type Feed struct {
+	// Prepare, if set before Start, is called when the meta group's replica is up to date, before streams are served.
+	// After an error it is called again.
+	Prepare func(context.Context) error
+	// Foreign, if set before Start, lets the replicas of another cluster be adopted.
+	Foreign *Foreign
+
+	controller *Controller
+	meta       *meta.Cluster
+	describe   Describer
+	wake       chan struct{}
+	stop       []func()
+
+	settled atomic.Bool // each stray has been looked at
+
+	// Only run uses these.
+	restored       map[meta.ID]bool     // the strays that a backup has brought before this start
+	withheld       map[meta.ID]bool     // the streams whose replica must not overwrite a stray
+	marked         map[meta.ID]bool     // see markIfListed
+	withoutHandler map[string]time.Time // since when each of these servers has not known compareMethod
+	loggedWait     bool
+
+	mu         wait.Mutex // held from reading the meta group's state until the controller has it
+	generation uint64     // of the meta group, when the assignments were last read
+	// restarts has the assignments for which this server must call meta.Cluster.SettleRestart.
+	restarts map[meta.ID]*meta.Assignment
+}
+
+// NewFeed returns the feed of a controller, whose catalog must be the same meta group.
+func NewFeed(c *Controller, m *meta.Cluster, describe Describer) *Feed {
+	return &Feed{
+		controller: c, meta: m, describe: describe, wake: make(chan struct{}, 1), generation: m.Generation(),
+		restored: make(map[meta.ID]bool), withheld: make(map[meta.ID]bool), marked: make(map[meta.ID]bool),
+		withoutHandler: make(map[string]time.Time),
+		restarts:       make(map[meta.ID]*meta.Assignment),
+	}
+}
+
+// Start begins to pass assignments on. Close the feed before the controller.
+func (f *Feed) Start() {
+	if f.Foreign != nil {
+		f.startForeign()
+	}
+	f.stop = append(f.stop, f.meta.Watch(f.changed), f.meta.Observe(f.poke))
+	f.controller.spawn(f.run)
+}
+
+// Close stops passing assignments on.
+func (f *Feed) Close() {
+	for _, stop := range f.stop {
+		stop()
+	}
+	meta.Founding{Cluster: f.meta}.Forget()
+}
+
+func (f *Feed) poke() {
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (f *Feed) changed(a *meta.Assignment) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.assignLocked(a)
+}
+
+// assignLocked passes on the latest revision of an assignment, which may be newer than the given one.
+func (f *Feed) assignLocked(known *meta.Assignment) {
+	latest := f.meta.Get(known.ID)
+	if latest == nil {
+		latest = &meta.Assignment{Spec: known.Spec, ID: known.ID, Deleted: true, SharedStore: known.SharedStore}
+	}
+	wasOnDisk := latest.Deleted && !latest.Memory
+	if f.Foreign != nil && wasOnDisk && f.meta.Disowns(known.ID) { // a rescue may only have lost its assignment
+		f.noteDeletion(known.ID)
+	}
+	f.checkGenerationLocked()
+	if (meta.Founding{Cluster: f.meta}).Witnessed() {
+		f.controller.AssignNew(latest)
+	} else {
+		f.controller.Assign(latest)
+	}
+	f.noteRestartLocked(latest)
+}
+
+// checkGenerationLocked withdraws the confirmation after a rescue of the meta group. The rescue may have brought back
+// an assignment whose group has long been founded.
+func (f *Feed) checkGenerationLocked() {
+	generation := f.meta.Generation()
+	if generation != f.generation && f.controller.Trust() == Confirmed {
+		f.controller.SetTrust(Unconfirmed)
+	}
+	f.generation = generation
+}
+
+func (f *Feed) run() {
+	c := f.controller
+	ticker := time.NewTicker(retryInterval)
+	defer ticker.Stop()
+	for started := time.Now(); ; {
+		f.advance(time.Since(started))
+		select {
+		case <-ticker.C:
+		case <-f.wake:
+		case <-c.ctx.Done():
+			return
+		}
+	}
+}
+
+func (f *Feed) advance(uptime time.Duration) {
+	if f.meta.Removed() {
+		f.controller.Remove()
+		return
+	}
+	confirmed := f.meta.Current() && f.confirm()
+	if confirmed {
+		f.settleStrays()
+		f.settleUnserved()
+		f.settleUnusedLogs()
+		f.resumeWithheld()
+		f.logAwaitedCopies(uptime)
+		f.settleRestarts()
+	} else if uptime >= hubWait {
+		f.serveWithoutHub()
+	}
+}
+
+// confirm makes sure that the controller has every change from before the start, and reports whether it does.
+func (f *Feed) confirm() bool {
+	c := f.controller
+	f.mu.Lock()
+	f.checkGenerationLocked()
+	generation := f.generation
+	f.mu.Unlock()
+	if c.Trust() == Confirmed {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
+	defer cancel()
+	if err := f.meta.Barrier(ctx); err != nil {
+		return false
+	}
+	if f.Prepare != nil && f.Prepare(c.ctx) != nil {
+		return false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, local := range c.Copies() {
+		f.assignLocked(local.Assignment())
+	}
+	for _, a := range f.meta.All() {
+		f.assignLocked(a)
+	}
+	f.checkGenerationLocked()
+	if f.generation != generation {
+		return false
+	}
+	c.SetTrust(Confirmed)
+	return true
+}
+
+// serveWithoutHub lets an observer that cannot reach the meta leader serve its streams by their last known assignments,
+// as it would have if it had kept running.
+func (f *Feed) serveWithoutHub() {
+	c := f.controller
+	if c.Trust() == Unknown && f.meta.ObserverHasState() {
+		c.log.Warn("The hub's JetStream cluster is not reachable; serving the streams that this server last had")
+		c.SetTrust(Unconfirmed)
+	}
+}
+
+// settleStrays deletes the strays that the cluster has disowned, and asks it to adopt the others. One that it does not
+// adopt keeps its data, and is offered again later.
+func (f *Feed) settleStrays() {
+	c := f.controller
+	answered := true
+	compare := sync.OnceValue(f.compare)
+	defer f.settled.Store(true)
+	for _, s := range c.claimStrays() {
+		err := f.settle(s, compare)
+		for _, passing := range []error{meta.ErrNoLeader, meta.ErrUnknown, meta.ErrUnknownServer, ErrAwaitsCopies} {
+			answered = answered && !errors.Is(err, passing)
+		}
+		f.markIfListed(s, err)
+		first := c.unclaim(s, err)
+		if first && c.ctx.Err() == nil {
+			c.log.Error("A stored stream is offline", "account", s.Name.Account, "stream", s.Name.Stream, "error", err)
+		}
+	}
+	if answered {
+		f.meta.Offered()
+	}
+}
+
+func (f *Feed) settle(s *Stray, compare func() *comparison) error {
+	c := f.controller
+	if unserved, err := f.unloadIfUnserved(s); unserved {
+		return err
+	}
+	if f.meta.Disowns(s.ID) {
+		if err := f.keepDisowned(s); err != nil {
+			return err
+		}
+		discarded := f.discardIfDisowned(s)
+		if discarded {
+			return nil
+		}
+	}
+	a := f.meta.Get(s.ID)
+	if a == nil && f.mayHaveRivals(s) {
+		return f.adoptBest(s, compare)
+	}
+	if a != nil && a.Role(c.server) == meta.Unrelated && a.AwaitsRestartOn(c.server) {
+		return errAbandoned
+	}
+	if a != nil && a.Adoption != nil {
+		if isRival, err := f.settleRival(s, a); isRival {
+			return err
+		}
+	}
+	if a != nil && a.Role(c.server) != meta.Unrelated {
+		return nil // its copy is about to start
+	}
+	if a != nil && f.meta.Disowns(s.ID) {
+		return nil // the next round deletes it
+	}
+	if a != nil || s.Stream == nil {
+		return errNotAssigned
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
+	defer cancel()
+	spec, err := f.describe(s.Stream)
+	switch {
+	case errors.Is(err, ErrUnfinished):
+		c.dropStray(s.ID)
+		s.Stream.Adopt(Offline{})
+		return s.Stream.Delete(ctx)
+	case err != nil:
+		return err
+	case f.meta.Lookup(spec.Account, spec.Name) != nil:
+		return meta.ErrNameInUse
+	}
+	_, err = f.meta.AdoptShared(ctx, spec, s.ID, s.Stream.Created(), s.SharedStore)
+	return err
+}
+
+// settleUnusedLogs deletes the unused Raft logs of the streams that the cluster has disowned.
+func (f *Feed) settleUnusedLogs() {
+	c := f.controller
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, id := range c.withUnusedLogs() {
+		if c.Copy(id) == nil && f.meta.Disowns(id) {
+			c.Discard(id, f.meta.Get(id))
+		}
+	}
+}
+
+func (f *Feed) discardIfDisowned(s *Stray) bool {
+	c := f.controller
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if c.Copy(s.ID) != nil || !f.meta.Disowns(s.ID) || c.options.Mistakes.Has(AdoptsDeleted) {
+		return false
+	}
+	c.log.Warn("Deleting an old copy of a stream that was deleted, or has moved to other servers",
+		"account", s.Name.Account, "stream", s.Name.Stream)
+	a := f.meta.Get(s.ID)
+	isLocalPlain := s.Stream != nil && s.SharedStore == "" && !s.Stream.MoveStatus().Running
+	if a == nil || a.Deleted || !isLocalPlain || f.meta.Level() < meta.SharedMoveLevel {
+		c.Discard(s.ID, a)
+		return true
+	}
+	c.dropStray(s.ID) // a move may have left it, and the stream may come back at any time with a shared store
+	if err := engine.DiscardCopy(c.ctx, s.Stream); err != nil {
+		c.log.Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
+	}
+	return true
+}
+
+// Adopt has a stream assigned to this server that it has just restored. After [meta.ErrUnknown] the stream must stay,
+// and the feed offers it again. After another error it belongs to the caller.
+func (f *Feed) Adopt(ctx context.Context, spec meta.Spec, plain *engine.Stream) (*meta.Assignment, error) {
+	c := f.controller
+	s := &Stray{ID: plain.ID(), Name: plain.Name(), Stream: plain, SharedStore: c.shared.holding(plain), claimed: true}
+	c.addStray(s)
+	a, err := f.meta.AdoptShared(ctx, spec, s.ID, plain.Created(), s.SharedStore)
+	if errors.Is(err, meta.ErrUnknown) {
+		c.unclaim(s, nil)
+	} else if err != nil {
+		c.dropStray(s.ID)
+	}
+	return a, err
+}

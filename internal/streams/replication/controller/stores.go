@@ -1,0 +1,66 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"maps"
+
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/engine"
+)
+
+// This file follows the local stores that a reload removes or brings back.
+
+var errStoreReturned = fmt.Errorf("%w for the data of a store that has returned", ErrWaiting)
+
+// StoreClosed closes the copies in a store. They wait for its return.
+func (c *Controller) StoreClosed(ctx context.Context, store string) {
+	inStore := func(s *engine.Stream) bool { return s != nil && s.Settings().Store == store }
+	gone := make(map[meta.ID]bool)
+	for _, s := range c.Strays() {
+		gone[s.ID] = inStore(s.Stream)
+	}
+	c.mu.Lock()
+	maps.DeleteFunc(c.strays, func(id meta.ID, _ *Stray) bool { return gone[id] })
+	c.mu.Unlock()
+	for _, local := range c.Copies() {
+		if inStore(local.Stream()) {
+			local.storeChanged.Store(true)
+			_ = local.Reconcile(ctx) // it ends with the missing store, which the copy reports
+		}
+	}
+}
+
+// StoreReturned takes over the streams and replicas that the engine has found in a store.
+func (c *Controller) StoreReturned(streams []*engine.Stream, replicas []engine.StoredReplica) {
+	for _, plain := range streams {
+		c.takeOver(&Stray{ID: plain.ID(), Name: plain.Name(), Stream: plain})
+	}
+	for _, r := range replicas {
+		c.takeOver(&Stray{ID: r.ID, Name: r.Name, replicaStore: r.Store})
+	}
+}
+
+// takeOver gives data to its copy, or keeps it as a stray.
+func (c *Controller) takeOver(found *Stray) {
+	c.mu.Lock()
+	local := c.copies[found.ID]
+	if local == nil && c.owns(found.Name) {
+		c.strays[found.ID] = found
+	}
+	c.mu.Unlock()
+	if local != nil {
+		local.storeChanged.Store(true)
+		local.Wake()
+	}
+}
+
+// followStore looks for the copy's data again if its store has closed or returned.
+func (c *Copy) followStore(ctx context.Context) {
+	changed := c.storeChanged.Swap(false)
+	if changed {
+		c.close(ctx)
+		c.leading.Store(false)
+		c.findData()
+	}
+}

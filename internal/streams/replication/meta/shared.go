@@ -1,0 +1,139 @@
+package meta
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/internal/streams/replication/consensus"
+)
+
+// The leader's decisions about shared stores. The epoch of such a store covers all its streams, so the store is what
+// moves: its owner opens it, which fences the last one.
+
+// failoverDelay is how long the owner of a shared store may be offline before another server gets the store.
+const failoverDelay = 2 * time.Second
+
+// assignStores gives each shared store an owner that is online.
+func (s *step) assignStores(leadingSince time.Time) error {
+	candidates := make(map[string][]string) // by store
+	for _, name := range slices.Sorted(maps.Keys(s.servers)) {
+		if record := s.member(name); record != nil && s.online(name) && !record.LameDuck {
+			for _, store := range record.SharedStores {
+				candidates[store] = append(candidates[store], name)
+			}
+		}
+	}
+	for store, servers := range candidates {
+		owner := s.stores[store].Owner
+		if slices.Contains(servers, owner) {
+			continue
+		}
+		if s.member(owner) != nil && !s.online(owner) {
+			since := leadingSince
+			if p := s.peers[owner]; p != nil && !p.lastSeen.IsZero() {
+				since = p.lastSeen
+			}
+			if s.now.Sub(since) < failoverDelay {
+				continue
+			}
+		}
+		next := slices.MinFunc(servers, func(a, b string) int {
+			return cmp.Compare(s.loads[a].streams, s.loads[b].streams)
+		})
+		grant := Ownership{Store: store, Owner: next, Revision: s.revision, DataID: s.stores[store].DataID}
+		s.put(storePrefix+store, grant)
+		s.note("A shared store has a new owner", "store", store, "server", next)
+	}
+	return nil
+}
+
+// followStores assigns the streams that are in shared stores or enter them, and the deletion of their data, to the
+// stores' owners.
+func (s *step) followStores() error {
+	if len(s.stores) == 0 {
+		return nil
+	}
+	for _, old := range s.streams {
+		if old.EntersSharedStore() && !s.full() {
+			if a := old.clone(); s.followOwner(a) {
+				s.putAssignment(a)
+			}
+		}
+		owner := s.stores[old.SharedStore].Owner
+		_, deletes := old.Obsolete[owner]
+		if owner == "" || deletes || slices.Contains(old.Members, owner) || s.full() {
+			continue
+		}
+		a := old.clone()
+		if a.Deleted {
+			a.Obsolete = map[string]uint64{owner: s.revision}
+		} else {
+			a.Members = []string{owner}
+			a.Cluster = s.servers[owner].Cluster
+			a.Founders = []consensus.Member{s.servers[owner].member(&a.Spec)}
+		}
+		if a.StoreMove != nil {
+			a.noteReleased(old.Members[0], s.generation) // it may have a copy that was never committed
+			a.resetTurn()
+		}
+		s.putAssignment(a)
+	}
+	return nil
+}
+
+// confirmStore checks that the server which has opened a store still owns it, and has found the right data. Other data
+// is accepted only while no stream depends on the store.
+func (s *step) confirmStore(server string, opened Ownership) error {
+	known := s.stores[opened.Store]
+	if known.Owner != server || known.Revision != opened.Revision {
+		return ErrConflict
+	}
+	for _, a := range s.streams {
+		if known.DataID != opened.DataID && !a.Deleted && a.SharedStore == opened.Store {
+			return ErrOtherData
+		}
+	}
+	known.DataID = opened.DataID
+	known.Confirmed = s.revision // the owner deletes the copies of unfinished moves, which must then not commit
+	s.put(storePrefix+known.Store, known)
+	return nil
+}
+
+// sharedStore returns the shared store that a stream would lie in on a server, or "". A store that has had an owner is
+// shared even for servers that lack it.
+func (s *state) sharedStore(spec *Spec, server *ServerInfo) string {
+	if spec.Store == "" && spec.Replicas > 1 && server.store(spec.Memory).Incarnation != 0 {
+		return ""
+	}
+	if spec.Store == "" {
+		return server.store(spec.Memory).Shared
+	}
+	if s.stores[spec.Store].Owner != "" || slices.Contains(server.SharedStores, spec.Store) {
+		return spec.Store
+	}
+	return ""
+}
+
+// openOwner returns the owner of a shared store, if it is online and the store has been opened.
+func (s *step) openOwner(store string) (*serverRecord, error) {
+	owner := s.member(s.stores[store].Owner)
+	if owner == nil || !s.online(owner.Name) || s.stores[store].DataID == "" {
+		return nil, fmt.Errorf("%w: no server has store %q open", ErrStoreUnavailable, store)
+	}
+	return owner, nil
+}
+
+// placeShared assigns a new stream to the owner of its shared store.
+func (s *step) placeShared(a *Assignment, store string) error {
+	owner, err := s.openOwner(store)
+	if err != nil {
+		return err
+	}
+	a.SharedStore = store
+	a.Members = []string{owner.Name}
+	a.Cluster = owner.Cluster
+	return nil
+}
