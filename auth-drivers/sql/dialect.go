@@ -6,7 +6,6 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -20,6 +19,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 	"modernc.org/sqlite"
+
+	"github.com/trellismq/trellis/internal/base/pgdsn"
 )
 
 // dialect is what differs between the kinds of database.
@@ -85,12 +86,9 @@ func sqliteURI(file string) string {
 }
 
 func postgresConnector(dsn string) (driver.Connector, error) {
-	config, err := pgx.ParseConfig(dsn)
-	if missing, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, missing
-	}
+	config, err := pgdsn.Parse(dsn)
 	if err != nil {
-		return nil, errors.New("expected postgres://USER:PASSWORD@HOST:PORT/DATABASE, or valid key=value settings")
+		return nil, err
 	}
 	config.DefaultQueryExecMode = pgx.QueryExecModeExec // binds parameters, and keeps nothing that a pooler would lose
 	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "trellis")

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/trellismq/trellis/internal/base/pgdsn"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -58,9 +59,9 @@ func (Driver) Open(
 	return store, opening, nil
 }
 
-// parseDSN parses a connection string. Its error blanks the password.
+// parseDSN parses a connection string. Its error does not quote the string.
 func parseDSN(dsn string) (*pgx.ConnConfig, error) {
-	connection, err := pgx.ParseConfig(dsn)
+	connection, err := pgdsn.Parse(dsn)
 	if err != nil {
 		return nil, err
 	}

@@ -29,6 +29,7 @@ var driverLibraries = []string{
 	"internal/base/certnames",
 	"internal/base/diskspace",
 	"internal/base/printable",
+	"internal/base/pgdsn",
 }
 
 // driverPrivileges are the internal packages through which the server and a built-in driver share something, and why
