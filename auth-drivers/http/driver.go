@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/httpclient"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/option/tlsoption"
 )
@@ -45,25 +46,25 @@ func (Driver) Describe() auth.Description {
 
 // Open reads the TLS files. It does not contact the service.
 func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
-	config, err := tlsoption.ConfigWithCertificate(settings)
+	network := hostnet.From(ctx)
+	transport, err := httpclient.NewTransport(&http.Transport{
+		DialContext: func(ctx context.Context, protocol, address string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+			defer cancel()
+			return network.DialContext(ctx, protocol, address)
+		},
+		Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: connectTimeout,
+		MaxIdleConnsPerHost: maxIdleConnections, IdleConnTimeout: time.Minute,
+		MaxResponseHeaderBytes: maxHeaderBytes, DisableCompression: true,
+	}, tlsoption.FilesOf(settings))
 	if err != nil {
 		return nil, err
 	}
-	network := hostnet.From(ctx)
 	return &authenticator{
 		url: urlOption.Get(settings), secret: secretOption.Get(settings), maxResponse: maxResponseOption.Get(settings),
 		requireResult: requireResultOption.Get(settings), host: h,
 		client: &http.Client{
-			Transport: &http.Transport{
-				DialContext: func(ctx context.Context, protocol, address string) (net.Conn, error) {
-					ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-					defer cancel()
-					return network.DialContext(ctx, protocol, address)
-				},
-				Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, TLSHandshakeTimeout: connectTimeout,
-				MaxIdleConnsPerHost: maxIdleConnections, IdleConnTimeout: time.Minute,
-				MaxResponseHeaderBytes: maxHeaderBytes, DisableCompression: true,
-			},
+			Transport: transport,
 			// The status 200 of a login page is no verdict, and another host must not get the credentials.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},

@@ -12,12 +12,15 @@ import (
 	"time"
 
 	"github.com/go-ldap/ldap/v3"
+
+	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/sdk/textfile/reread"
 )
 
 // directory opens connections to the replicas of a directory. It is safe for concurrent use.
 type directory struct {
 	servers   []server
-	tls       *tls.Config
+	tls       *reread.Source[*tls.Config]
 	timeout   time.Duration // for one use of one server
 	slots     chan struct{} // one element for each open connection
 	preferred atomic.Int32  // index of the server to try first
@@ -33,23 +36,31 @@ func (d *directory) use(ctx context.Context, exchange func(*ldap.Conn) error) er
 		return fmt.Errorf("waiting for a directory connection: %w", ctx.Err())
 	}
 	var failures []string
+	allUnreachable := true
 	count, first := int32(len(d.servers)), d.preferred.Load()
 	for i := range count {
 		at := (first + i) % count
-		err := d.useServer(ctx, d.servers[at], exchange)
+		err := d.tls.Use(func(config *tls.Config) error { return d.useServer(ctx, d.servers[at], config, exchange) })
 		if err == nil {
 			return nil
 		}
 		failures = append(failures, fmt.Sprintf("%s: %v", d.servers[at].url, err))
+		allUnreachable = allUnreachable && outage.IsUnreachable(err)
 		d.preferred.CompareAndSwap(at, (at+1)%count)
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return errors.New(strings.Join(failures, "; "))
+	err := errors.New(strings.Join(failures, "; "))
+	if allUnreachable {
+		return outage.Unreachable(err)
+	}
+	return err
 }
 
-func (d *directory) useServer(ctx context.Context, s server, exchange func(*ldap.Conn) error) (err error) {
+func (d *directory) useServer(
+	ctx context.Context, s server, shared *tls.Config, exchange func(*ldap.Conn) error,
+) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	defer func() {
@@ -66,12 +77,12 @@ func (d *directory) useServer(ctx context.Context, s server, exchange func(*ldap
 	// The library's requests take no context. Closing the socket ends them.
 	defer context.AfterFunc(ctx, func() { socket.Close() })()
 
-	config, stream := d.tls.Clone(), socket
+	config, stream := shared.Clone(), socket
 	config.ServerName = s.host
 	if s.ldaps {
 		secured := tls.Client(socket, config)
 		if err := secured.Handshake(); err != nil {
-			return err
+			return outage.Unreachable(err)
 		}
 		stream = secured
 	}
@@ -80,7 +91,7 @@ func (d *directory) useServer(ctx context.Context, s server, exchange func(*ldap
 	defer conn.Close()
 	if s.startTLS {
 		if err := conn.StartTLS(config); err != nil {
-			return requestError("StartTLS", err)
+			return outage.Unreachable(requestError("StartTLS", err))
 		}
 	}
 	return exchange(conn)

@@ -43,7 +43,7 @@ func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (a
 	if err != nil {
 		return nil, err
 	}
-	config, err := tlsoption.Config(settings)
+	config, err := tlsoption.Files{CA: tlsoption.CAFile.Get(settings)}.Open()
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/sdk/httpclient"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/option/tlsoption"
 )
@@ -34,7 +35,8 @@ func newProvider(settings *option.Settings) (*provider, error) {
 	if err != nil {
 		return nil, err
 	}
-	config, err := tlsoption.Config(settings)
+	template := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	transport, err := httpclient.NewTransport(template, tlsoption.Files{CA: tlsoption.CAFile.Get(settings)})
 	if err != nil {
 		return nil, err
 	}
@@ -42,9 +44,7 @@ func newProvider(settings *option.Settings) (*provider, error) {
 		issuer:  issuerOption.Get(settings),
 		jwksURL: jwksOption.Get(settings),
 		client: &http.Client{Transport: &guard{
-			next: &http.Transport{
-				Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true,
-			},
+			next:      transport,
 			start:     start,
 			plaintext: tlsoption.AllowPlaintext.Get(settings),
 		}},

@@ -19,6 +19,7 @@ import (
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
+	"github.com/trellismq/trellis/sdk/httpclient"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/option/tlsoption"
 )
@@ -40,7 +41,7 @@ type target struct {
 	timeout     time.Duration
 	concurrency int
 	retry       []time.Duration
-	transport   *http.Transport // unlike a client, it follows no redirect, and its errors lack the URL
+	transport   *httpclient.Transport // unlike a client, it follows no redirect, and its errors lack the URL
 }
 
 func newTarget(s *option.Settings, dial dialFunc) (*target, error) {
@@ -92,17 +93,16 @@ func (t *target) readRetry() error {
 	return nil
 }
 
-func (t *target) makeTransport(dial dialFunc) error {
-	config, err := tlsoption.ConfigWithCertificate(t.settings)
-	t.transport = &http.Transport{
+func (t *target) makeTransport(dial dialFunc) (err error) {
+	t.transport, err = httpclient.NewTransport(&http.Transport{
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, t.timeout) // the request's deadline does not reach a dial
 			defer cancel()
 			return dial(ctx, network, address)
 		},
-		TLSClientConfig: config, TLSHandshakeTimeout: t.timeout, DisableCompression: true,
+		TLSHandshakeTimeout: t.timeout, DisableCompression: true,
 		MaxIdleConnsPerHost: t.concurrency, IdleConnTimeout: idleTimeout, MaxResponseHeaderBytes: maxResponse,
-	}
+	}, tlsoption.FilesOf(t.settings))
 	return err
 }
 

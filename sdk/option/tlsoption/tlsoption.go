@@ -1,17 +1,12 @@
 package tlsoption
 
 import (
-	"bytes"
 	"crypto/tls"
-	"crypto/x509"
-	"fmt"
 	"net/netip"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/trellismq/trellis/sdk/option"
-	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // The options. A table holds those that apply to its connection.
@@ -32,45 +27,22 @@ func IsLoopback(host string) bool {
 	return err == nil && addr.IsLoopback() || strings.EqualFold(host, "localhost")
 }
 
-// Config returns the client configuration for settings whose table holds CAFile.
+// Config returns the client configuration for settings whose table holds CAFile. It reads the file once. To follow a
+// file that is replaced, use [Files.Open].
 func Config(settings *option.Settings) (*tls.Config, error) {
-	config := &tls.Config{MinVersion: tls.VersionTLS12}
-	path := CAFile.Get(settings)
-	if path == "" {
-		return config, nil
-	}
-	pem, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("ca_file: %w", err)
-	}
-	config.RootCAs = x509.NewCertPool()
-	// Concatenated files can have a byte order mark before any certificate.
-	if !config.RootCAs.AppendCertsFromPEM(bytes.ReplaceAll(pem, []byte("\ufeff"), nil)) {
-		return nil, fmt.Errorf("ca_file: %s contains no PEM certificate", path)
-	}
-	return config, nil
+	r := reader{files: Files{CA: CAFile.Get(settings)}}
+	return r.read()
 }
 
 // ConfigWithCertificate is [Config] for settings whose table also holds CertFile and KeyFile.
 func ConfigWithCertificate(settings *option.Settings) (*tls.Config, error) {
-	config, err := Config(settings)
-	if err != nil || CertFile.Get(settings) == "" {
-		return config, err
-	}
-	chain, err := textfile.Read(CertFile.Get(settings))
-	if err != nil {
-		return nil, fmt.Errorf("cert_file: %w", err)
-	}
-	key, err := textfile.Read(KeyFile.Get(settings))
-	if err != nil {
-		return nil, fmt.Errorf("key_file: %w", err)
-	}
-	pair, err := tls.X509KeyPair(chain, key)
-	if err != nil {
-		return nil, fmt.Errorf("cert_file and key_file: %w", err)
-	}
-	config.Certificates = []tls.Certificate{pair}
-	return config, nil
+	r := reader{files: FilesOf(settings)}
+	return r.read()
+}
+
+// FilesOf returns the files in settings whose table holds CAFile, CertFile and KeyFile.
+func FilesOf(settings *option.Settings) Files {
+	return Files{CA: CAFile.Get(settings), Cert: CertFile.Get(settings), Key: KeyFile.Get(settings)}
 }
 
 // CheckURL parses the value of an option "url", and compares it with settings whose table holds all four options. It

@@ -5,22 +5,21 @@ import (
 	"context"
 	"crypto/md5"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 
 	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/httpclient"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/tlsoption"
 	"github.com/trellismq/trellis/sdk/storage/object"
-	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // attempts is how often the client sends a request that fails or is throttled. A reader should soon learn the cause.
@@ -78,31 +77,23 @@ func (b *bucket) ReloadCredentials(_ context.Context, settings *option.Settings)
 	return func() { b.client.Store(client) }, nil
 }
 
-func newTransport(secure bool, caFile string) (*http.Transport, error) {
-	transport, err := minio.DefaultTransport(secure)
+func newTransport(secure bool, caFile string) (*httpclient.Transport, error) {
+	template, err := minio.DefaultTransport(secure)
 	if err != nil {
 		return nil, err
 	}
-	transport.MaxIdleConnsPerHost = 48
-	if !secure || caFile == "" {
-		return transport, nil
+	template.MaxIdleConnsPerHost = 48
+	if !secure {
+		return httpclient.NewTransport(template, tlsoption.Files{})
 	}
-	text, err := textfile.Read(caFile)
-	if err != nil {
-		return nil, fmt.Errorf("ca_file: %w", err)
-	}
-	transport.TLSClientConfig.RootCAs = x509.NewCertPool()
-	if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("ca_file %s has no certificate in PEM form", caFile)
-	}
-	return transport, nil
+	return httpclient.NewTransport(template, tlsoption.Files{CA: caFile})
 }
 
 type bucket struct {
 	client    atomic.Pointer[minio.Core]
 	name      string
 	endpoint  *url.URL
-	transport *http.Transport
+	transport *httpclient.Transport
 }
 
 // Put implements [object.Bucket]. The service verifies the SHA-256 sum, which is part of the signature. A bucket with
