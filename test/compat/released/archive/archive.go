@@ -39,6 +39,9 @@ func Pack(t *testing.T, dir, path string) {
 		}
 		content, err := fs.ReadFile(files, name)
 		check(t, err)
+		if entry.Name() == "trellis.workdir" { // a fixture is opened in another folder, like data that has been moved
+			content = bytes.ReplaceAll(content, []byte(dir), []byte("/srv/trellis"))
+		}
 		if bytes.Contains(content, []byte(os.TempDir()+string(filepath.Separator))) {
 			return fmt.Errorf("%s contains a path of this machine", name)
 		}
