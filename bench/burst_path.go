@@ -64,6 +64,15 @@ func (p burstPath) subscribe(c burstConn) error {
 	return client.conn.SetDeadline(time.Time{})
 }
 
+// confirm sends frames on a result of dial, and waits until the server has taken them.
+func (p burstPath) confirm(c burstConn, frames []byte) error {
+	if !p.mqtt {
+		return c.(rawConn).confirm(frames)
+	}
+	_, err := c.(mqttBytes).request(appendMQTTPacket(frames, mqttPingReq, nil), mqttPingResp)
+	return err
+}
+
 func (p burstPath) encode(payload []byte) []byte {
 	if p.mqtt {
 		return appendMQTTPacket(nil, mqttPublish, append(appendMQTTString(nil, p.subject), payload...))

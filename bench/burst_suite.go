@@ -37,11 +37,14 @@ type burstCell struct {
 }
 
 func (c burstCell) name() string {
-	size := fmt.Sprintf("%d B", c.size)
-	if c.size >= 1<<10 {
-		size = fmt.Sprintf("%d KiB", c.size>>10)
+	return fmt.Sprintf("%s %d:1 %s", c.path.name, c.publishers, formatBurstSize(c.size))
+}
+
+func formatBurstSize(size int) string {
+	if size >= 1<<10 {
+		return fmt.Sprintf("%d KiB", size>>10)
 	}
-	return fmt.Sprintf("%s %d:1 %s", c.path.name, c.publishers, size)
+	return fmt.Sprintf("%d B", size)
 }
 
 func (c burstCell) slots(rate float64) int {
@@ -122,7 +125,24 @@ func bisectAll(searches []*rateSearch, keeps func(s *rateSearch, rate float64) (
 }
 
 // benchBurst runs the burst suite. The first program is the reference.
-func benchBurst(ctx context.Context, o options, programs []program, dir string, out, log io.Writer) (failed error) {
+func benchBurst(ctx context.Context, o options, programs []program, dir string, out, log io.Writer) error {
+	kept, keptErr := slowestKept(ctx, o, programs, dir, log)
+	recovered, recoveredErr := recoveryTimes(ctx, o, programs, dir, log)
+	r := report{out: out, markdown: o.markdown}
+	r.facts(programs, fmt.Sprintf("bursts of %g and %g MiB, %d rounds, new servers for each trial",
+		o.size*(burstBytes>>20), o.size*(recoveryBytes>>20), o.rounds))
+	for _, rows := range [][][]string{kept, recovered} {
+		if len(rows) > 1 {
+			r.printf("\n%s", formatCells(rows, o.markdown))
+		}
+	}
+	return errors.Join(keptErr, recoveredErr, r.err)
+}
+
+// slowestKept returns the table of the slowest readers that survive a burst.
+func slowestKept(
+	ctx context.Context, o options, programs []program, dir string, log io.Writer,
+) (rows [][]string, failed error) {
 	var searches []*rateSearch
 	for _, cell := range o.burstCells() {
 		for _, p := range slices.Repeat(programs, o.rounds) {
@@ -139,7 +159,7 @@ func benchBurst(ctx context.Context, o options, programs []program, dir string, 
 		}
 		return kept, err
 	})
-	rows := [][]string{{"slowest reader kept, MB/s", programs[0].title(), programs[1].title(), "ratio", "missed"}}
+	rows = [][]string{{"slowest reader kept, MB/s", programs[0].title(), programs[1].title(), "ratio", "missed"}}
 	for ofCell := range slices.Chunk(searches, len(programs)*o.rounds) {
 		row, err := burstRow(ofCell)
 		if err != nil {
@@ -148,11 +168,7 @@ func benchBurst(ctx context.Context, o options, programs []program, dir string, 
 		}
 		rows = append(rows, row)
 	}
-	r := report{out: out, markdown: o.markdown}
-	r.facts(programs, fmt.Sprintf("bursts of %g MiB, %d rounds of bisection, new servers for each trial",
-		o.size*(burstBytes>>20), o.rounds))
-	r.printf("\n%s", formatCells(rows, o.markdown))
-	return errors.Join(failed, r.err)
+	return rows, failed
 }
 
 // burstRow shows the medians of a cell's searches, which alternate between the reference and the measured program.

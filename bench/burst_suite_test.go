@@ -3,10 +3,34 @@ package main
 import (
 	"slices"
 	"testing"
+	"time"
 )
 
 func TestBurstSuiteMeasuresEveryPath(t *testing.T) {
 	checkSuite(t, "-burst -disable producer-pause -size 0.002 -run 4:1.16")
+}
+
+func TestBurstSuiteMeasuresRecoveryInEveryProtocol(t *testing.T) {
+	checkSuite(t, "-burst -size 0.05 -run 1:3.1.KiB")
+}
+
+func TestRecoveryRowMarksWhatIsMissed(t *testing.T) {
+	t.Parallel()
+	const deadline = 10 * time.Second
+	for _, test := range []struct {
+		reference, measured time.Duration
+		want                []string
+	}{
+		{14 * time.Second, 9 * time.Second, []string{"14.0", "9.0", ""}},
+		{0, 9 * time.Second, []string{"0.0", "9.0", "aim"}},
+		{never, 21 * time.Second, []string{"over 30", "21.0", "floor"}},
+		{never, never, []string{"over 30", "over 30", "floor"}},
+	} {
+		got := recoveryRow(test.reference, test.measured, deadline)
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%v and %v: got %q, want %q", test.reference, test.measured, got, test.want)
+		}
+	}
 }
 
 func TestBisectionFindsEveryStepOfTheLadder(t *testing.T) {

@@ -111,7 +111,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.footprint, "footprint", false, "run the footprint suite: size and idle memory of small builds")
 	flags.BoolVar(&o.migrate, "migrate", false, "run the migration suite: the rate and the pause of trellis migrate")
 	flags.BoolVar(&o.stock, "stock", false, "run the stock suite: nats bench at equal durability, and a large upload")
-	flags.BoolVar(&o.burst, "burst", false, "run the burst suite: the slowest steady reader that is not cut off")
+	flags.BoolVar(&o.burst, "burst", false, "run the burst suite: which slow readers stay, and whom they slow down")
 	flags.BoolVar(&o.console, "console", false, "run the console suite: the time of a page at two sizes")
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of a suite by this")
 	flags.BoolVar(&o.index, "index", false, "run the index suite: memory and restart time with 10 and 100 M messages")
@@ -308,6 +308,9 @@ func (o options) names() (names []string) {
 	}
 	if o.burst {
 		for _, c := range o.burstCells() {
+			names = append(names, c.name())
+		}
+		for _, c := range o.recoveryCells() {
 			names = append(names, c.name())
 		}
 		return names

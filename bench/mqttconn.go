@@ -20,6 +20,8 @@ const (
 	mqttSubAck      = 0x90
 	mqttUnsubscribe = 0xa2
 	mqttUnsubAck    = 0xb0
+	mqttPingReq     = 0xc0
+	mqttPingResp    = 0xd0
 
 	mqttRetain = 0x01 // flag of PUBLISH
 )
