@@ -118,6 +118,9 @@ func (o *Outbox) throttleLocked(p Producer, n Traffic) {
 	}
 	if gate := o.mu.gate; gate != nil {
 		c := o.congestionLocked(n)
+		if o.staysBehindLocked(c.lag) {
+			return
+		}
 		o.mu.Unlock()
 		p.Stall(gate, c)
 		o.mu.Lock()
@@ -147,6 +150,16 @@ func (o *Outbox) congestionLocked(n Traffic) Congestion {
 		c.lag = now.Sub(o.mu.queue[0].queued)
 	}
 	return c
+}
+
+// staysBehindLocked reports whether the receiver reads, but so slowly that stalls would only tie the producers to its
+// rate. Without them, it stays until its queue overflows.
+func (o *Outbox) staysBehindLocked(lag time.Duration) bool {
+	if o.limits.Deadline == 0 || lag <= o.limits.Deadline {
+		return false
+	}
+	read := o.mu.written - o.mu.queue[0].writtenBefore
+	return read > 0 && float64(read) < o.limits.MinReadRate*lag.Seconds()
 }
 
 // mustHoldLocked reports whether a receiver that is reading would soon be closed for the sake of SlowPool.

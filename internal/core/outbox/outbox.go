@@ -74,8 +74,11 @@ type QueueStats struct {
 type Limits struct {
 	MaxPending int64         // bytes
 	Deadline   time.Duration // for each write batch; 0 for none
-	Refuse     bool          // a full queue refuses new output instead of overflowing
-	Pool       *budget.Pool  // that the queue also counts in; may be nil
+	// MinReadRate is the rate, in bytes per second, below which a receiver that is more than Deadline behind stalls no
+	// producer. With 0, every receiver does.
+	MinReadRate float64
+	Refuse      bool         // a full queue refuses new output instead of overflowing
+	Pool        *budget.Pool // that the queue also counts in; may be nil
 	// SlowPool, if set, bounds the queues of many receivers together. When it is used up, a queue above an equal share
 	// overflows. It excludes Pool and Refuse.
 	SlowPool *budget.Pool
@@ -175,7 +178,7 @@ func (o *Outbox) FlushTransport() {
 		return
 	}
 	if n := len(o.mu.queue); n == 0 || n == 1 && o.mu.busy { // otherwise another write is sure to follow
-		o.mu.queue = append(o.mu.queue, chunk{buf: buffer.New(0), queued: o.clock.Now()})
+		o.mu.queue = append(o.mu.queue, chunk{buf: buffer.New(0), queued: o.clock.Now(), writtenBefore: o.mu.written})
 	}
 	o.flushDeferredLocked()
 }

@@ -15,6 +15,8 @@ type chunk struct {
 	off      int       // bytes already written
 	queued   time.Time // when its first byte was queued
 	messages int64     // of the writes that end in it
+	// writtenBefore is how many bytes had been written from the queue when it was queued.
+	writtenBefore int64
 }
 
 // enqueueAndUnlock copies bufs to the end of the queue, if the limit allows.
@@ -50,7 +52,8 @@ func (o *Outbox) appendLocked(bufs [][]byte, messages int64) {
 		for len(b) > 0 {
 			last := len(o.mu.queue) - 1
 			if last < 0 || last == 0 && o.mu.busy || o.mu.queue[last].buf.Available() == 0 {
-				o.mu.queue = append(o.mu.queue, chunk{buf: buffer.New(min(len(b), chunkSize)), queued: now})
+				buf := buffer.New(min(len(b), chunkSize))
+				o.mu.queue = append(o.mu.queue, chunk{buf: buf, queued: now, writtenBefore: o.mu.written})
 				last++
 			}
 			dst := o.mu.queue[last].buf

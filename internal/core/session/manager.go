@@ -89,8 +89,13 @@ func NewManager(ctx context.Context, config Config, settings Settings) (*Manager
 	return m, err
 }
 
+// minReadRate is the outbox.Limits.MinReadRate of clients. The slowest reader that nats-server keeps in a long flood,
+// which is one over TLS, takes about 4 MB/s.
+const minReadRate = 3e6
+
 func (m *Manager) setSettings(s Settings) {
 	s.Output.SlowPool = &m.config.Dispatcher.Budgets().Server().Clients
+	s.Output.MinReadRate = minReadRate
 	m.settings.Store(&s)
 }
 

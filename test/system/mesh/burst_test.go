@@ -137,7 +137,9 @@ func TestWriteDeadlineAppliesToEachBatch(t *testing.T) {
 		kept bool
 	}{
 		{size: 128, rate: 60e3, kept: true},
-		{size: 1 << 10, rate: 120e3, kept: true},
+		{size: 1 << 10, rate: 320e3, kept: true},
+		{size: 1 << 10, rate: 200e3},
+		{size: 2 << 10, rate: 250e3},
 		{size: 128, rate: 20e3},
 		{size: 64 << 10, rate: 250e3},
 	} {
@@ -188,5 +190,67 @@ func TestReaderIsKeptBetweenItsReads(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// discardSteadily reads at a steady rate, in bytes per second, until the connection ends.
+func discardSteadily(c net.Conn, rate float64) {
+	buf := make([]byte, 64<<10)
+	for err := c.SetDeadline(time.Time{}); err == nil; {
+		var n int
+		n, err = c.Read(buf)
+		time.Sleep(time.Duration(float64(n) / rate * float64(time.Second)))
+	}
+}
+
+// publishAndFlush returns how long the server takes to confirm some frames.
+func (s *burstSite) publishAndFlush(c net.Conn, frames string) time.Duration {
+	ping, pong := "PING\r\n", "PONG"
+	if s.path == "MQTT" {
+		ping, pong = "\xc0\x00", "\xd0\x00"
+	}
+	began := time.Now()
+	s.exchange(c, frames+ping, pong)
+	return time.Since(began)
+}
+
+// Each reader is left above its high-water mark, and needs more than the write deadline for that. The publisher sends
+// about as much as they read, so no queue overflows.
+func TestReadersThatStayFarBehindStopSlowingAWaitingPublisher(t *testing.T) {
+	const (
+		maxPending = 32 << 20
+		backlog    = maxPending*13/16 + vnet.BufferSize
+		deadline   = 10 * time.Second
+	)
+	random := rand.New(rand.NewPCG(3, 1))
+	for _, path := range []string{"plain", "TLS", "WebSocket", "MQTT"} {
+		for range testsize.Pick(1, 12) {
+			size := int(math.Exp2(8 + 4*random.Float64()))
+			readers, rate := 1+random.IntN(3), 2e5*math.Exp2(3*random.Float64())
+			t.Run(fmt.Sprintf("%s 1:%d %d B at %.0f kB a second", path, readers, size, rate/1e3), func(t *testing.T) {
+				vnet.Test(t, func(t *testing.T) {
+					s := startBurstSite(t, path, maxPending)
+					frame, publisher := s.encode("burst", strings.Repeat("x", size)), s.connect(s.from, "shop")
+					for range readers {
+						go discardSteadily(s.subscribe("desk", "burst"), rate)
+					}
+					vnet.EndHandshakes()
+					free := s.publishAndFlush(publisher, frame)
+					s.publishAndFlush(publisher, strings.Repeat(frame, backlog/len(frame)))
+					if s.publishAndFlush(publisher, frame) <= free {
+						t.Fatal("the burst has left no reader congested")
+					}
+					const interval = 100 * time.Millisecond
+					frames := strings.Repeat(frame, int(rate*interval.Seconds())/len(frame)+1)
+					for end := time.Now(); time.Since(end) < 3*deadline; {
+						took, since := s.publishAndFlush(publisher, frames), time.Since(end)
+						if since > deadline+time.Second && took > free {
+							t.Fatalf("%v after the burst, a flush takes %v instead of %v", since, took, free)
+						}
+						time.Sleep(interval - took)
+					}
+				})
+			})
+		}
 	}
 }
