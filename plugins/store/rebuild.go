@@ -169,7 +169,7 @@ func (r *rebuildable) writeSuccessor(ctx context.Context) error {
 	r.swapMu.RLock()
 	driver := r.driver
 	r.swapMu.RUnlock()
-	to, opening, err := driver.Open(ctx, p.plan.Stores[0].Settings, r.host())
+	to, opening, err := openDriver(ctx, driver, p.plan.Stores[0].Settings, r.host())
 	if err != nil {
 		return err
 	}
@@ -195,7 +195,7 @@ func (r *rebuildable) swap(ctx context.Context, damage error) (storage.Opening, 
 	if err := r.planned.installSuccessor(); err != nil {
 		return storage.Opening{}, err
 	}
-	next, opening, err := r.driver.Open(storage.RequireExisting(ctx), r.planned.Settings, r.host())
+	next, opening, err := openDriver(storage.RequireExisting(ctx), r.driver, r.planned.Settings, r.host())
 	if err != nil {
 		return storage.Opening{}, err
 	}

@@ -102,7 +102,7 @@ func (c *change) prepareCredentials(ctx context.Context, k *keptStore) error {
 	if reloader == nil {
 		return nil
 	}
-	commit, err := reloader.ReloadCredentials(ctx, k.next.Settings)
+	commit, err := reloadCredentials(ctx, reloader, k.next.Settings)
 	if err == nil {
 		c.credentials = append(c.credentials, commit)
 	}

@@ -134,7 +134,7 @@ type Counts struct {
 func Open(ctx context.Context, o Options) (*Store, error) {
 	heldBytes := new(atomic.Int64)
 	openCtx := storage.WithSpace(ctx, storage.Space{Backlog: heldBytes.Load})
-	inner, opening, err := o.Driver.Open(openCtx, o.Settings, o.Host)
+	inner, opening, err := openDriver(openCtx, o.Driver, o.Settings, o.Host)
 	if err == nil && inner == nil {
 		err = errors.New("the driver's Open returned neither a Store nor an error")
 	}

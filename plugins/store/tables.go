@@ -57,7 +57,7 @@ func (c *change) checkTablesAreFree(ctx context.Context, added *Planned) error {
 			continue
 		}
 		// The driver accepts only a connection string that leads to its store. Nothing changes without the commit.
-		if _, err := reloader.ReloadCredentials(ctx, settings); err == nil {
+		if _, err := reloadCredentials(ctx, reloader, settings); err == nil {
 			return fmt.Errorf("%v: %w", added.Pos, sameTablesError(added.Name, other.Name))
 		}
 	}
