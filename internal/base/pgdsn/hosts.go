@@ -48,7 +48,9 @@ func arrangeHosts(config *pgconn.Config, given parameters) error {
 	case "random":
 		rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
 		attempts := slices.Concat(hosts...)
-		config.Host, config.Port, config.TLSConfig = attempts[0].Host, attempts[0].Port, attempts[0].TLSConfig
+		config.Host = attempts[0].Host
+		config.Port = attempts[0].Port
+		config.TLSConfig = attempts[0].TLSConfig
 		config.Fallbacks = attempts[1:]
 		return nil
 	}
