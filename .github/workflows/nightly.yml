@@ -20,3 +20,17 @@ jobs:
     uses: ./.github/workflows/checks.yml
     with:
       arguments: search --for 2h
+
+  vulnerabilities: # is no unit of .ci/run, because its result changes while the files do not
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container: golang:1.26-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Look for known vulnerabilities in the code that the programs call
+        run: go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./cmd/... ./server/... ./sdk/...
+        env:
+          CGO_ENABLED: "0"
+          GOFLAGS: -buildvcs=false

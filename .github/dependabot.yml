@@ -1,0 +1,33 @@
+# docs/design/libraries.md says which libraries stay behind, and why.
+version: 2
+updates:
+  - package-ecosystem: gomod
+    # The other modules replace the product with this checkout, so their go.mod must follow the first.
+    directories:
+      - /
+      - /examples/module-line
+      - /examples/storage-bbolt
+      - /test/compat/differential
+      - /test/compat/schemas
+    schedule:
+      interval: weekly
+    groups:
+      go:
+        patterns: ["*"]
+    ignore:
+      - dependency-name: github.com/go-sql-driver/mysql
+        versions: [">= 1.11"]
+      - dependency-name: github.com/hashicorp/raft
+        update-types: ["version-update:semver-minor"]
+      - dependency-name: github.com/nats-io/jwt/v2
+        versions: [">= 2.9"]
+      - dependency-name: github.com/nats-io/nkeys
+        versions: [">= 0.5"]
+
+  - package-ecosystem: github-actions
+    directory: /
+    schedule:
+      interval: monthly
+    groups:
+      actions:
+        patterns: ["*"]
