@@ -17,7 +17,7 @@ const expectedForms = "expected postgres://USER:PASSWORD@HOST:PORT/DATABASE, or 
 func Parse(dsn string) (*pgx.ConnConfig, error) {
 	config, err := pgx.ParseConfig(dsn)
 	if err != nil {
-		return nil, withoutText(err)
+		return nil, fmt.Errorf("cannot parse the connection string: %w", withoutText(err))
 	}
 	for _, server := range serversOf(&config.Config) {
 		if network, _ := pgconn.NetworkAddress(server.Host, server.Port); network == "unix" {

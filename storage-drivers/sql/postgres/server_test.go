@@ -79,7 +79,8 @@ func own(t *testing.T) (s *dbserver.Server, with func(change string) string) {
 func TestWhoMayAndWhere(t *testing.T) {
 	t.Parallel()
 	s, with := own(t)
-	execute(t, s, "CREATE ROLE weak LOGIN", "CREATE ROLE secret LOGIN PASSWORD 'other'")
+	execute(t, s, "CREATE ROLE weak LOGIN", "CREATE ROLE secret LOGIN PASSWORD 'other'",
+		"REVOKE CREATE ON SCHEMA public FROM PUBLIC") // which is the default from PostgreSQL 15 on
 	t.Run("no such database", func(t *testing.T) {
 		refused(t, with("dbname=missing password=hidden-word"), `database "missing"`, "does not exist", "CREATE DATABASE")
 	})
@@ -199,7 +200,11 @@ func TestAReloadChangesTheUserButNotTheDatabase(t *testing.T) {
 		Refused: []string{s.DSN + " user=stranger", s.DSN + " dbname=other", ""},
 		Retire: func() {
 			execute(t, s, "ALTER ROLE first NOLOGIN",
-				"SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = 'first'")
+				`DO $$ BEGIN
+					WHILE count(pg_terminate_backend(pid)) > 0 FROM pg_stat_activity WHERE usename = 'first' LOOP
+						PERFORM pg_sleep(0.01), pg_stat_clear_snapshot();
+					END LOOP;
+				END $$`)
 		},
 	})
 }
