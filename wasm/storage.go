@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
@@ -51,6 +52,7 @@ func (d *storageDriver) Open(
 	a := &applier{opened: o, driver: d, space: storage.SpaceFrom(ctx), config: settings}
 	o.storeContext = frame.StoreContext{
 		Existing: storage.ExistingRequired(ctx), MaxWaste: a.space.MaxWaste, ReadOnly: readonly.Requested(ctx),
+		Claim: claim.From(ctx),
 	}
 	opening, err := a.begin()
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
@@ -31,6 +32,7 @@ type opening struct {
 	host     host.Host
 	privacy  *privacy
 	space    storage.Space // for a store
+	claim    claim.Claim   // for a store
 	readOnly bool          // a store must not be changed
 	existing atomic.Bool   // a store must not be created
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -78,6 +79,7 @@ func (p *source) open(
 	where, private := forDriver(p.endpoint, settings.Redactor())
 	o := &opening{contract: contract, host: h, privacy: private, space: storage.SpaceFrom(ctx)}
 	o.settings.Store(new(option.WriteJSON(settings.Written())))
+	o.claim = claim.From(ctx)
 	o.readOnly = readonly.Requested(ctx)
 	o.existing.Store(storage.ExistingRequired(ctx))
 	if !utf8.Valid(o.settings.Load().Text) {

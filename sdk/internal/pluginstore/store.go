@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
@@ -39,6 +40,7 @@ func Open(
 	if c.ReadOnly {
 		ctx = readonly.Request(ctx)
 	}
+	ctx = claim.With(ctx, c.Claim)
 	var err error
 	s.Store, r.Opening, err = d.Open(ctx, settings, h)
 	if err != nil {

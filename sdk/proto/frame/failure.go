@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
@@ -21,7 +22,7 @@ var sentinels = []error{
 	storage.ErrNoLog, storage.ErrFull,
 	storage.ErrLogExists, storage.ErrSequence, storage.ErrRevision, storage.ErrTooLarge, storage.ErrMalformed,
 	host.ErrNotReady, host.ErrLimit,
-	storage.ErrNoStore, storage.ErrRemote, readonly.ErrRequested,
+	storage.ErrNoStore, storage.ErrRemote, readonly.ErrRequested, claim.ErrOwned,
 }
 
 // wireError is an error in the form in which it is encoded.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
 // StoreContextHeader is the gRPC header in which the Open stream of a store has a frame with its [StoreContext].
@@ -11,13 +12,14 @@ const StoreContextHeader = "trellis-store-bin"
 
 // StoreContext holds what a compiled-in storage driver finds in the context of a call.
 type StoreContext struct {
-	Existing bool  // Open: see storage.ExistingRequired
-	Limit    int64 // Open, Apply, Gauge: see storage.Space
-	MaxWaste int64 // Open: see storage.Space
-	Backlog  int64 // Gauge: bytes that the broker has accepted, and that are not done
-	Uncached bool  // Read: see storage.UncachedPass
-	NewPass  bool  // Read: it is the first of its uncached pass
-	ReadOnly bool  // Open: see readonly.Requested
+	Existing bool        // Open: see storage.ExistingRequired
+	Limit    int64       // Open, Apply, Gauge: see storage.Space
+	MaxWaste int64       // Open: see storage.Space
+	Backlog  int64       // Gauge: bytes that the broker has accepted, and that are not done
+	Uncached bool        // Read: see storage.UncachedPass
+	NewPass  bool        // Read: it is the first of its uncached pass
+	ReadOnly bool        // Open: see readonly.Requested
+	Claim    claim.Claim // Open: see claim.From
 }
 
 // ReadContext returns the StoreContext for a Read.
@@ -46,6 +48,9 @@ func storeContext(r *fieldCodec, c *StoreContext) {
 	r.flag(5, &c.Uncached)
 	r.flag(6, &c.NewPass)
 	r.flag(7, &c.ReadOnly)
+	integer(r, 8, &c.Claim.Role)
+	r.text(9, &c.Claim.Key)
+	integer(r, 10, &c.Claim.Epoch)
 }
 
 func storeFeatures(r *fieldCodec, f *StoreFeatures) {
