@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 )
 
@@ -34,6 +35,7 @@ func dialect(settings *option.Settings) *rowstore.Dialect {
 		Views:      views,
 		Label:      label,
 		Evict:      evict,
+		Presence:   presence,
 		Fault:      fault,
 	}
 	d.Prepare = func(ctx context.Context, conn *sql.Conn) (storage.Class, error) {
@@ -65,16 +67,26 @@ func (s session) prepare(ctx context.Context, conn *sql.Conn) (storage.Class, er
 	if err := verifyServer(ctx, conn); err != nil {
 		return 0, err
 	}
-	// The transaction of an unreachable broker must not block a takeover, even by a user who may not kill its
-	// connection. MySQL has no such setting.
-	_, err := conn.ExecContext(ctx, "SET SESSION idle_transaction_timeout = ?", int64(2*s.timeout/time.Second)+1)
-	if err != nil && number(err) != unknownVariable {
+	if err := s.limitIdleTransactions(ctx, conn); err != nil {
 		return 0, err
 	}
 	if !s.always {
 		return storage.SurvivesProcess, nil
 	}
 	return storage.SurvivesPower, verifyDurable(ctx, conn)
+}
+
+// limitIdleTransactions keeps the transaction of an unreachable broker from blocking a takeover, even by a user who may
+// not kill its connection. MySQL has no such setting.
+func (s session) limitIdleTransactions(ctx context.Context, conn *sql.Conn) error {
+	if readonly.Requested(ctx) { // its transaction blocks nobody, and may wait for the reader of a backup
+		return nil
+	}
+	_, err := conn.ExecContext(ctx, "SET SESSION idle_transaction_timeout = ?", int64(2*s.timeout/time.Second)+1)
+	if number(err) == unknownVariable {
+		return nil
+	}
+	return err
 }
 
 // verifyServer refuses a server that is too old, or whose max_allowed_packet is too small.

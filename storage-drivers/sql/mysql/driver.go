@@ -2,7 +2,6 @@ package mysql
 
 import (
 	"context"
-	"database/sql/driver"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -39,7 +38,7 @@ func (Driver) Describe() storage.Description {
 	}
 }
 
-// Open connects to the database and takes the store over from its previous holder.
+// Open connects to the database and takes the store over, unless a claim leaves it to its owner.
 func (Driver) Open(
 	ctx context.Context, settings *option.Settings, h host.Host,
 ) (storage.Store, storage.Opening, error) {
@@ -53,10 +52,9 @@ func (Driver) Open(
 	}
 	config := rowstore.Configure(settings, dialect(settings))
 	config.Log = h.Log()
-	config.Prefix = rowstore.Prefix.Get(settings)
 	config.Limits = limits()
-	connect := func(_ context.Context, dsn string) (driver.Connector, error) { return newConnector(dsn, h.Log()) }
-	store, opening, err := rowstore.OpenServer(ctx, dsn, connect, config)
+	parse := func(dsn string) (rowstore.Target, error) { return parseTarget(dsn, h.Log()) }
+	store, opening, err := rowstore.OpenServer(ctx, settings, parse, config)
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("mysql: database %q on %s: %w%s",
 			connection.DBName, connection.Addr, err, advice(err))
@@ -64,10 +62,11 @@ func (Driver) Open(
 	return store, opening, nil
 }
 
-func newConnector(dsn string, log *slog.Logger) (driver.Connector, error) {
+// parseTarget implements [rowstore.Parse]. A connection string names one host.
+func parseTarget(dsn string, log *slog.Logger) (rowstore.Target, error) {
 	connection, err := mysql.ParseDSN(dsn)
 	if err != nil {
-		return nil, fmt.Errorf("dsn: %w", err)
+		return rowstore.Target{}, fmt.Errorf("dsn: %w", err)
 	}
 	connection.ClientFoundRows = true // an UPDATE counts matched rows, even unchanged ones
 	connection.MaxAllowedPacket = 0   // use the server's value
@@ -77,9 +76,10 @@ func newConnector(dsn string, log *slog.Logger) (driver.Connector, error) {
 	connection.Logger = logger{log}
 	connector, err := mysql.NewConnector(connection)
 	if err != nil {
-		return nil, fmt.Errorf("dsn: %w", err)
+		return rowstore.Target{}, fmt.Errorf("dsn: %w", err)
 	}
-	return sessionConnector{connector}, nil
+	only := rowstore.Host{Name: connection.Addr, Database: connection.DBName, Connector: sessionConnector{connector}}
+	return rowstore.Target{Hosts: []rowstore.Host{only}, HasPassword: connection.Passwd != ""}, nil
 }
 
 // logger logs the library's messages, which are about closed connections.

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"database/sql"
 	"fmt"
+
+	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 )
 
 // Only privileged users can see which connection holds a row lock. So the connection that writes also takes a named
@@ -33,6 +35,18 @@ func evict(ctx context.Context, db *sql.DB, _, holder string) (ended bool, err e
 	}
 	defer conn.Close()
 	return killLabelled(ctx, conn, holder)
+}
+
+// presence implements [rowstore.Dialect.Presence].
+func presence(ctx context.Context, conn *sql.Conn, holder string) rowstore.Presence {
+	var id sql.Null[uint64]
+	switch err := conn.QueryRowContext(ctx, "SELECT IS_USED_LOCK(?)", lockName(holder)).Scan(&id); {
+	case err != nil:
+		return rowstore.PresenceUnknown
+	case id.Valid:
+		return rowstore.Present
+	}
+	return rowstore.Absent
 }
 
 func killLabelled(ctx context.Context, conn *sql.Conn, holder string) (ended bool, err error) {

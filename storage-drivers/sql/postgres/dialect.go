@@ -25,16 +25,19 @@ func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 		log:     log,
 	}
 	d := &rowstore.Dialect{
-		Unprepared: true, // pgx caches statements, unless a pooler is in between
-		Pipeline:   &pipeline,
-		Numbered:   true,
-		Upsert:     rowstore.OnConflict,
-		Arrays:     arrayType,
-		AmongArray: amongArray,
-		Migrations: migrations,
-		Views:      views,
-		Evict:      evict,
-		Fault:      fault,
+		Unprepared:   true, // pgx caches statements, unless a pooler is in between
+		Pipeline:     &pipeline,
+		Numbered:     true,
+		Upsert:       rowstore.OnConflict,
+		Arrays:       arrayType,
+		AmongArray:   amongArray,
+		Migrations:   migrations,
+		Views:        views,
+		Evict:        evict,
+		Fault:        fault,
+		Presence:     presence,
+		Standing:     standing,
+		VerifyCommit: verifyCommit,
 	}
 	d.Prepare = func(ctx context.Context, conn *sql.Conn) (class storage.Class, err error) {
 		class, err = s.verify(ctx, conn)
@@ -107,7 +110,11 @@ func (s session) begin(ctx context.Context, conn *sql.Conn) (string, error) {
 			return "", fmt.Errorf("setting %s: %w", setting.name, err)
 		}
 	}
-	return text, nil
+	level, _, err := show(ctx, conn, "client_min_messages")
+	if level == "error" { // verifyCommit needs the warnings
+		text += "; SET LOCAL client_min_messages = warning"
+	}
+	return text, err
 }
 
 // verifyDurable refuses a server that may lose committed transactions.

@@ -2,14 +2,11 @@ package postgres
 
 import (
 	"context"
-	"database/sql/driver"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/trellismq/trellis/internal/base/pgdsn"
 	"github.com/trellismq/trellis/sdk/host"
@@ -32,7 +29,7 @@ func (Driver) Describe() storage.Description {
 	}
 }
 
-// Open connects to the database and takes the store over from its previous holder.
+// Open connects to the database and takes the store over, unless a claim leaves it to its owner.
 func (Driver) Open(
 	ctx context.Context, settings *option.Settings, h host.Host,
 ) (storage.Store, storage.Opening, error) {
@@ -46,12 +43,9 @@ func (Driver) Open(
 	}
 	config := rowstore.Configure(settings, dialect(settings, h.Log()))
 	config.Log = h.Log()
-	config.Prefix = rowstore.Prefix.Get(settings)
 	config.Limits = rowstore.Limits
-	connect := func(ctx context.Context, dsn string) (driver.Connector, error) {
-		return newConnector(ctx, dsn, config.Timeout)
-	}
-	store, opening, err := rowstore.OpenServer(ctx, dsn, connect, config)
+	hosts := &hostParser{timeout: config.Timeout}
+	store, opening, err := rowstore.OpenServer(ctx, settings, hosts.parse, config)
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("postgres: database %q on %s: %w%s",
 			connection.Database, connection.Host, err, advice(err))
@@ -70,23 +64,4 @@ func parseDSN(dsn string) (*pgx.ConnConfig, error) {
 		connection.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
 	}
 	return connection, nil
-}
-
-func newConnector(ctx context.Context, dsn string, timeout time.Duration) (driver.Connector, error) {
-	connection, err := parseDSN(dsn)
-	if err != nil {
-		return nil, err
-	}
-	if err := adaptToPooler(ctx, connection, timeout); err != nil {
-		return nil, err
-	}
-	return namedConnector(connection), nil
-}
-
-// namedConnector makes connections that show the program's name, unless the connection string gives another.
-func namedConnector(config *pgx.ConnConfig) driver.Connector {
-	if config.RuntimeParams["application_name"] == "" {
-		config.RuntimeParams["application_name"] = "trellis"
-	}
-	return stdlib.GetConnector(*config, stdlib.OptionAfterConnect(avoidCachedPlans))
 }

@@ -74,7 +74,8 @@ func advice(err error) string {
 	case databaseMissing:
 		return "; run CREATE DATABASE; the tables are created automatically"
 	case insufficientPrivilege:
-		return "; the user needs CREATE on the schema once, then SELECT, INSERT, UPDATE and DELETE on the tables"
+		return "; the user needs CREATE on the schema once, then SELECT, INSERT, UPDATE and DELETE on the tables. " +
+			"A command that only reads needs only SELECT"
 	case invalidPassword, invalidAuthorization:
 		return "; check user and password in dsn, and the server's pg_hba.conf"
 	}

@@ -2,30 +2,39 @@ package postgres
 
 import (
 	"context"
-	"fmt"
 	"strconv"
-	"time"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// adaptToPooler turns named statements off if a connection pooler is in between. In transaction mode each
-// transaction may run on another server connection, which lacks our statements or has those of other clients.
-func adaptToPooler(ctx context.Context, config *pgx.ConnConfig, timeout time.Duration) error {
+// poolers remembers, by address, whether a host is a connection pooler.
+type poolers struct{ known sync.Map }
+
+// adapt turns named statements off if a connection pooler is in between. In transaction mode each transaction may run
+// on another server connection, which lacks our statements or has those of other clients.
+func (p *poolers) adapt(ctx context.Context, config *pgx.ConnConfig) error {
 	switch config.DefaultQueryExecMode {
 	case pgx.QueryExecModeCacheStatement, pgx.QueryExecModeDescribeExec:
 	default:
 		return nil // the connection string has chosen a mode that keeps nothing on the server
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
-	if err != nil {
-		return fmt.Errorf("connecting: %w", err)
+	address := addressOf(config.Host, config.Port)
+	isPooler, known := p.known.Load(address)
+	if !known {
+		conn, err := pgconn.ConnectConfig(ctx, &config.Config)
+		if err != nil {
+			return err
+		}
+		defer conn.Close(ctx)
+		isPooler = !direct(ctx, conn)
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		p.known.Store(address, isPooler)
 	}
-	defer conn.Close(ctx)
-	if !direct(ctx, conn) {
+	if isPooler.(bool) {
 		config.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	}
 	return nil

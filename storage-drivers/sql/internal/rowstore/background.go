@@ -151,7 +151,7 @@ func (s *Store) resume(ctx context.Context) error {
 			if err := g.fence(ctx, s.applied); err != nil { // waits for the transaction in question
 				return err
 			}
-			return s.loadLogs(ctx, w)
+			return s.loadLogs(ctx, &w.statements)
 		})
 	}
 	if err != nil {

@@ -171,6 +171,9 @@ func (c *check) documents(ctx context.Context) (done bool, err error) {
 
 // missing finds the documents of which only the names are left. One statement reads both tables from the same snapshot.
 func (c *check) missing(ctx context.Context) error {
+	if n := c.store.snapshot; n != nil && n.version < namesVersion {
+		return nil
+	}
 	rows, err := c.store.queryInTransaction(ctx, c.store.texts.missing)
 	if err != nil {
 		return err

@@ -58,8 +58,8 @@ func (s *Store) guarded(text string, args []any) (string, []any) {
 // currentRows is a result from a database that has the store's last commit.
 type currentRows struct {
 	*sql.Rows
-	peeked bool    // Rows is at the first row already
-	tx     *sql.Tx // may be nil
+	peeked  bool   // Rows is at the first row already
+	release func() // called after Rows is closed; may be nil
 }
 
 func (r *currentRows) Next() bool {
@@ -70,14 +70,17 @@ func (r *currentRows) Next() bool {
 
 func (r *currentRows) Close() error {
 	err := r.Rows.Close()
-	if r.tx != nil {
-		_ = r.tx.Rollback() // nothing was written
+	if r.release != nil {
+		r.release()
 	}
 	return err
 }
 
 // query runs a reader's statement, which has one WHERE clause and no aggregate.
 func (s *Store) query(ctx context.Context, text string, args ...any) (*currentRows, error) {
+	if s.snapshot != nil {
+		return s.snapshot.query(ctx, text, args...)
+	}
 	if s.tables.Embedded {
 		rows, err := s.reads.query(ctx, text, args...)
 		return &currentRows{Rows: rows}, err
@@ -98,6 +101,9 @@ func (s *Store) query(ctx context.Context, text string, args ...any) (*currentRo
 
 // queryInTransaction is query for any statement.
 func (s *Store) queryInTransaction(ctx context.Context, text string, args ...any) (*currentRows, error) {
+	if s.snapshot != nil {
+		return s.snapshot.query(ctx, text, args...)
+	}
 	tx, err := s.beginRead(ctx)
 	if errors.Is(err, errLagging) {
 		tx, err = s.beginRead(ctx) // on a new connection
@@ -105,18 +111,31 @@ func (s *Store) queryInTransaction(ctx context.Context, text string, args ...any
 	if err != nil {
 		return nil, err
 	}
+	end := func() { _ = tx.Rollback() } // nothing was written
 	rows, err := tx.QueryContext(ctx, text, args...)
 	if err != nil {
-		_ = tx.Rollback() // nothing was written
+		end()
 		return nil, err
 	}
-	return &currentRows{Rows: rows, tx: tx}, nil
+	return &currentRows{Rows: rows, release: end}, nil
+}
+
+var readTransaction = &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true}
+
+// acquireView returns a transaction in which several statements see one moment, and have the store's last commit.
+func (s *Store) acquireView(ctx context.Context) (tx *sql.Tx, release func(), err error) {
+	if s.snapshot != nil {
+		s.snapshot.mu.Lock()
+		return s.snapshot.tx, s.snapshot.mu.Unlock, nil
+	}
+	tx, err = s.beginRead(ctx)
+	return tx, func() { _ = tx.Rollback() }, err // nothing was written
 }
 
 // beginRead begins a transaction whose snapshot has the store's last commit.
 func (s *Store) beginRead(ctx context.Context) (*sql.Tx, error) {
 	committed := s.lastCommit()
-	tx, err := s.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
+	tx, err := s.db.BeginTx(ctx, readTransaction)
 	if err != nil || s.tables.Embedded {
 		return tx, err
 	}
@@ -134,10 +153,13 @@ func (s *Store) beginRead(ctx context.Context) (*sql.Tx, error) {
 	return nil, errLagging
 }
 
-// closeIdle closes the connections that are not in use.
+// closeIdle closes the connections that are not in use. The next one asks all listed hosts again.
 func (s *Store) closeIdle() {
+	if s.hosts != nil {
+		s.hosts.Load().chosen.Store(nil)
+	}
 	s.db.SetMaxIdleConns(0)
-	s.db.SetMaxIdleConns(s.config.Readers + 1)
+	s.db.SetMaxIdleConns(s.maxConnections())
 }
 
 // loadUnwritable is load for a database that takes no writes. If it lags, it is a standby, and the primary still has
@@ -150,7 +172,7 @@ func (s *Store) loadUnwritable(ctx context.Context, w *writer) (storage.Opening,
 	if !s.tables.Embedded && !row.includes(s.lastCommit()) {
 		return storage.Opening{}, errLagging
 	}
-	opening, err := s.load(ctx, w)
+	opening, err := s.load(ctx, &w.statements)
 	if err == nil {
 		s.setLastCommit(row)
 	}

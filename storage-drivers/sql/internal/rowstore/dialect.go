@@ -56,6 +56,13 @@ type Dialect struct {
 	// Evict ends the session in which a holder keeps the row of the given table locked, and reports whether there was
 	// one; may be nil.
 	Evict func(ctx context.Context, db *sql.DB, table, holder string) (ended bool, err error)
+	// Presence looks for the session of a holder that answers no questions. An embedded database needs none.
+	Presence func(ctx context.Context, conn *sql.Conn, holder string) Presence
+	// Standing is nil if a connection string cannot list several hosts.
+	Standing func(ctx context.Context, conn *sql.Conn) (Standing, error)
+	// VerifyCommit is called after a commit has succeeded. It fails if the database has only warned that the commit is
+	// not as durable as usual; may be nil.
+	VerifyCommit func(conn *sql.Conn) error
 	// Committing is called in each transaction that writes batches, before it is committed; may be nil.
 	Committing func()
 	// Fault classifies an error of the database.

@@ -77,11 +77,11 @@ func scanLogs(rows *currentRows) ([]*logRow, error) {
 }
 
 // loadLogs reads the rows of all logs, and what is hidden of them.
-func (s *Store) loadLogs(ctx context.Context, w *writer) error {
-	list, err := s.readLogs(ctx, &w.statements, s.texts.allLogs)
+func (s *Store) loadLogs(ctx context.Context, from *statements) error {
+	list, err := s.readLogs(ctx, from, s.texts.allLogs)
 	var tasks []task
 	if err == nil && !s.outdated {
-		tasks, err = s.readTasks(ctx, &w.statements, s.texts.allTasks)
+		tasks, err = s.readTasks(ctx, from, s.texts.allTasks)
 	}
 	if err != nil {
 		return err

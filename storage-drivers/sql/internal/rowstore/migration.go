@@ -17,6 +17,9 @@ type Migration struct {
 	Statements []string
 }
 
+// The versions of the schema that have added the tables "document_names" and "removals".
+const namesVersion, removalsVersion = 2, 3
+
 // migrationAttempts limits the attempts at a migration. Two programs that open an empty database conflict once.
 const migrationAttempts = 3
 
@@ -29,9 +32,8 @@ func (t *tables) migrate(ctx context.Context, conn *sql.Conn) error {
 		if err != nil {
 			continue
 		}
-		if version > len(t.Migrations) {
-			return fmt.Errorf("schema version %d is from a newer program: this one supports %d",
-				version, len(t.Migrations))
+		if err := t.checkVersion(version); err != nil {
+			return err
 		}
 		for err == nil && version < len(t.Migrations) {
 			err = t.step(ctx, conn, version)
@@ -44,12 +46,17 @@ func (t *tables) migrate(ctx context.Context, conn *sql.Conn) error {
 	return fmt.Errorf("migrating the schema: %w", err)
 }
 
+func (t *tables) checkVersion(version int) error {
+	if version > len(t.Migrations) {
+		return fmt.Errorf("schema version %d is from a newer program: this one supports %d", version, len(t.Migrations))
+	}
+	return nil
+}
+
 // version returns the number of applied migrations. It creates their table only if that is missing, so the privilege to
 // create tables is needed only once.
 func (t *tables) version(ctx context.Context, conn *sql.Conn) (int, error) {
-	var version int
-	query := t.sql("SELECT COALESCE(MAX(version), 0) FROM {migrations}")
-	err := conn.QueryRowContext(ctx, query).Scan(&version)
+	version, err := t.readVersion(ctx, conn)
 	if err == nil {
 		return version, nil
 	}
@@ -62,6 +69,11 @@ func (t *tables) version(ctx context.Context, conn *sql.Conn) (int, error) {
 	_, err = conn.ExecContext(ctx,
 		t.sql("CREATE TABLE IF NOT EXISTS {migrations} (version INTEGER PRIMARY KEY, name VARCHAR(255) NOT NULL)"))
 	return 0, err
+}
+
+func (t *tables) readVersion(ctx context.Context, conn *sql.Conn) (version int, err error) {
+	err = conn.QueryRowContext(ctx, t.sql("SELECT COALESCE(MAX(version), 0) FROM {migrations}")).Scan(&version)
+	return version, err
 }
 
 // step applies the migration after a version.
@@ -96,8 +108,17 @@ func (t *tables) within(ctx context.Context, conn *sql.Conn, do func() error) er
 	}
 	if err != nil {
 		t.rollback(ctx, conn)
+		return err
 	}
-	return err
+	return t.verifyCommit(conn)
+}
+
+// verifyCommit fails if a commit that has succeeded is less durable than the database was asked for.
+func (t *tables) verifyCommit(conn *sql.Conn) error {
+	if t.VerifyCommit == nil {
+		return nil
+	}
+	return t.VerifyCommit(conn)
 }
 
 // rollback ends a failed transaction. It reports no error: a connection that cannot roll back is not used again.

@@ -57,6 +57,8 @@ var (
 		Doc("Database connection string.")
 	DSNFile = option.Text("dsn_file").AlwaysReloads().
 		Doc("File that holds the connection string, in place of dsn.")
+	TakeOver = option.Switch("take_over").AlwaysReloads().
+			Doc("Lets a starting server take the store from one that still runs, instead of refusing to start.")
 	Prefix = option.Text("prefix").Default("trellis_").
 		Doc("Prefix of all table and view names, so that several stores can share a database.").
 		Check(func(n *option.Node, prefix string) {

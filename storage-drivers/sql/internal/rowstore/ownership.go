@@ -1,12 +1,11 @@
 package rowstore
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -23,16 +22,6 @@ var (
 	errEmptied = errors.New("the tables of the store are gone: this may be another database")
 )
 
-// newHolder identifies one Open and all of its Reopens. The epoch cannot do that: a Reopen whose commit is not
-// confirmed may have raised it, and after a failover two servers can arrive at the same one.
-func newHolder() string {
-	name, err := os.Hostname()
-	if err != nil {
-		name = "unknown host"
-	}
-	return fmt.Sprintf("process %d on %s (%s)", os.Getpid(), name, rand.Text())
-}
-
 func (s *Store) readRow(ctx context.Context, from source) (row storeRow, err error) {
 	err = from.QueryRowContext(ctx, s.texts.storeRow).
 		Scan(&row.epoch, &row.applied.epoch, &row.applied.number, &row.holder)
@@ -40,8 +29,8 @@ func (s *Store) readRow(ctx context.Context, from source) (row storeRow, err err
 }
 
 // ownRow reads the store's row. It fails with ErrFenced, from then on, if another server has opened the store.
-func (s *Store) ownRow(ctx context.Context, conn *sql.Conn) (storeRow, error) {
-	row, err := s.readRow(ctx, conn)
+func (s *Store) ownRow(ctx context.Context, from source) (storeRow, error) {
+	row, err := s.readRow(ctx, from)
 	switch {
 	case err != nil:
 		return row, err
@@ -53,7 +42,7 @@ func (s *Store) ownRow(ctx context.Context, conn *sql.Conn) (storeRow, error) {
 	case row.holder == "":
 		return row, errEmptied
 	default:
-		s.fenced = fmt.Errorf("%w: %s", storage.ErrFenced, row.holder)
+		s.fenced = fmt.Errorf("%w: %s", storage.ErrFenced, holderName(row.holder))
 		return row, s.fenced
 	}
 	return row, nil
@@ -66,9 +55,15 @@ func (r *storeRow) notAfter(other *storeRow) bool {
 		(a.epoch < b.epoch || a.epoch == b.epoch && a.number <= b.number)
 }
 
+// compare orders two rows by how far their databases have come.
+func (r *storeRow) compare(other *storeRow) int {
+	return cmp.Or(cmp.Compare(r.epoch, other.epoch),
+		cmp.Compare(r.applied.epoch, other.applied.epoch), cmp.Compare(r.applied.number, other.applied.number))
+}
+
 // begin starts a new epoch. Its first statement waits for a running transaction of the previous holder, so later reads
 // are final.
-func (s *Store) begin(ctx context.Context, w *writer) (storage.Opening, error) {
+func (s *Store) begin(ctx context.Context, w *writer, vacant vacancy) (storage.Opening, error) {
 	conn := w.conn
 	result, err := s.lockRow(ctx, conn)
 	if err != nil {
@@ -77,7 +72,10 @@ func (s *Store) begin(ctx context.Context, w *writer) (storage.Opening, error) {
 	if n, err := result.RowsAffected(); err != nil || n != 1 {
 		return storage.Opening{}, fmt.Errorf("table %sstore has %d rows instead of one (%v)", s.config.Prefix, n, err)
 	}
-	opening, err := s.load(ctx, w)
+	if err := s.acceptVacancy(ctx, conn, vacant); err != nil {
+		return storage.Opening{}, err
+	}
+	opening, err := s.load(ctx, &w.statements)
 	if err != nil {
 		return storage.Opening{}, err
 	}

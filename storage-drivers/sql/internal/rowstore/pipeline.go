@@ -104,7 +104,7 @@ func (s *Store) pipelined(ctx context.Context, do func() error) error {
 		err = failure
 	}
 	if err == nil {
-		return nil
+		return s.tables.verifyCommit(w.conn)
 	}
 	s.tables.rollback(ctx, w.conn)
 	if s.tables.Fault(err) == Unmatched {

@@ -29,6 +29,12 @@ func (s *Store) acquireReader(caller context.Context) (ctx context.Context, rele
 	if s.tables.Embedded {
 		return ctx, func() { <-s.reading }, nil
 	}
+	if s.snapshot != nil { // an interruption would end its transaction
+		return ctx, func() {
+			cancel()
+			<-s.reading
+		}, nil
+	}
 	stop := context.AfterFunc(caller, func() { time.AfterFunc(abandonedGrace, cancel) })
 	return ctx, func() {
 		stop()

@@ -227,11 +227,11 @@ func (s *Store) visible(ctx context.Context, from *statements, log *logRow) (cou
 // readVisible reads the row of a log that has hidden rows, and takes those out of its count and bytes. One read
 // transaction sees all of it at one moment, and holds no writer up. It returns nil if the log is gone.
 func (s *Store) readVisible(ctx context.Context, id storage.LogID) (*logRow, error) {
-	tx, err := s.beginRead(ctx)
+	tx, release, err := s.acquireView(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = tx.Rollback() }() // nothing was written
+	defer release()
 	from := &statements{source: tx, unprepared: true}
 	short, cancel := s.bounded(ctx)
 	defer cancel()

@@ -3,103 +3,127 @@ package rowstore
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
-	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Connect returns the connector for a connection string. Its errors do not show the password.
-type Connect func(ctx context.Context, dsn string) (driver.Connector, error)
+const moveAdvice = "To move the store without a loss, stop the server, copy the database, change dsn, and start the " +
+	"server. Or add the new database as a second store with `move_from`"
 
-var errOtherDatabase = errors.New("it does not lead to this store's database, or another server has taken that over")
+var (
+	errOtherDatabase = errors.New(
+		"it does not lead to this store's database, or another server has taken that over.\n" + moveAdvice)
+	errOldCopy = errors.New("it leads to a copy that lacks acknowledged writes, which the current database has.\n" +
+		moveAdvice)
+)
 
 // OpenServer is Open for a database server. A reload can change the store's connection string.
 func OpenServer(
-	ctx context.Context, dsn string, connect Connect, config Config,
+	ctx context.Context, settings *option.Settings, parse Parse, config Config,
 ) (storage.Store, storage.Opening, error) {
-	first, err := connect(ctx, dsn)
+	config.Prefix = Prefix.Get(settings)
+	config.TakeOver = TakeOver.Get(settings)
+	s := newStore(ctx, config)
+	hosts, err := newHostList(s, settings, parse)
 	if err != nil {
 		return nil, storage.Opening{}, err
 	}
-	s := &serverStore{connect: connect}
-	s.connector.Store(&dsnConnector{first, dsn})
-	serial, opening, err := open(ctx, sql.OpenDB(&s.connector), config)
+	s.hosts = connectorOf(hosts)
+	serial, opening, err := s.open(ctx, sql.OpenDB(s.hosts))
 	if err != nil {
 		return nil, storage.Opening{}, err
 	}
-	s.Serial = serial
-	return s, opening, nil
+	return &serverStore{Serial: serial, store: s, parse: parse}, opening, nil
 }
 
 type serverStore struct {
 	*storage.Serial
-	connect   Connect
-	connector replaceableConnector
+	store *Store
+	parse Parse
 }
 
-// dsnConnector is a connector with the connection string that it was made from.
-type dsnConnector struct {
-	driver.Connector
-	dsn string
+// OnStop makes the store call stopped when it finds, without a write, that it was taken over or has lost writes.
+func (s *serverStore) OnStop(stopped func(cause error)) {
+	if w := s.store.watch; w != nil {
+		w.stopped.Store(&stopped)
+	}
 }
 
-type replaceableConnector struct{ atomic.Pointer[dsnConnector] }
+// Silence returns how long the database has not answered.
+func (s *serverStore) Silence() time.Duration { return s.store.watch.silence() }
 
-func (c *replaceableConnector) Connect(ctx context.Context) (driver.Conn, error) {
-	return c.Load().Connect(ctx)
-}
-
-func (c *replaceableConnector) Driver() driver.Driver { return c.Load().Driver() }
-
-// ReloadCredentials reads the connection string again. A changed one must lead to the same store.
+// ReloadCredentials reads the connection string again. A changed one must lead to the same store, with all its writes.
 func (s *serverStore) ReloadCredentials(ctx context.Context, settings *option.Settings) (commit func(), err error) {
-	dsn, err := ConnectionString(settings)
-	if err != nil {
-		return nil, err
-	}
-	if dsn == s.connector.Load().dsn {
-		return func() {}, nil
-	}
-	store := s.Applier.(*Store)
-	ctx, cancel := context.WithTimeout(ctx, store.config.Timeout)
-	defer cancel()
-	next, err := s.connect(ctx, dsn)
-	if err == nil {
-		err = store.checkReaches(ctx, next)
-	}
+	store := s.store
+	next, err := newHostList(store, settings, s.parse)
 	if err != nil {
 		return nil, fmt.Errorf("the new connection string: %w", err)
 	}
-	return func() {
-		s.connector.Store(&dsnConnector{next, dsn})
-		store.reconnect()
-	}, nil
+	if next.dsn == store.hosts.Load().dsn {
+		return func() {}, nil
+	}
+	if err := store.checkReaches(ctx, next); err != nil {
+		return nil, fmt.Errorf("the new connection string: %w", err)
+	}
+	return func() { store.switchTo(next) }, nil
 }
 
-// checkReaches fails unless a connector leads to a database in which this store is the holder.
-func (s *Store) checkReaches(ctx context.Context, connector driver.Connector) error {
-	db := sql.OpenDB(connector)
+// checkReaches fails unless hosts lead to a database in which this store is the holder. That database may lack writes
+// only if the current one has lost them too or does not answer, as after a failover.
+func (s *Store) checkReaches(ctx context.Context, hosts *hostList) error {
+	committed := s.lastCommit()
+	row, err := s.readRowAt(ctx, hosts)
+	switch {
+	case err != nil:
+		return err
+	case row.holder != committed.holder:
+		return errOtherDatabase
+	case row.includes(committed), s.hasCommitNowhere(ctx, committed):
+		return nil
+	}
+	return errOldCopy
+}
+
+// readRowAt reads the store's row on a connection of its own.
+func (s *Store) readRowAt(ctx context.Context, hosts *hostList) (storeRow, error) {
+	ctx, cancel := s.bounded(ctx)
+	defer cancel()
+	db := sql.OpenDB(connectorOf(hosts))
 	defer db.Close()
 	if err := db.PingContext(ctx); err != nil {
-		return err
+		return storeRow{}, err
 	}
 	row, err := s.readRow(ctx, db)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errOtherDatabase, err)
+		return storeRow{}, fmt.Errorf("%w: %w", err, errOtherDatabase)
 	}
-	if row.holder != s.lastCommit().holder {
-		return errOtherDatabase
-	}
-	return nil
+	return row, nil
 }
 
-// reconnect closes the idle connections, and makes the next write replace the writer's.
-func (s *Store) reconnect() {
+// hasCommitNowhere reports whether the current connection string cannot deliver a commit.
+func (s *Store) hasCommitNowhere(ctx context.Context, committed *storeRow) bool {
+	short, cancel := s.bounded(ctx)
+	defer cancel()
+	row, err := s.readRow(short, s.db)
+	if err != nil { // that connection may have been an idle one that was broken
+		row, err = s.readRow(short, s.db)
+	}
+	return ctx.Err() == nil && (err != nil || !row.includes(committed))
+}
+
+// switchTo makes the next connections go to other hosts, and the next write replace the writer's. It checks them again
+// while nothing is written, because they may lead to a copy that was complete only until a moment ago.
+func (s *Store) switchTo(next *hostList) {
 	defer s.acquire()()
+	if err := s.checkReaches(context.Background(), next); errors.Is(err, errOldCopy) {
+		s.config.Log.Error("The store keeps its old connection string", "error", err)
+		return
+	}
+	s.hosts.Store(next)
 	s.unsure = true
 	s.closeIdle()
 }

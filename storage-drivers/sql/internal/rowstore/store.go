@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
@@ -27,6 +28,8 @@ type Config struct {
 	SyncEvery time.Duration
 	Release   func()       // called when the store is closed, after the database; may be nil
 	Log       *slog.Logger // may be nil
+	// TakeOver lets a starting server take the store from one that still runs.
+	TakeOver bool
 }
 
 // Store is an open store, without the order that [storage.Serial] gives it.
@@ -36,11 +39,19 @@ type Store struct {
 	tables  tables
 	texts   texts
 	reads   statements
-	holder  string        // what this store writes into the row to own it
+	claim   claim.Claim
+	self    holder
+	holder  string        // self as text, which this store writes into the row to own it
 	closed  chan struct{} // closed by release
 	kick    chan struct{} // to the background goroutine: there are tasks
 	reading chan struct{} // see acquireReader
 	commits atomic.Uint64 // transactions, ever
+
+	// These are set while the store is opened, and only on a database server.
+	hosts    *connector
+	watch    *watch        // nil without a claim
+	snapshot *snapshot     // nil unless the store was opened only for reading
+	timeline atomic.Uint64 // see Standing; also set by Reopen
 
 	writing   chan struct{} // see acquire; guards what follows
 	writer    *writer       // nil if there is none
@@ -49,6 +60,7 @@ type Store struct {
 	synced    position  // the last position that Dialect.Sync made durable
 	fenced    error     // set once another server has taken the store over
 	inherited *storeRow // the row as Open found it
+	held      bool      // an epoch of this store has begun
 	next      int64     // number for the next log or task
 	tasks     bool      // the table "removals" may have rows
 	erasing   bool      // Dialect.FinishErasure has work
@@ -69,27 +81,41 @@ type position struct{ epoch, number uint64 }
 // Open opens the store in a database, creates missing tables, and starts an epoch. It takes ownership of db, even if it
 // fails.
 func Open(ctx context.Context, db *sql.DB, config Config) (storage.Store, storage.Opening, error) {
-	serial, opening, err := open(ctx, db, config)
+	serial, opening, err := newStore(ctx, config).open(ctx, db)
 	if err != nil {
 		return nil, storage.Opening{}, err
 	}
 	return serial, opening, nil
 }
 
-func open(ctx context.Context, db *sql.DB, config Config) (*storage.Serial, storage.Opening, error) {
+func newStore(ctx context.Context, config Config) *Store {
 	if config.Log == nil {
 		config.Log = slog.New(slog.DiscardHandler)
 	}
 	s := &Store{
-		db: db, config: config, tables: tables{config.Prefix, config.Dialect}, damage: make(map[storage.LogID]ranges),
+		config: config, tables: tables{config.Prefix, config.Dialect}, damage: make(map[storage.LogID]ranges),
 		closed: make(chan struct{}), kick: make(chan struct{}, 1), writing: make(chan struct{}, 1), next: 1,
 	}
 	s.texts = s.tables.texts()
 	s.reading = make(chan struct{}, config.Readers)
-	s.holder = newHolder()
+	if !s.tables.Embedded { // the lock of its file keeps others out
+		s.claim = claim.From(ctx)
+	}
+	s.self = newHolder(s.claim)
+	s.holder = s.self.String()
+	return s
+}
+
+func (s *Store) open(ctx context.Context, db *sql.DB) (*storage.Serial, storage.Opening, error) {
+	config := s.config
+	s.db = db
 	s.reads.source, s.reads.unprepared = db, config.Dialect.Unprepared
-	db.SetMaxOpenConns(config.Readers + 1)
-	opening, err := s.Reopen(ctx)
+	db.SetMaxOpenConns(s.maxConnections())
+	begin := s.Reopen
+	if readonly.Requested(ctx) && !s.tables.Embedded {
+		begin = s.openSnapshot
+	}
+	opening, err := begin(ctx)
 	if err != nil {
 		s.release()
 		return nil, storage.Opening{}, err
@@ -99,12 +125,23 @@ func open(ctx context.Context, db *sql.DB, config Config) (*storage.Serial, stor
 			config.Log.Warn("The views of the database could not be updated", "error", err)
 		}
 	}
+	if s.self.answers && s.snapshot == nil {
+		s.watch = startWatch(s)
+	}
 	go s.background()
 	serial := storage.NewSerial(s, opening, config.Limits, config.Budget)
 	if config.SyncEvery > 0 {
 		go s.keepSyncing(serial)
 	}
 	return serial, opening, nil
+}
+
+// maxConnections counts the readers, the writer, and the watch, which needs its own only while all readers are busy.
+func (s *Store) maxConnections() int {
+	if s.self.answers {
+		return s.config.Readers + 2
+	}
+	return s.config.Readers + 1
 }
 
 // keepSyncing syncs periodically until the store is closed. An error stops the store, which reports it.
@@ -127,6 +164,9 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 	if s.fenced != nil {
 		return storage.Opening{}, s.fenced
 	}
+	if s.snapshot != nil {
+		return s.snapshot.opening, nil
+	}
 	s.halted, s.unsure = true, false
 	short, cancel := context.WithTimeout(ctx, s.config.Timeout)
 	defer cancel()
@@ -134,9 +174,9 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 	if err != nil {
 		return storage.Opening{}, s.mapError("connecting", err)
 	}
-	opening, err := s.take(short, w)
+	opening, err := s.take(ctx, w)
 	if err == nil {
-		err = s.discountHidden(ctx, w, &opening.Previous)
+		err = s.discountHidden(ctx, &w.statements, &opening.Previous)
 	}
 	if err != nil {
 		w.discard()
@@ -162,74 +202,86 @@ func (s *Store) connect(ctx context.Context) (*writer, error) {
 
 // take starts an epoch. A read-only database is opened without one.
 func (s *Store) take(ctx context.Context, w *writer) (storage.Opening, error) {
-	class, err := s.tables.Prepare(ctx, w.conn)
+	short, cancel := context.WithTimeout(ctx, s.config.Timeout)
+	defer cancel()
+	class, err := s.tables.Prepare(short, w.conn)
 	if err != nil {
 		return storage.Opening{}, err
 	}
 	var opening storage.Opening
-	err = s.tables.migrate(ctx, w.conn)
+	err = s.tables.migrate(short, w.conn)
 	s.outdated = err != nil
 	if err == nil && readonly.Requested(ctx) {
-		opening, err = s.loadUnwritable(ctx, w)
+		opening, err = s.loadUnwritable(short, w)
 		opening.Class = class
 		opening.Unwritable = readonly.ErrRequested
 		return opening, err
 	}
+	var vacant vacancy
 	if err == nil {
-		err = s.tables.within(ctx, w.conn, func() (err error) {
-			opening, err = s.begin(ctx, w)
+		vacant, err = s.awaitVacancy(ctx, w.conn)
+	}
+	short, cancel = context.WithTimeout(ctx, s.config.Timeout) // that wait does not count
+	defer cancel()
+	var timeline uint64
+	if err == nil {
+		timeline = s.readTimeline(short, w.conn)
+		err = s.tables.within(short, w.conn, func() (err error) {
+			opening, err = s.begin(short, w, vacant)
 			return err
 		})
 	}
 	if err == nil {
+		s.held = true
 		s.setLastCommit(storeRow{s.epoch, s.applied, s.holder})
+		s.timeline.Store(timeline)
 	}
 	if fault := s.tables.Fault(err); err != nil && (fault == Full || fault == ReadOnly) {
 		unwritable := s.mapError("opening the store", err)
-		opening, err = s.loadUnwritable(ctx, w)
+		opening, err = s.loadUnwritable(short, w)
 		if err == nil {
 			opening.Unwritable = unwritable
 		}
 	}
 	if err == nil {
-		s.label(ctx, w.conn)
+		s.label(short, w.conn)
 	}
 	opening.Class = class
 	return opening, err
 }
 
 // load reads what the store holds.
-func (s *Store) load(ctx context.Context, w *writer) (storage.Opening, error) {
-	row, err := s.ownRow(ctx, w.conn)
+func (s *Store) load(ctx context.Context, from *statements) (storage.Opening, error) {
+	row, err := s.ownRow(ctx, from.source)
 	if err != nil {
 		return storage.Opening{}, err
 	}
 	s.epoch, s.applied = max(s.epoch, row.epoch), row.applied // epochs rise even if the database went back
-	if err := s.loadLogs(ctx, w); err != nil {
+	if err := s.loadLogs(ctx, from); err != nil {
 		return storage.Opening{}, err
 	}
-	state, err := s.state(ctx, w.conn)
+	state, err := s.state(ctx, from.source)
 	return storage.Opening{Epoch: s.epoch, Previous: state, ReadAhead: true}, err
 }
 
 // state counts what the store holds, hidden rows included.
-func (s *Store) state(ctx context.Context, conn *sql.Conn) (storage.State, error) {
+func (s *Store) state(ctx context.Context, from source) (storage.State, error) {
 	state := storage.State{Epoch: s.applied.epoch, Number: s.applied.number, Logs: uint64(len(s.logs))}
 	for _, log := range s.logs {
 		state.Records += log.count
 		state.Bytes += log.bytes
 	}
-	err := conn.QueryRowContext(ctx, s.tables.sql("SELECT COUNT(*) FROM {documents}")).Scan(&state.Documents)
+	err := from.QueryRowContext(ctx, s.tables.sql("SELECT COUNT(*) FROM {documents}")).Scan(&state.Documents)
 	return state, err
 }
 
 // discountHidden takes the hidden rows out of a state.
-func (s *Store) discountHidden(ctx context.Context, w *writer, state *storage.State) error {
+func (s *Store) discountHidden(ctx context.Context, from *statements, state *storage.State) error {
 	for _, log := range s.logs {
 		if len(log.hidden) == 0 {
 			continue
 		}
-		count, bytes, err := s.visible(ctx, &w.statements, log)
+		count, bytes, err := s.visible(ctx, from, log)
 		if err != nil {
 			return err
 		}
@@ -263,8 +315,13 @@ func (s *Store) sync(ctx context.Context) error {
 
 // Close implements [storage.Applier].
 func (s *Store) Close(ctx context.Context) (storage.State, error) {
+	s.watch.stop()
 	defer s.acquire()()
 	defer s.release()
+	if s.snapshot != nil {
+		s.closeSnapshot()
+		return s.snapshot.opening.Previous, nil
+	}
 	s.halted = true
 	short, cancel := s.bounded(ctx)
 	defer cancel()
@@ -274,7 +331,10 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	syncErr := s.sync(short)
 	state, err := s.state(short, s.writer.conn)
 	if err == nil {
-		err = s.discountHidden(ctx, s.writer, &state)
+		err = s.discountHidden(ctx, &s.writer.statements, &state)
+	}
+	if err == nil {
+		s.sayFarewell(ctx, s.writer.conn)
 	}
 	s.writer.close()
 	s.writer = nil

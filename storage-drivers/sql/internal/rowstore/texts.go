@@ -21,6 +21,7 @@ type texts struct {
 	fence, storeRow                                  string
 	allLogs, logs, dropLog                           string
 	lists                                            lists
+	notices                                          noticeTexts
 	forward, backward                                selection
 	larger                                           string // records of a range above a size
 	sizes                                            string // sequence and size
@@ -67,6 +68,7 @@ func (t *tables) texts() texts {
 		forward:     t.selecting(between + " ORDER BY seq LIMIT ?"),
 		backward:    t.selecting(between + " ORDER BY seq DESC LIMIT ?"),
 		lists:       t.lists(),
+		notices:     t.noticeTexts(),
 		larger:      t.sql(selectRecords + between + " AND " + t.recordSize() + " > ?"),
 		sizes:       t.sql("SELECT seq, size FROM {records}" + between + " ORDER BY seq LIMIT ?"),
 		allTasks:    t.sql(selectTasks),

@@ -62,11 +62,16 @@ func (s Subject) Open(t testing.TB, settings string) (storage.Store, storage.Ope
 
 func (s Subject) open(t testing.TB, settings string) (storage.Store, storage.Opening, error) {
 	t.Helper()
+	return s.openWith(context.Background(), t, settings)
+}
+
+func (s Subject) openWith(ctx context.Context, t testing.TB, settings string) (storage.Store, storage.Opening, error) {
+	t.Helper()
 	parsed, err := conformance.Settings(t, s.Driver.Describe().Options, settings)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s.Driver.Open(context.Background(), parsed, new(conformance.Host))
+	return s.Driver.Open(ctx, parsed, new(conformance.Host))
 }
 
 // Served returns the subject for a driver of a database server. Its tests are skipped if the server is nil.

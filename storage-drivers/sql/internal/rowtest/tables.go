@@ -21,6 +21,8 @@ func (s Subject) Tables(t *testing.T) {
 	t.Run("a database that went back in time", s.wentBack)
 	if s.Driver.Describe().Capabilities&storage.Local == 0 {
 		t.Run("a database that lags is not read", s.lagging)
+		t.Run("a reader sees one moment, and leaves the store to its owner", s.readsOneMoment)
+		t.Run("a claim waits for the owner", s.claimsWaitForTheOwner)
 	}
 	t.Run("tables of a newer program", s.newerTables)
 	t.Run("a row deleted by hand", s.deletedRow)

@@ -1,0 +1,156 @@
+package rowstore
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// watchInterval is the time between two looks at the store's row, unless batches are committed meanwhile.
+	watchInterval = time.Second
+	// watchTimeout is how long a look may take until it is tried on a new connection.
+	watchTimeout = 3 * time.Second
+)
+
+// watch looks at the row of an idle store. It answers the questions of claimants, and notices a takeover, a failover
+// and a database that does not answer. A store that commits needs none of that: its fence checks the row, and claimants
+// see the row change.
+type watch struct {
+	store      *Store
+	stopped    atomic.Pointer[func(error)] // see serverStore.OnStop
+	unanswered atomic.Pointer[time.Time]   // when the first look began that has not succeeded; nil if there is none
+	cancel     context.CancelFunc
+	done       chan struct{} // closed when run returns
+}
+
+func startWatch(s *Store) *watch {
+	ctx, cancel := context.WithCancel(context.Background())
+	w := &watch{store: s, cancel: cancel, done: make(chan struct{})}
+	go w.run(ctx)
+	return w
+}
+
+// stop ends the watch, which may be nil.
+func (w *watch) stop() {
+	if w != nil {
+		w.cancel()
+		<-w.done
+	}
+}
+
+// silence returns how long the database has not answered. The watch may be nil.
+func (w *watch) silence() time.Duration {
+	if w == nil {
+		return 0
+	}
+	since := w.unanswered.Load()
+	if since == nil {
+		return 0
+	}
+	return time.Since(*since)
+}
+
+// noteAnswer records that the database has answered. The watch may be nil.
+func (w *watch) noteAnswer() {
+	if w != nil {
+		w.unanswered.Store(nil)
+	}
+}
+
+func (w *watch) run(ctx context.Context) {
+	defer close(w.done)
+	ticker := time.NewTicker(watchInterval)
+	defer ticker.Stop()
+	before := w.store.lastCommit()
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		committed := w.store.lastCommit()
+		isIdle := committed.applied == before.applied
+		before = committed
+		if !isIdle || committed.holder != w.store.holder { // the store may have been opened without an epoch
+			continue
+		}
+		w.unanswered.CompareAndSwap(nil, new(time.Now()))
+		row, err := w.look(ctx)
+		if err != nil {
+			if errors.Is(err, context.DeadlineExceeded) {
+				w.store.closeIdle() // the other connections have the same way
+			}
+			continue
+		}
+		w.noteAnswer()
+		isIntact := row.holder == committed.holder && row.includes(committed)
+		if isIntact {
+			continue
+		}
+		isFenced := w.recheck(ctx)
+		if isFenced {
+			return
+		}
+	}
+}
+
+// look reads the store's row, and answers a question.
+func (w *watch) look(ctx context.Context) (storeRow, error) {
+	s := w.store
+	ctx, cancel := s.bounded(ctx)
+	defer cancel()
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return storeRow{}, err
+	}
+	defer conn.Close()
+	short, cancelShort := context.WithTimeout(ctx, watchTimeout)
+	defer cancelShort()
+	row, n, err := s.readNotice(short, conn)
+	if err == nil && n == question(s.self) {
+		if _, err := conn.ExecContext(short, s.texts.notices.delete, string(n)); err != nil {
+			s.config.Log.Warn("Cannot tell another process that this server owns the store", "error", err)
+		}
+	}
+	return row, err
+}
+
+// recheck asks the writer's connection, because the watch's own may lead to a standby. It has the host reopen a store
+// whose row has changed, and reports whether the store was taken over.
+func (w *watch) recheck(ctx context.Context) (isFenced bool) {
+	stopped := w.stopped.Load()
+	if stopped == nil { // the next write finds out
+		return false
+	}
+	isFenced, err := w.store.checkRow(ctx)
+	if err != nil {
+		(*stopped)(err)
+	}
+	return isFenced
+}
+
+// checkRow fails unless the row is as the writer has left it. It leaves a store alone that has stopped already.
+func (s *Store) checkRow(ctx context.Context) (isFenced bool, err error) {
+	select {
+	case s.writing <- struct{}{}:
+		defer func() { <-s.writing }()
+	case <-ctx.Done():
+		return false, nil
+	}
+	if s.halted || s.fenced != nil {
+		return s.fenced != nil, nil
+	}
+	s.closeIdle()
+	ctx, cancel := s.bounded(ctx)
+	defer cancel()
+	if err := s.resume(ctx); err != nil {
+		return s.fenced != nil, s.mapError("reconnecting", err)
+	}
+	row, err := s.ownRow(ctx, s.writer.conn)
+	if err == nil && row != *s.lastCommit() {
+		err = errBehind
+	}
+	return s.fenced != nil, err
+}

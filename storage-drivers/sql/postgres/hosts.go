@@ -1,0 +1,134 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
+)
+
+const (
+	// maxHostTimeout is how long one of several hosts may take to connect, unless connect_timeout says otherwise.
+	maxHostTimeout = 5 * time.Second
+	// pingAfter is the idle time after which a connection is tested before its use. It exceeds the interval at which an
+	// idle store reads its row, which would otherwise cost two queries.
+	pingAfter = 2 * time.Second
+)
+
+// hostParser makes the hosts of one store's connection strings.
+type hostParser struct {
+	timeout time.Duration // the store's
+	poolers poolers
+}
+
+// asksForStandby matches a connection string that does not want the host with the latest data.
+var asksForStandby = regexp.MustCompile(`target_session_attrs\s*=\s*'?(standby|prefer-standby|read-only)`)
+
+// parse implements [rowstore.Parse].
+func (p *hostParser) parse(dsn string) (rowstore.Target, error) {
+	all, err := parseDSN(dsn)
+	if err != nil {
+		return rowstore.Target{}, err
+	}
+	configs := splitHosts(all)
+	timeout := cmp.Or(all.ConnectTimeout, min(maxHostTimeout, p.timeout/3))
+	if len(configs) > 1 && asksForStandby.MatchString(dsn) { // pgx tries them in turn
+		all.ConnectTimeout = timeout
+		configs = []*pgx.ConnConfig{all}
+	}
+	target := rowstore.Target{HasPassword: all.Password != ""}
+	for _, config := range configs {
+		probe := config.Copy()
+		probe.ValidateConnect = nil
+		probe.DefaultQueryExecMode = pgx.QueryExecModeExec // which also suits a pooler
+		target.Hosts = append(target.Hosts, rowstore.Host{
+			Name: addressOf(config.Host, config.Port), Database: databaseOf(config), Timeout: timeout,
+			Connector: connector{config, &p.poolers}, Probe: namedConnector(probe),
+		})
+	}
+	return target, nil
+}
+
+// databaseOf names the database, with the parameters that can select a schema.
+func databaseOf(config *pgx.ConnConfig) string {
+	return config.Database + " " + config.RuntimeParams["search_path"] + " " + config.RuntimeParams["options"]
+}
+
+func addressOf(host string, port uint16) string {
+	_, address := pgconn.NetworkAddress(host, port)
+	return address
+}
+
+// splitHosts returns a configuration for each listed host. With sslmode=prefer, a host keeps its second attempt.
+func splitHosts(all *pgx.ConnConfig) (configs []*pgx.ConnConfig) {
+	first := &pgconn.FallbackConfig{Host: all.Host, Port: all.Port, TLSConfig: all.TLSConfig}
+	for _, attempt := range append([]*pgconn.FallbackConfig{first}, all.Fallbacks...) {
+		i := slices.IndexFunc(configs, func(c *pgx.ConnConfig) bool {
+			return c.Host == attempt.Host && c.Port == attempt.Port
+		})
+		if i >= 0 {
+			configs[i].Fallbacks = append(configs[i].Fallbacks, attempt)
+			continue
+		}
+		config := all.Copy()
+		config.Host = attempt.Host
+		config.Port = attempt.Port
+		config.TLSConfig = attempt.TLSConfig
+		config.Fallbacks = nil
+		configs = append(configs, config)
+	}
+	return configs
+}
+
+// connector connects to a host, which may be a pooler.
+type connector struct {
+	config  *pgx.ConnConfig
+	poolers *poolers
+}
+
+// Connect implements [driver.Connector].
+func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
+	config := c.config.Copy()
+	if err := c.poolers.adapt(ctx, config); err != nil {
+		return nil, err
+	}
+	return namedConnector(config).Connect(ctx)
+}
+
+// Driver implements [driver.Connector].
+func (connector) Driver() driver.Driver { return stdlib.GetDefaultDriver() }
+
+// namedConnector makes connections that show the program's name, unless the connection string gives another.
+func namedConnector(config *pgx.ConnConfig) driver.Connector {
+	if config.RuntimeParams["application_name"] == "" {
+		config.RuntimeParams["application_name"] = "trellis"
+	}
+	config.OnNotice = noteWarning
+	shouldPing := func(_ context.Context, p stdlib.ShouldPingParams) bool { return p.IdleDuration > pingAfter }
+	return stdlib.GetConnector(*config,
+		stdlib.OptionAfterConnect(avoidCachedPlans), stdlib.OptionShouldPing(shouldPing))
+}
+
+// standing implements [rowstore.Dialect.Standing].
+func standing(ctx context.Context, conn *sql.Conn) (s rowstore.Standing, err error) {
+	const query = "SELECT pg_is_in_recovery()"
+	if err := conn.QueryRowContext(ctx, query).Scan(&s.Standby); err != nil || s.Standby {
+		return s, err
+	}
+	// The name of a WAL file begins with its timeline. Servers that only speak the protocol have none.
+	var digits string
+	if conn.QueryRowContext(ctx, "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)").Scan(&digits) == nil {
+		s.Timeline, _ = strconv.ParseUint(digits, 16, 32) // 0 means unknown
+	}
+	return s, nil
+}
