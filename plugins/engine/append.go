@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
@@ -106,13 +107,16 @@ func (a *appender) appendBatch(b *Batch) {
 	s.writer.submitLocked()
 }
 
-// confirmOwnership makes the refusals in b wait for a write, which a shared store takes only from its owner.
+// confirmOwnership makes the refusals and duplicates in b wait for a write. A shared store takes that only from its
+// owner, and only if it still has all earlier ones: after a failover, it may lack the original of a duplicate.
 func (a *appender) confirmOwnership(b *Batch) {
 	s := a.stream
 	if !s.store.shared.Load() || len(a.wb.records) > 0 {
 		return
 	}
-	if f, ok := s.frontend.(contestedFrontend); ok && f.NeedsConfirmation(b) {
+	hasDuplicate := slices.ContainsFunc(b.Messages, func(m Message) bool { return m.Outcome.Duplicate })
+	f, isContested := s.frontend.(contestedFrontend)
+	if hasDuplicate || isContested && f.NeedsConfirmation(b) {
 		a.wb.addOps(s.noOp())
 	}
 }

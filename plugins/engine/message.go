@@ -181,11 +181,12 @@ func (b *Batch) Reset() {
 
 // fail sets err as the outcome of the messages, except those that earlier write batches have committed, up to the
 // sequence committed. A rejection does not stand: it may rest on the failed write, or on a former leader's state.
-func (b *Batch) fail(err error, committed uint64) {
+// Nor does a duplicate, if the store may have lost its original.
+func (b *Batch) fail(err error, committed uint64, mayHaveLost bool) {
 	for i := range b.Messages {
 		o := &b.Messages[i].Outcome
 		accepted := o.Err == nil && o.Seq != 0
-		if !accepted || o.Seq > committed {
+		if !accepted || o.Seq > committed || o.Duplicate && mayHaveLost {
 			*o = Outcome{Err: err}
 		}
 	}

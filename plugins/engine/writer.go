@@ -194,7 +194,7 @@ func (w *writer) complete(group commitGroup) {
 	for _, e := range group.Entries {
 		if e.Err != nil {
 			for _, b := range e.Batch.appends {
-				b.fail(e.Err, group.After.Last)
+				b.fail(e.Err, group.After.Last, s.store.shared.Load())
 			}
 		}
 		if s.replica != nil && e.Err == nil {
