@@ -80,6 +80,8 @@ type cluster struct {
 	mirrors mirrorIndex
 	configs sync.Map // meta.ID to *assignedConfig
 	leaders sync.Map // meta.ID to the name of the server that last answered as the stream's leader
+	// sharedPulls maps a meta.ID to the last *pullReport of a stream in a shared store that another server owns.
+	sharedPulls sync.Map
 
 	remoteUsage remoteUsage
 
@@ -161,6 +163,7 @@ func (c *cluster) assigned(a *meta.Assignment) {
 	if a.Deleted {
 		c.configs.Delete(a.ID)
 		c.leaders.Delete(a.ID)
+		c.sharedPulls.Delete(a.ID)
 	} else if len(a.Subjects) == 0 { // a mirror has none
 		config, _ = c.configOf(a) // the stream's own servers report an error
 	}

@@ -87,7 +87,8 @@ func (l *localCopy) stopLeadingLocked() {
 		s.consumers.StreamDeleted()
 		s.upstreams.StreamDeleted()
 	}
-	if !a.Replicated() && l.cluster.js.ctx.Err() != nil {
+	hasSuccessor := a.Replicated() || a.SharedStore != "" && len(l.cluster.otherOwners(a.SharedStore)) > 0
+	if !hasSuccessor && l.cluster.js.ctx.Err() != nil {
 		s.consumers.Close() // there is no next leader to answer the pull requests
 	}
 	if parked := l.transfers.batches.Load(); parked != nil {

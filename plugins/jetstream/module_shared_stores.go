@@ -3,15 +3,19 @@ package jetstream
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
 const (
@@ -22,18 +26,25 @@ const (
 	// unusableFor is how long a server leaves a store to the others after failing to use it.
 	unusableFor = 5 * time.Second
 	// acquireTimeout bounds the opening of a store, and each request to the meta leader.
-	acquireTimeout = 15 * time.Second
+	acquireTimeout = 20 * time.Second
+	// abandonTimeout bounds the closing of a store that does not answer.
+	abandonTimeout = 100 * time.Millisecond
+	// refusalAge is how long a refusal is reported. All servers try the store in turn meanwhile.
+	refusalAge = 30 * time.Second
 )
 
 // sharedStores opens each shared store while the meta group names this server as its owner.
 type sharedStores struct {
 	*moduleService
 	stop func() // ends run
+	// refusals holds a storeFailure for each store whose streams no other finding explains, by name.
+	refusals sync.Map
 
 	// These belong to run.
 	meta     *meta.Cluster
 	owned    map[string]uint64 // the revision of the grant, by store
 	unusable map[string]storeFailure
+	offered  []string  // the stores that the meta group knows this server can use
 	ledAt    time.Time // when the meta group last had a leader
 }
 
@@ -46,7 +57,7 @@ func sharedStoresComponent(service *moduleService) module.Component {
 	s := &sharedStores{moduleService: service}
 	return module.Component{
 		Name: "shared stores", Enabled: configured.Replicated, NeedsStreams: true, NeedsTransforms: true,
-		Start: s.start, Stop: s.close,
+		Start: s.start, Stop: s.close, Findings: s.findings,
 	}
 }
 
@@ -56,6 +67,7 @@ func (s *sharedStores) start(context.Context, *config.Options) error {
 		return nil // they failed to start during a reload
 	}
 	s.meta, s.owned, s.unusable = r.Meta, make(map[string]uint64), make(map[string]storeFailure)
+	s.offered = nil
 	ctx, cancel := context.WithCancel(s.Context)
 	wake, done := make(chan struct{}, 1), make(chan struct{})
 	unobserve := r.Meta.Observe(func() {
@@ -92,18 +104,11 @@ func (s *sharedStores) close(ctx context.Context) {
 func (s *sharedStores) run(ctx context.Context, wake <-chan struct{}) {
 	ticker := time.NewTicker(sharedStoreInterval)
 	defer ticker.Stop()
-	var offered []string
 	for {
 		if s.meta.Leader() != "" {
 			s.ledAt = time.Now()
 		}
-		usable := slices.DeleteFunc(s.Stores().Shared(), func(name string) bool {
-			return time.Since(s.unusable[name].at) < unusableFor
-		})
-		if !slices.Equal(usable, offered) {
-			offered = usable
-			s.meta.UpdateSelf(func(info *meta.ServerInfo) { info.SharedStores = usable })
-		}
+		usable := s.offer()
 		if len(usable)+len(s.owned) > 0 {
 			// The control lock keeps reloads from changing the stores meanwhile. It fails only when the server stops.
 			_ = s.Exclusively(ctx, func() error { s.reconcile(ctx, usable); return nil })
@@ -115,6 +120,18 @@ func (s *sharedStores) run(ctx context.Context, wake <-chan struct{}) {
 			return
 		}
 	}
+}
+
+// offer tells the meta group which stores this server can use, and returns them.
+func (s *sharedStores) offer() []string {
+	usable := slices.DeleteFunc(s.Stores().Shared(), func(name string) bool {
+		return time.Since(s.unusable[name].at) < unusableFor
+	})
+	if !slices.Equal(usable, s.offered) {
+		s.offered = usable
+		s.meta.UpdateSelf(func(info *meta.ServerInfo) { info.SharedStores = slices.Clone(usable) })
+	}
+	return slices.Clone(usable)
 }
 
 func (s *sharedStores) reconcile(ctx context.Context, usable []string) {
@@ -138,6 +155,7 @@ func (s *sharedStores) reconcile(ctx context.Context, usable []string) {
 		switch err := s.acquire(ctx, name); {
 		case err == nil:
 			delete(s.unusable, name)
+			s.refusals.Delete(name)
 		case ctx.Err() != nil, errors.Is(err, meta.ErrConflict), errors.Is(err, meta.ErrNoLeader):
 		default:
 			s.fail(name, err)
@@ -156,8 +174,9 @@ func (s *sharedStores) lost(name string) bool {
 	if errors.Is(status.Cause, storage.ErrFenced) {
 		return true
 	}
-	unreachable := status.Phase == "offline" && !errors.Is(status.Cause, storage.ErrFull) &&
+	staysOffline := status.Phase == "offline" && !errors.Is(status.Cause, storage.ErrFull) &&
 		s.Clock.Now().Sub(status.Since) > unusableFor
+	unreachable := staysOffline || errors.Is(status.Cause, storefault.ErrUnreachable)
 	if unreachable {
 		s.fail(name, status.Cause)
 	}
@@ -169,6 +188,20 @@ func (s *sharedStores) fail(name string, err error) {
 		s.Logger.Errorf("Cannot use the shared store %q, and leaving it to other servers: %v", name, err)
 	}
 	s.unusable[name] = storeFailure{time.Now(), err.Error()}
+	s.offer() // the next owner need not wait until the store is closed here
+}
+
+// findings reports the stores whose streams the cluster does not know yet, and may not serve.
+func (s *sharedStores) findings(context.Context) (found []module.Finding) {
+	for name, value := range s.refusals.Range {
+		if refusal := value.(storeFailure); time.Since(refusal.at) < refusalAge {
+			found = append(found, module.Finding{
+				Name: fmt.Sprintf("store %s", name), Summary: "is not served: " + refusal.reason,
+				Advice: "Remove that cause. The cluster keeps trying the store.",
+			})
+		}
+	}
+	return found
 }
 
 func (s *sharedStores) acquire(ctx context.Context, name string) error {
@@ -182,16 +215,35 @@ func (s *sharedStores) acquire(ctx context.Context, name string) error {
 	if grant.Owner != s.meta.Name() {
 		return meta.ErrConflict
 	}
+	// The store passes between the members of this cluster at once, and waits for any other owner.
+	member := claim.Claim{Role: claim.Member, Key: "cluster " + s.meta.ID().String()}
 	var err error
-	grant.DataID, err = s.Stores().Acquire(opening, name)
+	grant.DataID, err = s.Stores().Acquire(claim.With(opening, member), name)
+	if errors.Is(err, claim.ErrOwned) {
+		s.refusals.Store(name, storeFailure{time.Now(), err.Error()})
+	}
 	if err != nil {
 		return err
 	}
-	if err = s.meta.ConfirmStore(opening, grant); err == nil {
+	s.owned[name] = grant.Revision
+	err = s.meta.ConfirmStore(opening, grant)
+	if err == nil {
+		err = s.loadDeployments(ctx, name)
+	}
+	if err == nil {
 		err = s.running.Load().AttachStore(ctx, name)
 	}
-	if s.owned[name] = grant.Revision; err != nil {
+	if err != nil {
 		s.release(ctx, name)
+	}
+	return err
+}
+
+// loadDeployments runs the transforms that guard the streams of a store.
+func (s *sharedStores) loadDeployments(ctx context.Context, name string) error {
+	err := s.LoadDeploymentsOf(ctx, name)
+	if err != nil && !errors.Is(err, meta.ErrNoLeader) {
+		s.refusals.Store(name, storeFailure{time.Now(), err.Error()})
 	}
 	return err
 }
@@ -200,6 +252,12 @@ func (s *sharedStores) release(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wiring.StopTimeout)
 	defer cancel()
 	delete(s.owned, name)
+	if held := s.Stores().Store(name); held != nil && errors.Is(held.Status().Cause, storefault.ErrUnreachable) {
+		// Its streams cannot stop while they wait for their writes, so those must fail first.
+		brief, cancel := context.WithTimeout(ctx, abandonTimeout)
+		s.Stores().Release(brief, name)
+		cancel()
+	}
 	s.running.Load().DetachStore(ctx, name)
 	s.Stores().Release(ctx, name)
 }

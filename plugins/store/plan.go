@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/option/suggest"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
 // Drivers looks up the program's storage drivers.
@@ -102,6 +103,7 @@ func (p *Planned) Open(ctx context.Context, log *slog.Logger) (*Store, error) {
 
 // open opens the store. The catalogue may be nil.
 func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, catalogue *Catalogue) (*Store, error) {
+	ctx = p.withClaim(ctx, catalogue)
 	s, err := Open(ctx, Options{
 		Name: p.Name, Driver: p.Driver, Settings: p.Settings, Host: driverHost{log.With("store", p.Name), c},
 		Master: p.Master, Budget: p.Budget, Clock: c, Log: log, catalogue: catalogue, rebuild: p.rebuild,
@@ -113,7 +115,7 @@ func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, cat
 	} else if !p.Pos.IsZero() {
 		err = fmt.Errorf("%v: %w", p.Pos, err)
 	}
-	return s, err
+	return s, p.explainOwner(err, claim.From(ctx).Role)
 }
 
 // find returns the store with the given name, or nil.

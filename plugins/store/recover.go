@@ -34,7 +34,7 @@ func (s *Store) stopLocked(cause error) {
 	s.wakeRecovery()
 }
 
-// backgroundWriter is a driver's store that needs writes of its own, which may fail while no session writes.
+// backgroundWriter is a driver's store that has work of its own, which may find it stopped while no session writes.
 type backgroundWriter interface {
 	// OnStop makes the store call stopped, and again from time to time, while its work waits for Reopen.
 	OnStop(stopped func(cause error))
@@ -43,6 +43,9 @@ type backgroundWriter interface {
 // watchBackgroundWrites has the driver's store reopened when its own writes find it stopped.
 func (s *Store) watchBackgroundWrites() {
 	writer, ok := s.remote.(backgroundWriter)
+	if !ok {
+		writer, ok = s.inner.(backgroundWriter)
+	}
 	if !ok {
 		return
 	}
@@ -164,6 +167,7 @@ func (s *Store) reopen(ctx context.Context) bool {
 		return errors.Is(err, storage.ErrFenced) || ctx.Err() != nil
 	}
 	s.followPluginGauge()
+	recordEpoch(s, opening)
 	s.goOnline(ctx, opening)
 	return true
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
 // envelopeKey is the document in which a sealed store keeps its secrets.
@@ -53,7 +54,7 @@ func (s *Store) initSealer(ctx context.Context, master *seal.Master) error {
 	}
 	s.sealer = sealer
 	s.description.Limits = sealedLimits(s.description.Limits)
-	if rewritten == nil {
+	if rewritten == nil || errors.Is(s.opening.Unwritable, readonly.ErrRequested) {
 		return nil
 	}
 	return s.writeEnvelope(ctx, storage.Document{Key: envelopeKey, Value: rewritten, Revision: revision})

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
 // dataIDKey is the document that distinguishes a shared store from another one of the same name. Backups keep it.
@@ -23,7 +24,7 @@ func (p *planner) markShared(o *config.Options) {
 	p.plan.streaming = o.Streaming != nil
 	for i := range p.plan.Stores {
 		s := &p.plan.Stores[i]
-		s.shared = s.Driver.Describe().Capabilities&(storage.Persistent|storage.Local) == storage.Persistent
+		s.shared = isContested(s.Driver.Describe())
 		if s.shared && o.Streaming != nil && s.Name == p.plan.roles[Streaming] {
 			s.shared = false
 			if s.Name == p.plan.roles[Default] {
@@ -61,7 +62,7 @@ func (s *Stores) Acquire(ctx context.Context, name string) (dataID string, err e
 		return "", fmt.Errorf("store %q is not a closed, shared store", name)
 	}
 	// It gets no catalogue, because other servers create and drop its logs too.
-	ctx = storage.WithSpace(ctx, storage.Space{Limit: s.limit.Load})
+	ctx = storage.WithSpace(withRole(ctx, claim.Member), storage.Space{Limit: s.limit.Load})
 	store, err := planned.open(pagecache.With(ctx, s.cache), s.clock, s.log, nil)
 	if err != nil {
 		return "", err
@@ -77,6 +78,7 @@ func (s *Stores) Acquire(ctx context.Context, name string) (dataID string, err e
 		_, closeErr := store.Close(ctx)
 		return "", errors.Join(err, closeErr)
 	}
+	watchReach(store)
 	managed := &managedStore{planned: *planned, store: store, scrub: startScrubber(store, planned.Scrub)}
 	s.mu.Lock()
 	s.open[name] = managed

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/pagecache"
+	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/internal/base/turns"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/host"
@@ -99,9 +100,10 @@ type Store struct {
 	views          []*view               // one for each open snapshot
 	barriers       int                   // snapshots being captured; while there are any, batches stay queued
 	draining       bool                  // a drain goroutine is running
-	drainers       sync.WaitGroup        // the drain goroutines; Close waits for them
+	drainers       sync.WaitGroup        // the drain goroutines and the prober; Close waits for them
 	counts         Counts                // since the store was opened
 	stall          stallWatch            // detects a driver that neither completes batches nor fails them
+	reach          silenceReporter       // nil unless the store is shared
 	durable        position              // position of the last completed durable batch
 
 	turns turns.Scheduler[*Session, *pendingBatch] // the batches that wait for their turn
@@ -176,6 +178,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	}
 	s.since = s.clock.Now()
 	s.logOpening(opening)
+	recordEpoch(s, opening)
 	if opening.Unwritable != nil {
 		s.phase = offline
 		s.cause = opening.Unwritable
@@ -194,7 +197,7 @@ func (s *Store) logOpening(opening storage.Opening) {
 		s.log.Error("Storage is damaged", "store", s.name, "error", &storage.DamageError{Damage: opening.Damage[i]},
 			"acknowledged", opening.Damage[i].Acknowledged)
 	}
-	if opening.Unwritable != nil {
+	if opening.Unwritable != nil && !errors.Is(opening.Unwritable, readonly.ErrRequested) {
 		s.log.Error("Storage is read-only", "store", s.name, "error", opening.Unwritable)
 	}
 }
@@ -251,6 +254,15 @@ func (s *Store) Status() Status {
 	if s.phase == online && s.stall.stalled() {
 		status.Phase = "stalled"
 		status.Cause = errStalled
+	}
+	if s.phase != closed && s.reach != nil && s.reach.Silence() > silenceLimit {
+		if s.phase == online {
+			status.Phase = "stalled"
+		}
+		status.Cause = storefault.ErrUnreachable
+		if s.cause != nil {
+			status.Cause = fmt.Errorf("%w: %w", storefault.ErrUnreachable, s.cause)
+		}
 	}
 	if status.Cause == nil {
 		status.Cause = s.rebuildObstacle()

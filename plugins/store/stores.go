@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
 // Stores manages the configured stores of a server. It is safe for concurrent use, but calls to Prepare and to the
@@ -73,6 +74,7 @@ func (s *Stores) PrepareInUse(ctx context.Context, next *config.Options, users s
 	if err != nil {
 		return nil, err
 	}
+	ctx = withRole(ctx, claim.Server)
 	change := &change{
 		stores: s, plan: plan, users: users,
 		opened: make(map[string]*managedStore), logs: make(map[string][]labeledLog),

@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
 // openShared opens the shared store of a fault tolerance group, and an engine on it. Opening the store locks out or
@@ -24,7 +25,8 @@ func (s *service) openShared(
 	if err != nil {
 		return nil, nil, err
 	}
-	shared, err := plan.Standby.Open(ctx, log)
+	member := claim.Claim{Role: claim.Member, Key: "ft_group " + c.ClusterID + " " + c.FTGroup}
+	shared, err := plan.Standby.Open(claim.With(ctx, member), log)
 	if err != nil {
 		return nil, nil, err
 	}

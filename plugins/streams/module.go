@@ -28,6 +28,7 @@ func Module() module.Module {
 				guard.components(),
 				[]module.Component{
 					engineComponent(h, guard, reloader), storeMoveComponent(h, reloader), doctorComponent(h),
+					storeReclaimComponent(reloader),
 				},
 			)
 		},

@@ -22,7 +22,7 @@ func restoreSnapshot(ctx context.Context, cmd *cli.Command, drivers daemon.Drive
 	if slices.ContainsFunc([]string{"from", "store", "replace", "keep-set-aside"}, cmd.IsSet) {
 		return usage.Errorf("--snapshot applies to all stores as they are, and takes no other flag than -c and --here")
 	}
-	err := action(drivers, reads, announceSnapshot)(ctx, cmd) // it writes only to stores that exist
+	err := action(drivers, amends, announceSnapshot)(ctx, cmd) // it writes only to stores that exist
 	if errors.Is(err, errNoData) {
 		return fmt.Errorf("%w: put the snapshot in place first", err)
 	}

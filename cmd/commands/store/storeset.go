@@ -22,16 +22,20 @@ import (
 	"github.com/trellismq/trellis/internal/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
 // access is what a command does with a server's data.
 type access int
 
 const (
-	reads   access = iota // it creates nothing
+	reads   access = iota // it writes nothing, and leaves a database to the server that owns it
+	amends                // it writes, but creates nothing
 	changes               // the server's data must exist, but one of its stores need not
 	creates               // the server may be new
 )
+
+func (a access) createsNothing() bool { return a == reads || a == amends }
 
 // errNoData means that a state directory or a store is not where the configuration says.
 var errNoData = errors.New("does not exist")
@@ -124,7 +128,7 @@ func (s *storeSet) lock(mode access) (err error) {
 	s.catalogued = dir != "" && !stopped.IsAbsent(filepath.Join(dir, storedir.Catalogue))
 	switch {
 	case dir == "" || !stopped.IsUnused(dir):
-	case mode == reads: // the stores may have outlived the directory
+	case mode.createsNothing(): // the stores may have outlived the directory
 		dir = ""
 	case mode == changes && !s.mayHaveData():
 		return s.noState()
@@ -213,7 +217,7 @@ func unknownStore(name string) error {
 func (s *storeSet) checkLocation(p *store.Planned) error {
 	workdir := s.workdir
 	mayBeElsewhere := filepath.IsAbs(s.plan.Dir()) && len(s.catalogue.In(p.Name)) > 0 && lacksFiles(p)
-	if mayBeElsewhere && s.access != reads {
+	if mayBeElsewhere && !s.access.createsNothing() {
 		workdir = workdir.Doubt("its data is not there")
 	}
 	return workdir.CheckStores(*p)
@@ -268,6 +272,9 @@ func (s *storeSet) openPlanned(
 	}
 	if mustExist && len(p.Paths()) == 0 {
 		ctx = storage.RequireExisting(ctx)
+	}
+	if s.access == reads && isDurable(p) && p.Driver.Describe().Capabilities&storage.Local == 0 {
+		ctx = readonly.Request(ctx) // no lock keeps this command from a server that runs elsewhere
 	}
 	opened, err := p.OpenListed(ctx, s.log, s.catalogue, accept)
 	if opened == nil {

@@ -157,6 +157,7 @@ func (s *Server) takeInventory(ctx context.Context, name string) (*inventory, er
 	}
 	for id, label := range logs.logs {
 		switch owner := inv.all[ownerOf(id)]; {
+		case s.isShared(name) && rollout.IsModuleLog(id): // a copy of what every server has
 		case s.Deployments != nil && rollout.IsModuleLog(id):
 			inv.deployments = append(inv.deployments, id)
 		case owner != nil && owner.holds(name), inv.meta && id == inv.metaLog:

@@ -1,11 +1,14 @@
 package streamhost
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -47,6 +50,22 @@ func (h Host) DeploymentStores() (found []rollout.Store) {
 		found = append(found, rollout.Store{Store: r.OwnStore, Preferred: true})
 	}
 	return append(found, others...)
+}
+
+// DeploymentLoader is provided by module deployments; see [Host.LoadDeploymentsOf].
+type DeploymentLoader func(ctx context.Context, store string) error
+
+// LoadDeploymentsOf runs the deployed transforms of an open store that another server may have written. The store's
+// streams must not be served before it has succeeded. The caller holds the control lock.
+func (h Host) LoadDeploymentsOf(ctx context.Context, name string) error {
+	if load, found := module.Find[DeploymentLoader](h.Contract()); found {
+		return load(ctx, name)
+	}
+	key, err := rollout.FindStored(ctx, []rollout.Store{{Store: h.Stores().Store(name)}})
+	if err == nil && key != "" {
+		err = fmt.Errorf("it has the deployed transform %q, but %w", key, buildinfo.Without("deployments"))
+	}
+	return err
 }
 
 // HoldClients makes clients, leaf nodes and the components that need transforms wait. The caller holds the control

@@ -27,7 +27,7 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 278},
+	{"changes of state inside an if or switch", countHiddenChanges, 277},
 	{"assignments of three or more values", countWideAssignments, 163},
 	{"lines over 120 columns", countLongLines, 151},
 }

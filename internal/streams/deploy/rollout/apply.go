@@ -59,6 +59,7 @@ func (m *Manager) apply(ctx context.Context, c *committed, stored bool) error {
 	if !kept {
 		m.install(next, old)
 	}
+	m.copyChange(ctx, c) // before the entry, which confirms the change
 	m.mu.Lock()
 	m.entries[key] = next
 	m.collectSoonLocked(0)

@@ -2,7 +2,7 @@
 //
 // A [Record] holds the history of one transform. In a cluster the meta group decides which record is current; a single
 // server's store does. Every server also keeps the records that it runs, and their modules, in its own store. So it can
-// start alone, and a backup of that store contains them.
+// start alone, and a backup of that store contains them. A shared store has another copy, which outlasts the servers.
 //
 // The server that gets a request coordinates the change:
 //

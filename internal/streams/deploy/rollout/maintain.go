@@ -75,7 +75,7 @@ func (m *Manager) repair(ctx context.Context) error {
 	if err := m.reconcile(ctx, false); err != nil {
 		return err
 	}
-	return errors.Join(m.retryPlaceholders(ctx), m.adoptAll(ctx))
+	return errors.Join(m.retryPlaceholders(ctx), m.adoptAll(ctx), m.retryCopies(ctx))
 }
 
 // adoptAll commits the records that come from outside the cluster.

@@ -113,6 +113,7 @@ type Manager struct {
 	wake, scheduled, installed chan struct{}
 	// applying is a lock that is held while entries change, and while modules are collected.
 	applying chan struct{}
+	copies   sharedCopies
 	// advertising orders the calls of Cluster.Advertise.
 	advertising sync.Mutex
 

@@ -1,0 +1,101 @@
+package store
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/claim"
+)
+
+// The catalogue lists the latest epoch of each store that other processes can open. That tells a database that has gone
+// back from the one that this server has used last.
+const (
+	epochStore     = setAsideStore + "(epoch)" // earlier releases ignore it
+	epochLogNumber = 0xf2                      // of no log in a store
+)
+
+func epochEntry(store string) storage.LogID {
+	sum := sha256.Sum256([]byte(store))
+	id := storage.LogID(sum[:len(storage.LogID{})])
+	id[len(id)-1] = epochLogNumber
+	return id
+}
+
+// isContested reports whether processes on other machines can open the stores of a driver, as those of a database.
+func isContested(d storage.Description) bool {
+	return d.Capabilities&(storage.Persistent|storage.Local) == storage.Persistent
+}
+
+// withRole returns a context for opening stores in a role.
+func withRole(ctx context.Context, role claim.Role) context.Context {
+	c := claim.From(ctx)
+	c.Role = role
+	return claim.With(ctx, c)
+}
+
+// withClaim completes the claim with which the store is opened. The catalogue may be nil.
+func (p *Planned) withClaim(ctx context.Context, catalogue *Catalogue) context.Context {
+	c := claim.From(ctx)
+	if c.Role == claim.None {
+		c.Role = claim.Command
+	}
+	if catalogue != nil && catalogue.lock != nil {
+		// Whoever has had this key has held the same lock, and so has ended.
+		if lock := lockIdentity(catalogue.lock.Path()); lock != "" {
+			c.Key = lock + " " + p.Name
+		}
+		c.Epoch = catalogue.epochOf(p.Name)
+	}
+	return claim.With(ctx, c)
+}
+
+func (c *Catalogue) epochOf(store string) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	epoch, _ := strconv.ParseUint(c.byLog[epochEntry(store)].label, 10, 64) // 0 without an entry
+	return epoch
+}
+
+// recordEpoch lists an epoch that has begun.
+func recordEpoch(s *Store, opening storage.Opening) {
+	if s.catalogue == nil || opening.Unwritable != nil || !isContested(s.description) {
+		return
+	}
+	if err := s.catalogue.Place(epochEntry(s.name), epochStore, strconv.FormatUint(opening.Epoch, 10)); err != nil {
+		s.log.Warn("Cannot record the epoch of the store", "store", s.name, "error", err)
+	}
+}
+
+// explainOwner adds the remedy to the error of a store that another server owns.
+func (p *Planned) explainOwner(err error, role claim.Role) error {
+	if !errors.Is(err, claim.ErrOwned) {
+		return err
+	}
+	switch role {
+	case claim.Command:
+		return fmt.Errorf("%w.\nStop that server first. Commands that only read, such as inspect, verify and backup, "+
+			"work while it runs", err)
+	case claim.Server:
+		advice := "Stop that server first, or give this one its own database or `prefix`"
+		if p.written != nil && p.Driver.Describe().Options.Lookup("take_over") != nil {
+			advice += fmt.Sprintf(". To take the store from it, set `take_over` to true in store %q", p.Name)
+		}
+		return refusedStart{fmt.Errorf("%w.\n%s", err, advice)}
+	}
+	return err
+}
+
+// refusedStart is an error that counts as one of the configuration, so that no service manager repeats the start until
+// the owner happens to be down.
+type refusedStart struct{ error }
+
+func (e refusedStart) Unwrap() []error {
+	var report option.Report
+	report.Errorf(option.Position{}, "%v", e.error)
+	return []error{e.error, report.Err()}
+}
