@@ -4,6 +4,7 @@ package scenarios
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,11 +38,13 @@ func (d database) disconnect() {
 	d.execute("SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE application_name = '" + d.name + "'")
 }
 
-// eachTable runs a statement, in which %[1]s is the name, for each table of the store.
+// eachTable runs a statement, in which %[1]s is the name, for each table of the store, in one transaction.
 func (d database) eachTable(format string) {
+	var statements []string
 	for _, table := range []string{"store", "logs", "records", "documents", "document_names"} {
-		d.execute(fmt.Sprintf(format, d.name+table))
+		statements = append(statements, fmt.Sprintf(format, d.name+table))
 	}
+	d.execute(strings.Join(statements, ";"))
 }
 
 // retry calls do until it succeeds.
@@ -74,7 +77,9 @@ func secondServerKeepsTheStore(t *testing.T, db database) {
 	a := startStreamServer(t, db.options())
 	a.fill(streamIn("ORDERS", ""))
 	db.disconnect()
-	b := startStreamServer(t, db.options())
+	forced := db.options()
+	forced.Config = strings.Replace(forced.Config, "prefix:", "take_over: true, prefix:", 1)
+	b := startStreamServer(t, forced)
 	for seq := uint64(2); seq <= 3; seq++ {
 		if ack, err := b.js.Publish(t.Context(), "ORDERS", []byte("from b")); err != nil || ack.Sequence != seq {
 			t.Fatalf("the second server acknowledges %+v, want %d: %v", ack, seq, err)

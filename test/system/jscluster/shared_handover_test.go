@@ -1,0 +1,251 @@
+//go:build integration
+
+package jscluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/sql/postgres"
+	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/shortdir"
+	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/testdb"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+// expectLeadershipChange sends a pull request to the consumer C of S, and expects its status after an action.
+func (c *client) expectLeadershipChange(action func()) {
+	c.t.Helper()
+	inbox := c.subscribe(nats.NewInbox())
+	check(c.t, c.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", inbox.Subject, []byte("1")))
+	c.awaitWaiting("S.C")
+	action()
+	if m := c.next(inbox); m.Header.Get("Status") != "409" {
+		c.t.Fatalf("the request gets %v %q", m.Header, m.Data)
+	}
+}
+
+func TestWaitingPullsAreToldOfTheHandoverOfASharedStore(t *testing.T) {
+	t.Parallel()
+	c := reserveCluster(t, 3, "storage { db "+startDatabase(t, "postgres")("a_")+" }").start()
+	owner := c.sharedOwner()
+	app := connect(t, c.except(owner.Name)[0], "app")
+	app.create("S", 1, "")
+	app.putDurable("C", "")
+	app.expectLeadershipChange(owner.Stop)
+	app.publish("S", 1, 1) // the stream is served by then
+}
+
+func TestWaitingPullsAreToldWhenTheLeaderOfTwoReplicasStops(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		app := connect(t, c.Servers[0], "app")
+		app.create("S", 2, "")
+		leader := c.named(app.settled("S").Cluster.Leader)
+		app = connect(t, c.except(leader.Name)[0], "app")
+		app.putDurable("C", "")
+		app.expectLeadershipChange(leader.Stop)
+	})
+}
+
+// restartEmpty stops all servers, and starts them without their folders.
+func (c *cluster) restartEmpty() {
+	for _, s := range c.Servers {
+		s.Stop()
+	}
+	for _, s := range c.Servers {
+		_, rest, _ := strings.Cut(s.Settings.Config, `store_dir: "`)
+		dir, _, _ := strings.Cut(rest, `"`)
+		check(c.t, os.RemoveAll(dir))
+	}
+	var starts sync.WaitGroup
+	for _, s := range c.Servers {
+		starts.Go(s.Start)
+	}
+	starts.Wait()
+}
+
+func TestADeployedTransformLastsAsLongAsTheSharedStore(t *testing.T) {
+	t.Parallel()
+	c := reserveCluster(t, 3, "storage { db "+startDatabase(t, "postgres")("a_")+" }", deploymentsBlock).start()
+	c.sharedOwner()
+	app := connect(t, c.Servers[0], "app")
+	app.must("STREAM.CREATE.S", `{"name":"S","subjects":["secret"]}`, nil)
+	check(t, app.deployMask(""))
+	var want []string
+	publishEverywhere := func(stored string) {
+		t.Helper()
+		for _, s := range c.Servers {
+			app = connect(t, s, "app")
+			poll.Until(t, func() error {
+				_, err := app.tryPublish("secret", fmt.Sprint("card", len(want)))
+				return err
+			})
+			want = append(want, stored)
+		}
+		for i, payload := range app.storedPayloads("S") {
+			if (payload == "masked") != (want[i] == "masked") {
+				t.Fatalf("message %d is %q, want %s", i+1, payload, want[i])
+			}
+		}
+	}
+	c.restartEmpty()
+	publishEverywhere("masked")
+	app.removeMask()
+	c.restartEmpty()
+	publishEverywhere("clear")
+}
+
+func TestAnotherClusterDoesNotTakeASharedStore(t *testing.T) {
+	t.Parallel()
+	config := "storage { db " + startDatabase(t, "postgres")("a_") + " }"
+	production := reserveCluster(t, 3, config).start()
+	owner := production.sharedOwner()
+	app := connect(t, owner, "app")
+	app.create("S", 1, "")
+	staging := reserveCluster(t, 3, config).start()
+	poll.Until(t, func() error {
+		return errorUnless(staging.logged("it belongs to a running server") > 0, "the other cluster was not refused")
+	})
+	app.publish("S", 1, 3)
+	if n := production.logged("taken over"); n > 0 {
+		t.Errorf("the store was taken over %d times", n)
+	}
+}
+
+// cuttableLink is a way to a PostgreSQL server that can fall silent.
+type cuttableLink struct {
+	dsn string
+	cut sync.RWMutex // locked while nothing passes
+}
+
+func (l *cuttableLink) forward(to, from net.Conn) {
+	defer to.Close()
+	_, _ = io.Copy(gatedWriter{to, &l.cut}, from) // the other direction ends with it
+}
+
+type gatedWriter struct {
+	io.Writer
+	gate *sync.RWMutex
+}
+
+func (w gatedWriter) Write(p []byte) (int, error) {
+	w.gate.RLock()
+	defer w.gate.RUnlock()
+	return w.Writer.Write(p)
+}
+
+func startCuttableLink(t *testing.T, db *dbserver.Server) *cuttableLink {
+	const socket = ".s.PGSQL.5432"
+	dir, target := shortdir.New(t), strings.TrimPrefix(strings.Fields(db.DSN)[0], "host=")
+	listener, err := net.Listen("unix", filepath.Join(dir, socket))
+	check(t, err)
+	t.Cleanup(func() { listener.Close() })
+	l := &cuttableLink{dsn: db.DSN + " host=" + dir}
+	go func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			server, err := net.Dial("unix", filepath.Join(target, socket))
+			if err != nil {
+				client.Close()
+				continue
+			}
+			go l.forward(server, client)
+			go l.forward(client, server)
+		}
+	}()
+	return l
+}
+
+func TestAnOwnerThatIsSilentlyCutOffFromItsDatabaseHandsOver(t *testing.T) {
+	t.Parallel()
+	db := testdb.Start(t, dbserver.Postgres)
+	c := reserveCluster(t, 3)
+	links := make(map[string]*cuttableLink)
+	for _, s := range c.Servers {
+		links[s.Name] = startCuttableLink(t, db)
+		// The driver's own timeout would outlast the test.
+		s.Settings.Config += fmt.Sprintf("\nstorage { db { driver: postgres, dsn: %q, timeout: 1h } }",
+			links[s.Name].dsn)
+	}
+	owner := c.start().sharedOwner()
+	app := connect(t, c.except(owner.Name)[0], "app")
+	app.create("S", 1, "")
+	app.publish("S", 1, 3)
+	links[owner.Name].cut.Lock()
+	defer links[owner.Name].cut.Unlock()
+	check(t, app.nc.Publish("S.x", []byte("in doubt")))
+	c.sharedOwner(owner.Name)
+	owner.Log.Await("Storage closed")
+	poll.Until(t, func() error {
+		_, err := app.tryPublish("S.x", "after")
+		return err
+	})
+}
+
+// pluginLike is the driver postgres as a plugin shows it: without its own watch, and perhaps down.
+type pluginLike struct {
+	postgres.Driver
+	down *atomic.Bool
+}
+
+func (d pluginLike) Describe() storage.Description {
+	description := d.Driver.Describe()
+	description.Name = "pluginlike"
+	return description
+}
+
+func (d pluginLike) Open(ctx context.Context, s *option.Settings, h host.Host) (storage.Store, storage.Opening, error) {
+	if d.down.Load() {
+		return nil, storage.Opening{}, errors.New("the plugin is down")
+	}
+	opened, opening, err := d.Driver.Open(ctx, s, h)
+	return pluginLikeStore{opened, d.down}, opening, err
+}
+
+type pluginLikeStore struct {
+	storage.Store
+	down *atomic.Bool
+}
+
+func (s pluginLikeStore) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
+	if s.down.Load() { // a call waits for the plugin's restart
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return s.Store.Documents(ctx, from, to, n)
+}
+
+func TestAnOwnerWhosePluginIsDownHandsOver(t *testing.T) {
+	t.Parallel()
+	dsn := testdb.Start(t, dbserver.Postgres).DSN
+	c := reserveCluster(t, 3, fmt.Sprintf("storage { db { driver: pluginlike, dsn: %q } }", dsn))
+	down := make(map[string]*atomic.Bool)
+	for _, s := range c.Servers {
+		down[s.Name] = new(atomic.Bool)
+		s.Drivers = new(testcluster.Drivers(pluginLike{down: down[s.Name]}))
+	}
+	owner := c.start().sharedOwner()
+	app := connect(t, c.except(owner.Name)[0], "app")
+	app.create("S", 1, "")
+	app.publish("S", 1, 3)
+	down[owner.Name].Store(true)
+	app.awaitOwner("S", owner.Name)
+	app.publish("S", 4, 6)
+	app.expectMessages("S", 6)
+}
