@@ -1,11 +1,11 @@
 package sql
 
 import (
-	"cmp"
 	"context"
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -15,12 +15,10 @@ import (
 	"unicode"
 
 	"github.com/go-sql-driver/mysql"
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/stdlib"
 	"modernc.org/sqlite"
 
-	"github.com/trellismq/trellis/internal/base/pgdsn"
+	"github.com/trellismq/trellis/internal/base/outage"
 )
 
 // dialect is what differs between the kinds of database.
@@ -85,16 +83,6 @@ func sqliteURI(file string) string {
 	return uri.String()
 }
 
-func postgresConnector(dsn string) (driver.Connector, error) {
-	config, err := pgdsn.Parse(dsn)
-	if err != nil {
-		return nil, err
-	}
-	config.DefaultQueryExecMode = pgx.QueryExecModeExec // binds parameters, and keeps nothing that a pooler would lose
-	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "trellis")
-	return stdlib.GetConnector(*config), nil
-}
-
 func mysqlConnector(dsn string) (driver.Connector, error) {
 	config, err := mysql.ParseDSN(dsn)
 	if err != nil {
@@ -120,7 +108,19 @@ type timedConnector struct{ driver.Connector }
 func (c timedConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	return c.Connector.Connect(ctx)
+	conn, err := c.Connector.Connect(ctx)
+	if err != nil {
+		return nil, outage.Unreachable(err) // no login's input is the cause
+	}
+	return conn, nil
+}
+
+// Close closes the connector, if that holds anything. The pool calls it.
+func (c timedConnector) Close() error {
+	if closer, holds := c.Connector.(io.Closer); holds {
+		return closer.Close()
+	}
+	return nil
 }
 
 // isUnfitArgument reports whether a query has failed because no row can match an argument, as with a token that is no

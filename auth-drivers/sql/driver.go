@@ -74,7 +74,9 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 		db.SetMaxIdleConns(0)
 		db.SetConnMaxLifetime(time.Nanosecond) // the pool would pass a connection on to a waiting login
 	}
-	a := &authenticator{db: db, file: file, query: q, verifier: newVerifier(), notes: auth.Notes(ctx)}
+	a := &authenticator{
+		db: db, connections: connections, file: file, query: q, verifier: newVerifier(), notes: auth.Notes(ctx),
+	}
 	if d.needsKill {
 		a.killer = newKiller(db, connections, h.Log())
 	}
@@ -84,12 +86,13 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 type authenticator struct {
 	auth.NoAccounts
 	auth.NoTick
-	db       *sql.DB
-	file     string  // of SQLite; "" for a server
-	killer   *killer // nil unless the dialect needs it
-	query    *query
-	verifier *verifier
-	notes    *sync.Map // holds the decoy, which so outlasts a reload
+	db          *sql.DB
+	connections int     // max_connections
+	file        string  // of SQLite; "" for a server
+	killer      *killer // nil unless the dialect needs it
+	query       *query
+	verifier    *verifier
+	notes       *sync.Map // holds the decoy, which so outlasts a reload
 }
 
 // Authenticate looks up an attempt that has every parameter of the query.
@@ -118,7 +121,17 @@ func (a *authenticator) fetch(ctx context.Context, arguments []any) (found row, 
 	default:
 		err = read(a.db)
 	}
+	if err != nil && ctx.Err() != nil && a.file == "" {
+		a.closeIdleConnections()
+	}
 	return found, hashed, err
+}
+
+// closeIdleConnections follows a query without an answer. If a firewall has forgotten the connections, each would
+// otherwise fail a login of its own.
+func (a *authenticator) closeIdleConnections() {
+	a.db.SetMaxIdleConns(0)
+	a.db.SetMaxIdleConns(a.connections)
 }
 
 func (a *authenticator) lookUp(ctx context.Context, attempt *auth.Attempt, arguments []any) (auth.Verdict, error) {
