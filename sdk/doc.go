@@ -20,6 +20,9 @@
 // driver without settings leaves Options nil. [github.com/trellismq/trellis/sdk/host] gives an open driver the broker's
 // log, clock and services. [github.com/trellismq/trellis/sdk/jsonindex] reads JSON payloads without decoding them.
 //
+// A driver that connects to a service reads its credentials for each connection, with
+// [github.com/trellismq/trellis/sdk/textfile/reread] or [github.com/trellismq/trellis/sdk/httpclient].
+//
 // # Runtimes
 //
 // A process has the files and the network of the broker's user, and is restarted if it exits. It uses

@@ -35,7 +35,7 @@ func openStore(ctx context.Context, settings *option.Settings, h host.Host, t *t
 		return memory(preload), nil
 	}
 	if typeOption.Get(r) == urlResolver {
-		return openWeb(ctx, r)
+		return openWeb(ctx, r, h)
 	}
 	d, err := openDirectory(r, h, t)
 	if err != nil {

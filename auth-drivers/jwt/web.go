@@ -3,72 +3,72 @@ package jwt
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/httpclient"
 	"github.com/trellismq/trellis/sdk/option"
-	"github.com/trellismq/trellis/sdk/textfile"
-	"github.com/trellismq/trellis/sdk/textfile/pemfile"
+	"github.com/trellismq/trellis/sdk/option/tlsoption"
 )
 
 // web is the URL resolver. A GET of the base URL and an account key returns the JWT.
 type web struct {
 	base   string
 	client *http.Client
+	host   host.Host
+	notes  *sync.Map
 }
 
-// openWeb checks that the server responds at the base URL.
-func openWeb(ctx context.Context, r *option.Settings) (*web, error) {
-	transport := &http.Transport{
-		Proxy: http.ProxyFromEnvironment, MaxIdleConns: 10, IdleConnTimeout: 30 * time.Second,
-	}
-	if t := tlsOption.Get(r); t != nil {
-		verify, err := clientTLS(t)
-		if err != nil {
-			return nil, fmt.Errorf("resolver TLS: %w", err)
-		}
-		transport.TLSClientConfig = verify
+// respondedNote marks, in auth.Notes, the settings of a resolver that has responded.
+type respondedNote string
+
+// openWeb checks that a server responds at the base URL. A reload that keeps the settings does not depend on that.
+func openWeb(ctx context.Context, r *option.Settings, h host.Host) (*web, error) {
+	transport, err := newTransport(tlsOption.Get(r))
+	if err != nil {
+		return nil, fmt.Errorf("resolver TLS: %w", err)
 	}
 	w := &web{
 		base:   strings.TrimSuffix(urlOption.Get(r), "/") + "/",
 		client: &http.Client{Transport: transport, Timeout: timeoutOption.Get(r)},
+		host:   h,
+		notes:  auth.Notes(ctx),
+	}
+	note := respondedNote(option.WriteJSON(r.Written()).Text)
+	if _, hasResponded := w.notes.Load(note); hasResponded {
+		return w, nil
 	}
 	if _, err := w.get(ctx, ""); err != nil {
 		return nil, err
 	}
+	w.notes.Store(note, true)
 	return w, nil
 }
 
-func clientTLS(t *option.Settings) (*tls.Config, error) {
-	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: insecureOption.Get(t)}
-	if file := caOption.Get(t); file != "" {
-		pem, err := textfile.Read(file)
-		if err != nil {
-			return nil, err
-		}
-		c.RootCAs = x509.NewCertPool()
-		if !c.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("no certificate in %s", file)
-		}
+// newTransport returns the transport for a tls block, which may be nil. It connects to nothing.
+func newTransport(t *option.Settings) (*httpclient.Transport, error) {
+	template := &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConns: 10, IdleConnTimeout: 30 * time.Second}
+	if t == nil {
+		template.ForceAttemptHTTP2 = true
+		// A connection that always carries a lookup is never idle, so only a ping ends it when it has gone silent.
+		template.HTTP2 = &http.HTTP2Config{SendPingTimeout: 10 * time.Second, PingTimeout: 10 * time.Second}
+		return httpclient.NewTransport(template, tlsoption.Files{})
 	}
-	if file := certOption.Get(t); file != "" {
-		pair, err := pemfile.LoadX509KeyPair(file, keyOption.Get(t))
-		if err != nil {
-			return nil, err
-		}
-		c.Certificates = []tls.Certificate{pair}
-	}
-	return c, nil
+	template.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: insecureOption.Get(t)}
+	files := tlsoption.Files{CA: caOption.Get(t), Cert: certOption.Get(t), Key: keyOption.Get(t)}
+	return httpclient.NewTransport(template, files)
 }
 
 // statusError is an HTTP status other than 200.
@@ -78,8 +78,13 @@ func (e statusError) Error() string { return fmt.Sprintf("%d %s", int(e), http.S
 
 func (w *web) load(ctx context.Context, key string) (string, error) {
 	text, err := w.get(ctx, key)
-	var status statusError
-	if errors.As(err, &status) && status == http.StatusNotFound {
+	status, hasStatus := errors.AsType[statusError](err)
+	if err == nil || hasStatus && status < http.StatusBadGateway { // other statuses may concern this account alone
+		outage.Note(w.notes, nil, w.host.Now())
+	} else {
+		outage.Note(w.notes, err, w.host.Now())
+	}
+	if status == http.StatusNotFound {
 		return "", fmt.Errorf("%w: %w", auth.ErrUnknownAccount, err)
 	}
 	return text, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/host"
@@ -41,6 +42,11 @@ func (s *keySet) verify(token *jose.JSONWebSignature) ([]byte, bool) {
 		}
 	}
 	return nil, false
+}
+
+// has reports whether the set has a key with an ID.
+func (s *keySet) has(id string) bool {
+	return slices.ContainsFunc(s.keys, func(key jose.JSONWebKey) bool { return key.KeyID == id })
 }
 
 // comparableKey is implemented by the public keys of the standard library.
@@ -94,7 +100,7 @@ func newKeyCache(p *provider, settings *option.Settings, h host.Host, notes *syn
 }
 
 // verify returns the payload of a correctly signed token, and errSignature for any other. A different error means
-// that there are no keys to check it with.
+// that its key cannot be fetched.
 func (c *keyCache) verify(ctx context.Context, token *jose.JSONWebSignature) ([]byte, error) {
 	tried, _ := c.current()
 	if tried != nil {
@@ -118,7 +124,17 @@ func (c *keyCache) verify(ctx context.Context, token *jose.JSONWebSignature) ([]
 			return payload, nil
 		}
 	}
+	if err := c.fetchFailure(); err != nil && !set.has(token.Signatures[0].Header.KeyID) {
+		return nil, fmt.Errorf("the token may have a new key of %s: %w", c.provider.issuer, err)
+	}
 	return nil, errSignature
+}
+
+// fetchFailure returns the error of the latest fetch, or nil.
+func (c *keyCache) fetchFailure() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.failure
 }
 
 // current returns the keys unless they are older than key_max_age.
@@ -182,6 +198,9 @@ func (c *keyCache) fetch() {
 	}
 	c.mu.Unlock()
 	defer close(done)
+	if c.ctx.Err() == nil {
+		outage.Note(c.notes, err, set.fetched)
+	}
 
 	log := c.host.Log().With("issuer", c.provider.issuer)
 	switch {

@@ -194,3 +194,14 @@ func TestCAFileMayHaveBOMAndCRLF(t *testing.T) {
 	a, _ := authtest.Open(t, Driver{}, settingsFor(i, ""))
 	expect(t, a, i.Token(nil), auth.Accept)
 }
+
+func TestTokenOfAnUnknownKeyIsNotRefusedDuringAnOutage(t *testing.T) {
+	t.Parallel()
+	i := sso.StartIssuer(t)
+	a, _, elapse := openAt(t.Context(), t, settingsFor(i, ""))
+	expect(t, a, i.Token(nil), auth.Accept)
+	i.Override(sso.Unavailable)
+	elapse(time.Minute)
+	expectError(t, a, i.TokenBy(sso.NewKey(t, "next"), nil), "HTTP status 503")
+	expect(t, a, i.TokenBy(sso.NewKey(t, i.Key.KeyID), nil), auth.Reject)
+}

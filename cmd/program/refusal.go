@@ -2,12 +2,13 @@ package program
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"strconv"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // refusalVariable sets the exit code for an invalid configuration, so that a service manager can restart the server
@@ -34,13 +35,37 @@ func (p Process) refusalCode() (int, error) {
 	return code, nil
 }
 
+// errInterrupted means that a signal has ended the wait for a valid configuration.
+var errInterrupted = errors.New("stopped by a signal")
+
 // awaitValid returns the first valid configuration, or else the last error.
-func awaitValid(ctx context.Context, configure func() (*config.Options, error)) (*config.Options, error) {
+func awaitValid(
+	ctx context.Context, signals <-chan os.Signal, configure func() (*config.Options, error),
+) (*config.Options, error) {
 	for attempt := 1; ; attempt++ {
-		wait.Sleep(ctx, time.Second)
+		if stopsWithin(ctx, signals, time.Second) {
+			return nil, errInterrupted
+		}
 		o, err := configure()
-		if err == nil || attempt == rereads || ctx.Err() != nil {
+		if err == nil || attempt == rereads {
 			return o, err
+		}
+	}
+}
+
+// stopsWithin reports whether the server is asked to stop within some time. Other signals have nothing to act on yet.
+func stopsWithin(ctx context.Context, signals <-chan os.Signal, limit time.Duration) bool {
+	over := time.After(limit)
+	for {
+		select {
+		case s := <-signals:
+			if a := actions[s]; a != actionReopen && a != actionReload {
+				return true
+			}
+		case <-ctx.Done():
+			return true
+		case <-over:
+			return false
 		}
 	}
 }

@@ -51,7 +51,7 @@ func TestFileThatIsSecondsLateIsNoFinalRefusal(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		written := time.Now().Add(4 * time.Second)
-		_, err := awaitValid(t.Context(), func() (*config.Options, error) {
+		_, err := awaitValid(t.Context(), nil, func() (*config.Options, error) {
 			if time.Now().Before(written) {
 				return nil, errors.New("no certificate")
 			}
@@ -59,6 +59,19 @@ func TestFileThatIsSecondsLateIsNoFinalRefusal(t *testing.T) {
 		})
 		if err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestSignalEndsTheWaitForAValidFile(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		signals := make(chan os.Signal, 1)
+		signals <- os.Interrupt
+		began := time.Now()
+		_, err := awaitValid(t.Context(), signals, func() (*config.Options, error) { return nil, errors.New("wrong") })
+		if !errors.Is(err, errInterrupted) || time.Since(began) > 0 {
+			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})
 }

@@ -123,7 +123,10 @@ func (p Process) serve(
 	configure := func() (*config.Options, error) { return p.configure(command, modules, registry) }
 	o, err := configure()
 	if err != nil && exitInvalid != exitFailed {
-		o, err = awaitValid(ctx, configure)
+		o, err = awaitValid(ctx, p.Signals, configure)
+	}
+	if errors.Is(err, errInterrupted) {
+		return exitOK
 	}
 	if err != nil {
 		p.fail(err)

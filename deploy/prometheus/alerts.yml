@@ -136,6 +136,12 @@ groups:
 
   - name: trellis-stores-and-plugins
     rules:
+      - alert: TrellisDependencyDown
+        expr: gnatsd_dependency_up == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.dependency }} fails on {{ $labels.instance }}; trellis doctor gives the cause."
       - alert: TrellisStoreOffline
         expr: gnatsd_storez_online == 0
         for: 1m

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -77,19 +78,10 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 	current := a.current.Load()
 	var links []*generation
 	for _, p := range plan.links {
-		g := current.reusable(&p)
-		if g != nil {
-			g.Hold()
-		} else {
-			a.opened++
-			g, err = openGeneration(current.inheritNotes(ctx, &p), p, &a.environment,
-				a.opened, a.stats.of(p.name))
-			if err != nil {
-				newChain(links).release()
-				return nil, err
-			}
-			g.slots = current.callSlots(&p)
-			g.formerNames = current.formerNames(&p)
+		g, err := a.generationFor(ctx, current, p)
+		if err != nil {
+			newChain(links).release()
+			return nil, err
 		}
 		links = append(links, g)
 	}
@@ -101,6 +93,28 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 		return nil, nil
 	}
 	return &change{a, next}, nil
+}
+
+// generationFor returns a reference to the generation of the current chain that p can keep, or else to a new one.
+func (a *Authentication) generationFor(ctx context.Context, current *chain, p planned) (*generation, error) {
+	unchanged := current.unchanged(&p)
+	if unchanged != nil && p.description.Capabilities&auth.Rereads == 0 {
+		unchanged.Hold()
+		return unchanged, nil
+	}
+	a.opened++
+	g, err := openGeneration(current.inheritNotes(ctx, &p), p, &a.environment, a.opened, a.stats.of(p.name))
+	if unchanged != nil && outage.Is(err) {
+		unchanged.host.log.Warn("The plugin is down, and will read its files again when it is back", "error", err)
+		unchanged.Hold()
+		return unchanged, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	g.slots = current.callSlots(&p)
+	g.formerNames = current.formerNames(&p)
+	return g, nil
 }
 
 // Close stops serving and waits until every driver is closed, or ctx ends.

@@ -101,8 +101,8 @@ func unrecognized() auth.Verdict {
 	}
 }
 
-// reusable returns the open link that matches p, or nil.
-func (c *chain) reusable(p *planned) *generation {
+// unchanged returns the open link that matches p, or nil.
+func (c *chain) unchanged(p *planned) *generation {
 	if c == nil {
 		return nil
 	}

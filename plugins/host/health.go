@@ -18,7 +18,7 @@ import (
 // it.
 type Outage struct {
 	Name  string
-	Since time.Time
+	Since time.Time // zero if it still decides the logins that do not need its backend
 	Cause string
 	// Confirmed is false if the failures are old, or if one client can have caused them under several names.
 	Confirmed bool
@@ -31,7 +31,12 @@ func (a *Authentication) Outages() (all []Outage) {
 		return nil
 	}
 	for _, g := range c.links {
-		if o, failing := g.health.outage(a.environment.Now()); failing {
+		o, failing := g.health.outage(a.environment.Now())
+		if cause := outage.Noted(g.notes, a.environment.Now()); cause != nil && !o.Confirmed {
+			o = Outage{Cause: cause.Error(), Confirmed: true}
+			failing = true
+		}
+		if failing {
 			o.Name = g.name
 			all = append(all, o)
 		}

@@ -52,7 +52,7 @@ func (p *Plugins) Renew(ctx context.Context, name string) (again bool, err error
 	if err != nil {
 		return false, err
 	}
-	if strings.HasPrefix(plugin.Name, storageContract+"/") {
+	if plugin.isStore() {
 		plugin = p.reinstate(plugin)
 		if plugin.Restart == nil {
 			return false, fmt.Errorf("%s: %w", plugin.Name, ErrNoExchange)
@@ -66,7 +66,21 @@ func (p *Plugins) Renew(ctx context.Context, name string) (again bool, err error
 	return true, nil
 }
 
-// reinstate registers the plugin that has the store open under its name again, and returns it. A refused reload may
+// CancelRenewal undoes Renew after the reload has failed, so that later reloads keep the plugin that is in use.
+// Internal use: only the server needs it.
+func (p *Plugins) CancelRenewal(name string) {
+	plugin, err := p.lookup(name)
+	if err != nil {
+		return
+	}
+	p.reinstate(plugin)
+	p.takeRenewal(plugin.Name)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.renewed[plugin.Name]--
+}
+
+// reinstate registers the plugin that is in use under its name again, and returns it. A refused reload may
 // have registered another one.
 func (p *Plugins) reinstate(plugin *Plugin) *Plugin {
 	for _, used := range p.InUse() {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
-	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -160,10 +159,9 @@ func (p *Plan) uniqueName(name string) string {
 	return unique
 }
 
-// same reports whether a driver that was opened for l can be reused for m.
+// same reports whether two links have the same driver, settings and options.
 func (l *planned) same(m *planned) bool {
-	return l.description.Capabilities&auth.Rereads == 0 &&
-		l.name == m.name && l.origin == m.origin && l.description.Name == m.description.Name &&
+	return l.name == m.name && l.origin == m.origin && l.description.Name == m.description.Name &&
 		l.timeout == m.timeout && l.cache == m.cache && l.recheck == m.recheck && l.maxCalls == m.maxCalls &&
 		l.allowsFallback == m.allowsFallback && slices.Equal(l.locals, m.locals) && slices.Equal(l.users, m.users) &&
 		reflect.DeepEqual(l.grants, m.grants) && l.grace == m.grace &&

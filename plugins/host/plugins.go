@@ -6,10 +6,10 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -27,7 +27,8 @@ type Plugins struct {
 	registry    *Registry
 	log         Logger
 	cache       string
-	inspectOnly bool // artefacts are inspected, never run
+	ctx         context.Context // ends the wait for a plugin
+	inspectOnly bool            // artefacts are inspected, never run
 
 	mu        sync.Mutex         // guards all below
 	loaded    map[string]*Plugin // the latest plugin of each name
@@ -35,6 +36,7 @@ type Plugins struct {
 	renewed   map[string]int     // number of Renew calls, by name
 	renewing  string             // name of the plugin whose next load must succeed even if it is optional
 	unchecked option.Report
+	outages   map[string]option.Complaint // by name: the latest complaint that a plugin has not answered
 }
 
 // NewPlugins returns a Plugins that runs artefacts. cache is a directory for files that runtimes can regenerate, or
@@ -42,8 +44,13 @@ type Plugins struct {
 func NewPlugins(r *Registry, log Logger, cache string) *Plugins {
 	return &Plugins{
 		registry: r, log: log, cache: cache, loaded: make(map[string]*Plugin), renewed: make(map[string]int),
+		ctx: context.Background(), outages: make(map[string]option.Complaint),
 	}
 }
+
+// InterruptWith makes ctx end any wait for a plugin that is being loaded. Call it before any other method. Internal
+// use: only the server needs it.
+func (p *Plugins) InterruptWith(ctx context.Context) { p.ctx = ctx }
 
 // Inspect returns a Plugins that never runs an artefact. It can check a configuration, but can open only compiled-in
 // drivers.
@@ -160,7 +167,7 @@ func compiledIn[D any](known map[string]D, message string, at *config.Place, rep
 // find loads an artefact and returns its plugin. If the plugin of that name is unchanged, find returns the existing
 // one, and restarts it if it has stopped or runs another file.
 func (p *Plugins) find(contract, name string, at *config.Place, report *option.Report) *Plugin {
-	return p.findIn(context.Background(), "", contract, name, at, report)
+	return p.findIn(p.ctx, "", contract, name, at, report)
 }
 
 // findIn is find for an artefact with the given content. If that is empty, it is read from the artefact's location.
@@ -193,12 +200,20 @@ func (p *Plugins) findIn(
 	if known := p.unchangedModule(fresh); known != nil {
 		return known
 	}
+	mustOpen := p.takeRenewal(fresh.Name)
 	var err error
-	fresh.Plugin, err = p.load(ctx, runtime, a, at.Pos)
+	if used := p.unchangedRemote(fresh); used != nil && !mustOpen {
+		fresh.Plugin, err = p.refresh(ctx, fresh)
+		if errors.Is(err, errKept) {
+			return p.reinstate(used)
+		}
+	} else {
+		fresh.Plugin, err = p.load(ctx, runtime, a, at.Pos)
+	}
 	if readsFile && content == "" {
 		err = explainMissing(err, location, at.Pos.File)
 	}
-	if mustOpen := p.takeRenewal(fresh.Name); fresh.Optional && (err == nil || !mustOpen) {
+	if fresh.Optional && (err == nil || !mustOpen) {
 		if err != nil && p.inspectOnly {
 			p.warnUnchecked(at.Pos, "%s cannot be loaded, so the server would start without it: %v", fresh.Name, err)
 		}
@@ -206,12 +221,12 @@ func (p *Plugins) findIn(
 		err = nil
 	}
 	if err != nil {
-		report.Errorf(at.Pos, "%s: %v", fresh.Name, err)
+		p.reportLoadError(report, at.Pos, fresh.Name, err)
 		return nil
 	}
 	found := p.register(fresh, settings)
 	if found != fresh && found.Restart != nil && found.needsRestart() {
-		_ = found.Restart(context.Background()) // a failure is logged, and is not a configuration error
+		_ = found.Restart(p.ctx) // a failure is logged, and is not a configuration error
 	}
 	return found
 }
@@ -221,8 +236,7 @@ func (p *Plugins) register(fresh *Plugin, settings *option.Settings) *Plugin {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known := p.loaded[fresh.Name]
-	isStore := strings.HasPrefix(fresh.Name, storageContract+"/")
-	if known != nil && !isStore && known.runsReplacedFile() {
+	if known != nil && !fresh.isStore() && known.runsReplacedFile() {
 		// Even if the file was put back, only a new generation drops the cached results of the replacement.
 		p.renewed[fresh.Name]++
 	}

@@ -72,6 +72,10 @@ type Component struct {
 	// Findings returns what `trellis doctor` lists for this server, which makes that command fail but not /healthz.
 	// It is called while the component runs, from any goroutine, and must return when ctx ends, after a few seconds.
 	Findings func(ctx context.Context) []Finding
+	// Dependencies returns each service that the component connects to, with an empty Summary if it works. Doctor lists
+	// the others like Findings, and each has a series of gnatsd_dependency_up. It is called while the component runs,
+	// from any goroutine, and must not block.
+	Dependencies func() []Finding
 	// Reloaded says what has come of a reload, for `trellis config reload`. That command prints the lines, and exits
 	// with 1 if there is a failure. It is called while the component runs, from any goroutine, and must return when
 	// ctx ends, after 10 seconds.

@@ -2,18 +2,15 @@ package process
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"math"
 	"net"
 	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/option"
-	"github.com/trellismq/trellis/sdk/textfile"
-	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -26,6 +23,7 @@ type Addresses struct{ timing timing }
 func NewAddresses() *Addresses {
 	p := defaultTiming
 	p.starts = math.MaxInt // never stop reconnecting to an external plugin
+	p.longest = 5 * time.Second
 	return &Addresses{timing: p}
 }
 
@@ -103,24 +101,11 @@ func newServer(a *artefact.Artefact) (*server, error) {
 		}
 		return s, nil
 	}
-	pair, err := pemfile.LoadX509KeyPair(certOption.Get(settings), keyOption.Get(settings))
+	secured, err := newFileCredentials(settings)
 	if err != nil {
 		return nil, err
 	}
-	authorities, err := textfile.Read(caOption.Get(settings))
-	if err != nil {
-		return nil, err
-	}
-	config := &tls.Config{
-		Certificates: []tls.Certificate{pair},
-		RootCAs:      x509.NewCertPool(),
-		ServerName:   serverOption.Get(settings),
-		MinVersion:   tls.VersionTLS12,
-	}
-	if !config.RootCAs.AppendCertsFromPEM(authorities) {
-		return nil, fmt.Errorf("%s contains no certificate", caOption.Get(settings))
-	}
-	s.credentials = credentials.NewTLS(config)
+	s.credentials = secured
 	return s, nil
 }
 
@@ -131,7 +116,9 @@ func (s *server) String() string { return s.address }
 
 // connect creates a connection, which is established by the first call.
 func (s *server) connect(context.Context) (*connection, error) {
-	conn, err := grpc.NewClient(s.target, append(dialOptions(), grpc.WithTransportCredentials(s.credentials))...)
+	options := append(dialOptions(), grpc.WithTransportCredentials(s.credentials),
+		grpc.WithUnaryInterceptor(repeatMisroutedCall), grpc.WithStreamInterceptor(repeatMisroutedStream))
+	conn, err := grpc.NewClient(s.target, options...)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,8 @@ import (
 type endpoint interface {
 	// connect starts the plugin if it is a program, and connects to it. ctx applies only to connecting.
 	connect(ctx context.Context) (*connection, error)
+	// open opens a driver over a connection to it, unless its manifest no longer fits the one that was loaded.
+	open(ctx context.Context, c *connection, o *opening) (*session, error)
 	// grants returns the plugin's capabilities.
 	grants() []artefact.Grant
 	// String names the endpoint in messages.

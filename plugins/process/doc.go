@@ -20,6 +20,10 @@
 //     connection. Transforms and stores use frames, which they share with WASM.
 //   - A restarted store is readable at once, and writable after Reopen, so that the store layer can resend what was in
 //     flight.
+//   - Each start or reconnection checks the plugin's manifest, because the broker withholds what a manifest does not
+//     read. A plugin with another one gets no calls until plugins/host has loaded it again.
+//   - Driver IDs are random, so a call that a load balancer sends to another instance is refused there, and repeated.
+//     Routing by the ID's header would need a setting in each balancer.
 //   - Each opened driver gets its own process, at about 20 ms and 10 to 40 MB. Reload, drain and shutdown then work as
 //     for compiled-in drivers, and a crash affects one driver.
 package process

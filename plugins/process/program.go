@@ -29,6 +29,8 @@ type program struct {
 	timeout time.Duration // to start
 	log     *slog.Logger
 	privacy *privacy
+	// described is told what a process without a manifest file has said of itself.
+	described func(artefact.Sum, artefact.Manifest)
 }
 
 func (p *program) newOutput() *output { return &output{log: p.log, privacy: p.privacy} }
@@ -90,6 +92,31 @@ func (p *program) connect(ctx context.Context) (*connection, error) {
 			client.Kill() // releases go-plugin's resources
 		},
 	}, nil
+}
+
+// open implements endpoint. The program, or a script that it runs, may have been replaced since it was loaded.
+func (p *program) open(ctx context.Context, c *connection, o *opening) (*session, error) {
+	current, err := p.currentManifest(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.checkManifest(current); err != nil {
+		return nil, err
+	}
+	return openSession(ctx, c, o)
+}
+
+// currentManifest returns the manifest that loading the program would find now.
+func (p *program) currentManifest(ctx context.Context, c *connection) (artefact.Manifest, error) {
+	m, err := artefact.ReadManifest(p.path)
+	if !errors.Is(err, artefact.ErrNoManifest) {
+		return m, err
+	}
+	d, err := describe(ctx, c)
+	if err == nil {
+		p.described(c.sum, d.manifest)
+	}
+	return d.manifest, err
 }
 
 // dispensed is the plugin name under which go-plugin dispenses connections.

@@ -58,11 +58,13 @@ func (r *Programs) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Pl
 	if err != nil {
 		return nil, err
 	}
-	p := &source{endpoint: newProgram(a, file), timing: r.timing, log: a.Log}
+	where := newProgram(a, file)
+	where.described = func(sum artefact.Sum, m artefact.Manifest) { r.remember(where.keyOf(sum), m) }
+	p := &source{endpoint: where, timing: r.timing, log: a.Log}
 	p.timing.start = startOption.Get(a.Settings)
 	m, err := artefact.ReadManifest(a.Location)
 	if err == artefact.ErrNoManifest {
-		m, err = r.ask(ctx, p, file.sum)
+		m, err = r.ask(ctx, where, p.timing)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.endpoint, err)
@@ -71,21 +73,32 @@ func (r *Programs) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Pl
 }
 
 // ask returns the description of a program that has no manifest.
-func (r *Programs) ask(ctx context.Context, p *source, sum artefact.Sum) (artefact.Manifest, error) {
-	key := sum.String() + " " + strings.Join(p.endpoint.(*program).args, "\x00")
+func (r *Programs) ask(ctx context.Context, p *program, t timing) (artefact.Manifest, error) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	if m, known := r.known[key]; known {
+	m, known := r.known[p.keyOf(p.file.sum)]
+	r.mu.Unlock()
+	if known {
 		return m, nil
 	}
-	m, err := ask(ctx, p.endpoint, p.timing)
+	m, err := ask(ctx, p, t)
 	if err == nil {
-		if r.known == nil {
-			r.known = make(map[string]artefact.Manifest)
-		}
-		r.known[key] = m
+		p.described(p.file.sum, m)
 	}
 	return m, err
+}
+
+func (r *Programs) remember(key string, m artefact.Manifest) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.known == nil {
+		r.known = make(map[string]artefact.Manifest)
+	}
+	r.known[key] = m
+}
+
+// keyOf returns the key in Programs.known of a version of the program's file.
+func (p *program) keyOf(sum artefact.Sum) string {
+	return sum.String() + " " + strings.Join(p.args, "\x00")
 }
 
 func newProgram(a *artefact.Artefact, file *programFile) *program {

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto"
@@ -28,6 +30,7 @@ import (
 // opening holds the arguments with which a driver is opened, and reopened.
 type opening struct {
 	contract string
+	manifest artefact.Manifest           // under which the broker calls the driver
 	settings atomic.Pointer[option.JSON] // a reload can change the credentials of a store
 	host     host.Host
 	privacy  *privacy
@@ -43,7 +46,8 @@ type session struct {
 	instance string // its ID in calls
 	opened   *pluginpb.Opened
 	stream   grpc.BidiStreamingClient[pluginpb.FromBroker, pluginpb.ToBroker]
-	cancel   context.CancelFunc // of the stream
+	cancel   context.CancelFunc      // of the stream
+	drop     context.CancelCauseFunc // cancels the stream too, and gives the reason
 	host     host.Host
 	sending  sync.Mutex    // held while something is sent
 	requests chan struct{} // one for each that is being served
@@ -64,8 +68,10 @@ var errNoOpenResponse = errors.New("the plugin did not respond to Open")
 func openSession(ctx context.Context, c *connection, o *opening) (*session, error) {
 	s := &session{connection: c, host: o.host, requests: make(chan struct{}, maxRequests), over: make(chan struct{})}
 	s.stuck = make(chan struct{})
-	lasting, cancel := context.WithCancel(context.Background())
+	lasting, drop := context.WithCancelCause(context.Background())
+	cancel := func() { drop(nil) }
 	s.cancel = cancel
+	s.drop = drop
 	defer context.AfterFunc(ctx, cancel)()
 	var err error
 	s.stream, err = pluginpb.NewPluginClient(c.conn).Open(o.withStoreContext(lasting))
@@ -91,7 +97,7 @@ func openSession(ctx context.Context, c *connection, o *opening) (*session, erro
 		return nil, o.refused(s.opened)
 	}
 	s.instance = strconv.FormatUint(s.opened.GetInstance(), 10)
-	go s.listen()
+	go s.listen(lasting)
 	return s, nil
 }
 
@@ -142,12 +148,12 @@ func (s *session) send(m *pluginpb.FromBroker) error {
 }
 
 // listen receives the plugin's messages until the stream ends.
-func (s *session) listen() {
+func (s *session) listen(lasting context.Context) {
 	defer close(s.over)
 	for {
 		m, err := s.stream.Recv()
 		if err != nil {
-			s.broken = err
+			s.broken = cmp.Or(context.Cause(lasting), err)
 			return
 		}
 		s.closed = m.GetClosed()

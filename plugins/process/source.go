@@ -1,8 +1,8 @@
 package process
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,16 +10,13 @@ import (
 	"sync"
 	"unicode/utf8"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
-	"github.com/trellismq/trellis/sdk/proto"
-	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/claim"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
 // source is a loaded artefact. Each driver opened from it has its own process or stream.
@@ -27,35 +24,15 @@ type source struct {
 	endpoint endpoint
 	timing   timing
 	log      *slog.Logger
+	manifest artefact.Manifest // as it was loaded
 
 	mu      sync.Mutex    // guards drivers
 	drivers []*supervisor // the open ones, in order of opening
 }
 
-// ask requests the manifest of the plugin at an endpoint.
-func ask(ctx context.Context, where endpoint, p timing) (artefact.Manifest, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, p.start, fmt.Errorf("no response within %v", p.start))
-	defer cancel()
-	c, err := where.connect(ctx)
-	if err != nil {
-		return artefact.Manifest{}, err
-	}
-	defer c.close()
-	answer, err := pluginpb.NewPluginClient(c.conn).Describe(ctx, new(pluginpb.DescribeRequest))
-	if status.Code(err) == codes.Unimplemented { // an external plugin has no handshake with its version
-		return artefact.Manifest{}, &HandshakeError{
-			fmt.Sprintf("plugin does not support protocol version %d", proto.Version),
-		}
-	}
-	if err != nil {
-		return artefact.Manifest{}, callError(ctx, err)
-	}
-	var m artefact.Manifest
-	return m, json.Unmarshal([]byte(answer.GetManifest()), &m)
-}
-
 // load returns the drivers of a plugin with the given manifest.
 func (p *source) load(m artefact.Manifest, sum artefact.Sum) *artefact.Plugin {
+	p.manifest = m
 	loaded := &artefact.Plugin{Manifest: m, Sum: sum, Status: p.status, Restart: p.restart, Grants: p.endpoint.grants()}
 	if m.Auth != nil {
 		loaded.Auth = &authDriver{p, *m.Auth}
@@ -77,7 +54,7 @@ func (p *source) open(
 	ctx context.Context, contract string, settings *option.Settings, h host.Host,
 ) (*supervisor, error) {
 	where, private := forDriver(p.endpoint, settings.Redactor())
-	o := &opening{contract: contract, host: h, privacy: private, space: storage.SpaceFrom(ctx)}
+	o := &opening{contract: contract, manifest: p.manifest, host: h, privacy: private, space: storage.SpaceFrom(ctx)}
 	o.settings.Store(new(option.WriteJSON(settings.Written())))
 	o.claim = claim.From(ctx)
 	o.readOnly = readonly.Requested(ctx)
@@ -85,12 +62,34 @@ func (p *source) open(
 	if !utf8.Valid(o.settings.Load().Text) {
 		return nil, errors.New("a setting is not valid UTF-8; save the configuration as UTF-8")
 	}
+	down := p.outageOf(ctx, o)
+	if _, isRemote := where.(*server); isRemote && down != nil {
+		return nil, outage.Mark(fmt.Errorf("%s: %w", p.endpoint, down))
+	}
 	s, err := supervise(ctx, where, o, p.timing, p.log)
+	if err != nil && down != nil {
+		err = outage.Mark(err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.endpoint, err)
 	}
 	p.track(s)
 	return s, nil
+}
+
+// outageOf returns why the driver that is open with the same settings does not respond. It returns nil if it does, or
+// if there is none. A failure to open a second one is then an outage, and a reload may go on with the first.
+func (p *source) outageOf(ctx context.Context, o *opening) error {
+	p.mu.Lock()
+	drivers := slices.Clone(p.drivers)
+	p.mu.Unlock()
+	for _, s := range slices.Backward(drivers) {
+		if bytes.Equal(s.opening.settings.Load().Text, o.settings.Load().Text) {
+			_, err := s.responding(ctx)
+			return err
+		}
+	}
+	return nil
 }
 
 // track lists a driver until it is closed.

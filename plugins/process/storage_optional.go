@@ -38,6 +38,9 @@ func featuresOf(opened *pluginpb.Opened) frame.StoreFeatures {
 func (s *supervisor) running() *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.current == nil || s.current.gone() {
+		return nil
+	}
 	return s.current
 }
 
@@ -56,7 +59,7 @@ func (s *store) ReloadCredentials(ctx context.Context, settings *option.Settings
 		s.opening.privacy.add(settings.Redactor())
 	}
 	prepare := &frame.Question{Call: frame.PrepareCredentials, Settings: next.Text}
-	preparedIn := s.running()
+	preparedIn, _ := s.responding(ctx) // nil while it is down
 	if err := s.tell(ctx, preparedIn, prepare); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,8 +17,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// ErrStopped is the error of calls into a plugin that has failed too often to be restarted.
-var ErrStopped = errors.New("the plugin failed too often and will not be restarted")
+// ErrStopped is the error of calls into a plugin that has failed too often for them to wait for its restart.
+var ErrStopped = errors.New("the plugin failed too often")
 
 // errClosed is the error of calls into a driver that is closed.
 var errClosed = errors.New("the driver is closed")
@@ -77,7 +78,7 @@ func (s *supervisor) open(ctx context.Context, where endpoint) (*session, error)
 	if err != nil {
 		return nil, err
 	}
-	opened, err := openSession(ctx, c, s.opening)
+	opened, err := where.open(ctx, c, s.opening)
 	if err != nil {
 		c.close()
 		return nil, err
@@ -169,7 +170,8 @@ func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (c
 		} else {
 			if old := s.currentStatus().Sum; request == nil && current.sum != old {
 				s.log.Warn("The plugin's file was replaced, and the restart runs the new one; "+
-					"reload the configuration to apply its manifest", "old_sha256", old, "sha256", current.sum)
+					"reload the configuration to update its version and options",
+					"old_sha256", old, "sha256", current.sum)
 			}
 			s.mu.Lock()
 			s.status.Restarts++
@@ -180,19 +182,20 @@ func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (c
 		if request != nil {
 			s.answer(request, reason)
 		}
-		if refused := new(RefusedError); errors.As(reason, &refused) {
-			*failures = min(*failures, s.timing.starts-1) // the plugin works, and may accept a later Open
+		pluginWorks := errors.As(reason, new(*RefusedError)) || errors.As(reason, new(changedError))
+		if pluginWorks { // and may accept a later Open
+			*failures = min(*failures, s.timing.starts-1)
 		}
 	}
 	return current
 }
 
-// due returns a channel that fires at the next restart, or never after too many failures.
+// due returns a channel that fires at the next restart.
 func (s *supervisor) due(failures int, reason error) <-chan time.Time {
 	if failures > s.timing.starts {
-		s.log.Error("Plugin failed too often and will not be restarted", "failures", failures, "error", reason)
+		s.log.Error("Plugin failed too often", "failures", failures, "error", reason, "next_start_in", stoppedRetry)
 		s.setState(artefact.Stopped, nil, reason)
-		return nil
+		return time.After(stoppedRetry)
 	}
 	wait := s.timing.wait(failures)
 	s.log.Error("Plugin is down, restarting it", "error", reason, "in", wait.Round(time.Millisecond))
@@ -304,6 +307,20 @@ func (s *supervisor) check(ctx context.Context, current *session) error {
 		return errHangs
 	}
 	return nil // any other response counts; a lost connection is detected elsewhere
+}
+
+// responding returns the open session if its plugin passes a health check now, and otherwise why there is none.
+func (s *supervisor) responding(ctx context.Context) (*session, error) {
+	current := s.running()
+	if current == nil {
+		return nil, cmp.Or(s.currentStatus().Reason, errExited)
+	}
+	if err := s.check(context.WithoutCancel(ctx), current); err != nil {
+		current.drop(err)
+		<-current.over
+		return nil, err
+	}
+	return current, nil
 }
 
 // session returns the open session, and waits for one while the plugin restarts.

@@ -10,15 +10,18 @@ import (
 // timing holds the timeouts and the backoff for supervising plugins.
 type timing struct {
 	first, longest time.Duration // backoff before a restart
-	starts         int           // consecutive failed starts, without a successful call, before giving up
+	starts         int           // consecutive failed starts, without a successful call, after which calls fail at once
 	check          time.Duration // interval of health checks
 	answer         time.Duration // timeout of a health check
 	start          time.Duration // timeout for starting and opening
 	close          time.Duration // timeout for closing
 }
 
+// stoppedRetry is the pause between the starts of a plugin that has failed too often. What it needs may be late.
+const stoppedRetry = 20 * time.Second
+
 var defaultTiming = timing{
-	first: 100 * time.Millisecond, longest: 30 * time.Second, starts: 12,
+	first: 100 * time.Millisecond, longest: 20 * time.Second, starts: 12,
 	check: 10 * time.Second, answer: 5 * time.Second, start: 30 * time.Second, close: time.Minute,
 }
 

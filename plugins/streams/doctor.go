@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/doctor"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/internal/streams/replication/transport"
@@ -37,6 +38,7 @@ type doctorService struct {
 func doctorComponent(h streamhost.Host) module.Component {
 	s := &doctorService{Host: h}
 	module.Provide[streamhost.DoctorInquiry](h.Contract(), s.answerPeer)
+	module.Provide[wiring.StoreConditions](h.Contract(), s.storeConditions)
 	return module.Component{
 		Name:    "doctor",
 		Stage:   module.AfterServices,

@@ -27,7 +27,7 @@ func (s *doctorService) report(ctx context.Context) doctor.Report {
 	}
 	ctx, cancel := context.WithTimeout(ctx, doctorTimeout/2)
 	defer cancel()
-	r.Findings = append(s.storeFindings(ctx), s.moveFindings()...)
+	r.Findings = slices.Concat(s.pluginFindings(ctx), s.missingStoreFindings(), s.moveFindings())
 	if replication := s.Replication(); replication != nil {
 		r.Cluster = describeCluster(replication)
 		r.Findings = append(r.Findings, s.membership(replication.Meta))
@@ -125,7 +125,16 @@ func (s *doctorService) addStreaming(r *doctor.Report) {
 	}
 }
 
-func (s *doctorService) storeFindings(ctx context.Context) (findings []doctor.Finding) {
+func (s *doctorService) pluginFindings(ctx context.Context) (findings []doctor.Finding) {
+	conditions := wiring.Get[wiring.PluginConditions](s.Contract())
+	for _, c := range conditions(ctx) {
+		findings = append(findings, s.finding(c.Name, c.Condition))
+	}
+	return findings
+}
+
+// storeConditions implements [wiring.StoreConditions].
+func (s *doctorService) storeConditions(ctx context.Context) (conditions []wiring.PluginCondition) {
 	statuses := s.Stores().Statuses()
 	readErrors := s.probeStores(ctx, statuses)
 	for i, status := range statuses {
@@ -147,8 +156,12 @@ func (s *doctorService) storeFindings(ctx context.Context) (findings []doctor.Fi
 		case status.Cause == nil:
 			c = volatileCondition(s.Host, status.Name)
 		}
-		findings = append(findings, s.finding(doctor.StoreName(status.Name), c))
+		conditions = append(conditions, wiring.PluginCondition{Name: doctor.StoreName(status.Name), Condition: c})
 	}
+	return conditions
+}
+
+func (s *doctorService) missingStoreFindings() (findings []doctor.Finding) {
 	for name, logs := range s.Stores().Missing() {
 		c := doctor.NotConfigured(logs)
 		if s.Stores().Locked(name) {
@@ -180,10 +193,6 @@ func (s *doctorService) addModules(ctx context.Context, r *doctor.Report) {
 	findings := wiring.Get[wiring.Findings](s.Contract())
 	for _, f := range findings(ctx) {
 		r.Findings = append(r.Findings, s.finding(f.Name, diagnosis.Wait("", f.Summary, f.Advice)))
-	}
-	conditions := wiring.Get[wiring.PluginConditions](s.Contract())
-	for _, c := range conditions() {
-		r.Findings = append(r.Findings, s.finding(c.Name, c.Condition))
 	}
 }
 

@@ -101,10 +101,9 @@ func (p *planned) check(report *option.Report) {
 	}
 }
 
-// same reports whether a transformer that was opened for p can be reused for q. Its hooks and filters do not matter for
+// same reports whether p and q open the same driver with the same settings. Their hooks and filters do not matter for
 // that.
 func (p *planned) same(q *planned) bool {
-	return p.description.Capabilities&transform.Rereads == 0 &&
-		p.Name == q.Name && p.Driver == q.Driver && p.origin == q.origin && option.Same(p.Config, q.Config) &&
+	return p.Name == q.Name && p.Driver == q.Driver && p.origin == q.origin && option.Same(p.Config, q.Config) &&
 		option.Same(p.Grants, q.Grants)
 }

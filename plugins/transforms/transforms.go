@@ -10,9 +10,11 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
+	outages "github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // Transforms manages the transform pipeline of the latest committed configuration. Calls to Prepare and to the Change
@@ -64,16 +66,10 @@ func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (conf
 	t.services.Configure(next)
 	r := &stageSet{plan: plan}
 	for i := range plan.stages {
-		p := &plan.stages[i]
-		g := t.reusable(p)
-		if g != nil {
-			g.Hold()
-		} else {
-			g, err = t.open(ctx, *p)
-			if err != nil {
-				r.release()
-				return nil, err
-			}
+		g, err := t.generationFor(ctx, &plan.stages[i])
+		if err != nil {
+			r.release()
+			return nil, err
 		}
 		r.generations = append(r.generations, g)
 	}
@@ -82,6 +78,22 @@ func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (conf
 		return nil, nil
 	}
 	return &change{t, r}, nil
+}
+
+// generationFor returns a reference to the installed generation that p can keep, or else to a new one.
+func (t *Transforms) generationFor(ctx context.Context, p *planned) (*generation, error) {
+	unchanged := t.unchanged(p)
+	if unchanged != nil && p.description.Capabilities&transform.Rereads == 0 {
+		unchanged.Hold()
+		return unchanged, nil
+	}
+	g, err := t.open(ctx, *p)
+	if unchanged != nil && outages.Is(err) {
+		unchanged.host.log.Warn("The plugin is down, and will read its files again when it is back", "error", err)
+		unchanged.Hold()
+		return unchanged, nil
+	}
+	return g, err
 }
 
 // isInstalled reports whether r equals the configured part of the installed pipeline.
@@ -96,8 +108,8 @@ func (t *Transforms) isInstalled(r *stageSet) bool {
 		})
 }
 
-// reusable returns the installed generation that matches p, or nil.
-func (t *Transforms) reusable(p *planned) *generation {
+// unchanged returns the installed generation that matches p, or nil.
+func (t *Transforms) unchanged(p *planned) *generation {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.current == nil {

@@ -36,6 +36,7 @@ func Module() module.Module {
 				DrainTime:       func() time.Duration { return s.longestTimeout },
 				Metrics:         s.metrics,
 				Findings:        s.findings,
+				Dependencies:    s.receivers,
 				Transfers:       s.transfers,
 			}}
 		},

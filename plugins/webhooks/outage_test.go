@@ -436,3 +436,20 @@ func TestRequestMayTakeLongerThanAckWait(t *testing.T) {
 		s.awaitDeadLetters(0)
 	})
 }
+
+func TestDoctorNamesAReceiverThatTakesRequestsAndNeverAnswers(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		var answers atomic.Bool
+		r := newReceiver(t).start(func(_ http.ResponseWriter, got request) {
+			if !answers.Load() {
+				<-got.Context().Done()
+			}
+		})
+		s := startSite(t, 1, endpoints(r.endpoint("billing", `timeout: "1s", retry: "5s"`)))
+		s.createConsumer("billing", 100)
+		s.publish("a")
+		s.awaitDoctor("webhooks:billing is down", "no response within the timeout")
+		answers.Store(true)
+		s.awaitDoctor()
+	})
+}

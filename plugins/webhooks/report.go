@@ -147,6 +147,31 @@ func (s *service) metrics() (all []module.Metric) {
 	return all
 }
 
+// receiverOutage returns why the receiver takes no messages, or "". One that accepts connections and then stays silent
+// does not open the breaker, since a single message may be the cause.
+func (s status) receiverOutage() string {
+	_, reason := s.waiting()
+	switch {
+	case s.problem != nil, s.paused:
+		return ""
+	case reason == timeoutReason:
+		return reason
+	}
+	return s.outage
+}
+
+func (s *service) receivers() (all []module.Finding) {
+	for _, e := range *s.endpoints.Load() {
+		now, f := e.status(), module.Finding{Name: e.name}
+		if cause := now.receiverOutage(); cause != "" {
+			f.Summary = fmt.Sprintf("is down, with a backlog of %d: %s", now.backlog, cause)
+			f.Advice = "Check the receiver. Delivery goes on by itself when it is back."
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
 func (s *service) findings(context.Context) (all []module.Finding) {
 	for _, e := range *s.endpoints.Load() {
 		now, f := e.status(), module.Finding{Name: e.name}
@@ -161,9 +186,8 @@ func (s *service) findings(context.Context) (all []module.Finding) {
 		case now.paused:
 			f.Summary = "has a paused consumer" + lastError
 			f.Advice = fmt.Sprintf("To go on, run: nats consumer resume %s %s", e.stream, e.consumer)
-		case now.outage != "":
-			f.Summary = fmt.Sprintf("is down, with a backlog of %d: %s", now.backlog, now.outage)
-			f.Advice = "Check the receiver. Delivery goes on by itself when it is back."
+		case now.receiverOutage() != "":
+			continue // receivers lists it
 		case now.lag() >= maxLag:
 			f.Summary = fmt.Sprintf("is %v behind, with a backlog of %d%s",
 				now.lag().Round(time.Second), now.backlog, lastError)

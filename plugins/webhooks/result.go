@@ -69,6 +69,8 @@ func outcomeOfStatus(status int) outcome {
 	return failed
 }
 
+const timeoutReason = "no response within the timeout"
+
 func resultOfError(err error, connected bool) result {
 	// In TLS 1.3, a client learns only after its handshake that its certificate was refused.
 	var network *net.OpError
@@ -77,7 +79,7 @@ func resultOfError(err error, connected bool) result {
 	case !connected || isTLSAlert:
 		return result{outcome: unreachable, label: "no_connection", reason: fmt.Sprintf("no connection: %.200v", err)}
 	case errors.Is(err, context.DeadlineExceeded):
-		return result{outcome: failed, label: "timeout", reason: "no response within the timeout"}
+		return result{outcome: failed, label: "timeout", reason: timeoutReason}
 	case network != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return result{outcome: ambiguous, label: "error", reason: "the connection was closed without a response"}
 	}

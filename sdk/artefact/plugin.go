@@ -71,7 +71,7 @@ const (
 	Starting                // starting for the first time
 	Running                 // serving calls
 	Restarting              // failed, and about to be restarted
-	Stopped                 // failed too often, and is not restarted automatically
+	Stopped                 // failed too often: calls fail at once, and restarts are rare
 	Failing                 // still receives calls, but the last one terminated an instance
 )
 

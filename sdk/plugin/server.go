@@ -2,9 +2,12 @@ package plugin
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"strconv"
 	"sync"
 	"time"
@@ -29,7 +32,6 @@ type server struct {
 
 	mu        sync.Mutex // guards all below
 	instances map[uint64]*instance
-	lastID    uint64
 	open      sync.WaitGroup // counts instances; Add is called under mu
 }
 
@@ -54,12 +56,22 @@ func (s *server) register(g *grpc.Server) {
 func (s *server) drain() { s.open.Wait() }
 
 // Describe implements pluginpb.PluginServer.
-func (s *server) Describe(context.Context, *pluginpb.DescribeRequest) (*pluginpb.DescribeResponse, error) {
-	text, err := json.Marshal(s.drivers.Manifest())
+func (s *server) Describe(ctx context.Context, _ *pluginpb.DescribeRequest) (*pluginpb.DescribeResponse, error) {
+	text, err := s.announceManifest(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &pluginpb.DescribeResponse{Manifest: string(text)}, nil
+	return &pluginpb.DescribeResponse{Manifest: text}, nil
+}
+
+// announceManifest returns the text of the manifest, and puts its digest into the header of the call's response.
+func (s *server) announceManifest(ctx context.Context) (string, error) {
+	text, err := json.Marshal(s.drivers.Manifest())
+	if err != nil {
+		return "", err
+	}
+	sum := sha256.Sum256(text)
+	return string(text), grpc.SetHeader(ctx, metadata.Pairs(proto.ManifestHeader, hex.EncodeToString(sum[:])))
 }
 
 // Open implements pluginpb.PluginServer. It opens a driver, and closes it when the broker requests that or disconnects.
@@ -71,6 +83,9 @@ func (s *server) Open(stream grpc.BidiStreamingServer[pluginpb.FromBroker, plugi
 	request := first.GetOpen()
 	if request == nil {
 		return status.Error(codes.InvalidArgument, "the first message must be an open request")
+	}
+	if _, err := s.announceManifest(stream.Context()); err != nil {
+		return err
 	}
 	i := newInstance(stream, s.log, request.GetNow())
 	receiverDone := make(chan struct{})
@@ -95,9 +110,8 @@ func (s *server) Open(stream grpc.BidiStreamingServer[pluginpb.FromBroker, plugi
 
 // openInstance opens the driver of i and registers the instance.
 func (s *server) openInstance(ctx context.Context, i *instance, request *pluginpb.OpenRequest) *pluginpb.Opened {
+	i.id = rand.Uint64() // so no other instance behind a load balancer has a driver with this ID
 	s.mu.Lock()
-	s.lastID++
-	i.id = s.lastID
 	s.open.Add(1)
 	s.mu.Unlock()
 	opened, err := i.open(ctx, s.drivers, request)
@@ -142,5 +156,6 @@ func (s *server) lookup(ctx context.Context) (*instance, error) {
 	if i := s.instances[id]; i != nil {
 		return i, nil
 	}
+	// A broker knows this text, and repeats the call in the hope of another instance.
 	return nil, status.Error(codes.FailedPrecondition, fmt.Sprintf("no open driver with id %d", id))
 }

@@ -12,11 +12,13 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+	"time"
 
+	"github.com/trellismq/trellis/sdk/option/tlsoption"
 	"github.com/trellismq/trellis/sdk/proto"
-	"github.com/trellismq/trellis/sdk/textfile"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/keepalive"
 )
 
 // maxCalls limits a broker's concurrent calls. Further calls wait in the broker.
@@ -55,11 +57,19 @@ func mutualTLS(certificate, key, authorities []byte) (*tls.Config, error) {
 	if !clients.AppendCertsFromPEM(authorities) {
 		return nil, errNoAuthority
 	}
+	return serverTLS(pair, clients), nil
+}
+
+func serverTLS(pair tls.Certificate, clients *x509.CertPool) *tls.Config {
 	return &tls.Config{
 		Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12,
 		ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: clients,
-	}, nil
+	}
 }
+
+// brokerPings close the drivers of a broker that has been silent for 25 seconds. A store stays locked until then, also
+// against that broker's next connection.
+var brokerPings = keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 15 * time.Second}
 
 // listen serves brokers that connect by address, until SIGINT or SIGTERM.
 func listen(d Drivers, args []string, stderr io.Writer) error {
@@ -77,7 +87,7 @@ func listen(d Drivers, args []string, stderr io.Writer) error {
 		network = "unix"
 		path = socket
 	}
-	var options []grpc.ServerOption
+	options := []grpc.ServerOption{grpc.KeepaliveParams(brokerPings)}
 	switch {
 	case *cert != "":
 		config, err := mutualTLSFiles(*cert, *key, *ca)
@@ -107,14 +117,21 @@ func listen(d Drivers, args []string, stderr io.Writer) error {
 	return err
 }
 
+// mutualTLSFiles is mutualTLS with files, which are read again for each connection.
 func mutualTLSFiles(cert, key, ca string) (*tls.Config, error) {
-	var texts [3][]byte
-	for i, file := range []string{cert, key, ca} {
-		text, err := textfile.Read(file)
-		if err != nil {
-			return nil, err
-		}
-		texts[i] = text
+	if key == "" || ca == "" {
+		return nil, errors.New("give -key and -ca together with -cert")
 	}
-	return mutualTLS(texts[0], texts[1], texts[2])
+	files, err := tlsoption.Files{CA: ca, Cert: cert, Key: key}.Open()
+	if err != nil {
+		return nil, err
+	}
+	forBroker := func(*tls.ClientHelloInfo) (config *tls.Config, err error) {
+		err = files.Use(func(current *tls.Config) error {
+			config = serverTLS(current.Certificates[0], current.RootCAs)
+			return nil
+		})
+		return config, err
+	}
+	return &tls.Config{GetConfigForClient: forBroker, MinVersion: tls.VersionTLS12}, nil
 }

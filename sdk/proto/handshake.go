@@ -24,6 +24,10 @@ const (
 // InstanceHeader is the gRPC metadata key that names the open driver that a call addresses.
 const InstanceHeader = "trellis-instance"
 
+// ManifestHeader is the gRPC metadata key, in the responses to Describe and Open, that has the hexadecimal SHA-256 sum
+// of the manifest's text. It is optional, and lets a broker tell the versions behind a load balancer apart.
+const ManifestHeader = "trellis-manifest"
+
 // The contracts, as an OpenRequest names them.
 const (
 	Auth      = "auth"

@@ -121,8 +121,13 @@ func ApplyInitial(ctx context.Context, owner config.Owner, o *config.Options) er
 	return err
 }
 
-// PluginConditions returns what doctor lists of authenticators, transforms and weak secrets. The core provides it.
-type PluginConditions func() []PluginCondition
+// PluginConditions returns what doctor lists of authenticators, transforms, stores, the dependencies of modules and
+// weak secrets. The core provides it.
+type PluginConditions func(context.Context) []PluginCondition
+
+// StoreConditions returns the part of [PluginConditions] that is about stores. It reads from each store, and returns
+// when ctx ends. The module streams provides it.
+type StoreConditions func(context.Context) []PluginCondition
 
 // PluginCondition is one of those. It is only a note if its state is that of serving.
 type PluginCondition struct {

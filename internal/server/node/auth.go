@@ -48,6 +48,7 @@ func authComponent(n *Node) module.Component {
 func (a authentication) start(ctx context.Context, o *config.Options) error {
 	a.accounts = account.NewSet()
 	a.plugins = host.NewPlugins(a.config.Registry, a.pluginLog(), CacheDir())
+	a.plugins.InterruptWith(a.ctx)
 	a.auth = host.NewAuthentication(a.plugins, host.Environment{
 		Log:     a.pluginLog(),
 		Clock:   a.clock,

@@ -197,6 +197,9 @@ func (n *Node) Start() error {
 		n.begun = true
 		defer n.progress.repeat()()
 		if err := n.startWaiting(); err != nil {
+			if n.plugins != nil {
+				err = n.plugins.Classify(err)
+			}
 			return n.current.Load().files.Err(err)
 		}
 		if deployments, found := module.Find[wiring.Deployments](n.host); found {

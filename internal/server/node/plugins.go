@@ -7,12 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
-	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/plugin/observe"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
@@ -20,9 +18,6 @@ import (
 	"github.com/trellismq/trellis/plugins/system"
 	"github.com/trellismq/trellis/sdk/artefact"
 )
-
-// pluginRetryInterval is how often the server tries to load optional plugins that are unavailable.
-const pluginRetryInterval = 10 * time.Second
 
 // CacheDir returns the directory in which plugin runtimes cache compiled code, or "" if the user has no cache
 // directory.
@@ -40,8 +35,11 @@ type pluginControl struct{ *Node }
 func pluginsComponent(n *Node) module.Component {
 	p := pluginControl{n}
 	return module.Component{
-		Name:    "plugins",
-		Ready:   func(*config.Options) { n.background.Go(p.retryOptional) },
+		Name: "plugins",
+		Ready: func(*config.Options) {
+			n.background.Go(p.retryOptional)
+			n.background.Go(p.followUpgrades)
+		},
 		Monitor: func(s *monitor.Source) { s.Plugins = p.stats },
 		Endpoints: func() []system.Endpoint {
 			reload := system.About(admin.WithResponse[any](observe.Reload).Serve(p.serveReload))
@@ -62,21 +60,15 @@ func (p pluginControl) reloadPlugin(name string) error {
 		if err == nil && reopen {
 			o := p.Options()
 			err = config.Reload(p.ctx, []config.Owner{p.auth, p.transforms}, o, o)
+			if err != nil {
+				p.plugins.CancelRenewal(name)
+			}
 		}
 		if err == nil {
 			p.log.Noticef("Reloaded plugin %s", name)
 		}
 		return err
 	})
-}
-
-// retryOptional loads unavailable optional plugins periodically until shutdown.
-func (p pluginControl) retryOptional() {
-	for wait.SleepOn(p.ctx, p.clock, pluginRetryInterval) {
-		for _, name := range p.plugins.Absent() {
-			_ = p.reloadPlugin(name) // the plugin host logs the cause and shows it at /pluginz
-		}
-	}
 }
 
 func (p pluginControl) stats() []monitor.Plugin {

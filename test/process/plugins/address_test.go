@@ -90,7 +90,7 @@ func TestAddressesThatFail(t *testing.T) {
 		"nobody there": {`address: "unix:/nowhere/s"`, "1:8: auth/s: unix:/nowhere/s: "},
 		"no TLS":       {`address: "127.0.0.1:1"`, `the "tls" block is missing`},
 		"no address":   {`address: "plugin"`, "missing port in address"},
-		"no file":      {`address: "127.0.0.1:1", tls { cert_file: a, key_file: b, ca_file: c }`, "open a: no such file"},
+		"no file":      {`address: "127.0.0.1:1", tls { cert_file: a, key_file: b, ca_file: c }`, "open c: no such file"},
 		"unknown":      {`address: "unix:/s", sha256: x`, `unknown field "sha256"`},
 		"grants":       {`process: "/bin/true", grants: { files: "." }`, `unknown grant "files"`}, // nothing would enforce them
 	} {

@@ -32,8 +32,9 @@ var (
 		"proto/frame", "storage", "storage/readonly", "textfile", "transform",
 	}
 	processPackages = []string{
-		"artefact", "auth", "host", "internal/pluginstore", "jsonindex", "option", "option/suggest", "plugin", "proto",
-		"proto/frame", "proto/pluginpb", "storage", "storage/readonly", "textfile", "transform",
+		"artefact", "auth", "host", "internal/pluginstore", "jsonindex", "option", "option/suggest", "option/tlsoption",
+		"plugin", "proto", "proto/frame", "proto/pluginpb", "storage", "storage/readonly", "textfile",
+		"textfile/reread", "transform",
 	}
 	// testPackages are for the project's own Go tests. "go mod tidy" fetches testModules once they are imported.
 	testPackages = []string{

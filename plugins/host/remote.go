@@ -1,0 +1,89 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/sdk/artefact"
+)
+
+// addressRuntime is the configuration key of remote plugins.
+const addressRuntime = "address"
+
+// refreshTimeout is how long a reload waits for the manifest of a remote plugin that it leaves alone.
+const refreshTimeout = 2 * time.Second
+
+// unchangedRemote returns the remote plugin that is in use with the same entry as fresh, or nil. fresh has not been
+// loaded.
+func (p *Plugins) unchangedRemote(fresh *Plugin) *Plugin {
+	if fresh.Runtime != addressRuntime {
+		return nil
+	}
+	for _, used := range slices.Backward(p.InUse()) {
+		sameEntry := used.Name == fresh.Name && used.Runtime == fresh.Runtime && used.Location == fresh.Location &&
+			used.Optional == fresh.Optional
+		if sameEntry && sameSettings(used.source.Settings.Written(), fresh.source.Settings.Written()) {
+			return used
+		}
+	}
+	return nil
+}
+
+// errKept says that a reload keeps a remote plugin as it is.
+var errKept = errors.New("the plugin is kept")
+
+// refresh loads a remote plugin that is in use, in case it has been upgraded, or returns errKept.
+// A plugin that does not answer is kept, so that it does not hold up the rest of the reload. So is a store, which
+// cannot be opened a second time: its runtime checks the manifest whenever it reconnects.
+func (p *Plugins) refresh(ctx context.Context, fresh *Plugin) (*artefact.Plugin, error) {
+	if fresh.isStore() {
+		return nil, errKept
+	}
+	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+	defer cancel()
+	loaded, err := fresh.loader.Load(ctx, fresh.source)
+	if outage.Is(err) {
+		return nil, errKept
+	}
+	return loaded, err
+}
+
+func (p *Plugin) isStore() bool { return strings.HasPrefix(p.Name, storageContract+"/") }
+
+// Answers reports whether a remote plugin returns its manifest. It is true for any other. Internal use: the server
+// asks before Renew, since other reloads would wait behind one that waits for a silent plugin.
+func (p *Plugins) Answers(ctx context.Context, name string) bool {
+	plugin, err := p.lookup(name)
+	if err != nil || plugin.Runtime != addressRuntime {
+		return true
+	}
+	source := *plugin.source // runtimes write to it
+	_, err = plugin.loader.Load(ctx, &source)
+	return !outage.Is(err)
+}
+
+// manifestChange is the error with which a runtime refuses a plugin that has come back with another manifest.
+type manifestChange interface {
+	error
+	ManifestChanged()
+}
+
+// Upgraded returns the names of the authenticators and transforms that have come back with another manifest. They get
+// no calls until they are renewed. Internal use: only the server needs it.
+func (p *Plugins) Upgraded() (names []string) {
+	p.mu.Lock()
+	supervised := slices.DeleteFunc(slices.Clone(p.all), func(plugin *Plugin) bool {
+		return plugin.isStore() || plugin.Runtime != addressRuntime && plugin.Runtime != "process"
+	})
+	p.mu.Unlock()
+	for _, plugin := range supervised {
+		if _, changed := errors.AsType[manifestChange](plugin.Status().Reason); changed {
+			names = append(names, plugin.Name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,126 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/sdk/proto/pluginpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	protobuf "google.golang.org/protobuf/proto"
+)
+
+// maxMisses is how often in a row a call may reach an instance that does not have its driver. After that, the load
+// balancer is taken to have dropped the right instance. The connection is closed, so the driver is opened in another.
+const maxMisses = 200
+
+// isMisrouted reports whether a call has reached an instance that does not have its driver. It has had no effect then.
+func isMisrouted(err error) bool {
+	return status.Code(err) == codes.FailedPrecondition &&
+		strings.HasPrefix(status.Convert(err).Message(), "no open driver")
+}
+
+// repeatMisroutedCall is a grpc.UnaryClientInterceptor.
+func repeatMisroutedCall(
+	ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
+	options ...grpc.CallOption,
+) (err error) {
+	for range maxMisses {
+		err = invoke(ctx, method, request, reply, conn, options...)
+		if !isMisrouted(err) {
+			return err
+		}
+	}
+	_ = conn.Close() // fails if another call has closed it
+	return err
+}
+
+// repeatMisroutedStream is a grpc.StreamClientInterceptor.
+func repeatMisroutedStream(
+	ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer,
+	options ...grpc.CallOption,
+) (grpc.ClientStream, error) {
+	first, err := open(ctx, desc, conn, method, options...)
+	if err != nil || method == pluginpb.Plugin_Open_FullMethodName { // which any instance can serve
+		return first, err
+	}
+	reopen := func() (grpc.ClientStream, error) { return open(ctx, desc, conn, method, options...) }
+	return &repeatingStream{ClientStream: first, conn: conn, reopen: reopen}, nil
+}
+
+// repeatingStream keeps what it has sent until the first response shows that it has reached its driver.
+type repeatingStream struct {
+	conn    *grpc.ClientConn
+	reopen  func() (grpc.ClientStream, error)
+	settled atomic.Bool // the stream will not be replaced
+
+	mu sync.Mutex // guards all below until settled is set; only RecvMsg replaces the stream
+	grpc.ClientStream
+	sent       []protobuf.Message
+	sendClosed bool
+}
+
+// SendMsg implements grpc.ClientStream.
+func (s *repeatingStream) SendMsg(m any) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.settled.Load() {
+		s.sent = nil
+		return s.ClientStream.SendMsg(m)
+	}
+	s.sent = append(s.sent, protobuf.Clone(m.(protobuf.Message))) // the caller reuses its buffers
+	if err := s.ClientStream.SendMsg(m); !errors.Is(err, io.EOF) {
+		return err
+	}
+	return nil // RecvMsg repeats the message, or says why the stream has ended
+}
+
+// CloseSend implements grpc.ClientStream.
+func (s *repeatingStream) CloseSend() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sendClosed = true
+	return s.ClientStream.CloseSend()
+}
+
+// RecvMsg implements grpc.ClientStream.
+func (s *repeatingStream) RecvMsg(m any) (err error) {
+	if s.settled.Load() {
+		return s.ClientStream.RecvMsg(m)
+	}
+	defer s.settled.Store(true)
+	for range maxMisses {
+		err = s.ClientStream.RecvMsg(m)
+		if !isMisrouted(err) {
+			return err
+		}
+		if err := s.repeat(); err != nil {
+			return err
+		}
+	}
+	_ = s.conn.Close() // fails if another call has closed it
+	return err
+}
+
+// repeat sends everything again on a new stream.
+func (s *repeatingStream) repeat() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next, err := s.reopen()
+	if err != nil {
+		return err
+	}
+	s.ClientStream = next
+	for _, m := range s.sent {
+		_ = next.SendMsg(m) // RecvMsg reports a failure
+	}
+	if s.sendClosed {
+		return next.CloseSend()
+	}
+	return nil
+}
