@@ -25,14 +25,20 @@ build_released_package() {
       -platforms host -formats deb
 }
 
-# upgrade_from VERSION VARIABLES FLAG... upgrades clusters one server at a time. The tests get the program of that
-# release in each of some variables, which commas separate.
-upgrade_from() {
+# with_release VERSION VARIABLES COMMAND... runs tests that get the program of a release in each of some variables,
+# which commas separate.
+with_release() {
   local commit variable
   commit=$(releases | awk -v version="$1" '$1 == version "" { print $2 }')
   [ -n "$commit" ] || { echo "the table of releases lacks $1"; return 1; }
   git cat-file -e "$commit" || { echo "this clone lacks release $1; run: git fetch --unshallow"; return 1; }
   build_release "$commit" || return 1
   for variable in ${2//,/ }; do local -x "TRELLIS_TEST_$variable=$tools/bin/trellis-$commit"; done
-  go_test ./test/system/jscluster ./test/process/{console,deployments} -run ^TestRollingUpgrade "${@:3}"
+  "${@:3}"
+}
+
+# upgrade_from VERSION VARIABLES FLAG... upgrades clusters one server at a time.
+upgrade_from() {
+  with_release "$1" "$2" \
+    go_test ./test/system/jscluster ./test/process/{console,deployments} -run ^TestRollingUpgrade "${@:3}"
 }

@@ -1,0 +1,167 @@
+//go:build unix
+
+package dependencies
+
+import (
+	"crypto/rand"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/test/kit/relay"
+	"github.com/trellismq/trellis/test/kit/testdb"
+)
+
+const (
+	createUsers = "CREATE TABLE users (name VARCHAR(20), password VARCHAR(20))"
+	addAlice    = "INSERT INTO users VALUES ('alice', 'alice-password')"
+	loginEntry  = `auth: [{ driver: sql, config { database: %s, dsn: %q
+		query: "SELECT name AS \"user\" FROM users WHERE name = :user AND password = :password" } }]`
+)
+
+// postgresFolder returns the folder of a server's socket, which also has its data.
+func postgresFolder(db *dbserver.Server) string {
+	return strings.TrimPrefix(strings.Fields(db.DSN)[0], "host=")
+}
+
+func relayTo(t *testing.T, postgres *dbserver.Server) *relay.Faulty {
+	return relay.NewFaulty(t, postgresFolder(postgres)+"/.s.PGSQL.5432")
+}
+
+// hostsOf returns the part of a connection string that lists relays.
+func hostsOf(relays ...*relay.Faulty) string {
+	var hosts, ports []string
+	for _, r := range relays {
+		host, port, _ := net.SplitHostPort(r.Addr)
+		hosts = append(hosts, host)
+		ports = append(ports, port)
+	}
+	return fmt.Sprintf("host=%s port=%s", strings.Join(hosts, ","), strings.Join(ports, ","))
+}
+
+// startPostgres starts a database that needs a client certificate and the password in a passfile.
+func startPostgres(t *testing.T) (d *dependency, dsn func() string) {
+	db := testdb.Start(t, dbserver.Postgres, "shared_buffers=16MB")
+	const access = `COPY (VALUES ('local all app scram-sha-256'), ('local all all trust')) TO '%s/data/pg_hba.conf'`
+	must(t, db.Execute(t.Context(), createUsers, addAlice, "CREATE ROLE app SUPERUSER LOGIN",
+		fmt.Sprintf(access, postgresFolder(db)), "SELECT pg_reload_conf()"))
+	first, second, files := relayTo(t, db), relayTo(t, db), newCredentials(t)
+	files.secure(tls.RequireAndVerifyClientCert, first, second)
+	files.withoutFallback = []string{"cert.pem", "key.pem"}
+	files.add(func() {
+		password := rand.Text()
+		must(t, db.Execute(t.Context(), "ALTER ROLE app PASSWORD '"+password+"'"))
+		files.write("passfile", []byte("*:*:*:app:"+password+"\n"))
+	})
+	listed := []*relay.Faulty{first}
+	d = &dependency{outages: first, credentials: files, addSecond: func() { listed = append(listed, second) }}
+	return d, func() string {
+		return fmt.Sprintf("%s user=app dbname=postgres passfile=%s sslmode=verify-full sslnegotiation=direct "+
+			"sslrootcert=%s sslcert=%s sslkey=%s", hostsOf(listed...),
+			files.path("passfile"), files.path("ca.pem"), files.path("cert.pem"), files.path("key.pem"))
+	}
+}
+
+// startMySQL starts a database that needs the password in the file "dsn".
+func startMySQL(t *testing.T) (d *dependency, dsn func() string) {
+	db := testdb.Start(t, dbserver.MariaDB, "innodb-buffer-pool-size=32M")
+	must(t, db.Execute(t.Context(), createUsers, addAlice, "CREATE USER app@localhost",
+		"GRANT ALL ON *.* TO app@localhost"))
+	_, socket, _ := strings.Cut(strings.TrimSuffix(db.DSN, ")/test"), "(")
+	network, files := relay.NewFaulty(t, socket), newCredentials(t)
+	var current string
+	files.add(func() {
+		password := rand.Text()
+		must(t, db.Execute(t.Context(), "ALTER USER app@localhost IDENTIFIED BY '"+password+"'"))
+		current = fmt.Sprintf("app:%s@tcp(%s)/test", password, network.Addr)
+		files.write("dsn", []byte(current))
+	})
+	return &dependency{outages: network, credentials: files}, func() string { return current }
+}
+
+func asStore(d *dependency, options func() string) *dependency {
+	d.finding = "store:main"
+	d.stream = true
+	d.work = newLedger().work
+	d.config = func(b *broker) string {
+		return fmt.Sprintf(`storage { main { %s, prefix: %s_, timeout: %q } }`, options(), b.name, b.timeout)
+	}
+	return d
+}
+
+func postgresStore(t *testing.T) *dependency {
+	d, dsn := startPostgres(t)
+	return asStore(d, func() string { return fmt.Sprintf("driver: postgres, dsn: %q", dsn()) })
+}
+
+func mysqlStore(t *testing.T) *dependency {
+	d, _ := startMySQL(t)
+	return asStore(d, func() string { return fmt.Sprintf("driver: mysql, dsn_file: %q", d.credentials.path("dsn")) })
+}
+
+func asLogins(d *dependency, database string, dsn func() string) *dependency {
+	d.finding = "auth:sql"
+	d.work = logInAsAlice
+	d.config = func(*broker) string { return fmt.Sprintf(loginEntry, database, dsn()) }
+	return d
+}
+
+func postgresLogins(t *testing.T) *dependency {
+	d, dsn := startPostgres(t)
+	return asLogins(d, "postgres", dsn)
+}
+
+func mysqlLogins(t *testing.T) *dependency {
+	d, dsn := startMySQL(t)
+	return asLogins(d, "mysql", dsn)
+}
+
+// startStandby starts a standby that has the user bob, and never learns that he was deleted.
+func startStandby(t *testing.T) *relay.Faulty {
+	db := testdb.Start(t, dbserver.Postgres, "fsync=off")
+	must(t, db.Execute(t.Context(), createUsers, addAlice, "INSERT INTO users VALUES ('bob', 'bob-password')",
+		fmt.Sprintf("COPY (SELECT) TO '%s/data/standby.signal'", postgresFolder(db)), "CHECKPOINT"))
+	db.Kill()
+	must(t, db.Run())
+	return relayTo(t, db)
+}
+
+func TestLoginsUseAStandbyOnlyWhileNoPrimaryAnswers(t *testing.T) {
+	t.Parallel()
+	db := testdb.Start(t, dbserver.Postgres, "fsync=off")
+	must(t, db.Execute(t.Context(), createUsers, addAlice))
+	primary, standby := relayTo(t, db), startStandby(t)
+	start := func(parameters string, relays ...*relay.Faulty) (*cluster, *broker) {
+		dsn := hostsOf(relays...) + " user=trellis dbname=postgres sslmode=disable " + parameters
+		c := startCluster(t, asLogins(new(dependency), "postgres", func() string { return dsn }), 1)
+		return c, c.brokers[0]
+	}
+	bob := nats.UserInfo("bob", "bob-password")
+
+	_, b := start("", standby)
+	must(t, b.logIn(bob))
+	_, b = start("target_session_attrs=prefer-standby", primary, standby)
+	must(t, b.logIn(bob))
+
+	c, b := start("", standby, primary)
+	must(t, b.refuses("the deleted user", bob))
+	for _, fail := range []func(){primary.Refuse, primary.Drop} {
+		fail()
+		c.eventually(func() error { return b.logIn(bob) })
+		primary.Restore()
+		c.eventually(func() error {
+			if b.logIn(bob) == nil {
+				return fmt.Errorf("%s still asks the standby", b.name)
+			}
+			return nil
+		})
+		for range 10 {
+			must(t, b.refuses("the deleted user", bob))
+		}
+	}
+}

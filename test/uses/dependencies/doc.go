@@ -1,0 +1,7 @@
+// Package dependencies is the matrix of what a server depends on, such as plugins and databases, and of what happens to
+// those: they are late, restart, fall silent, move, get new credentials, are upgraded or doubled.
+//
+// Each cell runs real processes, on one server and on three, and checks the rules in
+// docs/guides/daemon/dependencies.md. "go test ./..." runs the quick cells, and TRELLIS_TEST_EXTENDED=1 all of them.
+// The slow cells mostly wait for timeouts, so give them a high -parallel.
+package dependencies
