@@ -107,7 +107,7 @@ func checkServer(ctx context.Context, file, socket string) error {
 		return fmt.Errorf("%s: %w", file, ErrNoServer)
 	}
 	if name := conflictingVariable(file, origin.Variables); name != "" {
-		return fmt.Errorf("%s: %w (the one on --socket %s has another value of %s)", file, ErrNoServer, socket, name)
+		return &OtherVariableError{File: file, Socket: socket, Name: name}
 	}
 	return nil
 }

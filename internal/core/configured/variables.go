@@ -21,10 +21,27 @@ var (
 		`(CREDENTIALS|RUNTIME|STATE|CACHE|LOGS|CONFIGURATION)_DIRECTORY)$`)
 	// credentialKey matches the options for which a shell may have a placeholder, or a newer value.
 	credentialKey = regexp.MustCompile(`(?i)pass|token|secret|key|seed|cred|cert|previous`)
-	// tuningKey matches the options that do not tell two servers apart.
-	tuningKey   = regexp.MustCompile(`(?i)^(debug|trace\w*|logtime\w*|max_\w+)$`)
+	// tuningKey matches the options that do not tell two servers apart, if their type does not show that.
+	tuningKey = regexp.MustCompile(`(?i)^(debug|(trace|logtime|max_|sync|compression|no_)\w*|` +
+		`\w*(timeout|deadline|interval|duration|delay|ttl|size|limit|budget|buffer|scrub|reserve))$`)
+	portKey     = regexp.MustCompile(`(?i)(^|_)(port|https?)$`)
 	urlPassword = regexp.MustCompile(`(://[^:/@]*):[^@]*@`)
 )
+
+// OtherVariableError is the [ErrNoServer] for a server that runs with the file, but with another value of a variable.
+type OtherVariableError struct{ File, Socket, Name string }
+
+func (e *OtherVariableError) Error() string {
+	return fmt.Sprintf("%s: %v (the one on --socket %s has another value of %s)", e.File, ErrNoServer, e.Socket, e.Name)
+}
+
+func (e *OtherVariableError) Unwrap() error { return ErrNoServer }
+
+// Advice explains why a command has not asked the server that uses its stores.
+func (e *OtherVariableError) Advice() string {
+	return fmt.Sprintf("A server runs with %s, but has another value of %s than this command. "+
+		"Unset %[2]s, or add --socket %s", e.File, e.Name, e.Socket)
+}
 
 // mayUseVariables reports false if no variable of this process affects a file.
 func mayUseVariables(file string) bool {
@@ -77,19 +94,37 @@ func settingsOf(file string, env config.Environment) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return appendSettings(nil, tree), nil
+	return appendSettings(nil, tree, config.Table()), nil
 }
 
-func appendSettings(list []string, v *option.Value) []string {
+// appendSettings lists a value whose fields table describes. That is nil where only a driver knows them.
+func appendSettings(list []string, v *option.Value, table *option.Table) []string {
 	list = append(list, fmt.Sprint(urlPassword.ReplaceAllString(v.Text, "$1@"), v.Bool, v.Int, v.Float))
 	for _, element := range v.List {
-		list = appendSettings(list, element)
+		list = appendSettings(list, element, table)
 	}
 	for _, f := range v.Fields {
-		isIgnored := credentialKey.MatchString(f.Key) || tuningKey.MatchString(f.Key)
-		if f.Value.Kind == option.Map || !isIgnored {
-			list = appendSettings(append(list, f.Key), f.Value)
+		known := table.Lookup(f.Key)
+		isIgnored := credentialKey.MatchString(f.Key) || isTuning(f.Key, known)
+		if f.Value.Kind != option.Map && isIgnored {
+			continue
 		}
+		var inner *option.Table
+		if known != nil {
+			inner = known.Table
+		}
+		list = appendSettings(append(list, f.Key), f.Value, inner)
 	}
 	return list
+}
+
+// isTuning reports whether an option says how a server works, and not which one it is. known may be nil.
+func isTuning(key string, known *option.Option) bool {
+	if known == nil || tuningKey.MatchString(key) {
+		return tuningKey.MatchString(key)
+	}
+	quantities := []option.Type{
+		option.TypeSwitch, option.TypeNumber, option.TypeDuration, option.TypeSeconds, option.TypeSize,
+	}
+	return slices.Contains(quantities, known.Type) && !portKey.MatchString(key)
 }

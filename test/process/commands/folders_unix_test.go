@@ -326,3 +326,62 @@ func TestRefusedRestoreOfOneStoreCreatesNothing(t *testing.T) {
 		t.Errorf("the folder has %s", names)
 	}
 }
+
+func TestStoppedServerIsFoundFromALaterRelease(t *testing.T) {
+	t.Parallel()
+	for _, layout := range []struct{ storeDir, file, workdir string }{
+		{"../../shared", "server.conf", "RELEASE"},
+		{"data", "server.conf", "RELEASE"},
+		{"data", "config/server.conf", "RELEASE"},
+		{"shared", "RELEASE/server.conf", "."},
+	} {
+		app := storehouse{t.TempDir()}
+		config := fmt.Sprintf("jetstream { store_dir: %q }\n", layout.storeDir)
+		must(t, os.Mkdir(app.path("shared"), 0o700))
+		for _, release := range []string{"releases/1", "releases/2"} {
+			must(t, os.MkdirAll(app.path(release+"/config"), 0o700))
+			must(t, os.Symlink("../../shared", app.path(release+"/data")))
+			app.write(t, release+"/server.conf", config+"# "+release)
+			app.write(t, release+"/config/server.conf", config+"# "+release)
+		}
+		in := func(release, path string) string { return strings.Replace(path, "RELEASE", release, 1) }
+		s := &swap{t: t, Server: server.Start(t, server.Options{
+			Dir: app.path(in("releases/1", layout.workdir)), Args: []string{"-c", in("releases/1", layout.file)},
+		})}
+		s.js = jetStreamOf(t, s.Server)
+		s.create("OLD")
+		s.Stop()
+		must(t, os.Symlink("releases/2", app.path("current")))
+		later := func(args ...string) result {
+			args = append(args, "-c", in("current", layout.file))
+			return command{args: args, dir: app.path(in("current", layout.workdir))}.run(t)
+		}
+		later("doctor").expect(t, succeeds)
+		later("store", "backup", "--all", "--out", app.path("all")).expect(t, succeeds, "3 logs")
+		if layout.workdir == "RELEASE" { // a store that the releases do not share
+			app.write(t, "current/"+layout.file, config+liteBlock)
+			later("store", "restore", "--from", app.path("all"), "--replace").expect(t, fails, "has last run in")
+		}
+	}
+}
+
+func TestTuningVariablesSelectNoOtherServer(t *testing.T) {
+	t.Parallel()
+	config := plainJetStream + `server_name: $NAME
+		write_deadline: $WD, ping_interval: $PING, ping_max: $PINGS, lame_duck_duration: $DUCK, debug: $SWITCH
+		no_sublist_cache: $SWITCH, connect_error_reports: $PINGS, authorization { timeout: $PINGS }
+		storage { main { driver: file, dir: main, journal_size: $SIZE } }`
+	variables := []string{"NAME=a", "WD=10s", "PING=60s", "PINGS=3", "DUCK=60s", "SWITCH=false", "SIZE=1MB"}
+	s := server.Start(t, server.Options{Config: config, Env: variables})
+	with := func(variable string, args ...string) result {
+		return command{
+			args: append(args, "-c", "server.conf"), dir: s.Path(""), env: append(slices.Clone(variables), variable),
+		}.run(t)
+	}
+	for i, variable := range []string{"WD=5s", "WD=7", "PING=9s", "PINGS=4", "DUCK=90s", "SWITCH=true", "SIZE=2MB"} {
+		with(variable, "doctor").expect(t, succeeds)
+		with(variable, "store", "backup", "--all", "--out", fmt.Sprint(i)).expect(t, succeeds)
+	}
+	with("NAME=b", "doctor").expect(t, fails, "another value of NAME", "Unset NAME")
+	with("NAME=b", "store", "backup", "--out", "b").expect(t, fails, "another value of NAME", "Unset NAME")
+}

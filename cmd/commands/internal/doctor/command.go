@@ -37,12 +37,21 @@ func Command(drivers host.Drivers) *cli.Command {
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			err := run(ctx, cmd, drivers)
 			if errors.Is(err, store.ErrInUse) {
-				return fmt.Errorf("%w. To ask that server, run this as its user and with its file, or give it an "+
-					"admin_socket, or leave -c out and connect as a user of the system account", err)
+				return adviseOnServer(ctx, cmd.String("c"), err)
 			}
 			return err
 		},
 	}
+}
+
+// adviseOnServer says how to reach the server that uses the stores of a file.
+func adviseOnServer(ctx context.Context, file string, inUse error) error {
+	_, err := configured.DefaultSocket(ctx, file)
+	if other, found := errors.AsType[*configured.OtherVariableError](err); found {
+		return fmt.Errorf("%w.\n%s", inUse, other.Advice())
+	}
+	return fmt.Errorf("%w. To ask that server, run this as its user and with its file, or give it an "+
+		"admin_socket, or leave -c out and connect as a user of the system account", inUse)
 }
 
 // target is a running or a stopped server.

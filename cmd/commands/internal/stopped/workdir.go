@@ -22,6 +22,9 @@ type Workdir struct {
 	objection string // why it does not; empty if nothing speaks against it
 	configDir string // set if nothing speaks for it either
 	presumed  bool   // it is a usual place, but no server has recorded it
+	// serverDir is where the server has run, if that is another folder. A path that leads to the same place from both
+	// is fine, as with releases that share their data.
+	serverDir string
 }
 
 // ExamineWorkdir looks for the traces that the server of a file has left. running says whether a daemon runs with it.
@@ -30,17 +33,19 @@ func ExamineWorkdir(file, storeDir string, running bool) Workdir {
 	isHere := func(dir string) bool { return storedir.SameFile(dir, ".") }
 	relative := storeDir != "" && !filepath.IsAbs(storeDir)
 	if record, found := storedir.ReadWorkdir(storeDir); found && !IsAbsent(record.Dir) {
-		switch {
-		case !isHere(record.Dir):
-			return Workdir{objection: "the server has last run in " + record.Dir}
-		case relative && !isHere(configDir) && configured.IsOtherFile(record.File, file):
-			hasOwnServer := running || mayListLogs(filepath.Join(configDir, storeDir))
-			if hasOwnServer || !sameContent(record.File, file) {
-				return Workdir{objection: "that belongs to the server of " + record.File +
-					" (an edited copy of that file must be in this folder)"}
-			}
+		ranHere := isHere(record.Dir)
+		isOwn := !relative || isHere(configDir) || isServerOf(record, file, storeDir, running)
+		switch lastRun := "the server has last run in " + record.Dir; {
+		case ranHere && isOwn:
+			return Workdir{}
+		case ranHere:
+			return Workdir{objection: "that belongs to the server of " + record.File +
+				" (an edited copy of that file must be in this folder)"}
+		case isOwn:
+			return Workdir{objection: lastRun, serverDir: record.Dir}
+		default:
+			return Workdir{objection: lastRun}
 		}
-		return Workdir{}
 	}
 	// The server is new, was moved, or has last run an earlier release.
 	nearStoreDir := filepath.IsAbs(storeDir) && (isHere(storeDir) || isHere(filepath.Dir(filepath.Clean(storeDir))))
@@ -55,6 +60,46 @@ func ExamineWorkdir(file, storeDir string, running bool) Workdir {
 		return Workdir{objection: "there is also " + Absolute(filepath.Join(configDir, storeDir))}
 	}
 	return Workdir{}
+}
+
+// isServerOf reports whether the record in a relative store directory is that of the server of a file.
+func isServerOf(record storedir.Workdir, file, storeDir string, running bool) bool {
+	if !configured.IsOtherFile(record.File, file) {
+		return true
+	}
+	besideFile := filepath.Join(filepath.Dir(file), storeDir)
+	hasOwnServer := running || mayListLogs(besideFile) && !storedir.SameFile(besideFile, storeDir)
+	return !hasOwnServer && (sameContent(record.File, file) || isOfAnotherRelease(record.File, file))
+}
+
+// isOfAnotherRelease reports whether file is the recorded one of another release: its path has a link such as
+// "current", and the recorded path differs only in a sibling of that link's target. The path may also be relative to a
+// working directory that is such a sibling.
+func isOfAnotherRelease(recorded, file string) bool {
+	resolvedFile, fileErr := filepath.EvalSymlinks(filepath.Dir(Absolute(file)))
+	resolvedRecord, recordErr := filepath.EvalSymlinks(filepath.Dir(recorded))
+	if fileErr != nil || recordErr != nil || filepath.Base(recorded) != filepath.Base(file) {
+		return false
+	}
+	release, former := resolvedFile, resolvedRecord
+	for filepath.Base(release) == filepath.Base(former) && release != filepath.Dir(release) {
+		release, former = filepath.Dir(release), filepath.Dir(former)
+	}
+	if filepath.Dir(release) != filepath.Dir(former) {
+		return false
+	}
+	return storedir.SameFile(release, ".") || hasLinkTo(Absolute(file), release)
+}
+
+// hasLinkTo reports whether one of the folders of a path is a link to target.
+func hasLinkTo(path, target string) bool {
+	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
+		info, err := os.Lstat(path)
+		if err == nil && info.Mode()&fs.ModeSymlink != 0 && storedir.SameFile(path, target) {
+			return true
+		}
+	}
+	return false
 }
 
 // Doubt adds an objection, unless there is evidence that this is the server's working directory.
@@ -90,6 +135,8 @@ func (w Workdir) objectionTo(path string) string {
 	switch besideConfig := filepath.Join(w.configDir, path); {
 	case path == "" || filepath.IsAbs(path):
 		return ""
+	case w.serverDir != "" && leadsToSamePlace(w.serverDir, path):
+		return ""
 	case w.configDir == "":
 		return w.objection
 	case IsAbsent(path):
@@ -98,6 +145,15 @@ func (w Workdir) objectionTo(path string) string {
 		return "there is also " + Absolute(besideConfig)
 	}
 	return ""
+}
+
+// leadsToSamePlace reports whether a relative path means the same from a folder as from here. It need not exist.
+func leadsToSamePlace(dir, path string) bool {
+	there := func(path string) string { return dir + string(filepath.Separator) + path } // ".." may follow a link
+	for IsAbsent(path) && IsAbsent(there(path)) && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+	}
+	return storedir.SameFile(there(path), path)
 }
 
 func sameContent(a, b string) bool {
