@@ -50,6 +50,10 @@ func (p *Plan) Find(name string) *Planned {
 	return p.includeImplicit().find(name)
 }
 
+// LocalDefault returns the default store or, if that is shared, the one that gets replicated streams. It may return "".
+// Internal use: only the store commands need it.
+func (p *Plan) LocalDefault() string { return p.localOf(Default) }
+
 // recordWorkdir notes in the store directory where relative paths start.
 func (s *Stores) recordWorkdir() {
 	if s.plan.dir == "" {

@@ -3,6 +3,8 @@ package store
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -24,7 +26,7 @@ var _ storage.Reader = (*Snapshot)(nil)
 // Snapshot takes a snapshot. New batches wait until the earlier ones are durable and the logs and documents have been
 // listed. The caller must call Release.
 func (s *Store) Snapshot(ctx context.Context) (*Snapshot, error) {
-	view, err := newView(s.inner)
+	view, err := newView(s.inner, writableDir(s))
 	if err != nil {
 		return nil, err
 	}
@@ -44,6 +46,17 @@ func (s *Store) Snapshot(ctx context.Context) (*Snapshot, error) {
 		return nil, err
 	}
 	return &Snapshot{s, view}, nil
+}
+
+// writableDir returns a directory in which the server keeps files for a store, or "".
+func writableDir(s *Store) string {
+	if s.catalogue != nil && s.catalogue.path != "" {
+		return filepath.Dir(s.catalogue.path)
+	}
+	if info, err := os.Stat(s.path); err == nil && !info.IsDir() {
+		return filepath.Dir(s.path)
+	}
+	return s.path
 }
 
 // SnapshotAll takes snapshots of several stores at one moment: none has a batch that was submitted after the completion

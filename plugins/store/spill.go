@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/diskspace"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -17,7 +18,13 @@ type spill struct {
 	file *os.File
 	end  int64
 	buf  []byte
+
+	// stateDir is set if the file is beside the server's data, because there is no temporary directory.
+	stateDir string
 }
+
+// A spill file in the state directory leaves a fifth of that disk free, but at most this many bytes.
+const maxSpillReserve = 1 << 30
 
 // errSpill means that the spill file cannot be decoded.
 var errSpill = errors.New("the temporary file of a snapshot is damaged")
@@ -28,13 +35,33 @@ type extent struct {
 	size   int
 }
 
-func newSpill() (*spill, error) {
-	file, err := os.CreateTemp("", "trellis-snapshot-*")
+// newSpill creates the file in the temporary directory, or else in stateDir, which may be empty.
+func newSpill(stateDir string) (*spill, error) {
+	const pattern = "trellis-snapshot-*"
+	s := new(spill)
+	var err error
+	s.file, err = os.CreateTemp("", pattern)
+	if err != nil && stateDir != "" {
+		s.stateDir = stateDir
+		s.file, err = os.CreateTemp(stateDir, pattern)
+	}
 	if err != nil {
 		return nil, err
 	}
-	_ = os.Remove(file.Name()) // fails where open files cannot be removed; close then removes it
-	return &spill{file: file}, nil
+	_ = os.Remove(s.file.Name()) // fails where open files cannot be removed; close then removes it
+	return s, nil
+}
+
+// checkRoom fails if more records in the file would take the space that the stores need.
+func (s *spill) checkRoom() error {
+	if s.stateDir == "" {
+		return nil
+	}
+	if capacity, free := diskspace.Of(s.stateDir); free < min(capacity/5, maxSpillReserve) {
+		return fmt.Errorf("%s has no room for the messages that are removed during the backup: "+
+			"give the server a writable TMPDIR", s.stateDir)
+	}
+	return nil
 }
 
 func (s *spill) close() {
@@ -62,6 +89,9 @@ func (s *spill) bytes(b []byte) {
 }
 
 func (s *spill) writeRecords(list []storage.Record) (extent, error) {
+	if err := s.checkRoom(); err != nil {
+		return extent{}, err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.buf = s.buf[:0]

@@ -56,8 +56,8 @@ const spillChunkBytes = 1 << 20
 // errReadOrder is returned for a query that does not continue forwards.
 var errReadOrder = fmt.Errorf("%w: a snapshot can be read only once, in order", storage.ErrMalformed)
 
-func newView(inner storage.Store) (*view, error) {
-	spill, err := newSpill()
+func newView(inner storage.Store, stateDir string) (*view, error) {
+	spill, err := newSpill(stateDir)
 	if err != nil {
 		return nil, fmt.Errorf("taking a snapshot: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/streams/headroom"
 	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
@@ -36,7 +37,19 @@ func (m *storeManager) inspect(q streamhost.InspectRequest) (result streamhost.I
 		}
 		result.Stores = append(result.Stores, contents)
 	}
+	result.Disks = m.disks()
 	return result, nil
+}
+
+// disks measures the open stores that are in files.
+func (m *storeManager) disks() headroom.Disks {
+	var stores []headroom.Store
+	for _, status := range m.stores.Statuses() {
+		if open := m.stores.Store(status.Name); open != nil {
+			stores = append(stores, headroom.Store{Name: status.Name, Driver: status.Driver, Path: open.Path()})
+		}
+	}
+	return headroom.Measure(m.Options(), stores)
 }
 
 // storeNames returns the stores that are open, shared or listed in the catalogue, in order.

@@ -1,16 +1,14 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"maps"
-	"os"
 	"slices"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
@@ -25,20 +23,28 @@ import (
 func backupCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "backup",
-		Usage: "back up a whole server, or one store, to a file",
+		Usage: "back up a whole server, or one store, to a file or a pipe",
 		Description: `The backup of an encrypted store is not encrypted: protect it like the key. The file gets its ` +
 			`name only when complete. A running server is backed up through its admin socket, consistently and ` +
-			`without stopping.
+			`without stopping. A file that would take the server's room on its disk is refused.
 
    trellis store backup -c server.conf --all --out server.backup
+   trellis store backup -c server.conf --all --out - | zstd >server.backup.zst
    trellis store backup -c server.conf --store main --out main.backup`,
 		Flags: []cli.Flag{
 			configFlag(), hereFlag(), storeFlag(), socketFlag(),
 			&cli.BoolFlag{Name: "all", Usage: "take every durable store, and the resolver's account JWTs"},
-			&cli.StringFlag{Name: "out", Required: true, TakesFile: true, Usage: "`FILE` to write; it must not exist"},
+			&cli.StringFlag{
+				Name: "out", Required: true, TakesFile: true,
+				Usage: "`FILE` to write, which must not exist; - is standard output",
+			},
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
-			switch {
+			switch out := cmd.String("out"); {
+			case out == "":
+				return usage.Errorf("--out needs the name of a file, or -")
+			case out == datafile.Standard && terminal.Is(cmd.Root().Writer):
+				return usage.Errorf("standard output is a terminal: redirect it, or give --out a file")
 			case !cmd.Bool("all"):
 				return orOnline(backUpOnline, action(drivers, reads, backUpStore))(ctx, cmd)
 			case cmd.IsSet("store"):
@@ -63,7 +69,7 @@ func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		return err
 	}
 	var report *transfer.Report
-	err = writeAtomically(cmd.String("out"), func(file *os.File) (err error) {
+	err = writeOut(ctx, cmd, s.disks(), func(file *datafile.Output) (err error) {
 		progress := newBar(cmd.Root().ErrWriter)
 		defer progress.end()
 		report, err = transfer.Backup(ctx, content, nil, file, progress.show)
@@ -94,31 +100,6 @@ func printBackup(cmd *cli.Command, report *transfer.Report, omissions string) {
 	if omissions != "" && cmd.String("store") == "" {
 		fmt.Fprintf(cmd.Root().ErrWriter, "not in this backup: %s; --all takes the whole server\n", omissions)
 	}
-}
-
-// load opens a file and the store that the command names, and calls write with both.
-func (s *storeSet) load(
-	ctx context.Context, cmd *cli.Command, name string, write func(io.ReadSeeker, target, *bar) error,
-) error {
-	file, err := openInput(name)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	content, err := partFor(file, cmp.Or(cmd.String("store"), s.plan.Of(store.Default)))
-	if err != nil {
-		return err
-	}
-	to, err := s.target(ctx, cmd.String("store"))
-	if err != nil {
-		return err
-	}
-	progress := newBar(cmd.Root().ErrWriter)
-	defer progress.end()
-	if err := write(content, to, progress); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	return nil
 }
 
 // target is a store that is written to.
@@ -165,7 +146,7 @@ func (s *storeSet) recordLocations(in *store.Store, report *transfer.Report) err
 
 // printReport prints the transferred logs with their digests, and a summary.
 func printReport(cmd *cli.Command, done string, r *transfer.Report) {
-	out := cmd.Root().Writer
+	out := reportWriter(cmd)
 	for _, l := range r.Logs {
 		fmt.Fprintf(out, "%v  %s  sha256:%v  %s\n", l.ID, terminal.Counted(l.Records, "record"), l.Digest, l.Label)
 	}

@@ -7,19 +7,18 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"strconv"
+	"sync"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
-	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/storedir"
+	"github.com/trellismq/trellis/internal/streams/headroom"
 	"github.com/trellismq/trellis/internal/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/plugins/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
@@ -46,7 +45,11 @@ func backUpAll(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	if err := contents.ChooseCopies(ctx, serverbackup.LocationsIn(s.catalogue)); err != nil {
 		return err
 	}
-	return writeServerBackup(ctx, cmd, func(to io.Writer, progress *bar) error {
+	expected, err := contents.Size(ctx)
+	if err != nil {
+		return err
+	}
+	return writeServerBackup(ctx, cmd, s.disks(), expected, func(to io.Writer, progress *bar) error {
 		return contents.Write(ctx, to, progress.show)
 	})
 }
@@ -119,17 +122,21 @@ func (s *storeSet) peek(ctx context.Context, p *store.Planned) (*store.Store, er
 
 // backUpAllOnline backs up a whole server that runs.
 func backUpAllOnline(ctx context.Context, cmd *cli.Command, socket, _ string) error {
-	return writeServerBackup(ctx, cmd, func(to io.Writer, progress *bar) error {
-		response, err := requestBackup(ctx, socket, serverbackup.AllParameter)
-		if err != nil {
-			return err
-		}
-		defer response.Body.Close() //nolint:errcheck // it was read
-		if response.Header.Get(daemon.BackupRecords) != "" {
-			return errors.New("the server runs a release without --all: upgrade it, or stop it for the backup")
-		}
-		total, _ := strconv.ParseUint(response.Header.Get(serverbackup.SizeHeader), 10, 64) // only the bar needs it
-		_, err = io.Copy(io.MultiWriter(to, &download{bar: progress, total: total}), response.Body)
+	disks, err := disksOfRunning(ctx, socket)
+	if err != nil {
+		return err
+	}
+	response, err := requestBackup(ctx, socket, serverbackup.AllParameter)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close() //nolint:errcheck // it was read
+	if response.Header.Get(daemon.BackupRecords) != "" {
+		return errors.New("the server runs a release without --all: upgrade it, or stop it for the backup")
+	}
+	total, _ := strconv.ParseUint(response.Header.Get(serverbackup.SizeHeader), 10, 64) // it is only an estimate
+	return writeServerBackup(ctx, cmd, disks, total, func(to io.Writer, progress *bar) error {
+		_, err := io.Copy(io.MultiWriter(to, &download{bar: progress, total: total}), response.Body)
 		if failure := response.Trailer.Get(daemon.BackupFailure); failure != "" {
 			return errors.New(failure)
 		}
@@ -137,43 +144,47 @@ func backUpAllOnline(ctx context.Context, cmd *cli.Command, socket, _ string) er
 	})
 }
 
-// writeServerBackup creates the file, reads it back, and prints what it has and lacks.
-func writeServerBackup(ctx context.Context, cmd *cli.Command, write func(io.Writer, *bar) error) error {
+// writeServerBackup writes a backup of about the expected size, and prints what it has and lacks.
+func writeServerBackup(
+	ctx context.Context, cmd *cli.Command, disks headroom.Disks, expected uint64, write func(io.Writer, *bar) error,
+) error {
 	var archive *serverbackup.Archive
-	var reports []*transfer.Report
-	progress := newBarOrLines(cmd.Root().ErrWriter)
-	err := writeAtomically(cmd.String("out"), func(file *os.File) (err error) {
+	err := writeOut(ctx, cmd, disks, func(out *datafile.Output) (err error) {
+		if err := out.Expect(expected); err != nil {
+			return err
+		}
+		progress := newBarOrLines(cmd.Root().ErrWriter)
 		defer progress.end()
-		if err := write(file, progress); err != nil {
-			return err
-		}
-		archive, err = openArchive(file)
-		if err != nil {
-			return err
-		}
-		if len(archive.Parts) == 0 && archive.Accounts == 0 {
+		archive, err = verifyWhileWriting(ctx, out, func(to io.Writer) error { return write(to, progress) })
+		if err == nil && len(archive.Parts) == 0 && archive.Accounts == 0 {
 			return errors.New("the server has no durable store of its own, and no account JWTs")
 		}
-		reports, err = archive.Verify(ctx, progress.check)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	out := cmd.Root().Writer
-	for i, part := range archive.Parts {
-		fmt.Fprintf(out, "backed up %v: %s\n", part, summary(reports[i]))
+	printParts(reportWriter(cmd), "backed up", archive)
+	if name := cmd.String("out"); name != datafile.Standard {
+		fmt.Fprintln(cmd.Root().Writer, "wrote", stopped.Absolute(name))
 	}
-	if archive.Accounts > 0 {
-		fmt.Fprintf(out, "backed up the account resolver: %s\n", terminal.Counted(archive.Accounts, "file"))
-	}
-	printLeftOut(out, archive)
-	fmt.Fprintln(out, "wrote", stopped.Absolute(cmd.String("out")))
 	return nil
 }
 
-func printLeftOut(out io.Writer, archive *serverbackup.Archive) {
-	for _, line := range archive.LeftOut {
-		fmt.Fprintln(out, "not in this backup:", printable.Line(line))
-	}
+// verifyWhileWriting passes the backup that write produces to out, and verifies it on the way.
+func verifyWhileWriting(
+	ctx context.Context, out io.Writer, write func(io.Writer) error,
+) (*serverbackup.Archive, error) {
+	reader, writer := io.Pipe()
+	var archive *serverbackup.Archive
+	var damage error
+	var verifying sync.WaitGroup
+	verifying.Go(func() {
+		archive, damage = serverbackup.Scan(ctx, reader, nil)
+		reader.CloseWithError(damage)
+	})
+	err := write(io.MultiWriter(out, writer))
+	writer.CloseWithError(err)
+	verifying.Wait()
+	return archive, cmp.Or(err, damage)
 }

@@ -12,12 +12,12 @@ func Command(drivers daemon.Drivers) *cli.Command {
 		Name:  "store",
 		Usage: "inspect, verify, repair, back up and migrate stores",
 		Description: `These commands open the stores of a configuration file directly, so stop the server first. ` +
-			`Only inspect, backup, declare-lost and move work while it runs.
+			`Only inspect, backup, restore --stream, declare-lost and move work while it runs.
 
    trellis store inspect -c server.conf`,
 		Commands: []*cli.Command{
-			inspectCommand(drivers),
-			verifyCommand(drivers),
+			orBackup(inspectCommand(drivers), printListing),
+			orBackup(verifyCommand(drivers), printVerified),
 			repairCommand(drivers),
 			declareLostCommand(),
 			backupCommand(drivers),

@@ -1,16 +1,16 @@
 package store
 
 import (
-	"errors"
-	"fmt"
+	"context"
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
-	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/streams/headroom"
 	"github.com/trellismq/trellis/internal/streams/serverbackup"
 )
 
@@ -24,53 +24,70 @@ func openInput(name string) (file *os.File, err error) {
 	return file, err
 }
 
-func openArchive(file *os.File) (*serverbackup.Archive, error) {
-	info, err := file.Stat()
+// openTwice opens an input that a command on a stopped server reads more than once.
+func (s *storeSet) openTwice(ctx context.Context, cmd *cli.Command, name string) (*datafile.Input, error) {
+	in, err := datafile.Open(ctx, name, cmd.Root().Reader)
 	if err != nil {
 		return nil, err
 	}
-	return serverbackup.Open(file, info.Size())
+	if err := in.Keep(datafile.Place{Disks: s.disks()}); err != nil {
+		in.Close()
+		return nil, err
+	}
+	return in, nil
 }
 
-// partFor returns a file as it is, or one store's part of it if it is the backup of a whole server.
-func partFor(file *os.File, name string) (io.ReadSeeker, error) {
-	if !serverbackup.Is(file) {
-		return file, nil
-	}
-	archive, err := openArchive(file)
+// verifyBackup reads a whole backup.
+func verifyBackup(ctx context.Context, in *datafile.Input, progress *bar) (*serverbackup.Archive, error) {
+	defer progress.end()
+	in.Progress = progress.check
+	from, err := in.Reader()
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file.Name(), err)
+		return nil, err
 	}
-	if part := archive.Reader(name); part != nil {
-		return part, nil
-	}
-	return nil, fmt.Errorf("%s has no store %q, only %v", file.Name(), name, archive.Parts)
+	return serverbackup.Scan(ctx, from, nil)
 }
 
-// writeAtomically creates a file that gets its name only when it is complete and synced.
-func writeAtomically(name string, write func(*os.File) error) error {
-	var file *os.File
-	err := stopped.AsInvoker(func() (err error) {
-		if _, err := os.Lstat(name); err == nil {
-			return usage.Errorf("%s exists already", name)
-		}
-		file, err = os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".part-")
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	err = write(file)
-	err = errors.Join(err, file.Sync(), file.Close())
-	return stopped.AsInvoker(func() error {
-		if err == nil {
-			err = fsync.Rename(file.Name(), name)
-		}
+// storeBackup is the verified backup of one store.
+type storeBackup struct {
+	*serverbackup.Store
+	file io.ReaderAt
+}
+
+func (b storeBackup) content() io.ReadSeeker { return b.Reader(b.file) }
+
+// verifyStoreBackup reads the backup of a store, or its part of the backup of a server. In a plain file, the other
+// parts may be damaged.
+func verifyStoreBackup(ctx context.Context, in *datafile.Input, name string, progress *bar) (storeBackup, error) {
+	if file := in.Plain(); file != nil && serverbackup.Is(file) {
+		part, err := serverbackup.FindPart(file, file.Size(), name)
 		if err != nil {
-			return errors.Join(err, os.Remove(file.Name()))
+			return storeBackup{}, err
 		}
-		return nil
-	})
+		in = datafile.Section(part)
+	}
+	archive, err := verifyBackup(ctx, in, progress)
+	if err != nil {
+		return storeBackup{}, err
+	}
+	part, err := archive.Find(name)
+	return storeBackup{part, in.ReaderAt()}, err
+}
+
+// writeOut writes the file that --out names, or standard output.
+func writeOut(ctx context.Context, cmd *cli.Command, disks headroom.Disks, write func(*datafile.Output) error) error {
+	if name := cmd.String("out"); name != datafile.Standard {
+		return datafile.WriteFile(name, disks, write)
+	}
+	return datafile.WriteStandard(ctx, cmd.Root().Writer, disks, write)
+}
+
+// reportWriter returns where a command with --out prints its results.
+func reportWriter(cmd *cli.Command) io.Writer {
+	if cmd.String("out") == datafile.Standard {
+		return cmd.Root().ErrWriter
+	}
+	return cmd.Root().Writer
 }
 
 func isFolder(name string) bool {
@@ -79,5 +96,5 @@ func isFolder(name string) bool {
 		info, err = os.Stat(name)
 		return err
 	})
-	return err == nil && info.IsDir()
+	return err == nil && info.IsDir() && name != datafile.Standard
 }

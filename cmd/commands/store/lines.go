@@ -4,13 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
+	"math"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -34,7 +36,7 @@ func exportCommand(drivers daemon.Drivers) *cli.Command {
 			&cli.StringFlag{
 				Name:      "out",
 				TakesFile: true,
-				Usage:     "`FILE` to write; standard output when not set. For a stream, the folder to make",
+				Usage:     "`FILE` to write; standard output if it is - or not set. For a stream, the folder to make",
 			},
 		},
 		Action: action(drivers, reads, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
@@ -71,7 +73,7 @@ func (s *storeSet) exportLog(ctx context.Context, cmd *cli.Command) error {
 	}
 	name, ok := streams[l.ID]
 	if !ok || cmd.Bool("lines") {
-		return exportLines(ctx, cmd, session, l)
+		return s.exportLines(ctx, cmd, session, l)
 	}
 	if where, ok := s.catalogue.Where(l.ID); ok && where != opened.Name() {
 		return fmt.Errorf("stream %q is served from store %q: give that as --store, or use --lines for this copy",
@@ -80,14 +82,14 @@ func (s *storeSet) exportLog(ctx context.Context, cmd *cli.Command) error {
 	return s.exportStream(ctx, cmd, name.Account, name.Stream)
 }
 
-func exportLines(ctx context.Context, cmd *cli.Command, from storage.Reader, l *storage.LogInfo) error {
+func (s *storeSet) exportLines(ctx context.Context, cmd *cli.Command, from storage.Reader, l *storage.LogInfo) error {
 	progress := newBar(cmd.Root().ErrWriter)
 	defer progress.end()
-	export := func(to io.Writer) error { return transfer.Export(ctx, from, l, to, progress.show) }
-	if name := cmd.String("out"); name != "" {
-		return writeAtomically(name, func(file *os.File) error { return export(file) })
+	export := func(to *datafile.Output) error { return transfer.Export(ctx, from, l, to, progress.show) }
+	if cmd.String("out") == "" {
+		return datafile.WriteStandard(ctx, cmd.Root().Writer, s.disks(), export)
 	}
-	return export(cmd.Root().Writer)
+	return writeOut(ctx, cmd, s.disks(), export)
 }
 
 func importCommand(drivers daemon.Drivers) *cli.Command {
@@ -109,7 +111,7 @@ Without --from, it is the one that the streaming block names.
 		Flags: append([]cli.Flag{
 			configFlag(), hereFlag(), storeFlag(),
 			accountFlag(),
-			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "`FILE` or folder to read"},
+			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "`FILE` or folder to read; - is standard input"},
 			&cli.BoolFlag{Name: "skip-existing", Usage: "skip streams that exist, as after an interrupted import"},
 		}, streamingFlags()...),
 		Action: action(drivers, creates, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
@@ -122,15 +124,38 @@ Without --from, it is the one that the streaming block names.
 			if isFolder(cmd.String("from")) {
 				return s.importStreams(ctx, cmd)
 			}
-			return s.load(ctx, cmd, cmd.String("from"), func(file io.ReadSeeker, to target, progress *bar) error {
-				report, err := transfer.Import(ctx, file, to.Target, progress.show)
-				if err != nil {
-					return err
-				}
-				progress.end()
-				printReport(cmd, "imported", report)
-				return s.recordImported(to.store, report)
-			})
+			return s.importLines(ctx, cmd)
 		}),
 	}
+}
+
+// unknownSize stands in for the bytes of an import, which are known only once it has begun.
+const unknownSize = 8 << 20
+
+func (s *storeSet) importLines(ctx context.Context, cmd *cli.Command) error {
+	name := cmd.String("from")
+	in, err := s.openTwice(ctx, cmd, name)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	to, err := s.target(ctx, cmd.String("store"))
+	if err != nil {
+		return err
+	}
+	var report *transfer.Report
+	need := spaceNeed{disks: s.disks(), written: map[string]int64{to.store.Name(): unknownSize}}
+	noBackups := map[*store.Store][]storeBackup{to.store: nil}
+	err = s.withUndo(ctx, noBackups, need, func(guard func(target) transfer.Target) (err error) {
+		progress := newBar(cmd.Root().ErrWriter)
+		defer progress.end()
+		lines := io.NewSectionReader(in.ReaderAt(), 0, math.MaxInt64)
+		report, err = transfer.Import(ctx, lines, guard(to), progress.show)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", datafile.Title(name), err)
+	}
+	printReport(cmd, "imported", report)
+	return s.recordImported(to.store, report)
 }

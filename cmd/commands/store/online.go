@@ -10,12 +10,12 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
@@ -64,6 +64,9 @@ func orOnline(online onlineAction, offline cli.ActionFunc) cli.ActionFunc {
 		}
 		socket, err := configured.AdminSocket(ctx, file)
 		if err != nil {
+			if other, found := errors.AsType[*configured.OtherVariableError](err); found {
+				return fmt.Errorf("%w.\n%s", served, other.Advice())
+			}
 			return fmt.Errorf("%w. To ask that server, run this as its user and with its file, or give it an "+
 				"admin_socket. %w", served, err)
 		}
@@ -74,7 +77,11 @@ func orOnline(online onlineAction, offline cli.ActionFunc) cli.ActionFunc {
 func backUpOnline(ctx context.Context, cmd *cli.Command, socket, defaultStore string) error {
 	var report *transfer.Report
 	var omissions string
-	err := writeAtomically(cmd.String("out"), func(file *os.File) error {
+	disks, err := disksOfRunning(ctx, socket)
+	if err != nil {
+		return err
+	}
+	err = writeOut(ctx, cmd, disks, func(file *datafile.Output) error {
 		response, err := requestBackup(ctx, socket, "store="+url.QueryEscape(cmp.Or(cmd.String("store"), defaultStore)))
 		if err != nil {
 			return err

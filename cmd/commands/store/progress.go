@@ -54,9 +54,11 @@ func (b *bar) show(p transfer.Progress) {
 	}
 }
 
-// check draws the progress of verifying a backup.
-func (b *bar) check(p transfer.Progress) {
-	b.draw(p.Records, p.Of, "checked %d of %d records  %s", p.Records, p.Of, p.Log)
+// check draws the progress of verifying a backup. Its total size is 0 if that is unknown.
+func (b *bar) check(position, total int64) {
+	if b.shown || b.lines {
+		b.draw(uint64(min(position, total)), uint64(total), "checked %s", size(uint64(position)))
+	}
 }
 
 // download draws how many bytes were written to it.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/plugins/store"
@@ -84,14 +84,24 @@ func (s *storeSet) putBack(ctx context.Context, cmd *cli.Command, p *store.Plann
 	if err := s.swap(ctx, p, incoming, replaced, check); err != nil {
 		return err
 	}
-	return s.load(ctx, cmd, backup, func(file io.ReadSeeker, to target, progress *bar) error {
-		return s.restoreNewer(ctx, cmd, file, to, progress)
-	})
+	file, err := openInput(backup)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	to, err := s.target(ctx, p.Name)
+	if err == nil {
+		err = s.restoreNewer(ctx, cmd, file, to)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", backup, err)
+	}
+	return nil
 }
 
 func (s *storeSet) backUpAndClose(ctx context.Context, opened *store.Store, path string) error {
 	session, _ := opened.Session()
-	err := writeAtomically(path, func(file *os.File) error {
+	err := datafile.WriteFile(path, nil, func(file *datafile.Output) error {
 		_, err := transfer.Backup(ctx, session, nil, file, func(transfer.Progress) {})
 		return err
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/daemon"
@@ -35,7 +36,9 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
    trellis store repair -c server.conf --store main --from main.backup --yes`,
 		Flags: []cli.Flag{
 			configFlag(), hereFlag(), storeFlag(),
-			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "backup `FILE` to take damaged records from"},
+			&cli.StringFlag{
+				Name: "from", TakesFile: true, Usage: "backup `FILE` to take damaged records from; - is standard input",
+			},
 			&cli.BoolFlag{Name: "yes", Usage: "do it"},
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
@@ -80,11 +83,11 @@ func repairStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	out := cmd.Root().Writer
 	printFindings(out, found)
 	if !found.Damaged() {
-		return nil
+		return drainUnused(ctx, cmd)
 	}
 	r := repair{store: opened, found: found, out: out}
-	if file := cmd.String("from"); file != "" {
-		if err := r.search(file); err != nil {
+	if cmd.String("from") != "" {
+		if err := s.searchBackup(ctx, cmd, &r); err != nil {
 			return err
 		}
 	}
@@ -153,19 +156,37 @@ type repair struct {
 	ops          []storage.Op
 }
 
-// search looks for damaged records and documents in a backup.
-func (r *repair) search(name string) error {
-	file, err := openInput(name)
+// drainUnused reads a backup on standard input that is not needed. The program that writes it would fail otherwise.
+func drainUnused(ctx context.Context, cmd *cli.Command) error {
+	if cmd.String("from") != datafile.Standard {
+		return nil
+	}
+	_, err := readBackup(ctx, cmd, datafile.Standard)
+	return err
+}
+
+func (s *storeSet) searchBackup(ctx context.Context, cmd *cli.Command, r *repair) error {
+	name := cmd.String("from")
+	in, err := s.openTwice(ctx, cmd, name)
 	if err != nil {
 		return err
 	}
-	content, err := partFor(file, r.store.Name())
-	if err != nil {
-		return errors.Join(err, file.Close())
+	defer in.Close()
+	backup, err := verifyStoreBackup(ctx, in, r.store.Name(), newBar(s.notes))
+	if err == nil {
+		err = r.search(backup.content())
 	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", datafile.Title(name), err)
+	}
+	return nil
+}
+
+// search looks for damaged records and documents in a backup.
+func (r *repair) search(content io.Reader) error {
 	r.spare = make(map[storage.LogID][]storage.Record)
 	r.documents = make(map[string]*storage.Document)
-	err = transfer.Contents(content, func(log storage.LogID, record *storage.Record) {
+	return transfer.Contents(content, func(log storage.LogID, record *storage.Record) {
 		for _, d := range r.found.Damage {
 			if d.Key == nil && d.Log == log && d.Range.Contains(record.Seq) {
 				r.spare[log] = append(r.spare[log], *record)
@@ -178,7 +199,6 @@ func (r *repair) search(name string) error {
 			r.documents[string(key)] = document
 		}
 	})
-	return errors.Join(err, file.Close())
 }
 
 // plan collects the operations and prints each.

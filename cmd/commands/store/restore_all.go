@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/base/shellword"
@@ -31,48 +31,59 @@ var restoreMarkKey = store.UnfinishedKey(storage.LogID{15: 0xff})
 type serverRestore struct {
 	*storeSet
 	archive  *serverbackup.Archive
+	file     io.ReaderAt
 	out      io.Writer
 	progress *bar
 	replace  bool
 	parts    []restoredPart
+	space    restoreSpace
 	stale    map[*store.Store]streamSet // the streams that --replace deletes
 }
 
-// restoredPart is a part of the backup with the store that gets it.
-type restoredPart struct {
-	serverbackup.Part
-	report *transfer.Report
-	into   *store.Planned
-}
-
-func (s *storeSet) restoreServer(ctx context.Context, cmd *cli.Command, file *os.File) error {
-	archive, err := openArchive(file)
+func (s *storeSet) restoreServer(ctx context.Context, cmd *cli.Command, in *datafile.Input) (err error) {
+	r := &serverRestore{
+		storeSet: s, file: in.ReaderAt(), out: cmd.Root().Writer, progress: newBarOrLines(s.notes),
+		replace: cmd.Bool("replace"), stale: make(map[*store.Store]streamSet),
+	}
+	r.archive, err = verifyBackup(ctx, in, r.progress)
 	if err != nil {
 		return err
 	}
-	r := &serverRestore{
-		storeSet: s, archive: archive, out: cmd.Root().Writer, progress: newBarOrLines(s.notes),
-		replace: cmd.Bool("replace"), stale: make(map[*store.Store]streamSet),
-	}
-	defer r.progress.end()
 	if !cmd.Bool("here") {
 		if err := r.checkOrigin(cmd.String("c")); err != nil {
 			return err
 		}
 	}
-	if err := r.matchConfiguration(ctx); err != nil {
+	if err := r.matchConfiguration(); err != nil {
+		return err
+	}
+	if err := r.space.checkIfAllNew(ctx, s, r.parts); err != nil {
 		return err
 	}
 	if err := s.lock(creates); err != nil {
 		return err
 	}
+	r.stayInImplicitStore()
 	if err := r.openExisting(ctx); err != nil {
 		return err
 	}
 	if err := r.checkConflicts(ctx); err != nil {
 		return err
 	}
-	return r.write(ctx)
+	if err := r.space.check(ctx, s, r.parts); err != nil {
+		return err
+	}
+	if err := r.write(ctx); err != nil {
+		return err
+	}
+	s.reportDeletedStreams(cmd, r.parts)
+	return nil
+}
+
+// checkFolders fails if a relative path may not lead to the server's data.
+func (r *serverRestore) checkFolders() error {
+	return cmp.Or(r.workdir.Check("store_dir", r.plan.Dir()), r.workdir.CheckStores(r.plan.Stores...),
+		r.workdir.Check("the resolver", serverbackup.ResolverDir(r.options)))
 }
 
 // checkOrigin refuses to create data where the backup shows that the server of the same file would not look.
@@ -95,29 +106,25 @@ func (r *serverRestore) checkOrigin(file string) error {
 		origin.StoreDir, stopped.Absolute(store.Directory(r.options)))
 }
 
-// matchConfiguration verifies the backup, and finds a place for each part. It opens and creates nothing.
-func (r *serverRestore) matchConfiguration(ctx context.Context) error {
-	resolver := serverbackup.ResolverDir(r.options)
-	if r.archive.Accounts > 0 && resolver == "" {
+// matchConfiguration finds a place for each part. It opens and creates nothing.
+func (r *serverRestore) matchConfiguration() error {
+	if r.archive.Accounts > 0 && serverbackup.ResolverDir(r.options) == "" {
 		return errors.New("it has account JWTs, but the configuration has no resolver with a dir: " +
 			"add one, or restore each store with --store")
 	}
-	err := cmp.Or(r.workdir.Check("store_dir", r.plan.Dir()), r.workdir.CheckStores(r.plan.Stores...),
-		r.workdir.Check("the resolver", resolver), r.plan.Settled())
-	if err != nil {
-		return err
-	}
-	reports, err := r.archive.Verify(ctx, r.progress.check)
-	r.progress.end()
-	if err != nil {
+	if err := cmp.Or(r.checkFolders(), r.plan.Settled()); err != nil {
 		return err
 	}
 	var lacking []string
-	for i, part := range r.archive.Parts {
-		switch into := r.storeFor(part); {
+	for _, part := range r.archive.Stores {
+		switch into := r.storeFor(part.Part); {
 		case into != nil && isDurable(into):
-			r.parts = append(r.parts, restoredPart{Part: part, report: reports[i], into: into})
-		case len(reports[i].Logs) > 0:
+			r.parts = append(r.parts, restoredPart{storeBackup{part, r.file}, into})
+		case len(part.Logs) == 0:
+		case part.Store == store.Implicit:
+			return fmt.Errorf("it has %v, whose streams go to the default store, but that keeps nothing on this "+
+				"server: make a durable store the default one", part)
+		default:
 			lacking = append(lacking, part.String())
 		}
 	}
@@ -128,8 +135,12 @@ func (r *serverRestore) matchConfiguration(ctx context.Context) error {
 	return nil
 }
 
-// storeFor returns the store that gets a part, or nil. A server finds its deployments in any store of its own.
+// storeFor returns the store that gets a part, or nil. The implicit store's part goes where new streams would. A server
+// finds its deployments in any store of its own.
 func (r *serverRestore) storeFor(part serverbackup.Part) *store.Planned {
+	if part.Store == store.Implicit {
+		return r.storeForImplicit()
+	}
 	if part.Store != "" {
 		return r.plan.Find(part.Store)
 	}
@@ -139,6 +150,29 @@ func (r *serverRestore) storeFor(part serverbackup.Part) *store.Planned {
 		}
 	}
 	return r.plan.Find(store.Implicit)
+}
+
+func (r *serverRestore) storeForImplicit() *store.Planned {
+	into := r.plan.Find(r.plan.LocalDefault())
+	isUsable := into != nil && isDurable(into)
+	if dir := r.plan.Dir(); !isUsable && dir != "" && !storedir.LacksFileStore(dir) {
+		return r.plan.Find(store.Implicit) // the server has no better place, and uses that one
+	}
+	return into
+}
+
+// stayInImplicitStore keeps the implicit store's part there if the server still serves some of its logs from there.
+func (r *serverRestore) stayInImplicitStore() {
+	implicit := r.plan.Find(store.Implicit)
+	isThere := func(l storage.LogInfo) bool {
+		where, _ := r.catalogue.Where(l.ID)
+		return where == store.Implicit
+	}
+	for i, part := range r.parts {
+		if implicit != nil && part.Part.Store == store.Implicit && slices.ContainsFunc(part.Logs, isThere) {
+			r.parts[i].into = implicit
+		}
+	}
 }
 
 // openExisting opens the stores that may hold data, and recognizes an interrupted restore of the same backup.
@@ -219,17 +253,11 @@ func (r *serverRestore) write(ctx context.Context) error {
 	if err := r.writeAccounts(); err != nil {
 		return fmt.Errorf("the account resolver: %w", err)
 	}
-	mark := storage.Document{Key: restoreMarkKey, Value: []byte(r.archive.ID), Revision: 1}
-	for _, part := range r.parts {
-		if err := apply(ctx, r.Store(part.into.Name), storage.Op{Kind: storage.Put, Document: mark}); err != nil {
-			return err
-		}
+	write := func(guard func(target) transfer.Target) error { return r.writeStores(ctx, guard) }
+	if err := r.writeParts(ctx, r.out, r.parts, r.space.spaceNeed, write, r.report); err != nil {
+		return err
 	}
-	for _, part := range r.parts {
-		if err := r.writePart(ctx, part); err != nil {
-			return fmt.Errorf("%v: %w", part.Part, err)
-		}
-	}
+	ctx = context.WithoutCancel(ctx) // the rest is short, and the server needs it
 	for in, streams := range r.stale {
 		if err := r.deleteStreams(ctx, in, streams); err != nil {
 			return fmt.Errorf("store %q: %w", in.Name(), err)
@@ -249,7 +277,7 @@ func (r *serverRestore) writeAccounts() error {
 		return nil
 	}
 	dir := serverbackup.ResolverDir(r.options)
-	written, err := r.archive.RestoreAccounts(dir)
+	written, err := r.archive.RestoreAccounts(r.file, dir)
 	if err != nil {
 		return err
 	}
@@ -258,19 +286,35 @@ func (r *serverRestore) writeAccounts() error {
 	return nil
 }
 
-func (r *serverRestore) writePart(ctx context.Context, part restoredPart) error {
-	to, err := newTarget(r.Store(part.into.Name))
-	if err != nil {
-		return err
-	}
-	return r.restoreStore(ctx, r.out, to, func() (*transfer.Report, error) {
-		report, err := transfer.Restore(ctx, r.archive.Reader(part.Store), to.Target, true, r.progress.show)
-		r.progress.end()
-		if err == nil {
-			fmt.Fprintf(r.out, "restored %v %s: %s\n", part.Part, location(part.into), summary(report))
+// writeStores marks all stores as unfinished, and then writes them.
+func (r *serverRestore) writeStores(ctx context.Context, guard func(target) transfer.Target) error {
+	defer r.progress.end()
+	mark := storage.Document{Key: restoreMarkKey, Value: []byte(r.archive.ID), Revision: 1}
+	for _, part := range r.parts {
+		if err := apply(ctx, r.Store(part.into.Name), storage.Op{Kind: storage.Put, Document: mark}); err != nil {
+			return err
 		}
-		return report, err
-	})
+	}
+	for _, part := range r.parts {
+		to, err := newTarget(r.Store(part.into.Name))
+		if err == nil {
+			_, err = transfer.Restore(ctx, part.content(), guard(to), true, r.progress.show)
+		}
+		if err != nil {
+			return fmt.Errorf("%v: %w", part.Part, err)
+		}
+	}
+	return nil
+}
+
+func (r *serverRestore) report() {
+	for _, part := range r.parts {
+		where := location(part.into)
+		if part.Part.Store != "" && part.Part.Store != part.into.Name {
+			where = fmt.Sprintf("into store %q %s", part.into.Name, where)
+		}
+		fmt.Fprintf(r.out, "restored %v %s: %s\n", part.Part, where, summary(part.Report))
+	}
 }
 
 func clearRestoreMark(ctx context.Context, in *store.Store) error {

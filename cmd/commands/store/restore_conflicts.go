@@ -59,14 +59,14 @@ func (r *serverRestore) checkConflicts(ctx context.Context) error {
 
 // readPart adds a part to backup, and refuses a deployment that exists with another history.
 func (r *serverRestore) readPart(ctx context.Context, part restoredPart, backup incoming, used []*store.Store) error {
-	for _, l := range part.report.Logs {
+	for _, l := range part.Report.Logs {
 		if !rollout.IsModuleLog(l.ID) { // its ID stands for its content
 			backup.stores[store.StreamOfLog(l.ID)] = part.into.Name
 		}
 	}
 	var refusal error
 	into, skip := r.Store(part.into.Name), func(storage.LogID, *storage.Record) {}
-	err := transfer.Contents(r.archive.Reader(part.Store), skip, func(d *storage.Document) {
+	err := transfer.Contents(part.content(), skip, func(d *storage.Document) {
 		if name, isStream := streamName(d); isStream {
 			backup.names[name] = true
 		}

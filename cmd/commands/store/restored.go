@@ -27,6 +27,9 @@ func raftLog(id store.StreamID) storage.LogID { return storage.LogID(append(id[:
 func (s *storeSet) finishRestore(
 	ctx context.Context, out io.Writer, in *store.Store, before messageLogs, report *transfer.Report,
 ) error {
+	if err := in.EndIncarnation(ctx); err != nil {
+		return err
+	}
 	if err := s.recordLocations(in, report); err != nil {
 		return err
 	}

@@ -14,15 +14,14 @@ import (
 )
 
 // restoreNewer restores the backup of a store that had replaced a damaged one, whose files are now back in place.
-func (s *storeSet) restoreNewer(
-	ctx context.Context, cmd *cli.Command, file io.ReadSeeker, to target, progress *bar,
-) error {
+func (s *storeSet) restoreNewer(ctx context.Context, cmd *cli.Command, file io.ReadSeeker, to target) error {
+	progress := newBar(cmd.Root().ErrWriter)
 	setAside := s.catalogue.SetAside(to.store.Name())
 	report, kept, err := transfer.RestoreNewer(ctx, file, to.Target, setAside, progress.show)
+	progress.end()
 	if err != nil {
 		return err
 	}
-	progress.end()
 	if err := to.store.EndIncarnation(ctx); err != nil {
 		return err
 	}

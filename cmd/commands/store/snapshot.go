@@ -19,7 +19,8 @@ import (
 )
 
 func restoreSnapshot(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) error {
-	if slices.ContainsFunc([]string{"from", "store", "replace", "keep-set-aside"}, cmd.IsSet) {
+	others := []string{"from", "store", "replace", "keep-set-aside", "stream", "account", "socket"}
+	if slices.ContainsFunc(others, cmd.IsSet) {
 		return usage.Errorf("--snapshot applies to all stores as they are, and takes no other flag than -c and --here")
 	}
 	err := action(drivers, amends, announceSnapshot)(ctx, cmd) // it writes only to stores that exist

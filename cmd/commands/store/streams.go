@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
@@ -59,7 +60,7 @@ func (s *storeSet) mayHaveAccount(name string) bool {
 // exportStream writes a stream to a new folder, and removes the folder after a failure.
 func (s *storeSet) exportStream(ctx context.Context, cmd *cli.Command, account, name string) error {
 	dir := cmd.String("out")
-	if dir == "" {
+	if dir == "" || dir == datafile.Standard {
 		return usage.Errorf("stream %q needs a folder as --out; --log with --lines writes its messages as text", name)
 	}
 	if err := stopped.AsInvoker(func() error { return os.Mkdir(dir, 0o700) }); err != nil {
@@ -67,7 +68,7 @@ func (s *storeSet) exportStream(ctx context.Context, cmd *cli.Command, account, 
 	}
 	var about *api.RestoreRequest
 	err := s.streams(ctx, account, readOnlyStores{daemon.Shelves(s)}, "", func(r *jetstream.UnservedAccount) error {
-		return writeAtomically(filepath.Join(dir, archiveFile), func(to *os.File) (err error) {
+		return datafile.WriteFile(filepath.Join(dir, archiveFile), s.disks(), func(to *datafile.Output) (err error) {
 			progress := newBar(cmd.Root().ErrWriter)
 			defer progress.end()
 			about, err = r.Export(ctx, name, to, progress.stream)
@@ -75,8 +76,8 @@ func (s *storeSet) exportStream(ctx context.Context, cmd *cli.Command, account, 
 		})
 	})
 	if err == nil {
-		err = writeAtomically(filepath.Join(dir, aboutFile),
-			func(to *os.File) error { return json.NewEncoder(to).Encode(about) })
+		err = datafile.WriteFile(filepath.Join(dir, aboutFile), nil,
+			func(to *datafile.Output) error { return json.NewEncoder(to).Encode(about) })
 	}
 	if err == nil {
 		err = stopped.AsInvoker(func() error { return fsync.Dir(filepath.Dir(filepath.Clean(dir))) })

@@ -7,18 +7,30 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 )
 
 const (
-	// UpgradeProtocol is the Upgrade header of [PluginConnect].
+	// UpgradeProtocol is the Upgrade header of [PluginConnect] and [StoreConnect].
 	UpgradeProtocol = "nats"
 	// InboxPrefix begins the only subjects to which such a connection may subscribe.
 	InboxPrefix = "_INBOX.admin"
+	// AccountParameter is the query parameter of [StoreConnect] that names the account.
+	AccountParameter = "account"
 )
 
 // Connect returns a connection that speaks the NATS protocol, and is logged in for deployment requests.
 func (s Socket) Connect(ctx context.Context) (net.Conn, error) {
+	return s.connect(ctx, PluginConnect.Name())
+}
+
+// ConnectForRestore returns a connection that speaks the NATS protocol, and may only restore streams in an account.
+func (s Socket) ConnectForRestore(ctx context.Context, account string) (net.Conn, error) {
+	return s.connect(ctx, StoreConnect.Name()+"?"+url.Values{AccountParameter: {account}}.Encode())
+}
+
+func (s Socket) connect(ctx context.Context, target string) (net.Conn, error) {
 	conn, err := s.dial(ctx)
 	if err != nil {
 		return nil, err
@@ -26,7 +38,7 @@ func (s Socket) Connect(ctx context.Context) (net.Conn, error) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	upgraded := &bufferedConn{Conn: conn, reader: bufio.NewReader(conn)}
-	if err := upgraded.upgrade(); err != nil {
+	if err := upgraded.upgrade(target); err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("%s: %w", s, err)
 	}
@@ -41,9 +53,9 @@ type bufferedConn struct {
 
 func (c *bufferedConn) Read(p []byte) (int, error) { return c.reader.Read(p) }
 
-func (c *bufferedConn) upgrade() error {
+func (c *bufferedConn) upgrade(target string) error {
 	const request = "POST /%s HTTP/1.1\r\nHost: admin\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n"
-	if _, err := fmt.Fprintf(c, request, PluginConnect.Name(), UpgradeProtocol); err != nil {
+	if _, err := fmt.Fprintf(c, request, target, UpgradeProtocol); err != nil {
 		return err
 	}
 	response, err := http.ReadResponse(c.reader, nil)

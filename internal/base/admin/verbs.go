@@ -26,6 +26,7 @@ var (
 	PluginReload     = declare(Verb{name: "PLUGIN.RELOAD", module: core})
 	PluginStatus     = declare(Verb{name: "PLUGIN.STATUS", module: core})
 	PluginTap        = declare(Verb{name: "PLUGIN.TAP", module: core})
+	StoreConnect     = declare(Verb{name: "STORE.CONNECT", module: core, socketOnly: true})
 	Transformz       = declare(Verb{name: "TRANSFORMZ", module: core})
 
 	ClusterRescue = declare(Verb{name: "CLUSTER.RESCUE", module: streams})

@@ -160,6 +160,7 @@ func (a *adminSocket) handler() http.Handler {
 	}
 	mux.Handle("POST /"+admin.StoreBackup.Name(), backup)
 	mux.HandleFunc("POST /"+admin.PluginConnect.Name(), a.serveDeployer)
+	mux.HandleFunc("POST /"+admin.StoreConnect.Name(), a.serveRestorer)
 	return mux
 }
 

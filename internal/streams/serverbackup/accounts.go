@@ -73,16 +73,12 @@ func (w *writer) writeAccounts() error {
 	return nil
 }
 
-func (a *Archive) eachAccountFile(use func(AccountFile) error) error {
-	entry, err := a.openEntry(accountsEntry)
-	if err != nil {
-		return damaged(err)
-	}
-	lines := json.NewDecoder(entry)
-	for count := 0; ; count++ {
+// eachAccountFile decodes the entry of the accounts.
+func eachAccountFile(entry io.Reader, use func(AccountFile) error) error {
+	for lines := json.NewDecoder(entry); ; {
 		var file AccountFile
 		switch err := lines.Decode(&file); {
-		case errors.Is(err, io.EOF) && count == a.Accounts:
+		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
 			return damaged(fmt.Errorf("the account JWTs: %w", err))
@@ -95,14 +91,14 @@ func (a *Archive) eachAccountFile(use func(AccountFile) error) error {
 	}
 }
 
-// RestoreAccounts adds the files of a verified backup to a resolver's directory, and returns how many it has written.
-// It replaces only older ones, so that it takes back no revocation or deletion.
-func (a *Archive) RestoreAccounts(dir string) (written int, _ error) {
+// RestoreAccounts adds the files of the backup to a resolver's directory, and returns how many it has written.
+// It replaces only older ones, so that it takes back no revocation or deletion. backup has what [Scan] has read.
+func (a *Archive) RestoreAccounts(backup io.ReaderAt, dir string) (written int, _ error) {
 	if err := fsync.MkdirAll(dir, 0o700); err != nil {
 		return 0, err
 	}
 	var live string // the latest JWT; the files are sorted, so it directly precedes its tombstones
-	err := a.eachAccountFile(func(file AccountFile) error {
+	err := eachAccountFile(a.accounts.in(backup), func(file AccountFile) error {
 		path := filepath.Join(dir, file.Name)
 		switch extension := filepath.Ext(path); {
 		case extension == ".jwt":

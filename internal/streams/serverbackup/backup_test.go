@@ -8,10 +8,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"pgregory.net/rapid"
 
@@ -74,19 +76,28 @@ func backupWith(tb testing.TB, value func() []byte, resolver map[string]string) 
 
 func constant() []byte { return []byte("value") }
 
-func verified(file []byte) (*Archive, string, error) {
-	a, err := Open(bytes.NewReader(file), int64(len(file)))
+// scanned is a verified backup with its file.
+type scanned struct {
+	*Archive
+	file *bytes.Reader
+}
+
+func (s scanned) RestoreAccounts(dir string) (int, error) {
+	return s.Archive.RestoreAccounts(s.file, dir)
+}
+
+func verified(file []byte) (scanned, string, error) {
+	a, err := Scan(context.Background(), iotest.HalfReader(bytes.NewReader(file)), nil)
 	if err != nil {
-		return nil, "", err
+		return scanned{}, "", err
 	}
-	reports, err := a.Verify(context.Background(), func(transfer.Progress) {})
-	contents := []any{a.Manifest, reports}
-	_ = a.eachAccountFile(func(f AccountFile) error {
+	contents := []any{a}
+	_ = eachAccountFile(a.accounts.in(bytes.NewReader(file)), func(f AccountFile) error {
 		contents = append(contents, f)
 		return nil
 	})
 	text, _ := json.Marshal(contents)
-	return a, string(text), err
+	return scanned{a, bytes.NewReader(file)}, string(text), err
 }
 
 func TestRestoreTakesBackNoRevocationOrDeletion(t *testing.T) {
@@ -144,9 +155,59 @@ func TestRestoredTombstoneLeavesOnlyANewerJWT(t *testing.T) {
 func TestSharedStoreThatChangesIsLeftOut(t *testing.T) {
 	t.Parallel()
 	a, _, err := verified(backupOf(t, func() []byte { return []byte(rand.Text()) }))
-	if err != nil || a.Reader("a/b") != nil || len(a.LeftOut) != 1 {
+	if err != nil || len(a.Stores) != 0 || len(a.LeftOut) != 1 {
 		t.Fatal(a, err)
 	}
+}
+
+// failing is a store that changes, and fails after its backup has begun.
+type failing struct {
+	documents
+	calls *int
+}
+
+func (f failing) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
+	if *f.calls++; *f.calls == 2 {
+		return nil, errors.New("it was taken over")
+	}
+	return f.documents.Documents(ctx, from, to, n)
+}
+
+func TestPartThatEndsEarlyIsPassedOverIfItIsLeftOut(t *testing.T) {
+	t.Parallel()
+	catalogue, _ := store.OpenCatalogue("")
+	changing := failing{documents{value: func() []byte { return []byte(rand.Text()) }}, new(int)}
+	contents := Contents{Options: config.Default(), Catalogue: catalogue, Sources: []Source{
+		{Reader: changing, Store: "db", Unguarded: true}, {Reader: documents{value: constant}, Store: "main"},
+	}}
+	var file bytes.Buffer
+	if err := contents.Write(t.Context(), &file, nil); err != nil {
+		t.Fatal(err)
+	}
+	if a, _, err := verified(file.Bytes()); err != nil || len(a.Stores) != 1 || a.Stores[0].Store != "main" {
+		t.Fatal(a, err)
+	}
+}
+
+func TestScanFindsThePartsThatTheDirectoryLists(t *testing.T) {
+	t.Parallel()
+	pieces := []string{entrySignature, descriptorSignature, directorySignature, "P", "x", string(backupOf(t, constant))}
+	proptest.Check(t, func(r *rapid.T) {
+		value := strings.Join(rapid.SliceOf(rapid.SampledFrom(pieces)).Draw(r, "value"), "")
+		file := backupOf(t, func() []byte { return []byte(value) })
+		a, _, err := verified(file)
+		if err != nil {
+			r.Fatal(err)
+		}
+		listed, err := FindPart(a.file, int64(len(file)), "a/b")
+		if err != nil {
+			r.Fatal(err)
+		}
+		want, _ := io.ReadAll(listed)
+		if got, _ := io.ReadAll(a.Stores[0].Reader(a.file)); !bytes.Equal(got, want) {
+			r.Fatalf("%d bytes, want %d", len(got), len(want))
+		}
+	})
 }
 
 func TestTruncatedBackupIsRefusedEvenIfItHoldsAnother(t *testing.T) {
@@ -176,7 +237,7 @@ func TestChangedBackupIsRefusedOrReadsTheSame(t *testing.T) {
 func FuzzArchive(f *testing.F) {
 	f.Add(backupOf(f, constant))
 	f.Fuzz(func(t *testing.T, file []byte) {
-		if a, _, err := verified(file); err == nil && len(a.parts) != len(a.Parts) {
+		if a, _, err := verified(file); err == nil && a.IsServer && len(a.Stores) != len(a.Parts) {
 			t.Errorf("accepted %+v", a)
 		}
 	})

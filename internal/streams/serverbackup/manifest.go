@@ -3,6 +3,8 @@ package serverbackup
 import (
 	"fmt"
 	"net/url"
+	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/storedir"
 )
@@ -22,6 +24,8 @@ type Manifest struct {
 	// ID is random. An interrupted restore is recognized by it.
 	ID    string `json:"id"`
 	Parts []Part `json:"parts"`
+	// Time is when the backup began. Releases before 0.10 do not record it.
+	Time time.Time `json:"time,omitzero"`
 	// Accounts is the number of the resolver's files.
 	Accounts int `json:"accounts"`
 	// LeftOut describes the server's data that the backup does not have.
@@ -42,6 +46,17 @@ func (p Part) entry() string {
 		return deploymentsEntry
 	}
 	return "stores/" + url.QueryEscape(p.Store) + ".backup"
+}
+
+// partOf is the inverse of [Part.entry]. It returns false for any other entry.
+func partOf(entry string) (Part, bool) {
+	escaped := strings.TrimSuffix(strings.TrimPrefix(entry, "stores/"), ".backup")
+	name, _ := url.QueryUnescape(escaped) // the comparison below fails after an error
+	part := Part{Store: name}
+	if entry == deploymentsEntry {
+		part.Store = ""
+	}
+	return part, part.entry() == entry
 }
 
 // String names the part in a message.

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/storedir"
@@ -71,7 +72,8 @@ func (c *Contents) Size(ctx context.Context) (size uint64, _ error) {
 
 // Write writes the backup. Call [Contents.ChooseCopies] first. progress gets that of each store, and may be nil.
 func (c *Contents) Write(ctx context.Context, to io.Writer, progress func(transfer.Progress)) error {
-	w := &writer{Contents: c, archive: zip.NewWriter(to), progress: progress, manifest: Manifest{ID: rand.Text()}}
+	manifest := Manifest{ID: rand.Text(), Time: time.Now().UTC()}
+	w := &writer{Contents: c, archive: zip.NewWriter(to), progress: progress, manifest: manifest}
 	if err := w.writeEntry(formatEntry, []byte(formatLine)); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/internal/streams/headroom"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -20,6 +21,8 @@ type InspectRequest struct {
 type Inspection struct {
 	Stores []StoreContents `json:"stores"`
 	Failed []string        `json:"failed,omitempty"` // the configured stores that cannot be read
+	// Disks tells a command how much room the server needs. Releases before 0.10 leave it out.
+	Disks headroom.Disks `json:"disks,omitempty"`
 }
 
 // StoreContents is the output of `trellis store inspect` for one store.

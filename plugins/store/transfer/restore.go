@@ -83,6 +83,9 @@ type scan struct {
 	count      uint64           // records read in that log
 	digest     *digester        // of that log
 	docs       *digester
+
+	// onRecords is Visitor.Records. It may be nil.
+	onRecords func(log storage.LogID, records []storage.Record, encoded []byte, offset int64) error
 }
 
 func (s *scan) run(ctx context.Context, from io.Reader) error {
@@ -150,6 +153,7 @@ func (s *scan) begin(ctx context.Context, r *chunkReader) error {
 
 func (s *scan) records(r *chunkReader) error {
 	var records []storage.Record
+	encoded := r.content
 	for len(r.content) > 0 {
 		record, err := r.record()
 		if err != nil {
@@ -171,6 +175,11 @@ func (s *scan) records(r *chunkReader) error {
 		s.onProgress(Progress{
 			Log: title(s.open), Records: s.report.Records + s.count, Of: s.total, Bytes: s.report.Bytes,
 		})
+	}
+	if s.onRecords != nil {
+		if err := s.onRecords(s.open.ID, records, encoded, r.offset+chunkHeaderSize); err != nil {
+			return err
+		}
 	}
 	return s.sink.records(s.open.ID, records)
 }

@@ -65,12 +65,13 @@ func TestRestoreOfAServerChecksEverythingFirst(t *testing.T) {
 	backup := backedUpSwap(t).path("all")
 	content, err := os.ReadFile(backup)
 	must(t, err)
+	short := string(content[:len(content)/2])
 	content[bytes.LastIndex(content, []byte("confidential"))]++
 	for _, c := range []struct{ config, backup, want string }{
 		{plainJetStream + liteBlock, backup, `it has store "main"`},
 		{strings.Replace(twoStores, "file, dir: main", "memory", 1), backup, `it has store "main"`},
 		{twoStores, file(t, "changed", string(content)), "damaged"},
-		{twoStores, file(t, "short", string(content[:len(content)/2])), "cut short"},
+		{twoStores, file(t, "short", short), "cut short"},
 	} {
 		h := storehouse{t.TempDir()}
 		h.write(t, "server.conf", c.config)

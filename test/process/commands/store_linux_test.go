@@ -3,7 +3,9 @@
 package commands
 
 import (
+	"bufio"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -91,10 +93,11 @@ func anonymousMiB(pid int) (size int) {
 	return size >> 10
 }
 
-// peakMiB runs a store command. It returns the highest sample of its memory plus the growth of the server's.
-func (s *swap) peakMiB(args ...string) (peak int) {
+// peakMiB runs a store command. It returns the highest sample of its memory plus the growth of the server's. Its input
+// and output are pipes, and the input may be nil.
+func (s *swap) peakMiB(stdin io.Reader, args ...string) (peak int) {
 	cmd := exec.Command(server.Binary(s.t), slices.Concat([]string{"store"}, args, []string{"-c", "server.conf"})...)
-	cmd.Dir = s.dir
+	cmd.Dir, cmd.Stdin, cmd.Stdout = s.dir, stdin, io.Discard
 	idle, ended := anonymousMiB(s.PID()), make(chan error)
 	s.check(cmd.Start())
 	go func() { ended <- cmd.Wait() }()
@@ -127,17 +130,27 @@ func TestMemoryOfBackupAndRestoreDoesNotGrowWithTheData(t *testing.T) {
 			s.check(err)
 		}
 		backup := filepath.Join(t.TempDir(), "backup")
-		peaks := map[string]int{"online backup": s.peakMiB("backup", "--all", "--out", backup)}
+		peaks := map[string]int{"online backup": s.peakMiB(nil, "backup", "--all", "--out", backup)}
+		peaks["online backup to a pipe"] = s.peakMiB(nil, "backup", "--all", "--out", "-")
 		s.Stop()
 		s.check(os.Remove(backup))
-		peaks["offline backup"] = s.peakMiB("backup", "--all", "--out", backup)
+		peaks["offline backup"] = s.peakMiB(nil, "backup", "--all", "--out", backup)
 		if info, err := os.Stat(backup); err != nil || info.Size() < int64(megabytes)*1e6 {
 			t.Fatalf("the backup is too small: %v, %v", info, err)
 		}
-		s.check(os.RemoveAll(s.dir))
-		s.dir = t.TempDir()
-		s.write(t, "server.conf", twoStores)
-		peaks["restore"] = s.peakMiB("restore", "--from", backup)
+		for step, args := range map[string][]string{
+			"restore":                    {"--from", backup},
+			"restore from a pipe":        {"--from", "-"},
+			"half, as a stream, by pipe": {"--from", "-", "--stream", "OLD"},
+		} {
+			s.check(os.RemoveAll(s.dir))
+			s.dir = t.TempDir()
+			s.write(t, "server.conf", twoStores)
+			content, err := os.Open(backup)
+			s.check(err)
+			peaks[step] = s.peakMiB(bufio.NewReader(content), append([]string{"restore"}, args...)...)
+			s.check(content.Close())
+		}
 		t.Logf("MiB at %d MB: %v", megabytes, peaks)
 		return peaks
 	}

@@ -428,7 +428,7 @@ func manyLines(records int) string {
 	return lines.String()
 }
 
-// Nothing is served or copied of a store that an import has left half written.
+// Nothing is served or copied of a store that an import has left half written, and could not undo.
 func TestStoreUnfinished(t *testing.T) {
 	t.Parallel()
 	h := newStorehouse(t)
@@ -446,7 +446,10 @@ func TestStoreUnfinished(t *testing.T) {
 		}
 		return h.store(t, "import", "--store", "archive", "--from", "orders.jsonl")
 	}
-	importAfter("CREATE TRIGGER cut BEFORE INSERT ON records BEGIN SELECT RAISE(ABORT, 'cut'); END").expect(t, fails)
+	const abort = "BEGIN SELECT RAISE(ABORT, 'cut'); END"
+	importAfter("CREATE TRIGGER cut BEFORE INSERT ON records "+abort).expect(t, fails, "is as it was before")
+	h.store(t, "verify", "--store", "archive").expect(t, succeeds, "0 logs", "0 documents")
+	importAfter("CREATE TRIGGER keep BEFORE DELETE ON documents "+abort).expect(t, fails, "cannot be undone")
 	const why = "was interrupted: run it again"
 	command{args: []string{"-c", "server.conf", "-p", "-1"}, dir: h.dir}.run(t).expect(t, fails, why)
 	h.store(t, "verify", "--store", "archive").expect(t, fails, why)
@@ -454,6 +457,6 @@ func TestStoreUnfinished(t *testing.T) {
 	h.store(t, "export", "--store", "archive", "--log", "ORDERS").expect(t, fails, why)
 	h.store(t, "export", "--stream", "S", "--out", "x").expect(t, fails, why)
 	h.store(t, "migrate", "--from", "archive", "--to", "main").expect(t, fails, why)
-	importAfter("DROP TRIGGER cut").expect(t, succeeds)
+	importAfter("DROP TRIGGER cut; DROP TRIGGER keep").expect(t, succeeds)
 	h.store(t, "verify", "--store", "archive").expect(t, succeeds, "3 records", "0 documents")
 }

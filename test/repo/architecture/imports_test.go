@@ -98,6 +98,9 @@ var importRules = []importRule{
 		"internal/streams/deploy/rollout",
 		"internal/streams/replication/deletions", "internal/streams/streamhost",
 	}},
+	{folder: "internal/streams/headroom", ours: []string{
+		"core/config", "plugins/store", "sdk", "internal/base", "internal/core/configured",
+	}},
 	{folder: "internal/streams/mqtt", ours: []string{"core", "internal/base"}},
 	{folder: "plugins/mqtt/internal", ours: []string{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core", "internal/plugin/jsclient",

@@ -146,7 +146,7 @@ func TestEveryEndpointHasAKind(t *testing.T) {
 		}
 	}
 	for _, verb := range admin.Verbs() {
-		if verb != admin.StoreBackup && verb != admin.PluginConnect { // they have no body
+		if verb != admin.StoreBackup && verb != admin.PluginConnect && verb != admin.StoreConnect { // they have no body
 			patterns = append(patterns, verb.Name())
 		}
 	}

@@ -26,8 +26,21 @@ func HasIdleStores(file string) bool {
 	if ExamineWorkdir(file, dir, true).Check("store_dir", dir) != nil {
 		return false
 	}
+	free, err := isFree(dir)
+	return err == nil && free
+}
+
+// IsLocked reports whether a server or a command certainly uses a state directory, which may be "".
+func IsLocked(dir string) bool {
+	if dir == "" {
+		return false
+	}
+	free, err := isFree(dir)
+	return err == nil && !free
+}
+
+func isFree(dir string) (bool, error) {
 	lock := flock.New(filepath.Join(dir, lockName), flock.SetFlag(os.O_RDONLY))
 	defer lock.Close() //nolint:errcheck // nothing was written
-	free, err := lock.TryRLock()
-	return err == nil && free
+	return lock.TryRLock()
 }

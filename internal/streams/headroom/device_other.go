@@ -1,0 +1,5 @@
+//go:build !unix
+
+package headroom
+
+func sameDevice(_, _ string) bool { return false }
