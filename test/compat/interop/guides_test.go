@@ -23,27 +23,34 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-// guide follows a page of docs/guides/applications in a folder of its own.
+// guide follows a page of docs/guides in a folder of its own.
 type guide struct {
 	t       *testing.T
 	text    string
 	options server.Options // of its server, whose variables the shell has too
 }
 
-// openGuide takes pairs of a documented text, such as an address, and its replacement.
+// openGuide reads a page of docs/guides/applications, and takes its server's configuration from it.
 func openGuide(t *testing.T, page string, replacements ...string) *guide {
+	g := readGuide(t, "applications/"+page, replacements...)
+	g.options.Config = g.block("store_dir")
+	return g
+}
+
+// readGuide takes a path below docs/guides, and pairs of a documented text, such as an address, and its replacement.
+func readGuide(t *testing.T, page string, replacements ...string) *guide {
 	if os.Getenv(enable) == "" {
 		t.Skipf("set %s=1 to run the commands of the guides", enable)
 	}
 	if _, err := exec.LookPath("nats"); err != nil {
 		t.Skip("NOT TESTED: nats is missing")
 	}
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "guides", "applications", page))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "guides", page))
 	if err != nil {
 		t.Fatal(err)
 	}
 	g := &guide{t: t, text: strings.NewReplacer(replacements...).Replace(string(text))}
-	g.options = server.Options{Dir: t.TempDir(), Listen: freeport.Addr(t), Config: g.block("store_dir")}
+	g.options = server.Options{Dir: t.TempDir(), Listen: freeport.Addr(t)}
 	return g
 }
 
