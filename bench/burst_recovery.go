@@ -132,12 +132,6 @@ func (t recoveryTrial) run(ctx context.Context, p program, dir string) (time.Dur
 		return 0, err
 	}
 	defer publisher.close()
-	frame := t.path.encode(bytes.Repeat([]byte{burstFiller}, t.size))
-	free, err := t.freeRate(publisher, frame)
-	if err != nil {
-		return 0, err
-	}
-
 	for range recoveryReaders {
 		stop, err := t.startReader(server)
 		if err != nil {
@@ -145,46 +139,40 @@ func (t recoveryTrial) run(ctx context.Context, p program, dir string) (time.Dur
 		}
 		defer stop()
 	}
-	return t.burstAndWatch(publisher, frame, free)
+	return t.burstAndWatch(publisher)
 }
 
-// freeRate is the median rate of some windows without subscribers.
-func (t recoveryTrial) freeRate(publisher burstConn, frame []byte) (float64, error) {
-	var rates []float64
-	for range 3 {
-		rate, err := t.rateOfWindow(publisher, frame)
-		if err != nil {
-			return 0, err
-		}
-		rates = append(rates, rate)
-	}
-	slices.Sort(rates)
-	return rates[len(rates)/2], nil
-}
-
-func (t recoveryTrial) burstAndWatch(publisher burstConn, frame []byte, free float64) (time.Duration, error) {
+func (t recoveryTrial) burstAndWatch(publisher burstConn) (time.Duration, error) {
+	payload, unheard := bytes.Repeat([]byte{burstFiller}, t.size), t.path
+	unheard.subject += "-free"
+	frame, free := t.path.encode(payload), unheard.encode(payload)
 	if err := t.path.confirm(publisher, bytes.Repeat(frame, int(recoveryBytes*t.scale)/len(frame))); err != nil {
 		return 0, err
 	}
 	end := time.Now()
 	for since := time.Duration(0); since < watchedDeadlines*t.deadline(); since = time.Since(end) {
-		rate, err := t.rateOfWindow(publisher, frame)
-		if err != nil || rate >= recoveredShare*free {
+		share, err := t.shareOfFreeRate(publisher, frame, free)
+		if err != nil || share >= recoveredShare {
 			return since, err
 		}
 	}
 	return never, nil
 }
 
-// rateOfWindow publishes and flushes for one window, and returns the messages per second.
-func (t recoveryTrial) rateOfWindow(publisher burstConn, frame []byte) (float64, error) {
-	began, messages := time.Now(), 0
-	for ; time.Since(began) < t.deadline()/windowsPerDeadline; messages++ {
-		if err := t.path.confirm(publisher, frame); err != nil {
-			return 0, err
+// shareOfFreeRate publishes and flushes for one window. It alternates with a frame that has no subscriber, so that a
+// change in the machine's speed affects both rates.
+func (t recoveryTrial) shareOfFreeRate(publisher burstConn, frame, free []byte) (float64, error) {
+	var took [2]time.Duration
+	for took[0]+took[1] < t.deadline()/windowsPerDeadline {
+		for i, frame := range [][]byte{frame, free} {
+			began := time.Now()
+			if err := t.path.confirm(publisher, frame); err != nil {
+				return 0, err
+			}
+			took[i] += time.Since(began)
 		}
 	}
-	return float64(messages) / time.Since(began).Seconds(), nil
+	return float64(took[1]) / float64(took[0]), nil
 }
 
 // startReader subscribes, and discards what arrives at recoveryReaderRate.
