@@ -72,7 +72,7 @@ func recoveryTimes(
 func recoveryRow(reference, measured, deadline time.Duration) []string {
 	var missed string
 	switch {
-	case measured > 2*deadline:
+	case measured > 2*deadline && reference != never: // or else nats-server keeps those readers too
 		missed = "floor"
 	case measured-deadline/windowsPerDeadline > reference:
 		missed = "aim"

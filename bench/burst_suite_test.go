@@ -23,8 +23,8 @@ func TestRecoveryRowMarksWhatIsMissed(t *testing.T) {
 	}{
 		{14 * time.Second, 9 * time.Second, []string{"14.0", "9.0", ""}},
 		{0, 9 * time.Second, []string{"0.0", "9.0", "aim"}},
-		{never, 21 * time.Second, []string{"over 30", "21.0", "floor"}},
-		{never, never, []string{"over 30", "over 30", "floor"}},
+		{25 * time.Second, 21 * time.Second, []string{"25.0", "21.0", "floor"}},
+		{never, never, []string{"over 30", "over 30", ""}},
 	} {
 		got := recoveryRow(test.reference, test.measured, deadline)
 		if !slices.Equal(got, test.want) {

@@ -119,7 +119,7 @@ func TestWhatCannotBeAppliedIsRefusedByName(t *testing.T) {
 		"gssencmode=require", "gssencmode=yes", "gssdelegation=1", "requiressl=1", "sslcrl=revoked.pem",
 		"requirepeer=postgres", "oauth_issuer=x", "keepalives=yes", "keepalives_idle=30s", "hostaddr=localhost",
 		"hostaddr=127.0.0.1,127.0.0.2", "load_balance_hosts=on", "ssl_min_protocol_version=1.3",
-		"ssl_max_protocol_version=TLSv1.1", "sslmode=on",
+		"ssl_max_protocol_version=TLSv1.1", "sslmode=on", "keepalives_idle=99999", "keepalives_count=500",
 	} {
 		name, _, _ := strings.Cut(setting, "=")
 		if _, err := pgdsn.Parse("host=localhost " + setting); err == nil || !strings.Contains(err.Error(), name) {

@@ -10,6 +10,12 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
+// The limits of Linux. Go's dialer would ignore the refusal of a larger value.
+const (
+	maxProbeSeconds = 32767
+	maxProbes       = 127
+)
+
 // configureTCP applies the parameters of keepalive probes, and tcp_user_timeout. What is not given, or is 0, keeps Go's
 // default: a probe after 15 idle seconds and then every 15 seconds, nine times.
 func configureTCP(config *pgconn.Config, given parameters) error {
@@ -32,6 +38,12 @@ func configureTCP(config *pgconn.Config, given parameters) error {
 			return fmt.Errorf("%s must be a whole number, without a unit", name)
 		}
 		*number = max(int(parsed), 0)
+	}
+	if idle > maxProbeSeconds || interval > maxProbeSeconds {
+		return fmt.Errorf("keepalives_idle and keepalives_interval must be at most %d seconds", maxProbeSeconds)
+	}
+	if count > maxProbes {
+		return fmt.Errorf("keepalives_count must be at most %d", maxProbes)
 	}
 	dialer := &net.Dialer{
 		Timeout: config.ConnectTimeout,

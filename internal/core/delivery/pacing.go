@@ -1,23 +1,29 @@
 package delivery
 
-import "time"
+import (
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/outbox"
+)
 
 // pacing has what the stalls of a source depend on. It also keeps a flood through a blocking transform from overrunning
 // its receivers: a source that waits for fewer round trips is faster, so it has a [lookahead] only while they keep up.
 //
 // The fields describe the current read.
 type pacing struct {
-	input          int           // bytes of the messages so far
-	waited         time.Duration // for receivers
-	afterLookahead bool          // the previous read had a lookahead, so this one may be large
-	called         bool          // a blocking publish transform has been called
-	lateWrites     int           // writes since that call which have left their receiver behind
-	lastLateWrites int           // of the previous read
+	input          int                // bytes of the messages so far
+	waited         time.Duration      // for receivers
+	afterLookahead bool               // the previous read had a lookahead, so this one may be large
+	called         bool               // a blocking publish transform has been called
+	lateWrites     int                // writes since that call which have left their receiver behind
+	lastLateWrites int                // of the previous read
+	stalledRate    outbox.StalledRate // of recent reads
 }
 
 // beginRead starts a read.
-func (p *pacing) beginRead(afterLookahead bool) {
-	*p = pacing{lastLateWrites: p.lateWrites, afterLookahead: afterLookahead}
+func (p *pacing) beginRead(afterLookahead, encrypted bool) {
+	p.stalledRate.EndRead(p.input, encrypted)
+	*p = pacing{lastLateWrites: p.lateWrites, afterLookahead: afterLookahead, stalledRate: p.stalledRate}
 }
 
 // noteWrite follows a write to t. If its receiver is behind, the next read has the normal size and single batches.

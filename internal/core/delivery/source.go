@@ -165,7 +165,7 @@ func (s *Source) Begin() {
 	if !s.inBatch {
 		s.inUse.Lock()
 		s.inBatch = true
-		s.output.pacing.beginRead(s.link.Lookahead != nil)
+		s.output.pacing.beginRead(s.link.Lookahead != nil, s.link.Encrypted())
 		s.link.Lookahead = nil
 		s.usePipeline(s.dispatcher.acquirePipeline())
 	}

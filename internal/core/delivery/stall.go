@@ -8,21 +8,15 @@ import (
 
 // Limits on how long a producer is held back.
 const (
-	stallCongested   = 2 * time.Millisecond
+	stallCongested   = outbox.StallPerMessage
 	stallFull        = 5 * time.Millisecond
-	maxStallPerBatch = 10 * time.Millisecond
+	maxStallPerBatch = outbox.StallPerRead
 	maxStallPerWrite = 40 * time.Millisecond
 	// maxPause is longer than the time slice for which another process may hold the receiver's processor.
 	maxPause = 8 * time.Millisecond
 )
 
-// A flood may be stalled for maxStallPerBatch in each unit of its input, however large its reads are. The units, in
-// bytes, are the largest reads of nats-server.
-const (
-	stallUnit    = 64 << 10
-	stallUnitTLS = 16 << 10
-	minFraming   = len("PUB  0\r\n\r\n")
-)
+const minFraming = len("PUB  0\r\n\r\n")
 
 // firstRoom is how many bytes a receiver may have to read before the kernel reports room in its socket.
 const firstRoom = 1600 << 10
@@ -34,6 +28,9 @@ func (o *output) canStall() bool {
 
 // Stall implements outbox.Producer. The wait may use what is left of the batch's limit, or of the input's allowance.
 func (o *output) Stall(gate <-chan struct{}, c outbox.Congestion) {
+	if o.pacing.stalledRate.IsFutile(c, o.source.peer != nil) {
+		return
+	}
 	step := o.pacing.extend(stallCongested)
 	if c.Full {
 		step = o.pacing.extend(stallFull)
@@ -58,12 +55,7 @@ func (o *output) stallAllowance() time.Duration {
 	return time.Duration(o.pacing.input)*o.stallPerByte() - o.pacing.waited
 }
 
-func (o *output) stallPerByte() time.Duration {
-	if o.source.link.Encrypted() {
-		return maxStallPerBatch / stallUnitTLS
-	}
-	return maxStallPerBatch / stallUnit
-}
+func (o *output) stallPerByte() time.Duration { return outbox.StallPerByte(o.source.link.Encrypted()) }
 
 // Pause implements outbox.Producer.
 func (o *output) Pause(drained <-chan struct{}) { o.wait(drained, maxPause-o.stalled) }

@@ -41,6 +41,8 @@ type Congestion struct {
 	Full  bool // the queue has reached MaxPending
 
 	inbox        bool
+	size         int64         // of the write, with its framing
+	laggardRate  float64       // see laggardRateLocked
 	lag, silence time.Duration // since the oldest queued byte, and since the receiver last read
 }
 
@@ -108,8 +110,8 @@ func (o *Outbox) Behind() bool {
 	return o.mu.pending > min(pauseMark, o.limits.MaxPending/4)
 }
 
-// throttleLocked stalls or pauses the producer of n, with the lock released.
-func (o *Outbox) throttleLocked(p Producer, n Traffic) {
+// throttleLocked stalls or pauses the producer of bufs, with the lock released.
+func (o *Outbox) throttleLocked(p Producer, bufs [][]byte, n Traffic) {
 	for o.mustHoldLocked() {
 		gate := o.mu.gate
 		o.mu.Unlock()
@@ -118,7 +120,8 @@ func (o *Outbox) throttleLocked(p Producer, n Traffic) {
 	}
 	if gate := o.mu.gate; gate != nil {
 		c := o.congestionLocked(n)
-		if o.staysBehindLocked(c.lag) {
+		c.size = int64(Size(bufs))
+		if c.laggardRate > 0 && o.limits.Laggard == LaggardNeverStalls {
 			return
 		}
 		o.mu.Unlock()
@@ -148,18 +151,9 @@ func (o *Outbox) congestionLocked(n Traffic) Congestion {
 	}
 	if len(o.mu.queue) > 0 {
 		c.lag = now.Sub(o.mu.queue[0].queued)
+		c.laggardRate = o.laggardRateLocked(now, c.lag)
 	}
 	return c
-}
-
-// staysBehindLocked reports whether the receiver reads, but so slowly that stalls would only tie the producers to its
-// rate. Without them, it stays until its queue overflows.
-func (o *Outbox) staysBehindLocked(lag time.Duration) bool {
-	if o.limits.Deadline == 0 || lag <= o.limits.Deadline {
-		return false
-	}
-	read := o.mu.written - o.mu.queue[0].writtenBefore
-	return read > 0 && float64(read) < o.limits.MinReadRate*lag.Seconds()
 }
 
 // mustHoldLocked reports whether a receiver that is reading would soon be closed for the sake of SlowPool.

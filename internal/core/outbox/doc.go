@@ -25,7 +25,7 @@
 //   - A producer waits briefly for a lagging receiver (up to 8 ms, a few times) instead of queueing. Queued output
 //     costs another copy, and the receiver is often just waiting for a CPU. A receiver near max_pending stalls a
 //     producer in proportion to what that sends; an unbounded wait would let it block producers for good. Bounded waits
-//     can still tie them to a slow client's rate for ever, so those end once that is a whole deadline behind.
+//     can still tie them to a slow client's rate for ever, so a [LaggardRule] can end them.
 //   - The inbox of a service is different: nothing else keeps its messages, and its speed is the server's own. So
 //     producers wait in turn for as long as it makes progress.
 //   - Small writes are delayed only where that pays, which is for a receiver that several producers send to. Each

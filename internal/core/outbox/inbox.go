@@ -60,7 +60,7 @@ func (o *Outbox) SendWaiting(
 ) Result {
 	o.mu.Lock()
 	if o.mu.pending > pauseMark && !o.mu.closing {
-		o.throttleLocked(p, n)
+		o.throttleLocked(p, bufs, n)
 	}
 	size := int64(Size(bufs))
 	o.addLoadLocked(load, size)

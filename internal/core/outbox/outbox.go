@@ -36,8 +36,9 @@ type Outbox struct {
 		sent    Traffic
 		lost    int64 // messages that were dropped from queue
 		// lastWrite is when a write last took bytes from a congested or lagging queue, or left some in an inbox.
-		lastWrite  time.Time
-		batchBegan time.Time // see advanceBatchLocked
+		lastWrite    time.Time
+		batchBegan   time.Time // see advanceBatchLocked
+		backlogBegan time.Time // when the writer goroutine started; only with Limits.Deadline
 
 		gate    chan struct{} // non-nil above the high-water mark; closed when the queue falls below it
 		drained chan struct{} // non-nil while producers pause; closed when the queue is empty
@@ -74,11 +75,9 @@ type QueueStats struct {
 type Limits struct {
 	MaxPending int64         // bytes
 	Deadline   time.Duration // for each write batch; 0 for none
-	// MinReadRate is the rate, in bytes per second, below which a receiver that is more than Deadline behind stalls no
-	// producer. With 0, every receiver does.
-	MinReadRate float64
-	Refuse      bool         // a full queue refuses new output instead of overflowing
-	Pool        *budget.Pool // that the queue also counts in; may be nil
+	Laggard    LaggardRule
+	Refuse     bool         // a full queue refuses new output instead of overflowing
+	Pool       *budget.Pool // that the queue also counts in; may be nil
 	// SlowPool, if set, bounds the queues of many receivers together. When it is used up, a queue above an equal share
 	// overflows. It excludes Pool and Refuse.
 	SlowPool *budget.Pool
@@ -114,7 +113,7 @@ func (o *Outbox) Limits() Limits { return *o.limits }
 func (o *Outbox) Send(bufs [][]byte, n Traffic, producer Producer) Result {
 	o.mu.Lock()
 	if producer != nil && o.mu.pending > pauseMark && !o.mu.closing {
-		o.throttleLocked(producer, n)
+		o.throttleLocked(producer, bufs, n)
 	}
 	return o.sendAndUnlock(bufs, n, 0)
 }

@@ -29,7 +29,8 @@ func (o *Outbox) handOffLocked() {
 		return
 	}
 	if o.limits.Deadline > 0 {
-		o.mu.batchBegan = o.clock.Now()
+		o.mu.backlogBegan = o.clock.Now()
+		o.mu.batchBegan = o.mu.backlogBegan
 		o.clock.Arm(&o.deadline, o.limits.Deadline, o.checkDeadline)
 	}
 	go o.writeLoop()

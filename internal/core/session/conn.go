@@ -64,8 +64,13 @@ func (m *Manager) newConn(p *Protocol, t outbox.Transport, remote netip.AddrPort
 	c.remote.Store(&remote)
 	c.login.init(c, p.Login)
 	c.subs.conn = c
+	settings := m.settings.Load()
+	limits := &settings.Output
+	if p.Type == auth.MQTT || p.Type == auth.MQTTWS {
+		limits = &settings.mqttOutput
+	}
 	c.target.Init(d, delivery.TargetConfig{
-		Kind: delivery.KindClient, Transport: t, Framer: p.Framer, Limits: &m.settings.Load().Output,
+		Kind: delivery.KindClient, Transport: t, Framer: p.Framer, Limits: limits,
 		Owner: (*receiver)(c), Subscriber: (*receiver)(c),
 	})
 	if p.ReadsForUser {

@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/timing"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -89,13 +90,11 @@ func NewManager(ctx context.Context, config Config, settings Settings) (*Manager
 	return m, err
 }
 
-// minReadRate is the outbox.Limits.MinReadRate of clients. The slowest reader that nats-server keeps in a long flood,
-// which is one over TLS, takes about 4 MB/s.
-const minReadRate = 3e6
-
 func (m *Manager) setSettings(s Settings) {
 	s.Output.SlowPool = &m.config.Dispatcher.Budgets().Server().Clients
-	s.Output.MinReadRate = minReadRate
+	s.Output.Laggard = outbox.LaggardStallsIfSaved
+	s.mqttOutput = s.Output
+	s.mqttOutput.Laggard = outbox.LaggardNeverStalls // nats-server stalls no publisher for an MQTT subscriber
 	m.settings.Store(&s)
 }
 

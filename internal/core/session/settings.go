@@ -17,6 +17,7 @@ type Settings struct {
 
 	Output      outbox.Limits // of connections that open later
 	RetryWrites bool          // a missed write deadline does not close the connection
+	mqttOutput  outbox.Limits // the manager derives it from Output
 
 	AuthTimeout    time.Duration
 	NoAuthUser     string // logs in the clients that send no credentials

@@ -38,7 +38,7 @@ func TestLargeTypesGetNoMoreMethods(t *testing.T) {
 }
 
 // maxDeliveryLines may only fall.
-const maxDeliveryLines = 14_978
+const maxDeliveryLines = 14_976
 
 func TestDeliveryGetsNoLonger(t *testing.T) {
 	t.Parallel()

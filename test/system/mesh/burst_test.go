@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -214,20 +215,21 @@ func (s *burstSite) publishAndFlush(c net.Conn, frames string) time.Duration {
 	return time.Since(began)
 }
 
-// Each reader is left above its high-water mark, and needs more than the write deadline for that. The publisher sends
-// about as much as they read, so no queue overflows.
+// Each reader is left above its high-water mark. The publisher sends about as much as they read, so no queue overflows.
 func TestReadersThatStayFarBehindStopSlowingAWaitingPublisher(t *testing.T) {
-	const (
-		maxPending = 32 << 20
-		backlog    = maxPending*13/16 + vnet.BufferSize
-		deadline   = 10 * time.Second
-	)
+	const deadline = 10 * time.Second
 	random := rand.New(rand.NewPCG(3, 1))
 	for _, path := range []string{"plain", "TLS", "WebSocket", "MQTT"} {
-		for range testsize.Pick(1, 12) {
+		for i := range testsize.Pick(2, 12) {
 			size := int(math.Exp2(8 + 4*random.Float64()))
 			readers, rate := 1+random.IntN(3), 2e5*math.Exp2(3*random.Float64())
-			t.Run(fmt.Sprintf("%s 1:%d %d B at %.0f kB a second", path, readers, size, rate/1e3), func(t *testing.T) {
+			maxPending := 32 << 20
+			if i%2 == 1 {
+				maxPending = int(8 * rate) // so that no byte waits as long as the deadline
+			}
+			backlog := maxPending*7/8 + vnet.BufferSize
+			name := fmt.Sprintf("%s 1:%d %d B at %.0f kB a second, limit %d", path, readers, size, rate/1e3, maxPending)
+			t.Run(name, func(t *testing.T) {
 				vnet.Test(t, func(t *testing.T) {
 					s := startBurstSite(t, path, maxPending)
 					frame, publisher := s.encode("burst", strings.Repeat("x", size)), s.connect(s.from, "shop")
@@ -248,6 +250,44 @@ func TestReadersThatStayFarBehindStopSlowingAWaitingPublisher(t *testing.T) {
 							t.Fatalf("%v after the burst, a flush takes %v instead of %v", since, took, free)
 						}
 						time.Sleep(interval - took)
+					}
+				})
+			})
+		}
+	}
+}
+
+// nats-server stalls a publisher for 2 ms for each message and congested reader, and at most 10 ms for a read. That
+// saves a reader that is three times as fast as the stalled publisher, however far behind it is.
+func TestReadersFarBehindStayIfStallsCanSaveThem(t *testing.T) {
+	const maxPending = 32 << 20
+	random := rand.New(rand.NewPCG(4, 1))
+	for _, path := range []string{"plain", "TLS", "WebSocket"} {
+		for range testsize.Pick(1, 12) {
+			size, readers, perFlush := 600+random.IntN(400), 1+random.IntN(3), 3+random.IntN(3)
+			stall := min(time.Duration(2*perFlush*readers), 10) * time.Millisecond
+			rate := 3 * float64(size*perFlush) / stall.Seconds()
+			t.Run(fmt.Sprintf("%s 1:%d %d x %d B", path, readers, perFlush, size), func(t *testing.T) {
+				vnet.Test(t, func(t *testing.T) {
+					s := startBurstSite(t, path, maxPending)
+					frame, publisher := s.encode("burst", strings.Repeat("x", size)), s.connect(s.from, "shop")
+					var closed atomic.Int32
+					for range readers {
+						reader := s.subscribe("desk", "burst")
+						go func() {
+							discardSteadily(reader, rate)
+							closed.Add(1)
+						}()
+					}
+					vnet.EndHandshakes()
+					s.publishAndFlush(publisher, strings.Repeat(frame, (maxPending*3/4+vnet.BufferSize)/len(frame)))
+					frames := strings.Repeat(frame, perFlush)
+					for end := time.Now(); time.Since(end) < 25*time.Second; {
+						s.publishAndFlush(publisher, frames)
+					}
+					time.Sleep(10 * time.Second) // for a closed reader to reach the end of its socket
+					if closed.Load() > 0 {
+						t.Errorf("%d readers at %.0f kB a second were closed", closed.Load(), rate/1e3)
 					}
 				})
 			})
