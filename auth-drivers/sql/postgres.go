@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"database/sql/driver"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/trellismq/trellis/internal/base/pgdsn"
@@ -45,28 +45,34 @@ func postgresConnector(dsn string) (driver.Connector, error) {
 // Connect implements [driver.Connector].
 func (p *postgres) Connect(ctx context.Context) (conn driver.Conn, err error) {
 	err = p.configs.Use(func(config *pgx.ConnConfig) (err error) {
-		if len(addressesOf(config)) == 1 {
+		hosts := pgdsn.SplitHosts(config)
+		if len(hosts) == 1 {
 			conn, err = stdlib.GetConnector(*config).Connect(ctx)
 			return err
 		}
-		conn, err = p.connectToSelected(ctx, config)
+		conn, err = p.connectToSelected(ctx, hosts)
 		if err != nil && ctx.Err() == nil { // the selection may be from before a failover
-			conn, err = p.connectToSelected(ctx, config)
+			conn, err = p.connectToSelected(ctx, hosts)
 		}
 		return err
 	})
 	return conn, err
 }
 
-func (p *postgres) connectToSelected(ctx context.Context, config *pgx.ConnConfig) (driver.Conn, error) {
+func (p *postgres) connectToSelected(ctx context.Context, hosts []*pgx.ConnConfig) (driver.Conn, error) {
 	selected, err := p.hosts.await(ctx)
 	if err != nil {
 		return nil, err
 	}
-	one := onlyAt(config, selected.address)
+	at := slices.IndexFunc(hosts, func(host *pgx.ConnConfig) bool { return addressOf(host) == selected.address })
+	if at < 0 { // a service file has been edited
+		p.hosts.discard(selected)
+		return nil, errors.New("the selected host is no longer listed")
+	}
+	one := hosts[at].Copy()
 	one.ValidateConnect = nil
 	if selected.preferred {
-		one.ValidateConnect = p.hosts.validator(config)
+		one.ValidateConnect = p.hosts.validator(hosts[at])
 	}
 	beforeReuse := func(context.Context, *pgx.Conn) error {
 		if p.hosts.hasLeft(selected.address) {
@@ -96,33 +102,4 @@ type address struct {
 	port uint16
 }
 
-// attemptsOf returns what pgx tries in turn. It may try a host both with and without TLS.
-func attemptsOf(config *pgx.ConnConfig) []*pgconn.FallbackConfig {
-	first := &pgconn.FallbackConfig{Host: config.Host, Port: config.Port, TLSConfig: config.TLSConfig}
-	return append([]*pgconn.FallbackConfig{first}, config.Fallbacks...)
-}
-
-func addressesOf(config *pgx.ConnConfig) (all []address) {
-	for _, attempt := range attemptsOf(config) {
-		if at := (address{attempt.Host, attempt.Port}); !slices.Contains(all, at) {
-			all = append(all, at)
-		}
-	}
-	return all
-}
-
-// onlyAt returns a copy of config without its other hosts. It keeps them all if it does not list that one, as after an
-// edit of a service file.
-func onlyAt(config *pgx.ConnConfig, at address) *pgx.ConnConfig {
-	one := config.Copy()
-	attempts := slices.DeleteFunc(attemptsOf(one), func(attempt *pgconn.FallbackConfig) bool {
-		return address{attempt.Host, attempt.Port} != at
-	})
-	if len(attempts) > 0 {
-		one.Host = attempts[0].Host
-		one.Port = attempts[0].Port
-		one.TLSConfig = attempts[0].TLSConfig
-		one.Fallbacks = attempts[1:]
-	}
-	return one
-}
+func addressOf(config *pgx.ConnConfig) address { return address{config.Host, config.Port} }

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/trellismq/trellis/internal/base/pgdsn"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/textfile/reread"
 )
@@ -167,12 +168,12 @@ type answer struct {
 func (s *hostSelector) askAll(config *pgx.ConnConfig) []answer {
 	ctx, cancel := context.WithTimeout(s.ctx, cmp.Or(config.ConnectTimeout, connectTimeout))
 	defer cancel()
-	addresses := addressesOf(config)
-	answers := make([]answer, len(addresses))
+	hosts := pgdsn.SplitHosts(config)
+	answers := make([]answer, len(hosts))
 	var asking sync.WaitGroup
-	for i, at := range addresses {
+	for i, host := range hosts {
 		asking.Go(func() {
-			answers[i] = s.ask(ctx, config, at)
+			answers[i] = s.ask(ctx, host)
 			if answers[i].preferred {
 				time.AfterFunc(min(time.Duration(i)*headStart, headStart), cancel)
 			}
@@ -182,8 +183,9 @@ func (s *hostSelector) askAll(config *pgx.ConnConfig) []answer {
 	return answers
 }
 
-func (s *hostSelector) ask(ctx context.Context, config *pgx.ConnConfig, at address) answer {
-	one := onlyAt(config, at)
+func (s *hostSelector) ask(ctx context.Context, config *pgx.ConnConfig) answer {
+	at := addressOf(config)
+	one := config.Copy()
 	one.ValidateConnect = nil
 	conn, err := pgconn.ConnectConfig(ctx, &one.Config)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"regexp"
-	"slices"
 	"strconv"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/trellismq/trellis/internal/base/pgdsn"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 )
 
@@ -40,7 +40,7 @@ func (p *hostParser) parse(dsn string) (rowstore.Target, error) {
 	if err != nil {
 		return rowstore.Target{}, err
 	}
-	configs := splitHosts(all)
+	configs := pgdsn.SplitHosts(all)
 	timeout := cmp.Or(all.ConnectTimeout, min(maxHostTimeout, p.timeout/3))
 	if len(configs) > 1 && asksForStandby.MatchString(dsn) { // pgx tries them in turn
 		all.ConnectTimeout = timeout
@@ -67,27 +67,6 @@ func databaseOf(config *pgx.ConnConfig) string {
 func addressOf(host string, port uint16) string {
 	_, address := pgconn.NetworkAddress(host, port)
 	return address
-}
-
-// splitHosts returns a configuration for each listed host. With sslmode=prefer, a host keeps its second attempt.
-func splitHosts(all *pgx.ConnConfig) (configs []*pgx.ConnConfig) {
-	first := &pgconn.FallbackConfig{Host: all.Host, Port: all.Port, TLSConfig: all.TLSConfig}
-	for _, attempt := range append([]*pgconn.FallbackConfig{first}, all.Fallbacks...) {
-		i := slices.IndexFunc(configs, func(c *pgx.ConnConfig) bool {
-			return c.Host == attempt.Host && c.Port == attempt.Port
-		})
-		if i >= 0 {
-			configs[i].Fallbacks = append(configs[i].Fallbacks, attempt)
-			continue
-		}
-		config := all.Copy()
-		config.Host = attempt.Host
-		config.Port = attempt.Port
-		config.TLSConfig = attempt.TLSConfig
-		config.Fallbacks = nil
-		configs = append(configs, config)
-	}
-	return configs
 }
 
 // connector connects to a host, which may be a pooler.
