@@ -16,7 +16,7 @@ func rollbackCommand() *cli.Command {
 		Usage:     "return a deployed transform to an earlier version",
 		ArgsUsage: "NAME",
 		Description: `Restores the module and the options of the last version that differs from the current one,
-on all servers.
+on all servers. If the servers have just rolled back by themselves, the first rollback without --to changes nothing.
 
    trellis plugin rollback redact
    trellis plugin rollback --to 3 redact`,

@@ -12,7 +12,8 @@ type Request struct {
 	Name string `json:"name,omitempty"`
 	// Owner lets a user of the system account act on a tenant's transforms. The default is the requester's account.
 	Owner string `json:"owner,omitempty"`
-	// To is the version that a rollback returns to. The default is the last one that differs from the current one.
+	// To is the version that a rollback returns to. The default is the last one that differs from the current one,
+	// except in the first request after an automatic rollback, which changes nothing.
 	To uint64 `json:"to,omitempty"`
 }
 
@@ -45,7 +46,8 @@ type Result struct {
 	// Current and Previous are the versions after and before the change. Either may be nil.
 	Current  *Version `json:"current,omitempty"`
 	Previous *Version `json:"previous,omitempty"`
-	// Unchanged is set if the deployment was identical to the current version, and so has made no new one.
+	// Unchanged is set if the current version stays: a deployment was identical to it, or the servers had already
+	// rolled back to it by themselves.
 	Unchanged bool `json:"unchanged,omitempty"`
 	// Servers have applied the change. Offline ones apply it when they return, before they accept clients.
 	Servers []string `json:"servers,omitempty"`

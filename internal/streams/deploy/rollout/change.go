@@ -57,11 +57,18 @@ func (m *Manager) Deploy(ctx context.Context, q Request, d Deployment) (*api.Res
 
 // Rollback is like Deploy for an earlier version. The number 0 stands for the latest predecessor of the current version
 // that differs from it, or after a removal for the last one that ran.
+//
+// The first such request after an automatic rollback leaves the current version running. Its sender wants to undo the
+// version that has failed, and cannot know whether the servers were quicker.
 func (m *Manager) Rollback(ctx context.Context, q Request, number uint64) (*api.Result, error) {
 	c := &coordinator{Manager: m, Request: q, action: api.Rollback}
 	return c.run(ctx, func(base *Record) (*Record, error) {
 		if base == nil {
 			return nil, NotFound(q.Name)
+		}
+		if number == 0 && base.awaitsAcknowledgement() {
+			c.result.Unchanged = true
+			return base.acknowledged(), nil
 		}
 		v, err := base.rollbackTarget(number)
 		if err != nil {
@@ -71,6 +78,17 @@ func (m *Manager) Rollback(ctx context.Context, q Request, number uint64) (*api.
 	})
 }
 
+// awaitsAcknowledgement reports whether the servers have rolled back by themselves, and no user has asked for it since.
+func (r *Record) awaitsAcknowledgement() bool {
+	return r.latest().Action == api.AutoRollback && !r.Acknowledged
+}
+
+// acknowledged returns the record with the same history, after a user has asked for its automatic rollback.
+func (r Record) acknowledged() *Record {
+	r.Acknowledged = true
+	return &r
+}
+
 func (r *Record) rollbackTarget(number uint64) (*api.Version, error) {
 	if number == 0 {
 		number = r.previousNumber()
@@ -78,9 +96,11 @@ func (r *Record) rollbackTarget(number uint64) (*api.Version, error) {
 	current, v := r.Current(), r.Version(number)
 	switch {
 	case number == 0:
-		return nil, fmt.Errorf("%s has no earlier version to roll back to that differs; remove it instead", r.Name)
+		return nil, fmt.Errorf("transform %q has no earlier version that differs from the current one. "+
+			"To stop it, run `trellis plugin remove %[1]s`", r.Name)
 	case v == nil:
-		return nil, fmt.Errorf("the history of %s has no version %d", r.Name, number)
+		return nil, fmt.Errorf("the history of %s has no version %d; `trellis plugin history %[1]s` lists them",
+			r.Name, number)
 	case current != nil && current.Number == number:
 		return nil, fmt.Errorf("version %d of %s is already running", number, r.Name)
 	case identical(v, current):

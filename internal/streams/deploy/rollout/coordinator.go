@@ -41,7 +41,8 @@ func (c *coordinator) change(v *api.Version) api.Change {
 	}
 }
 
-// addsChange reports whether the history grows. An adoption and an identical deployment only store it again.
+// addsChange reports whether the history grows. An adoption, an identical deployment and the acknowledgement of an
+// automatic rollback only store it again.
 func (c *coordinator) addsChange() bool { return c.action != "" && !c.result.Unchanged }
 
 func (c *coordinator) request(s step) stepRequest {
@@ -130,7 +131,8 @@ func (c *coordinator) prepareAll(ctx context.Context, build func(*Record) (*Reco
 		return nil, err
 	}
 	next.ID = c.id
-	if next.Current() == nil {
+	acknowledges := c.action == api.Rollback && c.result.Unchanged // the policy may no longer allow what runs
+	if next.Current() == nil || acknowledges {
 		return next, nil
 	}
 	if err := c.prepareOn(ctx, added, next); err != nil {

@@ -42,6 +42,9 @@ type Record struct {
 	History []api.Change `json:"history"`
 	// Signatures are those of the kept modules, by digest. A rollback is verified with them.
 	Signatures map[string][]signature.Signature `json:"signatures,omitempty"`
+	// Acknowledged is set if the latest change is an automatic rollback, and a user has asked for a rollback since.
+	// Earlier releases drop it when they write the record, which only makes one more rollback change nothing.
+	Acknowledged bool `json:"acknowledged,omitempty"`
 }
 
 // Key returns the record's key.
@@ -107,6 +110,7 @@ func (r Record) after(change api.Change, signatures []signature.Signature) *Reco
 		}
 	}
 	r.History = append(slices.Clone(r.History), change)
+	r.Acknowledged = false
 	return r.withSignatures(signatures)
 }
 

@@ -261,6 +261,9 @@ func rollback(r *request, a *actionRequest) (string, error) {
 	if result.Current == nil {
 		return "Rolled back; no version runs.", nil
 	}
+	if result.Unchanged {
+		return fmt.Sprintf("The servers had already rolled back to version %d.", result.Current.Number), nil
+	}
 	servers := strings.Join(result.Servers, ", ")
 	return fmt.Sprintf("Rolled back to version %d on %s.", result.Current.Number, servers), nil
 }
