@@ -117,9 +117,9 @@ func TestTable(t *testing.T) {
 			field(3, "search", block(field(4, "extra", number(1)))), field(6, "users", list(text("a")))))
 		want := []string{
 			`f:1:0: missing option "file"`,
-			`f:2:1: unknown field "extra"`,
+			`f:2:1: unknown field "extra"` + "\n  Valid options: file, timeout, search, users",
 			`f:3:1: missing option "dn"`,
-			`f:4:1: no extra here`,
+			"f:4:1: no extra here\n  Valid options: dn, limit",
 			`f:5:1: wrong type for "timeout": expected a duration such as "10s", got an integer (1)`,
 			`f:6:1: wrong type for "users": expected a block, got a string (a)`,
 		}

@@ -81,5 +81,5 @@ func (r *Report) String() string {
 // InvalidError says that a configuration was read but must not be used.
 type InvalidError struct{ Report *Report }
 
-// Error returns the whole report: warnings, then errors, one per line.
+// Error returns the whole report: warnings, then errors. Each begins a line, and its further lines are indented.
 func (e *InvalidError) Error() string { return e.Report.String() }

@@ -11,6 +11,8 @@ type Table struct {
 	byName  map[string]*Option
 	unknown unknownRule
 	rules   []func(n *Node, s *Settings)
+
+	preflight func(s *Settings) error // may be nil
 }
 
 // unknownRule says how a table treats an unknown field.
@@ -104,15 +106,17 @@ func (t *Table) Read(n *Node) *Settings {
 			if t.unknown.ignore || field.Referenced && !t.unknown.strict {
 				continue
 			}
-			field.Errorf("%s%s", field.expand(t.unknown.text), block.remedy(field))
+			field.Errorf("%s%s%s", field.expand(t.unknown.text), block.remedy(field), block.knownOptions())
 			continue
 		}
 		// Record the option even if its value is invalid, so that it is not also reported as missing.
 		e := entry{value: o.Default, pos: field.Pos, set: true, invalid: true}
-		if v, ok := o.Read(field); ok {
-			e.value = v
-			e.invalid = false
-		}
+		block.guarded(field, s, func() {
+			if v, ok := o.Read(field); ok {
+				e.value = v
+				e.invalid = false
+			}
+		})
 		s.entries[o.Name] = e
 	}
 	for _, o := range t.options {
@@ -122,7 +126,7 @@ func (t *Table) Read(n *Node) *Settings {
 	}
 	if len(n.Report().Errors) == known {
 		for _, rule := range t.rules {
-			rule(n, s)
+			block.guarded(n, s, func() { rule(n, s) })
 		}
 	}
 	return s

@@ -71,7 +71,7 @@ func (s *scope) remedy(field *Node) string {
 	places := strings.Join(s.placesOf(field), " or ")
 	switch {
 	case s.advice != "" && places != "": // a driver's setting may share its name with an unrelated option
-		return "; " + s.advice + ", and as an option of the server it belongs " + places + hint
+		return "; " + s.advice + ". If you meant the option of the server, it belongs " + places + hint
 	case hint != "" && places != "":
 		return hint + " If not, it belongs " + places
 	case places != "":
@@ -80,6 +80,35 @@ func (s *scope) remedy(field *Node) string {
 		return "; " + s.advice
 	}
 	return hint
+}
+
+// isOfFile reports whether the block is read as part of a whole file, and not as the settings of a driver or a module.
+func (s *scope) isOfFile() bool {
+	outermost := s
+	for outermost.outer != nil {
+		outermost = outermost.outer
+	}
+	return outermost.key == ""
+}
+
+// knownOptions returns a further line for the error for an unknown field, which lists the block's options. It is empty
+// for the server's own options, whose errors are those of nats-server.
+func (s *scope) knownOptions() string {
+	if s.isOfFile() {
+		return ""
+	}
+	var names []string
+	for _, t := range s.tables {
+		for _, o := range t.Options() {
+			if o.Deprecated == "" && !slices.Contains(names, o.Name) {
+				names = append(names, o.Name)
+			}
+		}
+	}
+	if len(names) == 0 {
+		return "\n  No options are valid here."
+	}
+	return "\n  Valid options: " + strings.Join(names, ", ")
 }
 
 // placesOf describes the nearest blocks that have an option. It searches below this block first, and then moves
