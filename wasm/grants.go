@@ -2,8 +2,8 @@ package wasm
 
 import (
 	"fmt"
+	"iter"
 	"slices"
-	"strings"
 
 	"github.com/tetratelabs/wazero/api"
 
@@ -91,9 +91,8 @@ func (g *grants) list() []artefact.Grant {
 	return list
 }
 
-// check refuses a module that imports an unknown function, or one without its grant.
-func (g *grants) check(imported []api.FunctionDefinition) error {
-	var missing []string
+// checkImports refuses a module that imports an unknown function.
+func checkImports(imported []api.FunctionDefinition) error {
 	for _, f := range imported {
 		module, name, _ := f.Import()
 		known, ok := functionNamed(module, name)
@@ -103,13 +102,28 @@ func (g *grants) check(imported []api.FunctionDefinition) error {
 		case known.parameters != nil &&
 			(!slices.Equal(known.parameters, f.ParamTypes()) || !slices.Equal(known.results, f.ResultTypes())):
 			return fmt.Errorf("%w: it imports %s from %s with the wrong signature", ErrGuest, name, module)
-		case known.grant != "" && !g.has(known.grant) && !slices.Contains(missing, known.grant):
-			missing = append(missing, known.grant)
 		}
 	}
-	if missing != nil {
-		slices.Sort(missing)
-		return fmt.Errorf("missing grants: %s", strings.Join(missing, ", "))
-	}
 	return nil
+}
+
+// namesOf yields the module and the name of each imported function.
+func namesOf(imported []api.FunctionDefinition) iter.Seq2[string, string] {
+	return func(yield func(string, string) bool) {
+		for _, f := range imported {
+			module, name, _ := f.Import()
+			if !yield(module, name) {
+				return
+			}
+		}
+	}
+}
+
+// checkGrantedFiles returns the error with which a module would fail to get its files.
+func checkGrantedFiles(s *option.Settings) error {
+	state, err := newHostState(unopened{}, grantsOf(s))
+	if err != nil {
+		return err
+	}
+	return state.close()
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/guestgrant"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/wasm/fuel"
@@ -37,6 +38,7 @@ type guest struct {
 	sliced  []byte // the same with its fuel in slices
 	limits  limits
 	grants  grants
+	missing guestgrant.Names // grants that its imports need and lack; with any, it may only describe itself
 	cost    fuel.Cost
 	sum     artefact.Sum // of the original
 	cache   string       // a folder, or empty
@@ -107,6 +109,7 @@ func (g *guest) meter(ctx context.Context, module []byte) error {
 	if err != nil {
 		return err
 	}
+	g.missing = g.grants.missing(namesOf(imported))
 	if len(imported) == 0 || len(imported) == 1 && isAbort(imported[0]) {
 		// A module that never continues after a host function has no language runtime with long pauses. Its calls are
 		// short, and cost less without slices.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -109,8 +110,8 @@ func (s *hostState) log(level slog.Level, line []byte, attributes ...any) {
 
 // provide adds the host functions that a module imports to a runtime. Their grants are already checked. With granted
 // files, guests also get wazero's own file functions.
-func (g *grants) provide(ctx context.Context, runtime wazero.Runtime, imported []api.FunctionDefinition) error {
-	own, err := g.runtimeWASI(ctx, runtime)
+func (g *guest) provide(ctx context.Context, runtime wazero.Runtime, imported []api.FunctionDefinition) error {
+	own, err := g.grants.runtimeWASI(ctx, runtime)
 	if err != nil {
 		return err
 	}
@@ -122,6 +123,9 @@ func (g *grants) provide(ctx context.Context, runtime wazero.Runtime, imported [
 			modules[module] = runtime.NewHostModuleBuilder(module)
 		}
 		run := known.run
+		if slices.Contains(g.missing, known.grant) { // only in a guest that describes itself
+			run = func(*instance, []uint64) { panic(fmt.Errorf("%s needs the grant %s", name, known.grant)) }
+		}
 		if module == moduleWASI && own[name] != nil && isFileFunction(name) {
 			f = own[name] // a guest that imports it with other parameters does not start
 			call := f.GoFunction().(api.GoModuleFunction)

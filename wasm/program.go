@@ -124,7 +124,7 @@ func (g *guest) compileWith(
 	if err == nil {
 		imported := p.module.ImportedFunctions()
 		p.imports = len(imported) > 0
-		err = g.grants.provide(ctx, p.runtime, imported)
+		err = g.provide(ctx, p.runtime, imported)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("compile: %w", err), p.runtime.Close(ctx))

@@ -18,7 +18,7 @@ type Runtime struct{}
 // Name returns the configuration key that names a module.
 func (Runtime) Name() string { return "wasm" }
 
-var optionsTable = option.NewTable(artefact.SumOption, limitsOption, grantsOption)
+var optionsTable = option.NewTable(artefact.SumOption, limitsOption, grantsOption).Preflight(checkGrantedFiles)
 
 // Options returns the options of a module in the configuration.
 func (Runtime) Options() *option.Table { return optionsTable }
@@ -100,20 +100,49 @@ func (Runtime) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin
 	return made, nil
 }
 
+// Describe checks a module as Load does, and returns its manifest, even if the module lacks grants. If it must be run
+// to describe itself, a call of a function without its grant fails.
+func (Runtime) Describe(ctx context.Context, a *artefact.Artefact) (artefact.Manifest, error) {
+	g, module, err := readGuest(ctx, a)
+	if err != nil {
+		return artefact.Manifest{}, err
+	}
+	p, err := newPlugin(ctx, a, g, module)
+	return p.manifest, err
+}
+
 // readPlugin reads a module's current file and its manifest.
 func readPlugin(ctx context.Context, a *artefact.Artefact) (*plugin, artefact.Sum, error) {
+	g, module, err := readGuest(ctx, a)
+	if err != nil {
+		return nil, artefact.Sum{}, err
+	}
+	if err := missingGrantsError(a, g.missing); err != nil {
+		return nil, g.sum, err
+	}
+	p, err := newPlugin(ctx, a, g, module)
+	return p, g.sum, err
+}
+
+// readGuest reads a module's current file, and checks it.
+func readGuest(ctx context.Context, a *artefact.Artefact) (g *guest, module []byte, err error) {
 	module, sum, err := readModule(a)
 	if err != nil {
-		return nil, sum, err
+		return nil, nil, err
 	}
-	g, err := newGuest(ctx, a, module, sum)
+	g, err = newGuest(ctx, a, module, sum)
 	if err != nil {
-		return nil, sum, fmt.Errorf("%s: %w", a.Location, err)
+		return nil, nil, fmt.Errorf("%s: %w", a.Location, err)
 	}
-	p := &plugin{guest: g, opened: make(map[*opened]struct{}), since: time.Now()}
+	return g, module, nil
+}
+
+// newPlugin gives a guest its manifest.
+func newPlugin(ctx context.Context, a *artefact.Artefact, g *guest, module []byte) (p *plugin, err error) {
+	p = &plugin{guest: g, opened: make(map[*opened]struct{}), since: time.Now()}
 	p.manifest, err = inspect(a, module)
 	if errors.Is(err, artefact.ErrNoManifest) {
 		p.manifest, err = p.describe(ctx)
 	}
-	return p, sum, err
+	return p, err
 }

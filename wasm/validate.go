@@ -18,7 +18,7 @@ func (g *guest) validateCode(ctx context.Context, module []byte) error {
 	return err
 }
 
-// validateInterface checks that a valid module is a guest within its limits and grants, and returns its imports.
+// validateInterface checks that a valid module is a guest within its limits, and returns its imports.
 func (g *guest) validateInterface(ctx context.Context, module []byte) ([]api.FunctionDefinition, error) {
 	runtime := wazero.NewRuntimeWithConfig(ctx, g.configured(wazero.NewRuntimeConfigInterpreter()))
 	defer runtime.Close(ctx)
@@ -32,7 +32,7 @@ func (g *guest) validateInterface(ctx context.Context, module []byte) ([]api.Fun
 	if err := checkExports(read.ExportedFunctions()); err != nil {
 		return nil, err
 	}
-	return read.ImportedFunctions(), g.grants.check(read.ImportedFunctions())
+	return read.ImportedFunctions(), checkImports(read.ImportedFunctions())
 }
 
 // stopAfterValidation ends a compilation when wazero asks for listeners, which is between validating and translating

@@ -32,7 +32,8 @@ var (
 				Doc("Count every response as an outage unless it has status 200 and a result.")
 
 	table = option.NewTable(urlOption, secretOption, tlsoption.CAFile, tlsoption.CertFile, tlsoption.KeyFile,
-		tlsoption.AllowPlaintext, maxResponseOption, requireResultOption).Check(checkSettings)
+		tlsoption.AllowPlaintext, maxResponseOption, requireResultOption).Check(checkSettings).
+		Preflight(preflight)
 )
 
 func checkSettings(n *option.Node, s *option.Settings) {

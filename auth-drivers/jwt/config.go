@@ -41,7 +41,7 @@ var (
 	algorithmsOption = grants.AlgorithmsOption()
 
 	table = option.NewTable(operatorOption, trustedOption, systemOption, resolverOption, preloadOption, pinnedOption,
-		sentinelOption, algorithmsOption)
+		sentinelOption, algorithmsOption).Preflight(preflight)
 )
 
 var (

@@ -58,7 +58,8 @@ var (
 
 	table = option.NewTable(urlOption, startTLSOption, tlsoption.CAFile, tlsoption.AllowPlaintext, userDNOption,
 		userSearchOption, groupSearchOption, bindDNOption, bindPasswordOption, userAttributeOption,
-		groupAttributeOption, rulesOption, lifetimeOption, timeoutOption, maxConnectionsOption).Check(checkSettings)
+		groupAttributeOption, rulesOption, lifetimeOption, timeoutOption, maxConnectionsOption).Check(checkSettings).
+		Preflight(preflight)
 )
 
 // search is a subtree search whose filter contains placeholders.

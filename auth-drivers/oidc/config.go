@@ -50,7 +50,8 @@ var (
 	rulesOption = rules.Option(claimsOption, "claim")
 
 	table = option.NewTable(issuerOption, audienceOption, rulesOption, userClaimOption, algorithmsOption, jwksOption,
-		refreshOption, cooldownOption, maxAgeOption, tlsoption.CAFile, tlsoption.AllowPlaintext).Check(checkSettings)
+		refreshOption, cooldownOption, maxAgeOption, tlsoption.CAFile, tlsoption.AllowPlaintext).Check(checkSettings).
+		Preflight(preflight)
 )
 
 func checkAlgorithms(n *option.Node, algorithms []string) {

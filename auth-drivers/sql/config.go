@@ -31,7 +31,7 @@ var (
 			}
 		})
 
-	table = option.NewTable(databaseOption, dsnOption, queryOption, maxConnectionsOption).
+	table = option.NewTable(databaseOption, dsnOption, queryOption, maxConnectionsOption).Preflight(preflight).
 		Check(func(n *option.Node, s *option.Settings) {
 			if _, err := queryOf(s); err != nil {
 				n.Report().Errorf(s.PosOf("query"), "query: %v", err)

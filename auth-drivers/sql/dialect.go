@@ -18,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"modernc.org/sqlite"
 
+	"github.com/trellismq/trellis/internal/base/mysqldsn"
 	"github.com/trellismq/trellis/internal/base/outage"
 )
 
@@ -84,9 +85,9 @@ func sqliteURI(file string) string {
 }
 
 func mysqlConnector(dsn string) (driver.Connector, error) {
-	config, err := mysql.ParseDSN(dsn)
+	config, err := mysqldsn.Parse(dsn)
 	if err != nil {
-		return nil, errors.New("expected USER:PASSWORD@tcp(HOST:PORT)/DATABASE, with valid parameters")
+		return nil, err
 	}
 	config.InterpolateParams = false
 	config.MultiStatements = false

@@ -217,15 +217,17 @@ func warn(w io.Writer, lines []string) {
 }
 
 // logFatal logs why the server cannot start. Each complaint about the configuration gets a line of its own, because
-// the log escapes line breaks.
+// the log escapes line breaks. So does each further line of a message, which is indented.
 func logFatal(log *logging.Log, err error) {
-	var invalid *option.InvalidError
-	if !errors.As(err, &invalid) {
-		log.Fatalf("%v", err)
-		return
+	messages := []string{err.Error()}
+	prefix := ""
+	if invalid, ok := errors.AsType[*option.InvalidError](err); ok {
+		prefix, _, _ = strings.Cut(err.Error(), invalid.Error())
+		messages = invalid.Report.Lines()
 	}
-	prefix, _, _ := strings.Cut(err.Error(), invalid.Error())
-	for _, line := range invalid.Report.Lines() {
-		log.Fatalf("%s%s", prefix, line)
+	for _, message := range messages {
+		for line := range strings.SplitSeq(prefix+message, "\n  ") {
+			log.Fatalf("%s", line)
+		}
 	}
 }

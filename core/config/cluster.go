@@ -187,7 +187,7 @@ func readURLs(n *option.Node, what string) []*url.URL {
 	urls := make([]*url.URL, 0, len(entries))
 	seen := make(map[string]bool)
 	for _, entry := range entries {
-		u, err := url.Parse(entry.String())
+		u, err := redact.ParseURL(entry.String())
 		if entry.Kind() != option.String || err != nil {
 			entry.Errorf("error parsing %s url [%q]", what, redact.URL(entry.String()))
 			continue

@@ -114,7 +114,7 @@ func (p *Place) passRuntimeGrants(block *option.Node, services *option.Table) {
 					f.Key, strings.Join(names, ", "), suggest.Hint(f.Key, names...))
 			}
 		}
-		if sandboxed && p.Beside != nil && len(rest.Fields) > 0 {
+		if sandboxed && p.Beside != nil && grants.Kind() == option.Map {
 			p.Beside.Fields = append(p.Beside.Fields, option.Field{Key: grantsKey, Pos: grants.Pos, Value: rest})
 		}
 	}

@@ -103,7 +103,8 @@ func (p *Place) Settle(what string, table *option.Table, block *option.Node) {
 		return
 	}
 	if p.Driver != "" && !p.Required {
-		block.Errorf("%s that is compiled in cannot set required: it applies to process, wasm and address", what)
+		block.Errorf(`%s with a built-in driver cannot set "required": remove it. `+
+			"It applies to process, wasm and address", what)
 	}
 	if p.Driver == "" {
 		p.Beside = rest

@@ -38,6 +38,7 @@ var root = sync.OnceValue(func() *option.Schema[*Options] {
 		Check(func(o *Options, n *option.Node) {
 			o.Logging.settle()
 			adviseModules(n)
+			adviseDeclarations(n)
 			checkStoreDir(o, n)
 			checkUsers(o, n.Report())
 			checkCallout(o, n.Report())
@@ -59,6 +60,16 @@ func adviseModules(top *option.Node) {
 	for i, e := range errs {
 		if unexplained[e] {
 			errs[i].Text += `; a module's block belongs in "modules"`
+		}
+	}
+}
+
+// adviseDeclarations completes the error for a list of streams outside its module, as in the jetstream block.
+func adviseDeclarations(top *option.Node) {
+	errs := top.Report().Errors
+	for i, e := range errs {
+		if e.Text == `unknown field "streams"` {
+			errs[i].Text += `; to create streams from the configuration, list them in "modules.declare"`
 		}
 	}
 }

@@ -24,6 +24,9 @@ func (s *service) reloaded(ctx context.Context) (notes, failures []string) {
 	for _, a := range accounts {
 		for _, o := range s.objectsOf(a) {
 			line := fmt.Sprintf("declared object %s/%s %s: %s", a.name, o.name(), o.state, o.detail)
+			if o.state == held {
+				line += ", so it is not applied. To apply it, run `trellis declare apply --discard`"
+			}
 			switch {
 			case o.state == matches:
 			case o.state == unchecked:

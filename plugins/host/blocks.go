@@ -64,10 +64,10 @@ func requirements(o *config.Options) []requirement {
 		if a.User != "" {
 			user, password := t.field("user", t.text(a.User)), t.field("password", t.text(a.Password))
 			single := t.block(t.singleUser(a, user, password)...)
-			add(userpassDriver, "the user", t.pos, t.block(t.field("users", t.list([]*option.Value{single}))))
+			add(userpassDriver, "password logins", t.pos, t.block(t.field("users", t.list([]*option.Value{single}))))
 		}
 		if a.Token != "" {
-			add(tokenDriver, "the token", t.pos, t.block(t.singleUser(a, t.field("token", t.text(a.Token)))...))
+			add(tokenDriver, "token logins", t.pos, t.block(t.singleUser(a, t.field("token", t.text(a.Token)))...))
 		}
 	}
 	if c := calloutRequirement(o); c != nil {

@@ -32,6 +32,9 @@ func (p *Plugins) warnUnchecked(pos option.Position, format string, args ...any)
 // inspect builds a plugin from an artefact's manifest. If there is no manifest, it accepts any settings and records a
 // warning.
 func (p *Plugins) inspect(runtime Runtime, a *artefact.Artefact, pos option.Position) (*artefact.Plugin, error) {
+	if err := checkGrants(runtime, a); err != nil {
+		return nil, err
+	}
 	m, err := runtime.Inspect(a)
 	if errors.Is(err, artefact.ErrNoManifest) {
 		p.warnUnchecked(pos, "the settings of %s were not checked: it has no manifest", a.Location)

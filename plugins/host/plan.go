@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -113,8 +114,8 @@ func (p *planner) explicit(o *config.Options) {
 		if n.unused {
 			continue
 		}
-		p.report.Errorf(n.pos, "%s need the authenticator driver %q, which is missing from \"auth\"",
-			n.what, n.driver)
+		p.report.Errorf(n.pos, "%s need the authenticator driver %q, which is missing from \"auth\": "+
+			"add an entry with %s", n.what, n.driver, snippet.For(n.pos.File).Format(snippet.Set("driver", n.driver)))
 	}
 }
 

@@ -30,6 +30,8 @@ type Plugins struct {
 	ctx         context.Context // ends the wait for a plugin
 	inspectOnly bool            // artefacts are inspected, never run
 
+	loadsModules bool // WASM modules are loaded in spite of inspectOnly
+
 	mu        sync.Mutex         // guards all below
 	loaded    map[string]*Plugin // the latest plugin of each name
 	all       []*Plugin          // includes replaced plugins that are still open
@@ -107,7 +109,8 @@ func transformOf(found *Plugin, at *config.Place, report *option.Report) (driver
 		return nil, ""
 	}
 	if found.Transform == nil {
-		report.Errorf(at.Pos, "%s has no transform driver", found.Location)
+		report.Errorf(at.Pos, "%s has no transform driver: it is a plugin of another kind. Check that it is the "+
+			"right file", found.Location)
 	}
 	return found.Transform, found.Origin
 }
@@ -158,7 +161,7 @@ const buildAdvice = "If this build lacks a built-in one, use the full program, o
 func compiledIn[D any](known map[string]D, message string, at *config.Place, report *option.Report) D {
 	driver, ok := known[at.Driver]
 	if !ok {
-		remedy := cmp.Or(suggest.Hint(at.Driver, slices.Sorted(maps.Keys(known))...), ". "+buildAdvice)
+		remedy := cmp.Or(suggest.Hint(at.Driver, slices.Sorted(maps.Keys(known))...), ".\n  "+buildAdvice)
 		report.Errorf(at.Pos, "%s %q, this program has: %s%s", message, at.Driver, names(known), remedy)
 	}
 	return driver
@@ -177,7 +180,7 @@ func (p *Plugins) findIn(
 	key, location := at.Artefact()
 	runtime := p.registry.runtimes[key]
 	if runtime == nil {
-		report.Errorf(at.Pos, "%s %s: this program has no runtime %q, it has: %s. %s",
+		report.Errorf(at.Pos, "%s %s: this program has no runtime %q, it has: %s.\n  %s",
 			contract, location, key, names(p.registry.runtimes), buildAdvice)
 		return nil
 	}
@@ -276,7 +279,7 @@ func (p *Plugins) load(
 	ctx context.Context, runtime Runtime, a *artefact.Artefact, pos option.Position,
 ) (*artefact.Plugin, error) {
 	// Loading a script runs none of its code, and its driver knows more of that code than the manifest.
-	if !p.inspectOnly || runtime.Name() == "script" {
+	if !p.inspectOnly || runtime.Name() == "script" || runtime.Name() == "wasm" && p.loadsModules {
 		return runtime.Load(ctx, a)
 	}
 	return p.inspect(runtime, a, pos)

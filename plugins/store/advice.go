@@ -41,9 +41,10 @@ func removalAdvice(current, next *Plan, old *Planned) string {
 	case sameLocation(old, heir):
 		return renameAdvice(next, old, heir)
 	case old.written != nil && heir.Name == Implicit:
-		return fmt.Sprintf("First write %s, reload, and run `%s`",
+		return fmt.Sprintf("Move its data to the implicit store in store_dir, whose name is %q. "+
+			"First write %s.\n  Then reload, run `%s`, and remove %q", Implicit,
 			next.inStorage(storeBlock(old.Name, old), snippet.Set("default", Implicit)),
-			current.moveCommand(old.Name, heir.Name))
+			current.moveCommand(old.Name, heir.Name), old.Name)
 	case old.written == nil || !heir.takesMoveFrom():
 		return fmt.Sprintf("%s, reload, and empty it with `%s`", keep, current.moveCommand(old.Name, heir.Name))
 	}
@@ -59,17 +60,17 @@ func sameLocation(a, b *Planned) bool {
 
 // driverChangeError refuses another driver for an open store. held names its live data, and may be empty.
 func driverChangeError(next *Plan, old *Planned, held string) error {
-	refusal := fmt.Errorf("%w: another driver does not take over %s", errStoreChanges, cmp.Or(held, "its data"))
+	refusal := fmt.Errorf("%w. A new driver would start empty, without %s", errStoreChanges, cmp.Or(held, "its data"))
 	changed := next.find(old.Name)
 	if !changed.takesMoveFrom() {
-		return fmt.Errorf("%w. Keep %s, and give the new store another name",
+		return fmt.Errorf("%w.\n  Keep %s, and give the new store another name",
 			refusal, next.inStorage(storeBlock(old.Name, old)))
 	}
 	name := old.Name + "2"
 	for n := 3; next.find(name) != nil; n++ {
 		name = old.Name + strconv.Itoa(n)
 	}
-	return fmt.Errorf("%w. %s", refusal, entriesAdvice(next, old, changed, name))
+	return fmt.Errorf("%w.\n  %s", refusal, entriesAdvice(next, old, changed, name))
 }
 
 // entriesAdvice gives the entries that move the data of old to a store of the next plan, which they call name.
@@ -83,15 +84,15 @@ func entriesAdvice(next *Plan, old, heir *Planned, name string, further ...snipp
 			entries = append(entries, snippet.Set(role.String(), name))
 		}
 	}
-	advice := fmt.Sprintf("To move the data, write this in %s instead, and remove %q when empty: %s",
-		next.syntax().Place("storage"), old.Name, next.syntax().Format(entries...))
+	advice := fmt.Sprintf("To move the data, write this in %s instead, and reload: %s",
+		next.syntax().Place("storage"), next.syntax().Format(entries...))
 	if strings.Contains(advice, " ...") {
 		advice += `. Replace each "..." with the value that you had written`
 	}
 	if decrypts(old, heir) {
 		advice += fmt.Sprintf(". Store %q is encrypted, so give %q a `seal` block too", old.Name, name)
 	}
-	return advice
+	return advice + fmt.Sprintf(".\n  Remove %q later, when the log or doctor says that it can be removed", old.Name)
 }
 
 // leftBehindNote says that data does not follow the default role from one store to another.

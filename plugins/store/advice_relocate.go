@@ -18,7 +18,7 @@ import (
 
 // renameAdvice says how the data of old gets the name of heir, which the next plan has in the same location.
 func renameAdvice(next *Plan, old, heir *Planned) string {
-	const refusal = "A store cannot be renamed, so the new name needs a location of its own. "
+	const refusal = "A store cannot be renamed, so the new name needs a location of its own.\n  "
 	switch {
 	case old.written == nil || heir.written == nil:
 		return refusal + "Undo the change"

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/mistake"
@@ -28,30 +29,31 @@ type MissingError struct {
 }
 
 func (e *MissingError) Error() string {
-	example := ""
+	lines := []string{fmt.Sprintf("store %q %s lacks data of this server. "+
+		"Check that its volume is mounted and its path is right", e.store, e.location)}
+	listed := fmt.Sprintf("It lacks %d of the logs that %s lists for it", len(e.Logs), e.catalogue)
 	if e.example != "" {
-		example = fmt.Sprintf(", such as %q", e.example)
+		listed += fmt.Sprintf(", such as %q", e.example)
 	}
-	lacks := fmt.Sprintf("store %q %s lacks %d of the logs that %s lists for it%s. ",
-		e.store, e.location, len(e.Logs), e.catalogue, example)
+	lines = append(lines, listed+". A relative path depends on the working directory.")
 	if e.setAside {
-		lacks += "If the files that were set aside have taken the place of its newer ones, restore a backup of " +
-			"those with `trellis store restore --keep-set-aside`. "
+		lines = append(lines, "If the files that were set aside have taken the place of its newer ones, restore a "+
+			"backup of those with `trellis store restore --keep-set-aside`.")
 	}
-	return lacks + fmt.Sprintf("Check that its volume is mounted and its settings are right "+
-		"(a relative path depends on the working directory). %s. "+
-		"Only if the data is lost, run `trellis store restore`, or `trellis store repair`. "+
-		"`trellis doctor -c FILE` shows what is missing, and the exact commands",
-		moveAdvice(e.store, e.syntax))
+	lines = append(lines, moveAdvice(e.store, e.syntax)...)
+	lines = append(lines, "Only if the data is lost, run `trellis store restore`, or `trellis store repair`. "+
+		"`trellis doctor -c FILE` shows what is missing, and the exact commands")
+	return strings.Join(lines, "\n  ")
 }
 
-// moveAdvice says how to give a store's data to another driver or location.
-func moveAdvice(name string, syntax snippet.Syntax) string {
-	return fmt.Sprintf("Another driver or location does not take the data along: keep the old settings of %q, and "+
-		"add the new ones as a second store NEW with %[3]s. Or leave that out, and run "+
-		"`trellis store move --from %[2]s --to NEW -c CONFIG` while the server runs, or "+
-		"`trellis store migrate -c CONFIG --from %[2]s --to NEW` while it is stopped",
-		name, shellword.Quote(name), syntax.Format(moveFrom(name)))
+// moveAdvice says, in lines, how to give a store's data to another driver or location.
+func moveAdvice(name string, syntax snippet.Syntax) []string {
+	return []string{
+		fmt.Sprintf("If you have changed its driver or location: put the old settings of %q back, and "+
+			"add the new ones as a second store NEW with %s.", name, syntax.Format(moveFrom(name))),
+		fmt.Sprintf("Without move_from, run `trellis store move --from %s --to NEW -c CONFIG` while the server runs, "+
+			"or `trellis store migrate -c CONFIG --from %[1]s --to NEW` while it is stopped.", shellword.Quote(name)),
+	}
 }
 
 // OpenListed opens the store and compares it with a catalogue, which it then keeps up to date. If logs are missing it

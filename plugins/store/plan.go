@@ -43,6 +43,11 @@ const (
 // String returns the role's key in the configuration.
 func (r Role) String() string { return [...]string{"default", "memory", "streaming", "replicated"}[r] }
 
+// purpose says what a store with the role holds.
+func (r Role) purpose() string {
+	return [...]string{"new streams", "streams with memory storage", "NATS Streaming", "replicated streams"}[r]
+}
+
 // Roles lists all roles.
 func Roles() []Role { return []Role{Default, Memory, Streaming, Replicated} }
 
@@ -293,15 +298,10 @@ func Directory(o *config.Options) string {
 }
 
 func (p *planner) readRole(r Role, entry *option.Node) {
-	if r == Default && entry.Kind() == option.Map {
-		entry.Errorf("a store cannot be named %q: the key selects the default store, and the name is that of the "+
-			"implicit store in store_dir. Choose another name, such as main", entry.Key)
-		return
-	}
 	if entry.Kind() == option.Map {
-		entry.Errorf("a store cannot be named %q: the key selects a store for that purpose. "+
-			"Choose another name, such as main, and to select it write %s",
-			entry.Key, p.plan.syntax().Format(snippet.Set(entry.Key, "main")))
+		entry.Errorf("a store cannot be named %q: that word is reserved. "+
+			"Choose another name, such as main, and to use it for %s write %s",
+			entry.Key, r.purpose(), p.plan.syntax().Format(snippet.Set(entry.Key, "main")))
 		return
 	}
 	if entry.Kind() != option.String {
@@ -388,7 +388,7 @@ func (p *planner) locateDriver(entry *option.Node, settings *option.Settings) (*
 	case place.Driver != "":
 		if settings.Has("config") {
 			p.report.Errorf(settings.PosOf("config"),
-				"config is for plugin drivers: put these settings in the store's block")
+				`config is for plugin drivers: move the settings in "config" up into the block of store %q`, entry.Key)
 		}
 		return place, option.NewNode(entry.Key, entry.Pos, hostTable.Rest(entry, ""), &p.report)
 	}
@@ -457,7 +457,8 @@ func (p *planner) assignRoles() {
 	if p.named[Default] == nil {
 		remaining := p.plan.remainingStores()
 		if len(remaining) > 1 {
-			p.report.Errorf(remaining[1].Pos, "storage has several stores: name the default one")
+			p.report.Errorf(remaining[1].Pos, "storage has several stores. Add %s to it, to say where new streams go",
+				p.plan.syntax().Format(snippet.Set("default", remaining[0].Name)))
 			return
 		}
 		p.plan.roles[Default] = remaining[0].Name

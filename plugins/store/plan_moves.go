@@ -119,7 +119,8 @@ func (p *Plan) moveRefusal(move *PlannedMove) string {
 		return fmt.Sprintf("store %q is shared by an ft_group: stop the group, and use `trellis store migrate`",
 			p.Standby.Name)
 	case p.find(move.To).Driver.Describe().Capabilities&storage.Persistent == 0:
-		return fmt.Sprintf("store %q is volatile, and would lose the data at a restart", move.To)
+		return fmt.Sprintf("store %q is volatile, and would lose the data at a restart: "+
+			"move to a store that keeps its data instead", move.To)
 	case p.isShared(move.From) && p.isShared(move.To):
 		return fmt.Sprintf("stores %q and %q are both shared: move to a local store first", move.From, move.To)
 	case decrypts(p.includeImplicit().find(move.From), p.find(move.To)):

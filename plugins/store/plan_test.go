@@ -115,7 +115,7 @@ func TestPlanComplains(t *testing.T) {
 		{"wrong settings of the host", `storage { a: { driver: fake, budget: x, seal { cipher: rot13 } } }`, []string{"1:29: ", "1:47: unknown cipher"}},
 		{"no such store", `storage { default: b, a: { driver: fake } }`, []string{`1:10: default: there is no store "b"`}},
 		{"a role that is a block", `storage { memory { driver: fake } }`, []string{`1:10: a store cannot be named "memory"`}},
-		{"no default", `storage { a: { driver: fake }, b: { driver: fake } }`, []string{"1:31: storage has several stores: name the default one"}},
+		{"no default", `storage { a: { driver: fake }, b: { driver: fake } }`, []string{"1:31: storage has several stores. Add `default: a` to it"}},
 		{"replicas would share", `storage { replicated: a, a: { driver: far } }`, []string{`1:10: replicated: the data of store "a" is not local to this server`}},
 		{"two keys", `storage { a: { driver: fake, seal: { key: x, key_file: plan_test.go } } }`, []string{"either key or key_file"}},
 		{"no file with the key", `storage { a: { driver: fake, seal: { key_file: /nowhere/k } } }`, []string{"cannot read the key"}},

@@ -9,6 +9,10 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
+// errSettingsChange refuses a reload that changes the settings with which a store is open.
+var errSettingsChange = fmt.Errorf("%w. Restart the server to apply them.\n"+
+	"  For another location, keep the old settings instead, and add a second store with move_from", errStoreChanges)
+
 // storeAdopter is a plugin's driver that can take an open store over from another version of the plugin.
 type storeAdopter interface {
 	// Adopt leaves the store with its old plugin if the new one does not start, or finds other contents.
@@ -27,7 +31,7 @@ func (c *change) checkKept(managed *managedStore, next *Planned) error {
 	was, is := old.Driver.Describe(), next.Driver.Describe()
 	switch {
 	case !managed.store.sameSettings(old, next):
-		return errStoreChanges
+		return errSettingsChange
 	case next.Master != nil && !managed.store.Sealed() && managed.store.persistent():
 		// A role can bring a key. The data would stay plain, and the next start would refuse the store.
 		return fmt.Errorf("%w: it is not encrypted, but a key applies to it now. Use a new store, "+
@@ -73,7 +77,7 @@ func checkPlanned(plan *Plan, old, next *Planned) error {
 	}
 	before := withoutCredentials(old.written, was.Options, "", nil)
 	if !option.Same(before, withoutCredentials(next.written, is.Options, "", nil)) {
-		return errStoreChanges
+		return errSettingsChange
 	}
 	return nil
 }
@@ -96,7 +100,7 @@ func (c *change) updateKept(ctx context.Context) error {
 
 func (c *change) prepareCredentials(ctx context.Context, k *keptStore) error {
 	if !k.store.sameSettings(&k.old, &k.next) { // the new plugin reloads less than the old one
-		return errStoreChanges
+		return errSettingsChange
 	}
 	reloader := k.store.reloader()
 	if reloader == nil {

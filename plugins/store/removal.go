@@ -45,7 +45,7 @@ func (c *change) checkLiveData(ctx context.Context) error {
 		case managed == nil:
 		case next == nil:
 			if held := c.users.Vacate(old.Name, hasFailed(ctx, managed.store)); held != "" {
-				return fmt.Errorf("store %q still holds %s, so a reload cannot close it. %s",
+				return fmt.Errorf("store %q still holds %s, so a reload cannot close it.\n  %s",
 					old.Name, held, removalAdvice(current, c.plan, old))
 			}
 		case changesDriver(old, next):

@@ -2,10 +2,9 @@ package streams
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/store"
 )
@@ -16,28 +15,8 @@ func checkStoreDir(o *config.Options) error {
 	if !configured.JetStream(o) || !configured.StoreDir(o) {
 		return nil
 	}
-	dir := filepath.Clean(store.Directory(o))
-	switch file := fileInPath(dir); file {
-	case "":
-		return nil
-	case dir:
-		return fmt.Errorf("store_dir %q is a file, not a directory", dir)
-	default:
-		return fmt.Errorf("store_dir %q cannot be created: %q is a file, not a directory", dir, file)
+	if err := fsync.CheckDir(store.Directory(o)); err != nil {
+		return fmt.Errorf("store_dir %w", err)
 	}
-}
-
-// fileInPath returns the longest part of a path that exists, or "" if that is a directory.
-func fileInPath(path string) string {
-	for {
-		info, err := os.Stat(path)
-		if err == nil && !info.IsDir() {
-			return path
-		}
-		parent := filepath.Dir(path)
-		if err == nil || parent == path {
-			return ""
-		}
-		path = parent
-	}
+	return nil
 }

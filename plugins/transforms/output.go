@@ -60,7 +60,8 @@ func publicCause(err error) rejection.Cause {
 	}
 	switch {
 	case errors.Is(err, errSubject):
-		const remedy = ": the option emit (--emit in a deployment) must allow it"
+		const remedy = ": the option emit of the transform does not cover the subject that it produced; " +
+			"add that to emit"
 		return rejection.Refused.Because(errInvalidSubject.Error() + remedy)
 	case errors.Is(err, errReserved):
 		return rejection.Refused.Because(errInvalidSubject.Error())

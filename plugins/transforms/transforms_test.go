@@ -51,7 +51,7 @@ func TestPlans(t *testing.T) {
 
 // What a transformer may answer, and what becomes of the rest.
 func TestEmissions(t *testing.T) {
-	const hint = ": the option emit (--emit in a deployment) must allow it"
+	const hint = ": the option emit of the transform does not cover the subject that it produced; add that to emit"
 	const plain = `driver: fake, on: publish, subjects: "in.>"`
 	refused := `nats: permissions violation: Permissions Violation for Publish to "in.x": rejected by t1: internal error`
 	invalid := func(part string) string { return strings.Replace(refused, "internal error", "invalid "+part, 1) }

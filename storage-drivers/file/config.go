@@ -50,7 +50,7 @@ var (
 			Check(within("max_open_files", 1, 1<<20))
 
 	table = option.NewTable(dirOption, syncOption, intervalOption, journalOption, segmentOption, reserveOption,
-		compressionOption, bufferOption, openOption)
+		compressionOption, bufferOption, openOption).Preflight(preflight)
 )
 
 func either(name, one, other string) func(*option.Node, string) {

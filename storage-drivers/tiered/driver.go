@@ -64,7 +64,8 @@ func New(drivers []storage.Driver, objects ...object.Driver) *Driver {
 		Name:    Name,
 		Summary: "a local store whose old messages move to an object store",
 		Options: option.NewTable(
-			keepOption, d.localOption, d.objectsOption, objectSizeOption, cacheOption, cloneGraceOption),
+			keepOption, d.localOption, d.objectsOption, objectSizeOption, cacheOption, cloneGraceOption,
+		).Preflight(d.preflight),
 		Capabilities: needed | storage.Erases,
 		Limits:       withReserve(limits),
 	}

@@ -3,6 +3,7 @@ package configuration
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -28,11 +29,12 @@ func checkCommand(drivers daemon.Drivers) *cli.Command {
 		ArgsUsage: "FILE",
 		Description: `Prints errors and warnings to standard output with file, line and column, and exits with 0 ` +
 			`only if there are none. It runs the checks of "trellis -t -c FILE" and those of a server start.
+It reads the files that drivers need, and opens WASM modules and scripts in their sandbox. It connects to nothing.
 Like -t, it also warns on standard error of what is valid but probably not meant, such as a setting that can have no
 effect. Those warnings do not change the exit code.
 
    trellis config check server.conf`,
-		Flags: []cli.Flag{fileFlag()},
+		Flags: []cli.Flag{fileFlag(), &cli.BoolFlag{Name: "json", Usage: "print the result as JSON"}},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			file, err := fileOf(cmd)
 			if err != nil {
@@ -42,66 +44,101 @@ effect. Those warnings do not change the exit code.
 			if err != nil {
 				return err
 			}
-			return check(cmd.Root().Writer, cmd.Root().ErrWriter, file, standard.ModulesFrom(ctx), registry)
+			result, err := check(ctx, file, standard.ModulesFrom(ctx), registry)
+			switch {
+			case cmd.Bool("json"):
+				return errors.Join(result.printJSON(cmd.Root().Writer), cmp.Or(err, result.err()))
+			case err != nil:
+				return err
+			}
+			return errors.Join(result.print(cmd.Root().Writer, cmd.Root().ErrWriter), result.err())
 		},
 	}
+}
+
+// checkResult is what the check has found in a file.
+type checkResult struct {
+	file, digest string
+	report       *option.Report
+	notes        []string // warnings that do not make the check fail
+}
+
+// check also returns the error for a file that cannot be read or parsed, which is then the only one of the result.
+func check(ctx context.Context, file string, modules node.Modules, registry *host.Registry) (*checkResult, error) {
+	o, report, err := config.Load(file, os.LookupEnv)
+	if err != nil {
+		return &checkResult{file: file, report: &option.Report{Errors: complaintsOf(err)}}, err
+	}
+	result := &checkResult{file: file, digest: o.Digest, report: report}
+	if len(report.Errors) == 0 {
+		report.Errors, result.notes = checkStartup(ctx, o, modules, registry)
+	}
+	return result, nil
 }
 
 // errInvalid is returned after the problems have been printed.
 var errInvalid = errors.New("the configuration is not valid")
 
-func check(out, errOut io.Writer, file string, modules node.Modules, registry *host.Registry) error {
-	o, report, err := config.Load(file, os.LookupEnv)
-	if err != nil {
-		return err
+func (r *checkResult) err() error {
+	if r.report.Clean() {
+		return nil
 	}
-	if len(report.Errors) == 0 {
-		failures, warnings := checkStartup(o, modules, registry)
-		report.Errors = failures
-		for _, line := range warnings {
-			fmt.Fprintln(errOut, line)
-		}
+	return fmt.Errorf("%s: %w: %s, %s", r.file, errInvalid,
+		terminal.Counted(len(r.report.Errors), "error"), terminal.Counted(len(r.report.Warnings), "warning"))
+}
+
+func (r *checkResult) print(out, errOut io.Writer) error {
+	for _, line := range r.notes {
+		fmt.Fprintln(errOut, line)
 	}
-	for _, group := range []struct {
-		kind       string
-		complaints []option.Complaint
-	}{{"error", report.Errors}, {"warning", report.Warnings}} {
-		for _, c := range inFileOrder(group.complaints) {
-			fmt.Fprintln(out, complaint(c, group.kind))
-		}
+	for _, c := range inFileOrder(r.report.Errors) {
+		fmt.Fprintln(out, complaint(c, "error"))
 	}
-	if !report.Clean() {
-		return fmt.Errorf("%s: %w: %s, %s", file, errInvalid,
-			terminal.Counted(len(report.Errors), "error"), terminal.Counted(len(report.Warnings), "warning"))
+	for _, c := range inFileOrder(r.report.Warnings) {
+		fmt.Fprintln(out, complaint(c, "warning"))
 	}
-	_, err = fmt.Fprintf(out, "%s is valid (%s)\n", file, o.Digest)
+	if !r.report.Clean() {
+		return nil
+	}
+	_, err := fmt.Fprintf(out, "%s is valid (%s)\n", r.file, r.digest)
 	return err
 }
 
-// checkStartup returns the reasons why a server would not start with options that parse without errors, and the
-// warnings that "trellis -t" prints without failing.
-func checkStartup(o *config.Options, modules node.Modules, registry *host.Registry) ([]option.Complaint, []string) {
-	var all []option.Complaint
-	if err := o.Validate(); err != nil {
-		all = append(all, option.Complaint{Text: err.Error()})
-	}
-	var missing *node.MissingError
-	if errors.As(modules.CheckFeatures(o), &missing) {
-		for _, f := range missing.Features {
-			text := fmt.Sprintf("option %q needs module %q, which this program was built without",
-				f.Option, node.ModuleOf(f.Name))
-			all = append(all, option.Complaint{Pos: f.Pos, Text: text})
+// problem is the JSON form of an error or a warning. It has no position if it applies to the whole configuration.
+type problem struct {
+	File    string `json:"file,omitempty"`
+	Line    int    `json:"line,omitempty"`
+	Column  *int   `json:"column,omitempty"` // the first line counts from 0
+	Message string `json:"message"`
+}
+
+func problemsOf(complaints []option.Complaint) []problem {
+	problems := []problem{}
+	for _, c := range inFileOrder(complaints) {
+		p := problem{File: c.Pos.File, Line: c.Pos.Line, Message: c.Text}
+		if c.Pos.Line > 0 {
+			p.Column = &c.Pos.Column
 		}
+		problems = append(problems, p)
 	}
-	warnings, err := modules.CheckDrivers(o, registry)
-	var invalid *option.InvalidError
-	switch {
-	case errors.As(err, &invalid):
-		all = append(all, invalid.Report.Errors...)
-	case err != nil:
-		all = append(all, option.Complaint{Text: err.Error()})
-	}
-	return all, warnings
+	return problems
+}
+
+func (r *checkResult) printJSON(out io.Writer) error {
+	encoder := json.NewEncoder(out)
+	encoder.SetEscapeHTML(false)
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(struct {
+		File     string    `json:"file"`
+		Valid    bool      `json:"valid"`
+		Digest   string    `json:"digest,omitempty"`
+		Errors   []problem `json:"errors"`
+		Warnings []problem `json:"warnings"`
+		Notes    []string  `json:"notes"`
+	}{
+		File: r.file, Valid: r.report.Clean(), Digest: r.digest, Errors: problemsOf(r.report.Errors),
+		Warnings: problemsOf(r.report.Warnings), Notes: append([]string{}, r.notes...),
+	})
 }
 
 func inFileOrder(complaints []option.Complaint) []option.Complaint {

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/wasm"
 )
 
 // The names of the runtimes that load plugin files.
@@ -102,8 +103,11 @@ func (h *pluginFile) load(ctx context.Context) (*artefact.Plugin, error) {
 // manifest returns the artefact's manifest, and runs the plugin if it has no stored one.
 func (h *pluginFile) manifest(ctx context.Context) (artefact.Manifest, error) {
 	m, err := h.runtime.Inspect(h.Artefact)
-	if !errors.Is(err, artefact.ErrNoManifest) {
+	switch {
+	case !errors.Is(err, artefact.ErrNoManifest):
 		return m, err
+	case h.runtime.Name() == wasmRuntime: // it may need grants, and gets none for this
+		return wasm.Runtime{}.Describe(ctx, h.Artefact)
 	}
 	p, err := h.load(ctx)
 	if err != nil {

@@ -122,7 +122,7 @@ func (h *pluginFile) describe(ctx context.Context) error {
 	if _, err := h.runtime.Inspect(h.Artefact); !errors.Is(err, artefact.ErrNoManifest) {
 		return err
 	}
-	p, err := h.load(ctx)
+	m, err := h.manifest(ctx)
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (h *pluginFile) describe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	module, err = wasm.WithManifest(module, p.Manifest)
+	module, err = wasm.WithManifest(module, m)
 	if err != nil {
 		return err
 	}

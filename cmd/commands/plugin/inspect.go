@@ -15,57 +15,98 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/base/guestgrant"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/wasm"
 )
 
 func inspectCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:      "inspect",
 		Usage:     "show a plugin's contract, settings, required grants and checksum",
-		ArgsUsage: "FILE",
+		ArgsUsage: "FILE|DRIVER",
 		Description: `FILE is a program or a WASM module. It is run only if it has no manifest.
+DRIVER is the name of a built-in driver.
 
-   trellis plugin inspect geo.wasm`,
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "json", Usage: "print the raw manifest"}},
+   trellis plugin inspect geo.wasm
+   trellis plugin inspect postgres`,
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "json", Usage: "print the raw manifest, and the required grants"}},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Args().Len() != 1 {
-				return usage.Errorf("a program or module is required")
+				return usage.Errorf("a program or module is required, or the name of a built-in driver")
 			}
-			defer progress.StartFor(cmd, "loading "+cmd.Args().First())()
-			out := cmd.Root().Writer
-			h, err := openPluginFile(drivers, cmd.Args().First(), nil, slog.New(slog.DiscardHandler))
-			if err != nil {
+			name, out := cmd.Args().First(), cmd.Root().Writer
+			builtIn, err := builtInManifest(drivers, name)
+			switch {
+			case err != nil:
 				return err
-			}
-			m, err := h.manifest(ctx)
-			if err != nil {
-				return err
-			}
-			if cmd.Bool("json") {
-				encoder := json.NewEncoder(out)
-				encoder.SetIndent("", "  ")
-				return encoder.Encode(m)
-			}
-			sum, err := h.Digest()
-			if err != nil {
-				return err
-			}
-			file, err := os.Stat(h.Location)
-			if err != nil {
-				return err
-			}
-			fmt.Fprintf(out, "%s, %s, %d bytes\n%v\n", h.Name, h.kind(), file.Size(), sum)
-			if m.Version != "" {
-				fmt.Fprintf(out, "version %s\n", m.Version)
-			}
-			if h.runtime.Name() == scriptRuntime { // a script declares neither settings nor grants
+			case builtIn != nil && cmd.Bool("json"):
+				return printManifest(out, builtIn, nil)
+			case builtIn != nil:
+				fmt.Fprintf(out, "%s, built-in driver\n", name)
+				describe(out, builtIn)
 				return nil
 			}
-			describe(out, &m)
-			return h.printGrants(ctx, out)
+			defer progress.StartFor(cmd, "loading "+name)()
+			h, err := openPluginFile(drivers, name, nil, slog.New(slog.DiscardHandler))
+			if err != nil {
+				return err
+			}
+			return h.inspect(ctx, out, cmd.Bool("json"))
 		},
 	}
+}
+
+func (h *pluginFile) inspect(ctx context.Context, out io.Writer, asJSON bool) error {
+	read := h.manifest
+	if h.runtime.Name() == wasmRuntime && !asJSON { // this also finds an invalid module
+		read = func(ctx context.Context) (artefact.Manifest, error) { return wasm.Runtime{}.Describe(ctx, h.Artefact) }
+	}
+	m, err := read(ctx)
+	if err != nil {
+		return err
+	}
+	grants, err := h.missingGrants()
+	if err != nil {
+		return err
+	}
+	if asJSON {
+		return printManifest(out, &m, grants)
+	}
+	sum, err := h.Digest()
+	if err != nil {
+		return err
+	}
+	file, err := os.Stat(h.Location)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "%s, %s, %d bytes\n%v\n", h.Name, h.kind(), file.Size(), sum)
+	if m.Version != "" {
+		fmt.Fprintf(out, "version %s\n", m.Version)
+	}
+	if h.runtime.Name() != scriptRuntime { // a script declares neither settings nor grants
+		describe(out, &m)
+		h.printGrants(out, grants)
+	}
+	return nil
+}
+
+// printManifest prints a manifest as JSON. Grants are added as the member required_grants, which its readers ignore.
+func printManifest(out io.Writer, m *artefact.Manifest, grants guestgrant.Names) error {
+	text, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	if len(grants) > 0 {
+		names, _ := json.Marshal(grants) // cannot fail for strings
+		text = fmt.Appendf(text[:len(text)-len("}")], `,"required_grants":%s}`, names)
+	}
+	encoder := json.NewEncoder(out)
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(json.RawMessage(text))
 }
 
 func (h *pluginFile) kind() string {
@@ -116,37 +157,35 @@ func settings(out io.Writer, table *option.Table) {
 	}
 	fmt.Fprintln(out, "  settings:")
 	rows := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	for _, o := range list {
+	listOptions(rows, "", table)
+	_ = rows.Flush() // a write error cannot be reported
+}
+
+// listOptions prints a row for each option, and for those within it.
+func listOptions(rows io.Writer, prefix string, table *option.Table) {
+	const maxDepth = 3 // a table may contain itself
+	for _, o := range table.Options() {
 		kind := string(o.Type)
 		if o.Required {
 			kind += ", required"
 		}
-		fmt.Fprintf(rows, "    %s\t%s\t%s\n", o.Name, kind, o.Doc)
+		fmt.Fprintf(rows, "    %s%s\t%s\t%s\n", prefix, o.Name, kind, o.Doc)
+		if o.Table != nil && strings.Count(prefix, ".") < maxDepth {
+			listOptions(rows, prefix+o.Name+".", o.Table)
+		}
 	}
-	_ = rows.Flush() // a write error cannot be reported
 }
 
-// printGrants prints what the plugin may do without any grant in a configuration.
-func (h *pluginFile) printGrants(ctx context.Context, out io.Writer) error {
-	if h.runtime.Name() == processRuntime {
+// printGrants prints the grants that the plugin needs, as each place takes them.
+func (h *pluginFile) printGrants(out io.Writer, grants guestgrant.Names) {
+	switch {
+	case h.runtime.Name() == processRuntime:
 		fmt.Fprintln(out, "\nruns with the privileges of the broker's user: a process is not sandboxed")
-		return nil
+	case len(grants) == 0:
+		fmt.Fprintln(out, "\nneeds no grants")
+	default:
+		line := snippet.NATS.Format(snippet.Block(grantsKey, grants.Settings()...))
+		fmt.Fprintf(out, "\nneeds the grants: %s\n  in a configuration: %s\n  in a command:       `%s`\n",
+			strings.Join(grants, ", "), line, grants.Flag())
 	}
-	p, err := h.load(ctx)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintln(out)
-	if len(p.Grants) == 0 {
-		fmt.Fprintln(out, "needs no grants")
-		return nil
-	}
-	for _, g := range p.Grants {
-		how := "declared only"
-		if g.Enforced {
-			how = "enforced"
-		}
-		fmt.Fprintf(out, "may: %s (%s)\n", g.Name, how)
-	}
-	return nil
 }

@@ -2,7 +2,6 @@ package plugin
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -14,7 +13,6 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/plugin/observe"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -68,15 +66,6 @@ func messageLog(out io.Writer) *slog.Logger {
 		return a
 	}
 	return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: shorten}))
-}
-
-// grantLog adds the grant log to the options, unless they mention it.
-func grantLog(options api.Options) {
-	grants := api.Options{"log": json.RawMessage("true")}
-	if given := options["grants"]; given != nil && json.Unmarshal(given, &grants) != nil {
-		return // reading the options reports it
-	}
-	options["grants"], _ = json.Marshal(grants) // its members are valid JSON
 }
 
 // processLog passes the output of a process plugin to a logger.

@@ -52,7 +52,6 @@ func newReplayer(drivers daemon.Drivers) *replayer {
 			Usage: "run the messages of `STREAM` through the transform instead; this changes nothing on the server"},
 		&cli.Uint64Flag{Name: "from", Category: replayCategory, HideDefault: true, Usage: "begin at `SEQUENCE`"},
 		&cli.Uint64Flag{Name: "count", Category: replayCategory, HideDefault: true, Usage: "end after `N` messages"},
-		&cli.BoolFlag{Name: "json", Category: replayCategory, Usage: "print the result as JSON"},
 	}
 	return &replayer{drivers, slices.Concat(own, optionFlags), readOptions}
 }
@@ -60,7 +59,7 @@ func newReplayer(drivers daemon.Drivers) *replayer {
 // checkUnused refuses the flags of a replay in a conformance test.
 func (r *replayer) checkUnused(cmd *cli.Command) error {
 	for _, flag := range r.flags {
-		if name := flag.Names()[0]; cmd.IsSet(name) {
+		if name := flag.Names()[0]; cmd.IsSet(name) && name != grantsKey {
 			return usage.Errorf("--%s needs --replay or --message", name)
 		}
 	}
@@ -168,10 +167,13 @@ func (r *replayer) configure(ctx context.Context, cmd *cli.Command) (*config.Tra
 	if err != nil {
 		return nil, err
 	}
-	maps.Copy(options, given)
-	if cmd.IsSet("message") && runtimeOf(module) != processRuntime {
-		grantLog(options)
+	if given[grantsKey] != nil {
+		given[grantsKey], err = mergeGrants(options[grantsKey], given[grantsKey])
+		if err != nil {
+			return nil, fmt.Errorf("%s: runtime: %w", cases, err)
+		}
 	}
+	maps.Copy(options, given)
 	path, err := filepath.Abs(module)
 	if err != nil {
 		return nil, err
@@ -192,7 +194,17 @@ func (r *replayer) configure(ctx context.Context, cmd *cli.Command) (*config.Tra
 	}
 	var report option.Report
 	configured := config.ReadTransform(tree, &report)
-	return configured, withoutPositions(report.Err())
+	if err := report.Err(); err != nil {
+		return nil, withoutPositions(err)
+	}
+	if configured.WASM == "" {
+		return configured, nil
+	}
+	h, err := openPluginFile(r.drivers, module, option.WriteJSON(configured.Beside).Text, nil)
+	if err != nil {
+		return configured, nil //nolint:nilerr // opening the transform reports it, with more advice
+	}
+	return configured, h.checkGrants(cases)
 }
 
 // withoutPositions removes the positions in the JSON that configure has written, which the user has never seen.

@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"log/slog"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/urfave/cli/v3"
@@ -19,6 +21,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/plugin/script/bundle"
+	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/conformance/plugintest"
 )
 
@@ -35,6 +38,10 @@ With --plugin and --cases any plugin can be tested, without a build:
    trellis plugin test geo
    trellis plugin test --plugin geo.wasm --cases cases.json
 
+A WASM module gets the grants in "runtime" of its cases, and those of --grants:
+
+   trellis plugin test --grants log,clock geo
+
 With --replay, it runs the messages of a stream through a transform on this machine, and counts the verdicts.
 FOLDER may then be a module. The options are those of "trellis plugin deploy".
 
@@ -48,6 +55,7 @@ With --message, it runs one message in the same way, without a server, and print
 			&cli.StringFlag{Name: "cases", TakesFile: true, Usage: "`FILE` of settings and cases"},
 			&cli.StringFlag{Name: "run", Usage: "run only tests whose names match `PATTERN`"},
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "list all tests, with the plugin's log"},
+			&cli.BoolFlag{Name: "json", Usage: "print the result as JSON"},
 		}, replay.flags, connect.Flags()),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.IsSet("message") {
@@ -56,44 +64,83 @@ With --message, it runs one message in the same way, without a server, and print
 			if cmd.IsSet("replay") {
 				return replay.run(ctx, cmd)
 			}
-			if err := replay.checkUnused(cmd); err != nil {
-				return err
+			err := replay.checkUnused(cmd)
+			if err == nil {
+				err = testConformance(ctx, cmd, replay)
 			}
-			artefact, cases, err := testTarget(ctx, cmd, drivers)
-			if err != nil {
-				return err
+			if err != nil && cmd.Bool("json") {
+				return printFailure(cmd.Root().Writer, err)
 			}
-			suite, err := plugintest.Read(cases)
-			if err != nil {
-				return err
-			}
-			defer progress.StartFor(cmd, "testing "+artefact)()
-			h, err := openPluginFile(drivers, artefact, suite.Runtime, runtimeLog(cmd))
-			if err != nil {
-				return err
-			}
-			if h.runtime.Name() == scriptRuntime && slices.ContainsFunc(suite.Cases, isAttempt) {
-				h.Name = bundle.AuthPrefix + h.Name
-			}
-			p, err := h.load(ctx)
-			if err != nil {
-				return err
-			}
-			out := cmd.Root().Writer
-			skipped := 0
-			suite.NotTested = func(check, reason string) {
-				skipped++
-				_, name, _ := strings.Cut(check, "/")
-				fmt.Fprintf(out, "NOT TESTED: %s: %s\n", name, reason)
-			}
-			return runTest(cmd, filepath.Base(artefact), func(t *testing.T) {
-				suite.Run(t, p)
-				if !t.Failed() {
-					fmt.Fprintln(out, artefact, describeSuccess(cmd.String("run"), skipped))
-				}
-			})
+			return err
 		},
 	}
+}
+
+// testConformance runs the conformance suite, and exits the process. It returns only if the suite cannot run.
+func testConformance(ctx context.Context, cmd *cli.Command, flags *replayer) error {
+	options, err := flags.readOptions(cmd)
+	if err != nil {
+		return err
+	}
+	file, cases, err := testTarget(ctx, cmd, flags.drivers)
+	if err != nil {
+		return err
+	}
+	suite, err := plugintest.Read(cases)
+	if err != nil {
+		return err
+	}
+	settings, err := withGrants(suite.Runtime, options[grantsKey])
+	if err != nil {
+		return err
+	}
+	defer progress.StartFor(cmd, "testing "+file)()
+	h, err := openPluginFile(flags.drivers, file, settings, runtimeLog(cmd))
+	if err != nil {
+		return err
+	}
+	if h.runtime.Name() == scriptRuntime && slices.ContainsFunc(suite.Cases, isAttempt) {
+		h.Name = bundle.AuthPrefix + h.Name
+	}
+	if err := h.checkGrants(cases); err != nil {
+		return err
+	}
+	p, err := h.load(ctx)
+	if err != nil {
+		return err
+	}
+	return runSuite(cmd, suite, p, file)
+}
+
+// runSuite runs a suite on the plugin of a file, prints the result, and exits the process.
+func runSuite(cmd *cli.Command, suite *plugintest.Suite, p *artefact.Plugin, file string) error {
+	out := cmd.Root().Writer
+	report := &testReport{Plugin: file}
+	var last []testing.InternalTest
+	if cmd.Bool("json") {
+		printReport, err := report.capture(out)
+		if err != nil {
+			return err
+		}
+		last = append(last, printReport)
+		out = io.Discard
+	}
+	var reporting sync.Mutex // checks may run in parallel
+	suite.NotTested = func(check, reason string) {
+		reporting.Lock()
+		defer reporting.Unlock()
+		_, name, _ := strings.Cut(check, "/")
+		report.NotTested = append(report.NotTested, notTested{Name: name, Reason: reason})
+		fmt.Fprintf(out, "NOT TESTED: %s: %s\n", name, reason)
+	}
+	test := func(t *testing.T) {
+		suite.Run(t, p)
+		report.Passed = !t.Failed()
+		if report.Passed {
+			fmt.Fprintln(out, file, describeSuccess(cmd.String("run"), len(report.NotTested)))
+		}
+	}
+	return runTests(cmd, slices.Insert(last, 0, testing.InternalTest{Name: filepath.Base(file), F: test}))
 }
 
 // runtimeLog returns the log of the runtime, which also has the output of a process plugin.
@@ -123,13 +170,13 @@ func isAttempt(testCase json.RawMessage) bool {
 }
 
 // testTarget returns the plugin to test and its file of cases.
-func testTarget(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) (artefact, cases string, err error) {
-	artefact, cases = cmd.String("plugin"), cmd.String("cases")
-	if (artefact == "") != (cases == "") || artefact != "" && cmd.Args().Len() > 0 {
+func testTarget(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) (file, cases string, err error) {
+	file, cases = cmd.String("plugin"), cmd.String("cases")
+	if (file == "") != (cases == "") || file != "" && cmd.Args().Len() > 0 {
 		return "", "", usage.Errorf("give --plugin and --cases, or a project")
 	}
-	if artefact != "" {
-		return artefact, cases, nil
+	if file != "" {
+		return file, cases, nil
 	}
 	p, err := builtProject(ctx, cmd, drivers)
 	if err != nil {
@@ -138,10 +185,10 @@ func testTarget(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) (
 	return p.artefact(), filepath.Join(p.folder, filepath.FromSlash(p.Cases)), nil
 }
 
-// runTest runs a test as "go test" does, and then exits the process.
-func runTest(cmd *cli.Command, name string, test func(*testing.T)) error {
+// runTests runs tests as "go test" does, and then exits the process.
+func runTests(cmd *cli.Command, tests []testing.InternalTest) error {
 	testing.Init()
-	arguments := []string{fmt.Sprintf("-test.v=%t", cmd.Bool("verbose"))}
+	arguments := []string{fmt.Sprintf("-test.v=%t", cmd.Bool("verbose") || cmd.Bool("json"))}
 	if pattern := cmd.String("run"); pattern != "" {
 		arguments = append(arguments, "-test.run=/"+pattern)
 	}
@@ -149,6 +196,6 @@ func runTest(cmd *cli.Command, name string, test func(*testing.T)) error {
 		return err
 	}
 	matches := func(pattern, name string) (bool, error) { return regexp.MatchString(pattern, name) }
-	testing.Main(matches, []testing.InternalTest{{Name: name, F: test}}, nil, nil)
+	testing.Main(matches, tests, nil, nil)
 	return nil
 }

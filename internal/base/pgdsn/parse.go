@@ -27,6 +27,9 @@ func Parse(dsn string) (*pgx.ConnConfig, error) {
 			return nil, errors.New(`the host contains "@": in a password, write it as %40`)
 		}
 	}
+	if err := checkMisplaced(dsn, &config.Config); err != nil {
+		return nil, err
+	}
 	if err := applyLibpqParameters(&config.Config); err != nil {
 		return nil, err
 	}
@@ -37,6 +40,9 @@ func Parse(dsn string) (*pgx.ConnConfig, error) {
 // recognises one.
 func withoutText(err error) error {
 	if missing, ok := errors.AsType[*fs.PathError](err); ok {
+		if hasPassword(missing.Path) {
+			return errJoinedPassword
+		}
 		return missing
 	}
 	failure, ok := errors.AsType[*pgconn.ParseConfigError](err)
@@ -48,6 +54,12 @@ func withoutText(err error) error {
 	_, reason, _ := strings.Cut(blank.Error(), ": ")
 	if strings.HasPrefix(reason, "failed to parse as") { // its details quote the word that is wrong
 		return errors.New(expectedForms)
+	}
+	if hasPassword(reason) {
+		return errJoinedPassword
+	}
+	if strings.Contains(reason, `"`) { // its details quote a value
+		reason, _, _ = strings.Cut(reason, " (")
 	}
 	return fmt.Errorf("%s; %s", reason, expectedForms)
 }

@@ -2,6 +2,7 @@ package redact
 
 import (
 	"errors"
+	"net/netip"
 	"net/url"
 	"strings"
 )
@@ -20,6 +21,9 @@ func URL(text string) string {
 	case query >= 0:
 		rest = rest[:query+1] + mask
 	}
+	if at < 0 && lacksAt(rest) {
+		return scheme + mask
+	}
 	if at < 0 {
 		return scheme + rest
 	}
@@ -27,6 +31,22 @@ func URL(text string) string {
 		return scheme + user + ":" + mask + rest[at:]
 	}
 	return scheme + mask + rest[at:]
+}
+
+// lacksAt reports whether a URL without its scheme has a colon that begins no port, as if the "@" after a password had
+// been left out.
+func lacksAt(rest string) bool {
+	authority, _, _ := strings.Cut(rest, "/")
+	authority, _, _ = strings.Cut(authority, "?")
+	if strings.HasPrefix(authority, "[") {
+		return false
+	}
+	_, port, _ := strings.Cut(authority, ":")
+	if strings.Trim(port, "-0123456789") == "" {
+		return false
+	}
+	_, err := netip.ParseAddr(authority[:strings.LastIndexByte(authority, ':')]) // IPv6 without brackets
+	return err != nil
 }
 
 // splitScheme returns the scheme with its "://", or "" if there is none.
@@ -38,8 +58,15 @@ func splitScheme(text string) (scheme, rest string) {
 	return name + "://", rest
 }
 
-// ParseURL is url.Parse with an error that shows no secret.
+var errLacksAt = errors.New(`invalid port, or no "@" between the password and the host`)
+
+// ParseURL is url.Parse with an error that shows no secret. It refuses a host that seems to contain a password, since
+// the errors of connections would show that.
 func ParseURL(text string) (*url.URL, error) {
+	scheme, rest := splitScheme(text)
+	if scheme != "" && !strings.Contains(rest, "@") && lacksAt(rest) {
+		return nil, &url.Error{Op: "parse", URL: URL(text), Err: errLacksAt}
+	}
 	u, err := url.Parse(text)
 	if err != nil && URL(text) != text { // the error lacks the fragment, which may be the rest of a password
 		return nil, Error(&url.Error{Op: "parse", URL: text, Err: err})

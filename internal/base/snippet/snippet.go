@@ -35,7 +35,7 @@ type Setting struct {
 type Elided struct{}
 
 // Set returns a setting with a simple value.
-func Set[V string | []string | bool | int | Elided](key string, value V) Setting {
+func Set[V string | []string | bool | int | int64 | Elided](key string, value V) Setting {
 	return Setting{key, value}
 }
 

@@ -32,13 +32,18 @@ func (w Weakness) Condition() diagnosis.Condition {
 
 // Weaknesses returns those of a configuration. They quote no secret.
 func Weaknesses(o *config.Options) []Weakness {
-	return append(unexpandedSecrets(o), usersWithoutCredentials(o)...)
+	return slices.Concat(unexpandedSecrets(o), usersWithoutCredentials(o), misplacedProtections(o), insecureTLS(o))
 }
 
 const escapeAdvice = `with "$${" in place of "${"`
 
 func unexpandedSecrets(o *config.Options) (found []Weakness) {
-	usual := "Set expand_variables to true in the main file. If the text is meant, then write it " + escapeAdvice + "."
+	if len(o.UnexpandedSecrets) == 0 {
+		return nil
+	}
+	setting := snippet.For(o.Written.Pos().File).Format(snippet.Set("expand_variables", true))
+	enable := "Set " + setting + " at the top of the main file"
+	usual := enable + ". To keep the text, write it " + escapeAdvice + "."
 	isKey := func(s config.UnexpandedSecret) bool { return keyAdvice(s.Path) != "" }
 	if i := slices.IndexFunc(o.UnexpandedSecrets, isKey); i >= 0 {
 		usual += " That also changes " + o.UnexpandedSecrets[i].Path + ", so follow its remedy at the same time."
@@ -46,12 +51,12 @@ func unexpandedSecrets(o *config.Options) (found []Weakness) {
 	for _, s := range o.UnexpandedSecrets {
 		advice := usual
 		if isKey(s) {
-			advice = "Stored data may be encrypted with that text. Set expand_variables to true in the main file, " +
-				"and in the same edit " + keyAdvice(s.Path)
+			advice = "Stored data may be encrypted with that text. " + enable +
+				", and in the same edit " + keyAdvice(s.Path)
 		}
 		found = append(found, Weakness{
 			Pos: s.Pos, Name: s.Path, Advice: advice,
-			Summary: `has a "${...}" that is not expanded, so that very text is the secret`,
+			Summary: `has a "${...}" that is not expanded, but taken literally`,
 		})
 	}
 	return found

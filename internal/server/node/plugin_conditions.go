@@ -110,7 +110,7 @@ func (p pluginControl) notes() (all []wiring.PluginCondition) {
 		note := diagnosis.Condition{State: diagnosis.Serving, Summary: skip.Summary, Advice: skip.Advice}
 		all = append(all, wiring.PluginCondition{Name: "transform:" + skip.Skipped, Condition: note})
 	}
-	weaknesses := configured.Weaknesses(p.Options())
+	weaknesses := configured.DoctorNotes(p.Options())
 	for _, w := range weaknesses[:min(len(weaknesses), maxFindings)] {
 		all = append(all, wiring.PluginCondition{Name: "configuration:" + w.Name, Condition: w.Condition()})
 	}

@@ -68,7 +68,11 @@ func (ms Modules) validate(o, active *config.Options) error {
 // check, each transform that covers protocol subjects, each setting without effect, and each replaced secret. An error
 // in the configuration is an *option.InvalidError.
 func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []string, err error) {
-	plugins := host.Inspect(registry)
+	return ms.CheckDriversIn(o, host.Inspect(registry))
+}
+
+// CheckDriversIn is [Modules.CheckDrivers] with the given source of drivers.
+func (ms Modules) CheckDriversIn(o *config.Options, plugins *host.Plugins) (unchecked []string, err error) {
 	plan, authErr := plugins.Plan(o)
 	resolves := authErr == nil && plan.ResolvesAccounts()
 	errs := []error{authErr}

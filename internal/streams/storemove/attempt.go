@@ -24,7 +24,7 @@ func (a *attempt) run(ctx context.Context) Status {
 		return a.status(Failed, err.Error())
 	}
 	if first := coordinatorOf(reports); first != nil && first.ID != a.self {
-		return *first.Status
+		return a.followed(*first.Status, reports)
 	}
 	result, err := a.coordinate(ctx)
 	if reasons, waits := errors.AsType[waitError](err); waits {
@@ -34,6 +34,32 @@ func (a *attempt) run(ctx context.Context) Status {
 		return a.status(Failed, strings.Split(err.Error(), "\n")...)
 	}
 	return a.statusAfter(result)
+}
+
+// lacksMove follows the name of a server that has the source of a move, but not the move.
+const lacksMove = " does not have this move_from yet"
+
+// followed returns the coordinator's status as this server shows it. The coordinator may not have seen the latest
+// reloads, such as this server's own, so the reports decide which servers it still waits for.
+func (a *attempt) followed(status Status, reports []Report) Status {
+	if status.State != Waiting || !strings.Contains(status.Detail, lacksMove) {
+		return status
+	}
+	var reasons []string
+	for _, r := range reports {
+		if r.lacksMove() {
+			reasons = append(reasons, r.label()+lacksMove)
+		}
+	}
+	if len(reasons) == 0 {
+		return a.status(Waiting, "all servers now have the edit, so the move starts shortly")
+	}
+	return a.status(Waiting, reasons...)
+}
+
+func (r *Report) lacksMove() bool {
+	hasSource := r.HasSource || r.Contents != nil && r.Contents.Configured // release 0.7 sends only the latter
+	return hasSource && r.Status == nil
 }
 
 // coordinatorOf returns the first server that has both the move and its source, or nil.
@@ -83,10 +109,9 @@ func (a *attempt) admit(reports []Report) error {
 	}
 	var reasons waitError
 	for _, r := range reports {
-		hasSource := r.HasSource || r.Contents != nil && r.Contents.Configured // release 0.7 sends only the latter
 		switch {
-		case hasSource && r.Status == nil:
-			reasons = append(reasons, r.label()+" does not have this move_from yet")
+		case r.lacksMove():
+			reasons = append(reasons, r.label()+lacksMove)
 		case r.Pass != nil && r.Pass.Running && r.Pass.Selection != a.Selection:
 			reasons = append(reasons, fmt.Sprintf("%s is moving store %q to %q", r.label(), r.Pass.From, r.Pass.To))
 		}

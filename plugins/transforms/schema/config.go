@@ -31,7 +31,7 @@ var (
 	table   = option.NewTable(options...).Check(checkSchema)
 )
 
-var errFileOrSchema = errors.New("the driver schema needs either file or schema")
+var errFileOrSchema = errors.New(`the driver "schema" needs exactly one of "file" and "schema" in its config`)
 
 func readInline(n *option.Node) string {
 	switch n.Kind() {

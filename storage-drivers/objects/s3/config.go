@@ -39,7 +39,7 @@ var (
 			Doc("PEM file with the authorities of the service's certificate, in place of the system's.")
 
 	table = option.NewTable(endpointOption, bucketOption, regionOption, accessKeyOption, secretKeyOption, tokenOption,
-		pathStyleOption, caFileOption).Check(checkKeys)
+		pathStyleOption, caFileOption).Check(checkKeys).Preflight(preflight)
 )
 
 func checkKeys(n *option.Node, s *option.Settings) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/trellismq/trellis/internal/base/mysqldsn"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -46,7 +47,7 @@ func (Driver) Open(
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("mysql: %w", err)
 	}
-	connection, err := mysql.ParseDSN(dsn)
+	connection, err := mysqldsn.Parse(dsn)
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("mysql: dsn: %w", err)
 	}
@@ -64,7 +65,7 @@ func (Driver) Open(
 
 // parseTarget implements [rowstore.Parse]. A connection string names one host.
 func parseTarget(dsn string, log *slog.Logger) (rowstore.Target, error) {
-	connection, err := mysql.ParseDSN(dsn)
+	connection, err := mysqldsn.Parse(dsn)
 	if err != nil {
 		return rowstore.Target{}, fmt.Errorf("dsn: %w", err)
 	}

@@ -24,5 +24,5 @@ var (
 		})
 
 	table = option.NewTable(fileOption, rowstore.Sync, intervalOption, rowstore.Readers, rowstore.Timeout,
-		rowstore.Pending)
+		rowstore.Pending).Preflight(preflight)
 )

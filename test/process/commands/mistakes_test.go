@@ -373,7 +373,7 @@ func testCommonMistakesInAConfigurationGetTheirRemedy(t *testing.T, c configChec
 		"cluster { compression { mod: fast } }":  `did you mean "mode"?`,
 		"ocsp { mod: auto }":                     `did you mean "mode"?`,
 		"accounts { A { msg_trace { dst: a } }}": `did you mean "dest"?`,
-		"jetstream { streams: [] }":              "unknown field \"streams\"\n",
+		"jetstream { streams: [] }":              `list them in "modules.declare"`,
 		"colour: 1":                              "unknown field \"colour\"\n",
 	} {
 		if message := c.check(text); !strings.Contains(message, want) {

@@ -28,7 +28,7 @@ func publicKey(t *testing.T, create func() (nkeys.KeyPair, error)) string {
 
 func TestTestModeAndConfigCheckWarnOfSettingsWithoutEffect(t *testing.T) {
 	t.Parallel()
-	operator := fmt.Sprintf("trusted_keys: %q\n", publicKey(t, nkeys.CreateOperator))
+	operator := fmt.Sprintf("trusted_keys: %q, resolver: MEMORY\n", publicKey(t, nkeys.CreateOperator))
 	account := publicKey(t, nkeys.CreateAccount)
 	callout := fmt.Sprintf(
 		"authorization { users: [{user: a, password: b}], auth_callout { issuer: %q, auth_users: [a] } }\n", account)

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
+	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
@@ -63,10 +64,64 @@ func TestCredentialsThatAreNoneGetWarnings(t *testing.T) {
 		authorization { users: [
 			{user: bare, clients: [STANDARD]}, {user: meant, pass: "", clients: [STANDARD]}, {user: mapped}
 			{user: guest, clients: [STANDARD]}, {user: literal, pass: $PASSWORD}, {user: odd, pass: "a${b"}
-		] }`, pair.CertFile, pair.KeyFile), `user "bare"`, "authorization.users.password", "Set expand_variables")
+		] }`, pair.CertFile, pair.KeyFile), `user "bare"`, "authorization.users.password", "Set `expand_variables: true`")
 	for _, text := range []string{"by its name alone", "is not expanded"} {
 		if n := strings.Count(s.Stderr(), text); n != 1 {
 			t.Errorf("%d warnings say %q", n, text)
 		}
 	}
+}
+
+func TestProtectionAmongAPluginsSettingsGetsAWarning(t *testing.T) {
+	t.Parallel()
+	script := file(t, "mask.js", "export default () => {}")
+	top := fmt.Sprintf("[[transforms]]\nname = 'mask'\non = 'publish'\nsubjects = 'a'\nscript = '%s'\n", script)
+	const warning = `is a setting of transform "mask" here, and does not protect the server`
+	for appended, warns := range map[string]bool{
+		"authorization = { user = 'a', password = 'SECRET' }":                                               true,
+		"[transforms.config.deep]\nauthorization.token = 'SECRET'":                                          true,
+		"accounts = { A = { users = [{ user = 'a', password = 'b' }] } }":                                   true,
+		"tls = { cert_file = 'a.pem', key_file = 'b.pem', verify = true }":                                  true,
+		"auth = [{ driver = 'token', config = { token = 'SECRET' } }]":                                      true,
+		"operator = 'operator.jwt'":                                                                         true,
+		"accounts = ['A']\ntls = true\nauthorization = { type = 'object' }\noperator = '+'\nauth = 'basic'": false,
+	} {
+		r := run(t, "-t", "-c", file(t, "c.toml", top+"[transforms.config]\n"+appended)).expect(t, succeeds)
+		if strings.Contains(r.stderr, warning) != warns || strings.Contains(r.stderr, "SECRET") {
+			t.Errorf("%s: %s", appended, r.stderr)
+		}
+	}
+	expectWeaknesses(t, fmt.Sprintf(`transforms: [{ name: mask, on: publish, subjects: a, required: false, wasm: absent,
+		config { authorization { token: %q } } }]`, "SECRET"), warning)
+}
+
+func TestInsecureTLSOfPeersGetsTheWarningsOfNATSServer(t *testing.T) {
+	t.Parallel()
+	pair := certstest.NewAuthority(t, "root").Issue(t, certstest.Localhost())
+	const sentence = "TLS certificate chain and hostname of solicited %s will not be verified"
+	expectWeaknesses(t, fmt.Sprintf(`system_account: SYS, accounts { SYS {} }
+		cluster { name: c, listen: "127.0.0.1:-1", tls { %[1]s } }
+		gateway { name: c, listen: "127.0.0.1:-1", tls { %[1]s } }
+		leafnodes { remotes: [{ url: "tls://%[2]s", tls { insecure: true } }] }`,
+		pair.Fields()+", insecure: true", freeport.Addr(t)),
+		fmt.Sprintf(sentence, "routes"), fmt.Sprintf(sentence, "gateways"),
+		fmt.Sprintf(sentence, "leafnodes")+". DO NOT USE IN PRODUCTION!")
+}
+
+func TestDoctorNotesATenantInWhichEveryUserMayDeploy(t *testing.T) {
+	t.Parallel()
+	const config = `admin_socket: admin, jetstream { store_dir: js }, deployments { accounts: [APP, OTHER] }
+		accounts {
+			APP { users: [{ user: ci, password: p }, { user: app, password: p, %s }] }
+			OTHER { users: [{ user: a, password: p, permissions { publish: ">" } }, { user: b, password: p }],
+				default_permissions { publish: "orders.>" } }
+		}`
+	s := server.Start(t, server.Options{Config: fmt.Sprintf(config, "")})
+	note := run(t, "doctor", "--socket", s.Path("admin")).expect(t, succeeds, `account "APP"`, "every user").stdout
+	s.Reload(fmt.Sprintf(config, quoted(t, note, "permissions")[0]))
+	note += run(t, "doctor", "--socket", s.Path("admin")).expect(t, succeeds).stdout
+	if strings.Count(note, "every user") != 1 {
+		t.Errorf("before and after the remedy: %s", note)
+	}
+	run(t, "plugin", "remove", "-s", s.URL("app:p"), "mask").expect(t, fails, "ermission")
 }

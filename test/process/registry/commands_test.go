@@ -281,9 +281,10 @@ func TestGuideDeploysWithOneCommand(t *testing.T) {
 	w := newWorkspace(t)
 	w.write("redact.wasm", readSource(t, redactModule))
 	s := server.Start(t, server.Options{Config: blocks(t, "README.md", "Deploy a WASM transform", "nats")[0]})
-	w.env = append(w.env, "NATS_URL="+s.URL("app:secret"))
+	w.env = append(w.env, "NATS_URL="+s.URL("ci:deploy"))
 	deploy, _, _ := strings.Cut(blocks(t, "docs/guides/transforms/deploy.md", "Commands", "sh")[0], "\n")
 	w.run(deploy).succeeds("Deployed ")
+	w.run("trellis plugin remove -s " + s.URL("app:secret") + " redact").fails("ermission")
 
 	nc := natsgo.Connect(t, s.URL("app:secret"))
 	orders := natsgo.Subscribe(t, nc, "orders.>")

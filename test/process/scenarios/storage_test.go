@@ -112,7 +112,7 @@ func TestWrongStores(t *testing.T) {
 	refused(t, server.Options{Config: mistakes}, texts...)
 	refused(t, server.Options{Config: mistakes, Args: []string{"-t"}}, texts...)
 	refused(t, server.Options{Config: "storage { default: nowhere, a { driver: file, dir: a } }\n"}, `server.conf:1:10: default: there is no store "nowhere"`)
-	refused(t, server.Options{Config: "storage { a { driver: file, dir: a }, b { driver: file, dir: b } }\n"}, "storage has several stores: name the default one")
+	refused(t, server.Options{Config: "storage { a { driver: file, dir: a }, b { driver: file, dir: b } }\n"}, "storage has several stores. Add `default: a` to it")
 	refused(t, server.Options{Config: "storage { replicated: a, a { driver: postgres, dsn: x } }\n"}, "server.conf:1:10: replicated: ", `store "a"`)
 }
 

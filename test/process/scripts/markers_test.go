@@ -268,7 +268,7 @@ func TestNewHeadersKeepThePublishersConditions(t *testing.T) {
 func TestSubjectOutsideEmitNamesTheOption(t *testing.T) {
 	t.Parallel()
 	g := startGuarded(t, `m => ({ subject: "elsewhere" })`, `{ name: g, script: main.js, on: publish, subjects: in }`)
-	g.responds("rejected by g: invalid subject: the option emit (--emit in a deployment)", "in", "")
+	g.responds("rejected by g: invalid subject: the option emit of the transform does not cover", "in", "")
 }
 
 func TestScheduleIsCanceledPastASchema(t *testing.T) {

@@ -29,6 +29,7 @@ var driverLibraries = []string{
 	"internal/base/certnames",
 	"internal/base/diskspace",
 	"internal/base/printable",
+	"internal/base/mysqldsn",
 	"internal/base/pgdsn",
 }
 

@@ -28,7 +28,7 @@ var plantedMistakes = []struct {
 	{mistake.ForgetsSetAside, "^lost|^sequence reused", []string{"damaged store"}},
 	{mistake.IgnoresPartialCopy, "^lost", []string{"lost majority", "scale"}},
 	{mistake.TrustsUpload, "^lost|^stuck|^exited.*owner object", []string{"uploads dropped"}},
-	{mistake.RaftLogIsForeign, "^exited.*lacks . of the logs|^stuck.*store that is missing", []string{"kill", "scale"}},
+	{mistake.RaftLogIsForeign, "^exited.*lacks data of this server|^stuck.*store that is missing", []string{"kill", "scale"}},
 }
 
 func TestFindsPlantedMistakes(t *testing.T) {

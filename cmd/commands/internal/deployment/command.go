@@ -2,6 +2,7 @@ package deployment
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/internal/progress"
+	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/plugin/observe"
 	"github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/internal/streams/deploy/client"
@@ -44,6 +46,23 @@ func dial(ctx context.Context, cmd *cli.Command) (*client.Client, *nats.Conn, er
 		c.Progress = func(status string) { fmt.Fprintf(cmd.Root().ErrWriter, "%s...\n", observe.Text(status)) }
 	}
 	return c, conn, nil
+}
+
+// GrantsFlag returns the flag --grants alone, and the function that reads it. That returns nil if it is not set.
+func GrantsFlag(drivers host.Drivers) (cli.Flag, func(*cli.Command) (json.RawMessage, error)) {
+	grants := newTransformOptions(drivers).lookup("grants")
+	read := func(cmd *cli.Command) (json.RawMessage, error) {
+		if !cmd.IsSet(grants.Name) {
+			return nil, nil
+		}
+		members, err := parseMembers(cmd.StringSlice(grants.Name), grants.Table)
+		if err != nil {
+			return nil, usage.Errorf("--grants: %v", err)
+		}
+		return json.Marshal(members)
+	}
+	help := "`GRANTS` of a WASM module, such as log,state=1MB"
+	return &cli.StringSliceFlag{Name: grants.Name, Usage: help}, read
 }
 
 // OptionFlags returns the flags for the options of a transform, and the function that reads them.

@@ -131,7 +131,7 @@ func (s *stoppedServer) examineAll(ctx context.Context, catalogue *store.Catalog
 		}
 		findings = append(findings, f)
 	}
-	for _, w := range configured.Weaknesses(s.options) {
+	for _, w := range configured.DoctorNotes(s.options) {
 		add("configuration:"+w.Name, w.Condition(), nil)
 	}
 	if err := s.plan.Settled(); err != nil {

@@ -85,22 +85,37 @@ const adminSocketConfig = `
 admin_socket: "NAME.sock"
 `
 
+// artefact returns the file that the project's build makes.
+func (f files) artefact() (string, error) {
+	var b build
+	err := json.Unmarshal([]byte(f["plugin.json"]), &b)
+	return b.Artefact, err
+}
+
+// isModule reports whether an artefact is a WASM module, which needs a grant to log.
+func isModule(artefact string) bool { return strings.HasSuffix(artefact, ".wasm") }
+
 func (p *Project) addCases(f files) error {
-	f[casesFile] = cmp.Or(f[casesFile], contracts[p.Contract].cases)
-	return nil
+	artefact, err := f.artefact()
+	cases := cmp.Or(f[casesFile], contracts[p.Contract].cases)
+	if isModule(artefact) {
+		cases = strings.Replace(cases, "{\n", "{\n"+`  "runtime": { "grants": { "log": true } },`+"\n", 1)
+	}
+	f[casesFile] = cases
+	return err
 }
 
 func (p *Project) addConfiguration(f files) error {
-	var b build
-	if err := json.Unmarshal([]byte(f["plugin.json"]), &b); err != nil {
+	artefact, err := f.artefact()
+	if err != nil {
 		return err
 	}
-	place := fmt.Sprintf(`process: "./%s"`, b.Artefact)
-	if strings.HasSuffix(b.Artefact, ".wasm") {
-		place = fmt.Sprintf("wasm: %q", b.Artefact)
+	place := fmt.Sprintf(`process: "./%s"`, artefact)
+	if isModule(artefact) {
+		place = fmt.Sprintf("wasm: %q, grants: { log: true }", artefact)
 	}
-	if strings.HasSuffix(b.Artefact, ".ts") {
-		place = fmt.Sprintf("script: %q", b.Artefact)
+	if strings.HasSuffix(artefact, ".ts") {
+		place = fmt.Sprintf("script: %q", artefact)
 	}
 	text := cmp.Or(f[p.Name+".conf"], contracts[p.Contract].configuration)
 	f[p.Name+".conf"] = strings.NewReplacer("NAME", p.Name, "PLACE", place).Replace(text + adminSocketConfig)
@@ -151,8 +166,22 @@ trellis.d.ts. The unit tests need Node 22.18 or later.`,
 	"assemblyscript": `Run "npm install" once, unless asc is installed. After that it builds offline.`,
 }
 
+// grantsNote is in the README of a WASM module.
+const grantsNote = `The module may log, because cases.json and NAME.conf give it the grant log.
+Add other grants to both. "trellis plugin inspect" lists the grants that the built module needs.
+
+`
+
 func (p *Project) addReadme(f files) error {
-	text := strings.Replace(readme, "DEPENDENCIES", cmp.Or(dependencyNotes[p.Language], offlineNote), 1)
+	artefact, err := f.artefact()
+	if err != nil {
+		return err
+	}
+	notes := cmp.Or(dependencyNotes[p.Language], offlineNote)
+	if isModule(artefact) {
+		notes = grantsNote + notes
+	}
+	text := strings.Replace(readme, "DEPENDENCIES", notes, 1)
 	command := fmt.Sprintf("%-24s", conventionsOf[p.Language].testCommand) // aligns the comment
 	f["README.md"] = strings.NewReplacer("NAME", p.Name, "CONTRACT", p.Contract, "UNIT_TESTS", command).Replace(text)
 	return nil

@@ -13,8 +13,9 @@ import (
 )
 
 // ErrDisabled means that the server serves no deployment requests.
-var ErrDisabled = errors.New("deployments are not enabled: the server's configuration has no deployments block, " +
-	`it was built without module "deployments", or its version does not support them`)
+var ErrDisabled = errors.New("deployments are not enabled: add a block such as `deployments { accounts: [APP] }` " +
+	"to the configuration of every server, and reload.\n" +
+	`If it has that block, the server is too old, or was built without module "deployments"`)
 
 const (
 	// silenceTimeout is how long a server may send nothing. It reports progress every second.

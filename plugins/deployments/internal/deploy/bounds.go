@@ -2,20 +2,19 @@ package deploy
 
 import (
 	"cmp"
+	"fmt"
 	"runtime"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/guestgrant"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-const (
-	// pureFuel and importingFuel are the default fuel of a module without and with imports.
-	pureFuel, importingFuel = 10_000_000, 1_000_000_000
-	filesGrant              = "files"
-)
+// pureFuel and importingFuel are the default fuel of a module without and with imports.
+const pureFuel, importingFuel = 10_000_000, 1_000_000_000
 
 // bounds are max_grants and max_limits.
 type bounds struct {
@@ -23,6 +22,7 @@ type bounds struct {
 	most    sandboxed
 	// givenGrants and givenLimits are as written, or nil.
 	givenGrants, givenLimits *option.Value
+	syntax                   snippet.Syntax // of the configuration file
 }
 
 // sandboxed are the grants and limits of a transform, with their defaults.
@@ -33,7 +33,7 @@ type sandboxed struct {
 
 // readBounds reads max_grants and max_limits as if they were the grants and limits of a module.
 func readBounds(d *config.Deployments, sandbox *option.Table, at option.Position, report *option.Report) *bounds {
-	b := &bounds{sandbox: sandbox, givenGrants: d.MaxGrants, givenLimits: d.MaxLimits}
+	b := &bounds{sandbox: sandbox, givenGrants: d.MaxGrants, givenLimits: d.MaxLimits, syntax: snippet.For(at.File)}
 	block := &option.Value{Kind: option.Map, Pos: at}
 	add := func(key string, v *option.Value) {
 		if v != nil {
@@ -45,7 +45,7 @@ func readBounds(d *config.Deployments, sandbox *option.Table, at option.Position
 	}
 	add(grantsKey, d.MaxGrants)
 	add(limitsKey, d.MaxLimits)
-	if files := field(d.MaxGrants, filesGrant); files != nil {
+	if files := field(d.MaxGrants, guestgrant.Files); files != nil {
 		report.Errorf(files.Pos, "max_grants: a deployed module can never be granted files")
 	}
 	b.most = b.read(config.ReadTransform(block, report), report)
@@ -71,64 +71,40 @@ func (b *bounds) read(t *config.Transform, report *option.Report) sandboxed {
 	return s
 }
 
-// check refuses grants and limits beyond the bounds. Where those say nothing, the system account has none.
-func (b *bounds) check(t *config.Transform, tenant bool) error {
+// check refuses missing grants, and grants and limits beyond the bounds. Where those say nothing, the system account
+// has none. lacking is the runtime's error for missing grants, or nil.
+func (b *bounds) check(t *config.Transform, lacking *guestgrant.MissingError, tenant bool) error {
 	var report option.Report
 	asked := b.read(t, &report)
 	if err := report.Err(); err != nil {
 		return withoutPositions(err)
 	}
-	if tenant || b.givenGrants != nil {
-		if grant := cmp.Or(b.excessService(&asked.services), b.excessGrant(asked.grants)); grant != "" {
-			return forbidden("the grant %s exceeds max_grants of the deployments block", grant)
-		}
+	ofGrants, ofLimits := b.checkGrants(&asked, lacking, tenant), b.checkLimits(asked.limits, tenant)
+	if ofGrants != nil && ofLimits != nil {
+		return forbidden("%v\n%v", ofGrants, ofLimits)
 	}
-	if asked.limits == nil {
+	return cmp.Or(ofGrants, ofLimits)
+}
+
+// checkLimits refuses limits beyond max_limits. asked may be nil.
+func (b *bounds) checkLimits(asked *option.Settings, tenant bool) error {
+	if asked == nil {
 		return nil
 	}
-	for _, o := range asked.limits.Table().Options() {
-		bounded := asked.limits.Has(o.Name) && (tenant || b.most.limits.Has(o.Name))
-		if most := b.maxLimit(o.Name); bounded && amount(asked.limits.Value(o.Name)) > amount(most) {
-			return forbidden("the limit %s exceeds max_limits of the deployments block: it is %v, and the most is %v",
-				o.Name, asked.limits.Value(o.Name), most)
-		}
-	}
-	return nil
-}
-
-// excessService returns the name of a host service that is not allowed, or "".
-func (b *bounds) excessService(asked *config.Grants) string {
-	most := &b.most.services
-	for _, bucket := range asked.KV {
-		if !slices.Contains(most.KV, bucket) {
-			return "kv " + bucket
-		}
-	}
-	for _, pattern := range asked.Ask {
-		if !slices.ContainsFunc(most.Ask, func(allowed string) bool { return subject.SubsetOf(pattern, allowed) }) {
-			return "ask " + pattern
-		}
-	}
-	switch {
-	case len(asked.KV) > 0 && asked.KVMemory > most.KVMemory:
-		return "kv_memory"
-	case asked.Counters && !most.Counters:
-		return "counters"
-	}
-	return ""
-}
-
-// excessGrant returns the name of a grant of the WASM runtime that is not allowed, or "".
-func (b *bounds) excessGrant(asked *option.Settings) string {
-	if asked == nil {
-		return ""
-	}
+	var exceeding []excess
+	var maxima []string
 	for _, o := range asked.Table().Options() {
-		if asked.Has(o.Name) && amount(asked.Value(o.Name)) > amount(b.most.grants.Value(o.Name)) {
-			return o.Name
+		bounded := asked.Has(o.Name) && (tenant || b.most.limits.Has(o.Name))
+		if most := b.maxLimit(o.Name); bounded && amount(asked.Value(o.Name)) > amount(most) {
+			exceeding = append(exceeding, excess{o.Name, settingOf(o.Name, asked.Value(o.Name))})
+			maxima = append(maxima, fmt.Sprint(o.Name, "=", most))
 		}
 	}
-	return ""
+	if len(exceeding) == 0 {
+		return nil
+	}
+	return forbidden("%s. Deploy with at most `--limits %s`.\nOr allow more: %s",
+		exceeds("limit", exceeding, "max_limits"), strings.Join(maxima, ","), b.raise("max_limits", exceeding))
 }
 
 // amount makes switches, numbers and durations comparable.

@@ -66,7 +66,8 @@ func mergeOptions(current, given api.Options) (api.Options, error) {
 		}
 	}
 	if required := merged["required"]; required != nil && string(required) != "true" {
-		return nil, invalid("a deployed transform is always required: it runs on all servers or on none")
+		return nil, invalid(`remove the option "required": a deployed transform is always required, ` +
+			"and runs on all servers or on none")
 	}
 	for _, key := range placeKeys {
 		if merged[key] != nil {
@@ -139,9 +140,18 @@ func readTransform(name string, v *api.Version) (*config.Transform, error) {
 	var report option.Report
 	t := config.ReadTransform(block, &report)
 	if err := report.Err(); err != nil {
-		return nil, withoutPositions(err)
+		advice := "A first deployment needs its hook and its subjects, as in `--on publish --subjects 'orders.>'`"
+		return nil, adviseMissing(withoutPositions(err), advice)
 	}
 	return t, nil
+}
+
+// adviseMissing adds a line to an error about a missing option, which does not say where a deployment takes that.
+func adviseMissing(err error, advice string) error {
+	if !strings.HasPrefix(err.Error(), "missing option ") {
+		return err
+	}
+	return fmt.Errorf("%w\n%s", err, advice)
 }
 
 // clearPositions removes the positions in the generated JSON, which would mean nothing in an error.

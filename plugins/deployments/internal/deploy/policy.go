@@ -3,7 +3,6 @@ package deploy
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/signature"
@@ -94,7 +93,8 @@ func errConfigured(name string) error {
 	return forbidden("the transform %q is in the configuration file, and can be changed only there", name)
 }
 
-// authorize checks a version, whose options are t. others counts the owner's other transforms.
+// authorize checks a version, whose options are t, except against the bounds. others counts the owner's other
+// transforms.
 func (p *Policy) authorize(c *rollout.Candidate, t *config.Transform, others int, resolvesAccounts bool) error {
 	if err := p.checkSize(c.Version.Size); err != nil {
 		return err
@@ -110,10 +110,7 @@ func (p *Policy) authorize(c *rollout.Candidate, t *config.Transform, others int
 	if err := checkSelection(p.options, resolvesAccounts, c.Owner, t); err != nil {
 		return err
 	}
-	if err := p.verify(c); err != nil {
-		return err
-	}
-	return p.bounds.check(t, c.Owner != "")
+	return p.verify(c)
 }
 
 func (p *Policy) authorizeTenant(account string, t *config.Transform, others int) error {
@@ -125,8 +122,8 @@ func (p *Policy) authorizeTenant(account string, t *config.Transform, others int
 			account, p.block.MaxModules)
 	}
 	if slices.ContainsFunc(t.Accounts, func(named string) bool { return named != account }) {
-		return forbidden("a transform of account %q sees only that account, and cannot name the accounts %s",
-			account, strings.Join(t.Accounts, ", "))
+		return forbidden("a transform of account %q sees only that account: leave out --accounts, "+
+			"or deploy it as the system account", account)
 	}
 	for _, hook := range []transform.Hooks{transform.OnImport, transform.OnExport} {
 		if slices.Contains(t.On, hook.String()) {

@@ -170,7 +170,8 @@ func nextVersion(current *api.Version, d *api.DeployRequest, size int64) (*api.V
 	}
 	switch {
 	case d.Kind == "" && current == nil:
-		return nil, invalid("%s is not deployed yet, so it needs a module, a script or a driver", d.Name)
+		return nil, invalid("transform %q is not deployed yet, so it needs a module: "+
+			"give a WASM file or a script after its name, or --driver", d.Name)
 	case d.Kind == "":
 		*v = *current
 		v.Replaces = 0

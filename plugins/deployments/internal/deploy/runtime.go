@@ -3,12 +3,14 @@ package deploy
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/base/guestgrant"
 	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/plugin/observe"
 	"github.com/trellismq/trellis/internal/plugin/script/bundle"
@@ -40,7 +42,7 @@ func configOf(c *rollout.Candidate) (*config.Transform, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case field(field(t.Beside, grantsKey), filesGrant) != nil:
+	case field(field(t.Beside, grantsKey), guestgrant.Files) != nil:
 		return nil, forbidden("a deployed module cannot be granted files")
 	case v.Kind == api.Driver && field(t.Config, "file") != nil:
 		return nil, forbidden("a deployed driver cannot read a file of the server: give its config inline")
@@ -56,7 +58,13 @@ func (r *Runtime) Authorize(c *rollout.Candidate, others int) (err error) {
 		return err
 	}
 	resolvesAccounts := r.ResolvesAccounts != nil && r.ResolvesAccounts()
-	if err := r.Policy().authorize(c, t, others, resolvesAccounts); err != nil {
+	policy := r.Policy()
+	if err := policy.authorize(c, t, others, resolvesAccounts); err != nil {
+		return err
+	}
+	module := host.InMemory{Plugins: r.Plugins, Content: string(c.Module)}
+	lacking, _ := errors.AsType[*guestgrant.MissingError](module.CheckGrants(&t.Place)) // Open reports other faults
+	if err := policy.bounds.check(t, lacking, c.Owner != ""); err != nil {
 		return err
 	}
 	if err := r.Transforms.CheckDeployment(deploymentOf(c, t)); err != nil {
@@ -124,7 +132,9 @@ func (r *Runtime) Open(ctx context.Context, c *rollout.Candidate) (rollout.Insta
 	if err != nil {
 		lease.Release()
 		r.forgetUnused(t.Name)
-		return nil, withoutPositions(err)
+		advice := "It is a setting of the module or driver: give it as in `--config '{\"NAME\": VALUE}'`. " +
+			"`trellis plugin inspect` lists the settings"
+		return nil, adviseMissing(withoutPositions(err), advice)
 	}
 	opened := &instance{Deployed: deployed, runtime: r, name: t.Name, lease: lease}
 	if err := deployed.CheckOutputs(); err != nil && !c.Committed {

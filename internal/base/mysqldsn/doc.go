@@ -1,0 +1,3 @@
+// Package mysqldsn parses MySQL connection strings for the store and the authenticator, with errors that show no
+// password.
+package mysqldsn

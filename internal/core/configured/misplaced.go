@@ -1,0 +1,122 @@
+package configured
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/snippet"
+	"github.com/trellismq/trellis/sdk/option"
+)
+
+// misplacedProtections finds the options that would protect the server at the top level, but stand among the settings
+// of a plugin that takes any. In TOML, that happens to a line that is appended below [transforms.config].
+func misplacedProtections(o *config.Options) (found []Weakness) {
+	search := func(owner string, at *config.Place, settings *option.Value) {
+		// A driver with a table refuses an unknown setting, so only the blocks within its settings can be free-form.
+		hasTable := at.Script == "" && at.Required
+		for _, field := range fieldsOf(settings) {
+			if hasTable {
+				found = append(found, protectionsIn(owner, fieldsOf(field.Value))...)
+			} else {
+				found = append(found, protectionsIn(owner, []option.Field{field})...)
+			}
+		}
+		found = append(found, protectionsIn(owner, fieldsOf(member(at.Beside, "env")))...)
+	}
+	for _, t := range o.Transforms {
+		search(fmt.Sprintf("transform %q", t.Name), &t.Place, t.Config)
+	}
+	for i, a := range o.Auth {
+		if a.Driver == "" { // the built-in ones have no free-form blocks, but some with a tls of their own
+			search(fmt.Sprintf("entry %d of auth", i+1), &a.Place, a.Config)
+		}
+	}
+	for _, store := range fieldsOf(o.Storage) {
+		place := &config.Place{Required: true, Beside: store.Value}
+		search(fmt.Sprintf("store %q", store.Key), place, member(store.Value, "config"))
+	}
+	return found
+}
+
+// protectionsIn searches settings at any depth.
+func protectionsIn(owner string, fields []option.Field) (found []Weakness) {
+	for _, field := range fields {
+		if !protects(field) {
+			found = append(found, protectionsIn(owner, fieldsOf(field.Value))...)
+			continue
+		}
+		advice := "If it is meant for the server, move it to the top level of the file."
+		if snippet.For(field.Pos.File) == snippet.TOML {
+			advice = "If it is meant for the server, move it above the first [table] of the file."
+		}
+		found = append(found, Weakness{
+			Pos: field.Pos, Name: field.Key, Advice: advice,
+			Summary: "is a setting of " + owner + " here, and does not protect the server",
+		})
+	}
+	return found
+}
+
+// protects reports whether a field has the form of a top-level option that keeps clients out, or data from them.
+func protects(field option.Field) bool {
+	o, value := config.Table().Lookup(field.Key), field.Value
+	if o == nil {
+		return false
+	}
+	fits := func(block *option.Value) bool { return fitsTable(block, o.Table) }
+	switch o.Name {
+	case "authorization", "tls":
+		return fits(value)
+	case "accounts":
+		return slices.ContainsFunc(value.Fields, func(account option.Field) bool { return fits(account.Value) })
+	case "auth", "transforms":
+		return slices.ContainsFunc(value.List, namesDriver)
+	case "operator":
+		isJWT := func(s string) bool { return strings.HasSuffix(s, ".jwt") || strings.HasPrefix(s, "eyJ") }
+		return anyText(value, isJWT)
+	case "trusted_keys":
+		const keyLength = 56
+		return anyText(value, func(s string) bool { return len(s) == keyLength && strings.HasPrefix(s, "O") })
+	}
+	return false
+}
+
+// fitsTable reports whether a value is a block that has options of the table, and no others.
+func fitsTable(block *option.Value, table *option.Table) bool {
+	isUnknown := func(f option.Field) bool { return table.Lookup(f.Key) == nil && !f.Referenced }
+	return len(block.Fields) > 0 && !slices.ContainsFunc(block.Fields, isUnknown)
+}
+
+func namesDriver(block *option.Value) bool {
+	has := func(key string) bool { return member(block, key) != nil }
+	return slices.ContainsFunc([]string{"driver", "process", "wasm", "address", "script"}, has)
+}
+
+// anyText reports whether a string, or one in a list, matches.
+func anyText(value *option.Value, matches func(string) bool) bool {
+	return matches(value.Text) || slices.ContainsFunc(value.List, func(v *option.Value) bool { return matches(v.Text) })
+}
+
+// fieldsOf returns the fields of a block, or of all blocks in a list. The value may be nil.
+func fieldsOf(value *option.Value) []option.Field {
+	if value == nil {
+		return nil
+	}
+	fields := slices.Clip(value.Fields)
+	for _, item := range value.List {
+		fields = append(fields, fieldsOf(item)...)
+	}
+	return fields
+}
+
+// member returns the value of a block's field, or nil. The block may be nil.
+func member(block *option.Value, key string) *option.Value {
+	for _, field := range fieldsOf(block) {
+		if strings.EqualFold(field.Key, key) {
+			return field.Value
+		}
+	}
+	return nil
+}

@@ -1,0 +1,69 @@
+package configured
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/snippet"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// deployPrefix begins the subjects of the requests about deployed transforms.
+const deployPrefix = "$SYS.REQ.PLUGIN."
+
+// DoctorNotes returns the weaknesses, and what only doctor mentions because it is often meant.
+func DoctorNotes(o *config.Options) []Weakness { return append(Weaknesses(o), openTenants(o)...) }
+
+// openTenants finds the tenants in which every user may deploy, and so may remove the transforms that guard messages.
+func openTenants(o *config.Options) (found []Weakness) {
+	if o.Deployments == nil {
+		return nil
+	}
+	pos := o.Pos("deployments")
+	deny := snippet.Block("permissions", snippet.Block("publish", snippet.Set("deny", deployPrefix+">")))
+	for _, tenant := range o.Deployments.Accounts {
+		users := permissionsOfUsers(o, tenant)
+		if len(users) > 0 && !slices.ContainsFunc(users, forbidsChanges) {
+			found = append(found, Weakness{
+				Pos: pos, Name: fmt.Sprintf("account %q", tenant),
+				Summary: "lets every user that it lists deploy and remove its transforms",
+				Advice: "Keep one user for deploying, and give its other users " +
+					snippet.For(pos.File).Format(deny) + ".",
+			})
+		}
+	}
+	return found
+}
+
+// permissionsOfUsers returns the permissions of each user that the configuration gives an account. Nil ones permit
+// everything. What other authenticators give their users is not known.
+func permissionsOfUsers(o *config.Options, name string) (all []*auth.Permissions) {
+	defaults := o.DefaultPermissions()
+	if a := o.Account(name); a != nil {
+		defaults = a.DefaultPermissions
+	}
+	hasUsers := false
+	for home, user := range o.AccountUsers() {
+		hasUsers = true
+		if home == name {
+			all = append(all, cmp.Or(user.Permissions, defaults))
+		}
+	}
+	if name == config.DefaultAccount && !hasUsers && len(o.Auth) == 0 { // all clients share one login, or need none
+		return []*auth.Permissions{defaults}
+	}
+	return all
+}
+
+// forbidsChanges reports whether permissions allow no request that changes a deployed transform.
+func forbidsChanges(p *auth.Permissions) bool {
+	compiled, err := account.Compile(p)
+	if err != nil {
+		return true // such a user cannot log in
+	}
+	allows := func(verb string) bool { return compiled.CanPublish([]byte(deployPrefix + verb)) }
+	return !slices.ContainsFunc([]string{"DEPLOY", "ROLLBACK", "REMOVE"}, allows)
+}
