@@ -42,10 +42,8 @@ func preflightWeb(r *option.Settings) error {
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return errors.New("the URL of the resolver must have the form https://HOST[:PORT]/PATH")
 	}
-	if t := tlsOption.Get(r); t != nil {
-		if _, err := clientTLS(t); err != nil {
-			return fmt.Errorf("resolver TLS: %w", err)
-		}
+	if _, err := newTransport(tlsOption.Get(r)); err != nil {
+		return fmt.Errorf("resolver TLS: %w", err)
 	}
 	return nil
 }

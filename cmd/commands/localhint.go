@@ -26,6 +26,11 @@ const searchTimeout = 3 * time.Second
 func suggestingFile(action cli.ActionFunc) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
 		err := action(ctx, cmd)
+		// With -c, the command would act on the transforms of the system account, and not on those of this user's.
+		if errors.Is(err, nats.ErrPermissionViolation) && flagNamed(cmd.Flags, "owner") != nil {
+			return fmt.Errorf("%w\nUse a user who may publish to $SYS.REQ.PLUGIN.>. "+
+				"On a server's machine, its operator can give `-c FILE --owner ACCOUNT` instead", err)
+		}
 		if lacksAccess(err) && couldUseFile(cmd) {
 			return fmt.Errorf("%w\n%s", err, fileHint(ctx, cmd))
 		}

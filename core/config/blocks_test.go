@@ -135,7 +135,7 @@ var refusals = []struct {
 	{"", "cluster { name: _ }", []string{`1:10: cluster name is reserved`}},
 	{"", "cluster { permissions { allow_responses: true } }", []string{`1:10: Cluster permissions do not support dynamic responses`}},
 	{"", "cluster { ping_interval: 1m0s }", []string{`1:10: Cluster 'ping_interval' will reset to 30s which is the max for routes`}},
-	{"", `cluster { routes: [ "nats://a:b:c" ] }`, []string{`1:21: error parsing route url ["nats://xxxxx"]`}},
+	{"", `cluster { routes: [ "nats://a:b:c" ] }`, []string{`1:21: error parsing route url ["nats://xxxxx"]: invalid port, or no "@" between the password and the host`}},
 	{"", "cluster { compression { mode: 1, rtt: 2 } }", []string{
 		`1:24: wrong type for "mode": expected a string`,
 		`1:33: wrong type for "rtt": expected a list`,

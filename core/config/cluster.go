@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"net/url"
 	"strings"
 	"time"
@@ -188,6 +189,10 @@ func readURLs(n *option.Node, what string) []*url.URL {
 	seen := make(map[string]bool)
 	for _, entry := range entries {
 		u, err := redact.ParseURL(entry.String())
+		if entry.Kind() == option.String && errors.Is(err, redact.ErrLacksAt) {
+			entry.Errorf("error parsing %s url [%q]: %v", what, redact.URL(entry.String()), redact.ErrLacksAt)
+			continue
+		}
 		if entry.Kind() != option.String || err != nil {
 			entry.Errorf("error parsing %s url [%q]", what, redact.URL(entry.String()))
 			continue

@@ -36,6 +36,8 @@ func checkStartup(
 	}
 	found := &preflight.Report
 	found.Errors = append(found.Errors, complaintsOf(err)...)
+	checkOwnFiles(o, found)
+	checkListeners(o, found)
 	filetext.Of(o.Written).Report(found)
 	for _, untried := range found.Warnings {
 		notes = append(notes, untried.String())

@@ -181,11 +181,13 @@ func (h *pluginFile) printGrants(out io.Writer, grants guestgrant.Names) {
 	switch {
 	case h.runtime.Name() == processRuntime:
 		fmt.Fprintln(out, "\nruns with the privileges of the broker's user: a process is not sandboxed")
+		return
 	case len(grants) == 0:
-		fmt.Fprintln(out, "\nneeds no grants")
+		fmt.Fprintln(out, "\nneeds no grants to load")
 	default:
 		line := snippet.NATS.Format(snippet.Block(grantsKey, grants.Settings()...))
 		fmt.Fprintf(out, "\nneeds the grants: %s\n  in a configuration: %s\n  in a command:       `%s`\n",
 			strings.Join(grants, ", "), line, grants.Flag())
 	}
+	fmt.Fprintln(out, "if it uses host services, it also needs kv, counters or ask, which its file does not show")
 }

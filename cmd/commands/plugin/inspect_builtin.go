@@ -44,7 +44,8 @@ func builtInManifest(drivers daemon.Drivers, name string) (*artefact.Manifest, e
 	case m != artefact.Manifest{}:
 		return &m, nil
 	case errors.Is(statErr, fs.ErrNotExist) && !strings.ContainsAny(name, `./\`):
-		return nil, fmt.Errorf("there is no such file or built-in driver as %q%s\nBuilt-in drivers: %s",
+		return nil, fmt.Errorf("there is no such file or built-in driver as %q%s\nBuilt-in drivers: %s\n"+
+			"The options of an object store, such as s3, are among those of tiered",
 			name, suggest.Hint(name, known...), strings.Join(known, ", "))
 	}
 	return nil, nil

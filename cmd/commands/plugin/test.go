@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/urfave/cli/v3"
@@ -58,22 +59,29 @@ With --message, it runs one message in the same way, without a server, and print
 			&cli.BoolFlag{Name: "json", Usage: "print the result as JSON"},
 		}, replay.flags, connect.Flags()),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
-			if cmd.IsSet("message") {
-				return replay.runMessage(ctx, cmd)
-			}
-			if cmd.IsSet("replay") {
-				return replay.run(ctx, cmd)
-			}
-			err := replay.checkUnused(cmd)
-			if err == nil {
-				err = testConformance(ctx, cmd, replay)
-			}
-			if err != nil && cmd.Bool("json") {
-				return printFailure(cmd.Root().Writer, err)
+			out := &watchedWriter{Writer: cmd.Root().Writer}
+			cmd.Root().Writer = out
+			err := runTest(ctx, cmd, replay)
+			if err != nil && cmd.Bool("json") && !out.written {
+				return printFailure(out, err)
 			}
 			return err
 		},
 	}
+}
+
+// runTest runs the kind of test that the flags select.
+func runTest(ctx context.Context, cmd *cli.Command, replay *replayer) error {
+	if cmd.IsSet("message") {
+		return replay.runMessage(ctx, cmd)
+	}
+	if cmd.IsSet("replay") {
+		return replay.run(ctx, cmd)
+	}
+	if err := replay.checkUnused(cmd); err != nil {
+		return err
+	}
+	return testConformance(ctx, cmd, replay)
 }
 
 // testConformance runs the conformance suite, and exits the process. It returns only if the suite cannot run.
@@ -133,14 +141,19 @@ func runSuite(cmd *cli.Command, suite *plugintest.Suite, p *artefact.Plugin, fil
 		report.NotTested = append(report.NotTested, notTested{Name: name, Reason: reason})
 		fmt.Fprintf(out, "NOT TESTED: %s: %s\n", name, reason)
 	}
+	selection := &testSelection{pattern: cmd.String("run")}
 	test := func(t *testing.T) {
 		suite.Run(t, p)
+		if selection.isEmpty() {
+			report.Error = fmt.Sprintf("no test matches --run %q; -v lists their names", selection.pattern)
+			t.Error(report.Error)
+		}
 		report.Passed = !t.Failed()
 		if report.Passed {
 			fmt.Fprintln(out, file, describeSuccess(cmd.String("run"), len(report.NotTested)))
 		}
 	}
-	return runTests(cmd, slices.Insert(last, 0, testing.InternalTest{Name: filepath.Base(file), F: test}))
+	return runTests(cmd, selection, slices.Insert(last, 0, testing.InternalTest{Name: filepath.Base(file), F: test}))
 }
 
 // runtimeLog returns the log of the runtime, which also has the output of a process plugin.
@@ -186,7 +199,7 @@ func testTarget(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) (
 }
 
 // runTests runs tests as "go test" does, and then exits the process.
-func runTests(cmd *cli.Command, tests []testing.InternalTest) error {
+func runTests(cmd *cli.Command, selection *testSelection, tests []testing.InternalTest) error {
 	testing.Init()
 	arguments := []string{fmt.Sprintf("-test.v=%t", cmd.Bool("verbose") || cmd.Bool("json"))}
 	if pattern := cmd.String("run"); pattern != "" {
@@ -195,7 +208,27 @@ func runTests(cmd *cli.Command, tests []testing.InternalTest) error {
 	if err := flag.CommandLine.Parse(arguments); err != nil {
 		return err
 	}
-	matches := func(pattern, name string) (bool, error) { return regexp.MatchString(pattern, name) }
-	testing.Main(matches, tests, nil, nil)
+	testing.Main(selection.matches, tests, nil, nil)
 	return nil
+}
+
+// testSelection is the pattern of --run. The package testing matches each of its parts with one level of a name.
+type testSelection struct {
+	pattern string
+	matched atomic.Bool // a name has matched the last part of the pattern, or of one of its alternatives
+}
+
+func (s *testSelection) matches(part, name string) (bool, error) {
+	matches, err := regexp.MatchString(part, name)
+	isLast := strings.Contains(strings.ReplaceAll(s.pattern, " ", "_")+"|", part+"|")
+	isProbe := name == "non-empty" // with which the package checks the syntax
+	if matches && isLast && part != "" && !isProbe {
+		s.matched.Store(true)
+	}
+	return matches, err
+}
+
+// isEmpty reports whether the pattern has selected no test.
+func (s *testSelection) isEmpty() bool {
+	return s.pattern != "" && !strings.HasSuffix(s.pattern, "/") && !s.matched.Load()
 }

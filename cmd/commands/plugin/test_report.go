@@ -32,6 +32,17 @@ type notTested struct {
 	Reason string `json:"reason"`
 }
 
+// watchedWriter tells whether a command has printed its result.
+type watchedWriter struct {
+	io.Writer
+	written bool
+}
+
+func (w *watchedWriter) Write(p []byte) (int, error) {
+	w.written = true
+	return w.Writer.Write(p)
+}
+
 // printFailure prints the report of a test that could not run, and returns the cause.
 func printFailure(out io.Writer, cause error) error {
 	return errors.Join(cause, printJSON(out, testReport{Error: cause.Error(), Tests: []*testResult{}}))

@@ -31,6 +31,12 @@ func checkMisplaced(dsn string, config *pgconn.Config) error {
 	if slices.ContainsFunc(shown, hasPassword) {
 		return errJoinedPassword
 	}
+	for _, server := range serversOf(config) {
+		network, _ := pgconn.NetworkAddress(server.Host, server.Port)
+		if network != "unix" && strings.ContainsAny(server.Host, ";=") {
+			return errors.New(`the host contains ";" or "=": separate the settings with spaces`)
+		}
+	}
 	for name := range config.RuntimeParams {
 		if !parameterName.MatchString(name) {
 			return errors.New(expectedForms)

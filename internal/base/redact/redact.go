@@ -58,14 +58,15 @@ func splitScheme(text string) (scheme, rest string) {
 	return name + "://", rest
 }
 
-var errLacksAt = errors.New(`invalid port, or no "@" between the password and the host`)
+// ErrLacksAt is the cause of an error of [ParseURL] for a URL such as nats://user:passwordhost.
+var ErrLacksAt = errors.New(`invalid port, or no "@" between the password and the host`)
 
 // ParseURL is url.Parse with an error that shows no secret. It refuses a host that seems to contain a password, since
 // the errors of connections would show that.
 func ParseURL(text string) (*url.URL, error) {
 	scheme, rest := splitScheme(text)
 	if scheme != "" && !strings.Contains(rest, "@") && lacksAt(rest) {
-		return nil, &url.Error{Op: "parse", URL: URL(text), Err: errLacksAt}
+		return nil, &url.Error{Op: "parse", URL: URL(text), Err: ErrLacksAt}
 	}
 	u, err := url.Parse(text)
 	if err != nil && URL(text) != text { // the error lacks the fragment, which may be the rest of a password

@@ -2,12 +2,14 @@ package configured
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 // misplacedProtections finds the options that would protect the server at the top level, but stand among the settings
@@ -17,9 +19,12 @@ func misplacedProtections(o *config.Options) (found []Weakness) {
 		// A driver with a table refuses an unknown setting, so only the blocks within its settings can be free-form.
 		hasTable := at.Script == "" && at.Required
 		for _, field := range fieldsOf(settings) {
-			if hasTable {
+			switch {
+			case at.Script != "" && restrictsListener(field):
+				found = append(found, misplaced(owner, field))
+			case hasTable:
 				found = append(found, protectionsIn(owner, fieldsOf(field.Value))...)
-			} else {
+			default:
 				found = append(found, protectionsIn(owner, []option.Field{field})...)
 			}
 		}
@@ -43,25 +48,48 @@ func misplacedProtections(o *config.Options) (found []Weakness) {
 // protectionsIn searches settings at any depth.
 func protectionsIn(owner string, fields []option.Field) (found []Weakness) {
 	for _, field := range fields {
-		if !protects(field) {
+		if protects(field) {
+			found = append(found, misplaced(owner, field))
+		} else {
 			found = append(found, protectionsIn(owner, fieldsOf(field.Value))...)
-			continue
 		}
-		advice := "If it is meant for the server, move it to the top level of the file."
-		if snippet.For(field.Pos.File) == snippet.TOML {
-			advice = "If it is meant for the server, move it above the first [table] of the file."
-		}
-		found = append(found, Weakness{
-			Pos: field.Pos, Name: field.Key, Advice: advice,
-			Summary: "is a setting of " + owner + " here, and does not protect the server",
-		})
 	}
 	return found
 }
 
+func misplaced(owner string, field option.Field) Weakness {
+	advice := "If it is meant for the server, move it to the top level of the file."
+	if snippet.For(field.Pos.File) == snippet.TOML {
+		advice = "If it is meant for the server, move it above the first [table] of the file."
+	}
+	return Weakness{
+		Pos: field.Pos, Name: field.Key, Advice: advice,
+		Summary: "is a setting of " + owner + " here, and does not protect the server",
+	}
+}
+
+// restrictsListener reports whether a field has the form of an option that binds the client port to one address. Only
+// a script is unlikely to have such a setting of its own, because it has no network.
+func restrictsListener(field option.Field) bool {
+	o := config.Table().Lookup(field.Key)
+	if o == nil || o.Name != "listen" && o.Name != "host" {
+		return false
+	}
+	host, _, err := net.SplitHostPort(field.Value.Text)
+	if err != nil {
+		host = field.Value.Text
+	}
+	address := net.ParseIP(host)
+	return host == "localhost" || address != nil && !address.IsUnspecified()
+}
+
 // protects reports whether a field has the form of a top-level option that keeps clients out, or data from them.
+// An include may hold any of those: TOML applies it only at the top level.
 func protects(field option.Field) bool {
 	o, value := config.Table().Lookup(field.Key), field.Value
+	if strings.EqualFold(field.Key, "include") {
+		return anyText(value, func(s string) bool { return config.IsTOML(s) || strings.HasSuffix(s, ".conf") })
+	}
 	if o == nil {
 		return false
 	}
@@ -83,10 +111,11 @@ func protects(field option.Field) bool {
 	return false
 }
 
-// fitsTable reports whether a value is a block that has options of the table, and no others.
+// fitsTable reports whether a value is a block that has options of the table, and no others except misspelt ones.
 func fitsTable(block *option.Value, table *option.Table) bool {
-	isUnknown := func(f option.Field) bool { return table.Lookup(f.Key) == nil && !f.Referenced }
-	return len(block.Fields) > 0 && !slices.ContainsFunc(block.Fields, isUnknown)
+	isOption := func(f option.Field) bool { return table.Lookup(f.Key) != nil }
+	isForeign := func(f option.Field) bool { return suggest.Nearest(f.Key, table.Names()...) == "" && !f.Referenced }
+	return slices.ContainsFunc(block.Fields, isOption) && !slices.ContainsFunc(block.Fields, isForeign)
 }
 
 func namesDriver(block *option.Value) bool {

@@ -23,7 +23,8 @@ func openTenants(o *config.Options) (found []Weakness) {
 		return nil
 	}
 	pos := o.Pos("deployments")
-	deny := snippet.Block("permissions", snippet.Block("publish", snippet.Set("deny", deployPrefix+">")))
+	deny := snippet.Set("deny", deployPrefix+">")
+	permissions := snippet.Block("permissions", snippet.Block("publish", deny), snippet.Block("subscribe", deny))
 	for _, tenant := range o.Deployments.Accounts {
 		users := permissionsOfUsers(o, tenant)
 		if len(users) > 0 && !slices.ContainsFunc(users, forbidsChanges) {
@@ -31,7 +32,7 @@ func openTenants(o *config.Options) (found []Weakness) {
 				Pos: pos, Name: fmt.Sprintf("account %q", tenant),
 				Summary: "lets every user that it lists deploy and remove its transforms",
 				Advice: "Keep one user for deploying, and give its other users " +
-					snippet.For(pos.File).Format(deny) + ".",
+					snippet.For(pos.File).Format(permissions) + ".",
 			})
 		}
 	}

@@ -203,20 +203,28 @@ func (a *adminSocket) listen(ctx context.Context, path string) (net.Listener, er
 	return a.network.Listen(ctx, "unix", path)
 }
 
+// CheckSocketPath refuses the path of an admin socket that is too long, or that names a file with data.
+func CheckSocketPath(path string) error {
+	if len(path) > maxSocketPath {
+		return fmt.Errorf("%s: the path has %d bytes, and this system allows %d", path, len(path), maxSocketPath)
+	}
+	if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+		return fmt.Errorf("%s is a file with data, not a socket", path)
+	}
+	return nil
+}
+
 // listenOnSocketFile creates a socket that only this user can open. It replaces a stale one.
 func listenOnSocketFile(path string) (net.Listener, error) {
 	if strings.HasPrefix(path, "@") { // Linux would make an abstract socket, which has no permissions
 		path = "./" + path
 	}
-	if len(path) > maxSocketPath {
-		return nil, fmt.Errorf("%s: the path has %d bytes, and this system allows %d", path, len(path), maxSocketPath)
+	if err := CheckSocketPath(path); err != nil {
+		return nil, err
 	}
 	if conn, err := net.Dial("unix", path); err == nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("%s: another server is listening on it", path)
-	}
-	if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
-		return nil, fmt.Errorf("%s is a file with data, not a socket", path)
 	}
 	if err := syscall.Unlink(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, &fs.PathError{Op: "replace", Path: path, Err: err}

@@ -1,7 +1,9 @@
 package plugintest
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -25,12 +27,15 @@ type Services struct {
 // servedDriver is a driver whose host has the services.
 type servedDriver struct {
 	transform.Driver
-	services *Services
+	services *Services // may be nil
 }
 
 // Describe adds what the broker adds for a transform with grants.
 func (d servedDriver) Describe() transform.Description {
 	description := d.Driver.Describe()
+	if d.services == nil {
+		return description
+	}
 	description.Reads |= transform.Account
 	if d.services.Counters && description.Dependence == transform.OnMessage {
 		description.State = transform.Stateful
@@ -39,7 +44,8 @@ func (d servedDriver) Describe() transform.Description {
 }
 
 func (d servedDriver) Open(ctx context.Context, settings *option.Settings, h host.Host) (transform.Transformer, error) {
-	return d.Driver.Open(ctx, settings, &servedHost{Host: h, services: d.services, counts: make(map[string]int64)})
+	services := cmp.Or(d.services, new(Services))
+	return d.Driver.Open(ctx, settings, &servedHost{Host: h, services: services, counts: make(map[string]int64)})
 }
 
 // servedAuthDriver is an authenticator driver whose host has the services.
@@ -76,7 +82,7 @@ type servedHost struct {
 func (h *servedHost) Lookup(_ context.Context, bucket, key string) ([]byte, bool, error) {
 	values, granted := h.services.KV[bucket]
 	if !granted {
-		return nil, false, host.ErrNotGranted
+		return nil, false, notGranted("kv", fmt.Sprintf(`{%q: {}}`, bucket))
 	}
 	value, found := values[key]
 	return []byte(value), found, nil
@@ -84,7 +90,7 @@ func (h *servedHost) Lookup(_ context.Context, bucket, key string) ([]byte, bool
 
 func (h *servedHost) Increment(_ context.Context, key string, delta int64, _ time.Duration) (int64, error) {
 	if !h.services.Counters {
-		return 0, host.ErrNotGranted
+		return 0, notGranted("counters", "true")
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -95,7 +101,13 @@ func (h *servedHost) Increment(_ context.Context, key string, delta int64, _ tim
 func (h *servedHost) Ask(_ context.Context, r host.Request) ([]byte, error) {
 	reply, granted := h.services.Ask[r.Subject]
 	if !granted {
-		return nil, host.ErrNotGranted
+		return nil, notGranted("ask", fmt.Sprintf(`{%q: "REPLY"}`, r.Subject))
 	}
 	return []byte(reply), nil
+}
+
+// notGranted returns the error for a service that the cases lack. value is the JSON that would give it.
+func notGranted(grant, value string) error {
+	return fmt.Errorf(`%w: add "services": {%q: %s} to the cases; in a server, it needs the grant %[2]s`,
+		host.ErrNotGranted, grant, value)
 }

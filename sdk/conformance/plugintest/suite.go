@@ -93,10 +93,8 @@ func (s *Suite) Run(t *testing.T, p *artefact.Plugin) {
 }
 
 func (s *Suite) transform(t *testing.T, p *artefact.Plugin) {
-	suite := transformtest.Suite{Driver: p.Transform, Settings: s.settings(t), Invalid: s.invalid()}
-	if s.Services != nil {
-		suite.Driver = servedDriver{p.Transform, s.Services}
-	}
+	suite := transformtest.Suite{Settings: s.settings(t), Invalid: s.invalid()}
+	suite.Driver = servedDriver{p.Transform, s.Services}
 	for _, written := range s.caseSources() {
 		var c transformCase
 		err := written.decode(&c)

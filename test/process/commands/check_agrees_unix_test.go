@@ -80,6 +80,7 @@ var workingConfigurations = map[string]string{
 	"runtime/script authenticator": authBy(`"script": "mask.js", "grants": {"random": true}`),
 	"runtime/process": transformBy(`"process": "PROGRAM", "args": ["plugin", "serve", "transform/identity"],
 		"start_timeout": "90s", "env": {"A": "b"}, "config": {"header": "Sender"}`),
+	"own files": `{"pid_file": "folder/pid", "admin_socket": "folder/admin"}`,
 	"runtime/address": transformBy(`"address": "ADDRESS", "start_timeout": "1s",
 		"tls": {"ca_file": "CA", "cert_file": "CERT", "key_file": "KEY"}`),
 }
@@ -359,9 +360,13 @@ func TestCheckRefusesWhatADriverCannotOpen(t *testing.T) {
 		transformBy(`"wasm": "ROOT/wasm/testdata/granted.wasm"`):                                           "missing grants: clock, files, log",
 		transformBy(`"wasm": "ROOT/examples/guests/tenant/rust/tenant.wasm", "config": {"tenant": "a.b"}`): "tenant",
 		storeBy(`"driver": "postgres", "dsn": "postgres://app:wordADDRESS/streams"`):                       "storage/main: dsn",
-		storeBy(`"driver": "mysql"`):                         "one of dsn and dsn_file",
-		storeBy(`"driver": "sqlite", "file": "absent/a.db"`): "its directory must exist",
-		sqlAuth("mysql", "app:wordtcp(ADDRESS)/users"):       "expected USER:PASSWORD@tcp",
+		`{"log_file": "absent/log"}`:                           `there is no folder "absent"`,
+		`{"pid_file": "absent/pid"}`:                           `there is no folder "absent"`,
+		`{"admin_socket": "` + strings.Repeat("a", 125) + `"}`: "this system allows",
+		`{"port": 4222, "http_port": 4222}`:                    "both use port 4222",
+		storeBy(`"driver": "mysql"`):                           "one of dsn and dsn_file",
+		storeBy(`"driver": "sqlite", "file": "absent/a.db"`):   "its directory must exist",
+		sqlAuth("mysql", "app:wordtcp(ADDRESS)/users"):         "expected USER:PASSWORD@tcp",
 	} {
 		r := command{args: []string{"config", "check", "--json", "server.conf"}, dir: s.write(t, decoded(t, text))}.run(t)
 		var document checkDocument

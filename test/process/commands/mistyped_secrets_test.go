@@ -58,7 +58,7 @@ func TestMistypedConnectionStringShowsNoPassword(t *testing.T) {
 		if strings.Contains(shown(text), "expected") {
 			t.Errorf("%s is refused: %s", text, shown(text))
 		}
-		unescaped := []string{strings.Replace(text, "SECRET", "12/SECRET", 1), strings.Replace(text, "SECRET", "a@SECRET", 1)}
+		unescaped := []string{strings.NewReplacer(" ", ";").Replace(strings.Replace(text, " password", ";pwd", 1)), strings.Replace(text, "SECRET", "12/SECRET", 1), strings.Replace(text, "SECRET", "a@SECRET", 1)}
 		for _, mistyped := range append(typos(text), unescaped...) {
 			if strings.Contains(shown(mistyped), "SECRET") {
 				t.Errorf("%s shows: %s", mistyped, shown(mistyped))

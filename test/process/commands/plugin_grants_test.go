@@ -66,7 +66,7 @@ func TestCommandsPrintTheFlagForAllMissingGrants(t *testing.T) {
 	t.Parallel()
 	dir := moduleWithGrants(t, true)
 	for _, args := range [][]string{
-		{"plugin", "test", "--plugin", "m.wasm", "--cases", "cases.json", "--run", "transform/cases"},
+		{"plugin", "test", "--plugin", "m.wasm", "--cases", "cases.json", "--run", "transform/logs"},
 		{"plugin", "test", "--message", "a ltea", "m.wasm"},
 		{"plugin", "test", "--message", "a ltea", "--grants", "log", "m.wasm"},
 		{"plugin", "verify", "m.wasm"},

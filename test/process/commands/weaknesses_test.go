@@ -78,12 +78,16 @@ func TestProtectionAmongAPluginsSettingsGetsAWarning(t *testing.T) {
 	top := fmt.Sprintf("[[transforms]]\nname = 'mask'\non = 'publish'\nsubjects = 'a'\nscript = '%s'\n", script)
 	const warning = `is a setting of transform "mask" here, and does not protect the server`
 	for appended, warns := range map[string]bool{
-		"authorization = { user = 'a', password = 'SECRET' }":                                               true,
-		"[transforms.config.deep]\nauthorization.token = 'SECRET'":                                          true,
-		"accounts = { A = { users = [{ user = 'a', password = 'b' }] } }":                                   true,
-		"tls = { cert_file = 'a.pem', key_file = 'b.pem', verify = true }":                                  true,
-		"auth = [{ driver = 'token', config = { token = 'SECRET' } }]":                                      true,
-		"operator = 'operator.jwt'":                                                                         true,
+		"authorization = { user = 'a', password = 'SECRET' }":              true,
+		"[transforms.config.deep]\nauthorization.token = 'SECRET'":         true,
+		"accounts = { A = { users = [{ user = 'a', password = 'b' }] } }":  true,
+		"tls = { cert_file = 'a.pem', key_file = 'b.pem', verify = true }": true,
+		"auth = [{ driver = 'token', config = { token = 'SECRET' } }]":     true,
+		"include = 'auth.toml'":                              true,
+		"listen = '127.0.0.1:4222'":                          true,
+		"authorization = { user = 'a', pasword = 'SECRET' }": true,
+		"include = ['card']\nhost = 'shop.example.com'":      false,
+		"operator = 'operator.jwt'":                          true,
 		"accounts = ['A']\ntls = true\nauthorization = { type = 'object' }\noperator = '+'\nauth = 'basic'": false,
 	} {
 		r := run(t, "-t", "-c", file(t, "c.toml", top+"[transforms.config]\n"+appended)).expect(t, succeeds)
@@ -123,5 +127,5 @@ func TestDoctorNotesATenantInWhichEveryUserMayDeploy(t *testing.T) {
 	if strings.Count(note, "every user") != 1 {
 		t.Errorf("before and after the remedy: %s", note)
 	}
-	run(t, "plugin", "remove", "-s", s.URL("app:p"), "mask").expect(t, fails, "ermission")
+	run(t, "plugin", "remove", "-s", s.URL("app:p"), "mask").expect(t, fails, "Use a user who may publish to")
 }
