@@ -5,5 +5,5 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 )
 
-var table = option.NewTable(rowstore.DSN, rowstore.DSNFile, rowstore.Prefix,
+var table = option.NewTable(rowstore.DSN, rowstore.DSNFile, rowstore.Prefix, rowstore.TakeOver,
 	rowstore.Sync, rowstore.Readers, rowstore.Timeout, rowstore.Pending).Preflight(preflight)

@@ -95,8 +95,8 @@ func TestProtectionAmongAPluginsSettingsGetsAWarning(t *testing.T) {
 			t.Errorf("%s: %s", appended, r.stderr)
 		}
 	}
-	expectWeaknesses(t, fmt.Sprintf(`transforms: [{ name: mask, on: publish, subjects: a, required: false, wasm: absent,
-		config { authorization { token: %q } } }]`, "SECRET"), warning)
+	expectWeaknesses(t, fmt.Sprintf(`transforms: [{ name: mask, on: publish, subjects: a, script: %q,
+		config { authorization { token: SECRET } } }]`, script), warning)
 }
 
 func TestInsecureTLSOfPeersGetsTheWarningsOfNATSServer(t *testing.T) {
