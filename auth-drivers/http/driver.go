@@ -8,11 +8,14 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/backend"
 	"github.com/trellismq/trellis/internal/base/certnames"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
@@ -157,7 +160,12 @@ func isMissingMember(err error) bool {
 }
 
 func (a *authenticator) ask(ctx context.Context, attempt *auth.Attempt) (decision, error) {
-	response, err := a.post(ctx, attempt)
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	response, err := a.post(httptrace.WithClientTrace(ctx, trace), attempt)
+	if err != nil && !connected.Load() {
+		return decision{}, outage.Unreachable(redact.Error(err))
+	}
 	if err != nil {
 		return decision{}, redact.Error(err)
 	}

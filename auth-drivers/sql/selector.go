@@ -3,8 +3,11 @@ package sql
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -48,7 +51,12 @@ type search struct {
 	preferred bool
 	complete  bool // all hosts have answered
 	err       error
+	// refused is set if err comes from the host at address, which is up and may be the primary.
+	refused bool
 }
+
+// isConclusive reports whether the search says which host to use, or to use none.
+func (s *search) isConclusive() bool { return s.err == nil || s.refused }
 
 func newHostSelector(configs *reread.Source[*pgx.ConnConfig], prefersPrimary bool) *hostSelector {
 	s := &hostSelector{configs: configs, prefersPrimary: prefersPrimary}
@@ -84,7 +92,7 @@ func (s *hostSelector) hasLeft(at address) bool {
 	}
 	select {
 	case <-current.done:
-		return current.err == nil && current.address != at
+		return current.isConclusive() && current.address != at
 	default:
 		return false
 	}
@@ -111,11 +119,11 @@ func (s *hostSelector) close() {
 
 func (s *hostSelector) searchUntilPreferred(current *search) {
 	s.run(current)
-	if current.err != nil {
+	if !current.isConclusive() {
 		s.discard(current)
 	}
 	close(current.done)
-	for current.err == nil && !current.preferred {
+	for current.isConclusive() && !current.preferred {
 		pause := quickRetry
 		if current.complete {
 			pause = slowRetry
@@ -125,7 +133,7 @@ func (s *hostSelector) searchUntilPreferred(current *search) {
 		}
 		next := &search{done: current.done}
 		s.run(next)
-		if next.err != nil { // open connections may still work, as when all hosts are at their limit
+		if !next.isConclusive() { // open connections may still work
 			next = current
 		}
 		if !s.replace(current, next) {
@@ -151,6 +159,12 @@ func (s *hostSelector) run(result *search) {
 		if best == nil {
 			return errors.Join(failures...)
 		}
+		refusing := slices.IndexFunc(answers, answer.isRefusal)
+		if refusing >= 0 && !best.preferred && config.ValidateConnect == nil {
+			result.address = answers[refusing].address
+			result.refused = true
+			return answers[refusing].err
+		}
 		result.address = best.address
 		result.preferred = best.preferred
 		result.complete = len(failures) == 0
@@ -163,6 +177,17 @@ type answer struct {
 	address
 	preferred bool
 	err       error
+}
+
+// isRefusal reports whether the host is up, but has refused the connection or has a certificate that is not trusted.
+// A host that is starting or stopping is absent, as is one whose pooler cannot reach it.
+func (a answer) isRefusal() bool {
+	const connectionException, operatorIntervention = "08", "57"
+	if failure, ok := errors.AsType[*pgconn.PgError](a.err); ok {
+		return !strings.HasPrefix(failure.Code, connectionException) &&
+			!strings.HasPrefix(failure.Code, operatorIntervention)
+	}
+	return errors.As(a.err, new(*tls.CertificateVerificationError))
 }
 
 func (s *hostSelector) askAll(config *pgx.ConnConfig) []answer {
@@ -189,7 +214,7 @@ func (s *hostSelector) ask(ctx context.Context, config *pgx.ConnConfig) answer {
 	one.ValidateConnect = nil
 	conn, err := pgconn.ConnectConfig(ctx, &one.Config)
 	if err != nil {
-		return answer{err: err}
+		return answer{address: at, err: err}
 	}
 	defer conn.Close(ctx)
 	if validate := s.validator(config); validate != nil {

@@ -75,11 +75,15 @@ func (c *call) wait(ctx context.Context) result {
 const timeoutGrace = 100 * time.Millisecond
 
 // timedOut returns a timeout error, with the account from the driver's verdict if that arrives within timeoutGrace.
+// It also keeps the mark of a driver that was still connecting.
 func (c *call) timedOut(ctx context.Context) result {
 	res := result{err: fmt.Errorf("timed out: %w", context.Cause(ctx))}
 	select {
 	case <-c.done:
 		res.verdict.Account = c.verdict.Account
+		if outage.IsUnreachable(c.err) {
+			res.err = outage.Unreachable(fmt.Errorf("%w, without a connection to the backend", res.err))
+		}
 	case <-time.After(timeoutGrace):
 	}
 	return res

@@ -38,7 +38,8 @@ type Plugins struct {
 	renewed   map[string]int     // number of Renew calls, by name
 	renewing  string             // name of the plugin whose next load must succeed even if it is optional
 	unchecked option.Report
-	outages   map[string]option.Complaint // by name: the latest complaint that a plugin has not answered
+	outages   map[entry]option.Complaint // the latest complaint that a plugin has not answered
+	keepsDown bool                       // see RetryKeepingDown
 }
 
 // NewPlugins returns a Plugins that runs artefacts. cache is a directory for files that runtimes can regenerate, or
@@ -46,7 +47,7 @@ type Plugins struct {
 func NewPlugins(r *Registry, log Logger, cache string) *Plugins {
 	return &Plugins{
 		registry: r, log: log, cache: cache, loaded: make(map[string]*Plugin), renewed: make(map[string]int),
-		ctx: context.Background(), outages: make(map[string]option.Complaint),
+		ctx: context.Background(), outages: make(map[entry]option.Complaint),
 	}
 }
 
@@ -202,6 +203,9 @@ func (p *Plugins) findIn(
 	fresh.loader = runtime
 	if known := p.unchangedModule(fresh); known != nil {
 		return known
+	}
+	if down := p.keptWhileDown(fresh); down != nil {
+		return p.reinstate(down)
 	}
 	mustOpen := p.takeRenewal(fresh.Name)
 	var err error

@@ -23,6 +23,11 @@ func (p *Plugins) unchangedRemote(fresh *Plugin) *Plugin {
 	if fresh.Runtime != addressRuntime {
 		return nil
 	}
+	return p.unchanged(fresh)
+}
+
+// unchanged is unchangedRemote for any runtime.
+func (p *Plugins) unchanged(fresh *Plugin) *Plugin {
 	for _, used := range slices.Backward(p.InUse()) {
 		sameEntry := used.Name == fresh.Name && used.Runtime == fresh.Runtime && used.Location == fresh.Location &&
 			used.Optional == fresh.Optional
@@ -36,9 +41,9 @@ func (p *Plugins) unchangedRemote(fresh *Plugin) *Plugin {
 // errKept says that a reload keeps a remote plugin as it is.
 var errKept = errors.New("the plugin is kept")
 
-// refresh loads a remote plugin that is in use, in case it has been upgraded, or returns errKept.
-// A plugin that does not answer is kept, so that it does not hold up the rest of the reload. So is a store, which
-// cannot be opened a second time: its runtime checks the manifest whenever it reconnects.
+// refresh loads a remote plugin that is in use, in case it has been upgraded, or returns errKept. A plugin that does
+// not answer, or whose TLS files are being written, is kept, so that it does not hold up the rest of the reload. So is
+// a store, which cannot be opened a second time: its runtime checks the manifest whenever it reconnects.
 func (p *Plugins) refresh(ctx context.Context, fresh *Plugin) (*artefact.Plugin, error) {
 	if fresh.isStore() {
 		return nil, errKept
@@ -46,10 +51,10 @@ func (p *Plugins) refresh(ctx context.Context, fresh *Plugin) (*artefact.Plugin,
 	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
 	loaded, err := fresh.loader.Load(ctx, fresh.source)
-	if outage.Is(err) {
+	if err != nil {
 		return nil, errKept
 	}
-	return loaded, err
+	return loaded, nil
 }
 
 func (p *Plugin) isStore() bool { return strings.HasPrefix(p.Name, storageContract+"/") }
@@ -81,9 +86,57 @@ func (p *Plugins) Upgraded() (names []string) {
 	})
 	p.mu.Unlock()
 	for _, plugin := range supervised {
-		if _, changed := errors.AsType[manifestChange](plugin.Status().Reason); changed {
+		if plugin.isUpgraded() {
 			names = append(names, plugin.Name)
 		}
 	}
 	return names
+}
+
+func (p *Plugin) isUpgraded() bool {
+	_, changed := errors.AsType[manifestChange](p.Status().Reason)
+	return changed
+}
+
+// mayRefuseItsSettings reports whether a plugin is down, and may have been replaced by a version that does not accept
+// its entry.
+func (p *Plugin) mayRefuseItsSettings() bool {
+	return p.isUpgraded() || p.Runtime == addressRuntime && p.Status().State == artefact.Restarting
+}
+
+// RetryKeepingDown calls reload. If that fails while a plugin is down that may have been upgraded, it calls reload once
+// more without loading such plugins, so that their new versions do not hold up other changes. The error is always that
+// of the first call. Internal use: only the server needs it.
+func (p *Plugins) RetryKeepingDown(reload func() error) error {
+	err := reload()
+	if err == nil || !slices.ContainsFunc(p.InUse(), (*Plugin).mayRefuseItsSettings) {
+		return err
+	}
+	p.setKeepsDown(true)
+	defer p.setKeepsDown(false)
+	if reload() != nil {
+		return err
+	}
+	NewLog(p.log).Warn("The reload is applied, but a plugin stays down", "error", err)
+	return nil
+}
+
+func (p *Plugins) setKeepsDown(keeps bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.keepsDown = keeps
+}
+
+// keptWhileDown returns the plugin that the second call of RetryKeepingDown uses in place of fresh, or nil.
+func (p *Plugins) keptWhileDown(fresh *Plugin) *Plugin {
+	p.mu.Lock()
+	keeps := p.keepsDown && p.renewing != fresh.Name
+	p.mu.Unlock()
+	if !keeps {
+		return nil
+	}
+	if used := p.unchanged(fresh); used != nil && used.mayRefuseItsSettings() {
+		return used
+	}
+	return nil
 }

@@ -10,13 +10,19 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
+// entry identifies a plugin in a configuration. Authenticators that could not be loaded may share a name.
+type entry struct {
+	name string
+	pos  option.Position
+}
+
 // reportLoadError adds to a report why a plugin could not be loaded, and remembers the complaint if that is an outage.
 func (p *Plugins) reportLoadError(report *option.Report, pos option.Position, name string, err error) {
 	report.Errorf(pos, "%s: %v", name, err)
 	if outage.Is(err) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.outages[name] = report.Errors[len(report.Errors)-1]
+		p.outages[entry{name, pos}] = report.Errors[len(report.Errors)-1]
 	}
 }
 

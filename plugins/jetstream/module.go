@@ -19,6 +19,9 @@ func Module() module.Module {
 			s := &moduleService{Host: streamhost.HostOf(h)}
 			module.Provide[wiring.AccountObserver](h, s.accountChanged)
 			module.Provide[wiring.AccountUse](h, s.hasStreams)
+			module.Provide[wiring.SharedStoreConditions](h, func() []wiring.PluginCondition {
+				return s.outages.conditions(s.Stores().Shared())
+			})
 			guard := &importGuard{Host: s.Host}
 			return append(guard.components(), s.component(), sharedStoresComponent(s))
 		},

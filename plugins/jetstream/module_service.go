@@ -29,6 +29,8 @@ type moduleService struct {
 	withdrawn   sync.Map      // see Options.withdrawn
 	unreachable sync.Map      // see Options.unreachable
 	retryRound  atomic.Uint64 // counts the retries that loadOwners has started; only the latest goes on
+
+	outages sharedOutages
 }
 
 func (s *moduleService) component() module.Component {

@@ -187,6 +187,7 @@ func (s *sharedStores) fail(name string, err error) {
 	if s.unusable[name].reason != err.Error() {
 		s.Logger.Errorf("Cannot use the shared store %q, and leaving it to other servers: %v", name, err)
 	}
+	s.outages.note(s.meta, name, err)
 	s.unusable[name] = storeFailure{time.Now(), err.Error()}
 	s.offer() // the next owner need not wait until the store is closed here
 }

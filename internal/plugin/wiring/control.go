@@ -129,6 +129,10 @@ type PluginConditions func(context.Context) []PluginCondition
 // when ctx ends. The module streams provides it.
 type StoreConditions func(context.Context) []PluginCondition
 
+// SharedStoreConditions is StoreConditions for the shared stores of a cluster, which only their owner has open. It does
+// not block. The module jetstream provides it.
+type SharedStoreConditions func() []PluginCondition
+
 // PluginCondition is one of those. It is only a note if its state is that of serving.
 type PluginCondition struct {
 	Name string

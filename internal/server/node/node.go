@@ -113,6 +113,8 @@ type Node struct {
 	willResolveAccounts atomic.Bool // an authenticator of the latest prepared reload defines accounts
 
 	pluginLines observe.Logs
+	// upgradeErrors has, by name, why a plugin that has come back with another manifest could not be loaded.
+	upgradeErrors sync.Map
 	// resourceUsers has, as keys, the names of the modules that got a goroutine, port or connection from the host.
 	resourceUsers sync.Map
 

@@ -25,6 +25,11 @@ func (p pluginControl) conditions(ctx context.Context) []wiring.PluginCondition 
 // connect to. Both doctor and the metric are made from it.
 func (p pluginControl) dependencies(ctx context.Context) (all []wiring.PluginCondition) {
 	byName := p.authenticatorConditions()
+	if shared, found := module.Find[wiring.SharedStoreConditions](p.host); found {
+		for _, store := range shared() { // on the owner, the condition of the open store replaces this one
+			byName[store.Name] = store.Condition
+		}
+	}
 	if stores, found := module.Find[wiring.StoreConditions](p.host); found {
 		for _, store := range stores(ctx) {
 			byName[store.Name] = store.Condition
@@ -32,7 +37,7 @@ func (p pluginControl) dependencies(ctx context.Context) (all []wiring.PluginCon
 	}
 	for _, plugin := range p.plugins.InUse() { // a plugin that is down is the cause of what else is known
 		name := findingName(plugin)
-		c := pluginCondition(plugin)
+		c := p.conditionOf(plugin)
 		_, isListed := byName[name]
 		canBeDown := plugin.Optional || plugin.Runtime == "process" || plugin.Runtime == "address"
 		if c.State != diagnosis.Serving || canBeDown && !isListed {
@@ -83,10 +88,16 @@ func findingName(plugin *host.Plugin) string {
 	return contract + ":" + name
 }
 
-func pluginCondition(plugin *host.Plugin) diagnosis.Condition {
+func (p pluginControl) conditionOf(plugin *host.Plugin) diagnosis.Condition {
 	status := plugin.Status()
 	if status.State != artefact.Restarting && status.State != artefact.Stopped {
 		return diagnosis.Of(nil)
+	}
+	if err, failed := p.upgradeErrors.Load(plugin.Name); failed && slices.Contains(p.plugins.Upgraded(), plugin.Name) {
+		cause := strings.Join(strings.Fields(fmt.Sprint(err)), " ")
+		summary := fmt.Sprintf("has a plugin whose new version cannot be loaded: %.300s", cause)
+		return diagnosis.Wait("its settings", summary,
+			"Adapt its entry and reload the configuration, or bring the earlier version back.")
 	}
 	advice := "Read its output with `trellis plugin logs`, and remove the cause. The server starts it again by itself."
 	if plugin.Runtime == "address" {

@@ -37,7 +37,9 @@ func (p pluginControl) followUpgrades() {
 			if !p.plugins.Answers(p.ctx, name) {
 				continue
 			}
+			p.upgradeErrors.Delete(name)
 			if _, err := p.reloadAndLog(name); err != nil {
+				p.upgradeErrors.Store(name, p.current.Load().files.Err(err))
 				pause = pluginRetryInterval
 			}
 		}

@@ -56,16 +56,28 @@ func (p pluginControl) reloadPlugin(name string) error {
 				return fmt.Errorf("%s is deployed and has no file to reload: deploy a new version instead", name)
 			}
 		}
-		reopen, err := p.plugins.Renew(p.ctx, name)
-		if err == nil && reopen {
-			o := p.Options()
-			err = config.Reload(p.ctx, []config.Owner{p.auth, p.transforms}, o, o)
-			if err != nil {
-				p.plugins.CancelRenewal(name)
-			}
-		}
+		err := p.renew(name)
 		if err == nil {
 			p.log.Noticef("Reloaded plugin %s", name)
+		}
+		return err
+	})
+}
+
+func (p pluginControl) renew(name string) error {
+	reopen, err := p.plugins.Renew(p.ctx, name)
+	if err != nil || !reopen {
+		return err
+	}
+	p.plugins.CancelRenewal(name) // each attempt makes its own
+	return p.plugins.RetryKeepingDown(func() error {
+		if _, err := p.plugins.Renew(p.ctx, name); err != nil {
+			return err
+		}
+		o := p.Options()
+		err := config.Reload(p.ctx, []config.Owner{p.auth, p.transforms}, o, o)
+		if err != nil {
+			p.plugins.CancelRenewal(name)
 		}
 		return err
 	})

@@ -106,7 +106,13 @@ func (n *Node) apply(next *config.Options) error {
 			owners = append(owners, prepareFunc(c.Prepare))
 		}
 	}
-	if err := config.Reload(n.ctx, owners, old, next); err != nil {
+	reload := func() error { return config.Reload(n.ctx, owners, old, next) }
+	if n.plugins != nil { // nil in a node without the core's components
+		err = n.plugins.RetryKeepingDown(reload)
+	} else {
+		err = reload()
+	}
+	if err != nil {
 		return err
 	}
 	n.setOptions(next)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/poll"
 )
 
 // Faulty is a TCP address that leads to a server until a test makes it fail. It is safe for concurrent use.
@@ -89,12 +90,11 @@ func (f *Faulty) Restore() {
 	if f.listener != nil {
 		return
 	}
-	listener, err := net.Listen("tcp", f.Addr)
-	if err != nil {
-		f.tb.Fatal(err)
-	}
-	f.listener = listener
-	go f.accept(listener)
+	poll.Until(f.tb, func() (err error) { // a process that is being forked may still hold the last listener
+		f.listener, err = net.Listen("tcp", f.Addr)
+		return err
+	})
+	go f.accept(f.listener)
 }
 
 // Accepted returns the number of connections so far.

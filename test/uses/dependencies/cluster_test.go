@@ -178,7 +178,11 @@ func (c *cluster) eventually(check func() error) {
 }
 
 func (c *cluster) createStream(js nats.JetStreamContext) error {
-	_, err := js.AddStream(&nats.StreamConfig{Name: "ORDERS", Replicas: len(c.brokers)})
+	replicas := len(c.brokers)
+	if c.dependency.shared {
+		replicas = 1
+	}
+	_, err := js.AddStream(&nats.StreamConfig{Name: "ORDERS", Replicas: replicas})
 	if err == nil {
 		_, err = js.AddConsumer("ORDERS", &nats.ConsumerConfig{Durable: "hook", AckPolicy: nats.AckExplicitPolicy})
 	}
@@ -222,14 +226,15 @@ func (c *cluster) reportsOutage() {
 	c.eventually(func() error {
 		for _, b := range c.brokers {
 			if c.dependency.work(b) != nil && b.metric() == "0" {
-				return b.doctorNamesDependency()
+				return b.doctorNames(": ")
 			}
 		}
 		return errors.New("no server both fails and has 0 in its metric")
 	})
 }
 
-func (b *broker) doctorNamesDependency() error {
+// doctorNames returns nil if doctor fails for the dependency, with a text in its summary and with advice.
+func (b *broker) doctorNames(cause string) error {
 	t := b.cluster.t
 	doctor := server.Command(t, server.Binary(t), "doctor", "-c", "server.conf", "--json")
 	doctor.Dir = b.dir
@@ -241,7 +246,7 @@ func (b *broker) doctorNamesDependency() error {
 		return fmt.Errorf("doctor: %v: %w", failure, err)
 	}
 	for _, f := range result.Findings {
-		isComplete := f.State == "waiting" && strings.Contains(f.Summary, ": ") && f.Advice != ""
+		isComplete := f.State == "waiting" && strings.Contains(f.Summary, cause) && f.Advice != ""
 		if f.Name == b.cluster.dependency.finding && isComplete && failure != nil {
 			return nil
 		}

@@ -87,9 +87,10 @@ func startMySQL(t *testing.T) (d *dependency, dsn func() string) {
 func asStore(d *dependency, options func() string) *dependency {
 	d.finding = "store:main"
 	d.stream = true
+	d.shared = true
 	d.work = newLedger().work
 	d.config = func(b *broker) string {
-		return fmt.Sprintf(`storage { main { %s, prefix: %s_, timeout: %q } }`, options(), b.name, b.timeout)
+		return fmt.Sprintf(`storage { main { %s, timeout: %q } }`, options(), b.timeout)
 	}
 	return d
 }
@@ -163,5 +164,12 @@ func TestLoginsUseAStandbyOnlyWhileNoPrimaryAnswers(t *testing.T) {
 		for range 10 {
 			must(t, b.refuses("the deleted user", bob))
 		}
+	}
+
+	must(t, db.Execute(t.Context(), "ALTER ROLE trellis NOLOGIN"))
+	c.reloads() // which closes the connections
+	c.reportsOutage()
+	if b.logIn(bob) == nil {
+		t.Error("a primary that refuses the server counts as absent")
 	}
 }

@@ -20,6 +20,8 @@ type dependency struct {
 	config func(*broker) string
 	// stream says whether the work needs the stream ORDERS.
 	stream bool
+	// shared is set for a store that one server of a cluster opens for all, so that its streams have one replica.
+	shared bool
 	// work does one thing that needs it. It fails the test at a wrong answer, and returns an error if there is none.
 	work func(*broker) error
 	outages
@@ -30,8 +32,8 @@ type dependency struct {
 	addSecond func()
 	// credentials are the files that the servers read.
 	credentials *credentials
-	// upgrade replaces it with a version that reads more.
-	upgrade func()
+	// upgrade replaces it with a version that reads more. The marks are further files that change its behaviour.
+	upgrade func(marks ...string)
 	// verifyUpgraded fails the test if it runs under the manifest from before the upgrade.
 	verifyUpgraded func(*broker) error
 	// double puts two instances behind its address, before the servers start.

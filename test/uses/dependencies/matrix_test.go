@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/server"
@@ -177,6 +178,69 @@ func TestWrongFileExitsWith78AlsoWhileAPluginIsLate(t *testing.T) {
 	if code := s.Wait(); code != 78 {
 		t.Errorf("exit code %d:\n%s", code, s.Stderr())
 	}
+}
+
+func TestLatePluginsOfOneNameAreNoWrongFile(t *testing.T) {
+	t.Parallel()
+	s := server.Launch(t, server.Options{
+		Config: `auth: [{ address: "unix:a/s" }, { address: "unix:b/s" }]`,
+		Env:    []string{"TRELLIS_INVALID_CONFIG_EXIT=78"},
+	})
+	if code := s.Wait(); code != 1 {
+		t.Errorf("exit code %d:\n%s", code, s.Stderr())
+	}
+}
+
+func TestUpgradeThatRefusesItsSettingsHoldsUpNoReload(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T) *dependency{
+		"process": transformPlugin.asProcess, "remote": transformPlugin.asRemote,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d := start(t)
+			c := startCluster(t, d, 1)
+			d.upgrade(stricter)
+			c.eventually(func() error { return c.brokers[0].doctorNames(`"mode"`) })
+			c.reloads()
+
+			before := d.config
+			d.config = func(b *broker) string { return strings.Replace(before(b), "config {", "config { mode: a,", 1) }
+			c.reloads()
+			c.recovers()
+		})
+	}
+}
+
+func TestBackendThatIsSilentFromTheStartIsReportedForASingleUser(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T) *dependency{
+		"http": webLogins, "ldap": directoryLogins, "postgres": postgresLogins,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d := start(t)
+			d.Drop()
+			c := newCluster(t, d, 1)
+			c.brokers[0].start()
+			c.reportsOutage()
+		})
+	}
+}
+
+func TestUpgradeIsLoadedWhileAnotherPluginRefusesItsSettings(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	logins, refusing := authPlugin.asRemote(t), transformPlugin.asRemote(t)
+	own := logins.config
+	logins.config = func(b *broker) string { return own(b) + "\n" + refusing.config(b) }
+	c := startCluster(t, logins, 1)
+	refusing.upgrade(stricter)
+	c.brokers[0].WaitFor("Failed to reload plugin")
+	logins.upgrade()
+	c.eventually(func() error { return logins.verifyUpgraded(c.brokers[0]) })
 }
 
 // TestPluginsOfTheLastReleaseMayBeDoubled runs plugins that number their drivers from 1 in each instance.

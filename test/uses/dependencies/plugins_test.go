@@ -129,8 +129,10 @@ func (c contract) asProcess(t *testing.T) *dependency {
 		return fmt.Sprintf(place, program, strings.Join(command[1:], `", "`), 2*b.timeout)
 	})
 	d.outages = p
-	d.upgrade = func() {
-		p.mark(upgraded)
+	d.upgrade = func(marks ...string) {
+		for _, name := range append(marks, upgraded) {
+			p.mark(name)
+		}
 		p.signal(syscall.SIGKILL)
 	}
 	return d
@@ -260,9 +262,11 @@ func (c contract) asRemote(t *testing.T) *dependency {
 	nameAfter(network.Addr)
 	d.outages = network
 	d.credentials = files
-	d.upgrade = func() {
+	d.upgrade = func(marks ...string) {
 		plugin.stop()
-		must(t, os.WriteFile(filepath.Join(dir, upgraded), nil, 0o600))
+		for _, name := range append(marks, upgraded) {
+			must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+		}
 		plugin.start()
 	}
 	d.double = func() {

@@ -26,6 +26,8 @@ const (
 	crashes  = "crashes"
 	hangs    = "hangs"
 	upgraded = "upgraded"
+	// stricter gives the upgraded transform a required option.
+	stricter = "stricter"
 )
 
 // forbidden is the client name or the payload that the second version refuses, and that the first does not read.
@@ -55,7 +57,7 @@ func servePlugin(contract, dir string, args []string) {
 	case contract == "auth":
 		drivers.Auth = rereadingAuth{}
 	case contract == "transform":
-		drivers.Transform = tagger{readsPayload: isUpgraded}
+		drivers.Transform = tagger{readsPayload: isUpgraded, isStricter: has(stricter)}
 	default:
 		drivers.Storage = file.Driver{}
 	}
@@ -98,6 +100,7 @@ func (a namingAuthenticator) Authenticate(ctx context.Context, attempt *auth.Att
 // tagger moves messages to the subject of its setting.
 type tagger struct {
 	readsPayload bool
+	isStricter   bool
 	subject      string
 }
 
@@ -110,6 +113,9 @@ func (d tagger) Describe() transform.Description {
 	description := transform.Description{
 		Name: "tagger", Hooks: transform.OnPublish, Reads: transform.Subject, Writes: transform.Subject,
 		Dependence: transform.OnMessage, Options: taggerTable,
+	}
+	if d.isStricter {
+		description.Options = option.NewTable(subjectOption, option.Text("mode").Required().Doc("Unused."))
 	}
 	if d.readsPayload {
 		description.Reads |= transform.Payload
