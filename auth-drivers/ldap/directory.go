@@ -82,7 +82,7 @@ func (d *directory) useServer(
 	if s.ldaps {
 		secured := tls.Client(socket, config)
 		if err := secured.Handshake(); err != nil {
-			return outage.Unreachable(err)
+			return handshakeError(err)
 		}
 		stream = secured
 	}
@@ -91,11 +91,15 @@ func (d *directory) useServer(
 	defer conn.Close()
 	if s.startTLS {
 		if err := conn.StartTLS(config); err != nil {
-			return outage.Unreachable(requestError("StartTLS", err))
+			return handshakeError(requestError("StartTLS", err))
 		}
 	}
 	return exchange(conn)
 }
+
+// handshakeError marks a failure from before the login was sent. It drops the chain of err, in which a failed read
+// would override that mark.
+func handshakeError(err error) error { return outage.Unreachable(errors.New(err.Error())) }
 
 // requestError describes a failed request. It leaves out the directory's diagnostic message, which can quote the
 // request.
