@@ -170,20 +170,20 @@ func replacementsOf(value any) []any {
 	return others
 }
 
-// site has what the configurations refer to.
-type site struct {
+// surroundings has what the configurations refer to.
+type surroundings struct {
 	words *strings.Replacer
 	files map[string]string
 }
 
-func newSite(t *testing.T, address string) site {
+func newSurroundings(t *testing.T, address string) surroundings {
 	authority, operator := certstest.NewAuthority(t, "root"), realm.New(t)
 	pair := authority.Issue(t, certstest.Localhost())
 	root, err := filepath.Abs("../../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return site{
+	return surroundings{
 		words: strings.NewReplacer("ADDRESS", address, "ROOT", root, "PROGRAM", server.Binary(t),
 			"CA", authority.File, "CERT", pair.CertFile, "USER_KEY", realm.NewKey(t, nkeys.CreateUser).Public,
 			"KEY", pair.KeyFile, "OPERATOR", operator.JWT, "SYSTEM_JWT", operator.System.JWT(), "SYSTEM", operator.System.Public),
@@ -196,7 +196,7 @@ func newSite(t *testing.T, address string) site {
 }
 
 // write makes a folder with the files and the configuration server.conf.
-func (s site) write(t *testing.T, configuration any) (dir string) {
+func (s surroundings) write(t *testing.T, configuration any) (dir string) {
 	text, err := json.Marshal(configuration)
 	if err != nil {
 		t.Fatal(err)
@@ -282,7 +282,7 @@ func decoded(t *testing.T, text string) (value any) {
 
 func TestCheckPassesExactlyWhatCanStart(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, freeport.Addr(t))
+	s := newSurroundings(t, freeport.Addr(t))
 	for name, text := range workingConfigurations {
 		working := decoded(t, text)
 		t.Run(name, func(t *testing.T) {
@@ -338,7 +338,7 @@ func TestCheckConnectsToNothingAndCreatesNothing(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	s := newSite(t, listener.Addr().String())
+	s := newSurroundings(t, listener.Addr().String())
 	for name, text := range workingConfigurations {
 		if strings.HasPrefix(name, "transform/") || strings.HasPrefix(name, "runtime/script") {
 			continue
@@ -355,7 +355,7 @@ func TestCheckConnectsToNothingAndCreatesNothing(t *testing.T) {
 
 func TestCheckRefusesWhatADriverCannotOpen(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, freeport.Addr(t))
+	s := newSurroundings(t, freeport.Addr(t))
 	for text, want := range map[string]string{
 		transformBy(`"wasm": "ROOT/wasm/testdata/granted.wasm"`):                                           "missing grants: clock, files, log",
 		transformBy(`"wasm": "ROOT/examples/guests/tenant/rust/tenant.wasm", "config": {"tenant": "a.b"}`): "tenant",
