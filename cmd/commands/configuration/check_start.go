@@ -38,6 +38,7 @@ func checkStartup(
 	found.Errors = append(found.Errors, complaintsOf(err)...)
 	checkOwnFiles(o, found)
 	checkListeners(o, found)
+	checkSystemAccount(o, found)
 	filetext.Of(o.Written).Report(found)
 	for _, untried := range found.Warnings {
 		notes = append(notes, untried.String())
