@@ -181,10 +181,10 @@ func verifyWhileWriting(
 	var verifying sync.WaitGroup
 	verifying.Go(func() {
 		archive, damage = serverbackup.Scan(ctx, reader, nil)
-		reader.CloseWithError(damage)
+		_ = reader.CloseWithError(damage) // never fails
 	})
 	err := write(io.MultiWriter(out, writer))
-	writer.CloseWithError(err)
+	_ = writer.CloseWithError(err) // never fails
 	verifying.Wait()
 	return archive, cmp.Or(err, damage)
 }

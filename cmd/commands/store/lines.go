@@ -133,6 +133,8 @@ Without --from, it is the one that the streaming block names.
 const unknownSize = 8 << 20
 
 func (s *storeSet) importLines(ctx context.Context, cmd *cli.Command) error {
+	ctx, release := cancelOnHangup(ctx)
+	defer release()
 	name := cmd.String("from")
 	in, err := s.openTwice(ctx, cmd, name)
 	if err != nil {

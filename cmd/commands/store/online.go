@@ -62,7 +62,7 @@ func orOnline(online onlineAction, offline cli.ActionFunc) cli.ActionFunc {
 		if err := offline(ctx, cmd); !errors.As(err, &served) {
 			return err
 		}
-		socket, err := configured.AdminSocket(ctx, file)
+		socket, err := configured.AdminSocket(ctx, stopped.RecordedFile(file))
 		if err != nil {
 			if other, found := errors.AsType[*configured.OtherVariableError](err); found {
 				return fmt.Errorf("%w.\n%s", served, other.Advice())

@@ -72,6 +72,8 @@ func adviseOnRestore(err error) error {
 }
 
 func restoreFile(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+	ctx, release := cancelOnHangup(ctx)
+	defer release()
 	if err := s.checkStopped(); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/urfave/cli/v3"
 
@@ -46,6 +47,7 @@ type streamRestore struct {
 	input    *datafile.Input
 	request  api.RestoreRequest
 	progress *bar
+	expired  uint64   // messages that are past max_age
 	notes    []string // on what is not restored as it was; printed after success
 }
 
@@ -129,6 +131,9 @@ func (r *streamRestore) useOneReplica() {
 func (r *streamRestore) send(ctx context.Context, restore func(archive io.Reader) (api.StreamState, error)) error {
 	notes := r.cmd.Root().ErrWriter
 	log := slog.New(slog.NewTextHandler(notes, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	if err := r.noteExpiry(); err != nil {
+		return err
+	}
 	err := r.Archive(ctx, log, r.progress.stream, func(archive io.Reader) (err error) {
 		r.request.State, err = restore(archive)
 		return err
@@ -140,11 +145,28 @@ func (r *streamRestore) send(ctx context.Context, restore func(archive io.Reader
 	case err != nil:
 		return fmt.Errorf("%s: %w", streamTitle(r.Stream), err)
 	}
+	if r.expired > 0 {
+		r.request.State.Messages = min(r.request.State.Messages, r.Messages-r.expired)
+	}
 	printStream(r.cmd, "restored", &r.request)
 	for _, note := range r.notes {
 		fmt.Fprintln(notes, note)
 	}
 	return nil
+}
+
+// noteExpiry counts the messages that the server will remove at once.
+func (r *streamRestore) noteExpiry() (err error) {
+	maxAge := r.request.Config.MaxAge
+	if maxAge <= 0 {
+		return nil
+	}
+	r.expired, err = r.CountBefore(time.Now().Add(-maxAge))
+	if r.expired > 0 {
+		r.notes = append(r.notes, fmt.Sprintf("warning: %d of its %d messages are older than its max_age of %v, "+
+			"and expire at once", r.expired, r.Messages, maxAge))
+	}
+	return err
 }
 
 func (r *streamRestore) exists() error {

@@ -50,6 +50,9 @@ func restoreStreamOnline(ctx context.Context, cmd *cli.Command, socket, _ string
 	}
 	defer conn.Close()
 	lackOfSpace := r.checkSpace(place, name)
+	if lackOfSpace == nil && r.request.Config.Replicas > 1 {
+		lackOfSpace = r.checkPeers(ctx, socket, name)
+	}
 	return r.send(ctx, func(archive io.Reader) (api.StreamState, error) {
 		subject, err := r.begin(ctx, conn)
 		if err != nil {

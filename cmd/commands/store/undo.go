@@ -7,7 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"os/signal"
 	"slices"
+	"syscall"
 
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/plugins/store"
@@ -55,6 +58,9 @@ func (s *storeSet) withUndo(
 			undos = append(undos, u)
 		}
 	}
+	brokenPipe := make(chan os.Signal, 1) // a message to a reader that has gone must not end the process here
+	signal.Notify(brokenPipe, syscall.SIGPIPE)
+	defer signal.Stop(brokenPipe)
 	watch := need.disks.Watch(need.written)
 	failure := write(func(to target) transfer.Target {
 		guarded := watch.Guard(ctx, to.store.Name(), to.Store, to.Opening.Gauge)
@@ -71,6 +77,14 @@ func (s *storeSet) withUndo(
 		}
 	}
 	return failure
+}
+
+// cancelOnHangup lets the end of a terminal session cancel a command like Ctrl-C, so that its write is undone.
+func cancelOnHangup(ctx context.Context) (context.Context, context.CancelFunc) {
+	if signal.Ignored(syscall.SIGHUP) { // as under nohup
+		return context.WithCancel(ctx)
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
 // prepareUndo returns nil for a store that cannot be served as it is. An undo must not make that look complete.

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/bytesize"
@@ -42,6 +43,9 @@ type Disk struct {
 	Data int64 `json:"data"`
 	// LimitShare is the free space that the default of max_file needs for each byte of data.
 	LimitShare float64 `json:"limit_share,omitempty"`
+	// Capacity and Free are as [Measure] has found them.
+	Capacity int64 `json:"capacity"`
+	Free     int64 `json:"free"`
 }
 
 // Disks are the places of one server. The last one is its store directory.
@@ -61,7 +65,11 @@ func Measure(o *config.Options, stores []Store) (all Disks) {
 	if len(all) == 0 && !configured.StoreDir(o) {
 		return nil
 	}
-	return append(all, directory)
+	all = append(all, directory)
+	for i := range all {
+		all[i].Capacity, all[i].Free = diskspace.Of(all[i].Path)
+	}
+	return all
 }
 
 // limitShare solves max_file >= data for the free space. That default is three quarters of the free space, plus three
@@ -76,10 +84,24 @@ func limitShare(o *config.Options) float64 {
 	return 1.0 / 3
 }
 
-func nearestExisting(path string) string {
-	if absolute, err := filepath.Abs(path); err == nil {
-		path = absolute
+// Absolute is filepath.Abs, but follows a leading ".." from the real working directory, as the system does. The
+// variable PWD may reach that through a link.
+func Absolute(path string) string {
+	dir, err := os.Getwd()
+	if err == nil && strings.HasPrefix(filepath.Clean(path), "..") {
+		dir, err = filepath.EvalSymlinks(dir)
+		if err == nil {
+			return filepath.Join(dir, path)
+		}
 	}
+	if absolute, err := filepath.Abs(path); err == nil {
+		return absolute
+	}
+	return path
+}
+
+func nearestExisting(path string) string {
+	path = Absolute(path)
 	for path != filepath.Dir(path) {
 		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 			break
@@ -191,6 +213,23 @@ func (all Disks) CheckGrowth(growth map[string]int64) error {
 		}
 	}
 	return crowded
+}
+
+// CheckMeasured is CheckGrowth for a new log on another machine, by the figures of [Measure].
+func (all Disks) CheckMeasured(store string, l storage.LogState) error {
+	target := all.Find(store)
+	if target == nil || target.Capacity == 0 {
+		return nil
+	}
+	needed := target.SizeOf(l)
+	reserve := target.reserve(target.Capacity, needed)
+	if directory := all.Find(""); directory != nil && directory.Capacity == target.Capacity {
+		reserve = max(reserve, directory.reserve(directory.Capacity, needed))
+	}
+	if needed > 0 && needed+reserve > target.Free {
+		return &SpaceError{Path: target.Path, Free: target.Free, Needed: needed, Reserve: reserve}
+	}
+	return nil
 }
 
 // sameDisk reports whether two paths share their free space. Subvolumes and overlays do, with different device numbers.

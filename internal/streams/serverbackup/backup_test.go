@@ -167,7 +167,8 @@ type failing struct {
 }
 
 func (f failing) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
-	if *f.calls++; *f.calls == 2 {
+	*f.calls++
+	if *f.calls == 2 {
 		return nil, errors.New("it was taken over")
 	}
 	return f.documents.Documents(ctx, from, to, n)

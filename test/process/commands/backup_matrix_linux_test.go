@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -191,7 +192,7 @@ func (s *site) delete(stream string) {
 func (s *site) expectAbsent(stream string) {
 	s.t.Helper()
 	poll.Until(s.t, func() error {
-		if _, err := s.js.Stream(s.t.Context(), stream); err != jetstream.ErrStreamNotFound {
+		if _, err := s.js.Stream(s.t.Context(), stream); !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return fmt.Errorf("%s: %v", stream, err)
 		}
 		return nil

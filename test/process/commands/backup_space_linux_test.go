@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -137,7 +138,8 @@ func TestFailedReplacementLosesOnlyTheStreamThatItNames(t *testing.T) {
 			s.expectAbsent(name)
 		default:
 			stream, err := s.js.Stream(t.Context(), name)
-			if must(t, err); stream.CachedInfo().State.FirstSeq != messages+1 {
+			must(t, err)
+			if stream.CachedInfo().State.FirstSeq != messages+1 {
 				t.Errorf("%s: %+v\n%s", name, stream.CachedInfo().State, r.stderr)
 			}
 		}
@@ -187,6 +189,27 @@ func TestRestoreIsUndoneIfAnotherProgramFillsTheDisk(t *testing.T) {
 			s.expectServing()
 		})
 	}
+}
+
+func TestRestoreIsUndoneWhenItsTerminalHangsUp(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	s := newSite(t, t.TempDir(), 1, plainJetStream)
+	createOrders(t, s.js, "KEPT", 1, 3)
+	s.stop()
+	restore := exec.Command(server.Binary(t), "store", "restore", "-c", "server.conf", "--from",
+		backupWithOrders(t, plainJetStream, 400, "--all"))
+	restore.Dir = s.dir()
+	size, ended := diskspace.Size(s.dir()), make(chan error, 1)
+	must(t, restore.Start())
+	go func() { ended <- restore.Wait() }()
+	for diskspace.Size(s.dir()) < size+2<<20 && len(ended) == 0 {
+		time.Sleep(time.Millisecond)
+	}
+	_ = restore.Process.Signal(unix.SIGHUP) // it may have ended
+	<-ended
+	s.start()
+	expectOrders(t, s.js, "KEPT", 1, 3)
 }
 
 func TestFullServerIsRestoredOnADiskOfTheSameSize(t *testing.T) {
@@ -245,6 +268,47 @@ func TestBackupsOnTheStoresDiskLeaveTheServerItsRoom(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The unit vm runs the same unit under systemd.
+func TestTimerOfTheGuideRecoversFromAFullDiskAndKeepsGoodBackups(t *testing.T) {
+	t.Parallel()
+	guide, err := os.ReadFile("../../../docs/guides/storage/backup.md")
+	must(t, err)
+	if !bytes.Contains(guide, []byte("\nAfter=trellis.service\n")) {
+		t.Error("the backup may start before the server")
+	}
+	s := newSite(t, smallDisk(t, 20), 1, plainJetStream)
+	createOrders(t, s.js, "ORDERS", 1, 64) // a tenth of the disk
+	folder := filepath.Join(s.dir(), "trellis-backup")
+	must(t, os.Mkdir(folder, 0o700))
+	for _, name := range []string{"1", "2", "3", "4", "5", "6"} {
+		must(t, os.WriteFile(filepath.Join(folder, "0"+name+".backup"), make([]byte, 2<<20), 0o600))
+	}
+	night := func(date int, config string) (names string, err error) {
+		script := "set -e"
+		for _, line := range regexp.MustCompile(`(?m)^ExecStart\w*=(.*)`).FindAllSubmatch(guide, -1) {
+			here := strings.NewReplacer("%S", s.dir(), "$$(date +%%FT%%H%%M%%S)", fmt.Sprint(date),
+				"trellis store", server.Binary(t)+" store", "/etc/trellis/trellis.conf", config)
+			script += "\n" + here.Replace(string(line[1]))
+		}
+		unit := exec.Command("sh", "-c", script)
+		unit.Dir = s.dir()
+		err = unit.Run()
+		return storehouse{folder}.entries(t), err
+	}
+	for date := 10; date < 14; date++ {
+		if names, err := night(date, "server.conf"); err != nil || strings.Count(names, ".backup") != 3 {
+			t.Fatalf("night %d: %s, %v", date, names, err)
+		}
+	}
+	for date := 14; date < 17; date++ {
+		if names, err := night(date, "absent.conf"); err == nil || names != "12.backup 13.backup" {
+			t.Fatalf("night %d: %s, %v", date, names, err)
+		}
+	}
+	_, err = s.js.Publish(t.Context(), "ORDERS", orderPayload(0))
+	must(t, err)
 }
 
 func TestPipeThatBreaksFailsTheBackup(t *testing.T) {

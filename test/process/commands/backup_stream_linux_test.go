@@ -107,7 +107,8 @@ func TestRestoredStreamEqualsTheDeletedOne(t *testing.T) {
 					other := newSite(t, t.TempDir(), 1, plainJetStream)
 					other.restoreFrom(backup, "--stream", name).expect(t, succeeds)
 					after := describeStream(t, other.js, name)
-					if other.stop(); after != before && !t.Failed() {
+					other.stop()
+					if after != before && !t.Failed() {
 						return fmt.Errorf("before:\n%s\nafter:\n%s", before, after)
 					}
 				}
@@ -134,7 +135,8 @@ func exerciseStream(t *testing.T, js jetstream.JetStream, config jetstream.Strea
 	}
 	for i := range 3 {
 		m, err := consumer.Next(jetstream.FetchMaxWait(server.Patience))
-		if must(t, err); i != 1 {
+		must(t, err)
+		if i != 1 {
 			must(t, m.DoubleAck(ctx))
 		}
 	}
@@ -182,6 +184,68 @@ func TestStreamOfAKilledReplicaHasAllAcknowledgedMessages(t *testing.T) {
 	if best < o.acked.Load() {
 		t.Errorf("%d messages were acknowledged, and the best copy has %d", o.acked.Load(), best)
 	}
+}
+
+func TestStreamReturnsWithMessagesThatItWouldRefuseToday(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, t.TempDir(), 1, plainJetStream+fmt.Sprint("max_payload: ", orderSize+64))
+	createOrders(t, s.js, "ORDERS", 1, 3)
+	_, err := s.js.UpdateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", MaxMsgSize: 100})
+	must(t, err)
+	copies, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{
+		Name: "COPIES", Sources: []*jetstream.StreamSource{{Name: "ORDERS"}}, // it adds a header
+	})
+	must(t, err)
+	poll.Until(t, func() error {
+		_, err := copies.GetMsg(t.Context(), 3)
+		return err
+	})
+	backup := s.backUp("--all")
+	for _, name := range []string{"COPIES", "ORDERS"} {
+		s.delete(name)
+		s.restoreFrom(backup, "--stream", name).expect(t, succeeds, "3 messages")
+	}
+	expectOrders(t, s.js, "ORDERS", 1, 3)
+}
+
+func TestRestoreOfAStreamReportsExpiredMessages(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, t.TempDir(), 1, plainJetStream)
+	const maxAge = 3 * time.Second
+	_, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "AGE", MaxAge: maxAge})
+	must(t, err)
+	var backup *bytes.Reader
+	poll.Until(t, func() error { // on a busy machine, the message may expire before the backup
+		_, err := s.js.Publish(t.Context(), "AGE", nil)
+		backup = s.backUp("--all")
+		again := *backup
+		r := piped(t, "/", &again, nil, "inspect", "--json", "--from", "-")
+		if !strings.Contains(r.stdout, "last_time") {
+			return fmt.Errorf("no message: %v", err)
+		}
+		return nil
+	})
+	expiry := time.After(maxAge)
+	s.delete("AGE")
+	<-expiry
+	s.restoreFrom(backup, "--stream", "AGE").expect(t, succeeds, "0 messages", "older than its max_age of 3s")
+}
+
+func TestStreamIsRefusedIfAnotherServerHasNoRoomForItsReplica(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	s := newSite(t, smallDisk(t, 32), 3, "jetstream { store_dir: data, max_file: 1GB }")
+	createOrders(t, s.js, "ORDERS", 3, matrixOrders)
+	other, path := storehouse{s.options[1].Dir}, filepath.Join(t.TempDir(), "backup")
+	other.store(t, "backup", "--all", "--out", path).expect(t, succeeds)
+	s.delete("ORDERS")
+	s.stop() // that reclaims the space
+	s.start()
+	empty := fillDisk(t, s.dir(), matrixOrders*orderSize/2)
+	other.store(t, "restore", "--from", path, "--stream", "ORDERS").expect(t, fails, "server s0", "not enough space")
+	s.expectAbsent("ORDERS")
+	empty()
+	other.store(t, "restore", "--from", path, "--stream", "ORDERS").expect(t, succeeds)
 }
 
 func TestStreamGoesIntoAnotherStoreOnRequest(t *testing.T) {

@@ -350,11 +350,16 @@ func TestStoppedServerIsFoundFromALaterRelease(t *testing.T) {
 		})}
 		s.js = jetStreamOf(t, s.Server)
 		s.create("OLD")
-		s.Stop()
 		must(t, os.Symlink("releases/2", app.path("current")))
 		later := func(args ...string) result {
 			args = append(args, "-c", in("current", layout.file))
-			return command{args: args, dir: app.path(in("current", layout.workdir))}.run(t)
+			dir := app.path(in("current", layout.workdir))
+			return command{args: args, dir: dir, env: []string{"PWD=" + dir}}.run(t)
+		}
+		later("store", "inspect").expect(t, succeeds, "stream $G/OLD")
+		s.Stop()
+		if layout.workdir == "RELEASE" {
+			later("store", "backup", "--all", "--out", "../../up").expect(t, succeeds, "wrote "+app.path("up"))
 		}
 		later("doctor").expect(t, succeeds)
 		later("store", "backup", "--all", "--out", app.path("all")).expect(t, succeeds, "3 logs")

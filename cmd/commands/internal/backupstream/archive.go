@@ -42,7 +42,7 @@ func (f *Found) Archive(
 		exported := make(chan error, 1)
 		go func() {
 			_, err := a.Export(ctx, f.Name, writer, progress)
-			writer.CloseWithError(err)
+			_ = writer.CloseWithError(err) // never fails
 			exported <- err
 		}()
 		err := use(reader)

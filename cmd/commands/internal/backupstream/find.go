@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/internal/base/printable"
@@ -32,6 +33,18 @@ func (f *Found) Close() {
 	if f.spool != nil {
 		f.spool.Close()
 	}
+}
+
+// CountBefore returns how many messages at the start of the stream are older than a time. Call it before Archive.
+func (f *Found) CountBefore(t time.Time) (count uint64, _ error) {
+	err := f.store.logs[f.ID.MessageLog()].each(storage.Range{Last: f.Last}, false, func(r *storage.Record) bool {
+		isOlder := r.Time < t.UnixNano()
+		if isOlder {
+			count++
+		}
+		return isOlder
+	})
+	return count, err
 }
 
 // Find verifies a backup and returns one of its streams. That reads from the input if it is a plain file, and

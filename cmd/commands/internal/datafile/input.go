@@ -103,9 +103,9 @@ func (in *Input) interruptible(ctx context.Context, from io.Reader) io.Reader {
 	reader, writer := io.Pipe()
 	go func() {
 		_, err := io.Copy(writer, from)
-		writer.CloseWithError(err)
+		_ = writer.CloseWithError(err) // never fails
 	}()
-	stop := context.AfterFunc(ctx, func() { writer.CloseWithError(ctx.Err()) })
+	stop := context.AfterFunc(ctx, func() { _ = writer.CloseWithError(ctx.Err()) })
 	in.closers = append(in.closers, func() {
 		stop()
 		_ = reader.Close() // never fails

@@ -106,7 +106,7 @@ func TestSilentPeerDoesNotOutlastTheCommand(t *testing.T) {
 	defer reader.Close()
 	defer writer.Close()
 	silent, _ := io.Pipe()
-	defer silent.Close()
+	defer silent.Close() //nolint:errcheck // it never fails
 	ctx, cancel := context.WithCancel(t.Context())
 	err = WriteStandard(ctx, writer, nil, func(out *Output) error {
 		go func() {

@@ -7,6 +7,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/store"
 )
@@ -28,6 +29,20 @@ func HasIdleStores(file string) bool {
 	}
 	free, err := isFree(dir)
 	return err == nil && free
+}
+
+// RecordedFile returns the configuration file of the server that has last used the stores of a file, if that is the
+// same file of another release. Otherwise it returns file.
+func RecordedFile(file string) string {
+	o, report, err := config.Load(file, os.LookupEnv)
+	if err != nil || report.Err() != nil || !configured.StoreDir(o) {
+		return file
+	}
+	record, found := storedir.ReadWorkdir(store.Directory(o))
+	if !found || !configured.IsOtherFile(record.File, file) || !isOfAnotherRelease(record.File, file) {
+		return file
+	}
+	return record.File
 }
 
 // IsLocked reports whether a server or a command certainly uses a state directory, which may be "".

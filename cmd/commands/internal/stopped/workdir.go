@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/streams/headroom"
 	"github.com/trellismq/trellis/plugins/store"
 )
 
@@ -32,7 +33,8 @@ func ExamineWorkdir(file, storeDir string, running bool) Workdir {
 	configDir := filepath.Dir(file)
 	isHere := func(dir string) bool { return storedir.SameFile(dir, ".") }
 	relative := storeDir != "" && !filepath.IsAbs(storeDir)
-	if record, found := storedir.ReadWorkdir(storeDir); found && !IsAbsent(record.Dir) {
+	record, found := storedir.ReadWorkdir(storeDir)
+	if found && !IsAbsent(record.Dir) {
 		ranHere := isHere(record.Dir)
 		isOwn := !relative || isHere(configDir) || isServerOf(record, file, storeDir, running)
 		switch lastRun := "the server has last run in " + record.Dir; {
@@ -50,6 +52,8 @@ func ExamineWorkdir(file, storeDir string, running bool) Workdir {
 	// The server is new, was moved, or has last run an earlier release.
 	nearStoreDir := filepath.IsAbs(storeDir) && (isHere(storeDir) || isHere(filepath.Dir(filepath.Clean(storeDir))))
 	switch {
+	case found && relative && isHere(configDir) && !running: // the release in which it has run was deleted
+		return Workdir{}
 	case (isHere(configDir) || nearStoreDir) && !running:
 		return Workdir{presumed: true}
 	case !relative:
@@ -191,8 +195,5 @@ func NearestExisting(path string) string {
 
 // Absolute returns a path for a message.
 func Absolute(path string) string {
-	if absolute, err := filepath.Abs(path); err == nil {
-		return absolute
-	}
-	return path
+	return headroom.Absolute(path)
 }

@@ -160,14 +160,14 @@ func (l *loader) create(firstSeq uint64, created time.Time) (err error) {
 	return err
 }
 
+// addedHeaderBytes allows for the headers that a server adds to a message of the largest size, as a source does.
+const addedHeaderBytes = 4 << 10
+
 func (l *loader) addMessage(item *archive.Item) error {
-	config, size, limit := l.target.Config, len(item.Header)+len(item.Payload), l.target.MaxPayload
-	if config.MaxMsgSize > 0 {
-		limit = min(limit, int(config.MaxMsgSize))
-	}
-	if size > limit {
-		return fmt.Errorf("message %d has %d bytes, more than %d (max_payload or the stream's max_msg_size)",
-			item.Seq, size, limit)
+	// The stream's max_msg_size does not apply: it may have been lowered after the message was stored.
+	config, size := l.target.Config, len(item.Header)+len(item.Payload)
+	if limit := l.target.MaxPayload; size-min(len(item.Header), addedHeaderBytes) > limit {
+		return fmt.Errorf("message %d has %d bytes, more than %d (max_payload)", item.Seq, size, limit)
 	}
 	if l.batch == nil {
 		l.batch = intake.NewBatch()
