@@ -28,7 +28,7 @@ type habit struct {
 
 var habits = []habit{
 	{"changes of state inside an if or switch", countHiddenChanges, 277},
-	{"assignments of three or more values", countWideAssignments, 163},
+	{"assignments of three or more values", countWideAssignments, 162},
 	{"lines over 120 columns", countLongLines, 151},
 }
 
