@@ -55,7 +55,7 @@ func TestGuestInCLogsAndSurvivesAFailedBuild(t *testing.T) {
 	run(t, "plugin", "build", folder).expect(t, succeeds)
 	write(`{"transform": 1}`)
 	run(t, "plugin", "build", folder).expect(t, fails)
-	run(t, "plugin", "test", "--message", "a tea", filepath.Join(folder, "geo.wasm")).
+	run(t, "plugin", "test", "--message", "a tea", "--grants", "log", filepath.Join(folder, "geo.wasm")).
 		expect(t, succeeds, "level=WARN msg=tea", "dropped")
 }
 
