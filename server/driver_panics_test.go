@@ -109,7 +109,7 @@ func TestPanicOfADriverFailsOnlyTheStartOrReload(t *testing.T) {
 		"transform": working +
 			"transforms: [{ name: t, driver: faulty, on: publish, subjects: x, config: { panics_in: %s } }]",
 	} {
-		for _, step := range []string{"open"} {
+		for _, step := range []string{"check", "open"} {
 			t.Run(name+" in "+step, func(t *testing.T) {
 				t.Parallel()
 				o := server.Options{Config: working, JetStream: true, Drivers: &drivers}
