@@ -88,6 +88,7 @@ func (d *deployments) Prepare(_ context.Context, _, next *config.Options) (confi
 		}
 		d.warnOfIdleDeployments(next)
 		d.followDefaultStore()
+		d.updateDatabases()
 	}), nil
 }
 

@@ -20,3 +20,10 @@ func (d *deployments) loadFrom(ctx context.Context, store string) error {
 	}
 	return nil
 }
+
+// updateDatabases gives a database that a reload has added its copy of the deployments.
+func (d *deployments) updateDatabases() {
+	if m := d.manager.Load(); m != nil {
+		m.UpdateDatabases(d.Context)
+	}
+}

@@ -3,9 +3,7 @@ package jetstream
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
@@ -29,23 +27,21 @@ const (
 	acquireTimeout = 20 * time.Second
 	// abandonTimeout bounds the closing of a store that does not answer.
 	abandonTimeout = 100 * time.Millisecond
-	// refusalAge is how long a refusal is reported. All servers try the store in turn meanwhile.
-	refusalAge = 30 * time.Second
 )
 
 // sharedStores opens each shared store while the meta group names this server as its owner.
 type sharedStores struct {
 	*moduleService
-	stop func() // ends run
-	// refusals holds a storeFailure for each store whose streams no other finding explains, by name.
-	refusals sync.Map
+	stop   func() // ends run
+	claims sharedClaims
 
 	// These belong to run.
 	meta     *meta.Cluster
 	owned    map[string]uint64 // the revision of the grant, by store
 	unusable map[string]storeFailure
-	offered  []string  // the stores that the meta group knows this server can use
-	ledAt    time.Time // when the meta group last had a leader
+	epochs   map[string]uint64 // of the owned stores, as the meta group was told
+	offered  []string          // the stores that the meta group knows this server can use
+	ledAt    time.Time         // when the meta group last had a leader
 }
 
 type storeFailure struct {
@@ -57,7 +53,10 @@ func sharedStoresComponent(service *moduleService) module.Component {
 	s := &sharedStores{moduleService: service}
 	return module.Component{
 		Name: "shared stores", Enabled: configured.Replicated, NeedsStreams: true, NeedsTransforms: true,
-		Start: s.start, Stop: s.close, Findings: s.findings,
+		Start: s.start, Stop: s.close, Findings: s.claims.findings,
+		Prepare: func(context.Context, *config.Options, *config.Options) (config.Change, error) {
+			return module.OnCommit(s.claims.refusals.Clear), nil
+		},
 	}
 }
 
@@ -68,6 +67,8 @@ func (s *sharedStores) start(context.Context, *config.Options) error {
 	}
 	s.meta, s.owned, s.unusable = r.Meta, make(map[string]uint64), make(map[string]storeFailure)
 	s.offered = nil
+	s.epochs = make(map[string]uint64)
+	s.claims.sightings = make(map[string]*sighting)
 	ctx, cancel := context.WithCancel(s.Context)
 	wake, done := make(chan struct{}, 1), make(chan struct{})
 	unobserve := r.Meta.Observe(func() {
@@ -125,7 +126,7 @@ func (s *sharedStores) run(ctx context.Context, wake <-chan struct{}) {
 // offer tells the meta group which stores this server can use, and returns them.
 func (s *sharedStores) offer() []string {
 	usable := slices.DeleteFunc(s.Stores().Shared(), func(name string) bool {
-		return time.Since(s.unusable[name].at) < unusableFor
+		return time.Since(s.unusable[name].at) < unusableFor || s.claims.isForeign(name)
 	})
 	if !slices.Equal(usable, s.offered) {
 		s.offered = usable
@@ -145,9 +146,12 @@ func (s *sharedStores) reconcile(ctx context.Context, usable []string) {
 	for name, revision := range s.owned {
 		if granted(name).Revision != revision || s.lost(name) {
 			s.release(ctx, name)
+		} else {
+			s.reportEpoch(ctx, name)
 		}
 	}
 	for _, name := range usable {
+		s.claims.observe(s.meta, name)
 		_, open := s.owned[name]
 		if open || granted(name).Owner == "" || !s.meta.Current() || time.Since(s.unusable[name].at) < unusableFor {
 			continue
@@ -155,7 +159,7 @@ func (s *sharedStores) reconcile(ctx context.Context, usable []string) {
 		switch err := s.acquire(ctx, name); {
 		case err == nil:
 			delete(s.unusable, name)
-			s.refusals.Delete(name)
+			s.claims.noteOpened(name)
 		case ctx.Err() != nil, errors.Is(err, meta.ErrConflict), errors.Is(err, meta.ErrNoLeader):
 		default:
 			s.fail(name, err)
@@ -192,19 +196,6 @@ func (s *sharedStores) fail(name string, err error) {
 	s.offer() // the next owner need not wait until the store is closed here
 }
 
-// findings reports the stores whose streams the cluster does not know yet, and may not serve.
-func (s *sharedStores) findings(context.Context) (found []module.Finding) {
-	for name, value := range s.refusals.Range {
-		if refusal := value.(storeFailure); time.Since(refusal.at) < refusalAge {
-			found = append(found, module.Finding{
-				Name: fmt.Sprintf("store %s", name), Summary: "is not served: " + refusal.reason,
-				Advice: "Remove that cause. The cluster keeps trying the store.",
-			})
-		}
-	}
-	return found
-}
-
 func (s *sharedStores) acquire(ctx context.Context, name string) error {
 	opening, cancel := context.WithTimeout(ctx, acquireTimeout)
 	defer cancel()
@@ -216,18 +207,19 @@ func (s *sharedStores) acquire(ctx context.Context, name string) error {
 	if grant.Owner != s.meta.Name() {
 		return meta.ErrConflict
 	}
-	// The store passes between the members of this cluster at once, and waits for any other owner.
-	member := claim.Claim{Role: claim.Member, Key: "cluster " + s.meta.ID().String()}
-	var err error
-	grant.DataID, err = s.Stores().Acquire(claim.With(opening, member), name)
+	dataID, err := s.Stores().Acquire(claim.With(opening, s.claims.claimFor(s.meta, grant)), name)
 	if errors.Is(err, claim.ErrOwned) {
-		s.refusals.Store(name, storeFailure{time.Now(), err.Error()})
+		s.claims.noteOwner(grant, err)
 	}
 	if err != nil {
 		return err
 	}
 	s.owned[name] = grant.Revision
-	err = s.meta.ConfirmStore(opening, grant)
+	s.epochs[name] = s.Stores().Store(name).Status().Epoch
+	opened := meta.Ownership{
+		Store: name, Owner: grant.Owner, Revision: grant.Revision, DataID: dataID, Epoch: s.epochs[name],
+	}
+	err = s.meta.ConfirmStore(opening, opened)
 	if err == nil {
 		err = s.loadDeployments(ctx, name)
 	}
@@ -240,11 +232,25 @@ func (s *sharedStores) acquire(ctx context.Context, name string) error {
 	return err
 }
 
+// reportEpoch tells the meta group of an epoch that has begun since the store was opened, as after a failover.
+func (s *sharedStores) reportEpoch(ctx context.Context, name string) {
+	grant := s.meta.Owner(name)
+	grant.Epoch = s.Stores().Store(name).Status().Epoch
+	if grant.Epoch == s.epochs[name] || !s.meta.Current() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaderlessLimit)
+	defer cancel()
+	if err := s.meta.ConfirmStore(ctx, grant); err == nil { // otherwise the next round tries again
+		s.epochs[name] = grant.Epoch
+	}
+}
+
 // loadDeployments runs the transforms that guard the streams of a store.
 func (s *sharedStores) loadDeployments(ctx context.Context, name string) error {
 	err := s.LoadDeploymentsOf(ctx, name)
 	if err != nil && !errors.Is(err, meta.ErrNoLeader) {
-		s.refusals.Store(name, storeFailure{time.Now(), err.Error()})
+		s.claims.noteObstacle(name, err)
 	}
 	return err
 }

@@ -48,6 +48,7 @@ func (p *Planned) withClaim(ctx context.Context, catalogue *Catalogue) context.C
 		// Whoever has had this key has held the same lock, and so has ended.
 		if lock := lockIdentity(catalogue.lock.Path()); lock != "" {
 			c.Key = lock + " " + p.Name
+			c.Succeeds = c.Key
 		}
 		c.Epoch = catalogue.epochOf(p.Name)
 	}
@@ -80,12 +81,14 @@ func (p *Planned) explainOwner(err error, role claim.Role) error {
 	case claim.Command:
 		return fmt.Errorf("%w.\nStop that server first. Commands that only read, such as inspect, verify and backup, "+
 			"work while it runs", err)
-	case claim.Server:
+	case claim.Server, claim.Candidate:
 		advice := "Stop that server first, or give this one its own database or `prefix`"
 		if p.written != nil && p.Driver.Describe().Options.Lookup("take_over") != nil {
 			advice += fmt.Sprintf(". To take the store from it, set `take_over` to true in store %q", p.Name)
 		}
-		return refusedStart{fmt.Errorf("%w.\n%s", err, advice)}
+		var report option.Report
+		report.Errorf(option.Position{}, "%v. %s", err, advice)
+		return refusedStart{report.Err()}
 	}
 	return err
 }
@@ -94,8 +97,4 @@ func (p *Planned) explainOwner(err error, role claim.Role) error {
 // the owner happens to be down.
 type refusedStart struct{ error }
 
-func (e refusedStart) Unwrap() []error {
-	var report option.Report
-	report.Errorf(option.Position{}, "%v", e.error)
-	return []error{e.error, report.Err()}
-}
+func (e refusedStart) Unwrap() []error { return []error{e.error, claim.ErrOwned} }

@@ -62,7 +62,10 @@ func (s *Stores) Acquire(ctx context.Context, name string) (dataID string, err e
 		return "", fmt.Errorf("store %q is not a closed, shared store", name)
 	}
 	// It gets no catalogue, because other servers create and drop its logs too.
-	ctx = storage.WithSpace(withRole(ctx, claim.Member), storage.Space{Limit: s.limit.Load})
+	if claim.From(ctx).Role == claim.None {
+		ctx = claim.With(ctx, claim.Claim{Role: claim.Member, Key: name, Succeeds: name})
+	}
+	ctx = storage.WithSpace(ctx, storage.Space{Limit: s.limit.Load})
 	store, err := planned.open(pagecache.With(ctx, s.cache), s.clock, s.log, nil)
 	if err != nil {
 		return "", err

@@ -11,7 +11,6 @@ import (
 	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
 // openShared opens the shared store of a fault tolerance group, and an engine on it. Opening the store locks out or
@@ -25,8 +24,7 @@ func (s *service) openShared(
 	if err != nil {
 		return nil, nil, err
 	}
-	member := claim.Claim{Role: claim.Member, Key: "ft_group " + c.ClusterID + " " + c.FTGroup}
-	shared, err := plan.Standby.Open(claim.With(ctx, member), log)
+	shared, err := plan.Standby.Open(ctx, log)
 	if err != nil {
 		return nil, nil, err
 	}

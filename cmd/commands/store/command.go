@@ -12,7 +12,8 @@ func Command(drivers daemon.Drivers) *cli.Command {
 		Name:  "store",
 		Usage: "inspect, verify, repair, back up and migrate stores",
 		Description: `These commands open the stores of a configuration file directly, so stop the server first. ` +
-			`Only inspect, backup, restore --stream, declare-lost and move work while it runs.
+			`Only inspect, backup, restore --stream, declare-lost and move work while it runs. From another ` +
+			`store_dir or machine, all commands that only read can open a database store that a server is using.
 
    trellis store inspect -c server.conf`,
 		Commands: []*cli.Command{

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
 // Store implements daemon.OpenStores.
@@ -92,6 +93,9 @@ type readOnlyStores struct{ engine.Stores }
 func (u readOnlyStores) Open(ctx context.Context, name string) (engine.Session, error) {
 	session, err := u.Stores.Open(ctx, name)
 	session.Store = discardingStore{session.Store}
+	if errors.Is(session.Opening.Unwritable, readonly.ErrRequested) {
+		session.Opening.Unwritable = nil
+	}
 	return session, err
 }
 
@@ -108,4 +112,16 @@ type discardingStore struct{ storage.Store }
 func (discardingStore) Submit(_ *storage.Batch, done func(error)) error {
 	done(nil)
 	return nil
+}
+
+// Sync implements storage.Store.
+func (discardingStore) Sync(context.Context) error { return nil }
+
+// Close implements storage.Store.
+func (d discardingStore) Close(ctx context.Context) (storage.State, error) {
+	state, err := d.Store.Close(ctx)
+	if errors.Is(err, readonly.ErrRequested) { // it has nothing to sync
+		return state, nil
+	}
+	return state, err
 }

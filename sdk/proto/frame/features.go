@@ -51,6 +51,7 @@ func storeContext(r *fieldCodec, c *StoreContext) {
 	integer(r, 8, &c.Claim.Role)
 	r.text(9, &c.Claim.Key)
 	integer(r, 10, &c.Claim.Epoch)
+	r.text(11, &c.Claim.Succeeds)
 }
 
 func storeFeatures(r *fieldCodec, f *StoreFeatures) {

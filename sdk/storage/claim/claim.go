@@ -16,16 +16,18 @@ const (
 	None      Role = iota // there is no claim
 	Command               // a command that writes
 	Server                // a server that starts or reloads
-	Member                // a server that its cluster or fault tolerance group has chosen
-	Returning             // a running server whose store was taken over
+	Member                // a server that succeeds the owner in a cluster or fault tolerance group
+	Candidate             // a server of such a group that has not seen the group own the store
+	Returning             // a running server that was refused, or whose store was taken over
 )
 
 // Claim describes who opens a store.
 type Claim struct {
 	Role Role
-	// Key, if not empty, entitles the claimant to take the store at once from an owner that had the same key. The host
-	// knows that such an owner has ended or must give way.
+	// Key identifies the claimant to its successors. It may be empty.
 	Key string
+	// Succeeds, if not empty, is the Key of an owner that has ended or must give way. It is not asked.
+	Succeeds string
 	// Epoch is the latest epoch of the store that the claimant's state directory has recorded, or 0.
 	Epoch uint64
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -70,6 +71,9 @@ func fault(err error) rowstore.Fault {
 
 // advice returns a remedy to append to an error's text.
 func advice(err error) string {
+	if strings.Contains(err.Error(), "server is in standby mode") { // pgx has no value for this error
+		return "; to read from a standby with a command, add target_session_attrs=any to dsn"
+	}
 	switch code(err) {
 	case databaseMissing:
 		return "; run CREATE DATABASE; the tables are created automatically"

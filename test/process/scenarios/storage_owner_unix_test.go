@@ -50,6 +50,9 @@ func TestAStoreStaysWithItsOwnerUnlessAServerAsksToTakeItOver(t *testing.T) {
 		if out, err := runStoreCommand(t, forcing, "verify"); err != nil {
 			t.Fatalf("verify: %v\n%s", err, out)
 		}
+		if out, err := runStoreCommand(t, forcing, "export", "--stream", "ORDERS", "--out", "exported"); err != nil {
+			t.Fatalf("export: %v\n%s", err, out)
+		}
 		if out, err := runStoreCommand(t, forcing, "repair", "--yes"); err == nil {
 			t.Fatalf("a command has taken the store:\n%s", out)
 		}
@@ -253,4 +256,16 @@ func TestANewConnectionReadsTheConnectionStringAgain(t *testing.T) {
 	disconnect()
 	l.publishEventually(s)
 	l.verify(s)
+}
+
+func TestACopyOfAFaultToleranceGroupLeavesTheStoreToTheActiveServer(t *testing.T) {
+	t.Parallel()
+	config := fmt.Sprintf("streaming { id: c, ft_group: g }\nstorage { db { driver: postgres, dsn: %q } }",
+		testdb.Start(t, dbserver.Postgres).DSN)
+	active := server.Start(t, server.Options{Config: config})
+	active.WaitFor("Streaming Server is ready")
+	server.Start(t, server.Options{Config: config}).WaitFor("it belongs to a running server")
+	if strings.Contains(active.Stderr(), "taken over") {
+		t.Error(active.Stderr())
+	}
 }

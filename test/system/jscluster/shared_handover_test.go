@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -120,13 +121,50 @@ func TestAnotherClusterDoesNotTakeASharedStore(t *testing.T) {
 	app := connect(t, owner, "app")
 	app.create("S", 1, "")
 	staging := reserveCluster(t, 3, config).start()
-	poll.Until(t, func() error {
-		return errorUnless(staging.logged("it belongs to a running server") > 0, "the other cluster was not refused")
-	})
+	for _, s := range staging.Servers {
+		s.Log.Await("it belongs to a running server")
+	}
 	app.publish("S", 1, 3)
 	if n := production.logged("taken over"); n > 0 {
 		t.Errorf("the store was taken over %d times", n)
 	}
+	for _, s := range production.Servers {
+		s.Stop()
+	}
+	time.Sleep(8 * time.Second) // in which a server that had only failed would try again
+	if n := staging.logged("Storage opened store=db"); n > 0 {
+		t.Fatal("the other cluster has taken the store during a restart")
+	}
+	staging.Servers[0].Reload()
+	connect(t, staging.Servers[0], "app").awaitMessages("S", 3)
+}
+
+func TestTheNextOwnerKnowsAnOldDatabaseFromTheLatestOne(t *testing.T) {
+	t.Parallel()
+	latest, old := testdb.Start(t, dbserver.Postgres), testdb.Start(t, dbserver.Postgres)
+	dsn := fmt.Sprintf("%s host=%s,%s", latest.DSN, socketFolder(latest), socketFolder(old))
+	c := reserveCluster(t, 3, fmt.Sprintf("storage { db { driver: postgres, dsn: %q } }", dsn)).start()
+	owner := c.sharedOwner()
+	app := connect(t, owner, "app")
+	app.create("S", 1, "")
+	app.publish("S", 1, 3)
+	before := owner.Replication().Meta.Owner("db")
+	check(t, latest.Execute(t.Context(),
+		"SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE application_name = 'trellis'"))
+	app.publish("S", 4, 6)
+	poll.Until(t, func() error {
+		return errorUnless(owner.Replication().Meta.Owner("db").Epoch > before.Epoch, "the new epoch is not recorded")
+	})
+	latest.Kill()
+	for _, s := range c.except(owner.Name) {
+		s.Log.Await("has an old state of the store")
+	}
+	check(t, latest.Run())
+	app.awaitMessages("S", 6)
+}
+
+func socketFolder(db *dbserver.Server) string {
+	return strings.TrimPrefix(strings.Fields(db.DSN)[0], "host=")
 }
 
 // cuttableLink is a way to a PostgreSQL server that can fall silent.
@@ -153,7 +191,7 @@ func (w gatedWriter) Write(p []byte) (int, error) {
 
 func startCuttableLink(t *testing.T, db *dbserver.Server) *cuttableLink {
 	const socket = ".s.PGSQL.5432"
-	dir, target := shortdir.New(t), strings.TrimPrefix(strings.Fields(db.DSN)[0], "host=")
+	dir, target := shortdir.New(t), socketFolder(db)
 	listener, err := net.Listen("unix", filepath.Join(dir, socket))
 	check(t, err)
 	t.Cleanup(func() { listener.Close() })
@@ -248,4 +286,30 @@ func TestAnOwnerWhosePluginIsDownHandsOver(t *testing.T) {
 	app.awaitOwner("S", owner.Name)
 	app.publish("S", 4, 6)
 	app.expectMessages("S", 6)
+}
+
+func TestADeployedTransformLastsAsLongAsTheSecondStoreOfASingleServer(t *testing.T) {
+	t.Parallel()
+	files := t.TempDir()
+	c := reserveStandalones(t, 1, fmt.Sprintf("storage { default: files, files { driver: file, dir: %q }, db %s }",
+		files, startDatabase(t, "postgres")("a_"))+deploymentsBlock)
+	s := c.Servers[0]
+	defer s.Stop() // before its files are removed
+	s.Start()
+	app := connect(t, s, "app")
+	app.must("STREAM.CREATE.S", `{"name":"S","subjects":["secret"],"metadata":{"trellis.store":"db"}}`, nil)
+	check(t, app.deployMask(""))
+	publishAfterLoss := func(id string) {
+		t.Helper()
+		s.Stop()
+		check(t, os.RemoveAll(files))
+		c.restartEmpty()
+		app = connect(t, s, "app")
+		_, err := app.Publish(app.ctx, "secret", []byte(id))
+		check(t, err)
+	}
+	publishAfterLoss("first")
+	app.removeMask()
+	publishAfterLoss("second")
+	app.awaitPayloads("S", "masked", "second")
 }

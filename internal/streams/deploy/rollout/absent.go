@@ -19,7 +19,11 @@ import (
 // FindStored returns the key of a transform that is deployed according to the stores, or "".
 func FindStored(ctx context.Context, stores []Store) (string, error) {
 	records, _, err := readStores(ctx, stores)
-	return firstDeployed(records), err
+	if err != nil {
+		return "", err
+	}
+	copies, err := readCopies(ctx, stores, records)
+	return firstDeployed(append(records, copies...)), err
 }
 
 // FindInCluster returns the key of a transform that the server must run according to its replica of the meta group,

@@ -70,7 +70,7 @@ func (m *Manager) nextRound(retryAt time.Time) <-chan time.Time {
 // repair brings the entries up to date.
 func (m *Manager) repair(ctx context.Context) error {
 	if m.Cluster == nil || !m.Cluster.Meta.Current() {
-		return m.retryPlaceholders(ctx)
+		return errors.Join(m.retryPlaceholders(ctx), m.retryCopies(ctx))
 	}
 	if err := m.reconcile(ctx, false); err != nil {
 		return err

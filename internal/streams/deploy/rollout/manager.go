@@ -153,6 +153,10 @@ func Open(ctx context.Context, o Options) (*Manager, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the deployments: %w", err)
 	}
+	copies, err := readCopies(ctx, o.Stores(), stored)
+	if err != nil {
+		return nil, fmt.Errorf("reading the deployments: %w", err)
+	}
 	if len(stored) > 0 {
 		m.Relocate(ctx)
 	}
@@ -166,7 +170,11 @@ func Open(ctx context.Context, o Options) (*Manager, error) {
 			m.Log.Error("A deployed transform cannot be loaded", "transform", c.Key(), "error", err)
 		}
 	}
-	if o.Cluster != nil {
+	if o.Cluster == nil {
+		m.restoreCopies(ctx, copies)
+		m.copies.databases = true
+		m.UpdateDatabases(ctx)
+	} else {
 		m.returning = m.knowsCluster()
 		m.steps = transport.NewMethod(o.Cluster.Transport, stepMethod, transport.JSON, m.handleStep)
 		_, _ = m.follow(ctx, false) // maintain tries again

@@ -121,7 +121,9 @@ func (m *Manager) awaitAdoption(ctx context.Context, foreign *committed) error {
 // sharedCopies are the copies of the deployments in shared stores. The applying lock guards them.
 type sharedCopies struct {
 	stores []Store
-	behind bool // a store has missed a change
+	// databases is set once a single server has read the copies in its databases, and may replace them.
+	databases bool
+	behind    bool // a store has missed a change
 }
 
 // currentRecords returns the records of the entries by key, with one that is about to replace its entry, or nil.
@@ -147,6 +149,9 @@ func (m *Manager) updateCopies(ctx context.Context, next *committed) (failures e
 		if err != nil {
 			failures = errors.Join(failures, fmt.Errorf("copying them to store %q: %w", shared.Name(), err))
 		}
+	}
+	if m.copies.databases {
+		failures = m.copyToDatabases(ctx, m.currentRecords(next))
 	}
 	m.copies.behind = failures != nil
 	return failures
@@ -241,6 +246,10 @@ func (m *Manager) Reread(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		copies, err := readCopies(ctx, m.Stores(), stored)
+		if err != nil {
+			return err
+		}
 		for _, c := range stored {
 			old := m.entry(c.Key())
 			if old != nil && old.ID == c.ID {
@@ -252,6 +261,7 @@ func (m *Manager) Reread(ctx context.Context) error {
 				signal(m.wake)
 			}
 		}
+		m.restoreCopies(ctx, copies)
 		return nil
 	})
 }

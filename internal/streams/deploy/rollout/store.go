@@ -95,22 +95,28 @@ func (s *session) write(ctx context.Context, ops ...storage.Op) error {
 }
 
 func (s *session) records(ctx context.Context) (all []*committed, err error) {
+	err = s.eachRecord(ctx, recordPrefix, func(_ []byte, c *committed) { all = append(all, c) })
+	return all, err
+}
+
+// eachRecord visits the records in the documents whose keys have a prefix.
+func (s *session) eachRecord(ctx context.Context, prefix string, visit func(key []byte, c *committed)) error {
 	const page = 64
-	for from := []byte(recordPrefix); ; {
-		documents, err := s.Documents(ctx, from, []byte(recordPrefix+"\xff"), page)
+	for from := []byte(prefix); ; {
+		documents, err := s.Documents(ctx, from, []byte(prefix+"\xff"), page)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, d := range documents {
 			c, err := decodeCommitted(d.Value)
 			if err != nil {
-				return nil, err
+				return err
 			}
-			all = append(all, c)
+			visit(d.Key, c)
 			from = append(slices.Clone(d.Key), 0)
 		}
 		if len(documents) < page {
-			return all, nil
+			return nil
 		}
 	}
 }

@@ -143,7 +143,8 @@ func (c *Cluster) EvacuateServer(ctx context.Context, name string) error {
 }
 
 // ConfirmStore is called after opening a shared store, with the grant and the ID of the data that was found. The store
-// may be used unless it fails: with [ErrConflict] if the grant has ended, or with [ErrOtherData].
+// may be used unless it fails: with [ErrConflict] if the grant has ended, or with [ErrOtherData]. A call with the
+// recorded value of Confirmed only reports a new epoch.
 func (c *Cluster) ConfirmStore(ctx context.Context, opened Ownership) error {
 	_, err := c.ask(ctx, request{Op: opConfirmStore, Opened: opened})
 	return err

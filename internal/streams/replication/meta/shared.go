@@ -43,7 +43,8 @@ func (s *step) assignStores(leadingSince time.Time) error {
 		next := slices.MinFunc(servers, func(a, b string) int {
 			return cmp.Compare(s.loads[a].streams, s.loads[b].streams)
 		})
-		grant := Ownership{Store: store, Owner: next, Revision: s.revision, DataID: s.stores[store].DataID}
+		last := s.stores[store]
+		grant := Ownership{Store: store, Owner: next, Revision: s.revision, DataID: last.DataID, Epoch: last.Epoch}
 		s.put(storePrefix+store, grant)
 		s.note("A shared store has a new owner", "store", store, "server", next)
 	}
@@ -97,7 +98,11 @@ func (s *step) confirmStore(server string, opened Ownership) error {
 		}
 	}
 	known.DataID = opened.DataID
-	known.Confirmed = s.revision // the owner deletes the copies of unfinished moves, which must then not commit
+	known.Epoch = cmp.Or(opened.Epoch, known.Epoch)
+	isSameOpening := opened.Epoch != 0 && opened.Confirmed != 0 && opened.Confirmed == known.Confirmed
+	if !isSameOpening {
+		known.Confirmed = s.revision // the owner deletes the copies of unfinished moves, which must then not commit
+	}
 	s.put(storePrefix+known.Store, known)
 	return nil
 }

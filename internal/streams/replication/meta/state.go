@@ -46,6 +46,9 @@ type Ownership struct {
 	DataID string `json:"data_id,omitempty"`
 	// Confirmed differs for each time that the owner has opened the store. Earlier releases do not record it.
 	Confirmed uint64 `json:"confirmed,omitempty"`
+	// Epoch is the latest one that an owner has begun in the store. It tells the next owner which database is an old
+	// one. Earlier releases do not record it.
+	Epoch uint64 `json:"epoch,omitempty"`
 }
 
 // load is what is assigned to one server.

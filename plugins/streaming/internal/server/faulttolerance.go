@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	"github.com/trellismq/trellis/plugins/streaming/internal/wire"
+	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
 const (
@@ -27,10 +29,13 @@ type ftMember struct {
 	*Server
 	conn  natsconn.Conn
 	heard chan string // the ID of another server that has sent a heartbeat
+	// standing is the claim with which this server opens a database. It belongs to run.
+	standing claim.Claim
 }
 
 func (s *Server) startStandby() (err error) {
 	m := &ftMember{Server: s, heard: make(chan string, 1)}
+	m.standing = claim.Claim{Role: claim.Candidate, Key: s.id}
 	s.setState(streaming.FTStandby)
 	m.conn, err = s.options.network(m.subject()).Connect(s.options.connName("ft"), natsconn.Handler{Handle: m.receive})
 	if err != nil {
@@ -84,9 +89,12 @@ func (m *ftMember) awaitStore() (e *engine.Engine, stopHeartbeats func()) {
 	logIntervals := wait.Backoff{First: time.Second, Limit: maxFTLogInterval}
 	for m.awaitSilence() {
 		stopHeartbeats = m.sendHeartbeats()
-		e, err := m.openEngine(m.ctx)
+		e, err := m.openEngine(claim.With(m.ctx, m.standing))
 		if err == nil {
 			return e, stopHeartbeats
+		}
+		if errors.Is(err, claim.ErrOwned) { // by a server that is not heard, whose restart this one must not overtake
+			m.standing.Role = claim.Returning
 		}
 		stopHeartbeats()
 		if m.options.Clock.Now().After(nextLog) && m.ctx.Err() == nil {
@@ -104,12 +112,22 @@ func (m *ftMember) awaitSilence() bool {
 		select {
 		case <-silent:
 			return true
-		case <-m.heard:
+		case active := <-m.heard:
 			release()
+			m.noteActive(active)
 		case <-m.ctx.Done():
 			release()
 			return false
 		}
+	}
+}
+
+// noteActive records the server that this one may succeed without asking it. A group with a copy of the configuration
+// never hears the owner of the store.
+func (m *ftMember) noteActive(id string) {
+	m.standing.Succeeds = id
+	if m.standing.Role == claim.Candidate {
+		m.standing.Role = claim.Member
 	}
 }
 

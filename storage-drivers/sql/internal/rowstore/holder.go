@@ -81,8 +81,8 @@ func holderName(text string) string {
 	return printable.Line(text)
 }
 
-// sharesKey reports whether two holders had claims with the same key.
-func (h holder) sharesKey(other holder) bool { return h.key != "" && h.key == other.key }
+// hasKey reports whether the holder's claim had a key, which is not empty.
+func (h holder) hasKey(key string) bool { return key != "" && h.key == digest(key) }
 
 // seesEnded reports whether this process can see that the process of another holder is gone.
 func (h holder) seesEnded(other holder) bool {

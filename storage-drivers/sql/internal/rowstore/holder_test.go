@@ -43,7 +43,7 @@ func FuzzParseHolder(f *testing.F) {
 func TestOnlyProofMakesAHolderGiveWayAtOnce(t *testing.T) {
 	t.Parallel()
 	keyless, keyed := newHolder(claim.Claim{Role: claim.Server}), newHolder(claim.Claim{Role: claim.Server, Key: "a"})
-	if keyless.sharesKey(keyless) || keyed.sharesKey(keyless) || !keyed.sharesKey(keyed) {
+	if keyless.hasKey("") || keyless.hasKey("a") || keyed.hasKey("b") || !keyed.hasKey("a") {
 		t.Error("keys are compared wrongly")
 	}
 	other := keyless

@@ -11,8 +11,9 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-const moveAdvice = "To move the store without a loss, stop the server, copy the database, change dsn, and start the " +
-	"server. Or add the new database as a second store with `move_from`"
+const moveAdvice = "Put the old dsn back, or the next start uses the new one. To move the store without a loss, " +
+	"stop the server, copy the database, change dsn, and start the server. " +
+	"Or add the new database as a second store with `move_from`"
 
 var (
 	errOtherDatabase = errors.New(

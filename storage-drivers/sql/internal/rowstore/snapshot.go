@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"sync"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -50,6 +51,10 @@ func (s *Store) beginSnapshot(ctx context.Context, conn *sql.Conn) (storage.Open
 	version, err := s.tables.readVersion(ctx, conn)
 	if err == nil && version == 0 || err != nil && s.tables.Fault(err) == NoTable {
 		err = storage.ErrNoStore
+	}
+	if errors.Is(err, storage.ErrNoStore) && !storage.ExistingRequired(ctx) { // a restore looks into a new store
+		version = len(s.tables.Migrations)
+		err = s.tables.migrate(ctx, conn)
 	}
 	if err := cmp.Or(err, s.tables.checkVersion(version)); err != nil {
 		return storage.Opening{}, err

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
@@ -66,7 +65,7 @@ func ownedError(holder string) error {
 // awaitVacancy fails with claim.ErrOwned while another holder runs.
 func (s *Store) awaitVacancy(ctx context.Context, conn *sql.Conn) (vacancy, error) {
 	role := s.claim.Role
-	takesOver := s.config.TakeOver && (role == claim.Server || role == claim.Member)
+	takesOver := s.config.TakeOver && role != claim.Command && role != claim.Returning
 	if role == claim.None || takesOver || s.held {
 		return vacancy{}, nil
 	}
@@ -78,7 +77,7 @@ func (s *Store) awaitVacancy(ctx context.Context, conn *sql.Conn) (vacancy, erro
 	switch {
 	case row.holder == s.holder: // an earlier attempt was committed without a confirmation
 		return vacancy{row: &row}, nil
-	case row.holder == "" && role == claim.Member, s.self.sharesKey(other):
+	case row.holder == "" && role == claim.Member, other.hasKey(s.claim.Succeeds):
 		return vacancy{}, nil
 	case row.holder == "":
 		return vacancy{row: &row}, nil
@@ -100,10 +99,11 @@ func (s *Store) isProvenGone(other holder, n notice) bool {
 func (s *Store) askHolder(ctx context.Context, conn *sql.Conn, row storeRow, n notice) (vacancy, error) {
 	other, _ := parseHolder(row.holder)
 	patience := answerTime
-	if s.claim.Role != claim.Returning && s.claim.Epoch == row.epoch { // this state directory, or a copy, has held it
-		patience = shortAnswerTime
-	}
+	isRestart := s.claim.Epoch == row.epoch || other.hasKey(s.claim.Key) // or the claimant is a copy of the holder
 	if s.claim.Role != claim.Returning {
+		if isRestart {
+			patience = shortAnswerTime
+		}
 		s.config.Log.Info("Asking whether the owner of the store still runs", "owner", holderName(row.holder),
 			"timeout", patience)
 	}
@@ -135,8 +135,7 @@ func (s *Store) askHolder(ctx context.Context, conn *sql.Conn, row storeRow, n n
 
 // observeHolder is askHolder for a holder that does not answer. Its writes or its session show that it runs.
 func (s *Store) observeHolder(ctx context.Context, conn *sql.Conn, row storeRow) (vacancy, error) {
-	isUpgrade := s.claim.Role == claim.Server && storage.ExistingRequired(ctx) && s.claim.Epoch == 0
-	if s.claim.Role == claim.Member || isUpgrade {
+	if s.claim.Role == claim.Member { // its group is being upgraded
 		return vacancy{}, nil
 	}
 	presence := PresenceUnknown

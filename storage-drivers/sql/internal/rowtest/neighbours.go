@@ -14,7 +14,7 @@ import (
 
 // readsOneMoment reads a store while its owner replaces all of it.
 func (s Subject) readsOneMoment(t *testing.T) {
-	settings, ctx := s.Settings(t), readonly.Request(t.Context())
+	settings, ctx := s.Settings(t), storage.RequireExisting(readonly.Request(t.Context()))
 	if _, _, err := s.openWith(ctx, t, settings); !errors.Is(err, storage.ErrNoStore) {
 		t.Fatalf("reading a store that does not exist: %v", err)
 	}
@@ -53,7 +53,15 @@ func (s Subject) readsOneMoment(t *testing.T) {
 func (s Subject) claimsWaitForTheOwner(t *testing.T) {
 	settings := s.Settings(t)
 	open := func(role claim.Role, key string) (storage.Store, storage.Opening, error) {
-		return s.openWith(claim.With(t.Context(), claim.Claim{Role: role, Key: key}), t, settings)
+		c := claim.Claim{Role: role, Key: key}
+		if role == claim.Member {
+			c.Succeeds = key
+		}
+		return s.openWith(storage.RequireExisting(claim.With(t.Context(), c)), t, settings)
+	}
+	created, _ := s.Open(t, settings)
+	if _, err := created.Close(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 	owner, opening, err := open(claim.Member, "production")
 	if err != nil {
@@ -64,6 +72,9 @@ func (s Subject) claimsWaitForTheOwner(t *testing.T) {
 		if _, _, err := open(role, "staging"); !errors.Is(err, claim.ErrOwned) {
 			t.Fatalf("role %d: %v", role, err)
 		}
+	}
+	if _, _, err := open(claim.Candidate, "production"); !errors.Is(err, claim.ErrOwned) {
+		t.Fatalf("a copy of the owner: %v", err)
 	}
 	w := NewWriter(owner, opening, 0)
 	w.Must(t, Create(logA))
@@ -81,5 +92,17 @@ func (s Subject) claimsWaitForTheOwner(t *testing.T) {
 		t.Fatalf("beside an owner that answers no questions: %v", err)
 	}
 	w = NewWriter(unclaimed, opening, 0)
-	w.Must(t, w.Append(logA, 1, 1))
+	for _, role := range []claim.Role{claim.Server, claim.Candidate} {
+		refusal := make(chan error, 1)
+		go func() {
+			_, _, err := open(role, "staging")
+			refusal <- err
+		}()
+		for len(refusal) == 0 {
+			w.Must(t, w.Append(logA, 1, 1))
+		}
+		if err := <-refusal; !errors.Is(err, claim.ErrOwned) {
+			t.Fatalf("role %d beside such an owner that writes: %v", role, err)
+		}
+	}
 }
