@@ -41,7 +41,7 @@ func (d *deployments) components() []module.Component {
 	manager := func(enabled func(*config.Options) bool) module.Component {
 		return module.Component{
 			Name: "deployed transforms", Enabled: enabled, Start: d.openManager, Stop: d.closeManager,
-			ListenersDown: d.notReady,
+			ListenersDown: d.notReady, Findings: d.unloadedFindings,
 		}
 	}
 	list := []module.Component{

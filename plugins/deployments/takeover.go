@@ -2,9 +2,11 @@ package deployments
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 // loadFrom implements streamhost.DeploymentLoader.
@@ -26,4 +28,20 @@ func (d *deployments) updateDatabases() {
 	if m := d.manager.Load(); m != nil {
 		m.UpdateDatabases(d.Context)
 	}
+}
+
+// unloadedFindings reports the deployed transforms that do not run, such as one whose module was lost with its disk.
+func (d *deployments) unloadedFindings(context.Context) (found []module.Finding) {
+	m := d.manager.Load()
+	if m == nil {
+		return nil
+	}
+	reasons := m.Unloaded()
+	for _, key := range slices.Sorted(maps.Keys(reasons)) {
+		found = append(found, module.Finding{
+			Name: key, Summary: "cannot be loaded, so its messages fail: " + reasons[key].Error(),
+			Advice: "Deploy the transform again, or remove it.",
+		})
+	}
+	return found
 }

@@ -269,3 +269,35 @@ func TestACopyOfAFaultToleranceGroupLeavesTheStoreToTheActiveServer(t *testing.T
 		t.Error(active.Stderr())
 	}
 }
+
+func TestDoctorNamesATransformWhoseModuleWasLostWithTheDisk(t *testing.T) {
+	t.Parallel()
+	storage := fmt.Sprintf("default: local, local { driver: file, dir: files }, db { driver: postgres, dsn: %q }",
+		testdb.Start(t, dbserver.Postgres).DSN)
+	start := func() (*streamServer, func(args ...string) (string, error)) {
+		o := inOwnDir(t, storage)
+		o.Config += "deployments { accounts: ['$G'] }\n"
+		s := startStreamServer(t, o)
+		return s, func(args ...string) (string, error) {
+			args = append(args, "-c", s.Path("server.conf"))
+			out, err := server.Command(t, server.Binary(t), args...).CombinedOutput()
+			return string(out), err
+		}
+	}
+	script := filepath.Join(t.TempDir(), "mask.js")
+	if err := os.WriteFile(script, []byte("export default function (m) {}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s, run := start()
+	s.fill(streamIn("ORDERS", "db"))
+	out, err := run("plugin", "deploy", "--on", "publish", "--subjects", "ORDERS", "--owner", "$G", "mask", script)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	s.Stop()
+	s, run = start()
+	newLedger(t).expectRefusal(s)
+	if out, err := run("doctor"); err == nil || !strings.Contains(out, "cannot be loaded") {
+		t.Errorf("doctor ends with %v:\n%s", err, out)
+	}
+}

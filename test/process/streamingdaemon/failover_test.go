@@ -84,16 +84,20 @@ func TestFaultTolerance(t *testing.T) {
 	t.Run("spec 10 scenario 22 a server that loses the store stops acknowledging", func(t *testing.T) {
 		t.Parallel()
 		one, two := doc.Dir(t), doc.Dir(t)
-		one.Env = []string{"DSN=" + dbserver.Postgres.Start(t).DSN}
+		database := dbserver.Postgres.Start(t)
+		one.Env = []string{"DSN=" + database.DSN}
 		two.Env = one.Env
-		// On separate NATS servers they do not hear each other, so the second takes the store.
+		// On separate NATS servers they do not hear each other. The second takes the store because the first cannot
+		// answer its question through the database either.
 		here, there := one.Start("trellis"), two.Start("trellis")
 		first, _ := launch(t, one.Server("-st sql -m 8222"))
 		first.WaitFor(ready)
 		c := connect(t, here.URL(""), "test-cluster", "c")
 		publish(t, c, "foo", 1, 1)
+		must(t, database.Execute(t.Context(), "CREATE RULE mute AS ON DELETE TO trellis_migrations DO INSTEAD NOTHING"))
 		second, _ := launch(t, two.Server("-st sql -m 8223"))
 		second.WaitFor(ready)
+		first.WaitFor("store was taken over by another server")
 		acknowledged := make(chan error, 1)
 		_, err := c.PublishAsync("foo", []byte("lost"), func(_ string, err error) { acknowledged <- err })
 		must(t, err)

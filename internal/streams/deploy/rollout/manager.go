@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -232,6 +233,18 @@ func (m *Manager) Records() (all []*Record) {
 		all = append(all, &e.Record)
 	}
 	return all
+}
+
+// Unloaded returns, by key, why the transforms that have only a placeholder cannot be loaded.
+func (m *Manager) Unloaded() map[string]error {
+	reasons := make(map[string]error)
+	for _, e := range m.snapshot() {
+		hasPlaceholder := e.Current() != nil && e.instance == nil
+		if hasPlaceholder && e.problem != nil && !errors.Is(e.problem, errLoading) {
+			reasons[e.Key()] = e.problem
+		}
+	}
+	return reasons
 }
 
 // snapshot returns the entries, ordered by key.
