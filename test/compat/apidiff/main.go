@@ -98,9 +98,10 @@ func changesNATSVersion(change string) bool {
 var internalFolders = regexp.MustCompile(`/internal/(\w+/)*`)
 
 // movesInternalType reports whether a change only gives an internal package another path. Other modules cannot name
-// such a package, so they do not notice.
+// such a package, so they do not notice. Behind an alias, the two types even print alike; the alias is compared on its
+// own.
 func movesInternalType(change string) bool {
 	_, types, _ := strings.Cut(internalFolders.ReplaceAllString(change, "/internal/"), ": changed from ")
 	before, after, found := strings.Cut(types, " to ")
-	return found && before == after && internalFolders.MatchString(change)
+	return found && before == after
 }

@@ -128,6 +128,7 @@ func TestInternalTypesMayMove(t *testing.T) {
 		"F: changed from func(*m/internal/a.T) to func(*m/internal/layer/a.T, int)": false,
 		"F: changed from func(*m/internal/a.T) to func(*m/internal/a.U)":            false,
 		"F: changed from func(*m/core/a.T) to func(*m/core/layer/a.T)":              false,
+		"F: changed from func(Alias) to func(Alias)":                                true,
 		"F: removed": false,
 	} {
 		if got := movesInternalType(change); got != want {
