@@ -3,7 +3,6 @@ package jetstream
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -12,28 +11,16 @@ import (
 	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
-// A shared store passes between the members of its cluster at once. But a cluster may be a copy of another, with its
-// connection string and even its volumes. So a server asks the store's owner unless it has seen its own cluster serve
-// the store.
+// A shared store passes between the members of its cluster at once, even from an owner that is frozen but whose plugin
+// or session lives on. A cluster that has never had the store may have a copy of another's connection string, so it
+// asks the store's owner.
 
-const (
-	// servedFor is how long a grant from before the start must last to prove that it is in use.
-	servedFor = 15 * time.Second
-	// refusalAge is how long a refusal counts, unless it is final. All servers try the store in turn meanwhile.
-	refusalAge = 30 * time.Second
-)
+// refusalAge is how long a refusal counts, unless it is final. All servers try the store in turn meanwhile.
+const refusalAge = 30 * time.Second
 
 // sharedClaims decides with which claim this server opens a shared store, and remembers why it could not serve one.
 type sharedClaims struct {
-	sightings map[string]*sighting // by store; belongs to sharedStores.run
-	refusals  sync.Map             // a store's name to its storeRefusal
-}
-
-// sighting is what this server has seen of a store since its start.
-type sighting struct {
-	confirmed uint64    // in the first grant that it has seen
-	since     time.Time // when that grant was last not in use
-	served    bool      // the cluster has served the store
+	refusals sync.Map // a store's name to its storeRefusal
 }
 
 // storeRefusal is a reason not to serve a store that no finding about a stream explains.
@@ -50,28 +37,17 @@ const (
 	refusedForGood                          // the same, but the cluster has never had it; final until a reload
 )
 
-// observe notes whether the cluster serves a store.
-func (c *sharedClaims) observe(group *meta.Cluster, store string) {
-	grant, seen := group.Owner(store), c.sightings[store]
-	switch {
-	case !group.Current() || seen != nil && seen.served:
-	case seen == nil:
-		c.sightings[store] = &sighting{confirmed: grant.Confirmed, since: time.Now()}
-	case grant.Confirmed == 0:
-		seen.since = time.Now()
-	case grant.Confirmed != seen.confirmed:
-		seen.served = true
-	case !slices.ContainsFunc(group.Servers(), func(s meta.Server) bool { return s.Name == grant.Owner && s.Online }):
-		seen.since = time.Now()
-	default:
-		seen.served = time.Since(seen.since) > servedFor
+// observe ends a final refusal once another member has got the store.
+func (c *sharedClaims) observe(grant meta.Ownership) {
+	if grant.DataID != "" && c.isForeign(grant.Store) {
+		c.refusals.Delete(grant.Store)
 	}
 }
 
 // claimFor returns the claim for the store of a grant.
 func (c *sharedClaims) claimFor(group *meta.Cluster, grant meta.Ownership) claim.Claim {
 	result := claim.Claim{Role: claim.Candidate, Key: "cluster " + group.ID().String(), Epoch: grant.Epoch}
-	if seen := c.sightings[grant.Store]; seen != nil && seen.served {
+	if grant.DataID != "" {
 		result.Role = claim.Member
 		result.Succeeds = result.Key
 	}
@@ -93,10 +69,7 @@ func (c *sharedClaims) isForeign(store string) bool {
 	return refused && r.kind == refusedForGood
 }
 
-func (c *sharedClaims) noteOpened(store string) {
-	c.sightings[store] = &sighting{served: true}
-	c.refusals.Delete(store)
-}
+func (c *sharedClaims) noteOpened(store string) { c.refusals.Delete(store) }
 
 func (c *sharedClaims) noteOwner(grant meta.Ownership, err error) {
 	kind := refusedForNow

@@ -68,7 +68,6 @@ func (s *sharedStores) start(context.Context, *config.Options) error {
 	s.meta, s.owned, s.unusable = r.Meta, make(map[string]uint64), make(map[string]storeFailure)
 	s.offered = nil
 	s.epochs = make(map[string]uint64)
-	s.claims.sightings = make(map[string]*sighting)
 	ctx, cancel := context.WithCancel(s.Context)
 	wake, done := make(chan struct{}, 1), make(chan struct{})
 	unobserve := r.Meta.Observe(func() {
@@ -108,6 +107,9 @@ func (s *sharedStores) run(ctx context.Context, wake <-chan struct{}) {
 	for {
 		if s.meta.Leader() != "" {
 			s.ledAt = time.Now()
+		}
+		for _, name := range s.Stores().Shared() {
+			s.claims.observe(s.meta.Owner(name))
 		}
 		usable := s.offer()
 		if len(usable)+len(s.owned) > 0 {
@@ -151,7 +153,6 @@ func (s *sharedStores) reconcile(ctx context.Context, usable []string) {
 		}
 	}
 	for _, name := range usable {
-		s.claims.observe(s.meta, name)
 		_, open := s.owned[name]
 		if open || granted(name).Owner == "" || !s.meta.Current() || time.Since(s.unusable[name].at) < unusableFor {
 			continue

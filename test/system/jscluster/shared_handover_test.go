@@ -137,6 +137,8 @@ func TestAnotherClusterDoesNotTakeASharedStore(t *testing.T) {
 	}
 	staging.Servers[0].Reload()
 	connect(t, staging.Servers[0], "app").awaitMessages("S", 3)
+	staging.Servers[0].Stop() // the others were refused too, but the store is their cluster's now
+	connect(t, staging.Servers[1], "app").awaitMessages("S", 3)
 }
 
 func TestTheNextOwnerKnowsAnOldDatabaseFromTheLatestOne(t *testing.T) {
