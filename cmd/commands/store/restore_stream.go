@@ -8,6 +8,8 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"os"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -27,6 +29,10 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
+// streamRestoreGCPercent keeps the heap near what is in use. The restore runs two engines, whose buffers have no
+// pointers and so cost little to collect. By default, the heap could grow to twice their size.
+const streamRestoreGCPercent = 25
+
 // restoreStream runs `restore --stream`.
 func restoreStream(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) error {
 	switch {
@@ -36,6 +42,9 @@ func restoreStream(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers
 		return usage.Errorf("--account needs the name of an account")
 	case cmd.Bool("replace") || cmd.Bool("keep-set-aside"):
 		return usage.Errorf("--stream replaces nothing: delete the existing stream first")
+	}
+	if os.Getenv("GOGC") == "" {
+		defer debug.SetGCPercent(debug.SetGCPercent(streamRestoreGCPercent))
 	}
 	return orOnline(restoreStreamOnline, unlockedAction(drivers, restoreStreamStopped))(ctx, cmd)
 }
@@ -71,7 +80,18 @@ func findStream(ctx context.Context, cmd *cli.Command, place datafile.Place) (*s
 		r.close()
 		return nil, fmt.Errorf("%s: %w", datafile.Title(name), err)
 	}
+	r.admitConsumers()
 	return r, nil
+}
+
+// admitConsumers raises a max_consumers that was lowered after the consumers were created. A restore would refuse them.
+func (r *streamRestore) admitConsumers() {
+	config := &r.request.Config
+	if config.MaxConsumers > 0 && config.MaxConsumers < r.Consumers {
+		r.notes = append(r.notes, fmt.Sprintf("its max_consumers was %d, and is now %d, the number of its consumers",
+			config.MaxConsumers, r.Consumers))
+		config.MaxConsumers = r.Consumers
+	}
 }
 
 func (r *streamRestore) close() {
@@ -115,8 +135,16 @@ func (r *streamRestore) checkSpace(place datafile.Place, in string) error {
 	if disk == nil {
 		return nil
 	}
-	size := disk.SizeOf(storage.LogState{Count: r.Messages, Bytes: r.Bytes})
+	size := disk.SizeOf(r.leastSize())
 	return adviseOnSpace(place.Disks.CheckGrowth(map[string]int64{in: size}))
+}
+
+// leastSize returns what the stream is sure to need. The size of a compressed one is unknown.
+func (r *streamRestore) leastSize() storage.LogState {
+	if r.request.Config.Compression == api.S2Compression {
+		return storage.LogState{}
+	}
+	return storage.LogState{Count: r.Messages, Bytes: r.Bytes}
 }
 
 // useOneReplica prepares the stream for a server that is in no cluster.

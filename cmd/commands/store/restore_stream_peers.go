@@ -12,7 +12,6 @@ import (
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // peerPatience is how long the command waits for another server to announce itself.
@@ -52,7 +51,7 @@ func (r *streamRestore) checkPeers(ctx context.Context, socket, in string) error
 			err = json.Unmarshal(answer, &inspection)
 		}
 		if err == nil {
-			err = inspection.Data.Disks.CheckMeasured(in, storage.LogState{Count: r.Messages, Bytes: r.Bytes})
+			err = inspection.Data.Disks.CheckMeasured(in, r.leastSize())
 		}
 		if err != nil && !errors.Is(err, nats.ErrNoResponders) { // that is no Trellis, or has just stopped
 			lacks = append(lacks, fmt.Errorf("server %s: %w", printable.Line(p.Server.Name), err))

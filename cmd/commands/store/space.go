@@ -91,7 +91,7 @@ func (s *storeSet) estimateSpace(ctx context.Context, parts []restoredPart) (spa
 		if err != nil {
 			return need, err
 		}
-		need.growth[name] = peakSize(*disk, existing, logs) - disk.Data
+		need.growth[name] = peakGrowth(*disk, existing, logs)
 	}
 	return need, nil
 }
@@ -116,17 +116,19 @@ func logStates(ctx context.Context, in *store.Store) (map[storage.LogID]storage.
 	return states, err
 }
 
-// peakSize returns the largest size of a store while logs are written in order, each in place of its existing copy.
-func peakSize(disk headroom.Disk, existing map[storage.LogID]storage.LogState, incoming []storage.LogInfo) int64 {
+// peakGrowth returns by how much a store grows at most while logs are written in order, each in place of its existing
+// copy.
+func peakGrowth(disk headroom.Disk, existing map[storage.LogID]storage.LogState, incoming []storage.LogInfo) int64 {
 	var size, peak int64
 	for _, l := range existing {
 		size += disk.SizeOf(l)
 	}
+	before := max(size, disk.Data) // compressed logs take less than their estimate, and must not count as growth
 	for _, l := range incoming {
 		size += disk.SizeOf(l.LogState) - disk.SizeOf(existing[l.ID])
 		peak = max(peak, size)
 	}
-	return peak
+	return peak - before
 }
 
 // checkSpace refuses a restore that does not fit, or that would stop the publishes to the streams that it leaves alone.

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/trellismq/trellis/internal/base/diskspace"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -334,4 +335,23 @@ func TestPipeThatBreaksFailsTheBackup(t *testing.T) {
 	s.stop()
 	check()
 	s.expectServing()
+}
+
+func TestCompressedStreamLargerThanItsDiskBlocksNoRestore(t *testing.T) {
+	t.Parallel()
+	const config = "jetstream { store_dir: data, max_file: 1GB }"
+	s := newSite(t, smallDisk(t, 40), 1, config)
+	_, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "LOGS", Compression: jetstream.S2Compression})
+	must(t, err)
+	for range 90 {
+		poll.Until(t, func() error { // compression may lag
+			_, err := s.js.Publish(t.Context(), "LOGS", make([]byte, 480<<10))
+			return err
+		})
+	}
+	backup := s.backUp("--all")
+	s.delete("LOGS")
+	s.restoreFrom(backup, "--stream", "LOGS").expect(t, succeeds, "90 messages")
+	s.stop()
+	s.store(nil, nil, "restore", "--from", backupWithOrders(t, config, 1, "--all")).expect(t, succeeds)
 }

@@ -395,3 +395,16 @@ func TestBackupOfTheImplicitStoreGoesWhereNewStreamsWould(t *testing.T) {
 	r := original.store(t, "restore", "--from", "all", "--replace")
 	r.expect(t, succeeds, `"default" in `+original.path("data"))
 }
+
+func TestStreamReturnsWithMoreConsumersThanItWouldAdmitToday(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, t.TempDir(), 1, plainJetStream)
+	createOrders(t, s.js, "ORDERS", 1, 3)
+	_, err := s.js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "second"})
+	must(t, err)
+	_, err = s.js.UpdateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", MaxConsumers: 1})
+	must(t, err)
+	backup := s.backUp("--all")
+	s.delete("ORDERS")
+	s.restoreFrom(backup, "--stream", "ORDERS").expect(t, succeeds, "2 consumers", "max_consumers was 1")
+}
