@@ -349,9 +349,10 @@ func TestCompressedStreamLargerThanItsDiskBlocksNoRestore(t *testing.T) {
 			return err
 		})
 	}
-	backup := s.backUp("--all")
+	backup := filepath.Join(t.TempDir(), "backup")
+	s.store(nil, nil, "backup", "--all", "--out", backup).expect(t, succeeds)
 	s.delete("LOGS")
-	s.restoreFrom(backup, "--stream", "LOGS").expect(t, succeeds, "90 messages")
+	s.store(nil, nil, "restore", "--from", backup, "--stream", "LOGS").expect(t, succeeds, "90 messages")
 	s.stop()
 	s.store(nil, nil, "restore", "--from", backupWithOrders(t, config, 1, "--all")).expect(t, succeeds)
 }

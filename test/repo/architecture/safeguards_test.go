@@ -44,7 +44,7 @@ var safeguards = map[string]safeguard{
 
 	// Values in contexts.
 	"sdk/storage/readonly.contextKey": crosses("readonly.Request"),
-	"sdk/storage/claim.contextKey": crosses("Claim"),
+	"sdk/storage/claim.contextKey":    crosses("Claim"),
 	"sdk/storage.spaceKey":            crosses("StoreContext"),
 	"sdk/storage.existingKey":         crosses("Existing"),
 	"sdk/storage.uncachedKey":         inRuntimes("frame.ReadContext"),
@@ -53,7 +53,7 @@ var safeguards = map[string]safeguard{
 	// Interfaces that are detected by assertion.
 	"plugins/store.credentialReloader":      crosses("frame.PrepareCredentials"),
 	"plugins/store.backgroundWriter":        told("lacksRemote"), // without it, the next write finds out
-	"plugins/store.silenceReporter": {"plugins/store/reach.go": "func (p *prober) Silence("},
+	"plugins/store.silenceReporter":         {"plugins/store/reach.go": "func (p *prober) Silence("},
 	"plugins/store.storeAdopter":            inRuntimes(") Adopt("),
 	"plugins/store.pluginStore":             inRuntimes(") Features("),
 	"plugins/store.wrapped":                 told("lacksSetAside"),
