@@ -26,7 +26,7 @@ func (r *Report) AddTransfers(all []transfer.Status, now time.Time) {
 	var stalls, notes []Finding
 	for _, s := range all {
 		name := transfer.Title(s)
-		explains := func(f Finding) bool { return f.Name == name }
+		explains := func(f Finding) bool { return f.Name == name && f.State != diagnosis.Serving }
 		if s.StalledAt(now) && !slices.ContainsFunc(r.Findings, explains) {
 			stalls = append(stalls, Finding{Name: name, Server: r.Server, Condition: stalled(s, now)})
 		}
