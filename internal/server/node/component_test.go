@@ -211,7 +211,7 @@ func TestBuiltInComponentsKeepTheirOrder(t *testing.T) {
 		"transforms, plugins, resolver, configuration, missing modules, monitor, changeover, admin, clients, " +
 		"leafnodes, websocket, cluster, gateway, system, replication, stored deployments, " +
 		"cluster deployments, deployment policy, deployed transforms, deployed transforms, deployment service, " +
-		"cluster changeover, engine, jetstream, shared stores, streaming, streaming standby, mqtt, " +
+		"cluster changeover, engine, lost stores, jetstream, shared stores, streaming, streaming standby, mqtt, " +
 		"console listener, console, store move, doctor"
 	random := rand.New(rand.NewPCG(1, 1))
 	for range 50 {

@@ -29,11 +29,11 @@ const (
 var (
 	guestPackages = []string{
 		"artefact", "auth", "guest/go", "host", "internal/pluginstore", "jsonindex", "option", "option/suggest",
-		"proto/frame", "storage", "storage/readonly", "textfile", "transform",
+		"proto/frame", "storage", "storage/claim", "storage/readonly", "textfile", "transform",
 	}
 	processPackages = []string{
 		"artefact", "auth", "host", "internal/pluginstore", "jsonindex", "option", "option/suggest", "option/tlsoption",
-		"plugin", "proto", "proto/frame", "proto/pluginpb", "storage", "storage/readonly", "textfile",
+		"plugin", "proto", "proto/frame", "proto/pluginpb", "storage", "storage/claim", "storage/readonly", "textfile",
 		"textfile/reread", "transform",
 	}
 	// testPackages are for the project's own Go tests. "go mod tidy" fetches testModules once they are imported.
@@ -41,7 +41,7 @@ var (
 		"conformance", "conformance/authtest", "conformance/storagetest", "conformance/transformtest",
 		"internal/testreport",
 	}
-	testModules = []string{"github.com/nats-io/nkeys v0.4.17", "pgregory.net/rapid v1.3.0"}
+	testModules = []string{"github.com/nats-io/nkeys v0.4.18", "pgregory.net/rapid v1.3.0"}
 )
 
 // The third-party modules that a process needs, and their go.sum. vendor.sh writes both.
