@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"os"
 	"reflect"
-	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -80,8 +79,8 @@ func TestACachedModuleIsNotMeteredAgainButStillChecked(t *testing.T) {
 	if kept == nil || !bytes.Equal(kept.sliced, first.sliced) || kept.Cost != first.cost {
 		t.Fatal("the metered module is not in the cache")
 	}
-	if _, err := load(""); err == nil || !strings.Contains(err.Error(), "grant") {
-		t.Errorf("without grants: %v", err)
+	if g, err := load(""); err != nil || len(g.missing) == 0 { // for which Load refuses it
+		t.Errorf("without grants, none is missing: %v", err)
 	}
 	if _, err := kept.estimate(module, kept.Cost.Peak()-1); err == nil {
 		t.Error("a limit below its cost admits it")

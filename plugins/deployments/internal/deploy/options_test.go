@@ -87,7 +87,7 @@ func FuzzRequest(f *testing.F) {
 		if err != nil {
 			return
 		}
-		files := field(field(read.Beside, grantsKey), filesGrant)
+		files := field(field(read.Beside, grantsKey), "files")
 		if read.Name != "n" || read.WASM != v.Digest || read.Named() != 1 || !read.Required || files != nil {
 			t.Fatalf("accepted %+v", read)
 		}
