@@ -56,10 +56,13 @@ func AppendChunk(dst, block []byte, level Mode) []byte {
 	switch {
 	case len(block) < minCompressed:
 	case level == Fast:
+		//lint:ignore SA1019 the protocol of routes and leaf nodes requires S2
 		data = s2.Encode(room, block)
 	case level == Better, level == Best && len(block) < minBest:
+		//lint:ignore SA1019 the protocol of routes and leaf nodes requires S2
 		data = s2.EncodeBetter(room, block)
 	case level == Best:
+		//lint:ignore SA1019 the protocol of routes and leaf nodes requires S2
 		data = s2.EncodeBest(room, block)
 	}
 	if len(data) >= len(block) {

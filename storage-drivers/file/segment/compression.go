@@ -64,6 +64,7 @@ func (s *Segment) Pack(files *Files) error {
 	room := make([]byte, s2.MaxEncodedLen(blockSize))
 	for _, c := range w.chunks {
 		for block := range slices.Chunk(c.bytes, blockSize) {
+			//lint:ignore SA1019 the stored format requires S2
 			compressed := s2.Encode(room, block)
 			out = append(out, compressed...)
 			p.add(uint32(len(block)), uint32(len(compressed)))

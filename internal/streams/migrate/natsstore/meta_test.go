@@ -89,6 +89,7 @@ func FuzzMetaRecord(f *testing.F) {
 	f.Add(logRecord(normalEntry, streamOperation(assignStreamOp, "S")))
 	f.Add(logRecord(normalEntry, consumerOperation(assignCompressedConsumerOp, "S", "c")))
 	snapshot := `[{"stream":{"name":"S","storage":"memory"},"Consumers":[{"name":"c","consumer":{}}]}]`
+	//lint:ignore SA1019 the files of nats-server have S2
 	f.Add(logRecord(snapshotEntry, s2.Encode(nil, []byte(snapshot))))
 	f.Fuzz(func(t *testing.T, record []byte) {
 		r := metaReader{state: make(metaState)}

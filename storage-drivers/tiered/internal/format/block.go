@@ -51,6 +51,7 @@ func EncodeBlock(records []storage.Record) []byte {
 	for i := range records {
 		w.add(&records[i])
 	}
+	//lint:ignore SA1019 the stored format requires S2
 	return s2.Encode(nil, w.raw)
 }
 

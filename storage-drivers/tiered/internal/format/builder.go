@@ -85,6 +85,7 @@ func (b *Builder) resetBlock() {
 func (b *Builder) pack(raw []byte) Section {
 	offset, room := len(b.data), s2.MaxEncodedLen(len(raw))
 	b.data = slices.Grow(b.data, room)
+	//lint:ignore SA1019 the stored format requires S2
 	packed := s2.Encode(b.data[offset:offset+room], raw)
 	b.data = b.data[:offset+len(packed)]
 	return Section{Offset: uint64(offset), Length: uint64(len(packed)), Sum: checksum(packed)}

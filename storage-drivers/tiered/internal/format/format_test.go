@@ -149,6 +149,7 @@ func FuzzDecode(f *testing.F) {
 				t.Errorf("%+v becomes %+v, %v", entry, again, err)
 			}
 		}
+		//lint:ignore SA1019 the stored format requires S2
 		stored := s2.Encode(nil, raw)
 		if block, err := DecodeBlock(stored, 0); err == nil {
 			for _, seq := range block.Seqs() {
