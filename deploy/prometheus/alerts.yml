@@ -1,5 +1,5 @@
 # Alert rules for Trellis. List this file under rule_files, and name the scrape job "trellis".
-# The thresholds are starting points; docs/guides/daemon/monitoring.md describes the metrics.
+# The thresholds are starting points; docs/reference/metrics.md describes the metrics.
 groups:
   - name: trellis-server
     rules:

@@ -71,7 +71,10 @@ func TestPages(t *testing.T) {
 	for _, pages := range [][]string{
 		{"tutorial.md"},
 		{"guides/auth/account-server.md"},
+		{"guides/daemon/logs.md"},
+		{"guides/daemon/memory.md"},
 		{"guides/daemon/monitoring.md"},
+		{"guides/daemon/shutdown.md"},
 		{
 			"guides/storage/README.md", "guides/storage/moving.md",
 			"guides/storage/backup.md", "guides/storage/repair.md",

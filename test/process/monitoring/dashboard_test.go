@@ -192,7 +192,7 @@ func startEveryFeature(t *testing.T) (servers []*server.Server, sites []*web.Sit
 func TestDashboardAlertsAndDocsNameOnlyExportedMetrics(t *testing.T) {
 	t.Parallel()
 	queries := slices.Concat(dashboardQueries(t), alertQueries(t))
-	_, table, _ := strings.Cut(readRepositoryFile(t, "docs/guides/daemon/monitoring.md"), "### Replication")
+	_, table, _ := strings.Cut(readRepositoryFile(t, "docs/reference/metrics.md"), "### Replication")
 	for _, name := range metricNames(metricRow, table, 1) {
 		queries = append(queries, promQuery{Expr: name})
 	}

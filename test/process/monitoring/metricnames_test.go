@@ -23,13 +23,13 @@ func TestMetricsAreDocumented(t *testing.T) {
 	_, site := start(t, tenants)
 	metrics := site.Get("/metrics").Body
 	served := metricNames(metricHelp, metrics, 1)
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "guides", "daemon", "monitoring.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "reference", "metrics.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	withoutStreams, _, _ := strings.Cut(string(page), "### Streams and consumers") // streammetrics_test.go has the rest
 	if listed := groupedMetrics(withoutStreams); !slices.Equal(listed, served) {
-		t.Errorf("docs/guides/daemon/monitoring.md lists\n%v\nserved are\n%v", listed, served)
+		t.Errorf("docs/reference/metrics.md lists\n%v\nserved are\n%v", listed, served)
 	}
 }
 

@@ -101,7 +101,7 @@ func TestMetricsShowStreamsAndConsumersUnderTheExportersNames(t *testing.T) {
 		{"gnatsd_jsz_omitted", "", "0 0 0 0"},
 	})
 
-	document, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "guides", "daemon", "monitoring.md"))
+	document, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "reference", "metrics.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestMetricsShowStreamsAndConsumersUnderTheExportersNames(t *testing.T) {
 	_, streams, _ := strings.Cut(singleServer, "### Streams and consumers")
 	listed := groupedMetrics(streams)
 	if !slices.Equal(listed, served) {
-		t.Errorf("docs/guides/daemon/monitoring.md lists\n%v\nserved are\n%v", listed, served)
+		t.Errorf("docs/reference/metrics.md lists\n%v\nserved are\n%v", listed, served)
 	}
 }
 
