@@ -75,10 +75,8 @@ func TestPages(t *testing.T) {
 		{"guides/daemon/memory.md"},
 		{"guides/daemon/monitoring.md"},
 		{"guides/daemon/shutdown.md"},
-		{
-			"guides/storage/README.md", "guides/storage/moving.md",
-			"guides/storage/backup.md", "guides/storage/repair.md",
-		},
+		{"guides/storage/README.md", "guides/storage/backup.md", "guides/recovery.md"},
+		{"reference/stores.md", "guides/storage/moving.md", "reference/backup.md", "reference/damage.md"},
 		{"guides/transforms/cookbook.md"},
 		{"reference/commands.md"},
 	} {
