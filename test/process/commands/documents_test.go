@@ -70,7 +70,8 @@ func TestPages(t *testing.T) {
 	t.Parallel()
 	for _, pages := range [][]string{
 		{"tutorial.md"},
-		{"guides/auth/account-server.md"},
+		{"guides/auth/account-server.md", "reference/account-server.md"},
+		{"guides/auth/leases.md"},
 		{"guides/daemon/logs.md"},
 		{"guides/daemon/memory.md"},
 		{"guides/daemon/monitoring.md"},
@@ -78,6 +79,7 @@ func TestPages(t *testing.T) {
 		{"guides/storage/README.md", "guides/storage/backup.md", "guides/recovery.md"},
 		{"reference/stores.md", "guides/storage/moving.md", "reference/backup.md", "reference/damage.md"},
 		{"guides/transforms/cookbook.md"},
+		{"guides/transforms/deploy.md"},
 		{"reference/commands.md"},
 	} {
 		t.Run(pages[0], func(t *testing.T) {
@@ -122,6 +124,9 @@ func typePages(t *testing.T, pages []string) {
 	ports := strings.NewReplacer("8222", monitor, "9090", strconv.Itoa(freeport.Port(t)))
 	for _, page := range pages {
 		for _, e := range examples(t, filepath.Join("..", "..", "..", "docs", page)) {
+			if _, err := exec.LookPath("sqlite3"); err != nil && strings.HasPrefix(e.command, "sqlite3 ") {
+				t.Skipf("NOT TESTED: the examples of docs/%s, without sqlite3", page)
+			}
 			e.command = ports.Replace(e.command)
 			e.try(t, page, in, &out)
 		}
