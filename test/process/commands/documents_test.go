@@ -75,6 +75,7 @@ func TestPages(t *testing.T) {
 		{"guides/daemon/logs.md"},
 		{"guides/daemon/memory.md"},
 		{"guides/daemon/monitoring.md"},
+		{"guides/daemon/security.md"},
 		{"guides/daemon/shutdown.md"},
 		{"guides/storage/README.md", "guides/storage/backup.md", "guides/recovery.md"},
 		{"reference/stores.md", "guides/storage/moving.md", "reference/backup.md", "reference/damage.md"},
