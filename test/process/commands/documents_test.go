@@ -81,6 +81,8 @@ func TestPages(t *testing.T) {
 		{"reference/stores.md", "guides/storage/moving.md", "reference/backup.md", "reference/damage.md"},
 		{"guides/transforms/cookbook.md"},
 		{"guides/transforms/deploy.md"},
+		{"guides/transforms/rules.md"},
+		{"guides/transforms/schemas.md"},
 		{"reference/commands.md"},
 	} {
 		t.Run(pages[0], func(t *testing.T) {
