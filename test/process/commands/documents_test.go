@@ -72,12 +72,16 @@ func TestPages(t *testing.T) {
 		{"tutorial.md"},
 		{"guides/auth/account-server.md", "reference/account-server.md"},
 		{"guides/auth/leases.md"},
+		{"guides/clusters/README.md"},
+		{"guides/clusters/replication.md", "guides/clusters/operations.md"},
 		{"guides/daemon/logs.md"},
 		{"guides/daemon/memory.md"},
 		{"guides/daemon/monitoring.md"},
 		{"guides/daemon/security.md"},
 		{"guides/daemon/shutdown.md"},
 		{"guides/storage/README.md", "guides/storage/backup.md", "guides/recovery.md"},
+		{"guides/storage/sizing.md"},
+		{"guides/storage/tiered.md"},
 		{"reference/stores.md", "guides/storage/moving.md", "reference/backup.md", "reference/damage.md"},
 		{"guides/transforms/cookbook.md"},
 		{"guides/transforms/deploy.md"},
@@ -124,7 +128,11 @@ func typePages(t *testing.T, pages []string) {
 		_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) // with what a page that failed has left in the background
 		_ = shell.Wait()                                      // what failed was told
 	})
-	ports := strings.NewReplacer("8222", monitor, "9090", strconv.Itoa(freeport.Port(t)))
+	replacements := []string{"8222", monitor}
+	for _, port := range []string{"9090", "9091", "9092", "9093", "6222", "6223", "6224", "6225"} {
+		replacements = append(replacements, port, strconv.Itoa(freeport.Port(t)))
+	}
+	ports := strings.NewReplacer(replacements...)
 	for _, page := range pages {
 		for _, e := range examples(t, filepath.Join("..", "..", "..", "docs", page)) {
 			if _, err := exec.LookPath("sqlite3"); err != nil && strings.HasPrefix(e.command, "sqlite3 ") {
