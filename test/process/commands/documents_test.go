@@ -81,6 +81,7 @@ func TestPages(t *testing.T) {
 		{"guides/daemon/shutdown.md"},
 		{"guides/storage/README.md", "guides/storage/backup.md", "guides/recovery.md"},
 		{"guides/storage/sizing.md"},
+		{"guides/storage/sql.md"},
 		{"guides/storage/tiered.md"},
 		{"reference/stores.md", "guides/storage/moving.md", "reference/backup.md", "reference/damage.md"},
 		{"guides/transforms/cookbook.md"},
