@@ -239,7 +239,9 @@ func (c *cluster) metaChanged() {
 	if c.Meta.Removed() && !c.removed.Swap(true) {
 		c.js.Log.Error("JetStream being DISABLED, our server was removed from the cluster")
 		c.js.adviseServer("REMOVED", "server_removed", "")
-		c.js.env.Service.Close() // the other servers take the API requests of this one's clients
+		// The other servers take the API requests of this one's clients from now on. The service stays open for the
+		// responses to earlier ones, such as the request for this removal.
+		c.js.Broker.Sessions().Dispatcher().UnsubscribeGlobal((*delivery.Target)(c.js.env.Service.Target()))
 	}
 }
 

@@ -236,3 +236,41 @@ func TestReplicatedStreamRestartsOnceAllItsServersAreDeadAndRemoved(t *testing.T
 		app.publish("S", 5, 5)
 	})
 }
+
+func TestRemovedServerAnswersTheRequestForItsOwnRemoval(t *testing.T) {
+	for _, role := range []string{"leader", "follower"} {
+		for _, latency := range []time.Duration{0, time.Millisecond, 20 * time.Millisecond} {
+			t.Run(role+" "+latency.String(), func(t *testing.T) {
+				vnet.Test(t, func(t *testing.T) {
+					c := startCluster(t, 4)
+					removed, followers := c.metaRoles()
+					if role == "follower" {
+						removed = followers[0]
+					}
+					c.setDistance(2*latency, removed)
+					connect(t, removed, "sys").removeServer(removed.Name)
+					removed.Log.Await("our server was removed from the cluster")
+				})
+			})
+		}
+	}
+}
+
+func TestRemovedServerAnswersTheRequestsThatItHasTaken(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 4)
+		leader, followers := c.metaRoles()
+		removed, holder := followers[0], followers[1]
+		app := connect(t, removed, "app")
+		app.create("S", 1, on(holder.Name))
+		c.Link(removed, holder).Stall()
+		response := app.send("STREAM.INFO.S", "")
+		connect(t, leader, "sys").removeServer(removed.Name)
+		removed.Log.Await("our server was removed from the cluster")
+		c.Link(removed, holder).Heal()
+		if code := app.code(response); code != 0 {
+			t.Errorf("the response has the error %d", code)
+		}
+		app.create("LATER", 1, "") // another server takes this request
+	})
+}
