@@ -14,4 +14,20 @@ func (e advisedError) Error() string {
 
 func (e advisedError) Unwrap() error { return e.cause }
 
-func (s *Stream) advised(err error) error { return advisedError{s.name, err} }
+// advised adds the advice to an error. A replica may still get its messages from another one, so its wait may pass.
+func (s *Stream) advised(err error) error {
+	condition := diagnosis.Of(err)
+	if s.replica == nil || condition.Loss == "" {
+		return advisedError{s.name, err}
+	}
+	condition.MayPass = true
+	return advisedError{s.name, reclassified{err, &condition}}
+}
+
+// reclassified is an error that stands for another condition than its cause does.
+type reclassified struct {
+	error
+	condition *diagnosis.Condition
+}
+
+func (e reclassified) Unwrap() []error { return []error{e.condition, e.error} }

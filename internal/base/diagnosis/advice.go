@@ -34,16 +34,25 @@ func Name(kind, account, stream string) string {
 	return StreamName(account, stream)
 }
 
+// AskDoctor follows the advice for a wait that may pass. A server cannot know whether another one will return, so its
+// log and its health check never offer to give up what that one holds.
+const AskDoctor = "If the wait does not end, run `trellis doctor`."
+
 // Explain returns the text of an error about the named thing, with the advice that `trellis doctor` gives for it.
 func Explain(name string, err error) string {
 	text, c := err.Error(), Of(err)
 	if !strings.Contains(text, c.Advice) {
 		text += ". " + c.Advice
 	}
-	if c.State == Waiting && c.Loss != "" && !strings.Contains(text, "--accept-loss") {
-		text = strings.TrimSuffix(text, ".") + ". " + Offer(c.Loss, AcceptCommand(name))
+	explained := strings.Contains(text, "--accept-loss") || strings.Contains(text, AskDoctor)
+	if c.State != Waiting || c.Loss == "" || explained {
+		return text
 	}
-	return text
+	next := Offer(c.Loss, AcceptCommand(name))
+	if c.MayPass {
+		next = AskDoctor
+	}
+	return strings.TrimSuffix(text, ".") + ". " + next
 }
 
 // AcceptCommand returns the command that gives up what the named thing waits for.

@@ -23,6 +23,8 @@ type Condition struct {
 	Advice string `json:"advice,omitempty"`
 	// Loss is what is given up if the operator ends the wait: "messages after 1500". It is empty if that is impossible.
 	Loss string `json:"loss,omitempty"`
+	// MayPass is set with Loss if the wait can end without an operator, as when the awaited server is only restarting.
+	MayPass bool `json:"may_pass,omitempty"`
 	// Cause is the underlying error, if there is one.
 	Cause error `json:"-"`
 }

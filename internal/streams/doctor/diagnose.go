@@ -54,6 +54,7 @@ func Diagnose(e Evidence) Result {
 		f := &findings[i]
 		if f.Remedy.Action == "" {
 			f.Loss = ""
+			f.MayPass = false
 		} else {
 			f.Accept = diagnosis.AcceptCommand(f.Name)
 		}
@@ -106,6 +107,7 @@ func (e *Evidence) absentServers() (findings []Finding) {
 			fmt.Sprintf("Start %s, with an empty directory if its data is lost, or repair its routes.", name))}
 		if e.hasMetaLeader() {
 			f.Loss = e.removalLoss(name)
+			f.MayPass = true
 			f.Remedy = Remedy{Action: RemoveServer, Servers: []string{name}}
 		}
 		findings = append(findings, f)
@@ -155,6 +157,7 @@ func (e *Evidence) metadata() []Finding {
 		"is damaged on "+servers(setAside)+", and no connected server has a copy",
 		"Start a server that has one, or one from a snapshot of its volume.")
 	c.Loss = "the old cluster; a new one takes over the streams on disk, each from its best copy"
+	c.MayPass = e.Reports[0].UnansweredRoutes > e.Retired
 	return []Finding{{Name: Metadata, Condition: c, Remedy: Remedy{Action: GiveUpSetAside, Servers: setAside}}}
 }
 
@@ -175,6 +178,7 @@ func rescueFinding(name string, plan meta.Rescue, remedy Remedy) Finding {
 		return Finding{Name: name, Condition: c}
 	}
 	c.Loss = loss
+	c.MayPass = len(plan.Volumes) == 0
 	if len(plan.Warnings) > 0 {
 		c.Loss += " (" + strings.Join(plan.Warnings, "; ") + ")"
 	}

@@ -26,6 +26,7 @@ func Unassigned(streams []string) diagnosis.Condition {
 	c := diagnosis.Wait("an operator", "are stored, but not served: "+someOf(streams),
 		"Start all servers that have copies, or serve each stream from the best copy that is online.")
 	c.Loss = "what only other copies have, including that a stream was deleted"
+	c.MayPass = true
 	return c
 }
 

@@ -50,9 +50,13 @@ func (e *Evidence) assigned(name string, a *meta.Assignment, copies []Finding, p
 		r := e.report(server)
 		reported := slices.ContainsFunc(copies, func(f Finding) bool { return f.Server == server })
 		switch {
-		case r != nil && r.Failure != nil: // it may have a good copy
+		case r == nil: // it may return with a good copy
+			for i := range copies {
+				copies[i].MayPass = true
+			}
+		case r.Failure != nil: // it may have a good copy
 			withdrawRemedies(copies)
-		case r != nil && !reported && a.Role(server) == meta.Member:
+		case !reported && a.Role(server) == meta.Member:
 			c := diagnosis.Wait("server "+server, "has not started", "")
 			copies = append(copies, Finding{Name: name, Server: server, Condition: c})
 		}

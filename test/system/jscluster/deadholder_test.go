@@ -46,7 +46,7 @@ func waitForN3(t *testing.T, storage string, streams ...string) (c *cluster, app
 	const reason = "waits for server n3, which may hold messages after 5. Start n3."
 	for _, s := range c.Servers[:2] {
 		c.awaitHealthText(s, reason)
-		s.Log.Await(reason + " To give up messages after 5: trellis doctor --accept-loss APP/")
+		s.Log.Await(reason + " If the wait does not end, run `trellis doctor`.")
 	}
 	return c, app, sys
 }

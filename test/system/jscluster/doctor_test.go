@@ -226,7 +226,7 @@ func TestDoctorFoundsANewClusterWhenAllMetadataIsDamaged(t *testing.T) {
 			damageCheckpoints(t, filepath.Join(storeOf(t, s), "cluster-meta"))
 			s.Start()
 		}
-		c.Servers[0].Log.Await("trellis doctor --accept-loss metadata")
+		c.Servers[0].Log.Await("start one that has. If the wait does not end, run `trellis doctor`.")
 		d := doctorOf(t, c.Servers[0])
 		d.accept(d.await("metadata is damaged on servers n1, n2, n3").Name)
 		c.awaitVoters()

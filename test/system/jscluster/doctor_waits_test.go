@@ -18,7 +18,7 @@ import (
 func TestDoctorAndTheHealthCheckNameTheDeadServerThatAStreamWaitsFor(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c, app, _ := waitForN3(t, "memory", "S", "T")
-		c.awaitHealthText(c.Servers[0], "trellis doctor --accept-loss APP/S")
+		c.awaitHealthText(c.Servers[0], "If the wait does not end, run `trellis doctor`.")
 		d := doctorOf(t, c.Servers[1])
 		d.accept(d.await("APP/S waits for server n3, which may hold messages after 5. Start n3.").Name)
 		app.publish("S", 6, 6)

@@ -64,6 +64,9 @@ func printTable(out io.Writer, r doctor.Result) error {
 		if f.Advice != "" {
 			fmt.Fprintf(table, "\t%s\n", printable.Line(f.Advice))
 		}
+		if f.MayPass {
+			fmt.Fprintln(table, "\tIf a server is only restarting, wait for it and give up nothing.")
+		}
 		if f.Accept != nil {
 			fmt.Fprintf(table, "\t%s\n", printable.Line(diagnosis.Offer(f.Loss, f.Accept)))
 		}

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/streams/replication/consensus"
 )
@@ -141,7 +142,7 @@ func (c *Cluster) BootstrapWait() string {
 func (b *bootstrap) checkMayFound() error {
 	if folder := b.store.SetAside(); folder != "" {
 		return fmt.Errorf("server %q has set its damaged metadata aside in %s, and no connected server has a copy: "+
-			"start one that has, or found a new cluster with `trellis doctor --accept-loss metadata`", b.name, folder)
+			"start one that has. %s", b.name, folder, diagnosis.AskDoctor)
 	}
 	return nil
 }

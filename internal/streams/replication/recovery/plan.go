@@ -98,6 +98,7 @@ func (g *group) waitForServers(absence Presence) Plan {
 	case Removed:
 		p = g.wait("the removed "+on, detail, "")
 	}
+	p.Condition.MayPass = absence == Offline
 	if g.hasRescueSource() {
 		return p
 	}
@@ -129,6 +130,7 @@ func (p Plan) Unverified(cause error) Plan {
 	p.Action = Wait
 	p.Condition = waiting("the store of "+nameServers(p.From), ": "+cause.Error(), "", unreadableLoss)
 	p.Condition.Cause = cause
+	p.Condition.MayPass = diagnosis.Of(cause).Loss == "" // the store may only be out of reach
 	return p
 }
 
@@ -160,14 +162,18 @@ func WhileProvisional(leader string, awaited []string) diagnosis.Condition {
 		return diagnosis.Condition{State: diagnosis.Healing, On: on, Summary: detail + on}
 	}
 	list := strings.Join(awaited, ", ")
-	return waiting(nameServers(awaited...), ", and "+detail+leader, "Start "+list+".", "the replicas on "+list)
+	c := waiting(nameServers(awaited...), ", and "+detail+leader, "Start "+list+".", "the replicas on "+list)
+	c.MayPass = true
+	return c
 }
 
 // WhilePutBack describes a replica that does not vote until the stores of some servers have answered.
 func WhilePutBack(awaited []string) diagnosis.Condition {
 	list := strings.Join(awaited, ", ")
-	return waiting("the stores of "+list, ", since its own was put back and may be a backup",
+	c := waiting("the stores of "+list, ", since its own was put back and may be a backup",
 		"Start "+list+", with the data restored if it was set aside.", "what only those stores hold")
+	c.MayPass = true
+	return c
 }
 
 // WhileUnwritable describes a group whose replicas on some servers cannot write. It has nothing to give up.

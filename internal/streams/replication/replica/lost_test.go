@@ -53,7 +53,8 @@ func TestConsumerWaitsForTheServerWithTheLastGoodCopy(t *testing.T) {
 		c.expectMarks("[1]", engine.ErrUnavailable)
 		time.Sleep(time.Minute)
 		c.expectMarks("[]", engine.ErrUnavailable)
-		if text := fmt.Sprint(c.leader().stream().Warnings()); !strings.Contains(text, "server "+good+" is offline") {
+		text := fmt.Sprint(c.leader().stream().Warnings())
+		if !strings.Contains(text, "server "+good+" is offline") || strings.Contains(text, "--accept-loss") {
 			t.Errorf("the leader warns: %s", text)
 		}
 		c.start(good)
