@@ -4,27 +4,112 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/internal/core/timing"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
+
+func TestMain(m *testing.M) {
+	runtime.GOMAXPROCS(testsize.ForRace(runtime.GOMAXPROCS(0), 1)) // concurrent virtual timers crash the race detector
+	os.Exit(m.Run())
+}
+
+// inVirtualTime runs a parallel test on a virtual clock.
+func inVirtualTime(t *testing.T, test func(*testing.T, *network)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { test(t, &network{t: t}) })
+}
+
+// inEachCase runs inVirtualTime for each case of a table.
+func inEachCase[T any](t *testing.T, cases map[string]T, test func(*testing.T, *network, T)) {
+	t.Parallel()
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) { inVirtualTime(t, func(t *testing.T, n *network) { test(t, n, c) }) })
+	}
+}
+
+// elapse lets virtual time pass, and then all that is due happen.
+func elapse(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// start runs a function that may wait, and returns one that reports whether it has returned.
+func start(do func()) (finished func() bool) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		do()
+	}()
+	synctest.Wait()
+	return func() bool {
+		synctest.Wait()
+		return isClosed(done)
+	}
+}
+
+// timeOf returns how long a function takes.
+func timeOf(do func()) time.Duration {
+	began := time.Now()
+	do()
+	return time.Since(began)
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+func expectEqual[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if fmt.Sprintf("%#v", got) != fmt.Sprintf("%#v", want) {
+		t.Fatalf("%s: got %+v, want %+v", what, got, want)
+	}
+}
+
+func expectList(t *testing.T, what string, got []string, want ...string) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		t.Fatalf("%s: got %q, want %q", what, got, want)
+	}
+}
+
+func expectText(t *testing.T, got string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(got, part) {
+			t.Fatalf("%q lacks %q", got, part)
+		}
+	}
+}
 
 // The tests of this package stand in for the packages above it: a client for session, a service for broker, and a link
 // for mesh. They call only what those packages call, and read the bytes that reach each connection.
@@ -85,6 +170,28 @@ func accountNamed(name string) account.Definition {
 	return account.Definition{Name: name, Limits: account.Unlimited()}
 }
 
+// sharing returns the accounts A and B, of which A has some imports from B.
+func sharing(imports ...*exchange.Import) []account.Definition {
+	a, b := accountNamed("A"), accountNamed("B")
+	a.Imports = imports
+	for _, i := range imports {
+		b.Exports = append(b.Exports, &exchange.Export{Kind: i.Kind, Subject: i.Subject})
+	}
+	return []account.Definition{a, b}
+}
+
+func streamImport(from, subject, to string) *exchange.Import {
+	return &exchange.Import{Account: from, Subject: subject, To: to}
+}
+
+func serviceImport(from, subject, to string) *exchange.Import {
+	return &exchange.Import{Kind: exchange.Services, Account: from, Subject: subject, To: to}
+}
+
+func denying(subjects ...string) auth.Permissions {
+	return auth.Permissions{Publish: auth.Subjects{Deny: subjects}, Subscribe: auth.Subjects{Deny: subjects}}
+}
+
 func mapped(source string, destinations ...mapping.Destination) *mapping.Mapping {
 	return must(mapping.New(source, destinations))
 }
@@ -105,7 +212,10 @@ func newServerWithCache(t *testing.T, name string, cacheMemory int64, accounts .
 	s := &server{t: t, name: name, accounts: account.NewSet()}
 	s.define(accounts...)
 	timers := timing.New(clock.System())
-	t.Cleanup(timers.Close)
+	t.Cleanup(func() {
+		synctest.Wait() // for the goroutines that end with the context
+		timers.Close()
+	})
 	s.Dispatcher = delivery.NewDispatcher(t.Context(), delivery.Config{
 		ServerName: name, Accounts: s.accounts, CacheMemory: cacheMemory, Clock: timers, Log: &s.log,
 		PublishMetric: func(account, subject string, document []byte) error {
@@ -135,6 +245,35 @@ func (f eachMessage) Transform(_ context.Context, b *transform.Batch, answer *tr
 }
 
 func (eachMessage) Close(context.Context) error { return nil }
+
+// tenants is a transformer that an account has deployed.
+type tenants struct {
+	transform.Transformer
+	server  *server
+	account string
+}
+
+func (t tenants) Tenant() (string, *budget.Account) {
+	return t.account, t.server.Budgets().Of(t.account)
+}
+
+// byBody drops, rejects, splits or fails on a message with such a body, and masks any other.
+var byBody = eachMessage(func(_ *transform.Batch, m *transform.Message, answer *transform.Answer) {
+	switch string(m.Payload) {
+	case "drop", "":
+		answer.Drop()
+	case "reject":
+		answer.Reject("no")
+	case "fail":
+		answer.Skip()
+	case "split":
+		answer.Replace(withBody("first"), withBody("second"))
+	case "keep":
+		answer.Keep()
+	default:
+		answer.Replace(withBody("masked"))
+	}
+})
 
 // stageOn returns a transform of the subjects that match a pattern in one account. It rejects what it fails on.
 func stageOn(hook transform.Hooks, accountName, pattern string, code transform.Transformer) pipeline.Stage {
@@ -302,15 +441,7 @@ func (c *connection) Errorf(format string, args ...any)   { c.errors.addf(format
 func (*connection) Received(*delivery.Message, []byte)    {}
 func (c *connection) Accepted()                           { c.outcomes.addf("ok") }
 func (c *connection) NoResponders(_, reply []byte)        { c.outcomes.addf("no responders %s", reply) }
-
-func (c *connection) IsClosed() bool {
-	select {
-	case <-c.done:
-		return true
-	default:
-		return false
-	}
-}
+func (c *connection) IsClosed() bool                      { return isClosed(c.done) }
 
 func (c *connection) UseResponse(subject []byte) bool {
 	if c.responses[string(subject)] == 0 {
@@ -392,9 +523,30 @@ func (s *server) addService(accountName string) *client {
 	return c
 }
 
+const messageTag, bundleTag = 1, 2
+
+// addStream returns a service that stores the messages on a subject.
+func (s *server) addStream(accountName, subject string) *client {
+	c := s.addService(accountName)
+	c.target.TakeBundles(messageTag, bundleTag)
+	return c.subscribe(subject + " " + string(delivery.TagKey(messageTag)))
+}
+
+// textFramer gives the messages of a stream the sid "stored". It writes a bundle as "subject=body+subject=body".
 type textFramer struct{}
 
 func (textFramer) AppendFrame(dst, key []byte, m *delivery.Message) []byte {
+	if bytes.Equal(key, delivery.TagKey(bundleTag)) {
+		var parts []string
+		for _, part := range split.Bundle(m.Payload).Parts() {
+			parts = append(parts, fmt.Sprintf("%s=%s", part.Subject, part.Payload))
+		}
+		prefix := protocol.AppendPrefix(nil, m.Subject, []byte("bundle"))
+		return protocol.AppendMessage(dst, prefix, m.Reply, 0, []byte(strings.Join(parts, "+")), true)
+	}
+	if bytes.Equal(key, delivery.TagKey(messageTag)) {
+		key = []byte("stored")
+	}
 	prefix := protocol.AppendPrefix(nil, m.Subject, key)
 	return protocol.AppendMessage(dst, prefix, m.Reply, m.HeaderSize, m.Payload, true)
 }
@@ -433,6 +585,18 @@ func (c *client) close() {
 	delivery.RemoveAll(c.subs)
 	c.publisher.Close()
 	c.target.MarkClosed()
+}
+
+// send publishes messages that are written as "subject [reply] body".
+func (c *client) send(texts ...string) {
+	var messages []message
+	for _, text := range texts {
+		fields := strings.Fields(text)
+		last := len(fields) - 1
+		reply := strings.Join(fields[1:last], "")
+		messages = append(messages, message{subject: fields[0], reply: reply, body: fields[last]})
+	}
+	c.publish(messages...)
 }
 
 // publish sends the messages in one batch, and then overwrites the buffer that held them, as the next read would.
@@ -475,7 +639,10 @@ func (c *client) publishAsService(m delivery.Message, stored string) {
 }
 
 // received returns the messages since the last call.
-func (c *client) received() []message { return parseMessages(string(c.takeBytes())) }
+func (c *client) received() []message {
+	synctest.Wait()
+	return parseMessages(string(c.takeBytes()))
+}
 
 // expect checks the messages since the last call, each as "sid subject [reply] body".
 func (c *client) expect(want ...string) []message {
@@ -485,9 +652,7 @@ func (c *client) expect(want ...string) []message {
 	for _, m := range messages {
 		got = append(got, m.String())
 	}
-	if !slices.Equal(got, want) {
-		c.server.t.Fatalf("%s received %q, want %q", c.name, got, want)
-	}
+	expectList(c.server.t, "messages for "+c.name, got, want...)
 	return messages
 }
 
@@ -503,9 +668,7 @@ func (c *client) only() message {
 
 func (c *connection) expectOutcomes(want ...string) {
 	c.server.t.Helper()
-	if got := c.outcomes.take(); !slices.Equal(got, want) {
-		c.server.t.Fatalf("%s was told %q, want %q", c.name, got, want)
-	}
+	expectList(c.server.t, "outcomes of "+c.name, c.outcomes.take(), want...)
 }
 
 func (*client) Type() auth.ConnectionType   { return auth.Standard }

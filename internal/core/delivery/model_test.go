@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -52,20 +52,24 @@ type model struct {
 	users   []*user
 	numbers int
 	journal []string
+	// deployed makes the deliver transform that of a tenant, so that messages pass its backlog.
+	deployed bool
 }
 
 func forEachSeed(t *testing.T, build func(*model)) {
 	for seed := range testsize.Pick[uint64](100, 5000) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			m := &model{Rand: rand.New(rand.NewPCG(seed, 0)), network: network{t: t}}
-			defer func() {
-				if t.Failed() {
-					t.Log("the operations were:\n" + strings.Join(m.journal, "\n"))
-				}
-			}()
-			m.drawRules()
-			build(m)
-			m.run()
+			synctest.Test(t, func(t *testing.T) {
+				m := &model{Rand: rand.New(rand.NewPCG(seed, 0)), network: network{t: t}, deployed: seed%4 == 0}
+				defer func() {
+					if t.Failed() {
+						t.Log("the operations were:\n" + strings.Join(m.journal, "\n"))
+					}
+				}()
+				m.drawRules()
+				build(m)
+				m.run()
+			})
 		})
 	}
 }
@@ -111,7 +115,7 @@ func (m *model) drawRules() {
 
 func (m *model) run() {
 	for _, s := range m.hubs {
-		s.setStages(m.stages()...)
+		m.setStagesOf(s)
 	}
 	for range 4 + 2*len(m.servers) {
 		m.connect()
@@ -135,6 +139,16 @@ func (m *model) run() {
 			m.publish(pick(m, m.users...))
 		}
 	}
+}
+
+func (m *model) setStagesOf(s *server) {
+	stages := m.stages()
+	for i, stage := range stages {
+		if m.deployed && stage.Hook == transform.OnDeliver {
+			stages[i].Transformer = tenants{stage.Transformer, s, m.transformed[transform.OnDeliver]}
+		}
+	}
+	s.setStages(stages...)
 }
 
 func (m *model) connect() {
@@ -161,10 +175,7 @@ func (m *model) drawOptions(u *user) {
 	u.noHeaders = m.oneIn(4)
 	u.acks = m.oneIn(3)
 	if m.oneIn(3) {
-		u.permissions = auth.Permissions{
-			Publish:   auth.Subjects{Deny: []string{m.drawPattern()}},
-			Subscribe: auth.Subjects{Deny: []string{m.drawPattern()}},
-		}
+		u.permissions = denying(m.drawPattern(), m.drawPattern())
 		u.restrict(u.permissions)
 	}
 	u.source().SetEcho(!u.noEcho)
@@ -191,8 +202,8 @@ func (m *model) subscribe() {
 		sub.queue = "" // a server that chooses a member elsewhere does not know its permissions
 	}
 	u.subscribe(sub.subject + " " + sub.queue + " " + sub.sid)
-	// The naive router cannot tell which of several paths uses up a limit.
-	if m.isAlone() && !u.isService() && sub.subject[0] != '*' && m.oneIn(4) {
+	// The naive router cannot tell which of several paths uses up a limit, nor what a backlog holds.
+	if m.isAlone() && !m.deployed && !u.isService() && sub.subject[0] != '*' && m.oneIn(4) {
 		sub.limit = 1 + m.IntN(6)
 		u.subs[sub.sid].SetLimit(int64(sub.limit))
 	}
@@ -222,7 +233,7 @@ func (m *model) reload() {
 	m.drawRules()
 	for _, s := range m.hubs {
 		s.define(m.definitions()...)
-		s.setStages(m.stages()...)
+		m.setStagesOf(s)
 		relinked := s.RefreshAccounts()
 		var subs []*delivery.Subscription
 		for _, u := range m.users {

@@ -51,7 +51,7 @@ func (r *rules) definitions() (all []account.Definition) {
 		}
 		for _, from := range accountNames {
 			if slices.Contains(r.streams, pair{name, from}) {
-				d.Imports = append(d.Imports, &exchange.Import{Account: from, Subject: "a.*", To: "from" + from + ".*"})
+				d.Imports = append(d.Imports, streamImport(from, "a.*", "from"+from+".*"))
 			}
 			if slices.Contains(r.services, pair{name, from}) {
 				d.Imports = append(d.Imports, serviceImport(from, "svc"+from+".*", "to"+from+".*"))
@@ -65,13 +65,13 @@ func (r *rules) definitions() (all []account.Definition) {
 	return all
 }
 
-func serviceImport(from, subject, to string) *exchange.Import {
-	return &exchange.Import{Kind: exchange.Services, Account: from, Subject: subject, To: to}
-}
-
 func numberOf(body string) int {
 	digits, _, _ := strings.Cut(body, "/")
-	return must(strconv.Atoi(digits))
+	number, err := strconv.Atoi(digits)
+	if err != nil {
+		panic(fmt.Sprintf("the body %.100q is damaged", body))
+	}
+	return number
 }
 
 // onPublish is the publish transform.

@@ -1,8 +1,12 @@
 package delivery_test
 
 import (
+	"context"
+	"maps"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/delivery"
@@ -32,6 +36,50 @@ func (n *network) cluster(name string, size int, accounts ...account.Definition)
 	return servers
 }
 
+// server adds a server without a cluster.
+func (n *network) server(name string, accounts ...account.Definition) *server {
+	s := newServer(n.t, name, accounts...)
+	n.servers = append(n.servers, s)
+	return s
+}
+
+// topologies each return two servers, with the same accounts, that are joined in some way.
+var topologies = map[string]func(*network, ...account.Definition) (from, to *server){
+	"one server": func(n *network, accounts ...account.Definition) (from, to *server) {
+		s := n.server("s", accounts...)
+		return s, s
+	},
+	"route": func(n *network, accounts ...account.Definition) (from, to *server) {
+		servers := n.cluster("east", 2, accounts...)
+		return servers[0], servers[1]
+	},
+	"gateway and route": func(n *network, accounts ...account.Definition) (from, to *server) {
+		east, west := n.cluster("east", 2, accounts...), n.cluster("west", 2, accounts...)
+		gateways(east, west)
+		return east[1], west[0]
+	},
+	"hub to leaf node": func(n *network, accounts ...account.Definition) (from, to *server) {
+		hub, spoke := n.server("hub", accounts...), n.server("spoke", accounts...)
+		leafNode(spoke, hub, nil)
+		return hub, spoke
+	},
+	"leaf node to hub and route": func(n *network, accounts ...account.Definition) (from, to *server) {
+		hub, spoke := n.cluster("hub", 2, accounts...), n.server("spoke", accounts...)
+		leafNode(spoke, hub[0], nil)
+		return spoke, hub[1]
+	},
+}
+
+// topology is an element of topologies.
+type topology = func(*network, ...account.Definition) (from, to *server)
+
+// without returns the topologies whose names lack a word.
+func without(word string) map[string]topology {
+	rest := maps.Clone(topologies)
+	maps.DeleteFunc(rest, func(name string, _ topology) bool { return strings.Contains(name, word) })
+	return rest
+}
+
 // settle passes interest and frames on until none are left. Interest overtakes frames.
 func (n *network) settle() {
 	for rounds := 0; n.step((*link).applyInterest) || n.step((*link).readFrames); rounds++ {
@@ -42,6 +90,7 @@ func (n *network) settle() {
 }
 
 func (n *network) step(do func(*link) bool) (progress bool) {
+	synctest.Wait()
 	for _, s := range n.servers {
 		for _, l := range s.links {
 			progress = do(l) || progress
@@ -59,6 +108,7 @@ type link struct {
 	interest []announcement // of the other end, not yet applied
 	subs     map[announcement]*delivery.Subscription
 	sources  map[string]*delivery.Source // of a route or gateway, by account
+	requests lines                       // that this end has made of a leaf node or hub
 	frames   []string                    // the control lines that this end has read
 }
 
@@ -108,7 +158,6 @@ func (s *server) linkTo(other *server) *link {
 
 // announcer passes the interest of one account to the other end of a link.
 type announcer struct {
-	delivery.Flusher
 	link    *link
 	account string
 }
@@ -119,7 +168,8 @@ func (a *announcer) InterestChanged(changes []delivery.Interest) {
 	}
 }
 
-func (*announcer) AfterRoundTrip(done func()) { done() }
+func (*announcer) AfterRoundTrip(done func())           { done() }
+func (*announcer) Flush() (await func(context.Context)) { return func(context.Context) {} }
 
 func (s *server) eachAccount(do func(*delivery.Account)) {
 	for _, a := range s.accounts.Accounts() {
@@ -207,14 +257,29 @@ func (s *server) newLeafLink(to *server, leaf *delivery.LeafLink) *link {
 	leaf.Account = s.account("A")
 	leaf.Cluster = to.ClusterName()
 	leaf.Gate = &l.gate
+	leaf.Pauser = l
+	if leaf.Spoke {
+		leaf.Hub = l
+	}
 	l.publisher.Init(s.Dispatcher,
 		delivery.SourceConfig{Kind: delivery.KindLeaf, Own: &l.target, Peer: &l.target, Type: auth.Leafnode}, l)
 	l.publisher.Source().Bind(leaf.Account, nil)
 	return l
 }
 
+func (l *link) Pause(subject string, resume bool) { l.requests.addf("pause %s %v", subject, !resume) }
+func (l *link) Release(id string)                 { l.requests.addf("release %s", id) }
+
+func (l *link) Hold(id string, subjects []string) (await func(context.Context) error) {
+	l.requests.addf("hold %s %s", id, subjects)
+	return func(context.Context) error { return nil }
+}
+
 // leafGate applies the permissions of a leaf node's user.
-type leafGate struct{ permissions *account.Permissions }
+type leafGate struct {
+	permissions               *account.Permissions
+	localDomain, remoteDomain string
+}
 
 func (g *leafGate) MaySend(name []byte, queue string) bool {
 	return !g.permissions.DeliveryDenied(name, queue)
@@ -230,7 +295,10 @@ func (*leafGate) TracksReplies() bool                   { return false }
 func (*leafGate) Sending([]byte)                        {}
 func (*leafGate) SendsCopies() bool                     { return true }
 func (*leafGate) ReceivesCopy([]byte) bool              { return true }
-func (*leafGate) Domains() (_, _ string, _ bool)        { return "", "", false }
+
+func (g *leafGate) Domains() (local, remote string, separate bool) {
+	return g.localDomain, g.remoteDomain, g.localDomain != g.remoteDomain
+}
 
 func (l *link) applyInterest() bool {
 	changes := l.interest
