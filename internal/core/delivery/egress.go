@@ -121,8 +121,8 @@ func (eg *egress) deliver() {
 			eg.deliverItem(&step[i])
 		}
 		eg.reportWithheld(step)
+		s.output.endRun() // a service import may have begun another run
 		if len(rest) > 0 {
-			s.output.endRun()
 			s.output.writeStaged()
 			b.discard(step)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/forward"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -403,5 +404,25 @@ func TestWatcherLearnsOfEachAccountThatComesOrGoes(t *testing.T) {
 		expectList(t, "changes", seen.take(), "A true", "B true", "A false")
 		_, err := s.Account("missing")
 		expectEqual(t, "error", errors.Is(err, delivery.ErrNoAccount) && !s.HasAccount("missing"), true)
+	})
+}
+
+func TestLastRequestOfAReadIsDeliveredAfterItsImportTransform(t *testing.T) {
+	cases := map[string]int{"two subscribers": 2, "one with a deliver transform": 1}
+	inEachCase(t, cases, func(t *testing.T, n *network, subscribers int) {
+		s := n.server("s", sharing(serviceImport("B", "work", "help"))...)
+		stages := []pipeline.Stage{stageOn(transform.OnImport, "A", "help", byBody)}
+		if subscribers == 1 {
+			stages = append(stages, stageOn(transform.OnDeliver, "B", "work", byBody))
+		}
+		s.setStages(stages...)
+		var responders []*client
+		for range subscribers {
+			responders = append(responders, s.connect("B").subscribe("work 1"))
+		}
+		s.connect("A").send("help secret")
+		for _, c := range responders {
+			c.expect("1 work masked")
+		}
 	})
 }
