@@ -438,6 +438,7 @@ func TestResponseFromALeafClusterReturnsThroughTheEntryServer(t *testing.T) {
 			for j := range 10 { // so that each server is the entry server for some requester
 				inbox := fmt.Sprint("inbox.", i, ".", j)
 				requester := hub[0].connect("A").subscribe(inbox + " 1")
+				spoke.linkTo(spokes[1-i]).takeFrames()
 				requester.send("old " + inbox + " x")
 				n.deliverFrames()
 				responder.expect("1 new " + inbox + " x")
