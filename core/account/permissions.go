@@ -20,8 +20,14 @@ type Permissions struct {
 
 // sides holds the allow and deny lists of one direction. A nil allow list allows everything, and an empty one nothing.
 type sides struct {
-	allow, deny *rules
+	allow, deny ruleList
 }
+
+// ruleList is nil, or holds a *rules. With a field of that generic type, every package that can reach Permissions
+// would compile the methods of the tree again.
+type ruleList any
+
+func rulesOf(list ruleList) *rules { return list.(*rules) }
 
 // rules is a list of entries by subject.
 type rules = subject.Tree[rule]
@@ -105,10 +111,10 @@ func (p *Permissions) CanPublish(name []byte) bool {
 	}
 	literal := subject.View(name)
 	found := func(rule) bool { return false } // stops at the first
-	if p.publish.allow != nil && p.publish.allow.Match(literal, found) {
+	if p.publish.allow != nil && rulesOf(p.publish.allow).Match(literal, found) {
 		return false
 	}
-	return p.publish.deny == nil || p.publish.deny.Match(literal, found)
+	return p.publish.deny == nil || rulesOf(p.publish.deny).Match(literal, found)
 }
 
 // CanPublishAll reports whether one allow entry covers a valid pattern, and no deny entry overlaps it.
@@ -116,7 +122,8 @@ func (p *Permissions) CanPublishAll(pattern string) bool {
 	if p == nil {
 		return true
 	}
-	denied := p.publish.deny != nil && !p.publish.deny.Intersecting(pattern, func(rule) bool { return false })
+	found := func(rule) bool { return false } // stops at the first
+	denied := p.publish.deny != nil && !rulesOf(p.publish.deny).Intersecting(pattern, found)
 	return !denied && p.publish.allows(pattern, "")
 }
 
@@ -150,7 +157,7 @@ func (s *sides) allows(name, queue string) bool {
 	}
 	if queue != "" {
 		var qualified, named bool
-		s.allow.Match(name, func(r rule) bool {
+		rulesOf(s.allow).Match(name, func(r rule) bool {
 			qualified, named = qualified || len(r.queues) > 0, r.names(queue)
 			return !named
 		})
@@ -158,11 +165,11 @@ func (s *sides) allows(name, queue string) bool {
 			return false
 		}
 	}
-	return !s.allow.Covering(name, func(r rule) bool { return !r.holds(queue) })
+	return !rulesOf(s.allow).Covering(name, func(r rule) bool { return !r.holds(queue) })
 }
 
 func (s *sides) denies(name, queue string) bool {
-	return s.deny != nil && !s.deny.Match(name, func(r rule) bool { return !r.holds(queue) })
+	return s.deny != nil && !rulesOf(s.deny).Match(name, func(r rule) bool { return !r.holds(queue) })
 }
 
 // NeedsDeliveryFilter reports whether a subscription that CanSubscribe allows may match denied subjects, so that each
@@ -171,7 +178,7 @@ func (p *Permissions) NeedsDeliveryFilter(name, queue string) bool {
 	if p == nil || p.subscribe.deny == nil {
 		return false
 	}
-	return !p.subscribe.deny.Intersecting(name, func(r rule) bool { return !r.holds(queue) })
+	return !rulesOf(p.subscribe.deny).Intersecting(name, func(r rule) bool { return !r.holds(queue) })
 }
 
 // EnablesStreamFilter reports whether a subscription makes the deny list apply to the stored subjects of all messages
@@ -181,7 +188,7 @@ func (p *Permissions) EnablesStreamFilter(name, queue string) bool {
 	if p == nil || p.subscribe.deny == nil || queue == "" && !subject.HasWildcard(name) {
 		return false
 	}
-	return !p.subscribe.deny.Intersecting(name, func(rule) bool { return false })
+	return !rulesOf(p.subscribe.deny).Intersecting(name, func(rule) bool { return false })
 }
 
 // DeliveryDenied reports whether a message on name must not reach a subscription
@@ -190,7 +197,7 @@ func (p *Permissions) DeliveryDenied(name []byte, queue string) bool {
 	if p == nil || p.subscribe.deny == nil {
 		return false
 	}
-	return !p.subscribe.deny.Match(subject.View(name), func(r rule) bool { return !r.holds(queue) })
+	return !rulesOf(p.subscribe.deny).Match(subject.View(name), func(r rule) bool { return !r.holds(queue) })
 }
 
 // Responses returns the number of replies allowed per request beyond CanPublish, and their time limit, or nil. Its

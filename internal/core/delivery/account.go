@@ -6,7 +6,6 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
-	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/core/outbox"
 )
 
@@ -14,7 +13,7 @@ import (
 type Account struct {
 	*account.Account
 	name       string
-	interest   *sublist.List[*Subscription]
+	interest   SubscriptionList
 	local      LocalInterest
 	leafs      leafInterest
 	cluster    clusterInterest
@@ -39,8 +38,8 @@ type Account struct {
 	deferralBudget holdBudget // of all its services; guarded by holdTable.mu
 }
 
-// Interest returns the account's subscriptions. Callers may match and observe, but not change the list.
-func (a *Account) Interest() *sublist.List[*Subscription] { return a.interest }
+// Interest returns the account's subscriptions.
+func (a *Account) Interest() SubscriptionList { return a.interest }
 
 // ImportsService reports whether the account imports a service on a subject that overlaps pattern.
 func (a *Account) ImportsService(pattern string) bool {

@@ -152,7 +152,7 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 		return nil, fmt.Errorf("account %q: %w", name, ErrNoAccount)
 	}
 	a := &Account{
-		Account: definition, name: name, interest: sublist.New[*Subscription](d.generations),
+		Account: definition, name: name, interest: newSubscriptionList(d.generations),
 		mappings: definition.Mappings(), replyToken: appendToken(nil),
 	}
 	a.local.list = a.interest

@@ -153,7 +153,7 @@ func (e *matchEntry) buildInScope(s *Source, name []byte) {
 // reset takes the stamp, which must precede the match that it covers.
 func (e *matchEntry) reset(s *Source, a *Account, name []byte) {
 	e.flushCounts()
-	e.policy, e.stamp = s.policy, a.interest.Stamp(name)
+	e.policy, e.stamp = s.policy, listOf(a.interest).Stamp(name)
 	e.subject = append(e.subject[:0], name...)
 }
 

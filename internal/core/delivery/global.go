@@ -89,7 +89,7 @@ func (g *globalSubscription) subscribeLocked(a *Account) error {
 	}
 	sub := NewSubscription(g.target, a, g.config)
 	sub.except, sub.localOnly, sub.localFirst = &g.except, sub.queue == "", sub.queue != ""
-	if err := a.interest.Insert(sub); err != nil {
+	if err := listOf(a.interest).Insert(sub); err != nil {
 		return err
 	}
 	g.subs[a] = sub

@@ -29,7 +29,7 @@ type InterestWatcher interface {
 // LocalInterest counts what the clients, services and leaf nodes of this server subscribe to in one account, including
 // the shadows of other accounts' subscriptions. It costs nothing until Track or Watch is called.
 type LocalInterest struct {
-	list       *sublist.List[*Subscription]
+	list       SubscriptionList
 	tracking   sync.Once
 	responses  sync.Once
 	responding atomic.Bool // the account has had a response mapping
@@ -166,7 +166,7 @@ func (l *LocalInterest) update(sub *Subscription, removed, scanned bool) {
 	}
 }
 
-func allSubscriptions(list *sublist.List[*Subscription]) []*Subscription {
+func allSubscriptions(list SubscriptionList) []*Subscription {
 	var all sublist.Result[*Subscription]
 	list.ReverseMatch(">", &all)
 	for _, g := range all.Queues {

@@ -85,7 +85,7 @@ func (a *Account) RemovePeerInterest(subs []*Subscription) {
 		sub.closed.Store(true)
 		sub.removeShadows()
 	}
-	a.interest.RemoveBatch(subs)
+	listOf(a.interest).RemoveBatch(subs)
 }
 
 // PublishRouted delivers a message from the source's peer to the plain subscribers, and to one member of each group

@@ -9,7 +9,7 @@ import (
 // HasReceiver reports whether a message on a subject would reach a subscription, directly or as the response to a
 // request that came through service imports.
 func (a *Account) HasReceiver(name string) bool {
-	return a.hasReceiver(name, (*sublist.List[*Subscription]).HasInterest)
+	return a.hasReceiver(name, SubscriptionList.HasInterest)
 }
 
 // HasSpecificReceiver is HasReceiver without the interest of other servers in all subjects. A server announces that for
@@ -18,7 +18,7 @@ func (a *Account) HasSpecificReceiver(name string) bool {
 	return a.hasReceiver(name, hasSpecificInterest)
 }
 
-func (a *Account) hasReceiver(name string, interested func(*sublist.List[*Subscription], string) bool) bool {
+func (a *Account) hasReceiver(name string, interested func(SubscriptionList, string) bool) bool {
 	for range maxImportDepth + 1 {
 		if _, mapped := a.replies.find([]byte(name)); mapped || interested(a.interest, name) {
 			return true
@@ -33,7 +33,7 @@ func (a *Account) hasReceiver(name string, interested func(*sublist.List[*Subscr
 	return false
 }
 
-func hasSpecificInterest(interest *sublist.List[*Subscription], name string) bool {
+func hasSpecificInterest(interest SubscriptionList, name string) bool {
 	lookup := interestLookups.Get().(*interestLookup)
 	defer interestLookups.Put(lookup)
 	found := &lookup.result

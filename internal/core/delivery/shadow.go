@@ -29,7 +29,7 @@ func (s *Subscription) UpdateShadows() {
 		if i := slices.IndexFunc(obsolete, shadow.sameShadow); i >= 0 {
 			current = append(current, obsolete[i])
 			obsolete = slices.Delete(obsolete, i, i+1)
-		} else if shadow.account.interest.Insert(shadow) == nil { // an invalid subject could match no message
+		} else if listOf(shadow.account.interest).Insert(shadow) == nil { // an invalid subject matches nothing
 			current = append(current, shadow)
 		}
 	}

@@ -113,7 +113,7 @@ func (s *Subscription) Invalidate() { s.account.interest.InvalidateSubject(s.sub
 
 // Insert activates the subscription. For clients, services and leaf nodes that includes the account's stream imports.
 func (s *Subscription) Insert() error {
-	if err := s.account.interest.Insert(s); err != nil {
+	if err := listOf(s.account.interest).Insert(s); err != nil {
 		return err
 	}
 	if len(s.account.imports.Load().streams) > 0 {
@@ -128,7 +128,7 @@ func (s *Subscription) Remove() {
 		s.account.streams.Load().noteResigned(s.subject, s.target.sweeper.clock.Now())
 	}
 	s.closed.Store(true)
-	_ = s.account.interest.Remove(s) // fails only if it was already removed
+	_ = listOf(s.account.interest).Remove(s) // fails only if it was already removed
 	s.removeShadows()
 	s.target.sweeper.schedule()
 }
@@ -145,7 +145,7 @@ func RemoveAll(subs map[string]*Subscription) {
 		sub.removeShadows()
 	}
 	for a, batch := range byAccount {
-		a.interest.RemoveBatch(batch)
+		listOf(a.interest).RemoveBatch(batch)
 	}
 }
 
