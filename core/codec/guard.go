@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/session"
 )
 
@@ -17,7 +17,7 @@ const codecFailure session.Reason = "Codec Failure"
 var errCodecFailed = errors.New("the codec has failed")
 
 // guardedCodec calls a [Codec] from one goroutine at a time, and confines its panics to its connection. It implements
-// delivery.Encoder.
+// the Encoder of package delivery.
 type guardedCodec struct {
 	conn *session.Conn
 	name string // of the protocol
@@ -115,8 +115,8 @@ func (g *guardedCodec) EncodeError(err *session.Error) (text string) {
 	return text
 }
 
-// AppendFrame implements delivery.Framer.
-func (g *guardedCodec) AppendFrame(dst, key []byte, m *delivery.Message) []byte {
+// AppendFrame implements the Framer of package delivery.
+func (g *guardedCodec) AppendFrame(dst, key []byte, m *contract.Message) []byte {
 	return g.appendMessage(dst, key, Message{
 		Subject: slices.Clip(m.Subject), Reply: slices.Clip(m.Reply),
 		Header: slices.Clip(m.Header()), Payload: slices.Clip(m.Body()),
@@ -130,7 +130,7 @@ func (g *guardedCodec) appendMessage(dst, key []byte, message Message) []byte {
 	return append(dst, frame...)
 }
 
-// AppendDelivery implements delivery.Encoder.
-func (g *guardedCodec) AppendDelivery(dst, key []byte, m *delivery.Message, _ delivery.Path) []byte {
+// AppendDelivery implements the Encoder of package delivery.
+func (g *guardedCodec) AppendDelivery(dst, key []byte, m *contract.Message, _ contract.Path) []byte {
 	return g.AppendFrame(dst, key, m)
 }

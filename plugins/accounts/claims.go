@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -104,7 +104,7 @@ func (k *Keeper) Serve(b *broker.Broker, o ServeOptions) error {
 	if err != nil {
 		return err
 	}
-	(*delivery.Target)(c.responder.Target()).SendForOthers()
+	contract.ServiceOf(c.responder).SendForOthers()
 	go c.run(c.work)
 	if o.Role == Full {
 		go c.run(c.lookups)

@@ -2,21 +2,22 @@ package console
 
 import (
 	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // MayTransform implements [backend.Host].
 func (h *consoleHost) MayTransform(account, subject string) bool {
 	sessions, o := h.Broker().Sessions(), h.Options()
-	dispatcher := sessions.Dispatcher()
+	core := contract.Of(h.Broker())
 	applies := func(hook transform.Hooks, account string) bool {
-		return dispatcher.Delegate(account).Applies(hook, []byte(subject))
+		return core.Transforms().Delegate(account).Applies(hook, []byte(subject))
 	}
 	if applies(transform.OnDeliver, account) || applies(transform.OnImport, account) {
 		return true
 	}
-	for _, exporter := range dispatcher.ActiveAccounts() { // the account may import another's JetStream API
-		if name := exporter.Name(); name != account && applies(transform.OnExport, name) {
+	for _, exporter := range core.ActiveAccountNames() { // the account may import another's JetStream API
+		if exporter != account && applies(transform.OnExport, exporter) {
 			return true
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/mesh/routing"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/plugin/transformcheck"
@@ -286,7 +287,7 @@ func (d *deployments) startService(context.Context, *config.Options) error {
 // warningsOf returns the warnings about an installed transform.
 func (d *deployments) warningsOf(key string) []string {
 	o := d.Options()
-	lines := transformcheck.MQTTWarnings(o.MQTT, key, d.Broker().Sessions().Dispatcher().MaskHooks(key))
+	lines := transformcheck.MQTTWarnings(o.MQTT, key, contract.Of(d.Broker()).Transforms().MaskHooks(key))
 	for _, installed := range d.Transforms().Deployments() {
 		if installed.Config.Name == key {
 			lines = append(lines, transformcheck.KindWarnings(o, installed.Config)...)

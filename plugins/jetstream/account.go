@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
@@ -25,7 +25,7 @@ type account struct {
 	// consumers counts the visible consumers of all its streams.
 	consumers atomic.Int64
 
-	routing       *delivery.Account // what the broker had under the name when the account was enabled; may be nil
+	routing       *contract.Account // what the broker had under the name when the account was enabled; may be nil
 	interest      consumer.Interest
 	stopObserving func() // detaches interest from the broker
 
@@ -54,7 +54,7 @@ func newAccount(js *JetStream, name string, l *AccountLimits) *account {
 	for _, s := range js.withoutStore(name) {
 		a.offline[s.Name.Stream] = offlineStream{reason: storeNotConfigured(s.Store)}
 	}
-	a.routing, _ = js.Broker.Sessions().Dispatcher().Account(name) // ObserveInterest reports the error
+	a.routing, _ = contract.Of(js.Broker).Account(name) // ObserveInterest reports the error
 	var err error
 	if a.stopObserving, err = js.Broker.ObserveInterest(name, a.interest.Changed); err != nil {
 		js.Log.Error("Failed to observe subscriptions for push consumers", "account", name, "error", err)
@@ -66,7 +66,7 @@ func newAccount(js *JetStream, name string, l *AccountLimits) *account {
 // isOutdated reports whether the broker has removed the account since it was enabled, and with it the subscriptions of
 // its streams.
 func (a *account) isOutdated() bool {
-	return a.routing != a.js.Broker.Sessions().Dispatcher().ActiveAccount(a.name)
+	return a.routing != contract.Of(a.js.Broker).ActiveAccount(a.name)
 }
 
 func storeNotConfigured(store string) string { return fmt.Sprintf("store %q is not configured", store) }

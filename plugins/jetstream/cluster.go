@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/streams/replication/consensus"
 	"github.com/trellismq/trellis/internal/streams/replication/controller"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
@@ -46,7 +46,7 @@ type Cluster struct {
 }
 
 const (
-	apiQueue = delivery.APIQueue
+	apiQueue = contract.APIQueue
 	// clusterWorkers is how many API requests of one queue run at a time. Most of them wait for another server, and
 	// cost only their goroutine. The requests about one stream get only a part of the workers; see dispatch.Lane.
 	clusterWorkers = 4096
@@ -120,7 +120,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 func (c *cluster) start() {
 	c.serveCalls()
 	c.js.Broker.Sessions().SetFallbackResponder(c.refuseObjectWrite)
-	c.js.Broker.Sessions().Dispatcher().SetStreamDirectory(c.Meta.Capturing)
+	contract.Of(c.js.Broker).Streams().SetDirectory(c.Meta.Capturing)
 	c.Meta.ReportUsage(c.localUsage, c.setRemoteUsage)
 	c.stopWatching = []func(){
 		c.Meta.Watch(c.assigned), c.Meta.Observe(c.metaChanged), c.Meta.Observe(c.announceServers),
@@ -178,7 +178,7 @@ func (c *cluster) assigned(a *meta.Assignment) {
 
 // announceSubjects lets the dispatcher detect messages for the stream while it has no leader.
 func (c *cluster) announceSubjects(a *meta.Assignment) {
-	stream := delivery.ClusterStream{ID: a.ID.String(), Account: a.Account, Name: a.Name}
+	stream := contract.ClusterStream{ID: a.ID.String(), Account: a.Account, Name: a.Name}
 	if !a.Deleted {
 		stream.Subjects = a.Subjects
 		stream.MaxQueued = c.js.maxBuffered()
@@ -188,7 +188,7 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 		mentions := func(key string) bool { return bytes.Contains(a.Config, []byte(key)) } // cheaper than decoding
 		stream.Dormant = mentions(metakey.Origin) || mentions(metakey.Awaits)
 	}
-	c.js.Broker.Sessions().Dispatcher().SetClusterStream(stream)
+	contract.Of(c.js.Broker).Streams().Set(stream)
 }
 
 // announceServers tells the dispatcher where leaders can be. Until this server has caught up, its assignments may be
@@ -200,19 +200,19 @@ func (c *cluster) announceServers() {
 	if !c.wasCurrent {
 		isExtended := slices.ContainsFunc(servers, func(s meta.Server) bool { return s.Observer })
 		for name := range locations {
-			locations[name] = delivery.ServerLocation{AcrossLeaf: isExtended}
+			locations[name] = contract.ServerLocation{AcrossLeaf: isExtended}
 		}
 	}
-	c.js.Broker.Sessions().Dispatcher().SetServerLocations(locations)
+	contract.Of(c.js.Broker).Streams().SetLocations(locations)
 }
 
 // locate returns the locations of servers by name. An observer has joined over a leaf node connection.
-func (c *cluster) locate(servers []meta.Server) map[string]delivery.ServerLocation {
+func (c *cluster) locate(servers []meta.Server) map[string]contract.ServerLocation {
 	own, observes := c.clusterName(), c.Meta.Observer()
-	locations := make(map[string]delivery.ServerLocation, len(servers))
+	locations := make(map[string]contract.ServerLocation, len(servers))
 	for _, s := range servers {
 		acrossLeaf := s.Observer != observes || observes && s.Cluster != own
-		locations[s.Name] = delivery.ServerLocation{Cluster: s.Cluster, AcrossLeaf: acrossLeaf}
+		locations[s.Name] = contract.ServerLocation{Cluster: s.Cluster, AcrossLeaf: acrossLeaf}
 	}
 	return locations
 }
@@ -311,8 +311,8 @@ func (c *cluster) close(ctx context.Context) {
 		stop()
 	}
 	c.js.Broker.Sessions().SetFallbackResponder(nil)
-	c.js.Broker.Sessions().Dispatcher().SetStreamDirectory(nil)
-	c.js.Broker.Sessions().Dispatcher().ClearClusterStreams()
+	contract.Of(c.js.Broker).Streams().SetDirectory(nil)
+	contract.Of(c.js.Broker).Streams().Clear()
 	c.Meta.ReportUsage(nil, nil)
 	c.stopCalls()
 	c.controller.Close(ctx)

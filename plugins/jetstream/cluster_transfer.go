@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/streams/replication/consensus"
 	"github.com/trellismq/trellis/internal/streams/replication/replica"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
@@ -146,10 +146,10 @@ func (l *localCopy) interrupt(ctx context.Context, s *stream, successor, consume
 		l.resume(s, restoreInterest)
 		l.awaitLeader(s.js.ctx)
 		release()
-		s.dispatcher().FlushPeers(s.js.ctx) // the relay needs the successor's interest
+		s.core().Peers().Flush(s.js.ctx) // the relay needs the successor's interest
 		s.flushHubs()
 		relay.Forward()
-		s.dispatcher().FlushLeaderQueue(s.Account, l.Assignment().ID.String()) // this server may be about to stop
+		s.core().Streams().FlushQueue(s.Account, l.Assignment().ID.String()) // this server may be about to stop
 	}
 }
 
@@ -195,19 +195,19 @@ func (l *localCopy) awaitLeader(ctx context.Context) {
 	}
 }
 
-func (s *stream) dispatcher() *delivery.Dispatcher { return s.Broker.Sessions().Dispatcher() }
+func (s *stream) core() contract.Core { return contract.Of(s.Broker) }
 
 // flushHubs waits for the acknowledgements that a hub has sent to this server alone, before it learnt that the others
 // want them. Only the relay takes those to the successor.
 func (s *stream) flushHubs() {
-	if account := s.dispatcher().ActiveAccount(s.Account); account != nil {
+	if account := s.core().ActiveAccount(s.Account); account != nil {
 		account.FlushHubs(s.js.ctx)
 	}
 }
 
 // holdRequest returns a new request to hold the stream's messages.
-func (s *stream) holdRequest() delivery.HoldRequest {
-	return s.dispatcher().WithImports(delivery.HoldRequest{
+func (s *stream) holdRequest() contract.HoldRequest {
+	return s.core().Streams().WithImports(contract.HoldRequest{
 		ID: nuid.Next(), Account: s.Account, Subjects: slices.Concat(s.Config().Subjects, s.consumers.Patterns()),
 	})
 }
@@ -219,19 +219,19 @@ func (s *stream) holdMessages() (release func()) {
 	ctx, cancel := context.WithCancel(s.js.ctx)
 	var renewals sync.WaitGroup
 	renewals.Go(func() {
-		for wait.SleepOn(ctx, s.Clock, delivery.HoldRenewal) {
+		for wait.SleepOn(ctx, s.Clock, contract.HoldRenewal) {
 			s.sendHold(request)
 		}
 	})
 	return func() {
 		cancel()
 		renewals.Wait()
-		s.sendHold(delivery.HoldRequest{ID: request.ID, Release: true})
+		s.sendHold(contract.HoldRequest{ID: request.ID, Release: true})
 	}
 }
 
-func (s *stream) sendHold(r delivery.HoldRequest) {
-	err := s.Service.Publish(s.Broker.SystemAccount(), delivery.HoldSubject, "", nil, wire.MustMarshal(r))
+func (s *stream) sendHold(r contract.HoldRequest) {
+	err := s.Service.Publish(s.Broker.SystemAccount(), contract.HoldSubject, "", nil, wire.MustMarshal(r))
 	if err != nil {
 		s.Log.Debug("Failed to send a request to hold messages", "error", err)
 	}
@@ -242,19 +242,19 @@ func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.js.shutdown.handoverCtx, cancel)()
-	d, target := s.dispatcher(), s.service.Target()
-	account := d.ActiveAccount(s.Account)
+	core, target := s.core(), s.service.Target()
+	account := core.ActiveAccount(s.Account)
 	if account == nil { // it has been removed
 		return func() {}
 	}
-	d.FlushPeers(ctx) // a server must have the hold before it loses the interest
+	core.Peers().Flush(ctx) // a server must have the hold before it loses the interest
 	subjects := slices.Concat(s.Config().Subjects, s.consumers.PullSubjects())
-	restoreInterest = account.Withdraw((*delivery.Target)(target), subjects)
+	restoreInterest = account.Withdraw(s.service, subjects)
 	inbox := newInboxDrain(s, maxDrainStall)
 	for range maxDrainRounds {
 		before, _ := target.Sent()
-		wait.SleepOn(ctx, s.Clock, delivery.HoldSettleTime)
-		d.FlushPeers(ctx)
+		wait.SleepOn(ctx, s.Clock, contract.HoldSettleTime)
+		core.Peers().Flush(ctx)
 		inbox.mark()
 		emptied := inbox.await(ctx)
 		if after, _ := target.Sent(); after == before || !emptied {

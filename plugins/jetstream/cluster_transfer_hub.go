@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
@@ -19,11 +19,11 @@ const maxHubWait = 2 * time.Second
 // has received its copies of the earlier ones, and the successor has passed over its own. Acknowledgements need no
 // hold, because the relay forwards them. spokes are those of a move.
 func (l *localCopy) holdHubs(ctx context.Context, s *stream, successor string, spokes []string) (release func()) {
-	account := s.dispatcher().ActiveAccount(s.Account)
+	account := s.core().ActiveAccount(s.Account)
 	if account == nil || !account.HasHub() && len(spokes) == 0 {
 		return func() {}
 	}
-	request := &delivery.HoldRequest{
+	request := &contract.HoldRequest{
 		ID: nuid.Next(), Account: s.Account,
 		Subjects: append(slices.Clone(s.Config().Subjects), wire.PullPrefix+s.Name+".*"),
 	}
@@ -39,12 +39,12 @@ func (l *localCopy) holdHubs(ctx context.Context, s *stream, successor string, s
 		})
 	}
 	calls.Wait()
-	return func() { s.sendHold(delivery.HoldRequest{ID: request.ID, Release: true}) }
+	return func() { s.sendHold(contract.HoldRequest{ID: request.ID, Release: true}) }
 }
 
 // holdAtHubs is one server's part of holdHubs.
-func (c *cluster) holdAtHubs(ctx context.Context, r *delivery.HoldRequest) struct{} {
-	if err := c.js.Broker.Sessions().Dispatcher().HoldAtHubs(ctx, *r); err != nil {
+func (c *cluster) holdAtHubs(ctx context.Context, r *contract.HoldRequest) struct{} {
+	if err := contract.Of(c.js.Broker).Streams().HoldAtHubs(ctx, *r); err != nil {
 		c.js.Log.Warn("A hub does not hold messages while a stream changes its leader, so some may be lost",
 			"account", r.Account, "error", err)
 	}

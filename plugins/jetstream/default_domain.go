@@ -5,7 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // An account whose default_js_domain is empty shares the API across its leaf node connections. While it has no
@@ -27,8 +27,7 @@ func (js *JetStream) followSharing(name string) {
 	if !slices.Contains(js.sharing, name) {
 		return
 	}
-	target := (*delivery.Target)(js.env.Service.Target())
-	if err := js.Broker.Sessions().Dispatcher().SuspendGlobal(target, name, js.account(name) == nil); err != nil {
+	if err := contract.Of(js.Broker).SuspendEverywhere(js.env.Service, name, js.account(name) == nil); err != nil {
 		js.Log.Error("Failed to subscribe to the JetStream API", "account", name, "error", err)
 	}
 }

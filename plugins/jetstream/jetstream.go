@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/timebase"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/replication/deletions"
@@ -148,7 +148,7 @@ func Start(o Options) (*JetStream, error) {
 	service, err := o.Broker.NewService(options)
 	if err == nil {
 		js.env.Service = service
-		(*delivery.Target)(service.Target()).SendForOthers()
+		contract.ServiceOf(service).SendForOthers()
 		err = service.SubscribeEverywhere(0, wire.APIPrefix+">", wire.DirectGetPrefix+">", wire.PullPrefix+">")
 	}
 	if err != nil {

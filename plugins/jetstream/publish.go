@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/base/reserved"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -241,7 +241,7 @@ func (p *publisher) abandonIngest() {
 	}
 	wasAbandoned := p.ingestAbandoned.Swap(true)
 	if !wasAbandoned {
-		s.Drops().Report(drops.StreamClosed, messages, (*delivery.Target)(s.service.Target()).ID(), func() string {
+		s.Drops().Report(drops.StreamClosed, messages, s.service.Target().ID(), func() string {
 			return fmt.Sprintf("stream %q in account %q: %v", s.Name, s.Account, errStreamEnded)
 		})
 	}
@@ -348,7 +348,7 @@ func (p *publisher) reportDrop(cause drops.Cause, err error) {
 		return
 	}
 	s := p.stream
-	s.Drops().Report(cause, 1, (*delivery.Target)(s.service.Target()).ID(), func() string {
+	s.Drops().Report(cause, 1, s.service.Target().ID(), func() string {
 		return fmt.Sprintf("stream %q in account %q: %s", s.Name, s.Account, redact.Rejection(err))
 	})
 }
@@ -356,7 +356,7 @@ func (p *publisher) reportDrop(cause drops.Cause, err error) {
 // appendRepublished appends the republished form of a stored message to out, if the republish mapping applies to it.
 // The new subject and header are appended to arena.
 func (c *compiledConfig) appendRepublished(
-	delegate delivery.Delegate, out []broker.Outgoing, arena []byte, m *engine.Message,
+	delegate contract.Delegate, out []broker.Outgoing, arena []byte, m *engine.Message,
 ) ([]broker.Outgoing, []byte) {
 	start := len(arena)
 	arena, ok := c.republishMapping.Append(arena, m.Subject)

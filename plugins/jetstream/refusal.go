@@ -9,7 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
@@ -87,7 +87,7 @@ func (g *refusalGate) allows() bool {
 // its followers, because the question would wait behind the writes that have filled the inbox.
 func (g *refusalGate) allowsOverflow() bool {
 	s := g.stream
-	if s.replicated && !(*delivery.Target)(s.service.Target()).Closed() {
+	if s.replicated && !contract.ServiceOf(s.service).Closed() {
 		r := s.local.Replica()
 		if r != nil && r.Group().Status().Leading && !r.Group().MayBeDeposed() {
 			return true

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 )
 
@@ -15,11 +15,11 @@ const maxShutdownStall = 5 * time.Second
 // StoreInboxes waits for a mark in each inbox rather than for empty ones, as unconfirmed messages may keep arriving.
 func (sh *shutdown) StoreInboxes(ctx context.Context) {
 	sh.needs.Store(needsReplicas)
-	dispatcher := sh.js.Broker.Sessions().Dispatcher()
+	core := contract.Of(sh.js.Broker)
 	sh.withdraw(ctx)
-	dispatcher.DrainLeaderQueues(ctx)
+	core.Streams().DrainQueues(ctx)
 	for range sh.longestChain() {
-		dispatcher.DrainPeers(ctx, len(sh.inboxes) > 0)
+		core.Peers().Drain(ctx, len(sh.inboxes) > 0)
 		sh.mark()
 		for !sh.poll() && wait.SleepOn(ctx, sh.js.env.Clock, drainPoll) {
 		}
@@ -50,18 +50,18 @@ func (sh *shutdown) storeUnlessGrowing(ctx context.Context) {
 
 // withdraw adds the streams that are not known yet, and has routes and gateways send them no further messages.
 func (sh *shutdown) withdraw(ctx context.Context) {
-	dispatcher := sh.js.Broker.Sessions().Dispatcher()
+	core := contract.Of(sh.js.Broker)
 	known := len(sh.inboxes)
 	for _, s := range sh.js.servedStreams() {
-		account := dispatcher.ActiveAccount(s.Account)
+		account := core.ActiveAccount(s.Account)
 		if account != nil && sh.inboxes[s] == nil {
 			sh.inboxes[s] = newInboxDrain(s, maxShutdownStall)
-			account.Withdraw((*delivery.Target)(s.service.Target()), s.Config().Subjects)
+			account.Withdraw(s.service, s.Config().Subjects)
 		}
 	}
 	if len(sh.inboxes) > known && sh.js.cluster != nil {
-		dispatcher.DrainPeers(ctx, true)
-		wait.SleepOn(ctx, sh.js.env.Clock, delivery.HoldSettleTime)
+		core.Peers().Drain(ctx, true)
+		wait.SleepOn(ctx, sh.js.env.Clock, contract.HoldSettleTime)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -102,9 +102,9 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	if s.service, err = js.Broker.NewService(options); err != nil {
 		return nil, fmt.Errorf("starting stream %q: %w", config.Name, err)
 	}
-	(*delivery.Target)(s.service.Target()).TakeBundles(tagPublish, tagBundle)
-	(*delivery.Target)(s.service.Target()).SendForOthers()
-	(*delivery.Target)(s.service.Target()).RefuseOnlyIf(s.publisher.gate.allowsOverflow)
+	contract.ServiceOf(s.service).TakeBundles(tagPublish, tagBundle)
+	contract.ServiceOf(s.service).SendForOthers()
+	contract.ServiceOf(s.service).RefuseOnlyIf(s.publisher.gate.allowsOverflow)
 	s.consumers = consumer.NewSet(consumer.Options{
 		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.LongReplies,
 		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil, Changed: s.consumerChanged,
@@ -138,7 +138,7 @@ func (js *JetStream) allServersForward() bool {
 func (s *stream) Config() *api.StreamConfig { return s.config.Load().StreamConfig }
 
 // inbox returns the queue of the stream's service.
-func (s *stream) inbox() *outbox.Outbox { return (*delivery.Target)(s.service.Target()).Outbox() }
+func (s *stream) inbox() *outbox.Outbox { return contract.ServiceOf(s.service).Inbox() }
 
 // Engine returns the engine's stream.
 func (s *stream) Engine() *engine.Stream { return s.engine }

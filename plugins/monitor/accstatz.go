@@ -5,7 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // AccstatzOptions select the accounts of an [Accstatz].
@@ -77,15 +77,15 @@ func (m *Monitor) accountStat(a *broker.AccountState) AccountStat {
 		NumSubs: uint32(a.Interest.Subscriptions), SlowConsumers: a.SlowConsumers,
 		Sent: AccountData{MsgBytes: msgBytes(a.Sent)}, Received: AccountData{MsgBytes: msgBytes(a.Received)},
 	}
-	if active := m.source.Broker.Sessions().Dispatcher().ActiveAccount(a.Name); active != nil {
-		stat.Sent.Routes, stat.Received.Routes = peerTraffic(active, delivery.KindRouter)
-		stat.Sent.Gateways, stat.Received.Gateways = peerTraffic(active, delivery.KindGateway)
-		stat.Sent.Leafs, stat.Received.Leafs = peerTraffic(active, delivery.KindLeaf)
+	if active := contract.Of(m.source.Broker).ActiveAccount(a.Name); active != nil {
+		stat.Sent.Routes, stat.Received.Routes = peerTraffic(active, broker.KindRouter)
+		stat.Sent.Gateways, stat.Received.Gateways = peerTraffic(active, broker.KindGateway)
+		stat.Sent.Leafs, stat.Received.Leafs = peerTraffic(active, broker.KindLeaf)
 	}
 	return stat
 }
 
-func peerTraffic(a *delivery.Account, kind delivery.Kind) (sent, received MsgBytes) {
+func peerTraffic(a *contract.Account, kind broker.Kind) (sent, received MsgBytes) {
 	out, in := a.PeerTraffic(kind)
 	return MsgBytes{out.Messages, out.Bytes}, MsgBytes{in.Messages, in.Bytes}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // AccountBudget is what this server spends on an account's transforms, filters and held keys. A limit of 0 is none.
@@ -33,7 +34,7 @@ var budgetMetrics = []metric[*AccountBudget]{
 		func(b *AccountBudget) float64 { return b.CPUDebt.Seconds() }),
 }
 
-func (m *Monitor) budgets() *budget.Table { return m.source.Broker.Sessions().Dispatcher().Budgets() }
+func (m *Monitor) budgets() *budget.Table { return contract.Of(m.source.Broker).Budgets() }
 
 func accountBudget(u budget.Usage) *AccountBudget {
 	return &AccountBudget{

@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/drops"
 )
 
@@ -44,7 +45,7 @@ func (c *collector) collectMemory(to chan<- prometheus.Metric, id string) {
 }
 
 func (c *collector) collectDrops(to chan<- prometheus.Metric, id string) {
-	log := c.monitor.source.Broker.Sessions().Dispatcher().Drops()
+	log := contract.Of(c.monitor.source.Broker).Drops()
 	for cause := range drops.NumCauses {
 		collect(to, c.drops, log.Total(cause), id, cause.String())
 	}

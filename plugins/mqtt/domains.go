@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // domains implements state.Config.Domain. An account's subject mappings may redirect the JetStream API to another
@@ -17,7 +18,7 @@ func (m *service) domains(accountName string) (api, sessions string) {
 	}
 	api = cmp.Or(o.DefaultJSDomain[accountName], o.MQTT.JSDomain)
 	sessions = cmp.Or(api, own)
-	if a, err := m.Broker().Sessions().Dispatcher().Account(accountName); err == nil && api == "" {
+	if a, err := contract.Of(m.Broker()).Account(accountName); err == nil && api == "" {
 		api = mappedDomain(a.Mappings(), "$JS.", "", "API.STREAM.INFO.$MQTT_sess")
 		sessions = mappedDomain(a.Mappings(), "$MQTT.sess.", sessions, "clientID")
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/migrate/stan"
 	"github.com/trellismq/trellis/internal/streams/streamhost"
@@ -143,7 +144,7 @@ func (s *service) prepare(o *config.Options, log *slog.Logger) (options stanserv
 	if err != nil {
 		return options, err
 	}
-	options.Transforms = streamingTransforms{s.Broker().Sessions().Dispatcher().Delegate(s.account)}
+	options.Transforms = streamingTransforms{contract.Of(s.Broker()).Transforms().Delegate(s.account)}
 	options.BridgeIsClient = natsconn.IsExternal(options.Network)
 	options.HasPermissions = func() bool { return o.Streaming.NATSURL != "" || s.Broker().Sessions().AuthRequired() }
 	if plan.Standby != nil {

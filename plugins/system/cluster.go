@@ -13,7 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // A server that has joined is probed until it answers; the timeout doubles with each attempt.
@@ -84,7 +84,7 @@ func (s *System) joinCluster() error {
 	for _, subject := range []string{
 		"$SYS.SERVER.*." + statszSubject, "$SYS.SERVER.*." + shutdownEvent, "$SYS.SERVER.*." + lameDuckEvent,
 		connsSubjects("*")[0], remoteSubscribersSubject, c.inbox, c.inbox + ".*",
-		s.Broker.Sessions().Dispatcher().LatencyReportSubject(),
+		contract.Of(s.Broker).Peers().LatencyReportSubject(),
 	} {
 		if err := c.service.Subscribe(s.account, subject, ""); err != nil {
 			c.service.Close()
@@ -96,25 +96,25 @@ func (s *System) joinCluster() error {
 		return err
 	}
 	s.cluster = c
-	s.Broker.Sessions().Dispatcher().SetPauseSender(c.sendPause)
+	contract.Of(s.Broker).Peers().SetPauseSender(c.sendPause)
 	return nil
 }
 
 // A server has its inbox under inboxPrefix and its ID. One that does not know pauseSuffix ignores the message.
 const inboxPrefix, pauseSuffix = "$SYS._INBOX_.", ".PAUSE"
 
-func (c *cluster) sendPause(server string, p delivery.Pause) {
+func (c *cluster) sendPause(server string, p contract.Pause) {
 	body, _ := json.Marshal(p)                                                             // strings always encode
 	_ = c.service.Publish(c.system.account, inboxPrefix+server+pauseSuffix, "", nil, body) // fails only at shutdown
 }
 
 func (c *cluster) applyPause(body []byte) {
-	var p delivery.Pause
+	var p contract.Pause
 	if err := json.Unmarshal(body, &p); err != nil {
 		c.system.Log.Warnf("Ignoring a malformed request to pause publishers: %v", err)
 		return
 	}
-	c.system.Broker.Sessions().Dispatcher().ApplyPause(p)
+	contract.Of(c.system.Broker).Peers().ApplyPause(p)
 }
 
 // Peers returns the other servers that are known to be active, ordered by name.
@@ -136,7 +136,7 @@ func (c *cluster) handle(m *broker.Message) {
 		c.deliverReply(subject, m.Body())
 	case len(m.Body()) == 0:
 	case strings.HasPrefix(subject, "$SYS.LATENCY."):
-		if err := c.system.Broker.Sessions().Dispatcher().MergeLatencyReport(m.Body()); err != nil {
+		if err := contract.Of(c.system.Broker).Peers().MergeLatencyReport(m.Body()); err != nil {
 			c.system.Log.Warnf("Ignoring a malformed latency report: %v", err)
 		}
 	case strings.HasSuffix(subject, "."+shutdownEvent), strings.HasSuffix(subject, "."+lameDuckEvent):

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // serveHolds applies the requests to hold the messages of a stream that changes its leader. The service runs on the
@@ -16,18 +16,18 @@ func (c *cluster) serveHolds() (err error) {
 	if err != nil {
 		return err
 	}
-	if err := c.holds.Subscribe(c.system.account, delivery.HoldSubject, ""); err != nil {
+	if err := c.holds.Subscribe(c.system.account, contract.HoldSubject, ""); err != nil {
 		c.holds.Close()
-		return fmt.Errorf("subscription to %q: %w", delivery.HoldSubject, err)
+		return fmt.Errorf("subscription to %q: %w", contract.HoldSubject, err)
 	}
 	return nil
 }
 
 func (c *cluster) applyHold(m *broker.Message) {
-	var request delivery.HoldRequest
+	var request contract.HoldRequest
 	err := json.Unmarshal(m.Body(), &request)
 	if err == nil {
-		err = c.system.Broker.Sessions().Dispatcher().ApplyHold(request)
+		err = contract.Of(c.system.Broker).Streams().ApplyHold(request)
 	}
 	if err != nil {
 		c.system.Log.Warnf("Ignoring an invalid request to hold messages: %v", err)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // Logger receives the problems that cannot be reported to a requester.
@@ -70,7 +70,7 @@ func Start(o Options) (*System, error) {
 	if err != nil {
 		return nil, fmt.Errorf("system account: %w", err)
 	}
-	(*delivery.Target)(s.service.Target()).SendForOthers()
+	contract.ServiceOf(s.service).SendForOthers()
 	if o.WatchRoutes != nil {
 		err = s.joinCluster()
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -21,7 +22,7 @@ func (t *Transforms) samplePools() (forHistory, forProbation *budget.Pool) {
 	if b == nil {
 		return nil, nil
 	}
-	server := b.Sessions().Dispatcher().Budgets().Server()
+	server := contract.Of(b).Budgets().Server()
 	if server == nil {
 		return nil, nil
 	}

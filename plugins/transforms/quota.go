@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/rejection"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -52,7 +53,7 @@ func (t *Transforms) budgetOf(tenant string) *budget.Account {
 	if own := t.quotas.budgets.Load(); own != nil {
 		return own.Of(tenant)
 	}
-	return t.broker().Sessions().Dispatcher().Budgets().Of(tenant)
+	return contract.Of(t.broker()).Budgets().Of(tenant)
 }
 
 // quotaTable holds what the tenants' stages share beside their budgets.

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/origin"
@@ -143,7 +143,7 @@ func (p *rejectPublisher) drain(account string) {
 	service, closed := p.broker().NewService(broker.ServiceOptions{Name: "rejects", Handle: func(*broker.Message) {}})
 	if closed == nil {
 		defer service.Close()
-		(*delivery.Target)(service.Target()).SendForOthers()
+		contract.ServiceOf(service).SendForOthers()
 	}
 	for q := p.take(account); len(q.copies) > 0; q = p.take(account) {
 		err := closed
@@ -154,7 +154,7 @@ func (p *rejectPublisher) drain(account string) {
 			p.log.Error("rejected messages were not copied", "account", account, "count", len(q.copies), "error", err)
 		}
 		if q.lost > 0 {
-			p.broker().Sessions().Dispatcher().Drops().Count(drops.RejectsFull, int64(q.lost))
+			contract.Of(p.broker()).Drops().Count(drops.RejectsFull, int64(q.lost))
 			p.log.Error("rejected messages were not copied: too many are waiting", "account", account, "count", q.lost)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // A Delegate reads and publishes for the users of one account, under the transforms that apply to their own gets and
-// publishes. A service needs one to get stored messages that transforms select: see [Delegate.ReadOriginals].
+// publishes. A service needs one to get stored messages that transforms select: see [Target.ReadOriginals].
 //
 // The user's permissions are checked where its request enters the cluster, since no other server knows them.
 type Delegate struct {
@@ -45,11 +45,6 @@ func (g Delegate) Ingest(batch []transform.Message, repeated []int, result Inges
 func (g Delegate) IngestPublished(batch []transform.Message, connections []uint64, result IngestResult) error {
 	return g.dispatcher.Ingest(g.account, batch, connections, result)
 }
-
-// ReadOriginals lets a service receive stored messages and their copies, even if deliver transforms select them. It
-// must precede the service's subscriptions, whose subjects users must not be able to guess. The service must pass what
-// it shows to users through [Delegate.Deliver] or [Delegate.Run], and what it stores through [Delegate.MarkCopy].
-func (Delegate) ReadOriginals(service *Target) { service.readsOriginals = true }
 
 // MarkCopy returns the header block for the copy of a message on another subject. If a transform on the way to
 // receivers selects the message, the block names its origin.

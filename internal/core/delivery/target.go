@@ -27,7 +27,7 @@ type Target struct {
 	out        outbox.Outbox
 	sweeper    *sweeper
 
-	readsOriginals bool // see Delegate.ReadOriginals
+	readsOriginals bool // see ReadOriginals
 	sendsForOthers bool // see SendForOthers
 	ignoresDrops   bool // see IgnoreDrops
 
@@ -164,6 +164,10 @@ func (t *Target) IsStream() bool { return t.bundles != nil }
 // TakeAllWhile gives a service all messages of its queue groups that enter at this server, instead of its share, while
 // a condition holds. That is asked for each message, and must not block. The call must precede the subscriptions.
 func (t *Target) TakeAllWhile(condition func() bool) { t.takesAll = condition }
+
+// ReadOriginals lets a service receive stored messages and their copies, even if deliver transforms select them. It
+// must precede the service's subscriptions.
+func (t *Target) ReadOriginals() { t.readsOriginals = true }
 
 // IgnoreDrops declares that a service recovers whatever its inbox refuses, so that nothing counts as dropped. It must
 // precede the target's subscriptions.

@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/host"
@@ -82,7 +82,7 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo, asOf time.Ti
 	}
 	defer f.service.Close()
 	// The grant is the right to read the bucket as it is stored.
-	w.set.manager.delegate(w.account).ReadOriginals((*delivery.Target)(f.service.Target()))
+	contract.ServiceOf(f.service).ReadOriginals()
 	inbox := inboxPrefix + rand.Text()
 	if err := f.service.Subscribe(w.account, inbox, ""); err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/requester"
 )
 
@@ -64,7 +64,7 @@ func (m *Manager) isOnDemand(account string) bool {
 }
 
 func (m *Manager) hasConnections(account string) bool {
-	a := m.broker().Sessions().Dispatcher().ActiveAccount(account)
+	a := contract.Of(m.broker()).ActiveAccount(account)
 	return a != nil && a.Connections() > 0
 }
 
@@ -82,8 +82,8 @@ func (m *Manager) newRequester(name string) *requester.Requester {
 	return &requester.Requester{Broker: m.broker, Name: name, InboxPrefix: inboxPrefix, FailFast: true}
 }
 
-func (m *Manager) delegate(account string) delivery.Delegate {
-	return m.broker().Sessions().Dispatcher().Delegate(account)
+func (m *Manager) delegate(account string) contract.Delegate {
+	return contract.Of(m.broker()).Transforms().Delegate(account)
 }
 
 func (m *Manager) holdBucket(key bucketSetKey) *bucketSet {

@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/reserved"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/requester"
 	"github.com/trellismq/trellis/sdk/host"
@@ -231,7 +231,7 @@ func (s *Services) requesterFor(account string) *requester.Requester {
 	if s.requesters[account] == nil {
 		rq := s.manager.newRequester(s.manager.contract() + " " + s.transform)
 		rq.ReachesServices = func(name []byte) bool { return !reserved.NoDelegation.Covers(name) } // after an import
-		rq.Prepare = func(service *broker.Service) { (*delivery.Target)(service.Target()).SendForOthers() }
+		rq.Prepare = func(service *broker.Service) { contract.ServiceOf(service).SendForOthers() }
 		rq.FailOnServiceError = s.manager.servesLogins()
 		if s.Tenant != "" {
 			rq.Admit = s.admit

@@ -5,6 +5,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/mesh/gateway"
 	"github.com/trellismq/trellis/internal/core/mesh/leaf"
 	"github.com/trellismq/trellis/internal/core/mesh/routing"
@@ -65,4 +66,4 @@ func (h Host) Gateways() *gateway.Manager { return Get[*gateway.Manager](h.Host)
 func (h Host) Leafs() *leaf.Manager { return Get[*leaf.Manager](h.Host) }
 
 // Budgets returns the budgets of the server and its accounts.
-func (h Host) Budgets() *budget.Table { return h.Broker().Sessions().Dispatcher().Budgets() }
+func (h Host) Budgets() *budget.Table { return contract.Of(h.Broker()).Budgets() }

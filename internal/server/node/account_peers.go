@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/mesh/peer"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -38,7 +38,7 @@ func (n *Node) routeActivation() peer.Activation {
 		}
 		// Servers would otherwise keep loading an unused account for each other.
 		mayBeForgotten := o.AccountTemplate(name) != nil && !n.accounts.IsConfigured(name)
-		return !mayBeForgotten || !delivery.IsStandingInterest(subject, queue)
+		return !mayBeForgotten || !contract.IsStandingInterest(subject, queue)
 	}}
 }
 
@@ -128,7 +128,7 @@ func (l *logins) withdrawUnused() {
 // other servers may be ones that ignore the demand.
 func (l *logins) awaitJetStream(ctx context.Context, name string) {
 	n := l.node
-	isServed := func(name string) bool { return n.broker.Listens(name, apiSubjects, delivery.APIQueue) }
+	isServed := func(name string) bool { return n.broker.Listens(name, apiSubjects, contract.APIQueue) }
 	if configured.OperatorMode(n.Options()) || !isServed(account.Default) {
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/module"
 )
 
@@ -31,7 +32,7 @@ func brokerComponent(n *Node) module.Component {
 		Stop: func(context.Context) {
 			if n.broker != nil {
 				n.broker.Shutdown() // already done by the clients component, unless the start failed before it
-				n.broker.Sessions().Dispatcher().Drops().LogTotals()
+				contract.Of(n.broker).Drops().LogTotals()
 			}
 		},
 	}

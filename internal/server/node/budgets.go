@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/accountname"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/module"
 )
 
@@ -37,7 +38,7 @@ func budgetsComponent(n *Node) module.Component {
 	}
 }
 
-func (n *Node) budgets() *budget.Table { return n.broker.Sessions().Dispatcher().Budgets() }
+func (n *Node) budgets() *budget.Table { return contract.Of(n.broker).Budgets() }
 
 // budgetLimits returns the limits of an account. The most specific option wins, and then the usual memory.
 func budgetLimits(o *config.Options, account string, usualMemory int64) budget.Limits {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/mesh/gateway"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
@@ -30,8 +31,8 @@ func (n *Node) gatewaySnapshot(asked monitor.GatewayzOptions) *monitor.Gateways 
 		if withAccounts {
 			if !c.Outbound { // it announces every active account
 				c.Accounts = make(map[string]bool)
-				for _, a := range n.broker.Sessions().Dispatcher().ActiveAccounts() {
-					c.Accounts[a.Name()] = true
+				for _, name := range contract.Of(n.broker).ActiveAccountNames() {
+					c.Accounts[name] = true
 				}
 			}
 			remote.GatewayAccounts = gatewayAccounts(&c, asked)

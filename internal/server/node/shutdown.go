@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/module"
 )
@@ -152,12 +153,12 @@ func (s *shutdown) stopConfirming(context.Context) { s.node.broker.Sessions().St
 // closeStreams stops JetStream, which declines and counts what it has not stored, and the modules that it needs.
 func (s *shutdown) closeStreams(context.Context) {
 	s.streams = nil
-	s.node.broker.Sessions().Dispatcher().CancelIngest() // first, because a source waits for its call before it closes
+	contract.Of(s.node.broker).Transforms().CancelIngest() // first: a source waits for its call before it closes
 	s.stopUntil((*component).isCore)
 }
 
 func (s *shutdown) sendQueued(ctx context.Context) {
-	s.node.broker.Sessions().Dispatcher().DrainPeers(ctx, false)
+	contract.Of(s.node.broker).Peers().Drain(ctx, false)
 }
 
 // closeStores stops the rest: the connections, the transforms and the stores.

@@ -2,13 +2,11 @@ package node
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -49,9 +47,14 @@ func (s *shutdown) disconnectClients() {
 // neededBy returns a function that reports whether a transform may need a client's response. streams may be nil.
 func neededBy(streams streamShutdown) func(*session.Conn) bool {
 	asks := streams != nil && streams.AsksServices()
-	return func(c *session.Conn) bool { return asks && slices.ContainsFunc(c.Subscriptions(), mayServeRequests) }
+	return func(c *session.Conn) bool { return asks && mayServeRequests(c) }
 }
 
-func mayServeRequests(sub *delivery.Subscription) bool {
-	return !strings.HasPrefix(sub.Subject(), "_INBOX.")
+func mayServeRequests(c *session.Conn) bool {
+	for _, sub := range c.Subscriptions() {
+		if !strings.HasPrefix(sub.Subject(), "_INBOX.") {
+			return true
+		}
+	}
+	return false
 }

@@ -78,13 +78,13 @@ var importRules = []importRule{
 	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base"}},
 	{folder: "internal/plugin/hostservice", ours: []string{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/plugin/jsclient", "internal/core/requester",
-		"internal/core/delivery", "internal/core/pipeline",
+		"internal/core/contract", "internal/core/pipeline",
 	}},
 	{folder: "internal/plugin/jsclient", ours: []string{"core", "plugins/jetstream/api", "internal/base"}},
 	{folder: "internal/streams/streaming", ours: []string{"core", "plugins/engine", "sdk", "internal/base"}},
 	{folder: "plugins/streaming/internal", ours: []string{
 		"core", "plugins/engine", "plugins/store", "plugins/jetstream/api", "sdk", "internal/streams/streaming",
-		"internal/base", "internal/core/delivery", "internal/core/origin", "internal/plugin/jsclient",
+		"internal/base", "internal/core/contract", "internal/core/origin", "internal/plugin/jsclient",
 		"internal/streams/replication",
 		"internal/streams/fork",
 		"internal/core/timebase",

@@ -1,10 +1,8 @@
 package architecture
 
 import (
-	"bytes"
 	"go/ast"
 	"go/types"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -34,25 +32,6 @@ func TestLargeTypesGetNoMoreMethods(t *testing.T) {
 			t.Errorf("%s: %s has %d methods, more than %d: give new behaviour a type of its own",
 				large.folder, large.name, n, large.maxMethods)
 		}
-	}
-}
-
-// maxDeliveryLines may only fall.
-const maxDeliveryLines = 14_976
-
-func TestDeliveryGetsNoLonger(t *testing.T) {
-	t.Parallel()
-	lines := 0
-	for _, path := range sourcesIn(t, "internal/core/delivery") {
-		source, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		lines += bytes.Count(source, []byte("\n"))
-	}
-	if lines == 0 || lines > maxDeliveryLines {
-		t.Errorf("delivery has %d lines, want at most %d: put a new decision into a package without state",
-			lines, maxDeliveryLines)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
 	"github.com/trellismq/trellis/sdk/option"
@@ -75,7 +75,7 @@ func Start(o Options) (*Service, error) {
 		s.cancel()
 		return nil, err
 	}
-	(*delivery.Target)(s.service.Target()).SendForOthers()
+	contract.ServiceOf(s.service).SendForOthers()
 	if err := s.service.SubscribeEverywhere(0, api.Prefix+">"); err != nil {
 		s.Close()
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/metakey"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
@@ -241,6 +242,6 @@ func (o demandOwner) HasInterest(inbox []byte) bool {
 }
 
 func (o demandOwner) HasSpecificInterest(inbox []byte) bool {
-	account := o.c.env.Broker.Sessions().Dispatcher().ActiveAccount(o.c.env.Account)
+	account := contract.Of(o.c.env.Broker).ActiveAccount(o.c.env.Account)
 	return account != nil && account.HasSpecificReceiver(subject.View(inbox))
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
@@ -116,7 +117,7 @@ func (c *Consumer) mayFetch(now int64) bool {
 	if c.selector != nil && c.selector.Waiting() {
 		return false
 	}
-	if c.env.Broker.Sessions().Dispatcher().BacklogCongested(c.env.Account) {
+	if contract.Of(c.env.Broker).Transforms().BacklogCongested(c.env.Account) {
 		c.wakeAt(now + int64(backlogPause))
 		return false
 	}

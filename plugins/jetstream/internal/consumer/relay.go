@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/broker"
-	coredelivery "github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -115,6 +115,6 @@ func (r *Relay) sendStatuses(statuses []broker.Outgoing) {
 		return
 	}
 	defer service.Close()
-	(*coredelivery.Target)(service.Target()).SendForOthers()
+	contract.ServiceOf(service).SendForOthers()
 	e.Send(service, statuses)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/fastpath"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -85,10 +85,10 @@ func start(s *Service, name string) (*Service, error) {
 	if s.service, err = e.Broker.NewService(options); err != nil {
 		return nil, err
 	}
-	target := (*delivery.Target)(s.service.Target())
-	target.SendForOthers()
+	service := contract.ServiceOf(s.service)
+	service.SendForOthers()
 	if s.replica.Leads != nil && name == e.Name { // a mirror lags behind its upstream
-		target.TakeAllWhile(s.takesAll)
+		service.TakeAllWhile(s.takesAll)
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.impatient = impatient(s.ctx)

@@ -7,7 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/timebase"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
@@ -52,14 +52,14 @@ func (s *Server) FromWall(wall int64) int64 {
 }
 
 // Drops returns the counts of the messages that the server has lost.
-func (s *Server) Drops() *drops.Log { return s.Broker.Sessions().Dispatcher().Drops() }
+func (s *Server) Drops() *drops.Log { return contract.Of(s.Broker).Drops() }
 
 // Memory returns the server's memory budget.
-func (s *Server) Memory() *budget.Server { return s.Broker.Sessions().Dispatcher().Budgets().Server() }
+func (s *Server) Memory() *budget.Server { return contract.Of(s.Broker).Budgets().Server() }
 
 // DelegateOf returns the delegate that reads and publishes for the users of an account.
-func (s *Server) DelegateOf(account string) delivery.Delegate {
-	return s.Broker.Sessions().Dispatcher().Delegate(account)
+func (s *Server) DelegateOf(account string) contract.Delegate {
+	return contract.Of(s.Broker).Transforms().Delegate(account)
 }
 
 // Stream is a Server as seen from one stream.
@@ -77,11 +77,11 @@ func (s *Server) ForStream(account, name string) *Stream {
 
 // Budget returns the budget of the stream's account.
 func (s *Stream) Budget() *budget.Account {
-	return s.Broker.Sessions().Dispatcher().Budgets().Of(s.Account)
+	return contract.Of(s.Broker).Budgets().Of(s.Account)
 }
 
 // Delegate returns the delegate of the stream's account. Every copy of a stored message must pass it.
-func (s *Stream) Delegate() delivery.Delegate { return s.DelegateOf(s.Account) }
+func (s *Stream) Delegate() contract.Delegate { return s.DelegateOf(s.Account) }
 
 // Send publishes messages in the stream's account through one of the stream's services. Sending fails only when the
 // service or the account is gone, which is logged and otherwise ignored.

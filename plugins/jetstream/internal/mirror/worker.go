@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
@@ -111,9 +111,9 @@ func (s *Set) startWorker(upstream *api.StreamSource, isMirror bool) (*worker, e
 	if err != nil {
 		return nil, fmt.Errorf("copying stream %q: %w", upstream.Name, err)
 	}
-	target := (*delivery.Target)(w.service.Target())
-	target.IgnoreDrops() // a gap starts a new session
-	s.env.Delegate().ReadOriginals(target)
+	service := contract.ServiceOf(w.service)
+	service.IgnoreDrops() // a gap starts a new session
+	service.ReadOriginals()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	w.cancel = cancel
 	go w.run(ctx)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -88,7 +88,7 @@ func (s *Scheduler) publish(ctx context.Context, m broker.Outgoing, to *api.Stre
 		return err
 	}
 	defer service.Close()
-	(*delivery.Target)(service.Target()).SendForOthers()
+	contract.ServiceOf(service).SendForOthers()
 	if to == nil || to.NoAck {
 		return service.Send(s.env.Account, []broker.Outgoing{m})
 	}

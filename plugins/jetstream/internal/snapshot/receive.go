@@ -13,7 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/archive"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
@@ -57,7 +57,7 @@ func Listen(e *env.Stream, client *api.ClientInfo) (*Receiver, error) {
 	r.reader, r.writer = io.Pipe()
 	var err error
 	if r.service, err = e.Broker.NewService(broker.ServiceOptions{Name: "restore", Handle: r.handleChunk}); err == nil {
-		(*delivery.Target)(r.service.Target()).SendForOthers()
+		contract.ServiceOf(r.service).SendForOthers()
 		r.armTimeout()
 		err = r.service.Subscribe(e.Account, r.Subject, "")
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -88,7 +88,7 @@ func (w *sender) run(s *Snapshot) (err error) {
 		return err // the broker is closing
 	}
 	defer w.service.Close()
-	(*delivery.Target)(w.service.Target()).SendForOthers()
+	contract.ServiceOf(w.service).SendForOthers()
 	err = w.sendChunks(s)
 	w.env.Send(w.service, []broker.Outgoing{w.finalMessage(err)})
 	return err

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // Limits of the requests of one client that wait for a response. Above them the oldest are forgotten.
@@ -20,8 +20,8 @@ const (
 // responseBridge gives a client's responses their correlation data, which NATS responders do not copy. Each request
 // gets a reply subject of its own, on a subscription without a key.
 type responseBridge struct {
-	prefix string // of the reply subjects, which end with the number of the request
-	sub    *delivery.Subscription
+	prefix      string // of the reply subjects, which end with the number of the request
+	unsubscribe func()
 
 	mu           sync.Mutex
 	pending      map[uint64]bridgedRequest
@@ -44,9 +44,9 @@ func (c *codec) bridgeRequest(reply, correlation []byte) []byte {
 	b := c.bridge.Load()
 	if b == nil {
 		b = &responseBridge{prefix: "_INBOX.mqtt." + nuid.Next() + ".", pending: make(map[uint64]bridgedRequest)}
-		b.sub = delivery.NewSubscription(c.conn.Target(), c.conn.Publisher().Source().Account(),
-			delivery.SubscriptionConfig{Subject: b.prefix + "*"})
-		if b.sub.Insert() != nil {
+		var err error
+		b.unsubscribe, err = contract.Subscribe(c.conn, b.prefix+"*")
+		if err != nil {
 			return reply
 		}
 		c.bridge.Store(b)
@@ -96,12 +96,12 @@ func (b *responseBridge) take(reply []byte, now time.Time) (r bridgedRequest, ok
 // close ends the subscription. b may be nil.
 func (b *responseBridge) close() {
 	if b != nil {
-		b.sub.Remove()
+		b.unsubscribe()
 	}
 }
 
 // appendResponse encodes the first response to a bridged request as a message on its response topic.
-func (c *codec) appendResponse(dst []byte, m *delivery.Message) []byte {
+func (c *codec) appendResponse(dst []byte, m *contract.Message) []byte {
 	b := c.bridge.Load()
 	if b == nil {
 		return dst

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/packet"
@@ -42,7 +42,7 @@ type codec struct {
 	session     *state.Session // nil until CONNACK
 	unflushed   bool           // the session was given a packet since its last Flush
 	temporary   bool           // the session expiry interval of CONNECT was 0
-	message     delivery.Message
+	message     contract.Message
 	enhanced    *enhancedAuth     // nil without an authentication method
 	aliasTopics map[uint16][]byte // of the client's topic aliases
 	afterQoS0   bool              // the latest PUBLISH had QoS 0; maintained only if aliases is set
@@ -90,7 +90,7 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 		}
 		n += h.Size
 	}
-	c.message = delivery.Message{} // an idle connection must not keep the arena's buffer alive
+	c.message = contract.Message{} // an idle connection must not keep the arena's buffer alive
 	c.flushSession()
 	return n, status
 }

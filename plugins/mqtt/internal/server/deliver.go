@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
@@ -42,13 +42,14 @@ func (s *encoderScratch) release() {
 	scratchPool.Put(s)
 }
 
-// AppendFrame implements [delivery.Framer].
-func (c *codec) AppendFrame(dst, key []byte, m *delivery.Message) []byte {
-	return c.AppendDelivery(dst, key, m, delivery.Path{})
+// AppendFrame implements the Framer of package delivery.
+func (c *codec) AppendFrame(dst, key []byte, m *contract.Message) []byte {
+	return c.AppendDelivery(dst, key, m, contract.Path{})
 }
 
-// AppendDelivery implements [delivery.Encoder]. It encodes a live message with QoS 0, unless the session delivers it.
-func (c *codec) AppendDelivery(dst, key []byte, m *delivery.Message, path delivery.Path) []byte {
+// AppendDelivery implements the Encoder of package delivery. It encodes a live message with QoS 0, unless the session
+// delivers it.
+func (c *codec) AppendDelivery(dst, key []byte, m *contract.Message, path contract.Path) []byte {
 	if len(m.Subject) == 0 || m.Subject[0] == '$' && startsWithWildcard(key) || fromConsumer(m) {
 		return dst
 	}
@@ -105,12 +106,12 @@ func startsWithWildcard(key []byte) bool {
 }
 
 // fromConsumer reports whether a JetStream consumer delivers m. An MQTT client could not acknowledge it.
-func fromConsumer(m *delivery.Message) bool {
+func fromConsumer(m *contract.Message) bool {
 	return m.StoredSubject != nil || bytes.HasPrefix(m.Reply, []byte("$JS.ACK."))
 }
 
 // appendPlain appends a QoS 0 packet without properties.
-func appendPlain(dst []byte, v packet.Version, m *delivery.Message, retain bool) []byte {
+func appendPlain(dst []byte, v packet.Version, m *contract.Message, retain bool) []byte {
 	var room [96]byte
 	name, ok := topic.AppendTopic(room[:0], m.Subject)
 	if !ok {
@@ -136,7 +137,7 @@ func (c *codec) appendPublish(dst []byte, s *encoderScratch) []byte {
 	}
 	size := s.Size(c.version)
 	if !c.fits(size) || size > packet.MaxLength {
-		c.server.sessions.Dispatcher().Drops().Report(drops.TooLarge, 1, c.conn.ID(), func() string {
+		contract.OfSessions(c.server.sessions).Drops().Report(drops.TooLarge, 1, c.conn.ID(), func() string {
 			return fmt.Sprintf("MQTT connection %d: a packet of %d bytes on %.256q is too large for it",
 				c.conn.ID(), size, s.subject)
 		})

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/packet"
@@ -80,7 +80,7 @@ func (c *codec) publish(flags byte, body []byte) netio.Status {
 		})
 	}
 	payload := append(append(block, p.Payload...), '\r', '\n')
-	c.message = delivery.Message{Subject: subject, Reply: reply, HeaderSize: len(block), Payload: payload[:size]}
+	c.message = contract.Message{Subject: subject, Reply: reply, HeaderSize: len(block), Payload: payload[:size]}
 	return c.conn.PublishParsed(&c.message)
 }
 

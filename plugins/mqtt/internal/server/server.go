@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/core/timebase"
 	"github.com/trellismq/trellis/internal/core/timing"
@@ -45,7 +46,7 @@ type Server struct {
 
 // NewServer returns the MQTT protocol for a session manager.
 func NewServer(sessions *session.Manager, stored *state.Manager, settings Settings) *Server {
-	clock := sessions.Dispatcher().Clock()
+	clock := contract.OfSessions(sessions).Clock()
 	return &Server{sessions: sessions, state: stored, clock: clock, time: timebase.Of(clock.Clock), settings: settings}
 }
 

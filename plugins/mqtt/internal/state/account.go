@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 )
 
@@ -30,7 +30,7 @@ const (
 type account struct {
 	manager   *Manager
 	name      string
-	routing   *delivery.Account // what the broker had under the name when this state was made
+	routing   *contract.Account // what the broker had under the name when this state was made
 	sessions  string            // prefix of the subjects of session records
 	service   *broker.Service
 	requester requester
@@ -74,7 +74,7 @@ func newAccount(m *Manager, name string) (*account, error) {
 	a := &account{
 		manager: m, name: name, sessions: sessionPrefix, preparing: make(semaphore, 1), shareChange: make(semaphore, 1),
 	}
-	a.routing = m.dispatcher.ActiveAccount(name)
+	a.routing = m.core.ActiveAccount(name)
 	a.js.Transport = a.transport
 	if m.config.Domain != nil {
 		var sessions string
@@ -100,12 +100,12 @@ func newAccount(m *Manager, name string) (*account, error) {
 	if err != nil {
 		return a, err
 	}
-	a.delegate().ReadOriginals((*delivery.Target)(a.service.Target()))
+	contract.ServiceOf(a.service).ReadOriginals()
 	a.sweeper.repeat()
 	return a, nil
 }
 
-func (a *account) delegate() delivery.Delegate { return a.manager.dispatcher.Delegate(a.name) }
+func (a *account) delegate() contract.Delegate { return a.manager.core.Transforms().Delegate(a.name) }
 
 // prepare subscribes to responses and creates or upgrades the streams, unless they are known to be in place.
 func (a *account) prepare() error {

@@ -6,12 +6,13 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 )
 
-// ingest stores the messages that mappings and transforms make of one PUBLISH. It implements [delivery.Observer].
+// ingest stores the messages that mappings and transforms make of one PUBLISH. It implements the Observer of
+// package delivery.
 type ingest struct {
 	session *Session
 	op      *operation
@@ -20,7 +21,7 @@ type ingest struct {
 	qos     uint8
 	retain  bool
 	// certificates are published after the message, since an observer must not publish.
-	certificates []delivery.Message
+	certificates []contract.Message
 }
 
 // ingest publishes a message through the connection, and adds the requests that store it to op.
@@ -41,7 +42,7 @@ func internalSubject(name []byte) bool {
 	return ok && header.HasPrefix(rest, "JSA.", "sub.", "share.", "deliver.", "sess.", "qos2.", "out.", "rmsgs.")
 }
 
-func (ing *ingest) Publishing(m *delivery.Message) bool {
+func (ing *ingest) Publishing(m *contract.Message) bool {
 	s := ing.session
 	if internalSubject(m.Subject) {
 		s.conn.Errorf("Publish Violation - Subject %q", m.Subject)
@@ -54,7 +55,7 @@ func (ing *ingest) Publishing(m *delivery.Message) bool {
 		s.in.retainLocked(ing.op, m.Subject, m.Header(), m.Body(), ing.qos)
 	} else if name := s.client.Certificate(m.Subject); name != nil && len(m.Body()) > 0 {
 		s.in.retainLocked(ing.op, name, nil, m.Body(), 0)
-		certificate := delivery.BuildMessage(nil, s.account.name, name, nil, nil, m.Body())
+		certificate := contract.NewMessage(s.account.name, name, m.Body())
 		ing.certificates = append(ing.certificates, certificate)
 	}
 	if ing.qos > 0 {
@@ -64,7 +65,7 @@ func (ing *ingest) Publishing(m *delivery.Message) bool {
 }
 
 // Importing stores a message in the account that exports a service, if MQTT clients use that account.
-func (ing *ingest) Importing(m *delivery.Message) bool {
+func (ing *ingest) Importing(m *contract.Message) bool {
 	s := ing.session
 	a := s.account.manager.readyAccount(m.Account)
 	if a == nil || ing.qos == 0 {
@@ -93,7 +94,7 @@ func (ing *ingest) Refused() {
 }
 
 // storeLocked adds the request that stores m in the message stream of a to b.
-func (ing *ingest) storeLocked(a *account, b *batch, m *delivery.Message) {
+func (ing *ingest) storeLocked(a *account, b *batch, m *contract.Message) {
 	s := ing.session
 	op := ing.op
 	own := s.account
@@ -148,7 +149,7 @@ func (a *account) endMessageBlock(fields, name []byte) []byte {
 	if a.manager.config.Standalone || domain == nil {
 		return block
 	}
-	return a.manager.dispatcher.AssignShares(a.name, name, block, *domain)
+	return a.manager.core.MQTT().AssignShares(a.name, name, block, *domain)
 }
 
 // appendRetainedBlock appends the header block of a retained record.

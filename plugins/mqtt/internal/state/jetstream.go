@@ -85,7 +85,7 @@ func (a *account) store(subject string, block, body []byte) error {
 // cannot if it is behind a leaf node connection whose permissions keep original from crossing.
 func (a *account) mayStoreExchange(subject string, original []byte) bool {
 	m := a.manager
-	return m.config.Standalone || !m.dispatcher.WithholdsExchange(a.name, subject, original)
+	return m.config.Standalone || !m.core.MQTT().WithholdsExchange(a.name, subject, original)
 }
 
 // durableConfig returns the configuration of a new durable consumer.

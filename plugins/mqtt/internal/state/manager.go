@@ -14,7 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/timebase"
 )
 
@@ -30,15 +30,15 @@ var errShutdown = errors.New("server is shutting down")
 
 // Manager holds the MQTT state of all accounts of one server. It is safe for concurrent use.
 type Manager struct {
-	config     Config
-	node       string // hash of the server name
-	dispatcher *delivery.Dispatcher
-	wheel      *clock.Wheel
-	time       *timebase.Clock
-	settings   atomic.Pointer[Settings]
-	closing    atomic.Bool
-	ctx        context.Context // ends when no more requests are answered
-	cancel     context.CancelFunc
+	config   Config
+	node     string // hash of the server name
+	core     contract.Core
+	wheel    *clock.Wheel
+	time     *timebase.Clock
+	settings atomic.Pointer[Settings]
+	closing  atomic.Bool
+	ctx      context.Context // ends when no more requests are answered
+	cancel   context.CancelFunc
 
 	mu struct {
 		sync.Mutex
@@ -52,7 +52,7 @@ func New(config Config, settings Settings) *Manager {
 		config.Clock = clock.System()
 	}
 	m := &Manager{
-		config: config, node: Hash(config.ServerName), dispatcher: config.Broker.Sessions().Dispatcher(),
+		config: config, node: Hash(config.ServerName), core: contract.Of(config.Broker),
 		wheel: clock.NewWheel(config.Clock), time: timebase.Of(config.Clock),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())

@@ -9,7 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -149,7 +149,7 @@ func (out *outbound) stopListening() {
 // acceptLocked queues a consumer's message, behind the deliver transforms if there are any.
 func (out *outbound) acceptLocked(o *outgoing) {
 	out.byOrigin[o.origin] = o
-	if !out.transforming && !out.session.account.manager.dispatcher.HasDeliverStages() {
+	if !out.transforming && !out.session.account.manager.core.Transforms().HasDeliverStages() {
 		out.queue = append(out.queue, o)
 		return
 	}
@@ -214,7 +214,7 @@ func (out *outbound) queueTransformedLocked(o *outgoing, r pipeline.Result) {
 
 // transform returns copies of what the deliver transforms make of the first messages, which are at least one.
 func (s *Session) transform(list []*outgoing, copies *budget.Lease) (results []pipeline.Result, err error) {
-	b := delivery.Batch{Messages: make([]transform.Message, len(list)), Copies: copies}
+	b := contract.Batch{Messages: make([]transform.Message, len(list)), Copies: copies}
 	for i, o := range list {
 		b.Messages[i] = transform.Message{Subject: o.Subject, Header: o.Header, Payload: o.Payload}
 	}
@@ -228,7 +228,7 @@ func (s *Session) transform(list []*outgoing, copies *budget.Lease) (results []p
 		results = append(results, r)
 		return !r.Full
 	}
-	to := delivery.Recipient{User: s.user(), Type: s.conn.Type()}
+	to := contract.Recipient{User: s.user(), Type: s.conn.Type()}
 	err = s.account.delegate().Deliver(s.account.manager.ctx, to, b)
 	if err != nil {
 		return nil, fmt.Errorf("running deliver transforms: %w", err)

@@ -4,7 +4,7 @@ package state
 // nor the streams of MQTT. Its subscriptions would otherwise keep the account of a template live.
 
 // isOutdated reports whether the broker has removed the account, and with it the subscriptions of this state.
-func (a *account) isOutdated() bool { return a.routing != a.manager.dispatcher.ActiveAccount(a.name) }
+func (a *account) isOutdated() bool { return a.routing != a.manager.core.ActiveAccount(a.name) }
 
 // holds reports whether a is the current state of its account.
 func (m *Manager) holds(a *account) bool {

@@ -181,7 +181,7 @@ func (out *outbound) transformedForOther(o *outgoing) bool {
 	s := out.session
 	user := field(o.Header, fieldUser)
 	return len(user) > 0 && string(user) != fieldValue(s.user()) &&
-		s.account.manager.dispatcher.DeliverReadsSubscriber()
+		s.account.manager.core.Transforms().DeliverReadsSubscriber()
 }
 
 // acknowledgeJournaled acknowledges the originals of the journal's messages, in case a failure has prevented that. If a

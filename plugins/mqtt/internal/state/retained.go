@@ -248,7 +248,7 @@ func (f *retainedFeed) receive(m *broker.Message) {
 
 func (f *retainedFeed) setLocked(name string, m *retainedMessage) {
 	if m != nil {
-		memory := f.store.account.manager.config.Broker.Sessions().Dispatcher().Budgets().Server()
+		memory := f.store.account.manager.core.Budgets().Server()
 		if int64(f.cached+len(m.payload)) > memory.CacheLimit(maxCachedRetained) {
 			m.header = bytes.Clone(m.header)
 			m.payload = nil

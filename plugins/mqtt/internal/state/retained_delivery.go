@@ -103,7 +103,7 @@ func (subs *subscriptions) retainedFor(
 		}}
 		list = append(list, &memory[i])
 	}
-	if len(list) == 0 || !m.dispatcher.HasDeliverStages() {
+	if len(list) == 0 || !m.core.Transforms().HasDeliverStages() {
 		return list, nil
 	}
 	return s.transformRetained(list)

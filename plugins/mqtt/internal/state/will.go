@@ -8,7 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 )
 
@@ -40,8 +40,8 @@ type willMessage struct {
 	Payload []byte `json:"payload,omitempty"`
 }
 
-// Publishing implements [delivery.Observer]. It keeps the message instead of delivering it.
-func (w *storedWill) Publishing(m *delivery.Message) bool {
+// Publishing implements the Observer of package delivery. It keeps the message instead of delivering it.
+func (w *storedWill) Publishing(m *contract.Message) bool {
 	if !internalSubject(m.Subject) {
 		w.Messages = append(w.Messages,
 			willMessage{string(m.Subject), string(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Body())})
@@ -49,10 +49,10 @@ func (w *storedWill) Publishing(m *delivery.Message) bool {
 	return false
 }
 
-// Importing implements [delivery.Observer].
-func (*storedWill) Importing(*delivery.Message) bool { return false }
+// Importing implements the Observer of package delivery.
+func (*storedWill) Importing(*contract.Message) bool { return false }
 
-// Refused implements [delivery.Observer].
+// Refused implements the Observer of package delivery.
 func (*storedWill) Refused() {}
 
 // prepareWill passes a will through the connection's mappings, permissions and transforms. It returns nil if no message

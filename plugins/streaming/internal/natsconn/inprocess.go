@@ -2,7 +2,7 @@ package natsconn
 
 import (
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // maxPendingBytes bounds the received messages that wait for a handler.
@@ -37,10 +37,10 @@ func (n inProcess) Connect(name string, h Handler) (Conn, error) {
 		return nil, err
 	}
 	if h.reachesServices != nil { // it is confined, because clients choose its subjects
-		(*delivery.Target)(service.Target()).SendForOthers()
+		contract.ServiceOf(service).SendForOthers()
 	}
 	if h.readsOriginals {
-		n.broker.Sessions().Dispatcher().Delegate(n.account).ReadOriginals((*delivery.Target)(service.Target()))
+		contract.ServiceOf(service).ReadOriginals()
 	}
 	return &serviceConn{n, service}, nil
 }

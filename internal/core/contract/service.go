@@ -1,0 +1,48 @@
+package contract
+
+import (
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/outbox"
+)
+
+// Service is the part of a [broker.Service] that only built-in modules may use. Set its options before the service
+// subscribes or sends.
+type Service struct{ target *delivery.Target }
+
+// ServiceOf returns that part of a service.
+func ServiceOf(s *broker.Service) Service { return Service{(*delivery.Target)(s.Target())} }
+
+// SendForOthers declares that the service sends where users ask. Its messages then reach no receiver as a command.
+func (s Service) SendForOthers() { s.target.SendForOthers() }
+
+// ReadOriginals lets the service receive stored messages and their copies, even if deliver transforms select them.
+// Users must not be able to guess the subjects of its subscriptions. It must pass what it shows to users, and what it
+// stores, through a [Transforms.Delegate].
+func (s Service) ReadOriginals() { s.target.ReadOriginals() }
+
+// IgnoreDrops declares that the service recovers whatever its inbox refuses, so that nothing counts as dropped.
+func (s Service) IgnoreDrops() { s.target.IgnoreDrops() }
+
+// TakeAllWhile gives the service all messages of its queue groups that enter at this server, while a condition holds.
+// The condition is asked for each message, and must not block.
+func (s Service) TakeAllWhile(condition func() bool) { s.target.TakeAllWhile(condition) }
+
+// TakeBundles makes the service a stream. On its subscriptions with tag, it gets the parts of a split message together,
+// as a bundle with bundleTag.
+func (s Service) TakeBundles(tag, bundleTag uint32) { s.target.TakeBundles(tag, bundleTag) }
+
+// RefuseOnlyIf sets the condition under which publishers may learn that the service has not taken their messages.
+func (s Service) RefuseOnlyIf(condition func() bool) { s.target.RefuseOnlyIf(condition) }
+
+// Inbox returns the queue of the messages that wait for the service.
+func (s Service) Inbox() *outbox.Outbox { return s.target.Outbox() }
+
+// Closed reports whether the service has been closed.
+func (s Service) Closed() bool { return s.target.Closed() }
+
+// SuspendEverywhere suspends or resumes, in one account, the subscriptions that a service has in every account. The
+// account need not exist yet.
+func (c Core) SuspendEverywhere(s *broker.Service, account string, suspend bool) error {
+	return c.dispatcher.SuspendGlobal(ServiceOf(s).target, account, suspend)
+}

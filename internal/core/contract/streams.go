@@ -1,0 +1,69 @@
+package contract
+
+import (
+	"context"
+
+	"github.com/trellismq/trellis/internal/core/delivery"
+)
+
+// APIQueue is the queue group in which the JetStream servers take the API requests of servers without JetStream.
+const APIQueue = delivery.APIQueue
+
+// The values that [Streams] takes.
+type (
+	HoldRequest    = delivery.HoldRequest
+	ClusterStream  = delivery.ClusterStream
+	ServerLocation = delivery.ServerLocation
+)
+
+// The subject and the times of holds.
+const (
+	HoldSubject    = delivery.HoldSubject
+	HoldRenewal    = delivery.HoldRenewal
+	HoldSettleTime = delivery.HoldSettleTime
+)
+
+// Streams is what the core does for the streams of a cluster.
+type Streams Core
+
+// Streams returns that part of the core.
+func (c Core) Streams() Streams { return Streams(c) }
+
+// SetDirectory sets the function that names the stream which captures a subject, or returns "". nil removes it.
+func (s Streams) SetDirectory(find func(account string, subject []byte) string) {
+	s.dispatcher.SetStreamDirectory(find)
+}
+
+// Set records the subjects and servers of a stream, so that its messages are queued while it has no leader.
+func (s Streams) Set(stream ClusterStream) { s.dispatcher.SetClusterStream(stream) }
+
+// SetLocations records where the JetStream servers are, by name. A server without a location may be anywhere.
+func (s Streams) SetLocations(locations map[string]ServerLocation) {
+	s.dispatcher.SetServerLocations(locations)
+}
+
+// Clear forgets all streams and locations.
+func (s Streams) Clear() { s.dispatcher.ClearClusterStreams() }
+
+// FlushQueue sends the messages that this server has queued for a stream, if that has a leader.
+func (s Streams) FlushQueue(account, id string) { s.dispatcher.FlushLeaderQueue(account, id) }
+
+// DrainQueues prepares for a shutdown. It waits a while for each queue to find a leader, and drops what is left.
+func (s Streams) DrainQueues(ctx context.Context) { s.dispatcher.DrainLeaderQueues(ctx) }
+
+// WithImports completes a request to hold messages for the servers that have not loaded its account.
+func (s Streams) WithImports(r HoldRequest) HoldRequest { return s.dispatcher.WithImports(r) }
+
+// ApplyHold starts, renews or releases a hold on this server. It does not block.
+func (s Streams) ApplyHold(r HoldRequest) error { return s.dispatcher.ApplyHold(r) }
+
+// HoldAtHubs asks this server's hubs to hold messages, and waits until they do. ApplyHold releases the hold.
+func (s Streams) HoldAtHubs(ctx context.Context, r HoldRequest) error {
+	return s.dispatcher.HoldAtHubs(ctx, r)
+}
+
+// HoldAtSpoke holds this server's own publishers, and waits until its hubs have their earlier messages. ApplyHold
+// releases the hold.
+func (s Streams) HoldAtSpoke(ctx context.Context, r HoldRequest) error {
+	return s.dispatcher.HoldAtSpoke(ctx, r)
+}

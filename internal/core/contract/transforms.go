@@ -1,0 +1,45 @@
+package contract
+
+import (
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// The values that a delegate takes.
+type (
+	Delegate  = delivery.Delegate
+	Batch     = delivery.Batch
+	Recipient = delivery.Recipient
+)
+
+// The errors of a delegate.
+var (
+	ErrIngestCancelled = delivery.ErrIngestCancelled
+	ErrProtocolSubject = delivery.ErrProtocolSubject
+)
+
+// Transforms is the transform pipeline of a server, as it applies to stored messages.
+type Transforms Core
+
+// Transforms returns that part of the core.
+func (c Core) Transforms() Transforms { return Transforms(c) }
+
+// Delegate returns what runs transforms for a service that reads or publishes for the users of an account.
+func (t Transforms) Delegate(account string) Delegate { return t.dispatcher.Delegate(account) }
+
+// HasDeliverStages reports whether any account has deliver transforms.
+func (t Transforms) HasDeliverStages() bool { return t.dispatcher.HasDeliverStages() }
+
+// DeliverReadsSubscriber reports whether the result of deliver transforms may depend on the subscriber's user.
+func (t Transforms) DeliverReadsSubscriber() bool { return t.dispatcher.DeliverReadsSubscriber() }
+
+// MaskHooks returns the hooks before the store at which the named transform may remove data from messages.
+func (t Transforms) MaskHooks(name string) transform.Hooks { return t.dispatcher.MaskHooks(name) }
+
+// BacklogCongested reports whether an account's consumers should pause, because its deliver transforms are behind.
+func (t Transforms) BacklogCongested(account string) bool {
+	return t.dispatcher.BacklogCongested(account)
+}
+
+// CancelIngest ends all present and later calls of ingest transforms, so that the streams can close.
+func (t Transforms) CancelIngest() { t.dispatcher.CancelIngest() }

@@ -1,0 +1,50 @@
+package architecture
+
+import (
+	"go/ast"
+	"go/types"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const deliveryPackage = "internal/core/delivery"
+
+// mayUseDelivery reports whether a package belongs to the core itself. All others ask internal/core/contract.
+func mayUseDelivery(pkg string) bool { return within(pkg, "internal/core") || pkg == "core/broker" }
+
+func TestOnlyTheCoreImportsDelivery(t *testing.T) {
+	t.Parallel()
+	importers := 0
+	for _, p := range packages(t) {
+		if !slices.Contains(p.Imports, module+"/"+deliveryPackage) {
+			continue
+		}
+		importers++
+		if !mayUseDelivery(p.path()) {
+			t.Errorf("%s imports %s: name what it needs in internal/core/contract", p.path(), deliveryPackage)
+		}
+	}
+	if importers == 0 {
+		t.Errorf("the search found no importer of %s", deliveryPackage)
+	}
+}
+
+// A chain of calls reaches the dispatcher without an import. The node needs it to start routes and gateways.
+func TestModulesDoNotReachForTheDispatcher(t *testing.T) {
+	t.Parallel()
+	isDispatcher := func(node ast.Node) bool {
+		call, ok := node.(*ast.CallExpr)
+		return ok && strings.HasSuffix(types.ExprString(call.Fun), ".Dispatcher")
+	}
+	for _, p := range packages(t) {
+		if mayUseDelivery(p.path()) || p.path() == nodePackage {
+			continue
+		}
+		for _, path := range p.written(t) {
+			if countNodes(parse(t, path), isDispatcher) > 0 {
+				t.Errorf("%s calls Dispatcher: name what it needs in internal/core/contract", path)
+			}
+		}
+	}
+}
