@@ -241,7 +241,7 @@ func (c *cluster) metaChanged() {
 		c.js.adviseServer("REMOVED", "server_removed", "")
 		// The other servers take the API requests of this one's clients from now on. The service stays open for the
 		// responses to earlier ones, such as the request for this removal.
-		c.js.Broker.Sessions().Dispatcher().UnsubscribeGlobal((*delivery.Target)(c.js.env.Service.Target()))
+		contract.Of(c.js.Broker).UnsubscribeEverywhere(c.js.env.Service)
 	}
 }
 

@@ -46,3 +46,8 @@ func (s Service) Closed() bool { return s.target.Closed() }
 func (c Core) SuspendEverywhere(s *broker.Service, account string, suspend bool) error {
 	return c.dispatcher.SuspendGlobal(ServiceOf(s).target, account, suspend)
 }
+
+// UnsubscribeEverywhere ends the subscriptions that a service has in every account. The service can still send.
+func (c Core) UnsubscribeEverywhere(s *broker.Service) {
+	c.dispatcher.UnsubscribeGlobal(ServiceOf(s).target)
+}

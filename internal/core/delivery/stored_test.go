@@ -187,7 +187,7 @@ func TestMaskedMessageReachesNoReceiverThatWouldMissTheMask(t *testing.T) {
 		s.setStages(stageOn(transform.OnDeliver, "B", "orders", byBody))
 		stream, service := s.addStream("B", "inbox"), s.addService("B").subscribe("inbox 1")
 		importer, trusted := s.connect("A").subscribe("imported 1"), s.addService("B")
-		s.Delegate("B").ReadOriginals(&trusted.target)
+		trusted.target.ReadOriginals()
 		trusted.subscribe("inbox 1")
 		consumer := s.addService("B")
 		consumer.publish(deliveries(1, "secret")[0], getResponse("inbox", getresponse.Direct, "orders", "secret"))
