@@ -3,6 +3,7 @@ package webhooks
 import (
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 )
@@ -47,6 +48,8 @@ func (t *trial) mayBlockOthers(latest outcome) bool {
 type streak struct {
 	failures int
 	since    time.Time
+	firstID  string // the event that has had the first failure
+	isSpread bool   // another event has failed too
 	latest   outcome
 	cause    string // of the outage; empty while the receiver counts as up
 	downAt   tick   // the latest failure that has used no delivery, or 0
@@ -148,16 +151,21 @@ func (b *breaker) recordAnswerLocked(t *trial, r result, startedAt tick) {
 	s.heldUntil = time.Time{}
 }
 
-// showsOutage reports whether the receiver counts as down after r. A wrong secret stops all messages, however few.
+// showsOutage reports whether the receiver counts as down after r. A wrong secret stops all messages, however few. A
+// server error may be one message's own, until another gets it too.
 func (s streak) showsOutage(r result) bool {
-	return r.outcome.isUndecided() || r.outcome == failed && (s.isSlow() || r.label == "401")
+	isGeneral := s.isSlow() || r.label == "401" || s.isSpread && strings.HasPrefix(r.label, "5")
+	return r.outcome.isUndecided() || r.outcome == failed && isGeneral
 }
 
 func (b *breaker) countFailureLocked(e event, r result) {
 	s := &b.streak
 	if s.failures == 0 {
 		s.since = time.Now()
+		s.firstID = e.id
+		s.isSpread = false
 	}
+	s.isSpread = s.isSpread || e.id != s.firstID
 	s.failures++
 	successMayFollow := b.succeededAt > 0 && time.Since(s.since) < firstProbeDelay
 	isCertain := r.outcome.isOutage() || r.retryAfter > 0 || !successMayFollow

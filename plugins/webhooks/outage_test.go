@@ -96,6 +96,8 @@ var namedFaultCases = []faultCase{
 		options: oneSlot, maxDeliver: 1, finding: "HTTP 502 Bad Gateway, for message 1", inOrder: true},
 	{name: "25 seconds of 404", fault: "404", messages: 1200, hit: 1200, recoversAfter: 25 * time.Second,
 		finding: "HTTP 404", nextWithin: time.Second, unfinished: true},
+	{name: "500 to a few messages", fault: "500", messages: 10, hit: 10, recoversAfter: 3 * time.Second,
+		finding: "is down, with a backlog of 10: HTTP 500"},
 	{name: "wrong secret", fault: "401", messages: 1, hit: 1, recoversAfter: 3 * time.Second,
 		finding: "is down, with a backlog of 1: HTTP 401"},
 }
