@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 
@@ -20,12 +21,20 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/mysqldsn"
 	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/sdk/host"
 )
+
+// source is a connection string, with what the authenticator that uses it has got from the server.
+type source struct {
+	dsn    string
+	broker host.Host // nil if no connection is made
+	notes  *sync.Map
+}
 
 // dialect is what differs between the kinds of database.
 type dialect struct {
 	// connector's errors do not quote the connection string, which may contain a password.
-	connector func(dsn string) (driver.Connector, error)
+	connector func(source) (driver.Connector, error)
 	// opaque matches a string, a quoted name or a comment at the start of a text.
 	opaque *regexp.Regexp
 	// dollars is set if parameters are written $1, $2, and strings may be quoted with $tag$.
@@ -58,8 +67,8 @@ func opaque(forms ...string) *regexp.Regexp {
 }
 
 // sqliteConnector opens an existing file for reading.
-func sqliteConnector(dsn string) (driver.Connector, error) {
-	file, err := filepath.Abs(dsn)
+func sqliteConnector(from source) (driver.Connector, error) {
+	file, err := filepath.Abs(from.dsn)
 	if err != nil {
 		return nil, err
 	}
@@ -84,8 +93,8 @@ func sqliteURI(file string) string {
 	return uri.String()
 }
 
-func mysqlConnector(dsn string) (driver.Connector, error) {
-	config, err := mysqldsn.Parse(dsn)
+func mysqlConnector(from source) (driver.Connector, error) {
+	config, err := mysqldsn.Parse(from.dsn)
 	if err != nil {
 		return nil, err
 	}

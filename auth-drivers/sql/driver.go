@@ -55,7 +55,8 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	}
 	dsn := strings.TrimSpace(dsnOption.Get(settings))
 	d := dialects[databaseOption.Get(settings)]
-	connector, err := d.connector(dsn)
+	notes := auth.Notes(ctx)
+	connector, err := d.connector(source{dsn: dsn, broker: h, notes: notes})
 	if err != nil {
 		return nil, fmt.Errorf("dsn: %w", err)
 	}
@@ -75,7 +76,10 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 		db.SetConnMaxLifetime(time.Nanosecond) // the pool would pass a connection on to a waiting login
 	}
 	a := &authenticator{
-		db: db, connections: connections, file: file, query: q, verifier: newVerifier(), notes: auth.Notes(ctx),
+		db: db, connections: connections, file: file, query: q, verifier: newVerifier(), notes: notes,
+	}
+	if p, isPostgres := connector.(*postgres); isPostgres {
+		a.hosts = p.hosts
 	}
 	if d.needsKill {
 		a.killer = newKiller(db, connections, h.Log())
@@ -87,9 +91,10 @@ type authenticator struct {
 	auth.NoAccounts
 	auth.NoTick
 	db          *sql.DB
-	connections int     // max_connections
-	file        string  // of SQLite; "" for a server
-	killer      *killer // nil unless the dialect needs it
+	connections int           // max_connections
+	file        string        // of SQLite; "" for a server
+	killer      *killer       // nil unless the dialect needs it
+	hosts       *hostSelector // nil unless the database is PostgreSQL
 	query       *query
 	verifier    *verifier
 	notes       *sync.Map // holds the decoy, which so outlasts a reload
@@ -106,6 +111,14 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 		return auth.Verdict{}, backend.Redact(err, attempt)
 	}
 	return verdict, nil
+}
+
+// Degradation returns what doctor should mention although logins work, and the remedy. Both are "" if there is nothing.
+func (a *authenticator) Degradation() (summary, advice string) {
+	if a.hosts == nil {
+		return "", ""
+	}
+	return a.hosts.lastChoice().degradation()
 }
 
 func (a *authenticator) fetch(ctx context.Context, arguments []any) (found row, hashed bool, err error) {

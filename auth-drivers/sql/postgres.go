@@ -6,9 +6,9 @@ import (
 	"database/sql/driver"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/trellismq/trellis/internal/base/pgdsn"
@@ -21,10 +21,10 @@ type postgres struct {
 	hosts   *hostSelector
 }
 
-func postgresConnector(dsn string) (driver.Connector, error) {
+func postgresConnector(from source) (driver.Connector, error) {
 	var password string
 	configs, err := reread.Open(func() (*pgx.ConnConfig, error) {
-		config, err := pgdsn.Parse(dsn)
+		config, err := pgdsn.Parse(from.dsn)
 		if err != nil {
 			return nil, err
 		}
@@ -38,8 +38,7 @@ func postgresConnector(dsn string) (driver.Connector, error) {
 	if err != nil {
 		return nil, err
 	}
-	prefersPrimary := !strings.Contains(dsn, "target_session_attrs")
-	return &postgres{configs: configs, hosts: newHostSelector(configs, prefersPrimary)}, nil
+	return &postgres{configs: configs, hosts: newHostSelector(from, configs)}, nil
 }
 
 // Connect implements [driver.Connector].
@@ -103,3 +102,8 @@ type address struct {
 }
 
 func addressOf(config *pgx.ConnConfig) address { return address{config.Host, config.Port} }
+
+func (a address) String() string {
+	_, text := pgconn.NetworkAddress(a.host, a.port)
+	return text
+}

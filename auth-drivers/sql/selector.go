@@ -1,10 +1,7 @@
 package sql
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,55 +9,58 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/trellismq/trellis/internal/base/pgdsn"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/textfile/reread"
 )
 
-const (
-	// headStart is how long a search still waits for hosts that are listed before a preferred one that has answered.
-	headStart = 250 * time.Millisecond
-	// While logins go to a host that is not preferred, the search is repeated: after quickRetry if a host has not
-	// answered, since that is likely to be the primary, and otherwise after slowRetry.
-	quickRetry, slowRetry = time.Second, 15 * time.Second
-)
+// A survey is repeated after slowRetry, since a standby can be promoted while the chosen host still answers. The first
+// repeat comes after quickRetry. So do the others while the choice is not a preferred host and a host is missing, since
+// that is likely to be the primary.
+const quickRetry, slowRetry = time.Second, 15 * time.Second
 
-// hostSelector chooses one of several PostgreSQL hosts. A search asks all of them at once, and outlasts the login that
-// has started it, so a silent host does not use up the time of each login. It is safe for concurrent use.
-//
-// It prefers a primary, because a standby may still have a user who was deleted. With target_session_attrs, it prefers
-// what that says.
+// hostSelector keeps the choice among several PostgreSQL hosts up to date. A search outlasts the login that has started
+// it, so a silent host does not use up the time of each login. It is safe for concurrent use.
 type hostSelector struct {
-	configs        *reread.Source[*pgx.ConnConfig]
-	prefersPrimary bool
+	surveyor
+	source
+	configs *reread.Source[*pgx.ConnConfig]
 
 	ctx      context.Context // ends at close
 	cancel   context.CancelFunc
 	searches wait.Group
 
-	mu      sync.Mutex // guards current
-	current *search    // nil until a connection is needed, and after the selected host has failed
+	mu      sync.Mutex // guards all below
+	current *search    // nil until a connection is needed, and while no host answers
+	last    *choice    // the latest conclusive one, or nil
 }
 
-// search is a search for a host. Its other fields are set when done is closed.
+// search is a survey that connections wait for. Its choice is set when done is closed.
 type search struct {
 	done chan struct{}
-	address
-	preferred bool
-	complete  bool // all hosts have answered
-	err       error
-	// refused is set if err comes from the host at address, which is up and may be the primary.
-	refused bool
+	choice
 }
 
-// isConclusive reports whether the search says which host to use, or to use none.
-func (s *search) isConclusive() bool { return s.err == nil || s.refused }
+// choiceNote is the key of a notedChoice, with which the next authenticator continues after a reload.
+type choiceNote struct{}
 
-func newHostSelector(configs *reread.Source[*pgx.ConnConfig], prefersPrimary bool) *hostSelector {
-	s := &hostSelector{configs: configs, prefersPrimary: prefersPrimary}
+type notedChoice struct {
+	dsn string
+	*search
+}
+
+func newHostSelector(from source, configs *reread.Source[*pgx.ConnConfig]) *hostSelector {
+	s := &hostSelector{source: from, configs: configs}
+	s.prefersPrimary = !strings.Contains(from.dsn, "target_session_attrs")
+	s.timelines = timelines{from.notes}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	note, _ := from.notes.Load(choiceNote{})
+	if inherited, found := note.(notedChoice); found && inherited.dsn == from.dsn {
+		s.current = inherited.search
+		s.last = &inherited.choice
+		s.searches.Go(func() { s.follow(inherited.search) })
+	}
 	return s
 }
 
@@ -68,9 +68,7 @@ func newHostSelector(configs *reread.Source[*pgx.ConnConfig], prefersPrimary boo
 func (s *hostSelector) await(ctx context.Context) (*search, error) {
 	s.mu.Lock()
 	if s.current == nil {
-		first := &search{done: make(chan struct{})}
-		s.current = first
-		s.searches.Go(func() { s.searchUntilPreferred(first) })
+		s.beginLocked()
 	}
 	current := s.current
 	s.mu.Unlock()
@@ -82,24 +80,55 @@ func (s *hostSelector) await(ctx context.Context) (*search, error) {
 	}
 }
 
-// hasLeft reports whether another host is selected.
-func (s *hostSelector) hasLeft(at address) bool {
+// discard starts a search, unless another one has replaced the one whose host has failed.
+func (s *hostSelector) discard(failed *search) {
 	s.mu.Lock()
-	current := s.current
-	s.mu.Unlock()
-	if current == nil {
-		return false
-	}
-	select {
-	case <-current.done:
-		return current.isConclusive() && current.address != at
-	default:
-		return false
+	defer s.mu.Unlock()
+	if s.current == failed {
+		s.notes.Delete(choiceNote{})
+		s.beginLocked()
 	}
 }
 
-// discard makes the next connection start a search.
-func (s *hostSelector) discard(failed *search) { s.replace(failed, nil) }
+func (s *hostSelector) beginLocked() {
+	first := &search{done: make(chan struct{})}
+	s.current = first
+	s.searches.Go(func() {
+		first.choice = s.run(choice{})
+		s.replace(first, first)
+		close(first.done)
+		if first.isConclusive() {
+			s.follow(first)
+		}
+	})
+}
+
+// follow repeats the survey until current is discarded.
+func (s *hostSelector) follow(current *search) {
+	for pause := quickRetry; wait.Sleep(s.ctx, pause); {
+		next := &search{done: current.done, choice: s.run(current.choice)}
+		mayBeBusy := current.preferred && !next.preferred && slices.Contains(next.missing, current.address)
+		if !next.isConclusive() || mayBeBusy { // open connections may still work
+			next = current
+		}
+		if !s.replace(current, next) {
+			return
+		}
+		current = next
+		pause = slowRetry
+		if !current.preferred && len(current.missing) > 0 {
+			pause = quickRetry
+		}
+	}
+}
+
+func (s *hostSelector) run(current choice) (result choice) {
+	result.err = s.configs.Use(func(config *pgx.ConnConfig) error {
+		result = s.survey(s.ctx, config, current)
+		return result.err
+	})
+	return result
+}
 
 // replace reports false if old is no longer the current search.
 func (s *hostSelector) replace(old, next *search) bool {
@@ -108,130 +137,61 @@ func (s *hostSelector) replace(old, next *search) bool {
 	if s.current != old {
 		return false
 	}
+	if !next.isConclusive() {
+		s.current = nil
+		return true
+	}
+	before := s.last
 	s.current = next
+	s.last = &next.choice
+	s.notes.Store(choiceNote{}, notedChoice{s.dsn, next})
+	s.reportLocked(before, &next.choice)
 	return true
+}
+
+// reportLocked logs a change of the choice. If logins have moved to a preferred host, the connected clients are checked
+// again: the earlier host may have lacked a deletion. before may be nil.
+func (s *hostSelector) reportLocked(before, now *choice) {
+	if warning, _ := now.degradation(); warning != "" {
+		if earlier, _ := before.degradation(); warning != earlier {
+			s.broker.Log().Warn("The authenticator " + warning)
+		}
+	}
+	if before == nil || !now.preferred || before.preferred && before.address == now.address {
+		return
+	}
+	s.broker.Log().Info("Logins use a preferred host", "host", now.address.String())
+	s.searches.Go(func() { _ = s.broker.Announce(host.Change{}) }) // fails only if the driver is closed
+}
+
+// degradation returns what is amiss although logins work, and the remedy. c may be nil.
+func (c *choice) degradation() (summary, advice string) {
+	switch {
+	case c == nil || c.err != nil:
+	case c.standby && !c.preferred:
+		return fmt.Sprintf("uses the standby %s, because no primary answers", c.address),
+			"A standby may still have users whom you have deleted. Bring the primary back, or promote a standby."
+	case len(c.former) > 0:
+		return fmt.Sprintf("ignores %s, a former primary, and uses %s", c.former[0], c.address),
+			"Stop the former primary, or make it a standby."
+	}
+	return "", ""
+}
+
+// lastChoice returns the latest conclusive choice, or nil.
+func (s *hostSelector) lastChoice() *choice {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.last
+}
+
+// hasLeft reports whether another host is selected.
+func (s *hostSelector) hasLeft(at address) bool {
+	last := s.lastChoice()
+	return last != nil && last.address != at
 }
 
 func (s *hostSelector) close() {
 	s.cancel()
 	s.searches.Wait()
-}
-
-func (s *hostSelector) searchUntilPreferred(current *search) {
-	s.run(current)
-	if !current.isConclusive() {
-		s.discard(current)
-	}
-	close(current.done)
-	for current.isConclusive() && !current.preferred {
-		pause := quickRetry
-		if current.complete {
-			pause = slowRetry
-		}
-		if !wait.Sleep(s.ctx, pause) {
-			return
-		}
-		next := &search{done: current.done}
-		s.run(next)
-		if !next.isConclusive() { // open connections may still work
-			next = current
-		}
-		if !s.replace(current, next) {
-			return
-		}
-		current = next
-	}
-}
-
-// run fills in the result of a search.
-func (s *hostSelector) run(result *search) {
-	result.err = s.configs.Use(func(config *pgx.ConnConfig) error {
-		answers := s.askAll(config)
-		var failures []error
-		var best *answer
-		for i, a := range answers {
-			if a.err != nil {
-				failures = append(failures, a.err)
-			} else if best == nil || a.preferred && !best.preferred {
-				best = &answers[i]
-			}
-		}
-		if best == nil {
-			return errors.Join(failures...)
-		}
-		refusing := slices.IndexFunc(answers, answer.isRefusal)
-		if refusing >= 0 && !best.preferred && config.ValidateConnect == nil {
-			result.address = answers[refusing].address
-			result.refused = true
-			return answers[refusing].err
-		}
-		result.address = best.address
-		result.preferred = best.preferred
-		result.complete = len(failures) == 0
-		return nil
-	})
-}
-
-// answer is what one host has said. Without an error, logins can use it.
-type answer struct {
-	address
-	preferred bool
-	err       error
-}
-
-// isRefusal reports whether the host is up, but has refused the connection or has a certificate that is not trusted.
-// A host that is starting or stopping is absent, as is one whose pooler cannot reach it.
-func (a answer) isRefusal() bool {
-	const connectionException, operatorIntervention = "08", "57"
-	if failure, ok := errors.AsType[*pgconn.PgError](a.err); ok {
-		return !strings.HasPrefix(failure.Code, connectionException) &&
-			!strings.HasPrefix(failure.Code, operatorIntervention)
-	}
-	return errors.As(a.err, new(*tls.CertificateVerificationError))
-}
-
-func (s *hostSelector) askAll(config *pgx.ConnConfig) []answer {
-	ctx, cancel := context.WithTimeout(s.ctx, cmp.Or(config.ConnectTimeout, connectTimeout))
-	defer cancel()
-	hosts := pgdsn.SplitHosts(config)
-	answers := make([]answer, len(hosts))
-	var asking sync.WaitGroup
-	for i, host := range hosts {
-		asking.Go(func() {
-			answers[i] = s.ask(ctx, host)
-			if answers[i].preferred {
-				time.AfterFunc(min(time.Duration(i)*headStart, headStart), cancel)
-			}
-		})
-	}
-	asking.Wait()
-	return answers
-}
-
-func (s *hostSelector) ask(ctx context.Context, config *pgx.ConnConfig) answer {
-	at := addressOf(config)
-	one := config.Copy()
-	one.ValidateConnect = nil
-	conn, err := pgconn.ConnectConfig(ctx, &one.Config)
-	if err != nil {
-		return answer{address: at, err: err}
-	}
-	defer conn.Close(ctx)
-	if validate := s.validator(config); validate != nil {
-		err = validate(ctx, conn)
-	}
-	_, isSecondChoice := errors.AsType[*pgconn.NotPreferredError](err)
-	isNoPrimary := err != nil && !conn.IsClosed() && config.ValidateConnect == nil
-	if isSecondChoice || isNoPrimary {
-		return answer{address: at}
-	}
-	return answer{address: at, preferred: err == nil, err: err}
-}
-
-// validator returns the check that a preferred host passes, or nil if any host does.
-func (s *hostSelector) validator(config *pgx.ConnConfig) pgconn.ValidateConnectFunc {
-	if config.ValidateConnect == nil && s.prefersPrimary {
-		return pgconn.ValidateConnectTargetSessionAttrsPrimary
-	}
-	return config.ValidateConnect
 }

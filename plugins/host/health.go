@@ -44,6 +44,30 @@ func (a *Authentication) Outages() (all []Outage) {
 	return all
 }
 
+// degradable is a compiled-in authenticator that can work with a second choice of backend.
+type degradable interface {
+	// Degradation returns what is amiss although logins work, and the remedy. Both are "" if there is nothing.
+	Degradation() (summary, advice string)
+}
+
+// Degradations calls report for each authenticator of the current chain that works with a second choice of backend.
+// Internal use: only the server needs it.
+func (a *Authentication) Degradations(report func(name, summary, advice string)) {
+	c := a.current.Load()
+	if c == nil {
+		return
+	}
+	for _, g := range c.links {
+		d, canDegrade := g.authenticator.(degradable)
+		if !canDegrade {
+			continue
+		}
+		if summary, advice := d.Degradation(); summary != "" {
+			report(g.name, summary, advice)
+		}
+	}
+}
+
 const (
 	// several is the number of users, or of addresses, from which failures are taken to have a common cause.
 	several = 2

@@ -33,6 +33,9 @@ func Parse(dsn string) (*pgx.ConnConfig, error) {
 	if err := applyLibpqParameters(&config.Config); err != nil {
 		return nil, err
 	}
+	if err := loadClientCertificate(dsn, &config.Config); err != nil {
+		return nil, err
+	}
 	return config, nil
 }
 

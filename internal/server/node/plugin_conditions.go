@@ -63,6 +63,9 @@ func (p pluginControl) authenticatorConditions() map[string]diagnosis.Condition 
 	for _, u := range p.auth.Usage() {
 		byName["auth:"+u.Name] = diagnosis.Of(nil)
 	}
+	p.auth.Degradations(func(name, summary, advice string) {
+		byName["auth:"+name] = diagnosis.Condition{State: diagnosis.Serving, Summary: summary, Advice: advice}
+	})
 	for _, o := range p.auth.Outages() {
 		summary := fmt.Sprintf("has failed on every login since %s: %.300s",
 			o.Since.UTC().Format(time.RFC3339), o.Cause)

@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"regexp"
-	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -99,15 +98,10 @@ func namedConnector(config *pgx.ConnConfig) driver.Connector {
 }
 
 // standing implements [rowstore.Dialect.Standing].
-func standing(ctx context.Context, conn *sql.Conn) (s rowstore.Standing, err error) {
-	const query = "SELECT pg_is_in_recovery()"
-	if err := conn.QueryRowContext(ctx, query).Scan(&s.Standby); err != nil || s.Standby {
-		return s, err
-	}
-	// The name of a WAL file begins with its timeline. Servers that only speak the protocol have none.
-	var digits string
-	if conn.QueryRowContext(ctx, "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)").Scan(&digits) == nil {
-		s.Timeline, _ = strconv.ParseUint(digits, 16, 32) // 0 means unknown
-	}
-	return s, nil
+func standing(ctx context.Context, conn *sql.Conn) (rowstore.Standing, error) {
+	s, err := pgdsn.ReadStanding(func(statement string) (value string, err error) {
+		err = conn.QueryRowContext(ctx, statement).Scan(&value)
+		return value, err
+	})
+	return rowstore.Standing{Standby: s.Standby, Timeline: s.Timeline}, err
 }
