@@ -102,6 +102,9 @@ func (a *Authentication) generationFor(ctx context.Context, current *chain, p pl
 		unchanged.Hold()
 		return unchanged, nil
 	}
+	if unchanged == nil {
+		ctx = current.allowLateOpen(ctx, &p)
+	}
 	a.opened++
 	g, err := openGeneration(current.inheritNotes(ctx, &p), p, &a.environment, a.opened, a.stats.of(p.name))
 	if unchanged != nil && outage.Is(err) {
@@ -114,6 +117,7 @@ func (a *Authentication) generationFor(ctx context.Context, current *chain, p pl
 	}
 	g.slots = current.callSlots(&p)
 	g.formerNames = current.formerNames(&p)
+	g.editedUsers = current.editedUsers(&p, g.number)
 	return g, nil
 }
 

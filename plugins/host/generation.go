@@ -28,6 +28,7 @@ type generation struct {
 	stopTicks     func()
 	slots         chan struct{} // one element per call in progress; nil without max_calls
 	formerNames   formerNames
+	editedUsers   editedUsers
 	health        linkHealth
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/artefact"
 )
@@ -107,6 +108,19 @@ func (p *Plugin) restart(ctx context.Context) (err error) {
 		p.restarted.Store(&artefactVersion{sum, p.readVersion(ctx)})
 	}
 	return err
+}
+
+// stoppedRestartWait is how long a reload waits for a stopped plugin, which may hang at its start.
+const stoppedRestartWait = 5 * time.Second
+
+// restartForReload restarts a plugin whose entry a reload leaves alone.
+func (p *Plugin) restartForReload(ctx context.Context) {
+	if p.Status().State == artefact.Stopped {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, stoppedRestartWait)
+		defer cancel()
+	}
+	_ = p.Restart(ctx) // a failure is logged, and is not a configuration error
 }
 
 // readVersion returns the artefact's current version, or "" if it is unknown.

@@ -87,7 +87,7 @@ func (c *chain) issuerVerdict(
 		}
 		failure = err
 	}
-	if endsIdentities(failure) {
+	if endsIdentities(failure) || issuer.editedUsers.outdates(attempt) {
 		return auth.Verdict{Outcome: auth.Reject}
 	}
 	return auth.Verdict{Outcome: auth.Accept, Identity: before}

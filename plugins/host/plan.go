@@ -43,6 +43,7 @@ type linkOptions struct {
 	grace          time.Duration  // how long live connections outlast a failure; 0 means the default
 	maxCalls       int64          // limits concurrent calls; 0 means no limit
 	locals         []string       // see localUsers; set only for the compiled-in driver that serves them
+	servesUsers    bool           // the settings are the configured users
 	allowsFallback bool           // if the link fails, a later one may still accept local users
 }
 
@@ -93,6 +94,7 @@ func (p *planner) explicit(o *config.Options) {
 			if i := slices.IndexFunc(p.requirements, func(n requirement) bool { return n.driver == part }); i >= 0 {
 				// The configuration already assigns these users to their accounts.
 				settings = p.requirements[i].settings
+				l.servesUsers = true
 				l.scope.except = ""
 				l.allowsFallback = false
 				l.grant = p.requirements[i].grant

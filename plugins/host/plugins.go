@@ -233,7 +233,7 @@ func (p *Plugins) findIn(
 	}
 	found := p.register(fresh, settings)
 	if found != fresh && found.Restart != nil && found.needsRestart() {
-		_ = found.Restart(p.ctx) // a failure is logged, and is not a configuration error
+		found.restartForReload(p.ctx)
 	}
 	return found
 }

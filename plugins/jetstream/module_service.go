@@ -92,6 +92,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	module.Provide[streamhost.StoreFollower](s.Contract(), storeFollower{js})
 	module.Provide[wiring.MessageCounter](s.Contract(), js.CountMessages)
 	module.Provide[wiring.StreamTransfers](s.Contract(), js.transfers)
+	js.shutdown.stores = s.Stores()
 	module.Provide[wiring.StreamShutdown](s.Contract(), js.shutdown)
 	s.applyAccounts(js, o)
 	s.loadOwners(ctx, js)

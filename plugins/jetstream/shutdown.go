@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/store"
 )
 
 // shutdown implements [wiring.StreamShutdown]. Only EndPulls and AsksServices run beside its other methods.
@@ -16,6 +17,7 @@ import (
 // held meanwhile: a hold would also stop republished messages, and the services that transforms ask.
 type shutdown struct {
 	js         *JetStream
+	stores     *store.Stores           // nil outside a server
 	inboxes    map[*stream]*inboxDrain // of the streams that have withdrawn their interest
 	needs      atomic.Int32            // from other servers: needsNothing, needsReplicas or needsServices
 	handedOver atomic.Bool
@@ -35,7 +37,7 @@ const reloadTimeout = 30 * time.Second
 
 // runAlone runs the phases that concern only JetStream.
 func (sh *shutdown) runAlone() {
-	for _, phase := range []func(context.Context){sh.HandOver, sh.StoreInboxes, sh.AwaitPeers} {
+	for _, phase := range []func(context.Context){sh.HandOver, sh.drainInboxes, sh.AwaitPeers} {
 		ctx, cancel := context.WithTimeout(context.Background(), reloadTimeout)
 		phase(ctx)
 		cancel()

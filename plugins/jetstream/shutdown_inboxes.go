@@ -12,8 +12,28 @@ import (
 // maxShutdownStall is how long a shutdown waits for a store that commits nothing.
 const maxShutdownStall = 5 * time.Second
 
-// StoreInboxes waits for a mark in each inbox rather than for empty ones, as unconfirmed messages may keep arriving.
+// StoreInboxes also ends the wait for storage plugins that are down, unless they may yet store a message whose
+// publisher would not send it again.
 func (sh *shutdown) StoreInboxes(ctx context.Context) {
+	until := time.Now().Add(maxShutdownStall)
+	sh.drainInboxes(ctx)
+	if sh.stores != nil && !sh.mayHoldPlain() {
+		sh.stores.StopWaitingForPlugins(ctx, until)
+	}
+}
+
+// mayHoldPlain reports whether a plain publish is, or may be, among the messages that are not stored.
+func (sh *shutdown) mayHoldPlain() bool {
+	for s, d := range sh.inboxes {
+		if !d.submitted || s.publisher.window.HoldsPlain() {
+			return true
+		}
+	}
+	return false
+}
+
+// drainInboxes waits for a mark in each inbox rather than for empty ones, as unconfirmed messages may keep arriving.
+func (sh *shutdown) drainInboxes(ctx context.Context) {
 	sh.needs.Store(needsReplicas)
 	core := contract.Of(sh.js.Broker)
 	sh.withdraw(ctx)

@@ -116,11 +116,18 @@ func (s *server) String() string { return s.address }
 
 // connect creates a connection, which is established by the first call.
 func (s *server) connect(context.Context) (*connection, error) {
+	r := new(router)
 	options := append(dialOptions(), grpc.WithTransportCredentials(s.credentials),
-		grpc.WithUnaryInterceptor(repeatMisroutedCall), grpc.WithStreamInterceptor(repeatMisroutedStream))
+		grpc.WithUnaryInterceptor(r.call), grpc.WithStreamInterceptor(r.stream))
 	conn, err := grpc.NewClient(s.target, options...)
 	if err != nil {
 		return nil, err
 	}
-	return &connection{conn: conn, close: func() { _ = conn.Close() }}, nil
+	return &connection{conn: conn, router: r, close: func() { _ = conn.Close() }}, nil
+}
+
+// manifest implements endpoint.
+func (*server) manifest(ctx context.Context, c *connection) (artefact.Manifest, error) {
+	d, err := describe(ctx, c)
+	return d.manifest, err
 }

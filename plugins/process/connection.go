@@ -12,6 +12,8 @@ import (
 type endpoint interface {
 	// connect starts the plugin if it is a program, and connects to it. ctx applies only to connecting.
 	connect(ctx context.Context) (*connection, error)
+	// manifest returns the manifest of the plugin at a connection.
+	manifest(ctx context.Context, c *connection) (artefact.Manifest, error)
 	// open opens a driver over a connection to it, unless its manifest no longer fits the one that was loaded.
 	open(ctx context.Context, c *connection, o *opening) (*session, error)
 	// grants returns the plugin's capabilities.
@@ -22,9 +24,10 @@ type endpoint interface {
 
 // connection is a connection to a running plugin.
 type connection struct {
-	conn *grpc.ClientConn
-	pid  int          // 0 for an external plugin
-	sum  artefact.Sum // of the file that was started; zero for an external plugin
+	conn   *grpc.ClientConn
+	router *router      // nil unless the plugin is external
+	pid    int          // 0 for an external plugin
+	sum    artefact.Sum // of the file that was started; zero for an external plugin
 	// ended is closed when the process has exited; nil for an external plugin.
 	ended <-chan struct{}
 	// reason returns why it has. Call it after ended is closed.

@@ -23,7 +23,8 @@
 //   - Each start or reconnection checks the plugin's manifest, because the broker withholds what a manifest does not
 //     read. A plugin with another one gets no calls until plugins/host has loaded it again.
 //   - Driver IDs are random, so a call that a load balancer sends to another instance is refused there, and repeated.
-//     Routing by the ID's header would need a setting in each balancer.
+//     Routing by the ID's header would need a setting in each balancer. Behind a balancer, a call's messages wait for
+//     the plugin's acknowledgement, so that a frozen instance can be passed over without running a call twice.
 //   - Each opened driver gets its own process, at about 20 ms and 10 to 40 MB. Reload, drain and shutdown then work as
 //     for compiled-in drivers, and a crash affects one driver.
 package process

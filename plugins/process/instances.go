@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 )
 
@@ -33,7 +34,7 @@ func (s *server) open(ctx context.Context, c *connection, o *opening) (*session,
 	for range samples {
 		opened, err := openSession(ctx, c, o)
 		if err != nil {
-			return nil, err
+			return nil, asRefusal(err)
 		}
 		if opened.isAmong(fitting) {
 			return opened, nil
@@ -43,14 +44,26 @@ func (s *server) open(ctx context.Context, c *connection, o *opening) (*session,
 	return nil, errVersionsDiffer
 }
 
-// sampleInstances returns the samples that fit the loaded manifest. It fails if there is none.
+// asRefusal keeps a remote plugin's complaints from counting as an invalid configuration. The settings fit its
+// manifest, so the cause may be on its machine, such as a file that is not mounted yet.
+func asRefusal(err error) error {
+	if invalid, isInvalid := errors.AsType[*option.InvalidError](err); isInvalid {
+		return &RefusedError{errors.New(strings.ReplaceAll(strings.TrimSpace(invalid.Error()), "\n", "; "))}
+	}
+	return err
+}
+
+// sampleInstances returns the samples that fit the loaded manifest. It fails if there is none. It also prepares the
+// connection's router.
 func sampleInstances(ctx context.Context, c *connection, o *opening) (fitting []description, err error) {
 	var changed error
+	var all []description
 	for range samples {
 		d, err := describe(ctx, c)
 		if err != nil {
 			return nil, err
 		}
+		all = append(all, d)
 		if err := o.checkManifest(d.manifest); err != nil {
 			changed = err
 			continue
@@ -60,6 +73,7 @@ func sampleInstances(ctx context.Context, c *connection, o *opening) (fitting []
 	if len(fitting) == 0 {
 		return nil, changed
 	}
+	c.router.learn(ctx, c.conn, all)
 	return fitting, nil
 }
 

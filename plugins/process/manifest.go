@@ -28,11 +28,11 @@ func ask(ctx context.Context, where endpoint, p timing) (artefact.Manifest, erro
 		return artefact.Manifest{}, outage.Mark(err)
 	}
 	defer c.close()
-	d, err := describe(ctx, c)
+	m, err := where.manifest(ctx, c)
 	if err != nil {
 		return artefact.Manifest{}, outage.Mark(err)
 	}
-	return d.manifest, nil
+	return m, nil
 }
 
 // description is the response to one call of Describe.
@@ -41,11 +41,22 @@ type description struct {
 	digest   string // of the manifest's text
 	// sendsDigest is set if the plugin puts that digest into proto.ManifestHeader, as all since release 0.10 do.
 	sendsDigest bool
+	process     string // see proto.AcknowledgeHeader; "" if the plugin does not send that
+	wasHedged   bool   // an earlier attempt has had no response
 }
 
 func (d description) lacksDigest() bool { return !d.sendsDigest }
 
 func describe(ctx context.Context, c *connection) (description, error) {
+	if c.router == nil {
+		return describeOnce(ctx, c)
+	}
+	d, overtook, err := hedge(ctx, func(ctx context.Context) (description, error) { return describeOnce(ctx, c) })
+	d.wasHedged = overtook
+	return d, err
+}
+
+func describeOnce(ctx context.Context, c *connection) (description, error) {
 	var header metadata.MD
 	answer, err := pluginpb.NewPluginClient(c.conn).Describe(ctx, new(pluginpb.DescribeRequest), grpc.Header(&header))
 	if status.Code(err) == codes.Unimplemented { // an external plugin has no handshake with its version
@@ -57,6 +68,7 @@ func describe(ctx context.Context, c *connection) (description, error) {
 	text := []byte(answer.GetManifest())
 	sum := sha256.Sum256(text)
 	d := description{digest: hex.EncodeToString(sum[:]), sendsDigest: digestIn(header) != ""}
+	d.process = processIn(header)
 	err = json.Unmarshal(text, &d.manifest)
 	return d, err
 }

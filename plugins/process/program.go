@@ -29,8 +29,8 @@ type program struct {
 	timeout time.Duration // to start
 	log     *slog.Logger
 	privacy *privacy
-	// described is told what a process without a manifest file has said of itself.
-	described func(artefact.Sum, artefact.Manifest)
+	// onManifest is called with the manifest of each process that was started, and the digest of its file.
+	onManifest func(artefact.Sum, artefact.Manifest)
 }
 
 func (p *program) newOutput() *output { return &output{log: p.log, privacy: p.privacy} }
@@ -96,7 +96,7 @@ func (p *program) connect(ctx context.Context) (*connection, error) {
 
 // open implements endpoint. The program, or a script that it runs, may have been replaced since it was loaded.
 func (p *program) open(ctx context.Context, c *connection, o *opening) (*session, error) {
-	current, err := p.currentManifest(ctx, c)
+	current, err := p.manifest(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -106,15 +106,18 @@ func (p *program) open(ctx context.Context, c *connection, o *opening) (*session
 	return openSession(ctx, c, o)
 }
 
-// currentManifest returns the manifest that loading the program would find now.
-func (p *program) currentManifest(ctx context.Context, c *connection) (artefact.Manifest, error) {
-	m, err := artefact.ReadManifest(p.path)
-	if !errors.Is(err, artefact.ErrNoManifest) {
-		return m, err
-	}
+// manifest implements endpoint. The file beside the program may be from another version, so it counts only if the
+// program does not implement Describe.
+func (p *program) manifest(ctx context.Context, c *connection) (artefact.Manifest, error) {
 	d, err := describe(ctx, c)
+	if errors.As(err, new(*HandshakeError)) {
+		if filed, unreadable := artefact.ReadManifest(p.path); unreadable == nil {
+			d.manifest = filed
+			err = nil
+		}
+	}
 	if err == nil {
-		p.described(c.sum, d.manifest)
+		p.onManifest(c.sum, d.manifest)
 	}
 	return d.manifest, err
 }

@@ -1,8 +1,12 @@
 package process
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/json"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 
@@ -14,7 +18,7 @@ import (
 type Programs struct {
 	timing timing
 	mu     sync.Mutex                   // guards known
-	known  map[string]artefact.Manifest // manifests requested from programs, by digest and command line
+	known  map[string]artefact.Manifest // manifests requested from programs, by keyOf
 }
 
 // NewPrograms makes the runtime.
@@ -51,40 +55,48 @@ func (*Programs) Inspect(a *artefact.Artefact) (artefact.Manifest, error) {
 	return artefact.ReadManifest(a.Location)
 }
 
-// Load loads a program as a plugin. One without a manifest is started to describe itself, once for each version of its
-// file.
+// Load loads a program as a plugin. It is started to describe itself, once for each version of its file.
 func (r *Programs) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin, error) {
 	file, err := locate(a)
 	if err != nil {
 		return nil, err
 	}
 	where := newProgram(a, file)
-	where.described = func(sum artefact.Sum, m artefact.Manifest) { r.remember(where.keyOf(sum), m) }
+	where.onManifest = func(sum artefact.Sum, m artefact.Manifest) { r.remember(where.keyOf(sum), m) }
 	p := &source{endpoint: where, timing: r.timing, log: a.Log}
 	p.timing.start = startOption.Get(a.Settings)
-	m, err := artefact.ReadManifest(a.Location)
-	if err == artefact.ErrNoManifest {
-		m, err = r.ask(ctx, where, p.timing)
+	filed, err := artefact.ReadManifest(a.Location)
+	hasFile := err == nil
+	if !hasFile && err != artefact.ErrNoManifest {
+		return nil, fmt.Errorf("%s: %w", p.endpoint, err)
 	}
+	m, err := r.ask(ctx, where, p.timing)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.endpoint, err)
+	}
+	if hasFile && !sameManifest(filed, m) {
+		a.Log.Warn("The manifest file differs from the program's own manifest, which is used. "+
+			"Replace or delete the file, since `trellis -t` reads it", "file", artefact.ManifestFile(a.Location))
 	}
 	return p.load(m, file.sum), nil
 }
 
-// ask returns the description of a program that has no manifest.
+func sameManifest(a, b artefact.Manifest) bool {
+	first, _ := json.Marshal(a) // both were read from JSON
+	second, _ := json.Marshal(b)
+	return bytes.Equal(first, second)
+}
+
+// ask returns the manifest of a program.
 func (r *Programs) ask(ctx context.Context, p *program, t timing) (artefact.Manifest, error) {
+	key := p.keyOf(p.file.sum)
 	r.mu.Lock()
-	m, known := r.known[p.keyOf(p.file.sum)]
+	m, known := r.known[key]
 	r.mu.Unlock()
 	if known {
 		return m, nil
 	}
-	m, err := ask(ctx, p, t)
-	if err == nil {
-		p.described(p.file.sum, m)
-	}
-	return m, err
+	return ask(ctx, p, t)
 }
 
 func (r *Programs) remember(key string, m artefact.Manifest) {
@@ -96,9 +108,11 @@ func (r *Programs) remember(key string, m artefact.Manifest) {
 	r.known[key] = m
 }
 
-// keyOf returns the key in Programs.known of a version of the program's file.
+// keyOf returns the key in Programs.known of a version of the program's file. A new manifest file also makes a new
+// version, since the program may be a script that runs another one.
 func (p *program) keyOf(sum artefact.Sum) string {
-	return sum.String() + " " + strings.Join(p.args, "\x00")
+	filed, _ := os.ReadFile(artefact.ManifestFile(p.path)) // there may be none
+	return fmt.Sprintf("%s %x %q", sum, sha256.Sum256(filed), p.args)
 }
 
 func newProgram(a *artefact.Artefact, file *programFile) *program {

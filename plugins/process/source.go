@@ -8,9 +8,11 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -49,6 +51,10 @@ func (p *source) load(m artefact.Manifest, sum artefact.Sum) *artefact.Plugin {
 	return loaded
 }
 
+// secondStartTimeout is how long a reload waits for a new process while the current one is down, and is being restarted
+// with the same settings anyway.
+const secondStartTimeout = 3 * time.Second
+
 // open opens a driver of the plugin.
 func (p *source) open(
 	ctx context.Context, contract string, settings *option.Settings, h host.Host,
@@ -63,8 +69,20 @@ func (p *source) open(
 		return nil, errors.New("a setting is not valid UTF-8; save the configuration as UTF-8")
 	}
 	down := p.outageOf(ctx, o)
+	if down != nil && pluginsettings.AreTrusted(ctx) {
+		s := newSupervisor(where, o, p.timing, p.log)
+		s.setState(artefact.Restarting, nil, down)
+		s.startKeeping(nil)
+		p.track(s)
+		return s, nil
+	}
 	if _, isRemote := where.(*server); isRemote && down != nil {
 		return nil, outage.Mark(fmt.Errorf("%s: %w", p.endpoint, down))
+	}
+	if down != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, secondStartTimeout, down)
+		defer cancel()
 	}
 	s, err := supervise(ctx, where, o, p.timing, p.log)
 	if err != nil && down != nil {
@@ -78,13 +96,14 @@ func (p *source) open(
 }
 
 // outageOf returns why the driver that is open with the same settings does not respond. It returns nil if it does, or
-// if there is none. A failure to open a second one is then an outage, and a reload may go on with the first.
+// if there is none. A failure to open a second one is then an outage, and a reload may go on with the first. For
+// trusted settings, any open driver counts.
 func (p *source) outageOf(ctx context.Context, o *opening) error {
 	p.mu.Lock()
 	drivers := slices.Clone(p.drivers)
 	p.mu.Unlock()
 	for _, s := range slices.Backward(drivers) {
-		if bytes.Equal(s.opening.settings.Load().Text, o.settings.Load().Text) {
+		if pluginsettings.AreTrusted(ctx) || bytes.Equal(s.opening.settings.Load().Text, o.settings.Load().Text) {
 			_, err := s.responding(ctx)
 			return err
 		}

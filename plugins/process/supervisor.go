@@ -27,13 +27,14 @@ var errClosed = errors.New("the driver is closed")
 type supervisor struct {
 	endpoint endpoint // used only by keep, once that runs
 	opening  *opening
-	opened   *pluginpb.Opened // the response to the first Open
+	opened   *pluginpb.Opened // the response to the first Open; nil if the plugin was down then
 	timing   timing
 	log      *slog.Logger
 	cancel   context.CancelFunc
 	ended    chan struct{} // closed when keep has returned
 	forget   func()        // called when the driver is closed
 	renew    chan *renewal
+	retry    chan struct{} // ends the back-off before a restart
 
 	mu      sync.Mutex    // guards all below
 	current *session      // nil while none is open
@@ -47,9 +48,8 @@ type renewal struct {
 	result   chan error
 }
 
-// supervise opens the driver and keeps it open until close.
-func supervise(ctx context.Context, where endpoint, o *opening, p timing, log *slog.Logger) (*supervisor, error) {
-	s := &supervisor{
+func newSupervisor(where endpoint, o *opening, p timing, log *slog.Logger) *supervisor {
+	return &supervisor{
 		endpoint: where,
 		opening:  o,
 		timing:   p,
@@ -57,7 +57,13 @@ func supervise(ctx context.Context, where endpoint, o *opening, p timing, log *s
 		ended:    make(chan struct{}),
 		changed:  make(chan struct{}),
 		renew:    make(chan *renewal),
+		retry:    make(chan struct{}),
 	}
+}
+
+// supervise opens the driver and keeps it open until close.
+func supervise(ctx context.Context, where endpoint, o *opening, p timing, log *slog.Logger) (*supervisor, error) {
+	s := newSupervisor(where, o, p, log)
 	s.setState(artefact.Starting, nil, nil)
 	first, err := s.open(ctx, where)
 	if err != nil {
@@ -65,9 +71,15 @@ func supervise(ctx context.Context, where endpoint, o *opening, p timing, log *s
 	}
 	s.opened = first.opened
 	s.setState(artefact.Running, first, nil)
-	ctx, s.cancel = context.WithCancel(context.Background())
-	go s.keep(ctx, first)
+	s.startKeeping(first)
 	return s, nil
+}
+
+// startKeeping keeps the driver open until close. Without a session, the plugin is down for the reason in the status.
+func (s *supervisor) startKeeping(first *session) {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.cancel = cancel
+	go s.keep(ctx, first)
 }
 
 // open starts the plugin and opens the driver in it.
@@ -107,7 +119,10 @@ func (s *supervisor) setState(state artefact.State, current *session, reason err
 func (s *supervisor) keep(ctx context.Context, current *session) {
 	defer close(s.ended)
 	failures := 0 // in a row
-	for {
+	if current == nil {
+		current = s.revive(ctx, &failures, s.currentStatus().Reason)
+	}
+	for current != nil {
 		request, reason := s.watch(ctx, current)
 		if ctx.Err() != nil {
 			return
@@ -130,9 +145,6 @@ func (s *supervisor) keep(ctx context.Context, current *session) {
 			}
 		}
 		current = s.revive(ctx, &failures, reason)
-		if current == nil {
-			return
-		}
 	}
 }
 
@@ -159,6 +171,7 @@ func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (c
 		var request *renewal
 		select {
 		case <-s.due(*failures, reason):
+		case <-s.retry:
 		case request = <-s.renew:
 			*failures = 0
 		case <-ctx.Done():
@@ -168,7 +181,9 @@ func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (c
 		if reason != nil {
 			s.setState(artefact.Restarting, nil, reason)
 		} else {
-			if old := s.currentStatus().Sum; request == nil && current.sum != old {
+			old := s.currentStatus().Sum
+			wasReplaced := old != artefact.Sum{} && current.sum != old
+			if request == nil && wasReplaced {
 				s.log.Warn("The plugin's file was replaced, and the restart runs the new one; "+
 					"reload the configuration to update its version and options",
 					"old_sha256", old, "sha256", current.sum)
@@ -188,6 +203,14 @@ func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (c
 		}
 	}
 	return current
+}
+
+// retryNow starts the next attempt to reopen the driver, if that is only waiting for its time.
+func (s *supervisor) retryNow() {
+	select {
+	case s.retry <- struct{}{}:
+	default:
+	}
 }
 
 // due returns a channel that fires at the next restart.
@@ -221,7 +244,7 @@ func (s *supervisor) watch(ctx context.Context, current *session) (request *rene
 		case request := <-s.renew:
 			return request, errRenewed
 		case <-checks.C:
-			if err := s.check(ctx, current); err != nil {
+			if err := s.check(current.context(ctx), current); err != nil {
 				return nil, err
 			}
 			current.served.Store(true)
@@ -298,15 +321,19 @@ func (s *supervisor) restart(ctx context.Context, where endpoint) error {
 // errHangs is the reason for killing an unresponsive plugin.
 var errHangs = errors.New("plugin is not responding")
 
-// check runs a health check.
+// check runs a health check. Behind a load balancer, any instance may answer unless ctx names the driver.
 func (s *supervisor) check(ctx context.Context, current *session) error {
-	ctx, cancel := context.WithTimeout(ctx, s.timing.answer)
-	defer cancel()
-	_, err := grpc_health_v1.NewHealthClient(current.conn).Check(ctx, new(grpc_health_v1.HealthCheckRequest))
-	if status.Code(err) == codes.DeadlineExceeded {
+	if err := s.askHealth(ctx, current); status.Code(err) == codes.DeadlineExceeded {
 		return errHangs
 	}
 	return nil // any other response counts; a lost connection is detected elsewhere
+}
+
+func (s *supervisor) askHealth(ctx context.Context, current *session) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timing.answer)
+	defer cancel()
+	_, err := grpc_health_v1.NewHealthClient(current.conn).Check(ctx, new(grpc_health_v1.HealthCheckRequest))
+	return err
 }
 
 // responding returns the open session if its plugin passes a health check now, and otherwise why there is none.
@@ -315,10 +342,14 @@ func (s *supervisor) responding(ctx context.Context) (*session, error) {
 	if current == nil {
 		return nil, cmp.Or(s.currentStatus().Reason, errExited)
 	}
-	if err := s.check(context.WithoutCancel(ctx), current); err != nil {
-		current.drop(err)
+	err := s.askHealth(current.context(context.WithoutCancel(ctx)), current)
+	switch {
+	case status.Code(err) == codes.DeadlineExceeded:
+		current.drop(errHangs)
 		<-current.over
-		return nil, err
+		return nil, errHangs
+	case current.lost(err):
+		return nil, cmp.Or(s.currentStatus().Reason, errExited)
 	}
 	return current, nil
 }

@@ -29,6 +29,7 @@ type server struct {
 	pluginpb.UnimplementedPluginServer
 	drivers Drivers
 	log     *slog.Logger
+	id      string // see proto.AcknowledgeHeader
 
 	mu        sync.Mutex // guards all below
 	instances map[uint64]*instance
@@ -36,10 +37,11 @@ type server struct {
 }
 
 func newServer(d Drivers, log *slog.Logger) *server {
-	return &server{drivers: d, log: log, instances: make(map[uint64]*instance)}
+	id := strconv.FormatUint(rand.Uint64(), 10)
+	return &server{drivers: d, log: log, id: id, instances: make(map[uint64]*instance)}
 }
 
-func (s *server) register(g *grpc.Server) {
+func (s *server) register(g grpc.ServiceRegistrar) {
 	pluginpb.RegisterPluginServer(g, s)
 	if s.drivers.Auth != nil {
 		pluginpb.RegisterAuthenticatorServer(g, authenticatorServer{server: s})
@@ -61,7 +63,8 @@ func (s *server) Describe(ctx context.Context, _ *pluginpb.DescribeRequest) (*pl
 	if err != nil {
 		return nil, err
 	}
-	return &pluginpb.DescribeResponse{Manifest: text}, nil
+	err = grpc.SetHeader(ctx, metadata.Pairs(proto.AcknowledgeHeader, s.id))
+	return &pluginpb.DescribeResponse{Manifest: text}, err
 }
 
 // announceManifest returns the text of the manifest, and puts its digest into the header of the call's response.
@@ -76,6 +79,12 @@ func (s *server) announceManifest(ctx context.Context) (string, error) {
 
 // Open implements pluginpb.PluginServer. It opens a driver, and closes it when the broker requests that or disconnects.
 func (s *server) Open(stream grpc.BidiStreamingServer[pluginpb.FromBroker, pluginpb.ToBroker]) error {
+	if _, err := s.announceManifest(stream.Context()); err != nil {
+		return err
+	}
+	if err := s.acknowledge(stream); err != nil {
+		return err
+	}
 	first, err := stream.Recv()
 	if err != nil {
 		return err
@@ -83,9 +92,6 @@ func (s *server) Open(stream grpc.BidiStreamingServer[pluginpb.FromBroker, plugi
 	request := first.GetOpen()
 	if request == nil {
 		return status.Error(codes.InvalidArgument, "the first message must be an open request")
-	}
-	if _, err := s.announceManifest(stream.Context()); err != nil {
-		return err
 	}
 	i := newInstance(stream, s.log, request.GetNow())
 	receiverDone := make(chan struct{})

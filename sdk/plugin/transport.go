@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 )
 
@@ -102,9 +103,10 @@ func listen(d Drivers, args []string, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	g := newGRPCServer(options)
 	s := newServer(d, newLog(stderr))
-	s.register(g)
+	g := newGRPCServer(append(options, grpc.ChainStreamInterceptor(s.admit)))
+	s.register(asStreams{g})
+	grpc_health_v1.RegisterHealthServer(asStreams{g}, health{})
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, os.Interrupt, syscall.SIGTERM)
 	go func() {

@@ -28,6 +28,12 @@ const InstanceHeader = "trellis-instance"
 // of the manifest's text. It is optional, and lets a broker tell the versions behind a load balancer apart.
 const ManifestHeader = "trellis-manifest"
 
+// AcknowledgeHeader is an optional gRPC metadata key that lets a broker avoid a frozen instance behind a load balancer.
+// In a response, it has a random ID of the plugin's process. A plugin that puts it into the response to Describe makes
+// a promise: if a call has this key, and names no driver or one that is open there, the plugin sends the header of the
+// response at once, with this key, and without waiting for a message.
+const AcknowledgeHeader = "trellis-acknowledge"
+
 // The contracts, as an OpenRequest names them.
 const (
 	Auth      = "auth"

@@ -58,6 +58,7 @@ func (b *balancer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if response.Header.Get("Grpc-Status") != "" { // the header is the whole response, and must not be flushed
 		return
 	}
+	w.(http.Flusher).Flush()
 	buffer := make([]byte, 32<<10)
 	for err == nil {
 		var n int

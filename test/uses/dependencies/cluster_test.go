@@ -25,8 +25,8 @@ const (
 	timeout = 5 * time.Second
 	// attempt limits one piece of work.
 	attempt = 5 * time.Second
-	// patience is the promised 30 seconds and the timeout, doubled for a busy machine.
-	patience = 2 * (30*time.Second + timeout)
+	// recoveryLimit is the promised 30 seconds and the timeout, doubled for a busy machine.
+	recoveryLimit = 2 * (30*time.Second + timeout)
 
 	ready = "Server is ready"
 	// strangerName is that of a server that shares only the dependency with the others.
@@ -125,6 +125,15 @@ func (b *broker) start() {
 	}
 }
 
+// stopsInTime waits for the exit after a signal, and fails the test if the shutdown has run into a time limit.
+func (b *broker) stopsInTime() {
+	code := b.Wait()
+	_, shutdown, _ := strings.Cut(b.Stderr(), "Initiating Shutdown")
+	if code != 0 || strings.Contains(shutdown, "deadline exceeded") {
+		b.cluster.t.Errorf("%s has exited with %d after:%s", b.name, code, shutdown)
+	}
+}
+
 // with calls use with a new connection.
 func (b *broker) with(use func(*nats.Conn) error, options ...nats.Option) error {
 	nc, err := nats.Connect("nats://"+b.address, append(options, nats.NoReconnect(), nats.Timeout(attempt))...)
@@ -161,10 +170,10 @@ func (b *broker) withJetStream(use func(nats.JetStreamContext) error) error {
 	})
 }
 
-// eventually is poll.Until with more patience, and with pauses that suit work which starts processes.
+// eventually is poll.Until with a longer time limit, and with pauses that suit work which starts processes.
 func (c *cluster) eventually(check func() error) {
 	c.t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(recoveryLimit)
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		err := check()
 		if err == nil {

@@ -18,8 +18,6 @@ type credentials struct {
 	t     *testing.T
 	dir   string
 	files map[string][]byte
-	// withoutFallback are those that a new connection needs to be complete, because a library reads them.
-	withoutFallback []string
 	// issue makes new ones, after which the dependency accepts no others.
 	issue []func()
 }
@@ -56,12 +54,6 @@ func (c *credentials) renew() {
 func (c *credentials) cutOff() {
 	for name := range c.files {
 		must(c.t, os.Truncate(c.path(name), 5))
-	}
-}
-
-func (c *credentials) completeThoseWithoutFallback() {
-	for _, name := range c.withoutFallback {
-		c.write(name, c.files[name])
 	}
 }
 

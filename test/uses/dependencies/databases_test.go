@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats.go"
-
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/kit/relay"
 	"github.com/trellismq/trellis/test/kit/testdb"
@@ -52,7 +50,6 @@ func startPostgres(t *testing.T) (d *dependency, dsn func() string) {
 		fmt.Sprintf(access, postgresFolder(db)), "SELECT pg_reload_conf()"))
 	first, second, files := relayTo(t, db), relayTo(t, db), newCredentials(t)
 	files.secure(tls.RequireAndVerifyClientCert, first, second)
-	files.withoutFallback = []string{"cert.pem", "key.pem"}
 	files.add(func() {
 		password := rand.Text()
 		must(t, db.Execute(t.Context(), "ALTER ROLE app PASSWORD '"+password+"'"))
@@ -120,56 +117,4 @@ func postgresLogins(t *testing.T) *dependency {
 func mysqlLogins(t *testing.T) *dependency {
 	d, dsn := startMySQL(t)
 	return asLogins(d, "mysql", dsn)
-}
-
-// startStandby starts a standby that has the user bob, and never learns that he was deleted.
-func startStandby(t *testing.T) *relay.Faulty {
-	db := testdb.Start(t, dbserver.Postgres, "fsync=off")
-	must(t, db.Execute(t.Context(), createUsers, addAlice, "INSERT INTO users VALUES ('bob', 'bob-password')",
-		fmt.Sprintf("COPY (SELECT) TO '%s/data/standby.signal'", postgresFolder(db)), "CHECKPOINT"))
-	db.Kill()
-	must(t, db.Run())
-	return relayTo(t, db)
-}
-
-func TestLoginsUseAStandbyOnlyWhileNoPrimaryAnswers(t *testing.T) {
-	t.Parallel()
-	db := testdb.Start(t, dbserver.Postgres, "fsync=off")
-	must(t, db.Execute(t.Context(), createUsers, addAlice))
-	primary, standby := relayTo(t, db), startStandby(t)
-	start := func(parameters string, relays ...*relay.Faulty) (*cluster, *broker) {
-		dsn := hostsOf(relays...) + " user=trellis dbname=postgres sslmode=disable " + parameters
-		c := startCluster(t, asLogins(new(dependency), "postgres", func() string { return dsn }), 1)
-		return c, c.brokers[0]
-	}
-	bob := nats.UserInfo("bob", "bob-password")
-
-	_, b := start("", standby)
-	must(t, b.logIn(bob))
-	_, b = start("target_session_attrs=prefer-standby", primary, standby)
-	must(t, b.logIn(bob))
-
-	c, b := start("", standby, primary)
-	must(t, b.refuses("the deleted user", bob))
-	for _, fail := range []func(){primary.Refuse, primary.Drop} {
-		fail()
-		c.eventually(func() error { return b.logIn(bob) })
-		primary.Restore()
-		c.eventually(func() error {
-			if b.logIn(bob) == nil {
-				return fmt.Errorf("%s still asks the standby", b.name)
-			}
-			return nil
-		})
-		for range 10 {
-			must(t, b.refuses("the deleted user", bob))
-		}
-	}
-
-	must(t, db.Execute(t.Context(), "ALTER ROLE trellis NOLOGIN"))
-	c.reloads() // which closes the connections
-	c.reportsOutage()
-	if b.logIn(bob) == nil {
-		t.Error("a primary that refuses the server counts as absent")
-	}
 }

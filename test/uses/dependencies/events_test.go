@@ -4,6 +4,7 @@ package dependencies
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -36,8 +37,10 @@ type dependency struct {
 	upgrade func(marks ...string)
 	// verifyUpgraded fails the test if it runs under the manifest from before the upgrade.
 	verifyUpgraded func(*broker) error
+	// program is the file that the servers start.
+	program string
 	// double puts two instances behind its address, before the servers start.
-	double func()
+	double func() []*listener
 }
 
 // outages are the ways in which a dependency fails.
@@ -130,7 +133,6 @@ func isRenewed(t *testing.T, d *dependency, servers int) {
 	}
 	d.credentials.cutOff()
 	c.recovers()
-	d.credentials.completeThoseWithoutFallback()
 	reconnect()
 	c.recovers()
 
@@ -162,5 +164,40 @@ func isDoubled(t *testing.T, d *dependency, servers int) {
 				t.Fatalf("%s: %v\n%s", b.name, err, b.Stderr())
 			}
 		}
+	}
+}
+
+// hasFrozenTwin freezes each of two instances in turn, so that it is once the instance with a server's driver.
+func hasFrozenTwin(t *testing.T, d *dependency, servers int) {
+	const inARow = 5
+	instances := d.double()
+	c := startCluster(t, d, servers)
+	for _, frozen := range instances {
+		frozen.signal(syscall.SIGSTOP)
+		for _, b := range c.brokers {
+			c.eventually(func() error {
+				for i := range inARow {
+					if err := d.work(b); err != nil {
+						return fmt.Errorf("%s, after %d successes: %w", b.name, i, err)
+					}
+				}
+				return nil
+			})
+		}
+		c.recovers()
+		frozen.signal(syscall.SIGCONT)
+	}
+}
+
+// isDownAtStop stops the servers while their work fails. No step of the shutdown may run into its time limit.
+func isDownAtStop(t *testing.T, d *dependency, servers int) {
+	c := startCluster(t, d, servers)
+	d.Refuse()
+	c.reportsOutage()
+	for _, b := range c.brokers {
+		b.Signal(syscall.SIGTERM)
+	}
+	for _, b := range c.brokers {
+		b.stopsInTime()
 	}
 }

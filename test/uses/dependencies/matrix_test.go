@@ -33,6 +33,10 @@ type kind struct {
 	never map[string]string
 }
 
+func (k kind) isExempt(event string) bool {
+	return k.never[event] != "" || event == "frozen twin" && k.never["doubled"] != ""
+}
+
 var events = map[string]func(*testing.T, *dependency, int){
 	"late":            isLate,
 	"silent at start": isSilentAtStart,
@@ -43,6 +47,8 @@ var events = map[string]func(*testing.T, *dependency, int){
 	"renewed":         isRenewed,
 	"upgraded":        isUpgraded,
 	"doubled":         isDoubled,
+	"frozen twin":     hasFrozenTwin,
+	"down at stop":    isDownAtStop,
 }
 
 const (
@@ -76,7 +82,10 @@ var kinds = []kind{
 		name: "remote transform", start: transformPlugin.asRemote,
 		quick: []string{"restarts", "upgraded"}, never: neverForRemote,
 	},
-	{name: "remote store", start: storePlugin.asRemote, quick: []string{"doubled"}, never: neverForRemote},
+	{
+		name: "remote store", start: storePlugin.asRemote, quick: []string{"doubled"},
+		never: map[string]string{"second address": oneAddress, "frozen twin": "a frozen one keeps the files locked"},
+	},
 	{
 		name: "postgres store", folders: []string{"storage-drivers/sql/postgres"}, start: postgresStore,
 		never: map[string]string{"upgraded": noManifest, "doubled": twoWriters},
@@ -125,7 +134,7 @@ func runMatrix(t *testing.T, servers int) {
 	for _, k := range kinds {
 		for event, happen := range events {
 			isWanted := testsize.Extended() || slices.Contains(k.quick, event)
-			if k.never[event] != "" || !isWanted {
+			if k.isExempt(event) || !isWanted {
 				continue
 			}
 			t.Run(k.name+"/"+event, func(t *testing.T) {

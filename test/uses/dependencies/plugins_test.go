@@ -129,6 +129,7 @@ func (c contract) asProcess(t *testing.T) *dependency {
 		return fmt.Sprintf(place, program, strings.Join(command[1:], `", "`), 2*b.timeout)
 	})
 	d.outages = p
+	d.program = program
 	d.upgrade = func(marks ...string) {
 		for _, name := range append(marks, upgraded) {
 			p.mark(name)
@@ -232,6 +233,8 @@ func (l *listener) start() {
 	})
 }
 
+func (l *listener) signal(sig syscall.Signal) { must(l.t, l.running.Process.Signal(sig)) }
+
 func (l *listener) stop() {
 	if l.running != nil {
 		_ = l.running.Process.Kill()
@@ -269,14 +272,15 @@ func (c contract) asRemote(t *testing.T) *dependency {
 		}
 		plugin.start()
 	}
-	d.double = func() {
+	d.double = func() (instances []*listener) {
 		sockets := []string{filepath.Join(shortdir.New(t), "s"), filepath.Join(shortdir.New(t), "s")}
 		for _, socket := range sockets {
-			listen(t, command, "unix:"+socket)
+			instances = append(instances, listen(t, command, "unix:"+socket))
 		}
 		front := relay.Balance(t, sockets...)
 		place = fmt.Sprintf(`address: "unix:%s"`, front)
 		nameAfter(front)
+		return instances
 	}
 	return d
 }

@@ -26,6 +26,7 @@ type Window struct {
 	bytes     int       // in flight
 	sizes     []int     // of the batches in flight, oldest first
 	committed uint64    // batches so far
+	lastPlain uint64    // the number of the latest batch with a plain publish, counting from 1
 	closed    bool
 	share     budget.Share // follows bytes
 	waiters   atomic.Int32 // calls of Acquire that wait for room
@@ -53,7 +54,7 @@ func Size(b *engine.Batch) int {
 // Acquire waits for room and counts the batch as in flight. An empty window takes a batch of any size. It returns
 // false after Close; the batch must then not be submitted.
 func (w *Window) Acquire(b *engine.Batch) bool {
-	size := Size(b)
+	size, hasPlain := Size(b), containsPlain(b)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.fitsLocked(size) {
@@ -65,7 +66,26 @@ func (w *Window) Acquire(b *engine.Batch) bool {
 	w.bytes += size
 	w.share.Set(int64(w.bytes))
 	w.sizes = append(w.sizes, size)
+	if hasPlain {
+		w.lastPlain = w.committed + uint64(len(w.sizes))
+	}
 	return true
+}
+
+func containsPlain(b *engine.Batch) bool {
+	for i := range b.Messages {
+		if m := &b.Messages[i]; len(m.Reply) == 0 && m.Tag == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// HoldsPlain reports whether a plain publish is in flight. Its publisher would not learn of a failure.
+func (w *Window) HoldsPlain() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.lastPlain > w.committed
 }
 
 func (w *Window) awaitRoomLocked(size int) {
