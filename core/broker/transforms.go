@@ -40,17 +40,19 @@ func (b *Broker) IngestFrom(
 	result := func(n int, outputs []transform.Message, r rejection.Rejection) {
 		take(n, Ingested{Messages: outputs, By: r.By, Reason: r.Reason})
 	}
-	return b.dispatcher.Ingest(accountName, batch, connections, result)
+	return b.dispatcher.Transforms().Delegate(accountName).IngestPublished(batch, connections, result)
 }
 
 // Ingests reports whether any account has ingest transforms.
-func (b *Broker) Ingests() bool { return b.dispatcher.HasIngestStages() }
+func (b *Broker) Ingests() bool {
+	return b.dispatcher.Transforms().Current().HasStages(transform.OnIngest)
+}
 
 // IngestOutage returns an error if the plugin of an ingest transform is down, so that messages of an account on one of
 // the subject patterns cannot be stored. The empty account stands for any account and subject.
 func (b *Broker) IngestOutage(accountName string, patterns []string) error {
-	return b.dispatcher.IngestOutage(accountName, patterns)
+	return b.dispatcher.Transforms().Current().IngestOutage(accountName, patterns)
 }
 
 // MayWithhold reports whether any account has transforms that can keep a sent message from its receiver.
-func (b *Broker) MayWithhold() bool { return b.dispatcher.HasEgressStages() }
+func (b *Broker) MayWithhold() bool { return b.dispatcher.Transforms().Current().HasEgressStages() }

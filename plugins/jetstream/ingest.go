@@ -6,9 +6,9 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/rejection"
-	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
@@ -97,7 +97,7 @@ func (p *publisher) runIngest() {
 		publishes = publishes[1:]
 	}
 	err := s.Delegate().IngestPublished(q.messages, q.connections, take)
-	if errors.Is(err, contract.ErrIngestCancelled) {
+	if errors.Is(err, runner.ErrIngestCancelled) {
 		p.window.Close()
 		q.publishes = publishes
 		p.skipIngest()
@@ -191,7 +191,7 @@ func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func
 			out, unsubmitted = new(engine.Batch), 0
 		}
 	})
-	if errors.Is(err, contract.ErrIngestCancelled) { // the messages are declined, and so copied or scheduled again
+	if errors.Is(err, runner.ErrIngestCancelled) { // the messages are declined, and so copied or scheduled again
 		s.publisher.window.Close()
 	}
 	for _, m := range in.Messages[next:] {

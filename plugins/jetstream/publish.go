@@ -11,8 +11,8 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/base/reserved"
-	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
@@ -356,7 +356,7 @@ func (p *publisher) reportDrop(cause drops.Cause, err error) {
 // appendRepublished appends the republished form of a stored message to out, if the republish mapping applies to it.
 // The new subject and header are appended to arena.
 func (c *compiledConfig) appendRepublished(
-	delegate contract.Delegate, out []broker.Outgoing, arena []byte, m *engine.Message,
+	delegate runner.Delegate, out []broker.Outgoing, arena []byte, m *engine.Message,
 ) ([]broker.Outgoing, []byte) {
 	start := len(arena)
 	arena, ok := c.republishMapping.Append(arena, m.Subject)

@@ -3,14 +3,14 @@ package streaming
 import (
 	"context"
 
-	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // streamingTransforms implements [channel.Transforms] with the server's pipeline.
-type streamingTransforms struct{ delegate contract.Delegate }
+type streamingTransforms struct{ delegate runner.Delegate }
 
 func (t streamingTransforms) Applies(hook transform.Hooks, name []byte) bool {
 	return t.delegate.Applies(hook, name)
@@ -30,6 +30,6 @@ func (t streamingTransforms) Run(
 		result(n, transformed)
 		return hook != transform.OnDeliver || !r.Full // a page of deliveries may end early
 	}
-	b := contract.Batch{Messages: batch, Connections: connections, Copies: copies, Result: take}
+	b := runner.Batch{Messages: batch, Connections: connections, Copies: copies, Result: take}
 	return t.delegate.Run(ctx, hook, b)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/reserved"
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -91,7 +91,7 @@ func (p *Plan) checkRejects(account string, t *config.Transform) error {
 		return nil
 	}
 	if reserved.NoDelegation.Covers([]byte(t.RejectsTo)) {
-		return fmt.Errorf("rejects_to: %w", contract.ErrProtocolSubject)
+		return fmt.Errorf("rejects_to: %w", runner.ErrProtocolSubject)
 	}
 	const missed = "the copies on rejects_to would not pass the operator's transform %s"
 	for _, other := range p.operators(account, transform.OnPublish) {

@@ -1,21 +1,9 @@
 package contract
 
 import (
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/sdk/transform"
-)
-
-// The values that a delegate takes.
-type (
-	Delegate  = delivery.Delegate
-	Batch     = delivery.Batch
-	Recipient = delivery.Recipient
-)
-
-// The errors of a delegate.
-var (
-	ErrIngestCancelled = delivery.ErrIngestCancelled
-	ErrProtocolSubject = delivery.ErrProtocolSubject
 )
 
 // Transforms is the transform pipeline of a server, as it applies to stored messages.
@@ -25,16 +13,18 @@ type Transforms Core
 func (c Core) Transforms() Transforms { return Transforms(c) }
 
 // Delegate returns what runs transforms for a service that reads or publishes for the users of an account.
-func (t Transforms) Delegate(account string) Delegate { return t.dispatcher.Delegate(account) }
+func (t Transforms) Delegate(account string) runner.Delegate {
+	return t.dispatcher.Transforms().Delegate(account)
+}
 
 // HasDeliverStages reports whether any account has deliver transforms.
-func (t Transforms) HasDeliverStages() bool { return t.dispatcher.HasDeliverStages() }
+func (t Transforms) HasDeliverStages() bool { return t.pipeline().HasStages(transform.OnDeliver) }
 
 // DeliverReadsSubscriber reports whether the result of deliver transforms may depend on the subscriber's user.
-func (t Transforms) DeliverReadsSubscriber() bool { return t.dispatcher.DeliverReadsSubscriber() }
+func (t Transforms) DeliverReadsSubscriber() bool { return t.pipeline().DeliverReadsSubscriber() }
 
 // MaskHooks returns the hooks before the store at which the named transform may remove data from messages.
-func (t Transforms) MaskHooks(name string) transform.Hooks { return t.dispatcher.MaskHooks(name) }
+func (t Transforms) MaskHooks(name string) transform.Hooks { return t.pipeline().MaskHooks(name) }
 
 // BacklogCongested reports whether an account's consumers should pause, because its deliver transforms are behind.
 func (t Transforms) BacklogCongested(account string) bool {
@@ -42,4 +32,6 @@ func (t Transforms) BacklogCongested(account string) bool {
 }
 
 // CancelIngest ends all present and later calls of ingest transforms, so that the streams can close.
-func (t Transforms) CancelIngest() { t.dispatcher.CancelIngest() }
+func (t Transforms) CancelIngest() { t.dispatcher.Transforms().CancelIngest() }
+
+func (t Transforms) pipeline() *pipeline.Pipeline { return t.dispatcher.Transforms().Current() }

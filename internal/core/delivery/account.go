@@ -7,11 +7,13 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/runner"
 )
 
 // Account is the routing state of an account that is in use.
 type Account struct {
 	*account.Account
+	dispatcher *Dispatcher
 	name       string
 	interest   SubscriptionList
 	local      LocalInterest
@@ -24,7 +26,7 @@ type Account struct {
 	measured   measuredRequests // made by the account's requesters
 	replyToken []byte           // the second token of its services' reply subjects
 
-	blockedBytes  atomic.Int64 // of messages in blocking transform calls
+	transforms    runner.Account
 	backlog       transformBacklog
 	paused        atomic.Pointer[[]*pausedSubject] // nil unless other servers have asked for a pause
 	streams       atomic.Pointer[streamIndex]      // nil unless the account has streams in a cluster

@@ -189,7 +189,7 @@ func (s *Source) flushToBacklogs() {
 
 // BacklogCongested reports whether an account's consumers should pause, because its deliver transforms are behind.
 func (d *Dispatcher) BacklogCongested(account string) bool {
-	p := d.pipeline.Load()
+	p := d.transforms.Current()
 	if p == nil || p.TenantHooks(account)&transform.OnDeliver == 0 {
 		return false
 	}

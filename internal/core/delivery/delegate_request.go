@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/origin"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
@@ -122,7 +123,7 @@ func (s *Source) screenFromLeaf(m *Message) {
 func (s *Source) mayTrustOrigins(block []byte) bool {
 	a := s.account
 	shares := len(a.Exports()) > 0 || len(a.imports.Load().services) > 0
-	return shares && hasEgressStages(s.pipeline) || selectedAt(s.pipeline, egressHooks, a.name, nil, block)
+	return shares && s.pipeline.HasEgressStages() || s.pipeline.SelectedAt(pipeline.EgressHooks, a.name, nil, block)
 }
 
 // deniedDelegation returns a subject that m asks the server to use, and that the client may not use itself, or nil.
@@ -175,7 +176,7 @@ func (s *Source) deniedSchedule(block []byte) []byte {
 	switch {
 	case s.deniesDestination(verdict.UserCopy, target, 0):
 		return target
-	case len(source) > 0 && selectedAt(s.pipeline, allHooks, s.account.name, source, nil) && !s.mayRead(source):
+	case len(source) > 0 && s.pipeline.SelectedAt(pipeline.AllHooks, s.account.name, source, nil) && !s.mayRead(source):
 		return source
 	}
 	return nil

@@ -16,7 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
-	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/timing"
 )
 
@@ -51,19 +51,13 @@ type Dispatcher struct {
 	generations *sublist.Generations
 	replySuffix string // ends the reply subjects of measured requests
 
-	ingestCtx    context.Context // ends with ctx, or at CancelIngest
-	cancelIngest context.CancelFunc
-
 	limits       atomic.Pointer[Limits]
-	pipeline     atomic.Pointer[pipeline.Pipeline] // nil without transforms
+	transforms   runner.Runner
 	traceHandler atomic.Pointer[func(*msgtrace.Trace)]
 	gateways     atomic.Pointer[Gateways] // nil without gateways
 	cacheBudget  cacheBudget
 	streams      atomic.Pointer[StreamDirectory]
 	locations    atomic.Pointer[map[string]ServerLocation] // replaced under mu
-	blockedBytes atomic.Int64                              // of messages in blocking transform calls
-	ingestChains chainPool
-	publishers   publisherTable
 	lastID       atomic.Uint64
 	stalls       atomic.Int64
 	clusterName  atomic.Value // string
@@ -88,7 +82,7 @@ type Dispatcher struct {
 // NewDispatcher returns a dispatcher whose transform calls are cancelled when ctx ends.
 func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatcher {
 	d := &Dispatcher{config: config, ctx: ctx, generations: sublist.NewGenerations()}
-	d.ingestCtx, d.cancelIngest = context.WithCancel(ctx)
+	d.transforms.Init(ctx, runnerHost{d}, &d.budgets, config.Log)
 	d.replySuffix = ShortHash(config.ServerName) + measuredSuffix
 	d.cacheBudget.limit = config.CacheMemory
 	if config.CacheMemory == DefaultCacheMemory {
@@ -156,7 +150,8 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 		mappings: definition.Mappings(), replyToken: appendToken(nil),
 	}
 	a.local.list = a.interest
-	a.leafs.pipeline = &d.pipeline
+	a.dispatcher = d
+	a.transforms.Name = name
 	a.streams.Store(d.mu.streams[name])
 	d.mu.accounts[name] = a // before linking, since imports may form a cycle
 	if err := d.activateLocked(a); err != nil {

@@ -11,9 +11,9 @@
 // Another server is a target with a [Peer], and a source per account that calls [Source.PublishRouted]. It learns what
 // to send from each account's [LocalInterest]. A gateway learns it from [Account.WatchForGateway].
 //
-// Services read and publish for users through a [Delegate]. A message gets its kind where it enters, and package
-// verdict decides by that kind which receivers may get it. What is sent on someone's behalf is marked with
-// [Message.MarkDelegated], and reaches no receiver as a command.
+// Services read and publish for users through a [runner.Delegate]. A message gets its kind where it enters, and
+// package verdict decides by that kind which receivers may get it. What is sent on someone's behalf is marked
+// with [Message.MarkDelegated], and reaches no receiver as a command.
 //
 // # Holds and leader queues
 //

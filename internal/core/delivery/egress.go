@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -38,7 +39,7 @@ type hookChain struct {
 
 // active reports whether the pipeline has any egress transforms.
 func (eg *egress) active() bool {
-	return eg.source.stagesActive() && hasEgressStages(eg.source.pipeline)
+	return eg.source.stagesActive() && eg.source.pipeline.HasEgressStages()
 }
 
 func (eg *egress) chainAt(at chainID) *hookChain {
@@ -150,20 +151,20 @@ func (eg *egress) reportRejection(it *egressItem) {
 	eg.rejections++
 	m, source := it.message, eg.source
 	if stored := it.storedSubject(); stored != nil {
-		source.dispatcher.logRejection(stored, first.By, first.Reason)
+		source.dispatcher.transforms.LogRejection(stored, first.By, first.Reason)
 		return
 	}
 	if scope := it.entry.scope; scope != nil { // an imported request: the requester waits on its own reply subject
 		r := scope.account.responses.find(m.Reply)
 		if r == nil {
-			source.dispatcher.logRejection(m.Subject, first.By, first.Reason)
+			source.dispatcher.transforms.LogRejection(m.Subject, first.By, first.Reason)
 			return
 		}
 		m.Reply = []byte(r.reply)
 		r.finish(statusNoResponders, nil)
 	}
 	if source.sender == nil {
-		source.dispatcher.logRejection(m.Subject, first.By, first.Reason)
+		source.dispatcher.transforms.LogRejection(m.Subject, first.By, first.Reason)
 		return
 	}
 	source.sender.Rejected(m.Subject, m.Reply, first)
@@ -257,8 +258,8 @@ func (eg *egress) Report(stage string, err error) {
 // Wait implements [pipeline.Owner]. It writes the staged output first. The wait ends if the publisher is closed.
 func (eg *egress) Wait(bytes int64) (ctx context.Context, done func(), err error) {
 	s := eg.source
-	if !s.dispatcher.reserveBlocked(s.account, bytes) {
-		return nil, nil, errBlockedBytes
+	if !s.dispatcher.transforms.ReserveBlocked(&s.account.transforms, bytes) {
+		return nil, nil, runner.ErrBlockedBytes
 	}
 	s.output.writeStaged()
 	s.link.Detach()
@@ -266,7 +267,7 @@ func (eg *egress) Wait(bytes int64) (ctx context.Context, done func(), err error
 	if s.sender != nil {
 		ctx = connContext{ctx, s.sender.Done()}
 	}
-	return ctx, func() { s.dispatcher.releaseBlocked(s.account, bytes) }, nil
+	return ctx, func() { s.dispatcher.transforms.ReleaseBlocked(&s.account.transforms, bytes) }, nil
 }
 
 // connContext is a context that ends when a connection closes.

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -197,7 +198,7 @@ func (it *egressItem) addToHook(ctx context.Context, h *egressHook) {
 	out.run = h.chain.run
 	add := func(m transform.Message, changed transform.Parts, firstStage, maxOutputs int) {
 		if it.get != nil && h.chain.Hook == transform.OnDeliver {
-			m.Subject = presentedSubject(ctx, h.chain.Chain, m.Subject)
+			m.Subject = runner.PresentedSubject(ctx, h.chain.Chain, m.Subject)
 		}
 		n := out.run.Add(m, changed, firstStage, maxOutputs)
 		if h.exported != nil && !it.message.kind.IsStored() {

@@ -30,8 +30,8 @@ func (m *Message) withOrigin(name []byte) *Message {
 func (s *Source) importedBlock(exporter *Account, m *Message, to []byte) []byte {
 	switch {
 	case m.kind == verdict.ConsumerDelivery:
-		return s.dispatcher.Delegate(exporter.name).MarkCopy(m.Header(), m.StoredSubject, to)
-	case len(to) > 0 && to[0] != '$' && escapesByImport(s.pipeline, transform.OnDeliver, exporter.name, m.Subject, to):
+		return s.dispatcher.transforms.Delegate(exporter.name).MarkCopy(m.Header(), m.StoredSubject, to)
+	case len(to) > 0 && to[0] != '$' && s.pipeline.EscapesByImport(transform.OnDeliver, exporter.name, m.Subject, to):
 		return origin.Add(m.Header(), m.Subject)
 	}
 	return m.Header()

@@ -41,20 +41,20 @@ func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
 	account, stages := e.account(s).name, s.pipeline.At(transform.OnPublish)
 	for i := range stages {
 		stage := &stages[i]
-		if !selects(stage, account, e.subject) {
+		if !stage.Selects(account, e.subject) {
 			continue
 		}
 		get := m.parseGet()
 		switch {
 		case get == nil:
 			return m
-		case selectsByName(stage, account, e.subject):
+		case stage.SelectsByName(account, e.subject):
 			report := withheld.NewRejection(stage.Name, "a stored message cannot be sent to this reply subject", true)
 			block, body := get.Refusal(&report)
 			m = s.egress.rebuilt(m, block, body)
 			m.setReply(nil)
 			return m
-		case stage.Reads&transform.Publisher != 0 && !selects(stage, account, get.Stored.Subject):
+		case stage.Reads&transform.Publisher != 0 && !stage.Selects(account, get.Stored.Subject):
 			stored := get.Stored
 			stored.Header = header.AppendWithout(nil, stored.Header, func(name []byte) bool {
 				return !header.HasPrefix(name, "Nats-", "KV-") && !origin.IsField(name)
@@ -65,14 +65,6 @@ func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
 	}
 	return m
 }
-
-// selectsByName reports whether a transform selects a subject, and not just by a pattern of wildcards.
-func selectsByName(s *pipeline.Stage, account string, name []byte) bool {
-	return selects(s, account, name) && !selects(s, account, []byte(arbitrarySubject))
-}
-
-// arbitrarySubject matches only patterns of wildcards. Those also match the inboxes of clients with their own prefix.
-const arbitrarySubject = "-.-.-"
 
 // eachResponse calls send with each response that takes the place of m after the hooks of d.
 func (eg *egress) eachResponse(d *destination, m *Message, send func(*Message, *pipeline.Item)) {

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/verdict"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -98,7 +99,7 @@ func (e *matchEntry) addAccountHook(
 	if previous == nil && chain.Empty() {
 		return nil
 	}
-	if hook == transform.OnImport && escapesByImport(s.pipeline, hook, a.name, e.subject, name) {
+	if hook == transform.OnImport && s.pipeline.EscapesByImport(hook, a.name, e.subject, name) {
 		h.exported = e.subject
 	} else if h.isFirst() {
 		from, resolved, done := chain.Resolve(s.dispatcher.ctx, name)
@@ -129,7 +130,7 @@ func (e *matchEntry) exportedTo(s *Source, d *destination) []byte {
 // addSubscriberHooks adds the hooks before d, whose account knows the subject as name.
 func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) {
 	exported := e.exportedTo(s, d)
-	escapes := exported != nil && escapesByImport(s.pipeline, transform.OnDeliver, d.sub.account.name, exported, name)
+	escapes := exported != nil && s.pipeline.EscapesByImport(transform.OnDeliver, d.sub.account.name, exported, name)
 	d.marksCopies = escapes && d.sub.target.bundles != nil
 	if d.shadow != nil {
 		stream := d.shadow.shadowOf.stream
@@ -146,7 +147,7 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 		at.Subscriber = subscriber.User()
 	}
 	h := egressHook{chain: s.egress.chainAt(chainID{HookPoint: at}), previous: d.hook, name: name, local: name}
-	h.name = presentedSubject(s.transformContext(), h.chain.Chain, name)
+	h.name = runner.PresentedSubject(s.transformContext(), h.chain.Chain, name)
 	if escapes {
 		h.exported = exported
 	} else if h.isFirst() {

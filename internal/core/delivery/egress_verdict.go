@@ -119,25 +119,25 @@ func (s *Source) holdsInPipeline(fact verdict.Selection, kind verdict.Kind, h *h
 	p := s.pipeline
 	switch fact {
 	case verdict.Masked:
-		return selectedAt(p, transform.OnDeliver, h.to, h.stored, h.block)
+		return p.SelectedAt(transform.OnDeliver, h.to, h.stored, h.block)
 	case verdict.LeavesMask:
 		return h.leavesMask(p)
 	case verdict.EgressSelected:
-		return selectedAt(p, egressHooks, h.from, h.stored, h.block) ||
-			selectedAt(p, egressHooks, h.to, h.stored, h.block)
+		return p.SelectedAt(pipeline.EgressHooks, h.from, h.stored, h.block) ||
+			p.SelectedAt(pipeline.EgressHooks, h.to, h.stored, h.block)
 	case verdict.MissesPublish:
-		return anyStage(p, transform.OnPublish, func(stage *pipeline.Stage) bool {
-			passed := kind == verdict.ConsumerDelivery && selects(stage, h.to, h.stored) // it keeps that subject
-			return !passed && selects(stage, h.to, h.subject)
+		return p.AnyStage(transform.OnPublish, func(stage *pipeline.Stage) bool {
+			passed := kind == verdict.ConsumerDelivery && stage.Selects(h.to, h.stored) // it keeps that subject
+			return !passed && stage.Selects(h.to, h.subject)
 		})
 	case verdict.ToGuarded:
-		guards := func(stage *pipeline.Stage) bool { return selectsByName(stage, h.to, h.subject) }
-		return !reserved.Inbox.Covers(h.subject) && anyStage(p, transform.OnPublish, guards)
+		guards := func(stage *pipeline.Stage) bool { return stage.SelectsByName(h.to, h.subject) }
+		return !reserved.Inbox.Covers(h.subject) && p.AnyStage(transform.OnPublish, guards)
 	case verdict.ToExported:
 		hasMasks := len(p.At(transform.OnDeliver)) > 0
 		return hasMasks && !reserved.Inbox.Covers(h.subject) && s.account.exportsByName(h.subject)
 	case verdict.ToSelected:
-		return selectedAt(p, allHooks, h.to, h.subject, nil)
+		return p.SelectedAt(pipeline.AllHooks, h.to, h.subject, nil)
 	}
 	return true
 }
@@ -151,9 +151,9 @@ func (h *hop) leavesMask(p *pipeline.Pipeline) bool {
 	return slices.ContainsFunc(subjects, func(name []byte) bool {
 		leftBehind := func(stage *pipeline.Stage) bool {
 			tenant, _ := stage.Tenant()
-			return tenant == "" && selects(stage, h.from, name) && !selects(stage, h.to, name)
+			return tenant == "" && stage.Selects(h.from, name) && !stage.Selects(h.to, name)
 		}
-		return !subject.Matches(h.imported, name) && anyStage(p, transform.OnDeliver, leftBehind)
+		return !subject.Matches(h.imported, name) && p.AnyStage(transform.OnDeliver, leftBehind)
 	})
 }
 
@@ -161,7 +161,7 @@ func (h *hop) leavesMask(p *pipeline.Pipeline) bool {
 func (a *Account) exportsByName(name []byte) bool {
 	return slices.ContainsFunc(a.Exports(), func(e *exchange.Export) bool {
 		return e.Kind == exchange.Streams && subject.Matches(e.Subject, name) &&
-			!subject.Matches(e.Subject, arbitrarySubject)
+			!subject.Matches(e.Subject, pipeline.ArbitrarySubject)
 	})
 }
 

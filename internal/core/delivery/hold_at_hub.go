@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // A hub sends its own copy of a message to each server of a leaf cluster, and a stream stores its leader's copy. So the
@@ -107,13 +106,8 @@ func (a *Account) withMapped(patterns []string) []string {
 
 // withRenamed returns the patterns, and those that the account's mappings and publish transforms may rename to them.
 func (a *Account) withRenamed(patterns []string) []string {
-	all := a.withMapped(patterns)
-	if p := a.leafs.pipeline.Load(); p != nil {
-		stages := p.At(transform.OnPublish)
-		for i := range stages {
-			all = append(all, stages[i].Renames(a.name).Sources...) // their results are unknown
-		}
-	}
+	transformed := a.dispatcher.transforms.Current().RenamedSubjects(a.name) // their results are unknown
+	all := append(a.withMapped(patterns), transformed...)
 	slices.Sort(all)
 	return slices.Compact(all)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -67,8 +68,8 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 	for i := range n {
 		call.bytes += int64(len(q.items[q.head+i].Payload))
 	}
-	if !d.reserveBlocked(s.account, call.bytes) {
-		s.sender.Errorf("Transform %s: %v", stage.Name, errBlockedBytes)
+	if !d.transforms.ReserveBlocked(&s.account.transforms, call.bytes) {
+		s.sender.Errorf("Transform %s: %v", stage.Name, runner.ErrBlockedBytes)
 		q.applyAnswer(n)
 		return netio.More
 	}
@@ -212,7 +213,7 @@ func (q *ingressQueue) endCall() *blockingCall {
 	s, call := &q.publisher.source, q.call
 	q.call = nil
 	call.stop(s)
-	s.dispatcher.releaseBlocked(s.account, call.bytes)
+	s.dispatcher.transforms.ReleaseBlocked(&s.account.transforms, call.bytes)
 	if !call.returned {
 		q.abandonInput()
 	}

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // A leaf node connection carries only the subjects that the other side has announced. So an account announces those
@@ -18,13 +17,7 @@ const userInfoSubject = "$SYS.REQ.USER.INFO"
 // impliedSubjects returns the sorted patterns that the account wants for its mappings, its publish transforms that may
 // rename, its service imports and their responses.
 func (a *Account) impliedSubjects() []string {
-	implied := a.Mappings().Sources()
-	if p := a.leafs.pipeline.Load(); p != nil {
-		stages := p.At(transform.OnPublish)
-		for i := range stages {
-			implied = append(implied, stages[i].Renames(a.name).Sources...)
-		}
-	}
+	implied := append(a.Mappings().Sources(), a.dispatcher.transforms.Current().RenamedSubjects(a.name)...)
 	for _, service := range a.imports.Load().services {
 		if service.Local != userInfoSubject {
 			implied = append(implied, service.Local)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/core/peerproto"
-	"github.com/trellismq/trellis/internal/core/pipeline"
 )
 
 // interestClass says where a subscription is, which decides the leaf nodes that learn of it.
@@ -27,7 +26,6 @@ const (
 type leafInterest struct {
 	tracking sync.Once
 	active   atomic.Bool
-	pipeline *atomic.Pointer[pipeline.Pipeline] // the dispatcher's
 
 	mu       sync.Mutex
 	counted  map[*Subscription]int // the weight that each one has in the counts

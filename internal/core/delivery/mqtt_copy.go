@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"bytes"
-	"context"
 	"slices"
 	"strings"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // MQTT copies messages to subjects of its own; see package mqttcopy. Any client or leaf node can publish or subscribe
@@ -120,18 +118,6 @@ func (c *copyCollector) Refused() {
 	}
 }
 
-// presentedSubject returns the subject under which a chain of deliver transforms sees a message. For a copy that is
-// the original subject, if a transform of messages applies to it.
-func presentedSubject(ctx context.Context, chain *pipeline.Chain, name []byte) []byte {
-	presented := name
-	for original := range mqttcopy.Originals(name) {
-		if _, _, done := chain.Resolve(ctx, original); !done {
-			presented = original
-		}
-	}
-	return presented
-}
-
 // hidesInternal reports whether a client or an importing account misses a message of MQTT's state that it matches only
 // through a leading wildcard. With transforms, such a message may hold what they would remove.
 func (e *matchEntry) hidesInternal(s *Source, sub *Subscription) bool {
@@ -142,22 +128,4 @@ func (e *matchEntry) hidesInternal(s *Source, sub *Subscription) bool {
 		return !strings.HasPrefix(sub.shadowOf.stream.Remote, mqttcopy.Internal)
 	}
 	return sub.target.subscriber != nil && !strings.HasPrefix(sub.subject, mqttcopy.Internal)
-}
-
-// DeliverReadsSubscriber reports whether the result of deliver transforms may depend on the subscriber's user.
-func (d *Dispatcher) DeliverReadsSubscriber() bool {
-	p := d.pipeline.Load()
-	return p != nil && p.Reads(transform.OnDeliver)&transform.Subscriber != 0
-}
-
-// MaskHooks returns the hooks before the store at which the named transform may remove data from messages.
-func (d *Dispatcher) MaskHooks(name string) (hooks transform.Hooks) {
-	p := d.pipeline.Load()
-	isMask := func(s *pipeline.Stage) bool { return s.Name == name && s.MayMask() }
-	for _, hook := range []transform.Hooks{transform.OnPublish, transform.OnIngest} {
-		if p != nil && anyStage(p, hook, isMask) {
-			hooks |= hook
-		}
-	}
-	return hooks
 }

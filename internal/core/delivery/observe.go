@@ -1,9 +1,6 @@
 package delivery
 
-import (
-	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/sdk/transform"
-)
+import "github.com/trellismq/trellis/internal/core/netio"
 
 // Observer sees what mappings, permissions and transforms make of one published message. It lets a protocol store
 // messages besides delivering them. The publisher's goroutine calls it.
@@ -66,10 +63,4 @@ func (s *Source) reportRefusal() {
 	if s.observer != nil {
 		s.observer.Refused()
 	}
-}
-
-// HasDeliverStages reports whether any account has deliver transforms.
-func (d *Dispatcher) HasDeliverStages() bool {
-	p := d.pipeline.Load()
-	return p != nil && len(p.At(transform.OnDeliver)) > 0
 }

@@ -43,7 +43,7 @@ type Source struct {
 	policy   uint64
 	pipeline *pipeline.Pipeline // of the current or the last batch; may be nil
 	inBatch  bool               // between Begin and End, during which pipeline is referenced
-	listed   bool               // in Dispatcher.publishers
+	listed   bool               // in runner.Publishers
 
 	// inUse keeps a sweep, which runs on another goroutine, from the pipeline and the caches. It also guards swept. The
 	// owner holds it during a batch, Bind and Close.
@@ -167,7 +167,7 @@ func (s *Source) Begin() {
 		s.inBatch = true
 		s.output.pacing.beginRead(s.link.Lookahead != nil, s.link.Encrypted())
 		s.link.Lookahead = nil
-		s.usePipeline(s.dispatcher.acquirePipeline())
+		s.usePipeline(s.dispatcher.transforms.Acquire())
 	}
 	s.link.BatchTime = s.dispatcher.config.Clock.Now().UnixNano()
 }
@@ -298,7 +298,7 @@ func (s *Source) finishBatch() {
 	}
 	if s.stagesActive() {
 		s.pipeline.Release()
-		if s.pipeline != s.dispatcher.pipeline.Load() { // its sweep may be over
+		if s.pipeline != s.dispatcher.transforms.Current() { // its sweep may be over
 			s.pruneDue.Store(true)
 		}
 	}

@@ -113,7 +113,7 @@ func (s *Source) tryPrune() {
 
 // refersToEnded reports whether the caches may refer to a closed target or a replaced pipeline.
 func (s *Source) refersToEnded() bool {
-	if s.pipeline != nil && s.pipeline != s.dispatcher.pipeline.Load() {
+	if s.pipeline != nil && s.pipeline != s.dispatcher.transforms.Current() {
 		return true
 	}
 	for t := range s.output.byTarget {

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -23,7 +24,7 @@ func (c *Conn) ReceiveStored(
 		take(nil)
 		return nil
 	}
-	delegate := c.manager.config.Dispatcher.Delegate(c.Account().Name())
+	delegate := c.manager.config.Dispatcher.Transforms().Delegate(c.Account().Name())
 	copies := delegate.NewLease()
 	defer copies.Release()
 	var outputs []transform.Message
@@ -41,8 +42,8 @@ func (c *Conn) ReceiveStored(
 		}
 		return true
 	}
-	to := delivery.Recipient{User: c.login.current().identity.User, Type: c.connType}
-	err := delegate.Deliver(ctx, to, delivery.Batch{Messages: []transform.Message{m}, Copies: copies, Result: keep})
+	to := runner.Recipient{User: c.login.current().identity.User, Type: c.connType}
+	err := delegate.Deliver(ctx, to, runner.Batch{Messages: []transform.Message{m}, Copies: copies, Result: keep})
 	if err != nil {
 		return err
 	}

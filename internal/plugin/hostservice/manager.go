@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/requester"
+	"github.com/trellismq/trellis/internal/core/runner"
 )
 
 // inboxPrefix begins the subjects on which the services get replies. Responders are usually permitted to publish there.
@@ -82,7 +83,7 @@ func (m *Manager) newRequester(name string) *requester.Requester {
 	return &requester.Requester{Broker: m.broker, Name: name, InboxPrefix: inboxPrefix, FailFast: true}
 }
 
-func (m *Manager) delegate(account string) contract.Delegate {
+func (m *Manager) delegate(account string) runner.Delegate {
 	return contract.Of(m.broker()).Transforms().Delegate(account)
 }
 

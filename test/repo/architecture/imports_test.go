@@ -78,7 +78,7 @@ var importRules = []importRule{
 	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base"}},
 	{folder: "internal/plugin/hostservice", ours: []string{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/plugin/jsclient", "internal/core/requester",
-		"internal/core/contract", "internal/core/pipeline",
+		"internal/core/contract", "internal/core/pipeline", "internal/core/runner",
 	}},
 	{folder: "internal/plugin/jsclient", ours: []string{"core", "plugins/jetstream/api", "internal/base"}},
 	{folder: "internal/streams/streaming", ours: []string{"core", "plugins/engine", "sdk", "internal/base"}},

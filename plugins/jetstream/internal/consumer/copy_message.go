@@ -12,9 +12,9 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/base/reserved"
-	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -50,7 +50,7 @@ func isForOwnStream(name []byte) bool { return header.HasPrefix(name, "Nats-") }
 // header block.
 func (c *Consumer) admitCopy(m transform.Message, original []byte) ([]transform.Message, error) {
 	if reserved.NoDelegation.Covers(m.Subject) {
-		return nil, permanentError{contract.ErrProtocolSubject}
+		return nil, permanentError{runner.ErrProtocolSubject}
 	}
 	if mqttcopy.Announced(m.Header) { // MQTT has stored nothing for the subscribers of the new subject
 		mqttcopy.ClearQoS(m.Header)

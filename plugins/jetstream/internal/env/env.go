@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/timebase"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 )
@@ -58,7 +59,7 @@ func (s *Server) Drops() *drops.Log { return contract.Of(s.Broker).Drops() }
 func (s *Server) Memory() *budget.Server { return contract.Of(s.Broker).Budgets().Server() }
 
 // DelegateOf returns the delegate that reads and publishes for the users of an account.
-func (s *Server) DelegateOf(account string) contract.Delegate {
+func (s *Server) DelegateOf(account string) runner.Delegate {
 	return contract.Of(s.Broker).Transforms().Delegate(account)
 }
 
@@ -81,7 +82,7 @@ func (s *Stream) Budget() *budget.Account {
 }
 
 // Delegate returns the delegate of the stream's account. Every copy of a stored message must pass it.
-func (s *Stream) Delegate() contract.Delegate { return s.DelegateOf(s.Account) }
+func (s *Stream) Delegate() runner.Delegate { return s.DelegateOf(s.Account) }
 
 // Send publishes messages in the stream's account through one of the stream's services. Sending fails only when the
 // service or the account is gone, which is logged and otherwise ignored.

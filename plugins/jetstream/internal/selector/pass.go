@@ -4,8 +4,8 @@ import (
 	"bytes"
 
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -21,9 +21,9 @@ type pass struct {
 
 // pass takes the views through the transforms that run applies, at the cost of an account. If their outputs grow large,
 // it leaves the later views for another call. It fails if the budget has no memory even for the first.
-func (s *Selector) pass(account string, rejects bool, run func(contract.Batch) error) error {
+func (s *Selector) pass(account string, rejects bool, run func(runner.Batch) error) error {
 	p := newPass(s.views, rejects)
-	err := run(contract.Batch{Messages: p.batch, Copies: s.leaseOf(account), Result: p.take})
+	err := run(runner.Batch{Messages: p.batch, Copies: s.leaseOf(account), Result: p.take})
 	s.views = p.views
 	if err == nil && len(p.views) == 0 {
 		s.refusal = p.refusal

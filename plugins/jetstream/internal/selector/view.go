@@ -10,8 +10,8 @@ import (
 
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/metakey"
-	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -91,8 +91,8 @@ func (s *Selector) load(ctx context.Context, records []storage.Record, transform
 			return err
 		}
 	}
-	to := contract.Recipient{User: s.Author.User, Type: s.connection()}
-	return s.pass(s.Author.Account, false, func(b contract.Batch) error {
+	to := runner.Recipient{User: s.Author.User, Type: s.connection()}
+	return s.pass(s.Author.Account, false, func(b runner.Batch) error {
 		return s.env.DelegateOf(s.Author.Account).Deliver(ctx, to, b)
 	})
 }
@@ -112,7 +112,7 @@ func (s *Selector) connection() auth.ConnectionType {
 
 // passHook takes the views through the export or import transforms of an account.
 func (s *Selector) passHook(ctx context.Context, hook transform.Hooks, account string) error {
-	return s.pass(account, false, func(b contract.Batch) error { return s.env.DelegateOf(account).Run(ctx, hook, b) })
+	return s.pass(account, false, func(b runner.Batch) error { return s.env.DelegateOf(account).Run(ctx, hook, b) })
 }
 
 // stage returns the consumer's transform as it is installed now.
@@ -142,7 +142,7 @@ func (s *Selector) reshape(ctx context.Context) error {
 	chain.IgnoresOrigins = true // only the origins that the pipeline's transforms select are protected from forgery
 	run := pipeline.NewRun(chain, runOwner{ctx, s.env})
 	defer run.Release()
-	return s.pass(s.env.Account, true, func(b contract.Batch) error {
+	return s.pass(s.env.Account, true, func(b runner.Batch) error {
 		for _, m := range b.Messages {
 			run.Add(m, 0, 0, pipeline.MaxOutputs)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 )
 
@@ -105,7 +106,7 @@ func newAccount(m *Manager, name string) (*account, error) {
 	return a, nil
 }
 
-func (a *account) delegate() contract.Delegate { return a.manager.core.Transforms().Delegate(a.name) }
+func (a *account) delegate() runner.Delegate { return a.manager.core.Transforms().Delegate(a.name) }
 
 // prepare subscribes to responses and creates or upgrades the streams, unless they are known to be in place.
 func (a *account) prepare() error {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
@@ -214,7 +214,7 @@ func (out *outbound) queueTransformedLocked(o *outgoing, r pipeline.Result) {
 
 // transform returns copies of what the deliver transforms make of the first messages, which are at least one.
 func (s *Session) transform(list []*outgoing, copies *budget.Lease) (results []pipeline.Result, err error) {
-	b := contract.Batch{Messages: make([]transform.Message, len(list)), Copies: copies}
+	b := runner.Batch{Messages: make([]transform.Message, len(list)), Copies: copies}
 	for i, o := range list {
 		b.Messages[i] = transform.Message{Subject: o.Subject, Header: o.Header, Payload: o.Payload}
 	}
@@ -228,7 +228,7 @@ func (s *Session) transform(list []*outgoing, copies *budget.Lease) (results []p
 		results = append(results, r)
 		return !r.Full
 	}
-	to := contract.Recipient{User: s.user(), Type: s.conn.Type()}
+	to := runner.Recipient{User: s.user(), Type: s.conn.Type()}
 	err = s.account.delegate().Deliver(s.account.manager.ctx, to, b)
 	if err != nil {
 		return nil, fmt.Errorf("running deliver transforms: %w", err)

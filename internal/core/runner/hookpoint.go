@@ -1,10 +1,11 @@
-package delivery
+package runner
 
 import (
 	"context"
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -21,19 +22,19 @@ func (g Delegate) at(hook transform.Hooks) pipeline.HookPoint {
 
 // Applies reports whether a transform at a hook selects a subject. It does not block.
 func (g Delegate) Applies(hook transform.Hooks, subject []byte) bool {
-	p, at := g.dispatcher.pipeline.Load(), g.at(hook)
+	p, at := g.runner.Current(), g.at(hook)
 	return p != nil && slices.ContainsFunc(p.At(at.Hook), func(s pipeline.Stage) bool {
 		return s.Concerns(at.Account, at.Connection, subject)
 	})
 }
 
 // NewLease returns an empty lease from the account's budget, for copies of the outputs of Run or Deliver.
-func (g Delegate) NewLease() *budget.Lease { return g.dispatcher.Budgets().Of(g.account).NewLease() }
+func (g Delegate) NewLease() *budget.Lease { return g.runner.budgets.Of(g.account).NewLease() }
 
 // Batch is messages for the transforms at one hook, and the receiver of their results.
 type Batch struct {
 	Messages []transform.Message
-	// Connections has the Message.Connection of each message, or is nil.
+	// Connections has the ID of each message's publisher, or is nil.
 	Connections []uint64
 	// Copies pays for the outputs that Result keeps; see [pipeline.Run.Results].
 	Copies *budget.Lease
@@ -60,14 +61,13 @@ func (g Delegate) Deliver(ctx context.Context, to Recipient, b Batch) error {
 }
 
 func (g Delegate) run(ctx context.Context, at pipeline.HookPoint, b Batch) error {
-	d := g.dispatcher
-	p := d.acquirePipeline()
+	p := g.runner.Acquire()
 	if p == nil {
 		b.passUnchanged()
 		return nil
 	}
 	defer p.Release()
-	a, err := d.Account(at.Account)
+	a, err := g.runner.host.Account(at.Account)
 	if err != nil {
 		return err
 	}
@@ -76,19 +76,19 @@ func (g Delegate) run(ctx context.Context, at pipeline.HookPoint, b Batch) error
 		at.Subscriber = ""
 	}
 	chain := pipeline.NewChain(p, at)
-	run := pipeline.NewRun(chain, &ingestOwner{d, a})
+	run := pipeline.NewRun(chain, &ingestOwner{g.runner, a})
 	defer run.Release()
 	for n, m := range b.Messages {
 		if at.Hook == transform.OnDeliver {
-			m.Subject = presentedSubject(ctx, chain, m.Subject)
+			m.Subject = PresentedSubject(ctx, chain, m.Subject)
 		}
-		run.SetPublisher(d.publisherAt(reads, b.Connections, n))
+		run.SetPublisher(g.runner.publisherAt(reads, b.Connections, n))
 		run.Add(m, 0, 0, pipeline.MaxOutputs)
 	}
 	run.Execute(ctx)
 	for n, r := range run.Results(b.Messages, b.Copies) {
 		if r.Stage != "" {
-			d.logRejection(b.Messages[n].Subject, r.Stage, r.Reason)
+			g.runner.LogRejection(b.Messages[n].Subject, r.Stage, r.Reason)
 		}
 		if !b.Result(n, r) {
 			break
@@ -103,4 +103,16 @@ func (b *Batch) passUnchanged() {
 			return
 		}
 	}
+}
+
+// PresentedSubject returns the subject under which a chain of deliver transforms sees a message. For a copy that is
+// the original subject, if a transform of messages applies to it.
+func PresentedSubject(ctx context.Context, chain *pipeline.Chain, name []byte) []byte {
+	presented := name
+	for original := range mqttcopy.Originals(name) {
+		if _, _, done := chain.Resolve(ctx, original); !done {
+			presented = original
+		}
+	}
+	return presented
 }

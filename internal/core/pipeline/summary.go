@@ -1,0 +1,62 @@
+package pipeline
+
+import "github.com/trellismq/trellis/sdk/transform"
+
+// The methods in this file describe a pipeline as a whole. A nil pipeline has no stages.
+
+// HasStages reports whether any account has transforms at a hook.
+func (p *Pipeline) HasStages(hook transform.Hooks) bool { return p != nil && len(p.At(hook)) > 0 }
+
+// HasEgressStages reports whether any account has export, import or deliver transforms.
+func (p *Pipeline) HasEgressStages() bool {
+	return p != nil && len(p.At(transform.OnDeliver))+len(p.At(transform.OnImport))+len(p.At(transform.OnExport)) > 0
+}
+
+// DeliverReadsSubscriber reports whether the result of deliver transforms may depend on the subscriber's user.
+func (p *Pipeline) DeliverReadsSubscriber() bool {
+	return p != nil && p.Reads(transform.OnDeliver)&transform.Subscriber != 0
+}
+
+// MaskHooks returns the hooks before the store at which the named transform may remove data from messages.
+func (p *Pipeline) MaskHooks(name string) (hooks transform.Hooks) {
+	isMask := func(s *Stage) bool { return s.Name == name && s.MayMask() }
+	for _, hook := range []transform.Hooks{transform.OnPublish, transform.OnIngest} {
+		if p != nil && p.AnyStage(hook, isMask) {
+			hooks |= hook
+		}
+	}
+	return hooks
+}
+
+// RenamedSubjects returns the patterns of the subjects that publish transforms may rename in an account.
+func (p *Pipeline) RenamedSubjects(account string) (patterns []string) {
+	if p == nil {
+		return nil
+	}
+	stages := p.At(transform.OnPublish)
+	for i := range stages {
+		patterns = append(patterns, stages[i].Renames(account).Sources...)
+	}
+	return patterns
+}
+
+// outageReporter is a transformer that knows when its plugin is down.
+type outageReporter interface {
+	Outage(account string, patterns []string) error
+}
+
+// IngestOutage returns an error if an ingest transform is down that messages of an account on the patterns need. The
+// empty account stands for any account and subject.
+func (p *Pipeline) IngestOutage(account string, patterns []string) error {
+	if p == nil {
+		return nil
+	}
+	for _, stage := range p.At(transform.OnIngest) {
+		if reporter, ok := stage.Transformer.(outageReporter); ok {
+			if err := reporter.Outage(account, patterns); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
