@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/runner"
 )
 
@@ -19,8 +20,9 @@ type Account struct {
 	local      LocalInterest
 	leafs      leafInterest
 	cluster    clusterInterest
-	replies    replyPaths     // to requesters in other clusters
-	mappings   *mapping.Rules // those that cached matches were built from; guarded by Dispatcher.mu
+	replies    replypath.Table  // to requesters in other clusters
+	recent     replypath.Recent // the subscriptions of this server, once it is tracked for gateways
+	mappings   *mapping.Rules   // those that cached matches were built from; guarded by Dispatcher.mu
 	imports    atomic.Pointer[imports]
 	responses  responseTable    // owed by the account's services
 	measured   measuredRequests // made by the account's requesters

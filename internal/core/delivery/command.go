@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/replypath"
 )
 
 // A delegated message is sent on someone's behalf, as a response or a delivery is: one party chooses its subject, and
@@ -20,8 +21,8 @@ const (
 
 // isCommand reports whether the server acts on a message with this subject, or is taken for its author.
 func isCommand(name []byte) bool {
-	if hasReplyPrefix(name) { // the next server removes it
-		name = name[replyPrefixLen:]
+	if replypath.HasPrefix(name) { // the next server removes it
+		name = name[replypath.PrefixLen:]
 	}
 	return len(name) > 0 && name[0] == '$' && reserved.Command.Covers(name) // inboxes skip the table
 }
@@ -38,7 +39,7 @@ func isRequest(name []byte) bool {
 // A message that is addressed as an acknowledgement or an advisory remains one. The server has chosen that subject
 // itself, or has checked it with the request that named it.
 func (m *Message) MarkDelegated() {
-	m.delegated = !isCommand(m.Subject) || hasReplyPrefix(m.Subject) || isRequest(m.Subject)
+	m.delegated = !isCommand(m.Subject) || replypath.HasPrefix(m.Subject) || isRequest(m.Subject)
 }
 
 // SendForOthers makes the messages of a service delegated ones. It is for a service that sends where users ask, and

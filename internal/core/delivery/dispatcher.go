@@ -151,6 +151,8 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 	}
 	a.local.list = a.interest
 	a.dispatcher = d
+	a.replies.Init(d.config.Clock, &a.interest)
+	a.recent.Init(d.config.Clock)
 	a.transforms.Name = name
 	a.streams.Store(d.mu.streams[name])
 	d.mu.accounts[name] = a // before linking, since imports may form a cycle

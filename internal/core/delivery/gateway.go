@@ -21,11 +21,11 @@ type GatewayLink struct {
 
 // Gateways is what a dispatcher needs to know of the server's gateways. It is immutable.
 type Gateways struct {
-	// ReplyPrefix leads a response from another cluster back to this server. See [ReplyPrefix].
+	// ReplyPrefix leads a response from another cluster back to this server. See [replypath.Prefix].
 	ReplyPrefix []byte
-	// Outbound returns the connection to the cluster with the given [ReplyHash], or nil.
+	// Outbound returns the connection to the cluster with the given [replypath.Hash], or nil.
 	Outbound func(cluster []byte) *Target
-	// Route returns the route that carries an account to the server whose ID has the given [ReplyHash], or nil.
+	// Route returns the route that carries an account to the server whose ID has the given [replypath.Hash], or nil.
 	Route func(server []byte, a *Account) *Target
 }
 

@@ -13,7 +13,6 @@ import (
 type clusterInterest struct {
 	tracking sync.Once
 	active   atomic.Bool
-	recent   recentSubjects // of this server only
 
 	mu         sync.Mutex
 	counted    map[*Subscription]int
@@ -28,7 +27,7 @@ type clusterInterest struct {
 func (d *Dispatcher) TrackForGateways(a *Account) {
 	c := &a.cluster
 	c.tracking.Do(func() {
-		c.counted, c.counts, c.recent.clock = make(map[*Subscription]int), make(map[interestKey]int), d.config.Clock
+		c.counted, c.counts = make(map[*Subscription]int), make(map[interestKey]int)
 		c.active.Store(true)
 		a.interest.Observe(func(change sublist.Change[*Subscription]) { c.update(change.Entry, change.Removed) })
 		for _, sub := range allSubscriptions(a.interest) {
@@ -71,7 +70,7 @@ func (c *clusterInterest) update(sub *Subscription, removed bool) {
 		return
 	}
 	if local && !removed {
-		c.recent.add(sub.subject)
+		sub.account.recent.Add(sub.subject)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,7 +103,7 @@ func (a *Account) announceResponsesToGateways() {
 	if !c.active.Load() || !a.local.responding.Load() {
 		return
 	}
-	c.recent.add(a.responseWildcard())
+	a.recent.Add(a.responseWildcard())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.responding {

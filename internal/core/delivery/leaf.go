@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -85,8 +86,8 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	if s.stagesActive() && s.isHub() {
 		s.screenFromLeaf(m)
 	}
-	if hasReplyPrefix(m.Subject) { // a response that no other server has delivered
-		m.Subject, queues = m.Subject[replyPrefixLen:], everyQueue
+	if replypath.HasPrefix(m.Subject) { // a response that no other server has delivered
+		m.Subject, queues = m.Subject[replypath.PrefixLen:], everyQueue
 	}
 	e := s.matcher.lookup(m.Subject)
 	if e.gated && !e.useResponse(s, m) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/replypath"
 )
 
 // Each server of a leaf cluster has its own connection to the hub. It gets a copy of every message that its
@@ -280,7 +281,7 @@ func (g *queueGroup) pinEntryGroup(s *Source) {
 // A request that the entry server sends over a route can overtake the interest in its reply subject, which reaches the
 // responder's server on that server's own connection to the hub. That connection may also be down. So the reply gets a
 // prefix, as between gateways, and the response returns through the entry server if it has no other way.
-var entryPrefix = [replyPrefixLen]byte([]byte(gatewayReply + "_leaf_._entry."))
+var entryPrefix = [replypath.PrefixLen]byte([]byte(replypath.EntryPrefix))
 
 func (s *Source) addEntryPrefix(m *Message) {
 	if len(m.Reply) > 0 && m.replyPrefix == nil && !peerproto.IsAck(m.Reply) && s.dispatcher.gateways.Load() == nil {

@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/verdict"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -26,16 +27,16 @@ type Message struct {
 	// Connection is the ID of the publishing client, or 0.
 	Connection uint64
 
-	queues      []byte                // the groups that a routed message is for
-	share       share                 // of a routed message
-	audience    peerproto.Audience    // of a message that its stream gets later than its subscribers
-	kind        verdict.Kind          // set by Source.classify
-	arrival     arrival               // of a message from a leaf node connection
-	schedules   bool                  // it may define a schedule whose subjects need authorization
-	delegated   bool                  // it is sent on someone's behalf, and must not become a command
-	replyPrefix *[replyPrefixLen]byte // that Reply had when it came from a peer, or nil
-	transformed *egressItem           // the results of its egress hooks, once they have run
-	requester   *RequestInfo          // of a request that came through a service import
+	queues      []byte                     // the groups that a routed message is for
+	share       share                      // of a routed message
+	audience    peerproto.Audience         // of a message that its stream gets later than its subscribers
+	kind        verdict.Kind               // set by Source.classify
+	arrival     arrival                    // of a message from a leaf node connection
+	schedules   bool                       // it may define a schedule whose subjects need authorization
+	delegated   bool                       // it is sent on someone's behalf, and must not become a command
+	replyPrefix *[replypath.PrefixLen]byte // that Reply had when it came from a peer, or nil
+	transformed *egressItem                // the results of its egress hooks, once they have run
+	requester   *RequestInfo               // of a request that came through a service import
 }
 
 // Header returns the header block, which may be empty.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
@@ -106,7 +107,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 	if isMeasured(m.Reply) {
 		s.dispatcher.trackRequest(s.account, m.Reply)
 	}
-	if hasReplyPrefix(m.Subject) {
+	if replypath.HasPrefix(m.Subject) {
 		if g := s.dispatcher.gateways.Load(); g != nil || s.isEntryServer() {
 			s.publishReturned(g, m)
 			return

@@ -20,7 +20,7 @@ func (a *Account) HasSpecificReceiver(name string) bool {
 
 func (a *Account) hasReceiver(name string, interested func(SubscriptionList, string) bool) bool {
 	for range maxImportDepth + 1 {
-		if _, mapped := a.replies.find([]byte(name)); mapped || interested(a.interest, name) {
+		if _, mapped := a.replies.Find([]byte(name)); mapped || interested(a.interest, name) {
 			return true
 		}
 		r := a.responses.find([]byte(name))

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
@@ -16,7 +17,7 @@ const maxImportDepth = 32
 
 // Prefixes of reply subjects that the server interprets.
 const (
-	responsePrefix = "_R_."
+	responsePrefix = replypath.ImportPrefix
 	ackPrefix      = "$JS.ACK."
 )
 

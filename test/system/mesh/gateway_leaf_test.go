@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/testcluster"
@@ -46,7 +46,7 @@ func testResponsesReturnFromLeafNodes(t *testing.T) {
 		t.Fatalf("the leaf node got %q", ops)
 	}
 	in, _ := r.inbound("B")
-	prefix := string(delivery.ReplyPrefix("B", "idB"))
+	prefix := string(replypath.Prefix("B", "idB"))
 	send := func(c *wire.Conn, op string) {
 		c.Send(op)
 		pending(c)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
@@ -136,7 +136,7 @@ func testForwarding(t *testing.T) {
 func TestReplyMapping(t *testing.T) { vnet.Test(t, testReplyMapping) }
 
 func testReplyMapping(t *testing.T) {
-	prefix := func(cluster, id string) string { return string(delivery.ReplyPrefix(cluster, id)) }
+	prefix := func(cluster, id string) string { return string(replypath.Prefix(cluster, id)) }
 	t.Run("spec 07 #77 a new reply subject gets a prefix that the responder does not see", func(t *testing.T) {
 		r := newRig(t, settings{}, "B")
 		c, out := r.client(), r.outbound("B", "RS+ X a\r\n")

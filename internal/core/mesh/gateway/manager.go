@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/mesh/peer"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/timing"
 )
 
@@ -59,7 +60,7 @@ func New(c Config, o Options) (*Manager, error) {
 	m := &Manager{
 		config: c, name: o.Name, log: c.Log, clock: d.Clock(), host: peer.NewHost(d, c.Log), listener: listener,
 		address:     advertisedAddress(c.Network.Host(), &o, listener.Addr()),
-		replyPrefix: delivery.ReplyPrefix(o.Name, c.ServerID),
+		replyPrefix: replypath.Prefix(o.Name, c.ServerID),
 		links:       make(map[*link]struct{}), remotes: make(map[string]*remote), members: make(map[string]string),
 	}
 	m.host.Activate(c.Activation)
@@ -189,7 +190,7 @@ func (m *Manager) outboundChangedLocked() {
 	var links []*link
 	for name, r := range m.remotes {
 		if r.link != nil {
-			targets[delivery.ReplyHash(name)] = r.link.target
+			targets[replypath.Hash(name)] = r.link.target
 			links = append(links, r.link)
 		}
 	}

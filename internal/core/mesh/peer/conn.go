@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/timing"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -179,7 +180,7 @@ func (c *Conn) Establish(r Remote) {
 	}
 	p.SetLimits(r.Limits)
 	c.target.SetPeer(p)
-	r.hash = delivery.ReplyHash(r.ID)
+	r.hash = replypath.Hash(r.ID)
 	c.remote.Store(&r)
 	c.input.establish(&r)
 	c.host.add(c)

@@ -66,7 +66,7 @@ func (c *Conn) refusesInterest() bool {
 	return inbound
 }
 
-// RouteTo returns the connection that carries an account to the server whose ID has the given [delivery.ReplyHash], or
+// RouteTo returns the connection that carries an account to the server whose ID has the given [replypath.Hash], or
 // nil.
 func (h *Host) RouteTo(server []byte, a *delivery.Account) *delivery.Target {
 	h.mu.Lock()

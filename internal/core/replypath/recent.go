@@ -1,4 +1,4 @@
-package delivery
+package replypath
 
 import (
 	"sync"
@@ -10,37 +10,43 @@ import (
 	"github.com/trellismq/trellis/internal/core/timing"
 )
 
-// recentSubjects holds the subjects that were subscribed to within the last replyWindow. It keeps two generations, and
+// Recent holds the subjects that were subscribed to within the last Window. It keeps two generations, and
 // drops the older one as a whole.
-type recentSubjects struct {
+type Recent struct {
 	clock  *timing.Clock
 	active atomic.Bool // a generation is not empty, and the timer is armed
 
-	mu          sync.Mutex
+	mu          sync.Mutex             // guards the fields below
 	generations [2]subject.Tree[int64] // expiry in Unix nanoseconds; the current generation first
 	timer       clock.Timer
 }
 
-func (r *recentSubjects) add(name string) {
+// Init prepares an empty set, which is then safe for concurrent use.
+func (r *Recent) Init(c *timing.Clock) { r.clock = c }
+
+// Add records a new subscription.
+func (r *Recent) Add(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.generations[0].Set(name, r.clock.Now().Add(replyWindow).UnixNano())
-	if !r.active.Swap(true) {
-		r.clock.Arm(&r.timer, replyWindow, r.rotate)
+	r.generations[0].Set(name, r.clock.Now().Add(Window).UnixNano())
+	wasActive := r.active.Swap(true)
+	if !wasActive {
+		r.clock.Arm(&r.timer, Window, r.rotate)
 	}
 }
 
-func (r *recentSubjects) rotate(time.Time) {
+func (r *Recent) rotate(time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.generations = [2]subject.Tree[int64]{1: r.generations[0]}
-	if r.active.Store(r.generations[1].Len() > 0); r.active.Load() {
-		r.clock.Arm(&r.timer, replyWindow, r.rotate)
+	r.active.Store(r.generations[1].Len() > 0)
+	if r.active.Load() {
+		r.clock.Arm(&r.timer, Window, r.rotate)
 	}
 }
 
-// matches reports whether a recent subscription matches a published subject.
-func (r *recentSubjects) matches(name []byte) bool {
+// Matches reports whether a recent subscription matches a published subject.
+func (r *Recent) Matches(name []byte) bool {
 	if !r.active.Load() {
 		return false
 	}
