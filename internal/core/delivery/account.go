@@ -1,11 +1,13 @@
 package delivery
 
 import (
+	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/core/interest"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/runner"
@@ -17,9 +19,9 @@ type Account struct {
 	dispatcher *Dispatcher
 	name       string
 	interest   SubscriptionList
-	local      LocalInterest
-	leafs      leafInterest
-	cluster    clusterInterest
+	local      interest.Local   // announced to routes
+	leafs      interest.Leafs   // announced to leaf nodes
+	cluster    interest.Cluster // announced to gateways
 	replies    replypath.Table  // to requesters in other clusters
 	recent     replypath.Recent // the subscriptions of this server, once it is tracked for gateways
 	mappings   *mapping.Rules   // those that cached matches were built from; guarded by Dispatcher.mu
@@ -27,6 +29,9 @@ type Account struct {
 	responses  responseTable    // owed by the account's services
 	measured   measuredRequests // made by the account's requesters
 	replyToken []byte           // the second token of its services' reply subjects
+
+	firstResponse sync.Once
+	responding    atomic.Bool // the account has had a response mapping
 
 	transforms    runner.Account
 	backlog       transformBacklog

@@ -149,7 +149,6 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 		Account: definition, name: name, interest: newSubscriptionList(d.generations),
 		mappings: definition.Mappings(), replyToken: appendToken(nil),
 	}
-	a.local.list = a.interest
 	a.dispatcher = d
 	a.replies.Init(d.config.Clock, &a.interest)
 	a.recent.Init(d.config.Clock)
@@ -218,4 +217,32 @@ func (d *Dispatcher) publishTrace(t *msgtrace.Trace) {
 	if handle := d.traceHandler.Load(); handle != nil {
 		(*handle)(t)
 	}
+}
+
+// WatchAccounts calls changed for every active account, and from then on when one becomes active, before anything is
+// published in it, or is removed. The dispatcher is locked during the calls.
+func (d *Dispatcher) WatchAccounts(changed func(a *Account, active bool)) (cancel func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, a := range d.mu.accounts {
+		changed(a, true)
+	}
+	d.mu.watchers = append(d.mu.watchers, &changed)
+	return func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.mu.watchers = slices.DeleteFunc(d.mu.watchers, func(w *func(*Account, bool)) bool { return w == &changed })
+	}
+}
+
+func (d *Dispatcher) notifyLocked(a *Account, active bool) {
+	for _, changed := range d.mu.watchers {
+		(*changed)(a, active)
+	}
+}
+
+// HasAccount reports whether an account is defined. It takes no lock.
+func (d *Dispatcher) HasAccount(name string) bool {
+	_, ok := d.config.Accounts.Lookup(name)
+	return ok
 }

@@ -9,7 +9,7 @@
 // tracing. Connections and services plug in through [Sender], [Subscriber] and [Service].
 //
 // Another server is a target with a [Peer], and a source per account that calls [Source.PublishRouted]. It learns what
-// to send from each account's [LocalInterest]. A gateway learns it from [Account.WatchForGateway].
+// to send from each account's [interest.Local]. A gateway learns it from [Account.WatchForGateway].
 //
 // Services read and publish for users through a [runner.Delegate]. A message gets its kind where it enters, and
 // package verdict decides by that kind which receivers may get it. What is sent on someone's behalf is marked
@@ -32,8 +32,8 @@
 // # Locks
 //
 // A source belongs to one goroutine at a time and has no lock. The order is: a connection's or service's lock,
-// Dispatcher.mu, an interest list's lock, LocalInterest.mu, an outbox's lock, the timer wheel's lock. No other is taken
-// under a backlog's.
+// Dispatcher.mu, an interest list's lock, an interest table's lock, an outbox's lock, the timer wheel's lock.
+// No other is taken under a backlog's.
 //
 // # Design
 //

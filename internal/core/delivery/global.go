@@ -117,7 +117,7 @@ func IsStandingInterest(subject, queue string) bool {
 // HasSubscribers reports whether the account has a subscription, here or on another server, that does not come with
 // the account itself.
 func (a *Account) HasSubscribers() bool {
-	return slices.ContainsFunc(allSubscriptions(a.interest), func(s *Subscription) bool {
+	return slices.ContainsFunc(a.interest.all(), func(s *Subscription) bool {
 		isGlobal := s.except != nil
 		return !isGlobal && !IsStandingInterest(s.subject, s.queue)
 	})

@@ -28,13 +28,11 @@ func (a *Account) HasHub() bool {
 }
 
 func (a *Account) hubs() (hubs []Hub) {
-	a.leafs.mu.Lock()
-	defer a.leafs.mu.Unlock()
-	for _, w := range a.leafs.watchers {
+	a.eachLeaf(func(w *leafWatcher) {
 		if hub := w.source.leaf.Hub; hub != nil {
 			hubs = append(hubs, hub)
 		}
-	}
+	})
 	return hubs
 }
 

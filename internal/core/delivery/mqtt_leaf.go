@@ -105,7 +105,7 @@ func (s *Source) blockForDomain(original, block []byte) []byte {
 // connections that must not carry its original subject. name is a subject of that stream.
 func (d *Dispatcher) WithholdsExchange(accountName, name string, original []byte) (withheld bool) {
 	a := d.ActiveAccount(accountName)
-	if a == nil || !a.leafs.active.Load() {
+	if a == nil || !a.leafs.Tracked() {
 		return false
 	}
 	lookup := interestLookups.Get().(*interestLookup)

@@ -71,8 +71,8 @@ func (t *Target) Peer() *Peer { return t.peer }
 func (s *Subscription) SetPeerWeight(n int) {
 	s.peerWeight.Store(int32(n))
 	s.Invalidate()
-	s.account.local.update(s, false, false)
-	s.account.leafs.update(s, false)
+	s.countForRoutes(false)
+	s.countForLeafs(false)
 	if shadows := s.shadows.Load(); shadows != nil {
 		for _, shadow := range *shadows {
 			shadow.SetPeerWeight(n)

@@ -32,17 +32,14 @@ func (d *Dispatcher) pingPeers() (started roundTrips) {
 }
 
 // FlushHubs is FlushPeers for the account's leaf node connections whose other side is the hub.
-func (a *Account) FlushHubs(ctx context.Context) { a.leafs.pingHubs().await(ctx) }
-
-func (l *leafInterest) pingHubs() (started roundTrips) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, w := range l.watchers {
+func (a *Account) FlushHubs(ctx context.Context) {
+	var started roundTrips
+	a.eachLeaf(func(w *leafWatcher) {
 		if w.source.leaf.Spoke {
 			started = append(started, w.Flush())
 		}
-	}
-	return started
+	})
+	started.await(ctx)
 }
 
 // roundTrips are the results of Flusher.Flush.

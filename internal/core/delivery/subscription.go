@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/interest"
 )
 
 // Subscription is one entry in an account's interest list.
@@ -25,7 +26,7 @@ type Subscription struct {
 	localOnly  bool
 	localFirst bool // hides the members of its queue group on other servers
 	leaf       bool
-	count      countState
+	record     interest.Record
 	weight     int32
 	peerWeight atomic.Int32 // kept apart from weight, for which the list repeats an entry
 	streamMark atomic.Bool  // it may lead to a stream of its account; never set on a shadow

@@ -43,3 +43,21 @@ func (l SubscriptionList) Invalidate() { listOf(l).Invalidate() }
 
 // InvalidateSubject is [sublist.List.InvalidateSubject].
 func (l SubscriptionList) InvalidateSubject(name string) { listOf(l).InvalidateSubject(name) }
+
+// all returns the subscriptions of the list.
+func (l SubscriptionList) all() []*Subscription {
+	var all sublist.Result[*Subscription]
+	l.ReverseMatch(">", &all)
+	for _, g := range all.Queues {
+		all.Plain = append(all.Plain, g.Members...)
+	}
+	return all.Plain
+}
+
+// follow calls update with every later change, and with each subscription that the list has now.
+func (l SubscriptionList) follow(update func(sub *Subscription, removed bool)) {
+	l.Observe(func(c sublist.Change[*Subscription]) { update(c.Entry, c.Removed) })
+	for _, sub := range l.all() {
+		update(sub, false)
+	}
+}

@@ -42,9 +42,7 @@ func (a *Account) appendSubscriptionsOf(subs []*Subscription, t *Target, name st
 }
 
 func (s *Subscription) setAnnounced(announced bool) {
-	s.account.local.Track()
-	s.account.local.update(s, !announced, false)
-	if s.account.cluster.active.Load() {
-		s.account.cluster.update(s, !announced)
-	}
+	s.account.TrackForRoutes()
+	s.countForRoutes(!announced)
+	s.countForGateways(!announced)
 }

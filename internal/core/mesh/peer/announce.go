@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/interest"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
@@ -21,7 +22,7 @@ type announcer struct {
 }
 
 // announceLocked starts, adjusts or ends the announcement of an account, as the policy demands.
-func (x *interest) announceLocked(a *delivery.Account) {
+func (x *interestExchange) announceLocked(a *delivery.Account) {
 	if x.gateway != nil {
 		x.gateway.announce(x.conn, a)
 		return
@@ -40,7 +41,7 @@ func (x *interest) announceLocked(a *delivery.Account) {
 		delete(x.announcers, a)
 		a.LocalInterest().Unwatch(n, true)
 	case n.permissions != permissions:
-		a.LocalInterest().Snapshot(x.conn.originSupport(), func(all []delivery.Interest) {
+		a.LocalInterest().Snapshot(x.conn.originSupport(), func(all []interest.Entry) {
 			n.setPermissions(permissions, all)
 		})
 	}
@@ -48,17 +49,17 @@ func (x *interest) announceLocked(a *delivery.Account) {
 
 // originSupport returns which interest of leaf nodes is announced as theirs. Without an origin in LS-, one leaf node's
 // withdrawal would remove the others' interest too.
-func (c *Conn) originSupport() delivery.OriginSupport {
+func (c *Conn) originSupport() interest.OriginSupport {
 	switch r := c.remote.Load(); {
 	case r.LeafSupport.NoOrigin:
-		return delivery.AllOrigins
+		return interest.AllOrigins
 	case r.LeafSupport.Origin && r.LeafSupport.UnsubOrigin:
-		return delivery.NamedOrigins
+		return interest.NamedOrigins
 	}
-	return delivery.NoOrigins
+	return interest.NoOrigins
 }
 
-func (x *interest) stopAnnouncingLocked(a *delivery.Account) {
+func (x *interestExchange) stopAnnouncingLocked(a *delivery.Account) {
 	a.LocalInterest().Unwatch(x.announcers[a], false)
 	delete(x.announcers, a)
 }
@@ -69,22 +70,22 @@ func (c *Conn) Reannounce(again func(subject, queue string) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for a, n := range x.announcers {
-		a.LocalInterest().Snapshot(c.originSupport(), func(all []delivery.Interest) {
-			n.send(all, func(i *delivery.Interest) bool {
+		a.LocalInterest().Snapshot(c.originSupport(), func(all []interest.Entry) {
+			n.send(all, func(i *interest.Entry) bool {
 				return allows(n.permissions, i) && again(i.Subject, i.Queue)
 			})
 		})
 	}
 }
 
-// InterestChanged implements [delivery.InterestWatcher].
-func (n *announcer) InterestChanged(changes []delivery.Interest) {
-	n.send(changes, func(i *delivery.Interest) bool { return allows(n.permissions, i) })
+// InterestChanged implements [interest.Watcher].
+func (n *announcer) InterestChanged(changes []interest.Entry) {
+	n.send(changes, func(i *interest.Entry) bool { return allows(n.permissions, i) })
 }
 
 // setPermissions sends the interest that becomes allowed, and withdraws the interest that becomes forbidden.
-func (n *announcer) setPermissions(p *account.Permissions, all []delivery.Interest) {
-	n.send(all, func(i *delivery.Interest) bool {
+func (n *announcer) setPermissions(p *account.Permissions, all []interest.Entry) {
+	n.send(all, func(i *interest.Entry) bool {
 		was := allows(n.permissions, i)
 		if was {
 			i.Count = 0
@@ -95,21 +96,21 @@ func (n *announcer) setPermissions(p *account.Permissions, all []delivery.Intere
 }
 
 // allows treats wildcards as text, so a wildcard subscription needs an allow entry that is at least as wide.
-func allows(p *account.Permissions, i *delivery.Interest) bool {
+func allows(p *account.Permissions, i *interest.Entry) bool {
 	return p == nil || p.CanPublish([]byte(i.Subject))
 }
 
 // send queues a line for each entry that include accepts. The lines precede every message that is sent later, so the
 // interest in a reply subject reaches the peer before the request.
-func (n *announcer) send(entries []delivery.Interest, include func(*delivery.Interest) bool) {
-	n.sendLines(entries, func(i *delivery.Interest) bool { return !i.StreamMark && include(i) })
-	isMark := func(i delivery.Interest) bool { return i.StreamMark }
+func (n *announcer) send(entries []interest.Entry, include func(*interest.Entry) bool) {
+	n.sendLines(entries, func(i *interest.Entry) bool { return !i.StreamMark && include(i) })
+	isMark := func(i interest.Entry) bool { return i.StreamMark }
 	if n.conn.target.Peer().Audiences && slices.ContainsFunc(entries, isMark) { // a mark must follow its interest
-		n.sendLines(entries, func(i *delivery.Interest) bool { return i.StreamMark && include(i) })
+		n.sendLines(entries, func(i *interest.Entry) bool { return i.StreamMark && include(i) })
 	}
 }
 
-func (n *announcer) sendLines(entries []delivery.Interest, include func(*delivery.Interest) bool) {
+func (n *announcer) sendLines(entries []interest.Entry, include func(*interest.Entry) bool) {
 	c, name := n.conn, n.account.Name()
 	traced := c.target.Logged() && c.traces(name)
 	if c.target.Peer().ImpliedAccount {

@@ -99,7 +99,7 @@ type Conn struct {
 	origin    uint64                 // identifies the remote server to package delivery
 
 	input    input
-	interest interest
+	interest interestExchange
 	leaf     *leafState // nil unless NewLeafConn made the connection
 	pinger   pinger
 	drain    drainProgress

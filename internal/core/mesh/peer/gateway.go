@@ -79,7 +79,7 @@ func (h *Host) RouteTo(server []byte, a *delivery.Account) *delivery.Target {
 	return nil
 }
 
-func (x *interest) announces(a *delivery.Account) bool {
+func (x *interestExchange) announces(a *delivery.Account) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.announcers[a] != nil

@@ -21,9 +21,9 @@ type Policy struct {
 	Imports *account.Permissions
 }
 
-// interest exchanges interest over one connection. It records the peer's interest even for accounts that are not
-// active here, and turns it into subscriptions when they become active.
-type interest struct {
+// interestExchange exchanges interest over one connection. It records the peer's interest even for accounts that are
+// not active here, and turns it into subscriptions when they become active.
+type interestExchange struct {
 	conn *Conn
 
 	mu         sync.Mutex
@@ -101,7 +101,7 @@ func (c *Conn) ForgetAccount(name string) {
 }
 
 // update applies RS+, RS-, LS+, LS- or a stream mark.
-func (x *interest) update(op *peerproto.Op) {
+func (x *interestExchange) update(op *peerproto.Op) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.closed {
@@ -154,7 +154,7 @@ func (r *remoteAccount) setStreamMark(key string, marked bool) {
 	}
 }
 
-func (x *interest) remoteLocked(op *peerproto.Op) *remoteAccount {
+func (x *interestExchange) remoteLocked(op *peerproto.Op) *remoteAccount {
 	if r := x.remote[string(op.Account)]; r != nil {
 		return r
 	}
@@ -171,7 +171,7 @@ func (x *interest) remoteLocked(op *peerproto.Op) *remoteAccount {
 }
 
 // addLocked records new interest under x.key.
-func (x *interest) addLocked(r *remoteAccount, op *peerproto.Op) {
+func (x *interestExchange) addLocked(r *remoteAccount, op *peerproto.Op) {
 	key := string(x.key)
 	e := remoteEntry{
 		subjectLen: int32(len(op.Subject)), queueLen: int32(len(op.Queue)), weight: int32(op.Weight), leaf: op.Leaf,
@@ -189,7 +189,7 @@ func (x *interest) addLocked(r *remoteAccount, op *peerproto.Op) {
 }
 
 // subscribe gives e its subscription, or none if the account is not active.
-func (x *interest) subscribe(r *remoteAccount, key string, e *remoteEntry) {
+func (x *interestExchange) subscribe(r *remoteAccount, key string, e *remoteEntry) {
 	e.sub = nil
 	name, queue := e.names(key)
 	if r.account == nil {
@@ -204,7 +204,7 @@ func (x *interest) subscribe(r *remoteAccount, key string, e *remoteEntry) {
 }
 
 // clusterOf returns the cluster of the leaf node that has the interest, or "".
-func (x *interest) clusterOf(key string, e *remoteEntry) string {
+func (x *interestExchange) clusterOf(key string, e *remoteEntry) string {
 	if link := x.conn.target.Peer().Leaf; link != nil {
 		return link.Cluster
 	}
@@ -217,7 +217,7 @@ func (x *interest) clusterOf(key string, e *remoteEntry) string {
 }
 
 // dropLocked removes the entries for which drop is true, or all if it is nil.
-func (x *interest) dropLocked(r *remoteAccount, drop func(subject, queue string) bool) {
+func (x *interestExchange) dropLocked(r *remoteAccount, drop func(subject, queue string) bool) {
 	var subs []*delivery.Subscription
 	for key, e := range r.entries {
 		if drop == nil || drop(e.names(key)) {
@@ -235,7 +235,7 @@ func (x *interest) dropLocked(r *remoteAccount, drop func(subject, queue string)
 	}
 }
 
-func (x *interest) accountChanged(a *delivery.Account, active bool) {
+func (x *interestExchange) accountChanged(a *delivery.Account, active bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.closed {
@@ -259,7 +259,7 @@ func (x *interest) accountChanged(a *delivery.Account, active bool) {
 	}
 }
 
-func (x *interest) close() {
+func (x *interestExchange) close() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.closed = true
@@ -272,7 +272,7 @@ func (x *interest) close() {
 	}
 }
 
-func (x *interest) count() (n int) {
+func (x *interestExchange) count() (n int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, r := range x.remote {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/interest"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -78,9 +79,9 @@ func (c *Conn) EstablishLeaf(r Remote, link *delivery.LeafLink, subjects []strin
 	l.publisher.Source().Bind(link.Account, nil)
 
 	w := &leafAnnouncer{announcer{conn: c, account: link.Account}}
-	fixed := make([]delivery.Interest, len(subjects))
+	fixed := make([]interest.Entry, len(subjects))
 	for i, name := range subjects {
-		fixed[i] = delivery.Interest{Subject: name, Count: 1}
+		fixed[i] = interest.Entry{Subject: name, Count: 1}
 	}
 	w.InterestChanged(fixed)
 	l.mu.Lock()
@@ -93,8 +94,8 @@ func (c *Conn) EstablishLeaf(r Remote, link *delivery.LeafLink, subjects []strin
 // leafAnnouncer sends the interest that the role allows.
 type leafAnnouncer struct{ announcer }
 
-func (n *leafAnnouncer) InterestChanged(changes []delivery.Interest) {
-	n.send(changes, func(i *delivery.Interest) bool { return n.conn.leaf.role.Announces(i.Subject, i.Queue) })
+func (n *leafAnnouncer) InterestChanged(changes []interest.Entry) {
+	n.send(changes, func(i *interest.Entry) bool { return n.conn.leaf.role.Announces(i.Subject, i.Queue) })
 }
 
 // AfterRoundTrip implements [delivery.LeafAnnouncer].

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/interest"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
@@ -48,7 +49,7 @@ func (c *Conn) reportsExcess() bool {
 }
 
 // fitsLine reports whether the peer accepts the lines that announce and withdraw interest. If not, it logs that.
-func (c *Conn) fitsLine(account string, i *delivery.Interest) bool {
+func (c *Conn) fitsLine(account string, i *interest.Entry) bool {
 	size, limit := len(i.Origin)+len(account)+len(i.Subject)+len(i.Queue), c.target.Peer().Limits().Line
 	if size+interestOverhead <= limit {
 		return true

@@ -62,7 +62,7 @@ func New(c Config, o Options) (*Router, error) {
 		lost: make(map[string]lostServer),
 	}
 	r.settings.Store(s)
-	r.untrack = c.Dispatcher.WatchAccounts(func(a *delivery.Account, _ bool) { a.LocalInterest().Track() })
+	r.untrack = c.Dispatcher.WatchAccounts(func(a *delivery.Account, _ bool) { a.TrackForRoutes() })
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	if r.name == "" {
 		r.name = nuid.Next()
