@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/latency"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/timing"
@@ -49,7 +50,6 @@ type Dispatcher struct {
 	config      Config
 	ctx         context.Context // ends at shutdown
 	generations *sublist.Generations
-	replySuffix string // ends the reply subjects of measured requests
 
 	limits       atomic.Pointer[Limits]
 	transforms   runner.Runner
@@ -61,7 +61,7 @@ type Dispatcher struct {
 	lastID       atomic.Uint64
 	stalls       atomic.Int64
 	clusterName  atomic.Value // string
-	latency      remoteLatency
+	latency      latency.Tracker
 	budgets      budget.Table
 	drops        *drops.Log
 	sweeper      sweeper
@@ -83,7 +83,10 @@ type Dispatcher struct {
 func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatcher {
 	d := &Dispatcher{config: config, ctx: ctx, generations: sublist.NewGenerations()}
 	d.transforms.Init(ctx, runnerHost{d}, &d.budgets, config.Log)
-	d.replySuffix = ShortHash(config.ServerName) + measuredSuffix
+	d.latency.Init(latency.Config{
+		ServerName: config.ServerName, Clock: config.Clock, Log: config.Log,
+		SystemAccount: d.systemAccount, Publish: config.PublishMetric,
+	})
 	d.cacheBudget.limit = config.CacheMemory
 	if config.CacheMemory == DefaultCacheMemory {
 		d.cacheBudget.server = d.budgets.Server()
@@ -126,8 +129,16 @@ func (d *Dispatcher) IsSystem(a *account.Account) bool { return a == d.config.Ac
 
 // IsSystemName reports whether the system account has this name.
 func (d *Dispatcher) IsSystemName(name string) bool {
+	system, exists := d.systemAccount()
+	return exists && system == name
+}
+
+func (d *Dispatcher) systemAccount() (name string, exists bool) {
 	system := d.config.Accounts.System()
-	return system != nil && system.Name() == name
+	if system == nil {
+		return "", false
+	}
+	return system.Name(), true
 }
 
 // Account returns an account, and activates it on first use. The empty name means the default account.

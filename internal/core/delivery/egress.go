@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/getresponse"
+	"github.com/trellismq/trellis/internal/core/latency"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/runner"
@@ -161,7 +162,7 @@ func (eg *egress) reportRejection(it *egressItem) {
 			return
 		}
 		m.Reply = []byte(r.reply)
-		r.finish(statusNoResponders, nil)
+		r.finish(latency.NoResponders, nil)
 	}
 	if source.sender == nil {
 		source.dispatcher.transforms.LogRejection(m.Subject, first.By, first.Reason)

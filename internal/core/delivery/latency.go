@@ -5,54 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nats-io/nuid"
-
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
-	"github.com/trellismq/trellis/internal/core/msgtrace"
-)
-
-// measurement tracks the latency of one request to an exported service.
-type measurement struct {
-	dispatcher *Dispatcher
-	account    string // in which the metric is published
-	subject    string
-	received   time.Time
-	metric     latencyMetric
-	abandon    clock.Timer // armed when the requester has unsubscribed
-}
-
-const latencyType = "io.nats.server.metric.v1.service_latency"
-
-// latencyMetric is the published document. Durations are nanoseconds.
-type latencyMetric struct {
-	Type        string           `json:"type"`
-	ID          string           `json:"id"`
-	Timestamp   time.Time        `json:"timestamp"`
-	Status      int              `json:"status"`
-	Description string           `json:"description,omitempty"`
-	Requestor   *RequestInfo     `json:"requestor,omitempty"`
-	Responder   *RequestInfo     `json:"responder,omitempty"`
-	Header      msgtrace.Headers `json:"header,omitempty"`
-	Start       time.Time        `json:"start"`
-	Service     int64            `json:"service"`
-	System      int64            `json:"system"`
-	Total       int64            `json:"total"`
-}
-
-// latencyStatus is the outcome of a request.
-type latencyStatus struct {
-	code        int
-	description string
-}
-
-var (
-	statusOK             = latencyStatus{200, ""}
-	statusNoReply        = latencyStatus{400, "Bad Request"}
-	statusRequesterGone  = latencyStatus{408, "Request Timeout"}
-	statusNoResponders   = latencyStatus{503, "Service Unavailable"}
-	statusServiceTimeout = latencyStatus{504, "Service Timeout"}
+	"github.com/trellismq/trellis/internal/core/latency"
 )
 
 // SendMetrics declares that a service publishes the latency metrics. Its messages neither start nor end a measurement:
@@ -61,60 +17,12 @@ func (t *Target) SendMetrics() { t.sendsMetrics = true }
 
 func (t *Target) isMetricSender() bool { return t != nil && t.sendsMetrics }
 
-// startMeasurement returns nil if the request m is not sampled.
-func (d *Dispatcher) startMeasurement(r *serviceRoute, m *Message, requester *RequestInfo) *measurement {
-	config := r.service.Export.Latency
-	if config == nil {
-		return nil
-	}
-	cause, ok := msgtrace.SampleLatency(config, m.Header())
-	if !ok {
-		return nil
-	}
-	now := d.config.Clock.Now().UTC()
-	return &measurement{
-		dispatcher: d, account: r.service.exporter.name, subject: config.Subject, received: now,
-		metric: latencyMetric{
-			Type: latencyType, Requestor: requester, Header: cause,
-			Start: now.Add(-time.Duration(requester.RTT)),
-		},
-	}
-}
-
-// publish sends the metric. responder is nil if there was no response. It does nothing on a nil measurement.
-func (ms *measurement) publish(status latencyStatus, responder *RequestInfo) {
-	if ms == nil {
-		return
-	}
-	m := ms.metric
-	m.Status, m.Description, m.Responder = status.code, status.description, responder
-	if responder != nil {
-		took := ms.dispatcher.config.Clock.Now().Sub(ms.received).Nanoseconds()
-		m.Service = max(took-responder.RTT, 0)
-		m.Total = took + m.Requestor.RTT
-	}
-	ms.send(m)
-}
-
-func (ms *measurement) send(m latencyMetric) {
-	config := &ms.dispatcher.config
-	m.ID, m.Timestamp = nuid.Next(), config.Clock.Now().UTC()
-	document, err := json.Marshal(&m)
-	if err != nil {
-		config.Log.Errorf("Error encoding a service latency metric: %v", err)
-		return
-	}
-	if err := config.PublishMetric(ms.account, ms.subject, document); err != nil {
-		config.Log.Debugf("Service latency metric for %q is not published: %v", ms.subject, err)
-	}
-}
-
 // measuredRequests holds the measured requests of an account's clients, to notice when a requester unsubscribes.
 type measuredRequests struct {
 	observe sync.Once
 
 	mu      sync.Mutex
-	pending map[*responseMapping]struct{}
+	pending map[*responseMapping]*clock.Timer // armed when the requester has unsubscribed
 }
 
 func (mr *measuredRequests) add(r *responseMapping) {
@@ -122,9 +30,9 @@ func (mr *measuredRequests) add(r *responseMapping) {
 	mr.mu.Lock()
 	defer mr.mu.Unlock()
 	if mr.pending == nil {
-		mr.pending = make(map[*responseMapping]struct{})
+		mr.pending = make(map[*responseMapping]*clock.Timer)
 	}
-	mr.pending[r] = struct{}{}
+	mr.pending[r] = new(clock.Timer)
 }
 
 func (mr *measuredRequests) remove(r *responseMapping) {
@@ -141,9 +49,24 @@ func (mr *measuredRequests) interestChanged(c sublist.Change[*Subscription]) {
 	}
 	mr.mu.Lock()
 	defer mr.mu.Unlock()
-	for r := range mr.pending {
+	for r, abandon := range mr.pending {
 		if subject.Matches(c.Entry.subject, r.reply) && !r.requester.interest.HasInterest(r.reply) {
-			r.dispatcher.config.Clock.Arm(&r.latency.abandon, 0, func(time.Time) { r.finish(statusRequesterGone, nil) })
+			r.dispatcher.config.Clock.Arm(abandon, 0, func(time.Time) { r.finish(latency.RequesterGone, nil) })
 		}
 	}
+}
+
+// LatencyReportSubject returns the subject in the system account for [Dispatcher.MergeLatencyReport].
+func (d *Dispatcher) LatencyReportSubject() string { return d.latency.ReportSubject() }
+
+// MergeLatencyReport takes the report of a responder's server. It ignores one whose request is over.
+func (d *Dispatcher) MergeLatencyReport(document []byte) error {
+	var report latency.Report
+	if err := json.Unmarshal(document, &report); err != nil {
+		return err
+	}
+	if a := d.ActiveAccount(report.Account); a != nil {
+		d.latency.Merge(&report, func() bool { return a.responses.find([]byte(report.Reply)) != nil })
+	}
+	return nil
 }

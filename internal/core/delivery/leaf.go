@@ -2,17 +2,16 @@ package delivery
 
 import (
 	"bytes"
-	"encoding/json"
 	"hash/maphash"
 	"slices"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/replypath"
+	"github.com/trellismq/trellis/internal/core/requestinfo"
 	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -244,14 +243,11 @@ func (s *Source) stageForLeaf(d *destination, m *Message) {
 
 // withRequestAccount returns m with the account in its request info replaced, if it has such a header.
 func withRequestAccount(m *Message, account string) *Message {
-	var info map[string]json.RawMessage
-	if value := header.Get(m.Header(), requestInfoHeader); value == nil || json.Unmarshal(value, &info) != nil ||
-		info == nil {
+	value := requestinfo.WithAccount(m.Header(), account)
+	if value == "" {
 		return m
 	}
-	info["acc"], _ = json.Marshal(account) // a string and valid members always encode
-	value, _ := json.Marshal(info)
-	return new(m.withHeader(requestInfoHeader, string(value)))
+	return new(m.withHeader(requestinfo.Field, value))
 }
 
 // continueTrace is startTrace for a message from a leaf node, where the entry server has decided the sampling.

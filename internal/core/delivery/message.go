@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/replypath"
+	"github.com/trellismq/trellis/internal/core/requestinfo"
 	"github.com/trellismq/trellis/internal/core/verdict"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -36,7 +37,7 @@ type Message struct {
 	delegated   bool                       // it is sent on someone's behalf, and must not become a command
 	replyPrefix *[replypath.PrefixLen]byte // that Reply had when it came from a peer, or nil
 	transformed *egressItem                // the results of its egress hooks, once they have run
-	requester   *RequestInfo               // of a request that came through a service import
+	requester   *requestinfo.Info          // of a request that came through a service import
 }
 
 // Header returns the header block, which may be empty.

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/latency"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/verdict"
@@ -104,8 +105,8 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 	m.queues, m.share = queues, 0
 	s.takeReplyPrefix(m)
 	s.classify(m)
-	if isMeasured(m.Reply) {
-		s.dispatcher.trackRequest(s.account, m.Reply)
+	if latency.IsMeasured(m.Reply) {
+		s.dispatcher.latency.TrackRequest(s.account.name, m.Reply)
 	}
 	if replypath.HasPrefix(m.Subject) {
 		if g := s.dispatcher.gateways.Load(); g != nil || s.isEntryServer() {

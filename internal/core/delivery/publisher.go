@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/requestinfo"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -20,7 +21,7 @@ type Sender interface {
 	Name() string
 	RTT() time.Duration
 	// Describe adds the details that a service import may share.
-	Describe(*RequestInfo)
+	Describe(*requestinfo.Info)
 	// Identity describes the connection to transforms. Any goroutine may call it.
 	Identity() *transform.Identity
 	// MaxPayload returns the connection's limit in bytes, negative for none.

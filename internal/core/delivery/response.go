@@ -9,7 +9,9 @@ import (
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/accounthash"
+	"github.com/trellismq/trellis/internal/core/latency"
 	"github.com/trellismq/trellis/internal/core/marker"
+	"github.com/trellismq/trellis/internal/core/requestinfo"
 )
 
 // responseMapping leads from the reply subject that a service was given back to the requester's own.
@@ -20,7 +22,7 @@ type responseMapping struct {
 	requester  *Account
 	reply      string // in requester
 	export     *exchange.Export
-	latency    *measurement // nil if the request is not measured
+	latency    *latency.Measurement // nil if the request is not measured
 	expiry     clock.Timer
 	// collect, if not nil, takes the response in place of a requester.
 	collect func(*Source, *Message)
@@ -64,11 +66,11 @@ func (t *responseTable) remove(r *responseMapping) bool {
 }
 
 // mapResponse registers a response mapping for the request m.
-func (im *importer) mapResponse(route *serviceRoute, m *Message, latency *measurement) *responseMapping {
+func (im *importer) mapResponse(route *serviceRoute, m *Message, ms *latency.Measurement) *responseMapping {
 	d := im.source.dispatcher
 	r := &responseMapping{
 		dispatcher: d, exporter: route.service.exporter, requester: im.source.account, reply: string(m.Reply),
-		export: route.service.Export, latency: latency,
+		export: route.service.Export, latency: ms,
 	}
 	if m.requester != nil {
 		r.requester, _ = d.Account(m.Account) // exists: the request has just passed it
@@ -92,13 +94,13 @@ func (r *responseMapping) register() {
 // extend restarts the export's response threshold.
 func (r *responseMapping) extend() {
 	threshold := cmp.Or(r.export.Threshold, exchange.DefaultThreshold)
-	r.dispatcher.config.Clock.Arm(&r.expiry, threshold, func(time.Time) { r.finish(statusServiceTimeout, nil) })
+	r.dispatcher.config.Clock.Arm(&r.expiry, threshold, func(time.Time) { r.finish(latency.ServiceTimeout, nil) })
 }
 
 // finish removes the mapping, and publishes the metric of a measured request.
-func (r *responseMapping) finish(status latencyStatus, responder *RequestInfo) {
+func (r *responseMapping) finish(status latency.Status, responder *requestinfo.Info) {
 	if r.release() {
-		r.latency.publish(status, responder)
+		r.latency.Publish(status, responder)
 	}
 }
 
@@ -117,8 +119,6 @@ func (r *responseMapping) release() bool {
 const (
 	base62      = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	tokenLength = 6
-	// measuredSuffix follows the server's hash in the reply subject of a measured request.
-	measuredSuffix = ".T"
 )
 
 // newReplySubject returns a random reply subject for a service of exporter.
@@ -126,7 +126,7 @@ func (d *Dispatcher) newReplySubject(exporter *Account, measured bool) string {
 	name := append(make([]byte, 0, 48), responsePrefix...)
 	name = appendToken(append(append(name, exporter.replyToken...), '.'))
 	if measured {
-		name = append(append(name, '.'), d.replySuffix...)
+		name = append(append(name, '.'), d.latency.ReplySuffix()...)
 	}
 	return string(name)
 }

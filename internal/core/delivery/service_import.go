@@ -6,9 +6,11 @@ import (
 
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/latency"
 	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/replypath"
+	"github.com/trellismq/trellis/internal/core/requestinfo"
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
@@ -111,9 +113,9 @@ func (r *serviceRoute) entryFor(s *Source, name []byte) *matchEntry {
 // importer carries one source's requests and responses across accounts.
 type importer struct {
 	source   *Source
-	response matchEntry   // scratch
-	lastInfo *RequestInfo // of the latest request, for reuse
-	spare    []*Message   // imports can nest, so one scratch message is not enough
+	response matchEntry        // scratch
+	lastInfo *requestinfo.Info // of the latest request, for reuse
+	spare    []*Message        // imports can nest, so one scratch message is not enough
 }
 
 // request forwards m to a service, and reports whether any receiver accepted it.
@@ -166,17 +168,17 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	s := im.source
 	s.output.crossAccount = true
 	info := im.requestInfo(r, m)
-	var latency *measurement
+	var measurement *latency.Measurement
 	if !s.own.isMetricSender() {
-		latency = s.dispatcher.startMeasurement(r, m, info)
+		measurement = s.dispatcher.latency.Start(r.service.exporter.name, r.service.Export.Latency, m.Header(), info)
 	}
 	reply := m.Reply
 	var response *responseMapping
 	switch {
 	case len(reply) == 0:
-		latency.publish(statusNoReply, nil)
+		measurement.Publish(latency.NoReply, nil)
 	case !bytes.HasPrefix(reply, []byte(ackPrefix)):
-		response = im.mapResponse(r, m, latency)
+		response = im.mapResponse(r, m, measurement)
 		reply = []byte(response.subject)
 	}
 	block := m.Header()
@@ -186,7 +188,7 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	if e.delegation == createsConsumer {
 		block = im.withRights(r, e, m, block)
 	}
-	block = info.addTo(block, &s.arena)
+	block = info.AddTo(block, &s.arena)
 	request := im.borrow()
 	defer im.giveBack(request)
 	mem := s.arena.Alloc(MessageSize(e.subject, reply, block, m.Body()))
@@ -201,7 +203,7 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 		return true
 	}
 	if response != nil {
-		response.finish(statusNoResponders, nil)
+		response.finish(latency.NoResponders, nil)
 	}
 	return false
 }
@@ -213,7 +215,9 @@ func (im *importer) respond(e *matchEntry, m *Message) offerResult {
 	case im.source.own.isMetricSender(): // a metric answers no request
 		return offerResult{}
 	case r == nil: // too late, or for another server
-		im.reportResponse(e.subject)
+		account := im.source.account.name
+		describe := func() *requestinfo.Info { return im.describeSender(account) }
+		im.source.dispatcher.latency.ReportResponse(account, e.subject, describe)
 		return offerResult{}
 	case r.collect != nil:
 		r.collect(im.source, m)
@@ -230,9 +234,9 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	case r.export.Response != exchange.Single && len(m.Payload) > 0:
 		r.extend()
 	case r.latency != nil && s.peer != nil && s.sender == nil:
-		s.dispatcher.finishRemote(r)
+		r.latency.FinishRemote(r.subject, r.release)
 	default:
-		r.finish(statusOK, im.responderInfo(r))
+		r.finish(latency.OK, im.responderInfo(r))
 	}
 	s.output.crossAccount = true
 	s.output.endFanoutRun()
@@ -259,7 +263,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	}
 	result := s.deliverStored(e, response)
 	if !result.accepted {
-		r.finish(statusRequesterGone, nil)
+		r.finish(latency.RequesterGone, nil)
 	}
 	return result
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/requestinfo"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -138,7 +139,7 @@ func (s *sender) Rejected(subject, reply []byte, r rejection.Rejection) {
 	}
 }
 
-func (s *sender) Describe(info *delivery.RequestInfo) {
+func (s *sender) Describe(info *requestinfo.Info) {
 	var st Stats
 	s.conn().Inspect(&st)
 	info.Start, info.ID, info.User = new(st.Start.UTC()), s.target.ID(), st.User

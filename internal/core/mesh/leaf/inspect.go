@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mesh/peer"
+	"github.com/trellismq/trellis/internal/core/requestinfo"
 	"github.com/trellismq/trellis/internal/core/session"
 )
 
@@ -110,7 +111,7 @@ func (l *link) Inspect() session.LeafStats {
 }
 
 // Describe implements [peer.LeafRole].
-func (l *link) Describe(info *delivery.RequestInfo) {
+func (l *link) Describe(info *requestinfo.Info) {
 	st := l.Inspect()
 	info.Kind = "Leafnode"
 	info.Start = new(st.Start.UTC())

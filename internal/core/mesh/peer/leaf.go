@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/interest"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/requestinfo"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -40,7 +41,7 @@ type LeafRole interface {
 	UseResponse(subject []byte) bool
 	Denied(subject []byte)
 	// Describe adds the details of the connection that a service import may share.
-	Describe(*delivery.RequestInfo)
+	Describe(*requestinfo.Info)
 	// Identity describes the connection to transforms.
 	Identity() *transform.Identity
 }
@@ -216,19 +217,19 @@ func (in *input) parseLeaf(p []byte) (used int, status netio.Status) {
 // message.
 type leafSender Conn
 
-func (s *leafSender) Name() string                        { return s.remote.Load().Name }
-func (s *leafSender) RTT() time.Duration                  { return (*Conn)(s).RTT() }
-func (s *leafSender) Describe(info *delivery.RequestInfo) { s.leaf.role.Describe(info) }
-func (s *leafSender) Identity() *transform.Identity       { return s.leaf.role.Identity() }
-func (s *leafSender) MaxPayload() int64                   { return int64(s.limits.Load().MaxPayload) }
-func (s *leafSender) IsClosed() bool                      { return (*Conn)(s).Closed() }
-func (s *leafSender) Done() <-chan struct{}               { return s.leaf.closed }
-func (s *leafSender) Errorf(format string, args ...any)   { (*Conn)(s).Errorf(format, args...) }
-func (s *leafSender) UseResponse(subject []byte) bool     { return s.leaf.role.UseResponse(subject) }
-func (s *leafSender) Received(*delivery.Message, []byte)  {}
-func (s *leafSender) Accepted()                           {}
-func (s *leafSender) NoResponders(_, _ []byte)            {}
-func (s *leafSender) DeniedReply([]byte) string           { return "" }
+func (s *leafSender) Name() string                       { return s.remote.Load().Name }
+func (s *leafSender) RTT() time.Duration                 { return (*Conn)(s).RTT() }
+func (s *leafSender) Describe(info *requestinfo.Info)    { s.leaf.role.Describe(info) }
+func (s *leafSender) Identity() *transform.Identity      { return s.leaf.role.Identity() }
+func (s *leafSender) MaxPayload() int64                  { return int64(s.limits.Load().MaxPayload) }
+func (s *leafSender) IsClosed() bool                     { return (*Conn)(s).Closed() }
+func (s *leafSender) Done() <-chan struct{}              { return s.leaf.closed }
+func (s *leafSender) Errorf(format string, args ...any)  { (*Conn)(s).Errorf(format, args...) }
+func (s *leafSender) UseResponse(subject []byte) bool    { return s.leaf.role.UseResponse(subject) }
+func (s *leafSender) Received(*delivery.Message, []byte) {}
+func (s *leafSender) Accepted()                          {}
+func (s *leafSender) NoResponders(_, _ []byte)           {}
+func (s *leafSender) DeniedReply([]byte) string          { return "" }
 
 func (s *leafSender) DeniedSubject(subject []byte) string {
 	s.leaf.role.Denied(subject)
