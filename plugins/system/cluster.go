@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/pause"
 )
 
 // A server that has joined is probed until it answers; the timeout doubles with each attempt.
@@ -103,13 +104,13 @@ func (s *System) joinCluster() error {
 // A server has its inbox under inboxPrefix and its ID. One that does not know pauseSuffix ignores the message.
 const inboxPrefix, pauseSuffix = "$SYS._INBOX_.", ".PAUSE"
 
-func (c *cluster) sendPause(server string, p contract.Pause) {
+func (c *cluster) sendPause(server string, p pause.Request) {
 	body, _ := json.Marshal(p)                                                             // strings always encode
 	_ = c.service.Publish(c.system.account, inboxPrefix+server+pauseSuffix, "", nil, body) // fails only at shutdown
 }
 
 func (c *cluster) applyPause(body []byte) {
-	var p contract.Pause
+	var p pause.Request
 	if err := json.Unmarshal(body, &p); err != nil {
 		c.system.Log.Warnf("Ignoring a malformed request to pause publishers: %v", err)
 		return

@@ -4,10 +4,8 @@ import (
 	"context"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/pause"
 )
-
-// Pause asks a server to pause, or to resume, its clients that publish on a subject.
-type Pause = delivery.Pause
 
 // Peers is the other servers, as the core deals with them.
 type Peers Core
@@ -24,10 +22,12 @@ func (p Peers) Flush(ctx context.Context) { p.dispatcher.FlushPeers(ctx) }
 func (p Peers) Drain(ctx context.Context, hasStreams bool) { p.dispatcher.DrainPeers(ctx, hasStreams) }
 
 // SetPauseSender sets the function that passes a request to ApplyPause on the server with an ID.
-func (p Peers) SetPauseSender(send func(server string, r Pause)) { p.dispatcher.SetPauseSender(send) }
+func (p Peers) SetPauseSender(send func(server string, r pause.Request)) {
+	p.dispatcher.SetPauseSender(send)
+}
 
 // ApplyPause obeys another server's request to pause or resume publishers.
-func (p Peers) ApplyPause(r Pause) { p.dispatcher.ApplyPause(r) }
+func (p Peers) ApplyPause(r pause.Request) { p.dispatcher.ApplyPause(r) }
 
 // LatencyReportSubject returns the subject in the system account on which this server gets latency reports.
 func (p Peers) LatencyReportSubject() string { return p.dispatcher.LatencyReportSubject() }

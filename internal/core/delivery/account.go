@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/internal/core/interest"
 	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/pause"
 	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/runner"
 )
@@ -35,8 +36,8 @@ type Account struct {
 
 	transforms    runner.Account
 	backlog       transformBacklog
-	paused        atomic.Pointer[[]*pausedSubject] // nil unless other servers have asked for a pause
-	streams       atomic.Pointer[streamIndex]      // nil unless the account has streams in a cluster
+	paused        pause.Table                 // the requests of other servers
+	streams       atomic.Pointer[streamIndex] // nil unless the account has streams in a cluster
 	cachedMatches atomic.Int64
 	fanout        fanoutStats
 	peerTraffic   [NumKinds]struct{ sent, received outbox.Counter }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/pause"
 )
 
 // A tenant's publishers on this server run its deliver transforms, and so keep their pace. Those on other servers are
@@ -45,11 +46,12 @@ func (b *transformBacklog) pausePublishersLocked(s *Source, e *backlogEntry) {
 		b.room = make(chan struct{})
 	}
 	b.paused[key] = true
-	go b.holdPause(s.dispatcher, key, Pause{Account: e.origin.name, Subject: key.subject, Backlog: b.worker.id}, b.room)
+	request := pause.Request{Account: e.origin.name, Subject: key.subject, Backlog: b.worker.id}
+	go b.holdPause(s.dispatcher, key, request, b.room)
 }
 
-func (b *transformBacklog) holdPause(d *Dispatcher, key backlogPause, p Pause, room <-chan struct{}) {
-	d.pauseUntil(key.server, p, room)
+func (b *transformBacklog) holdPause(d *Dispatcher, key backlogPause, p pause.Request, room <-chan struct{}) {
+	d.pauses.PauseUntil(key.server, p, room)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.paused, key)

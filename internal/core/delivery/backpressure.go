@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/outbox"
-	"github.com/trellismq/trellis/internal/core/timing"
 )
 
 // A client waits for room in a service's inbox, so its socket is not read meanwhile. For other servers, see pause.go.
@@ -83,19 +82,6 @@ func (d *Dispatcher) awaitProgress(progress, resized, done <-chan struct{}) bool
 	case <-progress:
 		return true
 	case <-resized:
-		return true
-	case <-timeout:
-	case <-done:
-	}
-	return false
-}
-
-// awaitFor reports whether event is closed within a time, and before done is.
-func awaitFor(clock *timing.Clock, limit time.Duration, event, done <-chan struct{}) bool {
-	timeout, release := clock.After(limit)
-	defer release()
-	select {
-	case <-event:
 		return true
 	case <-timeout:
 	case <-done:

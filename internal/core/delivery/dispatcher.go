@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/latency"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
+	"github.com/trellismq/trellis/internal/core/pause"
 	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/timing"
 )
@@ -65,7 +66,7 @@ type Dispatcher struct {
 	budgets      budget.Table
 	drops        *drops.Log
 	sweeper      sweeper
-	pauses       pauseTable
+	pauses       pause.Asker
 	holds        holdTable
 	flushers     sync.Map // its keys are the Flushers
 	drainers     sync.Map // keyed by Drainer
@@ -92,6 +93,7 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 		d.cacheBudget.server = d.budgets.Server()
 	}
 	d.drops = drops.New(config.Clock.Now, config.Log.Warnf)
+	d.pauses.Init(config.Clock)
 	d.sweeper.clock = config.Clock
 	d.sweeper.sources = make(map[*Source]struct{})
 	d.mu.accounts = make(map[string]*Account)

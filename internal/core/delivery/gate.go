@@ -56,7 +56,7 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 		case admission.Flush:
 			e = g.catchUp(e, &f)
 		case admission.AwaitShortHold:
-			ended := awaitFor(g.source.dispatcher.config.Clock, g.shortHoldLeft(e.hold), e.hold.ended, g.beginWait())
+			ended := g.source.dispatcher.config.Clock.Await(g.shortHoldLeft(e.hold), e.hold.ended, g.beginWait())
 			f.Hold = admission.LongHold
 			f.NoRoom = ended // then m needs no queue, and AwaitRelease finds the new leader at once
 		case admission.AwaitRelease:
@@ -130,7 +130,7 @@ func (g *gate) catchUp(e *matchEntry, f *admission.Facts) *matchEntry {
 
 // poll holds a client for one polling interval, and then catches up.
 func (g *gate) poll(e *matchEntry, f *admission.Facts) *matchEntry {
-	awaitFor(g.source.dispatcher.config.Clock, leaderPoll, nil, g.beginWait())
+	g.source.dispatcher.config.Clock.Await(leaderPoll, nil, g.beginWait())
 	return g.catchUp(e, f)
 }
 

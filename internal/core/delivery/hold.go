@@ -161,7 +161,7 @@ func (d *Dispatcher) runHold(id string, h *hold) {
 
 func (h *hold) awaitReleaseOrExpiry(d *Dispatcher) {
 	if h.kind != holdInCluster {
-		awaitFor(d.config.Clock, maxLeafHold, h.released, d.ctx.Done())
+		d.config.Clock.Await(maxLeafHold, h.released, d.ctx.Done())
 		return
 	}
 	for renewed := true; renewed; {

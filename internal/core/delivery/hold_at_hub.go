@@ -66,7 +66,7 @@ func (d *Dispatcher) HoldAtSpoke(ctx context.Context, r HoldRequest) error {
 	if h == nil {
 		return err
 	}
-	awaitFor(d.config.Clock, HoldSettleTime, nil, ctx.Done())
+	d.config.Clock.Await(HoldSettleTime, nil, ctx.Done())
 	for a := range h.patternsByAccount() {
 		a.FlushHubs(ctx)
 	}

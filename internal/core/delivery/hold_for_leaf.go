@@ -130,6 +130,6 @@ func (d *Dispatcher) broadcastHold(r HoldRequest) {
 // SettleHolds waits until the other servers have this one's holds, and their earlier messages have passed through here.
 func (d *Dispatcher) SettleHolds() {
 	d.FlushPeers(d.ctx)
-	awaitFor(d.config.Clock, HoldSettleTime, nil, d.ctx.Done())
+	d.config.Clock.Await(HoldSettleTime, nil, d.ctx.Done())
 	d.FlushPeers(d.ctx)
 }

@@ -159,7 +159,7 @@ func (l *lookahead) pace(perBatch time.Duration) {
 	stillBehind := s.output.pacing.lateWrites > l.lateWrites
 	l.lateWrites = s.output.pacing.lateWrites
 	if stillBehind && perBatch > 0 {
-		awaitFor(s.dispatcher.config.Clock, singleTripCost*perBatch, nil, s.sender.Done())
+		s.dispatcher.config.Clock.Await(singleTripCost*perBatch, nil, s.sender.Done())
 	}
 }
 

@@ -184,7 +184,7 @@ func (q *leaderQueue) confirmLeader() bool {
 func (q *leaderQueue) watch() {
 	d := q.dispatcher
 	for watching := true; watching; watching = q.keepWatching() {
-		awaitFor(d.config.Clock, queuePoll, nil, d.ctx.Done())
+		d.config.Clock.Await(queuePoll, nil, d.ctx.Done())
 		if !q.flush(nil) && q.confirmLeader() {
 			q.flush(nil)
 		}
@@ -302,7 +302,7 @@ func (d *Dispatcher) DrainLeaderQueues(ctx context.Context) {
 
 func (q *leaderQueue) drain(ctx context.Context) {
 	for q.busy.Load() && q.idleTime() < maxLeaderWait && ctx.Err() == nil {
-		awaitFor(q.dispatcher.config.Clock, leaderPoll, nil, ctx.Done())
+		q.dispatcher.config.Clock.Await(leaderPoll, nil, ctx.Done())
 	}
 	q.dropUnlessFlushing(ctx.Done())
 	if q.busy.Load() && ctx.Err() != nil { // the messages must still be counted

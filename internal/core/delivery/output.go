@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/pause"
 )
 
 const (
@@ -43,7 +44,7 @@ type output struct {
 	stalls    atomic.Int64
 	pacing    pacing
 	slowScore int
-	paused    *pausePath   // of messages in this batch, if another server has asked for a pause
+	paused    *pause.Path  // of messages in this batch, if another server has asked for a pause
 	heldUntil atomic.Int64 // see Source.HeldUntil
 
 	crossAccount bool           // some target may be in another account

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/pause"
 )
 
 // A hub asks a leaf node to pause over their connection: for its own streams, and while another server has asked the
@@ -17,13 +18,13 @@ type Pauser interface {
 
 // PauseForHub obeys the request of a hub.
 func (d *Dispatcher) PauseForHub(hub *LeafLink, name string, resume bool) {
-	d.applyPause(Pause{Account: hub.Account.name, Subject: name, Resume: resume}, hub)
+	d.applyPause(pause.Request{Account: hub.Account.name, Subject: name, Resume: resume}, hub)
 }
 
 // pauseLeafUntil keeps the publishers on a leaf node paused until room is closed.
 func (d *Dispatcher) pauseLeafUntil(key askedPause, room <-chan struct{}) {
 	patterns := key.leaf.subjectsReaching(key.account, key.subject)
-	d.renewPause(room, func(resume bool) {
+	d.pauses.Renew(room, func(resume bool) {
 		for _, pattern := range patterns {
 			key.leaf.Pauser.Pause(pattern, resume)
 		}
@@ -52,28 +53,17 @@ func (l *LeafLink) subjectsReaching(a *Account, pattern string) []string {
 }
 
 // relayPause passes a stream's request on to a leaf node, whose messages have taken the path that it covers.
-func (d *Dispatcher) relayPause(leaf *LeafLink, path pausePath, p *pausedSubject) {
-	if leaf.Pauser == nil || p.backlog != 0 || !p.pauses(d.config.Clock.Now()) {
+func (d *Dispatcher) relayPause(leaf *LeafLink, a *Account, path pause.Path, p *pause.Entry) {
+	if leaf.Pauser == nil || !p.PausesForStream(d.config.Clock.Now()) {
 		return
 	}
-	key := askedPause{leaf: leaf, account: path.account, subject: p.pattern}
-	d.pauses.startOnce(key, func() {
+	key := askedPause{leaf: leaf, account: a, subject: p.Pattern()}
+	d.pauses.StartOnce(key, func() {
 		resumed := make(chan struct{})
 		go func() {
 			defer close(resumed)
-			d.awaitEndOfPause(path)
+			path.AwaitStreams(d.ctx, d.config.Clock)
 		}()
 		d.pauseLeafUntil(key, resumed)
 	})
-}
-
-// awaitEndOfPause returns when no stream keeps a path paused.
-func (d *Dispatcher) awaitEndOfPause(path pausePath) {
-	for d.ctx.Err() == nil {
-		p, now := path.pauseFor(nil), d.config.Clock.Now()
-		if p == nil || !p.pauses(now) {
-			return
-		}
-		awaitFor(d.config.Clock, p.until.Sub(now), p.ended, d.ctx.Done())
-	}
 }

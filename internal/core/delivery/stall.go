@@ -81,7 +81,7 @@ func (o *output) wait(done <-chan struct{}, limit time.Duration) {
 // Hold implements outbox.Producer.
 func (o *output) Hold(gate <-chan struct{}) {
 	o.source.link.Detach()
-	awaitFor(o.source.dispatcher.config.Clock, holdPoll, gate, nil)
+	o.source.dispatcher.config.Clock.Await(holdPoll, gate, nil)
 }
 
 // holdPoll is how often a held source checks the receiver's queue.

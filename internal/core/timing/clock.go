@@ -21,3 +21,16 @@ func New(c clock.Clock) *Clock { return &Clock{Clock: c, Wheel: clock.NewWheel(c
 func (c *Clock) Sleep(ctx context.Context, d time.Duration) bool {
 	return wait.SleepOn(ctx, c.Clock, d)
 }
+
+// Await reports whether event is closed within a time, and before done is.
+func (c *Clock) Await(limit time.Duration, event, done <-chan struct{}) bool {
+	timeout, release := c.After(limit)
+	defer release()
+	select {
+	case <-event:
+		return true
+	case <-timeout:
+	case <-done:
+	}
+	return false
+}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/hostnet"
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/pause"
 	"github.com/trellismq/trellis/internal/plugin/observe"
 	"github.com/trellismq/trellis/internal/streams/doctor"
 	"github.com/trellismq/trellis/internal/streams/storemove"
@@ -92,7 +92,7 @@ func noticeKinds() []kind {
 		noticeKind("LDM", "$SYS.REQ.SERVER.<id>.LDM", `{"cid":9999}`, nil),
 		noticeKind("NSUBS", "$SYS.REQ.ACCOUNT.NSUBS", `{"acc":"APP","subject":"a"}`,
 			fieldsIn("plugins/system/subscribers.go", "subscriberQuery")),
-		noticeKind("pause", "$SYS._INBOX_.<id>.PAUSE", `{"account":"APP","subject":"p"}`, fieldsOf[contract.Pause]()),
+		noticeKind("pause", "$SYS._INBOX_.<id>.PAUSE", `{"account":"APP","subject":"p"}`, fieldsOf[pause.Request]()),
 		noticeKind("report", "$SYS.SERVER.OTHER.STATSZ", `{"server":{"id":"OTHER","name":"o","cluster":"C1"}}`,
 			fieldsIn("plugins/system/cluster.go", "peerReport")),
 	}
