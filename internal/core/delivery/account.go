@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/core/backlog"
 	"github.com/trellismq/trellis/internal/core/interest"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/pause"
@@ -35,9 +36,9 @@ type Account struct {
 	responding    atomic.Bool // the account has had a response mapping
 
 	transforms    runner.Account
-	backlog       transformBacklog
-	paused        pause.Table                 // the requests of other servers
-	streams       atomic.Pointer[streamIndex] // nil unless the account has streams in a cluster
+	backlog       atomic.Pointer[backlog.Queue] // nil until a message waits for a tenant's transforms
+	paused        pause.Table                   // the requests of other servers
+	streams       atomic.Pointer[streamIndex]   // nil unless the account has streams in a cluster
 	cachedMatches atomic.Int64
 	fanout        fanoutStats
 	peerTraffic   [NumKinds]struct{ sent, received outbox.Counter }

@@ -2,92 +2,84 @@ package delivery
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"slices"
-	"time"
 
-	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/backlog"
+	"github.com/trellismq/trellis/internal/core/pause"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// backlogBatchTime is the time above which a worker's batches shrink. A batch delays its first results, and keeps the
-// pipeline that it began with.
-const backlogBatchTime = 10 * time.Millisecond
-
-// backlogWorker delivers the backlog of one account. One goroutine at a time runs it.
+// backlogWorker is the [backlog.Worker] of one account.
 type backlogWorker struct {
-	id      uint64 // identifies the backlog to other servers; never 0
-	source  Source
-	backlog *transformBacklog
-	budget  *budget.Account
-
-	batch     []*backlogEntry
-	batchSize int
+	source    Source
 	publisher *transform.Identity // of the messages that the source holds
 	exported  []byte              // of the entry for which match runs
 }
 
-func newBacklogWorker(d *Dispatcher, a *Account) *backlogWorker {
-	w := &backlogWorker{id: rand.Uint64() | 1, backlog: &a.backlog, budget: d.Budgets().Of(a.name), batchSize: 1}
-	w.source.Init(d, SourceConfig{Kind: KindService})
+// backlogQueue returns the account's backlog, which is made on first use.
+func (a *Account) backlogQueue() *backlog.Queue {
+	if q := a.backlog.Load(); q != nil {
+		return q
+	}
+	w := new(backlogWorker)
+	w.source.Init(a.dispatcher, SourceConfig{Kind: KindService})
 	w.source.worker = w
 	w.source.Bind(a, nil)
 	w.source.output.crossAccount = true
-	return w
+	a.backlog.CompareAndSwap(nil, backlog.New(a.name, a.dispatcher.Budgets(), w))
+	return a.backlog.Load()
 }
 
-// run delivers until the backlog is empty.
-func (w *backlogWorker) run() {
-	for {
-		batch := w.backlog.take(w.batch, w.batchSize)
-		if len(batch) == 0 {
-			return
+func (w *backlogWorker) PauseUntil(server string, r pause.Request, room <-chan struct{}) {
+	w.source.dispatcher.pauses.PauseUntil(server, r, room)
+}
+
+func (w *backlogWorker) Deliver(batch []*backlog.Entry) {
+	w.deliver(batch)
+	for _, e := range batch {
+		for _, r := range routeOf(e).receivers {
+			r.sub.target.backlogged.Add(-1)
 		}
-		began := time.Now()
-		w.deliver(batch)
-		w.backlog.release(w.budget, batch)
-		if time.Since(began) > backlogBatchTime {
-			w.batchSize = max(len(batch)/2, 1)
-		} else {
-			w.batchSize = min(max(2*len(batch), w.batchSize), pipeline.MaxBatch)
-		}
-		w.batch = emptied(batch)
 	}
 }
 
 // deliver runs the deliver hook of the current pipeline, and writes the results.
-func (w *backlogWorker) deliver(batch []*backlogEntry) {
+func (w *backlogWorker) deliver(batch []*backlog.Entry) {
 	s := &w.source
 	s.Begin()
 	defer s.End()
 	var match *matchEntry
-	var matched *backlogEntry
+	var matched *backlog.Entry
 	for _, e := range batch {
 		if s.dispatcher.ctx.Err() != nil { // the pipeline may be gone
 			return
 		}
-		if e.origin != s.account || e.publisher != w.publisher {
+		route, content := routeOf(e), e.Message()
+		if route.origin != s.account || route.publisher != w.publisher {
 			s.Flush()
-			s.Bind(e.origin, nil) // consumers are told there of withheld deliveries
-			w.publisher = e.publisher
+			s.Bind(route.origin, nil) // consumers are told there of withheld deliveries
+			w.publisher = route.publisher
 		}
-		m := e.message()
-		if match == nil || !bytes.Equal(match.subject, m.Subject) || !bytes.Equal(matched.exported, e.exported) ||
-			!slices.Equal(matched.receivers, e.receivers) {
-			match = w.match(m.Subject, e)
+		sameSubjects := match != nil && bytes.Equal(match.subject, content.Subject) &&
+			bytes.Equal(matched.Message().Exported, content.Exported)
+		if !sameSubjects || !slices.Equal(routeOf(matched).receivers, route.receivers) {
+			match = w.match(&content, route)
 			matched = e
 		}
 		if len(match.plain) > 0 {
-			s.deliverStored(match, &m)
+			s.deliverStored(match, &Message{
+				Account: route.account().name, Subject: content.Subject, Reply: content.Reply,
+				HeaderSize: content.HeaderSize, Payload: content.Payload, StoredSubject: content.Stored,
+				Connection: content.Connection, kind: route.kind,
+			})
 		}
 	}
 }
 
 // match returns an entry that leads to those receivers which still subscribe.
-func (w *backlogWorker) match(name []byte, from *backlogEntry) *matchEntry {
-	e := &matchEntry{subject: name, checked: true, watchesCopies: w.source.egress.active()}
-	w.exported = from.exported
+func (w *backlogWorker) match(m *backlog.Message, from *backlogRoute) *matchEntry {
+	e := &matchEntry{subject: m.Subject, checked: true, watchesCopies: w.source.egress.active()}
+	w.exported = m.Exported
 	defer func() { w.exported = nil }()
 	for _, r := range from.receivers {
 		if r.sub.closed.Load() || r.sub.target.closed.Load() {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/backlog"
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -76,8 +77,8 @@ type Source struct {
 	in       outbox.Traffic // not yet added to received
 	received outbox.Counter // as of the last Flush; any goroutine may read it
 
-	worker         *backlogWorker  // that owns the source, or nil
-	backlogEntries []*backlogEntry // of the message being delivered
+	worker         *backlogWorker   // that owns the source, or nil
+	backlogEntries []*backlog.Entry // of the message being delivered
 	// tenantContext is set while the source is a connection that may run its own account's transforms.
 	tenantContext context.Context
 

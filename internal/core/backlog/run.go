@@ -1,4 +1,4 @@
-package delivery
+package backlog
 
 import (
 	"encoding/binary"
@@ -17,16 +17,16 @@ const (
 	packedOverhead   = 16 // about that of a packed message's lengths and connection
 )
 
-func (e *backlogEntry) contentSize() int { return len(e.memory) + len(e.stored) + len(e.exported) }
+func (e *Entry) contentSize() int { return len(e.memory) + len(e.stored) + len(e.exported) }
 
 // canPack reports whether next may join the run of e.
-func (e *backlogEntry) canPack(next *backlogEntry) bool {
+func (e *Entry) canPack(next *Entry) bool {
 	fits := next.contentSize() <= maxPackedMessage && len(e.run) < maxRun
-	return fits && e.provenance == next.provenance && slices.Equal(e.receivers, next.receivers)
+	return fits && e.Route.Equal(next.Route)
 }
 
 // pack appends the message of next to the run of e.
-func (e *backlogEntry) pack(next *backlogEntry) {
+func (e *Entry) pack(next *Entry) {
 	e.run = binary.AppendUvarint(e.run, next.connection)
 	for _, size := range [...]int{next.subjectSize, next.replySize, next.headerSize} {
 		e.run = binary.AppendUvarint(e.run, uint64(size))
@@ -38,8 +38,8 @@ func (e *backlogEntry) pack(next *backlogEntry) {
 }
 
 // unpack returns an entry for the first message of the run, which takes over the rest of it and the place of e.
-func (e *backlogEntry) unpack() *backlogEntry {
-	next := &backlogEntry{next: e.next, receivers: e.receivers, provenance: e.provenance, packed: true}
+func (e *Entry) unpack() *Entry {
+	next := &Entry{next: e.next, Route: e.Route, packed: true}
 	in := varint.NewReader(e.run)
 	next.connection = in.Uint()
 	for _, size := range [...]*int{&next.subjectSize, &next.replySize, &next.headerSize} {
