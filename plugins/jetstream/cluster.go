@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/leaderqueue"
 	"github.com/trellismq/trellis/internal/streams/replication/consensus"
 	"github.com/trellismq/trellis/internal/streams/replication/controller"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
@@ -178,7 +179,7 @@ func (c *cluster) assigned(a *meta.Assignment) {
 
 // announceSubjects lets the dispatcher detect messages for the stream while it has no leader.
 func (c *cluster) announceSubjects(a *meta.Assignment) {
-	stream := contract.ClusterStream{ID: a.ID.String(), Account: a.Account, Name: a.Name}
+	stream := leaderqueue.Stream{ID: a.ID.String(), Account: a.Account, Name: a.Name}
 	if !a.Deleted {
 		stream.Subjects = a.Subjects
 		stream.MaxQueued = c.js.maxBuffered()
@@ -200,19 +201,19 @@ func (c *cluster) announceServers() {
 	if !c.wasCurrent {
 		isExtended := slices.ContainsFunc(servers, func(s meta.Server) bool { return s.Observer })
 		for name := range locations {
-			locations[name] = contract.ServerLocation{AcrossLeaf: isExtended}
+			locations[name] = leaderqueue.Location{AcrossLeaf: isExtended}
 		}
 	}
 	contract.Of(c.js.Broker).Streams().SetLocations(locations)
 }
 
 // locate returns the locations of servers by name. An observer has joined over a leaf node connection.
-func (c *cluster) locate(servers []meta.Server) map[string]contract.ServerLocation {
+func (c *cluster) locate(servers []meta.Server) map[string]leaderqueue.Location {
 	own, observes := c.clusterName(), c.Meta.Observer()
-	locations := make(map[string]contract.ServerLocation, len(servers))
+	locations := make(map[string]leaderqueue.Location, len(servers))
 	for _, s := range servers {
 		acrossLeaf := s.Observer != observes || observes && s.Cluster != own
-		locations[s.Name] = contract.ServerLocation{Cluster: s.Cluster, AcrossLeaf: acrossLeaf}
+		locations[s.Name] = leaderqueue.Location{Cluster: s.Cluster, AcrossLeaf: acrossLeaf}
 	}
 	return locations
 }

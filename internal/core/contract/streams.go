@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/leaderqueue"
 )
 
 // APIQueue is the queue group in which the JetStream servers take the API requests of servers without JetStream.
@@ -11,9 +12,7 @@ const APIQueue = delivery.APIQueue
 
 // The values that [Streams] takes.
 type (
-	HoldRequest    = delivery.HoldRequest
-	ClusterStream  = delivery.ClusterStream
-	ServerLocation = delivery.ServerLocation
+	HoldRequest = delivery.HoldRequest
 )
 
 // The subject and the times of holds.
@@ -35,10 +34,10 @@ func (s Streams) SetDirectory(find func(account string, subject []byte) string) 
 }
 
 // Set records the subjects and servers of a stream, so that its messages are queued while it has no leader.
-func (s Streams) Set(stream ClusterStream) { s.dispatcher.SetClusterStream(stream) }
+func (s Streams) Set(stream leaderqueue.Stream) { s.dispatcher.SetClusterStream(stream) }
 
 // SetLocations records where the JetStream servers are, by name. A server without a location may be anywhere.
-func (s Streams) SetLocations(locations map[string]ServerLocation) {
+func (s Streams) SetLocations(locations map[string]leaderqueue.Location) {
 	s.dispatcher.SetServerLocations(locations)
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/internal/core/backlog"
 	"github.com/trellismq/trellis/internal/core/interest"
+	"github.com/trellismq/trellis/internal/core/leaderqueue"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/pause"
 	"github.com/trellismq/trellis/internal/core/replypath"
@@ -36,9 +37,9 @@ type Account struct {
 	responding    atomic.Bool // the account has had a response mapping
 
 	transforms    runner.Account
-	backlog       atomic.Pointer[backlog.Queue] // nil until a message waits for a tenant's transforms
-	paused        pause.Table                   // the requests of other servers
-	streams       atomic.Pointer[streamIndex]   // nil unless the account has streams in a cluster
+	backlog       atomic.Pointer[backlog.Queue]     // nil until a message waits for a tenant's transforms
+	paused        pause.Table                       // the requests of other servers
+	streams       atomic.Pointer[leaderqueue.Index] // nil unless the account has streams in a cluster
 	cachedMatches atomic.Int64
 	fanout        fanoutStats
 	peerTraffic   [NumKinds]struct{ sent, received outbox.Counter }

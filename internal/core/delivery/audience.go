@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/leaderqueue"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
@@ -22,14 +23,14 @@ func (d *destination) belongsTo(audience peerproto.Audience) bool {
 
 // markStreamDestinations sets leadsToStream, given the plain subscriptions that match, and reports whether one of those
 // may lead to the stream. A nil stream stands for any. The destination for a peer stands for all its subscriptions.
-func (e *matchEntry) markStreamDestinations(stream *streamSubject, matches []*Subscription) (found bool) {
-	leadsThere := stream.mayBeLedAt
-	if slices.ContainsFunc(matches, stream.isLedAt) {
-		leadsThere = stream.isLedAt
+func (e *matchEntry) markStreamDestinations(stream *leaderqueue.Subject, matches []*Subscription) (found bool) {
+	leadsThere := (*Subscription).mayLeadTo
+	if slices.ContainsFunc(matches, func(sub *Subscription) bool { return sub.leadsTo(stream) }) {
+		leadsThere = (*Subscription).leadsTo
 	}
 	origins := make(map[uint64]bool)
 	for _, sub := range matches {
-		if leadsThere(sub) {
+		if leadsThere(sub, stream) {
 			origins[sub.origin] = true
 		}
 	}
@@ -46,7 +47,7 @@ func (e *matchEntry) markOtherClusters() {
 	mark := func(destinations []destination) {
 		for i := range destinations {
 			peer := destinations[i].sub.target.peer
-			destinations[i].otherCluster = peer != nil && peer.Gateway != nil && !e.stream.mayBeBehind(peer.Gateway)
+			destinations[i].otherCluster = peer != nil && peer.Gateway != nil && !peer.Gateway.mayLeadTo(e.stream)
 		}
 	}
 	mark(e.plain)
@@ -63,7 +64,7 @@ func (e *matchEntry) canSeparate(matches []*Subscription) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(matches, e.needsOneFrame) && !slices.ContainsFunc(matches, e.stream.isOtherHold)
+	return !slices.ContainsFunc(matches, e.needsOneFrame) && !slices.ContainsFunc(matches, e.isOtherHold)
 }
 
 // needsOneFrame reports whether a receiver behind sub could get a message twice or never, if that went to the
@@ -74,19 +75,19 @@ func (e *matchEntry) needsOneFrame(sub *Subscription) bool {
 	case peer == nil || sub.shadowOf != nil:
 		return false
 	case sub.isBehindLeaf(): // without a hold, a leader there would have a plain subscription
-		return peer.hidesStreams() || e.stream.mayBeAnywhere() && (plain || e.hold != nil)
+		return peer.hidesStreams() || e.stream.MayBeAnywhere() && (plain || e.hold != nil)
 	case peer.Gateway != nil: // it may pass the frame on to a server that knows no audiences
-		mayReachLeader := plain && e.stream.mayBeLedAt(sub)
-		return mayReachLeader || peer.hidesStreams() && e.stream.mayBeBehind(peer.Gateway)
+		mayReachLeader := plain && sub.mayLeadTo(e.stream)
+		return mayReachLeader || peer.hidesStreams() && peer.Gateway.mayLeadTo(e.stream)
 	}
-	isOtherStream := sub.streamMark.Load() && sub.subject != e.stream.pattern // as in another domain
+	isOtherStream := sub.streamMark.Load() && sub.subject != e.stream.Pattern // as in another domain
 	return isOtherStream || peer.hidesStreams()
 }
 
 // isOtherHold reports whether sub holds messages for a consumer, or for a stream that imports them.
-func (p *streamSubject) isOtherHold(sub *Subscription) bool {
+func (e *matchEntry) isOtherHold(sub *Subscription) bool {
 	h := sub.target.hold
-	return h != nil && (h.account != p.queue.account || sub.subject != p.pattern)
+	return h != nil && (h.account != e.stream.Account || sub.subject != e.stream.Pattern)
 }
 
 // deliverToStream is deliver for a message that another server has queued for a leader. No egress hook applies to it.

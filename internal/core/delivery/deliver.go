@@ -78,7 +78,7 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 	}
 	e = s.gate.awaitRelease(e.forShare(s, m))
 	if e.stream != nil {
-		s.gate.flush(e.stream.queue)
+		s.gate.flush(e.stream.Queue)
 	}
 	s.output.endRun()
 	if m.kind == verdict.GetResponse {

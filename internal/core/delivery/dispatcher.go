@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/latency"
+	"github.com/trellismq/trellis/internal/core/leaderqueue"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/pause"
 	"github.com/trellismq/trellis/internal/core/runner"
@@ -58,7 +59,7 @@ type Dispatcher struct {
 	gateways     atomic.Pointer[Gateways] // nil without gateways
 	cacheBudget  cacheBudget
 	streams      atomic.Pointer[StreamDirectory]
-	locations    atomic.Pointer[map[string]ServerLocation] // replaced under mu
+	leaderQueues leaderqueue.Table // changed under mu
 	lastID       atomic.Uint64
 	stalls       atomic.Int64
 	clusterName  atomic.Value // string
@@ -74,7 +75,6 @@ type Dispatcher struct {
 	mu struct {
 		sync.Mutex
 		accounts map[string]*Account
-		streams  map[string]*streamIndex // by account, whether that is active or not
 		globals  []*globalSubscription
 		watchers []*func(a *Account, active bool)
 	}
@@ -97,7 +97,9 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 	d.sweeper.clock = config.Clock
 	d.sweeper.sources = make(map[*Source]struct{})
 	d.mu.accounts = make(map[string]*Account)
-	d.mu.streams = make(map[string]*streamIndex)
+	d.leaderQueues.Init(ctx, leaderqueue.Config{
+		Host: queueHost{d}, Clock: config.Clock, Drops: d.drops, Pool: &d.budgets.Server().Leaderless,
+	})
 	d.SetLimits(limits)
 	return d
 }
@@ -166,7 +168,7 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 	a.replies.Init(d.config.Clock, &a.interest)
 	a.recent.Init(d.config.Clock)
 	a.transforms.Name = name
-	a.streams.Store(d.mu.streams[name])
+	a.streams.Store(d.leaderQueues.Index(name))
 	d.mu.accounts[name] = a // before linking, since imports may form a cycle
 	if err := d.activateLocked(a); err != nil {
 		delete(d.mu.accounts, name)

@@ -17,17 +17,10 @@
 //
 // # Holds and leader queues
 //
-// A hold stops a stream's publishers during a planned change of its leader. A leaderQueue keeps the stream's copy of
-// clients' messages while there is no leader, and deferredMessages keeps the whole messages of services during a hold.
-// Package admission decides which applies to a message, and the source's gate carries that out. The limits are:
-//
-//   - A hold stops a client for 250 ms before its messages are queued, and defers 8 MiB. It ends 3 s after its last
-//     renewal. One for a leaf cluster ends after 5 s; each wait for it adds four times its length to the publisher's
-//     debt, which time pays off, and a publisher that owes 15 s is not held.
-//   - The queues share a quarter of the server's memory budget. A stream may take half of what the others leave free,
-//     and an account two thirds. A message costs 256 bytes besides its content. A queue seeks a leader every 100 ms.
-//   - A client whose message cannot be queued polls every 10 ms: for 1 s while new interest may be a leader's, and for
-//     5 s in all while there is none. It may wait that long again after 30 s without a wait.
+// A hold stops a stream's publishers during a planned change of its leader, and deferredMessages keeps the whole
+// messages of services meanwhile. Package leaderqueue keeps the stream's copy of clients' messages while there is no
+// leader. Package admission decides which applies to a message, and the source's gate carries that out. A hold stops a
+// client for 250 ms before its messages are queued, and defers 8 MiB.
 //
 // # Locks
 //
@@ -69,10 +62,6 @@
 //   - Each request through a service import gets a temporary reply subject that leads back.
 //   - When a service's inbox is full, a client waits, and another server is asked to pause its clients. A service that
 //     never blocks, such as the transport between JetStream servers, runs on the publisher's goroutine.
-//   - A stream without a leader has no subscription. A cache miss looks the subject up in the account's stream index,
-//     so that messages are queued for the leader. That index has its own lock, because the meta group's is shared by
-//     all accounts. Reply subjects skip the lookup. Only the stream's copy waits: deferring the whole message would
-//     reorder it for subscribers.
 //   - A sweep frees what the caches of idle sources still refer to. Weak pointers would cost on every message.
 //   - A service without a Delegate gets no stored message that the account's transforms select.
 package delivery

@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/core/leaderqueue"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 )
@@ -71,9 +72,9 @@ type matchEntry struct {
 
 	safeSize int // bytes of payload and reply that need no check against the limits of peers
 
-	replyPath *destination   // of responses to a requester in another cluster, or nil
-	stream    *streamSubject // of the stream in a cluster that captures the subject, or nil; see findStream
-	hold      *hold          // that covers the subject, or nil
+	replyPath *destination         // of responses to a requester in another cluster, or nil
+	stream    *leaderqueue.Subject // of the stream in a cluster that captures the subject, or nil; see findStream
+	hold      *hold                // that covers the subject, or nil
 
 	plain    []destination
 	frames   []frameGroup // plain, grouped by encoding

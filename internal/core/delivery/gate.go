@@ -4,18 +4,19 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/core/admission"
+	"github.com/trellismq/trellis/internal/core/leaderqueue"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
 // gate finds the facts for package admission, and carries out its decisions for one source.
 type gate struct {
 	source *Source
-	waited leaderWait
+	waited leaderqueue.Wait
 }
 
 // needsAdmission reports whether the subject is held, or its stream has no leader or a queue. Every publish asks.
 func (e *matchEntry) needsAdmission() bool {
-	return e.hold != nil || e.stream != nil && (e.leaderless || e.stream.queue.busy.Load())
+	return e.hold != nil || e.stream != nil && (e.leaderless || e.stream.Queue.Busy())
 }
 
 // admit returns the entry with which to deliver m to all receivers. If that is nil, m has been dealt with, and accepted
@@ -38,7 +39,7 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 			return nil, false
 		case admission.Enqueue:
 			inOutage := e.leaderless && e.hold == nil // a planned change needs no confirmation of its leader
-			f.NoRoom = !e.stream.queue.add(m, inOutage)
+			f.NoRoom = !e.stream.Queue.Add(m.queued(), inOutage)
 			if !f.NoRoom {
 				return nil, g.deliverWithoutStream(e, m)
 			}
@@ -65,7 +66,7 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 		case admission.AwaitConfirmation:
 			e = g.poll(e, &f)
 		case admission.AwaitLeader:
-			f.TimedOut = !g.spendLeaderWait(e.stream)
+			f.TimedOut = g.source.sender.IsClosed() || !g.waited.Spend(e.stream, g.source.dispatcher.Clock().Now())
 			if !f.TimedOut {
 				e = g.poll(e, &f)
 			}
@@ -82,7 +83,7 @@ func (g *gate) facts(e *matchEntry, m *Message, hold admission.Hold) admission.F
 		f.Sender = admission.Service
 		f.NoRoom = false // the whole message is kept, so it need not be separable
 	}
-	if e.stream != nil && e.stream.queue.busy.Load() {
+	if e.stream != nil && e.stream.Queue.Busy() {
 		f.Queue = admission.Waiting
 	}
 	return f
@@ -104,8 +105,8 @@ func (g *gate) catchUp(e *matchEntry, f *admission.Facts) *matchEntry {
 	s := g.source
 	f.Queue = admission.Empty
 	for e.stream != nil {
-		q := e.stream.queue
-		empty := !q.busy.Load()
+		q := e.stream.Queue
+		empty := !q.Busy()
 		if !e.leaderless {
 			empty = g.flush(q)
 		}
@@ -117,7 +118,7 @@ func (g *gate) catchUp(e *matchEntry, f *admission.Facts) *matchEntry {
 		if !empty {
 			f.Queue = admission.Waiting
 		}
-		if !empty && !e.leaderless && !s.sender.IsClosed() && q.expectsLeader() {
+		if !empty && !e.leaderless && !s.sender.IsClosed() && q.ExpectsLeader() {
 			f.Queue = admission.Confirming
 		}
 		break
@@ -130,16 +131,16 @@ func (g *gate) catchUp(e *matchEntry, f *admission.Facts) *matchEntry {
 
 // poll holds a client for one polling interval, and then catches up.
 func (g *gate) poll(e *matchEntry, f *admission.Facts) *matchEntry {
-	g.source.dispatcher.config.Clock.Await(leaderPoll, nil, g.beginWait())
+	g.source.dispatcher.config.Clock.Await(leaderqueue.Poll, nil, g.beginWait())
 	return g.catchUp(e, f)
 }
 
 // flush sends the messages of a queue if the source can wait for that, and reports whether the queue is then empty.
-func (g *gate) flush(q *leaderQueue) bool {
-	if !q.busy.Load() || !g.source.canWait() {
-		return !q.busy.Load()
+func (g *gate) flush(q *leaderqueue.Queue) bool {
+	if !q.Busy() || !g.source.canWait() {
+		return !q.Busy()
 	}
-	return q.flush(g.beginWait())
+	return q.Flush(g.beginWait())
 }
 
 // beginWait writes the source's earlier messages, since the old leader may be waiting for them, and they must precede

@@ -36,7 +36,7 @@ type Source struct {
 	sender     Sender              // nil unless a Publisher owns the source
 	observer   Observer            // set during Publisher.PublishObserved
 	echo       bool                // own receives the source's messages
-	replays    bool                // it sends the messages of a leaderQueue, and waits as their clients would
+	replays    bool                // it sends the messages of a leaderqueue.Queue, and waits as their clients would
 
 	account     *Account             // nil until Bind
 	permissions *account.Permissions // nil allows everything

@@ -2,88 +2,44 @@ package delivery
 
 import (
 	"cmp"
-	"maps"
-	"slices"
+
+	"github.com/trellismq/trellis/internal/core/leaderqueue"
 )
 
 // A stream's leader is sought only where its servers are, so interest elsewhere is that of subscribers. Across a leaf
 // node connection, any interest may lead to it: messages can be renamed and relayed there, and interest withheld.
 
-// ServerLocation says where a JetStream server is, seen from this one.
-type ServerLocation struct {
-	Cluster    string // empty if it may be any
-	AcrossLeaf bool   // a leaf node connection may lie between the two
+// mayLeadTo reports whether a stream may be reached through the gateway.
+func (g *GatewayLink) mayLeadTo(stream *leaderqueue.Subject) bool {
+	return stream.MayBeAnywhere() || stream.MayBeIn(g.Cluster)
 }
 
-// SetServerLocations records the locations of the JetStream servers by name. One without a location may be anywhere.
-func (d *Dispatcher) SetServerLocations(locations map[string]ServerLocation) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if maps.Equal(d.serverLocations(), locations) {
-		return
-	}
-	d.locations.Store(&locations)
-	for _, a := range d.mu.accounts {
-		a.interest.Invalidate()
-	}
+// hasAcrossLeaf reports whether a stream is on the other side of a leaf node connection.
+func (p *Peer) hasAcrossLeaf(stream *leaderqueue.Subject) bool {
+	return stream.MayBeAnywhere() && (p.Leaf.Spoke || stream.MayBeIn(cmp.Or(p.Leaf.Cluster, p.Name)))
 }
 
-func (d *Dispatcher) serverLocations() map[string]ServerLocation {
-	if locations := d.locations.Load(); locations != nil {
-		return *locations
-	}
-	return nil
-}
-
-// mayBeAnywhere reports whether a server of the stream is across a leaf node connection, or has no known location.
-func (p *streamSubject) mayBeAnywhere() bool {
-	locations := p.queue.dispatcher.serverLocations()
-	return slices.ContainsFunc(*p.servers.Load(), func(server string) bool {
-		location, known := locations[server]
-		return !known || location.AcrossLeaf
-	})
-}
-
-// mayBeIn reports whether a server of the stream may be in a cluster.
-func (p *streamSubject) mayBeIn(cluster string) bool {
-	locations := p.queue.dispatcher.serverLocations()
-	return slices.ContainsFunc(*p.servers.Load(), func(server string) bool {
-		known := locations[server].Cluster
-		return known == "" || known == cluster
-	})
-}
-
-// mayBeBehind reports whether the stream may be reached through a gateway.
-func (p *streamSubject) mayBeBehind(gateway *GatewayLink) bool {
-	return p.mayBeAnywhere() || p.mayBeIn(gateway.Cluster)
-}
-
-// isAcross reports whether the stream is on the other side of a leaf node connection.
-func (p *streamSubject) isAcross(leaf *Peer) bool {
-	return p.mayBeAnywhere() && (leaf.Leaf.Spoke || p.mayBeIn(cmp.Or(leaf.Leaf.Cluster, leaf.Name)))
-}
-
-// mayBeLedAt reports whether a plain subscription may lead to the stream's leader. p is nil for an unknown stream.
-func (p *streamSubject) mayBeLedAt(sub *Subscription) bool {
-	peer, marked := sub.target.peer, sub.streamMark.Load()
+// mayLeadTo reports whether a plain subscription may lead to the stream's leader. stream is nil if it is unknown.
+func (s *Subscription) mayLeadTo(stream *leaderqueue.Subject) bool {
+	peer, marked := s.target.peer, s.streamMark.Load()
 	switch {
-	case peer == nil || sub.shadowOf != nil:
+	case peer == nil || s.shadowOf != nil:
 		return marked
-	case p == nil:
-		return marked || sub.isBehindLeaf()
-	case sub.isBehindLeaf():
-		return p.mayBeAnywhere()
+	case stream == nil:
+		return marked || s.isBehindLeaf()
+	case s.isBehindLeaf():
+		return stream.MayBeAnywhere()
 	case peer.Gateway != nil:
-		return p.mayBeAnywhere() || marked && p.mayBeBehind(peer.Gateway)
+		return stream.MayBeAnywhere() || marked && peer.Gateway.mayLeadTo(stream)
 	}
-	return marked && sub.subject == p.pattern
+	return marked && s.subject == stream.Pattern
 }
 
-// isLedAt is mayBeLedAt for a subscription that is known to be a stream's, on a server of this cluster.
-func (p *streamSubject) isLedAt(sub *Subscription) bool {
-	peer := sub.target.peer
+// leadsTo is mayLeadTo for a subscription that is known to be a stream's, on a server of this cluster.
+func (s *Subscription) leadsTo(stream *leaderqueue.Subject) bool {
+	peer := s.target.peer
 	isExact := peer == nil || peer.Audiences && peer.Gateway == nil
-	return isExact && sub.streamMark.Load() && p.mayBeLedAt(sub)
+	return isExact && s.streamMark.Load() && s.mayLeadTo(stream)
 }
 
 // isBehindLeaf reports whether the interest has reached this cluster over a leaf node connection.

@@ -126,7 +126,7 @@ func (s *Subscription) Insert() error {
 // Remove deactivates the subscription and its shadows.
 func (s *Subscription) Remove() {
 	if s.takesBundles() {
-		s.account.streams.Load().noteResigned(s.subject, s.target.sweeper.clock.Now())
+		s.account.streams.Load().NoteResigned(s.subject, s.target.sweeper.clock.Now())
 	}
 	s.closed.Store(true)
 	_ = listOf(s.account.interest).Remove(s) // fails only if it was already removed

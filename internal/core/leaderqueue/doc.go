@@ -1,0 +1,19 @@
+// Package leaderqueue keeps the messages for a replicated stream while that has no leader.
+//
+// A stream without a leader has no subscription, so the [Table] lists the subjects of all streams in the cluster.
+// Package delivery looks a subject up in its account's [Index] on a cache miss, and asks package admission what to do
+// with the message. If that is to wait, the stream's copy goes into the stream's [Queue]. The subscribers get theirs at
+// once: deferring the whole message would reorder it for them.
+//
+// A queue seeks a leader every 100 ms. It sends its messages in order through a [Batch], once there is interest in the
+// subject and a leader has answered.
+//
+// # Limits
+//
+//   - The queues share a quarter of the server's memory budget. A stream may take half of what the others leave free,
+//     and an account two thirds. A message costs 256 bytes besides its content.
+//   - A client whose message cannot be queued polls every 10 ms: for 1 s while new interest may be a leader's, and for
+//     5 s in all while there is none. It may wait that long again after 30 s without a wait; see [Wait].
+//
+// Each index has its own lock, because that of the meta group is shared by all accounts.
+package leaderqueue

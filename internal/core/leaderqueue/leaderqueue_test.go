@@ -1,0 +1,211 @@
+package leaderqueue_test
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/leaderqueue"
+	"github.com/trellismq/trellis/internal/core/timing"
+)
+
+// server is the host of a table with one stream, and each of its batches.
+type server struct {
+	leaderqueue.Table
+	budget budget.Server
+	drops  *drops.Log
+
+	interest, answers, removed atomic.Bool
+
+	mu  sync.Mutex
+	got []string
+}
+
+func (s *server) Begin(string) leaderqueue.Batch {
+	if s.removed.Load() {
+		return nil
+	}
+	return s
+}
+
+func (*server) FlushPeers(context.Context) {}
+func (*server) Full() bool                 { return false }
+func (*server) End()                       {}
+
+func (s *server) Find(name []byte) (*leaderqueue.Subject, bool) {
+	return s.Index("A").Find(string(name)), !s.interest.Load()
+}
+
+func (s *server) Send(m *leaderqueue.Message) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.got = append(s.got, string(m.Payload[:len(m.Payload)+2]))
+	return true
+}
+
+// after returns the payloads that have been sent after some more time.
+func (s *server) after(d time.Duration) string {
+	time.Sleep(d)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return strings.ReplaceAll(strings.Join(s.got, ""), "\r\n", ";")
+}
+
+func (s *server) stream(id string, subjects ...string) leaderqueue.Stream {
+	return leaderqueue.Stream{
+		ID: id, Account: "A", Name: id, Subjects: subjects, Servers: []string{"n1"}, MaxQueued: 1 << 20,
+		HasLeader: s.answers.Load,
+	}
+}
+
+func (s *server) add(name string, payloads ...string) (added int) {
+	for _, payload := range payloads {
+		m := leaderqueue.Message{Subject: []byte(name), Payload: []byte(payload)}
+		if s.Index("A").Find(name).Queue.Add(&m, true) {
+			added++
+		}
+	}
+	return added
+}
+
+func run(t *testing.T, test func(*testing.T, *server)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		timers := timing.New(clock.System())
+		defer timers.Close()
+		s := &server{drops: drops.New(time.Now, func(string, ...any) {})}
+		s.Init(t.Context(), leaderqueue.Config{Host: s, Clock: timers, Drops: s.drops, Pool: &s.budget.Leaderless})
+		s.Set(s.stream("S", "s.*"))
+		test(t, s)
+		s.removed.Store(true)
+		time.Sleep(time.Second)
+		if used := s.budget.Leaderless.Used(); used != 0 {
+			t.Errorf("%d bytes stay charged", used)
+		}
+	})
+}
+
+func TestMessagesWaitUntilALeaderAnswers(t *testing.T) {
+	run(t, func(t *testing.T, s *server) {
+		q := s.Index("A").Find("s.1").Queue
+		s.add("s.1", "a", "b")
+		s.add("s.2", "c")
+		if got := s.after(time.Second); got != "" || !q.Busy() || q.ExpectsLeader() {
+			t.Errorf("without interest: sent %q", got)
+		}
+		s.interest.Store(true)
+		if got := s.after(time.Second / 2); got != "" || !q.ExpectsLeader() {
+			t.Errorf("with new interest: sent %q", got)
+		}
+		if got := s.after(time.Second); got != "" || q.ExpectsLeader() {
+			t.Errorf("with the interest of a deposed leader: sent %q", got)
+		}
+		s.answers.Store(true)
+		if got := s.after(time.Second); got != "a;b;c;" || q.Busy() {
+			t.Errorf("with a leader: sent %q", got)
+		}
+	})
+}
+
+func TestMessagesOfAReplacedStreamAreCountedAsDropped(t *testing.T) {
+	run(t, func(t *testing.T, s *server) {
+		s.add("s.1", "a", "b")
+		s.Set(s.stream("other", "o"))
+		s.Set(s.stream("S"))
+		s.Set(s.stream("successor", "s.*"))
+		s.interest.Store(true)
+		s.answers.Store(true)
+		if got := s.after(time.Second); got != "" || s.drops.Total(drops.StreamClosed) != 2 {
+			t.Errorf("sent %q, and counted %d", got, s.drops.Total(drops.StreamClosed))
+		}
+	})
+}
+
+func TestShutdownWaitsForALeaderAndCountsTheRest(t *testing.T) {
+	run(t, func(t *testing.T, s *server) {
+		s.add("s.1", "a", "b")
+		began := time.Now()
+		s.Drain(t.Context())
+		if waited, lost := time.Since(began), s.drops.Total(drops.NoLeader); waited != 5*time.Second || lost != 2 {
+			t.Errorf("waited for %v, and counted %d", waited, lost)
+		}
+	})
+}
+
+func TestOneStreamLeavesRoomForTheOthers(t *testing.T) {
+	run(t, func(t *testing.T, s *server) {
+		const size = 1 << 10
+		payloads := slices.Repeat([]string{strings.Repeat("x", size-256-len("s.1"))}, 2000)
+		s.Set(s.stream("T", "t.*"))
+		s.budget.SetLimit(4 * 120 * size)
+		if first, second := s.add("s.1", payloads...), s.add("t.1", payloads...); first != 60 || second != 20 {
+			t.Errorf("of room for 120 messages, the streams have taken %d and %d", first, second)
+		}
+		s.budget.SetLimit(0)
+		if more := s.add("s.1", payloads...); more != 1024-60 {
+			t.Errorf("without a budget, the stream has taken %d more", more)
+		}
+	})
+}
+
+func TestOnlyChangedSubjectsInvalidateMatches(t *testing.T) {
+	run(t, func(t *testing.T, s *server) {
+		stream := s.stream("S", "s.*", "new")
+		if changed := s.Set(stream); !slices.Equal(changed, []string{"new"}) {
+			t.Errorf("a further subject has changed %q", changed)
+		}
+		stream.Servers = []string{"n2"}
+		if changed := s.Set(stream); len(changed) != 2 {
+			t.Errorf("a move has changed %q", changed)
+		}
+		if changed := s.Set(s.stream("S")); len(changed) != 2 || s.Index("A") != nil {
+			t.Errorf("the deletion has changed %q", changed)
+		}
+	})
+}
+
+func TestStreamIsSoughtWhereItsServersAre(t *testing.T) {
+	run(t, func(t *testing.T, s *server) {
+		stream := s.Index("A").Find("s.1")
+		if !stream.MayBeAnywhere() || !stream.MayBeIn("west") {
+			t.Error("a server without a location must be sought everywhere")
+		}
+		east := map[string]leaderqueue.Location{"n1": {Cluster: "east"}}
+		if !s.SetLocations(east) || s.SetLocations(maps.Clone(east)) {
+			t.Error("only a change of the locations must count")
+		}
+		if stream.MayBeAnywhere() || stream.MayBeIn("west") || !stream.MayBeIn("east") {
+			t.Error("the stream must be sought only in its cluster")
+		}
+	})
+}
+
+func TestWaitsForSeveralStreamsDoNotAddUp(t *testing.T) {
+	run(t, func(t *testing.T, s *server) {
+		s.Set(s.stream("T", "t"))
+		first, second := s.Index("A").Find("s.1"), s.Index("A").Find("t")
+		var client, other leaderqueue.Wait
+		wait := func(w *leaderqueue.Wait, stream *leaderqueue.Subject) (waited time.Duration) {
+			for ; w.Spend(stream, time.Now()); waited += leaderqueue.Poll {
+				time.Sleep(leaderqueue.Poll)
+			}
+			return waited
+		}
+		got := []time.Duration{wait(&client, first), wait(&client, second), wait(&other, first)}
+		second.NoteLeader()
+		time.Sleep(31 * time.Second)
+		got = append(got, wait(&client, second))
+		if want := []time.Duration{5 * time.Second, 0, 0, 5 * time.Second}; !slices.Equal(got, want) {
+			t.Errorf("waited for %v, want %v", got, want)
+		}
+	})
+}
