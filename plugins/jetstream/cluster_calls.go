@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/internal/streams/replication/transport"
 )
@@ -25,8 +25,8 @@ type calls struct {
 	stopped       *transport.Method[*meta.ID, bool]
 	clock         *transport.Method[*struct{}, clockResponse]
 	shutdownNeeds *transport.Method[*struct{}, int32]
-	holdAtSpoke   *transport.Method[*contract.HoldRequest, struct{}]
-	holdAtHubs    *transport.Method[*contract.HoldRequest, struct{}]
+	holdAtSpoke   *transport.Method[*hold.Request, struct{}]
+	holdAtHubs    *transport.Method[*hold.Request, struct{}]
 }
 
 func (c *cluster) newCalls() calls {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/internal/streams/replication/consensus"
 	"github.com/trellismq/trellis/internal/streams/replication/replica"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
@@ -206,8 +207,8 @@ func (s *stream) flushHubs() {
 }
 
 // holdRequest returns a new request to hold the stream's messages.
-func (s *stream) holdRequest() contract.HoldRequest {
-	return s.core().Streams().WithImports(contract.HoldRequest{
+func (s *stream) holdRequest() hold.Request {
+	return s.core().Streams().WithImports(hold.Request{
 		ID: nuid.Next(), Account: s.Account, Subjects: slices.Concat(s.Config().Subjects, s.consumers.Patterns()),
 	})
 }
@@ -219,19 +220,19 @@ func (s *stream) holdMessages() (release func()) {
 	ctx, cancel := context.WithCancel(s.js.ctx)
 	var renewals sync.WaitGroup
 	renewals.Go(func() {
-		for wait.SleepOn(ctx, s.Clock, contract.HoldRenewal) {
+		for wait.SleepOn(ctx, s.Clock, hold.Renewal) {
 			s.sendHold(request)
 		}
 	})
 	return func() {
 		cancel()
 		renewals.Wait()
-		s.sendHold(contract.HoldRequest{ID: request.ID, Release: true})
+		s.sendHold(hold.Request{ID: request.ID, Release: true})
 	}
 }
 
-func (s *stream) sendHold(r contract.HoldRequest) {
-	err := s.Service.Publish(s.Broker.SystemAccount(), contract.HoldSubject, "", nil, wire.MustMarshal(r))
+func (s *stream) sendHold(r hold.Request) {
+	err := s.Service.Publish(s.Broker.SystemAccount(), hold.Subject, "", nil, wire.MustMarshal(r))
 	if err != nil {
 		s.Log.Debug("Failed to send a request to hold messages", "error", err)
 	}
@@ -253,7 +254,7 @@ func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
 	inbox := newInboxDrain(s, maxDrainStall)
 	for range maxDrainRounds {
 		before, _ := target.Sent()
-		wait.SleepOn(ctx, s.Clock, contract.HoldSettleTime)
+		wait.SleepOn(ctx, s.Clock, hold.SettleTime)
 		core.Peers().Flush(ctx)
 		inbox.mark()
 		emptied := inbox.await(ctx)

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
@@ -23,7 +24,7 @@ func (l *localCopy) holdHubs(ctx context.Context, s *stream, successor string, s
 	if account == nil || !account.HasHub() && len(spokes) == 0 {
 		return func() {}
 	}
-	request := &contract.HoldRequest{
+	request := &hold.Request{
 		ID: nuid.Next(), Account: s.Account,
 		Subjects: append(slices.Clone(s.Config().Subjects), wire.PullPrefix+s.Name+".*"),
 	}
@@ -39,11 +40,11 @@ func (l *localCopy) holdHubs(ctx context.Context, s *stream, successor string, s
 		})
 	}
 	calls.Wait()
-	return func() { s.sendHold(contract.HoldRequest{ID: request.ID, Release: true}) }
+	return func() { s.sendHold(hold.Request{ID: request.ID, Release: true}) }
 }
 
 // holdAtHubs is one server's part of holdHubs.
-func (c *cluster) holdAtHubs(ctx context.Context, r *contract.HoldRequest) struct{} {
+func (c *cluster) holdAtHubs(ctx context.Context, r *hold.Request) struct{} {
 	if err := contract.Of(c.js.Broker).Streams().HoldAtHubs(ctx, *r); err != nil {
 		c.js.Log.Warn("A hub does not hold messages while a stream changes its leader, so some may be lost",
 			"account", r.Account, "error", err)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/hold"
 )
 
 // No message may be on a leaf node connection while a stream moves from one of its ends to the other. It would miss the
@@ -49,13 +50,13 @@ func (l *localCopy) holdSpokes(ctx context.Context, s *stream, spokes []string) 
 	calls.Wait()
 	return func() {
 		// A message that precedes the release of the hubs' holds would keep them from reading it.
-		wait.SleepOn(s.js.ctx, s.Clock, contract.HoldSettleTime)
-		s.sendHold(contract.HoldRequest{ID: request.ID, Release: true})
+		wait.SleepOn(s.js.ctx, s.Clock, hold.SettleTime)
+		s.sendHold(hold.Request{ID: request.ID, Release: true})
 	}
 }
 
 // holdAtSpoke is one server's part of holdSpokes.
-func (c *cluster) holdAtSpoke(ctx context.Context, r *contract.HoldRequest) struct{} {
+func (c *cluster) holdAtSpoke(ctx context.Context, r *hold.Request) struct{} {
 	err := contract.Of(c.js.Broker).Streams().HoldAtSpoke(ctx, *r)
 	if err != nil {
 		c.js.Log.Warn("Failed to hold messages while a stream moves, so some may be lost",

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 )
 
@@ -81,7 +82,7 @@ func (sh *shutdown) withdraw(ctx context.Context) {
 	}
 	if len(sh.inboxes) > known && sh.js.cluster != nil {
 		core.Peers().Drain(ctx, true)
-		wait.SleepOn(ctx, sh.js.env.Clock, contract.HoldSettleTime)
+		wait.SleepOn(ctx, sh.js.env.Clock, hold.SettleTime)
 	}
 }
 

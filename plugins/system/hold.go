@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/hold"
 )
 
 // serveHolds applies the requests to hold the messages of a stream that changes its leader. The service runs on the
@@ -16,15 +17,15 @@ func (c *cluster) serveHolds() (err error) {
 	if err != nil {
 		return err
 	}
-	if err := c.holds.Subscribe(c.system.account, contract.HoldSubject, ""); err != nil {
+	if err := c.holds.Subscribe(c.system.account, hold.Subject, ""); err != nil {
 		c.holds.Close()
-		return fmt.Errorf("subscription to %q: %w", contract.HoldSubject, err)
+		return fmt.Errorf("subscription to %q: %w", hold.Subject, err)
 	}
 	return nil
 }
 
 func (c *cluster) applyHold(m *broker.Message) {
-	var request contract.HoldRequest
+	var request hold.Request
 	err := json.Unmarshal(m.Body(), &request)
 	if err == nil {
 		err = contract.Of(c.system.Broker).Streams().ApplyHold(request)

@@ -4,23 +4,12 @@ import (
 	"context"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/internal/core/leaderqueue"
 )
 
 // APIQueue is the queue group in which the JetStream servers take the API requests of servers without JetStream.
 const APIQueue = delivery.APIQueue
-
-// The values that [Streams] takes.
-type (
-	HoldRequest = delivery.HoldRequest
-)
-
-// The subject and the times of holds.
-const (
-	HoldSubject    = delivery.HoldSubject
-	HoldRenewal    = delivery.HoldRenewal
-	HoldSettleTime = delivery.HoldSettleTime
-)
 
 // Streams is what the core does for the streams of a cluster.
 type Streams Core
@@ -51,18 +40,18 @@ func (s Streams) FlushQueue(account, id string) { s.dispatcher.FlushLeaderQueue(
 func (s Streams) DrainQueues(ctx context.Context) { s.dispatcher.DrainLeaderQueues(ctx) }
 
 // WithImports completes a request to hold messages for the servers that have not loaded its account.
-func (s Streams) WithImports(r HoldRequest) HoldRequest { return s.dispatcher.WithImports(r) }
+func (s Streams) WithImports(r hold.Request) hold.Request { return s.dispatcher.WithImports(r) }
 
 // ApplyHold starts, renews or releases a hold on this server. It does not block.
-func (s Streams) ApplyHold(r HoldRequest) error { return s.dispatcher.ApplyHold(r) }
+func (s Streams) ApplyHold(r hold.Request) error { return s.dispatcher.ApplyHold(r) }
 
 // HoldAtHubs asks this server's hubs to hold messages, and waits until they do. ApplyHold releases the hold.
-func (s Streams) HoldAtHubs(ctx context.Context, r HoldRequest) error {
+func (s Streams) HoldAtHubs(ctx context.Context, r hold.Request) error {
 	return s.dispatcher.HoldAtHubs(ctx, r)
 }
 
 // HoldAtSpoke holds this server's own publishers, and waits until its hubs have their earlier messages. ApplyHold
 // releases the hold.
-func (s Streams) HoldAtSpoke(ctx context.Context, r HoldRequest) error {
+func (s Streams) HoldAtSpoke(ctx context.Context, r hold.Request) error {
 	return s.dispatcher.HoldAtSpoke(ctx, r)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/internal/core/backlog"
+	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/internal/core/interest"
 	"github.com/trellismq/trellis/internal/core/leaderqueue"
 	"github.com/trellismq/trellis/internal/core/outbox"
@@ -47,7 +48,7 @@ type Account struct {
 	loggedKept                       atomic.Bool // a stored message was kept from a service
 	loggedLoop, loggedInvalidMapping atomic.Bool
 
-	deferralBudget holdBudget // of all its services; guarded by holdTable.mu
+	deferralBudget hold.Budget // of all its services; guarded by holdTable.mu
 }
 
 // Interest returns the account's subscriptions.

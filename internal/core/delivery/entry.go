@@ -74,7 +74,7 @@ type matchEntry struct {
 
 	replyPath *destination         // of responses to a requester in another cluster, or nil
 	stream    *leaderqueue.Subject // of the stream in a cluster that captures the subject, or nil; see findStream
-	hold      *hold                // that covers the subject, or nil
+	hold      *activeHold          // that covers the subject, or nil
 
 	plain    []destination
 	frames   []frameGroup // plain, grouped by encoding

@@ -74,12 +74,12 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 	}
 }
 
-func (g *gate) facts(e *matchEntry, m *Message, hold admission.Hold) admission.Facts {
+func (g *gate) facts(e *matchEntry, m *Message, held admission.Hold) admission.Facts {
 	f := admission.Facts{
-		Sender: g.sender(), Request: len(m.Reply) > 0, Split: g.source.split != nil, Hold: hold,
+		Sender: g.sender(), Request: len(m.Reply) > 0, Split: g.source.split != nil, Hold: held,
 		Leaderless: e.leaderless, NoRoom: !e.separable,
 	}
-	if hold != admission.NoHold && g.mayDefer(e, m) {
+	if held != admission.NoHold && g.mayDefer(e, m) {
 		f.Sender = admission.Service
 		f.NoRoom = false // the whole message is kept, so it need not be separable
 	}

@@ -5,36 +5,13 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/trellismq/trellis/internal/core/hold"
 )
 
 // While a stream changes its leader on purpose, every server holds the messages for it where they enter the cluster.
 // A hold is a set of subscriptions that receive nothing. They mark the match entries, follow the account's imports, and
-// keep up the interest of leaf nodes. Routes and gateways do not learn of them.
-
-// HoldSubject is the subject in the system account on which servers send each other a [HoldRequest] as JSON.
-const HoldSubject = "$TRL.hold"
-
-// A hold must be requested again every HoldRenewal. It ends by itself after holdLease, as when its requester has died.
-const (
-	HoldRenewal = time.Second
-	holdLease   = 3 * time.Second
-)
-
-// HoldSettleTime is left to publishers that had chosen the receivers of a message just before a hold.
-const HoldSettleTime = 20 * time.Millisecond
-
-// HoldRequest starts, renews or releases a hold.
-type HoldRequest struct {
-	ID       string   `json:"id"`
-	Account  string   `json:"account,omitempty"`
-	Subjects []string `json:"subjects,omitempty"`
-	Release  bool     `json:"release,omitempty"`
-	// Leaf names the leaf cluster for which a hub holds the subjects. Except has those that it may not receive.
-	Leaf   string   `json:"leaf,omitempty"`
-	Except []string `json:"except,omitempty"`
-	// Imports is what a server holds if the account is inactive there; see [Dispatcher.WithImports].
-	Imports []HeldImport `json:"imports,omitempty"`
-}
+// keep up the interest of leaf nodes. Routes and gateways do not learn of them. See also package hold.
 
 // holdKind says whom a hold stops.
 type holdKind uint8
@@ -49,12 +26,12 @@ const (
 // holdTable has the holds that have neither been released nor expired.
 type holdTable struct {
 	mu      sync.Mutex // guards the fields below
-	byID    map[string]*hold
+	byID    map[string]*activeHold
 	started uint64 // number of holds so far
 }
 
-// hold is one request as this server applies it.
-type hold struct {
+// activeHold is one request as this server applies it.
+type activeHold struct {
 	kind     holdKind
 	number   uint64 // in the order of their starts
 	account  string // of its stream
@@ -63,14 +40,13 @@ type hold struct {
 	patterns []string
 	target   Target // of subs
 	subs     []*Subscription
-	renewed  chan struct{} // has room for one signal
-	released chan struct{} // closed on request
+	lease    *hold.Lease
 	ended    chan struct{} // closed once subs are removed
 	deferred deferredMessages
 }
 
 // ApplyHold carries out a request. It does not block.
-func (d *Dispatcher) ApplyHold(r HoldRequest) error {
+func (d *Dispatcher) ApplyHold(r hold.Request) error {
 	kind := holdInCluster
 	if r.Leaf != "" {
 		kind = holdForLeaf
@@ -80,7 +56,7 @@ func (d *Dispatcher) ApplyHold(r HoldRequest) error {
 }
 
 // applyHold returns the hold that a request has started or renewed, if any.
-func (d *Dispatcher) applyHold(r HoldRequest, kind holdKind) (*hold, error) {
+func (d *Dispatcher) applyHold(r hold.Request, kind holdKind) (*activeHold, error) {
 	if r.ID == "" {
 		return nil, errors.New("the hold has no ID")
 	}
@@ -91,12 +67,9 @@ func (d *Dispatcher) applyHold(r HoldRequest, kind holdKind) (*hold, error) {
 	switch h := t.byID[r.ID]; {
 	case h != nil && r.Release:
 		delete(t.byID, r.ID)
-		close(h.released)
+		h.lease.Release()
 	case h != nil:
-		select {
-		case h.renewed <- struct{}{}:
-		default:
-		}
+		h.lease.Renew()
 		return h, nil
 	case len(scopes) > 0 && !r.Release:
 		return d.startHoldLocked(scopes, r, kind)
@@ -104,11 +77,11 @@ func (d *Dispatcher) applyHold(r HoldRequest, kind holdKind) (*hold, error) {
 	return nil, nil
 }
 
-func (d *Dispatcher) startHoldLocked(scopes []holdScope, r HoldRequest, kind holdKind) (*hold, error) {
+func (d *Dispatcher) startHoldLocked(scopes []holdScope, r hold.Request, kind holdKind) (*activeHold, error) {
 	d.holds.started++
-	h := &hold{
+	h := &activeHold{
 		kind: kind, number: d.holds.started, account: r.Account, start: d.config.Clock.Now(),
-		renewed: make(chan struct{}, 1), released: make(chan struct{}), ended: make(chan struct{}),
+		lease: hold.NewLease(kind == holdInCluster), ended: make(chan struct{}),
 	}
 	if kind == holdForLeaf {
 		h.leaf = newLeafHoldLocked(scopes, r.Leaf, d.config.Clock.Now())
@@ -124,14 +97,14 @@ func (d *Dispatcher) startHoldLocked(scopes []holdScope, r HoldRequest, kind hol
 		}
 	}
 	if d.holds.byID == nil {
-		d.holds.byID = make(map[string]*hold)
+		d.holds.byID = make(map[string]*activeHold)
 	}
 	d.holds.byID[r.ID] = h
 	go d.runHold(r.ID, h)
 	return h, nil
 }
 
-func (h *hold) subscribe(scope holdScope) error {
+func (h *activeHold) subscribe(scope holdScope) error {
 	for _, pattern := range scope.subjects {
 		config := SubscriptionConfig{Subject: pattern, LocalOnly: h.kind == holdForLeaf}
 		sub := NewSubscription(&h.target, scope.account, config)
@@ -144,45 +117,22 @@ func (h *hold) subscribe(scope holdScope) error {
 }
 
 // runHold ends a hold when it is released or has expired.
-func (d *Dispatcher) runHold(id string, h *hold) {
+func (d *Dispatcher) runHold(id string, h *activeHold) {
 	d.pingPeers() // the silence of a frozen server counts from now, so the flush below does not wait for it anew
-	h.awaitReleaseOrExpiry(d)
+	h.lease.AwaitEnd(d.ctx, d.config.Clock)
 	d.holds.mu.Lock()
 	if d.holds.byID[id] == h { // two servers of a leaf cluster request and release the same ID
 		delete(d.holds.byID, id)
 	}
 	if h.kind == holdForLeaf && h.deferred.wasUsed() {
-		h.leaf.account.deferralBudget.spend(h.leaf.start, d.config.Clock.Now())
+		h.leaf.account.deferralBudget.Spend(h.leaf.start, d.config.Clock.Now())
 	}
 	d.holds.mu.Unlock()
 	d.FlushPeers(d.ctx) // the new leader's subscriptions come on another connection than the release
 	h.end(d)
 }
 
-func (h *hold) awaitReleaseOrExpiry(d *Dispatcher) {
-	if h.kind != holdInCluster {
-		d.config.Clock.Await(maxLeafHold, h.released, d.ctx.Done())
-		return
-	}
-	for renewed := true; renewed; {
-		renewed = h.awaitRenewal(d)
-	}
-}
-
-func (h *hold) awaitRenewal(d *Dispatcher) bool {
-	expired, stop := d.config.Clock.After(holdLease)
-	defer stop()
-	select {
-	case <-h.renewed:
-		return true
-	case <-h.released:
-	case <-expired:
-	case <-d.ctx.Done():
-	}
-	return false
-}
-
-func (h *hold) end(d *Dispatcher) {
+func (h *activeHold) end(d *Dispatcher) {
 	h.deferred.publishAll(d) // while the subscriptions still make later messages line up behind these
 	for _, sub := range h.subs {
 		sub.Remove()

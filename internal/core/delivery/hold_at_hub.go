@@ -3,11 +3,9 @@ package delivery
 import (
 	"context"
 	"errors"
-	"regexp"
 	"slices"
-	"strings"
 
-	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/hold"
 )
 
 // A hub sends its own copy of a message to each server of a leaf cluster, and a stream stores its leader's copy. So the
@@ -38,7 +36,7 @@ func (a *Account) hubs() (hubs []Hub) {
 
 // HoldAtHubs asks this server's hubs to hold the messages that would arrive on the subjects, and waits until they do.
 // They then also know of its interest in the subjects. ApplyHold releases the hold.
-func (d *Dispatcher) HoldAtHubs(ctx context.Context, r HoldRequest) error {
+func (d *Dispatcher) HoldAtHubs(ctx context.Context, r hold.Request) error {
 	h, err := d.applyHold(r, holdInterest)
 	if h == nil {
 		return err
@@ -61,12 +59,12 @@ func (d *Dispatcher) HoldAtHubs(ctx context.Context, r HoldRequest) error {
 
 // HoldAtSpoke holds this server's own publishers, and waits until its hubs have their earlier messages. It goes on
 // reading from the hubs. ApplyHold releases the hold.
-func (d *Dispatcher) HoldAtSpoke(ctx context.Context, r HoldRequest) error {
+func (d *Dispatcher) HoldAtSpoke(ctx context.Context, r hold.Request) error {
 	h, err := d.applyHold(r, holdAtSpoke)
 	if h == nil {
 		return err
 	}
-	d.config.Clock.Await(HoldSettleTime, nil, ctx.Done())
+	d.config.Clock.Await(hold.SettleTime, nil, ctx.Done())
 	for a := range h.patternsByAccount() {
 		a.FlushHubs(ctx)
 	}
@@ -74,7 +72,7 @@ func (d *Dispatcher) HoldAtSpoke(ctx context.Context, r HoldRequest) error {
 }
 
 // patternsByAccount returns the subjects of the hold in its own account, and in those from which that imports them.
-func (h *hold) patternsByAccount() map[*Account][]string {
+func (h *activeHold) patternsByAccount() map[*Account][]string {
 	patterns := make(map[*Account][]string)
 	for _, own := range h.subs {
 		for _, sub := range append(own.wantedShadows(), own) {
@@ -84,49 +82,10 @@ func (h *hold) patternsByAccount() map[*Account][]string {
 	return patterns
 }
 
-// withMapped returns the patterns, and those that the account's mappings may rename to them.
-func (a *Account) withMapped(patterns []string) []string {
-	all := slices.Clone(patterns)
-	rules := a.Mappings()
-	for _, source := range rules.Sources() {
-		for _, choice := range rules.Find([]byte(source)) {
-			switch t := choice.Transform; {
-			case t == nil:
-			case t.Source() != source: // "a.*" hides the destinations of "a.>"
-				all = append(all, source)
-			default:
-				all = append(all, mappedTo(patterns, source, t.Destination())...)
-			}
-		}
-	}
-	return all
-}
-
 // withRenamed returns the patterns, and those that the account's mappings and publish transforms may rename to them.
 func (a *Account) withRenamed(patterns []string) []string {
 	transformed := a.dispatcher.transforms.Current().RenamedSubjects(a.name) // their results are unknown
-	all := append(a.withMapped(patterns), transformed...)
+	all := append(hold.WithMapped(a.Mappings(), patterns), transformed...)
 	slices.Sort(all)
 	return slices.Compact(all)
-}
-
-// computedTail matches the destination of a mapping from its first token that has a function or a reference.
-var computedTail = regexp.MustCompile(`[^.]*(\{\{|\$\d).*`)
-
-// mappedTo returns patterns that cover the subjects which a mapping renames to one of the given patterns. They are
-// exact if it only replaces a prefix, as the mappings of a JetStream domain do.
-func mappedTo(patterns []string, source, destination string) (sources []string) {
-	results := computedTail.ReplaceAllString(destination, ">")
-	oldPrefix, takesTail := strings.CutSuffix(source, ">")
-	newPrefix, keepsTail := strings.CutSuffix(destination, ">")
-	replacesPrefix := takesTail && keepsTail && results == destination
-	for _, pattern := range patterns {
-		switch both, overlaps := subject.Intersection(pattern, results); {
-		case overlaps && replacesPrefix:
-			sources = append(sources, oldPrefix+strings.TrimPrefix(both, newPrefix))
-		case overlaps:
-			return []string{source}
-		}
-	}
-	return sources
 }

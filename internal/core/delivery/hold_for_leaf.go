@@ -8,35 +8,11 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/hold"
 )
 
 // All servers of a hub hold the messages for a stream that changes its leader in a leaf cluster. They do not trust the
 // leaf cluster, so such a hold cannot be renewed, and each publisher has a budget for its waits.
-
-const (
-	// maxLeafHold is when a hold for a leaf cluster ends by itself.
-	maxLeafHold = 5 * time.Second
-	// A wait is paid off after holdCost times its length. A publisher that owes maxHoldDebt is not held.
-	holdCost    = 5
-	maxHoldDebt = 15 * time.Second
-)
-
-// holdBudget limits the share of its time for which leaf clusters hold a publisher.
-type holdBudget struct {
-	countedTo time.Time
-	debt      time.Duration // at countedTo
-}
-
-func (b *holdBudget) allows(now time.Time) bool { return b.debtAt(now) < maxHoldDebt }
-
-func (b *holdBudget) debtAt(t time.Time) time.Duration { return max(b.debt-t.Sub(b.countedTo), 0) }
-
-// spend counts a wait, except for its overlap with the previous one.
-func (b *holdBudget) spend(start, end time.Time) {
-	length := min(end.Sub(start), end.Sub(b.countedTo), maxLeafHold)
-	b.debt = b.debtAt(end.Add(-length)) + (holdCost-1)*length
-	b.countedTo = end
-}
 
 // leafHold is what only a hold for a leaf cluster has. It is immutable.
 type leafHold struct {
@@ -54,7 +30,7 @@ func newLeafHoldLocked(scopes []holdScope, cluster string, now time.Time) *leafH
 	}
 	a := scopes[0].account
 	return &leafHold{
-		account: a, cluster: cluster, except: except, start: now, defersServices: a.deferralBudget.allows(now),
+		account: a, cluster: cluster, except: except, start: now, defersServices: a.deferralBudget.Allows(now),
 	}
 }
 
@@ -75,7 +51,7 @@ func (h *leafHold) stops(s *Source, sub *Subscription, name []byte) bool {
 	case s.sender == nil:
 		return h.defersServices
 	}
-	return s.holdBudget.allows(s.dispatcher.config.Clock.Now())
+	return s.holdBudget.Allows(s.dispatcher.config.Clock.Now())
 }
 
 // HoldForLeaf starts a hold on all servers of this hub, or joins the one that another server of the leaf cluster has
@@ -89,7 +65,7 @@ func (d *Dispatcher) HoldForLeaf(
 	if link.Cluster == "" {
 		return nil, errors.New("the leaf node has no cluster name")
 	}
-	r := HoldRequest{
+	r := hold.Request{
 		ID: link.holdID(id), Account: link.Account.name, Subjects: subjects, Leaf: link.Cluster, Except: except,
 	}
 	h, err := d.applyHold(r, holdForLeaf)
@@ -102,7 +78,7 @@ func (d *Dispatcher) HoldForLeaf(
 
 // ReleaseForLeaf ends a hold of HoldForLeaf on all servers.
 func (d *Dispatcher) ReleaseForLeaf(link *LeafLink, id string) {
-	r := HoldRequest{ID: link.holdID(id), Release: true}
+	r := hold.Request{ID: link.holdID(id), Release: true}
 	_ = d.ApplyHold(r) // fails only without an ID
 	d.broadcastHold(r)
 }
@@ -112,7 +88,7 @@ func (l *LeafLink) holdID(id string) string {
 	return ShortHash(l.Cluster+" "+l.Account.name) + " " + id
 }
 
-func (d *Dispatcher) broadcastHold(r HoldRequest) {
+func (d *Dispatcher) broadcastHold(r hold.Request) {
 	system := d.config.Accounts.System()
 	if system == nil {
 		return
@@ -124,12 +100,12 @@ func (d *Dispatcher) broadcastHold(r HoldRequest) {
 	body, _ := json.Marshal(r) // strings always encode
 	s := newServiceSource(d, a)
 	defer s.Close()
-	s.Publish(new(BuildMessage(nil, a.name, []byte(HoldSubject), nil, nil, body)))
+	s.Publish(new(BuildMessage(nil, a.name, []byte(hold.Subject), nil, nil, body)))
 }
 
 // SettleHolds waits until the other servers have this one's holds, and their earlier messages have passed through here.
 func (d *Dispatcher) SettleHolds() {
 	d.FlushPeers(d.ctx)
-	d.config.Clock.Await(HoldSettleTime, nil, d.ctx.Done())
+	d.config.Clock.Await(hold.SettleTime, nil, d.ctx.Done())
 	d.FlushPeers(d.ctx)
 }

@@ -1,19 +1,15 @@
 package delivery
 
-import "github.com/trellismq/trellis/core/subject"
+import (
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/hold"
+)
 
 // A server that has not loaded an account knows nothing of its imports, yet the exporters' publishers reach its streams
 // through that server. So a request for a hold also names its subjects as the exporters have them.
 
-// HeldImport is the part of a [HoldRequest] that arrives through one stream import, in the exporter's terms.
-type HeldImport struct {
-	Account  string   `json:"account"`
-	Subjects []string `json:"subjects"`
-	Except   []string `json:"except,omitempty"`
-}
-
 // WithImports completes a request for other servers.
-func (d *Dispatcher) WithImports(r HoldRequest) HoldRequest {
+func (d *Dispatcher) WithImports(r hold.Request) hold.Request {
 	a := d.ActiveAccount(r.Account)
 	if a == nil {
 		return r
@@ -21,7 +17,7 @@ func (d *Dispatcher) WithImports(r HoldRequest) HoldRequest {
 	for _, stream := range a.imports.Load().streams {
 		subjects := stream.exported(r.Subjects)
 		if len(subjects) > 0 {
-			held := HeldImport{Account: stream.exporter.name, Subjects: subjects, Except: stream.exported(r.Except)}
+			held := hold.Import{Account: stream.exporter.name, Subjects: subjects, Except: stream.exported(r.Except)}
 			r.Imports = append(r.Imports, held)
 		}
 	}
@@ -46,7 +42,7 @@ type holdScope struct {
 
 // scopesOf returns what this server has to hold: the subjects in the request's account, or else in its exporters. An
 // inactive account has no publishers.
-func (d *Dispatcher) scopesOf(r HoldRequest) (scopes []holdScope) {
+func (d *Dispatcher) scopesOf(r hold.Request) (scopes []holdScope) {
 	if a := d.ActiveAccount(r.Account); a != nil {
 		return []holdScope{{account: a, subjects: r.Subjects, except: r.Except}}
 	}

@@ -28,7 +28,7 @@ func (e *matchEntry) addHold(s *Source, sub *Subscription) {
 	}
 }
 
-func (h *hold) stops(s *Source, sub *Subscription, name []byte) bool {
+func (h *activeHold) stops(s *Source, sub *Subscription, name []byte) bool {
 	switch h.kind {
 	case holdForLeaf:
 		return h.leaf.stops(s, sub, name)
@@ -51,7 +51,7 @@ func (g *gate) holdOf(e *matchEntry) admission.Hold {
 	return admission.LongHold
 }
 
-func (g *gate) shortHoldLeft(h *hold) time.Duration {
+func (g *gate) shortHoldLeft(h *activeHold) time.Duration {
 	return max(shortHold-g.source.dispatcher.config.Clock.Now().Sub(h.start), 0)
 }
 
@@ -71,14 +71,14 @@ func (g *gate) awaitRelease(e *matchEntry) *matchEntry {
 			return e
 		}
 		if e.hold.kind == holdForLeaf {
-			s.holdBudget.spend(start, s.dispatcher.config.Clock.Now())
+			s.holdBudget.Spend(start, s.dispatcher.config.Clock.Now())
 		}
 		e = e.rebuiltCopy(s) // it may find another hold
 	}
 	return e
 }
 
-func (h *hold) covers(name []byte) bool {
+func (h *activeHold) covers(name []byte) bool {
 	return slices.ContainsFunc(h.patterns, func(pattern string) bool { return subject.Matches(pattern, name) })
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/internal/core/pause"
 )
 
@@ -47,7 +48,7 @@ func (l *LeafLink) subjectsReaching(a *Account, pattern string) []string {
 			patterns = append(patterns, service.Local)
 		}
 	}
-	patterns = l.Account.withMapped(patterns)
+	patterns = hold.WithMapped(l.Account.Mappings(), patterns)
 	slices.Sort(patterns)
 	return slices.Compact(patterns)
 }

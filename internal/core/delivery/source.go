@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/backlog"
 	"github.com/trellismq/trellis/internal/core/buffer"
+	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
@@ -66,7 +67,7 @@ type Source struct {
 
 	refusedCommands int // delegated messages that have been kept from a receiver of commands
 
-	holdBudget holdBudget // limits the waits for holds of leaf clusters
+	holdBudget hold.Budget // limits the waits for holds of leaf clusters
 
 	entrySubjects []string // the patterns for which the hub is known to choose an entry server
 

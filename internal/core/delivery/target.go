@@ -21,7 +21,7 @@ type Target struct {
 	service    Service     // nil unless the target is a service
 	peer       *Peer       // nil unless the target is another server
 	bundles    *bundleKeys // nil unless the target is a stream
-	hold       *hold       // nil unless the target only stands for a hold
+	hold       *activeHold // nil unless the target only stands for a hold
 	takesAll   func() bool // see TakeAllWhile
 	mayRefuse  func() bool // see RefuseOnlyIf
 	out        outbox.Outbox

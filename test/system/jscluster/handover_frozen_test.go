@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -59,7 +59,7 @@ func TestASuccessorThatFreezesDuringTheHoldLosesNothing(t *testing.T) {
 		c, app, leader := startReplicated(t)
 		admin, frozen := connect(t, leader, "app"), c.except(leader.Name, app.server.Name)[0]
 		sys := connect(t, leader, "sys")
-		holds, responses := sys.subscribe(contract.HoldSubject), admin.subscribe("response")
+		holds, responses := sys.subscribe(hold.Subject), admin.subscribe("response")
 		l := c.loadFrom(app, app.server)
 		body := fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, frozen.Name)
 		check(t, admin.nc.PublishRequest("$JS.API.STREAM.LEADER.STEPDOWN.S", responses.Subject, body))

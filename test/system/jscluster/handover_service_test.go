@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -22,7 +22,7 @@ func TestAHoldDefersRequestsOfServicesInOrderUpToTheLimit(t *testing.T) {
 		check(t, err)
 		defer service.Close()
 		hold := []byte(`{"id":"1","account":"APP","subjects":["S.>"]}`)
-		check(t, connect(t, leader, "sys").nc.Publish(contract.HoldSubject, hold))
+		check(t, connect(t, leader, "sys").nc.Publish(hold.Subject, hold))
 		time.Sleep(100 * time.Millisecond)
 		body := make([]byte, 128<<10)
 		for n := 1; n <= fitting+1; n++ {

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
@@ -329,11 +329,11 @@ func TestAHoldDelaysOnlyItsSubjectsAndEndsWithoutItsRequester(t *testing.T) {
 			`{`: "unexpected end", `{}`: "the hold has no ID",
 			`{"id":"1","account":"APP","subjects":["free","a..b"]}`: `holding "a..b"`,
 		} {
-			check(t, sys.nc.Publish(contract.HoldSubject, []byte(body)))
+			check(t, sys.nc.Publish(hold.Subject, []byte(body)))
 			app.server.Log.Await("Ignoring an invalid request to hold messages: " + cause)
 		}
-		check(t, sys.nc.Publish(contract.HoldSubject, []byte(`{"id":"2","account":"APP","subjects":["S.>"]}`)))
-		check(t, app.nc.Publish(contract.HoldSubject, []byte(`{"id":"3","account":"APP","subjects":["free"]}`)))
+		check(t, sys.nc.Publish(hold.Subject, []byte(`{"id":"2","account":"APP","subjects":["S.>"]}`)))
+		check(t, app.nc.Publish(hold.Subject, []byte(`{"id":"3","account":"APP","subjects":["free"]}`)))
 		time.Sleep(100 * time.Millisecond)
 		for i, subject := range []string{"free", "S.x"} {
 			began := time.Now()
