@@ -19,7 +19,9 @@ func (p Peers) Flush(ctx context.Context) { p.dispatcher.FlushPeers(ctx) }
 
 // Drain is Flush for a shutdown. It includes leaf nodes, and waits for as long as there is progress. hasStreams says
 // that this server leads streams, for which the others may have messages.
-func (p Peers) Drain(ctx context.Context, hasStreams bool) { p.dispatcher.DrainPeers(ctx, hasStreams) }
+func (p Peers) Drain(ctx context.Context, hasStreams bool) {
+	p.dispatcher.Peers().Drain(ctx, hasStreams)
+}
 
 // SetPauseSender sets the function that passes a request to ApplyPause on the server with an ID.
 func (p Peers) SetPauseSender(send func(server string, r pause.Request)) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/core/interest"
+	"github.com/trellismq/trellis/internal/core/roundtrip"
 )
 
 // This file decides which subscriptions belong into the tables of package interest, from which other servers learn
@@ -114,7 +115,7 @@ func (s *Subscription) countForGateways(removed bool) {
 // LeafAnnouncer sends interest on a leaf node connection.
 type LeafAnnouncer interface {
 	interest.Watcher
-	Flusher
+	roundtrip.Flusher
 	// AfterRoundTrip has the goroutine that reads the connection call done once the other side has processed the
 	// interest so far. It must not block.
 	AfterRoundTrip(done func())

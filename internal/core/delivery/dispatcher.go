@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/leaderqueue"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/pause"
+	"github.com/trellismq/trellis/internal/core/roundtrip"
 	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/timing"
 )
@@ -69,8 +70,7 @@ type Dispatcher struct {
 	sweeper      sweeper
 	pauses       pause.Asker
 	holds        holdTable
-	flushers     sync.Map // its keys are the Flushers
-	drainers     sync.Map // keyed by Drainer
+	peers        roundtrip.Set
 
 	mu struct {
 		sync.Mutex

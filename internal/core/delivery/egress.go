@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/latency"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/renumber"
 	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/internal/core/withheld"
@@ -194,7 +195,7 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 		eg.source.excludeIfRejected(it, d.hook, d.sub.account)
 	}
 	outputs := it.outputsOf(d.hook)
-	var ack ackSubject
+	var ack renumber.Ack
 	renumbered := false
 	remaining := 0 // parts of a consumer's delivery
 	if m.expectsAck() {
@@ -223,14 +224,14 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 			next = eg.rebuilt(next, mqttcopy.KeepQoS(m.Header(), next.Header()), next.Body())
 		}
 		if renumbered && item.Changed&transform.Reply == 0 {
-			next.Reply, next.Tail = ack.withSequence(ack.sequence), nil
+			next.Reply, next.Tail = ack.WithSequence(ack.Sequence), nil
 		}
 		remaining--
 		if remaining > 0 && item.Changed&transform.Reply == 0 {
 			next.Reply = split.ContinuedAck(next.Reply)
 			next.Tail = nil
 		}
-		ack.sequence++
+		ack.Sequence++
 		send(next, item)
 	})
 }

@@ -35,7 +35,7 @@ func (eg *egress) sendEndOfListing(d *destination, m *Message, send func(*Messag
 	next.StoredSubject = slices.Concat([]byte(keyPrefix), bucket, []byte(placeholderKey))
 	ack, renumbered := eg.numberOutputs(d, m, 1)
 	if renumbered {
-		next.Reply = ack.withSequence(ack.sequence)
+		next.Reply = ack.WithSequence(ack.Sequence)
 	}
 	next.Tail = nil
 	send(next, item)

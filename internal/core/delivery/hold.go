@@ -118,7 +118,7 @@ func (h *activeHold) subscribe(scope holdScope) error {
 
 // runHold ends a hold when it is released or has expired.
 func (d *Dispatcher) runHold(id string, h *activeHold) {
-	d.pingPeers() // the silence of a frozen server counts from now, so the flush below does not wait for it anew
+	d.peers.Start() // the silence of a frozen server counts from now, so the flush below does not wait for it anew
 	h.lease.AwaitEnd(d.ctx, d.config.Clock)
 	d.holds.mu.Lock()
 	if d.holds.byID[id] == h { // two servers of a leaf cluster request and release the same ID

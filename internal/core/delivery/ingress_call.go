@@ -25,7 +25,7 @@ type blockingCall struct {
 // start calls a transform on another goroutine.
 func (c *blockingCall) start(s *Source, timeout time.Duration, call func(context.Context)) {
 	s.link.Detach()
-	s.output.pacing.called = true
+	s.output.pacing.NoteCall()
 	c.done = make(chan struct{})
 	ctx, cancel := context.WithTimeout(s.dispatcher.ctx, timeout)
 	s.dispatcher.config.Clock.Arm(&c.deadline, timeout, func(time.Time) { c.finish(false) })

@@ -61,7 +61,7 @@ type roundTrip struct {
 // queueFull empties a full queue, into the lookahead if possible.
 func (q *ingressQueue) queueFull() netio.Status {
 	perTrip := q.items[q.head].stage.BatchesPerTrip()
-	sharesTrips := perTrip > 1 && q.publisher.source.output.pacing.allowsLookahead()
+	sharesTrips := perTrip > 1 && q.publisher.source.output.pacing.AllowsLookahead()
 	if !sharesTrips || !q.moveAhead() {
 		return q.drain()
 	}
@@ -152,12 +152,12 @@ func (l *lookahead) advance() netio.Status {
 // the write, the stall limit and the delay that it would have with a round trip of its own.
 func (l *lookahead) pace(perBatch time.Duration) {
 	s := &l.publisher.source
-	if s.output.pacing.lateWrites == 0 && s.output.stalled == 0 {
+	if s.output.pacing.LateWrites() == 0 && s.output.pacing.Stalled() == 0 {
 		return
 	}
 	s.Flush()
-	stillBehind := s.output.pacing.lateWrites > l.lateWrites
-	l.lateWrites = s.output.pacing.lateWrites
+	stillBehind := s.output.pacing.LateWrites() > l.lateWrites
+	l.lateWrites = s.output.pacing.LateWrites()
 	if stillBehind && perBatch > 0 {
 		s.dispatcher.config.Clock.Await(singleTripCost*perBatch, nil, s.sender.Done())
 	}

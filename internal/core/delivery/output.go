@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/pacing"
 	"github.com/trellismq/trellis/internal/core/pause"
 )
 
@@ -40,9 +41,8 @@ type output struct {
 	// borrowedBatch is set while a service replies inline; small writes wait until that batch ends.
 	borrowedBatch *netio.PollBatch
 
-	stalled   time.Duration // since the last flush
 	stalls    atomic.Int64
-	pacing    pacing
+	pacing    pacing.Pacer
 	slowScore int
 	paused    *pause.Path  // of messages in this batch, if another server has asked for a pause
 	heldUntil atomic.Int64 // see Source.HeldUntil
@@ -85,7 +85,8 @@ func (o *output) flushCounts() {
 func (o *output) flush() {
 	o.flushCounts()
 	o.writeAll()
-	o.size, o.stalled = 0, 0
+	o.size = 0
+	o.pacing.EndFlush()
 }
 
 // recordStaged adds all staged output to the statistics. It precedes the writes, so that a client which has received
@@ -184,7 +185,9 @@ func (o *output) send(st *staged, bufs [][]byte, n outbox.Traffic) {
 		result = t.out.Send(bufs, n, nil)
 	}
 	t.noteResult(result, n)
-	o.pacing.noteWrite(t)
+	if o.pacing.Called() && t.service == nil && t.out.Behind() { // a client waits for room in a service's inbox anyway
+		o.pacing.NoteLateWrite()
+	}
 	clear(bufs)
 }
 

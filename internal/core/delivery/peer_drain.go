@@ -1,33 +1,5 @@
 package delivery
 
-import (
-	"context"
-	"sync"
-)
-
-// Drainer is a route, gateway or leaf node connection.
-type Drainer interface {
-	// Drain is like [Flusher.Flush], but also waits for a silent server that is still reading a backlog.
-	Drain(hasStreams bool) (await func(context.Context))
-}
-
-// AddDrainer includes a connection in DrainPeers.
-func (d *Dispatcher) AddDrainer(c Drainer) { d.drainers.Store(c, nil) }
-
-// RemoveDrainer undoes AddDrainer, if that was called.
-func (d *Dispatcher) RemoveDrainer(c Drainer) { d.drainers.Delete(c) }
-
-// DrainPeers is FlushPeers for a shutdown. It includes leaf nodes, and waits for as long as there is progress.
-// hasStreams says that this server leads streams, for which the others may have messages.
-func (d *Dispatcher) DrainPeers(ctx context.Context, hasStreams bool) {
-	var waits sync.WaitGroup
-	for c := range d.drainers.Range {
-		await := c.(Drainer).Drain(hasStreams)
-		waits.Go(func() { await(ctx) })
-	}
-	waits.Wait()
-}
-
 // MessageKinds is a set of the kinds of messages that a stream may be waiting for.
 type MessageKinds uint32
 

@@ -167,7 +167,7 @@ func (s *Source) Begin() {
 	if !s.inBatch {
 		s.inUse.Lock()
 		s.inBatch = true
-		s.output.pacing.beginRead(s.link.Lookahead != nil, s.link.Encrypted())
+		s.output.pacing.BeginRead(s.link.Lookahead != nil, s.link.Encrypted())
 		s.link.Lookahead = nil
 		s.usePipeline(s.dispatcher.transforms.Acquire())
 	}
@@ -227,7 +227,7 @@ func (s *Source) Publish(m *Message) (accepted, storedDenied bool) {
 func (s *Source) count(m *Message) {
 	s.in.Messages++
 	s.in.Bytes += int64(len(m.Payload))
-	s.output.pacing.input += len(m.Subject) + len(m.Reply) + len(m.Payload) + minFraming
+	s.output.pacing.AddInput(len(m.Subject) + len(m.Reply) + len(m.Payload) + minFraming)
 }
 
 // Reply stages protocol text for the source's own target, in order with its messages.
@@ -295,7 +295,7 @@ func (s *Source) End() {
 func (s *Source) finishBatch() {
 	s.link.LargePayloads = s.in.Messages > 0 && s.in.Bytes >= s.in.Messages*largePayload
 	s.Flush()
-	if s.output.pacing.lateWrites > 0 {
+	if s.output.pacing.LateWrites() > 0 {
 		s.link.Lookahead = nil
 	}
 	if s.stagesActive() {

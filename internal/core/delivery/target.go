@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/renumber"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -38,7 +39,7 @@ type Target struct {
 	lastDelivery atomic.Int64 // Unix nanoseconds
 	closed       atomic.Bool
 	backlogged   atomic.Int32                   // its messages in a backlog
-	shifts       atomic.Pointer[sequenceShifts] // nil until a hook drops or splits a consumer's delivery
+	shifts       atomic.Pointer[renumber.Table] // nil until a hook drops or splits a consumer's delivery
 }
 
 // Framer encodes messages for one protocol. A message is encoded once per distinct framer and key, so

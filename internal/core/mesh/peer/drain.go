@@ -28,7 +28,7 @@ type drainProgress struct {
 	partialInput atomic.Bool
 }
 
-// Drain implements delivery.Drainer.
+// Drain implements roundtrip.Conn.
 func (c *Conn) Drain(hasStreams bool) (await func(context.Context)) {
 	answered := make(chan struct{})
 	oldest := c.pingThen(func() { close(answered) })

@@ -68,8 +68,8 @@ func (c *Conn) pingThen(answered func()) (oldest int64) {
 	return oldest
 }
 
-// Flush implements delivery.Flusher. Silence counts from the oldest unanswered PING, so a frozen server delays only the
-// first of several flushes.
+// Flush implements roundtrip.Flusher. Silence counts from the oldest unanswered PING, so a frozen server delays only
+// the first of several flushes.
 func (c *Conn) Flush() (await func(context.Context)) {
 	answered := make(chan struct{})
 	oldest := c.pingThen(func() { close(answered) })

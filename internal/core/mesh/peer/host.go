@@ -88,10 +88,7 @@ func (h *Host) add(c *Conn) {
 	defer h.mu.Unlock()
 	if !c.Closed() {
 		h.mu.established[c] = struct{}{}
-		h.dispatcher.AddDrainer(c)
-		if c.config.Kind != delivery.KindLeaf {
-			h.dispatcher.AddFlusher(c)
-		}
+		h.dispatcher.Peers().Add(c, c.config.Kind != delivery.KindLeaf)
 	}
 }
 
@@ -99,8 +96,7 @@ func (h *Host) remove(c *Conn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.mu.established, c)
-	h.dispatcher.RemoveFlusher(c)
-	h.dispatcher.RemoveDrainer(c)
+	h.dispatcher.Peers().Remove(c)
 	sent, _ := c.target.Outbox().Stats()
 	h.mu.sent.Add(sent)
 }
