@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 )
 
 const (
@@ -41,8 +42,8 @@ func (b *cacheBudget) release(n int) { b.used.Add(-int64(n)) }
 // miss, so that single-use reply subjects do not fill it.
 type matchCache struct {
 	budget     *cacheBudget
-	account    *Account // whose statistics count the entries; may be nil
-	share      share    // of the entries
+	account    *Account        // whose statistics count the entries; may be nil
+	share      leafshare.Share // of the entries
 	entries    map[string]*matchEntry
 	last       *matchEntry // the latest hit
 	size       int         // bytes reserved from the budget

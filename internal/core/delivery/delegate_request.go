@@ -2,14 +2,12 @@ package delivery
 
 import (
 	"bytes"
-	"encoding/json"
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/base/metakey"
-	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
@@ -143,22 +141,8 @@ func (s *Source) deniedDelegation(e *matchEntry, m *Message) []byte {
 	return nil
 }
 
-// consumerDestinations returns the subjects that a request for a consumer names. forwards is a pattern.
-func consumerDestinations(body []byte) (deliveries, deadLetters []byte, forwards string) {
-	var request struct {
-		Config struct {
-			DeliverSubject string `json:"deliver_subject"`
-			Metadata       map[string]string
-		}
-	}
-	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&request) // JetStream reports a malformed request
-	c := &request.Config
-	forwards = forward.Pattern(c.Metadata[metakey.Forward])
-	return []byte(c.DeliverSubject), []byte(c.Metadata[metakey.DeadLetter]), forwards
-}
-
 func (s *Source) deniedByConsumer(body []byte) []byte {
-	deliveries, deadLetters, forwards := consumerDestinations(body)
+	deliveries, deadLetters, forwards := rights.ConsumerDestinations(body)
 	switch {
 	case s.deniesDestination(verdict.ConsumerDelivery, deliveries, 0):
 		return deliveries

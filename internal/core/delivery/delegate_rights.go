@@ -1,36 +1,13 @@
 package delivery
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/trellismq/trellis/core/account/exchange"
-	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/rights"
 )
 
 // A request for a consumer carries its requester's rights to the stream's leader; see package rights.
-
-// cutConsumerRequest returns what precedes and follows the operation in the subject of a request to create or update a
-// consumer. Any prefix counts, since another import or server may still rename it.
-func cutConsumerRequest(name []byte) (prefix, arguments []byte, found bool) {
-	prefix, arguments, found = bytes.Cut(name, []byte("CONSUMER.CREATE."))
-	if !found {
-		prefix, arguments, found = bytes.Cut(name, []byte("CONSUMER.DURABLE.CREATE."))
-	}
-	return prefix, arguments, found
-}
-
-// republishRequests takes the subject of a request for a consumer. It returns the patterns in the same API that each
-// suffice to have a stream republish on any subject: to create any stream, and to update the consumer's.
-func republishRequests(name []byte) []string {
-	prefix, arguments, _ := cutConsumerRequest(name)
-	patterns := []string{string(prefix) + "STREAM.CREATE.*"}
-	if stream, _, _ := bytes.Cut(arguments, []byte(".")); len(stream) > 0 {
-		patterns = append(patterns, string(prefix)+"STREAM.UPDATE."+string(stream))
-	}
-	return patterns
-}
 
 // userRights returns the subjects of its own account on which a source may publish.
 func userRights(s *Source) rights.Set {
@@ -44,7 +21,7 @@ func userRights(s *Source) rights.Set {
 func addUserRights(s *Source, m *Message) {
 	granted := rights.Read(m.Header()).Intersect(userRights(s))
 	if !granted.Covers(">") {
-		*m = *m.withBlock(blockWithRights(s, m.Subject, m.Header(), m.Body(), granted), m.Body())
+		*m = *m.withBlock(granted.AddTo(m.Subject, m.Header(), m.Body(), maxPayloadOf(s)), m.Body())
 	}
 }
 
@@ -63,25 +40,18 @@ func (im *importer) withRights(r *serviceRoute, e *matchEntry, m *Message, block
 		}
 	}
 	granted = granted.Across(imports)
-	administers := len(e.services) == 0 && slices.ContainsFunc(republishRequests(r.entry.subject), granted.Covers)
+	administers := len(e.services) == 0 &&
+		slices.ContainsFunc(rights.RepublishRequests(r.entry.subject), granted.Covers)
 	if administers {
 		granted = rights.All()
 	}
-	return blockWithRights(s, r.entry.subject, block, m.Body(), granted)
+	return granted.AddTo(r.entry.subject, block, m.Body(), maxPayloadOf(s))
 }
 
-// blockWithRights returns a copy of a request's header block with the rights. If they do not fit, it keeps only those
-// that the request itself calls for.
-func blockWithRights(s *Source, name, block, body []byte, granted rights.Set) []byte {
-	room := rights.MaxSize
-	if s.sender != nil && s.sender.MaxPayload() >= 0 {
-		room = min(room, int(s.sender.MaxPayload())-len(block)-len(body)-len(rights.Field)-header.SetOverhead)
+// maxPayloadOf returns the limit of the source's connection in bytes, negative for none.
+func maxPayloadOf(s *Source) int64 {
+	if s.sender == nil {
+		return -1
 	}
-	value := granted.String()
-	if len(value) > room {
-		deliveries, deadLetters, forwards := consumerDestinations(body)
-		needed := append(republishRequests(name), string(deliveries), string(deadLetters), forwards)
-		value = granted.Only(needed...).String()
-	}
-	return header.AppendSet(nil, block, rights.Field, []byte(value))
+	return s.sender.MaxPayload()
 }

@@ -8,8 +8,10 @@ import (
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/core/leaderqueue"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/rights"
 )
 
 // shape selects the delivery code for a match entry.
@@ -45,15 +47,15 @@ type matchEntry struct {
 	stamp    sublist.Stamp
 	policy   uint64
 	shape    shape
-	share    share // of the messages that the entry is for
-	denied   bool  // the source may publish here only as a response
-	reserved bool  // the source may never publish here
-	gated    bool  // the source is another server that may not send this subject
-	checked  bool  // a destination needs a check per message
-	response bool  // the subject is the reply subject of an imported service
-	hooked   bool  // an egress hook must run per message
-	returned bool  // for a response that came with a reply prefix, and counts as published here
-	hasPeers bool  // a destination is another server
+	share    leafshare.Share // of the messages that the entry is for
+	denied   bool            // the source may publish here only as a response
+	reserved bool            // the source may never publish here
+	gated    bool            // the source is another server that may not send this subject
+	checked  bool            // a destination needs a check per message
+	response bool            // the subject is the reply subject of an imported service
+	hooked   bool            // an egress hook must run per message
+	returned bool            // for a response that came with a reply prefix, and counts as published here
+	hasPeers bool            // a destination is another server
 
 	command        bool // the subject is that of a command
 	reachesCommand bool // a destination gets the messages as commands
@@ -93,8 +95,8 @@ type matchEntry struct {
 	transformsOriginal bool // stage is that of the subject which this one is an MQTT copy of
 	watchesCopies      bool // egress transforms may select a message by its origins
 
-	hasEntryServer bool         // the hub chooses one server of this leaf cluster for each message
-	randomRename   randomSource // how stage draws the subjects of a leaf node connection's messages
+	hasEntryServer bool             // the hub chooses one server of this leaf cluster for each message
+	randomRename   leafshare.Random // how stage draws the subjects of a leaf node connection's messages
 
 	delegation delegation // the subjects in such a request need authorization
 }
@@ -143,7 +145,7 @@ func (e *matchEntry) build(s *Source, name []byte) {
 func (e *matchEntry) buildInScope(s *Source, name []byte) {
 	e.reset(s, e.scope.account, name)
 	e.findDestinations(s, e.scope.account)
-	_, _, isRequest := cutConsumerRequest(e.subject)
+	isRequest := rights.IsConsumerRequest(e.subject)
 	leadsToRequest := func(r serviceRoute) bool { return r.entry.delegation == createsConsumer }
 	e.delegation = noDelegation
 	if isRequest || slices.ContainsFunc(e.services, leadsToRequest) {
@@ -258,7 +260,7 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 // reaches reports whether the source may send to sub. A request that entered through a service import does not leave
 // through a stream export.
 func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
-	if e.share != 0 && !e.share.includes(s, sub) {
+	if e.share != 0 && !inShare(e.share, s, sub) {
 		return false
 	}
 	if IsReaderSubject(e.subject) && !carriesReaderTraffic(s, sub) {

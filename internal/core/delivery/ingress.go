@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/forward"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/origin"
@@ -107,7 +108,7 @@ func (q *ingressQueue) resolve(it *ingressItem) *matchEntry {
 		return nil
 	}
 	e := q.publisher.source.matcher.lookupFrom(it.nextStage, it.Subject)
-	it.arrival.noteTransform(e)
+	it.arrival.NoteRandom(e.randomRename)
 	if e.stage == nil || e.rewrite != nil {
 		return e
 	}
@@ -198,7 +199,7 @@ func (q *ingressQueue) reject(result *publishResult, reply []byte, r rejection.R
 // leaf node forwards the copies of its own rejections. In a leaf cluster, the entry server does that for all.
 func (q *ingressQueue) passRejected(it *ingressItem) {
 	s := &q.publisher.source
-	if it.arrival.entry == entryElsewhere && s.leaf.EntryGroup != "" {
+	if it.arrival.Entry == leafshare.EntryElsewhere && s.leaf.EntryGroup != "" {
 		return
 	}
 	if s.leaf == nil || !pipeline.IsRejectCopy(it.Header()) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
@@ -33,7 +34,7 @@ type LeafLink struct {
 	Spoke bool
 	// Isolated keeps the interest of other leaf nodes from this one.
 	Isolated bool
-	// EntryGroup is set if Spoke is and this server has a cluster; see [EntryGroup].
+	// EntryGroup is set if Spoke is and this server has a cluster; see [leafshare.EntryGroup].
 	EntryGroup string
 	Gate       LeafGate
 	// Hub is set if Spoke is and the other side takes requests to hold messages.
@@ -100,7 +101,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	}
 	m.inferDelegated(e)
 	m.queues, m.share = queues, 0
-	m.arrival = arrival{}
+	m.arrival = leafshare.Arrival{}
 	mayRename := e.mapping != nil || e.stage != nil
 	if mayRename || len(e.services) > 0 || len(queues) > 0 {
 		e = s.assignShare(e, m)

@@ -6,83 +6,26 @@ import (
 	"hash/maphash"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/replypath"
 )
 
-// Each server of a leaf cluster has its own connection to the hub. It gets a copy of every message that its
-// subscribers want, and the hub chooses among the servers for each queue group. The hub cannot do that for what the
-// cluster's mappings, publish transforms and service imports make of a message, because it does not know them.
-//
-// So the servers also announce those subjects in a queue group of their own, the entry group. Any hub, also a
-// nats-server, then names that group on exactly one connection. That server is the message's entry server: it runs
-// the service imports, and serves the queue groups of a new subject in the whole cluster. Plain subscribers still
-// get the copy of their own server, so the entry server's frames are marked as being for queue groups only.
-
-const entryGroupPrefix = "_sys_leaf_"
-
-// IsEntryGroup reports whether a queue group has the name of an entry group, which no client may join.
-func IsEntryGroup(queue string) bool { return strings.HasPrefix(queue, entryGroupPrefix) }
-
-// EntryGroup returns the name of the entry group of a leaf cluster's connections between two accounts.
-func EntryGroup(cluster, localAccount, remoteAccount string) string {
-	return entryGroupPrefix + ShortHash(cluster+" "+localAccount+" "+remoteAccount)
-}
-
-// share is the part of a message's delivery that falls to this server. Zero is the usual delivery of its source.
-type share uint8
-
-const (
-	shareNoPlain       share = 1 << iota // the plain subscribers get another copy
-	shareNoImports                       // another server runs the service imports
-	shareClusterGroups                   // the queue groups of the whole cluster are served from here
-	shareClusterPlain                    // and so are its plain subscribers
-	numShares
-)
-
-// entryChoice says which copy of a message from a leaf node connection serves the queue groups of a new subject.
-type entryChoice uint8
-
-const (
-	entryNone      entryChoice = iota // the hub has chosen no entry server, so each copy keeps the groups that it names
-	entryHere                         // this copy
-	entryElsewhere                    // another copy
-)
-
-// arrival is what decides the share of a message from a leaf node connection if that is renamed.
-type arrival struct {
-	entry  entryChoice
-	random randomSource
-}
-
-// randomSource says what draws the subject of a message at random. A later value takes precedence.
-type randomSource uint8
-
-const (
-	randomNone      randomSource = iota
-	randomTransform              // it draws, but every outcome keeps this subject
-	randomMapping                // a weighted mapping, or a transform whose weights or draws act as one
-)
-
-// noteTransform records whether the publish transform of e renames at random.
-func (a *arrival) noteTransform(e *matchEntry) {
-	a.random = max(a.random, e.randomRename)
-}
+// This file finds the facts for package leafshare, and delivers the share of a message that falls to this server.
 
 // assignShare applies the mapping of e to a message from a leaf node connection, and sets the message's share and
 // queue groups. It returns the entry for the resulting subject, or nil if the message is left to another server.
 func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
 	if s.leaf.Spoke && s.peer.peer.forGroupsOnly(m.queues) {
-		m.share = shareNoPlain
+		m.share = leafshare.NoPlain
 	}
-	m.arrival = arrival{entry: s.entryChoice(e, m)}
+	m.arrival = leafshare.Arrival{Entry: s.entryChoice(e, m)}
 	renamed := false
 	if e.mapping != nil {
 		if e.mapping.isRandom() {
-			m.arrival.random = randomMapping
+			m.arrival.Random = leafshare.RandomMapping
 		}
 		e = s.matcher.applyMapping(e)
 		renamed = !bytes.Equal(e.subject, m.Subject)
@@ -91,9 +34,9 @@ func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
 		m.share = 0
 		return e
 	}
-	m.arrival.noteTransform(e)
-	if m.arrival.entry != entryHere && len(e.services) > 0 {
-		m.share |= shareNoImports
+	m.arrival.NoteRandom(e.randomRename)
+	if m.arrival.Entry != leafshare.EntryHere && len(e.services) > 0 {
+		m.share |= leafshare.NoImports
 	}
 	if !s.routeRenamed(m, renamed) {
 		return nil
@@ -112,65 +55,51 @@ func (p *Publisher) reassignShare(e *matchEntry, m *Message, published []byte) b
 }
 
 // entryChoice returns what the other side has chosen for m. e is the entry for the subject as it was sent.
-func (s *Source) entryChoice(e *matchEntry, m *Message) entryChoice {
+func (s *Source) entryChoice(e *matchEntry, m *Message) leafshare.Entry {
 	switch group := s.leaf.EntryGroup; {
-	case group == "" && m.share&shareNoPlain == 0, group != "" && peerproto.HasQueue(m.queues, group):
-		return entryHere
+	case group == "" && m.share&leafshare.NoPlain == 0, group != "" && peerproto.HasQueue(m.queues, group):
+		return leafshare.EntryHere
 	case group == "", e.hasEntryServer:
-		return entryElsewhere
+		return leafshare.EntryElsewhere
 	}
-	return entryNone
+	return leafshare.EntryNone
 }
 
 // routeRenamed sets the share and the queue groups of a message that a mapping or a publish transform may have renamed.
 // It reports false if the message is left to another server. Repeating it changes nothing.
 func (s *Source) routeRenamed(m *Message, renamed bool) bool {
-	elsewhere, random := m.arrival.entry == entryElsewhere, m.arrival.random != randomNone
-	keptByTransform := m.arrival.random == randomTransform && !renamed
-	clustered := s.leaf.EntryGroup != ""
-	switch {
-	case m.arrival.entry == entryNone:
-	case keptByTransform && !clustered:
-	case keptByTransform && elsewhere:
-		m.share = shareNoPlain | shareNoImports
-		m.queues = s.groupsOfKeptSubject(m)
-		return len(m.queues) > 0
-	case keptByTransform:
-		m.share = shareClusterGroups | shareClusterPlain
-		m.queues = s.groupsOfKeptSubject(m)
-	case random && elsewhere: // each server would draw its own outcome
+	route := leafshare.Decide(leafshare.Facts{
+		Arrival: m.arrival, Share: m.share, Renamed: renamed, Clustered: s.leaf.EntryGroup != "",
+	})
+	if route.Skip {
 		return false
-	case random && clustered:
-		m.share = shareClusterGroups | shareClusterPlain
-		m.queues = everyQueue
-	case !renamed: // the other side has chosen its groups
-	case elsewhere && m.share&shareNoPlain != 0:
-		return false
-	case elsewhere:
-		m.share = shareNoImports
-		m.queues = nil
-	case clustered:
-		m.share |= shareClusterGroups
-		m.queues = everyQueue
-	default:
-		m.queues = everyQueue // the other side cannot know the groups of the new subject
 	}
-	if m.share&shareClusterGroups != 0 {
+	m.share = route.Share
+	switch route.Groups {
+	case leafshare.AllGroups:
+		m.queues = everyQueue
+	case leafshare.NoGroups:
+		m.queues = nil
+	case leafshare.KeptGroups:
+		m.queues = s.groupsOfKeptSubject(m)
+		if len(m.queues) == 0 && m.share&leafshare.NoPlain != 0 {
+			return false
+		}
+	}
+	if m.share&leafshare.ClusterGroups != 0 {
 		s.addEntryPrefix(m)
 	}
 	return true
 }
 
-// groupsOfKeptSubject returns the queue list of a message that a random transform has not renamed. The hub's choice
-// holds for a group with members on its side. Any other group is served in this cluster whatever the hub chose, and the
-// entry server does that, so that a single draw decides.
+// groupsOfKeptSubject returns the queue list for [leafshare.KeptGroups].
 func (s *Source) groupsOfKeptSubject(m *Message) (queues []byte) {
 	found := &s.matcher.result
 	s.account.interest.Match(subject.View(m.Subject), found)
 	isBehindHub := func(sub *Subscription) bool { return sub.target.leafLink() == s.leaf }
 	for _, group := range found.Queues {
 		name := group.Queue
-		served := m.arrival.entry == entryHere
+		served := m.arrival.Entry == leafshare.EntryHere
 		if slices.ContainsFunc(group.Members, isBehindHub) {
 			served = peerproto.HasQueue(m.queues, name) || bytes.Equal(m.queues, everyQueue)
 		}
@@ -183,22 +112,22 @@ func (s *Source) groupsOfKeptSubject(m *Message) (queues []byte) {
 
 // randomSource returns how the entry's publish transform may give equal messages of a leaf node connection different
 // subjects.
-func (e *matchEntry) randomSource(s *Source) randomSource {
+func (e *matchEntry) randomSource(s *Source) leafshare.Random {
 	isCached := e.rewrite != nil
 	isFixed := isCached && !e.rewrite.isRandom()
 	if s.leaf == nil || isFixed {
-		return randomNone
+		return leafshare.RandomNone
 	}
 	renames := e.stage.Renames(s.account.name)
 	switch {
 	case len(renames.Sources) == 0:
-		return randomNone
+		return leafshare.RandomNone
 	case isCached && !e.rewrite.alwaysKeeps(e.subject), !isCached && renames.Random:
-		return randomMapping
+		return leafshare.RandomMapping
 	case isCached:
-		return randomTransform
+		return leafshare.RandomTransform
 	}
-	return randomNone
+	return leafshare.RandomNone
 }
 
 // alwaysKeeps reports whether every outcome has a message on the subject name.
@@ -227,9 +156,9 @@ func (e *matchEntry) forShare(s *Source, m *Message) *matchEntry {
 }
 
 // lookupShare is lookup for a share of a message that has passed its mappings and publish transforms.
-func (mt *matcher) lookupShare(sh share, subject []byte) *matchEntry {
+func (mt *matcher) lookupShare(sh leafshare.Share, subject []byte) *matchEntry {
 	if mt.shareCaches == nil {
-		mt.shareCaches = new([numShares]*matchCache)
+		mt.shareCaches = new([leafshare.NumShares]*matchCache)
 	}
 	if mt.shareCaches[sh] == nil {
 		mt.shareCaches[sh] = &matchCache{budget: mt.cache.budget, share: sh}
@@ -242,35 +171,35 @@ func (mt *matcher) lookupShare(sh share, subject []byte) *matchEntry {
 	return mt.build(c, math.MaxInt, e, subject)
 }
 
-// includes reports whether a subscription belongs to a share other than zero.
-func (sh share) includes(s *Source, sub *Subscription) bool {
+// inShare reports whether a subscription belongs to a share other than zero.
+func inShare(sh leafshare.Share, s *Source, sub *Subscription) bool {
 	p := sub.target.peer
 	switch {
 	case p != nil && (p.Gateway != nil || p.Leaf != nil && p.Leaf.Spoke): // every server has a connection there
-		return sh&shareClusterGroups != 0
+		return sh&leafshare.ClusterGroups != 0
 	case p != nil && p.Leaf == nil && s.leaf != nil:
 		// A server without entry groups serves its subscribers from its own copy.
-		return p.GroupsOnly && (sh&shareClusterPlain != 0 || sh&shareClusterGroups != 0 && sub.queue != "")
+		return p.GroupsOnly && (sh&leafshare.ClusterPlain != 0 || sh&leafshare.ClusterGroups != 0 && sub.queue != "")
 	}
-	return sub.queue != "" || sh&shareNoPlain == 0
+	return sub.queue != "" || sh&leafshare.NoPlain == 0
 }
 
 // excludesPlain reports whether the frames for a peer must be marked as being for queue groups only.
-func (sh share) excludesPlain(p *Peer) bool {
+func (p *Peer) excludesPlain(sh leafshare.Share) bool {
 	switch {
 	case !p.takesGroupsOnly():
 		return false
 	case p.Leaf != nil:
-		return sh&shareNoPlain != 0
+		return sh&leafshare.NoPlain != 0
 	}
-	return sh != 0 && sh&shareClusterPlain == 0
+	return sh != 0 && sh&leafshare.ClusterPlain == 0
 }
 
 var entrySeed = maphash.MakeSeed()
 
 // pinEntryGroup makes the source send all messages for an entry group the same way, which keeps them in order.
 func (g *queueGroup) pinEntryGroup(s *Source) {
-	if g.preferred < 2 || !IsEntryGroup(g.members[0].sub.queue) {
+	if g.preferred < 2 || !leafshare.IsEntryGroup(g.members[0].sub.queue) {
 		return
 	}
 	score := func(d destination) uint64 { return maphash.Comparable(entrySeed, [2]uint64{s.id(), d.sub.origin}) }

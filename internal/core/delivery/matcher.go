@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"github.com/trellismq/trellis/core/sublist"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -11,7 +12,7 @@ type matcher struct {
 	cache  matchCache
 	// stageCaches[i] holds the entries for messages that have passed the publish transforms up to index i.
 	stageCaches []*matchCache
-	shareCaches *[numShares]*matchCache // nil until needed, like each cache
+	shareCaches *[leafshare.NumShares]*matchCache // nil until needed, like each cache
 
 	result     sublist.Result[*Subscription] // scratch
 	plainPeers []uint64                      // scratch: the servers among an entry's plain destinations

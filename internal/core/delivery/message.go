@@ -4,6 +4,7 @@ import (
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/buffer"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/replypath"
@@ -29,10 +30,10 @@ type Message struct {
 	Connection uint64
 
 	queues      []byte                     // the groups that a routed message is for
-	share       share                      // of a routed message
+	share       leafshare.Share            // of a routed message
 	audience    peerproto.Audience         // of a message that its stream gets later than its subscribers
 	kind        verdict.Kind               // set by Source.classify
-	arrival     arrival                    // of a message from a leaf node connection
+	arrival     leafshare.Arrival          // of a message from a leaf node connection
 	schedules   bool                       // it may define a schedule whose subjects need authorization
 	delegated   bool                       // it is sent on someone's behalf, and must not become a command
 	replyPrefix *[replypath.PrefixLen]byte // that Reply had when it came from a peer, or nil

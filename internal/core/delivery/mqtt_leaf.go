@@ -39,7 +39,7 @@ func (d *destination) copyForLeaf(m *Message) *Message {
 			return nil
 		}
 		if header.Has(m.Header(), mqttcopy.DomainField) {
-			return m.withBlock(withoutDomain(m.Header()), m.Body())
+			return m.withBlock(mqttcopy.WithoutDomain(m.Header()), m.Body())
 		}
 	case d.shadow != nil || !gate.SendsCopies():
 		return m.WithoutStoredCopy()
@@ -92,13 +92,13 @@ func (s *Source) blockForDomain(original, block []byte) []byte {
 		block = mqttcopy.QualifyID(block, ShortHash(remote))
 	}
 	if !separate {
-		return withoutDomain(block)
+		return mqttcopy.WithoutDomain(block)
 	}
 	offers := s.account.pickOffers(original, block, nil, s.leaf)
 	if len(offers) == 0 && !header.Has(block, mqttcopy.ShareField) {
 		return block
 	}
-	return withShareFields(block, offers, local)
+	return mqttcopy.WithOffers(block, offers, local)
 }
 
 // WithholdsExchange reports whether the record of a QoS 2 exchange could reach a stream only through leaf node

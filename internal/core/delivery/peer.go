@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/latency"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/verdict"
@@ -115,7 +116,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 		}
 	}
 	if s.peer.peer.forGroupsOnly(queues) {
-		m.share = shareNoPlain
+		m.share = leafshare.NoPlain
 	}
 	e := s.matcher.lookup(m.Subject)
 	m.inferDelegated(e)
@@ -230,7 +231,7 @@ func (e *matchEntry) mergePeers() {
 		for j := range e.queues[i].members {
 			if d := &e.queues[i].members[j]; d.sub.target.peer != nil {
 				if find(d) < 0 {
-					groupsOnly := e.share.excludesPlain(d.sub.target.peer)
+					groupsOnly := d.sub.target.peer.excludesPlain(e.share)
 					e.peers = append(e.peers, &peerFrame{origin: d.frameKey(), groupsOnly: groupsOnly})
 				}
 				d.frame = e.peers[find(d)]

@@ -6,9 +6,9 @@ import (
 	"math"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/errorreply"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/internal/core/verdict"
@@ -117,15 +117,13 @@ func (s *Source) reportExcess(e *matchEntry, m *Message, cause string, accepted 
 	switch {
 	case s.isMQTT():
 	case !accepted && len(m.Reply) > 0 && !peerproto.IsAck(m.Reply):
-		s.respondIn(e.account(s), m.Reply, excessStatus(cause), nil)
+		s.respondIn(e.account(s), m.Reply, errorreply.TooLarge(cause), nil)
 		return true
 	case s.kind == KindClient && s.sender != nil && e.scope == nil:
 		s.sender.Rejected(m.Subject, nil, rejection.Refused.Because(cause).At("another server"))
 	}
 	return accepted
 }
-
-func excessStatus(cause string) []byte { return header.AppendStatus(nil, "413 "+cause) }
 
 // stageLarge is stageFrame for a message that may exceed the peer's limits.
 func (s *Source) stageLarge(d *destination, m *Message) {
@@ -181,33 +179,16 @@ func (s *Source) logExcess(d *destination, m *Message, cause string) {
 	}
 }
 
-// apiResponsePrefix begins every response of the JetStream API.
-const apiResponsePrefix = `{"type":"io.nats.jetstream.api.`
-
-// IsAPIResponse reports whether a message body is a response of the JetStream API.
-func IsAPIResponse(body []byte) bool { return bytes.HasPrefix(body, []byte(apiResponsePrefix)) }
-
-// isResponse reports whether m is recognisable as the response to a request. Its responder may be on another server,
-// so only the message itself can tell. An error must not take the place of any other message, which might be stored.
+// isResponse reports whether m is recognisable as the response to a request.
 func isResponse(m *Message) bool {
 	if len(m.Reply) > 0 {
 		return m.kind == verdict.GetResponse
 	}
-	h := m.Header()
-	directGet := header.Has(h, "Nats-Time-Stamp") && !header.Has(h, "Nats-Last-Sequence") // unlike a republish
-	return directGet || IsAPIResponse(m.Body()) ||
-		bytes.HasPrefix(m.Subject, []byte("_INBOX.")) || bytes.HasPrefix(m.Subject, []byte(responsePrefix))
+	return errorreply.IsResponse(m.Subject, m.Header(), m.Body())
 }
 
-// failedResponse returns the error that takes the place of a response, in the form that its requester expects.
+// failedResponse returns the error that takes the place of a response.
 func failedResponse(m *Message, cause string) *Message {
-	const maxType = 100
-	rest, isAPI := bytes.CutPrefix(m.Body(), []byte(apiResponsePrefix))
-	name, _, found := bytes.Cut(rest[:min(len(rest), maxType)], []byte{'"'})
-	if !isAPI || !found {
-		return new(BuildMessage(nil, m.Account, m.Subject, nil, excessStatus(cause), nil))
-	}
-	body := fmt.Appendf(nil, `%s%s","error":{"code":400,"err_code":10054,"description":%q}}`,
-		apiResponsePrefix, name, cause)
-	return new(BuildMessage(nil, m.Account, m.Subject, nil, nil, body))
+	block, body := errorreply.InPlaceOf(m.Body(), cause)
+	return new(BuildMessage(nil, m.Account, m.Subject, nil, block, body))
 }

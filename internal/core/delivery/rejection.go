@@ -1,37 +1,15 @@
 package delivery
 
 import (
-	"bytes"
 	"slices"
-	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/rejection"
+	"github.com/trellismq/trellis/internal/core/errorreply"
 	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
-
-// RejectionResponse returns the response to a request on the subject name that a transform has rejected. The body does
-// not depend on a stream being known here: one may be behind an import, another server or a later transform.
-// JetStream clients ignore the status of a publish response, and read only its body.
-func RejectionResponse(name []byte, detail string, kind rejection.Kind) (payload []byte, headerSize int) {
-	detail = strings.Join(strings.FieldsFunc(detail, printable.IsControl), " ")
-	payload = header.AppendStatus(nil, "403 "+detail)
-	headerSize = len(payload)
-	if !asksForStoredMessages(name) {
-		payload = rejection.AppendAck(payload, detail, kind)
-	}
-	return payload, headerSize
-}
-
-// asksForStoredMessages reports whether name is the subject of a pull or a direct get, under any API prefix. Clients
-// take every response to those that has a body for a stored message.
-func asksForStoredMessages(name []byte) bool {
-	return bytes.Contains(name, []byte(".CONSUMER.MSG.NEXT.")) || bytes.Contains(name, []byte(".DIRECT.GET."))
-}
 
 // respondIn sends the server's own response to a request of an account.
 func (s *Source) respondIn(a *Account, reply, block, body []byte) {
@@ -69,7 +47,7 @@ func (im *importer) refuseCopy(m *Message) {
 	if !rejected {
 		r = forward.DroppedBy("a transform between accounts")
 	}
-	payload, headerSize := RejectionResponse(m.Subject, r.Error(), r.Kind)
+	payload, headerSize := errorreply.Rejection(m.Subject, r.Error(), r.Kind)
 	s.dispatcher.respond(m.transformed.entry.account(s), m.Reply, payload[:headerSize], payload[headerSize:])
 }
 
@@ -84,7 +62,7 @@ func (p *Publisher) rejectLeafRequest(name, reply []byte, r rejection.Rejection)
 	if !awaited || !s.own.headers.Load() || !s.leaf.Gate.MaySend(reply, "") || s.hasReceiverBehindLeaf(name) {
 		return
 	}
-	payload, headerSize := RejectionResponse(name, r.Error(), r.Kind)
+	payload, headerSize := errorreply.Rejection(name, r.Error(), r.Kind)
 	peer := s.own.peer
 	frame := peer.Dialect.AppendMessageLine(nil, peerproto.AppendPrefix(nil, "", reply),
 		&peerproto.MessageLine{HeaderSize: headerSize, Size: len(payload)})

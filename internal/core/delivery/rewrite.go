@@ -3,6 +3,7 @@ package delivery
 import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/rejection"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -164,7 +165,7 @@ func (mt *matcher) remap(e *matchEntry, outcome int) *matchEntry {
 // that depends only on the subject is called now, and skipped if it changes nothing.
 func (e *matchEntry) findStage(s *Source) {
 	e.stage, e.rewrite, e.rewritten, e.transformsOriginal = nil, nil, nil, false
-	e.randomRename = randomNone
+	e.randomRename = leafshare.RandomNone
 	if !s.stagesActive() || s.sender == nil {
 		return
 	}

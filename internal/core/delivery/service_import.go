@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/latency"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/replypath"
@@ -42,11 +43,11 @@ type importScope struct {
 func (e *matchEntry) findServices(s *Source, a *Account) {
 	e.services = nil
 	e.response = bytes.HasPrefix(e.subject, []byte(responsePrefix))
-	if e.share&shareNoPlain != 0 {
+	if e.share&leafshare.NoPlain != 0 {
 		e.response = false
 	}
 	// The server where a request enters applies the imports.
-	if e.routed(s) && s.leaf == nil || e.returned || e.share&shareNoImports != 0 {
+	if e.routed(s) && s.leaf == nil || e.returned || e.share&leafshare.NoImports != 0 {
 		return
 	}
 	for _, service := range a.imports.Load().services {

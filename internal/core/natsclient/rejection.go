@@ -3,7 +3,7 @@ package natsclient
 import (
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/internal/base/rejection"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/errorreply"
 )
 
 // Rejected answers a rejected request with status 403, if the client waits for a reply and takes headers.
@@ -12,7 +12,7 @@ func (c *codec) Rejected(subject, reply []byte, r rejection.Rejection) (handled 
 	if sub == nil || !c.conn.Target().Headers() {
 		return false
 	}
-	payload, headerSize := delivery.RejectionResponse(subject, r.Error(), r.Kind)
+	payload, headerSize := errorreply.Rejection(subject, r.Error(), r.Kind)
 	prefix := protocol.AppendPrefix(nil, reply, sub.Key())
 	c.conn.Reply(string(protocol.AppendMessage(nil, prefix, nil, headerSize, payload, true)))
 	c.Accepted()

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 )
 
 // subscriptions is the subscriptions of one connection.
@@ -73,7 +74,7 @@ func (c *Conn) Subscriptions() []*delivery.Subscription {
 // authorize checks the permissions and the token limit, and sets up the delivery filters.
 func (s *subscriptions) authorize(sub *delivery.Subscription, permissions *account.Permissions) *Error {
 	c, name, queue := s.conn, sub.Subject(), sub.Queue()
-	allowed := account.MayQueue(queue) && !delivery.IsEntryGroup(queue) &&
+	allowed := account.MayQueue(queue) && !leafshare.IsEntryGroup(queue) &&
 		(permissions == nil || permissions.CanSubscribe(name, queue))
 	switch maxTokens := c.manager.settings.Load().MaxSubscriptionTokens; {
 	case !allowed && queue == "":

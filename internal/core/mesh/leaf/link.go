@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/mesh/peer"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
@@ -181,7 +182,7 @@ func (l *link) establish(b *binding, accepted func()) {
 // entryGroup returns the entry group of a connection to the hub. It returns "" if the permissions deny that group a
 // subject that they leave to plain subscriptions, as the hub would then never choose an entry server.
 func entryGroup(cluster string, b *binding) string {
-	group := delivery.EntryGroup(cluster, b.Account.Name(), b.RemoteAccount)
+	group := leafshare.EntryGroup(cluster, b.Account.Name(), b.RemoteAccount)
 	for _, entry := range b.gate.grantedReceive.lists.Deny {
 		if _, queues, scoped := strings.Cut(entry, " "); scoped && subject.Matches(strings.TrimSpace(queues), group) {
 			return ""

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/errorreply"
 	"github.com/trellismq/trellis/internal/core/interest"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
@@ -85,7 +86,8 @@ func (in *input) skipDiscarded(p []byte) int {
 // has applied them to its clients. For any other, the excess must look like a server's: headers, or an API response.
 func (c *Conn) withinAllowance(op *peerproto.Op) bool {
 	body := op.Payload[op.HeaderSize:]
-	return c.remote.Load().Extensions.Limits || len(body) <= c.limits.Load().MaxPayload || delivery.IsAPIResponse(body)
+	return c.remote.Load().Extensions.Limits || len(body) <= c.limits.Load().MaxPayload ||
+		errorreply.IsAPIResponse(body)
 }
 
 // refuseMessage reports a dropped message to the log and to the peer. On a leaf node connection, -ERR is not fatal.
