@@ -26,6 +26,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/requestinfo"
 	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/internal/core/timing"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -431,17 +432,17 @@ type connection struct {
 	done      chan struct{}
 }
 
-func (c *connection) Name() string                        { return c.name }
-func (*connection) RTT() time.Duration                    { return time.Millisecond }
-func (c *connection) Describe(info *delivery.RequestInfo) { info.User = c.name }
-func (c *connection) Identity() *transform.Identity       { return &transform.Identity{User: c.name} }
-func (*connection) MaxPayload() int64                     { return maxPayload }
-func (c *connection) Done() <-chan struct{}               { return c.done }
-func (c *connection) Errorf(format string, args ...any)   { c.errors.addf(format, args...) }
-func (*connection) Received(*delivery.Message, []byte)    {}
-func (c *connection) Accepted()                           { c.outcomes.addf("ok") }
-func (c *connection) NoResponders(_, reply []byte)        { c.outcomes.addf("no responders %s", reply) }
-func (c *connection) IsClosed() bool                      { return isClosed(c.done) }
+func (c *connection) Name() string                      { return c.name }
+func (*connection) RTT() time.Duration                  { return time.Millisecond }
+func (c *connection) Describe(info *requestinfo.Info)   { info.User = c.name }
+func (c *connection) Identity() *transform.Identity     { return &transform.Identity{User: c.name} }
+func (*connection) MaxPayload() int64                   { return maxPayload }
+func (c *connection) Done() <-chan struct{}             { return c.done }
+func (c *connection) Errorf(format string, args ...any) { c.errors.addf(format, args...) }
+func (*connection) Received(*delivery.Message, []byte)  {}
+func (c *connection) Accepted()                         { c.outcomes.addf("ok") }
+func (c *connection) NoResponders(_, reply []byte)      { c.outcomes.addf("no responders %s", reply) }
+func (c *connection) IsClosed() bool                    { return isClosed(c.done) }
 
 func (c *connection) UseResponse(subject []byte) bool {
 	if c.responses[string(subject)] == 0 {

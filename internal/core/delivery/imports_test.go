@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/requestinfo"
 	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -107,7 +108,7 @@ func (s *server) takeMetrics() (metrics []string) {
 	for _, line := range s.metrics.take() {
 		var m struct {
 			Status                 int
-			Responder              delivery.RequestInfo
+			Responder              requestinfo.Info
 			Service, System, Total time.Duration
 		}
 		err := json.Unmarshal([]byte(strings.TrimPrefix(line, "B metrics ")), &m)

@@ -10,8 +10,11 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/interest"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -114,7 +117,7 @@ type link struct {
 
 type announcement struct {
 	account string
-	delivery.Interest
+	interest.Entry
 }
 
 func (s *server) newLink(kind delivery.Kind, to *server, p *delivery.Peer) *link {
@@ -162,7 +165,7 @@ type announcer struct {
 	account string
 }
 
-func (a *announcer) InterestChanged(changes []delivery.Interest) {
+func (a *announcer) InterestChanged(changes []interest.Entry) {
 	for _, change := range changes {
 		a.link.remote.interest = append(a.link.remote.interest, announcement{a.account, change})
 	}
@@ -182,7 +185,7 @@ func route(a, b *server) {
 	join(here, b.newLink(delivery.KindRouter, a, currentPeer(peerproto.Route)))
 	for _, l := range []*link{here, here.remote} {
 		l.server.eachAccount(func(a *delivery.Account) {
-			a.LocalInterest().Watch(&announcer{link: l, account: a.Name()}, delivery.AllOrigins)
+			a.LocalInterest().Watch(&announcer{link: l, account: a.Name()}, interest.AllOrigins)
 		})
 	}
 }
@@ -192,15 +195,15 @@ func gateways(clusters ...[]*server) {
 	for _, s := range slices.Concat(clusters...) {
 		s.eachAccount(s.TrackForGateways)
 		s.SetGateways(&delivery.Gateways{
-			ReplyPrefix: delivery.ReplyPrefix(s.ClusterName(), s.name),
+			ReplyPrefix: replypath.Prefix(s.ClusterName(), s.name),
 			Outbound: func(hash []byte) *delivery.Target {
 				return s.findLink(func(p *delivery.Peer) bool {
-					return p.Gateway != nil && delivery.ReplyHash(p.Gateway.Cluster) == string(hash)
+					return p.Gateway != nil && replypath.Hash(p.Gateway.Cluster) == string(hash)
 				})
 			},
 			Route: func(hash []byte, _ *delivery.Account) *delivery.Target {
 				return s.findLink(func(p *delivery.Peer) bool {
-					return p.Dialect == peerproto.Route && delivery.ReplyHash(p.ID) == string(hash)
+					return p.Dialect == peerproto.Route && replypath.Hash(p.ID) == string(hash)
 				})
 			},
 		})
@@ -226,7 +229,7 @@ func (s *server) findLink(test func(*delivery.Peer) bool) *delivery.Target {
 func gateway(from, to *server, distance int) {
 	p := currentPeer(peerproto.Gateway)
 	p.Gateway = &delivery.GatewayLink{
-		Cluster: to.ClusterName(), ReplyPrefix: delivery.ReplyPrefix(from.ClusterName(), from.name),
+		Cluster: to.ClusterName(), ReplyPrefix: replypath.Prefix(from.ClusterName(), from.name),
 	}
 	p.Gateway.Distance.Store(int32(distance))
 	inbound := to.newLink(delivery.KindGateway, from, currentPeer(peerproto.Gateway))
@@ -241,7 +244,7 @@ func leafNode(spoke, hub *server, user *auth.Permissions) *link {
 	atHub.gate.permissions = must(account.Compile(user))
 	toHub := &delivery.LeafLink{Spoke: true}
 	if spoke.findLink(func(p *delivery.Peer) bool { return p.Dialect == peerproto.Route }) != nil {
-		toHub.EntryGroup = delivery.EntryGroup(spoke.ClusterName(), "A", "A")
+		toHub.EntryGroup = leafshare.EntryGroup(spoke.ClusterName(), "A", "A")
 	}
 	join(atHub, spoke.newLeafLink(hub, toHub))
 	for _, l := range []*link{atHub, atHub.remote} {
@@ -304,7 +307,7 @@ func (l *link) applyInterest() bool {
 	changes := l.interest
 	l.interest = nil
 	for _, change := range changes {
-		key := announcement{change.account, delivery.Interest{
+		key := announcement{change.account, interest.Entry{
 			Subject: change.Subject, Queue: change.Queue, Origin: change.Origin,
 		}}
 		switch sub := l.subs[key]; {

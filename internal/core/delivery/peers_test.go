@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -159,7 +160,7 @@ func TestReplyPrefixIsUsedAndKeptOnlyWhileInterestIsNew(t *testing.T) {
 		responder := west[0].connect("A").subscribe("help 1")
 		n.settle()
 		requester := east[0].connect("A").subscribe("inbox 1")
-		prefixed := "RMSG A help " + string(delivery.ReplyPrefix("east", "east1")) + "inbox 1"
+		prefixed := "RMSG A help " + string(replypath.Prefix("east", "east1")) + "inbox 1"
 		for _, want := range []string{prefixed, prefixed, "RMSG A help inbox 1"} {
 			requester.send("help inbox x")
 			n.deliverFrames()
@@ -542,14 +543,12 @@ func TestFlushGivesUpOnASilentServerButDrainWaits(t *testing.T) {
 		s := n.server("s")
 		trips := []roundTrip{roundTrip(time.Minute), roundTrip(2 * time.Second), roundTrip(time.Second)}
 		for _, r := range trips {
-			s.AddFlusher(r)
-			s.AddDrainer(r)
+			s.Peers().Add(r, true)
 		}
 		for _, r := range trips {
 			expectEqual(t, "flush", timeOf(func() { s.FlushPeers(t.Context()) }), min(time.Duration(r), 3*time.Second))
-			expectEqual(t, "drain", timeOf(func() { s.DrainPeers(t.Context(), true) }), time.Duration(r))
-			s.RemoveFlusher(r)
-			s.RemoveDrainer(r)
+			expectEqual(t, "drain", timeOf(func() { s.Peers().Drain(t.Context(), true) }), time.Duration(r))
+			s.Peers().Remove(r)
 		}
 	})
 }

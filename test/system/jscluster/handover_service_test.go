@@ -21,8 +21,8 @@ func TestAHoldDefersRequestsOfServicesInOrderUpToTheLimit(t *testing.T) {
 		service, err := app.server.Node().Broker().NewService(broker.ServiceOptions{Name: "requester"})
 		check(t, err)
 		defer service.Close()
-		hold := []byte(`{"id":"1","account":"APP","subjects":["S.>"]}`)
-		check(t, connect(t, leader, "sys").nc.Publish(hold.Subject, hold))
+		request := []byte(`{"id":"1","account":"APP","subjects":["S.>"]}`)
+		check(t, connect(t, leader, "sys").nc.Publish(hold.Subject, request))
 		time.Sleep(100 * time.Millisecond)
 		body := make([]byte, 128<<10)
 		for n := 1; n <= fitting+1; n++ {
