@@ -3,9 +3,9 @@ package delivery
 import (
 	"slices"
 
-	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -92,7 +92,7 @@ func (p *Publisher) finalEntry(subject []byte) *matchEntry {
 // its publisher relies on that.
 func (s *Source) reachesOlderStream(e *matchEntry, part *Message) bool {
 	acksSingly := func(d destination) bool { return d.sub.target.peer != nil && s.mayAckSingly(&d, part) }
-	return e.reachesOlderPeer() && (controlsStorage(part.Header()) || slices.ContainsFunc(e.plain, acksSingly))
+	return e.reachesOlderPeer() && (split.ControlsStorage(part.Header()) || slices.ContainsFunc(e.plain, acksSingly))
 }
 
 func (e *matchEntry) reachesOlderPeer() bool {
@@ -115,14 +115,4 @@ func (p *Publisher) acknowledgingStream(m *Message) string {
 		return ""
 	}
 	return (*directory)(s.account.name, m.Subject)
-}
-
-// controlsStorage reports whether a header block has a field that a stream must apply once for all parts.
-func controlsStorage(block []byte) bool {
-	for name := range header.Fields(block) {
-		if header.HasPrefix(name, "Nats-Msg-Id", "Nats-Expected-Last-", "Nats-Rollup", "Nats-Batch-", "Nats-Schedule") {
-			return true
-		}
-	}
-	return false
 }

@@ -169,7 +169,7 @@ func (s *Source) finishSplit(sm *splitMessage, outcomeTo []byte) {
 			s.reportFailedSplit(sm, h, failure)
 			h.mark.Parts = split.Aborted
 			if h.answers {
-				c.fail(h, failure)
+				c.tally.Fail(h.replyAddress(), failure)
 			}
 		case c != nil && h.answers:
 			ackTo = c.expect(h)
