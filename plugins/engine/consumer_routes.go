@@ -8,8 +8,8 @@ import (
 // routeTable finds the consumers that a message concerns, without visiting the others. Consumers with the same filter
 // pattern share a route, and within a route each kind of event has its own list of the consumers that care.
 type routeTable struct {
-	unfiltered route // kept outside the tree, so that a stream without filters never looks at subjects
-	filtered   subject.Tree[*route]
+	unfiltered route  // kept outside the tree, so that a stream without filters never looks at subjects
+	filtered   any    // see filteredOf
 	steps      uint64 // consumers visited so far; tests use it to measure work
 }
 
@@ -102,9 +102,12 @@ func (t *routeTable) add(c *Consumer) {
 	for i, pattern := range patterns {
 		r := &t.unfiltered
 		if pattern != ">" {
-			if r, _ = t.filtered.Get(pattern); r == nil {
+			if r, _ = filteredOf(t).Get(pattern); r == nil {
 				r = &route{pattern: pattern}
-				t.filtered.Set(pattern, r)
+				if t.filtered == nil {
+					t.filtered = new(subject.Tree[*route])
+				}
+				filteredOf(t).Set(pattern, r)
 			}
 		}
 		c.routing.memberships[i] = membership{consumer: c, route: r}
@@ -120,7 +123,7 @@ func (t *routeTable) remove(c *Consumer) {
 			m.unlist(as)
 		}
 		if m.route != &t.unfiltered && len(m.route.lists[roleMember]) == 0 {
-			t.filtered.Delete(m.route.pattern)
+			filteredOf(t).Delete(m.route.pattern)
 		}
 	}
 	c.routing = routing{}
@@ -128,18 +131,18 @@ func (t *routeTable) remove(c *Consumer) {
 
 // each calls yield for the routes that match a subject of the index, and reports whether it came to the end.
 func (t *routeTable) each(x *index.Index, id index.SubjectID, yield func(*route) bool) bool {
-	return yield(&t.unfiltered) && (t.filtered.Len() == 0 || t.filtered.Match(subject.View(x.Name(id)), yield))
+	return yield(&t.unfiltered) && (filteredOf(t).Len() == 0 || filteredOf(t).Match(subject.View(x.Name(id)), yield))
 }
 
 // eachByName is each for a subject that need not be in the index.
 func (t *routeTable) eachByName(name []byte, yield func(*route) bool) bool {
-	return yield(&t.unfiltered) && t.filtered.Match(subject.View(name), yield)
+	return yield(&t.unfiltered) && filteredOf(t).Match(subject.View(name), yield)
 }
 
 // eachCovering calls yield for the routes that match every subject of a pattern, until it returns false.
 func (t *routeTable) eachCovering(pattern string, yield func(*route) bool) {
 	if yield(&t.unfiltered) {
-		t.filtered.Covering(pattern, yield)
+		filteredOf(t).Covering(pattern, yield)
 	}
 }
 
@@ -148,7 +151,7 @@ func (t *routeTable) eachWithin(pattern string, visit func(*route)) {
 	if !subject.ValidSubscription(pattern) {
 		return
 	}
-	t.filtered.Intersecting(pattern, func(r *route) bool {
+	filteredOf(t).Intersecting(pattern, func(r *route) bool {
 		if subject.SubsetOf(r.pattern, pattern) {
 			visit(r)
 		}
@@ -181,4 +184,15 @@ func (t *routeTable) find(r *route, condition func(*Consumer) bool) *Consumer {
 		}
 	}
 	return nil
+}
+
+// noRoutes stands for a tree that has not been made yet. It stays empty.
+var noRoutes subject.Tree[*route]
+
+// filteredOf returns the tree in t.filtered. Every importer would compile the methods of a generic field again.
+func filteredOf(t *routeTable) *subject.Tree[*route] {
+	if tree, made := t.filtered.(*subject.Tree[*route]); made {
+		return tree
+	}
+	return &noRoutes
 }

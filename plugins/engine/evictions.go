@@ -22,8 +22,8 @@ const (
 // stored or replicated.
 type evictor struct {
 	stream   *Stream
-	watched  bool // a consumer has counted evictions
-	logs     subject.Tree[*evictionLog]
+	watched  bool     // a consumer has counted evictions
+	logs     any      // see logsOf
 	patterns []string // of logs, oldest first
 }
 
@@ -66,8 +66,8 @@ func (v *evictor) noteLocked(seq uint64) {
 	if !ok {
 		return
 	}
-	if v.logs.Len() > 0 {
-		v.logs.Match(subject.View(x.Name(m.Subject)), func(l *evictionLog) bool {
+	if logsOf(v).Len() > 0 {
+		logsOf(v).Match(subject.View(x.Name(m.Subject)), func(l *evictionLog) bool {
 			l.Add(seq)
 			return true
 		})
@@ -85,15 +85,18 @@ func (v *evictor) noteLocked(seq uint64) {
 
 // logLocked returns the log of a pattern, and begins it if necessary.
 func (v *evictor) logLocked(pattern string) *evictionLog {
-	if l, _ := v.logs.Get(pattern); l != nil {
+	if l, _ := logsOf(v).Get(pattern); l != nil {
 		return l
 	}
 	if len(v.patterns) == maxEvictionLogs {
-		v.logs.Delete(v.patterns[0])
+		logsOf(v).Delete(v.patterns[0])
 		v.patterns = slices.Delete(v.patterns, 0, 1)
 	}
 	l := &evictionLog{from: v.stream.state.First}
-	v.logs.Set(pattern, l)
+	if v.logs == nil {
+		v.logs = new(subject.Tree[*evictionLog])
+	}
+	logsOf(v).Set(pattern, l)
 	v.patterns = append(v.patterns, pattern)
 	return l
 }
@@ -103,4 +106,15 @@ func (v *evictor) forgetLocked() {
 	if len(v.patterns) > 0 {
 		*v = evictor{stream: v.stream, watched: true}
 	}
+}
+
+// noLogs stands for a tree that has not been made yet. It stays empty.
+var noLogs subject.Tree[*evictionLog]
+
+// logsOf returns the tree in v.logs. Every importer would compile the methods of a generic field again.
+func logsOf(v *evictor) *subject.Tree[*evictionLog] {
+	if tree, made := v.logs.(*subject.Tree[*evictionLog]); made {
+		return tree
+	}
+	return &noLogs
 }

@@ -16,8 +16,8 @@ type Recent struct {
 	clock  *timing.Clock
 	active atomic.Bool // a generation is not empty, and the timer is armed
 
-	mu          sync.Mutex             // guards the fields below
-	generations [2]subject.Tree[int64] // expiry in Unix nanoseconds; the current generation first
+	mu          sync.Mutex // guards the fields below
+	generations any        // see generationsOf
 	timer       clock.Timer
 }
 
@@ -28,7 +28,7 @@ func (r *Recent) Init(c *timing.Clock) { r.clock = c }
 func (r *Recent) Add(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.generations[0].Set(name, r.clock.Now().Add(Window).UnixNano())
+	generationsOf(r)[0].Set(name, r.clock.Now().Add(Window).UnixNano())
 	wasActive := r.active.Swap(true)
 	if !wasActive {
 		r.clock.Arm(&r.timer, Window, r.rotate)
@@ -38,8 +38,8 @@ func (r *Recent) Add(name string) {
 func (r *Recent) rotate(time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.generations = [2]subject.Tree[int64]{1: r.generations[0]}
-	r.active.Store(r.generations[1].Len() > 0)
+	*generationsOf(r) = generations{1: generationsOf(r)[0]}
+	r.active.Store(generationsOf(r)[1].Len() > 0)
 	if r.active.Load() {
 		r.clock.Arm(&r.timer, Window, r.rotate)
 	}
@@ -54,5 +54,18 @@ func (r *Recent) Matches(name []byte) bool {
 	expired := func(expiry int64) bool { return expiry <= now }
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.generations[0].Match(subject.View(name), expired) || !r.generations[1].Match(subject.View(name), expired)
+	both := generationsOf(r)
+	return !both[0].Match(subject.View(name), expired) || !both[1].Match(subject.View(name), expired)
+}
+
+// generations has the expiry of each subject in Unix nanoseconds. The current generation comes first.
+type generations [2]subject.Tree[int64]
+
+// generationsOf makes the trees on first use, under r.mu. Every importer would compile the methods of a generic field
+// again.
+func generationsOf(r *Recent) *generations {
+	if r.generations == nil {
+		r.generations = new(generations)
+	}
+	return r.generations.(*generations)
 }

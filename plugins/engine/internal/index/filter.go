@@ -91,11 +91,11 @@ func (f *Filter) Release() {
 		return
 	}
 	for _, p := range f.patterns {
-		all, _ := x.resolved.Get(p)
+		all, _ := resolvedOf(x).Get(p)
 		if all = slices.DeleteFunc(all, func(other *Filter) bool { return other == f }); len(all) > 0 {
-			x.resolved.Set(p, all)
+			resolvedOf(x).Set(p, all)
 		} else {
-			x.resolved.Delete(p)
+			resolvedOf(x).Delete(p)
 		}
 	}
 }
@@ -169,8 +169,11 @@ func (f *Filter) resolve() {
 			ids = append(ids, id)
 			return true
 		})
-		all, _ := x.resolved.Get(p)
-		x.resolved.Set(p, append(all, f))
+		all, _ := resolvedOf(x).Get(p)
+		if x.resolved == nil {
+			x.resolved = new(subject.Tree[[]*Filter])
+		}
+		resolvedOf(x).Set(p, append(all, f))
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
@@ -214,7 +217,7 @@ func (x *Index) eachSubject(f *Filter, yield func(SubjectID) bool) {
 
 // updateFilters applies the addition or removal of a subject to the resolved filters that match it.
 func (x *Index) updateFilters(name []byte, id SubjectID, update func(*idSet, SubjectID)) {
-	x.resolved.Match(subject.View(name), func(filters []*Filter) bool {
+	resolvedOf(x).Match(subject.View(name), func(filters []*Filter) bool {
 		for _, f := range filters {
 			x.rows.steps++
 			update(&f.members, id)

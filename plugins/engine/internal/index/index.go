@@ -15,9 +15,9 @@ type Index struct {
 	loader        *extentLoader // its buffers are reused during a restore
 	bypasses      map[SubjectID]bypass
 
-	filters  map[string]*Filter      // all that are in use, by their patterns
-	resolved subject.Tree[[]*Filter] // the resolved ones, under each of their patterns
-	scratch  []byte                  // for matchesName
+	filters  map[string]*Filter // all that are in use, by their patterns
+	resolved any                // the resolved ones, under each of their patterns; see resolvedOf
+	scratch  []byte             // for matchesName
 }
 
 // New returns an empty index that keeps its pages in a cache. An index that never has pages needs none.
@@ -141,7 +141,7 @@ func (x *Index) setCount(id SubjectID, e *subjectEntry, count uint32) {
 	if count > 0 {
 		return
 	}
-	if x.resolved.Len() > 0 {
+	if resolvedOf(x).Len() > 0 {
 		x.updateFilters(x.subjects.name(id), id, (*idSet).remove)
 	}
 	x.subjects.release(id)
@@ -252,4 +252,15 @@ func (x *Index) LastOf(subject []byte) uint64 {
 		return x.subjects.entry(id).last
 	}
 	return 0
+}
+
+// noFilters stands for a tree that has not been made yet. It stays empty.
+var noFilters subject.Tree[[]*Filter]
+
+// resolvedOf returns the tree in x.resolved. Every importer would compile the methods of a generic field again.
+func resolvedOf(x *Index) *subject.Tree[[]*Filter] {
+	if tree, made := x.resolved.(*subject.Tree[[]*Filter]); made {
+		return tree
+	}
+	return &noFilters
 }

@@ -263,7 +263,7 @@ func TestIndexMatchesNaiveModel(t *testing.T) {
 			for _, f := range r.longTerm {
 				f.Release()
 			}
-			if len(r.x.filters) > 0 || !r.x.resolved.Bare() {
+			if len(r.x.filters) > 0 || !resolvedOf(r.x).Bare() {
 				t.Errorf("%d filters are left after all were released", len(r.x.filters))
 			}
 		})

@@ -37,12 +37,17 @@ func NewDeadline(seq uint64, stored int64, ttl time.Duration) Deadline {
 // Deadlines orders the deadlines of one stream. The deadline of a message that is removed for another reason stays
 // until it is due or until Compact drops it. Deadlines is not safe for concurrent use.
 type Deadlines struct {
-	timed  *btree.BTreeG[Deadline]
-	exempt btree.Set[uint64] // sequences of the messages that never expire
+	timed  any // see timedOf
+	exempt any // sequences of the messages that never expire; see exemptOf
 }
 
+// Every importer would compile the methods of a generic field again, so only these functions name the types.
+
+func timedOf(d *Deadlines) *btree.BTreeG[Deadline] { return d.timed.(*btree.BTreeG[Deadline]) }
+func exemptOf(d *Deadlines) *btree.Set[uint64]     { return d.exempt.(*btree.Set[uint64]) }
+
 // New returns an empty set of deadlines.
-func New() *Deadlines { return &Deadlines{timed: newTree()} }
+func New() *Deadlines { return &Deadlines{timed: newTree(), exempt: new(btree.Set[uint64])} }
 
 func newTree() *btree.BTreeG[Deadline] {
 	less := func(a, b Deadline) bool { return a.At < b.At || a.At == b.At && a.Seq < b.Seq }
@@ -52,42 +57,42 @@ func newTree() *btree.BTreeG[Deadline] {
 // Add inserts a deadline.
 func (d *Deadlines) Add(deadline Deadline) {
 	if deadline.At == 0 {
-		d.exempt.Insert(deadline.Seq)
+		exemptOf(d).Insert(deadline.Seq)
 	} else {
-		d.timed.Set(deadline)
+		timedOf(d).Set(deadline)
 	}
 }
 
 // Len returns the number of deadlines, including stale ones.
-func (d *Deadlines) Len() int { return d.timed.Len() + d.exempt.Len() }
+func (d *Deadlines) Len() int { return timedOf(d).Len() + exemptOf(d).Len() }
 
 // Exempt reports whether a message never expires.
-func (d *Deadlines) Exempt(seq uint64) bool { return d.exempt.Contains(seq) }
+func (d *Deadlines) Exempt(seq uint64) bool { return exemptOf(d).Contains(seq) }
 
 // Removed drops the exemption of a message that has left the stream.
 func (d *Deadlines) Removed(seq uint64) {
-	if d.exempt.Len() > 0 {
-		d.exempt.Delete(seq)
+	if exemptOf(d).Len() > 0 {
+		exemptOf(d).Delete(seq)
 	}
 }
 
 // RemovedBefore is Removed for all messages below a sequence.
 func (d *Deadlines) RemovedBefore(end uint64) {
-	for seq, ok := d.exempt.Min(); ok && seq < end; seq, ok = d.exempt.Min() {
-		d.exempt.PopMin()
+	for seq, ok := exemptOf(d).Min(); ok && seq < end; seq, ok = exemptOf(d).Min() {
+		exemptOf(d).PopMin()
 	}
 }
 
 // Next returns the earliest deadline in Unix nanoseconds, or 0 if there is none.
 func (d *Deadlines) Next() int64 {
-	first, _ := d.timed.Min()
+	first, _ := timedOf(d).Min()
 	return first.At
 }
 
 // PopDue removes the deadlines up to now, in Unix nanoseconds, and returns their sequences.
 func (d *Deadlines) PopDue(now int64) (seqs []uint64) {
-	for first, ok := d.timed.Min(); ok && first.At <= now; first, ok = d.timed.Min() {
-		d.timed.PopMin()
+	for first, ok := timedOf(d).Min(); ok && first.At <= now; first, ok = timedOf(d).Min() {
+		timedOf(d).PopMin()
 		seqs = append(seqs, first.Seq)
 	}
 	return seqs
@@ -104,11 +109,11 @@ const staleAllowance = 1 << 12
 
 // Compact drops the deadlines of removed messages once they outnumber the stream's messages.
 func (d *Deadlines) Compact(messages Messages) {
-	if uint64(d.timed.Len()) <= 2*messages.Len()+staleAllowance {
+	if uint64(timedOf(d).Len()) <= 2*messages.Len()+staleAllowance {
 		return
 	}
 	kept := newTree()
-	for deadline := range d.timed.Scan {
+	for deadline := range timedOf(d).Scan {
 		if messages.Contains(deadline.Seq) {
 			kept.Load(deadline)
 		}
@@ -119,11 +124,11 @@ func (d *Deadlines) Compact(messages Messages) {
 // All yields the deadlines of the existing messages: the timed ones by time, then the exemptions by sequence.
 func (d *Deadlines) All(messages Messages) iter.Seq[Deadline] {
 	return func(yield func(Deadline) bool) {
-		for deadline := range d.timed.Scan {
+		for deadline := range timedOf(d).Scan {
 			if messages.Contains(deadline.Seq) && !yield(deadline) {
 				return
 			}
 		}
-		d.exempt.Scan(func(seq uint64) bool { return yield(Deadline{Seq: seq}) })
+		exemptOf(d).Scan(func(seq uint64) bool { return yield(Deadline{Seq: seq}) })
 	}
 }

@@ -45,9 +45,9 @@ type Scheduler struct {
 	stream Stream
 
 	mu        sync.Mutex
-	bySubject map[string]*Entry     // nil until the first schedule
-	queue     *btree.BTreeG[*Entry] // entries that are not firing, by due time
-	timer     clock.Timer           // fires at the head of the queue
+	bySubject map[string]*Entry // nil until the first schedule
+	queue     any               // entries that are not firing, by due time; see queueOf
+	timer     clock.Timer       // fires at the head of the queue
 
 	recoverTimer clock.Timer
 	closed       atomic.Bool
@@ -136,11 +136,11 @@ func (s *Scheduler) add(e *Entry) {
 		if old.seq > e.seq || old.seq == e.seq && old.ended {
 			return
 		}
-		s.queue.Delete(old)
+		queueOf(s).Delete(old)
 	}
 	e.checked = e.seq
 	s.bySubject[e.subject] = e
-	s.queue.Set(e)
+	queueOf(s).Set(e)
 	s.armLocked()
 }
 
@@ -149,7 +149,7 @@ func (s *Scheduler) remove(name []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.bySubject[string(name)]; e != nil {
-		s.queue.Delete(e)
+		queueOf(s).Delete(e)
 		delete(s.bySubject, e.subject)
 	}
 }
@@ -160,7 +160,7 @@ func (s *Scheduler) requeue(e *Entry, due time.Time) {
 	defer s.mu.Unlock()
 	if s.bySubject[e.subject] == e {
 		e.due = due
-		s.queue.Set(e)
+		queueOf(s).Set(e)
 		s.armLocked()
 	}
 }
@@ -175,7 +175,7 @@ func (s *Scheduler) end(e *Entry) {
 }
 
 func (s *Scheduler) armLocked() {
-	if first, ok := s.queue.Min(); ok {
+	if first, ok := queueOf(s).Min(); ok {
 		s.env.Wheel.Arm(&s.timer, first.due.Sub(s.env.Time.Wall()), func(time.Time) { s.stream.Go(s.fire) })
 	}
 }
@@ -184,8 +184,8 @@ func (s *Scheduler) armLocked() {
 func (s *Scheduler) popDue(now time.Time) (due []*Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for first, ok := s.queue.Min(); ok && !first.due.After(now); first, ok = s.queue.Min() {
-		s.queue.Delete(first)
+	for first, ok := queueOf(s).Min(); ok && !first.due.After(now); first, ok = queueOf(s).Min() {
+		queueOf(s).Delete(first)
 		due = append(due, first)
 	}
 	s.armLocked()
@@ -302,3 +302,6 @@ func (s *Scheduler) admit(
 	}
 	return parts, err
 }
+
+// queueOf returns the queue. Every importer would compile the methods of a generic field again.
+func queueOf(s *Scheduler) *btree.BTreeG[*Entry] { return s.queue.(*btree.BTreeG[*Entry]) }
