@@ -15,7 +15,8 @@ func (s *Source) takeReplyPrefix(m *Message) {
 	}
 	prefix := (*[replypath.PrefixLen]byte)(m.Reply)
 	m.Reply = m.Reply[replypath.PrefixLen:]
-	for s.leaf != nil && replypath.HasPrefix(m.Reply) { // it would hide an unchecked stored subject from this server
+	// The next server would find an unchecked stored subject behind a further prefix.
+	for s.leaf != nil && replypath.HasPrefix(m.Reply) {
 		m.Reply = m.Reply[replypath.PrefixLen:]
 	}
 	m.Reply, m.StoredSubject = peerproto.SplitAck(m.Reply)

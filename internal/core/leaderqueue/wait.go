@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// maxLeaderWait is how long clients wait in one outage of a stream. It covers an election, and is shorter than the
-	// Flush timeout of client libraries.
+	// flush timeout of client libraries.
 	maxLeaderWait = 5 * time.Second
 	// leaderWaitWindow is how long a client must not have waited before it may wait for maxLeaderWait again. Otherwise
 	// the waits for the streams of one dead server would add up.

@@ -12,7 +12,7 @@ type Publisher interface {
 	Identity() *transform.Identity
 }
 
-// ClosedPublishers is the least number of closed connections whose identities [Publishers] remembers.
+// closedPublishers is the least number of closed connections whose identities [Publishers] remembers.
 const closedPublishers = 8192
 
 // Publishers finds publishers by connection ID, for hooks that run after a message has waited in a service's
@@ -21,7 +21,7 @@ const closedPublishers = 8192
 type Publishers struct {
 	mu   sync.RWMutex // guards all below
 	open map[uint64]Publisher
-	// Closed takes the identities of closed connections. When it is full, it replaces older.
+	// closed takes the identities of closed connections. When it is full, it replaces older.
 	closed, older map[uint64]*transform.Identity
 }
 

@@ -17,7 +17,7 @@ func TestOnlyTheCoreImportsDelivery(t *testing.T) {
 	t.Parallel()
 	importers := 0
 	for _, p := range packages(t) {
-		if !slices.Contains(p.Imports, module+"/"+deliveryPackage) {
+		if !slices.Contains(slices.Concat(p.Imports, p.TestImports, p.XTestImports), module+"/"+deliveryPackage) {
 			continue
 		}
 		importers++

@@ -27,8 +27,8 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 277},
-	{"assignments of three or more values", countWideAssignments, 162},
+	{"changes of state inside an if or switch", countHiddenChanges, 263},
+	{"assignments of three or more values", countWideAssignments, 160},
 	{"lines over 120 columns", countLongLines, 151},
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/core/sublist"
-	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -159,8 +158,7 @@ func TestWhatHasEndedIsCollected(t *testing.T) {
 			subject := fmt.Sprint("to.n", number)
 			end := start(subject)
 			poll.Until(t, func() error {
-				var found sublist.Result[*delivery.Subscription]
-				dispatcher.ActiveAccount("A").Interest().Match(subject, &found)
+				found := matchWith(dispatcher.ActiveAccount("A").Interest().Match, subject)
 				if len(found.Plain) == 0 {
 					return fmt.Errorf("the %s has not subscribed", kind)
 				}
@@ -178,4 +176,9 @@ func TestWhatHasEndedIsCollected(t *testing.T) {
 	configure("", "")
 	s.server.Reload()
 	objects.awaitCollection(t)
+}
+
+func matchWith[E sublist.Entry](match func(string, *sublist.Result[E]), subject string) (found sublist.Result[E]) {
+	match(subject, &found)
+	return found
 }
