@@ -15,17 +15,20 @@
 // package verdict decides by that kind which receivers may get it. What is sent on someone's behalf is marked
 // with [Message.MarkDelegated], and reaches no receiver as a command.
 //
+// State that needs no routing lives in the packages that this one imports; internal/README.md lists them, and has a
+// guide to the files here.
+//
 // # Holds and leader queues
 //
 // A hold stops a stream's publishers during a planned change of its leader, and deferredMessages keeps the whole
 // messages of services meanwhile. Package leaderqueue keeps the stream's copy of clients' messages while there is no
 // leader. Package admission decides which applies to a message, and the source's gate carries that out. A hold stops a
-// client for 250 ms before its messages are queued, and defers 8 MiB.
+// client for 250 ms before its messages are queued, and defers 8 MiB. Package hold has its other limits.
 //
 // # Locks
 //
 // A source belongs to one goroutine at a time and has no lock. The order is: a connection's or service's lock,
-// Dispatcher.mu, an interest list's lock, an interest table's lock, an outbox's lock, the timer wheel's lock.
+// Dispatcher.mu, a subscription list's lock, an interest table's lock, an outbox's lock, the timer wheel's lock.
 // No other is taken under a backlog's.
 //
 // # Design
@@ -63,5 +66,5 @@
 //   - When a service's inbox is full, a client waits, and another server is asked to pause its clients. A service that
 //     never blocks, such as the transport between JetStream servers, runs on the publisher's goroutine.
 //   - A sweep frees what the caches of idle sources still refer to. Weak pointers would cost on every message.
-//   - A service without a Delegate gets no stored message that the account's transforms select.
+//   - A service without a delegate gets no stored message that the account's transforms select.
 package delivery

@@ -34,7 +34,7 @@ func readme(t *testing.T, folder string) string {
 func TestReadmesHaveOneRowForEachSubfolder(t *testing.T) {
 	t.Parallel()
 	for _, parent := range []string{
-		"plugins", "internal", "internal/server", "internal/streams", "internal/plugin",
+		"plugins", "internal", "internal/server", "internal/streams", "internal/plugin", "internal/core",
 	} {
 		found := make(map[string]bool)
 		for _, p := range packages(t) {
