@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/claim"
@@ -60,7 +61,7 @@ func sharedStoresComponent(service *moduleService) module.Component {
 	}
 }
 
-func (s *sharedStores) start(context.Context, *config.Options) error {
+func (s *sharedStores) start(_ context.Context, o *config.Options) error {
 	r := s.Replication()
 	if r == nil || s.running.Load() == nil {
 		return nil // they failed to start during a reload
@@ -68,6 +69,7 @@ func (s *sharedStores) start(context.Context, *config.Options) error {
 	s.meta, s.owned, s.unusable = r.Meta, make(map[string]uint64), make(map[string]storeFailure)
 	s.offered = nil
 	s.epochs = make(map[string]uint64)
+	s.claims.start(s.meta, streamhost.StateDirectory(o))
 	ctx, cancel := context.WithCancel(s.Context)
 	wake, done := make(chan struct{}, 1), make(chan struct{})
 	unobserve := r.Meta.Observe(func() {
@@ -108,8 +110,10 @@ func (s *sharedStores) run(ctx context.Context, wake <-chan struct{}) {
 		if s.meta.Leader() != "" {
 			s.ledAt = time.Now()
 		}
-		for _, name := range s.Stores().Shared() {
-			s.claims.observe(s.meta.Owner(name))
+		if s.meta.Current() {
+			for _, name := range s.Stores().Shared() {
+				s.claims.observe(s.meta.Owner(name))
+			}
 		}
 		usable := s.offer()
 		if len(usable)+len(s.owned) > 0 {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/trellismq/trellis/internal/base/hostid"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/claim"
@@ -45,8 +46,8 @@ func (p *Planned) withClaim(ctx context.Context, catalogue *Catalogue) context.C
 		c.Role = claim.Command
 	}
 	if catalogue != nil && catalogue.lock != nil {
-		// Whoever has had this key has held the same lock, and so has ended.
-		if lock := lockIdentity(catalogue.lock.Path()); lock != "" {
+		// An earlier owner with this key held the same lock, so it has ended.
+		if lock := hostid.File(catalogue.lock.Path()); lock != "" {
 			c.Key = lock + " " + p.Name
 			c.Succeeds = c.Key
 		}
@@ -81,7 +82,7 @@ func (p *Planned) explainOwner(err error, role claim.Role) error {
 	case claim.Command:
 		return fmt.Errorf("%w.\nStop that server first. Commands that only read, such as inspect, verify and backup, "+
 			"work while it runs", err)
-	case claim.Server, claim.Candidate:
+	case claim.Server, claim.Candidate, claim.Standby:
 		advice := "Stop that server first, or give this one its own database or `prefix`"
 		if p.written != nil && p.Driver.Describe().Options.Lookup("take_over") != nil {
 			advice += fmt.Sprintf(". To take the store from it, set `take_over` to true in store %q", p.Name)

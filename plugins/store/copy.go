@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/hostid"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -92,7 +93,7 @@ func (s *Store) listOwnLogs(c *Catalogue, own []item) error {
 // passIncarnation is called after a complete copy. It gives the incarnation to a target that holds nothing else, so
 // that the replicas stay members of their groups. In any other target they rejoin as new members.
 func (s *Store) passIncarnation(ctx context.Context, to *Store) error {
-	stored, ended, err := s.checkIncarnation(ctx, bootID())
+	stored, ended, err := s.checkIncarnation(ctx, hostid.Boot())
 	if err != nil || stored.ID == 0 || ended != "" {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 
+	"github.com/trellismq/trellis/internal/base/hostid"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -42,6 +43,6 @@ func (c *Catalogue) knowsIdentity(store string, incarnation uint64) bool {
 
 // isKnownTo reports whether the server with a catalogue has certainly used these files for this store.
 func (s *Store) isKnownTo(ctx context.Context, c *Catalogue) bool {
-	stored, _, err := s.checkIncarnation(ctx, bootID())
+	stored, _, err := s.checkIncarnation(ctx, hostid.Boot())
 	return err == nil && c.knowsIdentity(s.name, stored.ID)
 }

@@ -6,10 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strings"
 
+	"github.com/trellismq/trellis/internal/base/hostid"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -23,22 +22,11 @@ type incarnationDocument struct {
 	OpenSince string `json:"open_since,omitempty"`
 }
 
-const unknownBoot = "unknown"
-
-// bootID identifies the current boot of the machine, where the system offers that.
-func bootID() string {
-	text, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if id := strings.TrimSpace(string(text)); err == nil && id != "" {
-		return id
-	}
-	return unknownBoot
-}
-
 // Incarnation returns a random number that changes whenever the store may have lost a completed write: if it is new or
 // volatile, lost the end of a log, was restored or repaired, or was not synced when its machine stopped. The first call
 // must precede all other writes.
 func (s *Store) Incarnation(ctx context.Context) (uint64, error) {
-	return s.incarnationAt(ctx, bootID())
+	return s.incarnationAt(ctx, hostid.Boot())
 }
 
 func (s *Store) incarnationAt(ctx context.Context, boot string) (uint64, error) {
@@ -81,7 +69,7 @@ func (s *Store) checkIncarnation(ctx context.Context, boot string) (d incarnatio
 		return incarnationDocument{}, "a document is damaged", nil
 	case err != nil || len(list) == 0:
 		return d, "", err
-	case d.OpenSince != "" && (d.OpenSince != boot || boot == unknownBoot):
+	case d.OpenSince != "" && (d.OpenSince != boot || boot == hostid.UnknownBoot):
 		return d, "it does not sync every write, and was not closed", nil
 	}
 	// Damage to known records is not a loss: it is reported when they are read, and repaired from a peer.

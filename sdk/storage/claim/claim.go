@@ -16,17 +16,18 @@ const (
 	None      Role = iota // there is no claim
 	Command               // a command that writes
 	Server                // a server that starts or reloads
-	Member                // a server that succeeds the owner in a cluster or fault tolerance group
-	Candidate             // a server of such a group that has not seen the group own the store
+	Member                // a server of a group, which may also succeed an owner that has no claim
+	Candidate             // any other server of a cluster
 	Returning             // a running server that was refused, or whose store was taken over
+	Standby               // a server of a fault tolerance group that has not heard an active one
 )
 
 // Claim describes who opens a store.
 type Claim struct {
 	Role Role
-	// Key identifies the claimant to its successors. It may be empty.
+	// Key identifies the claimant to its successors. It has no line break, and may be empty.
 	Key string
-	// Succeeds, if not empty, is the Key of an owner that has ended or must give way. It is not asked.
+	// Succeeds has the keys of owners that have ended or must give way, one on each line. They are not asked.
 	Succeeds string
 	// Epoch is the latest epoch of the store that the claimant's state directory has recorded, or 0.
 	Epoch uint64

@@ -67,9 +67,7 @@ func TestWaitingPullsAreToldWhenTheLeaderOfTwoReplicasStops(t *testing.T) {
 
 // restartEmpty stops all servers, and starts them without their folders.
 func (c *cluster) restartEmpty() {
-	for _, s := range c.Servers {
-		s.Stop()
-	}
+	c.stopAll()
 	for _, s := range c.Servers {
 		_, rest, _ := strings.Cut(s.Settings.Config, `store_dir: "`)
 		dir, _, _ := strings.Cut(rest, `"`)
@@ -128,9 +126,7 @@ func TestAnotherClusterDoesNotTakeASharedStore(t *testing.T) {
 	if n := production.logged("taken over"); n > 0 {
 		t.Errorf("the store was taken over %d times", n)
 	}
-	for _, s := range production.Servers {
-		s.Stop()
-	}
+	production.stopAll()
 	time.Sleep(8 * time.Second) // in which a server that had only failed would try again
 	if n := staging.logged("Storage opened store=db"); n > 0 {
 		t.Fatal("the other cluster has taken the store during a restart")
@@ -139,6 +135,68 @@ func TestAnotherClusterDoesNotTakeASharedStore(t *testing.T) {
 	connect(t, staging.Servers[0], "app").awaitMessages("S", 3)
 	staging.Servers[0].Stop() // the others were refused too, but the store is their cluster's now
 	connect(t, staging.Servers[1], "app").awaitMessages("S", 3)
+}
+
+// A cluster that starts from copies of the disks has the same ID, server names and grants as the original.
+func TestACopyOfTheDisksDoesNotTakeASharedStore(t *testing.T) {
+	t.Parallel()
+	config := "storage { db " + startDatabase(t, "postgres")("a_") + " }"
+	production, staging := reserveCluster(t, 3, config).start(), reserveCluster(t, 3, config)
+	connect(t, production.sharedOwner(), "app").create("S", 1, "")
+	production.stopAll()
+	for i, s := range production.Servers {
+		check(t, os.CopyFS(directoryOf(staging.Servers[i]), os.DirFS(directoryOf(s))))
+	}
+	app := connect(t, production.start().Servers[0], "app")
+	app.awaitMessages("S", 0)
+	for _, s := range staging.Servers {
+		s.Start()
+	}
+	for _, s := range staging.Servers {
+		s.Log.Await("it belongs to a running server")
+	}
+	app.publish("S", 1, 3)
+	if n := production.logged("taken over"); n > 0 {
+		t.Errorf("the store was taken over %d times", n)
+	}
+	production.stopAll()
+	time.Sleep(20 * time.Second) // in which a server that kept trying would find the owner silent
+	if n := staging.logged("Storage opened store=db"); n > 0 {
+		t.Error("the copy has taken the store while production was down")
+	}
+}
+
+func (c *cluster) stopAll() {
+	for _, s := range c.Servers {
+		s.Stop()
+	}
+}
+
+// The owner keeps its store open for a while, and answers questions, as the plugin of a frozen server would.
+func TestServersThatHaveJustRestartedReplaceALostOwnerWithoutAskingIt(t *testing.T) {
+	t.Parallel()
+	c := reserveCluster(t, 3, "storage { db "+startDatabase(t, "postgres")("a_")+" }")
+	c.UseMemoryNetwork()
+	owner := c.start().sharedOwner()
+	for _, s := range c.except(owner.Name) {
+		s.Stop()
+		s.Start()
+		c.AwaitMesh()
+		c.awaitHealthy()
+	}
+	owner = c.sharedOwner()
+	app := connect(t, c.except(owner.Name)[0], "app")
+	app.create("S", 1, "")
+	app.publish("S", 1, 3)
+	c.isolate(owner)
+	app.awaitOwner("S", owner.Name)
+	app.publish("S", 4, 6)
+	app.expectMessages("S", 6)
+	for _, s := range c.except(owner.Name) {
+		if s.Log.Count("Asking whether the owner") > 0 {
+			t.Errorf("%s has waited for an answer", s.Name)
+		}
+	}
 }
 
 func TestTheNextOwnerKnowsAnOldDatabaseFromTheLatestOne(t *testing.T) {

@@ -127,6 +127,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	o.Self.Incarnation = incarnation
 	c.peers = map[string]*peer{c.name: {status: status{Info: o.Self.normalized()}, known: true}}
 	c.peers[c.name].Start = rand.Uint64() | 1
+	c.peers[c.name].Key = fmt.Sprint("process ", c.peers[c.name].Start)
 	if err = c.loadIdentity(ctx); err == nil {
 		c.setOffering(o.HasStreams && c.identity.mayBringStreams())
 		err = c.openGroup(ctx)

@@ -29,6 +29,8 @@ type status struct {
 	// Disconnected lists the accounts whose leaf node remotes the server cannot reach; see [Cluster.Disconnected].
 	Disconnected []string `json:"disconnected,omitempty"`
 
+	// Key is empty in release 0.9 and earlier; see keys.go.
+	Key string `json:"key,omitempty"`
 	// Start identifies the server's process until that has joined the cluster, and is 0 afterwards.
 	Start uint64 `json:"start,omitempty"`
 
@@ -47,6 +49,7 @@ type peer struct {
 	member   bool      // it is known, and has this server's cluster ID or is about to
 	lastSeen time.Time // when it stopped being a member
 	warned   ID        // the foreign cluster ID that was logged
+	keys     []string  // those that it has had as a member, the latest last
 
 	sentStatus, sentUsage []byte
 	usage                 []Usage
@@ -99,6 +102,7 @@ func (c *Cluster) classifyPeersLocked() {
 		member := p.known && id != ID{} && (p.ClusterID == id || p.Promised == id)
 		if member {
 			p.lastSeen = time.Time{}
+			p.rememberKey()
 		} else if p.member {
 			p.lastSeen = time.Now()
 		}

@@ -35,7 +35,7 @@ type ftMember struct {
 
 func (s *Server) startStandby() (err error) {
 	m := &ftMember{Server: s, heard: make(chan string, 1)}
-	m.standing = claim.Claim{Role: claim.Candidate, Key: s.id}
+	m.standing = claim.Claim{Role: claim.Standby, Key: s.id}
 	s.setState(streaming.FTStandby)
 	m.conn, err = s.options.network(m.subject()).Connect(s.options.connName("ft"), natsconn.Handler{Handle: m.receive})
 	if err != nil {
@@ -126,7 +126,7 @@ func (m *ftMember) awaitSilence() bool {
 // never hears the owner of the store.
 func (m *ftMember) noteActive(id string) {
 	m.standing.Succeeds = id
-	if m.standing.Role == claim.Candidate {
+	if m.standing.Role == claim.Standby {
 		m.standing.Role = claim.Member
 	}
 }

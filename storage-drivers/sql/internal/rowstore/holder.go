@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/sdk/storage/claim"
@@ -83,6 +85,11 @@ func holderName(text string) string {
 
 // hasKey reports whether the holder's claim had a key, which is not empty.
 func (h holder) hasKey(key string) bool { return key != "" && h.key == digest(key) }
+
+// givesWay reports whether a claim succeeds the holder without asking it.
+func (h holder) givesWay(c claim.Claim) bool {
+	return slices.ContainsFunc(strings.Split(c.Succeeds, "\n"), h.hasKey)
+}
 
 // seesEnded reports whether this process can see that the process of another holder is gone.
 func (h holder) seesEnded(other holder) bool {

@@ -77,7 +77,7 @@ func (s *Store) awaitVacancy(ctx context.Context, conn *sql.Conn) (vacancy, erro
 	switch {
 	case row.holder == s.holder: // an earlier attempt was committed without a confirmation
 		return vacancy{row: &row}, nil
-	case row.holder == "" && role == claim.Member, other.hasKey(s.claim.Succeeds):
+	case row.holder == "" && role == claim.Member, other.givesWay(s.claim):
 		return vacancy{}, nil
 	case row.holder == "":
 		return vacancy{row: &row}, nil
@@ -95,19 +95,25 @@ func (s *Store) isProvenGone(other holder, n notice) bool {
 	return s.claim.Role != claim.Returning && (n == farewell(other) || s.self.seesEnded(other))
 }
 
+// answerTimeFor returns how long the holder of a row may take to answer. That is short if the claimant looks like the
+// holder after a restart, although it may be a copy. A standby has no state directory that could show a restart.
+func (s *Store) answerTimeFor(row storeRow) time.Duration {
+	mayBeRestart := s.claim.Epoch == row.epoch || s.claim.Role == claim.Standby
+	if mayBeRestart && s.claim.Role != claim.Returning {
+		return shortAnswerTime
+	}
+	return answerTime
+}
+
 // askHolder leaves a question for the holder of a row, and waits for a sign of life.
 func (s *Store) askHolder(ctx context.Context, conn *sql.Conn, row storeRow, n notice) (vacancy, error) {
 	other, _ := parseHolder(row.holder)
-	patience := answerTime
-	isRestart := s.claim.Epoch == row.epoch || other.hasKey(s.claim.Key) // or the claimant is a copy of the holder
+	timeout := s.answerTimeFor(row)
 	if s.claim.Role != claim.Returning {
-		if isRestart {
-			patience = shortAnswerTime
-		}
 		s.config.Log.Info("Asking whether the owner of the store still runs", "owner", holderName(row.holder),
-			"timeout", patience)
+			"timeout", timeout.String())
 	}
-	for waited := time.Duration(0); waited < patience; {
+	for waited := time.Duration(0); waited < timeout; {
 		if n != question(other) && n != farewell(other) {
 			if err := s.putNotice(ctx, conn, question(other)); err != nil {
 				return vacancy{}, fmt.Errorf("asking its owner: %w", err)

@@ -55,7 +55,7 @@ func (s Subject) claimsWaitForTheOwner(t *testing.T) {
 	open := func(role claim.Role, key string) (storage.Store, storage.Opening, error) {
 		c := claim.Claim{Role: role, Key: key}
 		if role == claim.Member {
-			c.Succeeds = key
+			c.Succeeds = "another member\n" + key
 		}
 		return s.openWith(storage.RequireExisting(claim.With(t.Context(), c)), t, settings)
 	}
@@ -68,7 +68,7 @@ func (s Subject) claimsWaitForTheOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer owner.Close(context.Background())
-	for _, role := range []claim.Role{claim.Command, claim.Server, claim.Member, claim.Returning} {
+	for _, role := range []claim.Role{claim.Command, claim.Server, claim.Member, claim.Returning, claim.Standby} {
 		if _, _, err := open(role, "staging"); !errors.Is(err, claim.ErrOwned) {
 			t.Fatalf("role %d: %v", role, err)
 		}
