@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // The kinds of streams in the engine.
@@ -135,9 +136,14 @@ func readCondition(stream *engine.Stream) diagnosis.Condition {
 	return c
 }
 
+const takenOverAdvice = "Stop the other server that uses this store. This server then loads the store again."
+
 func writeCondition(err error) diagnosis.Condition {
 	if c := diagnosis.Of(err); c.Advice != "" {
 		return c
+	}
+	if errors.Is(err, storage.ErrFenced) {
+		return diagnosis.Wait("another server", "refuses messages: "+err.Error(), takenOverAdvice)
 	}
 	return diagnosis.Wait("its store", "refuses messages: "+err.Error(),
 		"Free space, or make its disk or database reachable.")

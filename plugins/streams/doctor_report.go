@@ -143,8 +143,7 @@ func (s *doctorService) storeConditions(ctx context.Context) (conditions []wirin
 		objects := cmp.Or(objectStats(status.Remote), new(monitor.StoreObjects))
 		switch {
 		case errors.Is(status.Cause, storage.ErrFenced) && c.Advice == "":
-			c = diagnosis.Wait("another server", "is "+status.Phase+": "+c.Summary,
-				"Stop the other server that uses this store. This server then loads the store again.")
+			c = diagnosis.Wait("another server", "is "+status.Phase+": "+c.Summary, takenOverAdvice)
 		case status.Phase != "online" && c.Advice == "":
 			c = diagnosis.Wait("its disk or database", "is "+status.Phase+": "+c.Summary,
 				"Free space, or make its disk or database reachable. If it stays offline, restart the server.")

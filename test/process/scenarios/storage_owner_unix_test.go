@@ -63,6 +63,7 @@ func TestAStoreStaysWithItsOwnerUnlessAServerAsksToTakeItOver(t *testing.T) {
 		first.WaitFor("Waiting to get the store back")
 		l.publish(second)
 		l.expectRefusal(first)
+		expectAdviceToStopTheOtherServer(t, first)
 		second.fill(streamIn("ADDED", ""))
 		_, err := second.js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "C"})
 		if err := errors.Join(err, second.js.DeleteStream(t.Context(), "DELETED")); err != nil {
@@ -87,6 +88,15 @@ func TestAStoreStaysWithItsOwnerUnlessAServerAsksToTakeItOver(t *testing.T) {
 		first = startStreamServer(t, options)
 		expectAsLeft()
 	})
+}
+
+func expectAdviceToStopTheOtherServer(t *testing.T, s *streamServer) {
+	t.Helper()
+	out, err := server.Command(t, server.Binary(t), "doctor", "-c", s.Path("server.conf")).CombinedOutput()
+	misleads := strings.Contains(string(out), "Free space") || strings.Contains(string(out), "--accept-loss")
+	if err == nil || misleads || !strings.Contains(string(out), "Stop the other server") {
+		t.Errorf("doctor ends with %v:\n%s", err, out)
+	}
 }
 
 func TestAReplacementTakesTheStoreOfAServerThatDoesNotAnswer(t *testing.T) {
@@ -290,8 +300,8 @@ func TestDoctorNamesATransformWhoseModuleWasLostWithTheDisk(t *testing.T) {
 	}
 	s, run := start()
 	s.fill(streamIn("ORDERS", "db"))
-	out, err := run("plugin", "deploy", "--on", "publish", "--subjects", "ORDERS", "--owner", "$G", "mask", script)
-	if err != nil {
+	deploy := []string{"plugin", "deploy", "--on", "publish", "--subjects", "ORDERS", "--owner", "$G", "mask", script}
+	if out, err := run(deploy...); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	s.Stop()
@@ -300,4 +310,8 @@ func TestDoctorNamesATransformWhoseModuleWasLostWithTheDisk(t *testing.T) {
 	if out, err := run("doctor"); err == nil || !strings.Contains(out, "cannot be loaded") {
 		t.Errorf("doctor ends with %v:\n%s", err, out)
 	}
+	if out, err := run(deploy...); err != nil || !strings.Contains(out, "Restored $G/mask") {
+		t.Errorf("the second deployment ends with %v:\n%s", err, out)
+	}
+	newLedger(t).publishEventually(s)
 }

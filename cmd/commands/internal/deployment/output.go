@@ -111,6 +111,8 @@ func (c change) summary() string {
 	case c.Unchanged && c.action == api.Rollback:
 		return fmt.Sprintf("Unchanged: %s was already rolled back automatically, and %s runs on %s\n"+
 			"To go back further, run this command again, or give --to.", name, describe(c.Current), servers)
+	case c.Restored:
+		return fmt.Sprintf("Restored %s %s on %s", name, describe(c.Current), servers)
 	case c.Unchanged:
 		return fmt.Sprintf("Unchanged: %s %s already runs on %s", name, describe(c.Current), servers)
 	case c.action == api.Rollback:

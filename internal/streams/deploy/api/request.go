@@ -49,6 +49,8 @@ type Result struct {
 	// Unchanged is set if the current version stays: a deployment was identical to it, or the servers had already
 	// rolled back to it by themselves.
 	Unchanged bool `json:"unchanged,omitempty"`
+	// Restored is set beside Unchanged if the current version could not be loaded before this deployment.
+	Restored bool `json:"restored,omitempty"`
 	// Servers have applied the change. Offline ones apply it when they return, before they accept clients.
 	Servers []string `json:"servers,omitempty"`
 	Offline []string `json:"offline,omitempty"`

@@ -46,6 +46,7 @@ func (m *Manager) Deploy(ctx context.Context, q Request, d Deployment) (*api.Res
 		}
 		if identical(v, base.Current()) {
 			c.result.Unchanged = true
+			c.result.Restored = m.Unloaded()[base.Key()] != nil
 			return base.withSignatures(d.Signatures), nil
 		}
 		if base == nil {
