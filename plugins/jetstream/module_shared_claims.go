@@ -49,7 +49,7 @@ func (c *sharedClaims) start(group *meta.Cluster, stateDir string) {
 	c.confirmedBefore = make(map[string]uint64)
 	c.served = make(map[string]bool)
 	if key := hostid.File(stateDir); key != "" {
-		group.SetKey(key)
+		meta.KeysOf(group).SetOwn(key)
 	}
 }
 
@@ -71,8 +71,9 @@ func (c *sharedClaims) observe(grant meta.Ownership) {
 
 // claimFor returns the claim for the store of a grant.
 func (c *sharedClaims) claimFor(group *meta.Cluster, grant meta.Ownership) claim.Claim {
-	heard := group.HeardKeys()
-	result := claim.Claim{Role: claim.Candidate, Key: group.Key(), Epoch: grant.Epoch}
+	keys := meta.KeysOf(group)
+	heard := keys.Heard()
+	result := claim.Claim{Role: claim.Candidate, Key: keys.Own(), Epoch: grant.Epoch}
 	result.Succeeds = strings.Join(append(heard, result.Key), "\n")
 	isBeingUpgraded := slices.Contains(heard, "")
 	if grant.DataID != "" && isBeingUpgraded {
