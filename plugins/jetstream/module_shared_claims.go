@@ -24,48 +24,40 @@ const refusalAge = 30 * time.Second
 // sharedClaims decides with which claim this server opens a shared store, and remembers why it could not serve one.
 type sharedClaims struct {
 	refusals sync.Map // a store's name to its storeRefusal
-
-	// These belong to sharedStores.run.
-	confirmedBefore map[string]uint64 // by store, its Confirmed when this server first knew the current grant
-	served          map[string]bool   // the stores that the cluster has opened since then
+	// lost holds the stores that were taken from this server, until the cluster has them again. It belongs to
+	// sharedStores.run.
+	lost map[string]bool
 }
 
 // storeRefusal is a reason not to serve a store that no finding about a stream explains.
 type storeRefusal struct {
 	storeFailure
-	kind refusalKind
+	kind      refusalKind
+	confirmed uint64 // that of the store's ownership at the time
 }
 
 type refusalKind uint8
 
 const (
 	refusedForTransforms refusalKind = iota // its deployed transforms do not run
-	refusedForNow                           // a server outside the cluster has taken it
-	refusedForGood                          // the same, but the cluster has not served it; final until a reload
+	refusedForNow                           // a server outside the cluster has taken it from this one
+	refusedForGood                          // such a server has it; final until a reload
 )
 
 // start announces this server's key. The key of its state directory lets it succeed itself after a restart.
 func (c *sharedClaims) start(group *meta.Cluster, stateDir string) {
-	c.confirmedBefore = make(map[string]uint64)
-	c.served = make(map[string]bool)
+	c.lost = make(map[string]bool)
 	if key := hostid.File(stateDir); key != "" {
 		meta.KeysOf(group).SetOwn(key)
 	}
 }
 
-// observe follows the current grant of a store. It ends a final refusal once another member has opened the store.
+// observe ends a refusal by the store's owner once another member has opened the store.
 func (c *sharedClaims) observe(grant meta.Ownership) {
-	before, isKnown := c.confirmedBefore[grant.Store]
-	if !isKnown {
-		c.confirmedBefore[grant.Store] = grant.Confirmed
-		return
-	}
-	if grant.Confirmed == 0 || grant.Confirmed == before {
-		return
-	}
-	c.served[grant.Store] = true
-	if c.isForeign(grant.Store) {
-		c.refusals.Delete(grant.Store)
+	r, refused := c.refusal(grant.Store)
+	wasOpened := grant.Confirmed != 0 && grant.Confirmed != r.confirmed
+	if refused && r.kind != refusedForTransforms && wasOpened {
+		c.noteOpened(grant.Store)
 	}
 }
 
@@ -97,18 +89,23 @@ func (c *sharedClaims) isForeign(store string) bool {
 	return refused && r.kind == refusedForGood
 }
 
-func (c *sharedClaims) noteOpened(store string) { c.refusals.Delete(store) }
+func (c *sharedClaims) noteOpened(store string) {
+	c.refusals.Delete(store)
+	delete(c.lost, store)
+}
+
+func (c *sharedClaims) noteTakenOver(store string) { c.lost[store] = true }
 
 func (c *sharedClaims) noteOwner(grant meta.Ownership, err error) {
 	kind := refusedForGood
-	if c.served[grant.Store] {
+	if c.lost[grant.Store] {
 		kind = refusedForNow
 	}
-	c.refusals.Store(grant.Store, storeRefusal{storeFailure{time.Now(), err.Error()}, kind})
+	c.refusals.Store(grant.Store, storeRefusal{storeFailure{time.Now(), err.Error()}, kind, grant.Confirmed})
 }
 
 func (c *sharedClaims) noteObstacle(store string, err error) {
-	c.refusals.Store(store, storeRefusal{storeFailure{time.Now(), err.Error()}, refusedForTransforms})
+	c.refusals.Store(store, storeRefusal{storeFailure{time.Now(), err.Error()}, refusedForTransforms, 0})
 }
 
 // findings reports the stores that are refused.

@@ -110,10 +110,8 @@ func (s *sharedStores) run(ctx context.Context, wake <-chan struct{}) {
 		if s.meta.Leader() != "" {
 			s.ledAt = time.Now()
 		}
-		if s.meta.Current() {
-			for _, name := range s.Stores().Shared() {
-				s.claims.observe(s.meta.Owner(name))
-			}
+		for _, name := range s.Stores().Shared() {
+			s.claims.observe(s.meta.Owner(name))
 		}
 		usable := s.offer()
 		if len(usable)+len(s.owned) > 0 {
@@ -181,6 +179,7 @@ func (s *sharedStores) lost(name string) bool {
 	}
 	status := held.Status()
 	if errors.Is(status.Cause, storage.ErrFenced) {
+		s.claims.noteTakenOver(name)
 		return true
 	}
 	staysOffline := status.Phase == "offline" && !errors.Is(status.Cause, storage.ErrFull) &&

@@ -62,9 +62,12 @@ func (s *Stores) Acquire(ctx context.Context, name string) (dataID string, err e
 		return "", fmt.Errorf("store %q is not a closed, shared store", name)
 	}
 	// It gets no catalogue, because other servers create and drop its logs too.
-	if claim.From(ctx).Role == claim.None {
-		ctx = claim.With(ctx, claim.Claim{Role: claim.Member, Key: name, Succeeds: name})
+	c := claim.From(ctx)
+	if c.Role == claim.None {
+		c = claim.Claim{Role: claim.Member, Key: name, Succeeds: name}
 	}
+	c.Polls = true // see watchReach
+	ctx = claim.With(ctx, c)
 	ctx = storage.WithSpace(ctx, storage.Space{Limit: s.limit.Load})
 	store, err := planned.open(pagecache.With(ctx, s.cache), s.clock, s.log, nil)
 	if err != nil {

@@ -52,6 +52,7 @@ func storeContext(r *fieldCodec, c *StoreContext) {
 	r.text(9, &c.Claim.Key)
 	integer(r, 10, &c.Claim.Epoch)
 	r.text(11, &c.Claim.Succeeds)
+	r.flag(12, &c.Claim.Polls)
 }
 
 func storeFeatures(r *fieldCodec, f *StoreFeatures) {

@@ -16,10 +16,10 @@ const (
 	None      Role = iota // there is no claim
 	Command               // a command that writes
 	Server                // a server that starts or reloads
-	Member                // a server of a group, which may also succeed an owner that has no claim
+	Member                // a server of a group that is being upgraded, which succeeds an owner without a claim
 	Candidate             // any other server of a cluster
 	Returning             // a running server that was refused, or whose store was taken over
-	Standby               // a server of a fault tolerance group that has not heard an active one
+	Standby               // any other server of a fault tolerance group
 )
 
 // Claim describes who opens a store.
@@ -31,6 +31,9 @@ type Claim struct {
 	Succeeds string
 	// Epoch is the latest epoch of the store that the claimant's state directory has recorded, or 0.
 	Epoch uint64
+	// Polls says that the claimant lists documents every second, unless the store is compiled in and watches itself.
+	// Once these calls end, a store in another process must not tell other claimants that its owner still runs.
+	Polls bool
 }
 
 type contextKey struct{}

@@ -21,6 +21,8 @@ const (
 	ftSilence = 1250 * time.Millisecond
 	// maxFTLogInterval bounds the growing time between the log lines about a store that cannot be opened.
 	maxFTLogInterval = time.Minute
+	// claimsStores is the RefID in the heartbeats of a server that opens stores with a claim. Release 0.9 does not.
+	claimsStores = "claims"
 )
 
 // ftMember is a server of a fault-tolerant group. The heartbeats only decide when to try the store. The store itself
@@ -28,13 +30,13 @@ const (
 type ftMember struct {
 	*Server
 	conn  natsconn.Conn
-	heard chan string // the ID of another server that has sent a heartbeat
+	heard chan wire.Control // the heartbeat of another server
 	// standing is the claim with which this server opens a database. It belongs to run.
 	standing claim.Claim
 }
 
 func (s *Server) startStandby() (err error) {
-	m := &ftMember{Server: s, heard: make(chan string, 1)}
+	m := &ftMember{Server: s, heard: make(chan wire.Control, 1)}
 	m.standing = claim.Claim{Role: claim.Standby, Key: s.id}
 	s.setState(streaming.FTStandby)
 	m.conn, err = s.options.network(m.subject()).Connect(s.options.connName("ft"), natsconn.Handler{Handle: m.receive})
@@ -60,7 +62,7 @@ func (m *ftMember) subject() string {
 func (m *ftMember) receive(message *natsconn.Message) {
 	if c, err := wire.DecodeControl(message.Data); err == nil && c.Type == wire.FTHeartbeat && c.ServerID != m.id {
 		select {
-		case m.heard <- c.ServerID:
+		case m.heard <- c:
 		default:
 		}
 	}
@@ -123,10 +125,10 @@ func (m *ftMember) awaitSilence() bool {
 }
 
 // noteActive records the server that this one may succeed without asking it. A group with a copy of the configuration
-// never hears the owner of the store.
-func (m *ftMember) noteActive(id string) {
-	m.standing.Succeeds = id
-	if m.standing.Role == claim.Standby {
+// never hears the owner of the store, but its servers hear each other try it.
+func (m *ftMember) noteActive(heartbeat wire.Control) {
+	m.standing.Succeeds = heartbeat.ServerID
+	if m.standing.Role == claim.Standby && heartbeat.RefID != claimsStores {
 		m.standing.Role = claim.Member
 	}
 }
@@ -134,7 +136,7 @@ func (m *ftMember) noteActive(id string) {
 // sendHeartbeats sends heartbeats until stop is called.
 func (m *ftMember) sendHeartbeats() (stop func()) {
 	since, _ := m.options.Clock.Now().UTC().MarshalBinary() // it fails only for odd zones
-	heartbeat := wire.Control{Type: wire.FTHeartbeat, ServerID: m.id, Data: since}.Encode()
+	heartbeat := wire.Control{Type: wire.FTHeartbeat, ServerID: m.id, Data: since, RefID: claimsStores}.Encode()
 	ctx, stop := context.WithCancel(m.ctx)
 	m.tasks.Go(func() {
 		for ctx.Err() == nil {
@@ -157,7 +159,8 @@ func (m *ftMember) watchRivals() {
 			svc := m.service
 			m.mu.Unlock()
 			if svc != nil && svc.shared.Registry.Sync(m.ctx) == nil {
-				m.options.Log.Warn(fmt.Sprintf("ft: serverID %q claims to be active, but this server holds the store", rival))
+				m.options.Log.Warn(fmt.Sprintf("ft: serverID %q claims to be active, but this server holds the store",
+					rival.ServerID))
 			}
 		}
 	}

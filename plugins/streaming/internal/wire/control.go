@@ -15,11 +15,13 @@ type Control struct {
 	Type     uint64
 	ServerID string
 	Data     []byte
+	RefID    string // NATS Streaming no longer reads it
 }
 
 // Encode returns the message's bytes.
 func (c Control) Encode() []byte {
-	return appendBytes(appendBytes(appendVarint(nil, 1, c.Type), 2, c.ServerID), 3, c.Data)
+	b := appendBytes(appendVarint(nil, 1, c.Type), 2, c.ServerID)
+	return appendBytes(appendBytes(b, 3, c.Data), 4, c.RefID)
 }
 
 // DecodeControl decodes a CtrlMsg. Its Data points into data.
@@ -34,8 +36,8 @@ func DecodeControl(data []byte) (Control, error) {
 			c.ServerID = string(d.bytes())
 		case 3:
 			c.Data = d.bytes()
-		case 4: // obsolete
-			d.bytes()
+		case 4:
+			c.RefID = string(d.bytes())
 		default:
 			d.skip()
 		}

@@ -87,6 +87,6 @@ func TestAgreesWithThePublishedMessages(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add(marshal(f, &pb.PubMsg{ClientID: "me", Guid: "g", Subject: "foo", Data: []byte("data")}))
 	f.Add(marshal(f, &pb.Ack{Subject: "foo", Sequence: 300}))
-	f.Add(Control{Partitioning, "server", AppendChannel(nil, "foo")}.Encode())
+	f.Add(Control{Partitioning, "server", AppendChannel(nil, "foo"), "ref"}.Encode())
 	f.Fuzz(func(t *testing.T, data []byte) { checkDecoders(t, data) })
 }

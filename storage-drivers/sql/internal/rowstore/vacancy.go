@@ -85,6 +85,8 @@ func (s *Store) awaitVacancy(ctx context.Context, conn *sql.Conn) (vacancy, erro
 		return s.observeHolder(ctx, conn, row)
 	case s.isProvenGone(other, n):
 		return vacancy{row: &row}, nil
+	case other.wasSilent() && role != claim.Returning:
+		return vacancy{row: &row, bySilence: true}, nil
 	}
 	return s.askHolder(ctx, conn, row, n)
 }
@@ -136,6 +138,7 @@ func (s *Store) askHolder(ctx context.Context, conn *sql.Conn, row storeRow, n n
 			return vacancy{}, ownedError(now.holder)
 		}
 	}
+	s.self.noteSilence(other)
 	return vacancy{row: &row, bySilence: true}, nil
 }
 
@@ -145,7 +148,9 @@ func (s *Store) observeHolder(ctx context.Context, conn *sql.Conn, row storeRow)
 		return vacancy{}, nil
 	}
 	presence := PresenceUnknown
-	for range shortAnswerTime / answerPoll { // the session of a process that has just ended lingers for a moment
+	// The session of a process that has just ended lingers for a moment.
+	for waited := time.Duration(0); waited < shortAnswerTime; {
+		began := time.Now()
 		short, cancel := s.bounded(ctx)
 		presence = s.tables.Presence(short, conn, row.holder)
 		cancel()
@@ -162,6 +167,7 @@ func (s *Store) observeHolder(ctx context.Context, conn *sql.Conn, row storeRow)
 		if now != row {
 			return vacancy{}, ownedError(now.holder)
 		}
+		waited += min(time.Since(began), watchInterval)
 	}
 	if presence == Present || presence == PresenceUnknown && s.claim.Role == claim.Returning {
 		return vacancy{}, ownedError(row.holder)

@@ -21,13 +21,14 @@ type watch struct {
 	store      *Store
 	stopped    atomic.Pointer[func(error)] // see serverStore.OnStop
 	unanswered atomic.Pointer[time.Time]   // when the first look began that has not succeeded; nil if there is none
+	polled     chan struct{}               // see notePoll
 	cancel     context.CancelFunc
 	done       chan struct{} // closed when run returns
 }
 
 func startWatch(s *Store) *watch {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &watch{store: s, cancel: cancel, done: make(chan struct{})}
+	w := &watch{store: s, polled: make(chan struct{}), cancel: cancel, done: make(chan struct{})}
 	go w.run(ctx)
 	return w
 }
@@ -59,17 +60,46 @@ func (w *watch) noteAnswer() {
 	}
 }
 
+// notePoll is a sign of life from the host. The watch may be nil.
+func (w *watch) notePoll() {
+	if w == nil {
+		return
+	}
+	select {
+	case w.polled <- struct{}{}:
+	default:
+	}
+}
+
+// followsPolls reports whether the watch looks only right after a poll of its host. A store in a plugin does that, so
+// that it never answers for a host that is frozen or has lost power. Only a host in this process can call OnStop.
+func (w *watch) followsPolls() bool { return w.store.claim.Polls && w.stopped.Load() == nil }
+
+// awaitTurn waits until the next look is due, and reports false if the watch has ended.
+func (w *watch) awaitTurn(ctx context.Context, ticks <-chan time.Time) bool {
+	began := time.Now()
+	for {
+		select {
+		case <-ticks:
+			if !w.followsPolls() {
+				return true
+			}
+		case <-w.polled:
+			if w.followsPolls() && time.Since(began) > watchInterval/2 {
+				return true
+			}
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
 func (w *watch) run(ctx context.Context) {
 	defer close(w.done)
 	ticker := time.NewTicker(watchInterval)
 	defer ticker.Stop()
 	before := w.store.lastCommit()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for w.awaitTurn(ctx, ticker.C) {
 		committed := w.store.lastCommit()
 		isIdle := committed.applied == before.applied
 		before = committed
