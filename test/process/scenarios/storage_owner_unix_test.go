@@ -3,12 +3,14 @@
 package scenarios
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/shortdir"
 	"github.com/trellismq/trellis/test/kit/testdb"
@@ -107,6 +110,24 @@ func TestAReplacementTakesTheStoreOfAServerThatDoesNotAnswer(t *testing.T) {
 		defer first.Kill()
 		startStreamServer(t, inDatabase(t, driver, dsn, "")).expectMessages("ORDERS", 1)
 	})
+}
+
+func TestAReplacementWaitsOnceForAllStoresOfItsPredecessor(t *testing.T) {
+	t.Parallel()
+	dsn := testdb.Start(t, dbserver.Postgres).DSN
+	stores := "default: a"
+	for _, name := range []string{"a", "b", "c"} {
+		stores += fmt.Sprintf(", %s { driver: postgres, dsn: %q, prefix: %[1]s_ }", name, dsn)
+	}
+	first := startStreamServer(t, inOwnDir(t, stores))
+	first.fill(streamIn("ORDERS", "c"))
+	first.Signal(syscall.SIGSTOP)
+	defer first.Kill()
+	second := startStreamServer(t, inOwnDir(t, stores))
+	second.expectMessages("ORDERS", 1)
+	if n := strings.Count(second.Stderr(), "Asking whether the owner"); n != 1 {
+		t.Errorf("the replacement has waited %d times", n)
+	}
 }
 
 func TestAnIdleStoreWritesNothingAndReadsOnceASecond(t *testing.T) {
@@ -278,6 +299,38 @@ func TestACopyOfAFaultToleranceGroupLeavesTheStoreToTheActiveServer(t *testing.T
 	if strings.Contains(active.Stderr(), "taken over") {
 		t.Error(active.Stderr())
 	}
+}
+
+// The servers of the copy hear each other try the store, which must not count as hearing its owner.
+func TestACopyOfAFaultToleranceGroupLeavesTheStoreToAnOwnerThatAnswersNoQuestions(t *testing.T) {
+	t.Parallel()
+	db := database{testdb.Start(t, dbserver.Postgres), t, "trellis_"}
+	config := fmt.Sprintf("streaming { id: c, ft_group: g }\nstorage { db { driver: postgres, dsn: %q } }\n", db.DSN)
+	founder := server.Start(t, server.Options{Config: config})
+	founder.WaitFor("Streaming Server is ready")
+	founder.Stop()
+	db.execute("UPDATE trellis_store SET holder = 'process 1 on production (AAAA)'") // as release 0.9 writes it
+	ctx, stop := context.WithCancel(t.Context())
+	var writes sync.WaitGroup
+	defer writes.Wait()
+	defer stop()
+	writes.Go(func() {
+		const commitForever = "DO $$ BEGIN LOOP UPDATE trellis_store SET batch = batch + 1; COMMIT; " +
+			"PERFORM pg_sleep(0.05); END LOOP; END $$"
+		_ = db.Execute(ctx, "SET application_name = trellis", commitForever) // it ends with the context
+	})
+	awaitRows(t, db.Server, "pg_stat_activity WHERE wait_event = 'PgSleep'")
+	ports := []int{freeport.Port(t), freeport.Port(t)}
+	var copies []*server.Server
+	for i, port := range ports {
+		routes := fmt.Sprintf("cluster { name: c, listen: '127.0.0.1:%d', routes: ['nats://127.0.0.1:%d'] }",
+			port, ports[1-i])
+		copies = append(copies, server.Start(t, server.Options{Config: config + routes}))
+	}
+	for _, s := range copies {
+		s.WaitFor("it belongs to a running server")
+	}
+	awaitRows(t, db.Server, "trellis_store WHERE holder LIKE '%production%'")
 }
 
 func TestDoctorNamesATransformWhoseModuleWasLostWithTheDisk(t *testing.T) {

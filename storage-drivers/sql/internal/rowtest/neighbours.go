@@ -106,3 +106,35 @@ func (s Subject) claimsWaitForTheOwner(t *testing.T) {
 		}
 	}
 }
+
+// answersOnlyWhileItsHostPolls uses a store as a plugin does, whose host calls no OnStop.
+func (s Subject) answersOnlyWhileItsHostPolls(t *testing.T) {
+	settings := s.Settings(t)
+	polling := claim.With(t.Context(), claim.Claim{Role: claim.Candidate, Polls: true})
+	owner, opening, err := s.openWith(polling, t, settings)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer owner.Close(context.Background())
+	asking := claim.With(t.Context(), claim.Claim{Role: claim.Candidate, Epoch: opening.Epoch})
+	refusal := make(chan error, 1)
+	go func() {
+		_, _, err := s.openWith(asking, t, settings)
+		refusal <- err
+	}()
+	for len(refusal) == 0 {
+		if _, err := owner.Documents(t.Context(), nil, nil, 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := <-refusal; !errors.Is(err, claim.ErrOwned) {
+		t.Fatalf("while the host polls: %v", err)
+	}
+	successor, _, err := s.openWith(asking, t, settings)
+	if err != nil {
+		t.Fatalf("after the host has frozen: %v", err)
+	}
+	if _, err := successor.Close(t.Context()); err != nil {
+		t.Error(err)
+	}
+}

@@ -23,6 +23,7 @@ func (s Subject) Tables(t *testing.T) {
 		t.Run("a database that lags is not read", s.lagging)
 		t.Run("a reader sees one moment, and leaves the store to its owner", s.readsOneMoment)
 		t.Run("a claim waits for the owner", s.claimsWaitForTheOwner)
+		t.Run("a claim is answered only while the host polls", s.answersOnlyWhileItsHostPolls)
 	}
 	t.Run("tables of a newer program", s.newerTables)
 	t.Run("a row deleted by hand", s.deletedRow)
