@@ -1,7 +1,6 @@
 package rowstore
 
 import (
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -21,7 +20,7 @@ import (
 type holder struct {
 	pid     int
 	machine string
-	token   string // random
+	token   string // see newToken
 	// answers is set if the holder answers questions; see vacancy.go. Those of release 0.9 and earlier do not.
 	answers bool
 	pids    string // a digest of pidSpace, or ""
@@ -33,7 +32,7 @@ func newHolder(c claim.Claim) holder {
 	if err != nil {
 		machine = "unknown host"
 	}
-	h := holder{pid: os.Getpid(), machine: machine, token: rand.Text()}
+	h := holder{pid: os.Getpid(), machine: machine, token: newToken()}
 	if c.Role != claim.None {
 		h.answers = true
 		h.pids = digest(pidSpace())

@@ -1,6 +1,7 @@
 package rowstore
 
 import (
+	"crypto/rand"
 	"sync"
 	"time"
 )
@@ -8,25 +9,27 @@ import (
 // A server opens its stores one after the other. If they all had the same owner, and that has died, one unanswered
 // question is enough for all of them.
 
-// silenceMemory is how long an unanswered question counts. It is short because a process ID can be used again.
-const silenceMemory = time.Minute
+const (
+	// silenceMemory is how long an unanswered question counts. A process that was frozen may wake again.
+	silenceMemory = time.Minute
+	// processTokenSize is the length of the part of a holder's token that identifies its process.
+	processTokenSize = 13
+)
 
-// process identifies the process of a holder, in all the stores that it has opened.
-type process struct {
-	pid  int
-	pids string
-}
+// processToken begins the tokens of all holders in this process.
+var processToken = rand.Text()[:processTokenSize]
 
-func (h holder) process() process { return process{h.pid, h.pids} }
+func newToken() string { return processToken + rand.Text()[processTokenSize:] }
 
-// silentProcesses maps a process to the time at which this one has taken a store from it, for lack of an answer.
+func (h holder) process() string { return h.token[:min(len(h.token), processTokenSize)] }
+
+// silentProcesses maps the token of a process to the time at which it has left a question of this one unanswered.
 var silentProcesses sync.Map
 
-// noteSilence records that another holder has not answered this one.
-func (h holder) noteSilence(other holder) {
-	isKnownStranger := other.pids != "" && other.process() != h.process()
-	if isKnownStranger {
-		silentProcesses.Store(other.process(), time.Now())
+// noteSilence records that the holder has not answered.
+func (h holder) noteSilence() {
+	if h.process() != processToken {
+		silentProcesses.Store(h.process(), time.Now())
 	}
 }
 

@@ -138,7 +138,7 @@ func (s *Store) askHolder(ctx context.Context, conn *sql.Conn, row storeRow, n n
 			return vacancy{}, ownedError(now.holder)
 		}
 	}
-	s.self.noteSilence(other)
+	other.noteSilence()
 	return vacancy{row: &row, bySilence: true}, nil
 }
 
