@@ -29,7 +29,7 @@ type habit struct {
 var habits = []habit{
 	{"changes of state inside an if or switch", countHiddenChanges, 263},
 	{"assignments of three or more values", countWideAssignments, 160},
-	{"lines over 120 columns", countLongLines, 151},
+	{"lines over 120 columns", countLongLines, 150},
 }
 
 // plainFolders are free of all habits. An entry may also be the start of a file's name.
