@@ -16,6 +16,10 @@ replicas: 3
 serverNamePrefix: ""
 clusterDomain: cluster.local
 
+# While this is true, a pod that is created starts without its server, so that "kubectl exec" can restore or repair its
+# stores. Running pods stay as they are. See "Commands that need a stopped server" in docs/guides/daemon/kubernetes.md.
+maintenance: false
+
 # Top-level configuration, such as accounts, auth, storage and transforms.
 config: ""
 # An existing Secret whose key trellis.conf holds more top-level configuration, such as users with passwords.

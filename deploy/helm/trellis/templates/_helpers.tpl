@@ -130,3 +130,21 @@ nats: 4222
 {{- end }}
 {{- $size }}
 {{- end -}}
+
+{{/*
+The annotation whose change restarts the pods. Without restartOnConfigChange, the pods keep the installed one until the
+generated part of the configuration changes, so turning that value off restarts nothing. The ConfigMap remembers it,
+because the StatefulSet is deleted to grow the volumes.
+*/}}
+{{- define "trellis.podChecksum" -}}
+{{- $generated := include "trellis.generatedConfig" . | sha256sum }}
+{{- $configMap := lookup "v1" "ConfigMap" .Release.Namespace (include "trellis.name" .) }}
+{{- $installed := dig "metadata" "annotations" dict $configMap }}
+{{- if .Values.reloader.restartOnConfigChange }}
+{{- include "trellis.config" . | sha256sum }}
+{{- else if eq $generated (get $installed "checksum/generated-config") }}
+{{- get $installed "checksum/pods" }}
+{{- else }}
+{{- $generated }}
+{{- end }}
+{{- end -}}

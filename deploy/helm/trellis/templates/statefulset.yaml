@@ -4,7 +4,11 @@
 {{- $clustered := include "trellis.clustered" . }}
 {{- $persistence := .Values.persistence }}
 {{- $hasClaimTemplate := and $persistence.enabled (not $persistence.existingClaim) }}
-{{- $restartsOn := ternary "trellis.config" "trellis.generatedConfig" .Values.reloader.restartOnConfigChange }}
+{{- $probes := .Values.probes }}
+{{- if .Values.maintenance }}
+{{- /* The probe fails, which keeps the pod out of the Service. The other probes would restart it. */}}
+{{- $probes = dict "readiness" (dict "path" "/healthz") }}
+{{- end }}
 {{- $routes := list }}
 {{- range until (int .Values.replicas) }}
 {{- $routes = append $routes (printf "nats://route:$(TRELLIS_ROUTE_SECRET)@%s-%d.%s:6222" $name . $domain) }}
@@ -22,7 +26,12 @@ spec:
   serviceName: {{ $name }}-headless
   # No server is ready without a majority, so they cannot start one after another. Updates still go one at a time.
   podManagementPolicy: Parallel
+  {{- if .Values.maintenance }}
+  # Only a pod that is deleted goes into maintenance. The others keep their servers.
+  updateStrategy: {type: OnDelete}
+  {{- else }}
   updateStrategy: {type: RollingUpdate}
+  {{- end }}
   selector:
     matchLabels: {{- include "trellis.selector" . | nindent 6 }}
   template:
@@ -31,7 +40,7 @@ spec:
         {{- include "trellis.selector" . | nindent 8 }}
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
-        checksum/config: {{ include $restartsOn . | sha256sum | quote }}
+        checksum/config: {{ include "trellis.podChecksum" . | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       terminationGracePeriodSeconds: {{ add .Values.lameDuck.durationSeconds 100 }}
@@ -76,7 +85,11 @@ spec:
         - name: trellis
           image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- if .Values.maintenance }}
+          args: [-c, /etc/trellis/config/maintenance.conf]
+          {{- else }}
           args: [-c, /etc/trellis/config/trellis.conf]
+          {{- end }}
           securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           env:
@@ -114,15 +127,17 @@ spec:
             {{- range $listener, $port := include "trellis.clientPorts" . | fromYaml }}
             - {name: {{ $listener }}, containerPort: {{ $port }}}
             {{- end }}
-          {{- range $kind, $probe := .Values.probes }}
+          {{- range $kind, $probe := $probes }}
           {{ $kind }}Probe:
             httpGet: {path: {{ $probe.path | quote }}, port: monitor}
             {{- with omit $probe "path" }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- end }}
+          {{- if not .Values.maintenance }}
           lifecycle:
             # Enters lame duck mode, in which the server ignores the SIGTERM that follows.
             preStop:
               exec: {command: [trellis, --signal, ldm=1]}
+          {{- end }}
           volumeMounts:
             - {name: {{ quote $persistence.claimTemplateName }}, mountPath: /data}
             - {name: tmp, mountPath: /tmp}
