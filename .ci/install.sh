@@ -190,6 +190,7 @@ install_group() {
     wine) install_emulation_packages && install_wine && install_windows_go ;;
     vm) install_tools deploy,wasm && install_virtual_machine ;;
     kubernetes) install_deployment_tools && install_control_plane ;;
+    pods) install_tools cli,db,mqtt && install_node_tools ;;
     *) echo "there is no group of tools $1" && return 1 ;;
   esac
 }

@@ -1,10 +1,11 @@
 # shellcheck shell=bash
 # Runs test/process/platforms on windows/amd64 under Wine and on linux/arm64 under qemu-user, and installs the Helm
-# chart on a Kubernetes control plane and the deb package in a virtual machine. That needs root on Debian for amd64, and
-# micromamba. Sourced by .ci/unit.
+# chart on Kubernetes, the compose file under Docker, and the deb package in a virtual machine. That needs root on
+# Debian for amd64, and micromamba. Sourced by .ci/unit.
 # shellcheck disable=SC2154
 
 readonly wine_root=$tools/wine windows_go=$tools/go-windows control_plane=$tools/kubernetes
+readonly node_script=$PWD/test/process/deploy/testdata/node/node.sh node_tools=$tools/pods
 
 # Go programs need a later Wine than Debian 12 has. These are the packages of Debian 13 that console programs use.
 readonly wine_packages=(wine64 libwine libc6 libgcc-s1 libunwind8 liblzma5 libz-mingw-w64)
@@ -79,6 +80,17 @@ install_virtual_machine() {
   cp $script "$tools/vm/built-by"
 }
 
+# install_node_tools downloads Kubernetes and Docker, unless this version of the script has, or they cannot run here.
+install_node_tools() {
+  "$node_script" check >/dev/null || return 0
+  ! cmp -s "$node_script" "$node_tools/installed-by" || return 0
+  present micromamba || return 0
+  rm -rf "$node_tools"
+  { apt-get update -qq && "$node_script" install "$node_tools"; } >"$logs/node.log" 2>&1 ||
+    { tail -n 5 "$logs/node.log"; return 1; }
+  cp "$node_script" "$node_tools/installed-by"
+}
+
 # This also fetches the package lists in which download_from_debian_13 finds the mirror.
 install_emulation_packages() {
   [ "$(id -u)" = 0 ] || { echo "this unit needs root, for apt-get, mounts and chroot"; return 1; }
@@ -139,4 +151,31 @@ test_virtual_machine() {
   build_released_package "$released" &&
     TRELLIS_TEST_VM=$tools/vm TRELLIS_TEST_RELEASED_PACKAGE=$released time_limit=45m \
       go_test ./test/process/deploy -run 'VirtualMachine|Lintian'
+}
+
+# in_node ENGINE ARGUMENT... runs tests of test/process/deploy beside Kubernetes or Docker, which live only as long.
+in_node() {
+  time_limit=45m go_test ./test/process/deploy -exec "'$node_script' run '$node_tools' $1" "${@:2}"
+}
+
+# test_pods makes the image from TRELLIS_TEST_BINARY if that is set. The last release is installed too, and
+# upgraded to this one.
+test_pods() {
+  local reason commit failed=0
+  reason=$("$node_script" check 2>&1) || { echo "*** NOT TESTED: pods and containers: $reason"; return 0; }
+  cmp -s "$node_script" "$node_tools/installed-by" ||
+    { echo "*** NOT TESTED: pods and containers: micromamba is missing"; return 0; }
+  local -x TRELLIS_TEST_BINARY=${TRELLIS_TEST_BINARY-} TRELLIS_TEST_RELEASED_CHART=$scratch/released-chart
+  if [ -z "$TRELLIS_TEST_BINARY" ]; then
+    TRELLIS_TEST_BINARY=$scratch/trellis
+    go build -ldflags=-w -o "$TRELLIS_TEST_BINARY" ./cmd/trellis || return 1
+  fi
+  commit=$(last_release)
+  mkdir "$TRELLIS_TEST_RELEASED_CHART" &&
+    git archive "$commit:deploy/helm/trellis" | tar -x -C "$TRELLIS_TEST_RELEASED_CHART" && build_release "$commit" ||
+    return 1
+  TRELLIS_TEST_RELEASED=$tools/bin/trellis-$commit in_node kubernetes -run '^TestPods' || failed=1
+  in_node docker -run '^TestDocker[A-Z]' || failed=1
+  grep -o 'MEASURED: [^"\\]*' "$logs/tests.json"
+  return $failed
 }

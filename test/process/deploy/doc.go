@@ -8,6 +8,8 @@
 // The tests that need minutes or a machine run when TRELLIS_DEPLOY is set.
 //
 // What needs a kernel of its own, such as a reboot or a memory limit, runs in a virtual machine: bash .ci/run vm.
+// The tests named TestPods and TestDocker need Kubernetes or a Docker engine, and run inside testdata/node/node.sh:
+// bash .ci/run pods.
 //
 // # The chart and the compose file
 //

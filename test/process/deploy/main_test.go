@@ -55,6 +55,9 @@ func long(t *testing.T) {
 // need skips a test that lacks a program which its scripts or its machine run.
 var need = installed.Need
 
+// rootScript makes the file system of the image.
+const rootScript = "deploy/container/root.sh"
+
 // made is the file system of the image: made once, by whichever test asks first.
 var made struct {
 	once   sync.Once
@@ -73,7 +76,10 @@ func imageRoot(t *testing.T) string {
 		if made.err = os.Chmod(made.folder, 0o755); made.err != nil {
 			return
 		}
-		script := exec.Command(filepath.Join(top, "deploy", "container", "root.sh"), filepath.Join(made.folder, "root"))
+		script := exec.Command(filepath.Join(top, rootScript), filepath.Join(made.folder, "root"))
+		if os.Getenv(server.BinaryVariable) != "" {
+			script.Args = append(script.Args, server.Binary(t))
+		}
 		made.out, made.err = script.CombinedOutput()
 	})
 	if made.err != nil {
