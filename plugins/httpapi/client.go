@@ -38,7 +38,9 @@ type client struct {
 
 	alive context.Context // ends with the connection; its cause is a problem
 	end   context.CancelCauseFunc
-	turn  turn // is held while an operation awaits its confirmation
+	// operations leads to sendInTurn. It has no buffer, so an operation that is given up while it waits is never sent.
+	operations chan operation
+	closed     chan struct{} // is closed with nc, which can still clean up after alive has ended
 
 	subscriptions sync.Map // the *subscription values that have not ended, as keys
 	buckets       sync.Map // *bucket, by name
@@ -57,7 +59,7 @@ func connectWith(h *module.Host, connector module.Connector, who identity) (*cli
 	}
 	c := &client{
 		host: h, pipe: &throttledConn{Conn: repairHeaders(conn)}, inboxPrefix: who.inboxPrefix, domain: who.domain,
-		key: who.loginKey, turn: newTurn(), inbox: newInbox(),
+		key: who.loginKey, operations: make(chan operation), closed: make(chan struct{}), inbox: newInbox(),
 	}
 	c.alive, c.end = context.WithCancelCause(context.Background())
 	o := nats.GetDefaultOptions()
@@ -65,7 +67,11 @@ func connectWith(h *module.Host, connector module.Connector, who identity) (*cli
 	o.Name = clientName
 	o.AllowReconnect = false
 	o.Timeout = serverTimeout
-	o.ClosedCB = func(*nats.Conn) { c.end(errClosed) }
+	noteClosed := sync.OnceFunc(func() { close(c.closed) })
+	o.ClosedCB = func(*nats.Conn) {
+		c.end(errClosed)
+		noteClosed()
+	}
 	o.AsyncErrorCB = c.handleError
 	who.apply(&o)
 	c.nc, err = o.Connect()
@@ -79,6 +85,7 @@ func connectWith(h *module.Host, connector module.Connector, who identity) (*cli
 		c.close()
 		return nil, err
 	}
+	go c.sendInTurn()
 	return c, nil
 }
 
@@ -133,26 +140,48 @@ func (c *client) ping() error {
 	return nil
 }
 
+// operation is a call of confirm.
+type operation struct {
+	phrase  string
+	send    func() error
+	outcome chan error // has room for the result
+}
+
 // confirm sends one operation, and returns when the server has accepted or refused it. A refusal contains the phrase.
-// If ctx ends first, the operation keeps the turn until then, so that its refusal is not taken for that of the next.
+// If ctx ends first, the next operation still waits for that, so that it does not take this one's refusal for its own.
 func (c *client) confirm(ctx context.Context, phrase string, send func() error) error {
-	if err := c.turn.take(ctx); err != nil {
-		return err
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
-	outcome := make(chan error, 1)
-	go func() {
-		defer c.turn.release()
-		outcome <- c.exchange(phrase, send)
-	}()
+	op := operation{phrase, send, make(chan error, 1)}
 	select {
-	case err := <-outcome:
+	case c.operations <- op:
+	case <-c.closed:
+		return c.fail()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	select {
+	case err := <-op.outcome:
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// exchange sends an operation and a ping, and returns the outcome. The caller holds the turn.
+// sendInTurn runs the operations one after the other, until the connection ends.
+func (c *client) sendInTurn() {
+	for {
+		select {
+		case op := <-c.operations:
+			op.outcome <- c.exchange(op.phrase, op.send)
+		case <-c.closed:
+			return
+		}
+	}
+}
+
+// exchange sends an operation and a ping, and returns the outcome.
 func (c *client) exchange(phrase string, send func() error) error {
 	earlier := c.nc.LastError()
 	err := send()

@@ -63,6 +63,7 @@ type http1Writer struct {
 
 	cancel  context.CancelCauseFunc // ends the result of watch
 	stop    context.CancelFunc      // ends the watcher; nil while there is none
+	delayed *time.Timer             // starts the watcher, which a quick request never needs
 	stopped chan struct{}
 
 	// The watcher sets these, so they are read only after stopWatching.
@@ -99,11 +100,8 @@ func (w *http1Writer) watch(parent context.Context, delay time.Duration) context
 	w.cancel = cancel
 	w.stop = stop
 	w.stopped = make(chan struct{})
-	go func() {
+	w.delayed = time.AfterFunc(delay, func() {
 		defer close(w.stopped)
-		if !sleep(watching, delay) {
-			return
-		}
 		select {
 		case <-w.r.Context().Done():
 		case <-watching.Done():
@@ -111,7 +109,7 @@ func (w *http1Writer) watch(parent context.Context, delay time.Duration) context
 		if watching.Err() == nil && w.probe(watching) != nil {
 			cancel(errCallerGone)
 		}
-	}()
+	})
 	return work
 }
 
@@ -138,10 +136,14 @@ func (w *http1Writer) probe(ctx context.Context) (err error) {
 }
 
 func (w *http1Writer) stopWatching() {
-	if w.stop != nil {
-		w.stop()
+	if w.stop == nil {
+		return
+	}
+	w.stop()
+	w.stop = nil
+	hasStarted := !w.delayed.Stop()
+	if hasStarted {
 		<-w.stopped
-		w.stop = nil
 	}
 }
 
