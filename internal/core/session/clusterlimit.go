@@ -57,11 +57,7 @@ func (m *Manager) registerInAccount(a *account.Account) error {
 	if err := a.Register(); err != nil {
 		return err
 	}
-	limit := a.Limits().MaxConnections
-	if limit < 0 {
-		return nil
-	}
-	if remote := m.remoteConnections(a).Total; remote > 0 && a.Connections()+remote > limit {
+	if m.exceedsAccountLimit(a, a.Connections()) {
 		a.Unregister()
 		m.config.Observer.ConnectionCountChanged(a.Name()) // the higher count may have been reported
 		return account.ErrTooManyConnections

@@ -64,7 +64,7 @@ func (m *Manager) AuthenticateLeaf(
 		const detail = "verify_and_map is set, but there is no user that a certificate could name"
 		return auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials, Detail: detail}, nil
 	}
-	l := Login{NoAuthUser: settings.NoAuthUser, NoAuthIsNKey: settings.NoAuthIsNKey, Timeout: settings.AuthTimeout}
+	l := settings.Login(nil)
 	l.ApplyDefaultUser(a)
 	return m.authenticate(check, a, l)
 }

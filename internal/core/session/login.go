@@ -78,7 +78,7 @@ func (c *Conn) Authenticate(credentials auth.Attempt, proxySignature string) boo
 // Establish completes a login with the client's options. It closes the connection and reports false if the user's JWT
 // allows no subscription, as nats-server does.
 func (c *Conn) Establish(o Options) bool {
-	if c.subs.limit.Load() == 0 && c.login.current().identity.Issuer != "" {
+	if mayNotSubscribe(c.login.current().identity, c.subs.limit.Load()) {
 		c.Errorf("%s", ErrMaxSubscriptions)
 		c.Fail(ErrMaxSubscriptions, TooManySubscriptions)
 		return false

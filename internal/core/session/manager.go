@@ -160,7 +160,7 @@ func (m *Manager) register(c *Conn) (admitted bool, err error) {
 	if m.mu.closed {
 		return false, ErrClosed
 	}
-	admitted = m.mu.conns.len() < m.settings.Load().MaxConnections
+	admitted = m.hasRoomBeside(m.mu.conns.len())
 	m.mu.conns.add(c.ID(), c)
 	m.accepted.Add(1)
 	return admitted, nil

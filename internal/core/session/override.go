@@ -30,13 +30,16 @@ func (l *Login) ApplyDefaultUser(a *auth.Attempt) {
 }
 
 // EffectiveLogin returns the server's login settings with the overrides of the connection's listener.
-func (c *Conn) EffectiveLogin() Login {
+func (c *Conn) EffectiveLogin() Login { return c.manager.Settings().Login(c.login.override) }
+
+// Login returns the login settings of a listener with some overrides, which may be nil.
+func (s *Settings) Login(override *Login) Login {
 	var l Login
-	if c.login.override != nil {
-		l = *c.login.override
+	if override != nil {
+		l = *override
 	}
-	s := c.manager.settings.Load()
-	if l.Timeout = cmp.Or(l.Timeout, s.AuthTimeout); l.NoAuthUser == "" && l.Authenticate == nil {
+	l.Timeout = cmp.Or(l.Timeout, s.AuthTimeout)
+	if l.NoAuthUser == "" && l.Authenticate == nil {
 		l.NoAuthUser, l.NoAuthIsNKey = s.NoAuthUser, s.NoAuthIsNKey
 	}
 	return l

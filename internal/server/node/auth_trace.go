@@ -13,7 +13,6 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/plugin/observe"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/accounts"
@@ -103,10 +102,9 @@ func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.Lo
 		attempt.Nonce = login.Nonce
 		attempt.Signature = login.Signature
 	}
-	settings := t.broker.Sessions().Settings()
-	rules := session.Login{NoAuthUser: settings.NoAuthUser, NoAuthIsNKey: settings.NoAuthIsNKey}
+	rules := t.broker.Sessions().Settings().Login(nil)
 	rules.ApplyDefaultUser(attempt)
-	ctx, cancel := context.WithTimeout(ctx, settings.AuthTimeout)
+	ctx, cancel := context.WithTimeout(ctx, rules.Timeout)
 	defer cancel()
 	entries, verdict, err := t.chain.Trace(ctx, attempt)
 	if err == nil && verdict.Outcome == auth.Accept {
@@ -119,8 +117,6 @@ func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.Lo
 		trace.Refusal = err.Error()
 	case verdict.Outcome != auth.Accept:
 		trace.Refusal = cmp.Or(verdict.Detail, verdict.Reason.String())
-	case t.broker.Sessions().Len() >= settings.MaxConnections:
-		trace.Refusal = fmt.Sprintf("the server has reached its limit of %d connections", settings.MaxConnections)
 	default:
 		trace.Rights, trace.Refusal = t.rights(verdict.Identity)
 	}
@@ -133,9 +129,10 @@ func (t loginTracer) rights(id *auth.Identity) (_ *observe.Rights, refusal strin
 	if !found {
 		return nil, fmt.Sprintf("the account %q does not exist", name)
 	}
-	if limit := in.Limits().MaxConnections; limit >= 0 && in.Connections() >= limit {
-		return nil, fmt.Sprintf("the account %q has reached its limit of %d connections", name, limit)
+	permissions, err := t.broker.Sessions().TryAdmission(id, in)
+	if err != nil {
+		return nil, err.Error()
 	}
-	permissions := cmp.Or(session.RulesOf(id, in), new(auth.Permissions))
+	permissions = cmp.Or(permissions, new(auth.Permissions))
 	return &observe.Rights{User: id.User, Account: name, Permissions: *permissions, Expires: id.Expires}, ""
 }
