@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"time"
 
@@ -102,7 +101,7 @@ func (ls *logins) connect(who identity) (*client, error) {
 // makeRoomFor opens a connection. At a limit of connections, the caller's own idle logins make room for it.
 func (ls *logins) makeRoomFor(who identity, open func() (*client, error)) (*client, error) {
 	c, err := open()
-	if err == nil || !strings.Contains(err.Error(), "connections exceeded") {
+	if !isConnectionLimit(err) {
 		return c, err
 	}
 	closed := ls.closeIdle(func(l *login) bool { return l.key.credentials == who.credentials })
@@ -113,6 +112,15 @@ func (ls *logins) makeRoomFor(who identity, open func() (*client, error)) (*clie
 		l.client.awaitRemoval()
 	}
 	return open()
+}
+
+// errServerFull is how nats.go reports the server's limit during a login. It returns ErrMaxConnectionsExceeded only for
+// an established connection.
+var errServerFull = errors.New("nats: " + nats.MAX_CONNECTIONS_ERR)
+
+// isConnectionLimit reports whether the server or the account has refused a login for its number of connections.
+func isConnectionLimit(err error) bool {
+	return errors.Is(err, errServerFull) || errors.Is(err, nats.ErrMaxAccountConnectionsExceeded)
 }
 
 // setLimit closes the idle logins above a limit. Those in use are closed when their requests end.

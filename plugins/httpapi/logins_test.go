@@ -84,14 +84,25 @@ func TestIdleLoginMakesRoomAtTheAccountsLimit(t *testing.T) {
 	t.Parallel()
 	s := start(t, `authorization { timeout: 30 }
 		accounts { A { limits { max_connections: 1 }, users: [{ user: app, password: secret }] } }`)
+	s.expectRoomForOneSubscriber()
+	s.do("app", publishLine, "").expect(503, "maximum account active connections")
+}
+
+func TestIdleLoginMakesRoomAtTheServersLimit(t *testing.T) {
+	t.Parallel()
+	s := start(t, `authorization { timeout: 30 }, max_connections: 1
+		accounts { A { users: [{ user: app, password: secret }] } }`)
+	s.expectRoomForOneSubscriber()
+}
+
+func (s *site) expectRoomForOneSubscriber() {
 	s.do("app", publishLine, "").expect(202, "")
-	poll.Until(t, func() error { // the login is idle a moment after its response
+	poll.Until(s.t, func() error { // the login is idle a moment after its response
 		r, err := s.http.Do(s.newRequest("app", "GET /v1/subscribe/a", ""))
 		s.check(err)
-		t.Cleanup(func() { r.Body.Close() })
+		s.t.Cleanup(func() { r.Body.Close() })
 		return expectStatus(r, 200)
 	})
-	s.do("app", publishLine, "").expect(503, "maximum account active connections")
 }
 
 func expectStatus(r *http.Response, want int) error {
