@@ -60,10 +60,6 @@ var importRules = []importRule{
 	}},
 	{folder: "plugins/console/internal/pages", standard: true},
 	{folder: "internal/plugin/expression", ours: []string{"sdk", "internal/base"}},
-	{folder: "plugins/transforms/identity", ours: transformDriverImports},
-	{folder: "plugins/transforms/ratelimit", ours: transformDriverImports},
-	{folder: "plugins/transforms/rule", ours: transformDriverImports},
-	{folder: "plugins/transforms/schema", ours: transformDriverImports},
 	{folder: "internal/core/marker", ours: []string{"sdk", "internal/base"}},
 	{folder: "internal/core/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
 	{folder: "internal/streams/fork", ours: []string{"sdk"}},
@@ -142,6 +138,9 @@ func within(path, folder string) bool {
 
 // ruleFor returns the rule for a package, and false for a folder that no rule knows.
 func ruleFor(path string) (importRule, bool) {
+	if folder, ok := driverFolderOf(path); ok && within(folder, transformDrivers) {
+		return importRule{folder: folder, ours: transformDriverImports}, true
+	}
 	i := slices.IndexFunc(importRules, func(r importRule) bool { return within(path, r.folder) })
 	if i < 0 {
 		return importRule{}, false
@@ -276,6 +275,10 @@ func TestViolation(t *testing.T) {
 		{"sdk/conformance", module + "/sdk/auth", true},
 		{"auth-drivers/nkey", module + "/sdk/auth", true},
 		{"auth-drivers/nkey", module + "/core/broker", false},
+		{"plugins/transforms/new", module + "/sdk/transform", true},
+		{"plugins/transforms/new", module + "/plugins/transforms/new/internal/part", true},
+		{"plugins/transforms/new", module + "/plugins/transforms/rule", false},
+		{"plugins/transforms/new/internal/part", module + "/core/broker", false},
 		{"wasm/fuel", "bytes", true},
 		{"wasm/fuel", "github.com/tetratelabs/wazero", false},
 		{"wasm/fuel", module + "/sdk/transform", false},

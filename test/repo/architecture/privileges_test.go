@@ -10,11 +10,14 @@ import (
 	"testing"
 )
 
-// driverFolders hold the built-in drivers. They get what an outside driver gets, through sdk.
-var driverFolders = []string{
-	"storage-drivers", "auth-drivers", "wasm/script", "plugins/transforms/identity", "plugins/transforms/ratelimit",
-	"plugins/transforms/rule", "plugins/transforms/schema",
-}
+const (
+	transformDrivers = "plugins/transforms"
+	scriptDriver     = "wasm/script"
+)
+
+// driverKinds have a subfolder for each built-in driver, or family of drivers. Those get what an outside driver gets,
+// through sdk.
+var driverKinds = []string{"storage-drivers", "auth-drivers", transformDrivers}
 
 // driverLibraries are internal packages that an outside driver could copy: the server passes nothing through them.
 var driverLibraries = []string{
@@ -55,8 +58,20 @@ var driverNameChecks = map[string]string{
 	"plugins/transforms/stage.go":     "a rule edits single header fields",
 }
 
+// driverFolderOf returns the subfolder of a kind of driver in which a package lies.
+func driverFolderOf(pkg string) (folder string, found bool) {
+	for _, kind := range driverKinds {
+		if rest, below := strings.CutPrefix(pkg, kind+"/"); below {
+			name, _, _ := strings.Cut(rest, "/")
+			return kind + "/" + name, true
+		}
+	}
+	return "", false
+}
+
 func isDriver(pkg string) bool {
-	return slices.ContainsFunc(driverFolders, func(folder string) bool { return within(pkg, folder) })
+	_, found := driverFolderOf(pkg)
+	return found || within(pkg, scriptDriver)
 }
 
 func TestBuiltInDriversGetNoNewPrivilege(t *testing.T) {

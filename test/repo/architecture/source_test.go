@@ -154,7 +154,7 @@ var driverFiles = []string{"driver.go", "config.go", "doc.go", "README.md", "dri
 var families = []string{"storage-drivers/sql", "storage-drivers/objects"}
 
 func TestDriverFolders(t *testing.T) {
-	for _, kind := range append([]string{"auth-drivers", "storage-drivers"}, families...) {
+	for _, kind := range slices.Concat(driverKinds, families) {
 		folders, err := os.ReadDir(filepath.Join(root(t), kind))
 		if os.IsNotExist(err) {
 			continue
@@ -164,6 +164,9 @@ func TestDriverFolders(t *testing.T) {
 		}
 		for _, folder := range folders {
 			if folder.Name() == "internal" || slices.Contains(families, kind+"/"+folder.Name()) { // what drivers of one kind share
+				continue
+			}
+			if !folder.IsDir() && kind == transformDrivers { // the package that supervises them
 				continue
 			}
 			if !folder.IsDir() {
