@@ -3,7 +3,7 @@
 # The checks compile without cgo, so these commands share their build cache.
 export CGO_ENABLED = 0
 
-.PHONY: help build quick test integration lint fmt check full
+.PHONY: help build quick test integration lint fmt generate check full
 
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z]+:/ { printf "make %-12s %s\n", $$1, $$2 }' Makefile
@@ -25,6 +25,12 @@ lint: ## install the tools, and run the linters and type checkers
 
 fmt: ## format the Go sources
 	git ls-files -z --cached --others --exclude-standard '*.go' | xargs -0 gofmt -w
+
+generate: ## write the generated files again; needs Go, tar and zstd
+	go run ./test/repo/protogen sdk/proto/plugin.proto sdk/proto/pluginpb
+	go build -o bin/ ./cmd/trellis
+	bin/trellis config docs > docs/reference/options.md
+	bash cmd/commands/plugin/scaffold/vendor.sh
 
 check: ## run the gate, which every change must pass
 	bash .ci/run
