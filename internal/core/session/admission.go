@@ -8,7 +8,9 @@ import (
 )
 
 // hasRoomBeside reports whether the server admits another client while it has so many.
-func (m *Manager) hasRoomBeside(connections int) bool { return connections < m.Settings().MaxConnections }
+func (m *Manager) hasRoomBeside(connections int) bool {
+	return connections < m.Settings().MaxConnections
+}
 
 // exceedsAccountLimit reports whether so many local connections, with those on other servers, are too many.
 func (m *Manager) exceedsAccountLimit(a *account.Account, local int64) bool {
