@@ -372,3 +372,47 @@ func TestNextCopiesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyConnectMayUseTheLongerLimit(t *testing.T) {
+	t.Parallel()
+	p := Parser{MaxControlLine: 24, MaxConnectLine: 60, MaxPayload: 40}
+	long := strings.Repeat("a", 30)
+	for line, want := range map[string]error{
+		"CONNECT " + long:              nil,
+		"CONNECT " + long + long + "a": ErrControlLine,
+		"SUB " + long + " 1":           ErrControlLine,
+		"UNSUB " + long:                ErrControlLine,
+		"INFO " + long:                 ErrControlLine,
+		"PUB " + long + " 0\r\n":       ErrControlLine,
+	} {
+		if _, err := p.Next([]byte(line+"\r\n"), new(Op)); !errors.Is(err, want) {
+			t.Errorf("%q: got %v, want %v", line, err, want)
+		}
+	}
+}
+
+// A tab after the verb keeps a publish from the fast path, and changes nothing else.
+func TestFastPathReadsEveryDamagedPublishLikeTheGeneralOne(t *testing.T) {
+	t.Parallel()
+	outcome := func(input []byte) string {
+		var op Op
+		n, err := limited.Next(input, &op)
+		if n == 0 {
+			return fmt.Sprint(err)
+		}
+		return fmt.Sprint(n, render(&op))
+	}
+	for _, arguments := range []string{"a 2\r\nhi\r\n", "a reply 0\r\n\r\n", "a 10\r\n0123456789\r\n"} {
+		for at := range len(arguments) {
+			for _, c := range []byte("a09 \t\r\n") {
+				input := []byte("PUB " + arguments + "PING\r\n")
+				input[len("PUB ")+at] = c
+				fast := outcome(input)
+				input[len("PUB")] = '\t'
+				if general := outcome(input); fast != general {
+					t.Errorf("%q: got %s, and by the general path %s", input, fast, general)
+				}
+			}
+		}
+	}
+}

@@ -230,3 +230,34 @@ func TestStats(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
+
+func TestQueueGroupCanReturnAmongMany(t *testing.T) {
+	t.Parallel()
+	var members []*interest
+	for i := range 100 {
+		members = append(members, member("a", fmt.Sprint("q", i), 1))
+	}
+	l := newList(t, members...)
+	var r Result[*interest]
+	for _, e := range members {
+		if err := errors.Join(l.Remove(e), l.Insert(e)); err != nil {
+			t.Fatal(err)
+		}
+		l.Match("a", &r)
+		if len(r.Queues) != len(members) {
+			t.Fatalf("%d of %d groups match after %v has left and returned", len(r.Queues), len(members), e)
+		}
+	}
+}
+
+func TestInvalidatingASubjectMakesItsMatchesStale(t *testing.T) {
+	t.Parallel()
+	l := newList(t)
+	for _, changed := range []string{"a.b", "a.*"} {
+		stamp := l.Stamp([]byte("a.b"))
+		l.InvalidateSubject(changed)
+		if stamp.Fresh() {
+			t.Errorf("a match of a.b is fresh after a change of %s", changed)
+		}
+	}
+}

@@ -34,6 +34,7 @@ type testCluster struct {
 	// Set before the servers start.
 	mistakes      invariant.Mistakes
 	dropProposal  func() bool
+	watchFrame    func(to string, f *frame)
 	reuseIdentity bool // a new disk gets the incarnation of the old one
 	logBytes      int64
 	unsynced      bool          // see GroupOptions
@@ -86,6 +87,10 @@ func (t tap) Send(to string, parts ...[]byte) {
 		c.mu.Lock()
 		c.candidacies[candidacy{t.server.name, f.term}] = true
 		c.mu.Unlock()
+	}
+	if watch := t.server.cluster.watchFrame; watch != nil {
+		f, _ := decodeFrame(slices.Concat(parts...))
+		watch(to, f)
 	}
 	t.Network.Send(to, parts...)
 }
