@@ -61,7 +61,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 		MaxResponseHeaderBytes: maxHeaderBytes, DisableCompression: true,
 	}, tlsoption.FilesOf(settings))
 	if err != nil {
-		return nil, err
+		return nil, outage.Mark(err) // a file may be being written, and a reload may go on
 	}
 	return &authenticator{
 		url: urlOption.Get(settings), secret: secretOption.Get(settings), maxResponse: maxResponseOption.Get(settings),

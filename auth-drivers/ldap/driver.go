@@ -10,6 +10,7 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/rules"
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -45,7 +46,7 @@ func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (a
 	}
 	config, err := tlsoption.Files{CA: tlsoption.CAFile.Get(settings)}.Open()
 	if err != nil {
-		return nil, err
+		return nil, outage.Mark(err) // a file may be being written, and a reload may go on
 	}
 	a := &authenticator{
 		host: h,

@@ -12,6 +12,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/httpclient"
 	"github.com/trellismq/trellis/sdk/option"
@@ -38,7 +39,7 @@ func newProvider(settings *option.Settings) (*provider, error) {
 	template := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
 	transport, err := httpclient.NewTransport(template, tlsoption.Files{CA: tlsoption.CAFile.Get(settings)})
 	if err != nil {
-		return nil, err
+		return nil, outage.Mark(err) // a file may be being written, and a reload may go on
 	}
 	return &provider{
 		issuer:  issuerOption.Get(settings),

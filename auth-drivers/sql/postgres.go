@@ -1,7 +1,6 @@
 package sql
 
 import (
-	"cmp"
 	"context"
 	"database/sql/driver"
 	"errors"
@@ -11,39 +10,27 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/base/pgdsn"
-	"github.com/trellismq/trellis/sdk/textfile/reread"
 )
 
 // postgres connects to PostgreSQL, with the certificates and the passfile as they are at that moment.
 type postgres struct {
-	configs *reread.Source[*pgx.ConnConfig]
+	configs *credentials
 	hosts   *hostSelector
 }
 
 func postgresConnector(from source) (driver.Connector, error) {
-	var password string
-	configs, err := reread.Open(func() (*pgx.ConnConfig, error) {
-		config, err := pgdsn.Parse(from.dsn)
-		if err != nil {
-			return nil, err
-		}
-		password = cmp.Or(config.Password, password) // pgx takes a passfile that it cannot read for an empty one
-		config.Password = password
-		// This mode binds parameters, and keeps nothing that a pooler would lose.
-		config.DefaultQueryExecMode = pgx.QueryExecModeExec
-		config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "trellis")
-		return config, nil
-	})
+	configs, err := readCredentials(from)
 	if err != nil {
-		return nil, err
+		return nil, outage.Mark(err) // if the string is unchanged, a file is being written, and a reload may go on
 	}
 	return &postgres{configs: configs, hosts: newHostSelector(from, configs)}, nil
 }
 
 // Connect implements [driver.Connector].
 func (p *postgres) Connect(ctx context.Context) (conn driver.Conn, err error) {
-	err = p.configs.Use(func(config *pgx.ConnConfig) (err error) {
+	err = p.configs.use(func(config *pgx.ConnConfig) (err error) {
 		hosts := pgdsn.SplitHosts(config)
 		if len(hosts) == 1 {
 			conn, err = stdlib.GetConnector(*config).Connect(ctx)

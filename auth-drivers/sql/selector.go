@@ -12,7 +12,6 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/host"
-	"github.com/trellismq/trellis/sdk/textfile/reread"
 )
 
 // A survey is repeated after slowRetry, since a standby can be promoted while the chosen host still answers. The first
@@ -25,7 +24,7 @@ const quickRetry, slowRetry = time.Second, 15 * time.Second
 type hostSelector struct {
 	surveyor
 	source
-	configs *reread.Source[*pgx.ConnConfig]
+	configs *credentials
 
 	ctx      context.Context // ends at close
 	cancel   context.CancelFunc
@@ -50,7 +49,7 @@ type notedChoice struct {
 	*search
 }
 
-func newHostSelector(from source, configs *reread.Source[*pgx.ConnConfig]) *hostSelector {
+func newHostSelector(from source, configs *credentials) *hostSelector {
 	s := &hostSelector{source: from, configs: configs}
 	s.prefersPrimary = !strings.Contains(from.dsn, "target_session_attrs")
 	s.timelines = timelines{from.notes}
@@ -123,10 +122,11 @@ func (s *hostSelector) follow(current *search) {
 }
 
 func (s *hostSelector) run(current choice) (result choice) {
-	result.err = s.configs.Use(func(config *pgx.ConnConfig) error {
+	err := s.configs.use(func(config *pgx.ConnConfig) error {
 		result = s.survey(s.ctx, config, current)
 		return result.err
 	})
+	result.err = err
 	return result
 }
 

@@ -108,7 +108,7 @@ func (a *Authentication) generationFor(ctx context.Context, current *chain, p pl
 	a.opened++
 	g, err := openGeneration(current.inheritNotes(ctx, &p), p, &a.environment, a.opened, a.stats.of(p.name))
 	if unchanged != nil && outage.Is(err) {
-		unchanged.host.log.Warn("The plugin is down, and will read its files again when it is back", "error", err)
+		unchanged.host.log.Warn("The authenticator is kept, and will read its files when it can", "error", err)
 		unchanged.Hold()
 		return unchanged, nil
 	}

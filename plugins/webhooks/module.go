@@ -11,18 +11,20 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/sdk/option"
 )
 
 // Module returns the module "webhooks".
 func Module() module.Module {
+	c := new(checker)
 	return module.Module{
 		Name:     "webhooks",
 		After:    []string{"deployments", "jetstream"}, // which may also be on the hub of a leaf node
 		Options:  moduleTable,
-		Check:    checkEndpoints,
+		Check:    c.checkEndpoints,
 		Commands: []module.Command{{Name: "webhooks", Usage: "make a webhook secret, or test an endpoint", Run: run}},
 		New: func(h *module.Host) []module.Component {
-			s := &service{host: h}
+			s := &service{host: h, checker: c}
 			s.endpoints.Store(new([]*endpoint))
 			return []module.Component{{
 				Name:            "webhooks",
@@ -46,6 +48,7 @@ func Module() module.Module {
 // service runs the endpoints of one server. Only endpoints is used outside the steps of the life cycle.
 type service struct {
 	host      *module.Host
+	checker   *checker
 	endpoints atomic.Pointer[[]*endpoint] // the configured ones, by name
 	running   sync.WaitGroup              // also counts removed endpoints that are finishing their requests
 	requests  context.Context             // ends when open requests are no longer waited for
@@ -61,6 +64,7 @@ func (s *service) start(o *config.Options) error {
 	}
 	s.requests, s.abort = context.WithCancel(context.Background())
 	change.Commit()
+	s.checker.running.Store(s)
 	return nil
 }
 
@@ -69,11 +73,28 @@ func (s *service) prepare(_ context.Context, _, next *config.Options) (config.Ch
 	for _, settings := range endpointsOption.Get(s.host.Settings(next)) {
 		t, err := newTarget(settings, s.host.Dial)
 		if err != nil {
-			return nil, err
+			t = s.targetWith(settings)
+			if t == nil {
+				return nil, err
+			}
+			s.host.Log.Warn("The webhook is kept, and will read its files when it can", "error", err)
 		}
 		targets[sourceOf(settings)] = t
 	}
 	return module.OnCommit(func() { s.apply(targets) }), nil
+}
+
+// targetWith returns the running target that has the same settings, or nil. s may be nil.
+func (s *service) targetWith(settings *option.Settings) *target {
+	if s == nil {
+		return nil
+	}
+	for _, e := range *s.endpoints.Load() {
+		if t := e.target.Load(); option.Same(t.settings.Written(), settings.Written()) {
+			return t
+		}
+	}
+	return nil
 }
 
 // apply keeps the endpoints whose source is unchanged, drains the others, and starts the new ones.
@@ -119,6 +140,7 @@ func (s *service) drain() {
 }
 
 func (s *service) stop(ctx context.Context) {
+	s.checker.running.CompareAndSwap(s, nil)
 	if s.abort == nil { // the server's start has failed
 		return
 	}

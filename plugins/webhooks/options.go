@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -154,8 +155,14 @@ func checkURL(n *option.Node, s *option.Settings) {
 	}
 }
 
+// checker checks the module's settings.
+type checker struct {
+	// running is the service that has started last. A reload does not need the files of its unchanged endpoints.
+	running atomic.Pointer[service]
+}
+
 // checkEndpoints compares the endpoints with each other and with declared consumers, and reads their TLS files.
-func checkEndpoints(o *config.Options, settings *option.Settings, report *option.Report) {
+func (c *checker) checkEndpoints(o *config.Options, settings *option.Settings, report *option.Report) {
 	names, readers := make(map[string]bool), make(map[source]string)
 	for _, s := range endpointsOption.Get(settings) {
 		from := sourceOf(s)
@@ -171,7 +178,7 @@ func checkEndpoints(o *config.Options, settings *option.Settings, report *option
 		if err := checkDeclared(o.Modules, from, timeoutOption.Get(s)); err != nil {
 			report.Warnf(s.PosOf("consumer"), "the webhook endpoint %q %v", from.name, err)
 		}
-		if _, err := newTarget(s, nil); err != nil {
+		if _, err := newTarget(s, nil); err != nil && c.running.Load().targetWith(s) == nil {
 			report.Errorf(s.Pos(), "%v", err)
 		}
 	}

@@ -71,6 +71,7 @@ func startMySQL(t *testing.T) (d *dependency, dsn func() string) {
 		"GRANT ALL ON *.* TO app@localhost"))
 	_, socket, _ := strings.Cut(strings.TrimSuffix(db.DSN, ")/test"), "(")
 	network, files := relay.NewFaulty(t, socket), newCredentials(t)
+	files.areSettings = true
 	var current string
 	files.add(func() {
 		password := rand.Text()
@@ -117,4 +118,24 @@ func postgresLogins(t *testing.T) *dependency {
 func mysqlLogins(t *testing.T) *dependency {
 	d, dsn := startMySQL(t)
 	return asLogins(d, "mysql", dsn)
+}
+
+func TestReloadKeepsLoginsWorkingWhileThePassfileIsCutOff(t *testing.T) {
+	t.Parallel()
+	for _, hosts := range []string{"one host", "two hosts"} {
+		t.Run(hosts, func(t *testing.T) {
+			t.Parallel()
+			d := postgresLogins(t)
+			if hosts == "two hosts" {
+				d.addSecond()
+			}
+			c := startCluster(t, d, 1)
+			whole := d.credentials.files["passfile"]
+			for _, length := range []int{len(whole) - 5, 5, 0} {
+				d.credentials.write("passfile", whole[:length])
+				c.reloads()
+				c.recovers()
+			}
+		})
+	}
 }

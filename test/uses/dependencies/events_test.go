@@ -132,6 +132,9 @@ func isRenewed(t *testing.T, d *dependency, servers int) {
 		d.Restore()
 	}
 	d.credentials.cutOff()
+	if !d.credentials.areSettings {
+		c.reloads()
+	}
 	c.recovers()
 	reconnect()
 	c.recovers()

@@ -60,12 +60,13 @@ func (s *serverStore) Silence() time.Duration { return s.store.watch.silence() }
 // ReloadCredentials reads the connection string again. A changed one must lead to the same store, with all its writes.
 func (s *serverStore) ReloadCredentials(ctx context.Context, settings *option.Settings) (commit func(), err error) {
 	store := s.store
+	// Each new connection reads the files that the string names, so they may be incomplete now.
+	if dsn, err := ConnectionString(settings); err == nil && dsn == store.hosts.Load().dsn {
+		return func() {}, nil
+	}
 	next, err := newHostList(store, settings, s.parse)
 	if err != nil {
 		return nil, fmt.Errorf("the new connection string: %w", err)
-	}
-	if next.dsn == store.hosts.Load().dsn {
-		return func() {}, nil
 	}
 	if err := store.checkReaches(ctx, next); err != nil {
 		return nil, fmt.Errorf("the new connection string: %w", err)
