@@ -155,7 +155,7 @@ func TestTLSSlowConsumer(t *testing.T) {
 	t.Parallel()
 	s := newSecurity(t)
 	log := new(notebook)
-	b := s.start(t, broker.TLS{}, broker.Options{MaxPending: 4 << 20, Logger: log})
+	b := s.start(t, broker.TLS{}, broker.Options{MaxPending: 4 << 20, WriteDeadline: time.Hour, Logger: log})
 	stuck := wire.ReadySecure(t, b.Addr().String(), s.client)
 	if err := stuck.TCP().SetReadBuffer(4 << 10); err != nil {
 		t.Fatal(err)
