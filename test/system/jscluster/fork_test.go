@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -186,7 +187,8 @@ func TestEarlierLossMakesNoStrayOfALaggingReplica(t *testing.T) {
 		n1.Start()
 		d.accept(d.await("stray:n1:APP/S.").Name)
 		app.settled("S")
-		app.publish("S", 14, 14) // the stream has recorded 4 to 13 as lost
+		app.awaitInfo("S", "the loss of 4 to 13", func(info *api.StreamInfo) bool { return info.State.LastSeq == 13 })
+		app.publish("S", 14, 14)
 		stopWhenIdle(n1)
 		app.must("STREAM.MSG.DELETE.S", `{"seq":14}`, nil)
 		app.update("S", 1, "")
