@@ -45,7 +45,8 @@ func (p *prober) run(ctx context.Context) {
 	s := p.store
 	for wait.Sleep(ctx, probeInterval) {
 		p.unanswered.CompareAndSwap(nil, new(time.Now()))
-		if _, err := s.documents(ctx, s.inner, dataIDKey, keyAfter(dataIDKey), 1); err == nil {
+		// The range is empty, so a driver that tests its way to the data anyway can answer without a query.
+		if _, err := s.inner.Documents(ctx, dataIDKey, dataIDKey, 1); err == nil {
 			p.unanswered.Store(nil)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -327,6 +328,19 @@ func (s pluginLikeStore) Documents(ctx context.Context, from, to []byte, n int) 
 		return nil, ctx.Err()
 	}
 	return s.Store.Documents(ctx, from, to, n)
+}
+
+func TestAnIdleOwnerAnswersThroughItsPlugin(t *testing.T) {
+	t.Parallel()
+	config := fmt.Sprintf("storage { db { driver: pluginlike, dsn: %q } }", testdb.Start(t, dbserver.Postgres).DSN)
+	production, staging := reserveCluster(t, 3, config), reserveCluster(t, 3, config)
+	for _, s := range slices.Concat(production.Servers, staging.Servers) {
+		s.Drivers = new(testcluster.Drivers(pluginLike{down: new(atomic.Bool)}))
+	}
+	production.start().sharedOwner()
+	for _, s := range staging.start().Servers {
+		s.Log.Await("it belongs to a running server")
+	}
 }
 
 func TestAnOwnerWhosePluginIsDownHandsOver(t *testing.T) {

@@ -76,7 +76,10 @@ func (g *group) writeDocuments(ctx context.Context) error {
 
 // Documents implements [storage.Applier].
 func (s *Store) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
-	s.watch.notePoll()
+	isEmptyRange := to != nil && bytes.Equal(from, to)
+	if isEmptyRange && s.watch != nil && s.watch.followsPolls() {
+		return nil, s.watch.poll()
+	}
 	text, args := s.texts.documents, []any{notNull(from), n}
 	if to != nil {
 		text, args = s.texts.documentsTo, []any{notNull(from), to, n}

@@ -21,7 +21,7 @@ type watch struct {
 	store      *Store
 	stopped    atomic.Pointer[func(error)] // see serverStore.OnStop
 	unanswered atomic.Pointer[time.Time]   // when the first look began that has not succeeded; nil if there is none
-	polled     chan struct{}               // see notePoll
+	polled     chan struct{}               // see poll
 	cancel     context.CancelFunc
 	done       chan struct{} // closed when run returns
 }
@@ -60,15 +60,20 @@ func (w *watch) noteAnswer() {
 	}
 }
 
-// notePoll is a sign of life from the host. The watch may be nil.
-func (w *watch) notePoll() {
-	if w == nil {
-		return
-	}
+var errNoAnswer = errors.New("the database does not answer")
+
+// poll is a sign of life from the host, which asks for an empty range of documents. It starts the next look, and
+// reports on the earlier ones, so that an idle store needs no second query.
+func (w *watch) poll() error {
+	silence := w.silence()
 	select {
 	case w.polled <- struct{}{}:
 	default:
 	}
+	if silence > watchInterval/2 {
+		return errNoAnswer
+	}
+	return nil
 }
 
 // followsPolls reports whether the watch looks only right after a poll of its host. A store in a plugin does that, so

@@ -123,7 +123,7 @@ func (s Subject) answersOnlyWhileItsHostPolls(t *testing.T) {
 		refusal <- err
 	}()
 	for len(refusal) == 0 {
-		if _, err := owner.Documents(t.Context(), nil, nil, 1); err != nil {
+		if _, err := owner.Documents(t.Context(), []byte("k"), []byte("k"), 1); err != nil {
 			t.Fatal(err)
 		}
 	}
