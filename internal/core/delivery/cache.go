@@ -53,9 +53,6 @@ type matchCache struct {
 
 // find returns the entry for subject, which may be stale, or nil.
 func (c *matchCache) find(subject []byte) *matchEntry {
-	if c.last != nil && string(c.last.subject) == string(subject) {
-		return c.last
-	}
 	if isSingleUse(subject) {
 		if string(c.scratch.subject) == string(subject) {
 			return &c.scratch

@@ -163,12 +163,7 @@ func (mt *matcher) lookupShare(sh leafshare.Share, subject []byte) *matchEntry {
 	if mt.shareCaches[sh] == nil {
 		mt.shareCaches[sh] = &matchCache{budget: mt.cache.budget, share: sh}
 	}
-	c := mt.shareCaches[sh]
-	e := c.find(subject)
-	if e != nil && e.fresh(mt.source) {
-		return e
-	}
-	return mt.build(c, math.MaxInt, e, subject)
+	return mt.lookupIn(mt.shareCaches[sh], math.MaxInt, subject)
 }
 
 // inShare reports whether a subscription belongs to a share other than zero.

@@ -27,13 +27,7 @@ type transformCall struct {
 }
 
 // lookup returns the entry for a published subject. It is valid until the next call.
-func (mt *matcher) lookup(subject []byte) *matchEntry {
-	e := mt.cache.find(subject)
-	if e != nil && e.fresh(mt.source) {
-		return e
-	}
-	return mt.build(&mt.cache, 0, e, subject)
-}
+func (mt *matcher) lookup(subject []byte) *matchEntry { return mt.lookupIn(&mt.cache, 0, subject) }
 
 // lookupFrom is lookup for a message that has passed the publish transforms before firstStage.
 func (mt *matcher) lookupFrom(firstStage int, subject []byte) *matchEntry {
@@ -43,8 +37,15 @@ func (mt *matcher) lookupFrom(firstStage int, subject []byte) *matchEntry {
 	for len(mt.stageCaches) < firstStage {
 		mt.stageCaches = append(mt.stageCaches, &matchCache{budget: mt.cache.budget})
 	}
-	c := mt.stageCaches[firstStage-1]
-	e := c.find(subject)
+	return mt.lookupIn(mt.stageCaches[firstStage-1], firstStage, subject)
+}
+
+// lookupIn returns the entry from the cache c, or builds it if it is missing or stale.
+func (mt *matcher) lookupIn(c *matchCache, firstStage int, subject []byte) *matchEntry {
+	e := c.last
+	if e == nil || string(e.subject) != string(subject) {
+		e = c.find(subject)
+	}
 	if e != nil && e.fresh(mt.source) {
 		return e
 	}

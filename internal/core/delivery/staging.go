@@ -53,6 +53,11 @@ func (st *staged) release() {
 	}
 }
 
+// hasRoom reports whether st takes n more bytes without a call of reserve.
+func (st *staged) hasRoom(n int) bool {
+	return st.buf != nil && st.buf.Available() >= n && st.size+n <= maxStagedPerTarget
+}
+
 // reserve makes room for n more bytes in st. It may write what st holds.
 func (o *output) reserve(st *staged, n int) {
 	if !st.touched {
@@ -73,7 +78,8 @@ func (o *output) reserve(st *staged, n int) {
 // commit records that n bytes were added to st.
 func (o *output) commit(st *staged, n int) {
 	st.size += n
-	if o.size += n; o.size >= maxStaged {
+	o.size += n
+	if o.size >= maxStaged {
 		o.writeStaged()
 	}
 }
@@ -95,10 +101,17 @@ func (o *output) stage(d *destination, m *Message) {
 	if m.StoredSubject != nil && st.target.peer == nil {
 		d = o.rename(d, m.StoredSubject)
 	}
-	o.reserve(st, len(d.prefix)+len(m.Reply)+len(m.Payload)+frameOverhead)
-	before := len(st.buf.B)
-	st.buf.B = o.appendFrame(st.buf.B, d, m)
-	o.commit(st, len(st.buf.B)-before)
+	if size := len(d.prefix) + len(m.Reply) + len(m.Payload) + frameOverhead; !st.hasRoom(size) {
+		o.reserve(st, size)
+	}
+	buf := st.buf
+	before := len(buf.B)
+	if st.target.takesTail(m) { // appendFrame would do the same, at the cost of a call
+		buf.B = d.appendWithTail(buf.B, m)
+	} else {
+		buf.B = o.appendFrame(buf.B, d, m)
+	}
+	o.commit(st, len(buf.B)-before)
 }
 
 // rename returns a copy of d that shows the receiver another subject. It is valid until the next call.
@@ -128,12 +141,22 @@ func (o *output) appendFrame(dst []byte, d *destination, m *Message) []byte {
 		}
 		return t.framer.AppendFrame(dst, d.sub.key, d.view(m, o.view))
 	}
-	hasHeader := m.HeaderSize > 0
-	if m.Tail == nil || hasHeader && !t.headers.Load() || !tailReuse {
-		return protocol.AppendMessage(dst, d.prefix, m.Reply, m.HeaderSize, m.Payload, t.headers.Load())
+	if t.takesTail(m) {
+		return d.appendWithTail(dst, m)
 	}
+	return protocol.AppendMessage(dst, d.prefix, m.Reply, m.HeaderSize, m.Payload, t.headers.Load())
+}
+
+// takesTail reports whether the frame of m for t can end with the bytes that the publisher has sent.
+func (t *Target) takesTail(m *Message) bool {
+	speaksClientProtocol := t.peer == nil && t.framer == nil
+	return speaksClientProtocol && m.Tail != nil && (m.HeaderSize == 0 || t.headers.Load()) && tailReuse
+}
+
+// appendWithTail appends the frame of a message whose tail the target of d takes.
+func (d *destination) appendWithTail(dst []byte, m *Message) []byte {
 	prefix := d.prefix
-	if !hasHeader {
+	if m.HeaderSize == 0 {
 		prefix = prefix[1:] // HMSG becomes MSG
 	}
 	return append(append(dst, prefix...), m.Tail...)
