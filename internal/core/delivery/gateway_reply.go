@@ -10,7 +10,8 @@ import (
 // takeReplyPrefix removes any prefix from the reply of a peer's message, and remembers it. The prefixes of a leaf node
 // that is not the hub are ignored, since they would let it divert the messages on any subject.
 func (s *Source) takeReplyPrefix(m *Message) {
-	if m.replyPrefix = nil; !replypath.HasPrefix(m.Reply) {
+	m.replyPrefix = nil
+	if !replypath.HasPrefix(m.Reply) {
 		return
 	}
 	prefix := (*[replypath.PrefixLen]byte)(m.Reply)
@@ -20,11 +21,13 @@ func (s *Source) takeReplyPrefix(m *Message) {
 		m.Reply = m.Reply[replypath.PrefixLen:]
 	}
 	m.Reply, m.StoredSubject = peerproto.SplitAck(m.Reply)
-	if m.Tail = nil; s.leaf != nil && !s.leaf.Spoke {
+	m.Tail = nil
+	if s.leaf != nil && !s.leaf.Spoke {
 		return
 	}
 	path := replypath.Path{Prefix: *prefix, Expiry: s.link.BatchTime + int64(replypath.Window)}
-	if m.replyPrefix = prefix; s.leaf != nil {
+	m.replyPrefix = prefix
+	if s.leaf != nil {
 		path.Via = s.peer
 	} else if s.isEntryServer() {
 		if s.hubWants(m.Reply) {

@@ -344,7 +344,7 @@ func (m *model) withoutMadeUpParts(from *user, got message) message {
 	return got
 }
 
-// explain removes the receipts that the naive router expects for a publish, and returns what its sender is told.
+// explain removes the receipts that the naive router expects for a publish, and returns the error for its sender.
 func (m *model) explain(from *user, published message, receipts map[receipt]bool) (outcomes []string) {
 	outputs, refusal := m.admit(from, published)
 	if refusal != "" {

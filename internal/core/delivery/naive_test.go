@@ -199,7 +199,7 @@ type naiveRouter struct {
 	subs []*naiveSubscription
 }
 
-// admit returns the messages that a publish becomes, or else what its sender is told.
+// admit returns the messages that a publish becomes, or else the error for its sender.
 func (r *naiveRouter) admit(from *user, m message) (outputs []message, refusal string) {
 	if from.isService() {
 		return []message{m}, ""

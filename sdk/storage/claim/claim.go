@@ -31,7 +31,7 @@ type Claim struct {
 	Succeeds string
 	// Epoch is the latest epoch of the store that the claimant's state directory has recorded, or 0.
 	Epoch uint64
-	// Polls says that the claimant lists documents every second, unless the store is compiled in and watches itself.
+	// Polls says that the claimant lists an empty range of documents every second, unless the store watches itself.
 	// Once these calls end, a store in another process must not tell other claimants that its owner still runs.
 	Polls bool
 }
