@@ -27,7 +27,7 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 262},
+	{"changes of state inside an if or switch", countHiddenChanges, 258},
 	{"assignments of three or more values", countWideAssignments, 160},
 	{"lines over 120 columns", countLongLines, 150},
 }
