@@ -6,6 +6,7 @@ import (
 	"os"
 	"syscall"
 
+	"github.com/trellismq/trellis/cmd/program/internal/earlysignal"
 	"github.com/trellismq/trellis/internal/base/namedsignal"
 	"github.com/trellismq/trellis/plugins/module"
 )
@@ -27,7 +28,7 @@ func consoleSignal(word string) os.Signal {
 
 // runInConsole runs the program as a process that is no service. It adds what --signal sends to the process's signals.
 func runInConsole(p Process, modules []module.Module) int {
-	signals := make(chan os.Signal, pendingSignals)
+	signals := make(chan os.Signal, earlysignal.Pending)
 	err := namedsignal.Notify(consoleWords, func(word string) { signals <- consoleSignal(word) })
 	if err != nil {
 		fmt.Fprintf(p.Stderr, "%s: --signal cannot reach this process: %v\n", name, err)

@@ -6,6 +6,7 @@ import (
 	"os/signal"
 	"slices"
 
+	"github.com/trellismq/trellis/cmd/program/internal/earlysignal"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/plugins/module"
 )
@@ -17,7 +18,7 @@ func Main(modules ...module.Module) {
 		os.Exit(code)
 	}
 	tuneGC(os.Getenv("GOGC") != "")
-	signals := make(chan os.Signal, pendingSignals)
+	signals := earlysignal.Signals
 	signal.Notify(signals, handled()...)
 	args := os.Args[1:]
 	os.Args = slices.Concat(os.Args[:1], config.Redact(args)) // profiles show them
@@ -31,9 +32,6 @@ func Main(modules ...module.Module) {
 	}, modules))
 }
 
-// pendingSignals is how many signals may arrive at once without one being lost.
-const pendingSignals = 16
-
 // Process is the process that the program runs in, as far as it matters to it.
 type Process struct {
 	Program     string             // what it was started as; default: the name of ours
@@ -45,6 +43,8 @@ type Process struct {
 	Ready       func()             // called when clients are let in; may be nil
 	// Starting is called every few seconds during a long start, with a line that describes it. It may be nil.
 	Starting func(status string)
+
+	isServing bool // the configuration is read for a reload
 }
 
 // variable returns a variable of the environment, empty when it is not set.

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/windows/svc"
 	"golang.org/x/sys/windows/svc/eventlog"
 
+	"github.com/trellismq/trellis/cmd/program/internal/earlysignal"
 	"github.com/trellismq/trellis/plugins/module"
 )
 
@@ -113,7 +114,7 @@ func (s *service) Execute(
 	status <- svc.Status{State: svc.StartPending, WaitHint: uint32(timeout.Milliseconds())}
 	ctx, abandon := context.WithCancel(context.Background())
 	defer abandon()
-	signals := make(chan os.Signal, pendingSignals)
+	signals := make(chan os.Signal, earlysignal.Pending)
 	ready := make(chan struct{})
 	ended := make(chan int, 1)
 	p := s.process
