@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,7 +24,16 @@ type directory struct {
 	tls       *reread.Source[*tls.Config]
 	timeout   time.Duration // for one use of one server
 	slots     chan struct{} // one element for each open connection
-	preferred atomic.Int32  // index of the server to try first
+	preferred *atomic.Int32 // index of the server to try first
+}
+
+// preferredNote is the key in auth.Notes of directory.preferred, for one list of URLs.
+type preferredNote string
+
+// preferredAmong returns the index of the server to try first, which so outlasts a reload that keeps the list.
+func preferredAmong(urls []string, notes *sync.Map) *atomic.Int32 {
+	note, _ := notes.LoadOrStore(preferredNote(strings.Join(urls, " ")), new(atomic.Int32))
+	return note.(*atomic.Int32)
 }
 
 // use calls exchange with a new connection, and repeats it on the next server while it fails. Later calls start after

@@ -39,7 +39,7 @@ func (Driver) Describe() auth.Description {
 }
 
 // Open reads the CA file. It does not contact the directory.
-func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
+func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
 	servers, err := serversOf(settings)
 	if err != nil {
 		return nil, err
@@ -52,7 +52,8 @@ func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (a
 		host: h,
 		directory: &directory{
 			servers: servers, tls: config, timeout: timeoutOption.Get(settings),
-			slots: make(chan struct{}, maxConnectionsOption.Get(settings)),
+			slots:     make(chan struct{}, maxConnectionsOption.Get(settings)),
+			preferred: preferredAmong(urlOption.Get(settings), auth.Notes(ctx)),
 		},
 		lookup: lookup{
 			userDN: userDNOption.Get(settings), userSearch: userSearchOption.Get(settings),

@@ -174,3 +174,18 @@ func TestLoginsFollowAPromotionWhileTheFormerPrimaryAnswers(t *testing.T) {
 	c.closes(admitted)
 	c.eventually(func() error { return b.refuses("the deleted user", bob) })
 }
+
+func TestReloadKeepsTheChoiceOfLDAPReplica(t *testing.T) {
+	t.Parallel()
+	d := directoryLogins(t)
+	d.addSecond()
+	c := startCluster(t, d, 1)
+	d.Drop()
+	c.recovers()
+	attempts := d.Accepted()
+	c.reloads()
+	c.recovers()
+	if d.Accepted() != attempts {
+		t.Error("a login has tried the silent replica again")
+	}
+}
