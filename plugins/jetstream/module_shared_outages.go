@@ -41,7 +41,8 @@ func (o *sharedOutages) conditions(stores []string) (all []wiring.PluginConditio
 				o.byStore.CompareAndDelete(store, value)
 			} else {
 				c = diagnosis.Wait("its database", "has no owner that can use it: "+outage.cause.Error(),
-					"Make its database or plugin reachable. The servers keep trying the store in turn.")
+					diagnosis.StoreAdvice(outage.cause, "Make its database or plugin reachable.")+
+						" The servers keep trying the store in turn.")
 			}
 		}
 		all = append(all, wiring.PluginCondition{Name: doctor.StoreName(store), Condition: c})

@@ -146,7 +146,7 @@ func writeCondition(err error) diagnosis.Condition {
 		return diagnosis.Wait("another server", "refuses messages: "+err.Error(), takenOverAdvice)
 	}
 	return diagnosis.Wait("its store", "refuses messages: "+err.Error(),
-		"Free space, or make its disk or database reachable.")
+		diagnosis.StoreAdvice(err, "Free space, or make its disk or database reachable."))
 }
 
 // checkLostSubjects fails if a lost message blocks the requests that depend on its subject.

@@ -146,10 +146,11 @@ func (s *doctorService) storeConditions(ctx context.Context) (conditions []wirin
 			c = diagnosis.Wait("another server", "is "+status.Phase+": "+c.Summary, takenOverAdvice)
 		case status.Phase != "online" && c.Advice == "":
 			c = diagnosis.Wait("its disk or database", "is "+status.Phase+": "+c.Summary,
-				"Free space, or make its disk or database reachable. If it stays offline, restart the server.")
+				diagnosis.StoreAdvice(status.Cause,
+					"Free space, or make its disk or database reachable. If it stays offline, restart the server."))
 		case status.Cause == nil && readErrors[i] != nil:
 			c = diagnosis.Wait("its disk or database", "cannot be read: "+readErrors[i].Error(),
-				"Make its disk or database reachable.")
+				diagnosis.StoreAdvice(readErrors[i], "Make its disk or database reachable."))
 		case status.Cause == nil && objects.Reason != "":
 			c = diagnosis.Wait("its object store", "waits for its object store: "+objects.Reason,
 				"Check the object store, and the store's objects block.")

@@ -15,7 +15,7 @@ func Wait(on, summary, advice string) Condition {
 // it lacks can they be given up.
 func Unavailable(cause error, saysWhich bool) Condition {
 	c := Wait("its store", fmt.Sprintf("waits for its store: %v", cause),
-		"Make the disk, database or object store reachable again.")
+		StoreAdvice(cause, "Make the disk, database or object store reachable again."))
 	if saysWhich {
 		c.Advice = "Bring the missing files or objects back, or start the servers with other copies."
 		c.Loss = "the unavailable messages"
