@@ -25,36 +25,53 @@ import (
 
 // web is the URL resolver. A GET of the base URL and an account key returns the JWT.
 type web struct {
-	base   string
-	client *http.Client
-	host   host.Host
-	notes  *sync.Map
+	settings string // as JSON
+	base     string
+	client   *http.Client
+	host     host.Host
+	notes    *sync.Map
 }
 
-// respondedNote marks, in auth.Notes, the settings of a resolver that has responded.
-type respondedNote string
+// openNote lists a resolver in auth.Notes while it is open.
+type openNote struct{ web *web }
 
-// openWeb checks that a server responds at the base URL. A reload that keeps the settings does not depend on that.
+// openWeb reads the TLS files, and checks that a server responds at the base URL. A reload that keeps the settings
+// depends on neither.
 func openWeb(ctx context.Context, r *option.Settings, h host.Host) (*web, error) {
+	w := &web{
+		settings: string(option.WriteJSON(r.Written()).Text),
+		base:     strings.TrimSuffix(urlOption.Get(r), "/") + "/",
+		host:     h,
+		notes:    auth.Notes(ctx),
+	}
+	predecessor := w.predecessor()
 	transport, err := newTransport(tlsOption.Get(r))
-	if err != nil {
+	switch {
+	case err == nil:
+		w.client = &http.Client{Transport: transport, Timeout: timeoutOption.Get(r)}
+	case predecessor != nil:
+		h.Log().Warn("The resolver is kept, and will read its files when it can", "error", err)
+		w.client = predecessor.client
+	default:
 		return nil, fmt.Errorf("resolver TLS: %w", err)
 	}
-	w := &web{
-		base:   strings.TrimSuffix(urlOption.Get(r), "/") + "/",
-		client: &http.Client{Transport: transport, Timeout: timeoutOption.Get(r)},
-		host:   h,
-		notes:  auth.Notes(ctx),
+	if predecessor == nil {
+		if _, err := w.get(ctx, ""); err != nil {
+			return nil, err
+		}
 	}
-	note := respondedNote(option.WriteJSON(r.Written()).Text)
-	if _, hasResponded := w.notes.Load(note); hasResponded {
-		return w, nil
-	}
-	if _, err := w.get(ctx, ""); err != nil {
-		return nil, err
-	}
-	w.notes.Store(note, true)
+	w.notes.Store(openNote{w}, true)
 	return w, nil
+}
+
+// predecessor returns the open resolver with the same settings, which a reload is replacing, or nil.
+func (w *web) predecessor() *web {
+	for key := range w.notes.Range {
+		if open, isResolver := key.(openNote); isResolver && open.web.settings == w.settings {
+			return open.web
+		}
+	}
+	return nil
 }
 
 // newTransport returns the transport for a tls block, which may be nil. It connects to nothing.
@@ -130,6 +147,7 @@ func (*web) shared() bool                           { return false }
 func (*web) awaitsSystem() bool                     { return true }
 
 func (w *web) close() error {
+	w.notes.Delete(openNote{w})
 	w.client.CloseIdleConnections()
 	return nil
 }

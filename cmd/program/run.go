@@ -155,6 +155,7 @@ func (p Process) serve(
 		CommandLine: os.Args, Hooks: node.HooksFrom(ctx), DefaultAdminSocket: true, Variables: variables,
 		DontListen: p.streaming() && o.Streaming.NATSURL != "",
 	}
+	p.isServing = true
 	if command.Config != "" {
 		c.Load = func() (*config.Options, error) {
 			next, _, err := p.read(command)

@@ -44,6 +44,13 @@ func (p Process) load(command *config.CommandLine) (*config.Options, *option.Rep
 		return config.LoadStreaming(command.Config, command.StreamingConfig, p.Environment)
 	case command.Config == "":
 		return config.Default(), new(option.Report), nil
+	case p.isServing:
+		tree, err := config.Parse(command.Config, p.Environment)
+		if err != nil {
+			return nil, nil, err
+		}
+		o, report := config.ReadForReload(command.Config, tree)
+		return o, report, nil
 	}
 	return config.Load(command.Config, p.Environment)
 }

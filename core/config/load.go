@@ -74,6 +74,16 @@ func IsTOML(path string) bool { return strings.EqualFold(filepath.Ext(path), ".t
 
 // Read checks a parsed configuration. name is what messages call it.
 func Read(name string, tree *option.Value) (*Options, *option.Report) {
+	return readTree(name, tree, false)
+}
+
+// ReadForReload is [Read] for a server that is running. It leaves the files of resolver_tls to the URL resolver.
+// Internal use: only the server needs it.
+func ReadForReload(name string, tree *option.Value) (*Options, *option.Report) {
+	return readTree(name, tree, true)
+}
+
+func readTree(name string, tree *option.Value, isReload bool) (*Options, *option.Report) {
 	report := new(option.Report)
 	if len(tree.Fields) == 0 {
 		report.Warnf(option.Position{}, "%s: config has no values or is empty", name)
@@ -85,6 +95,7 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	hashed := replaceAccountHashes(tree, report)
 	empty := emptyvalue.Check(tree)
 	options := root().Read(option.NewNode("", option.Position{File: name}, hashed, report))
+	options.Operator.reportResolverFiles(isReload, report)
 	if len(report.Errors) == 0 {
 		checkEmptyLogins(options, tree, empty)
 	}

@@ -29,6 +29,17 @@ type Operator struct {
 	AllowedAlgorithms []string
 }
 
+const resolverTLSKey = "resolver_tls"
+
+// reportResolverFiles reports the files of resolver_tls that cannot be loaded. In a reload, a URL resolver does that
+// itself, since it can go on with the files that it has read last.
+func (o *Operator) reportResolverFiles(isReload bool, report *option.Report) {
+	readsThemItself := isReload && o.Resolver != nil && o.Resolver.Type == ResolverURL
+	if o.ResolverTLS != nil && !readsThemItself {
+		report.Errors = append(report.Errors, o.ResolverTLS.fileErrors...)
+	}
+}
+
 var operatorRows = option.Within(func(o *Options) *Operator { return &o.Operator },
 	option.Into(option.TextOrList("operator").Alias("operators", "root", "roots", "root_operator", "root_operators").
 		Reloaded("Reloaded: trusted operators").Feature(FeatureOperator).
@@ -51,7 +62,7 @@ var operatorRows = option.Within(func(o *Options) *Operator { return &o.Operator
 		Feature(FeatureOperator).Fields(resolverTable).
 		Doc("Account resolver."),
 		func(o *Operator) **Resolver { return &o.Resolver }),
-	option.Into(option.Struct("resolver_tls", serverTLS).
+	option.Into(option.Struct(resolverTLSKey, serverTLS).
 		Feature(FeatureOperator).
 		Doc("TLS for a URL resolver."),
 		func(o *Operator) **TLS { return &o.ResolverTLS }),

@@ -50,6 +50,8 @@ type TLS struct {
 	OCSPPeer      *OCSPPeer
 	// Store is the certificate store of the operating system to use.
 	Store CertStore
+
+	fileErrors []option.Complaint // of CertFile, KeyFile and CAFile in resolver_tls, which Read reports
 }
 
 // HandshakeFirst says whether TLS starts before INFO.
@@ -252,7 +254,7 @@ func (t *TLS) load(n *option.Node) {
 		n.Errorf("missing 'cert_file' in TLS configuration")
 	case t.CertFile != "":
 		if err := t.LoadPair(); err != nil {
-			n.Errorf("%v", err)
+			t.reportFile(n, err)
 		}
 	}
 	for i, pair := range t.Pairs {
@@ -264,6 +266,15 @@ func (t *TLS) load(n *option.Node) {
 		t.Certificates = append(t.Certificates, certificate)
 	}
 	if err := t.LoadCAs(); err != nil {
+		t.reportFile(n, err)
+	}
+}
+
+// reportFile reports that the files in cert_file, key_file or ca_file cannot be loaded.
+func (t *TLS) reportFile(n *option.Node, err error) {
+	if strings.EqualFold(n.Key, resolverTLSKey) {
+		t.fileErrors = append(t.fileErrors, option.Complaint{Pos: n.Pos, Text: err.Error()})
+	} else {
 		n.Errorf("%v", err)
 	}
 }

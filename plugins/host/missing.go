@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"github.com/trellismq/trellis/sdk/artefact"
 )
 
 // explainMissing adds where a relative location was looked for to an error that says it was not found. If the file is
@@ -32,6 +34,22 @@ func explainMissing(err error, location, configFile string) error {
 		return err
 	}
 	return fmt.Errorf("%w; write %q for the file beside the configuration", err, beside)
+}
+
+// keptWithoutProgram returns the process plugin that is in use with the same entry as fresh, if err, the error of
+// loading fresh, says that the program is missing. A package upgrade may be replacing it. Otherwise it returns nil.
+func (p *Plugins) keptWithoutProgram(fresh *Plugin, err error) *Plugin {
+	lookup, lookupFailed := errors.AsType[*exec.Error](err)
+	isMissing := lookupFailed && (errors.Is(lookup, fs.ErrNotExist) || errors.Is(lookup, exec.ErrNotFound))
+	if !isMissing {
+		return nil
+	}
+	used := p.unchanged(fresh)
+	if used == nil || used.Optional && used.Status().State != artefact.Running { // it may never have been loaded
+		return nil
+	}
+	fresh.source.Log.Warn("The plugin is kept, and will read its files when it can", "error", err)
+	return used
 }
 
 func isFile(path string) bool {

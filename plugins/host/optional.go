@@ -2,10 +2,13 @@ package host
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/auth"
 	sdk "github.com/trellismq/trellis/sdk/host"
@@ -64,8 +67,12 @@ func (o *optional) status() artefact.Status {
 	return o.Plugin.Status()
 }
 
-// openPlaceholder returns a placeholder for the unavailable plugin. If mustOpen is set, it returns reason instead.
+// openPlaceholder returns a placeholder for the unavailable plugin. It returns reason instead if mustOpen is set, or if
+// the placeholder would replace a running process whose program is missing.
 func (o *optional) openPlaceholder(reason error) (*placeholder, error) {
+	if outage.Is(reason) && errors.Is(reason, fs.ErrNotExist) && o.status().State == artefact.Running {
+		return nil, reason
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.mustOpen {

@@ -217,6 +217,11 @@ func (p *Plugins) findIn(
 	} else {
 		fresh.Plugin, err = p.load(ctx, runtime, a, at.Pos)
 	}
+	if !mustOpen {
+		if used := p.keptWithoutProgram(fresh, err); used != nil {
+			return p.reinstate(used)
+		}
+	}
 	if readsFile && content == "" {
 		err = explainMissing(err, location, at.Pos.File)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"slices"
 	"sync"
@@ -85,7 +86,8 @@ func (p *source) open(
 		defer cancel()
 	}
 	s, err := supervise(ctx, where, o, p.timing, p.log)
-	if err != nil && down != nil {
+	lacksProgram := errors.Is(err, fs.ErrNotExist) && p.status().Instances > 0 // the open driver still has its process
+	if err != nil && down != nil || lacksProgram {
 		err = outage.Mark(err)
 	}
 	if err != nil {

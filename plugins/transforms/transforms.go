@@ -89,7 +89,7 @@ func (t *Transforms) generationFor(ctx context.Context, p *planned) (*generation
 	}
 	g, err := t.open(ctx, *p)
 	if unchanged != nil && outages.Is(err) {
-		unchanged.host.log.Warn("The plugin is down, and will read its files again when it is back", "error", err)
+		unchanged.host.log.Warn("The transform is kept, and will read its files when it can", "error", err)
 		unchanged.Hold()
 		return unchanged, nil
 	}

@@ -35,9 +35,12 @@ type Options struct {
 // configName stands for Options.Config in the positions of errors.
 const configName = "config"
 
+// reader is [config.Read] or [config.ReadForReload].
+type reader func(name string, tree *option.Value) (*config.Options, *option.Report)
+
 // load builds the configuration and logs its warnings.
-func (o *Options) load(log *logger) (*config.Options, error) {
-	c, report, err := o.parse()
+func (o *Options) load(log *logger, read reader) (*config.Options, error) {
+	c, report, err := o.parse(read)
 	if err != nil {
 		return nil, err
 	}
@@ -70,12 +73,17 @@ var processOptions = []string{
 	"pid_file", "ports_file_dir", "prof_port", "prof_block_rate", "log_file", "syslog", "remote_syslog",
 }
 
-func (o *Options) parse() (*config.Options, *option.Report, error) {
+func (o *Options) parse(read reader) (*config.Options, *option.Report, error) {
 	switch {
 	case o.ConfigFile != "" && o.Config != "":
 		return nil, nil, errors.New("options ConfigFile and Config cannot be combined")
 	case o.ConfigFile != "":
-		return config.Load(o.ConfigFile, os.LookupEnv)
+		tree, err := config.Parse(o.ConfigFile, os.LookupEnv)
+		if err != nil {
+			return nil, nil, err
+		}
+		c, report := read(o.ConfigFile, tree)
+		return c, report, nil
 	case o.Config == "":
 		return config.Default(), new(option.Report), nil
 	}
@@ -83,7 +91,7 @@ func (o *Options) parse() (*config.Options, *option.Report, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	c, report := config.Read(configName, tree)
+	c, report := read(configName, tree)
 	return c, report, nil
 }
 

@@ -39,8 +39,7 @@ func New(o Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{options: o, log: newLogger(o.Logger), done: make(chan struct{})}
-	load := s.loader(o)
-	c, err := load()
+	c, err := o.load(s.log, config.Read)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +48,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.log.trace.Store(c.Logging.Trace)
 	s.node = node.New(context.Background(), node.Config{
-		Modules: modules, Options: c, File: o.ConfigFile, Load: load, Registry: registry, Log: s.log,
+		Modules: modules, Options: c, File: o.ConfigFile, Load: s.loader(o), Registry: registry, Log: s.log,
 		Quit:       func() { go s.Shutdown() },
 		DontListen: o.DontListen, TemporaryStore: true, Hooks: node.Hooks{Clock: o.Clock},
 	})
@@ -57,7 +56,7 @@ func New(o Options) (*Server, error) {
 }
 
 func (s *Server) loader(o Options) node.Loader {
-	return func() (*config.Options, error) { return o.load(s.log) }
+	return func() (*config.Options, error) { return o.load(s.log, config.ReadForReload) }
 }
 
 func (s *Server) Start() error {

@@ -18,8 +18,6 @@ type credentials struct {
 	t     *testing.T
 	dir   string
 	files map[string][]byte
-	// areSettings is set if the files are a part of the configuration, so that a reload must be able to read them.
-	areSettings bool
 	// issue makes new ones, after which the dependency accepts no others.
 	issue []func()
 }

@@ -110,7 +110,6 @@ func accountResolver(t *testing.T) *dependency {
 		fmt.Fprint(w, document)
 	})
 	d.finding = "auth:jwt"
-	d.credentials.areSettings = true // as in nats-server
 	d.config = func(*broker) string {
 		resolver := operator.Config(`URL("` + url + `/accounts/")`)
 		return fmt.Sprintf("%sresolver_tls { %s }", resolver, d.credentials.tlsOptions())

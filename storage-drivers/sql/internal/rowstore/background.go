@@ -96,7 +96,7 @@ func (s *Store) slice(do func(context.Context) (bool, error)) (more bool, took t
 	if s.halted || s.fenced != nil {
 		return false, 0, errHalted
 	}
-	ctx, cancel := s.writeContext(context.Background())
+	ctx, cancel := s.writeContext(s.lifetime)
 	defer cancel()
 	began := time.Now()
 	if err = s.resume(ctx); err == nil {

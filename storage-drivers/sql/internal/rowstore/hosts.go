@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -46,37 +47,69 @@ func (t Target) location() (names []string) {
 // hostList makes the connections of one connection string. All of them go to one host, which a survey has chosen.
 type hostList struct {
 	store  *Store
-	dsn    string // as it was read first
+	file   string // dsn_file, or ""
+	first  parsed
+	latest atomic.Pointer[string] // the connection string of the latest target
 	target *reread.Source[Target]
 
 	surveying wait.Mutex
 	chosen    atomic.Pointer[string] // the name of a host, or nil
 }
 
+// parsed is a connection string with its target.
+type parsed struct {
+	dsn string
+	Target
+}
+
 func newHostList(s *Store, settings *option.Settings, parse Parse) (*hostList, error) {
-	l := &hostList{store: s}
-	var first *Target
+	l := &hostList{store: s, file: DSNFile.Get(settings)}
 	var err error
-	l.target, err = reread.Open(func() (Target, error) {
-		dsn, err := ConnectionString(settings)
-		if err != nil {
-			return Target{}, err
-		}
-		target, err := parse(dsn)
-		switch {
-		case err != nil:
-			return Target{}, err
-		case first == nil:
-			first = &target
-			l.dsn = dsn
-		case !slices.Equal(target.location(), first.location()): // only a reload checks that it has the store
-			return Target{}, errors.New("dsn_file names another host or database now, which needs a reload")
-		case first.HasPassword && !target.HasPassword:
-			return Target{}, errors.New("the password is missing now: its file may be incomplete")
-		}
-		return target, nil
-	})
-	return l, err
+	l.target, err = reread.Open(func() (Target, error) { return l.read(settings, parse) })
+	if err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// read reads the connection string and its files. After the first call, only the credentials may change.
+func (l *hostList) read(settings *option.Settings, parse Parse) (Target, error) {
+	dsn, err := ConnectionString(settings)
+	if err != nil {
+		return Target{}, err
+	}
+	target, err := parse(dsn)
+	if err != nil {
+		return Target{}, err
+	}
+	if l.latest.Load() == nil {
+		l.first = parsed{dsn, target}
+	}
+	if err := l.checkComplete(parsed{dsn, target}); err != nil {
+		return Target{}, err
+	}
+	if !slices.Equal(target.location(), l.first.location()) { // only a reload checks that it has the store
+		return Target{}, errors.New("dsn_file names another host or database now, which needs a reload")
+	}
+	l.latest.Store(&dsn)
+	return target, nil
+}
+
+// checkComplete returns an error if a connection string looks like the result of a file that is still being written.
+func (l *hostList) checkComplete(next parsed) error {
+	switch {
+	case l.isPrefix(next.dsn):
+		return errors.New("dsn_file has only the beginning of its earlier text: if that is intended, reload")
+	case l.first.HasPassword && !next.HasPassword:
+		return errors.New("the password is missing now: its file may be incomplete")
+	}
+	return nil
+}
+
+// isPrefix reports whether a connection string is the latest one without its end.
+func (l *hostList) isPrefix(dsn string) bool {
+	latest := l.latest.Load()
+	return latest != nil && dsn != *latest && strings.HasPrefix(*latest, dsn)
 }
 
 // connect makes a connection, with the credentials as they are now.

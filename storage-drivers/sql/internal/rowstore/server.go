@@ -54,24 +54,39 @@ func (s *serverStore) OnStop(stopped func(cause error)) {
 	}
 }
 
+// Close implements [storage.Store]. If ctx ends first, it also interrupts a transaction in the background, behind which
+// the batches may be waiting.
+func (s *serverStore) Close(ctx context.Context) (storage.State, error) {
+	defer context.AfterFunc(ctx, s.store.interrupt)()
+	return s.Serial.Close(ctx)
+}
+
 // Silence returns how long the database has not answered.
 func (s *serverStore) Silence() time.Duration { return s.store.watch.silence() }
 
 // ReloadCredentials reads the connection string again. A changed one must lead to the same store, with all its writes.
+// If the store's dsn_file is missing or cut off, the store keeps the string that it has read last.
 func (s *serverStore) ReloadCredentials(ctx context.Context, settings *option.Settings) (commit func(), err error) {
-	store := s.store
+	store, current := s.store, s.store.hosts.Load()
+	dsn, err := ConnectionString(settings)
 	// Each new connection reads the files that the string names, so they may be incomplete now.
-	if dsn, err := ConnectionString(settings); err == nil && dsn == store.hosts.Load().dsn {
+	if err == nil && dsn == current.first.dsn && !current.isPrefix(dsn) {
 		return func() {}, nil
 	}
 	next, err := newHostList(store, settings, s.parse)
-	if err != nil {
-		return nil, fmt.Errorf("the new connection string: %w", err)
+	if err == nil {
+		err = store.checkReaches(ctx, next)
 	}
-	if err := store.checkReaches(ctx, next); err != nil {
-		return nil, fmt.Errorf("the new connection string: %w", err)
+	if err == nil {
+		return func() { store.switchTo(next) }, nil
 	}
-	return func() { store.switchTo(next) }, nil
+	hasSameFile := current.file != "" && current.file == DSNFile.Get(settings) && DSN.Get(settings) == ""
+	if hasSameFile && (next == nil || current.checkComplete(next.first) != nil) {
+		store.config.Log.Warn("The store is kept, and will read its files when it can",
+			"dsn_file", current.file, "error", err)
+		return func() {}, nil
+	}
+	return nil, fmt.Errorf("the new connection string: %w", err)
 }
 
 // checkReaches fails unless hosts lead to a database in which this store is the holder. That database may lack writes

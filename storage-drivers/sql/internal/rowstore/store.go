@@ -47,6 +47,9 @@ type Store struct {
 	reading chan struct{} // see acquireReader
 	commits atomic.Uint64 // transactions, ever
 
+	lifetime  context.Context // ends the reads and the work in the background when the store is closed
+	interrupt context.CancelFunc
+
 	// These are set while the store is opened, and only on a database server.
 	hosts    *connector
 	watch    *watch        // nil without a claim
@@ -96,6 +99,7 @@ func newStore(ctx context.Context, config Config) *Store {
 		config: config, tables: tables{config.Prefix, config.Dialect}, damage: make(map[storage.LogID]ranges),
 		closed: make(chan struct{}), kick: make(chan struct{}, 1), writing: make(chan struct{}, 1), next: 1,
 	}
+	s.lifetime, s.interrupt = context.WithCancel(context.Background())
 	s.texts = s.tables.texts()
 	s.reading = make(chan struct{}, config.Readers)
 	if !s.tables.Embedded { // the lock of its file keeps others out
@@ -352,6 +356,7 @@ func (s *Store) bounded(ctx context.Context) (context.Context, context.CancelFun
 // release closes the database and all that the driver holds beside it.
 func (s *Store) release() {
 	close(s.closed)
+	s.interrupt()
 	s.reads.close()
 	_ = s.db.Close() // nothing is waiting to be written
 	if s.config.Release != nil {

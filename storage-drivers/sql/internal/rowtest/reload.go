@@ -44,7 +44,13 @@ func Rotate(t *testing.T, driver storage.Driver, r Rotation) {
 	}
 	defer store.Close(context.Background())
 	reloader := store.(credentialReloader)
-	for _, dsn := range append([]string{"\n"}, r.Refused...) {
+	for _, length := range []int{0, 3, len(r.Old) - 1} { // the file is being written
+		save(r.Old[:length])
+		if _, err := reloader.ReloadCredentials(t.Context(), settings); err != nil {
+			t.Errorf("the reload has refused the beginning %q: %v", r.Old[:length], err)
+		}
+	}
+	for _, dsn := range r.Refused {
 		save(dsn)
 		if _, err := reloader.ReloadCredentials(t.Context(), settings); err == nil {
 			t.Errorf("the reload has accepted %q", dsn)
