@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/internal/streams/streamhost"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/claim"
@@ -95,12 +96,30 @@ func (s *sharedStores) close(ctx context.Context) {
 	if s.stop == nil {
 		return
 	}
+	finishProbes := s.Stores().CloseSilent(context.WithoutCancel(ctx), s.withoutPlainPublishes())
 	s.stop()
 	s.stop = nil
 	for name := range s.owned {
-		s.release(ctx, name)
+		s.detach(ctx, name)
+	}
+	finishProbes()
+	for name := range s.owned {
+		s.closeStore(ctx, name)
 	}
 	s.meta.UpdateSelf(func(info *meta.ServerInfo) { info.SharedStores = nil })
+}
+
+// withoutPlainPublishes returns a function that reports whether a store is shared, and has no plain publish in flight.
+// It keeps working while the streams are being stopped.
+func (s *sharedStores) withoutPlainPublishes() func(store string) bool {
+	shared, windows := s.Stores().Shared(), make(map[string][]*intake.Window)
+	for _, served := range s.running.Load().servedStreams() {
+		store := served.engine.Settings().Store
+		windows[store] = append(windows[store], served.publisher.window)
+	}
+	return func(store string) bool {
+		return slices.Contains(shared, store) && !slices.ContainsFunc(windows[store], (*intake.Window).HoldsPlain)
+	}
 }
 
 func (s *sharedStores) run(ctx context.Context, wake <-chan struct{}) {
@@ -260,9 +279,14 @@ func (s *sharedStores) loadDeployments(ctx context.Context, name string) error {
 }
 
 func (s *sharedStores) release(ctx context.Context, name string) {
+	s.detach(ctx, name)
+	s.closeStore(ctx, name)
+}
+
+// detach stops the streams of an owned store.
+func (s *sharedStores) detach(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wiring.StopTimeout)
 	defer cancel()
-	delete(s.owned, name)
 	if held := s.Stores().Store(name); held != nil && errors.Is(held.Status().Cause, storefault.ErrUnreachable) {
 		// Its streams cannot stop while they wait for their writes, so those must fail first.
 		brief, cancel := context.WithTimeout(ctx, abandonTimeout)
@@ -270,5 +294,11 @@ func (s *sharedStores) release(ctx context.Context, name string) {
 		cancel()
 	}
 	s.running.Load().DetachStore(ctx, name)
+}
+
+func (s *sharedStores) closeStore(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wiring.StopTimeout)
+	defer cancel()
+	delete(s.owned, name)
 	s.Stores().Release(ctx, name)
 }

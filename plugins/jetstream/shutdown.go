@@ -22,12 +22,15 @@ type shutdown struct {
 	needs      atomic.Int32            // from other servers: needsNothing, needsReplicas or needsServices
 	handedOver atomic.Bool
 
+	finishProbes func()      // set by StoreInboxes; see store.Stores.CloseSilent
+	needsNoStore atomic.Bool // a silent store may be closed: no plain publish and no other server waits for it
+
 	handoverCtx     context.Context // ends when handovers must no longer wait for inboxes
 	cancelHandovers context.CancelFunc
 }
 
 func newShutdown(js *JetStream) *shutdown {
-	sh := &shutdown{js: js, inboxes: make(map[*stream]*inboxDrain)}
+	sh := &shutdown{js: js, inboxes: make(map[*stream]*inboxDrain), finishProbes: func() {}}
 	sh.handoverCtx, sh.cancelHandovers = context.WithCancel(context.Background())
 	return sh
 }
@@ -37,7 +40,7 @@ const reloadTimeout = 30 * time.Second
 
 // runAlone runs the phases that concern only JetStream.
 func (sh *shutdown) runAlone() {
-	for _, phase := range []func(context.Context){sh.HandOver, sh.drainInboxes, sh.AwaitPeers} {
+	for _, phase := range []func(context.Context){sh.handOver, sh.drainInboxes, sh.awaitPeers} {
 		ctx, cancel := context.WithTimeout(context.Background(), reloadTimeout)
 		phase(ctx)
 		cancel()
@@ -54,7 +57,21 @@ func (sh *shutdown) AsksServices() bool {
 	})
 }
 
+// HandOver also closes a silent store that holds it up, unless a plain publish may be waiting.
 func (sh *shutdown) HandOver(ctx context.Context) {
+	if sh.js.cluster != nil {
+		streams := sh.js.servedStreams()
+		mayHoldPlain := func(s *stream) bool {
+			return s.publisher.window.HoldsPlain() || s.service.Target().Pending() > 0
+		}
+		defer sh.closeSilentStores(ctx, func() bool {
+			return !sh.handedOver.Load() && !slices.ContainsFunc(streams, mayHoldPlain)
+		})()
+	}
+	sh.handOver(ctx)
+}
+
+func (sh *shutdown) handOver(ctx context.Context) {
 	sh.needs.Store(needsServices)
 	defer context.AfterFunc(ctx, sh.cancelHandovers)()
 	sh.js.LameDuck()
@@ -67,7 +84,15 @@ func (sh *shutdown) FinishTransforms(ctx context.Context) {
 	sh.awaitOtherServers(ctx, needsServices) // their transforms may ask this server's clients
 }
 
+// AwaitPeers then closes the silent stores, unless they may yet store a message whose publisher would not send it
+// again.
 func (sh *shutdown) AwaitPeers(ctx context.Context) {
+	sh.awaitPeers(ctx)
+	sh.needsNoStore.Store(!sh.mayHoldPlain())
+	sh.finishProbes()
+}
+
+func (sh *shutdown) awaitPeers(ctx context.Context) {
 	sh.needs.Store(needsNothing)
 	sh.awaitOtherServers(ctx, needsReplicas)
 }

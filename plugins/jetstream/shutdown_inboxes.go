@@ -13,13 +13,24 @@ import (
 // maxShutdownStall is how long a shutdown waits for a store that commits nothing.
 const maxShutdownStall = 5 * time.Second
 
-// StoreInboxes also ends the wait for storage plugins that are down, unless they may yet store a message whose
-// publisher would not send it again.
+// StoreInboxes also begins to probe the stores, so that AwaitPeers knows at once which of them are silent.
 func (sh *shutdown) StoreInboxes(ctx context.Context) {
-	until := time.Now().Add(maxShutdownStall)
+	sh.finishProbes = sh.closeSilentStores(ctx, sh.needsNoStore.Load)
 	sh.drainInboxes(ctx)
-	if sh.stores != nil && !sh.mayHoldPlain() {
-		sh.stores.StopWaitingForPlugins(ctx, until)
+}
+
+// closeSilentStores calls Stores.CloseSilent. That goes on after a second signal has cancelled ctx, since a silent
+// store would otherwise delay the exit for longer than without the signal.
+func (sh *shutdown) closeSilentStores(ctx context.Context, mayClose func() bool) (finish func()) {
+	if sh.stores == nil {
+		return func() {}
+	}
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	finishProbes := sh.stores.CloseSilent(ctx, func(string) bool { return mayClose() })
+	return func() {
+		finishProbes()
+		cancel()
 	}
 }
 

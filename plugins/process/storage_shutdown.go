@@ -1,29 +1,42 @@
 package process
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
-// lastAttemptsInterval is the time between the attempts of CloseIfDown.
+// lastAttemptsInterval is the time between the attempts of AwaitHealthy.
 const lastAttemptsInterval = 500 * time.Millisecond
 
-// CloseIfDown closes the store unless its plugin responds by a time, so that calls fail instead of waiting for it. It
-// then returns why the plugin is down. The plugin always gets one more attempt, or one whole health check.
-func (s *store) CloseIfDown(ctx context.Context, until time.Time) error {
-	_, down := s.responding(ctx)
-	for isFirst := !errors.Is(down, errHangs); down != nil && (isFirst || time.Now().Before(until)); isFirst = false {
+// AwaitHealthy waits until the plugin passes a health check, and cuts the back-off before its restarts short. When ctx
+// ends, it returns why the plugin is down. Unlike responding, it leaves a plugin that hangs running.
+func (s *store) AwaitHealthy(ctx context.Context) error {
+	for {
+		down := s.checkOnce(ctx)
+		if down == nil {
+			return nil
+		}
 		s.retryNow()
 		if !wait.Sleep(ctx, lastAttemptsInterval) {
-			break
+			return down
 		}
-		_, down = s.responding(ctx)
 	}
-	if down != nil {
-		_, _ = s.close(ctx) // down is the more useful error
+}
+
+func (s *store) checkOnce(ctx context.Context) error {
+	if current := s.running(); current != nil {
+		err := s.askHealth(current.context(ctx), current)
+		if status.Code(err) == codes.DeadlineExceeded || ctx.Err() != nil || deadlinePassed(ctx) {
+			return errHangs
+		}
+		if !current.lost(err) {
+			return nil
+		}
 	}
-	return down
+	return cmp.Or(s.currentStatus().Reason, errExited)
 }

@@ -4,30 +4,122 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/storefault"
+	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/sdk/storage"
 )
+
+// maxShutdownSilence is how long a shutdown waits for a store that neither passes a probe nor completes a batch.
+const maxShutdownSilence = 5 * time.Second
 
 // supervised is a driver's store whose calls wait while its plugin is down.
 type supervised interface {
-	// CloseIfDown makes calls fail unless the plugin responds by a time, and then returns why it is down.
-	CloseIfDown(ctx context.Context, until time.Time) error
+	// AwaitHealthy returns nil when the plugin has passed a health check, or an error when ctx ends.
+	AwaitHealthy(ctx context.Context) error
 }
 
-// StopWaitingForPlugins takes the stores offline for good whose plugins do not respond by a time. Their pending batches
-// fail. Internal use: only a server that shuts down needs it.
-func (s *Stores) StopWaitingForPlugins(ctx context.Context, until time.Time) {
-	var waiting sync.WaitGroup
-	defer waiting.Wait()
+// CloseSilent closes the stores whose plugins or databases stay silent for five seconds, so that their pending batches
+// fail instead of delaying the exit. It works in the background until finish is called, which probes the stores once
+// more. It leaves a store open while mayClose, which is called concurrently, returns false for its name. Internal use:
+// only a server that shuts down needs it.
+func (s *Stores) CloseSilent(ctx context.Context, mayClose func(store string) bool) (finish func()) {
+	step, endStep := context.WithCancel(ctx)
+	var watches sync.WaitGroup
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	for name, managed := range s.open {
-		inner, isPlugin := managed.store.inner.(supervised)
-		if !isPlugin {
-			continue
+	for _, managed := range s.open {
+		w := silenceWatch{store: managed.store, mayClose: mayClose}
+		watches.Go(func() { w.run(ctx, step) })
+	}
+	return func() {
+		endStep()
+		watches.Wait()
+	}
+}
+
+// silenceWatch closes one store if that is silent during a shutdown.
+type silenceWatch struct {
+	store    *Store
+	mayClose func(store string) bool
+}
+
+// run probes the store until it has a result from after the end of step, which is a step of the shutdown.
+func (w silenceWatch) run(ctx, step context.Context) {
+	s := w.store
+	if w.plugin() == nil && !isContested(s.description) {
+		return // nothing can interrupt a call that waits for a local disk
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.ctx, cancel)()
+	defer context.AfterFunc(step, func() {
+		if !w.mayClose(s.name) {
+			cancel()
 		}
-		waiting.Go(func() {
-			if err := inner.CloseIfDown(ctx, until); err != nil {
-				s.log.Warn("The shutdown no longer waits for a store whose plugin is down", "store", name, "error", err)
-			}
+	})()
+	for isLast := false; !isLast && ctx.Err() == nil; {
+		isLast = step.Err() != nil
+		batches := s.Status().Counts.Batches
+		silence := w.probe(ctx)
+		if silence == nil || !w.mayClose(s.name) {
+			wait.Sleep(step, probeInterval) // a step that waits for this store gives up at about the same time
+		}
+		isSilent := silence != nil && ctx.Err() == nil && s.Status().Counts.Batches == batches
+		if isSilent && w.mayClose(s.name) {
+			w.close(silence)
+			return
+		}
+	}
+}
+
+// plugin returns nil if the store's driver is not in a process or remote plugin.
+func (w silenceWatch) plugin() (plugin supervised) {
+	inner := w.store.inner
+	if r, isWrapped := inner.(*rebuildable); isWrapped {
+		_ = r.do(func(current storage.Store) error { // during a rebuild there is no plugin
+			inner = current
+			return nil
 		})
 	}
+	plugin, _ = inner.(supervised)
+	return plugin
+}
+
+// probe returns an error if the store's plugin or database does not answer within maxShutdownSilence.
+//
+// A plugin with local files gets only a health check, because it may be unable to read during a slow write. A database
+// gets a read, on another connection than the one that writes. A read that fails at once, as when connections are
+// refused, counts as an answer: the other calls then do not wait either.
+func (w silenceWatch) probe(ctx context.Context) error {
+	s := w.store
+	deadline := time.Now().Add(maxShutdownSilence) // it may pass in a plugin before it ends ctx
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	if plugin := w.plugin(); plugin != nil {
+		if err := plugin.AwaitHealthy(ctx); err != nil {
+			return err
+		}
+	}
+	for isContested(s.description) {
+		began := time.Now()
+		_, err := s.inner.Documents(ctx, dataIDKey, keyAfter(dataIDKey), 1)
+		switch {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil, !time.Now().Before(deadline):
+			return storefault.ErrUnreachable
+		case time.Since(began) < probeInterval:
+			return nil
+		}
+	}
+	return nil
+}
+
+func (w silenceWatch) close(cause error) {
+	s := w.store
+	s.log.Warn("The shutdown no longer waits for a store", "store", s.name, "error", cause)
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	_, _ = s.Close(ended) // cause is the more useful error
 }

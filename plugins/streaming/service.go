@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/migrate/stan"
@@ -185,10 +186,17 @@ func (s *service) stopped(err error) {
 }
 
 func (s *service) stop(ctx context.Context) {
-	if server := s.server.Swap(nil); server != nil {
-		if err := server.Shutdown(ctx); err != nil {
-			s.Logger.Errorf("%sError during shutdown: %v", streamingPrefix, err)
-		}
+	server := s.server.Swap(nil)
+	if server == nil {
+		return
+	}
+	// JetStream stops later, and decides itself when to give a store up. Streaming acknowledges every publish.
+	isLastUser := s.Context.Err() != nil && !configured.JetStream(s.Options())
+	if isLastUser {
+		defer s.Stores().CloseSilent(context.WithoutCancel(ctx), func(string) bool { return true })()
+	}
+	if err := server.Shutdown(ctx); err != nil {
+		s.Logger.Errorf("%sError during shutdown: %v", streamingPrefix, err)
 	}
 }
 

@@ -56,7 +56,7 @@ var safeguards = map[string]safeguard{
 	"plugins/store.silenceReporter":         {"plugins/store/reach.go": "func (p *prober) Silence("},
 	"plugins/store.storeAdopter":            inRuntimes(") Adopt("),
 	"plugins/store.pluginStore":             inRuntimes(") Features("),
-	"plugins/store.supervised":              {"plugins/process/*.go": ") CloseIfDown("}, // a module is never down
+	"plugins/store.supervised":              {"plugins/process/*.go": ") AwaitHealthy("}, // a module is never down
 	"plugins/store.wrapped":                 told("lacksSetAside"),
 	"cmd/commands/internal/stopped.wrapper": told("lacksSetAside"),
 	"plugins/engine.durableFrontend":        {}, // not of a store

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -131,6 +132,18 @@ func (b *broker) stopsInTime() {
 	_, shutdown, _ := strings.Cut(b.Stderr(), "Initiating Shutdown")
 	if code != 0 || strings.Contains(shutdown, "deadline exceeded") {
 		b.cluster.t.Errorf("%s has exited with %d after:%s", b.name, code, shutdown)
+	}
+}
+
+func (c *cluster) signal(sig syscall.Signal) {
+	for _, b := range c.brokers {
+		b.Signal(sig)
+	}
+}
+
+func (c *cluster) stopsInTime() {
+	for _, b := range c.brokers {
+		b.stopsInTime()
 	}
 }
 

@@ -3,7 +3,6 @@
 package dependencies
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -94,40 +93,8 @@ func TestStopDoesNotWaitForAStoreThatIsDown(t *testing.T) {
 		b.Signal(syscall.SIGTERM)
 		b.stopsInTime()
 		d.Restore()
-		c.eventually(func() error { // a remote plugin may still hold the store for the earlier connection
-			b.launch()
-			if !b.becomesReady() {
-				return fmt.Errorf("exit code %d", b.Wait())
-			}
-			return nil
-		})
-		c.recovers()
+		c.restart()
 	})
-}
-
-// The publisher of a plain publish never learns of a failure, so the shutdown uses all its time for that message.
-func TestStopStoresAPlainPublishIfTheStoreReturnsLate(t *testing.T) {
-	testsize.ExtendedOnly(t)
-	t.Parallel()
-	d := storePlugin.asRemote(t)
-	own := d.config
-	d.config = func(b *broker) string { return own(b) + "\ndebug: true" }
-	c := startCluster(t, d, 1)
-	b := c.brokers[0]
-	d.Refuse()
-	must(t, b.with(func(nc *nats.Conn) error { return errors.Join(nc.Publish("ORDERS", []byte("last")), nc.Flush()) }))
-	b.Signal(syscall.SIGTERM)
-	b.WaitFor("Shutdown phase: close streams")
-	d.Restore()
-	b.Wait()
-	b.start()
-	must(t, b.withJetStream(func(js nats.JetStreamContext) error {
-		m, err := js.GetLastMsg("ORDERS", "ORDERS")
-		if err == nil && string(m.Data) != "last" {
-			return errors.New("the plain publish is lost")
-		}
-		return err
-	}))
 }
 
 func TestProgramsOwnManifestCountsOverAStaleFile(t *testing.T) {

@@ -6,12 +6,14 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"fmt"
+	"maps"
 	"net"
 	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/kit/relay"
+	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testdb"
 )
 
@@ -71,7 +73,6 @@ func startMySQL(t *testing.T) (d *dependency, dsn func() string) {
 		"GRANT ALL ON *.* TO app@localhost"))
 	_, socket, _ := strings.Cut(strings.TrimSuffix(db.DSN, ")/test"), "(")
 	network, files := relay.NewFaulty(t, socket), newCredentials(t)
-	files.areSettings = true
 	var current string
 	files.add(func() {
 		password := rand.Text()
@@ -96,6 +97,16 @@ func asStore(d *dependency, options func() string) *dependency {
 func postgresStore(t *testing.T) *dependency {
 	d, dsn := startPostgres(t)
 	return asStore(d, func() string { return fmt.Sprintf("driver: postgres, dsn: %q", dsn()) })
+}
+
+func postgresStoreInAPlugin(t *testing.T) *dependency {
+	d, dsn := startPostgres(t)
+	asStore(d, nil)
+	d.config = func(b *broker) string {
+		return fmt.Sprintf(`storage { main { process: %q, args: [plugin, serve, storage/postgres]
+			config { dsn: %q, timeout: %q } } }`, server.Binary(t), dsn(), b.timeout)
+	}
+	return d
 }
 
 func mysqlStore(t *testing.T) *dependency {
@@ -137,5 +148,42 @@ func TestReloadKeepsLoginsWorkingWhileThePassfileIsCutOff(t *testing.T) {
 				c.recovers()
 			}
 		})
+	}
+}
+
+func TestDoctorAdvisesToCorrectAPasswordThatTheDatabaseRefuses(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"postgres", "mysql", "postgres in a plugin"} {
+		for _, servers := range []int{1, 3} {
+			t.Run(fmt.Sprint(name, "/", servers), func(t *testing.T) {
+				t.Parallel()
+				d := stores[name](t)
+				c := startCluster(t, d, servers)
+				files, old := d.credentials, maps.Clone(d.credentials.files)
+				d.Refuse()
+				files.issue[len(files.issue)-1]() // the password
+				current := maps.Clone(files.files)
+				for file, text := range old {
+					files.write(file, text)
+				}
+				d.Restore()
+				b := c.brokers[0]
+				c.eventually(func() error {
+					_ = d.work(b) // a store in a plugin notices the outage when it writes
+					doctor := server.Command(t, server.Binary(t), "doctor", "-c", "server.conf")
+					doctor.Dir = b.dir
+					out, _ := doctor.Output() // it exits with 1
+					text := strings.Join(strings.Fields(string(out)), " ")
+					if !strings.Contains(text, "Correct the user and the password") || strings.Contains(text, "Free") {
+						return fmt.Errorf("doctor says: %s", out)
+					}
+					return nil
+				})
+				for file, text := range current {
+					files.write(file, text)
+				}
+				c.recovers()
+			})
+		}
 	}
 }

@@ -132,9 +132,7 @@ func isRenewed(t *testing.T, d *dependency, servers int) {
 		d.Restore()
 	}
 	d.credentials.cutOff()
-	if !d.credentials.areSettings {
-		c.reloads()
-	}
+	c.reloads()
 	c.recovers()
 	reconnect()
 	c.recovers()
@@ -197,10 +195,6 @@ func isDownAtStop(t *testing.T, d *dependency, servers int) {
 	c := startCluster(t, d, servers)
 	d.Refuse()
 	c.reportsOutage()
-	for _, b := range c.brokers {
-		b.Signal(syscall.SIGTERM)
-	}
-	for _, b := range c.brokers {
-		b.stopsInTime()
-	}
+	c.signal(syscall.SIGTERM)
+	c.stopsInTime()
 }

@@ -1,0 +1,187 @@
+//go:build unix
+
+package dependencies
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/test/kit/testdb"
+	"github.com/trellismq/trellis/test/kit/testsize"
+)
+
+// These tests stop servers while a store is silent or slow.
+
+// beyondSilence is longer than a shutdown waits for a silent store.
+const beyondSilence = 8 * time.Second
+
+var stores = map[string]func(*testing.T) *dependency{
+	"postgres": postgresStore, "mysql": mysqlStore, "postgres in a plugin": postgresStoreInAPlugin,
+	"process": storePlugin.asProcess, "remote": storePlugin.asRemote,
+}
+
+// startWithoutTimeouts starts servers whose drivers never give up, so that only the shutdown can end their wait.
+func startWithoutTimeouts(t *testing.T, d *dependency, servers int) *cluster {
+	c := newCluster(t, d, servers)
+	for _, b := range c.brokers {
+		b.timeout = time.Hour
+	}
+	c.start()
+	return c
+}
+
+// publishLast publishes a message, and waits only until the server has it. Without a reply subject it is a plain one.
+func (b *broker) publishLast(reply string) {
+	must(b.cluster.t, b.with(func(nc *nats.Conn) error {
+		return errors.Join(nc.PublishMsg(&nats.Msg{Subject: "ORDERS", Reply: reply, Data: []byte("last")}), nc.Flush())
+	}))
+}
+
+// leader returns the server that serves the stream.
+func (c *cluster) leader() *broker {
+	var info *nats.StreamInfo
+	must(c.t, c.brokers[0].withJetStream(func(js nats.JetStreamContext) (err error) {
+		info, err = js.StreamInfo("ORDERS")
+		return err
+	}))
+	for _, b := range c.brokers {
+		if info.Cluster != nil && info.Cluster.Leader == b.name {
+			return b
+		}
+	}
+	return c.brokers[0]
+}
+
+// restart starts the servers again, and checks that they have all acknowledged messages.
+func (c *cluster) restart() {
+	for _, b := range c.brokers {
+		b.Wait()
+		b.timeout = timeout
+		c.eventually(func() error { // a remote plugin may still hold the store for the earlier connection
+			b.launch()
+			if !b.becomesReady() {
+				return fmt.Errorf("exit code %d", b.Wait())
+			}
+			return nil
+		})
+	}
+	c.recovers()
+}
+
+// hasLast fails the test unless the stream has the message of publishLast.
+func (c *cluster) hasLast() {
+	must(c.t, c.brokers[0].withJetStream(func(js nats.JetStreamContext) error {
+		for sequence := uint64(1); ; sequence++ {
+			m, err := js.GetMsg("ORDERS", sequence)
+			if err != nil {
+				return fmt.Errorf("looking for the last publish before the shutdown: %w", err)
+			}
+			if string(m.Data) == "last" {
+				return nil
+			}
+		}
+	}))
+}
+
+func TestStopDoesNotWaitForASilentStore(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	for name, start := range stores {
+		for _, servers := range []int{1, 3} {
+			for _, load := range []string{"idle", "publishing"} {
+				t.Run(fmt.Sprint(name, "/", servers, "/", load), func(t *testing.T) {
+					t.Parallel()
+					d := start(t)
+					c := startWithoutTimeouts(t, d, servers)
+					leader := c.leader()
+					d.Drop()
+					if load == "publishing" {
+						leader.publishLast("reply")
+					}
+					began := time.Now()
+					c.signal(syscall.SIGTERM)
+					c.stopsInTime()
+					t.Logf("stopped after %v", time.Since(began))
+					d.Restore()
+					c.restart()
+				})
+			}
+		}
+	}
+}
+
+func TestStopOfStreamingDoesNotWaitForASilentStore(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	d := postgresStore(t)
+	own := d.config
+	d.stream = false
+	d.config = func(b *broker) string { return own(b) + "\nstore_dir: state\nstreaming {}" }
+	c := newCluster(t, d, 1)
+	c.brokers[0].timeout = time.Hour
+	c.brokers[0].start()
+	d.Drop()
+	c.signal(syscall.SIGTERM)
+	c.stopsInTime()
+}
+
+// The publisher of a plain publish never learns of a failure, so the shutdown uses all its time for that message.
+func TestStopStoresAPlainPublishIfTheStoreReturnsLate(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	test := func(name string, start func(*testing.T) *dependency, servers int, fail func(outages)) {
+		t.Run(fmt.Sprint(name, "/", servers), func(t *testing.T) {
+			t.Parallel()
+			d := start(t)
+			c := startWithoutTimeouts(t, d, servers)
+			leader := c.leader()
+			fail(d.outages)
+			leader.publishLast("")
+			c.signal(syscall.SIGTERM)
+			time.Sleep(beyondSilence)
+			d.Restore()
+			c.restart()
+			c.hasLast()
+		})
+	}
+	for name, start := range stores {
+		test(name, start, 1, outages.Drop)
+	}
+	test("dead remote", storePlugin.asRemote, 1, outages.Refuse)
+	test("postgres", postgresStore, 3, outages.Drop)
+	test("remote", storePlugin.asRemote, 3, outages.Drop)
+}
+
+func TestStopWaitsForADatabaseThatIsOnlySlow(t *testing.T) {
+	t.Parallel()
+	for _, servers := range []int{1, 3} {
+		t.Run(fmt.Sprint(servers), func(t *testing.T) {
+			t.Parallel()
+			db := testdb.Start(t, dbserver.Postgres)
+			d := asStore(new(dependency), func() string { return fmt.Sprintf("driver: postgres, dsn: %q", db.DSN) })
+			c := startWithoutTimeouts(t, d, servers)
+			leader := c.leader()
+			must(t, db.Execute(t.Context(), fmt.Sprintf(`CREATE FUNCTION delay() RETURNS trigger LANGUAGE plpgsql AS
+				'BEGIN PERFORM pg_sleep(%v); RETURN NEW; END'`, beyondSilence.Seconds()),
+				`CREATE TRIGGER slow BEFORE INSERT ON trellis_records FOR EACH ROW WHEN (NEW.payload = 'last')
+				EXECUTE FUNCTION delay()`))
+			leader.publishLast("reply")
+			c.signal(syscall.SIGTERM)
+			for _, b := range c.brokers {
+				b.Wait()
+				if strings.Contains(b.Stderr(), "no longer waits") {
+					t.Errorf("%s has given the database up:\n%s", b.name, b.Stderr())
+				}
+			}
+			c.restart()
+			c.hasLast()
+		})
+	}
+}
