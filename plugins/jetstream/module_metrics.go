@@ -31,7 +31,7 @@ func streamStatsOf(server, account string, r *StreamReport) monitor.StreamStats 
 		Store: r.Store, Driver: r.Driver,
 	}
 	if c := r.Cluster; c.Group != nil {
-		stats.Leader, stats.RaftGroup, stats.Follower = c.Leader, c.RaftGroup, c.Leader != server
+		stats.Leader, stats.RaftGroup, stats.Follower = c.Leader, c.RaftGroup, r.isFollower(server)
 		stats.Replicas = c.Replicas
 	}
 	if r.Mirror != nil {

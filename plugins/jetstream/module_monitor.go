@@ -32,6 +32,7 @@ func (s *moduleService) jsz(o monitor.JszOptions) *monitor.Streams {
 		report.Streams += u.Streams
 		report.Consumers += u.Consumers
 		report.Messages += r.Messages
+		clearFollowerBacklogs(r.Streams, s.Broker().Name())
 		report.Accounts = append(report.Accounts, s.accountStats(r))
 	}
 	stats.Accounts, stats.API = len(reports), apiStats(js.Calls())
@@ -39,6 +40,17 @@ func (s *moduleService) jsz(o monitor.JszOptions) *monitor.Streams {
 		stats.HAAssets = report.Meta.Groups
 	}
 	return report
+}
+
+// clearFollowerBacklogs leaves num_pending to the leader, as nats-server does: tools add it up over all servers.
+func clearFollowerBacklogs(streams []StreamReport, server string) {
+	for i := range streams {
+		if s := &streams[i]; s.isFollower(server) {
+			for _, c := range s.Consumers {
+				c.NumPending = 0
+			}
+		}
+	}
 }
 
 // totals returns the data for /varz and STATSZ, or nil while JetStream is disabled.

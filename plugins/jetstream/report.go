@@ -49,6 +49,11 @@ type StreamReport struct {
 	ConsumerGroups []report.ConsumerGroup `json:"consumer_raft_groups,omitempty"`
 }
 
+// isFollower reports whether the stream is replicated, and the server does not lead it.
+func (r *StreamReport) isFollower(server string) bool {
+	return r.Cluster.Group != nil && r.Cluster.Leader != server
+}
+
 // Report describes the enabled accounts, sorted by name.
 func (js *JetStream) Report(d Detail) []AccountReport {
 	accounts := js.sortedAccounts()

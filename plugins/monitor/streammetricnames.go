@@ -100,7 +100,8 @@ var consumerMetrics = []metric[*ConsumerStats]{
 	gaugeOf("num_redelivered", "Unacknowledged messages that were delivered more than once.",
 		func(c *ConsumerStats) int { return c.Redelivered }),
 	gaugeOf("num_waiting", "Waiting pull requests.", func(c *ConsumerStats) int { return c.Waiting }),
-	gaugeOf("num_pending", "Messages not yet delivered.", func(c *ConsumerStats) uint64 { return c.Pending }),
+	gaugeOf("num_pending", "Messages not yet delivered; 0 on a follower.",
+		func(c *ConsumerStats) uint64 { return c.Pending }),
 }
 
 // These two exist once the event has happened.

@@ -198,7 +198,11 @@ func mergeSources(sources []SourceStats) []SourceStats {
 func (s *streamScrape) collectConsumer(c *ConsumerStats, of *StreamStats, stream []string) {
 	description := c.Description[:min(len(c.Description), maxDescription)]
 	labels := slices.Concat(stream, []string{c.Name, of.Leader, strconv.FormatBool(!of.Follower), description})
-	collect(s.to, s.consumer, c, labels...)
+	shown := *c
+	if of.Follower { // as on nats-server, so that a sum over all servers counts the backlog once
+		shown.Pending = 0
+	}
+	collect(s.to, s.consumer, &shown, labels...)
 	if c.Selection != nil {
 		collect(s.to, s.selection, selectionSample{c.Selection, s.now}, labels...)
 	}

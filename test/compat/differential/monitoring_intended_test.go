@@ -106,6 +106,36 @@ var monitoringDifferences = newDifferenceTable(
 			"state. Stream info has leader_since and the lag of each replica.",
 	},
 
+	// What leaders and followers report of a stream or consumer in /jsz.
+	knownDifference{
+		operation: "(leader|follower) stream .*", path: `store|driver`, when: onlyInTrellis,
+		reason: "Stores are a feature of Trellis.",
+	},
+	knownDifference{
+		operation: "(leader|follower) consumer .*", path: `ack_floor\.stream_seq`,
+		when:   func(d difference) bool { return d.reference == "0" },
+		reason: "The ack floor stands right below the lowest unacknowledged message, also before the first ack.",
+	},
+	knownDifference{
+		operation: `(leader|follower) consumer \w+\.once`, path: `ack_floor\.\w+_seq`,
+		reason: "The ack floor passes a message that has used up its deliveries.",
+	},
+	knownDifference{
+		operation: `follower consumer \w+\.once`, path: `num_redelivered`,
+		when:   func(d difference) bool { return d.trellis == "0" },
+		reason: "With max_deliver 1, nothing is redelivered. In nats-server only the leader reports that.",
+	},
+	knownDifference{
+		operation: "follower .*", path: `cluster\.replicas\.\*\.name`,
+		when: func(d difference) bool { return d.trellis == "<other> <self>" && d.reference == "<leader> <other>" },
+		reason: "Every server lists the followers, as stream info does. A follower of nats-server lists the leader " +
+			"a second time, and leaves itself out.",
+	},
+	knownDifference{
+		operation: "follower consumer .*", path: `push_bound`, when: onlyInReference,
+		reason: "Only the leader watches the subscribers. A follower of nats-server says true even without one.",
+	},
+
 	// Fields that depend on the request.
 	knownDifference{
 		operation: "cluster /jsz.*", path: `streams_leader|consumers_leader`, when: onlyInTrellis,

@@ -25,6 +25,7 @@ system_account: SYS
 accounts {
   SYS { users: [{user: sys, password: p}] }
   SHOP { users: [{user: shop, password: p}], jetstream { max_file: 1MB, max_streams: 4 } }
+  DESK { users: [{user: desk, password: p}], jetstream: enabled }
 }
 cluster { name: C, listen: %q, routes: ["nats://%s"] }
 `

@@ -189,6 +189,24 @@ func startEveryFeature(t *testing.T) (servers []*server.Server, sites []*web.Sit
 	return servers, sites
 }
 
+// Followers report a backlog of 0, or in release 0.9 that of their leader.
+func TestDashboardAndAlertsReadConsumersFromTheirLeaders(t *testing.T) {
+	t.Parallel()
+	var checked int
+	for _, q := range slices.Concat(dashboardQueries(t), alertQueries(t)) {
+		if !strings.Contains(q.Expr, "jetstream_consumer_") {
+			continue
+		}
+		checked++
+		if !strings.Contains(q.Expr, `is_consumer_leader="true"`) {
+			t.Errorf("this query also reads followers: %s", q.Expr)
+		}
+	}
+	if checked == 0 {
+		t.Error("no query reads a consumer")
+	}
+}
+
 func TestDashboardAlertsAndDocsNameOnlyExportedMetrics(t *testing.T) {
 	t.Parallel()
 	queries := slices.Concat(dashboardQueries(t), alertQueries(t))

@@ -194,18 +194,15 @@ func (c *Consumer) info() *api.ConsumerInfo {
 		PushBound: c.push != nil && c.hasSubscriber(), // push.Bound may lag behind the subscriptions
 		Time:      time.Unix(0, c.env.ToWall(now)).UTC(),
 	}
-	if config.MaxDeliver == 1 {
-		info.NumRedelivered = 0
-	}
+	addConfiguredState(info)
 	if c.pull != nil {
 		c.pull.Tick(now)
 		c.pull.Prune()
 		info.NumWaiting = c.pull.Waiting()
-		if len(config.PriorityGroups) > 0 {
+		if len(info.PriorityGroups) > 0 {
 			id, since := c.pull.Pin()
-			info.PriorityGroups = []api.PriorityGroupState{
-				{Group: config.PriorityGroups[0], PinnedClientID: id, Pinned: nanotime.ToTime(c.env.ToWall(since))},
-			}
+			info.PriorityGroups[0].PinnedClientID = id
+			info.PriorityGroups[0].Pinned = nanotime.ToTime(c.env.ToWall(since))
 		}
 	}
 	if c.paused(now) {
@@ -221,6 +218,17 @@ func (c *Consumer) info() *api.ConsumerInfo {
 		info.Config = &described
 	}
 	return info
+}
+
+// addConfiguredState completes an info with the state that follows from its configuration, on leaders and followers.
+func addConfiguredState(info *api.ConsumerInfo) {
+	config := info.Config
+	if config.MaxDeliver == 1 {
+		info.NumRedelivered = 0
+	}
+	if len(config.PriorityGroups) > 0 && !config.Push() {
+		info.PriorityGroups = []api.PriorityGroupState{{Group: config.PriorityGroups[0]}}
+	}
 }
 
 func sequencePair(p engine.Position, lastActive int64) api.SequencePair {

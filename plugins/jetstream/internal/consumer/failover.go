@@ -82,6 +82,11 @@ func Describe(stream string, e *engine.Consumer, now int64) *api.ConsumerInfo {
 		NumAckPending: state.Pending, NumRedelivered: state.Repeated, NumPending: state.Remaining,
 		Time: nanotime.ToTime(now),
 	}
+	addConfiguredState(info)
+	if until := stored.Config.PauseUntil; until.After(info.Time) {
+		info.Paused = true
+		info.PauseRemaining = until.Sub(info.Time)
+	}
 	if stored.Author != nil {
 		addSelection(info, selectionCounts(state))
 	}
