@@ -1,10 +1,10 @@
 package mirror
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -165,10 +165,13 @@ func (w *worker) requestConsumer(ctx context.Context, s *session) (*api.Consumer
 	if err != nil {
 		return nil, err
 	}
+	if status, _ := header.Status(r.header); bytes.HasPrefix(status, []byte("503")) {
+		return nil, w.unreachable()
+	}
 	var result api.ConsumerResponse
 	switch err := json.Unmarshal(r.body, &result); {
 	case err != nil:
-		return nil, fmt.Errorf("invalid response from the upstream: %w", err)
+		return nil, api.ErrInvalidJSON.With("the upstream's response: " + err.Error())
 	case result.Error != nil:
 		w.durable.Store(wasDurable)
 		if errors.Is(result.Error, api.ErrConsumerStreamIdentityMismatch) {
@@ -177,7 +180,7 @@ func (w *worker) requestConsumer(ctx context.Context, s *session) (*api.Consumer
 		}
 		return nil, result.Error
 	case result.ConsumerInfo == nil, result.ConsumerInfo.Config == nil:
-		return nil, errors.New("the upstream's response describes no consumer")
+		return nil, w.setupError("the upstream's response describes no consumer")
 	}
 	if err := w.checkAckPolicy(result.ConsumerInfo.Config); err != nil {
 		return nil, err
