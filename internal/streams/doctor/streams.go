@@ -61,7 +61,18 @@ func (e *Evidence) assigned(name string, a *meta.Assignment, copies []Finding, p
 			copies = append(copies, Finding{Name: name, Server: server, Condition: c})
 		}
 	}
+	if len(a.Members) < a.Replicas {
+		copies = append(copies, Finding{Name: name, Condition: lackingReplicas(a)})
+	}
 	return copies
+}
+
+// lackingReplicas returns the condition of a stream that has lost a server, and has found no replacement.
+func lackingReplicas(a *meta.Assignment) diagnosis.Condition {
+	return diagnosis.Wait("another server",
+		fmt.Sprintf("has %d of its %d replicas, and waits for another server", len(a.Members), a.Replicas),
+		fmt.Sprintf("Add a server that suits the stream's placement and size, or lower its replicas to %d.",
+			len(a.Members)))
 }
 
 // restartsByItself reports whether a copy's group has lost its majority, and needs no operator.

@@ -127,8 +127,35 @@ func TestDoctorLeadsFromALostMajorityToAWellCluster(t *testing.T) {
 		d.await("APP/ONE waits for server n3", "see server:n3")
 		d.accept("server:n3")
 		d.accept(d.await("APP/ONE waits for the removed server n3", "the whole stream").Name)
+		for _, name := range []string{"S", "T"} {
+			d.await("APP/" + name + " has 2 of its 3 replicas")
+			app.update(name, 2, "")
+		}
 		d.awaitWell()
 	})
+}
+
+func TestDoctorReportsAStreamThatLacksReplicas(t *testing.T) {
+	for name, remedy := range map[string]func(*client, *testcluster.Server){
+		"another server": func(_ *client, removed *testcluster.Server) { removed.Start() },
+		"fewer replicas": func(app *client, _ *testcluster.Server) { app.update("S", 2, "") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				c := startCluster(t, 3)
+				app, d := connect(t, c.Servers[0], "app"), doctorOf(t, c.Servers[0])
+				app.create("S", 3, "")
+				app.publish("S", 1, 2)
+				c.Servers[2].Stop()
+				d.accept(d.await("server:n3", "its place").Name)
+				d.await("APP/S has 2 of its 3 replicas", "Add a server", "lower its replicas to 2")
+				d.refuses("APP/S", "a good copy on n1, n2")
+				remedy(app, c.Servers[2])
+				d.awaitWell()
+				app.expectMessages("S", 2)
+			})
+		})
+	}
 }
 
 func TestStreamThatSuitsNoOtherServerWaitsForItsRemovedOne(t *testing.T) {

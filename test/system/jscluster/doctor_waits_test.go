@@ -23,8 +23,12 @@ func TestDoctorAndTheHealthCheckNameTheDeadServerThatAStreamWaitsFor(t *testing.
 		d.accept(d.await("APP/S waits for server n3, which may hold messages after 5. Start n3.").Name)
 		app.publish("S", 6, 6)
 		d.accept("server:n3")
-		d.awaitWell()
 		app.expectMessages("T", 5)
+		for _, name := range []string{"S", "T"} {
+			d.await("APP/" + name + " has 2 of its 3 replicas")
+			app.update(name, 2, `,"storage":"memory"`)
+		}
+		d.awaitWell()
 	})
 }
 
