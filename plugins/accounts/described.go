@@ -14,6 +14,15 @@ type Described struct {
 	Incomplete bool
 }
 
+// Expired reports whether a loaded account has expired or was deleted. It does not ask the resolver. Internal use: only
+// the server needs it.
+func (k *Keeper) Expired(name string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	e := k.known[name]
+	return e != nil && expired(e.account.Expires, k.now())
+}
+
 // Described returns an account's description. It reports false if the account has no document, or has not been loaded
 // yet.
 func (k *Keeper) Described(ctx context.Context, name string) (Described, bool) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
@@ -80,10 +81,28 @@ func (js *JetStream) purgeAccount(ctx context.Context, name string) error {
 	} else {
 		errs = append(errs, js.purgeUnserved(ctx, name))
 	}
+	errs = append(errs, js.checkNoHiddenStreams())
 	if err := errors.Join(errs...); err != nil {
 		js.Log.Warn("Failed to purge some streams of an account", "account", name, "error", err)
 	}
 	return cmp.Or(errs...)
+}
+
+// checkNoHiddenStreams returns an error if an offline store has streams whose accounts are unknown, because the store
+// encrypts their names.
+func (js *JetStream) checkNoHiddenStreams() error {
+	if stores := js.Engine.OfflineEncryptedStores(); len(stores) > 0 {
+		return api.ErrStreamOfflineReason.With(storeNotConfigured(stores[0]))
+	}
+	if js.stores == nil {
+		return nil
+	}
+	for name := range js.stores.Missing() {
+		if js.stores.Locked(name) {
+			return api.ErrStreamOfflineReason.With(&streamhost.NoStoreError{Store: name, Locked: true})
+		}
+	}
+	return nil
 }
 
 // purgeUnserved deletes the streams of an account that is not enabled. The caller holds js.enableMu.

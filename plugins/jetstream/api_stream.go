@@ -82,8 +82,8 @@ func (a *account) createStream(ctx context.Context, c *api.StreamConfig) (*strea
 		if errors.Is(err, engine.ErrOutOfRange) {
 			return nil, api.ErrStreamInvalidConfig.With(err)
 		}
-		if errors.Is(err, streamhost.ErrNoStore) {
-			return nil, api.ErrStreamCreate.With(describeMissingStore(settings.Store))
+		if missing, ok := errors.AsType[*streamhost.NoStoreError](err); ok {
+			return nil, api.ErrStreamCreate.With(missing)
 		}
 		s.Log.Error("Failed to create a stream", "error", err)
 		return nil, api.ErrStreamCreate.With("error creating store for stream")
@@ -179,8 +179,8 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 		return err
 	}
 	err = s.engine.Update(ctx, settings, document)
-	if errors.Is(err, streamhost.ErrNoStore) {
-		return api.ErrStreamUpdate.With(describeMissingStore(settings.Store))
+	if missing, ok := errors.AsType[*streamhost.NoStoreError](err); ok {
+		return api.ErrStreamUpdate.With(missing)
 	}
 	if err != nil {
 		return err

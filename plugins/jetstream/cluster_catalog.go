@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
@@ -74,7 +75,7 @@ func (c *cluster) create(
 		spec := specOf(account.name, config, document.WithVersion(wire.MustMarshal(config), 1))
 		a, err = c.Meta.Create(ctx, spec, origin, account.stillValid(config, true))
 		if a == nil || !errors.Is(err, meta.ErrNameInUse) {
-			return a, err == nil, metaError(err, api.ErrStreamCreate)
+			return a, err == nil, metaError(c.explainPlacement(err, config), api.ErrStreamCreate)
 		}
 	}
 	existing, err := c.configOf(a)
@@ -424,6 +425,9 @@ func publicReason(err error) string {
 	var offline storeMissingError
 	if errors.As(err, &public) || errors.As(err, &offline) || errors.Is(err, engine.ErrOutOfRange) {
 		return err.Error()
+	}
+	if missing, ok := errors.AsType[*streamhost.NoStoreError](err); ok && missing.Locked {
+		return missing.Error()
 	}
 	if diagnosis.Of(err).Loss != "" {
 		return missingDataReason

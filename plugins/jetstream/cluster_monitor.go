@@ -236,7 +236,7 @@ func (c *cluster) health(account, stream, consumer string) (issues []HealthIssue
 		}
 	}
 	for _, l := range copies {
-		issues = append(issues, l.health()...)
+		issues = append(issues, l.health(account != "")...)
 		if e := l.Stream(); e != nil && l.leader() == nil {
 			issues = append(issues, readIssues(e)...)
 		}
@@ -249,7 +249,8 @@ func (c *cluster) health(account, stream, consumer string) (issues []HealthIssue
 	return issues
 }
 
-func (l *localCopy) health() []HealthIssue {
+// health checks the copy. If its account is withdrawn, only a check that names the account fails.
+func (l *localCopy) health(namesAccount bool) []HealthIssue {
 	starting := l.Starting() // read first: it ends only after the copy works
 	if s := l.leader(); s != nil {
 		issues := s.health()
@@ -267,9 +268,9 @@ func (l *localCopy) health() []HealthIssue {
 	if err == nil || starting || l.Assignment().Deleted {
 		return nil
 	}
+	isLeftover := err == api.ErrNotEnabledForAccount && l.cluster.js.isWithdrawn(l.env.Account)
 	return []HealthIssue{{
-		Account: l.env.Account, Stream: l.env.Name,
-		Warning: err == api.ErrNotEnabledForAccount && l.cluster.js.isWithdrawn(l.env.Account),
+		Account: l.env.Account, Stream: l.env.Name, Warning: isLeftover && !namesAccount,
 		Text: fmt.Sprintf("JetStream stream '%s > %s' is not current: %s", l.env.Account, l.env.Name,
 			diagnosis.Explain(diagnosis.StreamName(l.env.Account, l.env.Name), err)),
 	}}

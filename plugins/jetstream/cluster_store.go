@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/internal/streams/replication/controller"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/internal/streams/replication/report"
+	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -68,6 +69,19 @@ func (l *localCopy) Durable() bool { return l.storage == api.FileStorage }
 func lacksStore(err error) bool {
 	var placement *meta.PlacementError
 	return errors.As(err, &placement) && placement.Store != ""
+}
+
+// explainPlacement adds the cause to a failed placement if this server lacks the key of the stream's store. The meta
+// group knows only that a server has no such store.
+func (c *cluster) explainPlacement(err error, config *api.StreamConfig) error {
+	if _, failed := errors.AsType[*meta.PlacementError](err); !failed {
+		return err
+	}
+	store := c.js.engineSettings(config).Store
+	if c.js.stores == nil || !c.js.stores.Locked(store) {
+		return err
+	}
+	return fmt.Errorf("%w; on %s, %w", err, c.name, &streamhost.NoStoreError{Store: store, Locked: true})
 }
 
 // withStore returns a stream's metadata with another store, or without one.

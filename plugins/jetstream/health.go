@@ -22,6 +22,9 @@ type HealthIssue struct {
 
 // Health checks all accounts, or the named account, stream or consumer. An empty name selects all.
 func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIssue) {
+	if account != "" && js.isExpired != nil && js.isExpired(account) {
+		return []HealthIssue{js.expiredIssue(account)}
+	}
 	if js.cluster != nil {
 		issues = js.cluster.health(account, stream, consumer)
 		if err := js.Broker.IngestOutage("", nil); err != nil && account == "" {
@@ -52,6 +55,15 @@ func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIs
 		issues = append(issues, HealthIssue{Text: text})
 	}
 	return append(issues, js.storageIssues()...)
+}
+
+// expiredIssue is only for a check that names the account. An expired account is no fault of the server.
+func (js *JetStream) expiredIssue(account string) HealthIssue {
+	format := "JetStream account '%s' is expired"
+	if js.cluster != nil {
+		format = "JetStream account %q is expired"
+	}
+	return HealthIssue{Account: account, Text: fmt.Sprintf(format, account)}
 }
 
 // isWithdrawn reports whether an account that is not served is meant to be so. Its streams are then leftovers, and no

@@ -24,6 +24,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/dispatch"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/store"
 )
 
 // Options are the dependencies and the initial settings of a [JetStream].
@@ -41,6 +42,8 @@ type Options struct {
 	Tiered func(store string) bool
 	// driverOf returns the name of a store's driver. It may be nil.
 	driverOf func(store string) string
+	// stores is nil outside a server.
+	stores *store.Stores
 	// componentTransfers may be nil.
 	componentTransfers wiring.ComponentTransfers
 	// Domain is the server's JetStream domain, or empty.
@@ -54,6 +57,8 @@ type Options struct {
 	StaticAccounts bool
 	// withdrawn names the JWT accounts that were ever found deleted, expired or without JetStream. It may be nil.
 	withdrawn *sync.Map
+	// isExpired reports whether an account has streams, and its JWT has expired. It may be nil.
+	isExpired func(account string) bool
 	// unreachable names the accounts that the resolver failed to answer for when it was last asked. It may be nil.
 	unreachable *sync.Map
 	// deletions are the streams that a cluster is known to have deleted. It may be nil.

@@ -199,8 +199,20 @@ func (s *moduleService) resolveAccount(ctx context.Context, name string) error {
 	resolver := s.Options().Operator.Resolver
 	followsDeletions := resolver != nil && (resolver.AllowDelete || resolver.Type == config.ResolverCache)
 	isDeleted := followsDeletions && errors.Is(err, auth.ErrUnknownAccount)
-	if isDeleted || errors.Is(err, auth.ErrAccountExpired) {
+	hasExpired := errors.Is(err, auth.ErrAccountExpired)
+	if isDeleted || hasExpired {
 		s.withdrawn.Store(name, true)
 	}
+	if hasExpired {
+		s.expired.Store(name, true)
+	}
 	return err
+}
+
+// isExpired implements Options.isExpired.
+func (s *moduleService) isExpired(name string) bool {
+	if _, isLoaded := s.Accounts().Lookup(name); isLoaded {
+		return s.JWTAccounts().Expired(name) && s.hasStreams(name)
+	}
+	return hasKey(&s.expired, name)
 }

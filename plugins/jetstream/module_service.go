@@ -28,6 +28,7 @@ type moduleService struct {
 	accountsMu  wait.Mutex    // held from reading an account's definition until JetStream has it
 	withdrawn   sync.Map      // see Options.withdrawn
 	unreachable sync.Map      // see Options.unreachable
+	expired     sync.Map      // the accounts that JetStream could not load because they had expired
 	retryRound  atomic.Uint64 // counts the retries that loadOwners has started; only the latest goes on
 
 	outages sharedOutages
@@ -76,7 +77,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(),
 		withdrawn: &s.withdrawn, unreachable: &s.unreachable, deletions: s.openDeletions(ctx, dir),
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
-		driverOf: s.driverOf, sharing: sharingAccounts(o),
+		driverOf: s.driverOf, stores: s.Stores(), isExpired: s.isExpired, sharing: sharingAccounts(o),
 		componentTransfers: wiring.Get[wiring.ComponentTransfers](s.Contract()),
 	})
 	if err != nil {
@@ -122,12 +123,7 @@ func (s *moduleService) cluster() *Cluster {
 		files := stores.Store(stores.LocalNameOf(store.Default))
 		return files != nil && files.Unwritable()
 	}
-	c.localStore = func(kind api.Storage) string {
-		if chosen := stores.Store(stores.LocalNameOf(storeRoles[kind])); chosen != nil {
-			return chosen.Name()
-		}
-		return ""
-	}
+	c.localStore = func(kind api.Storage) string { return s.unlessUnowned(stores.LocalNameOf(storeRoles[kind])) }
 	c.LoadAccount = s.loadAccount
 	return c
 }
@@ -143,12 +139,18 @@ func (s *moduleService) importWaiting() string {
 // storeRoles maps a stream's storage type to the role of the store that holds it.
 var storeRoles = map[api.Storage]store.Role{api.FileStorage: store.Default, api.MemoryStorage: store.Memory}
 
-// storeFor returns the name of the store for new streams of a storage type, or "" if its encryption key is missing.
+// storeFor returns the name of the store for new streams of a storage type, or "" if another server owns that store.
 func (s *moduleService) storeFor(kind api.Storage) string {
-	if chosen := s.Stores().Of(storeRoles[kind]); chosen != nil {
-		return chosen.Name()
+	return s.unlessUnowned(s.Stores().NameOf(storeRoles[kind]))
+}
+
+// unlessUnowned returns the name of a store, or "" for a shared store that this server does not own. A store whose
+// encryption key is missing keeps its name, so that an error can name it.
+func (s *moduleService) unlessUnowned(name string) string {
+	if s.Stores().Store(name) == nil && !s.Stores().Locked(name) {
+		return ""
 	}
-	return ""
+	return name
 }
 
 // driverOf returns the driver of an open store, or "".

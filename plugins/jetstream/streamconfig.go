@@ -102,8 +102,6 @@ func (a *account) checkMetadata(c *api.StreamConfig, old map[string]string) erro
 	return api.ErrStreamInvalidConfig.With(err)
 }
 
-func describeMissingStore(name string) string { return fmt.Sprintf("there is no store %.80q", name) }
-
 // checkDurability refuses to put a stream with file storage into a volatile store. from is its present store, or the
 // default one for a new stream. If that is volatile too, the operator has chosen so and no guarantee is lowered.
 func (js *JetStream) checkDurability(ctx context.Context, c *api.StreamConfig, from, to string) error {

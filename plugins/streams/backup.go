@@ -3,7 +3,6 @@ package streams
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"strconv"
 
@@ -34,7 +33,7 @@ func (m *storeManager) serveBackup(w http.ResponseWriter, r *http.Request) {
 func (m *storeManager) backup(ctx context.Context, name string, to http.ResponseWriter) error {
 	chosen := m.stores.Store(name)
 	if chosen == nil {
-		return fmt.Errorf("store %q: %w", name, streamhost.ErrNoStore)
+		return &streamhost.NoStoreError{Store: name, Locked: m.stores.Locked(name)}
 	}
 	snapshot, err := chosen.Snapshot(ctx)
 	if err != nil {

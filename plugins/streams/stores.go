@@ -158,9 +158,11 @@ func (m *storeManager) stats() []monitor.Store {
 		all = append(all, stats)
 	}
 	for name, logs := range m.stores.Missing() {
-		all = append(all, monitor.Store{
-			Name: name, State: "offline", Reason: "the store is not configured", Logs: logs,
-		})
+		reason := "the store is not configured"
+		if m.stores.Locked(name) {
+			reason = "the store's encryption key is missing or wrong"
+		}
+		all = append(all, monitor.Store{Name: name, State: "offline", Reason: reason, Logs: logs})
 	}
 	addMoves(all, newsworthyMoves(m.Host))
 	slices.SortFunc(all, func(a, b monitor.Store) int { return strings.Compare(a.Name, b.Name) })

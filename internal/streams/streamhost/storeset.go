@@ -2,7 +2,6 @@ package streamhost
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/trellismq/trellis/plugins/engine"
@@ -23,14 +22,24 @@ func NewStoreSet(s OpenStores) engine.Stores { return storeSet{s} }
 
 type storeSet struct{ OpenStores }
 
-// ErrNoStore means that no store of a name is open.
-var ErrNoStore = errors.New("no such store")
+// NoStoreError means that no store of a name is open. Its text has no paths or secrets, so tenants may see it.
+type NoStoreError struct {
+	Store  string
+	Locked bool // the store is configured, but its encryption key is missing or wrong
+}
+
+func (e *NoStoreError) Error() string {
+	if e.Locked {
+		return fmt.Sprintf("store %q is offline: its encryption key is missing or wrong", e.Store)
+	}
+	return fmt.Sprintf("there is no store %.80q", e.Store)
+}
 
 // Open implements engine.Stores.
 func (s storeSet) Open(_ context.Context, name string) (engine.Session, error) {
 	chosen := s.Store(name)
 	if chosen == nil {
-		return engine.Session{}, fmt.Errorf("store %q: %w", name, ErrNoStore)
+		return engine.Session{}, &NoStoreError{Store: name, Locked: s.Locked(name)}
 	}
 	session, opening := chosen.Session()
 	return engine.Session{Store: session, Opening: opening, Description: chosen.Description()}, nil

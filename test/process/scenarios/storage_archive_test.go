@@ -148,7 +148,7 @@ func TestBackupOfRunningServer(t *testing.T) {
 	t.Parallel()
 	from, to := newSite(t), newSite(t)
 	from.fill()
-	from.refuses("no such store", "backup", "--store", "other", "--out", "backup")
+	from.refuses(`there is no store "other"`, "backup", "--store", "other", "--out", "backup")
 	from.store("backup", "--out", "backup")
 	from.goesOn()
 	to.Stop()

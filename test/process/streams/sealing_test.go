@@ -4,13 +4,16 @@ package streams
 
 import (
 	"bytes"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/distant"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/web"
 )
 
 // holds reports whether some file below a folder contains a text.
@@ -62,6 +65,66 @@ func TestSealing(t *testing.T) {
 		with(t, "key: two, cipher: aes", there)
 		with(t, "key: one", gone)
 	})
+}
+
+func TestResponsesNameTheKeyAsTheCauseOfAnOfflineStore(t *testing.T) {
+	distant.NeedsFiles(t)
+	t.Parallel()
+	const cause = `store "default" is offline: its encryption key is missing or wrong`
+	const accounts = `
+		http: "127.0.0.1:-1", system_account: SYS
+		accounts { SYS { users: [{user: s, password: s}] }, A { users: [{user: a, password: a}], jetstream: on } }`
+	const other = "\nstorage { default: %s, other { driver: file, dir: other, seal { key: secret } } }"
+	const restoreFailed = `restore failed: stream "S": `
+	in := func(store string) string { return fmt.Sprintf(`,"metadata":{"trellis.store":%q}`, store) }
+	for _, key := range []string{"key: wrong", "strict: true"} {
+		for _, defaultStore := range []string{"default", "other"} {
+			t.Run(key+", default: "+defaultStore, func(t *testing.T) {
+				t.Parallel()
+				s := server.Start(t, server.Options{Config: "jetstream { store_dir: data, key: one }" + accounts})
+				connect(t, s, "a:a").create("HIDDEN", "")
+				s.Stop()
+				config := "jetstream { store_dir: data, " + key + " }" + accounts + fmt.Sprintf(other, defaultStore)
+				s = server.Start(t, server.Options{Config: config, Dir: s.Path("")})
+				c := connect(t, s, "a:a")
+				c.done("STREAM.CREATE.M", `{"name":"M","storage":"memory"}`)
+				c.done("STREAM.CREATE.OTHER", `{"name":"OTHER"`+in("other")+`}`)
+				placements := []string{in("default")}
+				if defaultStore == "default" {
+					placements = append(placements, "")
+				}
+				for _, placed := range placements {
+					c.refused("STREAM.CREATE.S", `{"name":"S"`+placed+`}`, 10049, cause)
+					c.refused("STREAM.UPDATE.OTHER", `{"name":"OTHER"`+placed+`}`, 10069, cause)
+					request := `{"config":{"name":"S"` + placed + `}}`
+					c.restore("S", request, archived(t, storedAgo(0, "S"))).isError(10062, restoreFailed+cause)
+				}
+				const missing = `there is no store "none"`
+				c.refused("STREAM.CREATE.S", `{"name":"S"`+in("none")+`}`, 10049, missing)
+				c.refused("STREAM.UPDATE.OTHER", `{"name":"OTHER"`+in("none")+`}`, 10069, missing)
+				request := `{"config":{"name":"S"` + in("none") + `}}`
+				c.restore("S", request, archived(t, storedAgo(0, "S"))).isError(10062, restoreFailed+missing)
+
+				connect(t, s, "s:s").refused("ACCOUNT.PURGE.A", "", 10194, "stream is offline: "+cause)
+				c.done("INFO", "").has("streams", "0")
+				if got := web.Of(s, t).Get("/storez").Body; !strings.Contains(got, "key is missing or wrong") {
+					t.Errorf("/storez: %s", got)
+				}
+			})
+		}
+	}
+}
+
+// The server cannot tell whose streams such a store has.
+func TestPurgeNamesASealedStoreThatIsNotConfigured(t *testing.T) {
+	distant.NeedsFiles(t)
+	t.Parallel()
+	const vault = "\nstorage { vault { driver: file, dir: vault, seal { key: secret } } }"
+	s := server.Start(t, server.Options{Config: tenants(true) + vault})
+	connect(t, s, "a:a").create("S", "")
+	s.Stop()
+	s = server.Start(t, server.Options{Config: tenants(true), Dir: s.Path("")})
+	connect(t, s, "s:s").refused("ACCOUNT.PURGE.A", "", 10194, `stream is offline: store "vault" is not configured`)
 }
 
 func TestSyncInterval(t *testing.T) {
