@@ -4,7 +4,6 @@ package differential
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -79,9 +78,15 @@ func TestWaitingPullsAreAnsweredWhenTheirLeaderStops(t *testing.T) {
 			t.Run(name+"/"+how, func(t *testing.T) {
 				t.Parallel()
 				servers := startForShutdown(t, program)
-				// A request that Trellis has moved to the next leader ends with its client's connection.
-				pulls := slices.Concat(pullFromEachServer(t, servers, 0, 1), pullFromEachServer(t, servers, 0, 2),
-					pullFromEachServer(t, servers, 1, 3))
+				var pulls []waitingPull
+				for replicas := 1; replicas <= 3; replicas++ {
+					// Otherwise a client of the stopping server may be reconnecting when its answer is sent.
+					first := 1
+					if replicas == 1 && signal == syscall.SIGTERM {
+						first = 0
+					}
+					pulls = append(pulls, pullFromEachServer(t, servers, first, replicas)...)
+				}
 				servers[0].Signal(signal)
 				servers[0].Wait()
 				shop := tenantOf(t, servers[1], "shop")
