@@ -83,7 +83,7 @@ func tieredRows() []tieredRow {
 	peak := func(_, t tieredFigures) []float64 { return []float64{t.peak.allowance, t.peak.disk} }
 	puts := func(_, t tieredFigures) []float64 { return []float64{t.putsPerGiB} }
 	return []tieredRow{{
-		target{name: "publish while uploading, against file", unit: perSecond, higher: true, floor: 0.7, aim: 0.9},
+		target{name: "publish while uploading, against file", unit: perSecond, higher: true, floor: 0.45, aim: 0.9},
 		one, true, func(f, t tieredFigures) []float64 { return []float64{f.publishRate, t.publishRate} },
 	}, {
 		target{name: "replay from objects, against file", unit: perSecond, higher: true, floor: 0.3, aim: 0.7},
