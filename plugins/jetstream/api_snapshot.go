@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"
@@ -69,7 +70,9 @@ func (r *request) restoreStream(response *api.RestoreResponse) error {
 	if err := a.prepareRestore(c); err != nil {
 		return err
 	}
-	receiver, err := snapshot.Listen(r.js.env.ForStream(a.name, c.Name), r.clientInfo())
+	client, target := r.clientInfo(), a.restoreTarget(c)
+	target.FromOperator = isAdminSocket(client)
+	receiver, err := snapshot.Listen(r.js.env.ForStream(a.name, c.Name), client)
 	if err != nil {
 		return err
 	}
@@ -77,13 +80,18 @@ func (r *request) restoreStream(response *api.RestoreResponse) error {
 	r.js.background(func(ctx context.Context) {
 		receiver.Run(ctx, func(ctx context.Context, from io.Reader) (func() *api.StreamInfo, error) {
 			if r.js.cluster != nil {
-				return r.js.cluster.restore(ctx, a, c, from)
+				return r.js.cluster.restore(ctx, a, target, from)
 			}
-			s, err := a.restore(ctx, c, from, nil)
+			s, err := a.restore(ctx, target, from, nil)
 			return s.detailedInfo, err
 		})
 	})
 	return nil
+}
+
+// isAdminSocket reports whether a client is a command of the operator, on the admin socket of any server.
+func isAdminSocket(client *api.ClientInfo) bool {
+	return client.Type == "module" && client.User == "module:"+admin.ModuleName
 }
 
 // prepareRestore resolves the configuration of a stream that is to be restored.
@@ -101,10 +109,10 @@ func (a *account) prepareRestore(c *api.StreamConfig) error {
 
 // restore creates and serves a stream from an archive. After a failure nothing of it remains.
 func (a *account) restore(
-	ctx context.Context, c *api.StreamConfig, from io.Reader, progress snapshot.Progress,
+	ctx context.Context, target snapshot.Target, from io.Reader, progress snapshot.Progress,
 ) (s *stream, err error) {
-	err = snapshot.Load(ctx, a.restoreTarget(c), from, progress, func(loaded *snapshot.Loaded) (err error) {
-		s, err = a.serveRestored(ctx, c, loaded)
+	err = snapshot.Load(ctx, target, from, progress, func(loaded *snapshot.Loaded) (err error) {
+		s, err = a.serveRestored(ctx, target.Config, loaded)
 		return err
 	})
 	return s, err

@@ -119,11 +119,12 @@ func (c *cluster) toPlacedServer(ctx context.Context, f *forwardedRequest, e *en
 
 // restore loads an archive on this server and has the stream assigned, which then replicates it.
 func (c *cluster) restore(
-	ctx context.Context, a *account, config *api.StreamConfig, from io.Reader,
+	ctx context.Context, a *account, target snapshot.Target, from io.Reader,
 ) (describe func() *api.StreamInfo, err error) {
+	config := target.Config
 	var assignment *meta.Assignment
 	var unknown error
-	err = snapshot.Load(ctx, a.restoreTarget(config), from, nil, func(loaded *snapshot.Loaded) (err error) {
+	err = snapshot.Load(ctx, target, from, nil, func(loaded *snapshot.Loaded) (err error) {
 		text := document.WithVersion(wire.MustMarshal(config), 1)
 		s, err := a.completeRestored(ctx, config, text, loaded)
 		if err != nil {

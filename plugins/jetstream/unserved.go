@@ -89,7 +89,9 @@ func (u *UnservedAccount) Import(
 	if err := u.account.prepareRestore(&restore.Config); err != nil {
 		return api.StreamState{}, err
 	}
-	s, err := u.account.restore(ctx, &restore.Config, from, progress.accumulate(restore))
+	target := u.account.restoreTarget(&restore.Config)
+	target.FromOperator = true
+	s, err := u.account.restore(ctx, target, from, progress.accumulate(restore))
 	if err != nil {
 		return api.StreamState{}, err
 	}

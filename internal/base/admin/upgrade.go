@@ -18,6 +18,8 @@ const (
 	InboxPrefix = "_INBOX.admin"
 	// AccountParameter is the query parameter of [StoreConnect] that names the account.
 	AccountParameter = "account"
+	// ModuleName is what the connections of the admin socket have in place of a module's name, in their user.
+	ModuleName = "admin"
 )
 
 // Connect returns a connection that speaks the NATS protocol, and is logged in for deployment requests.

@@ -29,5 +29,5 @@ func (a *adminSocket) connectDeployer() (net.Conn, error) {
 	permissions := new(auth.Permissions)
 	permissions.Publish.Allow = []string{observe.TenantPrefix + "PLUGIN.>"}
 	permissions.Subscribe.Allow = []string{admin.InboxPrefix + ".>"}
-	return a.servePipe(a.accountProtocol("admin", account, permissions), session.Origin{})
+	return a.servePipe(a.accountProtocol(admin.ModuleName, account, permissions), session.Origin{})
 }

@@ -33,5 +33,5 @@ func (a *adminSocket) connectRestorer(account string) (net.Conn, error) {
 		return nil, err
 	}
 	permissions.Subscribe.Allow = []string{admin.InboxPrefix + ".>"}
-	return a.servePipe(a.accountProtocol("admin", account, permissions), session.Origin{})
+	return a.servePipe(a.accountProtocol(admin.ModuleName, account, permissions), session.Origin{})
 }

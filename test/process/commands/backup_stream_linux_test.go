@@ -188,12 +188,21 @@ func TestStreamOfAKilledReplicaHasAllAcknowledgedMessages(t *testing.T) {
 
 func TestStreamReturnsWithMessagesThatItWouldRefuseToday(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, t.TempDir(), 1, plainJetStream+fmt.Sprint("max_payload: ", orderSize+64))
-	createOrders(t, s.js, "ORDERS", 1, 3)
-	_, err := s.js.UpdateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", MaxMsgSize: 100})
+	for _, servers := range []int{1, 3} {
+		t.Run(fmt.Sprint(servers, " servers"), func(t *testing.T) {
+			t.Parallel()
+			restoreOversizedMessages(t, servers)
+		})
+	}
+}
+
+func restoreOversizedMessages(t *testing.T, servers int) {
+	s := newSite(t, t.TempDir(), servers, plainJetStream+fmt.Sprint("max_payload: ", orderSize+64))
+	createOrders(t, s.js, "ORDERS", servers, 3)
+	_, err := s.js.UpdateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Replicas: servers, MaxMsgSize: 100})
 	must(t, err)
 	copies, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{
-		Name: "COPIES", Sources: []*jetstream.StreamSource{{Name: "ORDERS"}}, // it adds a header
+		Name: "COPIES", Replicas: servers, Sources: []*jetstream.StreamSource{{Name: "ORDERS"}}, // it adds a header
 	})
 	must(t, err)
 	poll.Until(t, func() error {

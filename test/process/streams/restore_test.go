@@ -72,3 +72,16 @@ func TestSnapshotHasTheConsumersThatItCounts(t *testing.T) {
 	_, content := next(t, natsgo.Subscribe(t, c.Conn, "copy"))
 	c.restore("R", `{"config":{"name":"R"}}`, []byte(content.text)).has("state/consumer_count", "1")
 }
+
+func TestRestoreRefusesMessagesThatAPublishCouldNotStore(t *testing.T) {
+	t.Parallel()
+	_, c := start(t, streams+"\nmax_payload: 4096")
+	for request, size := range map[string]int{restoreS: 4096, `{"config":{"name":"S","max_msg_size":100}}`: 100} {
+		withHeaderOf := func(size int) []byte {
+			return archived(t, storedAgo(0, "S", "A: "+long("x", size-len("NATS/1.0\r\nA: \r\n\r\n"))))
+		}
+		c.restore("S", request, withHeaderOf(size+1)).isError(10062, "")
+		c.restore("S", request, withHeaderOf(size)).has("state/messages", "1")
+		c.done("STREAM.DELETE.S", "")
+	}
+}

@@ -27,6 +27,9 @@ type Target struct {
 	Settings   engine.Settings
 	Config     *api.StreamConfig
 	MaxPayload int // of the server, in bytes
+	// FromOperator is set for an archive of the server's operator, whose messages a stream has held before. They may
+	// exceed a max_msg_size that was lowered since, and max_payload by the headers that a server has added.
+	FromOperator bool
 	// Admit checks the storage limits of the account and the server for a message of size bytes. held is what the new
 	// stream holds already, which counts nowhere yet.
 	Admit func(size, held int64) error
@@ -163,11 +166,22 @@ func (l *loader) create(firstSeq uint64, created time.Time) (err error) {
 // addedHeaderBytes allows for the headers that a server adds to a message of the largest size, as a source does.
 const addedHeaderBytes = 4 << 10
 
+// maxSize returns the most bytes that a message with a header of some size may have.
+func (t *Target) maxSize(headerSize int) int {
+	switch {
+	case t.FromOperator:
+		return t.MaxPayload + min(headerSize, addedHeaderBytes)
+	case t.Config.MaxMsgSize > 0:
+		return min(t.MaxPayload, int(t.Config.MaxMsgSize))
+	}
+	return t.MaxPayload
+}
+
 func (l *loader) addMessage(item *archive.Item) error {
-	// The stream's max_msg_size does not apply: it may have been lowered after the message was stored.
 	config, size := l.target.Config, len(item.Header)+len(item.Payload)
-	if limit := l.target.MaxPayload; size-min(len(item.Header), addedHeaderBytes) > limit {
-		return fmt.Errorf("message %d has %d bytes, more than %d (max_payload)", item.Seq, size, limit)
+	if limit := l.target.maxSize(len(item.Header)); size > limit {
+		return fmt.Errorf("message %d has %d bytes, more than %d (max_payload or the stream's max_msg_size)",
+			item.Seq, size, limit)
 	}
 	if l.batch == nil {
 		l.batch = intake.NewBatch()
