@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/big"
+	"os"
 
 	"github.com/urfave/cli/v3"
 	"golang.org/x/crypto/bcrypt"
@@ -82,10 +83,20 @@ func run(ctx context.Context, cmd *cli.Command) error {
 		return fmt.Errorf("hashing: %w", err)
 	}
 	if !cmd.Bool("p") {
+		if hasInput(cmd.Root().Reader) {
+			fmt.Fprintln(errs, "warning: this is a random password; to hash the one on standard input, add -p")
+		}
 		fmt.Fprintf(out, "pass: %s\n", password)
 	}
 	fmt.Fprintf(out, "bcrypt hash: %s\n", hash)
 	return nil
+}
+
+// hasInput reports whether something was piped into the command. Without -p it must neither read nor refuse that,
+// because the input may belong to a shell's loop that makes a password for each line.
+func hasInput(in io.Reader) bool {
+	file, ok := in.(*os.File)
+	return ok && !terminal.Is(in) && unreadBytes(file) > 0
 }
 
 // prompt reads a password twice. Input that is not a terminal may supply it only once.

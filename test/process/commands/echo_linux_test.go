@@ -4,9 +4,13 @@ package commands
 
 import (
 	"os"
+	"os/exec"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/trellismq/trellis/test/kit/server"
 )
 
 // echoes reports whether a terminal shows what is typed.
@@ -31,5 +35,15 @@ func TestPasswordInterrupted(t *testing.T) {
 	term.waitFor(at, "trellis: interrupted")
 	if code := term.code(); code != interrupted {
 		t.Errorf("exit code %d", code)
+	}
+}
+
+func TestPipedPasswordWithoutItsFlagDrawsAWarningAndStaysUnread(t *testing.T) {
+	t.Parallel()
+	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", `read -r _; "$0" passwd -c 4; cat`, server.Binary(t))
+	cmd.Stdin = strings.NewReader("the shell waits for this line\na long password\n")
+	output, err := cmd.CombinedOutput()
+	if text := string(output); err != nil || !strings.Contains(text, "add -p") || !strings.Contains(text, "a long") {
+		t.Errorf("error %v, output:\n%s", err, output)
 	}
 }
