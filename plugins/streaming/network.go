@@ -76,15 +76,21 @@ func (s *service) loginAccount(options []nats.Option) (string, error) {
 
 // externalURL checks the option nats_server_url. A single URL must have a scheme and a host.
 func externalURL(text string) (string, error) {
-	for one := range strings.SplitSeq(text, ",") {
+	urls := strings.Split(text, ",")
+	for i, one := range urls {
 		one = strings.TrimSpace(one)
 		if !strings.Contains(one, "://") {
 			one = "nats://" + one
 		}
-		if _, err := redact.ParseURL(one); err != nil { // the error of nats.go would quote it
+		u, err := redact.ParseURL(one)
+		if err != nil { // the error of nats.go would quote it
 			return "", fmt.Errorf("malformed url: %w", err)
 		}
+		if redact.HasHiddenHost(u) {
+			urls[i] = u.String()
+		}
 	}
+	text = strings.Join(urls, ",")
 	if text == "" || strings.ContainsAny(text, "@,") {
 		return text, nil
 	}

@@ -145,8 +145,7 @@ func runSuite(cmd *cli.Command, suite *plugintest.Suite, p *artefact.Plugin, fil
 	test := func(t *testing.T) {
 		suite.Run(t, p)
 		if selection.isEmpty() {
-			report.Error = fmt.Sprintf("no test matches --run %q; -v lists their names", selection.pattern)
-			t.Error(report.Error)
+			suite.NotTested("/"+selection.pattern, "no test matches --run; without it, -v lists their names")
 		}
 		report.Passed = !t.Failed()
 		if report.Passed {

@@ -2,6 +2,8 @@ package redact
 
 import (
 	"errors"
+	"fmt"
+	"hash/maphash"
 	"net/netip"
 	"net/url"
 	"strings"
@@ -61,14 +63,28 @@ func splitScheme(text string) (scheme, rest string) {
 // ErrLacksAt is the cause of an error of [ParseURL] for a URL such as nats://user:passwordhost.
 var ErrLacksAt = errors.New(`invalid port, or no "@" between the password and the host`)
 
-// ParseURL is url.Parse with an error that shows no secret. It refuses a host that seems to contain a password, since
-// the errors of connections would show that.
+// hiddenHost begins a host that [ParseURL] has replaced. With its colon, it is neither a name nor an address.
+const hiddenHost = "url-without-at-sign:"
+
+// hostSeed keeps different hidden hosts apart, without a hash that could be tried against passwords.
+var hostSeed = maphash.MakeSeed()
+
+// HasHiddenHost reports whether [ParseURL] has replaced the host of a URL.
+func HasHiddenHost(u *url.URL) bool { return strings.HasPrefix(u.Host, hiddenHost) }
+
+// ParseURL is url.Parse with an error that shows no secret. A URL such as nats://user:passwordhost:4222 is valid, but
+// cannot connect, and the errors of its connections would show the password. So its host is replaced by another one
+// that cannot connect.
 func ParseURL(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
 	scheme, rest := splitScheme(text)
 	if scheme != "" && !strings.Contains(rest, "@") && lacksAt(rest) {
-		return nil, &url.Error{Op: "parse", URL: URL(text), Err: ErrLacksAt}
+		if err != nil {
+			return nil, &url.Error{Op: "parse", URL: URL(text), Err: ErrLacksAt}
+		}
+		host := fmt.Sprintf("%s%08x:%s", hiddenHost, uint32(maphash.String(hostSeed, text)), u.Port())
+		return &url.URL{Scheme: u.Scheme, Host: host}, nil
 	}
-	u, err := url.Parse(text)
 	if err != nil && URL(text) != text { // the error lacks the fragment, which may be the rest of a password
 		return nil, Error(&url.Error{Op: "parse", URL: text, Err: err})
 	}

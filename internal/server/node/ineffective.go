@@ -3,10 +3,12 @@ package node
 import (
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/algorithm"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/internal/plugin/transformcheck"
@@ -37,7 +39,35 @@ func ineffectiveSettings(o *config.Options, resolves bool) []string {
 		lines = append(lines, weakness.String())
 	}
 	lines = append(lines, unusedAlgorithms(o)...)
+	lines = append(lines, unusableURLs(o)...)
 	return filetext.Of(o.Written).Lines(lines)
+}
+
+// unusableURLs returns a line for each URL of another server that seems to lack the "@" after its password.
+func unusableURLs(o *config.Options) (lines []string) {
+	check := func(block, owner string, urls []*url.URL) {
+		for i, u := range urls {
+			if redact.HasHiddenHost(u) {
+				lines = append(lines, fmt.Sprintf(`%s: %s: URL %d of %s will never connect, because it has no "@" `+
+					"between the password and the host. Write it as %s://USER:PASSWORD@HOST:PORT",
+					o.Pos(block), block, i+1, owner, u.Scheme))
+			}
+		}
+	}
+	if o.Cluster != nil {
+		check("cluster", "routes", o.Cluster.Routes)
+	}
+	if o.Gateway != nil {
+		for _, remote := range o.Gateway.Remotes {
+			check("gateway", fmt.Sprintf("gateway %q", remote.Name), remote.URLs)
+		}
+	}
+	if o.LeafNodes != nil {
+		for i, remote := range o.LeafNodes.Remotes {
+			check("leafnodes", fmt.Sprint("remote ", i+1), remote.URLs)
+		}
+	}
+	return lines
 }
 
 func unusedAlgorithms(o *config.Options) (lines []string) {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/mysqldsn"
 	"github.com/trellismq/trellis/internal/base/pgdsn"
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/server"
 )
 
 // typos returns a connection string with each of its separators left out or replaced. The colon before a password
@@ -67,12 +69,43 @@ func TestMistypedConnectionStringShowsNoPassword(t *testing.T) {
 	}
 }
 
+func TestServerStartsWithAPeersURLThatLacksItsAtSignAndShowsNoPassword(t *testing.T) {
+	t.Parallel()
+	const url = "nats://app:SECRETlocalhost:1"
+	const listen = `listen: "127.0.0.1:-1"`
+	for name, o := range map[string]server.Options{
+		"route":   {Config: `cluster { name: c, ` + listen + `, routes: ["` + url + `"] }`},
+		"flag":    {Config: `cluster { name: c, ` + listen + ` }`, Args: []string{"--routes", url}},
+		"gateway": {Config: `gateway { name: a, ` + listen + `, gateways: [{ name: b, url: "` + url + `" }] }`},
+		"remotes": {Config: `leafnodes { remotes: [{ url: "` + url + `" }, { url: "` + url + `2" }] }`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			checked := run(t, "-t", "-c", file(t, "c.conf", o.Config)).expect(t, succeeds)
+			o.Args = append(o.Args, "-DV")
+			s := server.Start(t, o)
+			s.WaitForAt("WRN", `no "@" between the password and the host`)
+			s.WaitForAt("ERR", "url-without-at-sign")
+			natsgo.Connect(t, s.URL(""))
+			if output := checked.stdout + checked.stderr + s.Stderr(); strings.Contains(output, "SECRET") {
+				t.Error(output)
+			}
+		})
+	}
+}
+
 func TestURLWithoutItsAtSignIsRefusedAndShowsNoPassword(t *testing.T) {
 	t.Parallel()
+	refused := func(config string) {
+		checked := run(t, "config", "check", file(t, "c.conf", config))
+		if output := checked.stdout + checked.stderr; checked.code != fails || strings.Contains(output, "SECRET") {
+			t.Errorf("%s: %s", config, output)
+		}
+	}
+	refused(`cluster { name: c, port: -1, routes: ["nats://app:SECRETlocalhost"] }`)
+	refused(`gateway { name: a, port: -1, gateways: [{ name: b, url: "nats://app:SECRETlocalhost" }] }`)
+	refused(`leafnodes { remotes: [{ url: "nats://app:SECRETlocalhost" }] }`)
 	for _, template := range []string{
-		`cluster { name: c, port: -1, routes: ["nats://%s"] }`,
-		`gateway { name: a, port: -1, gateways: [{ name: b, url: "nats://%s" }] }`,
-		`leafnodes { remotes: [{ url: "nats://%s" }] }`,
 		`leafnodes { remotes: [{ url: "ws://127.0.0.1:1", proxy { url: "http://%s" } }] }`,
 		`auth: [{ driver: http, config { url: "https://%s/login" } }]`,
 		`auth: [{ driver: ldap, config { url: "ldaps://%s", user_dn: "uid={{user()}}" } }]`,
@@ -81,11 +114,7 @@ func TestURLWithoutItsAtSignIsRefusedAndShowsNoPassword(t *testing.T) {
 			objects { driver: s3, bucket: old, endpoint: "https://%s" } } }`,
 	} {
 		for _, rest := range []string{"app:SECRETlocalhost", "app:SECRETlocalhost:1"} {
-			path := file(t, "c.conf", fmt.Sprintf(template, rest))
-			checked := run(t, "config", "check", path)
-			if output := checked.stdout + checked.stderr; checked.code != fails || strings.Contains(output, "SECRET") {
-				t.Errorf("%s: %s", fmt.Sprintf(template, rest), output)
-			}
+			refused(fmt.Sprintf(template, rest))
 		}
 	}
 }

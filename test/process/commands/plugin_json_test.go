@@ -47,7 +47,7 @@ func TestPluginTestSaysWhyNothingCouldBeTested(t *testing.T) {
 	t.Parallel()
 	cases := file(t, "cases.json", `{"settings": {"tenant": "acme"}}`)
 	run(t, "plugin", "test", "--json", "--plugin", "../../../examples/guests/tenant/c/tenant.wasm", "--cases", cases,
-		"--run", "nothing").expect(t, fails, `"passed":false`, "no test matches")
+		"--run", "nothing").expect(t, succeeds, `"not_tested":[{`, "no test matches")
 	run(t, "plugin", "test", "--json", "--message", "a b", "absent.wasm").expect(t, fails, `"error":`)
 }
 
