@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/descriptors"
 	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/module"
 )
@@ -62,6 +63,9 @@ func (p *profiler) listen(host string, port int64) error {
 	if err != nil {
 		return err
 	}
+	reserve := descriptors.NewReserve(p.log.Errorf)
+	reserve.SetNeeds(descriptors.Needs{Own: descriptors.Limit() / 2}) // at least the server's own reserve
+	listener = reserve.Guard(listener, descriptors.Monitoring, "profiling")
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)

@@ -46,7 +46,8 @@ type Host struct {
 	TLS func() *tls.Config
 
 	// Listen and Dial use the server's network, which tests may replace. They apply no logins, permissions or
-	// transforms: use ForCaller or package codec for those.
+	// transforms: use ForCaller or package codec for those. While the server is short of file descriptors, a listener
+	// closes new connections instead of returning them.
 	Listen func(ctx context.Context, network, address string) (net.Listener, error)
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	// HandleHTTP serves a path on the monitoring port, below http_base_path, which the handler does not see. A path

@@ -25,7 +25,12 @@ type Conn struct {
 	tls     *tlsTransport // nil unless NegotiableTransport was called
 	peeked  []byte        // read but not yet consumed; plain text after a TLS handshake
 	layer   Layer         // nil unless SetLayer was called
+	refused bool
 }
+
+// Refused reports whether the server has no file descriptor to spare for this connection, and has logged that. The
+// owner negotiates only as far as the peer needs to read an error, sends the error, and closes the connection.
+func (c *Conn) Refused() bool { return c.refused }
 
 // RemoteAddr returns the peer's address, which is invalid for a pipe.
 func (c *Conn) RemoteAddr() netip.AddrPort { return c.remote }

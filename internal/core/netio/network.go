@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/descriptors"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -23,11 +24,12 @@ const (
 
 // Network owns what the listeners and connections of one server share. It is safe for concurrent use.
 type Network struct {
-	clock  *timing.Clock
-	log    logf.Logger
-	host   hostnet.Network
-	ctx    context.Context
-	cancel context.CancelFunc
+	clock   *timing.Clock
+	log     logf.Logger
+	host    hostnet.Network
+	reserve *descriptors.Reserve
+	ctx     context.Context
+	cancel  context.CancelFunc
 	// handshakeSlots limits the TLS handshakes that compute at a time to the number of processors.
 	handshakeSlots chan struct{}
 	active         sync.WaitGroup // listeners, connections and poller goroutines
@@ -47,6 +49,7 @@ func NewNetwork(c *timing.Clock, log logf.Logger) *Network {
 	n := &Network{clock: c, log: log, handshakeSlots: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	// Protocols have their own pings. TCP keep-alive would cost extra system calls per connection.
 	n.host = hostnet.System{KeepAlive: -1}
+	n.reserve = descriptors.NewReserve(func(format string, args ...any) { log.Errorf(format, args...) })
 	n.lingerLimits = defaultLingerLimits
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
@@ -54,6 +57,9 @@ func NewNetwork(c *timing.Clock, log logf.Logger) *Network {
 
 // SetHost replaces the system's network. It must precede the first listener and connection.
 func (n *Network) SetHost(host hostnet.Network) { n.host = host }
+
+// SetReserve replaces the reserve of descriptors. It must precede the first listener and connection.
+func (n *Network) SetReserve(reserve *descriptors.Reserve) { n.reserve = reserve }
 
 // Host returns the network on which listeners and connections are opened.
 func (n *Network) Host() hostnet.Network { return n.host }
@@ -110,7 +116,7 @@ func (n *Network) track() bool {
 func (n *Network) sharedPoller() *poller {
 	n.startPoller.Do(func() {
 		var err error
-		if n.poller, err = newPoller(&n.active); err != nil {
+		if n.poller, err = newPoller(&n.active, n.reserve); err != nil {
 			n.log.Warnf("Using one goroutine per connection: %v", err)
 		}
 	})
@@ -127,14 +133,17 @@ func (n *Network) Dial(ctx context.Context, address string) (*Conn, error) {
 }
 
 // Adopt takes over an open connection, and closes it on error. The caller must serve or close the result.
-func (n *Network) Adopt(conn net.Conn) (*Conn, error) {
+func (n *Network) Adopt(conn net.Conn) (*Conn, error) { return n.adopt(conn, false) }
+
+func (n *Network) adopt(conn net.Conn, refused bool) (*Conn, error) {
 	if !n.track() {
 		conn.Close()
 		return nil, net.ErrClosed
 	}
-	c := &Conn{network: n, conn: conn, remote: remoteAddr(conn)}
+	c := &Conn{network: n, conn: conn, remote: remoteAddr(conn), refused: refused}
 	var err error
-	if tcp, ok := conn.(*net.TCPConn); ok {
+	// The reserve may close a refused connection at any time, which only the portable socket survives.
+	if tcp, ok := conn.(*net.TCPConn); ok && !refused {
 		c.socket, err = newTCPSocket(tcp, n.sharedPoller())
 	} else {
 		c.socket = newPortableSocket(conn)
@@ -156,6 +165,9 @@ type Listener struct {
 
 	// KeepAlive turns on TCP keep-alive, for a protocol that may have no pings. Set it before Start.
 	KeepAlive bool
+	// Class is that of clients, whose protocol must end a connection that is [Conn.Refused] with an error. Refused
+	// connections of other classes are closed at once. Set it before Start.
+	Class descriptors.Class
 }
 
 // Listen opens a TCP listener. kind names its connections in log lines, as in "client".
@@ -197,12 +209,7 @@ func (l *Listener) acceptLoop(accept func(*Conn)) {
 		switch {
 		case err == nil:
 			backoff.Reset()
-			if tcp, isTCP := conn.(*net.TCPConn); isTCP && l.KeepAlive {
-				_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true}) // a broken socket fails its first read
-			}
-			if c, err := n.Adopt(conn); err == nil { // otherwise the peer or the network has closed it
-				accept(c)
-			}
+			l.pass(conn, accept)
 		case errors.Is(err, net.ErrClosed):
 			return
 		default: // most likely out of file descriptors
@@ -210,5 +217,20 @@ func (l *Listener) acceptLoop(accept func(*Conn)) {
 			n.log.Errorf("Error accepting a %s connection: %v; trying again in %v", l.kind, err, delay)
 			n.clock.Sleep(n.ctx, delay)
 		}
+	}
+}
+
+// pass gives a new connection to accept.
+func (l *Listener) pass(conn net.Conn, accept func(*Conn)) {
+	refused := !l.network.reserve.Admit(conn, l.Class, l.kind)
+	if refused && l.Class != descriptors.Clients {
+		conn.Close()
+		return
+	}
+	if tcp, isTCP := conn.(*net.TCPConn); isTCP && l.KeepAlive {
+		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true}) // a broken socket fails its first read
+	}
+	if c, err := l.network.adopt(conn, refused); err == nil { // otherwise the peer or the network has closed it
+		accept(c)
 	}
 }

@@ -126,7 +126,7 @@ func (s *rawSocket) runSole() {
 // leaveRuntimePoller stops the runtime's poller from waking a thread for each message of a polled socket.
 func (s *rawSocket) leaveRuntimePoller() {
 	if out := s.link.Outbox; s.isRegistered() && out.TryAcquire() {
-		s.unregister(func(fd int) bool { return s.poller.replace(s, fd) })
+		s.unregister(func(fd int) bool { return !s.poller.reserve.Contains(fd) && s.poller.replace(s, fd) })
 		out.Release()
 	}
 }

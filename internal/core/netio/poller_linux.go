@@ -7,6 +7,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/trellismq/trellis/internal/base/descriptors"
 	"github.com/trellismq/trellis/internal/base/fastpath"
 )
 
@@ -22,7 +23,8 @@ var sharedPolling = fastpath.Enabled("shared-poller")
 // serves the ready ones itself, which saves waking a goroutine for each and lets their writes be merged. A new
 // goroutine becomes leader when a handler detaches, or when a poll fills a whole batch.
 type poller struct {
-	active    *sync.WaitGroup // counts the workers
+	active    *sync.WaitGroup      // counts the workers
+	reserve   *descriptors.Reserve // which a socket must not enter by its duplicate
 	epoll     *epoll
 	batchSize int
 
@@ -34,7 +36,7 @@ type poller struct {
 	}
 }
 
-func newPoller(active *sync.WaitGroup) (*poller, error) {
+func newPoller(active *sync.WaitGroup, reserve *descriptors.Reserve) (*poller, error) {
 	if !sharedPolling {
 		return nil, nil
 	}
@@ -42,7 +44,7 @@ func newPoller(active *sync.WaitGroup) (*poller, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &poller{active: active, epoll: e}
+	p := &poller{active: active, reserve: reserve, epoll: e}
 	p.batchSize = min(max(2*maxBatchSize/runtime.GOMAXPROCS(0), minBatchSize), maxBatchSize)
 	p.start(new(worker), true)
 	return p, nil

@@ -5,6 +5,8 @@ package netio
 import (
 	"net"
 	"sync"
+
+	"github.com/trellismq/trellis/internal/base/descriptors"
 )
 
 func newTCPSocket(conn *net.TCPConn, _ *poller) (socket, error) { return newPortableSocket(conn), nil }
@@ -12,6 +14,6 @@ func newTCPSocket(conn *net.TCPConn, _ *poller) (socket, error) { return newPort
 // poller exists only on Linux.
 type poller struct{}
 
-func newPoller(*sync.WaitGroup) (*poller, error) { return nil, nil }
+func newPoller(*sync.WaitGroup, *descriptors.Reserve) (*poller, error) { return nil, nil }
 
 func (*poller) close() {}

@@ -128,10 +128,23 @@ func (m *Manager) admit(c *Conn) error {
 	return nil
 }
 
+// admitSocket is admit for a connection that the server may have no file descriptor for.
+func (m *Manager) admitSocket(c *Conn, nc *netio.Conn) error {
+	if !nc.Refused() {
+		return m.admit(c)
+	}
+	if _, err := m.register(c); err != nil {
+		return err
+	}
+	c.codec.Greet()
+	c.Evict(ErrMaxConnections, TooManyConnections)
+	return nil
+}
+
 // Serve serves a connection that speaks the protocol from its first byte.
 func (m *Manager) Serve(p *Protocol, nc *netio.Conn) {
-	c, err := m.Attach(p, nc.Transport(), nc.RemoteAddr())
-	if err != nil {
+	c := m.newConn(p, nc.Transport(), nc.RemoteAddr())
+	if err := m.admitSocket(c, nc); err != nil {
 		nc.Close()
 		return
 	}
@@ -186,6 +199,10 @@ func (l *listener) negotiate(c *Conn, nc *netio.Conn, config *TLS, admitted bool
 	}
 	if tlsFirst {
 		c.codec.Greet()
+	}
+	if nc.Refused() { // only now can a client with TLS read the error
+		c.Evict(ErrMaxConnections, TooManyConnections)
+		return false
 	}
 	c.start()
 	return true

@@ -32,7 +32,7 @@ func (m *Manager) AttachUpgraded(p *Protocol, nc *netio.Conn, u Upgrade) (*Conn,
 	if u.TLS != nil {
 		c.tls.Store(&tlsInfo{conn: u.TLS, mapUser: u.MapUser})
 	}
-	return c, m.admit(c)
+	return c, m.admitSocket(c, nc)
 }
 
 // AddCookies fills the empty credentials of a with those of the connection's HTTP request.

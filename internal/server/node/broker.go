@@ -24,10 +24,15 @@ func brokerComponent(n *Node) module.Component {
 		Name: "broker",
 		Start: func(_ context.Context, o *config.Options) (err error) {
 			n.broker, err = broker.New(n.brokerOptions(o))
-			if err == nil && !hostnet.IsSystem(n.network) {
-				n.broker.Sessions().Network().SetHost(n.network)
+			if err != nil {
+				return err
 			}
-			return err
+			network := n.broker.Sessions().Network()
+			network.SetReserve(n.descriptors)
+			if !hostnet.IsSystem(n.network) {
+				network.SetHost(n.network)
+			}
+			return nil
 		},
 		Stop: func(context.Context) {
 			if n.broker != nil {

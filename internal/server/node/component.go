@@ -33,6 +33,7 @@ func (n *Node) newComponents() []*component {
 	}
 	return slices.Concat(
 		ofCore(loggingComponent(n), certificatesComponent(n), identityComponent(n), authComponent(n)),
+		ofCore(descriptorsComponent(n)),
 		stages[module.BeforeStores],
 		stages[module.BeforeBroker],
 		ofCore(brokerComponent(n), budgetsComponent(n), transformsComponent(n), pluginsComponent(n)),

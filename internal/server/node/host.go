@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/descriptors"
 	"github.com/trellismq/trellis/internal/core/mesh/leaf"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/host"
@@ -38,7 +39,11 @@ func (n *Node) newHost(m module.Module) *module.Host {
 		TLS:       n.clientTLS,
 		Listen: func(ctx context.Context, network, address string) (net.Listener, error) {
 			noteResource()
-			return n.network.Listen(ctx, network, address)
+			listener, err := n.network.Listen(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return n.descriptors.Guard(listener, descriptors.Clients, m.Name), nil
 		},
 		Dial: n.network.DialContext,
 		HandleHTTP: func(path string, handler http.Handler) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/base/descriptors"
 	"github.com/trellismq/trellis/internal/base/httpserver"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/module"
@@ -110,7 +111,7 @@ func (m monitoring) serveHTTP(o *config.Options) error {
 		return fmt.Errorf("can't listen to the monitor port: %w", err)
 	}
 	options := httpserver.Options{Name: "Monitoring", Handler: handler, TLS: secure, Errorf: m.log.Errorf}
-	m.http = httpserver.Serve(listener, options)
+	m.http = httpserver.Serve(m.descriptors.Guard(listener, descriptors.Monitoring, "monitoring"), options)
 	bound := listener.Addr().(*net.TCPAddr)
 	m.log.Noticef("Starting %s monitor on %s", scheme, net.JoinHostPort(host, strconv.Itoa(bound.Port)))
 	return nil

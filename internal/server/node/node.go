@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/internal/base/descriptors"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/httpserver"
 	"github.com/trellismq/trellis/internal/core/filetext"
@@ -89,15 +90,16 @@ type Config struct {
 
 // Node is one server. Its exported methods are safe for concurrent use.
 type Node struct {
-	config     Config
-	log        Logger
-	clock      clock.Clock
-	network    hostnet.Network
-	components []*component
-	provided   provided.Values
-	host       *module.Host // the core's own
-	pages      []page       // of the modules
-	current    atomic.Pointer[loadedOptions]
+	config      Config
+	log         Logger
+	clock       clock.Clock
+	network     hostnet.Network
+	descriptors *descriptors.Reserve
+	components  []*component
+	provided    provided.Values
+	host        *module.Host // the core's own
+	pages       []page       // of the modules
+	current     atomic.Pointer[loadedOptions]
 
 	ctx        context.Context // ends when shutdown begins
 	cancel     context.CancelFunc
@@ -168,6 +170,7 @@ func New(ctx context.Context, c Config) *Node {
 	n.progress.notify = c.Starting
 	n.ctx, n.cancel = context.WithCancel(hostnet.WithNetwork(ctx, c.Network))
 	n.network = hostnet.From(n.ctx)
+	n.descriptors = descriptors.NewReserve(n.log.Errorf)
 	n.setOptions(c.Options)
 	n.host = n.newHost(module.Module{})
 	module.Provide[wiring.Control](n.host, control{n})

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/descriptors"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
@@ -29,7 +30,8 @@ type largeAppend struct {
 
 // Place starts to write records out of line, directly to their segments, for each log to which a group appends at least
 // least bytes. It appends the frames for the journal, which hold the locations of those records, to a buffer. Without
-// such a log it does nothing. If syncs are rare, it also does nothing while the directory needs a sync first.
+// such a log it does nothing, and neither does it if the process cannot spare the descriptors, because the files stay
+// open until they are synced. If syncs are rare, it also does nothing while the directory needs a sync first.
 //
 // Readers see the records when the journal frames are applied. That must wait for the writes, and precede the next
 // group. The caller must keep the original frames until then, and cannot use them afterwards.
@@ -37,6 +39,9 @@ func (im *Image) Place(frames []byte, batches, least int, journal []byte, durabl
 	logs, err := im.findLargeAppends(frames, batches, least)
 	if err != nil || len(logs) == 0 {
 		return journal, Placed{}, err
+	}
+	if !descriptors.Available(filesOf(logs, im.settings.SegmentSize)) {
+		return journal, Placed{}, nil
 	}
 	journal, extents, err := im.reserve(frames, batches, logs, journal, durable)
 	if err == nil && extents == nil {
@@ -56,6 +61,14 @@ func (im *Image) Place(frames []byte, batches, least int, journal []byte, durabl
 		placed.Rows.Begin(extent)
 	}
 	return journal, placed, nil
+}
+
+// filesOf estimates how many files the records of logs are written to.
+func filesOf(logs map[storage.LogID]*largeAppend, segmentSize uint32) (files int) {
+	for _, p := range logs {
+		files += 1 + p.bytes/int(segmentSize)
+	}
+	return files
 }
 
 // findLargeAppends finds the logs to which frames append at least least bytes.

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/descriptors"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 
@@ -56,6 +57,9 @@ type Files struct {
 // syncBehindBytes is how many bytes are written before SyncBehind syncs them.
 const syncBehindBytes = 16 << 20
 
+// minIdleFiles is how many idle files may stay open although the process is short of descriptors.
+const minIdleFiles = 8
+
 // File is an open file.
 type File struct {
 	disk.File
@@ -86,6 +90,7 @@ func (file *File) syncOnce() error {
 
 // OpenFiles reads the directory. Every file counts as in use until Retain.
 func OpenFiles(d disk.Disk, dir string, maxOpen int, keep, size int64) (*Files, error) {
+	maxOpen = min(maxOpen, descriptors.Limit()/2) // the other half is for connections
 	f := &Files{
 		disk: d, dir: dir, max: maxOpen, keep: keep, size: size, next: 1, syncWanted: make(chan struct{}, 1),
 		open: make(map[uint64]*File), discard: make(map[uint64]bool), removed: make(map[uint64]bool),
@@ -132,6 +137,7 @@ func (f *Files) Use(id uint64, mode disk.Mode) (*File, error) {
 		file = nil
 	}
 	if file == nil {
+		f.makeRoom()
 		var err error
 		file, err = f.openFile(id, mode)
 		if err != nil {
@@ -145,6 +151,13 @@ func (f *Files) Use(id uint64, mode disk.Mode) (*File, error) {
 	}
 	file.users++
 	return file, nil
+}
+
+// makeRoom closes idle files until the process can spare a descriptor. The caller holds mu.
+func (f *Files) makeRoom() {
+	for f.idle.Len() > minIdleFiles && !descriptors.Available(1) {
+		_ = f.close(f.idle.Back().Value.(*File)) // if its sync has failed, the next Sync does too
+	}
 }
 
 func (f *Files) openFile(id uint64, mode disk.Mode) (*File, error) {

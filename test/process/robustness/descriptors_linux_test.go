@@ -3,8 +3,6 @@
 package robustness
 
 import (
-	"fmt"
-	"os"
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/server"
@@ -12,16 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOutOfDescriptors has the server run out of file descriptors: it says so, goes on serving
-// those it has, and lets others in when some have left. It does not spin meanwhile.
+// TestOutOfDescriptors takes even the reserve of file descriptors from the server: it says so, goes on serving the
+// clients that it has, and lets the others in when the limit is raised. It does not spin meanwhile.
 func TestOutOfDescriptors(t *testing.T) {
 	t.Parallel()
 	s := server.Start(t, server.Options{})
 	b := newBystander(t, s)
-	const spare = 20
-	limitDescriptors(t, s.PID(), spare)
-	const crowd = 3 * spare
-	waiting := make([]*wire.Conn, crowd)
+	restore := takeDescriptors(t, s.PID())
+	waiting := make([]*wire.Conn, 60)
 	for i := range waiting {
 		waiting[i] = wire.Dial(t, s.Addr()) // the kernel accepts them
 	}
@@ -33,33 +29,28 @@ func TestOutOfDescriptors(t *testing.T) {
 	if more := failures(s) - before; more > 50 {
 		t.Errorf("%d more failures were logged", more)
 	}
-	const stay = spare / 2 // the new bystander and what the server opens for itself fit beside them
-	for _, c := range waiting[:crowd-stay] {
-		c.Close()
-	}
-	for _, c := range waiting[crowd-stay:] {
+	restore()
+	for _, c := range waiting {
 		c.ExpectInfo()
+		c.Send("CONNECT {\"verbose\":false}\r\n")
+		c.Sync()
 	}
 	b.undisturbed()
 	newBystander(t, s).undisturbed()
 }
 
-// limitDescriptors leaves a process exactly so many free descriptors. The limit is one of numbers,
-// not of how many are open: descriptors that were inherited may have numbers far beyond it.
-func limitDescriptors(t *testing.T, pid, spare int) {
+// takeDescriptors lowers the limit of a process to its standard streams, which leaves it no free descriptor.
+func takeDescriptors(t *testing.T, pid int) (restore func()) {
 	t.Helper()
-	limit := 0
-	for free := 0; free < spare; limit++ {
-		if _, err := os.Lstat(fmt.Sprintf("/proc/%d/fd/%d", pid, limit)); os.IsNotExist(err) {
-			free++
-		} else if err != nil {
+	prlimit := func(next, old *unix.Rlimit) {
+		if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, next, old); err != nil {
 			t.Fatal(err)
 		}
 	}
-	most := &unix.Rlimit{Cur: uint64(limit), Max: uint64(limit)}
-	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, most, nil); err != nil {
-		t.Fatal(err)
-	}
+	var usual unix.Rlimit
+	prlimit(nil, &usual)
+	prlimit(&unix.Rlimit{Cur: 3, Max: usual.Max}, nil)
+	return func() { prlimit(&usual, nil) }
 }
 
 // failures counts the attempts to accept that failed.

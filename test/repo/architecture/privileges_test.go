@@ -30,6 +30,7 @@ var driverLibraries = []string{
 	"internal/base/algorithm",
 	"internal/base/issuetime",
 	"internal/base/certnames",
+	"internal/base/descriptors",
 	"internal/base/diskspace",
 	"internal/base/printable",
 	"internal/base/mysqldsn",

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/descriptors"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/delivery"
@@ -107,6 +108,7 @@ func (m *Manager) Listen() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.listening = true
+	m.listener.Class = descriptors.Peers
 	m.listener.Start(func(socket *netio.Conn) { m.startLink(socket, nil) })
 	for _, r := range o.Remotes {
 		if r.Name != m.name && m.remotes[r.Name] == nil {

@@ -45,11 +45,19 @@ func (m *Manager) accept(socket *netio.Conn) {
 	go func() {
 		l.announce()
 		if l.greet(socket, o) {
-			l.conn.Serve()
+			l.serveAccepted(socket)
 		} else {
 			l.conn.Abort(peer.TLSHandshake)
 		}
 	}()
+}
+
+// serveAccepted serves a connection that has its greeting, or refuses it if file descriptors are short.
+func (l *link) serveAccepted(socket *netio.Conn) {
+	if socket.Refused() {
+		l.conn.Refuse(peer.TooManyConnections, session.ErrMaxConnections.Text)
+	}
+	l.conn.Serve()
 }
 
 // announce logs an accepted connection and makes its nonce.
@@ -60,14 +68,17 @@ func (l *link) announce() {
 
 // greet sends the first INFO and runs the TLS handshake, in the configured order.
 func (l *link) greet(socket *netio.Conn, o *Listener) bool {
-	t := o.TLS
+	t, compression := o.TLS, o.Compression.Mode
+	if socket.Refused() { // the remote would take the error for compressed data
+		compression = peerproto.Off
+	}
 	first := t != nil && t.First
 	if first && t.Fallback > 0 {
 		_, err := socket.Peek(t.Fallback)
 		first = err == nil
 	}
 	if !first {
-		l.sendGreeting(o.Compression.Mode)
+		l.sendGreeting(compression)
 	}
 	if t != nil {
 		if conn, err := socket.AcceptTLS(t.Config, t.Timeout); !l.secured(conn, err, first) {
@@ -75,7 +86,7 @@ func (l *link) greet(socket *netio.Conn, o *Listener) bool {
 		}
 	}
 	if first {
-		l.sendGreeting(o.Compression.Mode)
+		l.sendGreeting(compression)
 	}
 	return true
 }

@@ -33,7 +33,7 @@ func (m *Manager) WebSocketEndpoint(login *session.Login) websocket.Endpoint {
 		if l != nil {
 			l.announce()
 			l.sendGreeting(mode)
-			l.conn.Serve()
+			l.serveAccepted(c.Socket())
 		}
 	}
 }

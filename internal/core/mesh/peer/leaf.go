@@ -21,11 +21,12 @@ import (
 
 // The close reasons of leaf node connections.
 const (
-	DuplicateLeaf   Reason = "Duplicate Remote LeafNode Connection"
-	SameClusterName Reason = "Cluster Names Identical"
-	MinimumVersion  Reason = "Minimum Version Required"
-	TooManyLeafs    Reason = "Maximum Account Connections Exceeded"
-	AuthExpired     Reason = "Authentication Expired"
+	DuplicateLeaf      Reason = "Duplicate Remote LeafNode Connection"
+	SameClusterName    Reason = "Cluster Names Identical"
+	MinimumVersion     Reason = "Minimum Version Required"
+	TooManyLeafs       Reason = "Maximum Account Connections Exceeded"
+	TooManyConnections Reason = "Maximum Connections Exceeded"
+	AuthExpired        Reason = "Authentication Expired"
 )
 
 // LeafRole is the [Role] of a leaf node connection.

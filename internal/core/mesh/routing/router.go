@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
+	"github.com/trellismq/trellis/internal/base/descriptors"
 	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mesh/peer"
@@ -87,6 +88,7 @@ func (r *Router) Listen() error {
 		r.log.Warnf("Cluster name was dynamically generated, consider setting one")
 	}
 	r.log.Noticef("Listening for route connections on %s", net.JoinHostPort(s.Host, strconv.Itoa(listener.Addr().Port)))
+	listener.Class = descriptors.Peers
 	listener.Start(func(socket *netio.Conn) { r.startRoute(socket, nil, "") })
 	for _, u := range s.Routes {
 		r.startDialerLocked(&dialer{url: u, explicit: true})
