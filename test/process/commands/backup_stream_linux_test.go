@@ -214,7 +214,7 @@ func restoreOversizedMessages(t *testing.T, servers int) {
 		s.delete(name)
 		s.restoreFrom(backup, "--stream", name).expect(t, succeeds, "3 messages")
 	}
-	expectOrders(t, s.js, "ORDERS", 1, 3)
+	expectOrders(t, s.js, "ORDERS", servers, 3)
 }
 
 func TestRestoreOfAStreamReportsExpiredMessages(t *testing.T) {
