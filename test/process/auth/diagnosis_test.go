@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
@@ -142,6 +143,19 @@ func TestAuthTestTriesACredentialsFile(t *testing.T) {
 	expectCommand(t, s, true, "accept", "auth", "test", "--creds", user.Credentials(t.TempDir()))
 	expectCommand(t, s, false, "refused", "auth", "test", "--creds", r.Account("B").User().Credentials(t.TempDir()))
 	expectCommand(t, s, false, "none.creds", "auth", "test", "--creds", "none.creds")
+}
+
+func TestAuthTestRefusesAJWTThatAllowsNoSubscriptionAsALoginDoes(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	a := r.Account("A")
+	s := startProgram(t, r.Memory(a))
+	credentials := a.User(func(c *jwt.UserClaims) { c.Subs = 0 }).Credentials(t.TempDir())
+	if nc, err := nats.Connect(s.URL(""), nats.UserCredentials(credentials), nats.Timeout(server.Patience)); err == nil {
+		nc.Close()
+		t.Fatal("the login has succeeded")
+	}
+	expectCommand(t, s, false, "allows no subscription", "auth", "test", "--creds", credentials)
 }
 
 func TestAuthTestJudgesACertificateAsTheClientPortDoes(t *testing.T) {
