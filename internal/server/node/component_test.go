@@ -207,9 +207,9 @@ func TestBuiltInComponentsKeepTheirOrder(t *testing.T) {
 		console.Module(), mqtt.Module(), streaming.Module(), migration.Module(), deployments.Module(),
 		jetstream.Module(), streams.Module(),
 	}
-	const want = "logging, certificates, identity, auth, import check, changeover check, stores, broker, budgets, " +
-		"transforms, plugins, resolver, configuration, missing modules, monitor, changeover, admin, clients, " +
-		"leafnodes, websocket, cluster, gateway, system, replication, stored deployments, " +
+	const want = "logging, certificates, identity, auth, descriptors, import check, changeover check, stores, " +
+		"broker, budgets, transforms, plugins, resolver, configuration, missing modules, monitor, changeover, " +
+		"admin, clients, leafnodes, websocket, cluster, gateway, system, replication, stored deployments, " +
 		"cluster deployments, deployment policy, deployed transforms, deployed transforms, deployment service, " +
 		"cluster changeover, engine, lost stores, jetstream, shared stores, streaming, streaming standby, mqtt, " +
 		"console listener, console, store move, doctor"
