@@ -46,6 +46,8 @@ type Connection struct {
 	Tags        []string
 	// AccountLabel is the account's display name.
 	AccountLabel string
+	// Proxy is the public key of the trusted proxy that it came through, or "".
+	Proxy string
 
 	// TLSVersion is 0 without TLS. PeerCertificates is nil for a closed connection.
 	TLSVersion, TLSCipher uint16
@@ -125,7 +127,7 @@ func (c *Client) Inspect(to *Connection) {
 		Stalls: st.Stalls, Subscriptions: st.Subscriptions, Name: st.Name, Lang: st.Lang, Version: st.Version,
 		Account: st.Account, AccountLabel: st.AccountLabel, User: st.User, NKey: st.NKey,
 		JWT: st.JWT, Issuer: st.Issuer, Bearer: st.Bearer, UserName: st.UserName, Tags: st.Tags,
-		TLSFirst: st.TLSFirst, client: c,
+		Proxy: st.Proxy, TLSFirst: st.TLSFirst, client: c,
 	}
 	if state := c.ConnectionState(); state != nil {
 		to.TLSVersion, to.TLSCipher, to.PeerCertificates = state.Version, state.CipherSuite, state.PeerCertificates

@@ -16,6 +16,7 @@ func leafSnapshot(l session.Leaf) *Connection {
 		Subscriptions: st.Subscriptions, Name: st.Name, Version: st.Version,
 		Account: st.Account, AccountLabel: st.AccountLabel, User: st.User, NKey: st.NKey,
 		JWT: st.JWT, Issuer: st.Issuer, Bearer: st.Bearer, UserName: st.UserName, Tags: st.Tags, TLSFirst: st.TLSFirst,
+		Proxy: st.Proxy,
 	}
 	if st.WebSocket {
 		c.Type = auth.LeafnodeWS

@@ -94,6 +94,9 @@ func (i *ConnInfo) describe(c *broker.Connection, o *ConnzOptions, now time.Time
 		i.TLSCipher = tls.CipherSuiteName(c.TLSCipher)
 		i.TLSFirst = c.TLSFirst
 	}
+	if c.Proxy != "" {
+		i.Proxy = &ProxyVarz{Key: c.Proxy}
+	}
 	if o.Username {
 		i.identify(c)
 	}

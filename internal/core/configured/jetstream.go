@@ -76,6 +76,15 @@ func MayExtend(o *config.Options) bool {
 	})
 }
 
+// RelaysExtension reports whether a server without JetStream lets its leaf nodes join the JetStream cluster of its
+// peers. It says so by naming their domain, or with will_extend if they have none.
+func RelaysExtension(o *config.Options) bool {
+	if o.JetStream == nil || JetStream(o) || !Peers(o) {
+		return false
+	}
+	return o.JetStream.Domain != "" || strings.EqualFold(o.JetStream.ExtensionHint, WillExtend)
+}
+
 // deniesReplication reports whether a deny entry covers the replication subjects of Trellis or of nats-server.
 func deniesReplication(entry string) bool {
 	return subject.SubsetOf("$TRL.>", entry) || subject.SubsetOf("$NRG.>", entry)

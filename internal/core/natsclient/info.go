@@ -56,7 +56,10 @@ func (s *Server) Info() Info {
 	info.Cluster = s.sessions.ClusterName()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	info.ConnectURLs = slices.Concat(s.ownURLs, s.otherURLs)
+	if !s.lameDuck {
+		info.ConnectURLs = slices.Clone(s.ownURLs)
+	}
+	info.ConnectURLs = append(info.ConnectURLs, s.otherURLs...)
 	return info
 }
 

@@ -44,6 +44,7 @@ type Server struct {
 
 	mu                 sync.Mutex
 	ownURLs, otherURLs []string
+	lameDuck           bool // ownURLs are no longer offered
 	derived            []*Server
 }
 
@@ -120,8 +121,11 @@ func (s *Server) SetConnectURLs(own, others []string) {
 	s.eachCodec((*codec).updateInfo)
 }
 
-// AnnounceLameDuck asks every client to move to another server.
+// AnnounceLameDuck asks every client to move to another server. From then on, INFO lists only the other servers.
 func (s *Server) AnnounceLameDuck() {
+	s.mu.Lock()
+	s.lameDuck = true
+	s.mu.Unlock()
 	s.eachCodec(func(c *codec) { c.announceLameDuck() })
 	for _, d := range s.derivedServers() {
 		d.AnnounceLameDuck()

@@ -20,7 +20,7 @@ type Leaf interface {
 	ID() uint64
 	Inspect() LeafStats
 	Subscriptions() []*delivery.Subscription
-	// Review applies the current definition of its account. It does not block.
+	// Review applies the current trusted proxies and the definition of its account. It does not block.
 	Review()
 	// LeasedIdentity returns the identity that the authenticators of clients have given it, or nil.
 	LeasedIdentity() *auth.Identity
@@ -84,6 +84,7 @@ func (m *Manager) LeafAuthFailed(l Leaf, a *auth.Attempt, verdict auth.Verdict, 
 func (to *Stats) DescribeLogin(a *auth.Attempt, id *auth.Identity) {
 	d := newDescription(a, id)
 	to.User, to.NKey, to.Issuer, to.UserName, to.Tags = d.user, d.isNKey, id.Issuer, id.Name, id.Tags
+	to.Proxy = a.Proxy
 	if id.Issuer != "" && !id.Delegated {
 		to.JWT, to.Bearer = a.JWT, id.Bearer
 	}

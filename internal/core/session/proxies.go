@@ -41,5 +41,5 @@ func (t TrustedProxies) verify(nonce []byte, signature string) (public string, o
 	return "", false
 }
 
-// trusts reports whether a connection that came through a proxy may stay. The empty key means no proxy.
-func (t TrustedProxies) trusts(public string) bool { return public == "" || t[public] != nil }
+// Trusts reports whether a connection that came through a proxy may stay. The empty key means no proxy.
+func (t TrustedProxies) Trusts(public string) bool { return public == "" || t[public] != nil }

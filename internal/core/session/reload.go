@@ -91,7 +91,7 @@ func (m *Manager) refreshAccounts(conns []*Conn) map[*delivery.Account]bool {
 func (l *login) review() {
 	switch g := l.grant.Load(); {
 	case g == nil:
-	case !l.conn.manager.settings.Load().TrustedProxies.trusts(g.attempt.Proxy):
+	case !l.conn.manager.settings.Load().TrustedProxies.Trusts(g.attempt.Proxy):
 		l.conn.withdrawn.Store(true)
 		l.revoke(g, ErrAuthorization, ProxyNotTrusted, auth.Verdict{})
 	case !reflect.DeepEqual(g.rules, RulesOf(g.identity, g.account)):

@@ -25,6 +25,7 @@ type Stats struct {
 	Bearer                bool
 	UserName              string
 	Tags                  []string
+	Proxy                 string
 
 	TLSFirst bool
 }
@@ -46,6 +47,7 @@ func (c *Conn) Inspect(to *Stats) {
 	if g := c.login.grant.Load(); g != nil {
 		id := g.identity
 		to.Issuer, to.UserName, to.Tags, to.AccountLabel = id.Issuer, id.Name, id.Tags, g.account.Label()
+		to.Proxy = g.attempt.Proxy
 		if id.Issuer != "" && !id.Delegated {
 			to.JWT, to.Bearer = g.attempt.JWT, id.Bearer
 		}

@@ -129,6 +129,9 @@ func (l leafNodes) options(o *config.Options) leaf.Options {
 	if configured.JetStream(o) {
 		options.JetStream.Enabled, options.JetStream.Domain = true, o.JetStream.Domain
 		options.JetStream.Clustered = configured.Replicated(o)
+	} else if configured.RelaysExtension(o) {
+		options.JetStream.Domain = o.JetStream.Domain
+		options.JetStream.Clustered = true
 	}
 	for name, domain := range o.DefaultJSDomain {
 		if domain == "" {
@@ -142,6 +145,9 @@ func (l leafNodes) options(o *config.Options) leaf.Options {
 			Host: cmp.Or(c.Host, "0.0.0.0"), Port: int(max(c.Port,
 				0)), Advertise: c.Advertise, NoAdvertise: c.NoAdvertise,
 			MinVersion: c.MinVersion, Compression: leafCompression(c.Compression), TLS: l.tls(c.TLS),
+		}
+		if o.WebSocket != nil {
+			options.Listener.WebSocketPins = leafPins(o.WebSocket.TLS)
 		}
 		addLeafAuthorization(options.Listener, o)
 	}
@@ -181,7 +187,7 @@ func (l leafNodes) tls(t *config.TLS) *leaf.TLS {
 	}
 	settings := &leaf.TLS{
 		Timeout: positiveOr(t.Timeout, defaultRouteTimeout), MapUser: t.VerifyAndMap,
-		First: t.HandshakeFirst.Enabled, Fallback: t.HandshakeFirst.Fallback,
+		First: t.HandshakeFirst.Enabled, Fallback: t.HandshakeFirst.Fallback, Pins: leafPins(t),
 	}
 	if l.Node != nil {
 		settings.Config = l.certificates.Config(t)

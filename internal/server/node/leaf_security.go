@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"crypto/tls"
 	"encoding/base64"
 	"errors"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/internal/core/mesh/leaf"
@@ -29,6 +31,14 @@ func validateLeafAuthorization(o *config.Options) error {
 		}
 	}
 	return nil
+}
+
+// leafPins returns the check of the pinned_certs of a block, which may be nil.
+func leafPins(t *config.TLS) leaf.Pins {
+	if t == nil || len(t.PinnedCerts) == 0 {
+		return nil
+	}
+	return func(state *tls.ConnectionState) bool { return certs.Pinned(state, t.PinnedCerts) }
 }
 
 // leafUsers returns the users with passwords.

@@ -25,6 +25,8 @@ type loginClient struct {
 	tls            *tls.Config // nil for a plain connection
 	user, password string
 	key            nkeys.KeyPair
+	token, jwt     string        // the JWT is a bearer token
+	proxy          nkeys.KeyPair // signs the nonce as a trusted proxy does
 }
 
 // logIn returns nil if the server admits a connection of the given type.
@@ -34,6 +36,12 @@ func (c loginClient) logIn(connectionType, address string) error {
 		return err
 	}
 	defer socket.Close()
+	_, err = c.logInOn(socket, connectionType)
+	return err
+}
+
+// logInOn is logIn on a socket that stays open. It returns the stream of the protocol.
+func (c loginClient) logInOn(socket net.Conn, connectionType string) (io.ReadWriter, error) {
 	socket.SetDeadline(time.Now().Add(time.Minute))
 	secured := socket
 	if c.tls != nil {
@@ -41,19 +49,19 @@ func (c loginClient) logIn(connectionType, address string) error {
 	}
 	switch connectionType {
 	case "STANDARD", "LEAFNODE":
-		return c.logInNATS(socket, secured)
+		return secured, c.logInNATS(socket, secured)
 	case "MQTT":
-		return c.logInMQTT(secured)
+		return secured, c.logInMQTT(secured)
 	}
 	paths := map[string]string{"WEBSOCKET": "/", "LEAFNODE_WS": "/leafnode", "MQTT_WS": "/mqtt"}
 	framed, err := upgradeToWebSocket(secured, paths[connectionType])
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if connectionType == "MQTT_WS" {
-		return c.logInMQTT(framed)
+		return framed, c.logInMQTT(framed)
 	}
-	return c.logInNATS(framed, framed)
+	return framed, c.logInNATS(framed, framed)
 }
 
 func (c loginClient) logInNATS(greeting io.Reader, conn io.ReadWriter) error {
@@ -71,10 +79,20 @@ func (c loginClient) logInNATS(greeting io.Reader, conn io.ReadWriter) error {
 		connect["nkey"], _ = c.key.PublicKey()
 		connect["sig"] = base64.RawURLEncoding.EncodeToString(signature)
 	}
+	if c.proxy != nil {
+		signature, _ := c.proxy.Sign([]byte(info.Nonce))
+		connect["proxy_sig"] = base64.RawURLEncoding.EncodeToString(signature)
+	}
+	connect["auth_token"] = c.token
+	connect["jwt"] = c.jwt
 	document, _ := json.Marshal(connect)
 	if _, err := fmt.Fprintf(conn, "CONNECT %s\r\nPING\r\n", document); err != nil {
 		return err
 	}
+	return awaitPong(conn)
+}
+
+func awaitPong(conn io.Reader) error {
 	for in := bufio.NewReader(conn); ; {
 		switch line, err := in.ReadString('\n'); {
 		case err != nil:
@@ -90,6 +108,10 @@ func (c loginClient) logInNATS(greeting io.Reader, conn io.ReadWriter) error {
 func (c loginClient) logInMQTT(conn io.ReadWriter) error {
 	const cleanSession, hasPassword, hasUser = 0x02, 0x40, 0x80
 	flags, payload := byte(cleanSession), mqttString(rand.Text())
+	if secret := c.token + c.jwt; secret != "" {
+		c.user = "anyone"
+		c.password = secret
+	}
 	if c.user != "" {
 		flags |= hasUser
 		payload = append(payload, mqttString(c.user)...)
@@ -99,7 +121,8 @@ func (c loginClient) logInMQTT(conn io.ReadWriter) error {
 		payload = append(payload, mqttString(c.password)...)
 	}
 	body := slices.Concat(mqttString("MQTT"), []byte{4, flags, 0, 0}, payload)
-	if _, err := conn.Write(append([]byte{mqttConnect << 4, byte(len(body))}, body...)); err != nil {
+	header := binary.AppendUvarint([]byte{mqttConnect << 4}, uint64(len(body)))
+	if _, err := conn.Write(append(header, body...)); err != nil {
 		return err
 	}
 	var ack [4]byte

@@ -61,3 +61,18 @@ func startBoth(t *testing.T, config string) pair[*server.Server] {
 		return server.Start(t, server.Options{Program: program, Config: config})
 	})
 }
+
+func namedPrograms(t *testing.T) map[string]string {
+	return map[string]string{"Trellis": server.Binary(t), "nats-server": referenceBinary}
+}
+
+// onEachProgram runs a test against Trellis and against nats-server.
+func onEachProgram(t *testing.T, test func(t *testing.T, program string)) {
+	t.Parallel()
+	for name, program := range namedPrograms(t) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, program)
+		})
+	}
+}

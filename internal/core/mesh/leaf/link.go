@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -197,12 +198,45 @@ func (l *link) Review() {
 	case b == nil:
 	case l.manager.sessions.Dispatcher().ActiveAccount(b.Account.Name()) != b.Account:
 		l.conn.Close(peer.MissingAccount)
+	case !l.isPinned():
+		l.conn.Errorf("Closing the leafnode connection, whose certificate is no longer pinned")
+		l.conn.Close(peer.TLSHandshake)
+	case b.login != nil && !l.manager.sessions.Settings().TrustedProxies.Trusts(b.login.attempt.Proxy):
+		l.refuseProxy(&b.login.attempt)
 	case b.login != nil && !b.login.stillGrants(b.login.identity.Load(), b.Account.Account):
 		l.reconnectForPermissions()
 	default:
 		l.applyLimits(b)
 		l.conn.RefreshImports()
 	}
+}
+
+// isPinned reports whether the current pinned_certs admit the other side's certificate.
+func (l *link) isPinned() bool {
+	secured := l.tls.Load()
+	if secured == nil {
+		return true
+	}
+	var settings *TLS
+	switch listener := l.manager.options.Load().Listener; {
+	case l.dialer != nil:
+		settings = l.dialer.remote.Load().TLS
+	case l.ws != nil:
+		return listener.WebSocketPins.admit(&secured.state)
+	default:
+		settings = listener.TLS
+	}
+	return settings == nil || settings.Pins.admit(&secured.state)
+}
+
+// refuseProxy closes an established connection whose proxy is no longer trusted.
+func (l *link) refuseProxy(a *auth.Attempt) {
+	if l.conn.Closed() {
+		return
+	}
+	verdict := auth.Verdict{Outcome: auth.Reject, Reason: auth.ProxyNotTrusted}
+	reason := l.manager.sessions.LeafAuthFailed(l, a, verdict, l.conn.Errorf)
+	l.conn.Refuse(peer.Reason(reason), peer.AuthViolation)
 }
 
 func (l *link) reconnectForPermissions() {

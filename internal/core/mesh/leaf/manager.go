@@ -168,7 +168,12 @@ func (m *Manager) infoLocked(l *link) *peerproto.LeafInfo {
 		info.TLSRequired = true
 		info.TLSVerify = t.Config.ClientAuth == tls.RequireAndVerifyClientCert
 	}
-	if !o.Listener.NoAdvertise {
+	switch {
+	case o.Listener.NoAdvertise:
+	case m.listener == nil: // in lame duck mode
+		info.LeafNodeURLs = m.clusterURLs
+		info.WebSocketURLs = m.otherWSURLs
+	default:
 		info.LeafNodeURLs = append([]string{m.url}, m.clusterURLs...)
 		info.WebSocketURLs = slices.Concat(m.ownWSURLs, m.otherWSURLs)
 	}

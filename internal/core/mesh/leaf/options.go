@@ -56,7 +56,7 @@ type Options struct {
 // JetStream holds the settings that keep the JetStream systems of the two sides apart.
 type JetStream struct {
 	Enabled bool
-	// Clustered is set if the server has a meta group, which its leaf nodes may join.
+	// Clustered is set if the server, or the cluster that it belongs to, has a meta group that leaf nodes may join.
 	Clustered bool
 	Domain    string
 	// Shared lists the accounts whose JetStream API crosses their connections without a domain.
@@ -76,6 +76,8 @@ type Listener struct {
 	MinVersion  string
 	Compression peerproto.Compression
 	TLS         *TLS
+	// WebSocketPins takes the place of TLS.Pins on the WebSocket port.
+	WebSocketPins Pins
 
 	// Authenticate replaces the authenticators of clients if it is not nil. It may block.
 	Authenticate  func(*auth.Attempt) auth.Verdict
@@ -93,7 +95,13 @@ type TLS struct {
 	First    bool
 	Fallback time.Duration
 	MapUser  bool
+	Pins     Pins
 }
+
+// Pins reports whether the certificate of an established connection is pinned. Nil admits every certificate.
+type Pins func(*tls.ConnectionState) bool
+
+func (p Pins) admit(state *tls.ConnectionState) bool { return p == nil || p(state) }
 
 // Remote is a server that this one dials.
 type Remote struct {
