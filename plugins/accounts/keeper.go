@@ -306,6 +306,7 @@ func (k *Keeper) enter(batch []*auth.Account) error {
 	}
 	for _, a := range batch {
 		k.completeLocked(k.known[a.Name], now)
+		k.setWithdrawnLocked(a.Name, false)
 	}
 	err := k.applyDescribedLocked(definitions)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -169,9 +170,21 @@ func (k *Keeper) withdraw(name string) error {
 	k.stopLocked(e)
 	e.account, e.updated = gone, k.now()
 	err := k.applyDescribedLocked([]account.Definition{closed(name)})
+	k.setWithdrawnLocked(name, true)
 	k.mu.Unlock()
 	if k.Defined != nil {
 		k.Defined(gone)
 	}
 	return err
+}
+
+// setWithdrawnLocked ends or restores the server's own subscriptions in an account. The system account keeps them.
+func (k *Keeper) setWithdrawnLocked(name string, withdrawn bool) {
+	b := k.broker.Load()
+	if b == nil || name == b.SystemAccount() {
+		return
+	}
+	if err := contract.Of(b).SetWithdrawn(name, withdrawn); err != nil {
+		k.log.Errorf("Account [%s]: %v", name, err)
+	}
 }

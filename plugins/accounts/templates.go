@@ -143,6 +143,7 @@ func (k *Keeper) SetTemplates(templates []Template) {
 	for name, e := range k.known { // the configuration takes precedence over a resolver
 		if k.set.IsConfigured(name) || k.live.templateOf(name) != nil {
 			k.stopLocked(e)
+			k.setWithdrawnLocked(name, false)
 			delete(k.known, name)
 			names = append(names, name)
 		}

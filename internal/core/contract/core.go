@@ -41,6 +41,15 @@ func (c Core) ActiveAccount(name string) *Account {
 	return (*Account)(c.dispatcher.ActiveAccount(name))
 }
 
+// SetWithdrawn says whether the document of an account is deleted or has expired. While that is so, the account lacks
+// the subscriptions that services have in every account.
+func (c Core) SetWithdrawn(account string, withdrawn bool) error {
+	return c.dispatcher.SuspendGlobal(nil, account, withdrawn)
+}
+
+// IsWithdrawn returns what SetWithdrawn has set.
+func (c Core) IsWithdrawn(account string) bool { return c.dispatcher.SuspendsAllGlobal(account) }
+
 // ActiveAccountNames returns the names of the accounts that have been used, in no order.
 func (c Core) ActiveAccountNames() (names []string) {
 	for _, a := range c.dispatcher.ActiveAccounts() {

@@ -74,9 +74,10 @@ type Dispatcher struct {
 
 	mu struct {
 		sync.Mutex
-		accounts map[string]*Account
-		globals  []*globalSubscription
-		watchers []*func(a *Account, active bool)
+		accounts  map[string]*Account
+		globals   []*globalSubscription
+		suspended map[suspension]bool
+		watchers  []*func(a *Account, active bool)
 	}
 }
 
@@ -97,6 +98,7 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 	d.sweeper.clock = config.Clock
 	d.sweeper.sources = make(map[*Source]struct{})
 	d.mu.accounts = make(map[string]*Account)
+	d.mu.suspended = make(map[suspension]bool)
 	d.leaderQueues.Init(ctx, leaderqueue.Config{
 		Host: queueHost{d}, Clock: config.Clock, Drops: d.drops, Pool: &d.budgets.Server().Leaderless,
 	})

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,8 +16,12 @@ type globalSubscription struct {
 	config SubscriptionConfig
 	except []string
 	subs   map[*Account]*Subscription // guarded by Dispatcher.mu
-	// suspended names the accounts that are left out. It is guarded by Dispatcher.mu.
-	suspended map[string]bool
+}
+
+// suspension leaves an account out of the global subscriptions of a target, or of all targets if that is nil.
+type suspension struct {
+	target  *Target
+	account string
 }
 
 // SubscribeGlobal subscribes t in every account, except to subjects that match one of the exceptions. Other servers
@@ -27,10 +32,7 @@ func (d *Dispatcher) SubscribeGlobal(t *Target, config SubscriptionConfig, excep
 			return fmt.Errorf("subject %q cannot be subscribed to", pattern)
 		}
 	}
-	g := &globalSubscription{
-		target: t, config: config, except: except,
-		subs: make(map[*Account]*Subscription), suspended: make(map[string]bool),
-	}
+	g := &globalSubscription{target: t, config: config, except: except, subs: make(map[*Account]*Subscription)}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.globals = append(d.mu.globals, g)
@@ -46,6 +48,7 @@ func (d *Dispatcher) SubscribeGlobal(t *Target, config SubscriptionConfig, excep
 func (d *Dispatcher) UnsubscribeGlobal(t *Target) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	maps.DeleteFunc(d.mu.suspended, func(s suspension, _ bool) bool { return s.target == t })
 	d.mu.globals = slices.DeleteFunc(d.mu.globals, func(g *globalSubscription) bool {
 		if g.target != t {
 			return false
@@ -57,17 +60,18 @@ func (d *Dispatcher) UnsubscribeGlobal(t *Target) {
 	})
 }
 
-// SuspendGlobal suspends or resumes the global subscriptions of t in one account, which need not exist yet.
+// SuspendGlobal suspends or resumes the global subscriptions of t in one account, which need not exist yet. A nil t
+// stands for all targets, and leaves the suspensions of single targets as they are.
 func (d *Dispatcher) SuspendGlobal(t *Target, account string, suspend bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	key, a := suspension{t, account}, d.mu.accounts[account]
+	if d.mu.suspended[key] == suspend {
+		return nil
+	}
+	d.mu.suspended[key] = suspend
 	for _, g := range d.mu.globals {
-		if g.target != t || g.suspended[account] == suspend {
-			continue
-		}
-		g.suspended[account] = suspend
-		a := d.mu.accounts[account]
-		if a == nil {
+		if a == nil || t != nil && g.target != t {
 			continue
 		}
 		if sub := g.subs[a]; sub != nil {
@@ -81,10 +85,18 @@ func (d *Dispatcher) SuspendGlobal(t *Target, account string, suspend bool) erro
 	return nil
 }
 
+// SuspendsAllGlobal reports whether the global subscriptions of all targets are suspended in an account.
+func (d *Dispatcher) SuspendsAllGlobal(account string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.suspended[suspension{nil, account}]
+}
+
 // subscribeLocked subscribes in one account, unless it is suspended there. It adds no shadows, as the exporters have
 // their own subscriptions.
 func (g *globalSubscription) subscribeLocked(a *Account) error {
-	if g.suspended[a.name] {
+	suspended := a.dispatcher.mu.suspended
+	if suspended[suspension{g.target, a.name}] || suspended[suspension{nil, a.name}] {
 		return nil
 	}
 	sub := NewSubscription(g.target, a, g.config)

@@ -1,7 +1,7 @@
 package state
 
-// The state of an account ends when the broker has removed the account, and when the account has neither connections
-// nor the streams of MQTT. Its subscriptions would otherwise keep the account of a template live.
+// The state of an account ends when the broker has removed the account, and when an account without connections has
+// lost its document or the streams of MQTT. Its subscriptions would otherwise keep the account of a template live.
 
 // isOutdated reports whether the broker has removed the account, and with it the subscriptions of this state.
 func (a *account) isOutdated() bool { return a.routing != a.manager.core.ActiveAccount(a.name) }
