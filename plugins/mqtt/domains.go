@@ -22,10 +22,18 @@ func (m *service) domains(accountName string) (api, sessions string) {
 		api = mappedDomain(a.Mappings(), "$JS.", "", "API.STREAM.INFO.$MQTT_sess")
 		sessions = mappedDomain(a.Mappings(), "$MQTT.sess.", sessions, "clientID")
 	}
-	if api == own { // the server's own prefix is itself a mapping, which internal requests do not pass
+	servedByPeers := !configured.JetStream(o) && configured.Peers(o)
+	servedInOwnDomain := servedByPeers || configured.JetStreamIn(o, m.Accounts(), accountName)
+	if api == own && servedInOwnDomain { // that prefix is itself a mapping, which internal requests do not pass
 		api = ""
 	}
 	return api, sessions
+}
+
+// sharesAPI implements state.Config.SharesAPI.
+func (m *service) sharesAPI(accountName string) bool {
+	domain, isSet := m.Options().DefaultJSDomain[accountName]
+	return isSet && domain == ""
 }
 
 // mappedDomain maps the subject that has a domain, which may be empty, between prefix and suffix, and returns the

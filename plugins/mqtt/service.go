@@ -59,6 +59,7 @@ func (m *service) start(_ context.Context, o *config.Options) error {
 	m.state = state.New(state.Config{
 		Broker: m.Broker(), Clock: m.Clock, Log: m.Logger, ServerName: m.Broker().Name(), Topic: topic.Name,
 		Domain:     m.domains,
+		SharesAPI:  m.sharesAPI,
 		Standalone: isStandalone(o),
 		Cluster:    configuredName(o),
 		MaxSubject: settings.MaxSubject,

@@ -14,6 +14,7 @@ type Operation string
 
 // The operations in use.
 const (
+	AccountInfo    Operation = "INFO"
 	StreamCreate   Operation = "STREAM.CREATE"
 	StreamUpdate   Operation = "STREAM.UPDATE"
 	StreamDelete   Operation = "STREAM.DELETE"

@@ -29,6 +29,8 @@ type Config struct {
 	// Domain returns the JetStream domain of an account's API requests, which is empty for the server's own, and the
 	// domain in the subjects of its sessions, which may be empty.
 	Domain func(account string) (api, sessions string)
+	// SharesAPI reports whether an account's requests cross leaf node connections without a domain. Nil means no.
+	SharesAPI func(account string) bool
 	// Replicas returns the number of replicas of new streams, if Settings.StreamReplicas is not positive. Nil means 1.
 	Replicas func() int
 	// Topic returns the MQTT topic of a subject.

@@ -54,7 +54,7 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 	var previous *record
 	for range maxConnectAttempts {
 		previous, err = s.bind(&req)
-		if errors.Is(err, api.ErrStreamNotFound) || errors.Is(err, errTimeout) {
+		if errors.Is(err, api.ErrStreamNotFound) || errors.Is(err, errTimeout) || errors.Is(err, errNoResponders) {
 			a.verified.Store(false)
 		}
 		if !conflict(err) && (!errors.Is(err, api.ErrStreamNotFound) || a.prepare() != nil) {

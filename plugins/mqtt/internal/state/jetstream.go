@@ -57,6 +57,7 @@ func storedSequence(body []byte, err error) (uint64, error) {
 
 // replyKinds has the token that names an operation in its reply subject, as in nats-server.
 var replyKinds = map[jsclient.Operation]string{
+	jsclient.AccountInfo:    "AI",
 	jsclient.StreamCreate:   "SC",
 	jsclient.StreamUpdate:   "SU",
 	jsclient.StreamDelete:   "SD",

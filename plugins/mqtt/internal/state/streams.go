@@ -47,6 +47,17 @@ func (c streamConfig) with(key, value string) streamConfig {
 	return changed
 }
 
+// subjects returns nil if the stream has none.
+func (c streamConfig) subjects() (subjects []string) {
+	_ = json.Unmarshal(c["subjects"], &subjects) // fails only if the key is missing
+	return subjects
+}
+
+func jsonList(texts []string) string {
+	list, _ := json.Marshal(texts) // strings always encode
+	return string(list)
+}
+
 // callStream makes a request whose response has the configuration of a stream. request may be nil.
 func (a *account) callStream(op jsclient.Operation, name string, request any) (streamConfig, error) {
 	var response struct {
@@ -104,11 +115,14 @@ func (a *account) createStreams() error {
 			a.warnf("MQTT %s stream replicas mismatch: current is %s but configuration is %d for '%s > %s'",
 				s.what, current, wanted, a.name, s.name)
 		}
-		if s.name == retainedStream {
+		switch s.name {
+		case sessionStream:
+			err = a.joinSessionStream(config)
+		case retainedStream:
 			config, err = a.upgradeRetained(config)
-			if err != nil {
-				return fmt.Errorf("upgrade %s stream for account %q: %w", s.what, a.name, err)
-			}
+		}
+		if err != nil {
+			return fmt.Errorf("upgrade %s stream for account %q: %w", s.what, a.name, err)
 		}
 		if s.ttl != nil {
 			s.ttl.Store(string(config["allow_msg_ttl"]) == "true" ||
@@ -140,8 +154,12 @@ func (a *account) createStream(name, prefix string, replicas int, options string
 			options += fmt.Sprintf(`,"first_seq":%d`, a.manager.time.Wall().UnixMicro())
 		}
 	}
-	request := fmt.Appendf(nil, `{"name":%q,"subjects":[%q],"storage":"file","num_replicas":%d,%s}`,
-		name, prefix+">", replicas, options)
+	subjects := []string{prefix + ">"}
+	if name == sessionStream {
+		subjects = a.newSessionSubjects()
+	}
+	request := fmt.Appendf(nil, `{"name":%q,"subjects":%s,"storage":"file","num_replicas":%d,%s}`,
+		name, jsonList(subjects), replicas, options)
 	config, err := a.callStream(jsclient.StreamCreate, name, json.RawMessage(request))
 	if errors.Is(err, api.ErrStreamNameExist) { // another server was faster
 		return a.callStream(jsclient.StreamInfo, name, nil)
@@ -152,8 +170,7 @@ func (a *account) createStream(name, prefix string, replicas int, options string
 // upgradeRetained moves JSON records from the one subject of old versions to a subject each. The limit per subject is
 // set last, so an interrupted upgrade is repeated.
 func (a *account) upgradeRetained(config streamConfig) (streamConfig, error) {
-	var subjects []string
-	_ = json.Unmarshal(config["subjects"], &subjects) // a stream without subjects is upgraded too
+	subjects := config.subjects()
 	if slices.Equal(subjects, []string{retainedPrefix + ">"}) && string(config["max_msgs_per_subject"]) == "1" {
 		return config, nil
 	}
