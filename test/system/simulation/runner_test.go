@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -36,7 +37,13 @@ const (
 	shortHistory = 60
 )
 
-func TestMain(m *testing.M) { os.Exit(testrun.InMemory(m.Run)) }
+func TestMain(m *testing.M) {
+	// The store commands call signal.Notify. Its first call makes channels for the runtime, which must be in no bubble.
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt)
+	signal.Stop(signals)
+	os.Exit(testrun.InMemory(m.Run))
+}
 
 // scenario is a kind of run.
 type scenario struct {
