@@ -321,11 +321,14 @@ func (c *change) Commit() {
 	s.reportReplicaStore()
 }
 
-// reportMissing logs the stores that hold logs and are not configured.
+// reportMissing logs the stores that hold logs and are not open.
 func (c *change) reportMissing() {
 	for name, logs := range c.stores.Missing() {
 		log := c.stores.log.With("store", name, "logs", logs)
 		switch renamed := c.renamedStore(name); {
+		case c.stores.Locked(name):
+			log.Warn("Logs are offline: the encryption key of their store is missing or wrong")
+			continue
 		case name == Implicit:
 		case renamed != nil && renamed.written != nil:
 			old := *renamed

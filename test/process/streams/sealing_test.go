@@ -86,6 +86,7 @@ func TestResponsesNameTheKeyAsTheCauseOfAnOfflineStore(t *testing.T) {
 				s.Stop()
 				config := "jetstream { store_dir: data, " + key + " }" + accounts + fmt.Sprintf(other, defaultStore)
 				s = server.Start(t, server.Options{Config: config, Dir: s.Path("")})
+				s.WaitForAt("WRN", "Logs are offline: the encryption key of their store is missing or wrong")
 				c := connect(t, s, "a:a")
 				c.done("STREAM.CREATE.M", `{"name":"M","storage":"memory"}`)
 				c.done("STREAM.CREATE.OTHER", `{"name":"OTHER"`+in("other")+`}`)
