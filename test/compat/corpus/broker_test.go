@@ -99,14 +99,20 @@ func text(t *testing.T, path string) string {
 // playBroker says the broker's part of a conversation, and compares what the plugin says.
 func playBroker(t *testing.T, conn *grpc.ClientConn, conversation []event) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(context.Background(), instanceHeader, instance), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	streams := make(map[string]grpc.ClientStream)
 	for _, e := range conversation {
 		if !e.broker {
-			var message []byte
-			if err := streams[e.call].RecvMsg(&message); err != nil || !says(message, e.message) {
-				t.Fatalf("the plugin said %s, %v; recorded is %s", event{false, e.call, message}, err, e)
+			got := event{call: e.call}
+			err := streams[e.call].RecvMsg(&got.message)
+			id, message := got.cutInstance()
+			_, recorded := e.cutInstance()
+			if err != nil || !says(message, recorded) {
+				t.Fatalf("the plugin said %s, %v; recorded is %s", got, err, e)
+			}
+			if id != "" { // every broker repeats the ID, whatever it is
+				ctx = metadata.AppendToOutgoingContext(ctx, instanceHeader, id)
 			}
 			continue
 		}

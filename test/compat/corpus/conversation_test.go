@@ -4,11 +4,15 @@ package corpus_test
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/hex"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
+
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // services is what the names of all calls of version 1 begin with.
@@ -22,11 +26,8 @@ const (
 
 var lasting = map[string]bool{open: true, "Transformer/Transform": true, "Store/Submit": true}
 
-// instance is the number of the driver that a plugin opens first, as calls into it have it in their header.
-const (
-	instanceHeader = "trellis-instance"
-	instance       = "1"
-)
+// instanceHeader has, in each call into a driver, the ID that the plugin has chosen for that driver.
+const instanceHeader = "trellis-instance"
 
 // event is one message of a conversation.
 type event struct {
@@ -41,6 +42,22 @@ func (e event) String() string {
 		who = "broker"
 	}
 	return fmt.Sprintf("%s %s 0x%x", who, e.call, e.message)
+}
+
+// cutInstance returns the driver's ID if the event is the plugin's Opened, and the message without that ID.
+func (e event) cutInstance() (id string, rest []byte) {
+	const (
+		openedTag   = "\x0a" // of ToBroker.opened
+		instanceTag = "\x08" // of Opened.instance, which comes first
+	)
+	field, isOpened := bytes.CutPrefix(e.message, []byte(openedTag))
+	opened, _ := protowire.ConsumeBytes(field)
+	value, hasInstance := bytes.CutPrefix(opened, []byte(instanceTag))
+	number, size := protowire.ConsumeVarint(value)
+	if e.broker || e.call != open || !isOpened || !hasInstance || size < 0 {
+		return "", e.message
+	}
+	return strconv.FormatUint(number, 10), protowire.AppendBytes([]byte(openedTag), value[size:])
 }
 
 // readConversation reads a conversation: a line for each message, in the order in which they were said.

@@ -3,6 +3,7 @@
 package corpus_test
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -78,6 +79,10 @@ func playPlugin(path string) error {
 	}
 	p := &player{events: conversation, streams: make(map[string]grpc.ServerStream)}
 	p.changed.L = &p.mu
+	for _, e := range conversation {
+		id, _ := e.cutInstance()
+		p.instance = cmp.Or(p.instance, id)
+	}
 	g := grpc.NewServer(grpc.Creds(secured), grpc.ForceServerCodec(raw{}), grpc.UnknownServiceHandler(p.serve))
 	go g.Serve(listener) // until the process ends
 	fmt.Printf("1|1|unix|%s|grpc\n", socket)
@@ -87,6 +92,8 @@ func playPlugin(path string) error {
 
 // player says the plugin's part of a conversation.
 type player struct {
+	instance string // the recorded ID of the driver
+
 	mu      sync.Mutex                   // guards all below
 	changed sync.Cond                    // of events
 	events  []event                      // that are still to come
@@ -100,7 +107,8 @@ func (p *player) serve(_ any, stream grpc.ServerStream) error {
 	if !ours {
 		return status.Error(codes.Unimplemented, method)
 	}
-	if into := metadata.ValueFromIncomingContext(stream.Context(), instanceHeader); !strings.HasPrefix(call, "Plugin/") && !slices.Equal(into, []string{instance}) {
+	into := metadata.ValueFromIncomingContext(stream.Context(), instanceHeader)
+	if !strings.HasPrefix(call, "Plugin/") && !slices.Equal(into, []string{p.instance}) {
 		return status.Errorf(codes.InvalidArgument, "%s goes into the driver %q", call, into)
 	}
 	for {
