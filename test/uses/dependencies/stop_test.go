@@ -95,18 +95,24 @@ func TestStopDoesNotWaitForASilentStore(t *testing.T) {
 	t.Parallel()
 	for name, start := range stores {
 		for _, servers := range []int{1, 3} {
-			for _, load := range []string{"idle", "publishing"} {
+			for load, signal := range map[string]syscall.Signal{
+				"idle": syscall.SIGTERM, "publishing": syscall.SIGTERM, "lame duck": syscall.SIGUSR2,
+			} {
+				isReplicated := servers > 1 && (name == "process" || name == "remote")
+				if isReplicated && signal == syscall.SIGUSR2 {
+					continue // its handover may use all of lame_duck_duration
+				}
 				t.Run(fmt.Sprint(name, "/", servers, "/", load), func(t *testing.T) {
 					t.Parallel()
 					d := start(t)
 					c := startWithoutTimeouts(t, d, servers)
 					leader := c.leader()
 					d.Drop()
-					if load == "publishing" {
+					if load != "idle" {
 						leader.publishLast("reply")
 					}
 					began := time.Now()
-					c.signal(syscall.SIGTERM)
+					c.signal(signal)
 					c.stopsInTime()
 					t.Logf("stopped after %v", time.Since(began))
 					d.Restore()
