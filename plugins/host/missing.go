@@ -37,11 +37,13 @@ func explainMissing(err error, location, configFile string) error {
 }
 
 // keptWithoutProgram returns the process plugin that is in use with the same entry as fresh, if err, the error of
-// loading fresh, says that the program is missing. A package upgrade may be replacing it. Otherwise it returns nil.
+// loading fresh, says that the program is missing. A package upgrade may be replacing it. An optional plugin is kept
+// after any error, since the reload would otherwise give its working process up. In other cases the result is nil.
 func (p *Plugins) keptWithoutProgram(fresh *Plugin, err error) *Plugin {
 	lookup, lookupFailed := errors.AsType[*exec.Error](err)
 	isMissing := lookupFailed && (errors.Is(lookup, fs.ErrNotExist) || errors.Is(lookup, exec.ErrNotFound))
-	if !isMissing {
+	wouldBeGivenUp := err != nil && fresh.Optional && fresh.Runtime == "process"
+	if !isMissing && !wouldBeGivenUp {
 		return nil
 	}
 	used := p.unchanged(fresh)

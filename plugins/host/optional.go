@@ -2,9 +2,7 @@ package host
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"sync"
 	"time"
 
@@ -21,7 +19,8 @@ import (
 // on_error says.
 type optional struct {
 	artefact.Plugin
-	log func(format string, v ...any)
+	log       func(format string, v ...any)
+	isProcess bool
 
 	mu           sync.Mutex // guards all below
 	mustOpen     bool       // set after Renew: the next failure to open is returned, and gets no placeholder
@@ -42,7 +41,7 @@ func (p *Plugins) makeOptional(
 		}
 		loaded = pluginFromManifest(m)
 	}
-	o := &optional{Plugin: *loaded, mustOpen: mustOpen}
+	o := &optional{Plugin: *loaded, mustOpen: mustOpen, isProcess: runtime.Name() == "process"}
 	if p.log != nil {
 		o.log = func(format string, v ...any) { p.log.Errorf("%s: "+format, append([]any{a.Name}, v...)...) }
 	}
@@ -68,9 +67,9 @@ func (o *optional) status() artefact.Status {
 }
 
 // openPlaceholder returns a placeholder for the unavailable plugin. It returns reason instead if mustOpen is set, or if
-// the placeholder would replace a running process whose program is missing.
+// the placeholder would replace a running process whose program is missing or cut off.
 func (o *optional) openPlaceholder(reason error) (*placeholder, error) {
-	if outage.Is(reason) && errors.Is(reason, fs.ErrNotExist) && o.status().State == artefact.Running {
+	if o.isProcess && outage.Is(reason) && o.status().State == artefact.Running {
 		return nil, reason
 	}
 	o.mu.Lock()

@@ -96,7 +96,7 @@ func (s *sharedStores) close(ctx context.Context) {
 	if s.stop == nil {
 		return
 	}
-	finishProbes := s.Stores().CloseSilent(context.WithoutCancel(ctx), s.withoutPlainPublishes())
+	finishProbes := s.Stores().CloseSilent(context.WithoutCancel(ctx), s.withoutPlainPublishes(s.Stores().Shared()...))
 	s.stop()
 	s.stop = nil
 	for name := range s.owned {
@@ -109,16 +109,16 @@ func (s *sharedStores) close(ctx context.Context) {
 	s.meta.UpdateSelf(func(info *meta.ServerInfo) { info.SharedStores = nil })
 }
 
-// withoutPlainPublishes returns a function that reports whether a store is shared, and has no plain publish in flight.
-// It keeps working while the streams are being stopped.
-func (s *sharedStores) withoutPlainPublishes() func(store string) bool {
-	shared, windows := s.Stores().Shared(), make(map[string][]*intake.Window)
+// withoutPlainPublishes returns a function that reports whether a store is among names, and has no plain publish in
+// flight. It keeps working while the streams are being stopped.
+func (s *sharedStores) withoutPlainPublishes(names ...string) func(store string) bool {
+	windows := make(map[string][]*intake.Window)
 	for _, served := range s.running.Load().servedStreams() {
 		store := served.engine.Settings().Store
 		windows[store] = append(windows[store], served.publisher.window)
 	}
 	return func(store string) bool {
-		return slices.Contains(shared, store) && !slices.ContainsFunc(windows[store], (*intake.Window).HoldsPlain)
+		return slices.Contains(names, store) && !slices.ContainsFunc(windows[store], (*intake.Window).HoldsPlain)
 	}
 }
 
@@ -279,7 +279,9 @@ func (s *sharedStores) loadDeployments(ctx context.Context, name string) error {
 }
 
 func (s *sharedStores) release(ctx context.Context, name string) {
+	finishProbes := s.Stores().CloseSilent(context.WithoutCancel(ctx), s.withoutPlainPublishes(name))
 	s.detach(ctx, name)
+	finishProbes()
 	s.closeStore(ctx, name)
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"slices"
 	"sync"
@@ -86,8 +85,7 @@ func (p *source) open(
 		defer cancel()
 	}
 	s, err := supervise(ctx, where, o, p.timing, p.log)
-	lacksProgram := errors.Is(err, fs.ErrNotExist) && p.status().Instances > 0 // the open driver still has its process
-	if err != nil && down != nil || lacksProgram {
+	if err != nil && (down != nil || p.hasOutlivedProgram()) {
 		err = outage.Mark(err)
 	}
 	if err != nil {
@@ -95,6 +93,16 @@ func (p *source) open(
 	}
 	p.track(s)
 	return s, nil
+}
+
+// hasOutlivedProgram reports whether a process still runs although its program's file is gone or has changed.
+func (p *source) hasOutlivedProgram() bool {
+	started, isProgram := p.endpoint.(*program)
+	if !isProgram || p.status().Instances == 0 {
+		return false
+	}
+	sum, err := started.file.currentSum()
+	return err != nil || sum != started.file.sum
 }
 
 // outageOf returns why the driver that is open with the same settings does not respond. It returns nil if it does, or

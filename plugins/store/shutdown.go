@@ -22,7 +22,7 @@ type supervised interface {
 // CloseSilent closes the stores whose plugins or databases stay silent for five seconds, so that their pending batches
 // fail instead of delaying the exit. It works in the background until finish is called, which probes the stores once
 // more. It leaves a store open while mayClose, which is called concurrently, returns false for its name. Internal use:
-// only a server that shuts down needs it.
+// only a server that shuts down, or gives a shared store up, needs it.
 func (s *Stores) CloseSilent(ctx context.Context, mayClose func(store string) bool) (finish func()) {
 	step, endStep := context.WithCancel(ctx)
 	var watches sync.WaitGroup
@@ -118,7 +118,7 @@ func (w silenceWatch) probe(ctx context.Context) error {
 
 func (w silenceWatch) close(cause error) {
 	s := w.store
-	s.log.Warn("The shutdown no longer waits for a store", "store", s.name, "error", cause)
+	s.log.Warn("The server no longer waits for a store", "store", s.name, "error", cause)
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	_, _ = s.Close(ended) // cause is the more useful error

@@ -176,7 +176,9 @@ func TestAReloadChangesTheUserButNotTheDatabase(t *testing.T) {
 		"CREATE USER first, second", "GRANT ALL ON *.* TO first, second")
 	rowtest.Rotate(t, Driver{}, rowtest.Rotation{
 		Old: "first@" + place, New: "second@" + place,
-		Refused: []string{"stranger@" + place, "second@" + strings.TrimSuffix(place, "test") + "other"},
-		Retire:  func() { execute(t, s, "DROP USER first", "KILL USER first") },
+		Refused: []string{
+			"stranger@" + place, "second@" + strings.TrimSuffix(place, "test") + "other", "second@" + place + "?tls=tru",
+		},
+		Retire: func() { execute(t, s, "DROP USER first", "KILL USER first") },
 	})
 }

@@ -88,3 +88,26 @@ func TestReloadKeepsAPluginWhoseProgramIsMissing(t *testing.T) {
 	test("transform", transformPlugin, "", otherSubject)
 	test("optional transform", transformPlugin, "required: false, ", otherSubject)
 }
+
+func TestReloadKeepsAnOptionalPluginWhoseProgramIsCutOff(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	for name, c := range map[string]contract{"authenticator": authPlugin, "transform": transformPlugin} {
+		for _, mode := range []os.FileMode{0o600, 0o700} {
+			t.Run(name+"/"+mode.String(), func(t *testing.T) {
+				t.Parallel()
+				d := c.asProcess(t)
+				own := d.config
+				d.config = func(b *broker) string {
+					return strings.Replace(own(b), "process:", "required: false, process:", 1)
+				}
+				c := startCluster(t, d, 1)
+				must(t, os.Remove(d.program))
+				must(t, os.WriteFile(d.program, []byte("\x7fELF"), mode))
+				c.reloads()
+				c.brokers[0].WaitFor("The plugin is kept")
+				c.recovers()
+			})
+		}
+	}
+}

@@ -123,6 +123,23 @@ func TestStopDoesNotWaitForASilentStore(t *testing.T) {
 	}
 }
 
+// An owner gives its shared store up when it enters lame duck mode, and the other servers stay.
+func TestOwnerOfASilentStoreStopsWhileItLosesTheStore(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	d := postgresStore(t)
+	c := startWithoutTimeouts(t, d, 3)
+	owner := c.leader()
+	owner.connect(nats.Name("keeps the owner in lame duck mode"))
+	d.Drop()
+	owner.publishLast("reply")
+	owner.Signal(syscall.SIGUSR2)
+	owner.WaitFor("Entering lame duck mode")
+	time.Sleep(time.Second) // in which it begins to release the store, before that counts as unreachable
+	owner.Signal(syscall.SIGINT)
+	owner.stopsInTime()
+}
+
 func TestStopOfStreamingDoesNotWaitForASilentStore(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	t.Parallel()

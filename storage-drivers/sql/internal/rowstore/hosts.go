@@ -85,25 +85,16 @@ func (l *hostList) read(settings *option.Settings, parse Parse) (Target, error) 
 	if l.latest.Load() == nil {
 		l.first = parsed{dsn, target}
 	}
-	if err := l.checkComplete(parsed{dsn, target}); err != nil {
-		return Target{}, err
-	}
-	if !slices.Equal(target.location(), l.first.location()) { // only a reload checks that it has the store
+	switch {
+	case l.isPrefix(dsn):
+		return Target{}, errors.New("dsn_file has only the beginning of its earlier text: if that is intended, reload")
+	case !slices.Equal(target.location(), l.first.location()): // only a reload checks that it has the store
 		return Target{}, errors.New("dsn_file names another host or database now, which needs a reload")
+	case l.first.HasPassword && !target.HasPassword:
+		return Target{}, errors.New("the password is missing now: its file may be incomplete")
 	}
 	l.latest.Store(&dsn)
 	return target, nil
-}
-
-// checkComplete returns an error if a connection string looks like the result of a file that is still being written.
-func (l *hostList) checkComplete(next parsed) error {
-	switch {
-	case l.isPrefix(next.dsn):
-		return errors.New("dsn_file has only the beginning of its earlier text: if that is intended, reload")
-	case l.first.HasPassword && !next.HasPassword:
-		return errors.New("the password is missing now: its file may be incomplete")
-	}
-	return nil
 }
 
 // isPrefix reports whether a connection string is the latest one without its end.

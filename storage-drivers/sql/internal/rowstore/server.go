@@ -81,7 +81,9 @@ func (s *serverStore) ReloadCredentials(ctx context.Context, settings *option.Se
 		return func() { store.switchTo(next) }, nil
 	}
 	hasSameFile := current.file != "" && current.file == DSNFile.Get(settings) && DSN.Get(settings) == ""
-	if hasSameFile && (next == nil || current.checkComplete(next.first) != nil) {
+	// A file that cannot be read counts as empty. Any other text that fails may be a mistake, and so is refused.
+	isIncomplete := current.isPrefix(dsn) || next == nil && dsn == *current.latest.Load()
+	if hasSameFile && isIncomplete {
 		store.config.Log.Warn("The store is kept, and will read its files when it can",
 			"dsn_file", current.file, "error", err)
 		return func() {}, nil
