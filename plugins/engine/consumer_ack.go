@@ -68,7 +68,28 @@ func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult
 	if durable != nil && !r.Ahead {
 		s.writer.confirmLocked(durable)
 	}
+	if durable == nil && r.Effective && a.Kind != Progress {
+		s.writer.notePlainAckLocked()
+	}
 	return AckResult{Ahead: r.Ahead, Effective: r.Effective, Given: c.wallTimeLocked(r.Time), Attempts: r.Attempts}
+}
+
+// notePlainAckLocked records the batch that carries an acknowledgement whose sender waits for no confirmation.
+func (w *writer) notePlainAckLocked() {
+	serial := w.serial
+	if w.dirtyLocked() {
+		serial++
+	}
+	if w.lastPlainAck.Load() != serial { // most acknowledgements share a batch
+		w.lastPlainAck.Store(serial)
+	}
+}
+
+// HoldsPlainAck reports whether an acknowledgement is still to be written whose sender would not learn of a failure. It
+// does not wait for the stream. Internal use: only a server that shuts down needs it.
+func HoldsPlainAck(s *Stream) bool {
+	_, failure := s.writer.queue.Failure()
+	return failure == nil && s.writer.lastPlainAck.Load() > s.writer.queue.Completed()
 }
 
 // applyLocked passes an acknowledgement to the state.

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
@@ -22,6 +23,7 @@ type writer struct {
 	backlog      []*writeBatch // submitted while the store was busy
 	serial       uint64        // of the last submitted batch
 	lastExplicit uint64        // serial of the last batch of an API request, which may have removed messages
+	lastPlainAck atomic.Uint64 // serial of the last batch with an unconfirmed acknowledgement; read without the lock
 	submitted    State         // state after the last submitted batch
 	unsynced     bool          // the last non-empty batch was not durable
 

@@ -12,7 +12,6 @@ import (
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/claim"
@@ -112,13 +111,13 @@ func (s *sharedStores) close(ctx context.Context) {
 // withoutPlainPublishes returns a function that reports whether a store is among names, and has no plain publish in
 // flight. It keeps working while the streams are being stopped.
 func (s *sharedStores) withoutPlainPublishes(names ...string) func(store string) bool {
-	windows := make(map[string][]*intake.Window)
+	streams := make(map[string][]*stream)
 	for _, served := range s.running.Load().servedStreams() {
 		store := served.engine.Settings().Store
-		windows[store] = append(windows[store], served.publisher.window)
+		streams[store] = append(streams[store], served)
 	}
 	return func(store string) bool {
-		return slices.Contains(names, store) && !slices.ContainsFunc(windows[store], (*intake.Window).HoldsPlain)
+		return slices.Contains(names, store) && !slices.ContainsFunc(streams[store], (*stream).holdsPlain)
 	}
 }
 

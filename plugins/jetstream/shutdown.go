@@ -61,9 +61,7 @@ func (sh *shutdown) AsksServices() bool {
 func (sh *shutdown) HandOver(ctx context.Context) {
 	if sh.js.cluster != nil {
 		streams := sh.js.servedStreams()
-		mayHoldPlain := func(s *stream) bool {
-			return s.publisher.window.HoldsPlain() || s.service.Target().Pending() > 0
-		}
+		mayHoldPlain := func(s *stream) bool { return s.holdsPlain() || s.service.Target().Pending() > 0 }
 		defer sh.closeSilentStores(ctx, func() bool {
 			return !sh.handedOver.Load() && !slices.ContainsFunc(streams, mayHoldPlain)
 		})()

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/plugins/engine"
 )
 
 // maxShutdownStall is how long a shutdown waits for a store that commits nothing.
@@ -37,11 +38,16 @@ func (sh *shutdown) closeSilentStores(ctx context.Context, mayClose func() bool)
 // mayHoldPlain reports whether a plain publish is, or may be, among the messages that are not stored.
 func (sh *shutdown) mayHoldPlain() bool {
 	for s, d := range sh.inboxes {
-		if !d.submitted || s.publisher.window.HoldsPlain() {
+		if !d.submitted || s.holdsPlain() {
 			return true
 		}
 	}
 	return false
+}
+
+// holdsPlain reports whether a publish or an acknowledgement without a reply subject is on its way to the store.
+func (s *stream) holdsPlain() bool {
+	return s.publisher.window.HoldsPlain() || engine.HoldsPlainAck(s.engine)
 }
 
 // drainInboxes waits for a mark in each inbox rather than for empty ones, as unconfirmed messages may keep arriving.

@@ -89,8 +89,8 @@ func (w silenceWatch) plugin() (plugin supervised) {
 // probe returns an error if the store's plugin or database does not answer within maxShutdownSilence.
 //
 // A plugin with local files gets only a health check, because it may be unable to read during a slow write. A database
-// gets a read, on another connection than the one that writes. A read that fails at once, as when connections are
-// refused, counts as an answer: the other calls then do not wait either.
+// gets a read of an empty range, for which the SQL drivers only test a connection. A read that fails at once, as when
+// connections are refused, counts as an answer: the other calls then do not wait either.
 func (w silenceWatch) probe(ctx context.Context) error {
 	s := w.store
 	deadline := time.Now().Add(maxShutdownSilence) // it may pass in a plugin before it ends ctx
@@ -103,7 +103,7 @@ func (w silenceWatch) probe(ctx context.Context) error {
 	}
 	for isContested(s.description) {
 		began := time.Now()
-		_, err := s.inner.Documents(ctx, dataIDKey, keyAfter(dataIDKey), 1)
+		_, err := s.inner.Documents(ctx, dataIDKey, w.endOfRange(), 1)
 		switch {
 		case err == nil:
 			return nil
@@ -114,6 +114,17 @@ func (w silenceWatch) probe(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// endOfRange makes the range of a probe empty, except for a shared store in a plugin. That answers an empty range at
+// once, with the result of the prober's earlier reads.
+func (w silenceWatch) endOfRange() []byte {
+	w.store.mu.Lock()
+	defer w.store.mu.Unlock()
+	if _, isPolled := w.store.reach.(*prober); isPolled {
+		return keyAfter(dataIDKey)
+	}
+	return dataIDKey
 }
 
 func (w silenceWatch) close(cause error) {

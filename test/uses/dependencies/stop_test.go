@@ -3,6 +3,7 @@
 package dependencies
 
 import (
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	_ "github.com/go-sql-driver/mysql" // for sql.Open
+	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
@@ -59,6 +62,30 @@ func (c *cluster) leader() *broker {
 	return c.brokers[0]
 }
 
+// keepsItsStore waits for the exit, and fails the test if the server has given its store up. The stored data alone
+// would not show that, because a relay delivers a whole transaction also after its sender has gone.
+func (b *broker) keepsItsStore() {
+	b.Wait()
+	if strings.Contains(b.Stderr(), "no longer waits") {
+		b.cluster.t.Errorf("%s has given its store up:\n%s", b.name, b.Stderr())
+	}
+}
+
+// storeAnAcknowledgement has a consumer acknowledge a message, first without a reply subject, and then with one.
+func (c *cluster) storeAnAcknowledgement() {
+	must(c.t, c.brokers[0].with(func(nc *nats.Conn) error {
+		m, err := nc.Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.hook", nil, recoveryLimit)
+		if err != nil {
+			return err
+		}
+		if err := nc.Publish(m.Reply, nil); err != nil {
+			return err
+		}
+		_, err = nc.Request(m.Reply, nil, recoveryLimit)
+		return err
+	}))
+}
+
 // restart starts the servers again, and checks that they have all acknowledged messages.
 func (c *cluster) restart() {
 	for _, b := range c.brokers {
@@ -105,8 +132,11 @@ func TestStopDoesNotWaitForASilentStore(t *testing.T) {
 				t.Run(fmt.Sprint(name, "/", servers, "/", load), func(t *testing.T) {
 					t.Parallel()
 					d := start(t)
+					own := d.config
+					d.config = func(b *broker) string { return own(b) + "\nlame_duck_grace_period: \"1s\"" }
 					c := startWithoutTimeouts(t, d, servers)
 					leader := c.leader()
+					c.storeAnAcknowledgement()
 					d.Drop()
 					if load != "idle" {
 						leader.publishLast("reply")
@@ -170,6 +200,7 @@ func TestStopStoresAPlainPublishIfTheStoreReturnsLate(t *testing.T) {
 			c.signal(syscall.SIGTERM)
 			time.Sleep(beyondSilence)
 			d.Restore()
+			leader.keepsItsStore()
 			c.restart()
 			c.hasLast()
 		})
@@ -197,14 +228,74 @@ func TestStopWaitsForADatabaseThatIsOnlySlow(t *testing.T) {
 				EXECUTE FUNCTION delay()`))
 			leader.publishLast("reply")
 			c.signal(syscall.SIGTERM)
-			for _, b := range c.brokers {
-				b.Wait()
-				if strings.Contains(b.Stderr(), "no longer waits") {
-					t.Errorf("%s has given the database up:\n%s", b.name, b.Stderr())
-				}
-			}
+			leader.keepsItsStore()
 			c.restart()
 			c.hasLast()
 		})
 	}
+}
+
+func TestStopWaitsForADatabaseWhoseTablesAreLocked(t *testing.T) {
+	t.Parallel()
+	db := testdb.Start(t, dbserver.Postgres)
+	d := asStore(new(dependency), func() string { return fmt.Sprintf("driver: postgres, dsn: %q", db.DSN) })
+	c := startWithoutTimeouts(t, d, 1)
+	locker, err := pgx.Connect(t.Context(), db.DSN)
+	must(t, err)
+	_, err = locker.Exec(t.Context(), "BEGIN; LOCK TABLE trellis_store, trellis_records, trellis_documents")
+	must(t, err)
+	c.brokers[0].publishLast("reply")
+	c.signal(syscall.SIGTERM)
+	time.Sleep(beyondSilence)
+	must(t, locker.Close(t.Context()))
+	c.restart()
+	c.hasLast()
+}
+
+func TestStopStoresAPlainAcknowledgementIfTheStoreReturnsLate(t *testing.T) {
+	t.Parallel()
+	for _, servers := range []int{1, 3} {
+		t.Run(fmt.Sprint(servers), func(t *testing.T) {
+			t.Parallel()
+			d := postgresStore(t)
+			c := startWithoutTimeouts(t, d, servers)
+			leader := c.leader()
+			nc := leader.connect(nats.Name("consumer"))
+			m, err := nc.Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.hook", nil, recoveryLimit)
+			must(t, err)
+			d.Drop()
+			must(t, errors.Join(m.Ack(), nc.Flush()))
+			c.signal(syscall.SIGTERM)
+			time.Sleep(beyondSilence)
+			d.Restore()
+			leader.keepsItsStore()
+			c.restart()
+			must(t, c.brokers[0].withJetStream(func(js nats.JetStreamContext) error {
+				info, err := js.ConsumerInfo("ORDERS", "hook")
+				if err == nil && info.AckFloor.Stream == 0 {
+					return errors.New("the acknowledgement is lost")
+				}
+				return err
+			}))
+		})
+	}
+}
+
+// The scrubber begins a second after the start. The lock keeps its query open until the database is silent.
+func TestStopDoesNotWaitForTheScrubberOfASilentStore(t *testing.T) {
+	t.Parallel()
+	d, dsn := startMySQL(t)
+	asStore(d, func() string { return fmt.Sprintf("driver: mysql, dsn: %q", dsn()) })
+	locker, err := sql.Open("mysql", dsn())
+	must(t, err)
+	defer locker.Close()
+	c := newCluster(t, d, 1)
+	c.brokers[0].timeout = time.Hour
+	c.brokers[0].start()
+	_, err = locker.ExecContext(t.Context(), "LOCK TABLES trellis_documents WRITE")
+	must(t, err)
+	time.Sleep(3 * time.Second)
+	d.Drop()
+	c.signal(syscall.SIGTERM)
+	c.stopsInTime()
 }

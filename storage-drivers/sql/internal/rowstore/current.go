@@ -111,7 +111,7 @@ func (s *Store) queryInTransaction(ctx context.Context, text string, args ...any
 	if err != nil {
 		return nil, err
 	}
-	end := func() { _ = tx.Rollback() } // nothing was written
+	end := func() { s.endRead(ctx, tx) }
 	rows, err := tx.QueryContext(ctx, text, args...)
 	if err != nil {
 		end()
@@ -129,7 +129,7 @@ func (s *Store) acquireView(ctx context.Context) (tx *sql.Tx, release func(), er
 		return s.snapshot.tx, s.snapshot.mu.Unlock, nil
 	}
 	tx, err = s.beginRead(ctx)
-	return tx, func() { _ = tx.Rollback() }, err // nothing was written
+	return tx, func() { s.endRead(ctx, tx) }, err
 }
 
 // beginRead begins a transaction whose snapshot has the store's last commit.
@@ -145,12 +145,30 @@ func (s *Store) beginRead(ctx context.Context) (*sql.Tx, error) {
 	if err == nil && row.includes(committed) {
 		return tx, nil
 	}
-	_ = tx.Rollback() // nothing was written
+	s.endRead(ctx, tx)
 	if err != nil {
 		return nil, err
 	}
 	s.closeIdle()
 	return nil, errLagging
+}
+
+// endRead ends a transaction of beginRead. It waits for a database server only until ctx ends, because MySQL's client
+// cannot interrupt a rollback.
+func (s *Store) endRead(ctx context.Context, tx *sql.Tx) {
+	if s.tables.Embedded {
+		_ = tx.Rollback() // nothing was written
+		return
+	}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = tx.Rollback()
+	}()
+	select {
+	case <-ended:
+	case <-ctx.Done():
+	}
 }
 
 // closeIdle closes the connections that are not in use. The next one asks all listed hosts again.

@@ -80,6 +80,10 @@ func (s *Store) Documents(ctx context.Context, from, to []byte, n int) ([]storag
 	if isEmptyRange && s.watch != nil && s.watch.followsPolls() {
 		return nil, s.watch.poll()
 	}
+	if isEmptyRange && s.watch != nil { // the host tests the way to the database, which no locked table may block
+		_, err := s.db.ExecContext(ctx, "SELECT 1")
+		return nil, s.mapError("testing the connection", err)
+	}
 	text, args := s.texts.documents, []any{notNull(from), n}
 	if to != nil {
 		text, args = s.texts.documentsTo, []any{notNull(from), to, n}

@@ -36,7 +36,7 @@ func (s *Store) acquireReader(caller context.Context) (ctx context.Context, rele
 		}, nil
 	}
 	stop := context.AfterFunc(caller, func() { time.AfterFunc(abandonedGrace, cancel) })
-	detach := context.AfterFunc(s.lifetime, cancel) // closing a statement waits for its queries
+	detach := context.AfterFunc(s.lifetime, cancel)
 	return ctx, func() {
 		stop()
 		detach()

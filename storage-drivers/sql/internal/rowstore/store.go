@@ -357,7 +357,11 @@ func (s *Store) bounded(ctx context.Context) (context.Context, context.CancelFun
 func (s *Store) release() {
 	close(s.closed)
 	s.interrupt()
-	s.reads.close()
+	// Closing a statement waits for its queries, which a server may never answer. Its statements end with their
+	// connections.
+	if s.tables.Embedded {
+		s.reads.close()
+	}
 	_ = s.db.Close() // nothing is waiting to be written
 	if s.config.Release != nil {
 		s.config.Release()
