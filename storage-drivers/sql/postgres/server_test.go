@@ -197,7 +197,7 @@ func TestAReloadChangesTheUserButNotTheDatabase(t *testing.T) {
 	execute(t, s, "CREATE ROLE first LOGIN SUPERUSER", "CREATE ROLE second LOGIN SUPERUSER", "CREATE DATABASE other")
 	rowtest.Rotate(t, Driver{}, rowtest.Rotation{
 		Old: s.DSN + " user=first", New: s.DSN + " user=second",
-		Refused: []string{s.DSN + " user=stranger", s.DSN + " dbname=other", s.DSN + " sslmode=disabel"},
+		Refused: []string{s.DSN + " user=stranger", s.DSN + " dbname=other", s.DSN + " port=54x2"},
 		Retire: func() {
 			execute(t, s, "ALTER ROLE first NOLOGIN",
 				`DO $$ BEGIN
