@@ -155,7 +155,11 @@ func (s *moduleService) unlessUnowned(name string) string {
 
 // driverOf returns the driver of an open store, or "".
 func (s *moduleService) driverOf(name string) string {
-	if open := s.Stores().Store(name); open != nil {
+	stores := s.Stores()
+	if stores == nil { // a report that has waited for a silent store can outlast the shutdown
+		return ""
+	}
+	if open := stores.Store(name); open != nil {
 		return open.Description().Name
 	}
 	return ""

@@ -186,6 +186,18 @@ func (p *processes) Refuse() {
 func (p *processes) Drop() {
 	p.mark(hangs)
 	p.signal(syscall.SIGSTOP)
+	for _, file := range p.started() { // on a busy machine, a process can still answer after the signal was sent
+		id := strings.TrimPrefix(filepath.Base(file), "pid-")
+		poll.Until(p.t, func() error {
+			status, _ := os.ReadFile("/proc/" + id + "/status") // only Linux has it
+			isOurs := len(status) > 0 && strings.Contains(argumentsOf(id), p.dir)
+			if isOurs && !strings.Contains(string(status), "State:\tT") {
+				p.signal(syscall.SIGSTOP) // it may have started meanwhile
+				return fmt.Errorf("process %s has not stopped", id)
+			}
+			return nil
+		})
+	}
 }
 
 func (p *processes) Restore() {
