@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/streams/streaming"
 	"github.com/trellismq/trellis/internal/streams/streaming/limits"
+	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 )
 
 // startStandby starts a member of a fault-tolerant group that has the store of first, if that is not nil.
@@ -117,13 +118,31 @@ func TestPartitioning(t *testing.T) {
 	})
 }
 
+// splitNetwork is the network of a standby that a split has cut off from the active server. The standby's first
+// connection still receives the last heartbeat from before the split.
+type splitNetwork struct {
+	natsconn.Network
+	lastHeartbeat []byte
+	delivered     sync.Once
+}
+
+func (n *splitNetwork) Connect(name string, h natsconn.Handler) (natsconn.Conn, error) {
+	n.delivered.Do(func() { h.Handle(&natsconn.Message{Data: n.lastHeartbeat}) })
+	return n.Network.Connect(name, h)
+}
+
 func TestServerThatHasLostItsDatabaseAcknowledgesNothingMore(t *testing.T) {
 	t.Parallel()
 	first := startStandby(t, "postgres", nil, "g")
 	first.awaitActive()
 	r := first.raw("me")
 	r.publish("foo", 1)
-	second := newFixture(t, "memory", nil) // on another network, as after a split
+	heartbeats, err := r.nc.SubscribeSync("_STAN.ft." + clusterID + ".g")
+	must(t, err)
+	heartbeat, err := heartbeats.NextMsg(patience)
+	must(t, err)
+	second := newFixture(t, "memory", nil)
+	second.options.Network = &splitNetwork{Network: second.options.Network, lastHeartbeat: heartbeat.Data}
 	second.driver, second.settings, second.options.StoreType = "postgres", first.settings, streaming.StoreSQL
 	second.options.FTGroup = "g"
 	second.start().awaitActive()
