@@ -28,11 +28,11 @@ cli       zsh 5.9 zsh
 db        mariadbd 10.11 mariadb-server
 db        pgbouncer 1.18 pgbouncer
 db        /usr/lib/postgresql/*/bin/initdb 15 postgresql
+ldap      slapd 2.5 slapd
 mqtt      mosquitto 2.0 mosquitto
 mqtt      mosquitto_pub 2.0 mosquitto-clients
 interop   chromium 120 chromium
 interop   nginx 1.22 nginx
-interop   slapd 2.5 slapd
 interop   /usr/include/nats/nats.h - libnats-dev
 deploy    docker-registry 2.8 docker-registry
 deploy    rpm 4.18 rpm
@@ -173,7 +173,7 @@ install_nats_tools() {
 install_group() {
   install_system_packages "$1" && require_versions "$1" || return 1
   case $1 in
-    - | cc | rust | mqtt | java) ;;
+    - | cc | rust | ldap | mqtt | java) ;;
     python) [ -x "$tools/python/bin/pip" ] || python3 -m venv "$tools/python" ;;
     node) install_node && require_version node $node_minimum && require_version npm 9 ;;
     staticcheck) install_go_tool "honnef.co/go/tools/cmd/staticcheck@$staticcheck_version" ;;
@@ -181,7 +181,7 @@ install_group() {
     cli) install_tools python,node && install_nats_tools ;;
     db) install_deployment_tools ;;
     wasm) install_tools cc,rust,cli && in_each 'examples/guests/schema test/process/scripts/testdata' npm_install . ;;
-    interop) install_tools cc,rust,cli,mqtt && install_webhook_verifiers ;;
+    interop) install_tools cc,rust,cli,ldap,mqtt && install_webhook_verifiers ;;
     deploy)
       install_tools cli,linters && install_deployment_tools &&
         go tool -modfile=deploy/release/nfpm.mod -n nfpm >/dev/null
