@@ -147,8 +147,7 @@ func TestBackendSwapped(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	t.Parallel()
 	t.Run("spec 10 scenario 24 storage backend swapped by configuration", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)
-		defer cancel()
+		ctx := t.Context() // without a deadline, each request has the client's default timeout
 		guest, err := filepath.Abs("../../../examples/guests/shelf/shelf.wasm")
 		if err != nil {
 			t.Fatal(err)

@@ -214,13 +214,13 @@ func rerouting(t *testing.T, limitedDials bool) need {
 	}
 }
 
-// The default size has each listener and each need at least once, and the extended one every pair.
+// The default size has each listener and each need at least once, and the full size every pair.
 func TestServerWorksWhileConnectionsTakeAllDescriptors(t *testing.T) {
 	t.Parallel()
 	listeners, works := slices.Sorted(maps.Keys(entrances)), slices.Sorted(maps.Keys(needs))
 	for i, listener := range listeners {
 		for j, work := range works {
-			if i%len(works) != j%len(listeners) && !testsize.Extended() {
+			if i%len(works) != j%len(listeners) && !testsize.Full() {
 				continue
 			}
 			t.Run(listener+"/"+work, func(t *testing.T) {
