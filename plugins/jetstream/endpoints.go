@@ -267,6 +267,8 @@ func typed[R any, P answer[R]](operation string, fill func(*request, P) error) h
 		switch {
 		case wire.NeedsNewerAPI(r.header):
 			err = api.ErrRequiredAPILevel
+		case r.account == nil && !r.systemOnly && r.duringStart:
+			err = api.ErrClusterNotAvailable
 		case r.account == nil && !r.systemOnly:
 			err = r.js.notEnabled(r.accountName)
 		case r.unavailable != nil && r.unavailable != api.ErrStreamNotFound: // the handler reports that in its turn

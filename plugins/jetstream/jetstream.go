@@ -55,6 +55,8 @@ type Options struct {
 	// StaticAccounts says that an unknown account does not exist. Its streams are then leftovers, which health checks
 	// report as a warning. Otherwise the account may be one whose JWT has not arrived.
 	StaticAccounts bool
+	// enablesAccounts says that the caller of Start goes on to enable the accounts, and then clears JetStream.starting.
+	enablesAccounts bool
 	// withdrawn names the JWT accounts that were ever found deleted, expired or without JetStream. It may be nil.
 	withdrawn *sync.Map
 	// isExpired reports whether an account has streams, and its JWT has expired. It may be nil.
@@ -102,6 +104,7 @@ type JetStream struct {
 	env      *env.Server
 	cluster  *cluster // nil on a single server
 	settings atomic.Pointer[Settings]
+	starting atomic.Bool // accounts are still being enabled, so one that is missing may yet have JetStream
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -144,6 +147,7 @@ func Start(o Options) (*JetStream, error) {
 	js.ctx, js.cancel = context.WithCancel(context.Background())
 	js.shutdown = newShutdown(js)
 	js.settings.Store(&o.Settings)
+	js.starting.Store(o.enablesAccounts)
 	options := broker.ServiceOptions{Name: "jetstream", Handle: js.handle, Trace: traceAPI}
 	if o.Cluster != nil {
 		js.cluster, options.EverywhereQueue = newCluster(js, *o.Cluster), apiQueue

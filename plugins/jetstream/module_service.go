@@ -78,7 +78,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 		withdrawn: &s.withdrawn, unreachable: &s.unreachable, deletions: s.openDeletions(ctx, dir),
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
 		driverOf: s.driverOf, stores: s.Stores(), isExpired: s.isExpired, sharing: sharingAccounts(o),
-		componentTransfers: wiring.Get[wiring.ComponentTransfers](s.Contract()),
+		componentTransfers: wiring.Get[wiring.ComponentTransfers](s.Contract()), enablesAccounts: true,
 	})
 	if err != nil {
 		return fmt.Errorf("Can't start JetStream: %w", err)
@@ -97,6 +97,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	module.Provide[wiring.StreamShutdown](s.Contract(), js.shutdown)
 	s.applyAccounts(js, o)
 	s.loadOwners(ctx, js)
+	js.starting.Store(false)
 	s.logSettings(o, &settings)
 	took := time.Duration(wiring.Get[streamhost.EngineLoadTime](s.Contract())) + time.Since(began)
 	s.Logger.Noticef("Took %s to start JetStream", took.Round(time.Microsecond))

@@ -25,6 +25,7 @@ type request struct {
 	js          *JetStream
 	accountName string
 	account     *account // nil if JetStream is not enabled for it
+	duringStart bool     // account was looked up before all accounts had been enabled
 	connection  uint64   // 0 for a request from inside the server
 	systemOnly  bool     // it needs no account with JetStream
 
@@ -63,9 +64,10 @@ func (js *JetStream) handle(m *broker.Message) {
 	if e == nil {
 		return // the client times out
 	}
+	duringStart := js.starting.Load() // before the account is looked up
 	r := &request{
-		js: js, accountName: m.Account, account: js.account(m.Account), connection: m.Connection,
-		subject: name, reply: string(m.Reply), args: e.args(operation),
+		js: js, accountName: m.Account, account: js.account(m.Account), duringStart: duringStart,
+		connection: m.Connection, subject: name, reply: string(m.Reply), args: e.args(operation),
 		header: bytes.Clone(m.Header()), body: bytes.Clone(m.Body()),
 	}
 	switch {
