@@ -184,6 +184,9 @@ func withStalls(t *testing.T, test func(t *testing.T, s *stalledSite, stallsStor
 					}
 					test(t, s, set>>(len(stalls)-1) != 0)
 					s.endStalls()
+					// The work that the shutdown has given up goes on, and writes to the test's folder. Virtual time
+					// passes only when that work has ended or waits.
+					time.Sleep(time.Second)
 				})
 			})
 		}

@@ -71,8 +71,7 @@ func TestStartingServerDoesNotDenyThatAnAccountHasJetStream(t *testing.T) {
 		})
 		return nil
 	})
-	holdsDrivers := func(m module.Module) bool { return m.Name == "drivers" } // the kit adds that one itself
-	s.Modules = append(slices.DeleteFunc(standard.With(*s.Drivers), holdsDrivers), early)
+	s.Modules = append(slices.Clone(standard.Modules().All()), early)
 	for range restarts {
 		s.Stop()
 		s.Start()
