@@ -43,12 +43,16 @@ func (c *Controller) answerAsSurvivor(ctx context.Context, _ string, body []byte
 	if local == nil {
 		return nil, errNoSurvivor
 	}
+	stream := local.Stream()
 	mayAnswer := local.Leads() || q.AnyCopy && local.serves()
 	switch {
-	case local.Stream() == nil || !mayAnswer:
+	case stream == nil || !mayAnswer:
 		return nil, errNoSurvivor
-	case q.Request == nil:
+	case q.Request == nil && q.AnyCopy:
 		return nil, nil
+	case q.Request == nil:
+		// A leader that was deposed during a pause lacks the later messages, which would look like another history.
+		return nil, stream.ConfirmLeadership(ctx)
 	}
 	return fork.ServiceOf(c.options.Engine).Answer(ctx, q.ID, q.Request)
 }
