@@ -24,7 +24,7 @@ const (
 	upgradeChart   = "helm upgrade trellis deploy/helm/trellis --reuse-values"
 	awaitRollout   = "kubectl rollout status statefulset/trellis"
 	restartInTurn  = "kubectl rollout restart statefulset/trellis"
-	deleteAllPods  = "kubectl delete pod -l app.kubernetes.io/instance=trellis"
+	deleteAllPods  = "kubectl delete pod -l app.kubernetes.io/instance=trellis --wait=false"
 	deleteFirstPod = "kubectl delete pod trellis-0"
 	createUsers    = "kubectl create secret generic trellis-users --from-file=trellis.conf=users.conf"
 	createTLS      = "kubectl create secret generic trellis-tls " +
@@ -122,6 +122,7 @@ func (r *helmRelease) upgrade(flags string) {
 func (r *helmRelease) awaitRollout() {
 	r.t.Helper()
 	r.follow(awaitRollout)
+	r.await("kubectl get pods -o jsonpath='terminating: {.items[*].metadata.deletionTimestamp}.'", "terminating: .")
 	r.until(func() error {
 		_, err := r.try(`for n in $(seq 0 $(($(kubectl get statefulset trellis -o jsonpath={.spec.replicas}) - 1))); do
 			echo pod/trellis-$n; done | xargs kubectl wait --for=condition=Ready --timeout=20s`)
