@@ -114,12 +114,15 @@ func (c *cluster) undoCreate(ctx context.Context, a *meta.Assignment, cause erro
 type readyRequest struct {
 	Version  uint64 `json:"version"`
 	Revision uint64 `json:"revision"`
+	// Flush makes the leader wait until all servers have its subscriptions. Releases up to 0.9 do not know it.
+	Flush bool `json:"flush,omitempty"`
 }
 
 // awaitStream waits until a leader serves the stream with the configuration of an assignment.
 func (c *cluster) awaitStream(ctx context.Context, a *meta.Assignment) (*api.StreamInfo, []subscriptionRef, error) {
 	var response api.StreamResponse
-	result, err := c.askLeader(ctx, a, "READY", readyRequest{document.Version(a.Config), a.Revision}, &response)
+	ready := readyRequest{Version: document.Version(a.Config), Revision: a.Revision}
+	result, err := c.askLeader(ctx, a, "READY", ready, &response)
 	return response.StreamInfo, result.Interest, err
 }
 
@@ -141,6 +144,9 @@ func (r *request) streamReady(response *api.StreamResponse) error {
 	}
 	if s.local.Assignment().Revision < body.Revision {
 		return api.ErrClusterNotAvailable
+	}
+	if body.Flush {
+		s.core().Peers().Flush(r)
 	}
 	response.StreamInfo = s.detailedInfo()
 	response.Domain = r.js.Domain

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/internal/streams/replication/consensus"
 	"github.com/trellismq/trellis/internal/streams/replication/replica"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -26,6 +27,7 @@ import (
 //  2. The leader withdraws its interest, which stops servers that know no holds, and stores what is in flight.
 //  3. The Raft group transfers the leadership.
 //  4. Once the successor listens, the servers release what they hold, and the waiting pull requests are forwarded.
+//     So are the acknowledgements of servers that hold none, until those servers know the successor.
 
 const (
 	// maxDrain bounds the waits of step 2 except that for the inbox, and maxDrainStall each that makes no progress.
@@ -150,6 +152,8 @@ func (l *localCopy) interrupt(ctx context.Context, s *stream, successor, consume
 		s.core().Peers().Flush(s.js.ctx) // the relay needs the successor's interest
 		s.flushHubs()
 		relay.Forward()
+		l.awaitLeaderKnown(s)
+		relay.Close()
 		s.core().Streams().FlushQueue(s.Account, l.Assignment().ID.String()) // this server may be about to stop
 	}
 }
@@ -194,6 +198,18 @@ func (l *localCopy) awaitLeader(ctx context.Context) {
 	if _, _, err := l.cluster.awaitStream(ctx, l.Assignment()); err != nil {
 		l.env.Log.Debug("A stream has no leader after a step-down", "error", err)
 	}
+}
+
+// awaitLeaderKnown waits until all servers have the leader's subscriptions, and until the acknowledgements that they
+// had sent without them have arrived here.
+func (l *localCopy) awaitLeaderKnown(s *stream) {
+	ctx, cancel := l.cluster.withTimeoutFor(s.js.ctx, l.Assignment().Holders(), handOverTimeout)
+	defer cancel()
+	_, err := l.cluster.askLeader(ctx, l.Assignment(), "READY", readyRequest{Flush: true}, new(api.StreamResponse))
+	if err != nil {
+		l.env.Log.Debug("The leader of a stream has not confirmed that all servers know it", "error", err)
+	}
+	s.core().Peers().Flush(s.js.ctx)
 }
 
 func (s *stream) core() contract.Core { return contract.Of(s.Broker) }

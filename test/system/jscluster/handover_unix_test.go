@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 func TestRollingUpgradeHandsOverWithoutLossBesideAndToTheLastRelease(t *testing.T) {
@@ -40,13 +39,7 @@ func TestRollingUpgradeHandsOverWithoutLossBesideAndToTheLastRelease(t *testing.
 	jobs := worker.subscribe(nats.NewInbox())
 	const config = `,"max_ack_pending":-1,"ack_wait":%d,"deliver_subject":%q`
 	worker.createDurable("PUSH", fmt.Sprintf(config, time.Hour, jobs.Subject))
-	work := func(int) error {
-		m, err := jobs.NextMsg(testcluster.Patience)
-		if err != nil {
-			return err
-		}
-		return m.Ack()
-	}
+	work := acknowledgeNext(jobs)
 	stopWorker := repeatCall(t, work)
 
 	for _, next := range []*process{all[1], all[0], all[1], all[0], old} {

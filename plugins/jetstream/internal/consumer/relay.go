@@ -26,7 +26,7 @@ type Relay struct {
 	pulls    map[string][]delivery.Remainder // by subject; nil once they are forwarded
 }
 
-// StartRelay begins to collect acknowledgements. The relay outlives the set, until Forward is called.
+// StartRelay begins to collect acknowledgements. The relay outlives the set, until Close is called.
 func (s *Set) StartRelay() (r *Relay, err error) {
 	r = &Relay{set: s, pulls: make(map[string][]delivery.Remainder)}
 	r.service, err = s.env.Broker.NewService(broker.ServiceOptions{
@@ -71,16 +71,29 @@ func (r *Relay) TakePulls(ctx context.Context, except string) {
 	})
 }
 
-// Forward sends everything to the current leader, and closes the relay.
-func (r *Relay) Forward() {
-	defer r.service.Close()
+// Close sends the acknowledgements that have arrived since Forward to the current leader, and collects no more.
+func (r *Relay) Close() {
+	r.forwardAcks()
+	r.service.Close()
+}
+
+func (r *Relay) forwardAcks() {
 	r.mu.Lock()
-	acks, pulls := r.acks, r.pulls
+	acks := r.acks
 	r.acks = nil
+	r.ackBytes = 0
+	r.mu.Unlock()
+	r.set.env.Send(r.service, acks)
+}
+
+// Forward sends the pull requests, and the acknowledgements so far, to the current leader.
+func (r *Relay) Forward() {
+	r.forwardAcks()
+	r.mu.Lock()
+	pulls := r.pulls
 	r.pulls = nil
 	r.mu.Unlock()
 	e := r.set.env
-	e.Send(r.service, acks)
 	var requests, statuses []broker.Outgoing
 	for subject, remainders := range pulls {
 		for _, remainder := range remainders {

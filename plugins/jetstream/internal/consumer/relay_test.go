@@ -31,6 +31,7 @@ func relayed(t *testing.T, acks int, body []byte) int {
 		r.collectAck(&broker.Message{Subject: []byte(subject(n)), Payload: body})
 	}
 	r.Forward()
+	r.Close()
 	const marker = "$JS.ACK.end"
 	err = successor.Publish(marker, nil)
 	if err != nil {
