@@ -62,7 +62,7 @@ func TestGoProjectUsesLibraries(t *testing.T) {
 			online(t, folder, "go", "mod", "tidy", "-diff") // a new project is tidy
 			write(t, folder, "driver/libraries.go", usesLibraries)
 			write(t, folder, "driver/driver_test.go", conformanceTest)
-			online(t, folder, "go", "get", "github.com/google/uuid@v1.6.0", "golang.org/x/text@v0.43.0")
+			online(t, folder, "go", "get", "github.com/google/uuid@v1.6.0")
 			online(t, folder, "go", "mod", "tidy")
 			online(t, folder, server.Binary(t), "plugin", "build")
 			online(t, folder, "go", "test", "-vet=off", "./driver")

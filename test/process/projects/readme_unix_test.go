@@ -25,7 +25,7 @@ func TestReadmeWorksFromTopToBottom(t *testing.T) {
 }
 
 func TestReadmeWorksWithoutTheSectionsThatCompile(t *testing.T) {
-	compiles := regexp.MustCompile(`trellis (plugin )?build`)
+	compiles := regexp.MustCompile(`trellis plugin build`)
 	typeReadme(t, func(section string) bool { return !compiles.MatchString(section) })
 }
 
@@ -39,13 +39,12 @@ var (
 
 // reader types the README in one folder, which stands in for the clone.
 type reader struct {
-	t           *testing.T
-	dir, source string
-	programs    string         // the folder that "go install" has put trellis into
-	server      *server.Server // of the current section, or nil
-	conn        *nats.Conn
-	seen        *nats.Subscription
-	output      string // of the last command
+	t        *testing.T
+	dir      string
+	programs string         // the folder that "go install" has put trellis into
+	server   *server.Server // of the current section, or nil
+	conn     *nats.Conn
+	seen     *nats.Subscription
 }
 
 // typeReadme follows the selected sections. Package examples and .ci/run have the go commands above them.
@@ -54,11 +53,10 @@ func typeReadme(t *testing.T, selected func(section string) bool) {
 	t.Parallel()
 	r := &reader{t: t, dir: shortdir.New(t), programs: t.TempDir()}
 	r.must(os.Symlink(server.Binary(t), filepath.Join(r.programs, "trellis")))
-	var err error
-	r.source, err = gotool.ModuleRoot()
+	source, err := gotool.ModuleRoot()
 	r.must(err)
-	r.must(os.Symlink(filepath.Join(r.source, "examples"), filepath.Join(r.dir, "examples")))
-	readme := readText(t, filepath.Join(r.source, "README.md"))
+	r.must(os.Symlink(filepath.Join(source, "examples"), filepath.Join(r.dir, "examples")))
+	readme := readText(t, filepath.Join(source, "README.md"))
 	for text := range readmeResults {
 		if !strings.Contains(readme, text) {
 			t.Errorf("the README has no command with %q", text)
@@ -107,13 +105,9 @@ func (r *reader) follow(section string) {
 	r.server = nil
 }
 
-// enter runs a command, and checks its result. Only the server's port and the path of the source are replaced.
+// enter runs a command, and checks its result. Only the server's port is replaced.
 func (r *reader) enter(command string) {
 	r.t.Log(command)
-	if strings.HasPrefix(command, "trellis build") {
-		serverBuild.Lock()
-		defer serverBuild.Unlock()
-	}
 	if start := serverCommand.FindStringSubmatch(command); start != nil {
 		if r.server != nil {
 			r.t.Fatal("another server has the port")
@@ -123,19 +117,14 @@ func (r *reader) enter(command string) {
 			Env: []string{"PATH=" + r.programs + string(os.PathListSeparator) + os.Getenv("PATH")},
 		})
 	} else {
-		variables := []string{"SOURCE=" + r.source}
+		var variables []string
 		if r.server != nil {
 			variables = append(variables, "NATS_URL="+r.server.URL(""))
 		}
-		shell := terminal(r.t, r.dir, strings.Replace(command, "--source .", `--source "$SOURCE"`, 1), variables...)
-		if strings.HasPrefix(command, "trellis build") { // it needs the module cache of the clone
-			shell.Env = append(os.Environ(), "GOPROXY=off", "SOURCE="+r.source, "TRELLIS="+server.Binary(r.t))
-		}
-		out, err := shell.CombinedOutput()
+		out, err := terminal(r.t, r.dir, command, variables...).CombinedOutput()
 		if err != nil {
 			r.t.Fatalf("%v\n%s", err, out)
 		}
-		r.output = string(out)
 	}
 	for text, check := range readmeResults {
 		if strings.Contains(command, text) {
@@ -211,9 +200,4 @@ var readmeResults = map[string]func(r *reader){
 	`"tenant":"acme"`:         func(r *reader) { r.expectTenant("ACME") },
 	`"tenant":"globex"`:       func(r *reader) { r.expectTenant("GLOBEX") },
 	"trellis plugin rollback": func(r *reader) { r.expectTenant("ACME") },
-	"./broker version": func(r *reader) {
-		if !strings.Contains(r.output, "modules: drivers, jetstream, line, streams\n") {
-			r.t.Errorf("the built program prints %s", r.output)
-		}
-	},
 }
