@@ -160,6 +160,12 @@ func (s *Source) offerGroup(g *queueGroup, m *Message) offerResult {
 			return result
 		}
 	}
+	if m.transformed != nil {
+		result.accepted = s.egress.sendToShortMember(g, m)
+		if result.accepted {
+			return result
+		}
+	}
 	if first := &g.members[start]; s.dispatcher.limits.Load().NoStall && s.check(first, m) == skipCongested {
 		s.reportCongested(first)
 	}
@@ -221,7 +227,7 @@ func (s *Source) send(d *destination, m *Message) offerResult {
 	}
 	if it := m.transformed; it != nil {
 		if it.outputsOf(d.hook) != nil {
-			return offerResult{accepted: s.egress.sendOutputs(d, m)}
+			return offerResult{accepted: !d.isShortMember(m) && s.egress.sendOutputs(d, m)}
 		}
 		it.reached = true
 	}

@@ -172,16 +172,37 @@ func (eg *egress) reportRejection(it *egressItem) {
 	source.sender.Rejected(m.Subject, m.Reply, first)
 }
 
-// sendOutputs sends d the messages that its hooks made of m.
+// sendOutputs sends d the messages that its hooks made of m. It reports false only if d has refused each of them.
 func (eg *egress) sendOutputs(d *destination, m *Message) bool {
-	sent := true
+	offered, taken := false, false
 	eg.eachOutput(d, m, func(next *Message, item *pipeline.Item) {
 		if item.Changed&transform.Subject != 0 {
 			next.StoredSubject = eg.source.arena.Copy(item.Subject)
 		}
-		sent = eg.source.sendTransformed(d, next) && sent
+		offered = true
+		taken = eg.source.sendTransformed(d, next) || taken
 	})
-	return sent
+	return taken || !offered
+}
+
+// isShortMember reports whether d is a queue member whose auto-unsubscribe limit has no room for all parts of m.
+func (d *destination) isShortMember(m *Message) bool {
+	outputs, limit := m.transformed.outputsOf(d.hook), d.sub.limit.Load()
+	if outputs == nil || limit <= 0 || d.sub.queue == "" {
+		return false
+	}
+	return int64(outputs.len()) > limit-d.sub.delivered.Load()
+}
+
+// sendToShortMember gives a member the first parts of a message for which no member of its group has room.
+func (eg *egress) sendToShortMember(g *queueGroup, m *Message) bool {
+	for i := range g.members {
+		d := &g.members[i]
+		if d.isShortMember(m) && eg.source.check(d, m) == deliverable && eg.sendOutputs(d, m) {
+			return true
+		}
+	}
+	return false
 }
 
 // eachOutput calls send with each message that the hooks of d made of m, and notes a delivery of which nothing is left.

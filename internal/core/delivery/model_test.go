@@ -369,10 +369,17 @@ func (m *model) explain(from *user, published message, receipts map[receipt]bool
 	return outcomes
 }
 
-// fulfil removes the receipts of one offer, and reports whether there is such an offer.
+// fits reports whether the subscription's limit has room for all messages.
+func (o offer) fits() bool { return o.sub.limit == 0 || len(o.messages) <= o.sub.limit-o.sub.delivered }
+
+// fulfil removes the receipts of one offer, and reports whether there is such an offer. An offer that does not fit
+// counts only if none does.
 func (o obligation) fulfil(receipts map[receipt]bool) bool {
-	mayBeDropped := false
+	mayBeDropped, anyFits := false, slices.ContainsFunc(o, offer.fits)
 	for _, offered := range o {
+		if anyFits && !offered.fits() {
+			continue
+		}
 		sub, messages := offered.sub, offered.messages
 		if sub.limit > 0 {
 			messages = messages[:min(len(messages), sub.limit-sub.delivered)]

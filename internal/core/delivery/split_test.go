@@ -178,3 +178,39 @@ func TestEndOfABatchPassesATransformButReachesOnlyStreams(t *testing.T) {
 		subscriber.expect()
 	})
 }
+
+func TestQueueGroupGetsEachPartOnceDespiteTheLimitsOfItsMembers(t *testing.T) {
+	// The limits of the members, where 0 is none, and what the group gets of a request in two parts.
+	type group struct {
+		limits []int64
+		want   []string
+	}
+	first, both := []string{"1 in reply 1"}, []string{"1 in reply 1", "1 in reply 2"}
+	cases := map[string]group{
+		"one member has no limit": {[]int64{1, 1, 1, 1, 1, 1, 1, 0}, both},
+		"one member has room":     {[]int64{1, 1, 1, 1, 1, 1, 1, 2}, both},
+		"no member has room":      {[]int64{1, 1, 1}, first},
+		"the only member":         {[]int64{1}, first},
+	}
+	inEachCase(t, cases, func(t *testing.T, n *network, g group) {
+		s := n.server("s", accountNamed("A"))
+		s.setStages(stageOn(transform.OnDeliver, "A", "in",
+			eachMessage(func(_ *transform.Batch, _ *transform.Message, a *transform.Answer) {
+				a.Replace(withBody("1"), withBody("2"))
+			})))
+		var members []*client
+		for _, limit := range g.limits {
+			member := s.connect("A").subscribe("in workers 1")
+			member.subs["1"].SetLimit(limit)
+			members = append(members, member)
+		}
+		s.connect("A").send("in reply order")
+		var got []string
+		for _, member := range members {
+			for _, m := range member.received() {
+				got = append(got, m.String())
+			}
+		}
+		expectList(t, "messages for the group", got, g.want...)
+	})
+}
