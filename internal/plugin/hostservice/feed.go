@@ -26,6 +26,9 @@ const (
 	consumerLinger = 10 * time.Second
 	// feedBuffer is the number of messages between a feed's service and its watcher.
 	feedBuffer = 16
+	// feedInbox bounds the bytes that wait for a feed. The flow control window grows to 32 MiB, and does not count keys
+	// or framing. An inbox that overflows makes the load begin again.
+	feedInbox = 96 << 20
 )
 
 var (
@@ -74,9 +77,7 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo, asOf time.Ti
 		w.refuse(err)
 		return err
 	}
-	f.service, err = w.set.manager.broker().NewService(broker.ServiceOptions{
-		Name: "bucket " + w.set.bucket, Handle: func(m *broker.Message) { f.receive(ctx, m) },
-	})
+	f.service, err = w.set.manager.broker().NewService(f.serviceOptions(ctx))
 	if err != nil {
 		return err
 	}
@@ -123,6 +124,12 @@ func loadingSize(state *api.StreamState, limit int64) int64 {
 func (w *watcher) refuse(err error) {
 	w.loaded = true
 	w.copy.set(nil, fmt.Errorf("%w: the copy of the bucket %q: %w", host.ErrLimit, w.set.bucket, err))
+}
+
+func (f *feed) serviceOptions(ctx context.Context) broker.ServiceOptions {
+	return broker.ServiceOptions{
+		Name: "bucket " + f.set.bucket, MaxPending: feedInbox, Handle: func(m *broker.Message) { f.receive(ctx, m) },
+	}
 }
 
 // receive passes a copy of a message from the service's goroutine to the watcher's.
