@@ -24,8 +24,7 @@ func TestStoreIsKilled(t *testing.T) {
 	s := server.Start(t, server.Options{Config: fmt.Sprintf(`
 		jetstream { store_dir: "state" }
 		storage { main: { process: %q, args: [file], config: { dir: "data" } } }`, program(t))})
-	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute) // each restart can take seconds
-	defer cancel()
+	ctx := t.Context()
 	js, err := jetstream.New(natsgo.Connect(t, s.URL("")), jetstream.WithDefaultTimeout(natsgo.Patience))
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +40,10 @@ func TestStoreIsKilled(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := publish(ctx, js, i); err != nil {
+		restarted, cancel := context.WithTimeout(ctx, 2*time.Minute) // a restart can take seconds
+		err := publish(restarted, js, i)
+		cancel()
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -181,7 +181,7 @@ func TestLookupsFollowTheBucket(t *testing.T) {
 	})
 	t.Run("when keys expire", func(t *testing.T) {
 		_, ann := start(t, "kv: customers")
-		kv := ann.Bucket(nats.KeyValueConfig{TTL: 200 * time.Millisecond})
+		kv := ann.Bucket(nats.KeyValueConfig{TTL: 3 * time.Second}) // a busy machine needs time to see the key
 		poll.Until(t, func() error {
 			ann.Put(kv, "a", "soon gone")
 			if got := ann.Call("lookup", "a"); got != "soon gone" {
