@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config/digest"
+	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -23,13 +24,15 @@ func FuzzParse(f *testing.F) {
 		"include more.conf}{{a=-1kib},b=1e3}",
 		"a {b (\n)\r\n)\n;c='\n'}\n\"d\ne\"=1,f=\\x",
 		"\x00a=\xff\u00a0/b",
+		"0\x000\x00000000", // UTF-16, which is longer in UTF-8
 	} {
 		f.Add(seed)
 	}
 	world := files{"$LIST": "[ $N, 'x' ]", "$N": "3k", "$SELF": "$SELF", "more.conf": "m=1\nn {o=\"p\"}"}
 	f.Fuzz(func(t *testing.T, text string) {
 		root, err := Parse("fuzz.conf", []byte(text), world.env, world.read)
-		inside := fileExtents{"fuzz.conf": text, "more.conf": world["more.conf"]}
+		decoded, _ := syntax.Decode("fuzz.conf", []byte(text)) // if that fails, Parse has no position either
+		inside := fileExtents{"fuzz.conf": decoded, "more.conf": world["more.conf"]}
 		if err != nil {
 			if pos := positionOf(err); !pos.IsZero() && !inside.has(pos) {
 				t.Fatalf("the error's position %s lies outside of the file: %v", pos, err)

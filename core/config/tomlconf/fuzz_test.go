@@ -122,10 +122,15 @@ func FuzzParse(f *testing.F) {
 		f.Add(seed)
 	}
 	world := files{"$E": "[1]", "b.toml": "c = 1"}
-	f.Fuzz(func(t *testing.T, text string) {
-		root, err := Parse("fuzz.toml", []byte(text), world.env, world.read)
+	f.Add("#\x000\x00") // UTF-16, which the library does not read
+	f.Fuzz(func(t *testing.T, data string) {
+		root, err := Parse("fuzz.toml", []byte(data), world.env, world.read)
 		if err != nil {
 			return
+		}
+		text, err := syntax.Decode("fuzz.toml", []byte(data))
+		if err != nil {
+			t.Fatalf("what cannot be decoded was accepted: %v", err)
 		}
 		checkPositions(t, root, strings.Count(text, "\n")+1)
 		if strings.ContainsAny(text, `$\`) || strings.Contains(text, "include") {
