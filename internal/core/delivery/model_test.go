@@ -395,7 +395,25 @@ func (o obligation) fulfil(receipts map[receipt]bool) bool {
 		sub.delivered += len(messages)
 		return true
 	}
-	return mayBeDropped
+	return mayBeDropped || o.fulfilBehindLeaf(receipts)
+}
+
+// fulfilBehindLeaf is fulfil for a message that the hub has split. A leaf node chooses a member for each part.
+func (o obligation) fulfilBehindLeaf(receipts map[receipt]bool) bool {
+	members := slices.DeleteFunc(slices.Clone(o), func(member offer) bool { return !member.sub.user.behindLeaf })
+	if len(members) == 0 {
+		return false
+	}
+	for part := range members[0].messages {
+		receiptOf := func(member offer) receipt { return receipt{member.sub.user, member.messages[part]} }
+		i := slices.IndexFunc(members, func(member offer) bool { return receipts[receiptOf(member)] })
+		if i < 0 {
+			return false
+		}
+		delete(receipts, receiptOf(members[i]))
+		members[i].sub.delivered++
+	}
+	return true
 }
 
 func (m *model) compareOutcomes(from *user, want []string) {
