@@ -3,9 +3,12 @@
 package simulation
 
 import (
+	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
+	"strconv"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -41,4 +44,27 @@ func startSources(w *world, d dice) {
 		}
 		return err
 	}))
+}
+
+var stoppedMirrorAdvice = regexp.MustCompile(`move the value of mirror into sources .*?opt_start_seq (\d+)`)
+
+// resumeMirror follows doctor's advice for a mirror whose origin uses sequences again. Only a forfeited origin may.
+func (w *world) resumeMirror(report string) {
+	advice := stoppedMirrorAdvice.FindStringSubmatch(report)
+	if advice == nil {
+		return
+	}
+	start, err := strconv.ParseUint(advice[1], 10, 64)
+	must(err)
+	for _, origin := range w.streams {
+		if origin.copy == nil || !origin.isForfeited() {
+			continue
+		}
+		config := *origin.copy.config.Load()
+		config.Mirror = nil
+		config.Sources = []*jetstream.StreamSource{{Name: origin.name, OptStartSeq: start}}
+		origin.copy.config.Store(&config)
+		_, err := w.admin.UpdateStream(context.Background(), config) // after a failure, doctor repeats its advice
+		w.logf("%s becomes a source of %s from %d on: %v", config.Name, origin.name, start, err)
+	}
 }

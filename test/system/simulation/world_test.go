@@ -159,7 +159,13 @@ func (w *world) judge() {
 
 func (w *world) runChecks() {
 	w.await("all servers to be healthy", w.healthy)
-	w.await("doctor to find all well", w.well)
+	w.await("doctor to find all well", func() error {
+		err := w.well()
+		if err != nil {
+			w.resumeMirror(err.Error())
+		}
+		return err
+	})
 	for _, c := range w.checks {
 		w.await(c.what, c.holds)
 	}
