@@ -15,6 +15,7 @@ type history struct {
 
 	mu        sync.Mutex
 	published int
+	origins   map[string]meta.ID // the stream that each body was published to
 	streams   map[meta.ID]*promises
 }
 
@@ -30,7 +31,7 @@ type promises struct {
 }
 
 func newHistory(journal *simkit.Journal) *history {
-	return &history{journal: journal, streams: make(map[meta.ID]*promises)}
+	return &history{journal: journal, origins: make(map[string]meta.ID), streams: make(map[meta.ID]*promises)}
 }
 
 // update changes the promises about a stream.
@@ -50,6 +51,7 @@ func (h *history) publish(id meta.ID, stream *writer) error {
 	h.update(id, func(p *promises) {
 		h.published++
 		body = fmt.Sprintf("<message %06d>", h.published)
+		h.origins[body] = id
 		destructions = p.destructions
 		if h.published%32 == 0 {
 			size = 20_000
@@ -121,5 +123,24 @@ func (h *history) check(existing map[meta.ID]map[uint64]string) {
 				break
 			}
 		}
+	}
+}
+
+// checkStray verifies that a stray of another history is needed: it comes from a stream whose only copy was destroyed,
+// and it has a message that this stream lacks.
+func (h *history) checkStray(name string, messages map[uint64]string, existing map[meta.ID]map[uint64]string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	needed := false
+	for seq, body := range messages {
+		id, published := h.origins[body]
+		if !published || h.streams[id].destructions == 0 {
+			h.journal.Violate("the stray %s has message %d, %s, of a stream that has only one history", name, seq, body)
+			return
+		}
+		needed = needed || existing[id][seq] != body
+	}
+	if !needed {
+		h.journal.Violate("the stray %s has no message that its stream lacks", name)
 	}
 }

@@ -11,8 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/trellismq/trellis/internal/streams/fork"
 	"github.com/trellismq/trellis/internal/streams/replication/invariant"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/test/kit/simkit"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -152,6 +154,7 @@ func (s *simulation) check() {
 		}
 	}
 	s.history.check(existing)
+	s.checkStrays(existing)
 	s.await("the deployments", 250*time.Millisecond, s.runSameDeployments)
 	s.checkDeploymentHistory()
 	lowest := slices.Min(slices.Collect(maps.Values(s.levels)))
@@ -166,11 +169,34 @@ func (s *simulation) check() {
 	})
 }
 
+// checkStrays verifies the strays of another history. A server leaves one if it is restored from a backup with messages
+// that the cluster has lost since.
+func (s *simulation) checkStrays(existing map[meta.ID]map[uint64]string) {
+	for _, running := range s.running() {
+		for _, plain := range running.engine.Streams() {
+			if !hasAnotherHistory(plain) {
+				continue
+			}
+			name := running.name + ":" + plain.Name().Stream
+			messages, err := contents(plain)
+			if err != nil {
+				s.abort("reading the stray %s: %v", name, err)
+			}
+			s.history.checkStray(name, messages, existing)
+		}
+	}
+}
+
+func hasAnotherHistory(plain *engine.Stream) bool { return plain.Name().Kind == fork.StrayKind(kind) }
+
+// storesOnlyWhatIsAssigned leaves the strays of another history to checkStrays.
 func (s *simulation) storesOnlyWhatIsAssigned() error {
 	for _, running := range s.running() {
 		var stored []meta.ID
 		for _, plain := range running.engine.Streams() {
-			stored = append(stored, plain.ID())
+			if !hasAnotherHistory(plain) {
+				stored = append(stored, plain.ID())
+			}
 		}
 		for _, r := range running.engine.Replicas() {
 			stored = append(stored, r.ID)
