@@ -194,6 +194,8 @@ func (s *store) Check(ctx context.Context, cursor []byte, budget int64) (storage
 	return reply.Slice, err
 }
 
+var errClosedEarly = fmt.Errorf("%w before the plugin had answered, so the outcome is unknown", storage.ErrClosed)
+
 // Close implements storage.Store.
 func (s *store) Close(ctx context.Context) (storage.State, error) {
 	w, _ := s.current()
@@ -201,6 +203,7 @@ func (s *store) Close(ctx context.Context) (storage.State, error) {
 	settled := w.settle(ctx)
 	closed, err := s.close(ctx)
 	w.retire()
+	w.fail(errClosedEarly) // no callback may follow Close, even if ctx has ended the wait for the batches
 	if len(closed.GetState()) == 0 {
 		return storage.State{}, cmp.Or(err, settled, errNotClosed)
 	}

@@ -251,7 +251,7 @@ func (w *writer) why() error {
 	return w.stopped
 }
 
-// retire stops a writer that has no batches in flight.
+// retire stops a writer, and calls no callback.
 func (w *writer) retire() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

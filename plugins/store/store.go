@@ -289,6 +289,7 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	s.cancel()
 	<-s.recoveryDone
 	s.drainers.Wait()
+	s.awaitSubmission()
 	s.ahead.close()
 	state, err := s.inner.Close(ctx)
 	var left []batchFailure
