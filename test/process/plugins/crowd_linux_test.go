@@ -34,6 +34,10 @@ type entrance struct {
 	try func(address string) error
 	// refusal is a part of the error of try while descriptors are short. It is empty if nothing is refused.
 	refusal string
+	// slowRefusal is set if try reads its error only after a handshake, which takes long on a busy machine.
+	slowRefusal bool
+	// turns, if not nil, lets one refused member of the crowd come back at each tick.
+	turns <-chan time.Time
 }
 
 const (
@@ -64,7 +68,7 @@ var entrances = map[string]func(*testing.T) entrance{
 				}
 				return send(natsLogin)(tls.Client(conn, secure))
 			},
-			try: tryNATS("tls", nats.Secure(secure)), refusal: tooMany,
+			try: tryNATS("tls", nats.Secure(secure)), refusal: tooMany, slowRefusal: true,
 		}
 	},
 	"WebSocket": func(t *testing.T) entrance {
@@ -188,7 +192,7 @@ func (e entrance) crowd(t *testing.T, size int) (leave func()) {
 	var running sync.WaitGroup
 	for range size {
 		running.Go(func() {
-			for again := true; again; again = wait.Sleep(ctx, time.Second) {
+			for again := true; again; again = e.awaitTurn(ctx) {
 				e.stay(ctx)
 			}
 		})
@@ -199,6 +203,19 @@ func (e entrance) crowd(t *testing.T, size int) (leave func()) {
 	}
 	t.Cleanup(leave)
 	return leave
+}
+
+// awaitTurn waits until a member of the crowd may come back. It reports false if ctx ends first.
+func (e entrance) awaitTurn(ctx context.Context) bool {
+	if e.turns == nil {
+		return wait.Sleep(ctx, time.Second)
+	}
+	select {
+	case <-e.turns:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 func (e entrance) stay(ctx context.Context) {

@@ -247,6 +247,9 @@ func TestNewestConnectionsAreRefusedWithAnErrorUntilOthersLeave(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := open(t)
+			if e.slowRefusal { // the server keeps only the last few refused connections open
+				e.turns = time.Tick(time.Second)
+			}
 			s := startLimited(t, openFiles, e.configWith(""))
 			leave := s.fill(&e)
 			line := s.WaitFor("open files")
