@@ -171,9 +171,9 @@ func TestMQTTClientsOfHubAndLeafShareOneJetStream(t *testing.T) {
 
 func TestMQTTStateThatTheReleaseHasStoredAcrossDomainsIsFound(t *testing.T) {
 	t.Parallel()
-	released := os.Getenv("TRELLIS_TEST_RELEASED")
+	released := os.Getenv("TRELLIS_TEST_RELEASE_0_9")
 	if released == "" {
-		t.Skip("NOT TESTED: TRELLIS_TEST_RELEASED does not name the program of release 0.9")
+		t.Skip("NOT TESTED: TRELLIS_TEST_RELEASE_0_9 does not name the program of release 0.9")
 	}
 	for _, c := range domainCases() {
 		if c.leafSetting != emptyDefaultDomain || c.leafJetStream == "disabled" {
