@@ -113,7 +113,7 @@ func (k *checkpointer) extendLocked(wb *writeBatch) {
 		// The next batch may be a follower's last occasion to cover the messages that its store wants to upload.
 		if k.dueLocked(wb.occasion) || s.store.remote && s.followingLocked() && s.state.Messages > 0 {
 			k.phase = checkpointsPlacing
-			s.engine.tasks.Go(func() { placeCheckpoints(s) })
+			s.engine.tasks.Go(func() { s.placeCheckpoints() })
 		}
 	case checkpointsInvalid:
 		k.phase = checkpointsPlaced
@@ -165,7 +165,7 @@ func (k *checkpointer) restartLocked() {
 
 // catchUpCheckpoints writes chunks and extents, some per write batch, until the log covers nearly all messages
 // or writing fails.
-func catchUpCheckpoints(ctx context.Context, s *Stream) {
+func (s *Stream) catchUpCheckpoints(ctx context.Context) {
 	for k := &s.checkpoints; ; {
 		s.mu.Lock()
 		switch {
@@ -176,7 +176,7 @@ func catchUpCheckpoints(ctx context.Context, s *Stream) {
 		case k.phase == checkpointsNone:
 			k.phase = checkpointsPlacing
 			s.mu.Unlock()
-			placeCheckpoints(s)
+			s.placeCheckpoints()
 		default:
 			s.writer.batchLocked().occasion = checkpoint.Restart
 			if s.writer.flushAndUnlock(ctx) != nil {
@@ -187,7 +187,7 @@ func catchUpCheckpoints(ctx context.Context, s *Stream) {
 }
 
 // placeCheckpoints enters the log in the catalogue. That takes a sync, so it runs without the stream's lock.
-func placeCheckpoints(s *Stream) {
+func (s *Stream) placeCheckpoints() {
 	s.mu.Lock()
 	store := s.store.name
 	s.mu.Unlock()

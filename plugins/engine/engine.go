@@ -175,7 +175,7 @@ func (e *Engine) Close(ctx context.Context) error {
 		errs = append(errs, r.Detach(ctx))
 	}
 	errs = append(errs, closeEach(all, func(s *Stream) error {
-		catchUpCheckpoints(ctx, s)
+		s.catchUpCheckpoints(ctx)
 		return s.writer.close(ctx)
 	}))
 	e.wheel.Close()

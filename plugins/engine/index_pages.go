@@ -176,7 +176,7 @@ func (s *Stream) evictPages() {
 
 // takeOverPages makes the index of a stream that has moved independent of its former store. It copies the pages to the
 // new checkpoint log, or keeps them in memory if there is none.
-func takeOverPages(ctx context.Context, s *Stream) {
+func (s *Stream) takeOverPages(ctx context.Context) {
 	k := &s.checkpoints
 	remaining := func() (from uint64) { // 0: none
 		s.mu.Lock()
@@ -196,9 +196,9 @@ func takeOverPages(ctx context.Context, s *Stream) {
 	}
 	s.mu.Unlock()
 	if place { // catchUpCheckpoints would not wait for another goroutine to do it
-		placeCheckpoints(s)
+		s.placeCheckpoints()
 	}
-	catchUpCheckpoints(ctx, s)
+	s.catchUpCheckpoints(ctx)
 	for next := remaining(); next != 0; {
 		s.mu.Lock()
 		next = s.index.PinFrom(next)

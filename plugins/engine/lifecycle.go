@@ -100,7 +100,7 @@ func (s *Stream) Adopt(f Frontend) {
 	s.trimmer.scheduleLocked()
 	s.mu.Unlock()
 	s.expirer.run(e.ctx)
-	e.tasks.Go(func() { catchUpCheckpoints(e.ctx, s) })
+	e.tasks.Go(func() { s.catchUpCheckpoints(e.ctx) })
 }
 
 // Update replaces the settings, and returns when they are durable. Lowered limits apply at once. Overhead,

@@ -173,12 +173,12 @@ func (m *move) discardTarget(ctx context.Context) error {
 // discardSource ends a move after the switch.
 func (m *move) discardSource(ctx context.Context) {
 	s := m.stream
-	takeOverPages(ctx, s)
+	s.takeOverPages(ctx)
 	m.drainSource()
 	if err := errors.Join(m.source.DiscardAll(ctx, s.id), storeio.Close(ctx, m.source.Store)); err != nil {
 		s.logger().Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
 	}
-	catchUpCheckpoints(ctx, s)
+	s.catchUpCheckpoints(ctx)
 }
 
 func (m *move) wantedLocked() bool { return m.shared || m.stream.destination == m.to }

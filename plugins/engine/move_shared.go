@@ -102,7 +102,7 @@ func (sm *SharedMove) Close(ctx context.Context) error {
 	s.mover.stopTracking()
 	switch {
 	case sm.closed:
-		return errors.Join(unload(ctx, s), storeio.Close(ctx, m.opened))
+		return errors.Join(s.unload(ctx), storeio.Close(ctx, m.opened))
 	case !sm.switched:
 		return m.discardTarget(ctx)
 	}
@@ -175,13 +175,13 @@ func (e *Engine) DiscardUnservedCopy(ctx context.Context, id [15]byte, store str
 }
 
 // UnloadCopy unloads a stream that is not in use, and keeps its data. Internal use, as [SharedMove].
-func UnloadCopy(ctx context.Context, s *Stream) error { return unload(ctx, s) }
+func UnloadCopy(ctx context.Context, s *Stream) error { return s.unload(ctx) }
 
 // DiscardCopy unloads a stream that lives on in another store, and deletes this copy. Unlike Delete, it keeps the
 // stream's high-water mark. Internal use, as [SharedMove].
 func DiscardCopy(ctx context.Context, s *Stream) error {
 	e, store := s.engine, s.Settings().Store
-	_ = unload(ctx, s) // what it fails to write is about to be deleted
+	_ = s.unload(ctx) // what it fails to write is about to be deleted
 	var failure error
 	for log := layout.Messages; log <= layout.Raft; log++ {
 		if e.stores.Where(s.id.Log(log)) == store {

@@ -84,7 +84,7 @@ func (r *Replica) writeCheckpoints(ctx context.Context) error {
 		if k.phase == checkpointsNone {
 			k.phase = checkpointsPlacing
 			s.mu.Unlock()
-			placeCheckpoints(s)
+			s.placeCheckpoints()
 			continue
 		}
 		wb := writeBatch{stream: s, occasion: checkpoint.Restart}

@@ -98,11 +98,11 @@ func (e *Engine) UnloadStore(ctx context.Context, store string) error {
 			streams = append(streams, s)
 		}
 	}
-	return closeEach(streams, func(s *Stream) error { return unload(ctx, s) })
+	return closeEach(streams, func(s *Stream) error { return s.unload(ctx) })
 }
 
 // unload closes an unreplicated stream, and leaves its data in its store.
-func unload(ctx context.Context, s *Stream) error {
+func (s *Stream) unload(ctx context.Context) error {
 	e := s.engine
 	e.mu.Lock()
 	delete(e.streams, s.id)

@@ -55,7 +55,7 @@ func (r StoreReload) Unload(ctx context.Context, stopServing func([]*Stream)) {
 	e.mu.Unlock()
 	stopServing(streams)
 	for _, s := range streams {
-		_ = unload(ctx, s) // the closed store refuses the last sync
+		_ = s.unload(ctx) // the closed store refuses the last sync
 	}
 }
 

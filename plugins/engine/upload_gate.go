@@ -49,7 +49,7 @@ func (s *Stream) coverForUpload(ctx context.Context) uint64 {
 	if k.phase == checkpointsNone && s.stopped == nil {
 		k.phase = checkpointsPlacing
 		s.mu.Unlock()
-		placeCheckpoints(s)
+		s.placeCheckpoints()
 		s.mu.Lock()
 	}
 	if k.log.Covered() < s.state.Last {

@@ -99,7 +99,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 	c := &cluster{Cluster: parts, js: js, name: parts.Meta.Name(), public: endpoints, internal: internalEndpoints}
 	c.controller = controller.New(js.ctx, controller.Options{
 		Engine: js.Engine, Node: parts.Node, Catalog: parts.Meta, Log: js.Log,
-		Moves: meta.StoreMoves{Cluster: parts.Meta},
+		Moves: parts.Meta,
 		Kind:  frontendKind, Incarnation: parts.Incarnation, NewService: c.newLocalCopy, AwaitsData: parts.checkMark,
 		RecallMark: parts.recallRestartMark,
 	})

@@ -48,7 +48,7 @@ const (
 func (c *sharedClaims) start(group *meta.Cluster, stateDir string) {
 	c.lost = make(map[string]bool)
 	if key := hostid.File(stateDir); key != "" {
-		meta.KeysOf(group).SetOwn(key)
+		group.SetKey(key)
 	}
 }
 
@@ -63,9 +63,8 @@ func (c *sharedClaims) observe(grant meta.Ownership) {
 
 // claimFor returns the claim for the store of a grant.
 func (c *sharedClaims) claimFor(group *meta.Cluster, grant meta.Ownership) claim.Claim {
-	keys := meta.KeysOf(group)
-	heard := keys.Heard()
-	result := claim.Claim{Role: claim.Candidate, Key: keys.Own(), Epoch: grant.Epoch}
+	heard := group.HeardKeys()
+	result := claim.Claim{Role: claim.Candidate, Key: group.Key(), Epoch: grant.Epoch}
 	result.Succeeds = strings.Join(append(heard, result.Key), "\n")
 	isBeingUpgraded := slices.Contains(heard, "")
 	if grant.DataID != "" && isBeingUpgraded {

@@ -64,7 +64,7 @@ func (c *Catalogue) epochOf(store string) uint64 {
 }
 
 // recordEpoch lists an epoch that has begun.
-func recordEpoch(s *Store, opening storage.Opening) {
+func (s *Store) recordEpoch(opening storage.Opening) {
 	if s.catalogue == nil || opening.Unwritable != nil || !isContested(s.description) {
 		return
 	}

@@ -23,7 +23,7 @@ type silenceReporter interface {
 }
 
 // watchReach makes Status report a store that does not answer.
-func watchReach(s *Store) {
+func (s *Store) watchReach() {
 	reporter, watchesItself := s.inner.(silenceReporter)
 	if !watchesItself {
 		p := &prober{store: s}

@@ -42,7 +42,7 @@ func Reclaim(ctx context.Context, stores *Stores, name string, users reclaimUser
 		return err
 	}
 	next := &managedStore{planned: *planned, store: fresh}
-	if err == nil || continues(fresh, lost.store) {
+	if err == nil || fresh.continues(lost.store) {
 		err = fresh.Finished(ctx)
 	} else {
 		err = errors.Join(errNotContinued, err)
@@ -65,7 +65,7 @@ func Reclaim(ctx context.Context, stores *Stores, name string, users reclaimUser
 }
 
 // continues reports whether a store was opened with all durable writes of an earlier opening.
-func continues(s, earlier *Store) bool {
+func (s *Store) continues(earlier *Store) bool {
 	earlier.mu.Lock()
 	durable := earlier.durable
 	earlier.mu.Unlock()

@@ -167,7 +167,7 @@ func (s *Store) reopen(ctx context.Context) bool {
 		return errors.Is(err, storage.ErrFenced) || ctx.Err() != nil
 	}
 	s.followPluginGauge()
-	recordEpoch(s, opening)
+	s.recordEpoch(opening)
 	s.goOnline(ctx, opening)
 	return true
 }

@@ -44,7 +44,7 @@ func (c *change) checkLiveData(ctx context.Context) error {
 		switch {
 		case managed == nil:
 		case next == nil:
-			if held := c.users.Vacate(old.Name, hasFailed(ctx, managed.store)); held != "" {
+			if held := c.users.Vacate(old.Name, managed.store.hasFailed(ctx)); held != "" {
 				return fmt.Errorf("store %q still holds %s, so a reload cannot close it.\n  %s",
 					old.Name, held, removalAdvice(current, c.plan, old))
 			}
@@ -61,7 +61,7 @@ func changesDriver(old, next *Planned) bool {
 }
 
 // hasFailed reports whether a store no longer serves its data.
-func hasFailed(ctx context.Context, s *Store) bool {
+func (s *Store) hasFailed(ctx context.Context) bool {
 	status := s.Status()
 	isOffline := status.Phase == offline.String()
 	if !s.persistent() { // closing it destroys what a full or slow store still has

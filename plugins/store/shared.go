@@ -84,7 +84,7 @@ func (s *Stores) Acquire(ctx context.Context, name string) (dataID string, err e
 		_, closeErr := store.Close(ctx)
 		return "", errors.Join(err, closeErr)
 	}
-	watchReach(store)
+	store.watchReach()
 	managed := &managedStore{planned: *planned, store: store, scrub: startScrubber(store, planned.Scrub)}
 	s.mu.Lock()
 	s.open[name] = managed

@@ -26,7 +26,7 @@ var _ storage.Reader = (*Snapshot)(nil)
 // Snapshot takes a snapshot. New batches wait until the earlier ones are durable and the logs and documents have been
 // listed. The caller must call Release.
 func (s *Store) Snapshot(ctx context.Context) (*Snapshot, error) {
-	view, err := newView(s.inner, writableDir(s))
+	view, err := newView(s.inner, s.writableDir())
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (s *Store) Snapshot(ctx context.Context) (*Snapshot, error) {
 }
 
 // writableDir returns a directory in which the server keeps files for a store, or "".
-func writableDir(s *Store) string {
+func (s *Store) writableDir() string {
 	if s.catalogue != nil && s.catalogue.path != "" {
 		return filepath.Dir(s.catalogue.path)
 	}

@@ -178,7 +178,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	}
 	s.since = s.clock.Now()
 	s.logOpening(opening)
-	recordEpoch(s, opening)
+	s.recordEpoch(opening)
 	if opening.Unwritable != nil {
 		s.phase = offline
 		s.cause = opening.Unwritable

@@ -44,7 +44,7 @@ func (s *Source) mayPublish(name []byte) bool {
 }
 
 // mayPublishAll reports whether a restricted source may publish on every subject of a pattern.
-func mayPublishAll(s *Source, pattern string) bool {
+func (s *Source) mayPublishAll(pattern string) bool {
 	if s.leaf != nil {
 		return s.leaf.Gate.MayReceiveAll(pattern)
 	}
@@ -148,7 +148,7 @@ func (s *Source) deniedByConsumer(body []byte) []byte {
 		return deliveries
 	case s.deniesDestination(verdict.UserCopy, deadLetters, verdict.ToDeadLetters):
 		return deadLetters
-	case subject.ValidSubscription(forwards) && !mayPublishAll(s, forwards): // JetStream refuses an invalid one
+	case subject.ValidSubscription(forwards) && !s.mayPublishAll(forwards): // JetStream refuses an invalid one
 		return []byte(forwards)
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 // A request for a consumer carries its requester's rights to the stream's leader; see package rights.
 
 // userRights returns the subjects of its own account on which a source may publish.
-func userRights(s *Source) rights.Set {
+func (s *Source) userRights() rights.Set {
 	if s.isHub() {
 		return s.leaf.Gate.UserRights()
 	}
@@ -18,10 +18,10 @@ func userRights(s *Source) rights.Set {
 }
 
 // addUserRights narrows the rights in a request to those of its source.
-func addUserRights(s *Source, m *Message) {
-	granted := rights.Read(m.Header()).Intersect(userRights(s))
+func (s *Source) addUserRights(m *Message) {
+	granted := rights.Read(m.Header()).Intersect(s.userRights())
 	if !granted.Covers(">") {
-		*m = *m.withBlock(granted.AddTo(m.Subject, m.Header(), m.Body(), maxPayloadOf(s)), m.Body())
+		*m = *m.withBlock(granted.AddTo(m.Subject, m.Header(), m.Body(), s.payloadLimit()), m.Body())
 	}
 }
 
@@ -31,7 +31,7 @@ func (im *importer) withRights(r *serviceRoute, e *matchEntry, m *Message, block
 	s := im.source
 	granted := rights.Read(m.Header())
 	if m.requester == nil { // this is its first import
-		granted = granted.Intersect(userRights(s))
+		granted = granted.Intersect(s.userRights())
 	}
 	var imports []*exchange.Service
 	for _, service := range r.from.imports.Load().services {
@@ -45,11 +45,11 @@ func (im *importer) withRights(r *serviceRoute, e *matchEntry, m *Message, block
 	if administers {
 		granted = rights.All()
 	}
-	return granted.AddTo(r.entry.subject, block, m.Body(), maxPayloadOf(s))
+	return granted.AddTo(r.entry.subject, block, m.Body(), s.payloadLimit())
 }
 
-// maxPayloadOf returns the limit of the source's connection in bytes, negative for none.
-func maxPayloadOf(s *Source) int64 {
+// payloadLimit returns the limit of the source's connection in bytes, negative for none.
+func (s *Source) payloadLimit() int64 {
 	if s.sender == nil {
 		return -1
 	}

@@ -263,7 +263,7 @@ func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
 	if e.share != 0 && !inShare(e.share, s, sub) {
 		return false
 	}
-	if IsReaderSubject(e.subject) && !carriesReaderTraffic(s, sub) {
+	if IsReaderSubject(e.subject) && !s.carriesReaderTraffic(sub) {
 		return false
 	}
 	if sub.target.peer != nil {

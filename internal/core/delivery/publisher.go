@@ -348,7 +348,7 @@ func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 	case delegated != nil:
 		s.trace.Refuse(s.sender.DeniedSubject(delegated))
 	case e.delegation == createsConsumer:
-		addUserRights(s, m)
+		s.addUserRights(m)
 		return true
 	default:
 		return true

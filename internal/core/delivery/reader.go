@@ -22,7 +22,7 @@ func IsReaderSubject(name []byte) bool { return header.HasPrefix(name, reserved.
 
 // carriesReaderTraffic reports whether a message on a reader's subject may pass from a source to a subscription. No
 // client may send one, and no other client, stream or account may get it.
-func carriesReaderTraffic(s *Source, sub *Subscription) bool {
+func (s *Source) carriesReaderTraffic(sub *Subscription) bool {
 	towardsReader := sub.target.isReader() || sub.target.peer != nil
 	return s.kind != KindClient && sub.shadowOf == nil && towardsReader
 }

@@ -81,7 +81,7 @@ func (f *Feed) Close() {
 	for _, stop := range f.stop {
 		stop()
 	}
-	meta.Founding{Cluster: f.meta}.Forget()
+	f.meta.ForgetFounding()
 }
 
 func (f *Feed) poke() {
@@ -108,7 +108,7 @@ func (f *Feed) assignLocked(known *meta.Assignment) {
 		f.noteDeletion(known.ID)
 	}
 	f.checkGenerationLocked()
-	if (meta.Founding{Cluster: f.meta}).Witnessed() {
+	if f.meta.WitnessedFounding() {
 		f.controller.AssignNew(latest)
 	} else {
 		f.controller.Assign(latest)

@@ -22,7 +22,7 @@ const maxMovePause = time.Minute
 
 var errNoStore = errors.New("the store is not configured")
 
-// MoveCatalog records the progress of moves between stores. A [meta.StoreMoves] is one.
+// MoveCatalog records the progress of moves between stores. A [meta.Cluster] is one.
 type MoveCatalog interface {
 	// UpdateStoreMove replaces the state of an assignment's move, unless the assignment has changed.
 	UpdateStoreMove(context.Context, *meta.Assignment, meta.StoreMove) error

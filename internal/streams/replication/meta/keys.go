@@ -9,33 +9,24 @@ import "slices"
 // may still bear an earlier one.
 const maxKeysPerServer = 4
 
-// Keys are the keys that one server knows.
-type Keys struct{ cluster *Cluster }
-
-// KeysOf returns the keys that a server knows.
-func KeysOf(c *Cluster) Keys { return Keys{c} }
-
-// SetOwn replaces this server's key, which is random until then. It must not be empty.
-func (k Keys) SetOwn(key string) {
-	c := k.cluster
+// SetKey replaces this server's key, which is random until then. It must not be empty.
+func (c *Cluster) SetKey(key string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.peers[c.name].Key = key
 	signal(c.wake)
 }
 
-// Own returns this server's key.
-func (k Keys) Own() string {
-	c := k.cluster
+// Key returns this server's key.
+func (c *Cluster) Key() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.peers[c.name].Key
 }
 
-// Heard returns the keys that this process has heard from other members. The empty key stands for a member whose
+// HeardKeys returns the keys that this process has heard from other members. The empty key stands for a member whose
 // release has no keys.
-func (k Keys) Heard() (keys []string) {
-	c := k.cluster
+func (c *Cluster) HeardKeys() (keys []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, p := range c.peers {

@@ -13,9 +13,6 @@ import (
 // to it with its first such move, so that until then its servers can go back.
 const SharedMoveLevel = 4
 
-// StoreMoves adds to a cluster the request that only the mover of a stream makes.
-type StoreMoves struct{ *Cluster }
-
 // allKnow reports whether every server of the cluster knows a format level.
 func (s *state) allKnow(level int) bool {
 	for _, record := range s.servers {
@@ -115,8 +112,8 @@ func (a *Assignment) resetTurn() {
 //
 // It fails with [ErrConflict] if the assignment or the ownership has changed since. After [ErrUnknown] it may take
 // effect until the assignment changes.
-func (m StoreMoves) SwitchStore(ctx context.Context, a *Assignment, held Ownership) error {
-	_, err := m.ask(ctx, request{Op: opSwitchStore, ID: a.ID, Revision: a.Revision, Opened: held})
+func (c *Cluster) SwitchStore(ctx context.Context, a *Assignment, held Ownership) error {
+	_, err := c.ask(ctx, request{Op: opSwitchStore, ID: a.ID, Revision: a.Revision, Opened: held})
 	return err
 }
 

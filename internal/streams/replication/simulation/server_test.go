@@ -147,7 +147,7 @@ func (s *server) open(level int) error {
 	}
 	replica.ExpectStored(node, s.engine)
 	s.controller = controller.New(ctx, controller.Options{
-		Engine: s.engine, Node: node, Catalog: s.meta, Moves: meta.StoreMoves{Cluster: s.meta}, Log: log, Kind: kind,
+		Engine: s.engine, Node: node, Catalog: s.meta, Moves: s.meta, Log: log, Kind: kind,
 		Incarnation: func(store string) uint64 { return local[store].Incarnation },
 		NewService:  func(local *controller.Copy) controller.Service { return &service{server: s, local: local} },
 		LogBytes:    c.logBytes, CheckInterval: time.Second, Mistakes: c.mistakes,
