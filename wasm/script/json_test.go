@@ -18,7 +18,19 @@ import (
 // it returns the value twice: written by the engine's writer, and by QuickJS's.
 const comparer = `
 const attempt = (parse) => { try { return [parse()] } catch (e) { return e.message } };
-const exact = (value) => JSON.stringify(value, (_, v) => (Object.is(v, -0) || v === Infinity ? String(1 / v) : v));
+const attributes = (d) => [d.writable, d.enumerable, d.configurable];
+const layout = (o) => [
+  [Object.prototype, Array.prototype].indexOf(Object.getPrototypeOf(o)), Object.isExtensible(o),
+  Reflect.ownKeys(o).map((name) => [name, attributes(Object.getOwnPropertyDescriptor(o, name))]),
+];
+const exact = (value) => {
+  const layouts = [];
+  const text = JSON.stringify(value, (_, v) => {
+    if (v && typeof v === "object") layouts.push(layout(v));
+    return Object.is(v, -0) || v === Infinity ? String(1 / v) : v;
+  });
+  return text + JSON.stringify(layouts);
+};
 export default (msg, ctx) => {
   const own = attempt(() => msg.json()), standard = attempt(() => JSON.parse(msg.text()));
   if (exact(own) !== exact(standard)) return ctx.reject(exact(own) + " instead of " + exact(standard));
@@ -43,6 +55,8 @@ var jsonSamples = []string{
 	`[0,-0,-0.0,1.50,0.1,1e3,1E-7,0.000001,123456789012345,1234567890123456789,2147483648,-2147483648,1e400,4.35]`,
 	`["\ud83d\ude00","\ud83d","😀","\u0000\b\f\n\r\t\"\\\/"]`, `["` + "\xff\xed\xa0\x80\xc3" + `"]`,
 	" [ 1 ,\t{ \"a\" :\r\n2 } ] ", strings.Repeat("[", 70) + strings.Repeat("]", 70),
+	`[{"a":1,"b":2},{"a":3,"b":4},{"b":5,"a":6},{"a":7,"a":8},{"b":1,"4294967294":2,"3":4}]`,
+	"[" + strings.Repeat(`"a",`, 32) + "{" + strings.Repeat(`"a":[],`, 32) + `"b":1}]`,
 	``, `01`, `1.`, `-`, `1e`, `[1,]`, `{"a"}`, `{"a":1,}`, `"a`, `"\`, `"\x"`, "\"\n\"",
 	`tru`, `nulls`, "1\x00", "\ufeff1",
 }

@@ -32,8 +32,7 @@ static void add_to_snapshot(JSValue first, const JSValue *rest, int count) {
     }
     JSValue *to = snapshot.at + snapshot.size;
     to[0] = first;
-    for (int i = 0; i < count; i++)
-        to[1 + i] = JS_VALUE_HAS_REF_COUNT(rest[i]) ? JS_DupValue(js, rest[i]) : rest[i];
+    js_copy_values(to + 1, rest, count);
     snapshot.size += 1 + count;
 }
 
@@ -73,9 +72,7 @@ static void forget_latest(void) {
     parsed.count--;
     uint32_t start = parsed.starts[parsed.count];
     parsed.covered -= start < snapshot.size;
-    for (uint32_t i = start; i < snapshot.size; i++)
-        if (JS_VALUE_HAS_REF_COUNT(snapshot.at[i]))
-            JS_FreeValue(js, snapshot.at[i]);
+    js_free_values(js, snapshot.at + start, snapshot.size - start);
     snapshot.size = start;
     JS_FreeValue(js, parsed.values[parsed.count]);
 }

@@ -44,6 +44,12 @@ static inline const uint8_t *skip_ascii_words(const uint8_t *at, const uint8_t *
 
 static bool is_utf8(trellis_bytes text) {
     const uint8_t *at = text.at, *end = at + text.size;
+    for (; end - at >= 32; at += 32) { /* most texts are ASCII throughout */
+        uint64_t words[4];
+        memcpy(words, at, 32);
+        if ((words[0] | words[1] | words[2] | words[3]) & 0x8080808080808080)
+            break;
+    }
     while (at < end) {
         at = skip_ascii_words(at, end);
         int size = character_size(at, end);

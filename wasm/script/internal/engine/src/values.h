@@ -3,7 +3,7 @@
 #define VALUES_H
 
 #include "checked.h"
-#include "quickjs.h"
+#include "internals.h"
 #include "trellis.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof *(array))
