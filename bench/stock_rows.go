@@ -1,5 +1,10 @@
 package main
 
+import (
+	"cmp"
+	"fmt"
+)
+
 // A stockRow is one run of the nats command, on new servers.
 type stockRow struct {
 	name    string
@@ -28,7 +33,7 @@ const (
 )
 
 // stockRows lists the stock suite, without the upload. Each row has both programs sync before they acknowledge, or
-// neither.
+// neither, unless its name ends with "defaults".
 func stockRows() []stockRow {
 	rows := []stockRow{
 		{
@@ -47,6 +52,7 @@ func stockRows() []stockRow {
 		rows = append(rows, publishRows(1, "", r.regime, r.sync, r.async)...)
 		rows = append(rows, publishRows(replicas, ", 3 replicas", r.regime, r.sync/2, r.async/2)...)
 	}
+	rows = append(rows, waitingRows()...)
 	return append(rows,
 		stockRow{
 			name: "js consume", servers: 1, regime: interval, messages: 300_000, prepare: createOne,
@@ -77,4 +83,18 @@ func publishRows(servers int, suffix string, r *regime, sync, async int) []stock
 		}
 	}
 	return []stockRow{row("js pub sync", sync), row("js pub async", async)}
+}
+
+// waitingRows have several publishers on three replicas, each of which waits for every acknowledgement.
+func waitingRows() (rows []stockRow) {
+	for _, r := range []*regime{always, interval, durable} {
+		for _, load := range []struct{ clients, messages int }{{4, 3_200}, {16, 6_400}, {64, 12_800}} {
+			rows = append(rows, stockRow{
+				name:    fmt.Sprintf("%d waiting publishers, 3 replicas%s", load.clients, cmp.Or(r.name, ", defaults")),
+				servers: replicas, regime: r, messages: load.messages, stream: stockStream,
+				measure: fmt.Sprintf("js pub sync bench --clients %d", load.clients),
+			})
+		}
+	}
+	return rows
 }

@@ -11,17 +11,22 @@ import (
 	"time"
 )
 
+const maskSettings = `members: [card], mask: "****"`
+
+// The examples that mask a member, in C and in Go.
+var (
+	scanningGuest = byModule("examples/guests/redact/redact.wasm", maskSettings)
+	indexingGuest = byGoGuest("mask.wasm", maskSettings, "./examples/guests/mask")
+)
+
 // guestRows mask a member in WASM modules.
 func guestRows() []transformRow {
-	const settings = `members: [card], mask: "****"`
-	scanning := byModule("examples/guests/redact/redact.wasm", settings)
-	indexing := byGoGuest("mask.wasm", settings, "./examples/guests/mask")
 	return []transformRow{
-		{name: "module in C", reference: "go_mask", transform: scanning},
-		{name: "module in Go", reference: "go_mask", transform: indexing},
+		{name: "module in C", reference: "go_mask", transform: scanningGuest},
+		{name: "module in Go", reference: "go_mask", transform: indexingGuest},
 		{
 			name: "module in Go, against one that decodes", reference: "encoding/json as WASM", aim: 0.25,
-			transform: indexing, referenceGuest: decodingGuest,
+			transform: indexingGuest, referenceGuest: decodingGuest,
 		},
 	}
 }

@@ -17,11 +17,15 @@ const maskScript = `export default function (msg) {
 
 func scriptRow() transformRow {
 	return transformRow{
-		name: "script that masks a member", reference: "go_mask", floor: 3.5, aim: 1.5, transform: byScript,
+		name: "script that masks a member", reference: "go_mask", floor: 3.5, aim: 1.5,
+		transform: byScript("mask.ts", maskScript),
 	}
 }
 
-func byScript(_ context.Context, dir string) (string, error) {
-	path := filepath.Join(dir, "mask.ts")
-	return fmt.Sprintf("script: %q", path), os.WriteFile(path, []byte(maskScript), 0o600)
+// byScript is a script in a file of that name.
+func byScript(name, source string) place {
+	return func(_ context.Context, dir string) (string, error) {
+		path := filepath.Join(dir, name)
+		return fmt.Sprintf("script: %q", path), os.WriteFile(path, []byte(source), 0o600)
+	}
 }

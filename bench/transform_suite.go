@@ -27,6 +27,9 @@ func (o options) transformRowNames() (names []string) {
 	for _, r := range o.transformRows() {
 		names = append(names, r.name)
 	}
+	for _, r := range o.orderRows() {
+		names = append(names, r.name())
+	}
 	if o.measuresStart() {
 		names = append(names, startRow)
 	}
@@ -77,6 +80,10 @@ func benchTransforms(ctx context.Context, o options, dir string, out, log io.Wri
 	r.preface([]program{measured}, o)
 	if len(cells) > 1 {
 		r.printf("\n%s", formatCells(cells, o.markdown))
+	}
+	if len(o.orderRows()) > 0 {
+		orders := orderBench{options: o, measured: measured, reference: reference, dir: dir, log: log}
+		failed = errors.Join(failed, orders.report(ctx, &r))
 	}
 	if o.measuresStart() {
 		failed = errors.Join(failed, reportStart(ctx, &r, o, measured))

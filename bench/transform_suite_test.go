@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"os/exec"
 	"strings"
 	"testing"
 )
@@ -22,7 +23,7 @@ func TestTransformSuiteMeasuresEveryRow(t *testing.T) {
 		t.Skip("SKIPPED, NOTHING WAS RUN: -short leaves out what has to build trellis")
 	}
 	var out, log strings.Builder
-	o, err := parseOptions([]string{"-transforms", "-rounds", "1", "-time", "20ms", "-warmup", "0"}, &log)
+	o, err := parseOptions(strings.Fields("-transforms -rounds 1 -time 20ms -warmup 0 -skip Node.js"), &log)
 	if err == nil {
 		o.trellis = builtTrellis(t).path
 		err = bench(t.Context(), o, &out, &log)
@@ -30,9 +31,27 @@ func TestTransformSuiteMeasuresEveryRow(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, &log)
 	}
-	for _, row := range transformRows() {
-		if !strings.Contains(out.String(), "\n"+row.name) {
-			t.Errorf("no row %q in:\n%s", row.name, &out)
+	for _, name := range o.names() {
+		if !strings.Contains(out.String(), "\n"+name) {
+			t.Errorf("no row %q in:\n%s", name, &out)
+		}
+	}
+}
+
+func TestTransformSuiteMeasuresTheNodeService(t *testing.T) {
+	if _, err := exec.LookPath("npm"); err != nil {
+		t.Skip("NOT TESTED: Node.js is not installed")
+	}
+	checkSuite(t, "-transforms -rounds 1 -time 20ms -warmup 0 -run Node.js")
+}
+
+func TestAnUnchangedOrderFailsItsRow(t *testing.T) {
+	t.Parallel()
+	for _, load := range orderLoads {
+		for _, job := range []string{maskJob, sumJob} {
+			if load.check(job, load.order()) == nil {
+				t.Errorf("%s, %s: no error", job, load.name)
+			}
 		}
 	}
 }
