@@ -556,6 +556,7 @@ var spelled = []struct {
 		parallel_recovery = 1`},
 	{"streaming { sql { %s } }", `
 		source = s
+		trust_durability = true
 		no_caching = true
 		max_open_conns/max_conns = 1
 		bulk_insert_limit = 1`},

@@ -273,6 +273,8 @@ func validStreaming(o *Options) error {
 		return fmt.Errorf("sql: unknown driver %q: use postgres, mysql or sqlite", s.SQL.Driver)
 	case s.Store == storeSQL && s.SQL.Source == "":
 		return errors.New("for SQL stores, the source must be specified")
+	case s.Store == storeSQL && s.SQL.Driver == "sqlite" && s.SQL.TrustDurability:
+		return errors.New("sql: trust_durability applies only to postgres and mysql")
 	case s.Store == storeFile && s.File.ArchiveScript != "":
 		return errors.New("streaming: slice_archive_script is not supported: the file store has no slices to archive")
 	case s.encrypted() && s.Key() == "":

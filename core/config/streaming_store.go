@@ -37,6 +37,8 @@ type StreamingFile struct {
 type StreamingSQL struct {
 	Driver string
 	Source string
+	// TrustDurability is the option trust_durability of the postgres and mysql drivers.
+	TrustDurability bool
 }
 
 func atLeast(least int64, complaint string) func(*option.Node, int64) {
@@ -156,6 +158,9 @@ var streamingSQLSchema = lenientSchema([]option.Binding[*StreamingSQL]{
 	option.Into(streamingText("source").Secret().Flag(groupStreamingSQL, "dsn", "sql_source").
 		Doc("Connection string; for sqlite, the path of the database file."),
 		func(q *StreamingSQL) *string { return &q.Source }),
+	option.Into(streamingSwitch("trust_durability").Flag(groupStreamingSQL, "", "sql_trust_durability").
+		Doc("Accept a database whose settings look unsafe, because it is durable in another way."),
+		func(q *StreamingSQL) *bool { return &q.TrustDurability }),
 	unused[*StreamingSQL](streamingSwitch("no_caching").Flag(groupStreamingSQL, "", "sql_no_caching")),
 	unused[*StreamingSQL](streamingNumber("max_open_conns", "max_conns").
 		Flag(groupStreamingSQL, "count", "sql_max_open_conns")),

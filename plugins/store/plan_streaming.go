@@ -53,8 +53,18 @@ func (p *planner) addStreamingStore(s *config.Streaming) {
 	case s.SQL.Driver == "sqlite":
 		p.builtIn(name, s.SQL.Driver, textField("file", s.SQL.Source))
 	default:
-		p.builtIn(name, s.SQL.Driver, textField("dsn", stanstore.DSN(s.SQL.Driver, s.SQL.Source)))
+		p.builtIn(name, s.SQL.Driver, streamingDatabaseSettings(s.SQL)...)
 	}
+}
+
+// streamingDatabaseSettings translates the options of the SQL store to those of the postgres and mysql drivers.
+func streamingDatabaseSettings(s *config.StreamingSQL) []option.Field {
+	fields := []option.Field{textField("dsn", stanstore.DSN(s.Driver, s.Source))}
+	if s.TrustDurability {
+		trusted := &option.Value{Kind: option.Bool, Bool: true}
+		fields = append(fields, option.Field{Key: "trust_durability", Value: trusted})
+	}
+	return fields
 }
 
 // streamingMaster returns the key of the streaming block, or nil.

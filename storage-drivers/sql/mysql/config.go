@@ -6,4 +6,5 @@ import (
 )
 
 var table = option.NewTable(rowstore.DSN, rowstore.DSNFile, rowstore.Prefix, rowstore.TakeOver,
-	rowstore.Sync, rowstore.Readers, rowstore.Timeout, rowstore.Pending).Preflight(preflight)
+	rowstore.Sync, rowstore.TrustDurability, rowstore.Readers, rowstore.Timeout, rowstore.Pending).
+	Check(rowstore.CheckDurabilityOptions).Preflight(preflight)

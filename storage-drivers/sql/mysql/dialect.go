@@ -3,8 +3,8 @@ package mysql
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
+	"log/slog"
 	"strconv"
 	"strings"
 	"time"
@@ -23,10 +23,12 @@ const (
 )
 
 // dialect is that of MariaDB and MySQL.
-func dialect(settings *option.Settings) *rowstore.Dialect {
+func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 	s := session{
 		always:  rowstore.Sync.Get(settings) == rowstore.SyncAlways,
+		trusted: rowstore.TrustDurability.Get(settings),
 		timeout: rowstore.Timeout.Get(settings),
+		log:     log,
 	}
 	d := &rowstore.Dialect{
 		Begin:      "BEGIN",
@@ -38,6 +40,7 @@ func dialect(settings *option.Settings) *rowstore.Dialect {
 		Presence:   presence,
 		Fault:      fault,
 	}
+	d.PrepareSnapshot = prepareSnapshot
 	d.Prepare = func(ctx context.Context, conn *sql.Conn) (storage.Class, error) {
 		d.Pipeline = pipelineOf(ctx, conn)
 		return s.prepare(ctx, conn)
@@ -60,7 +63,9 @@ func onDuplicate(key string, columns []string) string {
 // session makes a connection ready to write.
 type session struct {
 	always  bool
+	trusted bool // the operator vouches for the durability of commits
 	timeout time.Duration
+	log     *slog.Logger
 }
 
 func (s session) prepare(ctx context.Context, conn *sql.Conn) (storage.Class, error) {
@@ -72,6 +77,9 @@ func (s session) prepare(ctx context.Context, conn *sql.Conn) (storage.Class, er
 	}
 	if !s.always {
 		return storage.SurvivesProcess, nil
+	}
+	if s.trusted {
+		return storage.SurvivesPower, s.warnOfDelayedLog(ctx, conn)
 	}
 	return storage.SurvivesPower, verifyDurable(ctx, conn)
 }
@@ -111,6 +119,10 @@ func verifyServer(ctx context.Context, conn *sql.Conn) error {
 	return nil
 }
 
+// whenSafe says when a server that verifyDurable refuses loses nothing.
+const whenSafe = "For innodb_doublewrite, that is safe on storage that never writes half a page, such as ZFS. " +
+	"For any other setting, it is safe only if other machines store each commit before it returns."
+
 // verifyDurable refuses a server that may lose committed transactions.
 func verifyDurable(ctx context.Context, conn *sql.Conn) error {
 	var flush, doublewrite, method, binlog, syncBinlog string
@@ -121,9 +133,9 @@ func verifyDurable(ctx context.Context, conn *sql.Conn) error {
 	if err != nil {
 		return err
 	}
-	var wrong []error
+	var wrong []string
 	complain := func(setting, value, want string) {
-		wrong = append(wrong, fmt.Errorf("its setting %s is %s, and has to be %s", setting, value, want))
+		wrong = append(wrong, fmt.Sprintf("its setting %s is %s, and has to be %s", setting, value, want))
 	}
 	if flush != "1" && flush != "3" {
 		complain("innodb_flush_log_at_trx_commit", flush, "1")
@@ -139,8 +151,21 @@ func verifyDurable(ctx context.Context, conn *sql.Conn) error {
 		complain("sync_binlog", syncBinlog, "1 while log_bin is on")
 	}
 	if len(wrong) > 0 {
-		return fmt.Errorf(`the server may lose what it has committed (set sync = "interval" if that is wanted): %w`,
-			errors.Join(wrong...))
+		return rowstore.NotDurable(strings.Join(wrong, "; "), whenSafe)
 	}
 	return nil
+}
+
+// warnOfDelayedLog warns of the one setting that no storage can make up for, and that a session cannot change.
+func (s session) warnOfDelayedLog(ctx context.Context, conn *sql.Conn) error {
+	var flush string
+	err := conn.QueryRowContext(ctx, "SELECT @@innodb_flush_log_at_trx_commit").Scan(&flush)
+	if number(err) == unknownVariable {
+		return nil
+	}
+	if flush == "0" {
+		s.log.Warn("The database writes commits only once a second. Despite trust_durability, its crash loses " +
+			"acknowledged messages unless other machines have them. Set innodb_flush_log_at_trx_commit to 1")
+	}
+	return err
 }

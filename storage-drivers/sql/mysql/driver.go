@@ -51,7 +51,7 @@ func (Driver) Open(
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("mysql: dsn: %w", err)
 	}
-	config := rowstore.Configure(settings, dialect(settings))
+	config := rowstore.Configure(settings, dialect(settings, h.Log()))
 	config.Log = h.Log()
 	config.Limits = limits()
 	parse := func(dsn string) (rowstore.Target, error) { return parseTarget(dsn, h.Log()) }

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"database/sql"
+	"log/slog"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
@@ -23,6 +24,6 @@ func TestTakeoverEndsTheTransactionOfAFrozenOwner(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return sql.OpenDB(sessionConnector{connector}), dialect(settings)
+		return sql.OpenDB(sessionConnector{connector}), dialect(settings, slog.Default())
 	})
 }

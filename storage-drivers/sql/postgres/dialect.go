@@ -21,6 +21,7 @@ const oldest = 12_00_00
 func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 	s := session{
 		always:  rowstore.Sync.Get(settings) == rowstore.SyncAlways,
+		trusted: rowstore.TrustDurability.Get(settings),
 		timeout: rowstore.Timeout.Get(settings),
 		log:     log,
 	}
@@ -39,6 +40,7 @@ func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 		Standing:     standing,
 		VerifyCommit: verifyCommit,
 	}
+	d.PrepareSnapshot = prepareSnapshot
 	d.Prepare = func(ctx context.Context, conn *sql.Conn) (class storage.Class, err error) {
 		class, err = s.verify(ctx, conn)
 		if err == nil {
@@ -60,6 +62,7 @@ func arrayType(bytes bool) string {
 // session checks the server and chooses the settings of write transactions.
 type session struct {
 	always  bool
+	trusted bool // the operator vouches for the durability of commits
 	timeout time.Duration
 	log     *slog.Logger
 }
@@ -76,6 +79,9 @@ func (s session) verify(ctx context.Context, conn *sql.Conn) (storage.Class, err
 	}
 	if !s.always {
 		return storage.SurvivesProcess, nil
+	}
+	if s.trusted {
+		return storage.SurvivesPower, nil
 	}
 	return storage.SurvivesPower, s.verifyDurable(ctx, conn)
 }
@@ -117,6 +123,12 @@ func (s session) begin(ctx context.Context, conn *sql.Conn) (string, error) {
 	return text, err
 }
 
+// whenSafe says, for each setting, when a server loses nothing without it.
+var whenSafe = map[string]string{
+	"fsync":            "That is safe only if other machines store each commit before it returns, as in Neon.",
+	"full_page_writes": "That is safe only on storage that never writes half a page, such as ZFS or Neon.",
+}
+
 // verifyDurable refuses a server that may lose committed transactions.
 func (s session) verifyDurable(ctx context.Context, conn *sql.Conn) error {
 	for _, setting := range []string{"fsync", "full_page_writes", "synchronous_commit"} {
@@ -127,10 +139,7 @@ func (s session) verifyDurable(ctx context.Context, conn *sql.Conn) error {
 		case !known:
 			s.log.Warn("The database lacks a durability setting; assuming it is durable", "setting", setting)
 		case value == "off" && setting != "synchronous_commit": // which each transaction turns on
-			return fmt.Errorf(
-				"the server may lose what it has committed: its setting %s is off "+
-					`(turn it on, or set sync = "interval")`,
-				setting)
+			return rowstore.NotDurable("its setting "+setting+" is off", whenSafe[setting])
 		}
 	}
 	return nil

@@ -21,6 +21,7 @@ const (
 	divisionByZero        = "22012"
 	diskFull              = "53100"
 	readOnlyTransaction   = "25006"
+	transactionAborted    = "25P02"
 	serializationFailure  = "40001"
 	deadlock              = "40P01"
 	dataCorrupted         = "XX001"

@@ -51,6 +51,9 @@ type Dialect struct {
 	// Prepare sets a connection up for writing, and returns the durability of its commits. It fails if the database is
 	// too old, or less durable than the settings require.
 	Prepare func(ctx context.Context, conn *sql.Conn) (storage.Class, error)
+	// PrepareSnapshot is called after Prepare if the store is opened only for reading. It keeps the server's time
+	// limits from ending the snapshot, whose reader may pause for long. An embedded database needs none.
+	PrepareSnapshot func(ctx context.Context, conn *sql.Conn) (SnapshotSetup, error)
 	// Label marks the connection with which a holder of the store writes, so that Evict finds it; may be nil.
 	Label func(ctx context.Context, conn *sql.Conn, holder string) error
 	// Evict ends the session in which a holder keeps the row of the given table locked, and reports whether there was

@@ -20,6 +20,15 @@ type snapshot struct {
 
 	version int // of the schema, which is not migrated
 	opening storage.Opening
+	setup   SnapshotSetup
+}
+
+// SnapshotSetup is the result of [Dialect.PrepareSnapshot].
+type SnapshotSetup struct {
+	// FirstStatement runs at the start of the snapshot's transaction; may be empty.
+	FirstStatement string
+	// Explain adds a remedy to an error in that transaction; may be nil.
+	Explain func(error) error
 }
 
 // openSnapshot is Reopen for such a store.
@@ -59,12 +68,21 @@ func (s *Store) beginSnapshot(ctx context.Context, conn *sql.Conn) (storage.Open
 	if err := cmp.Or(err, s.tables.checkVersion(version)); err != nil {
 		return storage.Opening{}, err
 	}
+	setup, err := s.tables.PrepareSnapshot(ctx, conn)
+	if err != nil {
+		return storage.Opening{}, err
+	}
 	// The end of this context would roll the transaction back.
 	tx, err := conn.BeginTx(context.WithoutCancel(ctx), readTransaction)
 	if err != nil {
 		return storage.Opening{}, err
 	}
-	s.snapshot = &snapshot{tx: tx, version: version}
+	s.snapshot = &snapshot{tx: tx, version: version, setup: setup}
+	if setup.FirstStatement != "" {
+		if _, err := tx.ExecContext(ctx, setup.FirstStatement); err != nil {
+			return storage.Opening{}, err
+		}
+	}
 	s.outdated = version < removalsVersion
 	opening, err := s.load(ctx, s.snapshot.statements())
 	opening.Class = class

@@ -377,6 +377,8 @@ func (s *Store) mapError(doing string, err error) error {
 		return fmt.Errorf("%s: %w: %w", doing, storage.ErrFull, err)
 	case s.tables.Fault(err) == Corrupt:
 		return fmt.Errorf("%s: %w", doing, corruption(err))
+	case s.snapshot != nil && s.snapshot.setup.Explain != nil:
+		return fmt.Errorf("%s: %w", doing, s.snapshot.setup.Explain(err))
 	default:
 		return fmt.Errorf("%s: %w", doing, err)
 	}
