@@ -28,6 +28,8 @@ type connection struct {
 	router *router      // nil unless the plugin is external
 	pid    int          // 0 for an external plugin
 	sum    artefact.Sum // of the file that was started; zero for an external plugin
+	// fromSDK is set if an external plugin is known to be built with sdk/plugin.
+	fromSDK bool
 	// ended is closed when the process has exited; nil for an external plugin.
 	ended <-chan struct{}
 	// reason returns why it has. Call it after ended is closed.
@@ -37,6 +39,8 @@ type connection struct {
 	// kill kills the process; nil for an external plugin.
 	kill func()
 }
+
+func (c *connection) isRemote() bool { return c.router != nil }
 
 // dialOptions returns the options of all connections to plugins.
 func dialOptions() []grpc.DialOption {

@@ -22,6 +22,12 @@ func exchangeOf(batch *transform.Batch, answer *transform.Answer) *exchange {
 	return &exchange{batches: []*transform.Batch{batch}, answers: []*transform.Answer{answer}}
 }
 
+// keepFirstBatch leaves the other batches to a later request.
+func (e *exchange) keepFirstBatch() {
+	e.batches = e.batches[:1]
+	e.answers = e.answers[:1]
+}
+
 // appendRequest appends a frame for each batch.
 func (e *exchange) appendRequest(b []byte) []byte {
 	for _, batch := range e.batches {

@@ -28,7 +28,9 @@ func (s *server) open(ctx context.Context, c *connection, o *opening) (*session,
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(fitting, description.lacksDigest) {
+	lacksDigest := slices.ContainsFunc(fitting, description.lacksDigest)
+	c.fromSDK = !lacksDigest || isFromSDK(ctx, c)
+	if lacksDigest && c.fromSDK {
 		skipCountedIDs(ctx, c)
 	}
 	for range samples {
@@ -99,9 +101,6 @@ const (
 // counts its IDs from 1, so two instances would give the same ID to different brokers, and a call that reaches the
 // wrong instance would be answered by a stranger's driver. It also counts an Open that fails, which costs it nothing.
 func skipCountedIDs(ctx context.Context, c *connection) {
-	if !isFromSDK(ctx, c) {
-		return
-	}
 	total := samples + rand.N(maxSkips)
 	began := time.Now()
 	var skipping sync.WaitGroup

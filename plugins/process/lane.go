@@ -1,8 +1,10 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,7 +53,7 @@ func (l *lane) listen() {
 		err := l.stream.RecvMsg(m)
 		l.mu.Lock()
 		if err != nil {
-			l.broken = err
+			l.broken = cmp.Or(l.broken, err)
 			for id, answer := range l.waiting {
 				close(answer)
 				delete(l.waiting, id)
@@ -86,7 +88,7 @@ func (l *lane) ask(ctx context.Context, frame []byte, grace time.Duration) (*plu
 	question.Id = l.last
 	l.waiting[question.Id] = answer
 	l.mu.Unlock()
-	if err := l.send(ctx, question); err != nil {
+	if err := l.send(ctx, question); err != nil && !errors.Is(err, io.EOF) { // for io.EOF, listen gets the cause
 		l.forget(question.Id)
 		return nil, l.why(err)
 	}
@@ -120,6 +122,33 @@ func (l *lane) send(ctx context.Context, question *pluginpb.Frame) error {
 		defer time.AfterFunc(max(time.Until(deadline), exitGrace), l.cancel).Stop()
 	}
 	return l.stream.Send(question)
+}
+
+// isWaiting implements streamUser.
+func (l *lane) isWaiting() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.waiting) > 0
+}
+
+// errLaneIdle means that a request was not sent, because its lane had just been closed for lack of use.
+var errLaneIdle = errors.New("the idle stream to the plugin was closed")
+
+// idle implements streamUser. It closes an unused lane, since any frame would be a call of the transformer.
+func (l *lane) idle() {
+	l.mu.Lock()
+	isUnused := len(l.waiting) == 0 && l.broken == nil
+	if isUnused {
+		l.broken = errLaneIdle
+	}
+	l.mu.Unlock()
+	if !isUnused {
+		return
+	}
+	time.AfterFunc(lateAnswer, l.cancel) // in case the plugin does not end its side
+	l.sending.Lock()
+	defer l.sending.Unlock()
+	_ = l.stream.CloseSend() // never fails
 }
 
 // ended reports whether the stream has ended.

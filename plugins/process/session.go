@@ -38,6 +38,7 @@ type opening struct {
 	claim    claim.Claim   // for a store
 	readOnly bool          // a store must not be changed
 	existing atomic.Bool   // a store must not be created
+	resets   resetHistory  // of all sessions
 }
 
 // session is a driver that is open in a plugin.
@@ -52,6 +53,9 @@ type session struct {
 	sending  sync.Mutex    // held while something is sent
 	requests chan struct{} // one for each that is being served
 	served   atomic.Bool   // set after a successful call
+
+	resets         *resetHistory
+	earlyKeepalive chan struct{} // asks keepAlive not to wait for its interval
 
 	stuck     chan struct{} // closed when a call has outlasted its deadline
 	stuckOnce sync.Once
@@ -68,6 +72,8 @@ var errNoOpenResponse = errors.New("the plugin did not respond to Open")
 func openSession(ctx context.Context, c *connection, o *opening) (*session, error) {
 	s := &session{connection: c, host: o.host, requests: make(chan struct{}, maxRequests), over: make(chan struct{})}
 	s.stuck = make(chan struct{})
+	s.resets = &o.resets
+	s.earlyKeepalive = make(chan struct{})
 	lasting, drop := context.WithCancelCause(context.Background())
 	cancel := func() { drop(nil) }
 	s.cancel = cancel
@@ -98,6 +104,9 @@ func openSession(ctx context.Context, c *connection, o *opening) (*session, erro
 	}
 	s.instance = strconv.FormatUint(s.opened.GetInstance(), 10)
 	go s.listen(lasting)
+	if s.isRemote() {
+		go s.keepAlive()
+	}
 	return s, nil
 }
 
@@ -234,7 +243,7 @@ func (s *session) gone() bool {
 // lost reports whether a call failed because the plugin is gone, as opposed to an error that it returned.
 func (s *session) lost(err error) bool {
 	if code := status.Code(err); code != codes.Unavailable && code != codes.Canceled &&
-		code != codes.FailedPrecondition &&
+		code != codes.FailedPrecondition && !isReset(err) &&
 		!errors.Is(err, io.EOF) { // Send reports only io.EOF for an ended stream
 		return false
 	}

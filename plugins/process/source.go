@@ -62,6 +62,7 @@ func (p *source) open(
 	where, private := forDriver(p.endpoint, settings.Redactor())
 	o := &opening{contract: contract, manifest: p.manifest, host: h, privacy: private, space: storage.SpaceFrom(ctx)}
 	o.settings.Store(new(option.WriteJSON(settings.Written())))
+	o.resets.log = p.log
 	o.claim = claim.From(ctx)
 	o.readOnly = readonly.Requested(ctx)
 	o.existing.Store(storage.ExistingRequired(ctx))
@@ -140,6 +141,9 @@ func (p *source) status() artefact.Status {
 	var all artefact.Status
 	for _, s := range p.drivers {
 		one := s.currentStatus()
+		if one.State == artefact.Running {
+			one.Reason = s.opening.resets.problem()
+		}
 		one.Restarts += all.Restarts
 		one.Instances += all.Instances
 		one.Memory = all.Memory + resident(one.PID)

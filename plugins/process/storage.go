@@ -94,7 +94,9 @@ func (s *store) write(current *session, opening *storage.Opening) error {
 	if err != nil {
 		return err
 	}
-	fresh := newWriter(stream, opening, s.opening.space.Limit, func() { current.served.Store(true) })
+	fresh := useStream(current, stream, func(stream frameStream) *writer {
+		return newWriter(stream, opening, s.opening.space.Limit, func() { current.served.Store(true) })
+	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.writer != nil {

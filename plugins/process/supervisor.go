@@ -131,6 +131,7 @@ func (s *supervisor) keep(ctx context.Context, current *session) {
 			failures = 0
 		}
 		s.setState(artefact.Restarting, nil, reason)
+		previous := current
 		if request == nil {
 			current.abandon()
 			current = nil
@@ -144,7 +145,12 @@ func (s *supervisor) keep(ctx context.Context, current *session) {
 				continue
 			}
 		}
+		earlierFailures := failures
 		current = s.revive(ctx, &failures, reason)
+		wasRunning := current != nil && failures == earlierFailures+1
+		if wasRunning && previous.isRemote() && isReset(reason) {
+			previous.noteResetOfOpen(reason)
+		}
 	}
 }
 

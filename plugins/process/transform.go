@@ -121,8 +121,7 @@ func (t *transformer) askSession(
 		return current.failure(ctx, err)
 	}
 	if !t.Coalesces() { // a remote plugin may have been replaced by an older one
-		e.batches = e.batches[:1]
-		e.answers = e.answers[:1]
+		e.keepFirstBatch()
 	}
 	if account := e.batches[0].Account; account != "" { // as it is with any grant
 		t.scoped.begin(ctx, account)
@@ -136,6 +135,14 @@ func (t *transformer) askSession(
 		private.messages.Store(true)
 	}
 	reply, err := l.ask(ctx, *question, grace)
+	for repeats := 0; repeats < maxLaneRepeats && t.mayRepeat(current, err); repeats++ {
+		e.keepFirstBatch() // all of them together may exceed a proxy's limit
+		*question = e.appendRequest((*question)[:0])
+		l, err = t.lane(current)
+		if err == nil {
+			reply, err = l.ask(ctx, *question, grace)
+		}
+	}
 	defer recycle(reply) // answers copy what they keep
 	if errors.Is(err, errLate) {
 		return false, private.hide(e.read(reply.GetFrame(), true))
@@ -149,6 +156,17 @@ func (t *transformer) askSession(
 	}
 	current.served.Store(true)
 	return false, private.hide(e.read(reply.GetFrame(), false))
+}
+
+// maxLaneRepeats lets a request get past all lanes, which reach a proxy's limit of size at about the same time.
+const maxLaneRepeats = 2 * lanes
+
+// mayRepeat reports whether a request has failed only because its lane has ended, and may go to another lane.
+func (t *transformer) mayRepeat(current *session, err error) bool {
+	if errors.Is(err, errLaneIdle) {
+		return true
+	}
+	return isReset(err) && !t.effects && current.isRemote() && !current.gone()
 }
 
 // failure returns whether a call has failed because the plugin ended, and the error to report. Such a call has not
@@ -181,7 +199,7 @@ func (t *transformer) lane(current *session) (*lane, error) {
 			cancel()
 			return nil, err
 		}
-		*endpoint = openLane(stream, cancel)
+		*endpoint = useStream(current, stream, func(stream frameStream) *lane { return openLane(stream, cancel) })
 	}
 	return *endpoint, nil
 }

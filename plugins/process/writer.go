@@ -32,6 +32,7 @@ type writer struct {
 	waiting    []flight   // accepted, not yet sent
 	flying     []flight   // sent, not done; these precede the waiting ones
 	encoding   bool       // the batches in flight are being encoded
+	keepalive  bool       // a frame is due even without batches
 	stopped    error      // why no batch is accepted
 	paused     bool       // no batch is accepted while the store is reopened
 	unnotified int        // batches whose callbacks have not returned
@@ -107,7 +108,7 @@ func (w *writer) send() {
 	var text []byte
 	for {
 		w.mu.Lock()
-		for len(w.waiting) == 0 && w.stopped == nil {
+		for len(w.waiting) == 0 && !w.keepalive && w.stopped == nil {
 			w.changed.Wait()
 		}
 		if w.stopped != nil {
@@ -115,6 +116,7 @@ func (w *writer) send() {
 			_ = w.stream.CloseSend() // an error loses nothing
 			return
 		}
+		w.keepalive = false
 		batches = batches[:0]
 		for size := 0; len(w.waiting) > 0 && (size == 0 || size+w.waiting[0].size <= maxSendBytes); {
 			next := w.waiting[0]
@@ -135,6 +137,17 @@ func (w *writer) send() {
 		w.mu.Unlock()
 		_ = w.stream.Send(&pluginpb.Frame{Frame: text}) // listen reports a failure
 	}
+}
+
+// isWaiting implements streamUser.
+func (w *writer) isWaiting() bool { return w.pending() > 0 }
+
+// idle implements streamUser. It sends a frame without batches, because the stream must last as long as the epoch.
+func (w *writer) idle() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.keepalive = true
+	w.changed.Broadcast()
 }
 
 // listen receives completions until a batch fails or the plugin is gone.

@@ -45,7 +45,7 @@ type Status struct {
 	State State
 	// Since is when the plugin entered State.
 	Since time.Time
-	// Reason is why the plugin is not running, or nil.
+	// Reason is why the plugin is not running, or what keeps interrupting a running one, or nil.
 	Reason error
 	// Instances is the number of live processes or module instances.
 	Instances int

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,7 +19,25 @@ import (
 
 // conditions implements [wiring.PluginConditions].
 func (p pluginControl) conditions(ctx context.Context) []wiring.PluginCondition {
-	return append(p.dependencies(ctx), p.notes()...)
+	return slices.Concat(p.dependencies(ctx), p.proxyConditions(), p.notes())
+}
+
+// proxyError is the reason in the status of a remote plugin whose streams a proxy keeps ending.
+type proxyError interface {
+	error
+	ProxyAdvice() string
+}
+
+// proxyConditions reports those proxies. Their plugins are up, so the metric of dependencies leaves them out.
+func (p pluginControl) proxyConditions() (all []wiring.PluginCondition) {
+	for _, plugin := range p.plugins.InUse() {
+		if cause, found := errors.AsType[proxyError](plugin.Status().Reason); found {
+			summary := fmt.Sprintf("at %s: %.300s", plugin.Location, cause)
+			c := diagnosis.Wait("its settings", summary, cause.ProxyAdvice())
+			all = append(all, wiring.PluginCondition{Name: "proxy:" + plugin.Name, Condition: c})
+		}
+	}
+	return all
 }
 
 // dependencies returns the condition of each authenticator, store and supervised transform, and of what the modules
