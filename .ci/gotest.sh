@@ -58,6 +58,15 @@ with_macos_paths() {
   return $status
 }
 
+# database_conformance PACKAGE... runs the conformance suite of storage drivers on real database servers. Without its
+# server, a suite skips its tests. That is a failure wherever the unit can install the servers.
+database_conformance() {
+  TRELLIS_TEST_EXTENDED=1 go_test "$@" -run '^TestConformance$' || return 1
+  grep -q 'NOT TESTED: .*database server' "$logs/tests.json" || return 0
+  echo "*** NOT TESTED: the conformance suite has not found PostgreSQL or MariaDB"
+  ! present apt-get
+}
+
 # compile ARGUMENT... fills the build cache with packages and their tests, with less CPU time than go test needs.
 compile() { GOGC=$compiler_gc go list -export -test -deps "${build_flags[@]}" "$@" >/dev/null; }
 

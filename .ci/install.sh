@@ -25,9 +25,11 @@ cli       openssl 3.0 openssl
 cli       patch 2.7 patch
 cli       ps 3.3 procps
 cli       zsh 5.9 zsh
-db        mariadbd 10.11 mariadb-server
+sql       mariadbd 10.11 mariadb-server
+sql       /usr/lib/postgresql/*/bin/initdb 15 postgresql
 db        pgbouncer 1.18 pgbouncer
-db        /usr/lib/postgresql/*/bin/initdb 15 postgresql
+proxies   haproxy 2.6 haproxy
+proxies   nginx 1.22 nginx
 ldap      slapd 2.5 slapd
 mqtt      mosquitto 2.0 mosquitto
 mqtt      mosquitto_pub 2.0 mosquitto-clients
@@ -68,7 +70,7 @@ version_of() {
   case ${1##*/} in
     ip) "$1" -V | sed 's/iproute2-//g' ;;
     mosquitto | mosquitto_pub) "$1" --help | grep ' version [0-9]' ;;
-    nginx) "$1" -v ;;
+    haproxy | nginx) "$1" -v ;;
     openssl) "$1" version ;;
     slapd) "$1" -VV ;;
     *) "$1" --version 2>/dev/null ;;
@@ -173,13 +175,13 @@ install_nats_tools() {
 install_group() {
   install_system_packages "$1" && require_versions "$1" || return 1
   case $1 in
-    - | cc | rust | ldap | mqtt | java) ;;
+    - | cc | rust | ldap | mqtt | java | sql | proxies) ;;
     python) [ -x "$tools/python/bin/pip" ] || python3 -m venv "$tools/python" ;;
     node) install_node && require_version node $node_minimum && require_version npm 9 ;;
     staticcheck) install_go_tool "honnef.co/go/tools/cmd/staticcheck@$staticcheck_version" ;;
     linters) install_tools cc,python,node,rust && install_linters ;;
     cli) install_tools python,node && install_nats_tools ;;
-    db) install_deployment_tools ;;
+    db) install_tools sql && install_deployment_tools ;;
     wasm) install_tools cc,rust,cli && in_each 'examples/guests/schema test/process/scripts/testdata' npm_install . ;;
     interop) install_tools cc,rust,cli,ldap,mqtt && install_webhook_verifiers ;;
     deploy)
