@@ -54,7 +54,11 @@ func (b orderBench) open(ctx context.Context, row orderRow) (*orderSite, error) 
 	}
 	d.withPlugins = row.host == withProcess
 	s := &orderSite{row: row, servers: d}
-	if err := s.connect(ctx); err != nil {
+	err = s.connect(ctx)
+	if err == nil && row.host == besideService && b.timing.warmup > 0 {
+		err = s.warmService()
+	}
+	if err != nil {
 		defer s.close()
 		return nil, fmt.Errorf("%w\n%s", err, d.logTail())
 	}
@@ -102,6 +106,19 @@ func (s *orderSite) startService(ctx context.Context, addr address) error {
 	defer s.interruptAfter(time.Minute).Stop()
 	_, err := s.results.next()
 	return err
+}
+
+// warmService gives Node.js enough calls to optimize the service, which takes several times the CPU time until then.
+func (s *orderSite) warmService() error {
+	defer s.interruptAfter(5 * time.Minute).Stop()
+	for _, step := range []struct{ burst, times int }{{1024, 50}, {1, 10_000}, {1024, 50}} {
+		for range step.times {
+			if _, _, err := s.send(orderLoad{items: 2, burst: step.burst}, 0); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func installNodeClient(ctx context.Context) error {
