@@ -19,6 +19,8 @@ type parser struct {
 	scopes []*syntax.Scope // maps being read, outermost first
 	depth  int             // maps, lists and groups being read
 	key    string          // of the field whose value was begun last
+	// path has the keys of the fields whose values are being read, outermost first.
+	path []string
 	// inJSON is set while a value is read whose key is written as in JSON.
 	inJSON bool
 	// leading is the invisible character before the value that was begun last, or 0.
@@ -175,7 +177,9 @@ func (p *parser) parseField(key string, doubleQuoted bool, pos option.Position, 
 		return p.unexpected(`Unexpected map value terminator "%s".`)
 	}
 	p.key = key
+	p.path = append(p.path, key)
 	value, err := p.parseValue(pos, false)
+	p.path = p.path[:len(p.path)-1]
 	if err != nil {
 		return err
 	}

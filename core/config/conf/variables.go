@@ -2,6 +2,7 @@ package conf
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/trellismq/trellis/core/config/syntax"
@@ -34,13 +35,28 @@ func (p *parser) resolve(name string, pos option.Position) (*option.Value, error
 	if value, ok := p.refer(name); ok {
 		here := *value
 		here.Pos = pos
+		if p.inEnvBlock() && here.Kind == option.Int && here.Variable == nil && here.Notation == 0 {
+			return literal(name, strconv.FormatInt(here.Int, 10), &here, nil, pos), nil
+		}
 		return &here, nil
 	}
 	value, err := p.world.variable(name, pos, takesLiteralText(p.key))
+	if p.inEnvBlock() && p.world.env != nil && (err != nil || value.Kind != option.String) {
+		if text, defined := p.world.env(name); defined {
+			return literal(name, text, value, err, pos), nil
+		}
+	}
 	if err != nil {
 		return nil, &ReferenceError{Pos: p.position(), Name: name, Err: err}
 	}
 	return value, nil
+}
+
+// inEnvBlock reports whether a value in the environment of a plugin is being read. That is text, even if it looks like
+// a number, or is no value of the language.
+func (p *parser) inEnvBlock() bool {
+	const minDepth = 3 // the plugin's entry, env, and the variable
+	return len(p.path) >= minDepth && strings.EqualFold(p.path[len(p.path)-2], "env")
 }
 
 // refer returns the value of the field called name in the innermost map that has one.

@@ -134,3 +134,21 @@ func TestReferenceErrorsUnwrap(t *testing.T) {
 		t.Errorf("got %v, want ErrUndefined", err)
 	}
 }
+
+func TestVariableInAnEnvBlockKeepsItsText(t *testing.T) {
+	t.Parallel()
+	env := option.TextMap("env")
+	for _, text := range []string{"443", "0022", "1.10", "10k", "yes", "true", "-1", "[1]", "two words", "text"} {
+		root, err := Parse("test.conf", []byte("KEY: 80, plugin { env { A: $V, B: $KEY } }"),
+			func(name string) (string, bool) { return text, name == "V" }, nil)
+		if err != nil {
+			t.Fatal(text, err)
+		}
+		var report option.Report
+		plugin := find(t, root, "plugin")
+		got := env.Get(option.NewTable(env).Read(option.NewNode("plugin", plugin.Pos, plugin.Value, &report)))
+		if got["A"] != text || got["B"] != "80" || report.Err() != nil {
+			t.Errorf("%s: got %q and %v", text, got, report.Err())
+		}
+	}
+}
