@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/tetratelabs/wazero/api"
 
@@ -91,12 +92,21 @@ func (g *grants) list() []artefact.Grant {
 	return list
 }
 
+const bindgenRemedy = `A crate uses wasm-bindgen, which needs a JavaScript host. Find it with
+   cargo tree --target wasm32-unknown-unknown --invert wasm-bindgen
+and turn off its feature for that, which is often a default one named "wasmbind" or "js". For chrono:
+   cargo add chrono --no-default-features --features alloc
+Take the time from trellis_guest::clock, and random bytes from trellis_guest::random`
+
 // checkImports refuses a module that imports an unknown function.
 func checkImports(imported []api.FunctionDefinition) error {
 	for _, f := range imported {
 		module, name, _ := f.Import()
 		known, ok := functionNamed(module, name)
 		switch {
+		case !ok && (strings.HasPrefix(module, "__wbindgen") || strings.HasPrefix(name, "__wb")):
+			return fmt.Errorf("%w: it imports %s from %s, which the broker does not provide.\n%s",
+				ErrGuest, name, module, bindgenRemedy)
 		case !ok:
 			return fmt.Errorf("%w: it imports %s from %s, which the broker does not provide", ErrGuest, name, module)
 		case known.parameters != nil &&

@@ -119,7 +119,11 @@ func (h *pluginFile) describe(ctx context.Context) error {
 	if h.runtime.Name() == processRuntime {
 		return h.describeProgram(ctx)
 	}
-	if _, err := h.runtime.Inspect(h.Artefact); !errors.Is(err, artefact.ErrNoManifest) {
+	_, err := h.runtime.Inspect(h.Artefact)
+	if err == nil && h.runtime.Name() == wasmRuntime {
+		return h.checkModule(ctx)
+	}
+	if !errors.Is(err, artefact.ErrNoManifest) {
 		return err
 	}
 	m, err := h.manifest(ctx)
@@ -135,6 +139,16 @@ func (h *pluginFile) describe(ctx context.Context) error {
 		return err
 	}
 	return os.WriteFile(h.Location, module, 0o644)
+}
+
+// checkModule refuses a WASM module that no server would load, whatever grants and limits it gets.
+func (h *pluginFile) checkModule(ctx context.Context) (err error) {
+	unlimited := *h.Artefact
+	unlimited.Settings, err = runtimeSettings(h.runtime, []byte(`{"limits": {"memory": 4294967296}}`))
+	if err == nil {
+		_, err = wasm.Runtime{}.Describe(ctx, &unlimited)
+	}
+	return err
 }
 
 // describeProgram writes the manifest beside a program. It replaces an existing one, which may be from an earlier

@@ -64,9 +64,13 @@ Its name may have underscores, but no dashes.
 			if err := write(folder); err != nil {
 				return err
 			}
+			steps := "trellis plugin build && trellis plugin test"
+			if p.Language == "assemblyscript" { // its compiler is a package of the project
+				steps = "npm install && " + steps
+			}
 			_, err = fmt.Fprintf(cmd.Root().Writer,
-				"%s is a new %s plugin in %s. Next:\n   cd %s && trellis plugin build && trellis plugin test\n",
-				p.Name, p.Contract, p.Language, folder)
+				"%s is a new %s plugin in %s. Next:\n   cd %s && %s\n",
+				p.Name, p.Contract, p.Language, folder, steps)
 			return err
 		},
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
@@ -34,6 +35,9 @@ type project struct {
 
 // openProject reads the project in a folder.
 func openProject(folder string) (*project, error) {
+	if isFile(folder) {
+		return nil, usage.Errorf("%s is a file: name the folder of a project, which has a %s", folder, projectFile)
+	}
 	path := filepath.Join(folder, projectFile)
 	text, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -53,6 +57,11 @@ func openProject(folder string) (*project, error) {
 		p.adaptToWindows()
 	}
 	return p, nil
+}
+
+func isFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && !info.IsDir()
 }
 
 // adaptToWindows lets one plugin.json serve all systems. Windows runs no program without an extension, and Python's

@@ -21,6 +21,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/internal/plugin/script/bundle"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/conformance/plugintest"
@@ -184,6 +185,9 @@ func isAttempt(testCase json.RawMessage) bool {
 // testTarget returns the plugin to test and its file of cases.
 func testTarget(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) (file, cases string, err error) {
 	file, cases = cmd.String("plugin"), cmd.String("cases")
+	if file == "" && cmd.Args().Len() == 1 && isFile(cmd.Args().First()) {
+		return fileTarget(cmd.Args().First(), cases)
+	}
 	if (file == "") != (cases == "") || file != "" && cmd.Args().Len() > 0 {
 		return "", "", usage.Errorf("give --plugin and --cases, or a project")
 	}
@@ -195,6 +199,22 @@ func testTarget(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) (
 		return "", "", err
 	}
 	return p.artefact(), filepath.Join(p.folder, filepath.FromSlash(p.Cases)), nil
+}
+
+// fileTarget is testTarget for a plugin's file as the argument. Without a file of cases, it takes that of the project
+// whose script the file is.
+func fileTarget(file, cases string) (string, string, error) {
+	if cases != "" {
+		return file, cases, nil
+	}
+	p, err := openProject(filepath.Dir(file))
+	if err == nil && len(p.Build) == 0 && p.artefact() == filepath.Clean(file) {
+		return file, filepath.Join(p.folder, filepath.FromSlash(p.Cases)), nil
+	}
+	return "", "", usage.Errorf("%s is a single file, so it needs a message or a file of cases:\n"+
+		"   trellis plugin test --message 'orders.new {\"id\":1}' %[2]s\n"+
+		"   trellis plugin test --cases cases.json %[2]s\n"+
+		"To build and test a project, name its folder", file, shellword.Quote(file))
 }
 
 // runTests runs tests as "go test" does, and then exits the process.

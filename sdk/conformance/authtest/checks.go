@@ -95,8 +95,8 @@ func (s *Suite) checkCoverage(t *testing.T) {
 	for _, c := range s.Cases {
 		seen[c.Outcome] = seen[c.Outcome] || !c.Fails
 	}
-	if !seen[auth.Accept] || !seen[auth.NotMine] {
-		t.Error("want at least one attempt that is accepted and one that is not the driver's")
+	if !seen[auth.Accept] || !seen[auth.NotMine] && !seen[auth.Reject] {
+		t.Error("want at least one attempt that is accepted and one that is rejected or is not the driver's")
 	}
 }
 
