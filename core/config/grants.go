@@ -33,9 +33,7 @@ var grantsSchema = option.NewSchema([]option.Binding[*Grants]{
 		Doc("Key-value buckets that the transform may read, in the message's account."),
 		func(g *Grants) *[]string { return &g.KV }),
 	kvMemoryRow(),
-	option.Into(option.Switch("counters").
-		Doc("Allow atomic counters."),
-		func(g *Grants) *bool { return &g.Counters }),
+	countersRow(),
 	option.Into(option.TextOrList("ask").
 		Check(patterns).
 		Doc("Subject patterns to which the transform may send requests, in the message's account."),
@@ -45,6 +43,12 @@ var grantsSchema = option.NewSchema([]option.Binding[*Grants]{
 func grantsOption() *option.Of[*Grants] {
 	return option.Struct(grantsKey, grantsSchema).
 		Doc("Host services that the transform may use. A WASM module has further grants: plugin.wasm.")
+}
+
+func countersRow() option.Binding[*Grants] {
+	return option.Into(option.Switch("counters").
+		Doc("Allow atomic counters."),
+		func(g *Grants) *bool { return &g.Counters })
 }
 
 func kvMemoryRow() option.Binding[*Grants] {
@@ -64,6 +68,7 @@ var authGrantsSchema = option.NewSchema([]option.Binding[*Grants]{
 		Doc("Key-value buckets that the authenticator may read, as ACCOUNT/bucket."),
 		func(g *Grants) *[]string { return &g.KV }),
 	kvMemoryRow(),
+	countersRow(),
 	option.Into(option.TextOrList("ask").
 		Check(inAccounts("subject", patterns)).
 		Doc("Subject patterns to which the authenticator may send requests, as ACCOUNT/subject."),

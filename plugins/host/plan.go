@@ -111,6 +111,7 @@ func (p *planner) explicit(o *config.Options) {
 			p.report.Errorf(entry.Written.PosOf("cache"),
 				"results of the authenticator %q cannot be cached: it declares no cache key", added.name)
 		}
+		p.countEveryAttempt(added, entry.Written)
 	}
 	for _, n := range p.requirements {
 		if n.unused {

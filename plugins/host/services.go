@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 	sdk "github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
 )
 
 var (
@@ -31,8 +32,11 @@ func (h *driverHost) Lookup(ctx context.Context, bucket, key string) ([]byte, bo
 }
 
 // Increment implements sdk.Services.
-func (*driverHost) Increment(context.Context, string, int64, time.Duration) (int64, error) {
-	return 0, fmt.Errorf("%w: authenticators have no counters", sdk.ErrNotGranted)
+func (h *driverHost) Increment(ctx context.Context, key string, delta int64, ttl time.Duration) (int64, error) {
+	if h.services == nil {
+		return 0, fmt.Errorf("%w: grants.counters is not set", sdk.ErrNotGranted)
+	}
+	return h.services.Increment(ctx, key, delta, ttl)
 }
 
 // VerifyPassword implements sdk.PasswordVerifier.
@@ -45,6 +49,18 @@ func (h *driverHost) close() {
 	h.closed.Store(true)
 	if h.services != nil {
 		h.services.Close()
+	}
+}
+
+// countEveryAttempt keeps the attempts of a link with counters from sharing a call or a cached result.
+func (p *planner) countEveryAttempt(link *planned, written *option.Settings) {
+	if link == nil || link.grants == nil || !link.grants.Counters {
+		return
+	}
+	link.description.CacheKey = nil
+	if link.cache > 0 {
+		p.report.Errorf(written.PosOf("cache"),
+			"the authenticator %q would not count cached logins: remove cache, or the grant counters", link.name)
 	}
 }
 

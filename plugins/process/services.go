@@ -90,6 +90,9 @@ func (h *transformHost) Ask(ctx context.Context, r host.Request) ([]byte, error)
 
 // services returns the host services of the session's driver, with the context for a call in an account.
 func (s *session) services(name string) (context.Context, host.Services, error) {
+	if h, ok := s.host.(*authHost); ok { // its counters belong to no account
+		return s.stream.Context(), host.ServicesOf(h.Host), nil
+	}
 	h, ok := s.host.(*transformHost)
 	if !ok {
 		return nil, nil, host.ErrNotGranted

@@ -21,6 +21,7 @@ var ErrLimit = errors.New("limit exceeded")
 //
 // An authenticator can use Lookup, with the context of an Authenticate call and a bucket named "ACCOUNT/bucket". When
 // the key changes, the connection is authenticated again. If a look-up fails, so does the call, whatever it returns.
+// It can also use Increment with that context. Its counters belong to no account.
 type Services interface {
 	// Lookup returns the value of a key in a key-value bucket, from the server's copy of the bucket. For a transform, a
 	// bucket that does not exist has no keys. The value must not be modified. The grant is "kv".

@@ -43,7 +43,7 @@ func (h *remoteHost) Lookup(ctx context.Context, bucket, key string) ([]byte, bo
 // Increment implements host.Services.
 func (h *remoteHost) Increment(ctx context.Context, key string, delta int64, ttl time.Duration) (int64, error) {
 	m := &pluginpb.Increment{Account: accountOf(ctx), Key: []byte(key), Delta: delta, Ttl: durationpb.New(ttl)}
-	if m.Account == "" {
+	if m.Account == "" && ctx.Value(callKey{}) == nil {
 		return 0, errNoBatch
 	}
 	answer, err := h.call(ctx, &pluginpb.Request{Request: &pluginpb.Request_Increment{Increment: m}})

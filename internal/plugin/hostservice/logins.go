@@ -28,6 +28,7 @@ type LoginServices struct {
 	manager   *Manager
 	load      func(ctx context.Context, account string) error
 	byAccount map[string]*Services
+	counting  *Services // has the counters, which belong to no account
 }
 
 // OpenLogins returns the services that grants allow the named authenticator. load makes sure that an account is
@@ -36,6 +37,7 @@ func (m *Manager) OpenLogins(
 	name string, grants *config.Grants, load func(ctx context.Context, account string) error,
 ) *LoginServices {
 	s := &LoginServices{manager: m, load: load, byAccount: make(map[string]*Services)}
+	s.counting = m.Open(name, &config.Grants{Counters: grants != nil && grants.Counters}, false, nil)
 	for account, granted := range ByAccount(grants) {
 		s.byAccount[account] = m.Open(name, granted, false, nil)
 	}
@@ -68,6 +70,7 @@ func ByAccount(grants *config.Grants) map[string]*config.Grants {
 
 // Close releases what the services hold.
 func (s *LoginServices) Close() {
+	s.counting.Close()
 	for _, services := range s.byAccount {
 		services.Close()
 	}
@@ -106,6 +109,11 @@ func (s *LoginServices) lookup(ctx context.Context, call *Call, name, key string
 		}
 	}
 	return services.Lookup(WithAccount(ctx, account), bucket, key)
+}
+
+// Increment adds to one of the authenticator's counters.
+func (s *LoginServices) Increment(ctx context.Context, key string, delta int64, ttl time.Duration) (int64, error) {
+	return s.counting.Increment(WithAccount(ctx, ""), key, delta, ttl)
 }
 
 // Ask sends a request. Unless that names its account, its subject is "ACCOUNT/subject".

@@ -18,7 +18,7 @@ import (
 type Services struct {
 	// KV has the keys and values of each granted bucket.
 	KV map[string]map[string]string `json:"kv"`
-	// Counters grants counters. They start at 0 in each case, and never expire.
+	// Counters grants counters. They start at 0 in each case, and never expire. An authenticator's are always at 0.
 	Counters bool `json:"counters"`
 	// Ask has the reply for each granted subject.
 	Ask map[string]string `json:"ask"`
@@ -57,11 +57,18 @@ type servedAuthDriver struct {
 func (d servedAuthDriver) Open(
 	ctx context.Context, settings *option.Settings, h host.Host,
 ) (auth.Authenticator, error) {
-	services := &Services{KV: d.services.KV, Ask: d.services.Ask}
-	return d.Driver.Open(ctx, settings, servedAuthHost{&servedHost{Host: h, services: services}})
+	return d.Driver.Open(ctx, settings, servedAuthHost{&servedHost{Host: h, services: d.services}})
 }
 
 type servedAuthHost struct{ *servedHost }
+
+// Increment finds every counter at 0, because the suite repeats each attempt and expects the same verdict.
+func (h servedAuthHost) Increment(_ context.Context, _ string, delta int64, _ time.Duration) (int64, error) {
+	if !h.services.Counters {
+		return 0, notGranted("counters", "true")
+	}
+	return delta, nil
+}
 
 func (h servedAuthHost) Ask(ctx context.Context, r host.Request) ([]byte, error) {
 	if r.Account != "" {

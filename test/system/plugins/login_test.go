@@ -50,7 +50,11 @@ func TestAuthenticatorsOfEveryRuntimeHaveAllServices(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			kitcheck.RunAuth(t, startSingle(t, kitcheck.AuthConfig(t, place(t))).URL())
+			url := startSingle(t, kitcheck.AuthConfig(t, place(t))).URL()
+			kitcheck.RunAuth(t, url)
+			if isGo := name != "script" && name != "C"; isGo {
+				kitcheck.RunAuthCounters(t, url)
+			}
 		})
 	}
 }

@@ -21,7 +21,8 @@ func AuthConfig(t *testing.T, place string) string {
 	return fmt.Sprintf(`jetstream { store_dir: %q }
 		accounts { AUTH { jetstream: enabled, users: [{user: admin, password: pw}] }, APP {}, OTHER {} }
 		authorization { timeout: 60 }
-		auth: [{ driver: userpass }, { %s, grants: { kv: "AUTH/users", ask: "AUTH/account" } }]`, t.TempDir(), place)
+		auth: [{ driver: userpass }, { %s, grants: { kv: "AUTH/users", ask: "AUTH/account", counters: true } }]`,
+		t.TempDir(), place)
 }
 
 // RunAuth checks every host service of an authenticator like probe.AuthDriver, on a server that has [AuthConfig].
@@ -65,6 +66,13 @@ func RunAuth(t *testing.T, url string) {
 	account.Store("OTHER")
 	awaitLogin(t, url, "announcer", "secret", "")
 	awaitClosed(t, ann)
+}
+
+// RunAuthCounters checks the counters of probe.AuthDriver, on a server that has [AuthConfig].
+func RunAuthCounters(t *testing.T, url string) {
+	for _, want := range []string{"violation", "", "violation"} {
+		awaitLogin(t, url, "counted", "secret", want)
+	}
 }
 
 // awaitLogin repeats a login until it fails with an error that contains want, or succeeds if that is empty.

@@ -34,6 +34,9 @@ type authenticator struct {
 func (authenticator) Close(context.Context) error { return nil }
 
 func (p authenticator) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Verdict, error) {
+	if a.User == "counted" {
+		return p.acceptSecond(ctx, a.User)
+	}
 	hash, found, err := host.ServicesOf(p.host).Lookup(ctx, "AUTH/users", a.User)
 	if !found {
 		return auth.Verdict{}, err
@@ -48,6 +51,15 @@ func (p authenticator) Authenticate(ctx context.Context, a *auth.Attempt) (auth.
 	}
 	id := &auth.Identity{User: a.User, Key: a.User, Account: string(account)}
 	return auth.Verdict{Outcome: auth.Accept, Identity: id}, err
+}
+
+// acceptSecond accepts only a user's second login.
+func (p authenticator) acceptSecond(ctx context.Context, user string) (auth.Verdict, error) {
+	logins, err := host.ServicesOf(p.host).Increment(ctx, user, 1, 0)
+	if logins != 2 {
+		return auth.Verdict{Outcome: auth.Reject}, err
+	}
+	return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{User: user, Key: user, Account: "APP"}}, nil
 }
 
 // Digests returns the SHA-256 digest of a name, followed by its HMAC with the key "key".
