@@ -67,11 +67,17 @@ func (i *instance) serveHostCall(a *frame.Appeal, r *frame.Ruling) (err error) {
 	return err
 }
 
-// compute does the cryptography of an authenticator. No fuel pays for it, so a transform, which a tenant may own, is
-// refused.
+// The fuel of a digest, which takes about as long as that much of the guest's own code.
+const digestFuel, digestFuelPerByte = 5000, 20
+
+// compute does a guest's cryptography. A transform, which a tenant may own, pays for a digest with fuel. It cannot
+// verify a password, whose cost is not known in advance.
 func (i *instance) compute(a *frame.Appeal, r *frame.Ruling) (err error) {
 	if i.hostState.contract != frame.Auth {
-		return fmt.Errorf("%w: only an authenticator can call %s", host.ErrNotGranted, a.Call)
+		if a.Call == frame.VerifyPassword {
+			return fmt.Errorf("%w: only an authenticator can call %s", host.ErrNotGranted, a.Call)
+		}
+		i.spend(digestFuel + digestFuelPerByte*int64(len(a.Key)+len(a.Data)))
 	}
 	switch a.Call {
 	case frame.SHA256:
@@ -85,6 +91,14 @@ func (i *instance) compute(a *frame.Appeal, r *frame.Ruling) (err error) {
 		r.Found, err = password.VerifyContext(i.calling, a.Key, string(a.Data))
 	}
 	return err
+}
+
+// spend takes fuel for the work of a host function, and ends the call if there is too little.
+func (i *instance) spend(fuel int64) {
+	i.counter.Set(i.counter.Get() - uint64(fuel))
+	if i.left() < 0 {
+		panic(ErrFuel)
+	}
 }
 
 // isBadHash reports whether a verification has failed permanently, because of the hash.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -191,6 +192,9 @@ func (t scriptTransformer) transformPortion(
 			cause = rejection.Unavailable.Because(i.charge.refusal.Error())
 		}
 		explained := redact.Quoting(errors.New(text), withExplanation(cause.Reason, text))
+		if strings.Contains(text, tooManyParts) { // the publisher can avoid that with smaller messages
+			cause.Reason += ": " + partsLimit
+		}
 		failures.add(answer, cause, i.withRefusal(explained))
 		return true
 	}

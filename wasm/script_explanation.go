@@ -3,7 +3,15 @@ package wasm
 import (
 	"cmp"
 	"strings"
+
+	"github.com/trellismq/trellis/internal/base/rejection"
+	"github.com/trellismq/trellis/sdk/transform"
 )
+
+// tooManyParts is in the script engine's error for a split that exceeds partsLimit.
+const tooManyParts = " messages, the limit is "
+
+var partsLimit = rejection.PartsLimit(transform.MaxExpansion)
 
 // engineExplanations are parts of the errors that the script engine writes, without the names and values that those
 // quote. The log gets the text from this list, so a script that imitates one cannot put a payload there.
@@ -14,7 +22,7 @@ var engineExplanations = []struct{ part, explanation string }{
 	},
 	{part: "a script returns undefined, null, an object or an array of objects"},
 	{part: "the result has more than one of json, text and data"},
-	{" messages, the limit is ", "the result has too many messages"},
+	{tooManyParts, "the result has too many messages; " + partsLimit},
 	{part: "the result's subject must be a string"},
 	{part: "the result's reply must be a string"},
 	{part: "the result's text must be a string"},

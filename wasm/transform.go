@@ -24,6 +24,10 @@ const (
 	callOutput = 2 << 20
 	// manyItems is the number of results and replacements that any call may return.
 	manyItems = 16 << 10
+	// maxItems is the number that no call may exceed. Its messages then get a call each.
+	maxItems = 64 << 10
+	// reusedItems is the number up to which an instance keeps the memory for reading them.
+	reusedItems = 256
 	// singleCallsAfterFailure is how many messages get a call each after a failure, so that the next bad message costs
 	// only one instance.
 	singleCallsAfterFailure = 4096
@@ -254,9 +258,9 @@ func (t *transformer) ask(
 func (i *instance) readAnswer(b []byte, n int, answer *transform.Answer) error {
 	h, _ := frame.ReadHeader(b) // ask has read it
 	switch items := int64(h.Count); {
-	case items > max(int64(n)*transform.MostExpansion+1, manyItems):
-		return fmt.Errorf("%d items for %d messages", items, n)
-	case items > transform.MostExpansion: // the instance's reader would keep its memory
+	case items > max(min(int64(n)*transform.MaxExpansion, maxItems)+1, manyItems):
+		return fmt.Errorf("%d items for %d messages; %s", items, n, partsLimit)
+	case items > reusedItems: // the instance's reader would keep its memory
 		return new(frame.AnswerReader).Read(b, answer)
 	}
 	return i.reader.Read(b, answer)

@@ -18,7 +18,8 @@ import (
 )
 
 // rejectionResponse follows the sid in the response to a rejected request.
-const rejectionResponse = "37 113\r\nNATS/1.0 403 rejected by test: no\r\n\r\n" +
+const rejectionResponse = "109 185\r\nNATS/1.0 403 rejected by test: no\r\n" +
+	"Nats-Service-Error: rejected by test: no\r\nNats-Service-Error-Code: 403\r\n\r\n" +
 	`{"error":{"code":503,"err_code":10077,"description":"rejected by test: no"}}` + "\r\n"
 
 // trade is a broker with two accounts. shop exports the streams orders.> and the services

@@ -37,7 +37,7 @@ func (b *Broker) Ingest(accountName string, batch []transform.Message, take func
 func (b *Broker) IngestFrom(
 	accountName string, batch []transform.Message, connections []uint64, take func(n int, became Ingested),
 ) error {
-	result := func(n int, outputs []transform.Message, r rejection.Rejection) {
+	result := func(n int, outputs []transform.Message, r rejection.Rejection, _ pipeline.Drop) {
 		take(n, Ingested{Messages: outputs, By: r.By, Reason: r.Reason})
 	}
 	return b.dispatcher.Transforms().Delegate(accountName).IngestPublished(batch, connections, result)

@@ -430,6 +430,7 @@ var spelled = []struct {
 		except_kinds = [ mqtt ]
 		except = [ "s.x" ]
 		on_error = pass
+		on_drop = ack
 		rejects_to = dead
 		order = 7
 		emit = [ "a.>" ]

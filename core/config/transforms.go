@@ -32,6 +32,8 @@ type Transform struct {
 	ExceptKinds []string
 	// OnError is what becomes of messages without an answer.
 	OnError OnError
+	// OnDrop is what the publisher of a stream learns of a message that the transform drops. Empty means SilentOnDrop.
+	OnDrop OnDrop
 	// RejectsTo is the subject on which copies of rejected messages are published; empty for none.
 	RejectsTo string
 	// Order: of two transforms the one with the lower number comes first, with equal
@@ -63,6 +65,15 @@ const (
 	PassOnError   OnError = "pass"
 	DropOnError   OnError = "drop"
 	RejectOnError OnError = "reject"
+)
+
+// OnDrop is what the publisher of a stream learns of a message that a transform drops.
+type OnDrop string
+
+// The choices.
+const (
+	SilentOnDrop OnDrop = "silent"
+	AckOnDrop    OnDrop = "ack"
 )
 
 var connectionTypes = []auth.ConnectionType{
@@ -105,6 +116,12 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 		}).
 		Doc("Action for messages on which the transform fails: pass, drop or reject."),
 		func(t *Transform) *string { return (*string)(&t.OnError) }),
+	option.Into(option.Text("on_drop").Default(string(SilentOnDrop)).
+		Check(func(n *option.Node, choice string) {
+			eachOf("choice", []string{string(SilentOnDrop), string(AckOnDrop)})(n, []string{choice})
+		}).
+		Doc("Answer to a stream's publisher if the transform drops its message on publish or ingest: silent or ack."),
+		func(t *Transform) *string { return (*string)(&t.OnDrop) }),
 	option.Into(option.Text("rejects_to").
 		Check(func(n *option.Node, name string) {
 			if !subject.ValidPublish(name) || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' }) {
@@ -133,10 +150,18 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 		t.Settle("a transform", t.Written.Table(), n)
 		t.passRuntimeGrants(n, grantsSchema.Table())
 		t.applyExceptKinds(n)
+		t.checkOnDrop(n)
 		if t.Timeout < 0 {
 			n.Errorf("timeout of a transform must not be negative")
 		}
 	})
+
+func (t *Transform) checkOnDrop(n *option.Node) {
+	canAck := slices.Contains(t.On, transform.OnPublish.String()) || slices.Contains(t.On, transform.OnIngest.String())
+	if t.OnDrop == AckOnDrop && !canAck {
+		n.Report().Errorf(t.Written.PosOf("on_drop"), "on_drop can acknowledge only on the hooks publish and ingest")
+	}
+}
 
 func (t *Transform) applyExceptKinds(n *option.Node) {
 	if len(t.ExceptKinds) == 0 {

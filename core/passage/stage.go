@@ -41,6 +41,8 @@ type Stage struct {
 	Rejected func(account string, m transform.Message, reason string)
 	// RejectsTo is the subject on which Rejected publishes copies, if it does. The stage skips those.
 	RejectsTo string
+	// AcksDrops makes the server answer a stream's publisher if the transform drops its message. Failures do not count.
+	AcksDrops bool
 }
 
 // Place is a hook in the context of an account and a connection.

@@ -32,6 +32,7 @@ type queuedPublish struct {
 	reply     []byte
 	collected bool // a server waits on reply for the outcome; see package split
 	rejection error
+	drop      pipeline.Drop // of its parts so far
 }
 
 func (q *ingestQueue) add(publish queuedPublish, connection uint64, parts ...transform.Message) {
@@ -75,8 +76,9 @@ func (p *publisher) runIngest() {
 	publishes := q.publishes
 	var earlier []transform.Message // the results for the earlier parts of publishes[0]
 	unsubmitted := 0                // bytes
-	take := func(n int, outputs []transform.Message, r rejection.Rejection) {
+	take := func(n int, outputs []transform.Message, r rejection.Rejection, drop pipeline.Drop) {
 		current := &publishes[0]
+		current.drop.Merge(drop)
 		if r.By != "" && current.rejection == nil {
 			current.rejection = r
 		}
@@ -178,7 +180,7 @@ func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func
 	}
 	out, next := new(engine.Batch), 0 // out refers to the memory of in, which is therefore not recycled
 	unsubmitted := 0                  // bytes
-	err := s.Delegate().Ingest(inputs, repeated, func(n int, outputs []transform.Message, r rejection.Rejection) {
+	take := func(n int, outputs []transform.Message, r rejection.Rejection, _ pipeline.Drop) {
 		if r.By != "" {
 			retriedOf(in.Messages[indexes[n]:]).NoteRejected()
 		}
@@ -190,7 +192,8 @@ func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func
 			s.validateAndSubmit(out, route)
 			out, unsubmitted = new(engine.Batch), 0
 		}
-	})
+	}
+	err := s.Delegate().Ingest(inputs, repeated, take)
 	if errors.Is(err, runner.ErrIngestCancelled) { // the messages are declined, and so copied or scheduled again
 		s.publisher.window.Close()
 	}

@@ -171,6 +171,7 @@ func Start(o Options) (*JetStream, error) {
 	if js.cluster != nil {
 		js.cluster.start()
 	}
+	contract.Of(o.Broker).Streams().SetAckDirectory(js.ackingStream)
 	return js, nil
 }
 
@@ -199,6 +200,7 @@ func (js *JetStream) Close() {
 
 // close is Close after the phases of a shutdown. ctx bounds the wait for the stores of replicas.
 func (js *JetStream) close(ctx context.Context) {
+	contract.Of(js.Broker).Streams().SetAckDirectory(nil)
 	js.shutdown.cancelHandovers()
 	js.mu.Lock()
 	js.cancel()

@@ -335,7 +335,9 @@ func (p *publisher) respond(m *engine.Message) {
 			return
 		}
 		start := len(p.arena)
-		if m.Outcome.Err != batch.ErrHandled { // a staged message gets an empty response
+		if drop, ok := m.Outcome.Err.(acknowledgedDrop); ok {
+			p.arena = append(p.arena, p.stream.dropAcks().Ack(drop.by)...)
+		} else if m.Outcome.Err != batch.ErrHandled { // a staged message gets an empty response
 			p.arena = p.acks.Append(p.arena, m)
 		}
 		p.out = append(p.out, broker.Outgoing{Subject: m.Reply, Body: slices.Clip(p.arena[start:])})
@@ -344,7 +346,7 @@ func (p *publisher) respond(m *engine.Message) {
 
 // reportDrop reports the failure, if there is one, of a message whose publisher gets no response.
 func (p *publisher) reportDrop(cause drops.Cause, err error) {
-	if err == nil || err == batch.ErrHandled {
+	if _, intended := err.(acknowledgedDrop); intended || err == nil || err == batch.ErrHandled {
 		return
 	}
 	s := p.stream

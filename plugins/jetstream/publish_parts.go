@@ -6,7 +6,6 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -33,19 +32,15 @@ func (p *publisher) handleBundle(m *broker.Message) {
 // addIngested adds what the ingest transforms have made of one published message to the write batch.
 func (p *publisher) addIngested(q *queuedPublish, original *transform.Message, parts []transform.Message) {
 	s := p.stream
-	dropped := len(parts) == 0 && q.rejection == nil
-	awaitsAck := len(q.reply) > 0 && !q.collected
-	if dropped && awaitsAck && forward.IsCopy(original.Header) {
-		q.rejection = forward.DroppedBy("an ingest transform")
+	if len(parts) == 0 && q.rejection == nil {
+		p.answerDrop(q, original)
+		return
 	}
-	if q.collected && (s.Config().NoAck || dropped) {
+	if q.collected && s.Config().NoAck {
 		s.Send(s.service, []broker.Outgoing{{Subject: q.reply, Header: []byte(split.NoAck)}})
 	}
 	if q.rejection != nil {
 		p.add(&broker.Message{Subject: original.Subject, Reply: q.reply}, q.rejection)
-		return
-	}
-	if len(parts) == 0 {
 		return
 	}
 	m := parts[0]

@@ -149,17 +149,25 @@ func (s *stream) Go(task func(context.Context)) { s.js.background(task) }
 // Capturing returns the configuration of the account's stream that captures a subject, or nil.
 func (s *stream) Capturing(subject string) *api.StreamConfig {
 	if c := s.js.cluster; c != nil {
-		a := c.Meta.Lookup(s.Account, c.Meta.Capturing(s.Account, []byte(subject)))
-		if a == nil {
-			return nil
-		}
-		config, err := c.configOf(a)
-		if err != nil { // a newer server may serve it
-			return new(api.StreamConfig)
-		}
-		return config
+		return c.capturing(s.Account, subject)
 	}
-	found, _ := s.account.page(subject, 0, 1)
+	return s.account.capturing(subject)
+}
+
+func (c *cluster) capturing(account, subject string) *api.StreamConfig {
+	a := c.Meta.Lookup(account, c.Meta.Capturing(account, []byte(subject)))
+	if a == nil {
+		return nil
+	}
+	config, err := c.configOf(a)
+	if err != nil { // a newer server may serve it
+		return new(api.StreamConfig)
+	}
+	return config
+}
+
+func (a *account) capturing(subject string) *api.StreamConfig {
+	found, _ := a.page(subject, 0, 1)
 	if len(found) == 0 {
 		return nil
 	}

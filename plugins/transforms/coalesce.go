@@ -82,7 +82,7 @@ func (s *stage) TransformBatches(ctx context.Context, batches []*transform.Batch
 		if i == handled-1 {
 			err = failure
 		}
-		sampled := s.stats.beginCall()
+		sampled := s.beginCall()
 		if !sampled.IsZero() {
 			sampled = sampled.Add(-perBatch)
 		}

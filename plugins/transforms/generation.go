@@ -20,6 +20,7 @@ type generation struct {
 	host        *driverHost
 	transformer transform.Transformer
 	verdicts    verdictCounters
+	timing      timing
 	history     history
 	pace        pace
 	// renamedUnexpectedly is set once the driver has changed a subject that it was taken to keep.

@@ -78,9 +78,9 @@ func (s *stage) callWithMarker(
 		single.Messages[0].Reply = []byte(marker.Reply)
 	}
 	result.Reset()
-	began := s.stats.beginCall()
+	began := s.beginCall()
 	err := s.call(ctx, &single, result)
-	s.stats.endCall(began, 1)
+	s.endCall(began, 1)
 	return cmp.Or(err, s.description.Check(result, 1))
 }
 

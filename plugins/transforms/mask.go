@@ -50,3 +50,17 @@ func (r *stageSet) maskWarnings() (lines []string) {
 	}
 	return lines
 }
+
+// WritesPayloads reports whether the driver of the named transform may change payloads. p may be nil.
+func (p *Plan) WritesPayloads(name string) bool {
+	return p != nil && slices.ContainsFunc(p.stages, func(s planned) bool {
+		return s.Name == name && s.description.Writes&transform.Payload != 0
+	})
+}
+
+// WritesPayloads is [Plan.WritesPayloads] for the installed transforms.
+func (t *Transforms) WritesPayloads(name string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.current != nil && t.current.plan.WritesPayloads(name)
+}

@@ -26,6 +26,15 @@ var (
 	errReserved       = errors.New("emitted a reserved subject")
 )
 
+// expansionError is transform.ErrExpansion with the limits. Its text is also sent to the publisher.
+type expansionError struct{ declared int }
+
+func (e expansionError) Unwrap() error { return transform.ErrExpansion }
+
+func (e expansionError) Error() string {
+	return fmt.Sprintf("%v of %d; %s", transform.ErrExpansion, e.declared, rejection.PartsLimit(transform.MaxExpansion))
+}
+
 // checkOutput validates every message that the transformer produced, for all hooks and runtimes. An input message with
 // invalid output is quarantined and its answer voided. The error is that of the first such message.
 func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) error {
@@ -50,6 +59,9 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 // publicCause is the part of err that the publisher may see. It never quotes the output, which may belong to another
 // account.
 func publicCause(err error) rejection.Cause {
+	if excess, ok := errors.AsType[expansionError](err); ok {
+		return rejection.Refused.Because(fmt.Sprintf("%v: %v", errInvalidResult, excess))
+	}
 	for _, public := range []error{errInvalidSubject, errInvalidHeader, errInvalidResult} {
 		if errors.Is(err, public) {
 			return rejection.Refused.Because(public.Error())

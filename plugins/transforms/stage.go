@@ -3,6 +3,7 @@ package transforms
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -86,6 +87,7 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 			Name: p.Name, Hook: hook, Transformer: s,
 			Reads: p.description.Reads, Dependence: p.description.Dependence,
 			Concerns: messageFilter(p.Transform, plan.accounts), Timeout: limit, Failure: p.failureVerdict(),
+			AcksDrops: p.OnDrop == config.AckOnDrop,
 		})
 		g.host.owner.copyRejects(p, &stages[len(stages)-1])
 		s.confine(p, plan, &stages[len(stages)-1])
@@ -142,7 +144,7 @@ func (s *stage) evaluate(ctx context.Context, batch *transform.Batch, answer *tr
 	if s.markers {
 		return s.evaluateMarkers(ctx, batch, answer)
 	}
-	began := s.stats.beginCall()
+	began := s.beginCall()
 	return s.finishCall(ctx, batch, answer, began, s.callAndCheck(ctx, batch, answer))
 }
 
@@ -154,7 +156,7 @@ func (s *stage) finishCall(
 		s.stats.failures.Add(1)
 		err = s.isolate(ctx, batch, answer, err)
 	}
-	s.stats.endCall(began, pipeline.Handled(answer, len(batch.Messages)))
+	s.endCall(began, pipeline.Handled(answer, len(batch.Messages)))
 	return err
 }
 
@@ -166,6 +168,9 @@ func (s *stage) callAndCheck(ctx context.Context, batch *transform.Batch, answer
 // check voids the invalid results of a call that has returned err.
 func (s *stage) check(batch *transform.Batch, answer *transform.Answer, err error) error {
 	fault := s.description.Check(answer, len(batch.Messages))
+	if errors.Is(fault, transform.ErrExpansion) {
+		fault = expansionError{declared: s.description.Most()}
+	}
 	if err == nil && fault != nil {
 		err = fmt.Errorf("%w: %w", errInvalidResult, fault)
 	}

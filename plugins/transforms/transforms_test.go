@@ -71,7 +71,7 @@ func TestEmissions(t *testing.T) {
 		"header":              {plain, "header NATS/1.0\r\nA: b\r\n\r\n", "in.x", ""},
 		"not a header":        {plain, "header A: b", "", invalid("header")},
 		"undeclared":          {plain, "payload", "", invalid("result")},
-		"too many":            {plain, "thrice", "", invalid("result")},
+		"too many":            {plain, "thrice", "", invalid("result") + beyondExpansion},
 		"panic":               {plain, "panic", "", refused},
 		"failure":             {plain, "fail", "", refused},
 		"failure, passed":     {plain + ", on_error: pass", "fail", "in.x", ""},
@@ -192,3 +192,6 @@ func TestAnnounce(t *testing.T) {
 		t.Errorf("a transformer signs: %v", err)
 	}
 }
+
+const beyondExpansion = ": returned more messages than its declared expansion of 2; " +
+	"a message may be split into at most 1024 parts"

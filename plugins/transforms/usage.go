@@ -24,16 +24,15 @@ type Usage struct {
 	Verdicts observe.Verdicts
 	// CallTime and MessageTime are the mean time per call and per message, or 0 before the first sample.
 	CallTime, MessageTime time.Duration
+	// VersionMessageTime is MessageTime for the installed generation alone. Only [Transforms.Usage] sets it.
+	VersionMessageTime time.Duration
 }
 
 // stats holds the counters and the quarantined messages of one transform.
 type stats struct {
 	calls, messages, failures, quarantined atomic.Uint64
 	verdicts                               verdictCounters
-
-	// Only a sample of the calls is timed, because timing is expensive compared with the cheapest transforms.
-	// sampledTime is in nanoseconds.
-	sampled, sampledMessages, sampledTime atomic.Uint64
+	timing                                 timing
 
 	mu         sync.Mutex
 	lastLogged time.Time     // when a quarantined message was last logged
@@ -42,38 +41,12 @@ type stats struct {
 	keptBytes  int
 }
 
-// sampleEvery is the number of calls per timed call.
-const sampleEvery = 16
-
-// beginCall counts a call. It returns the start time if the call is sampled, and the zero Time otherwise.
-func (l *stats) beginCall() time.Time {
-	if l.calls.Add(1)%sampleEvery == 1 {
-		return time.Now()
-	}
-	return time.Time{}
-}
-
-func (l *stats) endCall(began time.Time, messages int) {
-	l.messages.Add(uint64(messages))
-	if !began.IsZero() {
-		l.sampled.Add(1)
-		l.sampledMessages.Add(uint64(messages))
-		l.sampledTime.Add(uint64(time.Since(began)))
-	}
-}
-
 func (l *stats) usage(p *planned) Usage {
 	u := Usage{
 		Name: p.Name, Driver: p.description.Name, Calls: l.calls.Load(), Messages: l.messages.Load(),
 		Failures: l.failures.Load(), Quarantined: l.quarantined.Load(), Verdicts: l.verdicts.load(),
 	}
-	took := l.sampledTime.Load()
-	if n := l.sampled.Load(); n > 0 {
-		u.CallTime = time.Duration(took / n)
-	}
-	if n := l.sampledMessages.Load(); n > 0 {
-		u.MessageTime = time.Duration(took / n)
-	}
+	u.CallTime, u.MessageTime = l.timing.means()
 	return u
 }
 
@@ -117,7 +90,9 @@ func (t *Transforms) Usage() []Usage {
 	var all []Usage
 	for i := range t.current.plan.stages {
 		p := &t.current.plan.stages[i]
-		all = append(all, t.stats.of(p.Name).usage(p))
+		u := t.stats.of(p.Name).usage(p)
+		_, u.VersionMessageTime = t.current.generations[i].timing.means()
+		all = append(all, u)
 	}
 	return all
 }

@@ -39,7 +39,7 @@ func TestDescriptions(t *testing.T) {
 		"writes sender":   {func(d *transform.Description) { d.Writes = transform.Publisher }, false},
 		"subject, sender": {func(d *transform.Description) { subjects(d); d.Reads |= transform.Publisher }, false},
 		"writes account":  {func(d *transform.Description) { d.Writes = transform.Account }, false},
-		"expands by much": {func(d *transform.Description) { d.Expansion = transform.MostExpansion + 1 }, false},
+		"expands by much": {func(d *transform.Description) { d.Expansion = transform.MaxExpansion + 1 }, false},
 		"shrinks":         {func(d *transform.Description) { d.Expansion = -1 }, false},
 		"unknown":         {func(d *transform.Description) { d.Dependence = 9 }, false},
 		"subject, reads":  {func(d *transform.Description) { subjects(d); d.Reads |= transform.Payload }, false},

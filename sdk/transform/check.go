@@ -17,8 +17,8 @@ func (d *Description) Validate() error {
 		return fmt.Errorf("hooks %#x: want one or more known hooks", uint8(d.Hooks))
 	case d.Reads&^allParts != 0, d.Writes&^writable != 0:
 		return fmt.Errorf("reads %#x and writes %#x: want parts of a message", uint8(d.Reads), uint8(d.Writes))
-	case d.Expansion < 0 || d.Expansion > MostExpansion:
-		return fmt.Errorf("expansion %d: want 0 to %d", d.Expansion, MostExpansion)
+	case d.Expansion < 0 || d.Expansion > MaxExpansion:
+		return fmt.Errorf("expansion %d: want 0 to %d", d.Expansion, MaxExpansion)
 	case d.Dependence > OnSubjectAndRandom, d.State > Stateful:
 		return fmt.Errorf("%s, state %d: unknown", d.Dependence, d.State)
 	case d.Dependence == OnMessage:

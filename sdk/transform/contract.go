@@ -54,7 +54,7 @@ type Description struct {
 	// Effects declares that a call has side effects, so a batch must never be retried after a call whose outcome is
 	// unknown.
 	Effects bool
-	// Expansion is the maximum number of messages that may replace one message, up to [MostExpansion]. 0 means 1.
+	// Expansion is the maximum number of messages that may replace one message, up to [MaxExpansion]. 0 means 1.
 	Expansion int
 	// Deployable lets users deploy a compiled-in driver to a running server, with settings of their choice. Set it only
 	// if no setting can reach the server's files or network. A setting named "file" is refused for them.
@@ -64,7 +64,11 @@ type Description struct {
 	Capabilities Capability
 }
 
-// MostExpansion is the maximum of Description.Expansion.
+// MaxExpansion is the maximum of Description.Expansion.
+const MaxExpansion = 1024
+
+// MostExpansion is the largest Description.Expansion that servers before release 0.11 accept. A split into more parts
+// may not have more bytes than this many messages of the maximum payload.
 const MostExpansion = 256
 
 // Capability is a bit set of optional driver features. The host uses only the features that a driver declares, and

@@ -59,7 +59,8 @@ func TestTheReturnValueDecides(t *testing.T) {
 		`a = {}; a.a = a; return {json: a}`: invalid + "circular reference...",
 		`return new Promise(() => {})`:      invalid + "the script waits for a promise that nothing can settle...",
 
-		`return Array(257).fill({})`: "failed (script error at main.ts): RangeError: the result has 257 messages...",
+		`return Array(1025).fill({})`: "failed (script error at main.ts: a message may be split into at most " +
+			"1024 parts): RangeError: the result has 1025 messages...",
 	})
 }
 

@@ -18,7 +18,7 @@ func TestTheLogGetsTheEnginesExplanationsAndNoPayload(t *testing.T) {
 		`return "SECRET"`:                     "a script returns undefined, null, an object",
 		`return {text: "SECRET", json: 1}`:    "more than one of json, text and data",
 		`return {json: undefined}`:            "the result's json is undefined",
-		`return Array(257).fill({})`:          "too many messages",
+		`return Array(1025).fill({})`:         "too many messages",
 		`return {headers: {"SECRET ": "a"}}`:  "a header has an invalid name",
 		`msg.subject = "SECRET"`:              "does not return it",
 		`ctx.state.get("SECRET")`:             "without its grant",

@@ -78,7 +78,7 @@ func describe(b *bundle.Bundle) transform.Description {
 		Hooks:     hooks,
 		Reads:     message | transform.Connection | transform.Publisher,
 		Writes:    message,
-		Expansion: transform.MostExpansion,
+		Expansion: transform.MaxExpansion,
 		Options:   option.NewTable().IgnoreUnknown(),
 	}
 	// A driver that reads the subscriber is called for each one, which the other scripts should not pay for.

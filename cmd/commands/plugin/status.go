@@ -34,6 +34,7 @@ func statusCommand() *cli.Command {
 		Usage:     "show the plugins of every server, with version and digest",
 		ArgsUsage: "[NAME]",
 		Description: `Warns of a plugin that differs between the servers of the cluster.
+TIME is the mean time that the running version of a transform takes for a message.
 The table shortens long values; --json has them in full.
 ` + observeHelp + `
 

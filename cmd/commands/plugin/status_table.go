@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 	"unicode/utf8"
 
 	"github.com/trellismq/trellis/internal/plugin/observe"
@@ -15,8 +16,8 @@ import (
 const (
 	statusWidth = 100
 	columnGap   = 2
-	// minShortened is the width below which no cell is shortened. It fits "deployed:v1".
-	minShortened = 11
+	// minShortened is the width below which no cell is shortened, and minLocation that of a location: "deployed:v1".
+	minShortened, minLocation = 8, 11
 	// digestDigits is as many as "plugin deploy" and "plugin history" print.
 	digestDigits = 12
 )
@@ -31,12 +32,15 @@ const (
 	serverColumn
 	versionColumn
 	digestColumn
+	timeColumn
 	statusColumns
 )
 
 type statusRow [statusColumns]string
 
-var statusHeader = statusRow{"NAME", "RUNTIME", "STATE", "RESTARTS", "LOCATION", "SERVER", "VERSION", "DIGEST"}
+var statusHeader = statusRow{
+	"NAME", "RUNTIME", "STATE", "RESTARTS", "LOCATION", "SERVER", "VERSION", "DIGEST", "TIME",
+}
 
 // printStatus prints a row for each plugin of each server, and one for a server without any.
 func printStatus(w io.Writer, status *observe.Response) error {
@@ -65,6 +69,7 @@ func statusRows(status *observe.Response) []statusRow {
 				nameColumn: p.Name, runtimeColumn: p.Runtime, stateColumn: p.State,
 				restartsColumn: fmt.Sprint(p.Restarts), locationColumn: p.Location, serverColumn: s.Server,
 				versionColumn: p.Version, digestColumn: fmt.Sprintf("%.*s", digestDigits, p.SHA256),
+				timeColumn: roundedTime(time.Duration(p.MessageTime)),
 			}
 			if p.Deployed > 0 {
 				row[locationColumn] = fmt.Sprintf("deployed:v%d", p.Deployed)
@@ -83,6 +88,18 @@ func statusRows(status *observe.Response) []statusRow {
 	return append(rows, bare...)
 }
 
+// roundedTime returns a time with three significant digits, or "" for 0.
+func roundedTime(d time.Duration) string {
+	if d <= 0 {
+		return ""
+	}
+	unit := time.Nanosecond
+	for d/unit >= 1000 {
+		unit *= 10
+	}
+	return d.Round(unit).String()
+}
+
 // fitColumns returns the width of each column. Names stay whole, because other commands take them as arguments.
 func fitColumns(rows []statusRow) (widths [statusColumns]int) {
 	total := columnGap * (statusColumns - 1)
@@ -94,6 +111,9 @@ func fitColumns(rows []statusRow) (widths [statusColumns]int) {
 	}
 	flexible := []int{serverColumn, versionColumn, locationColumn}
 	for range total - statusWidth {
+		if widths[locationColumn] <= minLocation {
+			flexible = []int{serverColumn, versionColumn}
+		}
 		widest := slices.MaxFunc(flexible, func(a, b int) int { return cmp.Compare(widths[a], widths[b]) })
 		if widths[widest] <= minShortened {
 			break

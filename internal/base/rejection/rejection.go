@@ -53,6 +53,11 @@ func (r Rejection) Error() string { return Text(r.By, r.Reason) }
 // Text returns the text of a rejection.
 func Text(by, reason string) string { return prefix + by + separator + reason }
 
+// PartsLimit returns the part of a reason that names the limit of a split.
+func PartsLimit(parts int) string {
+	return fmt.Sprintf("a message may be split into at most %d parts", parts)
+}
+
 // IsText reports whether a text is that of a rejection.
 func IsText(text string) bool { return strings.HasPrefix(text, prefix) }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/dropack"
 	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/internal/core/leaderqueue"
 )
@@ -21,6 +22,10 @@ func (c Core) Streams() Streams { return Streams(c) }
 func (s Streams) SetDirectory(find func(account string, subject []byte) string) {
 	s.dispatcher.SetStreamDirectory(find)
 }
+
+// SetAckDirectory sets the function that finds the stream for which a dropped message is answered. nil removes it.
+// Unlike the other methods, it is for a single server too.
+func (s Streams) SetAckDirectory(find dropack.Directory) { s.dispatcher.SetAckDirectory(find) }
 
 // Set records the subjects and servers of a stream, so that its messages are queued while it has no leader.
 func (s Streams) Set(stream leaderqueue.Stream) { s.dispatcher.SetClusterStream(stream) }

@@ -31,6 +31,16 @@ func (t Transforms) BacklogCongested(account string) bool {
 	return t.dispatcher.BacklogCongested(account)
 }
 
+// WarnedOfDrop reports whether the one warning about a stage's drops has been logged.
+func (t Transforms) WarnedOfDrop(s *pipeline.Stage) bool {
+	return t.dispatcher.Transforms().WarnedOfDrop(s)
+}
+
+// WarnOfSilentDrop logs that a stage without on_drop: ack has left a stream's publisher waiting.
+func (t Transforms) WarnOfSilentDrop(s *pipeline.Stage, account, stream string) {
+	t.dispatcher.Transforms().WarnOfSilentDrop(s, account, stream)
+}
+
 // CancelIngest ends all present and later calls of ingest transforms, so that the streams can close.
 func (t Transforms) CancelIngest() { t.dispatcher.Transforms().CancelIngest() }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/backlog"
 	"github.com/trellismq/trellis/internal/core/pause"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -66,7 +67,7 @@ func (w *backlogWorker) deliver(batch []*backlog.Entry) {
 			match = w.match(&content, route)
 			matched = e
 		}
-		if len(match.plain) > 0 {
+		if len(match.plain)+len(match.queues) > 0 {
 			s.deliverStored(match, &Message{
 				Account: route.account().name, Subject: content.Subject, Reply: content.Reply,
 				HeaderSize: content.HeaderSize, Payload: content.Payload, StoredSubject: content.Stored,
@@ -85,11 +86,42 @@ func (w *backlogWorker) match(m *backlog.Message, from *backlogRoute) *matchEntr
 		if r.sub.closed.Load() || r.sub.target.closed.Load() {
 			continue
 		}
-		d := e.newDestination(&w.source, r.sub)
-		d.shadow = r.shadow
-		e.plain = append(e.plain, d)
+		var members []destination
+		for _, sub := range append([]*Subscription{r.sub}, w.substitutes(e, r.sub)...) {
+			d := e.newDestination(&w.source, sub)
+			d.shadow = r.shadow
+			members = append(members, d)
+		}
+		if len(members) == 1 {
+			e.plain = append(e.plain, members[0])
+		} else {
+			e.queues = append(e.queues, queueGroup{members: members, preferred: 1})
+		}
 	}
 	e.findSafeSize()
 	e.shape = e.chooseShape()
 	return e
+}
+
+// substitutes returns the clients in the queue group of chosen for which the deliver hook may have another result.
+func (w *backlogWorker) substitutes(e *matchEntry, chosen *Subscription) (others []*Subscription) {
+	s := &w.source
+	if chosen.queue == "" || !s.egress.active() {
+		return nil
+	}
+	first := chosen.target.subscriber
+	differs := func(other Subscriber) bool {
+		return other.Type() != first.Type() || s.pipeline.DeliverReadsSubscriber() && other.User() != first.User()
+	}
+	found := &s.matcher.result
+	chosen.account.interest.Match(subject.View(e.subject), found)
+	for i := range found.Queues {
+		for _, sub := range withoutHidden(found.Queues[i].Members) {
+			isMember := sub.queue == chosen.queue && sub.shadowOf == nil && sub.target.subscriber != nil
+			if isMember && differs(sub.target.subscriber) && e.reaches(s, sub) {
+				others = append(others, sub)
+			}
+		}
+	}
+	return others
 }

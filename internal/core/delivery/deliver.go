@@ -149,13 +149,13 @@ func (s *Source) offerGroup(g *queueGroup, m *Message) offerResult {
 	var result offerResult
 	start := s.pickMember(g)
 	for i := range g.preferred {
-		result = result.merge(s.offer(&g.members[(start+i)%g.preferred], m))
+		result = result.merge(s.offerMember(g, (start+i)%g.preferred, m))
 		if result.accepted {
 			return result
 		}
 	}
 	for i := g.preferred; i < len(g.members); i++ {
-		result = result.merge(s.offer(&g.members[i], m))
+		result = result.merge(s.offerMember(g, i, m))
 		if result.accepted {
 			return result
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/logf"
+	"github.com/trellismq/trellis/internal/core/dropack"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/latency"
 	"github.com/trellismq/trellis/internal/core/leaderqueue"
@@ -54,23 +55,24 @@ type Dispatcher struct {
 	ctx         context.Context // ends at shutdown
 	generations *sublist.Generations
 
-	limits       atomic.Pointer[Limits]
-	transforms   runner.Runner
-	traceHandler atomic.Pointer[func(*msgtrace.Trace)]
-	gateways     atomic.Pointer[Gateways] // nil without gateways
-	cacheBudget  cacheBudget
-	streams      atomic.Pointer[StreamDirectory]
-	leaderQueues leaderqueue.Table // changed under mu
-	lastID       atomic.Uint64
-	stalls       atomic.Int64
-	clusterName  atomic.Value // string
-	latency      latency.Tracker
-	budgets      budget.Table
-	drops        *drops.Log
-	sweeper      sweeper
-	pauses       pause.Asker
-	holds        holdTable
-	peers        roundtrip.Set
+	limits        atomic.Pointer[Limits]
+	transforms    runner.Runner
+	traceHandler  atomic.Pointer[func(*msgtrace.Trace)]
+	gateways      atomic.Pointer[Gateways] // nil without gateways
+	cacheBudget   cacheBudget
+	streams       atomic.Pointer[StreamDirectory]
+	ackingStreams atomic.Pointer[dropack.Directory]
+	leaderQueues  leaderqueue.Table // changed under mu
+	lastID        atomic.Uint64
+	stalls        atomic.Int64
+	clusterName   atomic.Value // string
+	latency       latency.Tracker
+	budgets       budget.Table
+	drops         *drops.Log
+	sweeper       sweeper
+	pauses        pause.Asker
+	holds         holdTable
+	peers         roundtrip.Set
 
 	mu struct {
 		sync.Mutex

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/latency"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
@@ -136,20 +137,20 @@ func (eg *egress) deliver() {
 func (eg *egress) deliverItem(it *egressItem) {
 	s := eg.source
 	s.output.endRun()
+	first, rejected := it.rejection()
+	rejected = rejected && !eg.hasSubstitutes(it) // the delivery may end the subscription of one
 	if it.splitsBetweenAccounts() || it.message.forStreamsOnly() && it.storedSubject() == nil {
 		s.deliverSplit(func() { s.deliverEach(it.entry, &it.message) })
 	} else {
 		s.deliverEach(it.entry, &it.message)
 	}
-	eg.reportRejection(it)
+	if rejected {
+		eg.reportRejection(it, first)
+	}
 }
 
-// reportRejection informs the publisher if a hook rejected the message. Without a publisher it logs the rejection.
-func (eg *egress) reportRejection(it *egressItem) {
-	first, rejected := it.rejection()
-	if !rejected {
-		return
-	}
+// reportRejection informs the publisher that a hook rejected the message. Without a publisher it logs the rejection.
+func (eg *egress) reportRejection(it *egressItem, first rejection.Rejection) {
 	eg.rejections++
 	m, source := it.message, eg.source
 	if stored := it.storedSubject(); stored != nil {
@@ -183,26 +184,6 @@ func (eg *egress) sendOutputs(d *destination, m *Message) bool {
 		taken = eg.source.sendTransformed(d, next) || taken
 	})
 	return taken || !offered
-}
-
-// isShortMember reports whether d is a queue member whose auto-unsubscribe limit has no room for all parts of m.
-func (d *destination) isShortMember(m *Message) bool {
-	outputs, limit := m.transformed.outputsOf(d.hook), d.sub.limit.Load()
-	if outputs == nil || limit <= 0 || d.sub.queue == "" {
-		return false
-	}
-	return int64(outputs.len()) > limit-d.sub.delivered.Load()
-}
-
-// sendToShortMember gives a member the first parts of a message for which no member of its group has room.
-func (eg *egress) sendToShortMember(g *queueGroup, m *Message) bool {
-	for i := range g.members {
-		d := &g.members[i]
-		if d.isShortMember(m) && eg.source.check(d, m) == deliverable && eg.sendOutputs(d, m) {
-			return true
-		}
-	}
-	return false
 }
 
 // eachOutput calls send with each message that the hooks of d made of m, and notes a delivery of which nothing is left.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/buffer"
-	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -25,8 +24,9 @@ type ingressQueue struct {
 	head      int           // index of the first item that is not finished
 	replaced  []ingressItem // scratch: the items that replace the head
 	results   []publishResult
-	parts     []Message    // of the head's message, if that was split: those that have passed their transforms
-	arena     buffer.Arena // backs the changed parts of messages until the batch ends
+	parts     []Message     // of the head's message, if that was split: those that have passed their transforms
+	drop      pipeline.Drop // of the head's message, or of its parts so far
+	arena     buffer.Arena  // backs the changed parts of messages until the batch ends
 	io        *transformCall
 	call      *blockingCall    // in progress, or nil
 	charges   pipeline.Charges // by index in results
@@ -45,6 +45,7 @@ type ingressItem struct {
 	result     int               // index in ingressQueue.results
 	verdict    transform.Verdict // Dropped or Rejected once it is discarded, and Unanswered until then
 	rejectedAs rejection.Kind    // beside verdict, where it takes no room
+	droppedAs  pipeline.DropKind // likewise
 	reason     string
 }
 
@@ -166,7 +167,7 @@ func (it *ingressItem) sameEntry(done *ingressItem) bool {
 	return it.stage == nil && it.nextStage == done.nextStage && string(it.Subject) == string(done.Subject)
 }
 
-// discard dequeues a dropped or rejected message, and reports a rejection to the sender.
+// discard dequeues a dropped or rejected message, and reports that to the sender.
 func (q *ingressQueue) discard(it *ingressItem) {
 	q.head++
 	result := &q.results[it.result]
@@ -177,9 +178,9 @@ func (q *ingressQueue) discard(it *ingressItem) {
 	if it.verdict == transform.Rejected && !result.rejected {
 		q.reject(result, it.Reply, it.rejectedAs.Because(it.reason).At(it.stage.Name))
 	}
-	droppedWhole := it.verdict == transform.Dropped && result.splitBy == nil
-	if droppedWhole && q.publisher.source.leaf != nil && forward.IsCopy(it.Header()) {
-		q.publisher.rejectLeafRequest(result.subject, it.Reply, forward.DroppedBy(it.stage.Name))
+	q.drop.Merge(pipeline.Drop{Kind: it.droppedAs, By: it.stage})
+	if nothingLeft := result.pending == 0 && len(q.parts) == 0; nothingLeft && !result.rejected {
+		q.publisher.answerDrop(it, result, q.drop)
 	}
 	q.completeSplit(result)
 	q.publisher.complete(result, &it.Message)
@@ -238,6 +239,14 @@ func (q *ingressQueue) rewriteHead(e *matchEntry, choice int) {
 
 // expand appends to replaced every message that a result makes of an item.
 func (q *ingressQueue) expand(it *ingressItem, r *transform.Result) {
+	sender := q.publisher.source.sender
+	original := transform.Message{Header: it.Header(), Payload: it.Body()}
+	if pipeline.IsOversizedSplit(r, original, q.publisher.source.egress.MaxPayload()) {
+		sender.Errorf("Transform %s: %s", it.stage.Name, pipeline.OversizedSplit.Reason)
+		it.stop(transform.Unanswered, pipeline.OversizedSplit)
+		q.replaced = append(q.replaced, *it)
+		return
+	}
 	if r.Messages > 1 && !q.split(it, r.Messages) {
 		q.replaced = append(q.replaced, *it)
 		return
@@ -286,11 +295,11 @@ func (q *ingressQueue) split(it *ingressItem, n int) bool {
 	if result.outputs+n > pipeline.MaxOutputs {
 		q.publisher.source.sender.Errorf("Transform %s: a message on %q becomes more than %d",
 			it.stage.Name, result.subject, pipeline.MaxOutputs)
-		it.stop(transform.Unanswered, pipeline.ExcessOutput)
+		it.stop(transform.Unanswered, pipeline.TooManyParts)
 		return false
 	}
 	result.splitBy = it.stage
-	result.outputs += n
+	result.outputs += n - 1
 	result.pending += n - 1
 	return true
 }
@@ -298,8 +307,13 @@ func (q *ingressQueue) split(it *ingressItem, n int) bool {
 // stop applies a verdict of Dropped or Rejected, or for Unanswered the stage's failure policy. The sender is told when
 // the item reaches the head.
 func (it *ingressItem) stop(v transform.Verdict, cause rejection.Cause) {
+	droppedAs := it.stage.VerdictDrop()
 	if v == transform.Unanswered {
 		v = it.stage.Failure
+		droppedAs = pipeline.FailureDrop
+	}
+	if v == transform.Dropped {
+		it.droppedAs = droppedAs
 	}
 	if v == transform.Unchanged {
 		it.stage = nil

@@ -40,10 +40,11 @@ func (q *ingressQueue) holdHead() {
 
 // completeSplit delivers the held parts once none is pending, unless one has been rejected.
 func (q *ingressQueue) completeSplit(result *publishResult) {
-	if result.pending > 0 || len(q.parts) == 0 {
+	if result.pending > 0 {
 		return
 	}
-	if !result.rejected {
+	q.drop = pipeline.Drop{}
+	if len(q.parts) > 0 && !result.rejected {
 		q.deliverParts(result)
 	}
 	q.parts = emptied(q.parts)

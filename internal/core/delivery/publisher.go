@@ -249,7 +249,7 @@ func (p *Publisher) publishRewritten(e *matchEntry, m *Message, published []byte
 type publishResult struct {
 	subject     []byte // as published
 	pending     int    // messages still queued
-	outputs     int    // messages made by splitting
+	outputs     int    // messages added by splitting
 	rejected    bool   // the sender has been told
 	delivered   bool   // a message had a receiver
 	undelivered bool   // a message had none

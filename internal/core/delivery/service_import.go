@@ -111,6 +111,18 @@ func (r *serviceRoute) entryFor(s *Source, name []byte) *matchEntry {
 	return r.renamed
 }
 
+// mapped returns the current entry for one request on the subject of e, after the exporter's mappings.
+func (r *serviceRoute) mapped(s *Source, e *matchEntry) *matchEntry {
+	if !e.fresh(s) {
+		e.rebuild(s)
+		e.findMapping(s, r.service.exporter)
+	}
+	if e.mapping != nil {
+		e = s.matcher.applyMapping(e)
+	}
+	return e
+}
+
 // importer carries one source's requests and responses across accounts.
 type importer struct {
 	source   *Source
@@ -147,13 +159,7 @@ func (im *importer) request(r *serviceRoute, m *Message) bool {
 // requestOn is request with the entry for the subject in the exporting account.
 func (im *importer) requestOn(r *serviceRoute, e *matchEntry, m *Message) bool {
 	s := im.source
-	if !e.fresh(s) {
-		e.rebuild(s)
-		e.findMapping(s, r.service.exporter)
-	}
-	if e.mapping != nil {
-		e = s.matcher.applyMapping(e)
-	}
+	e = r.mapped(s, e)
 	if s.trace != nil {
 		return im.forwardTraced(r, e, m)
 	}

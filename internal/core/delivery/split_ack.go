@@ -76,9 +76,12 @@ func (c *ackCollector) take(s *Source, outcome *split.Outcome, streams int) {
 	}
 	s.output.writeStaged() // earlier responses, and the reason for a rejection, come first
 	result = cmp.Or(result, &split.Outcome{Block: []byte(split.NoAck)})
-	if c.peer != nil {
+	switch {
+	case c.peer != nil:
 		c.respond(c.upstream, result.Block, fmt.Appendf(nil, "%d %s", total, result.Body))
-	} else {
+	case string(result.Block) == split.NoAck: // all parts were dropped
+		c.respond(result.To.(ackAddress), nil, result.Body)
+	default:
 		c.respond(result.To.(ackAddress), result.Block, result.Body)
 	}
 }

@@ -16,12 +16,16 @@ import (
 // JetStream clients ignore the status of a publish response, and read only its body.
 func Rejection(name []byte, detail string, kind rejection.Kind) (payload []byte, headerSize int) {
 	detail = strings.Join(strings.FieldsFunc(detail, printable.IsControl), " ")
-	payload = header.AppendStatus(nil, "403 "+detail)
-	headerSize = len(payload)
-	if !asksForStoredMessages(name) {
-		payload = rejection.AppendAck(payload, detail, kind)
+	const code = "403"
+	w := header.NewStatus(nil, code+" "+detail)
+	if asksForStoredMessages(name) {
+		payload = w.End()
+		return payload, len(payload)
 	}
-	return payload, headerSize
+	w.Add("Nats-Service-Error", detail) // the callers of services read only these two
+	w.Add("Nats-Service-Error-Code", code)
+	block := w.End()
+	return rejection.AppendAck(block, detail, kind), len(block)
 }
 
 // asksForStoredMessages reports whether name is the subject of a pull or a direct get, under any API prefix. Clients

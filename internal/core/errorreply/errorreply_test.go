@@ -15,7 +15,11 @@ func TestRejectionHasABodyUnlessClientsWouldTakeThatForAMessage(t *testing.T) {
 	} {
 		payload, headerSize := errorreply.Rejection([]byte(name), "two\r\nlines", rejection.Refused)
 		block, body := payload[:headerSize], payload[headerSize:]
-		if string(block) != "NATS/1.0 403 two lines\r\n\r\n" || json.Valid(body) != wantBody {
+		want := "NATS/1.0 403 two lines\r\n"
+		if wantBody {
+			want += "Nats-Service-Error: two lines\r\nNats-Service-Error-Code: 403\r\n"
+		}
+		if string(block) != want+"\r\n" || json.Valid(body) != wantBody {
 			t.Errorf("%s: got %q", name, payload)
 		}
 	}

@@ -58,6 +58,7 @@ type input struct {
 	rejected            bool
 	failed              bool // a rejection is the failure policy's, and not a transform's verdict
 	first               rejection.Rejection
+	drop                Drop
 	from, to            int // its range in outputs
 }
 
@@ -311,6 +312,7 @@ func (r *Run) apply(s *Stage, item *Item, result transform.Result) {
 	case transform.Replaced:
 		r.replace(s, item, result)
 	case transform.Dropped:
+		r.inputs[item.input].drop.Merge(Drop{Kind: s.VerdictDrop(), By: s})
 	case transform.Rejected:
 		r.reject(s, item, CauseOf(&result))
 	default:
@@ -322,11 +324,16 @@ func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
 	in := &r.inputs[item.input]
 	if result.Messages > 1 && in.outputs+result.Messages-1 > in.maxOutputs {
 		r.owner.Report(s.Name, fmt.Errorf("a message on %q becomes more than %d", item.Subject, MaxOutputs))
-		r.fail(s, item, ExcessOutput)
+		r.fail(s, item, TooManyParts)
+		return
+	}
+	limit := r.owner.MaxPayload()
+	if IsOversizedSplit(&result, item.Message, limit) {
+		r.owner.Report(s.Name, errors.New(OversizedSplit.Reason))
+		r.fail(s, item, OversizedSplit)
 		return
 	}
 	in.outputs += result.Messages - 1
-	limit := r.owner.MaxPayload()
 	for n := range result.Messages {
 		next := *item
 		next.Message = result.Message(n, item.Message)
@@ -358,6 +365,8 @@ func (r *Run) fail(s *Stage, item *Item, cause rejection.Cause) {
 	case transform.Rejected:
 		r.inputs[item.input].failed = true
 		r.reject(s, item, cause)
+	default:
+		r.inputs[item.input].drop.Merge(Drop{Kind: FailureDrop, By: s})
 	}
 }
 

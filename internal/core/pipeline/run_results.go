@@ -18,6 +18,8 @@ type Result struct {
 	rejection.Cause
 	// Failed means that the rejection is for lack of a result, or of memory for it.
 	Failed bool
+	// Drop says how the message, or parts of it, were dropped.
+	Drop Drop
 	// Refusal is set if the budget has no memory for the outputs.
 	Refusal error
 	// Charged is the number of bytes that the lease has taken for the outputs.
@@ -41,6 +43,7 @@ func (r *Run) Results(inputs []transform.Message, lease *budget.Lease) iter.Seq2
 			outputs = r.appendOutputs(outputs[:0], n, inputs[n].Subject)
 			in := &r.inputs[n]
 			result := Result{Outputs: outputs, Stage: in.first.By, Cause: in.first.Cause, Failed: in.failed}
+			result.Drop = in.drop
 			growth := max(messagesSize(outputs)-messagesSize(inputs[n:n+1]), 0)
 			grown += growth
 			if growth > 0 && grown > smallOutput && lease != nil {

@@ -12,7 +12,7 @@ const (
 	// MaxBatch is the largest number of messages in one call of a transform.
 	MaxBatch = 256
 	// MaxOutputs is the largest number of messages that transforms may make of one.
-	MaxOutputs = 1024
+	MaxOutputs = transform.MaxExpansion
 )
 
 // Stage is a transform at one hook. core/passage.Stage, its public form, documents the fields.
@@ -27,6 +27,7 @@ type Stage struct {
 	Failure     transform.Verdict
 	Rejected    func(account string, m transform.Message, reason string)
 	RejectsTo   string
+	AcksDrops   bool
 }
 
 // HookPoint is a hook in the context of an account and a connection.

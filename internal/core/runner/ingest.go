@@ -14,8 +14,8 @@ import (
 // maxTenantIngest is how long a tenant's ingest transforms may keep a stream busy with one batch.
 const maxTenantIngest = time.Minute
 
-// IngestResult receives the outputs of message n, and its rejection or the zero value.
-type IngestResult func(n int, outputs []transform.Message, r rejection.Rejection)
+// IngestResult receives the outputs of message n, and its rejection and its drop, each of which may be the zero value.
+type IngestResult func(n int, outputs []transform.Message, r rejection.Rejection, drop pipeline.Drop)
 
 // ErrIngestCancelled is the error of Ingest for the messages that had no result before CancelIngest.
 var ErrIngestCancelled = errors.New("the server shuts down")
@@ -33,7 +33,7 @@ func (r *Runner) ingest(
 	}
 	if p == nil || len(p.At(transform.OnIngest)) == 0 {
 		for n := range batch {
-			result(n, batch[n:n+1:n+1], rejection.Rejection{})
+			result(n, batch[n:n+1:n+1], rejection.Rejection{}, pipeline.Drop{})
 		}
 		return nil
 	}
@@ -66,7 +66,7 @@ func (r *Runner) ingest(
 		if outcome.Stage != "" {
 			r.LogRejection(batch[n].Subject, outcome.Stage, outcome.Reason)
 		}
-		result(n, outcome.Outputs, outcome.At(outcome.Stage))
+		result(n, outcome.Outputs, outcome.At(outcome.Stage), outcome.Drop)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -37,6 +38,7 @@ type Runner struct {
 	current      atomic.Pointer[pipeline.Pipeline] // nil without transforms
 	blockedBytes atomic.Int64                      // of messages in blocking calls
 	ingestChains chainPool
+	dropWarnings sync.Map // has a dropWarning as key for each that has been logged
 }
 
 // Init prepares a runner without transforms. Its ingest calls are cancelled when ctx ends.
@@ -62,6 +64,7 @@ func (r *Runner) Replace(stages []pipeline.Stage, released func()) (hadPipeline 
 	}
 	old.Release()
 	r.ingestChains.clear()
+	r.pruneDropWarnings(stages)
 	return true
 }
 

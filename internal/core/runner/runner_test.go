@@ -89,13 +89,14 @@ func messages(name string, payloads ...string) (batch []transform.Message) {
 
 func ingest(g runner.Delegate, batch []transform.Message, connections ...uint64) (string, error) {
 	var got []string
-	err := g.IngestPublished(batch, connections, func(_ int, outputs []transform.Message, r rejection.Rejection) {
+	take := func(_ int, outputs []transform.Message, r rejection.Rejection, _ pipeline.Drop) {
 		text := r.Reason
 		for _, m := range outputs {
 			text += string(m.Payload)
 		}
 		got = append(got, text)
-	})
+	}
+	err := g.IngestPublished(batch, connections, take)
 	return strings.Join(got, ","), err
 }
 

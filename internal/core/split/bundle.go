@@ -7,7 +7,8 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// NoAck is the header block of the outcome from a stream or server that has no acknowledgement to give.
+// NoAck is the header block of the outcome from a stream or server that has no acknowledgement to give. If the
+// outcome has a body, that is the answer for dropped parts, which the publisher gets unless a stream has another.
 const NoAck = header.Version + " 204\r\n\r\n"
 
 // Bundle holds the parts of a message that one stream gets. It is the payload of a message in the stream's inbox, whose

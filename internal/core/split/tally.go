@@ -3,6 +3,7 @@ package split
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"strconv"
 	"sync"
 
@@ -30,6 +31,9 @@ type Outcome struct {
 
 // failureRank is below that of every acknowledgement.
 const failureRank = 0
+
+// dropRank is above that of every acknowledgement.
+const dropRank = math.MaxInt
 
 // NewTally returns the tally of a message for which so many streams must respond. Once all outcomes have been asked
 // for, call Take with nil.
@@ -66,7 +70,10 @@ func (o *Outcome) Read(block, body []byte, fromPeer bool) (streams int) {
 		streams, _ = strconv.Atoi(string(count)) // anything else stands for none
 		o.Body = rest
 	}
-	if len(o.Block) > 0 || bytes.HasPrefix(o.Body, []byte(`{"error"`)) {
+	switch {
+	case string(o.Block) == NoAck:
+		o.rank = dropRank
+	case len(o.Block) > 0, bytes.HasPrefix(o.Body, []byte(`{"error"`)):
 		o.rank = failureRank
 	}
 	return streams
@@ -76,7 +83,8 @@ func (o *Outcome) Read(block, body []byte, fromPeer bool) (streams int) {
 func (t *Tally) Take(o *Outcome, streams int) (complete bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if o != nil && string(o.Block) != NoAck && (t.best == nil || o.rank < t.best.rank) {
+	answers := o != nil && (string(o.Block) != NoAck || len(o.Body) > 0)
+	if answers && (t.best == nil || o.rank < t.best.rank) {
 		t.best = o
 	}
 	t.streams += streams

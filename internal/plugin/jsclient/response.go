@@ -41,6 +41,8 @@ type PubAck struct {
 	Stream string `json:"stream"`
 	Seq    uint64 `json:"seq"`
 	Domain string `json:"domain"`
+	// DroppedBy names the transform with on_drop: ack that has dropped the message. Seq is then 0.
+	DroppedBy string `json:"dropped_by"`
 }
 
 // ParsePubAck reads a stream's response to a message, and returns the error in it.

@@ -23,6 +23,9 @@ type Plugin struct {
 	// Deployed is the number of the deployed version, or 0 for a plugin of the configuration.
 	Deployed uint64 `json:"deployed,omitempty"`
 	Tenant   string `json:"tenant,omitempty"`
+	// MessageTime is the mean time in nanoseconds that the running version of a transform takes for a message. It is 0
+	// until one has been measured.
+	MessageTime int64 `json:"message_time,omitempty"`
 	// Counts is set for a deployed transform.
 	Counts *Counts `json:"counts,omitempty"`
 }

@@ -113,7 +113,7 @@ func (p pluginControl) status(tenant string) []observe.Plugin {
 	return all
 }
 
-// addCounts adds the counts of the deployed transforms among some plugins.
+// addCounts adds the times of the transforms among some plugins, and the counts of the deployed ones.
 func (p pluginControl) addCounts(plugins []observe.Plugin) {
 	usage := make(map[string]transforms.Usage)
 	for _, u := range p.transforms.Usage() {
@@ -121,6 +121,7 @@ func (p pluginControl) addCounts(plugins []observe.Plugin) {
 	}
 	for i, plugin := range plugins {
 		u, found := usage[plugin.Name]
+		plugins[i].MessageTime = u.VersionMessageTime.Nanoseconds()
 		if !found || plugin.Deployed == 0 {
 			continue
 		}

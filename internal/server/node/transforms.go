@@ -49,7 +49,6 @@ func transformsComponent(n *Node) module.Component {
 			if change == nil {
 				return nil, err
 			}
-			n.warnOfSelections(next)
 			return pipelineChange{change, n, next}, nil
 		},
 		Stop: func(ctx context.Context) {
@@ -80,6 +79,7 @@ type pipelineChange struct {
 // Commit implements config.Change.
 func (c pipelineChange) Commit() {
 	c.Change.Commit()
+	c.node.warnOfSelections(c.options)
 	c.node.warnOfSkips(c.options)
 }
 

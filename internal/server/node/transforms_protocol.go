@@ -43,11 +43,25 @@ func (f *protocolFamily) coveredBy(t *config.Transform) bool {
 	passes := func(hook string) bool {
 		return hook != config.ConsumerHook && f.stored == (hook == transform.OnIngest.String())
 	}
-	if !slices.ContainsFunc(t.On, passes) {
-		return false
-	}
-	for _, selected := range t.Subjects {
-		for _, used := range f.used {
+	return slices.ContainsFunc(t.On, passes) && selectsAny(t, t.Subjects, f.used)
+}
+
+// The subjects of object stores, and those of their chunks. A chunk's last token is random, so no pattern names it.
+const objectSubjects, objectChunks = "$O.>", "$O.*.C.0"
+
+// coversChunks reports whether a transform sees the chunks of objects through a leading wildcard.
+func coversChunks(t *config.Transform) bool {
+	wildcards := slices.DeleteFunc(slices.Clone(t.Subjects), func(pattern string) bool {
+		return strings.HasPrefix(pattern, "$O.")
+	})
+	inPipeline := slices.ContainsFunc(t.On, func(hook string) bool { return hook != config.ConsumerHook })
+	return inPipeline && selectsAny(t, wildcards, []string{objectChunks})
+}
+
+// selectsAny reports whether a transform sees any of the wanted subjects through the given patterns of its subjects.
+func selectsAny(t *config.Transform, patterns, wanted []string) bool {
+	for _, selected := range patterns {
+		for _, used := range wanted {
 			both, overlaps := subject.Intersection(selected, used)
 			excepted := func(except string) bool { return subject.SubsetOf(both, except) }
 			if overlaps && !slices.ContainsFunc(t.Except, excepted) {
@@ -59,7 +73,7 @@ func (f *protocolFamily) coveredBy(t *config.Transform) bool {
 }
 
 // protocolWarnings returns a line for each transform that covers protocol subjects.
-func protocolWarnings(o *config.Options) (lines []string) {
+func protocolWarnings(o *config.Options, writesPayloads func(transform string) bool) (lines []string) {
 	for _, t := range o.Transforms {
 		var contents, patterns []string
 		for _, f := range protocolFamilies {
@@ -68,18 +82,26 @@ func protocolWarnings(o *config.Options) (lines []string) {
 				patterns = append(patterns, f.pattern)
 			}
 		}
+		if writesPayloads(t.Name) && coversChunks(t) {
+			contents = append(contents, "chunks of objects, which a changed payload corrupts")
+			patterns = append(patterns, objectSubjects)
+		}
+		verb := "add"
+		if len(t.Except) > 0 { // a second except would be refused
+			verb = "set"
+		}
 		if len(patterns) > 0 {
 			lines = append(lines, fmt.Sprintf(
-				"%s: transform %q covers protocol subjects (%s); to skip them, add %s",
-				t.Written.PosOf("subjects"), t.Name, strings.Join(contents, ", "),
-				syntaxOf(o).Format(snippet.Set("except", patterns))))
+				"%s: transform %q covers protocol subjects (%s); to skip them, %s %s",
+				t.Written.PosOf("subjects"), t.Name, strings.Join(contents, ", "), verb,
+				syntaxOf(o).Format(snippet.Set("except", slices.Concat(t.Except, patterns)))))
 		}
 	}
 	return lines
 }
 
 func (n *Node) warnOfSelections(o *config.Options) {
-	for _, line := range append(protocolWarnings(o), transformcheck.Warnings(o)...) {
+	for _, line := range append(protocolWarnings(o, n.transforms.WritesPayloads), transformcheck.Warnings(o)...) {
 		n.log.Warnf("%s", line)
 	}
 }

@@ -103,8 +103,8 @@ func (ms Modules) CheckDriversIn(o *config.Options, plugins *host.Plugins) (unch
 			return nil, files.Err(err)
 		}
 	}
-	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o), transformcheck.Warnings(o),
-		ineffectiveSettings(o, resolves), warnings)
+	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o, pipeline.WritesPayloads),
+		transformcheck.Warnings(o), ineffectiveSettings(o, resolves), warnings)
 	for _, warning := range slices.Concat(o.ReplacedSecrets, settings.Warnings) {
 		unchecked = append(unchecked, warning.String())
 	}

@@ -675,7 +675,7 @@ static inline trellis_result trellis_compute(uint32_t call, trellis_bytes key, t
     return trellis_send_request(call);
 }
 
-/* Returns the 32 bytes of a digest. Like the next two functions, it is for authenticators only. */
+/* Returns the 32 bytes of a digest. */
 static inline trellis_result trellis_sha256(trellis_bytes data) {
     return trellis_compute(TRELLIS_CALL_SHA256, (trellis_bytes){0, 0}, data);
 }
@@ -685,7 +685,8 @@ static inline trellis_result trellis_hmac(trellis_bytes key, trellis_bytes data)
     return trellis_compute(TRELLIS_CALL_HMAC, key, data);
 }
 
-/* Checks a password against a bcrypt, Argon2id or PBKDF2 hash. The result's found is 1 if they match. */
+/* Checks a password against a bcrypt, Argon2id or PBKDF2 hash. The result's found is 1 if they match. It is for
+   authenticators only. */
 static inline trellis_result trellis_verify_password(trellis_bytes hash, trellis_bytes password) {
     return trellis_compute(TRELLIS_CALL_VERIFY_PASSWORD, hash, password);
 }

@@ -83,9 +83,18 @@ declare module "trellis" {
     increment(key: string, delta?: number, ttl?: number): number;
     /** Sends a request and waits for the reply. An object is sent as JSON. It needs the grant "ask". */
     ask(subject: string, body?: unknown): Value;
+    /** Turns any name into one subject token that no other name gives: "ann.lee" becomes "ann%2Elee". */
+    subjectToken(name: string): string;
+    /** The digest, in lower-case hexadecimal. */
+    sha256(data: Bytes): string;
+    /** The HMAC with SHA-256, in lower-case hexadecimal. */
+    hmac(key: Bytes, data: Bytes): string;
     /** Adds to a counter in /metrics. It needs the grant "metrics". */
     count(name: string, n?: number): void;
-    /** Values that all instances on a server share. An object is stored as JSON. It needs the grant "state". */
+    /**
+     * Values that all instances on a server share, until the plugin is reloaded. An object is stored as JSON. It needs
+     * the grant "state".
+     */
     state: {
       get(key: string): Value | undefined;
       set(key: string, value: unknown): void;
@@ -147,20 +156,15 @@ declare module "trellis" {
 
   export type Bytes = string | ArrayBuffer | ArrayBufferView;
 
-  export interface AuthContext<Config = any>
-    extends Pick<Context<Config>, "config" | "log" | "now" | "count" | "state"> {
+  type SharedMember = "config" | "log" | "now" | "count" | "state" | "increment" | "subjectToken" | "sha256" | "hmac";
+
+  export interface AuthContext<Config = any> extends Pick<Context<Config>, SharedMember> {
     /** Rejects the attempt, whatever the script then returns. Only the log gets the reason. */
     reject(reason?: string): undefined;
     /** The bucket "ACCOUNT/bucket". If a look-up fails, the client must try again. It needs the grant "kv". */
     kv(bucket: string): { get(key: string): Value | undefined };
     /** Sends a request to "ACCOUNT/subject". An object is sent as JSON. It needs the grant "ask". */
     ask(subject: string, body?: unknown): Value;
-    /** Turns any name into one subject token that no other name gives: "ann.lee" becomes "ann%2Elee". */
-    subjectToken(name: string): string;
-    /** The digest, in lower-case hexadecimal. */
-    sha256(data: Bytes): string;
-    /** The HMAC with SHA-256, in lower-case hexadecimal. */
-    hmac(key: Bytes, data: Bytes): string;
     /** Checks a password against a bcrypt, Argon2, scrypt or PBKDF2 hash. It throws if the hash is none of these. */
     verifyPassword(hash: string, password: string): boolean;
     /** Has this script's connections checked again after the login: all, or those of a user or an account. */

@@ -21,7 +21,7 @@ const (
 	Increment                  // Key, Delta, TTL -> Count
 )
 
-// Calls that only an authenticator may make. They do what would take a guest too much fuel or code.
+// Calls that do what would take a guest too much fuel or code. Only an authenticator may verify a password.
 const (
 	SHA256         Call = 72 + iota // Data -> Data
 	HMAC                            // Data, Key -> Data, with SHA-256

@@ -30,7 +30,13 @@ const (
 )
 
 // steps are what every client does, in this order.
-var steps = []string{"connect", "publish", "request", "queue", "headers", "no-responders", "drain", "reconnect"}
+var steps = []string{
+	"connect", "publish", "request", "queue", "headers", "no-responders", "drain", "reconnect", "dropped",
+}
+
+// afterRestart has JetStream, and a transform that drops and acknowledges the messages for the stream D.
+const afterRestart = `jetstream { store_dir: data }
+	transforms: [{name: filter, driver: rule, on: publish, subjects: D, on_drop: ack, config: {rules: [{drop: true}]}}]`
 
 // streamSteps are what some do with JetStream afterwards.
 var streamSteps = []string{"store", "consume", "keys", "objects"}
@@ -159,7 +165,7 @@ func (c client) test(t *testing.T) {
 		if line == "restart" {
 			address := broker.Addr()
 			broker.Kill()
-			broker = server.Start(t, server.Options{Listen: address, Config: "jetstream { store_dir: data }"})
+			broker = server.Start(t, server.Options{Listen: address, Config: afterRestart})
 			continue
 		}
 		done = append(done, strings.TrimPrefix(line, "ok "))

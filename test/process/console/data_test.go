@@ -285,3 +285,11 @@ func TestMQTTSessionsAndRetainedMessages(t *testing.T) {
 	b.get("mqtt/retained?topic=a%%23b").is(http.StatusBadRequest)
 	s.login("other").get("mqtt/sessions").ok(`"rows":[]`)
 }
+
+func TestAcknowledgedDropIsNotReportedAsStored(t *testing.T) {
+	t.Parallel()
+	s := start(t, accounts("")+loginOn+`
+		transforms: [{name: f, driver: rule, on: ingest, subjects: s, on_drop: ack, config: {rules: [{drop: true}]}}]`)
+	addStream(t, s.client("app"), "S", `"subjects": ["s"]`)
+	s.login("app").act("publish", object{"subject": "s", "stream": "S"}).is(http.StatusConflict, "has dropped")
+}

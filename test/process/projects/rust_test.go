@@ -34,7 +34,7 @@ func TestRustKitReportsPanicsAndUsesGrants(t *testing.T) {
 	trellis(t, folder, "plugin", "build")
 	write(t, folder, "mine.conf", `transforms: [{
 		name: mine, wasm: "target/wasm32-unknown-unknown/release/mine.wasm", on: publish, subjects: "do.*"
-		grants: { log: true, state: 1KB, metrics: true, clock: true }
+		grants: { log: true, state: 1KB, metrics: true, clock: true, random: true }
 	}], admin_socket: admin`)
 	s := server.Start(t, server.Options{Dir: folder, Args: []string{"-c", "mine.conf"}})
 	nc := natsgo.Connect(t, s.URL(""))
@@ -52,12 +52,20 @@ func TestRustKitReportsPanicsAndUsesGrants(t *testing.T) {
 		{"do.get", "", "none"},
 		{"do.count", "orders", "true"},
 		{"do.count", "Not a name", "false"},
+		{"do.random", "", "true"},
+		{"do.sha256", "abc", "[ba, 78]"},
 		{"do.log", "from Rust", "2.2"},
 	} {
 		natsgo.Publish(t, nc, step.subject, step.payload)
 		natsgo.Expect(t, sub, step.subject, step.want)
 	}
 	s.WaitForAt("WRN", "from Rust")
+
+	natsgo.Publish(t, nc, "do.split", "")
+	natsgo.Publish(t, nc, "do.split", strings.Repeat("x", 1024))
+	for range 1024 {
+		natsgo.Expect(t, sub, "do.split", "x")
+	}
 
 	before := time.Now().Unix()
 	natsgo.Publish(t, nc, "do.clock", "")
@@ -116,4 +124,22 @@ func TestRustProjectBuildsAfterAddingACrate(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	serves["transform"](t, server.Start(t, server.Options{Dir: folder, Args: []string{"-c", "mine.conf"}}))
+}
+
+func TestBuildRefusesAModuleThatNeedsWasmBindgen(t *testing.T) {
+	testsize.BuildsProject(t)
+	t.Parallel()
+	need(t, "rust")
+	folder := newProject(t, "transform", "rust")
+	write(t, folder, "src/lib.rs", readText(t, filepath.Join(folder, "src/lib.rs"))+`
+		#[link(wasm_import_module = "__wbindgen_placeholder__")]
+		extern "C" { fn __wbindgen_describe(value: u32); }
+		#[no_mangle]
+		extern "C" fn describe() { unsafe { __wbindgen_describe(0) } }`)
+	build := exec.CommandContext(t.Context(), server.Binary(t), "plugin", "build")
+	build.Dir = folder
+	build.Env = environment()
+	if out, err := build.CombinedOutput(); err == nil || !strings.Contains(string(out), "--no-default-features") {
+		t.Errorf("got %v:\n%s", err, out)
+	}
 }

@@ -32,8 +32,8 @@ func TestDeployThroughTheAdminSocket(t *testing.T) {
 	// The server has no name, so its ID of 56 letters stands in.
 	status := w.run("trellis plugin status -c server.conf").succeeds("deployed:v1", w.digest("redact.wasm")[7:19])
 	for line := range strings.SplitSeq(status.stdout, "\n") {
-		if len(line) > 100 {
-			t.Errorf("%d columns: %s", len(line), line)
+		if columns := len([]rune(line)); columns > 100 {
+			t.Errorf("%d columns: %s", columns, line)
 		}
 	}
 

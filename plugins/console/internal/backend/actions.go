@@ -69,6 +69,7 @@ type publishAck struct {
 	Stream    string `json:"stream"`
 	Seq       uint64 `json:"seq"`
 	Duplicate bool   `json:"duplicate"`
+	DroppedBy string `json:"dropped_by"`
 }
 
 // store publishes a message, and waits until a stream has stored it.
@@ -81,6 +82,8 @@ func store(r *request, m *nats.Msg) (ack publishAck, err error) {
 		return ack, err
 	case json.Unmarshal(response.Data, &ack) == nil && ack.Error != nil:
 		return ack, ack.Error
+	case ack.DroppedBy != "":
+		return ack, failure(http.StatusConflict, "not stored: the transform %q has dropped the message", ack.DroppedBy)
 	case ack.Stream == "":
 		return ack, failure(http.StatusConflict, "a subscriber has responded in place of a stream; "+
 			"check whether the message is stored")

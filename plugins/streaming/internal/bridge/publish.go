@@ -162,6 +162,8 @@ func parseAck(m *natsconn.Message, stream string) (engine.Outcome, bool) {
 	switch refusal, refused := errors.AsType[*api.Error](err); {
 	case refused && refusal.Code != 0:
 		return engine.Outcome{Err: fmt.Errorf("stan: stream %q: %w", stream, refusal)}, true
+	case err == nil && ack.Stream == stream && ack.DroppedBy != "":
+		return engine.Outcome{Duplicate: true}, true // the outcome of a success that has stored nothing
 	case err != nil || ack.Stream != stream || ack.Seq == 0:
 		return engine.Outcome{}, false
 	}

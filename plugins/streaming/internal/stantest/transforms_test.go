@@ -134,6 +134,12 @@ func TestTransformsOfPublishes(t *testing.T) {
 		}
 	}
 	for kind, options := range kindsOfChannel {
+		tests["on_drop acknowledges a drop on a channel that is "+kind] = func(t *testing.T) {
+			sc := withTransform(t, "ingest, on_drop: ack", options)
+			must(t, sc.Publish("t.a", []byte("drop")))
+			must(t, sc.Publish("t.a", []byte("one")))
+			subscribe(t, sc, "t.a", "", stan.DeliverAllAvailable()).expectData("1 ONE")
+		}
 		tests["publish runs once on a channel that is "+kind] = func(t *testing.T) {
 			sc := withTransform(t, "publish", options)
 			wantError(t, sc.Publish("t.a", []byte("reject")), "stan: rejected by obedient: as told")

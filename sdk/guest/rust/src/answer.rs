@@ -8,7 +8,7 @@ use core::fmt::Display;
 const HEAD: usize = 24;
 const MORE: u8 = 2;
 
-/// The result for a message. Call keep, drop, reject or fail once, or replace once for each replacement
+/// The result for a message. Call keep, drop, reject, fail or split once, or replace once for each replacement
 /// message.
 pub struct Answer<'a> {
     out: &'a mut Vec<u8>,
@@ -83,6 +83,25 @@ impl<'a> Answer<'a> {
         let item = self.item(2);
         self.replaced = Some(item);
         Replacement { out: self.out, item }
+    }
+
+    /// Replaces the message with one part for each item, and drops it if there is none. A loop that calls `replace`
+    /// would keep the message then. The manifest's "expansion" must cover the number of parts.
+    ///
+    /// ```ignore
+    /// answer.split(rows, |row, part| part.payload(&[row]));
+    /// ```
+    pub fn split<T>(
+        &mut self,
+        items: impl IntoIterator<Item = T>,
+        mut write: impl for<'p> FnMut(T, Replacement<'p>) -> Replacement<'p>,
+    ) {
+        for item in items {
+            write(item, self.replace());
+        }
+        if self.replaced.is_none() {
+            self.drop();
+        }
     }
 }
 

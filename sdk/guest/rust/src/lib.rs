@@ -20,9 +20,9 @@
 //! transform!(Tagged, r#"{"transform": {"name": "tagged", "hooks": ["publish"], "reads": ["subject"], "writes": ["subject"]}}"#);
 //! ```
 //!
-//! A panic fails the call, and the broker's error has its text and line. [`log`], [`state`], [`metrics`] and [`clock`]
-//! each need the grant of that name; a module imports only those that it uses. [`services`] has key-value look-ups,
-//! counters and requests, and [`Answer::publisher`] says who has published.
+//! A panic fails the call, and the broker's error has its text and line. [`log`], [`state`], [`metrics`], [`clock`]
+//! and [`random`] each need the grant of that name; a module imports only those that it uses. [`services`] has
+//! key-value look-ups, counters and requests, and [`Answer::publisher`] says who has published.
 //!
 //! The module `testing` calls a driver in a unit test.
 //!
@@ -37,6 +37,7 @@ extern crate std;
 pub mod clock;
 pub mod log;
 pub mod metrics;
+pub mod random;
 pub mod services;
 pub mod state;
 #[cfg(not(target_arch = "wasm32"))]

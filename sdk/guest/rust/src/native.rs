@@ -7,7 +7,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::cell::RefCell;
 use core::slice::from_raw_parts;
+use std::collections::hash_map::RandomState;
 use std::collections::HashMap;
+use std::hash::{BuildHasher, Hasher};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 std::thread_local! {
@@ -20,6 +22,12 @@ pub unsafe fn trellis_log(_level: i32, text: *const u8, length: usize) {
 
 pub unsafe fn trellis_clock() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_nanos() as u64)
+}
+
+pub unsafe fn trellis_random(into: *mut u8, length: usize) {
+    for i in 0..length {
+        into.add(i).write(RandomState::new().build_hasher().finish() as u8);
+    }
 }
 
 pub unsafe fn trellis_count(_name: *const u8, _length: usize, _n: u64) -> u32 {

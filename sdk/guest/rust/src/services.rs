@@ -85,13 +85,13 @@ pub fn announce(account: &str, user: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the SHA-256 digest of data. Only authenticators may call it.
+/// Returns the SHA-256 digest of data.
 pub fn sha256(data: &[u8]) -> Result<Vec<u8>, Error> {
     let response = compute(CALL_SHA256, &[], data)?;
     Ok(Fields::new(&response[HEADER..]).bytes(FIELD_DATA).to_vec())
 }
 
-/// Returns the HMAC of data, with SHA-256. Only authenticators may call it.
+/// Returns the HMAC of data, with SHA-256.
 pub fn hmac(key: &[u8], data: &[u8]) -> Result<Vec<u8>, Error> {
     let response = compute(CALL_HMAC, key, data)?;
     Ok(Fields::new(&response[HEADER..]).bytes(FIELD_DATA).to_vec())

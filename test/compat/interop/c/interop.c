@@ -135,6 +135,21 @@ static void drain(natsConnection *nc, const char *url) {
     natsConnection_Destroy(other);
 }
 
+static void dropped(natsConnection *nc) {
+    jsCtx *js = NULL;
+    jsPubAck *ack = NULL;
+    jsStreamConfig config;
+
+    check("JetStream", natsConnection_JetStream(&js, nc, NULL));
+    check("configuration", jsStreamConfig_Init(&config));
+    config.Name = "D";
+    check("stream", js_AddStream(NULL, js, &config, NULL, NULL));
+    check("publish", js_Publish(&ack, js, "D", "x", 1, NULL, NULL));
+    expect("sequence of a dropped message", ack->Sequence == 0);
+    jsPubAck_Destroy(ack);
+    jsCtx_Destroy(js);
+}
+
 int main(void) {
     const char *url = getenv("NATS_URL");
     atomic_int reconnects = 0;
@@ -176,6 +191,9 @@ int main(void) {
     wait_for("reconnect", &reconnects, 1);
     request(nc, "still there", "still there, yes");
     ok("reconnect");
+
+    dropped(nc);
+    ok("dropped");
 
     natsSubscription_Destroy(service);
     natsConnection_Destroy(nc);

@@ -85,6 +85,10 @@ service.unsubscribe();
 const builtIn = process.argv[2] === "nats";
 const manager = await (builtIn ? nc.jetstreamManager() : jetstreamManager(nc));
 const js = manager.jetstream();
+await manager.streams.add({ name: "D" });
+expect("sequence of a dropped message", (await js.publish("D", "x")).seq, 0);
+ok("dropped");
+
 await manager.streams.add({ name: "S" });
 for (const sequence of [1, 2, 3]) expect("sequence", (await js.publish("S", `${sequence}`)).seq, sequence);
 ok("store");

@@ -2,6 +2,10 @@
 const { connect } = await import(process.argv[2]);
 
 const nc = await connect({ servers: process.env.NATS_URL });
+const { ServiceError } = await import("nats");
+const error = ServiceError.toServiceError(await nc.request("orders", "x", { timeout: 30000 }));
+if (error?.code !== 403) throw new Error(`a rejected request gives the service error ${error}`);
+
 const js = nc.jetstream?.() ?? (await import("@nats-io/jetstream")).jetstream(nc);
 try {
   await js.publish("orders", "x", { timeout: 30000 });

@@ -19,6 +19,12 @@ def expect(what, got, want):
 
 
 async def streams(js):
+    await js.add_stream(name="D")
+    expect("sequence of a dropped message", (await js.publish("D", b"x", stream="D")).seq, 0)
+    pending = await js.publish_async("D", b"x")
+    expect("sequence of a dropped asynchronous message", (await pending).seq, 0)
+    ok("dropped")
+
     await js.add_stream(name="S")
     for sequence in (1, 2, 3):
         expect("sequence", (await js.publish("S", b"%d" % sequence)).seq, sequence)

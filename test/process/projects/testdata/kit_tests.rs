@@ -17,6 +17,7 @@ impl Transform for Probe {
                 answer.replace().subject(&[b"one"]);
                 answer.replace().reply(&[]).payload(&[b"two"]);
             }
+            b"bytes" => answer.split(m.payload.chunks(1), |byte, part| part.payload(&[byte])),
             b"twice" => {
                 answer.keep();
                 answer.drop();
@@ -44,6 +45,9 @@ fn every_result_is_decoded() {
     assert_eq!(run("who"), Outcome::Rejected("nobody".into()));
     assert_eq!(run("ask"), Outcome::Failed("a unit test has no host services".into()));
     assert_eq!(run("split"), Outcome::Replaced(vec![owned("one", "r", "p"), owned("split", "", "two")]));
+    let bytes = |payload| testing::transform(&mut Probe, &Message { payload, ..message("bytes") });
+    assert_eq!(bytes(b"ab"), Outcome::Replaced(vec![owned("bytes", "r", "a"), owned("bytes", "r", "b")]));
+    assert_eq!(bytes(b""), Outcome::Dropped);
     let ann = Client { user: "ann", ..Client::default() };
     assert_eq!(testing::transform_from(&mut Probe, &message("who"), &ann), Outcome::Rejected("ann".into()));
 }

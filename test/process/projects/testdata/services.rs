@@ -1,6 +1,6 @@
 //! Does what the subject's last token says, with the payload as its argument.
 
-use trellis_guest::{clock, log, metrics, state, transform, Answer, Message, Transform};
+use trellis_guest::{clock, log, metrics, random, services, state, transform, Answer, Message, Transform};
 
 struct Services;
 
@@ -27,6 +27,13 @@ impl Transform for Services {
             }
             b"do.count" => metrics::count(&text, 3).to_string(),
             b"do.clock" => clock::now().as_secs().to_string(),
+            b"do.random" => {
+                let mut drawn = [[0; 16]; 2];
+                drawn.iter_mut().for_each(|bytes| random::fill(bytes));
+                (drawn[0] != drawn[1]).to_string()
+            }
+            b"do.sha256" => format!("{:x?}", &services::sha256(m.payload).unwrap()[..2]),
+            b"do.split" => return answer.split(m.payload.chunks(1), |byte, part| part.payload(&[byte])),
             _ => return,
         };
         answer.replace().payload(&[result.as_bytes()]);
@@ -35,5 +42,6 @@ impl Transform for Services {
 
 transform!(
     Services,
-    r#"{"transform": {"name": "mine", "hooks": ["publish"], "reads": ["subject", "payload"], "writes": ["payload"]}}"#
+    r#"{"transform": {"name": "mine", "hooks": ["publish"], "reads": ["subject", "payload"], "writes": ["payload"],
+        "expansion": 1024}}"#
 );

@@ -4,15 +4,14 @@
 /**
  * @typedef {object} Shared what the prelude has for both kinds of script
  * @property {any} context the second argument of a transform
- * @property {(data: unknown) => Uint8Array} toBytes
  * @property {(value: unknown) => string} typeName
  * @property {(data: Uint8Array | undefined) => object | undefined} valueOf
  */
 
 /** @param {Native} native @param {Shared} shared */
 // oxlint-disable-next-line no-unused-vars -- prelude.js calls it
-function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
-  const calls = { sha256: 72, hmac: 73, verifyPassword: 74 };
+function loginFunctions(native, { context, typeName, valueOf }) {
+  const calls = { verifyPassword: 74 };
   const members = [
     "user", "display_name", "account", "publish", "subscribe", "allow_responses", "expires", "tags", "max_payload",
     "max_subscriptions",
@@ -25,7 +24,6 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
   const minHiddenLength = 4;
   /** The end of the times that the broker can hold, in milliseconds. */
   const maxTime = 9e12;
-  const content = (/** @type {unknown} */ data) => (typeof data === "string" ? data : toBytes(data));
 
   /** @type {string | undefined} */
   let rejection;
@@ -152,14 +150,6 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
     ];
   }
 
-  /** Encodes a name as auth.SubjectToken does in Go. @param {unknown} value */
-  function subjectToken(value) {
-    const written = text("a name", value);
-    if (/^[A-Za-z0-9][\w@-]*$/.test(written)) return written;
-    const percent = (/** @type {string} */ c) => `%${c.charCodeAt(0).toString(16).toUpperCase()}`;
-    return encodeURIComponent(written).replace(/^_|[.!~*'()]/g, percent).replaceAll("%40", "@") || "%";
-  }
-
   /** Returns an expiry in milliseconds since 1970. @param {string} what @param {unknown} value */
   function time(what, value) {
     const milliseconds = value instanceof Date ? value.getTime() : typeof value === "number" ? value * 1000 : NaN;
@@ -215,18 +205,14 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
     return details === "" ? attempt : Object.assign(attempt, JSON.parse(details));
   }
 
-  const { config, log, now, ask, count, state } = context;
+  const { config, log, now, ask, count, state, increment, sha256, hmac, subjectToken } = context;
   const loginContext = {
-    config, log, now, ask, count, state, subjectToken,
+    config, log, now, ask, count, state, increment, sha256, hmac, subjectToken,
     reject(reason = "rejected") {
       rejection = `${reason}`.toWellFormed();
     },
     /** @param {string} bucket */
     kv: (bucket) => ({ get: (/** @type {unknown} */ key) => valueOf(native.lookup(`${bucket}`, text("a key", key))) }),
-    /** @param {unknown} data */
-    sha256: (data) => native.compute(calls.sha256, "", content(data)),
-    /** @param {unknown} key @param {unknown} data */
-    hmac: (key, data) => native.compute(calls.hmac, content(key), content(data)),
     /** @param {unknown} hash @param {unknown} password */
     verifyPassword: (hash, password) =>
       native.compute(calls.verifyPassword, text("a hash", hash), text("a password", password)),

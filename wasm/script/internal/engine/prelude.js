@@ -311,6 +311,17 @@ function (native, messagePrototype, optionsText) {
     return n;
   }
 
+  /** Encodes a name as auth.SubjectToken does in Go. @param {unknown} name */
+  function subjectToken(name) {
+    if (typeof name !== "string") throw new TypeError(`a name must be a string, not ${typeName(name)}`);
+    if (/^[A-Za-z0-9][\w@-]*$/.test(name)) return name;
+    const percent = (/** @type {string} */ c) => `%${c.charCodeAt(0).toString(16).toUpperCase()}`;
+    return encodeURIComponent(name).replace(/^_|[.!~*'()]/g, percent).replaceAll("%40", "@") || "%";
+  }
+
+  const digestCalls = { sha256: 72, hmac: 73 };
+  const content = (/** @type {unknown} */ data) => (typeof data === "string" ? data : toBytes(data));
+
   const stateGet = granted("state", "ctx.state", native.stateGet);
   const statePut = granted("state", "ctx.state", native.statePut);
   const count = granted("metrics", "ctx.count", native.count);
@@ -322,6 +333,11 @@ function (native, messagePrototype, optionsText) {
     reject: (reason = "rejected") => native.reject(`${reason}`.toWellFormed()),
     log: Object.assign(logger(0), levels),
     now: () => Date.now(),
+    subjectToken,
+    /** @param {unknown} data */
+    sha256: (data) => native.compute(digestCalls.sha256, "", content(data)),
+    /** @param {unknown} key @param {unknown} data */
+    hmac: (key, data) => native.compute(digestCalls.hmac, content(key), content(data)),
     get publisher() {
       return native.publisher();
     },
@@ -364,7 +380,7 @@ function (native, messagePrototype, optionsText) {
     },
   };
 
-  const login = options.authenticates ? loginFunctions(native, { context, toBytes, typeName, valueOf }) : undefined;
+  const login = options.authenticates ? loginFunctions(native, { context, typeName, valueOf }) : undefined;
 
   // --- Globals ---
 

@@ -86,6 +86,10 @@ async fn main() -> Result<()> {
     ok("reconnect");
 
     let js = async_nats::jetstream::new(client);
+    js.create_stream("D").await?;
+    let ack = js.publish("D", "x".into()).await?.await?;
+    expect("sequence of a dropped message", ack.sequence, 0)?;
+    ok("dropped");
     streams::store(&js).await?;
     ok("store");
     streams::consume(&js).await?;

@@ -11,16 +11,28 @@ static trellis_bytes content_of(JSValueConst value) {
     if (!JS_IsString(value))
         return bytes_of(value);
     trellis_bytes text = text_of(value);
-    return text.at && check_output(text) ? text : (trellis_bytes){0, 0};
+    if (text.at && check_output(text))
+        return text;
+    free_text(text);
+    return (trellis_bytes){0, 0};
+}
+
+/* Frees the result of content_of. Transforms compute digests too, and their memory is not reset after a call. */
+static void free_content(JSValueConst value, trellis_bytes content) {
+    if (JS_IsString(value))
+        free_text(content);
 }
 
 /* Calls a host function of the kit's trellis_compute. Returns its digest in hexadecimal, or whether it has a match. */
 NATIVE(compute) {
     uint32_t call = integer_of(arguments[0]);
     trellis_bytes key = content_of(arguments[1]), data = content_of(arguments[2]);
-    if (!key.at || !data.at)
+    bool valid = key.at && data.at;
+    trellis_result r = valid ? trellis_compute(call, key, data) : (trellis_result){0};
+    free_content(arguments[1], key);
+    free_content(arguments[2], data);
+    if (!valid)
         return JS_EXCEPTION;
-    trellis_result r = trellis_compute(call, key, data);
     if (r.error.at)
         return throw_failure(r.error);
     if (call == TRELLIS_CALL_VERIFY_PASSWORD)

@@ -5,7 +5,7 @@
 
 #include "discarded.h"
 
-enum { MAX_EXPANSION = 256 };
+enum { MAX_EXPANSION = 1024 };
 enum { PLAIN_CLASS = 1 }; /* QuickJS does not export its class ids */
 
 /* Throws a TypeError whose format has one %s for the type of a value. */

@@ -5,6 +5,7 @@ import io.nats.client.Message;
 import io.nats.client.Nats;
 import io.nats.client.Options;
 import io.nats.client.Subscription;
+import io.nats.client.api.StreamConfiguration;
 import io.nats.client.impl.Headers;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -82,6 +83,9 @@ public final class Interop {
             expect("answer after the restart",
                 text(connection.request("interop.service", bytes("still there"), PATIENCE)), "still there, yes");
             ok("reconnect");
+
+            dropped(connection);
+            ok("dropped");
         }
     }
 
@@ -118,6 +122,11 @@ public final class Interop {
         for (Dispatcher member : members) {
             connection.closeDispatcher(member);
         }
+    }
+
+    private static void dropped(Connection connection) throws Exception {
+        connection.jetStreamManagement().addStream(StreamConfiguration.builder().name("D").build());
+        expect("sequence of a dropped message", connection.jetStream().publish("D", bytes("x")).getSeqno(), 0L);
     }
 
     private static void headers(Connection connection) throws Exception {

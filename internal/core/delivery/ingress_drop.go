@@ -1,0 +1,101 @@
+package delivery
+
+import (
+	"slices"
+
+	"github.com/trellismq/trellis/internal/core/dropack"
+	"github.com/trellismq/trellis/internal/core/forward"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// SetAckDirectory replaces the directory of the streams that acknowledge. nil removes it.
+func (d *Dispatcher) SetAckDirectory(f dropack.Directory) { d.ackingStreams.Store(&f) }
+
+// answerDrop responds in place of a stream to a message of which publish transforms have left nothing, or warns that
+// nobody does. last is the message, or the last of its parts.
+func (p *Publisher) answerDrop(last *ingressItem, result *publishResult, drop pipeline.Drop) {
+	s := &p.source
+	transforms := &s.dispatcher.transforms
+	switch {
+	case s.leaf != nil && forward.IsCopy(last.Header()): // its consumer takes any acknowledgement for a stored copy
+		p.rejectLeafRequest(result.subject, last.Reply, forward.DroppedBy(drop.By.Name))
+		return
+	case !last.expectsResponse(), drop.Kind == pipeline.FailureDrop:
+		return
+	case s.observer != nil, s.isMQTT(): // the protocol has acknowledgements of its own
+		return
+	case s.trace != nil && s.trace.Only: // a stream would not respond either
+		return
+	case drop.Kind == pipeline.SilentDrop && transforms.WarnedOfDrop(drop.By):
+		return
+	}
+	stream, subject := p.streamOfDropped(last)
+	switch known := stream.Name != ""; {
+	case known && drop.Kind == pipeline.AnsweredDrop:
+		dropped := transform.Message{Subject: subject, Reply: last.Reply, Header: last.Header()}
+		s.respondToSender(last.Reply, stream.Answer(drop.By.Name, &dropped))
+	case known:
+		transforms.WarnOfSilentDrop(drop.By, s.account.name, stream.Name)
+	case drop.Kind == pipeline.AnsweredDrop:
+		transforms.WarnOfUnknownStream(drop.By, s.account.name, result.subject)
+	}
+}
+
+// streamOfDropped returns the stream that would have acknowledged an item, and the subject that it would have seen. Of
+// the later transforms, it follows those that always rename the subject in the same way.
+func (p *Publisher) streamOfDropped(it *ingressItem) (dropack.Stream, []byte) {
+	s := &p.source
+	e := s.matcher.lookupFrom(it.nextStage, it.Subject)
+	for e.stage != nil {
+		subject := e.subject
+		if e.rewrite != nil {
+			subject = e.rewrite.fixedSubject(subject)
+		}
+		e = s.matcher.lookupFrom(e.nextStage, slices.Clone(subject))
+	}
+	return e.forShare(s, &it.Message).ackingStream(s)
+}
+
+// fixedSubject returns the one subject that the rewrite always yields, or else the given one.
+func (rw *cachedRewrite) fixedSubject(otherwise []byte) []byte {
+	if o := rw.outcomes; len(o) == 1 && len(o[0].entries) == 1 && !o[0].perMessage {
+		return o[0].entries[0].subject
+	}
+	return otherwise
+}
+
+// ackingStream returns the stream that acknowledges the entry's messages, and their subject in its account. The stream
+// may be behind service imports.
+func (e *matchEntry) ackingStream(s *Source) (dropack.Stream, []byte) {
+	directory := s.dispatcher.ackingStreams.Load()
+	if directory == nil || *directory == nil {
+		return dropack.Stream{}, nil
+	}
+	// A leaf node may have sent this copy only for subscribers, while the stream gets another.
+	mayBeForStream := s.leaf == nil || slices.ContainsFunc(e.plain, func(d destination) bool {
+		return d.leadsToStream || d.sub.takesBundles()
+	})
+	if stream := (*directory)(e.account(s).name, e.subject); stream.Name != "" && mayBeForStream {
+		return stream, e.subject
+	}
+	for i := range e.services {
+		imported := e.services[i].mapped(s, e.services[i].entry)
+		if imported == &droppedEntry {
+			continue
+		}
+		if stream, subject := imported.ackingStream(s); stream.Name != "" {
+			return stream, subject
+		}
+	}
+	return dropack.Stream{}, nil
+}
+
+// respondToSender sends the server's own response to a request of the source's connection.
+func (s *Source) respondToSender(reply, body []byte) {
+	if s.leaf != nil || !s.echo || s.trace != nil { // the source would skip its own connection, or trace the response
+		s.dispatcher.respond(s.account, reply, nil, body)
+		return
+	}
+	s.respondIn(s.account, reply, nil, body) // the responses of one batch share a write
+}
