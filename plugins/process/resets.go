@@ -19,6 +19,9 @@ const (
 	resetGrace = time.Second
 )
 
+// httpStatusText precedes the HTTP status of a proxy in an error of gRPC.
+const httpStatusText = "unexpected HTTP status code received from server: "
+
 // isReset reports whether a stream has ended without a gRPC status, as when a proxy ends it. gRPC has no code of its
 // own for that.
 func isReset(err error) bool {
@@ -28,7 +31,7 @@ func isReset(err error) bool {
 	text := status.Convert(err).Message()
 	return strings.HasPrefix(text, "stream terminated by RST_STREAM") ||
 		strings.HasPrefix(text, "server closed the stream without sending trailers") ||
-		strings.HasPrefix(text, "unexpected HTTP status code received from server")
+		strings.HasPrefix(text, httpStatusText)
 }
 
 // noteReset records the reset of a stream of batches, unless the whole session has ended with it.
@@ -56,17 +59,22 @@ type resetHistory struct {
 	mu    sync.Mutex  // guards all below
 	times []time.Time // of the last resetLimit resets
 	last  string      // how gRPC has described the last one
+	// tooLarge is when the proxy last refused the first request of a stream for its size. No repeat helps then.
+	tooLarge time.Time
 }
 
 func (h *resetHistory) add(err error) {
 	h.hasProxy.Store(true)
-	cause := status.Convert(err).Message()
+	cause, _, _ := strings.Cut(status.Convert(err).Message(), ";") // the proxy's error page may follow
 	if h.recent() < resetLimit {
 		h.log.Warn("A proxy has ended a stream to the plugin. "+proxyAdvice, "error", cause)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.last = cause
+	if strings.HasPrefix(cause, httpStatusText+"413") {
+		h.tooLarge = time.Now()
+	}
 	h.times = append(h.times, time.Now())
 	if len(h.times) > resetLimit {
 		h.times = slices.Delete(h.times, 0, 1)
@@ -85,13 +93,14 @@ func (h *resetHistory) recent() (count int) {
 	return count
 }
 
-// problem returns an error if the resets are frequent.
+// problem returns an error if the resets are frequent, or if a recent request was too large.
 func (h *resetHistory) problem() error {
-	if h.recent() < resetLimit {
-		return nil
-	}
+	areFrequent := h.recent() >= resetLimit
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if !areFrequent && time.Since(h.tooLarge) >= resetWindow {
+		return nil
+	}
 	return resetsError{h.last}
 }
 

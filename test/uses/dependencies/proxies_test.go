@@ -127,6 +127,30 @@ func (b *broker) stores(count, size int) error {
 	})
 }
 
+// storesBurst publishes messages without waiting, and then waits for their acknowledgements.
+func (b *broker) storesBurst(count, size int) error {
+	return b.withJetStream(func(js nats.JetStreamContext) error {
+		var futures []nats.PubAckFuture
+		for range count {
+			future, err := js.PublishAsync("ORDERS", make([]byte, size))
+			if err != nil {
+				return err
+			}
+			futures = append(futures, future)
+		}
+		for i, future := range futures {
+			select {
+			case <-future.Ok():
+			case err := <-future.Err():
+				return fmt.Errorf("message %d: %w", i, err)
+			case <-time.After(recoveryLimit):
+				return fmt.Errorf("message %d has no answer", i)
+			}
+		}
+		return nil
+	})
+}
+
 // pluginsOf returns the three contracts as a release serves them. An empty variable stands for this build.
 func pluginsOf(t *testing.T, variable string) (logins, stamps, store contract) {
 	program := server.Binary(t)
@@ -164,6 +188,7 @@ func TestProxiesWithIdleLimitsOf30SecondsEndNoStream(t *testing.T) {
 				all := []*broker{logins.behind(t, p), stamps.behind(t, p), store.behind(t, p)}
 				must(t, all[1].passes(60, 100<<10))
 				must(t, all[2].stores(30, 100<<10))
+				must(t, all[2].storesBurst(500, 20<<10))
 				time.Sleep(65 * time.Second) // the proxy's own clock must pass its limit, also after a first keepalive
 				for _, b := range all {
 					b.cluster.recovers()
@@ -199,6 +224,16 @@ func TestWorkGoesOnAndDoctorFailsWhenNginxLimitsTheSizeOfStreams(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestDoctorFailsWhenABatchIsLargerThanNginxAllows(t *testing.T) {
+	t.Parallel()
+	testsize.ExtendedOnly(t)
+	b := storePlugin.behind(t, httpProxy{"nginx", []string{"client_max_body_size 0;", ""}})
+	if b.stores(1, 1<<20-60) == nil {
+		t.Fatal("a message that cannot reach the store is acknowledged")
+	}
+	b.blamesProxy("proxy:storage/main")
 }
 
 func TestDoctorFailsWhenAProxyEndsTheSessionAgainAndAgain(t *testing.T) {
