@@ -86,7 +86,8 @@ func hasUserPlaceholder(id *auth.Identity) bool {
 		return false
 	}
 	p := id.Permissions
-	subjects := slices.Concat(p.Publish.Allow, p.Publish.Deny, p.Subscribe.Allow, p.Subscribe.Deny)
+	subjects := slices.Concat(p.Publish.Allow, p.Publish.Deny, p.Publish.Authorize,
+		p.Subscribe.Allow, p.Subscribe.Deny, p.Subscribe.Authorize)
 	return slices.ContainsFunc(subjects, func(subject string) bool { return strings.Contains(subject, "{{user()}}") })
 }
 

@@ -193,7 +193,7 @@ type credentials struct {
 func (a *authenticator) post(ctx context.Context, attempt *auth.Attempt) (*http.Response, error) {
 	posted := credentials{
 		User: attempt.User, Password: attempt.Password, Token: attempt.Token, Client: attempt.Name,
-		ClientID: backend.ClientID(attempt), Certificate: backend.Certificate(attempt),
+		ClientID: attempt.ClientID(), Certificate: backend.Certificate(attempt),
 	}
 	if attempt.Remote.IsValid() {
 		posted.Address = attempt.Remote.Addr().Unmap().String()

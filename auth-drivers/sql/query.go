@@ -135,7 +135,7 @@ func valueOf(parameter string, attempt *auth.Attempt) string {
 	case tokenParameter:
 		return attempt.Token
 	case clientIDParameter:
-		return backend.ClientID(attempt)
+		return attempt.ClientID()
 	}
 	names := backend.Certificate(attempt)
 	switch {

@@ -15,8 +15,15 @@ type Permissions struct {
 	subscribe sides
 	responses *auth.Responses
 
-	publishLists *auth.Subjects // a pointer keeps the type comparable
+	publishLists *lists    // a pointer keeps the type comparable
+	onDemand     *onDemand // nil without a list authorize
 }
+
+// lists is the source of one [sides].
+type lists struct{ allow, deny []string }
+
+// onDemand has the lists authorize in the place of allow lists.
+type onDemand struct{ publish, subscribe sides }
 
 // sides holds the allow and deny lists of one direction. A nil allow list allows everything, and an empty one nothing.
 type sides struct {
@@ -38,7 +45,8 @@ type rule struct {
 	queues []string // queue patterns of the entries with one
 }
 
-// Compile compiles permissions. nil stays nil. The error is an *[auth.SubjectError].
+// Compile compiles permissions. nil stays nil. The error is that of [auth.Permissions.Validate]. Permissions whose
+// topics still have placeholders permit nothing; see [auth.Permissions.ResolveTopics].
 func Compile(p *auth.Permissions) (*Permissions, error) {
 	if p == nil {
 		return nil, nil
@@ -46,18 +54,30 @@ func Compile(p *auth.Permissions) (*Permissions, error) {
 	if err := p.Validate(); err != nil {
 		return nil, err
 	}
+	p, err := p.ResolveTopics("", "")
+	if err != nil {
+		nothing := auth.Subjects{Allow: []string{}}
+		p = &auth.Permissions{Publish: nothing, Subscribe: nothing}
+	}
+	undivided := func(entry string) []string { return []string{entry} }
 	c := &Permissions{
-		publish:   compileSides(p.Publish, func(entry string) []string { return []string{entry} }),
+		publish:   compileSides(p.Publish, undivided),
 		subscribe: compileSides(p.Subscribe, strings.Fields),
 	}
-	c.publishLists = new(p.Publish)
+	c.publishLists = &lists{allow: p.Publish.Allow, deny: p.Publish.Deny}
+	if len(p.Publish.Authorize) > 0 || len(p.Subscribe.Authorize) > 0 {
+		c.onDemand = &onDemand{
+			publish:   sides{allow: compileRules(p.Publish.Authorize, undivided)},
+			subscribe: sides{allow: compileRules(p.Subscribe.Authorize, strings.Fields)},
+		}
+	}
 	if p.Responses != nil {
 		r := withDefaults(*p.Responses)
 		c.responses = &r
 		if c.publish.allow == nil {
 			// With allow_responses, a missing allow list allows nothing instead of everything.
 			c.publish.allow = new(rules)
-			c.publishLists.Allow = []string{}
+			c.publishLists.allow = []string{}
 		}
 	}
 	return c, nil
@@ -132,7 +152,7 @@ func (p *Permissions) PublishLists() auth.Subjects {
 	if p == nil || p.publishLists == nil {
 		return auth.Subjects{}
 	}
-	return *p.publishLists
+	return auth.Subjects{Allow: p.publishLists.allow, Deny: p.publishLists.deny}
 }
 
 // PublishDenied reports whether the deny list matches a literal subject, regardless of the allow list.
@@ -149,6 +169,21 @@ func (p *Permissions) CanSubscribe(name, queue string) bool {
 		return true
 	}
 	return p.subscribe.allows(name, queue) && !p.subscribe.denies(name, queue)
+}
+
+// NeedsDecision reports whether an authorizer decides an operation: the list authorize covers all of its subject, which
+// is neither allowed nor denied. The other methods treat such an operation as not allowed.
+func (p *Permissions) NeedsDecision(action auth.Action, name, queue string) bool {
+	if p == nil || p.onDemand == nil {
+		return false
+	}
+	if action == auth.Subscribe {
+		return subject.ValidSubscription(name) && p.onDemand.subscribe.allows(name, queue) &&
+			!p.subscribe.allows(name, queue) && !p.subscribe.denies(name, queue)
+	}
+	// A published subject is literal text.
+	matches := func(list ruleList) bool { return !rulesOf(list).Match(name, func(rule) bool { return false }) }
+	return matches(p.onDemand.publish.allow) && !matches(p.publish.allow) && !p.publish.denies(name, "")
 }
 
 func (s *sides) allows(name, queue string) bool {

@@ -141,8 +141,16 @@ var clusterSchema = option.NewSchema([]option.Binding[*Cluster]{
 })
 
 func staticOnly(n *option.Node, p *auth.Permissions) {
-	if p != nil && p.Responses != nil {
+	if p == nil {
+		return
+	}
+	if p.Responses != nil {
 		n.Errorf("Cluster permissions do not support dynamic responses")
+	}
+	for _, s := range []auth.Subjects{p.Publish, p.Subscribe} {
+		if s.AllowTopics != nil || s.DenyTopics != nil || s.Authorize != nil {
+			n.Errorf("Cluster permissions do not support allow_topics, deny_topics or authorize: use allow and deny")
+		}
 	}
 }
 

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -30,6 +33,7 @@ type generation struct {
 	formerNames   formerNames
 	editedUsers   editedUsers
 	health        linkHealth
+	warnedOfTopic atomic.Bool
 }
 
 // openGeneration opens a driver. The caller owns one reference to the result.
@@ -151,8 +155,29 @@ func (g *generation) checkVerdict(verdict auth.Verdict) (auth.Verdict, error) {
 			Outcome: auth.Reject, Reason: auth.Expired, Detail: fmt.Sprintf("%q expired at %v", id.Key, id.Expires),
 		}, nil
 	}
+	g.warnOfTopics(&id)
 	id.Generation = g.number
 	id.Driver = g.name
 	verdict.Identity = &id
 	return verdict, nil
+}
+
+// warnOfTopics logs the first subject from the driver that looks like an MQTT topic filter.
+func (g *generation) warnOfTopics(id *auth.Identity) {
+	p := id.Permissions
+	if p == nil || g.warnedOfTopic.Load() {
+		return
+	}
+	isTopic := func(entry string) bool { return configured.TopicWarning(entry) != "" }
+	for _, list := range [...][]string{
+		p.Publish.Allow, p.Publish.Deny, p.Publish.Authorize,
+		p.Subscribe.Allow, p.Subscribe.Deny, p.Subscribe.Authorize,
+	} {
+		if i := slices.IndexFunc(list, isTopic); i >= 0 {
+			g.warnedOfTopic.Store(true)
+			g.host.log.Warn("The permission "+configured.TopicWarning(list[i])+
+				" Filters belong in allow_topics and deny_topics.", "user", id.User)
+			return
+		}
+	}
 }

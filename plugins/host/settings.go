@@ -102,11 +102,17 @@ func (t settingsBuilder) permissions(p *auth.Permissions) *option.Value {
 }
 
 func (t settingsBuilder) subjects(s auth.Subjects) *option.Value {
-	deny := t.field("deny", texts(t, s.Deny, asText))
-	if s.Allow == nil {
-		return t.block(deny)
+	var fields []option.Field
+	addIfSet := func(key string, list []string) {
+		if list != nil {
+			fields = append(fields, t.field(key, texts(t, list, asText)))
+		}
 	}
-	return t.block(t.field("allow", texts(t, s.Allow, asText)), deny)
+	addIfSet("allow", s.Allow)
+	addIfSet("allow_topics", s.AllowTopics)
+	addIfSet("deny_topics", s.DenyTopics)
+	addIfSet("authorize", s.Authorize)
+	return t.block(append(fields, t.field("deny", texts(t, s.Deny, asText)))...)
 }
 
 // sameSettings reports whether two values are equal, ignoring their positions.

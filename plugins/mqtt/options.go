@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/server"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // Defaults for options that are zero.
@@ -147,8 +150,40 @@ func listedUsers(o *config.Options) map[userKey]*account.Permissions {
 	var compiler account.Compiler
 	for a, u := range o.AccountUsers() {
 		if u.Name != "" {
-			users[userKey{a, u.Name}], _ = compiler.Compile(u.Permissions) // the authenticator has accepted them
+			users[userKey{a, u.Name}], _ = compiler.Compile(widestRights(u)) // the authenticator has checked them
 		}
 	}
 	return users
+}
+
+// widestRights returns the most that a connection of a user may publish, with any client ID and any decisions of an
+// authorizer. Neither is known without the connection, and a stored message must not be deleted on a guess.
+func widestRights(u *config.User) *auth.Permissions {
+	if u.Permissions == nil {
+		return nil
+	}
+	own := u.Permissions.Publish
+	if own.AllowTopics == nil && own.DenyTopics == nil && own.Authorize == nil &&
+		u.Permissions.Subscribe.AllowTopics == nil && u.Permissions.Subscribe.DenyTopics == nil {
+		return u.Permissions
+	}
+	hasClientID := func(text string) bool { return strings.Contains(text, "{{client_id()}}") }
+	widest := &auth.Permissions{Publish: auth.Subjects{
+		Allow: append(slices.Clip(own.Allow), own.Authorize...), Deny: own.Deny,
+		DenyTopics: slices.DeleteFunc(slices.Clone(own.DenyTopics), hasClientID),
+	}}
+	for _, filter := range own.AllowTopics {
+		levels := strings.Split(filter, "/")
+		for i, level := range levels {
+			if hasClientID(level) {
+				levels[i] = "+"
+			}
+		}
+		widest.Publish.AllowTopics = append(widest.Publish.AllowTopics, strings.Join(levels, "/"))
+	}
+	resolved, err := widest.ResolveTopics(u.Name, "")
+	if err != nil { // the user cannot log in, and unresolved placeholders permit nothing
+		return widest
+	}
+	return resolved
 }

@@ -81,7 +81,11 @@ func (s *service) applyUser(name string, u *streamingUser) {
 	if !u.named || !found {
 		return
 	}
-	permissions, _ := account.Compile(a.Permits(u.permissions)) // the configuration has checked them
+	rules := a.Permits(u.permissions)
+	if resolved, err := rules.ResolveTopics(name, ""); err == nil { // unresolved placeholders permit nothing
+		rules = resolved
+	}
+	permissions, _ := account.Compile(rules) // the configuration has checked them
 	s.user.SetPermissions(name, permissions, s.Clock)
 }
 

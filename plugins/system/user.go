@@ -28,8 +28,13 @@ type permissionsDocument struct {
 }
 
 type subjectsDocument struct {
-	Allow []string `json:"allow,omitempty"`
-	Deny  []string `json:"deny,omitempty"`
+	Allow     []string `json:"allow,omitempty"`
+	Deny      []string `json:"deny,omitempty"`
+	Authorize []string `json:"authorize,omitempty"`
+}
+
+func subjectsOf(s auth.Subjects) subjectsDocument {
+	return subjectsDocument{Allow: s.Allow, Deny: s.Deny, Authorize: s.Authorize}
 }
 
 type responsesDocument struct {
@@ -41,7 +46,7 @@ func permissionsOf(p *auth.Permissions) *permissionsDocument {
 	if p == nil {
 		return nil
 	}
-	d := &permissionsDocument{Publish: subjectsDocument(p.Publish), Subscribe: subjectsDocument(p.Subscribe)}
+	d := &permissionsDocument{Publish: subjectsOf(p.Publish), Subscribe: subjectsOf(p.Subscribe)}
 	if r := p.Responses; r != nil {
 		d.Responses = &responsesDocument{r.Max, r.Expires}
 	}

@@ -22,7 +22,7 @@ var (
 	authCapabilities = enum[auth.Capability]{
 		{"needs_nonce", auth.NeedsNonce}, {"reevaluates", auth.Reevaluates}, {"rereads", auth.Rereads},
 		{"resolves_accounts", auth.ResolvesAccounts}, {"keeps_documents", auth.KeepsDocuments},
-		{"reviews", auth.Reviews},
+		{"reviews", auth.Reviews}, {"authorizes", auth.Authorizes},
 	}
 	attemptFields = enum[auth.AttemptField]{
 		{"user", auth.ReadsUser}, {"password", auth.ReadsPassword}, {"token", auth.ReadsToken},

@@ -70,6 +70,8 @@ type authJSON struct {
 	Reads    []string `json:"reads,omitempty"`
 	CacheKey []string `json:"cache_key,omitempty"`
 	Tick     string   `json:"tick,omitempty"` // in the format of time.ParseDuration
+
+	AuthorizesWith string `json:"authorizes_with,omitempty"`
 }
 
 type transformJSON struct {
@@ -108,6 +110,8 @@ func (m Manifest) MarshalJSON() ([]byte, error) {
 			driverJSON: driverJSON{d.Name, d.Summary, authCapabilities.flagNames(d.Capabilities), d.Options},
 			Reads:      attemptFields.listNames(d.Reads),
 			CacheKey:   attemptFields.listNames(d.CacheKey),
+
+			AuthorizesWith: d.AuthorizesWith,
 		}
 	}
 	if d := m.Auth; d != nil && d.Tick != 0 {
@@ -146,6 +150,8 @@ func (m *Manifest) UnmarshalJSON(text []byte) error {
 			Capabilities: authCapabilities.parseKnownFlags(d.Capabilities),
 			Reads:        attemptFields.parseList(d.Reads, &err),
 			CacheKey:     attemptFields.parseList(d.CacheKey, &err),
+
+			AuthorizesWith: d.AuthorizesWith,
 		}
 		if d.Tick != "" && err == nil {
 			read.Auth.Tick, err = time.ParseDuration(d.Tick)

@@ -69,6 +69,14 @@ type Attempt struct {
 	Default bool
 }
 
+// ClientID returns the client ID of an MQTT client, and "" for any other. A client chooses its own ID.
+func (a *Attempt) ClientID() string {
+	if a.Type != MQTT && a.Type != MQTTWS {
+		return ""
+	}
+	return a.Name
+}
+
 // TLSState is what the TLS handshake established.
 type TLSState struct {
 	// PeerCertificates is the verified chain, leaf first. It is empty if the client presented no certificate or the

@@ -48,6 +48,8 @@ type Description struct {
 	// Options describes the driver's settings. It may be nil if there are none.
 	Options      *option.Table
 	Capabilities Capability
+	// AuthorizesWith names an option without which the capability Authorizes does not apply. It may be empty.
+	AuthorizesWith string
 }
 
 // Capability is a bit set of optional driver features. The host uses only the features that a driver declares, and
@@ -72,4 +74,6 @@ const (
 	// rejected. Attempt.Judged holds the earlier verdict. Returning NotMine keeps that verdict, and any other outcome
 	// replaces it.
 	Reviews
+	// Authorizes means that the driver's authenticators implement [Authorizer].
+	Authorizes
 )

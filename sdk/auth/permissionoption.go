@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
@@ -15,7 +16,22 @@ const (
 // PermissionsOption returns an option that holds a permissions block in the NATS configuration language. As in
 // nats-server, an empty allow list is treated as absent.
 func PermissionsOption(name string) *option.Of[*Permissions] {
-	return permissionsBlock(name, ignoreEmptyLists)
+	return permissionsBlock(name, func(n *option.Node, p *Permissions) {
+		ignoreEmptyLists(p)
+		refuseDriverPlaceholders(n, p)
+	})
+}
+
+// refuseDriverPlaceholders reports the placeholders in topics that only the rules of a driver can replace.
+func refuseDriverPlaceholders(n *option.Node, p *Permissions) {
+	for _, s := range []Subjects{p.Publish, p.Subscribe} {
+		for _, filter := range slices.Concat(s.AllowTopics, s.DenyTopics) {
+			isReported := validateTopicTemplate(filter) != nil
+			if err := validateTopic(filter); err != nil && !isReported {
+				n.Errorf("%v", err)
+			}
+		}
+	}
 }
 
 func ignoreEmptyLists(p *Permissions) {
@@ -24,14 +40,14 @@ func ignoreEmptyLists(p *Permissions) {
 		lists = append(lists, &p.Publish)
 	}
 	for _, s := range lists {
-		if s.Allow != nil && len(s.Allow) == 0 {
+		if len(s.Allow) == 0 && s.AllowTopics == nil && s.Authorize == nil {
 			s.Allow = nil
 		}
 	}
 }
 
 // permissionsBlock returns an option in which an empty allow list permits nothing. adjust may be nil.
-func permissionsBlock(name string, adjust func(*Permissions)) *option.Of[*Permissions] {
+func permissionsBlock(name string, adjust func(*option.Node, *Permissions)) *option.Of[*Permissions] {
 	return option.Custom(name, option.TypeBlock, func(n *option.Node) *Permissions {
 		if n.Kind() != option.Map {
 			n.Errorf("Expected permissions to be a map/struct, got %v", n)
@@ -48,7 +64,7 @@ func permissionsBlock(name string, adjust func(*Permissions)) *option.Of[*Permis
 			p.Publish.Allow = []string{}
 		}
 		if adjust != nil {
-			adjust(p)
+			adjust(n, p)
 		}
 		return p
 	}).Fields(permissionsTable)
@@ -68,7 +84,36 @@ var (
 
 // subjectsOption returns the option for publish or subscribe permissions. A plain list is an allow list.
 func subjectsOption(name string, valid func(entry string) error) *option.Of[Subjects] {
-	list := func(n *option.Node) (subjects []string) {
+	allow := option.Custom("allow", option.TypeTextOrList, allowListReader(valid)).Doc("Allowed subjects.")
+	deny := option.Custom("deny", option.TypeTextOrList, listReader(valid)).
+		Doc("Denied subjects; deny wins over allow.")
+	allowTopics := option.Custom("allow_topics", option.TypeTextOrList, allowListReader(validateTopicTemplate)).
+		Doc("Allowed MQTT topic filters; {{user()}} and {{client_id()}} stand for one level.")
+	denyTopics := option.Custom("deny_topics", option.TypeTextOrList, listReader(validateTopicTemplate)).
+		Doc("Denied MQTT topic filters.")
+	authorize := option.Custom("authorize", option.TypeTextOrList, allowListReader(valid)).
+		Doc("Subjects that an entry of auth decides when they are first used.")
+	table := option.NewTable(allow, deny, allowTopics, denyTopics, authorize).
+		Unknown(`Unknown field name "{key}" parsing subject permissions, only 'allow' or 'deny' are permitted` +
+			`, or 'allow_topics', 'deny_topics' or 'authorize'`)
+
+	return option.Custom(name, "subjects", func(n *option.Node) Subjects {
+		if n.Kind() != option.Map {
+			return Subjects{Allow: allowListReader(valid)(n)}
+		}
+		s := table.Read(n)
+		subjects := Subjects{
+			Allow: allow.Get(s), Deny: deny.Get(s), AllowTopics: allowTopics.Get(s), DenyTopics: denyTopics.Get(s),
+			Authorize: authorize.Get(s),
+		}
+		subjects.Allow = subjects.allowList()
+		return subjects
+	}).Fields(table)
+}
+
+// listReader returns a function that reads one entry or a list of them. An empty list becomes nil.
+func listReader(valid func(entry string) error) func(*option.Node) []string {
+	return func(n *option.Node) (subjects []string) {
 		if k := n.Kind(); k != option.String && k != option.List {
 			n.Errorf("Expected subject permissions to be a subject, or array of subjects, got %s", n.TypeName())
 			return nil
@@ -85,23 +130,16 @@ func subjectsOption(name string, valid func(entry string) error) *option.Of[Subj
 		}
 		return subjects
 	}
-	allowList := func(n *option.Node) []string {
+}
+
+// allowListReader is listReader for a list that permits nothing if it is empty.
+func allowListReader(valid func(entry string) error) func(*option.Node) []string {
+	return func(n *option.Node) []string {
 		if n.Kind() == option.List && len(n.Items()) == 0 {
 			return []string{}
 		}
-		return list(n)
+		return listReader(valid)(n)
 	}
-	allow := option.Custom("allow", option.TypeTextOrList, allowList).Doc("Allowed subjects.")
-	deny := option.Custom("deny", option.TypeTextOrList, list).Doc("Denied subjects; deny wins over allow.")
-	table := option.NewTable(allow, deny).
-		Unknown(`Unknown field name "{key}" parsing subject permissions, only 'allow' or 'deny' are permitted`)
-	return option.Custom(name, "subjects", func(n *option.Node) Subjects {
-		if n.Kind() != option.Map {
-			return Subjects{Allow: allowList(n)}
-		}
-		s := table.Read(n)
-		return Subjects{Allow: allow.Get(s), Deny: deny.Get(s)}
-	}).Fields(table)
 }
 
 var (

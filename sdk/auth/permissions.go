@@ -15,11 +15,30 @@ type Permissions struct {
 	Responses *Responses
 }
 
-// Subjects is a pair of lists. A nil Allow means everything is allowed; an
-// empty, non-nil Allow means nothing is. Deny wins over Allow.
+// Subjects is the permissions for one direction. If Allow, AllowTopics and Authorize are all nil, everything is
+// allowed. Otherwise only what they list is, so an empty list allows nothing. Deny and DenyTopics win over them.
 type Subjects struct {
 	Allow []string
 	Deny  []string
+	// AllowTopics and DenyTopics hold MQTT topic filters, in which {{user()}} and {{client_id()}} stand for one level.
+	// The server adds their subjects to Allow and Deny at the login.
+	AllowTopics []string `json:",omitempty"`
+	DenyTopics  []string `json:",omitempty"`
+	// Authorize lists the subjects that an [Authorizer] decides, unless they are allowed or denied.
+	Authorize []string `json:",omitempty"`
+}
+
+// Restricts reports whether only listed subjects are allowed.
+func (s Subjects) Restricts() bool {
+	return s.Allow != nil || s.AllowTopics != nil || s.Authorize != nil
+}
+
+// allowList returns Allow in the form that is safe for code that reads no other list.
+func (s Subjects) allowList() []string {
+	if s.Allow == nil && s.Restricts() {
+		return []string{}
+	}
+	return s.Allow
 }
 
 // Responses is the dynamic permission to reply to requests (allow_responses).
@@ -43,19 +62,26 @@ func (e *SubjectError) Error() string {
 }
 
 // Validate returns a *SubjectError for the first entry that is not a subject, or
-// for subscriptions a subject and a queue group. A nil *Permissions is valid.
+// for subscriptions a subject and a queue group. It also checks the topic filters. A nil *Permissions is valid.
 func (p *Permissions) Validate() error {
 	if p == nil {
 		return nil
 	}
-	for _, entry := range slices.Concat(p.Publish.Allow, p.Publish.Deny) {
+	for _, entry := range slices.Concat(p.Publish.Allow, p.Publish.Deny, p.Publish.Authorize) {
 		if err := ValidatePublish(entry); err != nil {
 			return err
 		}
 	}
-	for _, entry := range slices.Concat(p.Subscribe.Allow, p.Subscribe.Deny) {
+	for _, entry := range slices.Concat(p.Subscribe.Allow, p.Subscribe.Deny, p.Subscribe.Authorize) {
 		if err := ValidateSubscribe(entry); err != nil {
 			return err
+		}
+	}
+	for _, s := range []*Subjects{&p.Publish, &p.Subscribe} {
+		for _, filter := range slices.Concat(s.AllowTopics, s.DenyTopics) {
+			if err := validateTopic(filter); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

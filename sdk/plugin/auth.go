@@ -43,6 +43,25 @@ func (a authenticatorServer) Authenticate(ctx context.Context, m *pluginpb.Attem
 	return proto.EncodeVerdict(&verdict, err), nil
 }
 
+// Authorize implements pluginpb.AuthenticatorServer.
+func (a authenticatorServer) Authorize(ctx context.Context, m *pluginpb.AuthorizeRequest) (*pluginpb.Decision, error) {
+	authenticator, host, err := a.lookup(ctx)
+	if err != nil {
+		return nil, err
+	}
+	authorizer, implemented := authenticator.(auth.Authorizer)
+	if !implemented {
+		return nil, status.Error(codes.Unimplemented, "the driver declares Authorizes, but has no method Authorize")
+	}
+	host.clock.set(m.GetNow())
+	decision, err := authorizer.Authorize(context.WithValue(ctx, callKey{}, m.GetCall()), &auth.Request{
+		Action: auth.Action(m.GetAction()), Subject: m.GetSubject(), Wildcard: m.GetWildcard(), Queue: m.GetQueue(),
+		User: m.GetUser(), Account: m.GetAccount(), Tags: m.GetTags(), Topic: m.GetTopic(), ClientID: m.GetClientId(),
+	})
+	v := proto.EncodeVerdict(&auth.Verdict{Outcome: decision.Outcome, Detail: decision.Detail}, err)
+	return &pluginpb.Decision{Outcome: v.GetOutcome(), Detail: v.GetDetail(), Failure: v.GetFailure()}, nil
+}
+
 // Resolve implements pluginpb.AuthenticatorServer.
 func (a authenticatorServer) Resolve(
 	ctx context.Context, m *pluginpb.ResolveRequest,

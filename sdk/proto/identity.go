@@ -2,6 +2,7 @@ package proto
 
 import (
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/internal/subjectlists"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 )
 
@@ -56,13 +57,17 @@ func decodePermissions(m *pluginpb.Permissions) *auth.Permissions {
 }
 
 func encodeSubjects(s auth.Subjects) *pluginpb.Subjects {
-	return &pluginpb.Subjects{Allow: s.Allow, Deny: s.Deny, Nothing: s.Allow != nil && len(s.Allow) == 0}
+	w := subjectlists.Encode(s)
+	return &pluginpb.Subjects{
+		Allow: w.Allow, Deny: w.Deny, Nothing: w.Nothing, Authorize: w.Authorize,
+		AllowTopics: w.AllowTopics, DenyTopics: w.DenyTopics, DenyFallback: w.DenyFallback,
+	}
 }
 
 func decodeSubjects(m *pluginpb.Subjects) auth.Subjects {
-	s := auth.Subjects{Allow: m.GetAllow(), Deny: m.GetDeny()}
-	if m.GetNothing() && len(s.Allow) == 0 {
-		s.Allow = []string{}
+	lists := auth.Subjects{
+		Allow: m.GetAllow(), Deny: m.GetDeny(), Authorize: m.GetAuthorize(),
+		AllowTopics: m.GetAllowTopics(), DenyTopics: m.GetDenyTopics(),
 	}
-	return s
+	return subjectlists.Wire{Subjects: lists, Nothing: m.GetNothing(), DenyFallback: m.GetDenyFallback()}.Decode()
 }

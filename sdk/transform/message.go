@@ -51,6 +51,8 @@ type Identity struct {
 	Tags    []string // the user's tags
 	Address string   // the client's IP address, without a port; empty for an in-process connection
 	ID      uint64   // identifies the connection on its server
+	// ClientID is the ID that an MQTT client has chosen for itself. It is empty for other clients.
+	ClientID string `json:"client_id,omitempty"`
 }
 
 // Message is one message. Parts that the driver does not read are nil.

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -30,19 +32,22 @@ func parseSubjects(field string, text []byte) (auth.Subjects, error) {
 		return subjects, fmt.Errorf("%s must be a JSON list or string, or an object with allow or deny: "+
 			`[] permits none, and [">"] all`, field)
 	}
-	if err := CheckMembers(members, "allow", "deny"); err != nil {
+	lists := map[string]*[]string{
+		"allow": &subjects.Allow, "deny": &subjects.Deny, "authorize": &subjects.Authorize,
+		"allow_topics": &subjects.AllowTopics, "deny_topics": &subjects.DenyTopics,
+	}
+	if err := CheckMembers(members, slices.Sorted(maps.Keys(lists))...); err != nil {
 		return subjects, fmt.Errorf("%s: %w", field, err)
 	}
 	for _, m := range members {
 		list := parseOneOrMany(m.Value)
-		switch {
-		case list == nil:
+		if list == nil {
 			return subjects, fmt.Errorf("%s.%s must be a subject or a JSON list of subjects", field, m.Name)
-		case m.Name == "allow":
-			subjects.Allow = list
-		default:
-			subjects.Deny = list
 		}
+		*lists[m.Name] = list
+	}
+	if subjects.Allow == nil && subjects.Restricts() {
+		subjects.Allow = []string{}
 	}
 	return subjects, nil
 }
@@ -120,8 +125,11 @@ func (r *Record) permissionsOf(user string) (*auth.Permissions, error) {
 	if p.Responses != nil && p.Publish.Allow == nil {
 		p.Publish.Allow = []string{} // as in the configuration
 	}
-	restricted := false
-	for _, list := range [][]string{p.Publish.Allow, p.Publish.Deny, p.Subscribe.Allow, p.Subscribe.Deny} {
+	restricted := p.Publish.DenyTopics != nil || p.Subscribe.DenyTopics != nil // the server fills in topics
+	for _, list := range [][]string{
+		p.Publish.Allow, p.Publish.Deny, p.Publish.Authorize,
+		p.Subscribe.Allow, p.Subscribe.Deny, p.Subscribe.Authorize,
+	} {
 		restricted = restricted || list != nil
 		for i, subject := range list {
 			filled, err := fillIn(subject, user)

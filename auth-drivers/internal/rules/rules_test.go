@@ -163,3 +163,19 @@ func FuzzTemplate(f *testing.F) {
 	f.Add("a.{{user()}}.> {{claim(q)}}", "*.> x")
 	f.Fuzz(func(t *testing.T, subject, value string) { checkExpansion(t, subject, value) })
 }
+
+func TestTopicsTakeClaimsAsOneLevelAndLeaveTheClientIDToTheServer(t *testing.T) {
+	t.Parallel()
+	const rules = `[{"permissions": {"publish": {"allow_topics": "{{claim(a/b)}}/{{client_id()}}/#"}}}]`
+	v := admit(t, rules, auth.Identity{User: "ann"}, map[string][]string{"a/b": {"x:1", "y.z"}})
+	want := []string{"x:1/{{client_id()}}/#", "y.z/{{client_id()}}/#"}
+	if got := v.Identity.Permissions.Publish.AllowTopics; !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+	for _, value := range []string{"", "+", "#", "*", "a/b", "$JS", "{{client_id()}}"} {
+		v := admit(t, rules, auth.Identity{User: "ann"}, map[string][]string{"a/b": {value}})
+		if v.Outcome != auth.Reject {
+			t.Errorf("the claim %q: %v", value, v.Outcome)
+		}
+	}
+}

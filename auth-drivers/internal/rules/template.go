@@ -18,8 +18,8 @@ const (
 // template is permissions with placeholders.
 type template struct {
 	base  auth.Permissions
-	lists [4][]pattern // in the order of subjectLists
-	names []string     // the arguments of the placeholders
+	lists [][]pattern // in the order of listsOf
+	names []string    // the arguments of the placeholders
 }
 
 // pattern is one subject of a permission.
@@ -30,10 +30,26 @@ type segment struct {
 	text        string // as written
 	placeholder bool
 	name        string // the placeholder's argument; empty for {{user()}}
+	inTopic     bool
 }
 
-func subjectLists(p *auth.Permissions) [4]*[]string {
-	return [4]*[]string{&p.Publish.Allow, &p.Publish.Deny, &p.Subscribe.Allow, &p.Subscribe.Deny}
+// entryList is one list of a permission, with the parser of its entries.
+type entryList struct {
+	entries *[]string
+	kind    string
+	parse   func(entry, function string) (pattern, error)
+}
+
+func listsOf(p *auth.Permissions) (lists []entryList) {
+	for _, s := range []*auth.Subjects{&p.Publish, &p.Subscribe} {
+		for _, subjects := range []*[]string{&s.Allow, &s.Deny, &s.Authorize} {
+			lists = append(lists, entryList{subjects, "subject", parsePattern})
+		}
+		for _, topics := range []*[]string{&s.AllowTopics, &s.DenyTopics} {
+			lists = append(lists, entryList{topics, "topic", parseTopic})
+		}
+	}
+	return lists
 }
 
 // parseTemplate returns nil for permissions without placeholders.
@@ -42,11 +58,12 @@ func parseTemplate(p *auth.Permissions, function string) (*template, error) {
 		return nil, nil
 	}
 	t, found := &template{base: *p}, false
-	for i, list := range subjectLists(p) {
-		for _, subject := range *list {
-			parsed, err := parsePattern(subject, function)
+	for i, list := range listsOf(p) {
+		t.lists = append(t.lists, nil)
+		for _, subject := range *list.entries {
+			parsed, err := list.parse(subject, function)
 			if err != nil {
-				return nil, fmt.Errorf("subject %q: %w", subject, err)
+				return nil, fmt.Errorf("%s %q: %w", list.kind, subject, err)
 			}
 			t.lists[i] = append(t.lists[i], parsed)
 			for _, s := range parsed {
@@ -94,20 +111,41 @@ func parsePattern(subject, function string) (pattern, error) {
 	}
 }
 
+// parseTopic reads a topic filter, whose form its option has checked. {{user()}} and {{client_id()}} remain text: the
+// server replaces them for each connection, so that a cached login holds no client's ID.
+func parseTopic(filter, function string) (pattern, error) {
+	var parsed pattern
+	for _, part := range strings.SplitAfter(filter, closing) {
+		if !strings.Contains(part, opening) || strings.HasSuffix(part, "()"+closing) {
+			parsed = append(parsed, segment{text: part})
+			continue
+		}
+		segments, err := parsePattern(part, function)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range segments {
+			s.inTopic = true
+			parsed = append(parsed, s)
+		}
+	}
+	return parsed, nil
+}
+
 // expand fills in the placeholders. One without a value is an error: dropping its subject would widen a deny list.
 func (t *template) expand(user string, values func(name string) []string) (*auth.Permissions, error) {
 	p := t.base
-	for i, list := range subjectLists(&p) {
-		if len(*list) == 0 {
+	for i, list := range listsOf(&p) {
+		if len(*list.entries) == 0 {
 			continue // nil allows everything, and an empty list nothing
 		}
-		*list = nil
+		*list.entries = nil
 		for _, pattern := range t.lists[i] {
-			subjects, err := pattern.expand(user, values, maxSubjects-len(*list))
+			subjects, err := pattern.expand(user, values, maxSubjects-len(*list.entries))
 			if err != nil {
 				return nil, err
 			}
-			*list = append(*list, subjects...)
+			*list.entries = append(*list.entries, subjects...)
 		}
 	}
 	return &p, nil
@@ -133,13 +171,27 @@ func (p pattern) expand(user string, values func(name string) []string, limit in
 		longer := make([]string, 0, len(subjects)*len(choices))
 		for _, prefix := range subjects {
 			for _, choice := range choices {
-				if s.placeholder {
-					choice = auth.SubjectToken(choice)
+				text, err := s.encode(choice, prefix == "")
+				if err != nil {
+					return nil, fmt.Errorf("%s: %w", s.text, err)
 				}
-				longer = append(longer, prefix+choice)
+				longer = append(longer, prefix+text)
 			}
 		}
 		subjects = longer
 	}
 	return subjects, nil
+}
+
+// encode returns the text that stands for one value of the segment. isFirst says that the entry begins with it.
+func (s segment) encode(value string, isFirst bool) (string, error) {
+	switch {
+	case !s.placeholder:
+		return value, nil
+	case !s.inTopic:
+		return auth.SubjectToken(value), nil
+	case strings.ContainsAny(value, "{}"): // the server could take it for one of its own placeholders
+		return "", fmt.Errorf("%.100q has a brace", value)
+	}
+	return value, auth.CheckTopicLevel(value, isFirst)
 }

@@ -187,6 +187,29 @@ func parseMosquitto(text string) (Hash, error) {
 	}}, nil
 }
 
+var mosquittoGoAuthForm = lazyPattern(`^PBKDF2\$(sha256|sha512)\$(\d+)\$([^$]+)\$([^$]+)$`)
+
+// parseMosquittoGoAuth reads a hash of mosquitto-go-auth. A setting of that plugin says whether the salt is in base64
+// or plain text. The hash does not tell, so both are tried.
+func parseMosquittoGoAuth(text string) (Hash, error) {
+	parts := mosquittoGoAuthForm().FindStringSubmatch(text)
+	if parts == nil {
+		return Hash{}, ErrUnknown
+	}
+	withSalt := func(salt []byte) (Hash, error) {
+		return newPBKDF2(pbkdf2Functions[parts[1]], count(parts[2]), salt, fromBase64(parts[4]))
+	}
+	plain, err := withSalt(fromText(parts[3]))
+	if err != nil {
+		return Hash{}, err
+	}
+	decoded, err := withSalt(fromBase64(parts[3]))
+	if err != nil { // the salt is not base64
+		return plain, nil
+	}
+	return Hash{matches: func(given string) bool { return decoded.matches(given) || plain.matches(given) }}, nil
+}
+
 func complete(salt, digest []byte) bool {
 	return len(salt) > 0 && len(digest) >= minDigestLength && len(digest) <= maxDigestLength
 }

@@ -62,6 +62,8 @@ func parseForm(text string) (Hash, error) {
 		return parseBcrypt(text)
 	case strings.HasPrefix(text, "$argon2"), strings.HasPrefix(text, "argon2$"):
 		return parseArgon2(strings.TrimPrefix(text, "argon2"))
+	case strings.HasPrefix(text, "PBKDF2$"):
+		return parseMosquittoGoAuth(text)
 	case strings.HasPrefix(text, "$pbkdf2"), strings.HasPrefix(text, "pbkdf2"):
 		return parsePBKDF2(text)
 	}

@@ -213,3 +213,22 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) { checkParse(t, text) })
 }
+
+// Python's hashlib has computed these digests.
+func TestMosquittoGoAuthHashesMatchWithEitherSaltEncoding(t *testing.T) {
+	t.Parallel()
+	for _, hash := range []string{
+		"PBKDF2$sha512$1000$qawMQ7csehE6PjYhFfl/cw==$" +
+			"CjXPHscZSJgRnXeD0nBtQHfmwtFAayFvknQWdUqRtOdQvEZHzEHkg+QbCJScHnV7nzrAuqkZPL2RXLq6pB04AQ==",
+		"PBKDF2$sha256$1000$saltsalt$" +
+			"1RWAS5YYkIY9nckTZesthMF5e49TOFXt8bOwrxWRD7s=",
+		"PBKDF2$sha512$1000$no-base64!$" +
+			"7TKVFhAWg5dFKAoBTpJuCwTt9UoqUToIfFv7lp27HzMGCV8B6yspjsCqz/UaupRhCctneYyJpSxjYmcPr9ukmg==",
+	} {
+		for given, want := range map[string]bool{"s3cret": true, "other": false} {
+			if got, err := Verify(hash, given); got != want || err != nil {
+				t.Errorf("%s with %s: got %v, %v", hash, given, got, err)
+			}
+		}
+	}
+}

@@ -32,7 +32,8 @@ func (w Weakness) Condition() diagnosis.Condition {
 
 // Weaknesses returns those of a configuration. They quote no secret.
 func Weaknesses(o *config.Options) []Weakness {
-	return slices.Concat(unexpandedSecrets(o), usersWithoutCredentials(o), misplacedProtections(o), insecureTLS(o))
+	return slices.Concat(unexpandedSecrets(o), usersWithoutCredentials(o), misplacedProtections(o), insecureTLS(o),
+		topicsAsSubjects(o))
 }
 
 const escapeAdvice = `with "$${" in place of "${"`

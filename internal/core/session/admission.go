@@ -23,9 +23,9 @@ func mayNotSubscribe(id *auth.Identity, limit int64) bool { return limit == 0 &&
 
 // TryAdmission applies the rules that follow authentication to a user of an account, without a connection. It returns
 // the user's effective permissions, or says why a client would be refused now.
-func (m *Manager) TryAdmission(id *auth.Identity, in *account.Account) (*auth.Permissions, error) {
+func (m *Manager) TryAdmission(a *auth.Attempt, id *auth.Identity, in *account.Account) (*auth.Permissions, error) {
 	settings := m.Settings()
-	g, err := m.newGrant(nil, id, in, nil)
+	g, err := m.newGrant(a, id, in, nil)
 	switch {
 	case !m.hasRoomBeside(m.Len()):
 		return nil, fmt.Errorf("the server has reached its limit of %d connections", settings.MaxConnections)

@@ -36,9 +36,15 @@ func (g *grant) clone() *grant {
 // anonymous applies before a login.
 var anonymous = &grant{identity: new(auth.Identity)}
 
-// RulesOf returns the effective permissions of an identity in its account. A user whom an auth callout has put into the
+// RulesOf returns the effective permissions of a connection in its account. It fails if the user's name or the client
+// ID does not fit into a topic filter.
+func RulesOf(a *auth.Attempt, id *auth.Identity, in *account.Account) (*auth.Permissions, error) {
+	return userRules(id, in).ResolveTopics(userName(id), a.ClientID())
+}
+
+// userRules returns the permissions of an identity in its account. A user whom an auth callout has put into the
 // account of a callout service can neither read nor answer the logins of others.
-func RulesOf(id *auth.Identity, in *account.Account) *auth.Permissions {
+func userRules(id *auth.Identity, in *account.Account) *auth.Permissions {
 	rules := in.Permits(id.Permissions)
 	if !id.Delegated || !slices.Contains(in.Permits(new(auth.Permissions)).Publish.Deny, reserved.CalloutRequest) {
 		return rules
@@ -52,12 +58,15 @@ func RulesOf(id *auth.Identity, in *account.Account) *auth.Permissions {
 
 // newGrant compiles the permissions of an identity. It reuses those of previous, which may be nil, if they are equal.
 func (m *Manager) newGrant(a *auth.Attempt, id *auth.Identity, in *account.Account, previous *grant) (*grant, error) {
-	g := &grant{attempt: a, identity: id, account: in, rules: RulesOf(id, in)}
+	rules, err := RulesOf(a, id, in)
+	if err != nil {
+		return nil, err
+	}
+	g := &grant{attempt: a, identity: id, account: in, rules: rules}
 	if previous != nil && reflect.DeepEqual(g.rules, previous.rules) {
 		g.rules, g.permissions, g.replies = previous.rules, previous.permissions, previous.replies
 		return g, nil
 	}
-	var err error
 	if g.permissions, err = m.compiler.Compile(g.rules); err != nil {
 		return nil, err
 	}
@@ -65,6 +74,12 @@ func (m *Manager) newGrant(a *auth.Attempt, id *auth.Identity, in *account.Accou
 		g.replies = account.NewReplies(*r)
 	}
 	return g, nil
+}
+
+// hasCurrentRules reports whether the account's present definition gives the same permissions.
+func (g *grant) hasCurrentRules() bool {
+	rules, err := RulesOf(g.attempt, g.identity, g.account)
+	return err == nil && reflect.DeepEqual(g.rules, rules)
 }
 
 // hasOwnUser reports whether the client logged in as an individual user, not with a shared secret or anonymously.

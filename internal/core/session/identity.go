@@ -13,14 +13,20 @@ func NewPublisher(id *auth.Identity, account string, remote netip.AddrPort, conn
 	p := &transform.Identity{Account: account, ID: connection}
 	if id != nil {
 		p.Tags = id.Tags
-	}
-	if id != nil && id.User != redacted { // a shared token names no user
-		p.User = id.User
+		p.User = userName(id)
 	}
 	if remote.IsValid() {
 		p.Address = remote.Addr().Unmap().String()
 	}
 	return p
+}
+
+// userName returns "" for a shared token, which names no user.
+func userName(id *auth.Identity) string {
+	if id.User == redacted {
+		return ""
+	}
+	return id.User
 }
 
 // Identity implements [delivery.Sender].
@@ -33,6 +39,7 @@ func (s *sender) Identity() *transform.Identity {
 	p := g.publisher.Load()
 	if p == nil {
 		p = NewPublisher(g.identity, g.account.Name(), c.Remote(), c.ID())
+		p.ClientID = g.attempt.ClientID()
 		g.publisher.Store(p)
 	}
 	return p

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -253,9 +254,13 @@ func (l *login) bind(id *auth.Identity) bool {
 		return false
 	}
 	g, err := m.newGrant(l.attempt, id, a.Account, nil)
-	if err != nil {
+	if _, isMalformed := errors.AsType[*auth.SubjectError](err); isMalformed {
 		c.Errorf("permissions of the user: %v", err)
 		c.Fail(ErrRegistration, AuthFailure)
+		return false
+	}
+	if err != nil { // the client's name does not fit into a topic
+		c.RefuseLogin("permissions of the user: " + err.Error())
 		return false
 	}
 	if err := m.registerInAccount(a.Account); err != nil {

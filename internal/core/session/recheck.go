@@ -162,6 +162,7 @@ func (l *login) regrantAs(g *grant, attempt *auth.Attempt, id *auth.Identity) (s
 	next, err := c.manager.newGrant(attempt, id, g.account, g)
 	if err != nil {
 		c.Errorf("permissions of the user: %v", err)
+		c.withdrawn.Store(true)
 		l.revoke(g, ErrAuthorization, AuthFailure, auth.Verdict{})
 		return false
 	}

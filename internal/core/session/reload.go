@@ -2,7 +2,6 @@ package session
 
 import (
 	"math/rand/v2"
-	"reflect"
 	"slices"
 
 	"github.com/trellismq/trellis/core/account"
@@ -94,7 +93,7 @@ func (l *login) review() {
 	case !l.conn.manager.settings.Load().TrustedProxies.Trusts(g.attempt.Proxy):
 		l.conn.withdrawn.Store(true)
 		l.revoke(g, ErrAuthorization, ProxyNotTrusted, auth.Verdict{})
-	case !reflect.DeepEqual(g.rules, RulesOf(g.identity, g.account)):
+	case !g.hasCurrentRules():
 		l.regrant(g, g.identity)
 	}
 }

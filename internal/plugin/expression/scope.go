@@ -196,7 +196,7 @@ func (s *Scope) loadJSON() ref.Val {
 }
 
 // publisherFields are the fields of the variable publisher.
-var publisherFields = []string{"user", "account", "tags", "address"}
+var publisherFields = []string{"user", "account", "tags", "address", "client_id"}
 
 func (s *Scope) loadPublisher() ref.Val {
 	var who transform.Identity
@@ -208,6 +208,7 @@ func (s *Scope) loadPublisher() ref.Val {
 		{name: "account", value: types.String(who.Account)},
 		{name: "tags", value: types.NewStringList(types.DefaultTypeAdapter, who.Tags)},
 		{name: "address", value: types.String(who.Address)},
+		{name: "client_id", value: types.String(who.ClientID)},
 	}}
 }
 

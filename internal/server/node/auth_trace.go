@@ -118,18 +118,18 @@ func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.Lo
 	case verdict.Outcome != auth.Accept:
 		trace.Refusal = cmp.Or(verdict.Detail, verdict.Reason.String())
 	default:
-		trace.Rights, trace.Refusal = t.rights(verdict.Identity)
+		trace.Rights, trace.Refusal = t.rights(attempt, verdict.Identity)
 	}
 	return trace
 }
 
-func (t loginTracer) rights(id *auth.Identity) (_ *observe.Rights, refusal string) {
+func (t loginTracer) rights(attempt *auth.Attempt, id *auth.Identity) (_ *observe.Rights, refusal string) {
 	name := cmp.Or(id.Account, account.Default)
 	in, found := t.accounts.Lookup(name)
 	if !found {
 		return nil, fmt.Sprintf("the account %q does not exist", name)
 	}
-	permissions, err := t.broker.Sessions().TryAdmission(id, in)
+	permissions, err := t.broker.Sessions().TryAdmission(attempt, id, in)
 	if err != nil {
 		return nil, err.Error()
 	}

@@ -14,7 +14,7 @@ var (
 			Doc("Name of the header.")
 	valueOption = option.Text("value").Default("user").
 			Check(checkValue).
-			Doc("What the header holds: user, account, tags, address, or json for all four.")
+			Doc("What the header holds: user, account, tags, address, json for those four, or client_id.")
 	table = option.NewTable(headerOption, valueOption)
 )
 
@@ -25,6 +25,8 @@ var values = map[string]func(*transform.Identity) string{
 	"tags":    func(p *transform.Identity) string { return strings.Join(p.Tags, ",") },
 	"address": func(p *transform.Identity) string { return p.Address },
 	"json":    asJSON,
+
+	"client_id": func(p *transform.Identity) string { return p.ClientID },
 }
 
 func asJSON(p *transform.Identity) string {
@@ -39,7 +41,7 @@ func asJSON(p *transform.Identity) string {
 
 func checkValue(n *option.Node, choice string) {
 	if values[choice] == nil {
-		n.Errorf("unknown value %q, want one of: user, account, tags, address, json", choice)
+		n.Errorf("unknown value %q, want one of: user, account, tags, address, json, client_id", choice)
 	}
 }
 

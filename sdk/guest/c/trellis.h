@@ -51,6 +51,10 @@ TRELLIS_OPTIONAL void trellis_message(const trellis_message_t *m);
    pass the attempt to the next authenticator. */
 TRELLIS_OPTIONAL void trellis_authenticate(trellis_bytes attempt, int64_t now);
 
+/* Decides whether a user may use a subject, if the manifest has the capability "authorizes". The fields of request
+   are TRELLIS_REQUEST_.... Call trellis_decide, or nothing to ask the next authenticator. */
+TRELLIS_OPTIONAL void trellis_authorize(trellis_bytes request, int64_t now);
+
 /* Handles any other call (docs/plugins/abi.md). question holds the request's fields. Write the
    response's fields with trellis_text, trellis_number and trellis_begin. */
 TRELLIS_OPTIONAL void trellis_answer(uint32_t call, trellis_bytes question);
@@ -389,6 +393,8 @@ typedef struct {
     trellis_bytes issuer;      /* the key that signed the client's JWT */
     int bearer;                /* that JWT is enough to log in */
     int delegated;             /* that JWT does not describe this user, and is never disclosed */
+    /* The subjects that trellis_authorize decides. Other subjects then need an allow list. */
+    trellis_list authorize_publish, authorize_subscribe;
 } trellis_full_identity;
 
 /* In a re-check, returns the proof of the identity that this driver has accepted. It is empty otherwise. */
@@ -401,22 +407,24 @@ static inline void trellis_write_list(uint32_t number, trellis_list list) {
         trellis_text(number, list.at[i]);
 }
 
-static inline void trellis_write_permission(uint32_t number, const trellis_permission *p) {
+static inline void trellis_write_permission(uint32_t number, const trellis_permission *p, trellis_list authorize) {
     uint32_t subjects = trellis_begin(number);
     trellis_write_list(1, p->allow);
     trellis_write_list(2, p->deny);
-    trellis_number(3, p->allow.at != 0 && p->allow.count == 0);
+    trellis_number(3, (p->allow.at || authorize.at) && p->allow.count == 0);
+    trellis_write_list(4, authorize);
     trellis_end(subjects);
 }
 
 static inline void trellis_write_permissions(const trellis_full_identity *id) {
-    int has_lists = id->publish.allow.at || id->publish.deny.at || id->subscribe.allow.at || id->subscribe.deny.at;
+    int has_lists = id->publish.allow.at || id->publish.deny.at || id->subscribe.allow.at || id->subscribe.deny.at ||
+                    id->authorize_publish.at || id->authorize_subscribe.at;
     int has_responses = id->responses.allow || id->responses.max || id->responses.expires;
     if (!has_lists && !has_responses)
         return;
     uint32_t permissions = trellis_begin(5);
-    trellis_write_permission(1, &id->publish);
-    trellis_write_permission(2, &id->subscribe);
+    trellis_write_permission(1, &id->publish, id->authorize_publish);
+    trellis_write_permission(2, &id->subscribe, id->authorize_subscribe);
     if (has_responses) {
         uint32_t responses = trellis_begin(3);
         trellis_number(1, id->responses.max);
@@ -461,6 +469,21 @@ static inline void trellis_reject_attempt(uint32_t reason, const char *detail) {
     trellis_end(verdict);
 }
 
+/* The fields of a request. The action is "publish" or "subscribe", wildcard is a number, and tags are repeated. */
+enum {
+    TRELLIS_REQUEST_ACTION = 1, TRELLIS_REQUEST_SUBJECT, TRELLIS_REQUEST_WILDCARD, TRELLIS_REQUEST_QUEUE,
+    TRELLIS_REQUEST_USER, TRELLIS_REQUEST_ACCOUNT, TRELLIS_REQUEST_TAGS, TRELLIS_REQUEST_TOPIC,
+    TRELLIS_REQUEST_CLIENT_ID
+};
+
+/* Answers a request with yes or no. detail is for the log, and may be "". */
+static inline void trellis_decide(int allow, const char *detail) {
+    uint32_t decision = trellis_begin(18);
+    trellis_number(1, allow ? 1 : 2);
+    trellis_text(2, trellis_string(detail));
+    trellis_end(decision);
+}
+
 /* --- Exports that the broker calls ------------------------------------------------------------- */
 
 #ifdef __wasm__
@@ -469,7 +492,7 @@ static inline void trellis_reject_attempt(uint32_t reason, const char *detail) {
 #define TRELLIS_EXPORT(name) static inline
 #endif
 
-enum { TRELLIS_CALL_OPEN = 2, TRELLIS_CALL_AUTHENTICATE = 16 };
+enum { TRELLIS_CALL_OPEN = 2, TRELLIS_CALL_AUTHENTICATE = 16, TRELLIS_CALL_AUTHORIZE = 23 };
 enum { TRELLIS_VERSION = 1, TRELLIS_ANSWERS = 2, TRELLIS_FIELDS = 4 };
 
 static inline void trellis_begin_answer(void) {
@@ -535,6 +558,8 @@ TRELLIS_EXPORT("trellis_call") uint32_t trellis_call(uint32_t size) {
         trellis_open(trellis_field(question, 3));
     else if (call == TRELLIS_CALL_AUTHENTICATE && trellis_authenticate)
         trellis_call_authenticate(question);
+    else if (call == TRELLIS_CALL_AUTHORIZE && trellis_authorize)
+        trellis_authorize(trellis_field(question, 17), trellis_number_field(question, 1));
     else if (trellis_answer)
         trellis_answer(call, question);
     trellis_bytes fields = {trellis_state.answer.at + TRELLIS_HEADER, trellis_state.answer.used - TRELLIS_HEADER};
@@ -552,6 +577,7 @@ typedef struct {
     trellis_bytes user, account, address;
     uint64_t id;          /* identifies the connection on its server */
     trellis_bytes fields; /* for trellis_next_tag */
+    trellis_bytes client_id; /* that an MQTT client has chosen for itself */
 } trellis_publisher_t;
 
 /* Fills in the publisher and returns 1. It returns 0, and leaves all members empty, if the manifest does not list
@@ -564,6 +590,7 @@ static inline int trellis_publisher(trellis_publisher_t *p) {
     p->account = trellis_field(p->fields, 2);
     p->address = trellis_field(p->fields, 4);
     p->id = trellis_number_field(p->fields, 5);
+    p->client_id = trellis_field(p->fields, 6);
     return p->fields.at != 0;
 }
 

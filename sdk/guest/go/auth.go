@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 )
 
@@ -16,6 +17,12 @@ func callAuthenticator(q *frame.Question, r *frame.Reply) (err error) {
 	switch q.Call {
 	case frame.Authenticate:
 		r.Verdict, err = authenticator.Authenticate(ctx, q.Attempt)
+	case frame.Authorize:
+		authorizer, implemented := authenticator.(auth.Authorizer)
+		if !implemented {
+			return errors.New("the driver declares Authorizes, but has no method Authorize")
+		}
+		r.Decision, err = authorizer.Authorize(ctx, q.Request)
 	case frame.Resolve:
 		r.Account, err = authenticator.Resolve(ctx, q.Account)
 	case frame.Document:

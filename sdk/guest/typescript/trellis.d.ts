@@ -57,6 +57,8 @@ declare module "trellis" {
     tags: string[];
     /** The IP address. */
     address: string;
+    /** The ID that an MQTT client has chosen for itself. */
+    client_id: string;
   }
 
   export type Log = (...values: unknown[]) => void;
@@ -131,7 +133,38 @@ declare module "trellis" {
   }
 
   /** A plain subject or list is an allow list. Deny wins over allow. */
-  export type Permission = string | string[] | { allow?: string | string[]; deny?: string | string[] };
+  export type Permission = string | string[] | PermissionLists;
+
+  export interface PermissionLists {
+    allow?: string | string[];
+    deny?: string | string[];
+    /** MQTT topic filters, in which {{user()}} and {{client_id()}} stand for one level. */
+    allow_topics?: string | string[];
+    deny_topics?: string | string[];
+    /** The subjects that an Authorizer decides when they are first used. */
+    authorize?: string | string[];
+  }
+
+  /** The export "authorize". true permits, undefined asks the next entry, and anything else refuses. */
+  export type Authorizer<Config = any> = (
+    request: AuthorizeRequest,
+    ctx: Omit<AuthContext<Config>, "announce">,
+  ) => boolean | undefined | Promise<boolean | undefined>;
+
+  /** Asks whether a user may use a subject. A text that does not apply is "". */
+  export interface AuthorizeRequest {
+    action: "publish" | "subscribe";
+    subject: string;
+    /** Whether the subject has the token * or >. */
+    wildcard: boolean;
+    queue: string;
+    user: string;
+    account: string;
+    tags: string[];
+    /** For an MQTT client, the subject as a topic or filter. */
+    topic: string;
+    client_id: string;
+  }
 
   /** A member may be left out, but only display_name may be undefined, null or "". */
   export interface Identity {

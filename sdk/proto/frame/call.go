@@ -29,6 +29,7 @@ const (
 	List                          // -> Kept
 	Delete                        // Document -> Deleted
 	Tick                          //
+	Authorize                     // Request -> Decision
 )
 
 // Calls of stores, which correspond to the methods of storage.Applier.
@@ -60,7 +61,7 @@ func (c Call) String() string {
 var callNames = map[Call]string{
 	Describe: "describe", Open: "open", Close: "close",
 	Authenticate: "authenticate", Resolve: "resolve", Document: "document", Save: "save",
-	List: "list", Delete: "delete", Tick: "tick",
+	List: "list", Delete: "delete", Tick: "tick", Authorize: "authorize",
 	Apply: "apply", Sync: "sync", Read: "read", Logs: "logs", Documents: "documents", Check: "check", Reopen: "reopen",
 	Gauge: "gauge", PrepareCredentials: "prepare credentials", CommitCredentials: "commit credentials",
 	Announce: "announce", Server: "server", Ask: "ask", Sign: "sign", Seal: "seal", Unseal: "unseal",
@@ -89,6 +90,7 @@ type Question struct {
 	Account  string
 	Document []byte // for Delete, the signed request
 	Origin   auth.Origin
+	Request  *auth.Request
 
 	Batches  []storage.Batch
 	Query    *storage.Query
@@ -116,6 +118,7 @@ type Reply struct {
 	Saved    auth.Saved
 	Kept     []auth.Kept
 	Deleted  auth.Deleted
+	Decision auth.Decision
 
 	Opening   storage.Opening
 	State     storage.State
@@ -210,6 +213,8 @@ func question(r *fieldCodec, q *Question) {
 		r.bytes(15, &q.Cursor)
 	case Open, Apply, Read, Gauge:
 		nested(r, 16, &q.Context, storeContext)
+	case Authorize:
+		optional(r, 17, &q.Request, authorizeRequest)
 	}
 }
 
@@ -247,5 +252,7 @@ func reply(r *fieldCodec, call Call, a *Reply) {
 		nested(r, 15, &a.Slice, slice)
 	case Gauge:
 		r.flag(17, &a.Crowded)
+	case Authorize:
+		nested(r, 18, &a.Decision, decision)
 	}
 }

@@ -11,7 +11,7 @@ func contextSize(p *transform.Identity) int {
 		return 0
 	}
 	size := fieldHead
-	for _, text := range [...]string{p.User, p.Account, p.Address} {
+	for _, text := range [...]string{p.User, p.Account, p.Address, p.ClientID} {
 		if text != "" {
 			size += fieldHead + len(text)
 		}
@@ -53,4 +53,5 @@ func publisher(r *fieldCodec, p *transform.Identity) {
 	r.texts(3, &p.Tags)
 	r.text(4, &p.Address)
 	integer(r, 5, &p.ID)
+	r.text(6, &p.ClientID)
 }

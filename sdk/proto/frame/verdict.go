@@ -1,6 +1,9 @@
 package frame
 
-import "github.com/trellismq/trellis/sdk/auth"
+import (
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/internal/subjectlists"
+)
 
 func verdict(r *fieldCodec, v *auth.Verdict) {
 	integer(r, 1, &v.Outcome)
@@ -40,12 +43,16 @@ func permissions(r *fieldCodec, p *auth.Permissions) {
 // subjects encodes or decodes auth.Subjects. Field 3 distinguishes an empty Allow, which permits nothing, from a nil
 // one, which permits everything.
 func subjects(r *fieldCodec, s *auth.Subjects) {
-	r.texts(1, &s.Allow)
-	r.texts(2, &s.Deny)
-	nothing := s.Allow != nil && len(s.Allow) == 0
-	r.flag(3, &nothing)
-	if nothing && s.Allow == nil {
-		s.Allow = []string{}
+	w := subjectlists.Encode(*s)
+	r.texts(1, &w.Allow)
+	r.texts(2, &w.Deny)
+	r.flag(3, &w.Nothing)
+	r.texts(4, &w.Authorize)
+	r.texts(5, &w.AllowTopics)
+	r.texts(6, &w.DenyTopics)
+	r.flag(7, &w.DenyFallback)
+	if r.reading {
+		*s = w.Decode()
 	}
 }
 

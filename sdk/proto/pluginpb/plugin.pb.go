@@ -1432,7 +1432,7 @@ type Lookup struct {
 	Account       string                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	Bucket        []byte                 `protobuf:"bytes,2,opt,name=bucket,proto3" json:"bucket,omitempty"`
 	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
-	Call          uint64                 `protobuf:"varint,4,opt,name=call,proto3" json:"call,omitempty"` // of an Attempt that the plugin has not answered yet
+	Call          uint64                 `protobuf:"varint,4,opt,name=call,proto3" json:"call,omitempty"` // of an Attempt or AuthorizeRequest that the plugin has not answered yet
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2504,10 +2504,18 @@ func (x *Permissions) GetResponses() *Responses {
 // Subjects allows the subjects in allow, except those in deny. An empty allow list allows all subjects, unless the
 // field "nothing" is true.
 type Subjects struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Allow         []string               `protobuf:"bytes,1,rep,name=allow,proto3" json:"allow,omitempty"`
-	Deny          []string               `protobuf:"bytes,2,rep,name=deny,proto3" json:"deny,omitempty"`
-	Nothing       bool                   `protobuf:"varint,3,opt,name=nothing,proto3" json:"nothing,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Allow   []string               `protobuf:"bytes,1,rep,name=allow,proto3" json:"allow,omitempty"`
+	Deny    []string               `protobuf:"bytes,2,rep,name=deny,proto3" json:"deny,omitempty"`
+	Nothing bool                   `protobuf:"varint,3,opt,name=nothing,proto3" json:"nothing,omitempty"`
+	// Subjects that Authorize decides. With this list or allow_topics, an empty allow list allows nothing. Set "nothing"
+	// too, because a server of 0.10 or earlier ignores the fields from here on.
+	Authorize []string `protobuf:"bytes,4,rep,name=authorize,proto3" json:"authorize,omitempty"`
+	// MQTT topic filters.
+	AllowTopics []string `protobuf:"bytes,5,rep,name=allow_topics,json=allowTopics,proto3" json:"allow_topics,omitempty"`
+	DenyTopics  []string `protobuf:"bytes,6,rep,name=deny_topics,json=denyTopics,proto3" json:"deny_topics,omitempty"`
+	// The last entry of deny is ">", and applies only on a server that ignores deny_topics.
+	DenyFallback  bool `protobuf:"varint,7,opt,name=deny_fallback,json=denyFallback,proto3" json:"deny_fallback,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2559,6 +2567,34 @@ func (x *Subjects) GetDeny() []string {
 func (x *Subjects) GetNothing() bool {
 	if x != nil {
 		return x.Nothing
+	}
+	return false
+}
+
+func (x *Subjects) GetAuthorize() []string {
+	if x != nil {
+		return x.Authorize
+	}
+	return nil
+}
+
+func (x *Subjects) GetAllowTopics() []string {
+	if x != nil {
+		return x.AllowTopics
+	}
+	return nil
+}
+
+func (x *Subjects) GetDenyTopics() []string {
+	if x != nil {
+		return x.DenyTopics
+	}
+	return nil
+}
+
+func (x *Subjects) GetDenyFallback() bool {
+	if x != nil {
+		return x.DenyFallback
 	}
 	return false
 }
@@ -3963,6 +3999,195 @@ func (x *Frame) GetTimeout() int64 {
 	return 0
 }
 
+// AuthorizeRequest asks whether a user may use a subject.
+type AuthorizeRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Action   string                 `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"` // "publish" or "subscribe"
+	Subject  string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	Wildcard bool                   `protobuf:"varint,3,opt,name=wildcard,proto3" json:"wildcard,omitempty"` // the subject has the token * or >
+	Queue    string                 `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
+	User     string                 `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
+	Account  string                 `protobuf:"bytes,6,opt,name=account,proto3" json:"account,omitempty"`
+	Tags     []string               `protobuf:"bytes,7,rep,name=tags,proto3" json:"tags,omitempty"`
+	Topic    string                 `protobuf:"bytes,8,opt,name=topic,proto3" json:"topic,omitempty"`                       // MQTT only
+	ClientId string                 `protobuf:"bytes,9,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"` // MQTT only
+	// The broker's time.
+	Now *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=now,proto3" json:"now,omitempty"`
+	// Identifies this call in a Lookup.
+	Call          uint64 `protobuf:"varint,11,opt,name=call,proto3" json:"call,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuthorizeRequest) Reset() {
+	*x = AuthorizeRequest{}
+	mi := &file_plugin_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuthorizeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuthorizeRequest) ProtoMessage() {}
+
+func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_plugin_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuthorizeRequest.ProtoReflect.Descriptor instead.
+func (*AuthorizeRequest) Descriptor() ([]byte, []int) {
+	return file_plugin_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *AuthorizeRequest) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *AuthorizeRequest) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *AuthorizeRequest) GetWildcard() bool {
+	if x != nil {
+		return x.Wildcard
+	}
+	return false
+}
+
+func (x *AuthorizeRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *AuthorizeRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *AuthorizeRequest) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
+}
+
+func (x *AuthorizeRequest) GetTags() []string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
+func (x *AuthorizeRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *AuthorizeRequest) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *AuthorizeRequest) GetNow() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Now
+	}
+	return nil
+}
+
+func (x *AuthorizeRequest) GetCall() uint64 {
+	if x != nil {
+		return x.Call
+	}
+	return 0
+}
+
+// Decision is the response to AuthorizeRequest.
+type Decision struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Outcome Verdict_Outcome        `protobuf:"varint,1,opt,name=outcome,proto3,enum=trellis.plugin.v1.Verdict_Outcome" json:"outcome,omitempty"`
+	Detail  string                 `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"` // for the log
+	// An outage: the client waits, and the broker asks again.
+	Failure       *Failure `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Decision) Reset() {
+	*x = Decision{}
+	mi := &file_plugin_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Decision) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Decision) ProtoMessage() {}
+
+func (x *Decision) ProtoReflect() protoreflect.Message {
+	mi := &file_plugin_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Decision.ProtoReflect.Descriptor instead.
+func (*Decision) Descriptor() ([]byte, []int) {
+	return file_plugin_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *Decision) GetOutcome() Verdict_Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return Verdict_NONE
+}
+
+func (x *Decision) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *Decision) GetFailure() *Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
 type ListResponse_Kept struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Account       string                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
@@ -3973,7 +4198,7 @@ type ListResponse_Kept struct {
 
 func (x *ListResponse_Kept) Reset() {
 	*x = ListResponse_Kept{}
-	mi := &file_plugin_proto_msgTypes[52]
+	mi := &file_plugin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3985,7 +4210,7 @@ func (x *ListResponse_Kept) String() string {
 func (*ListResponse_Kept) ProtoMessage() {}
 
 func (x *ListResponse_Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[52]
+	mi := &file_plugin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4219,11 +4444,16 @@ const file_plugin_proto_rawDesc = "" +
 	"\vPermissions\x125\n" +
 	"\apublish\x18\x01 \x01(\v2\x1b.trellis.plugin.v1.SubjectsR\apublish\x129\n" +
 	"\tsubscribe\x18\x02 \x01(\v2\x1b.trellis.plugin.v1.SubjectsR\tsubscribe\x12:\n" +
-	"\tresponses\x18\x03 \x01(\v2\x1c.trellis.plugin.v1.ResponsesR\tresponses\"N\n" +
+	"\tresponses\x18\x03 \x01(\v2\x1c.trellis.plugin.v1.ResponsesR\tresponses\"\xd5\x01\n" +
 	"\bSubjects\x12\x14\n" +
 	"\x05allow\x18\x01 \x03(\tR\x05allow\x12\x12\n" +
 	"\x04deny\x18\x02 \x03(\tR\x04deny\x12\x18\n" +
-	"\anothing\x18\x03 \x01(\bR\anothing\"R\n" +
+	"\anothing\x18\x03 \x01(\bR\anothing\x12\x1c\n" +
+	"\tauthorize\x18\x04 \x03(\tR\tauthorize\x12!\n" +
+	"\fallow_topics\x18\x05 \x03(\tR\vallowTopics\x12\x1f\n" +
+	"\vdeny_topics\x18\x06 \x03(\tR\n" +
+	"denyTopics\x12#\n" +
+	"\rdeny_fallback\x18\a \x01(\bR\fdenyFallback\"R\n" +
 	"\tResponses\x12\x10\n" +
 	"\x03max\x18\x01 \x01(\x03R\x03max\x123\n" +
 	"\aexpires\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\aexpires\"*\n" +
@@ -4347,10 +4577,27 @@ const file_plugin_proto_rawDesc = "" +
 	"\x05Frame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05frame\x18\x02 \x01(\fR\x05frame\x12\x18\n" +
-	"\atimeout\x18\x03 \x01(\x03R\atimeout2\xa5\x01\n" +
+	"\atimeout\x18\x03 \x01(\x03R\atimeout\"\xad\x02\n" +
+	"\x10AuthorizeRequest\x12\x16\n" +
+	"\x06action\x18\x01 \x01(\tR\x06action\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x1a\n" +
+	"\bwildcard\x18\x03 \x01(\bR\bwildcard\x12\x14\n" +
+	"\x05queue\x18\x04 \x01(\tR\x05queue\x12\x12\n" +
+	"\x04user\x18\x05 \x01(\tR\x04user\x12\x18\n" +
+	"\aaccount\x18\x06 \x01(\tR\aaccount\x12\x12\n" +
+	"\x04tags\x18\a \x03(\tR\x04tags\x12\x14\n" +
+	"\x05topic\x18\b \x01(\tR\x05topic\x12\x1b\n" +
+	"\tclient_id\x18\t \x01(\tR\bclientId\x12,\n" +
+	"\x03now\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12\x12\n" +
+	"\x04call\x18\v \x01(\x04R\x04call\"\x96\x01\n" +
+	"\bDecision\x12<\n" +
+	"\aoutcome\x18\x01 \x01(\x0e2\".trellis.plugin.v1.Verdict.OutcomeR\aoutcome\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\x124\n" +
+	"\afailure\x18\x03 \x01(\v2\x1a.trellis.plugin.v1.FailureR\afailure2\xa5\x01\n" +
 	"\x06Plugin\x12S\n" +
 	"\bDescribe\x12\".trellis.plugin.v1.DescribeRequest\x1a#.trellis.plugin.v1.DescribeResponse\x12F\n" +
-	"\x04Open\x12\x1d.trellis.plugin.v1.FromBroker\x1a\x1b.trellis.plugin.v1.ToBroker(\x010\x012\xa8\x04\n" +
+	"\x04Open\x12\x1d.trellis.plugin.v1.FromBroker\x1a\x1b.trellis.plugin.v1.ToBroker(\x010\x012\xf7\x04\n" +
 	"\rAuthenticator\x12F\n" +
 	"\fAuthenticate\x12\x1a.trellis.plugin.v1.Attempt\x1a\x1a.trellis.plugin.v1.Verdict\x12P\n" +
 	"\aResolve\x12!.trellis.plugin.v1.ResolveRequest\x1a\".trellis.plugin.v1.ResolveResponse\x12S\n" +
@@ -4358,7 +4605,8 @@ const file_plugin_proto_rawDesc = "" +
 	"\x04Save\x12\x1e.trellis.plugin.v1.SaveRequest\x1a\x1f.trellis.plugin.v1.SaveResponse\x12G\n" +
 	"\x04List\x12\x1e.trellis.plugin.v1.ListRequest\x1a\x1f.trellis.plugin.v1.ListResponse\x12M\n" +
 	"\x06Delete\x12 .trellis.plugin.v1.DeleteRequest\x1a!.trellis.plugin.v1.DeleteResponse\x12G\n" +
-	"\x04Tick\x12\x1e.trellis.plugin.v1.TickRequest\x1a\x1f.trellis.plugin.v1.TickResponse2R\n" +
+	"\x04Tick\x12\x1e.trellis.plugin.v1.TickRequest\x1a\x1f.trellis.plugin.v1.TickResponse\x12M\n" +
+	"\tAuthorize\x12#.trellis.plugin.v1.AuthorizeRequest\x1a\x1b.trellis.plugin.v1.Decision2R\n" +
 	"\vTransformer\x12C\n" +
 	"\tTransform\x12\x18.trellis.plugin.v1.Frame\x1a\x18.trellis.plugin.v1.Frame(\x010\x012\x84\x01\n" +
 	"\x05Store\x12@\n" +
@@ -4378,7 +4626,7 @@ func file_plugin_proto_rawDescGZIP() []byte {
 }
 
 var file_plugin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_plugin_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_plugin_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_plugin_proto_goTypes = []any{
 	(Failure_Kind)(0),             // 0: trellis.plugin.v1.Failure.Kind
 	(Verdict_Outcome)(0),          // 1: trellis.plugin.v1.Verdict.Outcome
@@ -4435,11 +4683,13 @@ var file_plugin_proto_goTypes = []any{
 	(*Mapping)(nil),               // 52: trellis.plugin.v1.Mapping
 	(*Destination)(nil),           // 53: trellis.plugin.v1.Destination
 	(*Frame)(nil),                 // 54: trellis.plugin.v1.Frame
-	nil,                           // 55: trellis.plugin.v1.Ask.HeaderEntry
-	(*ListResponse_Kept)(nil),     // 56: trellis.plugin.v1.ListResponse.Kept
-	nil,                           // 57: trellis.plugin.v1.Export.RevokedEntry
-	(*timestamppb.Timestamp)(nil), // 58: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 59: google.protobuf.Duration
+	(*AuthorizeRequest)(nil),      // 55: trellis.plugin.v1.AuthorizeRequest
+	(*Decision)(nil),              // 56: trellis.plugin.v1.Decision
+	nil,                           // 57: trellis.plugin.v1.Ask.HeaderEntry
+	(*ListResponse_Kept)(nil),     // 58: trellis.plugin.v1.ListResponse.Kept
+	nil,                           // 59: trellis.plugin.v1.Export.RevokedEntry
+	(*timestamppb.Timestamp)(nil), // 60: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 61: google.protobuf.Duration
 }
 var file_plugin_proto_depIdxs = []int32{
 	8,  // 0: trellis.plugin.v1.FromBroker.open:type_name -> trellis.plugin.v1.OpenRequest
@@ -4448,10 +4698,10 @@ var file_plugin_proto_depIdxs = []int32{
 	9,  // 3: trellis.plugin.v1.ToBroker.opened:type_name -> trellis.plugin.v1.Opened
 	12, // 4: trellis.plugin.v1.ToBroker.closed:type_name -> trellis.plugin.v1.Closed
 	14, // 5: trellis.plugin.v1.ToBroker.request:type_name -> trellis.plugin.v1.Request
-	58, // 6: trellis.plugin.v1.OpenRequest.now:type_name -> google.protobuf.Timestamp
+	60, // 6: trellis.plugin.v1.OpenRequest.now:type_name -> google.protobuf.Timestamp
 	13, // 7: trellis.plugin.v1.Opened.failure:type_name -> trellis.plugin.v1.Failure
 	10, // 8: trellis.plugin.v1.Opened.complaints:type_name -> trellis.plugin.v1.Complaint
-	59, // 9: trellis.plugin.v1.CloseRequest.timeout:type_name -> google.protobuf.Duration
+	61, // 9: trellis.plugin.v1.CloseRequest.timeout:type_name -> google.protobuf.Duration
 	13, // 10: trellis.plugin.v1.Closed.failure:type_name -> trellis.plugin.v1.Failure
 	0,  // 11: trellis.plugin.v1.Failure.kind:type_name -> trellis.plugin.v1.Failure.Kind
 	15, // 12: trellis.plugin.v1.Request.announce:type_name -> trellis.plugin.v1.Announce
@@ -4463,79 +4713,84 @@ var file_plugin_proto_depIdxs = []int32{
 	21, // 18: trellis.plugin.v1.Request.lookup:type_name -> trellis.plugin.v1.Lookup
 	23, // 19: trellis.plugin.v1.Request.increment:type_name -> trellis.plugin.v1.Increment
 	22, // 20: trellis.plugin.v1.Request.verify_password:type_name -> trellis.plugin.v1.VerifyPassword
-	55, // 21: trellis.plugin.v1.Ask.header:type_name -> trellis.plugin.v1.Ask.HeaderEntry
-	59, // 22: trellis.plugin.v1.Ask.timeout:type_name -> google.protobuf.Duration
-	59, // 23: trellis.plugin.v1.Increment.ttl:type_name -> google.protobuf.Duration
+	57, // 21: trellis.plugin.v1.Ask.header:type_name -> trellis.plugin.v1.Ask.HeaderEntry
+	61, // 22: trellis.plugin.v1.Ask.timeout:type_name -> google.protobuf.Duration
+	61, // 23: trellis.plugin.v1.Increment.ttl:type_name -> google.protobuf.Duration
 	13, // 24: trellis.plugin.v1.Answer.failure:type_name -> trellis.plugin.v1.Failure
 	25, // 25: trellis.plugin.v1.Answer.server:type_name -> trellis.plugin.v1.Server
-	58, // 26: trellis.plugin.v1.TickRequest.now:type_name -> google.protobuf.Timestamp
+	60, // 26: trellis.plugin.v1.TickRequest.now:type_name -> google.protobuf.Timestamp
 	13, // 27: trellis.plugin.v1.TickResponse.failure:type_name -> trellis.plugin.v1.Failure
 	29, // 28: trellis.plugin.v1.Attempt.tls:type_name -> trellis.plugin.v1.TLS
 	31, // 29: trellis.plugin.v1.Attempt.before:type_name -> trellis.plugin.v1.Identity
 	30, // 30: trellis.plugin.v1.Attempt.judged:type_name -> trellis.plugin.v1.Verdict
-	58, // 31: trellis.plugin.v1.Attempt.now:type_name -> google.protobuf.Timestamp
+	60, // 31: trellis.plugin.v1.Attempt.now:type_name -> google.protobuf.Timestamp
 	1,  // 32: trellis.plugin.v1.Verdict.outcome:type_name -> trellis.plugin.v1.Verdict.Outcome
 	31, // 33: trellis.plugin.v1.Verdict.identity:type_name -> trellis.plugin.v1.Identity
 	2,  // 34: trellis.plugin.v1.Verdict.reason:type_name -> trellis.plugin.v1.Verdict.Reason
 	13, // 35: trellis.plugin.v1.Verdict.failure:type_name -> trellis.plugin.v1.Failure
 	32, // 36: trellis.plugin.v1.Identity.permissions:type_name -> trellis.plugin.v1.Permissions
-	58, // 37: trellis.plugin.v1.Identity.expires:type_name -> google.protobuf.Timestamp
+	60, // 37: trellis.plugin.v1.Identity.expires:type_name -> google.protobuf.Timestamp
 	33, // 38: trellis.plugin.v1.Permissions.publish:type_name -> trellis.plugin.v1.Subjects
 	33, // 39: trellis.plugin.v1.Permissions.subscribe:type_name -> trellis.plugin.v1.Subjects
 	34, // 40: trellis.plugin.v1.Permissions.responses:type_name -> trellis.plugin.v1.Responses
-	59, // 41: trellis.plugin.v1.Responses.expires:type_name -> google.protobuf.Duration
+	61, // 41: trellis.plugin.v1.Responses.expires:type_name -> google.protobuf.Duration
 	45, // 42: trellis.plugin.v1.ResolveResponse.account:type_name -> trellis.plugin.v1.Account
 	13, // 43: trellis.plugin.v1.ResolveResponse.failure:type_name -> trellis.plugin.v1.Failure
 	13, // 44: trellis.plugin.v1.DocumentResponse.failure:type_name -> trellis.plugin.v1.Failure
 	13, // 45: trellis.plugin.v1.SaveResponse.failure:type_name -> trellis.plugin.v1.Failure
-	56, // 46: trellis.plugin.v1.ListResponse.kept:type_name -> trellis.plugin.v1.ListResponse.Kept
+	58, // 46: trellis.plugin.v1.ListResponse.kept:type_name -> trellis.plugin.v1.ListResponse.Kept
 	13, // 47: trellis.plugin.v1.ListResponse.failure:type_name -> trellis.plugin.v1.Failure
 	13, // 48: trellis.plugin.v1.DeleteResponse.failure:type_name -> trellis.plugin.v1.Failure
-	58, // 49: trellis.plugin.v1.Account.expires:type_name -> google.protobuf.Timestamp
+	60, // 49: trellis.plugin.v1.Account.expires:type_name -> google.protobuf.Timestamp
 	32, // 50: trellis.plugin.v1.Account.default_permissions:type_name -> trellis.plugin.v1.Permissions
 	48, // 51: trellis.plugin.v1.Account.exports:type_name -> trellis.plugin.v1.Export
 	50, // 52: trellis.plugin.v1.Account.imports:type_name -> trellis.plugin.v1.Import
 	52, // 53: trellis.plugin.v1.Account.mappings:type_name -> trellis.plugin.v1.Mapping
 	47, // 54: trellis.plugin.v1.Account.trace:type_name -> trellis.plugin.v1.Trace
 	46, // 55: trellis.plugin.v1.Account.streams:type_name -> trellis.plugin.v1.StreamLimits
-	57, // 56: trellis.plugin.v1.Export.revoked:type_name -> trellis.plugin.v1.Export.RevokedEntry
+	59, // 56: trellis.plugin.v1.Export.revoked:type_name -> trellis.plugin.v1.Export.RevokedEntry
 	3,  // 57: trellis.plugin.v1.Export.response:type_name -> trellis.plugin.v1.Export.Response
-	59, // 58: trellis.plugin.v1.Export.threshold:type_name -> google.protobuf.Duration
+	61, // 58: trellis.plugin.v1.Export.threshold:type_name -> google.protobuf.Duration
 	49, // 59: trellis.plugin.v1.Export.latency:type_name -> trellis.plugin.v1.Latency
 	51, // 60: trellis.plugin.v1.Import.activation:type_name -> trellis.plugin.v1.Activation
-	58, // 61: trellis.plugin.v1.Activation.issued:type_name -> google.protobuf.Timestamp
-	58, // 62: trellis.plugin.v1.Activation.expires:type_name -> google.protobuf.Timestamp
+	60, // 61: trellis.plugin.v1.Activation.issued:type_name -> google.protobuf.Timestamp
+	60, // 62: trellis.plugin.v1.Activation.expires:type_name -> google.protobuf.Timestamp
 	53, // 63: trellis.plugin.v1.Mapping.destinations:type_name -> trellis.plugin.v1.Destination
-	58, // 64: trellis.plugin.v1.Export.RevokedEntry.value:type_name -> google.protobuf.Timestamp
-	4,  // 65: trellis.plugin.v1.Plugin.Describe:input_type -> trellis.plugin.v1.DescribeRequest
-	6,  // 66: trellis.plugin.v1.Plugin.Open:input_type -> trellis.plugin.v1.FromBroker
-	28, // 67: trellis.plugin.v1.Authenticator.Authenticate:input_type -> trellis.plugin.v1.Attempt
-	35, // 68: trellis.plugin.v1.Authenticator.Resolve:input_type -> trellis.plugin.v1.ResolveRequest
-	37, // 69: trellis.plugin.v1.Authenticator.Document:input_type -> trellis.plugin.v1.DocumentRequest
-	39, // 70: trellis.plugin.v1.Authenticator.Save:input_type -> trellis.plugin.v1.SaveRequest
-	41, // 71: trellis.plugin.v1.Authenticator.List:input_type -> trellis.plugin.v1.ListRequest
-	43, // 72: trellis.plugin.v1.Authenticator.Delete:input_type -> trellis.plugin.v1.DeleteRequest
-	26, // 73: trellis.plugin.v1.Authenticator.Tick:input_type -> trellis.plugin.v1.TickRequest
-	54, // 74: trellis.plugin.v1.Transformer.Transform:input_type -> trellis.plugin.v1.Frame
-	54, // 75: trellis.plugin.v1.Store.Submit:input_type -> trellis.plugin.v1.Frame
-	54, // 76: trellis.plugin.v1.Store.Ask:input_type -> trellis.plugin.v1.Frame
-	5,  // 77: trellis.plugin.v1.Plugin.Describe:output_type -> trellis.plugin.v1.DescribeResponse
-	7,  // 78: trellis.plugin.v1.Plugin.Open:output_type -> trellis.plugin.v1.ToBroker
-	30, // 79: trellis.plugin.v1.Authenticator.Authenticate:output_type -> trellis.plugin.v1.Verdict
-	36, // 80: trellis.plugin.v1.Authenticator.Resolve:output_type -> trellis.plugin.v1.ResolveResponse
-	38, // 81: trellis.plugin.v1.Authenticator.Document:output_type -> trellis.plugin.v1.DocumentResponse
-	40, // 82: trellis.plugin.v1.Authenticator.Save:output_type -> trellis.plugin.v1.SaveResponse
-	42, // 83: trellis.plugin.v1.Authenticator.List:output_type -> trellis.plugin.v1.ListResponse
-	44, // 84: trellis.plugin.v1.Authenticator.Delete:output_type -> trellis.plugin.v1.DeleteResponse
-	27, // 85: trellis.plugin.v1.Authenticator.Tick:output_type -> trellis.plugin.v1.TickResponse
-	54, // 86: trellis.plugin.v1.Transformer.Transform:output_type -> trellis.plugin.v1.Frame
-	54, // 87: trellis.plugin.v1.Store.Submit:output_type -> trellis.plugin.v1.Frame
-	54, // 88: trellis.plugin.v1.Store.Ask:output_type -> trellis.plugin.v1.Frame
-	77, // [77:89] is the sub-list for method output_type
-	65, // [65:77] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	60, // 64: trellis.plugin.v1.AuthorizeRequest.now:type_name -> google.protobuf.Timestamp
+	1,  // 65: trellis.plugin.v1.Decision.outcome:type_name -> trellis.plugin.v1.Verdict.Outcome
+	13, // 66: trellis.plugin.v1.Decision.failure:type_name -> trellis.plugin.v1.Failure
+	60, // 67: trellis.plugin.v1.Export.RevokedEntry.value:type_name -> google.protobuf.Timestamp
+	4,  // 68: trellis.plugin.v1.Plugin.Describe:input_type -> trellis.plugin.v1.DescribeRequest
+	6,  // 69: trellis.plugin.v1.Plugin.Open:input_type -> trellis.plugin.v1.FromBroker
+	28, // 70: trellis.plugin.v1.Authenticator.Authenticate:input_type -> trellis.plugin.v1.Attempt
+	35, // 71: trellis.plugin.v1.Authenticator.Resolve:input_type -> trellis.plugin.v1.ResolveRequest
+	37, // 72: trellis.plugin.v1.Authenticator.Document:input_type -> trellis.plugin.v1.DocumentRequest
+	39, // 73: trellis.plugin.v1.Authenticator.Save:input_type -> trellis.plugin.v1.SaveRequest
+	41, // 74: trellis.plugin.v1.Authenticator.List:input_type -> trellis.plugin.v1.ListRequest
+	43, // 75: trellis.plugin.v1.Authenticator.Delete:input_type -> trellis.plugin.v1.DeleteRequest
+	26, // 76: trellis.plugin.v1.Authenticator.Tick:input_type -> trellis.plugin.v1.TickRequest
+	55, // 77: trellis.plugin.v1.Authenticator.Authorize:input_type -> trellis.plugin.v1.AuthorizeRequest
+	54, // 78: trellis.plugin.v1.Transformer.Transform:input_type -> trellis.plugin.v1.Frame
+	54, // 79: trellis.plugin.v1.Store.Submit:input_type -> trellis.plugin.v1.Frame
+	54, // 80: trellis.plugin.v1.Store.Ask:input_type -> trellis.plugin.v1.Frame
+	5,  // 81: trellis.plugin.v1.Plugin.Describe:output_type -> trellis.plugin.v1.DescribeResponse
+	7,  // 82: trellis.plugin.v1.Plugin.Open:output_type -> trellis.plugin.v1.ToBroker
+	30, // 83: trellis.plugin.v1.Authenticator.Authenticate:output_type -> trellis.plugin.v1.Verdict
+	36, // 84: trellis.plugin.v1.Authenticator.Resolve:output_type -> trellis.plugin.v1.ResolveResponse
+	38, // 85: trellis.plugin.v1.Authenticator.Document:output_type -> trellis.plugin.v1.DocumentResponse
+	40, // 86: trellis.plugin.v1.Authenticator.Save:output_type -> trellis.plugin.v1.SaveResponse
+	42, // 87: trellis.plugin.v1.Authenticator.List:output_type -> trellis.plugin.v1.ListResponse
+	44, // 88: trellis.plugin.v1.Authenticator.Delete:output_type -> trellis.plugin.v1.DeleteResponse
+	27, // 89: trellis.plugin.v1.Authenticator.Tick:output_type -> trellis.plugin.v1.TickResponse
+	56, // 90: trellis.plugin.v1.Authenticator.Authorize:output_type -> trellis.plugin.v1.Decision
+	54, // 91: trellis.plugin.v1.Transformer.Transform:output_type -> trellis.plugin.v1.Frame
+	54, // 92: trellis.plugin.v1.Store.Submit:output_type -> trellis.plugin.v1.Frame
+	54, // 93: trellis.plugin.v1.Store.Ask:output_type -> trellis.plugin.v1.Frame
+	81, // [81:94] is the sub-list for method output_type
+	68, // [68:81] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_plugin_proto_init() }
@@ -4570,7 +4825,7 @@ func file_plugin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_plugin_proto_rawDesc), len(file_plugin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   54,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

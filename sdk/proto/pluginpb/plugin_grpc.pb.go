@@ -179,6 +179,7 @@ const (
 	Authenticator_List_FullMethodName         = "/trellis.plugin.v1.Authenticator/List"
 	Authenticator_Delete_FullMethodName       = "/trellis.plugin.v1.Authenticator/Delete"
 	Authenticator_Tick_FullMethodName         = "/trellis.plugin.v1.Authenticator/Tick"
+	Authenticator_Authorize_FullMethodName    = "/trellis.plugin.v1.Authenticator/Authorize"
 )
 
 // AuthenticatorClient is the client API for Authenticator service.
@@ -196,6 +197,8 @@ type AuthenticatorClient interface {
 	Delete(ctx context.Context, in *DeleteRequest, opts ...grpc.CallOption) (*DeleteResponse, error)
 	// Tick is called at the interval that the manifest states, and never when it states none.
 	Tick(ctx context.Context, in *TickRequest, opts ...grpc.CallOption) (*TickResponse, error)
+	// Authorize is called only if the manifest declares "authorizes".
+	Authorize(ctx context.Context, in *AuthorizeRequest, opts ...grpc.CallOption) (*Decision, error)
 }
 
 type authenticatorClient struct {
@@ -276,6 +279,16 @@ func (c *authenticatorClient) Tick(ctx context.Context, in *TickRequest, opts ..
 	return out, nil
 }
 
+func (c *authenticatorClient) Authorize(ctx context.Context, in *AuthorizeRequest, opts ...grpc.CallOption) (*Decision, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Decision)
+	err := c.cc.Invoke(ctx, Authenticator_Authorize_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AuthenticatorServer is the server API for Authenticator service.
 // All implementations must embed UnimplementedAuthenticatorServer
 // for forward compatibility.
@@ -291,6 +304,8 @@ type AuthenticatorServer interface {
 	Delete(context.Context, *DeleteRequest) (*DeleteResponse, error)
 	// Tick is called at the interval that the manifest states, and never when it states none.
 	Tick(context.Context, *TickRequest) (*TickResponse, error)
+	// Authorize is called only if the manifest declares "authorizes".
+	Authorize(context.Context, *AuthorizeRequest) (*Decision, error)
 	mustEmbedUnimplementedAuthenticatorServer()
 }
 
@@ -321,6 +336,9 @@ func (UnimplementedAuthenticatorServer) Delete(context.Context, *DeleteRequest) 
 }
 func (UnimplementedAuthenticatorServer) Tick(context.Context, *TickRequest) (*TickResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Tick not implemented")
+}
+func (UnimplementedAuthenticatorServer) Authorize(context.Context, *AuthorizeRequest) (*Decision, error) {
+	return nil, status.Error(codes.Unimplemented, "method Authorize not implemented")
 }
 func (UnimplementedAuthenticatorServer) mustEmbedUnimplementedAuthenticatorServer() {}
 func (UnimplementedAuthenticatorServer) testEmbeddedByValue()                       {}
@@ -469,6 +487,24 @@ func _Authenticator_Tick_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Authenticator_Authorize_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AuthorizeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AuthenticatorServer).Authorize(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Authenticator_Authorize_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AuthenticatorServer).Authorize(ctx, req.(*AuthorizeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Authenticator_ServiceDesc is the grpc.ServiceDesc for Authenticator service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -503,6 +539,10 @@ var Authenticator_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Tick",
 			Handler:    _Authenticator_Tick_Handler,
+		},
+		{
+			MethodName: "Authorize",
+			Handler:    _Authenticator_Authorize_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -64,6 +64,7 @@ def read_publisher(context: bytes) -> Publisher | None:
         tags=tuple(decode_text(value) for number, value in read_fields(encoded) if number == 3),
         address=decode_text(fields.get(4, b"")),
         id=int.from_bytes(fields.get(5, b""), "little"),
+        client_id=decode_text(fields.get(6, b"")),
     )
 
 

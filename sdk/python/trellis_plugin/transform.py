@@ -38,6 +38,8 @@ class Publisher:
     address: str = ""
     id: int = 0
     """Identifies the connection on its server."""
+    client_id: str = ""
+    """The ID that an MQTT client has chosen for itself."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -32,7 +32,8 @@ type login struct {
 
 // stillGrants reports whether an identity has the permissions with which the connection was established.
 func (g *login) stillGrants(id *auth.Identity, a *account.Account) bool {
-	return reflect.DeepEqual(g.rules, session.RulesOf(id, a))
+	rules, err := session.RulesOf(&g.attempt, id, a)
+	return err == nil && reflect.DeepEqual(g.rules, rules)
 }
 
 func (m *Manager) accept(socket *netio.Conn) {
@@ -273,7 +274,12 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 		l.conn.Refuse(peer.MissingAccount, session.ErrRegistration.Text)
 		return nil
 	}
-	g.rules = session.RulesOf(id, a.Account)
+	g.rules, err = session.RulesOf(&g.attempt, id, a.Account)
+	if err != nil {
+		l.conn.Errorf("permissions of the user: %v", err)
+		l.conn.Refuse(peer.AuthFailure, session.ErrAuthorization.Text)
+		return nil
+	}
 	unwanted, err := accounthash.Names{Own: c.Account, LeafRemote: a.Name()}.ReplaceAll(c.Unwanted)
 	if err != nil {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())

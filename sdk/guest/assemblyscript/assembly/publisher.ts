@@ -12,6 +12,8 @@ export class Publisher {
   address: string = "";
   /** Identifies the connection on its server. */
   id: u64 = 0;
+  /** The ID that an MQTT client has chosen for itself. */
+  clientId: string = "";
 }
 
 /**
@@ -28,5 +30,6 @@ export function publisher(): Publisher | null {
   for (let i = 0; i < tags.length; i++) p.tags.push(tags[i].toString());
   p.address = findField(fields, 4).toString();
   p.id = numberField(fields, 5);
+  p.clientId = findField(fields, 6).toString();
   return p;
 }

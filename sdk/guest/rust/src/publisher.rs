@@ -32,6 +32,11 @@ impl<'a> Publisher<'a> {
         self.0.text(4)
     }
 
+    /// The ID that an MQTT client has chosen for itself; empty for other clients.
+    pub fn client_id(self) -> &'a str {
+        self.0.text(6)
+    }
+
     /// Identifies the connection on its server.
     pub fn id(self) -> u64 {
         self.0.number(5)

@@ -16,6 +16,7 @@ function loginFunctions(native, { context, typeName, valueOf }) {
     "user", "display_name", "account", "publish", "subscribe", "allow_responses", "expires", "tags", "max_payload",
     "max_subscriptions",
   ];
+  const permissionLists = ["allow", "deny", "authorize", "allow_topics", "deny_topics"];
   /** @type {Record<string, number>} */
   const nanosecondsPer = { ns: 1, us: 1e3, "\u00B5s": 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 };
   const defaultMaxResponses = 1;
@@ -98,14 +99,15 @@ function loginFunctions(native, { context, typeName, valueOf }) {
     return names(what, isSubject ? [value] : value, "subject");
   }
 
-  /** Returns the allow list and the deny list. @param {string} what @param {unknown} value */
+  /** Returns the lists in the order of permissionLists. @param {string} what @param {unknown} value */
   function permission(what, value) {
     if (Array.isArray(value) || !isPlain(value)) return [oneOrMany(what, value), undefined];
-    checkMembers(what, value, ["allow", "deny"]);
-    const allow = optional(value, "allow", oneOrMany);
-    const deny = optional(value, "deny", oneOrMany);
-    if (!allow && !deny) throw new TypeError(`${what} must have allow or deny`);
-    return [allow, deny];
+    checkMembers(what, value, permissionLists);
+    const lists = permissionLists.map((list) => optional(value, list, oneOrMany));
+    if (!lists.some(Boolean)) throw new TypeError(`${what} must have allow or deny`);
+    const [allow, deny, authorize, allowTopics, denyTopics] = lists;
+    const defaultAllow = authorize || allowTopics ? [] : undefined;
+    return [allow ?? defaultAllow, deny, authorize, allowTopics, denyTopics];
   }
 
   /** @param {string} what @param {unknown} value */
@@ -181,7 +183,7 @@ function loginFunctions(native, { context, typeName, valueOf }) {
       undefined,
       name("user", Object.hasOwn(result, "user") ? result.user : undefined),
       optional(result, "account", name) ?? "",
-      replies ? [publish?.[0] ?? [], publish?.[1]] : publish, // as in the configuration
+      replies ? [publish?.[0] ?? [], ...(publish?.slice(1) ?? [])] : publish, // as in the configuration
       optional(result, "subscribe", permission),
       replies,
       optional(result, "expires", time),
@@ -205,6 +207,25 @@ function loginFunctions(native, { context, typeName, valueOf }) {
     return details === "" ? attempt : Object.assign(attempt, JSON.parse(details));
   }
 
+  /** Returns the first argument of the export authorize. @param {string} json */
+  function beginRequest(json) {
+    loginContext.announce = () => {
+      throw new TypeError("ctx.announce is not available in authorize"); // each re-check would start the next one
+    };
+    const request = JSON.parse(json);
+    request.tags ??= [];
+    request.topic ??= "";
+    request.client_id ??= "";
+    return request;
+  }
+
+  /** Returns the answer, or the reason for a no. @param {unknown} result */
+  function decisionOf(result) {
+    if (rejection !== undefined) return rejection;
+    if (result === undefined || typeof result === "boolean") return result;
+    throw new TypeError(`authorize must return true, false or undefined, not ${typeName(result)}`);
+  }
+
   const { config, log, now, ask, count, state, increment, sha256, hmac, subjectToken } = context;
   const loginContext = {
     config, log, now, ask, count, state, increment, sha256, hmac, subjectToken,
@@ -225,5 +246,5 @@ function loginFunctions(native, { context, typeName, valueOf }) {
     },
   };
 
-  return { context: loginContext, beginLogin, verdictOf, hide, describe };
+  return { context: loginContext, beginLogin, verdictOf, beginRequest, decisionOf, hide, describe };
 }

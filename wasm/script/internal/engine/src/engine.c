@@ -16,6 +16,8 @@ __asm__(".section .custom_section.licenses,\"\",@\n"
 
 /* The script's default export, and its second argument. */
 static JSValue handler, context;
+/* The export authorize of a script in the chain of authenticators. */
+static JSValue authorizer;
 
 static void *engine_calloc(void *opaque, size_t count, size_t size) { return checked(calloc(count, size)); }
 
@@ -102,7 +104,10 @@ static bool run_module(trellis_bytes code) {
         return false;
     JSValue exports = JS_GetModuleNamespace(js, definition);
     handler = JS_GetPropertyStr(js, exports, "default");
-    if (!JS_IsFunction(js, handler))
+    authorizer = JS_GetPropertyStr(js, exports, "authorize");
+    bool only_authorizes = JS_IsUndefined(handler) && JS_IsFunction(js, authorizer) &&
+                           !JS_IsUndefined(JS_GetPropertyStr(js, prelude, "beginRequest"));
+    if (!JS_IsFunction(js, handler) && !only_authorizes)
         return refuse_type("the default export must be a function, not %s", handler);
     JSValue init = JS_GetPropertyStr(js, exports, "init");
     JSValue config = JS_GetPropertyStr(js, context, "config");
@@ -125,6 +130,8 @@ void trellis_open(trellis_bytes settings) {
 }
 
 void trellis_authenticate(trellis_bytes attempt, int64_t now) {
+    if (JS_IsUndefined(handler))
+        return;
     JSValue result = begin_login(attempt);
     if (!JS_IsException(result))
         result = settle(JS_Call(js, handler, JS_UNDEFINED, 2, (JSValue[]){result, context}));
@@ -134,6 +141,18 @@ void trellis_authenticate(trellis_bytes attempt, int64_t now) {
         trellis_fail_call(take_report());
     else
         put_verdict(result);
+}
+
+void trellis_authorize(trellis_bytes request, int64_t now) {
+    JSValue result = begin_request(request);
+    if (!JS_IsException(result))
+        result = settle(JS_Call(js, authorizer, JS_UNDEFINED, 2, (JSValue[]){result, context}));
+    if (!JS_IsException(result))
+        result = call_prelude("decisionOf", 1, &result);
+    if (JS_IsException(result))
+        trellis_fail_call(take_report());
+    else
+        put_decision(result);
 }
 
 void trellis_message(const trellis_message_t *m) {

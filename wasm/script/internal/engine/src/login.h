@@ -106,15 +106,18 @@ static int64_t put_texts(uint32_t number, JSValueConst list) {
     return length;
 }
 
-/* Writes a pair of an allow list and a deny list, unless it is undefined. */
-static void put_subjects(uint32_t number, JSValueConst pair) {
-    if (JS_IsUndefined(pair))
+/* Writes the lists of a permission, in the order of permissionLists, unless it is undefined. */
+static void put_subjects(uint32_t number, JSValueConst lists) {
+    if (JS_IsUndefined(lists))
         return;
     uint32_t subjects = trellis_begin(number);
-    int64_t allowed = put_texts(1, JS_GetPropertyUint32(js, pair, 0));
-    put_texts(2, JS_GetPropertyUint32(js, pair, 1));
+    int64_t allowed = put_texts(1, JS_GetPropertyUint32(js, lists, 0));
+    put_texts(2, JS_GetPropertyUint32(js, lists, 1));
     if (allowed == 0)
         trellis_number(3, 1);
+    put_texts(4, JS_GetPropertyUint32(js, lists, 2));
+    put_texts(5, JS_GetPropertyUint32(js, lists, 3));
+    put_texts(6, JS_GetPropertyUint32(js, lists, 4));
     trellis_end(subjects);
 }
 
@@ -170,6 +173,21 @@ static void put_verdict(JSValueConst result) {
         trellis_text(4, text_of(members[LOGIN_REJECTION]));
     }
     trellis_end(verdict);
+}
+
+/* Returns the first argument of the export authorize. The host sends the whole request as JSON in one field. */
+static JSValue begin_request(trellis_bytes request) {
+    JSValue text = new_string(trellis_field(request, TRELLIS_REQUEST_SUBJECT));
+    random_left = 0;
+    return call_prelude("beginRequest", 1, &text);
+}
+
+/* Writes a result of decisionOf. */
+static void put_decision(JSValueConst result) {
+    if (JS_IsString(result))
+        trellis_decide(0, JS_ToCString(js, result));
+    else if (!JS_IsUndefined(result))
+        trellis_decide(JS_ToBool(js, result) == 1, "");
 }
 
 #endif

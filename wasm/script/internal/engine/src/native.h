@@ -60,8 +60,10 @@ NATIVE(publisher) {
     uint32_t index = 0;
     for (trellis_bytes tag = trellis_next_tag(&p); tag.at; tag = trellis_next_tag(&p))
         JS_SetPropertyUint32(js, tags, index++, new_string(tag));
-    const char *names[] = {"user", "account", "tags", "address"};
-    const JSValue values[] = {new_string(p.user), new_string(p.account), tags, new_string(p.address)};
+    const char *names[] = {"user", "account", "tags", "address", "client_id"};
+    const JSValue values[] = {
+        new_string(p.user), new_string(p.account), tags, new_string(p.address), new_string(p.client_id),
+    };
     return JS_NewObjectFromStr(js, COUNT_OF(names), names, values);
 }
 
