@@ -41,6 +41,7 @@ type options struct {
 	deploy    bool
 	memory    bool
 	tenants   bool
+	authorize bool
 	footprint bool
 	console   bool
 	migrate   bool
@@ -107,6 +108,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.StringVar(&o.compiled, "compiled", "", "binary of compiled/main.go for -transforms, instead of building it")
 	flags.BoolVar(&o.deploy, "deploy", false, "run the deployment suite: the cost and the time of plugin deploy")
 	flags.BoolVar(&o.memory, "memory", false, "run the memory suite: what stays after churn, and the peak in a flood")
+	flags.BoolVar(&o.authorize, "authorize", false, "run the authorization suite: decisions against static permissions")
 	flags.BoolVar(&o.tenants, "tenants", false, "run the tenant suite: first logins and memory with a template")
 	flags.BoolVar(&o.footprint, "footprint", false, "run the footprint suite: size and idle memory of small builds")
 	flags.BoolVar(&o.migrate, "migrate", false, "run the migration suite: the rate and the pause of trellis migrate")
@@ -124,7 +126,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 		return options{}, err
 	}
 	o.open = o.open || o.mosquitto != ""
-	if o.deploy || o.console || o.memory || o.tenants {
+	if o.deploy || o.console || o.memory || o.tenants || o.authorize {
 		o.server = "trellis"
 	}
 	if (o.cluster || o.burst) && !isSet(flags, "rounds") {
@@ -177,6 +179,8 @@ func (o options) check() error {
 		return errors.New("-deploy cannot be used with another suite, -futex, -open or -store")
 	case o.memory && (o.scale || o.futex || o.cluster || o.deploy || o.console || o.open || o.storage != ""):
 		return errors.New("-memory cannot be used with another suite, -futex, -open or -store")
+	case o.authorize && (o.tenants || o.stock || o.streaming || o.excludesTenants() || o.hasBaseline()):
+		return errors.New("-authorize cannot be used with another suite, -futex, -open, -store or -baseline")
 	case o.tenants && o.excludesTenants():
 		return errors.New("-tenants cannot be used with another suite, -futex, -open or -store")
 	case o.index && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.deploy || o.storage != ""):
@@ -327,6 +331,12 @@ func (o options) names() (names []string) {
 		}
 		return names
 	}
+	if o.authorize {
+		for _, r := range o.authorizeRows() {
+			names = append(names, r.name)
+		}
+		return names
+	}
 	if o.tenants {
 		for _, r := range o.tenantRows() {
 			names = append(names, r.name)
@@ -414,6 +424,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	}
 	if o.memory {
 		return benchMemory(ctx, o, programs[0], dir, out, log)
+	}
+	if o.authorize {
+		return benchAuthorize(ctx, o, programs[0], dir, out)
 	}
 	if o.tenants {
 		return benchTenants(ctx, o, programs[0], dir, out, log)

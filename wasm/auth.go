@@ -28,7 +28,7 @@ func (d *authDriver) Open(ctx context.Context, settings *option.Settings, h host
 	if says := d.Describe(); says.Capabilities&auth.KeepsDocuments != 0 || says.Tick != 0 {
 		instances = 1 // instances would not see each other's documents or ticks
 	}
-	a := &authenticator{o, o.newPool(instances)}
+	a := &authenticator{o, o.newPool(instances), questionSlots(instances)}
 	i, err := a.pool.take(ctx) // validates the settings
 	if err != nil {
 		return nil, errors.Join(err, o.close())
@@ -40,7 +40,8 @@ func (d *authDriver) Open(ctx context.Context, settings *option.Settings, h host
 // authenticator is a guest that authenticates. Any failure of the guest is an error, which rejects the login.
 type authenticator struct {
 	*opened
-	pool *pool
+	pool      *pool
+	questions chan struct{} // see questionSlots
 }
 
 var _ auth.Authenticator = (*authenticator)(nil)

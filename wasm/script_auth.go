@@ -32,7 +32,8 @@ func (d scriptAuthDriver) Open(
 	}
 	defer first.close()
 	o.snapshot = first.snapshot()
-	return &scriptAuthenticator{opened: o, pool: o.newPool(d.plugin.limits.instances)}, nil
+	instances := d.plugin.limits.instances
+	return &scriptAuthenticator{opened: o, pool: o.newPool(instances), questions: questionSlots(instances)}, nil
 }
 
 // scriptAuthenticator is an authenticator whose guest is an interpreter. It resets an instance's memory after each
@@ -41,27 +42,17 @@ type scriptAuthenticator struct {
 	auth.NoAccounts
 	auth.NoTick
 	*opened
-	pool *pool
+	pool      *pool
+	questions chan struct{} // see questionSlots
 }
 
 // Authenticate implements auth.Authenticator. An exception rejects the attempt, unless a host service has failed.
 func (a *scriptAuthenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
-	i, err := a.pool.take(ctx)
-	if err != nil {
-		return auth.Verdict{}, err
-	}
-	s := a.plugin.script
-	q := frame.Question{Call: frame.Authenticate, Now: a.hostState.host.Now(), Attempt: forInterpreter(attempt)}
 	var r frame.Reply
-	i.linear.refused = false
-	err = i.call(ctx, &q, &r, a.plugin.limits.fuel)
+	i, err := a.run(ctx, frame.Question{Call: frame.Authenticate, Attempt: forInterpreter(attempt)}, &r)
 	if err != nil {
-		err = s.explainStop(i, err)
-		a.pool.discard(i)
-		a.plugin.failed(err)
 		return auth.Verdict{}, err
 	}
-	a.plugin.succeeded()
 	defer a.release(i)
 	a.announce(i, attempt)
 	if r.Failure == nil && hasUserPlaceholder(r.Verdict.Identity) {
@@ -72,7 +63,32 @@ func (a *scriptAuthenticator) Authenticate(ctx context.Context, attempt *auth.At
 		r.Verdict.Detail = a.hostState.redact(r.Verdict.Detail)
 		return r.Verdict, nil
 	}
-	text, _ := s.Explain(r.Failure.Error())
+	return a.verdictOnException(i, r.Failure)
+}
+
+// run makes one call. Unless it fails, the caller must release the instance.
+func (a *scriptAuthenticator) run(ctx context.Context, q frame.Question, r *frame.Reply) (*instance, error) {
+	i, err := a.pool.take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := a.plugin.script
+	q.Now = a.hostState.host.Now()
+	i.linear.refused = false
+	err = i.call(ctx, &q, r, a.plugin.limits.fuel)
+	if err != nil {
+		err = s.explainStop(i, err)
+		a.pool.discard(i)
+		a.plugin.failed(err)
+		return nil, err
+	}
+	a.plugin.succeeded()
+	return i, nil
+}
+
+// verdictOnException returns a rejection, or an error if a host service has failed.
+func (a *scriptAuthenticator) verdictOnException(i *instance, thrown error) (auth.Verdict, error) {
+	text, _ := a.plugin.script.Explain(thrown.Error())
 	if i.serviceFailed {
 		return auth.Verdict{}, errors.New(text)
 	}

@@ -43,7 +43,9 @@ func (Driver) Describe() auth.Description {
 		Reads:        posted,
 		CacheKey:     append([]auth.AttemptField{auth.ReadsClient}, posted...),
 		Options:      table,
-		Capabilities: auth.Reevaluates | auth.Rereads,
+		Capabilities: auth.Reevaluates | auth.Rereads | auth.Authorizes,
+
+		AuthorizesWith: "authorize_url",
 	}
 }
 
@@ -65,7 +67,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	}
 	return &authenticator{
 		url: urlOption.Get(settings), secret: secretOption.Get(settings), maxResponse: maxResponseOption.Get(settings),
-		requireResult: requireResultOption.Get(settings), host: h,
+		requireResult: requireResultOption.Get(settings), host: h, authorizeURL: authorizeURLOption.Get(settings),
 		client: &http.Client{
 			Transport: transport,
 			// The status 200 of a login page is no verdict, and another host must not get the credentials.
@@ -79,6 +81,7 @@ type authenticator struct {
 	auth.NoAccounts
 	auth.NoTick
 	url, secret   string
+	authorizeURL  string
 	maxResponse   int64
 	requireResult bool
 	host          host.Host
@@ -88,7 +91,7 @@ type authenticator struct {
 // Authenticate posts an attempt that has credentials.
 func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	isText := backend.IsText(attempt.User) && backend.IsText(attempt.Password) && backend.IsText(attempt.Token)
-	if !a.hasCredentials(attempt) || attempt.Default || !isText {
+	if a.url == "" || !a.hasCredentials(attempt) || attempt.Default || !isText {
 		return auth.Verdict{Outcome: auth.NotMine}, nil
 	}
 	verdict, err := a.judge(ctx, attempt)
@@ -160,14 +163,9 @@ func isMissingMember(err error) bool {
 }
 
 func (a *authenticator) ask(ctx context.Context, attempt *auth.Attempt) (decision, error) {
-	var connected atomic.Bool
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	response, err := a.post(httptrace.WithClientTrace(ctx, trace), attempt)
-	if err != nil && !connected.Load() {
-		return decision{}, outage.Unreachable(redact.Error(err))
-	}
+	response, err := a.post(ctx, a.url, credentialsOf(attempt), attempt.Recheck)
 	if err != nil {
-		return decision{}, redact.Error(err)
+		return decision{}, err
 	}
 	defer response.Body.Close()
 	if response.StatusCode == http.StatusOK {
@@ -190,7 +188,7 @@ type credentials struct {
 	Certificate *certnames.Names `json:"certificate,omitempty"`
 }
 
-func (a *authenticator) post(ctx context.Context, attempt *auth.Attempt) (*http.Response, error) {
+func credentialsOf(attempt *auth.Attempt) credentials {
 	posted := credentials{
 		User: attempt.User, Password: attempt.Password, Token: attempt.Token, Client: attempt.Name,
 		ClientID: attempt.ClientID(), Certificate: backend.Certificate(attempt),
@@ -198,23 +196,38 @@ func (a *authenticator) post(ctx context.Context, attempt *auth.Attempt) (*http.
 	if attempt.Remote.IsValid() {
 		posted.Address = attempt.Remote.Addr().Unmap().String()
 	}
+	return posted
+}
+
+// post sends a value as JSON.
+func (a *authenticator) post(ctx context.Context, url string, posted any, recheck bool) (*http.Response, error) {
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	ctx = httptrace.WithClientTrace(ctx, trace)
 	body, err := json.Marshal(posted)
 	if err != nil {
 		return nil, err
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url, bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
-		return nil, err
+		return nil, redact.Error(err)
 	}
 	request.Header.Set("Content-Type", "application/json")
 	request.Header["Idempotency-Key"] = nil // not sent; permits a retry if the service has closed an idle connection
 	if a.secret != "" {
 		request.Header.Set("Authorization", "Bearer "+a.secret)
 	}
-	if attempt.Recheck {
+	if recheck {
 		request.Header.Set("Trellis-Recheck", "true")
 	}
-	return a.client.Do(request)
+	response, err := a.client.Do(request)
+	if err != nil && !connected.Load() {
+		return nil, outage.Unreachable(redact.Error(err))
+	}
+	if err != nil {
+		return nil, redact.Error(err)
+	}
+	return response, nil
 }
 
 // Close closes the connections to the service.

@@ -39,7 +39,9 @@ func (Driver) Describe() auth.Description {
 		Reads:        credentials,
 		CacheKey:     append([]auth.AttemptField{auth.ReadsClient}, credentials...),
 		Options:      table,
-		Capabilities: auth.Reevaluates | auth.Rereads,
+		Capabilities: auth.Reevaluates | auth.Rereads | auth.Authorizes,
+
+		AuthorizesWith: "authorize_query",
 	}
 }
 
@@ -49,7 +51,11 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	if err != nil {
 		return nil, err
 	}
-	if q.readsRole {
+	authorizeQuery, err := authorizeQueryOf(settings)
+	if err != nil {
+		return nil, err
+	}
+	if q != nil && q.readsRole || authorizeQuery != nil && authorizeQuery.readsRole {
 		h.Log().Warn(`In the query, user without quotes is the database role, which is the same for all clients: ` +
 			`write "user" or TABLE.user for the column`)
 	}
@@ -77,6 +83,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	}
 	a := &authenticator{
 		db: db, connections: connections, file: file, query: q, verifier: newVerifier(), notes: notes,
+		authorizeQuery: authorizeQuery, questions: make(chan struct{}, max(connections/2, 1)),
 	}
 	if p, isPostgres := connector.(*postgres); isPostgres {
 		a.hosts = p.hosts
@@ -95,13 +102,19 @@ type authenticator struct {
 	file        string        // of SQLite; "" for a server
 	killer      *killer       // nil unless the dialect needs it
 	hosts       *hostSelector // nil unless the database is PostgreSQL
-	query       *query
+	query       *query        // nil if the entry only authorizes
 	verifier    *verifier
 	notes       *sync.Map // holds the decoy, which so outlasts a reload
+
+	authorizeQuery *query        // or nil
+	questions      chan struct{} // a semaphore that leaves half of the connections to logins
 }
 
 // Authenticate looks up an attempt that has every parameter of the query.
 func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+	if a.query == nil {
+		return auth.Verdict{Outcome: auth.NotMine}, nil
+	}
 	arguments, complete := a.query.arguments(attempt)
 	if !complete || attempt.Default {
 		return auth.Verdict{Outcome: auth.NotMine}, nil
@@ -122,10 +135,15 @@ func (a *authenticator) Degradation() (summary, advice string) {
 }
 
 func (a *authenticator) fetch(ctx context.Context, arguments []any) (found row, hashed bool, err error) {
-	read := func(db querier) (err error) {
+	err = a.run(ctx, func(db querier) (err error) {
 		found, hashed, err = a.query.fetch(ctx, db, arguments)
 		return err
-	}
+	})
+	return found, hashed, err
+}
+
+// run gives read a connection to the database.
+func (a *authenticator) run(ctx context.Context, read func(querier) error) (err error) {
 	switch {
 	case a.file != "":
 		err = readSQLite(ctx, a.db, a.file, read)
@@ -137,7 +155,7 @@ func (a *authenticator) fetch(ctx context.Context, arguments []any) (found row, 
 	if err != nil && ctx.Err() != nil && a.file == "" {
 		a.closeIdleConnections()
 	}
-	return found, hashed, err
+	return err
 }
 
 // closeIdleConnections follows a query without an answer. If a firewall has forgotten the connections, each would

@@ -47,8 +47,20 @@ var (
 	dollarTag = regexp.MustCompile(`^\$(?:[A-Za-z_]\w*)?\$`)
 )
 
-// parseQuery replaces the named parameters outside of strings and comments by the dialect's placeholders.
+// parseQuery reads the query for logins.
 func parseQuery(text string, d *dialect) (*query, error) {
+	q, err := translate(text, d, knownParameters)
+	if err != nil {
+		return nil, err
+	}
+	if q.needsCertificate() && !slices.ContainsFunc(certificateParameters, q.has) {
+		return nil, errors.New("it must contain :user, :token or a certificate's name, without quotes")
+	}
+	return q, nil
+}
+
+// translate replaces the named parameters outside of strings and comments by the dialect's placeholders.
+func translate(text string, d *dialect, known []string) (*query, error) {
 	var native strings.Builder
 	var code strings.Builder // without strings, comments and parameters
 	var names []string
@@ -66,8 +78,8 @@ func parseQuery(text string, d *dialect) (*query, error) {
 			text = text[n:]
 			continue
 		}
-		if !slices.Contains(knownParameters, name) {
-			return nil, fmt.Errorf("unknown parameter %s, expected one of %v", name, knownParameters)
+		if !slices.Contains(known, name) {
+			return nil, fmt.Errorf("unknown parameter %s, expected one of %v", name, known)
 		}
 		names = append(names, name)
 		text = text[len(name):]
@@ -78,9 +90,6 @@ func parseQuery(text string, d *dialect) (*query, error) {
 		}
 	}
 	q := &query{text: native.String(), parameters: names, readsRole: d.reservesUser && hasRoleWord(code.String())}
-	if q.needsCertificate() && !slices.ContainsFunc(certificateParameters, q.has) {
-		return nil, errors.New("it must contain :user, :token or a certificate's name, without quotes")
-	}
 	return q, nil
 }
 

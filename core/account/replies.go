@@ -86,6 +86,14 @@ func (r *Replies) Use(name []byte, now time.Time) bool {
 	return true
 }
 
+// IsOpen reports what Use would, and counts nothing. Internal use: only the server needs it.
+func (r *Replies) IsOpen(name []byte, now time.Time) bool {
+	r.lock.Lock()
+	defer r.lock.Unlock()
+	e := r.open[string(name)]
+	return e != nil && !r.expired(e, now)
+}
+
 // Len returns the number of open replies, including expired ones that are not yet removed.
 func (r *Replies) Len() int {
 	r.lock.Lock()

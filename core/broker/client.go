@@ -149,3 +149,10 @@ func (c *Client) Grant() (Grant, bool) {
 		Permissions: permissions, Expires: id.Expires,
 	}, true
 }
+
+// Authorize reports whether the client may publish on a subject, or subscribe to it without a queue group. For a
+// subject in a list authorize, it may block to ask the authorizers. If they cannot answer, it closes the client.
+func (c *Client) Authorize(action auth.Action, subject string) bool {
+	_, _, _, loggedIn := c.conn().Grant()
+	return loggedIn && c.conn().Authorize(action, subject, "")
+}

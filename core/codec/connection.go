@@ -191,7 +191,11 @@ func (c *connection) execute(op Op) netio.Status {
 	case Publish:
 		return c.conn.Publish(op.Subject, op.Reply, op.Header, op.Payload)
 	case Subscribe:
-		c.answer(c.conn.Subscribe(op.Subject, op.Queue, op.key()))
+		err := c.conn.Subscribe(op.Subject, op.Queue, op.key())
+		if err == session.ErrAuthUnavailable {
+			return netio.Closed
+		}
+		c.answer(err)
 	case Unsubscribe:
 		c.conn.Unsubscribe(Subscribe(op).key(), 0)
 		c.Accepted()

@@ -71,6 +71,7 @@ var refusals = []struct {
 		[]string{`1:50: subject "a q" is not a valid subject`}},
 	{"", "authorization { users: [ {user: a, permissions: { pub: { alow: x } } } ] }",
 		[]string{`1:57: Unknown field name "alow" parsing subject permissions, only 'allow' or 'deny' are permitted` +
+			`, or 'allow_topics', 'deny_topics' or 'authorize'` +
 			`; did you mean "allow"?`}},
 	{"", "authorization { users: [ {user: a, permissions: { foo: x } } ] }", []string{`1:50: Unknown field "foo" parsing permissions`}},
 	{"", "authorization { users: [ {user: a, permissions: 5 } ] }", []string{`1:35: Expected permissions to be a map/struct, got 5`}},

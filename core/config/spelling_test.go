@@ -586,6 +586,10 @@ var spelled = []struct {
 		bolt_free_list_sync = true
 		bolt_free_list_map = true
 		nodes_connections = true`},
+	{"authorization { default_permissions { publish { %s } } }", `
+		allow_topics = "a/#"
+		deny_topics = [ "a/{{user()}}" ]
+		authorize = "b.>"`},
 	{"auth: [ { %s } ]", `
 		process = "./p"
 		wasm = m.wasm

@@ -291,7 +291,7 @@ func (d *deployments) warningsOf(key string) []string {
 	for _, installed := range d.Transforms().Deployments() {
 		if installed.Config.Name == key {
 			lines = append(lines, transformcheck.KindWarnings(o, installed.Config)...)
-			lines = append(lines, transformcheck.TopicWarnings(installed.Config)...)
+			lines = append(lines, topicWarnings(installed.Config)...)
 		}
 	}
 	for _, skip := range d.Transforms().Skips(o, key) {

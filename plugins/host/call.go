@@ -24,15 +24,37 @@ type result struct {
 	cached  bool
 }
 
-// call is one call of a driver's Authenticate.
+// call is one call of a driver's Authenticate or Authorize.
 type call struct {
 	done chan struct{} // closed when the result is set
 	result
 }
 
-// startCall calls the driver in a new goroutine, and keeps it open until it returns. onResult gets the result before
-// any waiter does.
+// startCall starts a call of Authenticate.
 func (g *generation) startCall(ctx context.Context, attempt *auth.Attempt, onResult func(result)) *call {
+	authenticate := func(ctx context.Context) (auth.Verdict, error) {
+		return g.authenticator.Authenticate(ctx, attempt)
+	}
+	return g.start(func() result {
+		res := g.callTracked(ctx, authenticate)
+		if res.err != nil {
+			res.verdict = auth.Verdict{Account: res.verdict.Account}
+			return res
+		}
+		res.verdict, res.err = g.checkVerdict(res.verdict)
+		if res.err != nil {
+			res.err = outage.InvalidVerdict(res.err)
+		}
+		return res
+	}, onResult)
+}
+
+// driverCall calls one method of a driver.
+type driverCall func(context.Context) (auth.Verdict, error)
+
+// start calls the driver in a new goroutine, and keeps it open until it returns. onResult gets the result before any
+// waiter does.
+func (g *generation) start(run func() result, onResult func(result)) *call {
 	c := &call{done: make(chan struct{})}
 	g.Hold()
 	go func() {
@@ -47,16 +69,7 @@ func (g *generation) startCall(ctx context.Context, attempt *auth.Attempt, onRes
 			c.result = res
 			close(c.done)
 		}()
-		verdict, reads, err := g.callTracked(ctx, attempt)
-		if err == nil {
-			verdict, err = g.checkVerdict(verdict)
-			if err != nil {
-				err = outage.InvalidVerdict(err)
-			}
-		} else {
-			verdict = auth.Verdict{Account: verdict.Account}
-		}
-		res = result{verdict: verdict, err: err, reads: reads}
+		res = run()
 	}()
 	return c
 }

@@ -130,6 +130,9 @@ func (c *chain) inheritNotes(ctx context.Context, p *planned) context.Context {
 // needsRecheck reports whether an identity from an earlier chain must be re-authenticated by this one. That of a
 // renamed link must get the new name, by which periodic re-checks and announcements select it.
 func (c *chain) needsRecheck(id *auth.Identity) bool {
+	if _, isAnswer := id.Lookups.(*answerReads); isAnswer { // another link may decide the subject now
+		return true
+	}
 	issuer := c.issuer(id)
 	return issuer == nil || issuer.name != id.Driver || issuer.rechecksAtReload()
 }

@@ -34,6 +34,10 @@ type generation struct {
 	editedUsers   editedUsers
 	health        linkHealth
 	warnedOfTopic atomic.Bool
+
+	authorizer     auth.Authorizer // nil unless the link authorizes
+	questionSlots  chan struct{}   // one element per question in progress
+	questionHealth questionHealth
 }
 
 // openGeneration opens a driver. The caller owns one reference to the result.
@@ -58,6 +62,9 @@ func openGeneration(
 	g.authenticator, err = p.driver.Open(auth.WithNotes(ctx, g.notes), p.settings, g.host)
 	if err == nil && g.authenticator == nil {
 		err = errors.New("the driver's Open returned nil")
+	}
+	if err == nil && p.authorizes() {
+		err = g.openAuthorizer(ctx)
 	}
 	if err == nil {
 		g.stopTicks = g.startTicks()
@@ -128,7 +135,7 @@ func (g *generation) reviews() bool { return g.description.Capabilities&auth.Rev
 
 // followsReloads reports whether a reload re-checks the link's connections, or drops cached results.
 func (g *generation) followsReloads() bool {
-	return g.rechecksAtReload() || g.cache > 0
+	return g.rechecksAtReload() || g.cache > 0 || g.authorizes()
 }
 
 // checkVerdict validates a driver's verdict, and stamps its identity with the generation's number and name.

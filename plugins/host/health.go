@@ -22,6 +22,8 @@ type Outage struct {
 	Cause string
 	// Confirmed is false if the failures are old, or if one client can have caused them under several names.
 	Confirmed bool
+	// Authorizing is set if the failures are those of decisions on subjects, and not of logins.
+	Authorizing bool
 }
 
 // Outages returns those of the current chain. Internal use: only the server needs it.
@@ -34,6 +36,10 @@ func (a *Authentication) Outages() (all []Outage) {
 		o, failing := g.health.outage(a.environment.Now())
 		if cause := outage.Noted(g.notes, a.environment.Now()); cause != nil && !o.Confirmed {
 			o = Outage{Cause: cause.Error(), Confirmed: true}
+			failing = true
+		}
+		if ofQuestions, found := g.questionHealth.outage(a.environment.Now()); found && !o.Confirmed {
+			o = ofQuestions
 			failing = true
 		}
 		if failing {
@@ -159,4 +165,34 @@ func (h *linkHealth) outage(now time.Time) (_ Outage, failing bool) {
 	isGeneral := f.blameless || len(f.addresses) == several || !h.hasAnswered
 	isRecent := now.Sub(f.last) < outageMemory
 	return Outage{Since: f.first, Cause: f.cause.Error(), Confirmed: isGeneral && isRecent}, true
+}
+
+// questionHealth records the questions that have failed since a link's last decision. It is safe for concurrent use.
+type questionHealth struct {
+	mu       sync.Mutex
+	failures failureSeries
+}
+
+func (h *questionHealth) record(r *auth.Request, res *result, now func() time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case res.err == nil:
+		h.failures = failureSeries{}
+	case !errors.Is(res.err, context.Canceled):
+		h.failures.add(&auth.Attempt{User: r.User}, res.err, now())
+		h.failures.blameless = h.failures.blameless || outage.IsUnreachable(res.err)
+	}
+}
+
+// outage reports any failure, because only a user who has logged in can cause one.
+func (h *questionHealth) outage(now time.Time) (_ Outage, failing bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f := &h.failures
+	if f.cause == nil || now.Sub(f.last) >= outageMemory {
+		return Outage{}, false
+	}
+	isGeneral := f.blameless || len(f.users) == several
+	return Outage{Since: f.first, Cause: f.cause.Error(), Confirmed: isGeneral, Authorizing: true}, true
 }

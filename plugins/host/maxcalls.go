@@ -25,12 +25,12 @@ func (c *chain) callSlots(p *planned) chan struct{} {
 }
 
 // callDriver calls the driver once the link's limit of concurrent calls allows it.
-func (g *generation) callDriver(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+func (g *generation) callDriver(ctx context.Context, method driverCall) (auth.Verdict, error) {
 	if g.slots != nil {
 		if err := wait.Take(ctx, g.slots); err != nil {
 			return auth.Verdict{}, fmt.Errorf("max_calls is %d: %w", g.maxCalls, err)
 		}
 		defer func() { <-g.slots }()
 	}
-	return g.authenticator.Authenticate(ctx, attempt)
+	return method(ctx)
 }

@@ -137,6 +137,10 @@ func (a placeholderAuthenticator) Authenticate(context.Context, *auth.Attempt) (
 	return auth.Verdict{}, a.reason
 }
 
+func (a placeholderAuthenticator) Authorize(context.Context, *auth.Request) (auth.Decision, error) {
+	return auth.Decision{}, a.reason
+}
+
 // optionalTransform is the transform driver of an optional plugin. err is the error from loading the plugin, if any.
 type optionalTransform struct {
 	transform.Driver

@@ -65,6 +65,7 @@ func (r *Plugins) Plan(o *config.Options) (*Plan, error) {
 		p.explicit(o)
 		p.checkGrantedAccounts(o)
 	}
+	p.checkAuthorizeLists(o)
 	if err := p.report.Err(); err != nil {
 		return nil, err
 	}

@@ -81,20 +81,20 @@ func (p *planner) checkGrantedAccounts(o *config.Options) {
 
 // callTracked calls the driver, and also returns the keys that it has read, or nil. A failed look-up fails the
 // call, because a driver that ignores the error would take the bucket for empty.
-func (g *generation) callTracked(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, *hostservice.Reads, error) {
+func (g *generation) callTracked(ctx context.Context, method driverCall) result {
 	if g.host.services == nil {
-		verdict, err := g.callDriver(ctx, attempt)
-		return verdict, nil, err
+		verdict, err := g.callDriver(ctx, method)
+		return result{verdict: verdict, err: err}
 	}
 	ctx, call := hostservice.BeginCall(ctx)
-	verdict, err := g.callDriver(ctx, attempt)
+	verdict, err := g.callDriver(ctx, method)
 	switch failure := call.Failure(); {
 	case errors.Is(failure, sdk.ErrNotGranted):
 		err = outage.InvalidVerdict(failure)
 	case failure != nil:
 		err = failure
 	}
-	return verdict, &call.Reads, err
+	return result{verdict: verdict, err: err, reads: &call.Reads}
 }
 
 // authenticateTracked asks the chain about a connection, whose identity records the keys that any link has read: one
@@ -123,6 +123,9 @@ func (a *Authentication) authenticateTracked(
 func readsOf(id *auth.Identity) *hostservice.Reads {
 	if id == nil {
 		return nil
+	}
+	if answer, isAnswer := id.Lookups.(*answerReads); isAnswer {
+		return &answer.Reads
 	}
 	reads, _ := id.Lookups.(*hostservice.Reads)
 	return reads

@@ -44,7 +44,6 @@ type client struct {
 
 	subscriptions sync.Map // the *subscription values that have not ended, as keys
 	buckets       sync.Map // *bucket, by name
-	permissions   permissionCache
 	inbox         *inbox
 }
 

@@ -2,33 +2,17 @@ package httpapi
 
 import (
 	"slices"
-	"sync/atomic"
 
-	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// permissionCache has the compiled form of a connection's latest permissions. It is safe for concurrent use.
-type permissionCache struct {
-	latest atomic.Pointer[compiledPermissions]
-}
-
-type compiledPermissions struct {
-	source   *auth.Permissions
-	compiled *account.Permissions
-}
-
-func (cache *permissionCache) compile(source *auth.Permissions) (*account.Permissions, error) {
-	if latest := cache.latest.Load(); latest != nil && latest.source == source {
-		return latest.compiled, nil
-	}
-	compiled, err := account.Compile(source)
-	if err == nil {
-		cache.latest.Store(&compiledPermissions{source: source, compiled: compiled})
-	}
-	return compiled, err
+// may reports whether the user's permissions allow an operation. It reports true for a closed connection, so that the
+// caller tries the operation, and fails with the reason for the close.
+func (c *client) may(action auth.Action, name string) bool {
+	conn, open := c.host.Broker().Client(c.id)
+	return !open || conn.Authorize(action, name) || conn.Reason() != ""
 }
 
 // mayCall reports whether the user's permissions allow an operation of the JetStream API. An operation that a request
@@ -38,13 +22,9 @@ func (c *client) mayCall(operation string) bool {
 	if own := c.host.Options().JetStream; own != nil && own.Domain == domain {
 		domain = "" // the server maps its own domain away before it applies permissions
 	}
-	grant := c.grant()
-	permissions, err := c.permissions.compile(grant.Permissions)
-	if err != nil {
-		return false
-	}
-	return permissions.CanPublish([]byte(api.Subject(domain, operation))) ||
-		slices.ContainsFunc(c.mappedSubjects(grant.Account, api.Subject(c.domain, operation)), permissions.CanPublish)
+	mayPublish := func(name []byte) bool { return c.may(auth.Publish, string(name)) }
+	return c.may(auth.Publish, api.Subject(domain, operation)) ||
+		slices.ContainsFunc(c.mappedSubjects(c.grant().Account, api.Subject(c.domain, operation)), mayPublish)
 }
 
 // mappedSubjects returns what the mappings of an account can make of a subject, as for default_js_domain. The server
@@ -70,6 +50,5 @@ func (c *client) mappedSubjects(accountName, name string) (mapped [][]byte) {
 
 // mayReceiveResponses reports whether the user's permissions allow an inbox.
 func (c *client) mayReceiveResponses() bool {
-	permissions, err := c.permissions.compile(c.grant().Permissions)
-	return err == nil && permissions.CanSubscribe(c.newInboxPattern(), "")
+	return c.may(auth.Subscribe, c.newInboxPattern())
 }

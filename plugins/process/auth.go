@@ -63,6 +63,30 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	return verdict, a.opening.privacy.hide(err)
 }
 
+// Authorize implements auth.Authorizer.
+func (a *authenticator) Authorize(ctx context.Context, r *auth.Request) (auth.Decision, error) {
+	m := &pluginpb.AuthorizeRequest{
+		Action: string(r.Action), Subject: r.Subject, Wildcard: r.Wildcard, Queue: r.Queue,
+		User: r.User, Account: r.Account, Tags: r.Tags, Topic: r.Topic, ClientId: r.ClientID,
+		Now: proto.EncodeTime(a.opening.host.Now()), Call: a.scoped.begin(ctx),
+	}
+	defer a.scoped.end(m.Call)
+	var malformed bool
+	answer, err := call(ctx, a.supervisor, func(ctx context.Context, s *session) (*pluginpb.Decision, error) {
+		answer, err := s.auth().Authorize(ctx, m)
+		malformed = isEncodingError(err)
+		return answer, err
+	})
+	if malformed {
+		err = outage.InvalidVerdict(err)
+	}
+	if err != nil {
+		return auth.Decision{}, err
+	}
+	verdict, err := proto.DecodeVerdict(&pluginpb.Verdict{Outcome: answer.GetOutcome(), Failure: answer.GetFailure()})
+	return auth.Decision{Outcome: verdict.Outcome, Detail: answer.GetDetail()}, a.opening.privacy.hide(err)
+}
+
 // isEncodingError reports whether a message could not be encoded or decoded, as for a subject that is not UTF-8. gRPC
 // has no code of its own for that.
 func isEncodingError(err error) bool {

@@ -1,6 +1,9 @@
 package auth
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 // Authorizer decides the subjects in [Subjects.Authorize] when a connection first uses them. The [Authenticator] of a
 // driver that declares [Authorizes] must implement it.
@@ -9,6 +12,16 @@ import "context"
 // An error is an outage: the client waits, and the host asks again.
 type Authorizer interface {
 	Authorize(ctx context.Context, request *Request) (Decision, error)
+}
+
+// AuthorizerOf returns the Authorizer of a driver that declares [Authorizes]. Only that capability tells whether a
+// driver authorizes, because the stand-in for a plugin has every method.
+func AuthorizerOf(a Authenticator) (Authorizer, error) {
+	authorizer, implemented := a.(Authorizer)
+	if !implemented {
+		return nil, errors.New("the driver declares Authorizes, but has no method Authorize")
+	}
+	return authorizer, nil
 }
 
 // Action is what a client wants to do with a subject.

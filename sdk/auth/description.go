@@ -14,6 +14,9 @@ func (d *Description) Validate() error {
 	if d.Tick != 0 && d.Tick < time.Second {
 		return fmt.Errorf("tick interval %v is below the minimum of one second", d.Tick)
 	}
+	if d.AuthorizesWith != "" && (d.Options == nil || d.Options.Lookup(d.AuthorizesWith) == nil) {
+		return fmt.Errorf("the driver authorizes with the option %q, which it does not have", d.AuthorizesWith)
+	}
 	if len(d.CacheKey) == 0 {
 		return nil
 	}

@@ -49,9 +49,9 @@ func (a authenticatorServer) Authorize(ctx context.Context, m *pluginpb.Authoriz
 	if err != nil {
 		return nil, err
 	}
-	authorizer, implemented := authenticator.(auth.Authorizer)
-	if !implemented {
-		return nil, status.Error(codes.Unimplemented, "the driver declares Authorizes, but has no method Authorize")
+	authorizer, err := auth.AuthorizerOf(authenticator)
+	if err != nil {
+		return nil, err
 	}
 	host.clock.set(m.GetNow())
 	decision, err := authorizer.Authorize(context.WithValue(ctx, callKey{}, m.GetCall()), &auth.Request{

@@ -90,13 +90,17 @@ func describe(b *bundle.Bundle) transform.Description {
 
 func describeAuth(b *bundle.Bundle) auth.Description {
 	reads := []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsRemote, auth.ReadsTLS}
+	capabilities := auth.Reevaluates
+	if b.ExportsAuthorize() {
+		capabilities |= auth.Authorizes
+	}
 	return auth.Description{
 		Name:         "script",
 		Summary:      "the script " + b.Entry(),
 		Reads:        reads,
 		CacheKey:     append(slices.Clone(reads), auth.ReadsClient),
 		Options:      option.NewTable().IgnoreUnknown(),
-		Capabilities: auth.Reevaluates,
+		Capabilities: capabilities,
 	}
 }
 

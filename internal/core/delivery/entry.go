@@ -60,6 +60,7 @@ type matchEntry struct {
 	command        bool // the subject is that of a command
 	reachesCommand bool // a destination gets the messages as commands
 	storesImported bool // a destination behind a stream import may store them
+	decidable      bool // it is denied unless an authorizer says yes
 
 	subject []byte
 	scope   *importScope // nil in the source's own account
@@ -135,6 +136,10 @@ func (e *matchEntry) build(s *Source, name []byte) {
 	e.reset(s, s.account, name)
 	e.reserved = !s.role().MayPublish(name)
 	e.denied = e.reserved || s.permissions != nil && !CanPublish(s.permissions, name)
+	e.decidable = false
+	if e.denied {
+		e.applyPermit(s)
+	}
 	e.delegation = s.delegationOn(name)
 	e.gated = s.peer != nil && !s.peer.peer.mayReceive(name)
 	e.findDestinations(s, s.account)

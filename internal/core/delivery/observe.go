@@ -25,7 +25,11 @@ func (p *Publisher) PublishObserved(m *Message, o Observer) netio.Status {
 	inspect := p.inspect
 	s.observer, p.inspect = o, true
 	defer func() { s.observer, p.inspect = nil, inspect }()
-	if p.Publish(m) == netio.Parked && p.Await() == netio.Closed || p.finishQueued() == netio.Closed {
+	status := p.Publish(m)
+	if status == netio.Parked {
+		status = p.Await()
+	}
+	if status == netio.Closed || p.finishQueued() == netio.Closed {
 		return netio.Closed
 	}
 	s.output.endRun()
@@ -41,12 +45,16 @@ func (p *Publisher) finishQueued() netio.Status {
 	return netio.More
 }
 
-// Denies reports whether permissions forbid a subject after mappings, except as a response.
+// Denies reports whether permissions forbid a subject after mappings, except as a response. It may wait for an
+// authorizer, and reports true if the connection closes meanwhile.
 func (p *Publisher) Denies(name []byte) bool {
 	mt := &p.source.matcher
 	e := mt.lookup(name)
 	if e.mapping != nil {
 		e = mt.applyMapping(e)
+	}
+	if e.decidable && p.mustAsk(e) {
+		return p.awaitDecision(e) == netio.Closed || p.Denies(name)
 	}
 	return e.denied
 }

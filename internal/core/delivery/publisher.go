@@ -93,6 +93,9 @@ func (p *Publisher) Publish(m *Message) netio.Status {
 			return netio.More
 		}
 	}
+	if e.decidable && p.mustAsk(e) {
+		return p.publishWhenDecided(e, m)
+	}
 	status := p.publishOrQueue(e, m)
 	m.delegated = false // authorize marks a response, and the caller reuses m for its next message
 	return status

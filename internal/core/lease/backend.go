@@ -22,6 +22,8 @@ type Backend struct {
 	Grace time.Duration
 	// MaxCalls is its limit of concurrent calls, or 0. Renewals leave half of them to logins.
 	MaxCalls int
+	// Authorizes is set if its leases are decisions on subjects, and not logins.
+	Authorizes bool
 }
 
 // backend holds the queue and the pace of a Backend.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Holder is a live connection with a login.
+// Holder is a live connection with a login, or one decision on a subject of such a connection.
 type Holder struct {
 	ID uint64
 	// Issuer names the backend that has accepted it.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/timing"
@@ -22,6 +23,7 @@ type Scheduler struct {
 	clock    *timing.Clock
 	warnf    func(format string, args ...any)
 	renewals sync.WaitGroup
+	lastID   atomic.Uint64
 
 	mu       sync.Mutex // guards all below, and every backend, lease and check
 	backends map[string]*backend
@@ -33,6 +35,9 @@ type Scheduler struct {
 func NewScheduler(clock *timing.Clock, warnf func(format string, args ...any)) *Scheduler {
 	return &Scheduler{clock: clock, warnf: warnf, backends: make(map[string]*backend), pending: make(map[uint64]*lease)}
 }
+
+// NewID returns an ID for a holder that is not a connection. No connection has it.
+func (s *Scheduler) NewID() uint64 { return 1<<63 | s.lastID.Add(1) }
 
 // Login returns the check for a new login.
 func (s *Scheduler) Login() *Check { return &Check{scheduler: s} }
@@ -270,13 +275,18 @@ func (s *Scheduler) warn(c *Check) {
 	s.mu.Lock()
 	b, now := c.missing, s.clock.Now()
 	name, grace := b.Name, b.grace()
+	authorizes := b.Authorizes
 	waiting := len(b.due) + b.checking + b.untried.Len() + b.failed.Len()
 	isNews := waiting > 0 && !s.closed && now.Sub(b.warned) >= warningPause
 	if isNews {
 		b.warned = now
 	}
 	s.mu.Unlock()
-	if isNews {
+	switch {
+	case isNews && authorizes:
+		s.warnf("Cannot decide %d subjects yet; the grace period is %v: authenticator %s: %v",
+			waiting, grace, name, c.err)
+	case isNews:
 		s.warnf("Cannot authenticate %d connections again yet; the grace period is %v: authenticator %s: %v",
 			waiting, grace, name, c.err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // codec implements [session.Codec] for one connection.
@@ -84,6 +85,12 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 // Missing implements [session.Codec].
 func (c *codec) Missing(p []byte) int { return c.parser.Missing(p) }
 
+// FlushEarlier implements [session.Codec].
+func (c *codec) FlushEarlier() {}
+
+// CanWait implements [session.Codec]. A module's caller, such as an HTTP request, needs an answer instead.
+func (c *codec) CanWait() bool { return c.conn.Type() != auth.Module }
+
 // execute runs an operation other than a publish.
 func (c *codec) execute(op *protocol.Op) netio.Status {
 	if c.traced() {
@@ -95,10 +102,13 @@ func (c *codec) execute(op *protocol.Op) netio.Status {
 	case protocol.Pong:
 		c.receivePong()
 	case protocol.Sub:
-		if err := c.conn.Subscribe(string(op.Subject), string(op.Queue), op.SID); err != nil {
-			c.conn.Report(err)
-		} else {
+		switch err := c.conn.Subscribe(string(op.Subject), string(op.Queue), op.SID); err {
+		case nil:
 			c.Accepted()
+		case session.ErrAuthUnavailable:
+			return netio.Closed
+		default:
+			c.conn.Report(err)
 		}
 	case protocol.Unsub:
 		c.conn.Unsubscribe(op.SID, int64(op.Max))

@@ -31,6 +31,11 @@ type Codec interface {
 	// NoResponders is called for a request that had no receiver.
 	NoResponders(subject, reply []byte)
 
+	// FlushEarlier sends what the codec holds back of earlier operations, before one waits for an authorizer.
+	FlushEarlier()
+	// CanWait reports whether that operation may wait for the end of an outage. If not, the connection is closed.
+	CanWait() bool
+
 	// LogDelivery and LogUnsubscribe are called from any goroutine while the protocol is being traced.
 	LogDelivery(sub *delivery.Subscription, subject []byte, m *delivery.Message)
 	LogUnsubscribe(sub *delivery.Subscription)
@@ -46,6 +51,8 @@ func (BaseCodec) Received(*delivery.Message, []byte)                            
 func (BaseCodec) Accepted()                                                     {}
 func (BaseCodec) Rejected([]byte, []byte, rejection.Rejection) bool             { return false }
 func (BaseCodec) NoResponders(_, _ []byte)                                      {}
+func (BaseCodec) FlushEarlier()                                                 {}
+func (BaseCodec) CanWait() bool                                                 { return true }
 func (BaseCodec) LogDelivery(*delivery.Subscription, []byte, *delivery.Message) {}
 func (BaseCodec) LogUnsubscribe(*delivery.Subscription)                         {}
 

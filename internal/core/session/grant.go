@@ -7,14 +7,13 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/base/reserved"
-	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // grant is the result of a login: the credentials, the identity and its permissions. It is immutable, except for the
-// counts in replies, and publisher.
+// counts in replies, decisions and publisher.
 type grant struct {
 	attempt     *auth.Attempt
 	identity    *auth.Identity
@@ -22,6 +21,7 @@ type grant struct {
 	rules       *auth.Permissions // of the identity, or the account's default
 	permissions *account.Permissions
 	replies     *account.Replies                   // nil without allow_responses
+	decisions   *decisions                         // nil unless the login has had a list authorize
 	publisher   atomic.Pointer[transform.Identity] // nil until a transform reads it
 }
 
@@ -29,7 +29,7 @@ type grant struct {
 func (g *grant) clone() *grant {
 	return &grant{
 		attempt: g.attempt, identity: g.identity, account: g.account,
-		rules: g.rules, permissions: g.permissions, replies: g.replies,
+		rules: g.rules, permissions: g.permissions, replies: g.replies, decisions: g.decisions,
 	}
 }
 
@@ -63,6 +63,12 @@ func (m *Manager) newGrant(a *auth.Attempt, id *auth.Identity, in *account.Accou
 		return nil, err
 	}
 	g := &grant{attempt: a, identity: id, account: in, rules: rules}
+	if previous != nil {
+		g.decisions = previous.decisions
+	}
+	if g.decisions == nil && rules != nil && len(rules.Publish.Authorize)+len(rules.Subscribe.Authorize) > 0 {
+		g.decisions = new(decisions)
+	}
 	if previous != nil && reflect.DeepEqual(g.rules, previous.rules) {
 		g.rules, g.permissions, g.replies = previous.rules, previous.permissions, previous.replies
 		return g, nil
@@ -114,16 +120,8 @@ func (c *Conn) Withdrawn() bool { return c.withdrawn.Load() }
 func (c *Conn) Permissions() *account.Permissions { return c.login.current().permissions }
 
 // CanPublish reports whether the permissions allow a message on a subject. Any goroutine may call it, and those below.
-func (c *Conn) CanPublish(subject []byte) bool {
-	p := c.login.current().permissions
-	return p == nil || delivery.CanPublish(p, subject)
-}
-
-// CanSubscribe reports whether the permissions allow a subscription without a queue group.
-func (c *Conn) CanSubscribe(subject string) bool {
-	p := c.login.current().permissions
-	return p == nil || p.CanSubscribe(subject, "")
-}
+// They count a remembered yes of an authorizer, and ask none.
+func (c *Conn) CanPublish(subject []byte) bool { return c.login.current().allows(publishKey(subject)) }
 
 // DeliveryDenied reports whether the permissions keep a message from the client, whichever subscription matches it.
 func (c *Conn) DeliveryDenied(subject []byte) bool {
@@ -133,8 +131,9 @@ func (c *Conn) DeliveryDenied(subject []byte) bool {
 // MayReceive reports whether the permissions let a message reach the client through a filter, in a queue group or "".
 // It is for messages that a protocol takes from a store, and that thus pass no subscription of the connection.
 func (c *Conn) MayReceive(filter, queue string, subject []byte) bool {
-	p := c.login.current().permissions
-	return p == nil || p.CanSubscribe(filter, queue) && !DeliveryDenied(p, subject, queue)
+	g := c.login.current()
+	p := g.permissions
+	return p == nil || g.allows(subscribeKey(filter, queue)) && !DeliveryDenied(p, subject, queue)
 }
 
 // DeliveryDenied reports whether permissions, which may be nil, keep a message from a client's subscription. A deny

@@ -2,11 +2,20 @@ package session
 
 import "github.com/trellismq/trellis/internal/core/netio"
 
-// Ingest implements [netio.Handler]. It applies pending changes of limits and permissions, and calls the codec.
+// Ingest implements [netio.Handler].
 func (c *Conn) Ingest(p []byte) (n int, status netio.Status) {
 	if c.IsClosed() {
 		return 0, netio.Closed
 	}
+	c.beginBatch()
+	if n, status = c.codec.Decode(p); status == netio.More {
+		status = c.publisher.Drain()
+	}
+	return n, status
+}
+
+// beginBatch applies pending changes of limits and permissions, and begins or resumes a batch.
+func (c *Conn) beginBatch() {
 	if s := c.manager.settings.Load(); s != c.settings {
 		c.settings = s
 		c.login.applyLimits()
@@ -16,10 +25,10 @@ func (c *Conn) Ingest(p []byte) (n int, status netio.Status) {
 		c.login.apply(g)
 	}
 	c.source().Begin()
-	if n, status = c.codec.Decode(p); status == netio.More {
-		status = c.publisher.Drain()
+	if g := c.login.applied; g != nil && g.decisions != nil && g.decisions.matchesStale.Load() {
+		g.decisions.matchesStale.Store(false)
+		c.source().Invalidate()
 	}
-	return n, status
 }
 
 // Missing implements [netio.Handler].

@@ -284,6 +284,7 @@ func (l *login) bind(id *auth.Identity) bool {
 func (l *login) unbind() {
 	c := l.conn
 	l.leaveAccount()
+	c.endPermitLeases()
 	c.mu.Lock()
 	l.grant.Store(nil)
 	c.mu.Unlock()

@@ -168,6 +168,7 @@ func (m *Manager) register(c *Conn) (admitted bool, err error) {
 
 func (m *Manager) unregister(c *Conn) {
 	m.leases.End(c.ID())
+	c.endPermitLeases()
 	removed := m.config.Observer.Disconnected(c)
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -29,6 +29,7 @@ func (m *Manager) Recheck(selects func(*auth.Identity) bool) {
 		m.selecting.Add(1)
 		m.rechecks.Go(func() {
 			defer m.selecting.Add(-1)
+			m.leases.Renew(selectPermits(conns, selects)...)
 			m.leases.Renew(holders(conns, leafs, selects)...)
 		})
 	}
@@ -81,6 +82,10 @@ func leafHolder(l Leaf, id *auth.Identity) lease.Holder {
 // recheck repeats the check if the grant was replaced meanwhile, because the replacement may follow older rules. It
 // returns the error of an outage.
 func (l *login) recheck(check *lease.Check) error {
+	if d := l.current().decisions; d != nil && d.followLogin.Load() {
+		d.followLogin.Store(false)
+		defer l.conn.renewPermits()
+	}
 	for {
 		if superseded, err := l.recheckOnce(check); !superseded {
 			return err
@@ -169,10 +174,7 @@ func (l *login) regrantAs(g *grant, attempt *auth.Attempt, id *auth.Identity) (s
 	var revoked, kept []*delivery.Subscription
 	c.mu.Lock()
 	if superseded = l.grant.Load() != g; !superseded && !c.mu.closed {
-		l.setGrantLocked(next)
-		if next.permissions != g.permissions {
-			revoked, kept = c.subs.reviewLocked(next.permissions)
-		}
+		revoked, kept = l.replaceGrantLocked(g, next)
 	}
 	c.mu.Unlock()
 	for _, sub := range kept {
@@ -181,5 +183,23 @@ func (l *login) regrantAs(g *grant, attempt *auth.Attempt, id *auth.Identity) (s
 	for _, sub := range revoked {
 		c.subs.revoke(sub, id.User)
 	}
+	if next.permissions != g.permissions || !sameRequester(g.identity, id) {
+		c.renewPermits()
+	}
 	return superseded
+}
+
+// replaceGrantLocked publishes next. If the lists have changed, it returns the subscriptions that they forbid and those
+// that stay.
+func (l *login) replaceGrantLocked(g, next *grant) (revoked, kept []*delivery.Subscription) {
+	if next.permissions == g.permissions {
+		l.setGrantLocked(next)
+		return nil, nil
+	}
+	if next.decisions != nil { // deliveries take no lock, so either grant must find its permits while it applies
+		l.conn.adoptSubscriptionsLocked(next)
+		defer next.dropListedPermitsLocked()
+	}
+	l.setGrantLocked(next)
+	return l.conn.subs.reviewLocked(next)
 }

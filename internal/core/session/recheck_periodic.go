@@ -53,5 +53,5 @@ func (p *periodicRecheck) dueIn(first, end int64) []lease.Holder {
 	m.mu.Unlock()
 	conns = slices.DeleteFunc(conns, func(c *Conn) bool { return skips(c.ID()) })
 	leafs = slices.DeleteFunc(leafs, func(l Leaf) bool { return skips(l.ID()) })
-	return holders(conns, leafs, p.selects)
+	return append(holders(conns, leafs, p.selects), selectPermits(conns, p.selects)...)
 }

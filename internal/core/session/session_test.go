@@ -246,7 +246,7 @@ func TestTrialOfALoginAgreesWithTheLogin(t *testing.T) {
 					s.grant(id)
 					for n := range int64(12) {
 						want := i < 2 && n < 10 && (limit < 0 || n+remote < limit)
-						_, err := s.TryAdmission(&id, s.accountA())
+						_, err := s.TryAdmission(new(auth.Attempt), &id, s.accountA())
 						what := fmt.Sprintf("login %d of %+v with %d of %d elsewhere", n, id, remote, limit)
 						s.expect(what, []bool{err == nil, !s.connect("ann").IsClosed()}, []bool{want, want})
 					}
@@ -335,7 +335,8 @@ func TestNewPermissionsApplyToOpenSubscriptions(t *testing.T) {
 				var stored []transform.Message
 				err := c.ReceiveStored(s.t.Context(), "*", transform.Message{Subject: []byte(subject)},
 					func(outputs []transform.Message) { stored = outputs })
-				got := []bool{c.CanPublish([]byte(subject)), c.CanSubscribe(subject), len(stored) == 1, err == nil}
+				maySubscribe := c.Authorize(auth.Subscribe, subject, "")
+				got := []bool{c.CanPublish([]byte(subject)), maySubscribe, len(stored) == 1, err == nil}
 				s.expect(name+" "+subject, got, []bool{want, want, want, true})
 			}
 			s.expect("a copy for MQTT", c.DeliveryDenied([]byte("$MQTT.msgs.secret")), true)

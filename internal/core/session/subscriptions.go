@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/decision"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/leafshare"
 )
@@ -24,7 +25,8 @@ type subscriptions struct {
 }
 
 // Subscribe adds a subscription, or returns the error to report. queue may be empty. id is the framer's key and
-// identifies the subscription; if it is in use, the existing subscription stays.
+// identifies the subscription; if it is in use, the existing subscription stays. It may wait for an authorizer, and
+// returns ErrAuthUnavailable if the connection closes meanwhile.
 func (c *Conn) Subscribe(name, queue string, id []byte) *Error {
 	if c.login.pending {
 		return ErrAuthorization
@@ -34,7 +36,15 @@ func (c *Conn) Subscribe(name, queue string, id []byte) *Error {
 		delivery.SubscriptionConfig{Subject: name, Queue: queue, Key: id})
 	for {
 		g := c.login.current()
-		if err := c.subs.authorize(sub, g.permissions); err != nil {
+		state := c.stateOf(g, keyOf(sub))
+		if state == decision.Undecided {
+			open := c.awaitDecision(keyOf(sub))
+			if !open {
+				return ErrAuthUnavailable
+			}
+			continue
+		}
+		if err := c.subs.authorize(sub, g.permissions, state); err != nil {
 			return err
 		}
 		c.source().Sync()
@@ -72,10 +82,11 @@ func (c *Conn) Subscriptions() []*delivery.Subscription {
 }
 
 // authorize checks the permissions and the token limit, and sets up the delivery filters.
-func (s *subscriptions) authorize(sub *delivery.Subscription, permissions *account.Permissions) *Error {
+func (s *subscriptions) authorize(
+	sub *delivery.Subscription, permissions *account.Permissions, state decision.State,
+) *Error {
 	c, name, queue := s.conn, sub.Subject(), sub.Queue()
-	allowed := account.MayQueue(queue) && !leafshare.IsEntryGroup(queue) &&
-		(permissions == nil || permissions.CanSubscribe(name, queue))
+	allowed := account.MayQueue(queue) && !leafshare.IsEntryGroup(queue) && state == decision.Allowed
 	switch maxTokens := c.manager.settings.Load().MaxSubscriptionTokens; {
 	case !allowed && queue == "":
 		c.Errorf("Subscription Violation - Subject %q, SID %s", name, sub.Key())
@@ -104,6 +115,8 @@ func (s *subscriptions) add(sub *delivery.Subscription, g *grant) (retry bool, e
 	case c.mu.closed:
 		return false, nil
 	case c.login.current() != g:
+		return true, nil
+	case g.decisions != nil && !g.allows(keyOf(sub)): // its permit has just been revoked
 		return true, nil
 	case limit >= 0 && int64(len(s.byID)) >= limit:
 		return false, ErrMaxSubscriptions
@@ -149,11 +162,12 @@ func (s *subscriptions) clear() {
 }
 
 // reviewLocked applies new permissions, and returns the subscriptions that they forbid and those that stay.
-func (s *subscriptions) reviewLocked(permissions *account.Permissions) (revoked, kept []*delivery.Subscription) {
+func (s *subscriptions) reviewLocked(g *grant) (revoked, kept []*delivery.Subscription) {
+	permissions := g.permissions
 	filtersStored := false
 	for id, sub := range s.byID {
 		name, queue := sub.Subject(), sub.Queue()
-		if !permissions.CanSubscribe(name, queue) {
+		if !g.allows(keyOf(sub)) {
 			delete(s.byID, id)
 			revoked = append(revoked, sub)
 			continue

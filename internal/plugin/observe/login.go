@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -30,6 +31,31 @@ type Login struct {
 	Signature string `json:"signature,omitempty"`
 	// Certificates are in DER, the leaf first.
 	Certificates [][]byte `json:"certificates,omitempty"`
+
+	// ClientID makes it the login of an MQTT client.
+	ClientID string `json:"client_id,omitempty"`
+	// Operations are tried after the login.
+	Operations []Operation `json:"operations,omitempty"`
+}
+
+// Operation is a publish or a subscription.
+type Operation struct {
+	Action  auth.Action `json:"action"`
+	Subject string      `json:"subject"`
+	Queue   string      `json:"queue,omitempty"`
+}
+
+// String returns the operation for a terminal.
+func (o Operation) String() string {
+	return Text(strings.TrimSpace(fmt.Sprintf("%s %s %s", o.Action, o.Subject, o.Queue)))
+}
+
+// Decision is the result of an [Operation].
+type Decision struct {
+	Operation
+	Allowed bool `json:"allowed"`
+	// Answer says who has decided what, such as "allowed by the entry sql".
+	Answer string `json:"answer"`
 }
 
 // LoginTrace is what each entry of the chain says about a login, and the result.
@@ -45,6 +71,9 @@ type LoginTrace struct {
 	Warning string `json:"warning,omitempty"`
 	// TriesKeys is false for a server of 0.8 or earlier, which ignores nkeys, JWTs and certificates.
 	TriesKeys bool `json:"tries_keys,omitempty"`
+	// TriesOperations is false for a server of 0.10 or earlier, which ignores operations and the client ID.
+	TriesOperations bool       `json:"tries_operations,omitempty"`
+	Decisions       []Decision `json:"decisions,omitempty"`
 }
 
 // LoginEntry is the answer of one entry of the chain.
@@ -85,15 +114,25 @@ func (t *LoginTrace) Print(w io.Writer) error {
 			fmt.Fprintf(table, "expires\t%s\n", r.Expires.UTC().Format(time.RFC3339))
 		}
 	}
+	if len(t.Decisions) > 0 {
+		fmt.Fprintln(table, "\nOPERATION\tANSWER")
+	}
+	for _, d := range t.Decisions {
+		fmt.Fprintf(table, "%s\t%s\n", d.Operation, Text(d.Answer))
+	}
 	return table.Flush()
 }
 
 func describeSubjects(s auth.Subjects) string {
-	allowed := Text(strings.Join(s.Allow, ", "))
+	entries := slices.Clone(s.Allow)
+	for _, entry := range s.Authorize {
+		entries = append(entries, entry+" (if authorized)")
+	}
+	allowed := Text(strings.Join(entries, ", "))
 	switch {
 	case s.Allow == nil:
 		allowed = "all subjects"
-	case len(s.Allow) == 0:
+	case len(entries) == 0:
 		return "no subjects"
 	}
 	if len(s.Deny) == 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/decision"
 	"github.com/trellismq/trellis/internal/core/mesh/peer"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -74,6 +75,11 @@ func (l *logins) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.
 		l.node.holdLogin(attempt, verdict.Identity.Account)
 	}
 	return verdict, err
+}
+
+// Authorize implements decision.Chain.
+func (l *logins) Authorize(ctx context.Context, q decision.Question) (decision.Answer, error) {
+	return l.node.auth.Authorize(ctx, q)
 }
 
 func (l *logins) needsRemoteJetStream(name string) bool {

@@ -13,6 +13,8 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/core/decision"
+	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/plugin/observe"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/accounts"
@@ -87,7 +89,9 @@ func (ms Modules) TraceLogin(
 
 // trace takes the steps of a login on the client port, up to the binding to an account.
 func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.LoginTrace {
-	trace := &observe.LoginTrace{Digest: t.options.Digest, TriesKeys: true, Warning: t.tlsWarning(login)}
+	trace := &observe.LoginTrace{
+		Digest: t.options.Digest, TriesKeys: true, TriesOperations: true, Warning: t.tlsWarning(login),
+	}
 	state, err := t.tlsState(login.Certificates)
 	if err != nil {
 		trace.Refusal = "the TLS handshake would fail: " + err.Error()
@@ -98,17 +102,22 @@ func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.Lo
 		User: login.User, Password: login.Password, Token: login.Token,
 		NKey: login.NKey, JWT: login.JWT, TLS: state,
 	}
+	if login.ClientID != "" {
+		attempt.Type = auth.MQTT
+		attempt.Name = login.ClientID
+		attempt.Token = cmp.Or(login.Token, login.Password)
+	}
 	if t.chain.NeedsNonce() {
 		attempt.Nonce = login.Nonce
 		attempt.Signature = login.Signature
 	}
 	rules := t.broker.Sessions().Settings().Login(nil)
 	rules.ApplyDefaultUser(attempt)
-	ctx, cancel := context.WithTimeout(ctx, rules.Timeout)
+	limited, cancel := context.WithTimeout(ctx, rules.Timeout)
 	defer cancel()
-	entries, verdict, err := t.chain.Trace(ctx, attempt)
+	entries, verdict, err := t.chain.Trace(limited, attempt)
 	if err == nil && verdict.Outcome == auth.Accept {
-		err = t.keeper.Admit(ctx, verdict.Identity.Account)
+		err = t.keeper.Admit(limited, verdict.Identity.Account)
 	}
 	trace.Entries = entries
 	trace.Outage = outage.Is(err)
@@ -120,7 +129,41 @@ func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.Lo
 	default:
 		trace.Rights, trace.Refusal = t.rights(attempt, verdict.Identity)
 	}
+	if trace.Rights == nil {
+		return trace
+	}
+	permissions, _ := account.Compile(&trace.Rights.Permissions) // the admission has compiled them too
+	for _, operation := range login.Operations {
+		request := session.NewRequest(attempt, verdict.Identity, decision.Key(operation))
+		d := observe.Decision{Operation: operation}
+		switch session.ListedState(permissions, decision.Key(operation)) {
+		case decision.Allowed:
+			d.Allowed = true
+			d.Answer = "allowed by the user's permissions"
+		case decision.Denied:
+			d.Answer = "denied by the user's permissions"
+		default:
+			d.Allowed, d.Answer = t.authorize(ctx, decision.Question{Request: request, Timeout: rules.Timeout})
+		}
+		trace.Decisions = append(trace.Decisions, d)
+	}
 	return trace
+}
+
+// authorize asks the chain, and describes its answer.
+func (t loginTracer) authorize(ctx context.Context, q decision.Question) (allowed bool, description string) {
+	switch answer, err := t.chain.Authorize(ctx, q); {
+	case err != nil:
+		return false, "unavailable: " + err.Error()
+	case answer.Allowed:
+		return true, "allowed by the entry " + answer.By
+	case answer.By == "":
+		return false, "denied: " + answer.Detail
+	case answer.Detail == "":
+		return false, "denied by the entry " + answer.By
+	default:
+		return false, "denied by the entry " + answer.By + ": " + answer.Detail
+	}
 }
 
 func (t loginTracer) rights(attempt *auth.Attempt, id *auth.Identity) (_ *observe.Rights, refusal string) {

@@ -27,7 +27,11 @@ func (r *reader) Check() error {
 		return module.ErrCallerGone
 	}
 	_, _, _, loggedIn := r.caller.Grant()
-	if !loggedIn || !r.caller.CanSubscribe(r.filter) {
+	allowed := loggedIn && r.caller.Authorize(auth.Subscribe, r.filter, "")
+	switch {
+	case !allowed && r.caller.IsClosed(): // by the outage of an authorizer
+		return module.ErrCallerGone
+	case !allowed:
 		return module.ErrMayNotSubscribe
 	}
 	return nil

@@ -93,6 +93,12 @@ func (p pluginControl) authenticatorConditions() map[string]diagnosis.Condition 
 		}
 		c := diagnosis.Wait("its backend", summary,
 			"Check its service and settings. This ends when it answers a login, such as one of `trellis auth test`.")
+		if o.Authorizing {
+			summary = fmt.Sprintf("cannot decide subjects since %s: %.300s",
+				o.Since.UTC().Format(time.RFC3339), o.Cause)
+			c = diagnosis.Wait("its backend", summary, "Check its service and settings. "+
+				"This ends when it decides a subject, such as one of `trellis auth test --publish SUBJECT`.")
+		}
 		if !o.Confirmed {
 			c.State = diagnosis.Serving
 		}

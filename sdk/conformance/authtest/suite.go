@@ -29,6 +29,8 @@ type Suite struct {
 	// Cases should hold at least one attempt for each outcome that the driver
 	// can have.
 	Cases []Case
+	// Requests are for a driver that authorizes. They should hold one that is permitted and one that is not.
+	Requests []RequestCase
 
 	failures *testreport.Failures // set by Run
 }
@@ -56,7 +58,10 @@ func Run(t *testing.T, s Suite) {
 	for _, c := range s.Cases {
 		t.Run(c.Name, func(t *testing.T) { s.checkCase(t, c) })
 	}
-	t.Run("has cases", s.checkCoverage)
+	s.runRequests(t)
+	if onlyAuthorizes := len(s.Cases) == 0 && len(s.Requests) > 0; !onlyAuthorizes {
+		t.Run("has cases", s.checkCoverage)
+	}
 	t.Run("judges again", s.checkReauthentication)
 	t.Run("keeps to its cache key", s.checkCacheKey)
 	t.Run("ticks", s.checkTicks)
@@ -178,7 +183,10 @@ func (c *Case) mismatches(verdict auth.Verdict, err error) []string {
 		if wanted.Expires.Equal(id.Expires) { // ignore the time zone
 			wanted.Expires = id.Expires
 		}
-		mismatches = append(mismatches, differences("identity", reflect.ValueOf(*id), reflect.ValueOf(wanted))...)
+		got := *id
+		got.Permissions = withAllowLists(got.Permissions)
+		wanted.Permissions = withAllowLists(wanted.Permissions)
+		mismatches = append(mismatches, differences("identity", reflect.ValueOf(got), reflect.ValueOf(wanted))...)
 	}
 	return mismatches
 }

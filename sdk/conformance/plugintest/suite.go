@@ -2,8 +2,11 @@ package plugintest
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -114,6 +117,8 @@ type authCase struct {
 	Outcome  string         `json:"outcome"` // accept, reject, not mine or error
 	Identity *auth.Identity `json:"identity"`
 	Reason   string         `json:"reason"` // of a rejection, as in the log; default: bad credentials
+	// Request, in place of Attempt, makes it a case of Authorize.
+	Request *auth.Request `json:"request"`
 }
 
 func (c *authCase) reason() (auth.Reason, error) {
@@ -125,6 +130,20 @@ func (c *authCase) reason() (auth.Reason, error) {
 		known = append(known, r.String())
 	}
 	return 0, fmt.Errorf("reason %q, want one of: %s", c.Reason, strings.Join(known, ", "))
+}
+
+// checkRequest refuses a request that no server would send.
+func (c *authCase) checkRequest() error {
+	tokens := strings.Split(c.Request.Subject, ".")
+	switch {
+	case !reflect.ValueOf(c.Attempt).IsZero() || c.Identity != nil || c.Reason != "":
+		return errors.New("a case with a request has no attempt, identity or reason")
+	case c.Request.Action != auth.Publish && c.Request.Action != auth.Subscribe:
+		return fmt.Errorf("action %q, want publish or subscribe", c.Request.Action)
+	case c.Request.Wildcard != (slices.Contains(tokens, "*") || slices.Contains(tokens, ">")):
+		return fmt.Errorf(`the subject %q needs "wildcard": %t`, c.Request.Subject, !c.Request.Wildcard)
+	}
+	return auth.ValidatePublish(c.Request.Subject)
 }
 
 var outcomes = map[string]auth.Outcome{"accept": auth.Accept, "reject": auth.Reject, "not mine": auth.NotMine}
@@ -149,6 +168,14 @@ func (s *Suite) auth(t *testing.T, p *artefact.Plugin) {
 			t.Fatal(written.atKey(`"reason"`).errorf("%w", err))
 		}
 		c.Name = written.label(c.Name)
+		if c.Request != nil {
+			if err := c.checkRequest(); err != nil {
+				t.Fatal(written.atKey(`"request"`).errorf("%w", err))
+			}
+			suite.Requests = append(suite.Requests,
+				authtest.RequestCase{Name: c.Name, Request: *c.Request, Outcome: outcome, Fails: !known})
+			continue
+		}
 		suite.Cases = append(suite.Cases, authtest.Case{
 			Name: c.Name, Attempt: c.Attempt, Outcome: outcome, Identity: c.Identity, Reason: reason, Fails: !known,
 		})

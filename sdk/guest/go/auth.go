@@ -18,11 +18,11 @@ func callAuthenticator(q *frame.Question, r *frame.Reply) (err error) {
 	case frame.Authenticate:
 		r.Verdict, err = authenticator.Authenticate(ctx, q.Attempt)
 	case frame.Authorize:
-		authorizer, implemented := authenticator.(auth.Authorizer)
-		if !implemented {
-			return errors.New("the driver declares Authorizes, but has no method Authorize")
+		var authorizer auth.Authorizer
+		authorizer, err = auth.AuthorizerOf(authenticator)
+		if err == nil {
+			r.Decision, err = authorizer.Authorize(ctx, q.Request)
 		}
-		r.Decision, err = authorizer.Authorize(ctx, q.Request)
 	case frame.Resolve:
 		r.Account, err = authenticator.Resolve(ctx, q.Account)
 	case frame.Document:

@@ -23,7 +23,7 @@ class Description(driver.Description):
     """The fields of an attempt that the driver receives; the others are empty."""
     cache_key: Sequence[Field | Literal["client"]] = ()
     """The fields that determine the verdict. With none, the driver is called for every attempt."""
-    capabilities: Sequence[Literal["needs_nonce", "reevaluates", "rereads"]] = ()
+    capabilities: Sequence[Literal["needs_nonce", "reevaluates", "rereads", "authorizes"]] = ()
     tick: str | None = None
     """The interval at which `Authenticator.tick` is called, such as "30s"."""
 
@@ -60,6 +60,8 @@ class Subjects:
 
     allow: Sequence[str] | None = None
     deny: Sequence[str] = ()
+    authorize: Sequence[str] | None = None
+    """The subjects that `Authenticator.authorize` decides. Other subjects then need to be in `allow`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -124,6 +126,25 @@ class NotMine:
 Verdict = Accept | Reject | NotMine
 
 
+@dataclass(frozen=True, kw_only=True)
+class Request:
+    """Asks whether a user may use a subject."""
+
+    now: datetime
+    action: Literal["publish", "subscribe"]
+    subject: str
+    wildcard: bool = False
+    """The subject has the token * or >."""
+    queue: str = ""
+    user: str = ""
+    account: str = ""
+    tags: Sequence[str] = ()
+    topic: str = ""
+    """For an MQTT client, the subject as a topic or filter."""
+    client_id: str = ""
+    host: Host = field(default_factory=Host, repr=False, compare=False)
+
+
 class Authenticator(driver.Driver):
     contract = "auth"
     description: ClassVar[Description]
@@ -131,6 +152,13 @@ class Authenticator(driver.Driver):
     @abstractmethod
     def authenticate(self, attempt: Attempt) -> Verdict:
         """Decides on an attempt. An exception is logged, and counts as an outage: the client tries again."""
+
+    def authorize(self, request: Request) -> bool | None:
+        """Decides on a subject, if the description has the capability "authorizes".
+
+        `None` asks the next authenticator. An exception counts as an outage: the client waits.
+        """
+        raise NotImplementedError('the capability "authorizes" needs the method authorize')
 
     def tick(self) -> None:
         """Does periodic work, if the description has an interval."""

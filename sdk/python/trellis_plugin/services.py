@@ -53,6 +53,7 @@ class Services:
             },
             "Authenticator": {
                 "Authenticate": unary(self._authenticate, pb.Attempt.FromString, pb.Verdict.SerializeToString),
+                "Authorize": unary(self._authorize, pb.AuthorizeRequest.FromString, pb.Decision.SerializeToString),
                 "Tick": unary(self._tick, pb.TickRequest.FromString, pb.TickResponse.SerializeToString),
             },
             "Transformer": {"Transform": streaming(self._transform, pb.Frame.FromString, pb.Frame.SerializeToString)},
@@ -96,6 +97,12 @@ class Services:
         if not isinstance(driver, Authenticator):
             return pb.Verdict(failure=pb.Failure(text="no authenticator is open", kind="CLOSED"))
         return verdicts.authenticate(driver, attempt, self._brokers.get(instance_id(context)))
+
+    def _authorize(self, request: pb.AuthorizeRequest, context: grpc.ServicerContext) -> pb.Decision:
+        driver = self._instance(context)
+        if not isinstance(driver, Authenticator):
+            return pb.Decision(failure=pb.Failure(text="no authenticator is open", kind="CLOSED"))
+        return verdicts.authorize(driver, request, self._brokers.get(instance_id(context)))
 
     def _tick(self, _request: pb.TickRequest, context: grpc.ServicerContext) -> pb.TickResponse:
         driver = self._instance(context)

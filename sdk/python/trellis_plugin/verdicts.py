@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import trellis_plugin.plugin_pb2 as pb
 
-from .auth import Accept, Attempt, Authenticator, NotMine, Reject, Responses, Subjects, Verdict
+from .auth import Accept, Attempt, Authenticator, NotMine, Reject, Request, Responses, Subjects, Verdict
 from .driver import describe_error, valid_text
 from .host import Broker, Host
 
@@ -26,6 +26,35 @@ def authenticate(driver: Authenticator, attempt: pb.Attempt, broker: Broker | No
         if attempt.recheck and isinstance(verdict, Accept | Reject):  # an outage would keep the old rights
             return pb.Verdict(outcome="REJECT", detail=f"malformed verdict: {text}")
         return pb.Verdict(failure=pb.Failure(text=text))
+
+
+def authorize(driver: Authenticator, request: pb.AuthorizeRequest, broker: Broker | None) -> pb.Decision:
+    try:
+        answer: object = driver.authorize(decode_request(request, broker))
+    except Exception as error:  # noqa: BLE001 - reported to the broker
+        return pb.Decision(failure=pb.Failure(text=describe_error(error)))
+    if answer is None:
+        return pb.Decision(outcome="NOT_MINE")
+    if not isinstance(answer, bool):  # Reject(...) would count as true
+        detail = f"authorize returned {type(answer).__name__}, want True, False or None"
+        return pb.Decision(outcome="REJECT", detail=detail)
+    return pb.Decision(outcome="ACCEPT" if answer else "REJECT")
+
+
+def decode_request(request: pb.AuthorizeRequest, broker: Broker | None) -> Request:
+    return Request(
+        now=request.now.ToDatetime(UTC),
+        action="publish" if request.action == "publish" else "subscribe",
+        subject=request.subject,
+        wildcard=request.wildcard,
+        queue=request.queue,
+        user=request.user,
+        account=request.account,
+        tags=tuple(request.tags),
+        topic=request.topic,
+        client_id=request.client_id,
+        host=Host(broker, call=request.call),
+    )
 
 
 def without_secrets(text: str, attempt: pb.Attempt) -> str:
@@ -120,5 +149,9 @@ def encode_subjects(subjects: Subjects) -> pb.Subjects:
     # A string is a sequence too, of one-letter subjects such as ">".
     if isinstance(subjects.allow, str) or isinstance(subjects.deny, str):
         raise TypeError("allow and deny are lists of subjects")
+    if isinstance(subjects.authorize, str):
+        raise TypeError("authorize is a list of subjects")
     allow = None if subjects.allow is None else list(subjects.allow)  # an empty iterator is true
-    return pb.Subjects(allow=allow, deny=subjects.deny, nothing=allow == [])
+    if allow is None and subjects.authorize is not None:
+        allow = []
+    return pb.Subjects(allow=allow, deny=subjects.deny, nothing=allow == [], authorize=subjects.authorize)

@@ -72,6 +72,7 @@ func TestPages(t *testing.T) {
 		{"tutorial.md"},
 		{"guides/auth/account-server.md", "reference/account-server.md"},
 		{"guides/auth/leases.md"},
+		{"guides/auth/subjects.md"},
 		{"guides/clusters/README.md"},
 		{"guides/clusters/replication.md", "guides/clusters/operations.md"},
 		{"guides/daemon/logs.md"},

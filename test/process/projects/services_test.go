@@ -58,6 +58,7 @@ func checkAuthProbe(t *testing.T, folder, file, source, place string) {
 	write(t, folder, file, readText(t, source))
 	trellis(t, folder, "plugin", "build")
 	kitcheck.RunAuth(t, server.Start(t, server.Options{Dir: folder, Config: kitcheck.AuthConfig(t, place)}).URL(""))
+	kitcheck.RunTwins(t, kitcheck.Twins{Entry: place + kitcheck.BucketGrant, Dir: folder, Servers: 1})
 }
 
 func TestAuthenticatorsInRustHaveAllServices(t *testing.T) {

@@ -109,6 +109,18 @@ var kinds = []kind{
 		name: "http", folders: []string{"auth-drivers/http"}, start: webLogins,
 		quick: []string{"renewed"}, never: neverForService,
 	},
+	{name: "http decisions", start: webDecisions, never: neverForService},
+	{
+		name: "postgres decisions", start: postgresDecisions,
+		never: map[string]string{"upgraded": noManifest, "doubled": stateless},
+	},
+	{
+		name: "mysql decisions", start: mysqlDecisions,
+		never: map[string]string{
+			"second address": oneAddress, "upgraded": noManifest, "doubled": stateless,
+			"renewed": "its connection string names no file",
+		},
+	},
 	{
 		name: "ldap", folders: []string{"auth-drivers/ldap"}, start: directoryLogins,
 		never: map[string]string{"upgraded": noManifest, "doubled": stateless},

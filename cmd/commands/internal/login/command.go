@@ -28,8 +28,10 @@ Exits with 0 only if it is accepted. If a server runs with the configuration, th
 command opens the authenticators itself, and those that need key-value buckets or other clients fail.
 
 With --user and neither a password nor a token, the password is asked for, or read from standard input.
+With --publish or --subscribe, it also says who decides on that subject, and exits with 0 only if all are allowed.
 
    trellis auth test -c server.conf --user ann
+   trellis auth test -c server.conf --user ann --subscribe room.7
    trellis auth test -c server.conf --creds ann.creds
    trellis auth test -c server.conf --tlscert ann.pem --tlskey ann-key.pem`
 
@@ -50,8 +52,13 @@ func Command(drivers daemon.Drivers) *cli.Command {
 			&cli.StringFlag{Name: "tlskey", TakesFile: true, Usage: "PEM `FILE` of its private key"},
 			&cli.StringFlag{Name: "name", Usage: "`NAME` that the client gives itself"},
 			&cli.StringFlag{Name: "address", Value: "127.0.0.1", Usage: "`IP` address of the client"},
+			&cli.StringFlag{Name: "client-id", Usage: "log in as an MQTT client with this `ID`"},
+			&cli.StringSliceFlag{Name: "publish", Usage: "try to publish on `SUBJECT`"},
+			&cli.StringSliceFlag{Name: "subscribe", Usage: "try to subscribe to `SUBJECT`, or to \"SUBJECT QUEUE\""},
 			&cli.BoolFlag{Name: "offline", Usage: "use the file even if its server runs"},
 		},
+		DisableSliceFlagSeparator: true, // a subject may have a comma
+
 		Action: func(ctx context.Context, cmd *cli.Command) error { return run(ctx, cmd, drivers) },
 	}
 	return &cli.Command{Name: "auth", Usage: "test authentication", Commands: []*cli.Command{test}}
@@ -88,6 +95,9 @@ func run(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) error {
 	if !trace.TriesKeys && (login.Signature != "" || login.Certificates != nil) {
 		return errors.New("the server has an older version, which cannot try keys or certificates; use --offline")
 	}
+	if !trace.TriesOperations && (login.ClientID != "" || login.Operations != nil) {
+		return errors.New("the server has an older version, which cannot try subjects or a client ID; use --offline")
+	}
 	if trace.Warning != "" {
 		fmt.Fprintln(cmd.Root().ErrWriter, "warning:", observe.Text(trace.Warning))
 	}
@@ -100,14 +110,21 @@ func run(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) error {
 	case trace.Rights == nil:
 		return fmt.Errorf("the login is refused: %s", observe.Text(trace.Refusal))
 	default:
-		return err
+		return errors.Join(err, firstRefusal(trace.Decisions))
 	}
 }
 
 func loginOf(ctx context.Context, cmd *cli.Command) (login observe.Login, err error) {
 	login = observe.Login{
 		User: cmd.String("user"), Password: cmd.String("password"), Token: cmd.String("token"),
-		Client: cmd.String("name"),
+		Client: cmd.String("name"), ClientID: cmd.String("client-id"),
+	}
+	if login.Client != "" && login.ClientID != "" {
+		return login, usage.Errorf("the name of an MQTT client is its ID: use either --name or --client-id")
+	}
+	login.Operations, err = operationsOf(cmd)
+	if err != nil {
+		return login, err
 	}
 	login.Address, err = netip.ParseAddr(cmd.String("address"))
 	if err != nil {

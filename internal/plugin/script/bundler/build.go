@@ -44,7 +44,7 @@ func Build(path string) ([]byte, error) {
 	if len(result.Errors) > 0 {
 		return nil, buildError(result.Errors)
 	}
-	if !exportsDefault(result.Metafile) {
+	if !exportsHandler(result.Metafile) {
 		return nil, fmt.Errorf("%s has no default export; it needs: export default function (msg, ctx) { ... }",
 			filepath.Base(path))
 	}
@@ -148,14 +148,14 @@ func buildError(messages []api.Message) error {
 	return errors.New(strings.Join(texts, "; "))
 }
 
-// exportsDefault reports whether the bundler's report lists a default export.
-func exportsDefault(metafile string) bool {
+// exportsHandler reports whether the bundler's report lists a default export, or the export authorize.
+func exportsHandler(metafile string) bool {
 	var report struct {
 		Outputs map[string]struct{ Exports []string }
 	}
 	_ = json.Unmarshal([]byte(metafile), &report) // the bundler writes valid JSON
 	for _, output := range report.Outputs {
-		if slices.Contains(output.Exports, "default") {
+		if slices.Contains(output.Exports, "default") || slices.Contains(output.Exports, "authorize") {
 			return true
 		}
 	}

@@ -103,6 +103,16 @@ func (c *codec) flushSession() {
 	}
 }
 
+// FlushEarlier implements [session.Codec]. It leaves unflushed set, because the current packet is not complete.
+func (c *codec) FlushEarlier() {
+	if c.unflushed {
+		c.session.FlushEarlier()
+	}
+}
+
+// CanWait implements [session.Codec]. Before CONNACK, the client is told that the server is unavailable instead.
+func (c *codec) CanWait() bool { return c.phase.Load() == connected }
+
 // offload runs work that may block, after the output of the earlier packets.
 func (c *codec) offload(work func()) netio.Status {
 	c.flushSession()

@@ -132,6 +132,9 @@ func (c *codec) login(r *connectRequest, credentials auth.Attempt) {
 	if !c.conn.Establish(session.Options{Echo: true, Headers: true}) {
 		return
 	}
+	if r.will != nil && c.conn.Publisher().Denies(r.will.Subject) && c.conn.IsClosed() {
+		return // no authorizer could decide on the will, and the stored session stays as it is
+	}
 	s, present, err := c.server.state.Connect(request)
 	if err != nil {
 		c.refuseSession(err)
@@ -244,7 +247,7 @@ func (c *codec) connackProperties(r *connectRequest, expiry uint32) *packet.Prop
 		p.MaximumQOS = new(byte(1))
 	}
 	if r.RequestResponseInfo {
-		if inbox := "_INBOX." + nuid.Next(); c.conn.CanSubscribe(inbox + ".>") {
+		if inbox := "_INBOX." + nuid.Next(); c.conn.PrepareSubscription(inbox+".>", "") {
 			p.ResponseInfo = topic.Name(inbox) + "/"
 		}
 	}

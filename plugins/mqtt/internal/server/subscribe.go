@@ -32,11 +32,31 @@ func (c *codec) subscribe(body []byte) netio.Status {
 		}
 	}
 	return c.offload(func() {
+		c.prepareFilters(p)
 		codes := c.addFilters(p)
 		c.send(packet.Suback(c.version, p.ID, codes), "SUBACK pi=%d", p.ID)
 		c.session.Start()
 		c.releaseHeld()
 	})
+}
+
+// prepareFilters waits for the authorizers before any filter is added, since deliveries are held back from then on.
+func (c *codec) prepareFilters(p *packet.Subscribe) {
+	if _, _, rules, _ := c.conn.Grant(); rules == nil || len(rules.Subscribe.Authorize) == 0 {
+		return
+	}
+	for _, f := range p.Filters {
+		sub, err := c.parseFilter(f.Topic)
+		if err != nil {
+			continue // addFilters reports it
+		}
+		for subject := range coreSubscriptions(sub) {
+			allowed := c.conn.PrepareSubscription(subject, sub.Share)
+			if !allowed {
+				break
+			}
+		}
+	}
 }
 
 // addFilters subscribes in the core and then in the session, and returns the code of each filter. It blocks.
@@ -180,7 +200,7 @@ func (c *codec) restoreFilters() {
 			refused = append(refused, sub)
 		}
 	}
-	if len(refused) > 0 {
+	if len(refused) > 0 && !c.conn.IsClosed() { // an authorizer's outage closes it, and is no refusal
 		c.session.Unsubscribe(refused)
 	}
 }

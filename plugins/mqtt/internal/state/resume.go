@@ -41,6 +41,9 @@ func (s *Session) resume(previous *record) error {
 	if err := s.subs.loadFilters(previous); err != nil {
 		return fmt.Errorf("loading filters of session %q: %w", s.id, err)
 	}
+	if err := s.prepareFilters(); err != nil {
+		return err
+	}
 	if len(s.record.Consumers)+len(previous.Shares)+len(previous.Unacked) == 0 && previous.PubRel == nil {
 		return nil
 	}

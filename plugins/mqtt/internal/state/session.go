@@ -91,6 +91,12 @@ func (s *Session) Flush() {
 	s.flushLocked()
 }
 
+// FlushEarlier is Flush in the middle of a packet, whose rest needs another Flush.
+func (s *Session) FlushEarlier() {
+	s.Flush()
+	s.unsent = true
+}
+
 func (s *Session) flushLocked() {
 	if s.out != nil {
 		s.out.pumpLocked()

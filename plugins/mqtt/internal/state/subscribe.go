@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -12,6 +13,33 @@ import (
 func (s *Session) Subscriptions() []Subscription {
 	s.changing.acquire()
 	defer s.changing.release()
+	return s.listFilters()
+}
+
+// prepareFilters has the filters of a resumed session decided. It must precede the deliveries, which discard the
+// messages of a filter that is not allowed. The caller holds s.changing.
+func (s *Session) prepareFilters() error {
+	if _, _, rules, _ := s.conn.Grant(); rules == nil || len(rules.Subscribe.Authorize) == 0 {
+		return nil
+	}
+	for _, sub := range s.listFilters() {
+		parent, _ := topic.Parent(sub.Subject) // the same subject if there is none
+		for _, name := range []string{sub.Subject, parent} {
+			allowed := s.conn.PrepareSubscription(name, sub.Share)
+			if !allowed {
+				break
+			}
+			s.conn.PinSubscription(name, sub.Share)
+		}
+		if s.conn.IsClosed() {
+			return errors.New("the connection has closed before the filters of its session were authorized")
+		}
+	}
+	return nil
+}
+
+// listFilters is Subscriptions for a caller that holds s.changing.
+func (s *Session) listFilters() []Subscription {
 	r := s.record
 	var list []Subscription
 	add := func(share, filter string, qos uint8, o filterOptions) {

@@ -33,7 +33,14 @@ func (subs *subscriptions) mayReceiveLocked(name []byte) bool {
 			return true
 		}
 	}
-	return false
+	// An authorizer's yes is for a filter, and not for each subject that it matches.
+	return !subs.filters.Match(subject.View(name), func(f *filterEntry) bool {
+		filter := f.subject
+		if !subject.Matches(filter, name) {
+			filter, _ = topic.Parent(filter)
+		}
+		return !s.conn.MayReceive(filter, "", name)
+	})
 }
 
 // sourceLocked returns the filter for which a consumer has delivered a message, or nil if it is no longer wanted.

@@ -107,7 +107,7 @@ func (s *Session) mayPublishWill() bool {
 	if s.will == nil || s.conn.Withdrawn() {
 		return false
 	}
-	if s.will.subject != nil && !s.conn.CanPublish(s.will.subject) {
+	if s.will.subject != nil && !s.conn.CanPublishAfterClose(s.will.subject) {
 		s.conn.Errorf("Publish Violation - Subject %q", s.will.subject)
 		return false
 	}

@@ -80,6 +80,51 @@ pub enum Verdict<I = Identity> {
     Unavailable(String),
 }
 
+/// Asks whether a user may use a subject.
+#[derive(Clone, Copy)]
+pub struct Request<'a>(Fields<'a>);
+
+impl<'a> Request<'a> {
+    texts! {
+        /// `publish` or `subscribe`.
+        action = 1;
+        /// The subject.
+        subject = 2;
+        /// The queue group of a subscription.
+        queue = 4;
+        /// The user's name.
+        user = 5;
+        /// The user's account.
+        account = 6;
+        /// For an MQTT client, the subject as a topic or filter.
+        topic = 8;
+        /// The ID that an MQTT client has chosen for itself.
+        client_id = 9;
+    }
+
+    /// Whether the subject has the token `*` or `>`.
+    pub fn wildcard(&self) -> bool {
+        self.0.number(3) != 0
+    }
+
+    /// The user's tags.
+    pub fn tags(self) -> impl Iterator<Item = &'a str> {
+        self.0.all(7).filter_map(|tag| core::str::from_utf8(tag).ok())
+    }
+}
+
+/// The answer to a [`Request`].
+pub enum Decision {
+    /// Passes the request to the next authenticator.
+    NotMine,
+    /// Permits the operation.
+    Allow,
+    /// Refuses the operation.
+    Deny,
+    /// Gives no answer, for example after the error of a host service. The client waits.
+    Unavailable(String),
+}
+
 /// An authenticator. Export it with [`authenticate!`](crate::authenticate!).
 ///
 /// For deny lists, responses, limits and tags, implement `Authenticate<FullIdentity>`.
@@ -89,12 +134,20 @@ pub trait Authenticate<I = Identity>: Sized {
 
     /// Decides on an attempt. `now` is the broker's time in Unix nanoseconds.
     fn authenticate(&mut self, attempt: Attempt, now: u64) -> Verdict<I>;
+
+    /// Decides on a subject, if the manifest has the capability "authorizes".
+    fn authorize(&mut self, _request: Request, _now: u64) -> Decision {
+        Decision::Unavailable(String::from("the capability \"authorizes\" needs the method authorize"))
+    }
 }
 
 const CALL_AUTHENTICATE: u16 = 16;
 const FIELD_NOW: u16 = 1;
 const FIELD_VERDICT: u16 = 3;
 const FIELD_ATTEMPT: u16 = 4;
+const CALL_AUTHORIZE: u16 = 23;
+const FIELD_REQUEST: u16 = 17;
+const FIELD_DECISION: u16 = 18;
 
 /// Handles a call of an open authenticator.
 pub fn answer_login<I: Into<FullIdentity>>(
@@ -103,6 +156,16 @@ pub fn answer_login<I: Into<FullIdentity>>(
     question: Fields,
     reply: &mut Writer,
 ) -> Result<(), String> {
+    if call == CALL_AUTHORIZE {
+        let outcome = match driver.authorize(Request(question.nested(FIELD_REQUEST)), question.number(FIELD_NOW)) {
+            Decision::NotMine => 0,
+            Decision::Allow => 1,
+            Decision::Deny => 2,
+            Decision::Unavailable(reason) => return Err(reason),
+        };
+        reply.nested(FIELD_DECISION, |w| w.number(1, outcome));
+        return Ok(());
+    }
     if call != CALL_AUTHENTICATE {
         return Err(String::from("not supported"));
     }

@@ -38,6 +38,10 @@ pub struct FullIdentity {
     pub publish: Option<Subjects>,
     /// The subjects it may subscribe to; `None` allows all. A subject may be followed by a queue group.
     pub subscribe: Option<Subjects>,
+    /// The subjects on which `authorize` decides each publish. Other subjects then need an allow list in `publish`.
+    pub authorize_publish: Option<Vec<String>>,
+    /// The same for subscriptions.
+    pub authorize_subscribe: Option<Vec<String>>,
     /// Permits replies to received requests. Other subjects then need an allow list in `publish`.
     pub responses: Option<Responses>,
     /// The most bytes of a message's headers and payload; `None` sets no limit.
@@ -111,7 +115,8 @@ impl FullIdentity {
         w.bytes(2, self.display_name.as_bytes());
         w.number(3, self.renamed.into());
         w.bytes(4, self.account.as_bytes());
-        if self.publish.is_some() || self.subscribe.is_some() || self.responses.is_some() {
+        let authorizes = self.authorize_publish.is_some() || self.authorize_subscribe.is_some();
+        if authorizes || self.publish.is_some() || self.subscribe.is_some() || self.responses.is_some() {
             w.nested(5, |w| self.write_permissions(w));
         }
         w.number(6, limit(self.max_payload));
@@ -129,27 +134,29 @@ impl FullIdentity {
     }
 
     fn write_permissions(&self, w: &mut Writer) {
-        if let Some(publish) = &self.publish {
-            w.nested(1, |w| publish.write(w));
-        }
-        if let Some(subscribe) = &self.subscribe {
-            w.nested(2, |w| subscribe.write(w));
-        }
+        write_subjects(1, self.publish.as_ref(), self.authorize_publish.as_deref(), w);
+        write_subjects(2, self.subscribe.as_ref(), self.authorize_subscribe.as_deref(), w);
         if let Some(responses) = &self.responses {
             w.nested(3, |w| responses.write(w));
         }
     }
 }
 
-impl Subjects {
-    fn write(&self, w: &mut Writer) {
-        match &self.allow {
-            Some(allow) if allow.is_empty() => w.number(3, 1),
-            Some(allow) => write_texts(1, allow, w),
-            None => {}
-        }
-        write_texts(2, &self.deny, w);
+/// Writes the permissions for one direction.
+fn write_subjects(number: u16, lists: Option<&Subjects>, authorize: Option<&[String]>, w: &mut Writer) {
+    if lists.is_none() && authorize.is_none() {
+        return;
     }
+    let allow = lists.and_then(|lists| lists.allow.as_deref());
+    let restricts = allow.is_some() || authorize.is_some();
+    w.nested(number, |w| {
+        write_texts(1, allow.unwrap_or_default(), w);
+        write_texts(2, lists.map_or(&[], |lists| &lists.deny), w);
+        if restricts && allow.unwrap_or_default().is_empty() {
+            w.number(3, 1);
+        }
+        write_texts(4, authorize.unwrap_or_default(), w);
+    });
 }
 
 impl Responses {

@@ -57,7 +57,7 @@ mod transform;
 
 pub use abort::abort;
 pub use answer::{Answer, Replacement};
-pub use authenticate::{Attempt, Authenticate, Reason, Verdict};
+pub use authenticate::{Attempt, Authenticate, Decision, Reason, Request, Verdict};
 pub use fields::Fields;
 pub use identity::{FullIdentity, Identity, Responses, Subjects};
 pub use json::Json;

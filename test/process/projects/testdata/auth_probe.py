@@ -4,11 +4,13 @@ import hashlib
 import hmac
 
 from trellis_plugin import Settings, serve
-from trellis_plugin.auth import Accept, Attempt, Authenticator, Description, NotMine, Reject, Verdict
+from trellis_plugin.auth import Accept, Attempt, Authenticator, Description, NotMine, Reject, Request, Subjects, Verdict
 
 
 class Probe(Authenticator):
-    description = Description(name="probe", summary="calls host services", reads=["user", "password"])
+    description = Description(
+        name="probe", summary="calls host services", reads=["user", "password"], capabilities=["authorizes"]
+    )
 
     def __init__(self, settings: Settings) -> None:
         pass
@@ -24,7 +26,13 @@ class Probe(Authenticator):
         account = attempt.host.ask("AUTH/account", digests, timeout=60)
         if attempt.user == "announcer":
             attempt.host.announce(key="ann")
-        return Accept(user=attempt.user, account=account.decode())
+        rooms = Subjects(authorize=["room.>"]) if attempt.user == "member" else None
+        return Accept(user=attempt.user, account=account.decode(), subscribe=rooms)
+
+    def authorize(self, request: Request) -> bool | None:
+        key = f"{request.action}.{request.user}.{request.subject}".replace("*", "_").replace(">", "=")
+        answer = request.host.lookup("AUTH/users", key)
+        return None if answer is None else answer == b"allow"
 
 
 def main() -> None:

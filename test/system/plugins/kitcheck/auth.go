@@ -32,7 +32,9 @@ func RunAuth(t *testing.T, url string) {
 	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
 	admin.must(err)
 	kv := admin.Bucket(nats.KeyValueConfig{Bucket: "users", Storage: nats.MemoryStorage})
-	users := []string{"announcer", "bob", "ann"}
+	users := []string{"announcer", "bob", "member", "ann"}
+	admin.Put(kv, "subscribe.member.room.1", "allow")
+	admin.Put(kv, "subscribe.member.outside", "allow")
 	for _, user := range users {
 		admin.Put(kv, user, string(hash))
 	}
@@ -63,6 +65,7 @@ func RunAuth(t *testing.T, url string) {
 	awaitClosed(t, bob)
 	natsgo.Flush(t, ann)
 
+	checkMember(t, awaitLogin(t, url, "member", "secret", ""), kv)
 	account.Store("OTHER")
 	awaitLogin(t, url, "announcer", "secret", "")
 	awaitClosed(t, ann)
@@ -73,6 +76,23 @@ func RunAuthCounters(t *testing.T, url string) {
 	for _, want := range []string{"violation", "", "violation"} {
 		awaitLogin(t, url, "counted", "secret", want)
 	}
+}
+
+// checkMember checks the list authorize that the probe has returned, and that a changed key ends a subscription.
+func checkMember(t *testing.T, nc *nats.Conn, kv nats.KeyValue) {
+	for _, subject := range []string{"room.1", "room.2", "outside"} {
+		want := subject == "room.1"
+		if got := (&natsClient{t: t, nc: nc, messages: make(chan *nats.Msg)}).subscribe(subject, ""); got != want {
+			t.Errorf("the subscription to %s: got %v", subject, got)
+		}
+	}
+	must(t, kv.Delete("subscribe.member.room.1"))
+	poll.Until(t, func() error {
+		if latest := fmt.Sprint(nc.LastError()); !strings.Contains(latest, `"room.1"`) {
+			return fmt.Errorf("the subscription stays: %s", latest)
+		}
+		return nil
+	})
 }
 
 // awaitLogin repeats a login until it fails with an error that contains want, or succeeds if that is empty.

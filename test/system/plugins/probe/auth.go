@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"strings"
 
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
@@ -12,12 +13,13 @@ import (
 
 // AuthDriver is an authenticator that uses every host service. It finds a user's password hash in a bucket, and asks
 // for the account with two digests of the name. A login of "announcer" announces a change of "ann".
+// The user "member" gets a list authorize, and the same bucket has the answers.
 type AuthDriver struct{}
 
 // Describe implements auth.Driver.
 func (AuthDriver) Describe() auth.Description {
 	reads := []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword}
-	return auth.Description{Name: "probe", Options: option.NewTable(), Reads: reads}
+	return auth.Description{Name: "probe", Options: option.NewTable(), Reads: reads, Capabilities: auth.Authorizes}
 }
 
 // Open implements auth.Driver.
@@ -50,6 +52,9 @@ func (p authenticator) Authenticate(ctx context.Context, a *auth.Attempt) (auth.
 		err = p.host.Announce(host.Change{Key: "ann"})
 	}
 	id := &auth.Identity{User: a.User, Key: a.User, Account: string(account)}
+	if a.User == "member" {
+		id.Permissions = &auth.Permissions{Subscribe: auth.Subjects{Authorize: []string{"room.>"}}}
+	}
 	return auth.Verdict{Outcome: auth.Accept, Identity: id}, err
 }
 
@@ -60,6 +65,21 @@ func (p authenticator) acceptSecond(ctx context.Context, user string) (auth.Verd
 		return auth.Verdict{Outcome: auth.Reject}, err
 	}
 	return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{User: user, Key: user, Account: "APP"}}, nil
+}
+
+func (p authenticator) Authorize(ctx context.Context, r *auth.Request) (auth.Decision, error) {
+	switch value, found, err := host.ServicesOf(p.host).Lookup(ctx, "AUTH/users", AnswerKey(r)); {
+	case !found:
+		return auth.Decision{Outcome: auth.NotMine}, err
+	case string(value) == "allow":
+		return auth.Decision{Outcome: auth.Accept}, nil
+	}
+	return auth.Decision{Outcome: auth.Reject}, nil
+}
+
+// AnswerKey returns the key that holds "allow" or "deny" for a request. A key cannot have wildcards.
+func AnswerKey(r *auth.Request) string {
+	return strings.NewReplacer("*", "_", ">", "=").Replace(string(r.Action) + "." + r.User + "." + r.Subject)
 }
 
 // Digests returns the SHA-256 digest of a name, followed by its HMAC with the key "key".

@@ -1,4 +1,4 @@
-package transformcheck
+package deployments
 
 import (
 	"fmt"
@@ -8,8 +8,8 @@ import (
 	"github.com/trellismq/trellis/internal/core/configured"
 )
 
-// TopicWarnings returns a line for each subject of a deployed transform that looks like an MQTT topic filter.
-func TopicWarnings(t *config.Transform) (lines []string) {
+// topicWarnings returns a line for each subject of a deployed transform that looks like an MQTT topic filter.
+func topicWarnings(t *config.Transform) (lines []string) {
 	for _, entry := range slices.Concat(t.Subjects, t.Except, t.Emit) {
 		if warning := configured.TopicWarning(entry); warning != "" {
 			lines = append(lines, fmt.Sprintf("transform %q: %s", t.Name, warning))

@@ -1,0 +1,161 @@
+package decision
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// The limits of one connection. An answer counts once for each bytesPerAnswer of its subject and queue group.
+const (
+	// maxIdle limits the positive answers beside those that subscriptions need.
+	maxIdle        = 4096
+	maxDenials     = 256
+	bytesPerAnswer = 256
+	denialLifetime = time.Second
+)
+
+// Key identifies an operation.
+type Key struct {
+	Action         auth.Action
+	Subject, Queue string
+}
+
+func (k Key) size() int { return 1 + (len(k.Subject)+len(k.Queue))/bytesPerAnswer }
+
+// Permit is a remembered yes.
+type Permit struct {
+	Key
+	LeaseID uint64
+	Answer  atomic.Pointer[Answer] // the latest; never nil
+	// Pinned is set for a subscription that is about to be made. Such a permit is never evicted.
+	Pinned atomic.Bool
+
+	lastUse uint64 // guarded by Table.mu
+}
+
+// Table holds the answers for one login of a connection. The zero value is empty. It is safe for concurrent use.
+type Table struct {
+	mu      sync.Mutex // guards all below
+	permits map[Key]*Permit
+	uses    uint64
+	size    int // of permits
+	needed  int // the part of size that the last eviction had to keep
+
+	// The denials expire together.
+	denials      map[Key]bool
+	denialsSize  int
+	denialsSince time.Time
+}
+
+// Permit returns the permit for an operation, or nil, and counts that as a use.
+func (t *Table) Permit(k Key) *Permit {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.permits[k]
+	if p != nil {
+		t.uses++
+		p.lastUse = t.uses
+	}
+	return p
+}
+
+// Permits returns all permits.
+func (t *Table) Permits() []*Permit {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.AppendSeq(make([]*Permit, 0, len(t.permits)), maps.Values(t.permits))
+}
+
+// Has reports whether a permit is still in the table.
+func (t *Table) Has(p *Permit) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.permits[p.Key] == p
+}
+
+// Allow remembers a yes, in place of any earlier one.
+func (t *Table) Allow(k Key, answer *Answer, leaseID uint64) *Permit {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.permits == nil {
+		t.permits = make(map[Key]*Permit)
+	}
+	if t.permits[k] == nil {
+		t.size += k.size()
+	}
+	t.uses++
+	p := &Permit{Key: k, LeaseID: leaseID, lastUse: t.uses}
+	p.Answer.Store(answer)
+	t.permits[k] = p
+	return p
+}
+
+// Remove forgets a permit, unless another has replaced it.
+func (t *Table) Remove(p *Permit) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.permits[p.Key] == p {
+		delete(t.permits, p.Key)
+		t.size -= p.size()
+	}
+}
+
+// Evict makes room in a full table, and returns the permits that it has removed: the least recently used quarter of
+// those that no subscription needs. It calls subscribed only if the table is full.
+func (t *Table) Evict(subscribed func() map[Key]bool) (evicted []*Permit) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.size-t.needed < maxIdle {
+		return nil
+	}
+	var idle []*Permit
+	inUse := subscribed()
+	t.needed = 0
+	for k, p := range t.permits {
+		if inUse[k] || p.Pinned.Load() {
+			t.needed += k.size()
+		} else {
+			idle = append(idle, p)
+		}
+	}
+	slices.SortFunc(idle, func(a, b *Permit) int { return cmp.Compare(a.lastUse, b.lastUse) })
+	for _, p := range idle {
+		if t.size-t.needed <= maxIdle*3/4 {
+			break
+		}
+		delete(t.permits, p.Key)
+		t.size -= p.size()
+		evicted = append(evicted, p)
+	}
+	return evicted
+}
+
+// Deny remembers a no, for at most a second.
+func (t *Table) Deny(k Key, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.denialsExpiredLocked(now) || t.denialsSize >= maxDenials {
+		t.denials = make(map[Key]bool)
+		t.denialsSize = 0
+		t.denialsSince = now
+	}
+	t.denials[k] = true
+	t.denialsSize += k.size()
+}
+
+// IsDenied reports whether a no is remembered.
+func (t *Table) IsDenied(k Key, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.denials[k] && !t.denialsExpiredLocked(now)
+}
+
+func (t *Table) denialsExpiredLocked(now time.Time) bool {
+	return t.denials == nil || now.Sub(t.denialsSince).Abs() >= denialLifetime // the clock may have been set back
+}
