@@ -63,7 +63,8 @@ func (s *Source) needsBacklog(d *destination, m *Message) bool {
 		return true
 	}
 	selected := func(name []byte) bool {
-		return name != nil && slices.ContainsFunc(s.pipeline.At(transform.OnDeliver), func(stage pipeline.Stage) bool {
+		stages := s.pipeline.For(transform.OnDeliver, d.sub.account.name)
+		return name != nil && slices.ContainsFunc(stages, func(stage pipeline.Stage) bool {
 			return stage.Concerns(d.sub.account.name, t.subscriber.Type(), name)
 		})
 	}

@@ -215,6 +215,7 @@ func (d *Dispatcher) RemoveAccounts(removed []*account.Account) {
 	for _, definition := range removed {
 		if a := d.mu.accounts[definition.Name()]; a != nil && a.Account == definition {
 			delete(d.mu.accounts, a.name)
+			d.transforms.ForgetAccount(a.name)
 			d.notifyLocked(a, false)
 			for _, g := range d.mu.globals {
 				delete(g.subs, a)

@@ -38,7 +38,8 @@ func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
 	if reserved.Inbox.Covers(e.subject) {
 		return m
 	}
-	account, stages := e.account(s).name, s.pipeline.At(transform.OnPublish)
+	account := e.account(s).name
+	stages := s.pipeline.For(transform.OnPublish, account)
 	for i := range stages {
 		stage := &stages[i]
 		if !stage.Selects(account, e.subject) {

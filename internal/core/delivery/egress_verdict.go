@@ -126,13 +126,13 @@ func (s *Source) holdsInPipeline(fact verdict.Selection, kind verdict.Kind, h *h
 		return p.SelectedAt(pipeline.EgressHooks, h.from, h.stored, h.block) ||
 			p.SelectedAt(pipeline.EgressHooks, h.to, h.stored, h.block)
 	case verdict.MissesPublish:
-		return p.AnyStage(transform.OnPublish, func(stage *pipeline.Stage) bool {
+		return p.AnyStage(transform.OnPublish, h.to, func(stage *pipeline.Stage) bool {
 			passed := kind == verdict.ConsumerDelivery && stage.Selects(h.to, h.stored) // it keeps that subject
 			return !passed && stage.Selects(h.to, h.subject)
 		})
 	case verdict.ToGuarded:
 		guards := func(stage *pipeline.Stage) bool { return stage.SelectsByName(h.to, h.subject) }
-		return !reserved.Inbox.Covers(h.subject) && p.AnyStage(transform.OnPublish, guards)
+		return !reserved.Inbox.Covers(h.subject) && p.AnyStage(transform.OnPublish, h.to, guards)
 	case verdict.ToExported:
 		hasMasks := len(p.At(transform.OnDeliver)) > 0
 		return hasMasks && !reserved.Inbox.Covers(h.subject) && s.account.exportsByName(h.subject)
@@ -153,7 +153,7 @@ func (h *hop) leavesMask(p *pipeline.Pipeline) bool {
 			tenant, _ := stage.Tenant()
 			return tenant == "" && stage.Selects(h.from, name) && !stage.Selects(h.to, name)
 		}
-		return !subject.Matches(h.imported, name) && p.AnyStage(transform.OnDeliver, leftBehind)
+		return !subject.Matches(h.imported, name) && p.AnyStage(transform.OnDeliver, h.from, leftBehind)
 	})
 }
 

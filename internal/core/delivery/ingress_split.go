@@ -86,7 +86,7 @@ func (q *ingressQueue) deliverParts(result *publishResult) {
 
 // finalEntry returns the entry for a message that has passed all publish transforms.
 func (p *Publisher) finalEntry(subject []byte) *matchEntry {
-	return p.source.matcher.lookupFrom(len(p.source.pipeline.At(transform.OnPublish)), subject)
+	return p.source.matcher.lookupFrom(len(p.source.pipeline.For(transform.OnPublish, p.source.account.name)), subject)
 }
 
 // reachesOlderStream reports whether a part may be stored by a server that does not keep it with the others, although

@@ -169,7 +169,7 @@ func (e *matchEntry) findStage(s *Source) {
 	if !s.stagesActive() || s.sender == nil {
 		return
 	}
-	stages := s.pipeline.At(transform.OnPublish)
+	stages := s.pipeline.For(transform.OnPublish, s.account.name)
 	e.transformsOriginal = e.findOriginalStage(s, stages)
 	if e.transformsOriginal {
 		return

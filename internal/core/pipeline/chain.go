@@ -25,7 +25,9 @@ type Chain struct {
 }
 
 // NewChain returns the chain of p at a hook point. It may be empty.
-func NewChain(p *Pipeline, at HookPoint) *Chain { return &Chain{HookPoint: at, stages: p.At(at.Hook)} }
+func NewChain(p *Pipeline, at HookPoint) *Chain {
+	return &Chain{HookPoint: at, stages: p.For(at.Hook, at.Account)}
+}
 
 // Empty reports whether the chain has no stages.
 func (c *Chain) Empty() bool { return len(c.stages) == 0 }

@@ -10,6 +10,7 @@ import (
 // Pipeline is an immutable, reference-counted list of stages.
 type Pipeline struct {
 	stages   [8][]Stage                 // by hook index
+	indexes  [8]accountIndex            // by hook index
 	reads    [8]transform.Parts         // by hook index
 	tenants  map[string]transform.Hooks // at which each has stages
 	blocks   bool
@@ -24,6 +25,7 @@ func New(stages []Stage, released func()) *Pipeline {
 	for _, s := range stages {
 		i := hookIndex(s.Hook)
 		p.stages[i] = append(p.stages[i], s)
+		p.indexes[i].add(s)
 		p.reads[i] |= s.Reads
 		p.blocks = p.blocks || s.Timeout > 0
 		if tenant, _ := s.Tenant(); tenant != "" {
@@ -38,6 +40,11 @@ func hookIndex(hook transform.Hooks) int { return bits.TrailingZeros8(uint8(hook
 
 // At returns the stages at a hook, in order.
 func (p *Pipeline) At(hook transform.Hooks) []Stage { return p.stages[hookIndex(hook)] }
+
+// For returns the stages at a hook that may apply to an account, in order: all but those of other tenants.
+func (p *Pipeline) For(hook transform.Hooks, account string) []Stage {
+	return p.indexes[hookIndex(hook)].of(account)
+}
 
 // Reads returns the message parts that any stage at a hook reads.
 func (p *Pipeline) Reads(hook transform.Hooks) transform.Parts { return p.reads[hookIndex(hook)] }

@@ -27,10 +27,10 @@ func (s *Stage) Selects(account string, name []byte) bool {
 		slices.ContainsFunc(clientTypes, func(t auth.ConnectionType) bool { return s.Concerns(account, t, name) })
 }
 
-// AnyStage reports whether test holds for a stage at one of the hooks.
-func (p *Pipeline) AnyStage(hooks transform.Hooks, test func(*Stage) bool) bool {
+// AnyStage reports whether test holds for a stage at one of the hooks that may apply to an account.
+func (p *Pipeline) AnyStage(hooks transform.Hooks, account string, test func(*Stage) bool) bool {
 	for ; hooks != 0; hooks &= hooks - 1 {
-		stages := p.At(hooks & -hooks)
+		stages := p.For(hooks&-hooks, account)
 		for i := range stages {
 			if test(&stages[i]) {
 				return true
@@ -44,7 +44,7 @@ func (p *Pipeline) AnyStage(hooks transform.Hooks, test func(*Stage) bool) bool 
 // an origin.
 func (p *Pipeline) SelectedAt(hooks transform.Hooks, account string, name, block []byte) bool {
 	origins := origin.Of(name, block)
-	return p.AnyStage(hooks, func(s *Stage) bool {
+	return p.AnyStage(hooks, account, func(s *Stage) bool {
 		applies := func(name []byte) bool { return s.Selects(account, name) }
 		return name != nil && applies(name) || slices.ContainsFunc(origins, applies)
 	})
@@ -53,7 +53,7 @@ func (p *Pipeline) SelectedAt(hooks transform.Hooks, account string, name, block
 // EscapesByImport reports whether a transform of the receiving account selects a subject, but not what an import makes
 // of it.
 func (p *Pipeline) EscapesByImport(hook transform.Hooks, account string, before, after []byte) bool {
-	return !bytes.Equal(before, after) && p.AnyStage(hook, func(s *Stage) bool {
+	return !bytes.Equal(before, after) && p.AnyStage(hook, account, func(s *Stage) bool {
 		return s.Selects(account, before) && !s.Selects(account, after)
 	})
 }

@@ -1,6 +1,10 @@
 package pipeline
 
-import "github.com/trellismq/trellis/sdk/transform"
+import (
+	"slices"
+
+	"github.com/trellismq/trellis/sdk/transform"
+)
 
 // The methods in this file describe a pipeline as a whole. A nil pipeline has no stages.
 
@@ -19,9 +23,9 @@ func (p *Pipeline) DeliverReadsSubscriber() bool {
 
 // MaskHooks returns the hooks before the store at which the named transform may remove data from messages.
 func (p *Pipeline) MaskHooks(name string) (hooks transform.Hooks) {
-	isMask := func(s *Stage) bool { return s.Name == name && s.MayMask() }
+	isMask := func(s Stage) bool { return s.Name == name && s.MayMask() }
 	for _, hook := range []transform.Hooks{transform.OnPublish, transform.OnIngest} {
-		if p != nil && p.AnyStage(hook, isMask) {
+		if p != nil && slices.ContainsFunc(p.At(hook), isMask) {
 			hooks |= hook
 		}
 	}
@@ -33,7 +37,7 @@ func (p *Pipeline) RenamedSubjects(account string) (patterns []string) {
 	if p == nil {
 		return nil
 	}
-	stages := p.At(transform.OnPublish)
+	stages := p.For(transform.OnPublish, account)
 	for i := range stages {
 		patterns = append(patterns, stages[i].Renames(account).Sources...)
 	}
@@ -51,7 +55,11 @@ func (p *Pipeline) IngestOutage(account string, patterns []string) error {
 	if p == nil {
 		return nil
 	}
-	for _, stage := range p.At(transform.OnIngest) {
+	stages := p.For(transform.OnIngest, account)
+	if account == "" {
+		stages = p.At(transform.OnIngest)
+	}
+	for _, stage := range stages {
 		if reporter, ok := stage.Transformer.(outageReporter); ok {
 			if err := reporter.Outage(account, patterns); err != nil {
 				return err

@@ -64,7 +64,7 @@ func (g Delegate) MissedAfterRename(from, to []byte) (name string) {
 	if p == nil {
 		return ""
 	}
-	p.AnyStage(pipeline.EgressHooks, func(s *pipeline.Stage) bool {
+	p.AnyStage(pipeline.EgressHooks, g.account, func(s *pipeline.Stage) bool {
 		if s.Selects(g.account, from) && !s.Selects(g.account, to) {
 			name = s.Name
 		}
@@ -94,7 +94,8 @@ func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed)
 	if err != nil {
 		return nil, err
 	}
-	due := slices.DeleteFunc(slices.Clone(p.At(transform.OnPublish)), func(s pipeline.Stage) bool { return passed(&s) })
+	stages := p.For(transform.OnPublish, g.account)
+	due := slices.DeleteFunc(slices.Clone(stages), func(s pipeline.Stage) bool { return passed(&s) })
 	chain := pipeline.NewChain(pipeline.New(due, nil), g.at(transform.OnPublish))
 	run := pipeline.NewRun(chain, &ingestOwner{g.runner, a})
 	defer run.Release()

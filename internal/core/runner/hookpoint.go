@@ -23,7 +23,7 @@ func (g Delegate) at(hook transform.Hooks) pipeline.HookPoint {
 // Applies reports whether a transform at a hook selects a subject. It does not block.
 func (g Delegate) Applies(hook transform.Hooks, subject []byte) bool {
 	p, at := g.runner.Current(), g.at(hook)
-	return p != nil && slices.ContainsFunc(p.At(at.Hook), func(s pipeline.Stage) bool {
+	return p != nil && slices.ContainsFunc(p.For(at.Hook, at.Account), func(s pipeline.Stage) bool {
 		return s.Concerns(at.Account, at.Connection, subject)
 	})
 }

@@ -71,6 +71,13 @@ func (r *Runner) ingest(
 	return nil
 }
 
+// ForgetAccount drops the cached results of an account that has been removed.
+func (r *Runner) ForgetAccount(name string) {
+	r.ingestChains.mu.Lock()
+	defer r.ingestChains.mu.Unlock()
+	delete(r.ingestChains.idle, name)
+}
+
 // chainPool keeps idle ingest chains by account, so that their caches last.
 type chainPool struct {
 	mu       sync.Mutex
