@@ -115,7 +115,7 @@ func (c *bucketCopy) lookup(ctx context.Context, key string) (value []byte, foun
 		return nil, false, errOutOfDate
 	}
 	e, ok := c.table.entries[key]
-	if !ok || e.deleted || e.expires != 0 && e.expires <= c.now().UnixNano() {
+	if !ok || e.expires != 0 && e.expires <= c.now().UnixNano() {
 		return nil, false, nil
 	}
 	return e.value, true, nil
@@ -164,77 +164,4 @@ func (c *bucketCopy) free() {
 	if c.table != nil { // only the watcher's goroutine writes it
 		c.set(nil, host.ErrClosed)
 	}
-}
-
-// entryOverhead is the memory of an entry beside its key and value, in bytes.
-const entryOverhead = 128
-
-// entry is the last message of a key.
-type entry struct {
-	value   []byte
-	seq     uint64
-	expires int64 // Unix nanoseconds; 0 for never
-	deleted bool  // the message is a delete or purge marker
-}
-
-func (e *entry) size(key string) int64 { return int64(len(key) + len(e.value) + entryOverhead) }
-
-// table has an entry for each subject of a bucket's stream.
-type table struct {
-	entries  map[string]entry
-	bytes    int64
-	lease    *budget.Lease
-	charged  int64 // to lease
-	reserved int64 // the least to charge, while the table is being loaded
-
-	// For authenticators:
-	confirmed time.Time        // the last moment at which the table is known to have been current
-	changed   func(key string) // nil until look-ups use the table
-}
-
-func (t *table) noteChange(key string) {
-	if t.changed != nil {
-		t.changed(key)
-	}
-}
-
-// charge makes the lease cover the table.
-func (t *table) charge() error {
-	due := max(t.bytes, t.reserved)
-	t.lease.Return(max(t.charged-due, 0))
-	err := t.lease.Take(max(due-t.charged, 0))
-	if err == nil {
-		t.charged = due
-	}
-	return err
-}
-
-func (t *table) put(key string, e entry) {
-	if old, ok := t.entries[key]; ok {
-		t.bytes -= old.size(key)
-	}
-	t.entries[key] = e
-	t.bytes += e.size(key)
-	t.noteChange(key)
-}
-
-// removeBefore removes the entries that have expired by now, or whose sequence is below first.
-func (t *table) removeBefore(first uint64, now int64) {
-	for key, e := range t.entries {
-		if e.seq < first || e.expires != 0 && e.expires <= now {
-			delete(t.entries, key)
-			t.bytes -= e.size(key)
-			t.noteChange(key)
-		}
-	}
-}
-
-// countUpTo returns the number of entries with at most that sequence.
-func (t *table) countUpTo(last uint64) (n int) {
-	for _, e := range t.entries {
-		if e.seq <= last {
-			n++
-		}
-	}
-	return n
 }

@@ -1,6 +1,7 @@
 package hostservice
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -24,6 +25,66 @@ const (
 type counters struct {
 	users     int      // guarded by Manager.mu
 	byAccount sync.Map // of *counterTable
+
+	mu sync.Mutex // guards the fields below; taken before the lock of a table
+	// absent says, for the forgotten accounts that have expiring counters, when the last of those expires.
+	absent map[string]time.Time
+	swept  time.Time // when absent was last searched
+}
+
+// errTableDropped says that an empty table was dropped after the caller had got it.
+var errTableDropped = errors.New("the table of counters was dropped")
+
+// increment adds to a counter of an account.
+func (c *counters) increment(
+	account string, payer *budget.Account, key string, delta int64, ttl time.Duration, now time.Time,
+) (int64, error) {
+	for {
+		sum, err := c.of(account, payer).increment(key, delta, ttl, now)
+		if !errors.Is(err, errTableDropped) {
+			return sum, err
+		}
+	}
+}
+
+// forget drops the expired counters of a forgotten account, and of those that were forgotten before. The other counters
+// stay, or a tenant could reset a quota by leaving.
+func (c *counters) forget(account string, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.dropExpiredLocked(account, now)
+	if now.Sub(c.swept) < sweepInterval {
+		return
+	}
+	c.swept = now
+	for name, expires := range c.absent {
+		if !now.Before(expires) {
+			c.dropExpiredLocked(name, now)
+		}
+	}
+}
+
+func (c *counters) dropExpiredLocked(account string, now time.Time) {
+	delete(c.absent, account)
+	table, found := c.byAccount.Load(account)
+	if !found {
+		return
+	}
+	t := table.(*counterTable)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sweepLocked(now)
+	switch {
+	case t.ended != nil: // the transform is closed
+	case len(t.byKey) == 0:
+		t.ended = errTableDropped
+		c.byAccount.Delete(account)
+	case t.lastExpiry.After(now):
+		if c.absent == nil {
+			c.absent = make(map[string]time.Time)
+		}
+		c.absent[account] = t.lastExpiry
+	}
 }
 
 // of returns the table of an account. A new one is charged to payer, which may be nil.
@@ -42,6 +103,7 @@ func (c *counters) free() {
 		t := table.(*counterTable)
 		t.mu.Lock()
 		t.byKey = nil
+		t.ended = host.ErrClosed
 		t.lease.Release()
 		t.mu.Unlock()
 	}
@@ -56,8 +118,10 @@ func (c *counter) expired(now time.Time) bool { return !c.expires.IsZero() && !n
 
 // counterTable has the counters of one transform in one account.
 type counterTable struct {
-	mu         sync.Mutex          // guards all below
-	byKey      map[string]*counter // nil once it is freed
+	mu         sync.Mutex // guards all below
+	byKey      map[string]*counter
+	ended      error     // why it takes no more increments, or nil
+	lastExpiry time.Time // of any counter
 	lease      *budget.Lease
 	bytes      int
 	swept      time.Time
@@ -73,8 +137,8 @@ func (t *counterTable) increment(key string, delta int64, ttl time.Duration, now
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.byKey == nil {
-		return 0, host.ErrClosed
+	if t.ended != nil {
+		return 0, t.ended
 	}
 	c := t.byKey[key]
 	if c == nil || c.expired(now) {
@@ -114,6 +178,9 @@ func (t *counterTable) createLocked(key string, ttl time.Duration, now time.Time
 	c := new(counter)
 	if ttl > 0 {
 		c.expires = now.Add(ttl)
+	}
+	if c.expires.After(t.lastExpiry) {
+		t.lastExpiry = c.expires
 	}
 	t.byKey[strings.Clone(key)] = c // the key may be part of a larger string
 	t.bytes += size

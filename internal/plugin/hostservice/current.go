@@ -62,8 +62,7 @@ func (r *reporter) compare(old, next *table) {
 	}
 	for key, is := range next.entries {
 		was, existed := old.entries[key]
-		if !existed || was.seq != is.seq || was.expires != is.expires || was.deleted != is.deleted ||
-			!bytes.Equal(was.value, is.value) {
+		if !existed || was.seq != is.seq || was.expires != is.expires || !bytes.Equal(was.value, is.value) {
 			r.keyChanged(key)
 		}
 	}

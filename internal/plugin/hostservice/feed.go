@@ -40,6 +40,7 @@ var (
 // table, while look-ups still use the old one.
 type feed struct {
 	*watcher
+	ctx      context.Context // ends with the feed
 	service  *broker.Service
 	messages chan *broker.Message
 	info     *api.StreamInfo // from before the consumer was created
@@ -55,6 +56,9 @@ type feed struct {
 
 	complete uint64      // the stream sequence up to which nothing remains to be delivered
 	awaited  *checkpoint // or nil
+
+	origin        string // the bucket in the subjects of all deliveries, or "*" if they differ
+	verifications verifications
 }
 
 // follow creates a feed and applies its messages until it fails. The stream was current at asOf.
@@ -62,7 +66,7 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo, asOf time.Ti
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	f := &feed{
-		watcher: w, messages: make(chan *broker.Message, feedBuffer), info: info,
+		watcher: w, ctx: ctx, messages: make(chan *broker.Message, feedBuffer), info: info,
 		table: &table{entries: make(map[string]entry), lease: w.set.payer.NewLease(), confirmed: asOf},
 	}
 	defer func() {
@@ -70,9 +74,7 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo, asOf time.Ti
 			f.table.lease.Release()
 		}
 	}()
-	// A copy that cannot fit is refused before it is loaded, or each attempt would fill the heap with garbage.
-	f.table.reserved = loadingSize(&info.State, w.set.limit)
-	err := f.table.charge()
+	err := f.reserve()
 	if err != nil {
 		w.refuse(err)
 		return err
@@ -101,8 +103,11 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo, asOf time.Ti
 	f.created = consumer.Created
 	f.initial = consumer.Delivered.Consumer + consumer.NumPending
 	err = f.run(ctx)
+	if !f.live && (errors.Is(err, errTooLarge) || budget.IsRefusal(err)) {
+		w.nextTrial = time.Now().Add(trialPause * time.Since(asOf))
+	}
 	if errors.Is(err, errTooLarge) {
-		w.giveUp(f.currentState())
+		w.giveUp(f.oversizedState())
 	}
 	if budget.IsRefusal(err) {
 		w.refuse(err)
@@ -114,10 +119,23 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo, asOf time.Ti
 	return err
 }
 
-// loadingSize estimates the size of a stream's table. That also covers the messages on their way to it.
-func loadingSize(state *api.StreamState, limit int64) int64 {
+// reserve refuses a copy that cannot fit before it is loaded, or each attempt would fill the heap with garbage.
+func (f *feed) reserve() error {
+	state := &f.info.State
+	f.table.reserved = min(loadingSize(state), f.set.limit)
+	err := f.table.charge()
+	mayBeMarkers := state.Bytes <= state.Messages*maxMarkerSize
+	if err != nil && mayBeMarkers && time.Now().After(f.nextTrial) { // only a load shows how many keys are live
+		f.table.reserved = 0
+		return nil
+	}
+	return err
+}
+
+// loadingSize estimates the size of a stream's table with all markers. That also covers the messages on their way.
+func loadingSize(state *api.StreamState) int64 {
 	perKey := state.Bytes/max(state.Messages, 1) + entryOverhead
-	return min(int64(perKey)*int64(state.NumSubjects), limit)
+	return int64(perKey) * int64(state.NumSubjects)
 }
 
 // refuse makes look-ups fail for an error of the budget.
@@ -162,6 +180,8 @@ func (f *feed) run(ctx context.Context) (err error) {
 		case m := <-f.messages:
 			f.heard = true
 			err = f.apply(m)
+		case v := <-f.verifications.running:
+			err = f.endVerification(v)
 		case <-f.advised:
 			err = f.compare()
 		case <-checks.C:
@@ -198,6 +218,7 @@ func (f *feed) apply(m *broker.Message) error {
 	f.complete = max(f.complete, d.StreamSeq)
 	tokens := strings.SplitN(string(m.Subject), ".", 3) // a mirror has the subjects of the original bucket
 	key := strings.Clone(tokens[len(tokens)-1])
+	f.noteOrigin(tokens[min(1, len(tokens)-1)])
 	e := f.entryOf(m, d)
 	f.copy.mu.Lock()
 	defer f.copy.mu.Unlock()
@@ -208,7 +229,15 @@ func (f *feed) apply(m *broker.Message) error {
 	if f.table.bytes > f.set.limit {
 		return errTooLarge
 	}
-	return f.table.charge()
+	return f.chargeLocked()
+}
+
+func (f *feed) noteOrigin(bucket string) {
+	if f.origin == "" {
+		f.origin = bucket
+	} else if f.origin != bucket {
+		f.origin = "*"
+	}
 }
 
 func (f *feed) entryOf(m *broker.Message, d jsclient.Delivery) entry {
@@ -292,7 +321,7 @@ func (f *feed) check() error {
 }
 
 // compare looks for changes of the stream that no message tells. It removes what has left the start of the stream, and
-// fails if anything else is missing or different.
+// fails if only a new load can show what else is missing or different.
 func (f *feed) compare() error {
 	info, err := f.client.StreamInfo(f.stream)
 	if err != nil {
@@ -307,24 +336,26 @@ func (f *feed) compareWith(info *api.StreamInfo) error {
 		return errChanged
 	}
 	state := &info.State
-	if len(f.table.entries) <= state.NumSubjects {
+	if f.table.subjects() <= state.NumSubjects {
 		return nil
 	}
 	f.copy.mu.Lock()
 	f.table.removeBefore(state.FirstSeq, f.copy.now().UnixNano())
-	_ = f.table.charge() // it can only shrink
+	_ = f.chargeLocked() // it can only shrink
 	f.copy.mu.Unlock()
-	if f.table.countUpTo(state.LastSeq) > state.NumSubjects {
-		return errChanged
+	if surplus := f.table.subjectsUpTo(state.LastSeq) - state.NumSubjects; surplus > 0 {
+		return f.resolveSurplus(surplus, state)
 	}
 	return nil
 }
 
-// currentState returns the stream's state as it is now, or else as it was when the feed began.
-func (f *feed) currentState() *api.StreamState {
-	info, err := f.client.StreamInfo(f.stream)
-	if err != nil {
-		return &f.info.State
+// oversizedState returns the stream's state as it is now, or else as it was when the feed began. Its last sequence is
+// one that the feed has seen, because the later messages may be deletions.
+func (f *feed) oversizedState() *api.StreamState {
+	state := f.info.State
+	if info, err := f.client.StreamInfo(f.stream); err == nil {
+		state = info.State
 	}
-	return &info.State
+	state.LastSeq = max(f.info.State.LastSeq, f.complete)
+	return &state
 }

@@ -104,6 +104,25 @@ func (s *Services) copiesFor(account string) (copies []*bucketCopy) {
 	return copies
 }
 
+// ForgetAccount releases what the services hold for an account that the server has forgotten, except for counters that
+// have not expired.
+func (s *Services) ForgetAccount(account string) {
+	s.mu.Lock()
+	if s.closed {
+		s.mu.Unlock()
+		return
+	}
+	rq := s.requesters[account]
+	delete(s.requesters, account)
+	s.mu.Unlock()
+	if rq != nil {
+		rq.Close()
+	}
+	if s.counters != nil {
+		s.counters.forget(account, s.manager.now())
+	}
+}
+
 // Close releases what the services hold.
 func (s *Services) Close() {
 	s.mu.Lock()
@@ -170,7 +189,7 @@ func (s *Services) Increment(ctx context.Context, key string, delta int64, ttl t
 	if err != nil {
 		return 0, err
 	}
-	return s.counters.of(account, s.payer).increment(key, delta, ttl, s.manager.now())
+	return s.counters.increment(account, s.payer, key, delta, ttl, s.manager.now())
 }
 
 // Ask implements [host.Speaker].

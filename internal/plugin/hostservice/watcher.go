@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -24,6 +25,8 @@ const (
 	checkInterval = 5 * time.Second
 	// warnAfter is the time for which a copy may be out of date without a warning.
 	warnAfter = 10 * time.Second
+	// trialPause is the pause after a load that did not fit, as a multiple of its duration.
+	trialPause = 20
 )
 
 var (
@@ -43,12 +46,16 @@ type watcher struct {
 	client   jsclient.Client
 	// advised gets an element when the stream has been created, updated or deleted.
 	advised chan struct{}
+	tasks   sync.WaitGroup // the verifications of its feeds
 
 	loaded    bool             // the copy has had a table since the bucket was last missing
 	failing   time.Time        // since when the copy is out of date; zero while it is not
 	warned    bool             // of that
 	lastAsked time.Time        // when a look-up was last seen to have found no table, or else the start
 	oversized *api.StreamState // the state at which the bucket did not fit, or nil
+	nextTrial time.Time        // when a bucket that may not fit is loaded again
+
+	extraMarkers int // how many a table may keep beyond minMarkers
 }
 
 func newWatcher(set *bucketSet, account string, c *bucketCopy) *watcher {
@@ -64,6 +71,7 @@ func newWatcher(set *bucketSet, account string, c *bucketCopy) *watcher {
 // run returns when ctx ends, the account is gone, or the copy is unused.
 func (w *watcher) run(ctx context.Context) {
 	defer w.requests.Close()
+	defer w.tasks.Wait()
 	advisories, err := w.set.manager.broker().NewService(broker.ServiceOptions{
 		Name: "bucket " + w.set.bucket, NonBlocking: true, Handle: w.advise,
 	})
@@ -133,10 +141,16 @@ func (w *watcher) synchronize(ctx context.Context) error {
 	if w.copy.reporter != nil && hasOrigin(info) {
 		return errHasOrigin
 	}
-	if was := w.oversized; was != nil && info.State.Bytes >= was.Bytes {
+	if w.oversized != nil && !w.mayHaveShrunk(&info.State) {
 		return errTooLarge
 	}
 	return w.follow(ctx, info, asked)
+}
+
+// mayHaveShrunk reports whether an oversized bucket is worth another load. A marker can be larger than the value that
+// it deletes, so any new message may have made room.
+func (w *watcher) mayHaveShrunk(state *api.StreamState) bool {
+	return state.Bytes < w.oversized.Bytes || state.LastSeq != w.oversized.LastSeq && time.Now().After(w.nextTrial)
 }
 
 // handle updates the copy for the error of synchronize, and reports whether to try again soon.
@@ -184,13 +198,13 @@ func (w *watcher) recovered() {
 	w.warned = false
 }
 
-// giveUp releases the table of a bucket that does not fit. It is loaded again once its stream has shrunk.
+// giveUp releases the table of a bucket that does not fit. It is loaded again once it may have shrunk.
 func (w *watcher) giveUp(state *api.StreamState) {
 	if w.oversized == nil {
 		w.log.Error("A key-value bucket does not fit into grants.kv_memory; look-ups fail", "limit", w.set.limit)
 	}
 	w.oversized = state
 	w.loaded = true
-	w.copy.set(nil, fmt.Errorf("%w: the bucket %q needs more than the %d bytes of grants.kv_memory",
-		host.ErrLimit, w.set.bucket, w.set.limit))
+	w.copy.set(nil, oversizedError{fmt.Errorf("%w: the bucket %q needs more than the %d bytes of grants.kv_memory",
+		host.ErrLimit, w.set.bucket, w.set.limit)})
 }
