@@ -83,7 +83,7 @@ func (g *guest) readMetered() *meteredModule {
 
 // keepMetered writes the file for readMetered. The caller holds the folder of the cache.
 func (g *guest) keepMetered() {
-	if len(g.sliced) < minCachedModule || g.sum == (artefact.Sum{}) || thisProgram() == "" {
+	if g.meteredBytes == nil || len(g.sliced) < minCachedModule || g.sum == (artefact.Sum{}) || thisProgram() == "" {
 		return
 	}
 	m := meteredModule{Program: thisProgram(), Sum: g.sum.String(), Cost: g.cost, sliced: g.sliced}

@@ -1,6 +1,7 @@
 package wasm
 
 import (
+	"cmp"
 	"reflect"
 
 	"github.com/tetratelabs/wazero/api"
@@ -15,15 +16,24 @@ const (
 	maxIdleStack = 256 << 10
 )
 
-// charge is the memory that one instance has taken from its tenant's budget.
+// charge is the memory that one instance has taken from a budget.
 type charge struct {
 	budget.WorkingSet
 	refusal error // of the latest request in the current call, or nil
 }
 
+// operatorHost is a host that has a budget for the instances of the operator's scripts.
+type operatorHost interface {
+	// OperatorBudget returns nil for the transform of a tenant.
+	OperatorBudget() *budget.Account
+}
+
+// instanceBudget returns the budget that pays for instances, or nil.
+func (s *hostState) instanceBudget() *budget.Account { return cmp.Or(s.payer.Account, s.operator) }
+
 // newCharge returns the charge for a further instance.
 func (s *hostState) newCharge() charge {
-	c := charge{WorkingSet: budget.WorkingSet{Account: s.payer.Account}}
+	c := charge{WorkingSet: budget.WorkingSet{Account: s.instanceBudget()}}
 	others := s.instances.Add(1) - 1
 	if s.payer.Committed && others == 0 {
 		c.Guaranteed = guaranteedMemory
@@ -33,6 +43,10 @@ func (s *hostState) newCharge() charge {
 
 // pay charges for more memory of the instance. Once the transform serves, that may wait for other instances.
 func (i *instance) pay(bytes int64) error {
+	if i.hostState.operator != nil { // the operator's mask must run, whatever the tenants hold
+		i.charge.Displace(bytes)
+		return nil
+	}
 	if i.hostState.serving.Load() {
 		i.charge.refusal = i.charge.Grow(i.calling, bytes)
 	} else {

@@ -33,9 +33,9 @@ const (
 
 // guest is a validated module, ready to be compiled. It is immutable except for its counters and warnings.
 type guest struct {
+	*meteredBytes // nil for a script
+
 	name    string
-	metered []byte // the module with its fuel counter
-	sliced  []byte // the same with its fuel in slices
 	limits  limits
 	grants  grants
 	missing guestgrant.Names // grants that its imports need and lack; with any, it may only describe itself
@@ -60,7 +60,7 @@ type guest struct {
 func newGuest(ctx context.Context, a *artefact.Artefact, module []byte, sum artefact.Sum) (*guest, error) {
 	g := &guest{
 		name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), sum: sum, cache: a.Cache,
-		file: a.Location, figures: new(figures),
+		file: a.Location, figures: new(figures), meteredBytes: new(meteredBytes),
 	}
 	g.log = cmp.Or(a.Log, slog.New(slog.DiscardHandler))
 	if a.Content != "" {
@@ -123,8 +123,12 @@ func (g *guest) meter(ctx context.Context, module []byte) error {
 	default:
 		g.limits.fuel = longFuel
 	}
+	if err != nil {
+		return err
+	}
 	g.metered = metered
-	return err
+	g.meteredBytes = g.intern(g.sum)
+	return nil
 }
 
 // checkExports refuses a module that lacks the functions of the guest ABI.

@@ -40,7 +40,8 @@ type hostState struct {
 	secrets *strings.Replacer
 
 	payer      budget.Payer
-	stateLease *budget.Lease // pays for state
+	operator   *budget.Account // pays for the instances of the operator's transform script; otherwise nil
+	stateLease *budget.Lease   // pays for state
 	instances  atomic.Int64
 	serving    atomic.Bool // the transform has been opened
 

@@ -106,8 +106,8 @@ type opened struct {
 	// storeMemory is the memory size of a store's single instance, or 0 if there is none.
 	storeMemory atomic.Uint64
 
-	mu    sync.Mutex // guards pools
-	pools []*pool    // every pool of this driver
+	mu    sync.Mutex         // guards pools
+	pools map[*pool]struct{} // every pool of this driver
 }
 
 // unloadDelay is how long an unused program stays loaded. It may be reopened at once, and loading a large one is slow.
@@ -139,7 +139,7 @@ func (p *plugin) openWith(ctx context.Context, h host.Host) (*opened, error) {
 	}
 	s.payer = budget.From[budget.Payer](ctx)
 	s.stateLease = s.payer.Account.NewLease()
-	o := &opened{plugin: p, hostState: s, lease: s.payer.NewLease()}
+	o := &opened{plugin: p, hostState: s, lease: s.payer.NewLease(), pools: make(map[*pool]struct{})}
 	p.loading.Lock()
 	defer p.loading.Unlock()
 	if p.unload != nil {
@@ -176,14 +176,22 @@ func (o *opened) newPoolOf(p *program, limit int) *pool {
 		i, _, err := o.startProgram(p)
 		return i, err
 	})
-	q.offer = o.hostState.payer.Account.NewIdle(q.reclaim)
+	q.offer = o.hostState.instanceBudget().NewIdle(q.reclaim)
 	if o.plugin.keepsStateInInstances() {
 		q.minIdle = 1
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.pools = append(o.pools, q)
+	o.pools[q] = struct{}{}
 	return q
+}
+
+// closePool closes one of the driver's pools.
+func (o *opened) closePool(q *pool) {
+	q.close()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.pools, q)
 }
 
 // keepsStateInInstances reports whether closing the last instance would lose more than caches, which is all that a
@@ -219,7 +227,7 @@ func (o *opened) startProgram(p *program) (*instance, *frame.Reply, error) {
 // close closes all instances. None may be in use.
 func (o *opened) close() error {
 	o.mu.Lock()
-	for _, q := range o.pools {
+	for q := range o.pools {
 		q.close()
 	}
 	o.mu.Unlock() // status takes this lock while it holds the plugin's
@@ -278,6 +286,7 @@ func (p *plugin) status() artefact.Status {
 	s := artefact.Status{Since: p.since, Restarts: p.failures.Load(), Figures: p.figures.all()}
 	for o := range p.opened {
 		s.State = artefact.Running
+		s.StateUsage = max(s.StateUsage, o.hostState.stateUsage())
 		instances, memory := o.size()
 		s.Instances, s.Memory = s.Instances+instances, s.Memory+memory
 	}
@@ -297,7 +306,7 @@ func (o *opened) size() (instances int, memory uint64) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, q := range o.pools {
+	for q := range o.pools {
 		live, bytes := q.size()
 		instances, memory = instances+live, memory+bytes
 	}

@@ -19,7 +19,7 @@ const idleTime = 30 * time.Second
 type pool struct {
 	limit   int                       // maximum number of instances
 	start   func() (*instance, error) // creates a ready instance
-	offer   *budget.Idle              // lets a shortage of memory call reclaim; nil unless a tenant pays
+	offer   *budget.Idle              // lets a shortage of memory call reclaim; nil without a budget
 	minIdle int                       // idle instances that reclaim leaves
 
 	mu    sync.Mutex // guards all below
@@ -27,11 +27,19 @@ type pool struct {
 	idle  []*instance
 	live  int // instances, idle ones included
 	trim  *time.Timer
-	// trimming is set while trim is pending.
-	trimming bool
+	state poolState
 	// offered is set from an offer until reclaim runs, so that most calls of put take no lock of the budget.
 	offered bool
 }
+
+// poolState says what becomes of a pool's idle instances.
+type poolState uint8
+
+const (
+	poolSteady    poolState = iota // there is at most one, which stays
+	poolShrinking                  // trim is pending, and closes a surplus one
+	poolClosed                     // each is closed at once
+)
 
 func newPool(limit int, start func() (*instance, error)) *pool {
 	q := &pool{limit: limit, start: start}
@@ -121,13 +129,18 @@ func (q *pool) put(i *instance) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.idle = append(q.idle, i)
+	if q.state == poolClosed {
+		q.closeOldestLocked()
+		q.freed.Broadcast()
+		return
+	}
 	q.freed.Signal()
 	if !q.offered {
 		q.offered = true
 		q.offer.Offer()
 	}
-	if len(q.idle) > 1 && !q.trimming {
-		q.trimming = true
+	if len(q.idle) > 1 && q.state == poolSteady {
+		q.state = poolShrinking
 		if q.trim == nil {
 			q.trim = time.AfterFunc(idleTime, q.shrink)
 		} else {
@@ -153,8 +166,11 @@ func (q *pool) decrementLive() {
 func (q *pool) shrink() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.trimming = len(q.idle) > 1
-	if !q.trimming {
+	if q.state == poolClosed {
+		return
+	}
+	if len(q.idle) <= 1 {
+		q.state = poolSteady
 		return
 	}
 	q.closeOldestLocked()
@@ -188,7 +204,7 @@ func (q *pool) size() (instances int, memory uint64) {
 	return q.live, memory
 }
 
-// close closes all instances. None may be in use.
+// close closes the idle instances now, and the others when they are returned.
 func (q *pool) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -196,9 +212,8 @@ func (q *pool) close() {
 		q.trim.Stop()
 	}
 	q.offer.Withdraw()
-	q.trimming = true // stops put from scheduling another trim
-	for _, i := range q.idle {
-		i.close()
+	q.state = poolClosed
+	for len(q.idle) > 0 {
+		q.closeOldestLocked()
 	}
-	q.idle, q.live = nil, 0
 }

@@ -15,20 +15,16 @@ import (
 	"github.com/trellismq/trellis/internal/base/budget"
 )
 
-// program is a compiled guest. It is safe for concurrent use.
+// program is a guest with its compiled code. It is safe for concurrent use.
 type program struct {
 	*guest
-	runtime wazero.Runtime
-	module  wazero.CompiledModule
-	// imports is set when the guest calls functions of the host.
-	imports bool
+	*compiledCode
 	// short is set when its fuel is not in slices.
 	short bool
 	// instanceCost is the memory of a new instance.
 	instanceCost int64
 
-	cache   wazero.CompilationCache // owns the compiled code; nil if the runtime does
-	release func()                  // returns the memory to its budget, and the folder of the cache
+	release func() error // ends its use of the code and of the cache's folder, and returns the memory to its budget
 }
 
 // compile makes a program, which the caller closes. A cache that cannot be written or read costs only time.
@@ -39,7 +35,8 @@ func (g *guest) compile(ctx context.Context) (*program, error) {
 	return g.compileModule(ctx, g.metered, g.short)
 }
 
-// compileModule is compile for one of the guest's metered modules.
+// compileModule is compile for one of the guest's metered modules. A tenant pays in full for code that it shares, so
+// that its charge does not depend on what others deploy or remove.
 func (g *guest) compileModule(ctx context.Context, module []byte, short bool) (*program, error) {
 	payer := budget.From[budget.Payer](ctx)
 	lease := payer.NewLease()
@@ -48,29 +45,31 @@ func (g *guest) compileModule(ctx context.Context, module []byte, short bool) (*
 		return nil, err
 	}
 	dir, releaseCache := g.holdCache()
-	release := func() {
-		lease.Release()
-		releaseCache()
-	}
-	ctx = experimental.WithCompilationWorkers(ctx, g.compilerThreads(payer))
-	var p *program
-	err = payer.Compile(ctx, g.cost.Scratch+g.cost.Function, func() (err error) {
-		p, err = g.compileCached(ctx, dir, module, short)
-		return err
+	shared := holdCode(g.codeKey(short))
+	p := &program{guest: g, short: short, instanceCost: g.cost.Instance + g.cost.Memory}
+	p.release = sync.OnceValue(func() error {
+		defer releaseCache()
+		defer lease.Release()
+		return shared.release()
 	})
+	if shared.code.Load() == nil {
+		ctx = experimental.WithCompilationWorkers(ctx, g.compilerThreads(payer))
+		err = payer.Compile(ctx, g.cost.Scratch+g.cost.Function, func() error {
+			return shared.compileOnce(func() (*compiledCode, error) { return g.compileCached(ctx, dir, module) })
+		})
+	}
 	if err == nil {
-		err = p.correctCharge(ctx, lease)
+		p.compiledCode = shared.code.Load()
+		err = p.correctCharge(lease)
 	}
 	if err != nil {
-		release()
-		return nil, err
+		return nil, errors.Join(err, p.release())
 	}
-	p.release = sync.OnceFunc(release)
 	return p, nil
 }
 
-// correctCharge replaces the estimate of the machine code with its size. If the budget refuses, it closes the runtime.
-func (p *program) correctCharge(ctx context.Context, lease *budget.Lease) error {
+// correctCharge replaces the estimate of the machine code with its size.
+func (p *program) correctCharge(lease *budget.Lease) error {
 	size, known := codeSize(p.module)
 	if !known {
 		return nil
@@ -79,64 +78,57 @@ func (p *program) correctCharge(ctx context.Context, lease *budget.Lease) error 
 		lease.Return(p.cost.Code - size)
 		return nil
 	}
-	err := lease.Take(size - p.cost.Code)
-	if err != nil {
-		return errors.Join(err, p.closeRuntime(ctx))
-	}
-	return nil
+	return lease.Take(size - p.cost.Code)
 }
 
 // compileCached compiles with the cache in dir, which is empty for none.
-func (g *guest) compileCached(ctx context.Context, dir string, module []byte, short bool) (*program, error) {
+func (g *guest) compileCached(ctx context.Context, dir string, module []byte) (*compiledCode, error) {
 	config := g.configured(wazero.NewRuntimeConfig())
 	if dir == "" {
-		return g.compileWith(ctx, config, module, short)
+		return g.compileWith(ctx, config, module)
 	}
 	cache, cacheErr := wazero.NewCompilationCacheWithDir(dir)
 	if cacheErr == nil {
-		var p *program
-		p, cacheErr = g.compileWith(ctx, config.WithCompilationCache(cache), module, short)
+		var code *compiledCode
+		code, cacheErr = g.compileWith(ctx, config.WithCompilationCache(cache), module)
 		if cacheErr == nil {
-			p.cache = cache
+			code.cache = cache
 			g.caching.Do(g.keepMetered)
-			return p, nil
+			return code, nil
 		}
 		_ = cache.Close(ctx) // it cannot fail
 	}
 	// wazero does not tell cache errors from others: the cache is the cause if compiling works without it.
-	p, err := g.compileWith(ctx, config, module, short)
+	code, err := g.compileWith(ctx, config, module)
 	if err == nil {
 		g.cacheWarning.Do(func() {
 			g.log.Warn("The cache of compiled modules cannot be used; the module is compiled at every start",
 				"dir", dir, "error", cacheErr)
 		})
 	}
-	return p, err
+	return code, err
 }
 
-func (g *guest) compileWith(
-	ctx context.Context, config wazero.RuntimeConfig, module []byte, short bool,
-) (*program, error) {
-	p := &program{guest: g, short: short, runtime: wazero.NewRuntimeWithConfig(ctx, config)}
-	p.instanceCost = g.cost.Instance + g.cost.Memory
+func (g *guest) compileWith(ctx context.Context, config wazero.RuntimeConfig, module []byte) (*compiledCode, error) {
+	code := &compiledCode{runtime: wazero.NewRuntimeWithConfig(ctx, config)}
 	var err error
-	p.module, err = p.runtime.CompileModule(ctx, module)
+	code.module, err = code.runtime.CompileModule(ctx, module)
 	if err == nil {
-		imported := p.module.ImportedFunctions()
-		p.imports = len(imported) > 0
-		err = g.provide(ctx, p.runtime, imported)
+		imported := code.module.ImportedFunctions()
+		code.imports = len(imported) > 0
+		err = g.provide(ctx, code.runtime, imported)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("compile: %w", err), p.runtime.Close(ctx))
+		return nil, errors.Join(fmt.Errorf("compile: %w", err), code.runtime.Close(ctx))
 	}
-	if isInterpreted(p.module) {
+	if isInterpreted(code.module) {
 		g.interpreterWarning.Do(func() {
 			g.log.Warn("The WASM module runs in the interpreter, about 40 times slower than compiled code: "+
 				"executable memory is denied (as by systemd's MemoryDenyWriteExecute), or the platform has no compiler",
 				"platform", goruntime.GOOS+"/"+goruntime.GOARCH)
 		})
 	}
-	return p, nil
+	return code, nil
 }
 
 // isInterpreted reports whether wazero chose its interpreter for a module. wazero falls back silently and has no API
@@ -172,19 +164,10 @@ func codeSize(module wazero.CompiledModule) (size int64, known bool) {
 	return size, true
 }
 
-// close closes the program and its instances. An interpreter is shared, and stays open.
-func (p *program) close(ctx context.Context) error {
+// close closes a program whose instances are closed. An interpreter stays open.
+func (p *program) close(context.Context) error {
 	if p.script != nil {
 		return nil
 	}
-	defer p.release()
-	return p.closeRuntime(ctx)
-}
-
-func (p *program) closeRuntime(ctx context.Context) error {
-	err := p.runtime.Close(ctx)
-	if p.cache != nil {
-		err = errors.Join(err, p.cache.Close(ctx))
-	}
-	return err
+	return p.release()
 }

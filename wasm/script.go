@@ -50,6 +50,9 @@ func (d *scriptDriver) Open(
 	if err != nil {
 		return nil, errors.Join(err, o.close())
 	}
+	if server, ok := h.(operatorHost); ok {
+		o.hostState.operator = server.OperatorBudget()
+	}
 	described := d.Describe()
 	t := &transformer{opened: o, reads: described.Reads, effects: described.Effects || grantsEffects(h)}
 	return scriptTransformer{t}, nil
@@ -134,6 +137,15 @@ func (i *instance) backtrace() string {
 // scriptTransformer is a transformer whose guest is an interpreter. An exception fails only its message, and leaves
 // the instance in use.
 type scriptTransformer struct{ *transformer }
+
+// ForgetAccount closes the instances of an account that the server has forgotten. They hold only caches, unlike those
+// of a stateful module.
+func (t scriptTransformer) ForgetAccount(account string) {
+	p, found := t.byAccount.LoadAndDelete(account)
+	if found {
+		t.closePool(p.(*pool))
+	}
+}
 
 // Transform implements transform.Transformer.
 func (t scriptTransformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {

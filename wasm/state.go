@@ -65,3 +65,10 @@ func (s *hostState) dropState() {
 	s.state, s.size = make(map[string][]byte), 0
 	s.stateLease.Release()
 }
+
+// stateUsage returns the part of the granted memory that the state takes.
+func (s *hostState) stateUsage() float64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return float64(s.size) / float64(max(s.grants.state, 1))
+}

@@ -63,7 +63,7 @@ func (d *transformDriver) Open(
 	if d.description.State == transform.Stateless {
 		t.shared = p
 	} else {
-		p.close()
+		t.closePool(p)
 	}
 	if err := t.openSliced(ctx); err != nil {
 		return nil, errors.Join(err, o.close())

@@ -60,6 +60,8 @@ type Status struct {
 	Sum Sum
 	// Figures are the plugin's own counters by name; nil if it has none.
 	Figures map[string]uint64
+	// StateUsage is the part of the grant state that is in use, from 0 to 1.
+	StateUsage float64
 }
 
 // State is the life-cycle state of a plugin.

@@ -23,6 +23,9 @@ type Table struct {
 	mu       sync.Mutex // guards the fields below
 	limitsOf func(account string) Limits
 	accounts map[string]*Account
+	operator *Account // nil until Operator is called
+	// departed has the forgotten accounts whose budgets are still in use.
+	departed map[string]*Account
 }
 
 // Account is the budget of one account on one server. It is safe for concurrent use.
@@ -70,6 +73,7 @@ func (t *Table) Of(name string) *Account {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	delete(t.departed, name)
 	if account := t.accounts[name]; account != nil {
 		return account
 	}
@@ -80,6 +84,7 @@ func (t *Table) Of(name string) *Account {
 	}
 	if t.accounts == nil {
 		t.accounts = make(map[string]*Account)
+		t.departed = make(map[string]*Account)
 		t.server.overdraft = make(chan struct{}, 1)
 		t.server.scratchQueue = make(chan struct{}, 1)
 		t.server.scratchFreed = make(chan struct{}, 1)
@@ -88,12 +93,35 @@ func (t *Table) Of(name string) *Account {
 	return account
 }
 
-// Forget drops the budget of an account that has been removed, unless memory is still charged to it.
+// Operator returns the budget for the instances that the operator's scripts keep for accounts. It shares the accounts'
+// capacity, and is not among their Usage.
+func (t *Table) Operator() *Account {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.operator == nil {
+		t.operator = &Account{server: &t.server}
+		t.operator.share.Pool = &t.server.Accounts
+	}
+	return t.operator
+}
+
+// Forget drops the budget of an account that has been removed. If memory or a debt of CPU time is still charged to it,
+// a later call of Forget or Usage drops it.
 func (t *Table) Forget(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if account := t.accounts[name]; account != nil && account.memory.Load() == 0 {
-		delete(t.accounts, name)
+	if account := t.accounts[name]; account != nil {
+		t.departed[name] = account
+		t.dropDepartedLocked()
+	}
+}
+
+func (t *Table) dropDepartedLocked() {
+	for name, account := range t.departed {
+		if account.memory.Load() == 0 && account.Debt() <= 0 {
+			delete(t.accounts, name)
+			delete(t.departed, name)
+		}
 	}
 }
 
@@ -114,6 +142,7 @@ func (t *Table) Usage() map[string]Usage {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.dropDepartedLocked()
 	all := make(map[string]Usage, len(t.accounts))
 	for name, account := range t.accounts {
 		all[name] = Usage{

@@ -117,6 +117,9 @@ func (a *Account) shortage(needed int64) *MemoryError {
 // refuse counts a refusal, and returns it.
 func (a *Account) refuse(refusal *MemoryError) error {
 	a.refusals.Add(1)
+	if report := a.server.onShortage.Load(); report != nil && refusal.Shared {
+		(*report)(refusal)
+	}
 	return refusal
 }
 

@@ -50,6 +50,7 @@ type Server struct {
 	scratch     atomic.Int64 // bytes of running compilations
 	lookahead   atomic.Int64 // bytes that connections hold ahead of transforms, and stores ahead of readers
 	idle        idleList
+	onShortage  atomic.Pointer[func(*MemoryError)]
 
 	// Table.Of makes these channels with the first account.
 	overdraft    chan struct{} // held by the WorkingSet that is overdrawn
@@ -73,6 +74,10 @@ func (s *Server) SetLimit(bytes int64) {
 	s.Probation.set(bytes/probationPart, pressure)
 	s.cache.set(bytes/cachePart, pressure)
 }
+
+// OnShortage sets the function that is called whenever an account is refused a share of the server's memory. It must
+// not reserve memory.
+func (s *Server) OnShortage(report func(*MemoryError)) { s.onShortage.Store(&report) }
 
 // Limit returns the size of the budget in bytes, or 0.
 func (s *Server) Limit() int64 { return s.limit.Load() }

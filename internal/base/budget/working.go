@@ -61,6 +61,16 @@ func (w *WorkingSet) Grow(ctx context.Context, bytes int64) error {
 	return nil
 }
 
+// Displace adds memory that is neither refused nor waited for. It first reclaims idle memory down to the lowest
+// watermark, so that the working set takes no room from new work.
+func (w *WorkingSet) Displace(bytes int64) {
+	if s := w.Account.server; s.Limit() > 0 {
+		s.idle.reclaimUntil(&s.idle.all, func() bool { return bytes <= s.room(newInLargeAccount) })
+	}
+	w.Account.Force(bytes)
+	w.add(bytes)
+}
+
 func (w *WorkingSet) add(bytes int64) {
 	w.bytes += bytes
 	if w.Account != nil {
