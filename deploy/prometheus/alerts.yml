@@ -175,6 +175,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The plugin {{ $labels.plugin }} differs between the servers of the cluster."
+      - alert: TrellisGrantNearlyFull
+        expr: gnatsd_grant_usage_ratio >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.holder }} on {{ $labels.instance }} nearly fills the grant {{ $labels.grant }}."
       - alert: TrellisTransformFailing
         expr: rate(gnatsd_transformz_failures[5m]) > 0
         for: 10m

@@ -7,8 +7,10 @@
 // from other servers.
 //
 // A [Template] yields an account from its name alone. The configuration takes precedence over it, and it over a
-// document. Its accounts are forgotten while they are unused; those of documents stay, since their resolver may be down
-// when they are next needed. Loading a new account visits no other account but its exporters.
+// document. Loading a new account visits no other account but its exporters.
+//
+// The accounts of templates and of plugins are forgotten while they are unused. Those of an authenticator that keeps
+// documents stay, as in nats-server, since the source of a document may be down when it is next needed.
 //
 // Only the authenticator knows the format of documents, except that the mappings of a pushed JWT are checked here.
 //

@@ -41,7 +41,7 @@ type Keeper struct {
 	// Defined, if set, is called when an account has been defined, changed or removed. Calls may overlap and repeat.
 	// For the account of a template, only Name, Limits and Streams are set. Set it before the first account is loaded.
 	Defined func(*auth.Account)
-	// InUse, if set, keeps the account of a template from being forgotten. Set it before the first account is loaded.
+	// InUse, if set, keeps an account from being forgotten. Set it before the first account is loaded.
 	InUse  func(name string) bool
 	set    *account.Set
 	log    Logger
@@ -52,11 +52,12 @@ type Keeper struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	mu    sync.Mutex // guards all below, and orders the definitions of accounts
-	known map[string]*entry
-	live  instances
-	due   announced
-	later postponed
+	mu     sync.Mutex // guards all below, and orders the definitions of accounts
+	known  map[string]*entry
+	live   instances
+	sweeps sweeps
+	due    announced
+	later  postponed
 }
 
 // entry is the latest definition of an account.
@@ -65,6 +66,7 @@ type entry struct {
 	mappings []*mapping.Mapping
 	updated  time.Time
 	reported bool         // Defined has returned for it
+	idle     bool         // the last sweep found it unused, and nobody has loaded it since
 	timer    *clock.Timer // for the next expiry; nil if there has never been one
 	// incomplete is the time of the last failed lookup of an exporter; zero if none is missing.
 	incomplete time.Time
@@ -146,6 +148,7 @@ func (k *Keeper) loadResolved(ctx context.Context, name string) error {
 		}
 		return err
 	}
+	k.touch(name)
 	if k.upToDate(a) {
 		return nil
 	}
@@ -232,6 +235,7 @@ func (k *Keeper) gather(ctx context.Context, first *auth.Account) []*auth.Accoun
 
 // exporter returns the description of an account that another imports from, or nil if it needs none.
 func (k *Keeper) exporter(ctx context.Context, name string) (*auth.Account, error) {
+	k.touch(name)
 	if k.set.IsConfigured(name) || k.describes(name) {
 		return nil, nil
 	}
@@ -308,6 +312,7 @@ func (k *Keeper) enter(batch []*auth.Account) error {
 		k.completeLocked(k.known[a.Name], now)
 		k.setWithdrawnLocked(a.Name, false)
 	}
+	k.scheduleSweepLocked()
 	err := k.applyDescribedLocked(definitions)
 	if err != nil {
 		k.dropUndefinedLocked(batch)

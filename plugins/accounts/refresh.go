@@ -77,6 +77,7 @@ func (k *Keeper) refreshAll(due map[string]struct{}) {
 func (k *Keeper) Reload(ctx context.Context) {
 	k.mu.Lock()
 	names := slices.Collect(maps.Keys(k.known))
+	k.scheduleSweepLocked() // the new chain may keep no documents
 	k.mu.Unlock()
 	k.refreshAndLog(ctx, names)
 }
@@ -163,7 +164,7 @@ func (k *Keeper) withdraw(name string) error {
 	gone := &auth.Account{Name: name, Expires: k.now()}
 	k.mu.Lock()
 	e := k.known[name]
-	if e == nil { // a reload has claimed the name
+	if e == nil { // a reload has claimed the name, or the account is forgotten
 		k.mu.Unlock()
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/accountname"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -26,9 +25,6 @@ type Template struct {
 type instances struct {
 	templates []*liveTemplate
 	byName    map[string]*instance
-	sweep     clock.Timer
-	sweeping  bool // a sweep is scheduled or running
-	forgotten int  // since memory was last returned to the operating system
 }
 
 type liveTemplate struct {

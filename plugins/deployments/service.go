@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/mesh/routing"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/plugin/observe"
 	"github.com/trellismq/trellis/internal/plugin/transformcheck"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/deploy/api"
@@ -140,6 +141,8 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 	}
 	options := rollout.Options{
 		Server: d.Broker().Name(), Stores: d.DeploymentStores, Runtime: runtime, Log: d.Process().PluginLog,
+		Batch:          d.Transforms().Batch,
+		Erased:         func(key string) { wiring.Get[*observe.Logs](d.Contract()).Forget("transform/" + key) },
 		RollbackPolicy: func() rollout.RollbackPolicy { return d.policy.Load().Rollback() },
 		Announce: func(e *api.Event) {
 			if service := d.service.Load(); service != nil {

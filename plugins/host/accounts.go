@@ -24,6 +24,14 @@ func (a *Authentication) Resolve(ctx context.Context, account string) (*auth.Acc
 // ResolvesAccounts reports whether an authenticator of the current chain defines accounts.
 func (a *Authentication) ResolvesAccounts() bool { return a.current.Load().resolvesAccounts() }
 
+// KeepsDocuments reports whether an authenticator of the current chain stores the documents of accounts. Internal use:
+// only the server needs it.
+func (a *Authentication) KeepsDocuments() bool {
+	keeps := func(g *generation) bool { return g.description.Capabilities&auth.KeepsDocuments != 0 }
+	c := a.current.Load()
+	return c != nil && slices.ContainsFunc(c.links, keeps)
+}
+
 // WillResolveAccounts is ResolvesAccounts after the commit of a result of [Authentication.Prepare], which may be nil.
 func (a *Authentication) WillResolveAccounts(prepared config.Change) bool {
 	if c, changes := prepared.(*change); changes {

@@ -153,6 +153,7 @@ func (c *change) Commit() {
 		return
 	}
 	close(old.replaced)
+	c.owner.stats.retain(c.next)
 	if len(old.links) > 0 && len(c.next.links) == 0 {
 		NewLog(c.owner.environment.Log).Warn("The reload has removed all credentials: clients no longer have to log in")
 	}

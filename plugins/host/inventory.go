@@ -27,6 +27,22 @@ func (p *Plugins) InUse() []*Plugin {
 	return used
 }
 
+// Retain releases the plugins of files and addresses whose names are not among the configured ones. Each is listed until
+// it has closed. Call it after a reload, also a refused one. Internal use: only the server needs it.
+func (p *Plugins) Retain(configured []string) {
+	p.mu.Lock()
+	for name, plugin := range p.loaded {
+		isDeployed := plugin.source.Content != ""
+		isOpenStore := plugin.isStore() && plugin.Status().State != artefact.Idle // its streams may still be moving
+		if !isDeployed && !isOpenStore && !slices.Contains(configured, name) {
+			delete(p.loaded, name)
+			delete(p.renewed, name)
+		}
+	}
+	p.mu.Unlock()
+	p.InUse() // drops the plugins that have closed
+}
+
 // Absent returns the sorted names of the optional plugins that are in use but unavailable.
 func (p *Plugins) Absent() []string {
 	var names []string

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"unique"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/sdk/artefact"
@@ -76,6 +77,7 @@ type Plugin struct {
 	Optional bool
 
 	source    *artefact.Artefact
+	content   unique.Handle[string] // lets the deployments of one module share source.Content
 	loader    Runtime
 	restarted atomic.Pointer[artefactVersion] // set by the latest restart of a storage plugin
 }
@@ -191,8 +193,9 @@ func (p *Plugins) findIn(
 		return nil
 	}
 	fresh := &Plugin{Name: contract + "/" + name, Runtime: key, Location: location, Optional: !at.Required}
+	fresh.content = unique.Make(content)
 	a := &artefact.Artefact{
-		Name: fresh.Name, Location: location, Content: content, Settings: settings,
+		Name: fresh.Name, Location: location, Content: fresh.content.Value(), Settings: settings,
 		Log: NewLog(p.log).With("plugin", fresh.Name), Cache: p.cache,
 	}
 	readsFile := runtime.Options().Lookup("sha256") != nil

@@ -1,10 +1,13 @@
 package host
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -35,7 +38,7 @@ func (l *linkStats) record(began time.Time, verdict *auth.Verdict, err error) {
 	}
 }
 
-// statsTable holds the counters of all current and former links, by name.
+// statsTable holds the counters of the links, by name.
 type statsTable struct {
 	mu     sync.Mutex
 	byName map[string]*linkStats
@@ -51,6 +54,20 @@ func (l *statsTable) of(name string) *linkStats {
 		l.byName[name] = new(linkStats)
 	}
 	return l.byName[name]
+}
+
+// retain drops the counters of the links that are not in a chain.
+func (l *statsTable) retain(c *chain) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.byName, func(name string, _ *linkStats) bool {
+		return !slices.ContainsFunc(c.links, func(g *generation) bool { return g.name == name })
+	})
+}
+
+// BucketUsage says how full the authenticators' copies of buckets are. Internal use: only the server needs it.
+func (a *Authentication) BucketUsage() []hostservice.BucketUsage {
+	return a.environment.services.BucketUsage()
 }
 
 // Usage returns the statistics of each authenticator, in chain order.

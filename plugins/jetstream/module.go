@@ -18,7 +18,7 @@ func Module() module.Module {
 		New: func(h *module.Host) []module.Component {
 			s := &moduleService{Host: streamhost.HostOf(h)}
 			module.Provide[wiring.AccountObserver](h, s.accountChanged)
-			module.Provide[wiring.AccountUse](h, s.hasStreams)
+			module.Provide[wiring.AccountUse](h, s.usesAccount)
 			module.Provide[wiring.SharedStoreConditions](h, func() []wiring.PluginCondition {
 				return s.outages.conditions(s.Stores().Shared())
 			})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -111,7 +112,35 @@ func (s *moduleService) applyAccounts(js *JetStream, o *config.Options) {
 	}
 }
 
-// hasStreams implements wiring.AccountUse.
+// usesAccount implements wiring.AccountUse. Streams that are not served count too: they return when the resolver
+// announces their account again, which it can do only for a loaded one.
+func (s *moduleService) usesAccount(name string) bool {
+	js := s.running.Load()
+	return s.hasStreams(name) || js != nil && js.hasUnservedStreams(name)
+}
+
+func (js *JetStream) hasUnservedStreams(account string) bool {
+	js.mu.RLock()
+	defer js.mu.RUnlock()
+	_, found := js.unserved[account]
+	return found
+}
+
+// warnOfTransforms implements Options.purged. The transforms stay, since the account may live on and need its mask.
+func (s *moduleService) warnOfTransforms(account string) {
+	var names []string
+	for _, d := range s.Transforms().Deployments() {
+		if d.Tenant == account {
+			names = append(names, d.Config.Name)
+		}
+	}
+	if len(names) > 0 {
+		s.Logger.Warnf("The purged account %q still has the deployed transforms %q. If the account is gone for good, "+
+			"run `trellis plugin remove --owner %s --all`", account, names, shellword.Quote(account))
+	}
+}
+
+// hasStreams reports whether an account has streams in the cluster, or served ones on a single server.
 func (s *moduleService) hasStreams(name string) bool {
 	js := s.running.Load()
 	if js == nil {

@@ -99,10 +99,13 @@ func (r *Programs) ask(ctx context.Context, p *program, t timing) (artefact.Mani
 	return ask(ctx, p, t)
 }
 
+// maxKnown limits the remembered manifests. A program whose manifest was dropped is asked again.
+const maxKnown = 256
+
 func (r *Programs) remember(key string, m artefact.Manifest) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.known == nil {
+	if r.known == nil || len(r.known) >= maxKnown {
 		r.known = make(map[string]artefact.Manifest)
 	}
 	r.known[key] = m

@@ -36,6 +36,7 @@ type Deployed struct {
 
 // OpenDeployed opens a version without installing it. The caller must close it.
 func (t *Transforms) OpenDeployed(ctx context.Context, d Deployment, drivers Drivers) (*Deployed, error) {
+	defer t.forgetUnusedBudget(d.Tenant) // after a failure
 	if d.Tenant != "" {
 		confined := *d.Config
 		confined.Accounts = []string{d.Tenant}
@@ -139,7 +140,8 @@ func (t *Transforms) setDeployed(name string, g *generation) {
 	if g != nil {
 		t.deployed[name] = g
 	}
-	t.installLocked(t.configured.with(t.deployed))
+	t.stale.Store(true)
+	t.refreshLocked()
 	if old != nil {
 		old.Release()
 	}
@@ -155,26 +157,26 @@ func (t *Transforms) setDeployed(name string, g *generation) {
 // only what the operator's let through.
 func (r *stageSet) with(deployed map[string]*generation) *stageSet {
 	type member struct {
-		planned
+		*planned
 		generation *generation
 	}
 	var members []member
-	for i, p := range r.plan.stages {
-		members = append(members, member{p, r.generations[i]})
+	for i := range r.plan.stages {
+		members = append(members, member{&r.plan.stages[i], r.generations[i]})
 	}
 	for _, name := range slices.Sorted(maps.Keys(deployed)) {
 		if !slices.ContainsFunc(r.plan.stages, func(p planned) bool { return p.Name == name }) {
-			members = append(members, member{deployed[name].planned, deployed[name]})
+			members = append(members, member{&deployed[name].planned, deployed[name]})
 		}
 	}
 	slices.SortStableFunc(members, func(a, b member) int {
 		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.Order, b.Order))
 	})
 	plan := *r.plan
-	plan.stages = nil
+	plan.stages = make([]planned, 0, len(members))
 	all := &stageSet{plan: &plan}
 	for _, m := range members {
-		plan.stages = append(plan.stages, m.planned)
+		plan.stages = append(plan.stages, *m.planned)
 		all.generations = append(all.generations, m.generation)
 	}
 	var last []passage.Stage

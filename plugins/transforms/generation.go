@@ -60,11 +60,14 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 	}
 	if err == nil {
 		g.Tenure = tenure.Begin(g.host.log, g.close)
+		t.opened.add(g)
 	}
 	return g, err
 }
 
 func (g *generation) close(ctx context.Context) error {
+	g.host.owner.opened.remove(g)
+	defer g.host.owner.forgetUnusedBudget(g.tenant())
 	defer g.host.Close()
 	g.history.release()
 	return g.transformer.Close(ctx)

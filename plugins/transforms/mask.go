@@ -30,9 +30,10 @@ func (t *Transforms) warnOfMasksLocked(previous *stageSet) {
 	var warned []string
 	if previous != nil {
 		warned = previous.maskWarnings()
+		slices.Sort(warned)
 	}
 	for _, line := range t.current.maskWarnings() {
-		if !slices.Contains(warned, line) {
+		if _, found := slices.BinarySearch(warned, line); !found {
 			t.log.Warn(line)
 		}
 	}

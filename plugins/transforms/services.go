@@ -55,22 +55,18 @@ func (p *planned) failureVerdict() transform.Verdict {
 func (t *Transforms) Granted(name string) (list []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.current == nil {
+	g := t.namedLocked(name)
+	if g == nil || g.Grants == nil {
 		return nil
 	}
-	for _, g := range t.current.generations {
-		if g.Name != name || g.Grants == nil {
-			continue
-		}
-		for _, bucket := range g.Grants.KV {
-			list = append(list, "kv "+bucket)
-		}
-		if g.Grants.Counters {
-			list = append(list, "counters")
-		}
-		for _, pattern := range g.Grants.Ask {
-			list = append(list, "ask "+pattern)
-		}
+	for _, bucket := range g.Grants.KV {
+		list = append(list, "kv "+bucket)
+	}
+	if g.Grants.Counters {
+		list = append(list, "counters")
+	}
+	for _, pattern := range g.Grants.Ask {
+		list = append(list, "ask "+pattern)
 	}
 	return list
 }

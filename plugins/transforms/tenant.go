@@ -52,15 +52,25 @@ func skipsProtocol(patterns []string, name []byte) bool {
 	})
 }
 
+// operatorStages returns the operator's transforms, which follow those of all tenants.
+func (p *Plan) operatorStages() []planned {
+	first := len(p.stages)
+	for first > 0 && p.stages[first-1].tenant() == "" {
+		first--
+	}
+	return p.stages[first:]
+}
+
 // operators returns the operator's transforms that run at one of the hooks in an account.
 func (p *Plan) operators(account string, hooks transform.Hooks) (found []*planned) {
 	wanted := func(name string) bool {
 		hook, _ := transform.HookNamed(name)
 		return hook&hooks != 0
 	}
-	for i := range p.stages {
-		s := &p.stages[i]
-		if s.tenant() == "" && slices.ContainsFunc(s.On, wanted) && coversAccount(s.Transform, p.accounts, account) {
+	stages := p.operatorStages()
+	for i := range stages {
+		s := &stages[i]
+		if slices.ContainsFunc(s.On, wanted) && coversAccount(s.Transform, p.accounts, account) {
 			found = append(found, s)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -28,12 +29,16 @@ type Transforms struct {
 	quotas  quotaTable
 	rejects *rejectPublisher
 	taps    tapTable
+	opened  openGenerations
+	// stale is set while a change waits for new stages.
+	stale atomic.Bool
 
 	services *hostservice.Manager
 
 	mu       sync.Mutex // guards current, and orders the installation of pipelines
 	current  *stageSet  // nil before the first commit and after Close
 	watchers []watcher  // guarded by mu
+	batches  int        // running calls of Batch; guarded by mu
 
 	// current consists of these two, which mu guards too.
 	configured *stageSet              // without stages; current holds the references to its generations
@@ -144,17 +149,51 @@ func (t *Transforms) installLocked(r *stageSet) {
 	t.broker().SetTransforms(t.watched(r), r.release)
 	t.warnOfMasksLocked(previous)
 	if previous != nil {
+		t.stats.retireMissing(previous.plan, r.plan)
 		previous.release()
 	}
 }
 
-// rebuild installs new stages for the same transforms.
+// rebuild installs new stages for the same transforms. Concurrent calls share one installation.
 func (t *Transforms) rebuild() {
+	t.stale.Store(true)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.current != nil {
+	t.refreshLocked()
+}
+
+// refreshLocked installs new stages if a change waits for them, unless a batch is running.
+func (t *Transforms) refreshLocked() {
+	if t.current != nil && t.batches == 0 && t.stale.Load() {
+		t.stale.Store(false)
 		t.installLocked(t.configured.with(t.deployed))
 	}
+}
+
+// Batch calls change, and builds one pipeline for all transforms that are deployed or removed meanwhile. They take
+// effect only when it returns. Internal use: only the server needs it.
+func (t *Transforms) Batch(change func()) {
+	t.mu.Lock()
+	t.batches++
+	t.mu.Unlock()
+	change()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.batches--
+	t.refreshLocked()
+}
+
+// namedLocked returns the generation that runs under a name, or nil.
+func (t *Transforms) namedLocked(name string) *generation {
+	if t.current == nil {
+		return nil
+	}
+	for _, g := range t.configured.generations {
+		if g.Name == name {
+			return g
+		}
+	}
+	return t.deployed[name]
 }
 
 // invalidate reinstalls the current pipeline, which discards the results that the broker has cached by subject.

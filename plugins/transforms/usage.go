@@ -50,10 +50,32 @@ func (l *stats) usage(p *planned) Usage {
 	return u
 }
 
-// statsTable holds the stats of all current and former transforms, by name.
+// maxRetired is how many of the operator's removed transforms keep their stats, so that their quarantine can be read.
+const maxRetired = 8
+
+// statsTable holds the stats of the current and the retired transforms, by name.
 type statsTable struct {
-	mu     sync.Mutex
-	byName map[string]*stats
+	mu      sync.Mutex
+	byName  map[string]*stats
+	retired []string // oldest first
+}
+
+// retireMissing retires the operator's transforms that the next plan lacks, and drops the oldest retired ones.
+func (l *statsTable) retireMissing(previous, next *Plan) {
+	installed := make(map[string]bool)
+	for i := range next.stages {
+		installed[next.stages[i].Name] = true
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, p := range previous.operatorStages() {
+		l.retired = append(l.retired, p.Name)
+	}
+	l.retired = slices.DeleteFunc(l.retired, func(name string) bool { return installed[name] })
+	for len(l.retired) > maxRetired {
+		delete(l.byName, l.retired[0])
+		l.retired = l.retired[1:]
+	}
 }
 
 func (l *statsTable) of(name string) *stats {

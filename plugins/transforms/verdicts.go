@@ -39,13 +39,8 @@ func (s *stage) countVerdicts(answer *transform.Answer, n int) {
 func (t *Transforms) InstalledVerdicts(name string) (verdicts observe.Verdicts, installed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.current == nil {
-		return verdicts, false
-	}
-	for _, g := range t.current.generations {
-		if g.Name == name {
-			return g.verdicts.load(), true
-		}
+	if g := t.namedLocked(name); g != nil {
+		return g.verdicts.load(), true
 	}
 	return verdicts, false
 }

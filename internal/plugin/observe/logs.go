@@ -73,6 +73,13 @@ func (l *Logs) addRing(plugin string) *logRing {
 	return l.rings[plugin]
 }
 
+// Forget discards the lines of a plugin.
+func (l *Logs) Forget(plugin string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.rings, plugin)
+}
+
 // Has reports whether a plugin has lines.
 func (l *Logs) Has(plugin string) bool {
 	l.mu.Lock()

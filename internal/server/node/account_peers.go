@@ -38,8 +38,7 @@ func (n *Node) routeActivation() peer.Activation {
 			return subject == demandSubject && configured.JetStream(o)
 		}
 		// Servers would otherwise keep loading an unused account for each other.
-		mayBeForgotten := o.AccountTemplate(name) != nil && !n.accounts.IsConfigured(name)
-		return !mayBeForgotten || !contract.IsStandingInterest(subject, queue)
+		return !n.mayForget(name) || !contract.IsStandingInterest(subject, queue)
 	}}
 }
 

@@ -62,7 +62,7 @@ func (a authentication) start(ctx context.Context, o *config.Options) error {
 	a.jwtAccounts.Share = implicitParts(o)
 	a.jwtAccounts.Defined = a.accountChanged
 	a.logins = &logins{Keeper: a.jwtAccounts, node: a.Node}
-	a.jwtAccounts.InUse, _ = module.Find[wiring.AccountUse](a.host)
+	a.jwtAccounts.InUse = a.needsAccount
 	module.Provide(a.host, a.accounts)
 	module.Provide(a.host, a.jwtAccounts)
 	module.Provide(a.host, a.plugins)
@@ -94,10 +94,7 @@ func (a authentication) accountChanged(changed *auth.Account) {
 		observer(changed)
 	}
 	a.announceAccount(changed.Name)
-	_, exists := a.accounts.Lookup(changed.Name)
-	if !exists && a.listening.Load() && !configured.MayDeploy(a.Options(), changed.Name) { // its transforms stay
-		a.budgets().Forget(changed.Name)
-	}
+	a.releaseIfGone(changed.Name)
 }
 
 func (a authentication) runRechecks() { a.auth.RunRechecks(a.ctx, a.broker.Sessions().RecheckEvery) }
@@ -152,6 +149,9 @@ func (c *authChange) Commit() {
 	c.accounts.Commit()
 	c.node.broker.Retire(c.accounts.Removed())
 	c.node.jwtAccounts.SetTemplates(c.templates)
+	for _, removed := range c.accounts.Removed() {
+		c.node.releaseIfGone(removed.Name())
+	}
 	if c.chain != nil {
 		c.chain.Commit()
 	}

@@ -30,6 +30,7 @@ func budgetsComponent(n *Node) module.Component {
 		Name: "budgets",
 		Start: func(_ context.Context, o *config.Options) error {
 			apply(o)
+			n.budgets().Server().OnShortage((&shortageLog{node: n}).report)
 			return nil
 		},
 		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {

@@ -32,6 +32,7 @@ func monitorComponent(n *Node) module.Component {
 			n.monitor = monitor.New(source)
 			n.monitor.AddCollector(&moduleMetrics{Node: n})
 			n.monitor.AddCollector(dependencyMetric{pluginControl{n}})
+			n.monitor.AddCollector(grantMetric{pluginControl{n}})
 			n.monitor.AddHealthCheck(n.moduleHealth)
 			n.monitor.SetTransfers(n.monitoredTransfers)
 			operators, err := ReadOperators(o)

@@ -81,6 +81,7 @@ func (n *Node) apply(next *config.Options) error {
 	if privateDir, found := module.Find[wiring.PrivateStoreDir](n.host); found && !configured.StoreDir(next) {
 		next.StoreDir = privateDir()
 	}
+	defer n.releaseUnconfiguredPlugins()
 	restarts, err := n.admit(old, next)
 	if err != nil {
 		return err

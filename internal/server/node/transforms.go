@@ -37,6 +37,7 @@ func transformsComponent(n *Node) module.Component {
 			drivers := transformDrivers{n.plugins, n}
 			n.transforms = transforms.NewTransforms(drivers, getBroker, n.clock.Now, host.NewLog(n.pluginLog()))
 			module.Provide(n.host, n.transforms)
+			module.Provide(n.host, &n.pluginLines)
 			if err := wiring.ApplyInitial(ctx, n.transforms, o); err != nil {
 				return fmt.Errorf("cannot open the transforms: %w", err)
 			}

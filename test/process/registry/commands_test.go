@@ -122,6 +122,10 @@ func TestTenantDeploysAndTheOperatorRemoves(t *testing.T) {
 	w.run("trellis plugin history").succeeds("APP/redact")
 	w.run("trellis plugin remove redact").fails("redact")
 	w.run("trellis plugin remove --owner APP redact").succeeds("Removed APP/redact")
+	w.run("trellis plugin remove --all").fails("--owner")
+	w.run("trellis plugin remove --owner APP --all redact").fails("either")
+	w.run("trellis plugin remove --owner APP --all").succeeds("Deleted the history of 1 transform")
+	w.run("trellis plugin remove --owner APP --all").succeeds("has no deployed transforms")
 	b.expect(order, order)
 }
 

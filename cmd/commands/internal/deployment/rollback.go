@@ -27,19 +27,6 @@ on all servers. If the servers have just rolled back by themselves, the first ro
 	}
 }
 
-func removeCommand() *cli.Command {
-	return &cli.Command{
-		Name:      "remove",
-		Usage:     "stop a deployed transform on all servers",
-		ArgsUsage: "NAME",
-		Description: `The history is kept, so "trellis plugin rollback" brings the transform back.
-
-   trellis plugin remove redact`,
-		Flags:  serverFlags(),
-		Action: changeByName(api.Remove, (*client.Client).Remove),
-	}
-}
-
 // changeByName makes the action of a command whose only argument is the name of a transform.
 func changeByName(
 	action api.Action, send func(*client.Client, context.Context, api.Request) (*api.Result, error),

@@ -15,6 +15,9 @@ type Request struct {
 	// To is the version that a rollback returns to. The default is the last one that differs from the current one,
 	// except in the first request after an automatic rollback, which changes nothing.
 	To uint64 `json:"to,omitempty"`
+	// All makes a removal, which then has no Name, stop all transforms of Owner and delete their histories. Only the
+	// system account may ask for it.
+	All bool `json:"all,omitempty"`
 }
 
 // DeployRequest deploys a new version of a transform.
@@ -67,6 +70,8 @@ type Response struct {
 	Error   *Error `json:"error,omitempty"`
 	// Result answers a change. It may accompany an error, for example with the report of a failed shadow run.
 	Result *Result `json:"result,omitempty"`
+	// Removed answers a removal with All. Beside an error, it has the transforms that were removed before that.
+	Removed []Result `json:"removed,omitempty"`
 	// Deployments answer a list request, without their histories, or a history request.
 	Deployments []Deployment `json:"deployments,omitempty"`
 }

@@ -60,6 +60,16 @@ func (c *Client) Remove(ctx context.Context, request api.Request) (*api.Result, 
 	return c.change(ctx, api.RemoveSubject, request)
 }
 
+// RemoveAll stops all transforms of a tenant, and deletes their histories. It can be repeated after an error, which the
+// results so far accompany.
+func (c *Client) RemoveAll(ctx context.Context, owner string) ([]api.Result, error) {
+	response, err := c.requestJSON(ctx, api.RemoveSubject, api.Request{Owner: owner, All: true})
+	if errors.As(err, new(lostError)) {
+		return nil, &api.Error{Code: api.Unknown, Description: fmt.Sprintf("%v; repeat the removal to complete it", err)}
+	}
+	return response.Removed, err
+}
+
 // History returns a transform with its latest changes.
 func (c *Client) History(ctx context.Context, request api.Request) (*api.Deployment, error) {
 	response, err := c.requestJSON(ctx, api.HistorySubject, request)

@@ -125,6 +125,9 @@ func (m *Manager) install(next, old *entry) {
 	default:
 		log.Info(changeLines[change.Action], "user", change.User, "account", change.Account)
 	}
+	if next.IsTombstone() && m.Erased != nil {
+		m.Erased(key)
+	}
 }
 
 var changeLines = map[api.Action]string{

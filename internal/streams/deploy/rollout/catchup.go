@@ -43,6 +43,8 @@ func (m *Manager) CatchUp(ctx context.Context, waiting func()) {
 		return
 	}
 	defer leave()
+	m.catchUps.Add(1)
+	defer m.endCatchUp(ctx)
 	replies := make(map[string]reply)
 	backoff := wait.Backoff{First: pollInterval, Limit: 10 * pollInterval}
 	for began, logAt := time.Now(), discoveryTime; ; {
@@ -76,6 +78,12 @@ func (m *Manager) CatchUp(ctx context.Context, waiting func()) {
 			return
 		}
 	}
+}
+
+// endCatchUp waits for a batch that another goroutine has begun, so that no client arrives before it is in effect.
+func (m *Manager) endCatchUp(ctx context.Context) {
+	m.catchUps.Add(-1)
+	_ = m.whileApplying(ctx, func() error { return nil }) // it fails only if the server stops
 }
 
 func (m *Manager) knowsCluster() bool {

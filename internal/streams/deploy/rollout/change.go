@@ -49,7 +49,7 @@ func (m *Manager) Deploy(ctx context.Context, q Request, d Deployment) (*api.Res
 			c.result.Restored = m.Unloaded()[base.Key()] != nil
 			return base.withSignatures(d.Signatures), nil
 		}
-		if base == nil {
+		if base == nil || base.IsTombstone() {
 			base = &Record{Owner: q.Owner, Name: q.Name}
 		}
 		return base.after(c.change(v), d.Signatures), nil
@@ -64,7 +64,7 @@ func (m *Manager) Deploy(ctx context.Context, q Request, d Deployment) (*api.Res
 func (m *Manager) Rollback(ctx context.Context, q Request, number uint64) (*api.Result, error) {
 	c := &coordinator{Manager: m, Request: q, action: api.Rollback}
 	return c.run(ctx, func(base *Record) (*Record, error) {
-		if base == nil {
+		if base == nil || base.IsTombstone() {
 			return nil, NotFound(q.Name)
 		}
 		if number == 0 && base.awaitsAcknowledgement() {

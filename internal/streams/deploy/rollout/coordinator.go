@@ -304,19 +304,11 @@ func (c *coordinator) commit(next *Record) error {
 	if c.Cluster == nil {
 		return c.commitAlone(ctx, next)
 	}
-	records, err := c.clusterRecords()
-	if err != nil {
-		return err
-	}
-	var all []*Record
-	for _, known := range records {
-		all = append(all, &known.Record)
-	}
 	d := meta.Deployment{Key: next.Key(), Revision: c.revision, Value: encode(next)}
 	for uncertain := false; ; {
 		// An attempt with an unknown outcome may be repeated: only one of them can find the revision.
 		attempt, cancel := context.WithTimeout(ctx, barrierTimeout)
-		err := c.Cluster.Meta.PutDeployment(attempt, d, expiredRemovals(all, next))
+		err := c.Cluster.Meta.PutDeployment(attempt, d, c.expiredInCluster(next))
 		cancel()
 		uncertain = uncertain || errors.Is(err, meta.ErrUnknown)
 		switch {
@@ -333,6 +325,24 @@ func (c *coordinator) commit(next *Record) error {
 			return &api.Error{Code: api.Unavailable, Description: "the change was not committed: " + err.Error()}
 		}
 	}
+}
+
+// expiredInCluster is expiredRemovals for the records of the meta group. That deletes a record whatever its revision,
+// so the keys of changes in progress are left out.
+func (c *coordinator) expiredInCluster(next *Record) []string {
+	if next.Current() != nil {
+		return nil
+	}
+	reserved := c.reserved()
+	records, _ := c.clusterRecords() // without records, none is deleted
+	for _, r := range reserved {
+		delete(records, r.key)
+	}
+	var all []*Record
+	for _, known := range records {
+		all = append(all, &known.Record)
+	}
+	return expiredRemovals(all, next)
 }
 
 func (c *coordinator) isCommitted() bool {
@@ -355,16 +365,25 @@ func (c *coordinator) commitAlone(ctx context.Context, next *Record) error {
 	})
 }
 
-// expiredRemovals returns the keys of the oldest removed transforms of next's owner that exceed keptRemovals.
+// expiredRemovals returns the keys of the oldest removed transforms of next's owner that exceed keptRemovals. If
+// next is a tombstone, they are those of the oldest tombstones.
 func expiredRemovals(all []*Record, next *Record) (keys []string) {
 	if next.Current() != nil {
 		return nil
 	}
+	if next.IsTombstone() {
+		return expiredTombstones(all, next)
+	}
 	removed := slices.DeleteFunc(slices.Clone(all), func(r *Record) bool {
 		return r.Owner != next.Owner || r.Name == next.Name || r.Current() != nil
 	})
+	return keysAfterLatest(removed, keptRemovals-1)
+}
+
+// keysAfterLatest sorts removed, and returns the keys of all but the latest so many.
+func keysAfterLatest(removed []*Record, kept int) (keys []string) {
 	slices.SortFunc(removed, func(a, b *Record) int { return b.latest().Time.Compare(a.latest().Time) })
-	for _, r := range removed[min(len(removed), keptRemovals-1):] {
+	for _, r := range removed[min(len(removed), kept):] {
 		keys = append(keys, r.Key())
 	}
 	return keys

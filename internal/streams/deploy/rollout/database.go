@@ -22,12 +22,15 @@ func isDatabase(s Store) bool {
 
 // readCopies returns the records of which the databases among some stores have later copies than those in known.
 func readCopies(ctx context.Context, stores []Store, known []*committed) (later []*committed, err error) {
+	latest := make(map[string]*committed)
+	for _, c := range known {
+		latest[c.Key()] = c
+	}
 	for _, database := range slices.DeleteFunc(slices.Clone(stores), func(s Store) bool { return !isDatabase(s) }) {
 		err := withSession(ctx, database, func(s *session) error {
 			return s.eachRecord(ctx, copyPrefix, func(_ []byte, c *committed) {
-				supersedes := func(other *committed) bool { return other.Key() == c.Key() && !c.newerThan(other) }
-				if !slices.ContainsFunc(known, supersedes) && !slices.ContainsFunc(later, supersedes) {
-					later = slices.DeleteFunc(later, func(other *committed) bool { return other.Key() == c.Key() })
+				if other := latest[c.Key()]; other == nil || c.newerThan(other) {
+					latest[c.Key()] = c
 					later = append(later, c)
 				}
 			})
@@ -36,7 +39,7 @@ func readCopies(ctx context.Context, stores []Store, known []*committed) (later 
 			return nil, fmt.Errorf("store %q: %w", database.Name(), err)
 		}
 	}
-	return later, nil
+	return slices.DeleteFunc(later, func(c *committed) bool { return latest[c.Key()] != c }), nil
 }
 
 // restoreCopies runs the records that only a database has. The caller holds the applying lock, or is Open.

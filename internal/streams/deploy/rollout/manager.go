@@ -83,7 +83,7 @@ type RollbackPolicy struct {
 	Share  float64
 }
 
-// Options describe a [Manager]. Only Cluster is optional.
+// Options describe a [Manager]. Only Cluster, Batch and Erased are optional.
 type Options struct {
 	Server  string
 	Cluster *Cluster
@@ -93,7 +93,11 @@ type Options struct {
 	RollbackPolicy func() RollbackPolicy
 	// Announce is called for each change that this server has coordinated, and for each alert.
 	Announce func(*api.Event)
-	Log      *slog.Logger
+	// Batch calls change, and lets its installations and removals take effect together when that returns.
+	Batch func(change func())
+	// Erased is called when this server has deleted the history of a transform.
+	Erased func(key string)
+	Log    *slog.Logger
 }
 
 // Manager runs the deployments of one server. It is safe for concurrent use.
@@ -106,6 +110,8 @@ type Manager struct {
 	returning bool
 	// unconfirmed is set while the server serves clients with records that no meta leader has vouched for.
 	unconfirmed atomic.Bool
+	// catchUps counts the running calls of CatchUp, during which the server has no clients.
+	catchUps atomic.Int32
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -149,6 +155,9 @@ func Open(ctx context.Context, o Options) (*Manager, error) {
 		entries:   make(map[string]*entry), reservations: make(map[string]*reservation),
 		coordinated: make(map[string]*upload), spared: make(map[storage.LogID]time.Time), unfollow: func() {},
 	}
+	if m.Batch == nil {
+		m.Batch = func(change func()) { change() }
+	}
 	m.store.candidates = o.Stores
 	stored, err := m.store.records(ctx)
 	if err != nil {
@@ -166,19 +175,21 @@ func Open(ctx context.Context, o Options) (*Manager, error) {
 		m.collectAt = time.Now()
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	for _, c := range stored {
-		if err := m.apply(ctx, c, true); err != nil {
-			m.Log.Error("A deployed transform cannot be loaded", "transform", c.Key(), "error", err)
+	m.Batch(func() {
+		for _, c := range stored {
+			if err := m.apply(ctx, c, true); err != nil {
+				m.Log.Error("A deployed transform cannot be loaded", "transform", c.Key(), "error", err)
+			}
 		}
-	}
+	})
 	if o.Cluster == nil {
-		m.restoreCopies(ctx, copies)
+		m.Batch(func() { m.restoreCopies(ctx, copies) })
 		m.copies.databases = true
 		m.UpdateDatabases(ctx)
 	} else {
 		m.returning = m.knowsCluster()
 		m.steps = transport.NewMethod(o.Cluster.Transport, stepMethod, transport.JSON, m.handleStep)
-		_, _ = m.follow(ctx, false) // maintain tries again
+		m.Batch(func() { _, _ = m.follow(ctx, false) }) // maintain tries again
 		m.advertise()
 		m.steps.Serve()
 		o.Cluster.Transport.Handle(fetchMethod, m.handleFetch)
@@ -279,5 +290,10 @@ func (m *Manager) whileApplying(ctx context.Context, do func() error) error {
 	}
 	defer func() { <-m.applying }()
 	defer m.advertise()
-	return do()
+	if m.catchUps.Load() == 0 { // an entry confirms its change, which must therefore be in effect for clients
+		return do()
+	}
+	var err error
+	m.Batch(func() { err = do() })
+	return err
 }

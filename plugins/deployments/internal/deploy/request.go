@@ -37,6 +37,9 @@ func (s *Service) answer(ctx context.Context, q *request) (response api.Response
 		return response, invalid("the request is not valid JSON: %v", err)
 	}
 	owner, err := s.ownerOf(q, named.Owner)
+	if err == nil && named.All {
+		return removeAll(ctx, manager, q, owner, named.Name)
+	}
 	if err == nil && q.subject != api.ListSubject {
 		err = checkName(named.Name)
 	}
@@ -65,6 +68,28 @@ func (s *Service) answer(ctx context.Context, q *request) (response api.Response
 	return response, s.explain(err, named.Name)
 }
 
+// removeAll answers a request that has the member all.
+func removeAll(
+	ctx context.Context, manager *rollout.Manager, q *request, owner, name string,
+) (response api.Response, err error) {
+	switch {
+	case q.subject != api.RemoveSubject || name != "":
+		return response, invalid("only a removal without a name can apply to all transforms")
+	case !q.system: // the history shows the operator what a tenant has run
+		return response, forbidden("only the system account can delete the history of transforms: " +
+			"remove each by its name")
+	case owner == "":
+		return response, invalid("removing all transforms needs the account of a tenant as the owner: " +
+			"remove those of the operator by their names")
+	}
+	change := rollout.Request{Owner: owner, User: q.User, Account: q.Account, Progress: q.progress}
+	response.Removed, err = manager.EraseAll(ctx, change)
+	for i := range response.Removed {
+		response.Removed[i].Previous = withoutConfig(response.Removed[i].Previous) // which may hold secrets
+	}
+	return response, err
+}
+
 // ownerOf returns the tenant whose transforms a request is about, or "" for the operator.
 func (s *Service) ownerOf(q *request, named string) (string, error) {
 	owner := cmp.Or(named, q.Account)
@@ -89,7 +114,7 @@ func (s *Service) explain(err error, name string) error {
 func history(ctx context.Context, manager *rollout.Manager, owner, name string) ([]api.Deployment, error) {
 	manager.Refresh(ctx)
 	for _, r := range manager.Records() {
-		if r.Owner == owner && r.Name == name {
+		if r.Owner == owner && r.Name == name && !r.IsTombstone() {
 			return []api.Deployment{{Name: name, Owner: owner, Current: r.Current(), History: r.History}}, nil
 		}
 	}

@@ -141,6 +141,9 @@ func (r *Runtime) Open(ctx context.Context, c *rollout.Candidate) (rollout.Insta
 		opened.Close()
 		return nil, forbidden("%v", err)
 	}
+	if c.Committed { // its record has the module's version
+		return opened, nil
+	}
 	for _, plugin := range r.Plugins.InUse() {
 		if plugin.Location == c.Version.Digest {
 			opened.version = plugin.Version()

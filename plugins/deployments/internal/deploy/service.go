@@ -163,6 +163,9 @@ func (s *Service) begin(q *request) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.requests[q.Account]--
+		if s.requests[q.Account] == 0 {
+			delete(s.requests, q.Account)
+		}
 	})
 	return nil
 }
