@@ -34,10 +34,16 @@ func (o options) memoryRows() []memoryRow {
 	flood := func(servers int) func(memorySuite, context.Context) (float64, error) {
 		return func(s memorySuite, ctx context.Context) (float64, error) { return s.peakInFlood(ctx, servers) }
 	}
+	bucket := func(deleted int) func(memorySuite, context.Context) (float64, error) {
+		return func(s memorySuite, ctx context.Context) (float64, error) { return s.copyOfBucket(ctx, deleted) }
+	}
 	return slices.DeleteFunc([]memoryRow{
 		{"stays per departed client", heap, 200, clients(false)},
 		{"stays per departed TLS client", heap, 200, clients(true)},
 		{"stays per replaced script", heap, 10_000, memorySuite.perReplacedScript},
+		{"copy of a bucket without deleted keys", heap, kvMemory, bucket(0)},
+		{"copy of a bucket after a million deleted keys", heap, kvMemory, bucket(1_000_000)},
+		{"ten uses of a Go module", "private memory / that of one", 4, memorySuite.tenUsesOfAModule},
 		{"peak in a flood of 16 streams", ofLimit, 1, flood(1)},
 		{"peak in a flood of 16 replicated streams", ofLimit, 1, flood(replicas)},
 		{"peak in a flood from a leaf node", ofLimit, 1, memorySuite.peakInLeafFlood},

@@ -11,7 +11,7 @@ func TestMemorySuiteMeasuresItsRows(t *testing.T) {
 		t.Skip("SKIPPED, NOTHING WAS RUN: -short leaves out what has to build the servers")
 	}
 	t.Parallel()
-	for _, name := range []string{"TLS", "script", "replicated"} {
+	for _, name := range []string{"TLS", "script", "replicated", "million"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			o, err := parseOptions(strings.Fields("-memory -rounds 1 -size 0.01 -run "+name), io.Discard)

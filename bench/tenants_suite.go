@@ -57,6 +57,9 @@ func (o options) tenantRows() []tenantRow {
 		{"memory kept after leaving, against that taken", "MiB", keptShare, "aim", tenantSuite.keptAfterLeaving},
 		{"start with unchanged declarations, against a tenth", "ms of CPU", 12, "aim", tenantSuite.declaredStart},
 		{"reload with unchanged declarations, against a tenth", "ms of CPU", 12, "aim", tenantSuite.declaredReload},
+		{"peak in turns at the operator's script, against 256 MB", "MiB", 1, "floor", tenantSuite.peakInTurns},
+		{"start with deployments, against a tenth", "ms of CPU", 13, "floor", tenantSuite.deployedStart},
+		{"new subject beside deployments, against none", "µs of CPU", 3, "floor", tenantSuite.newSubject},
 	}, func(r tenantRow) bool { return !o.run.MatchString(r.name) || o.skip.MatchString(r.name) })
 }
 
