@@ -14,15 +14,16 @@ import (
 const (
 	kvMemory = 1 << 20
 	liveKeys = 1000
-	// doorScript accepts the users that are keys of the bucket. The user "warm" needs no look-up.
-	doorScript = `export default (a, ctx) =>
-  a.user == "warm" || ctx.kv("AUTH/keys").get(a.user) ? { user: a.user, account: "AUTH" } : undefined;`
+	// doorScript accepts the user in its settings, if the bucket has a key.
+	doorScript = `export default (a, ctx) => a.user == ctx.config.user && ctx.kv("AUTH/keys").get("0".repeat(64))
+  ? { user: a.user, account: "AUTH" } : undefined;`
 )
 
-// tokenKey returns a key of the length of a SHA-256 digest in hex.
-func tokenKey(n int) string { return fmt.Sprintf("%064x", n) }
+// numberedKey returns a key of the length of a SHA-256 digest in hex.
+func numberedKey(n int) string { return fmt.Sprintf("%064x", n) }
 
-// copyOfBucket returns by how much the heap grows when the first login makes the server copy a bucket.
+// copyOfBucket returns by how much the heap grows when the first login makes the server copy a bucket. Another
+// authenticator has loaded a copy of its own before, because the first read changes the memory of the stream itself.
 func (s memorySuite) copyOfBucket(ctx context.Context, deleted int) (float64, error) {
 	path := filepath.Join(s.dir, "door.js")
 	if err := os.WriteFile(path, []byte(doorScript), 0o600); err != nil {
@@ -34,7 +35,11 @@ func (s memorySuite) copyOfBucket(ctx context.Context, deleted int) (float64, er
 	p.startTimeout = scaleTimeout
 	p.more = fmt.Appendf(nil, `accounts { AUTH { jetstream: enabled, users: [{ user: %s, password: %s }] } }
 no_auth_user: %[1]s
-auth: [{ driver: userpass }, { script: %[3]q, grants { kv: "AUTH/keys", kv_memory: %d } }]
+auth: [
+  { driver: userpass }
+  { name: measured, script: %[3]q, config { user: measured }, grants { kv: "AUTH/keys", kv_memory: %d } }
+  { name: warm, script: %[3]q, config { user: warm }, grants { kv: "AUTH/keys", kv_memory: 1000000 } }
+]
 `, benchUser, benchPassword, path, kvMemory)
 	c, err := s.openChurnSite(ctx, p, benchUser)
 	if err != nil {
@@ -46,7 +51,7 @@ auth: [{ driver: userpass }, { script: %[3]q, grants { kv: "AUTH/keys", kv_memor
 		return 0, err
 	}
 	before, err := c.liveHeap()
-	if err := errors.Join(err, c.awaitLogin(tokenKey(0))); err != nil {
+	if err := errors.Join(err, c.awaitLogin("measured")); err != nil {
 		return 0, err
 	}
 	after, err := c.liveHeap()
@@ -64,11 +69,11 @@ func (c *churnSite) fillBucket(deleted int) error {
 	bucket, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "keys", Storage: nats.MemoryStorage})
 	value := []byte(`{"user":"ann"}`)
 	for n := 0; n < deleted && err == nil; n++ {
-		marker := &nats.Msg{Subject: "$KV.keys." + tokenKey(liveKeys+n), Header: nats.Header{"KV-Operation": {"DEL"}}}
+		marker := &nats.Msg{Subject: "$KV.keys." + numberedKey(liveKeys+n), Header: nats.Header{"KV-Operation": {"DEL"}}}
 		err = errors.Join(conn.Publish(marker.Subject, value), conn.PublishMsg(marker))
 	}
 	for n := 0; n < liveKeys && err == nil; n++ {
-		_, err = bucket.Put(tokenKey(n), value)
+		_, err = bucket.Put(numberedKey(n), value)
 	}
 	if err != nil {
 		return err

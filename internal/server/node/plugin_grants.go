@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/sdk/artefact"
 )
 
 // nearlyFull is the usage of a grant from which doctor warns. The alert TrellisGrantNearlyFull has the same.
@@ -36,9 +37,10 @@ func (p pluginControl) grantUsage() (fullest []sizedGrant, usage map[sizedGrant]
 	for _, u := range slices.Concat(p.auth.BucketUsage(), p.transforms.BucketUsage()) {
 		add("kv_memory", "bucket:"+u.Account+"/"+u.Bucket, u.Ratio)
 	}
+	isState := func(g artefact.Grant) bool { return strings.HasPrefix(g.Name, "state") }
 	for _, plugin := range p.plugins.InUse() {
-		if ratio := plugin.Status().StateUsage; ratio > 0 {
-			add("state", findingName(plugin), ratio)
+		if slices.ContainsFunc(plugin.Grants, isState) {
+			add("state", findingName(plugin), plugin.Status().StateUsage)
 		}
 	}
 	fullest = slices.SortedFunc(maps.Keys(usage), func(a, b sizedGrant) int {

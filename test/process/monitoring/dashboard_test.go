@@ -161,7 +161,8 @@ func startEveryFeature(t *testing.T) (servers []*server.Server, sites []*web.Sit
 			leafnodes { listen: %q }
 			modules { webhooks { endpoints: [{ name: w, account: APP, stream: S, consumer: absent
 				url: "http://127.0.0.1:1", secrets: "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz" }] } }
-			transforms: [{name: t, wasm: %q, on: publish, subjects: "t.>", emit: "T.t.>", config: {tenant: t}}]`,
+			transforms: [{name: t, wasm: %q, on: publish, subjects: "t.>", emit: "T.t.>", config: {tenant: t}
+				grants: {state: 1KB}}]`,
 			hub, module),
 		member(1),
 		fmt.Sprintf(`accounts { APP {}, SYS {} }, system_account: SYS
