@@ -111,8 +111,8 @@ type meteredBytes struct {
 	sliced  []byte // the same with its fuel in slices
 }
 
-// meteredInUse has a weak.Pointer[meteredBytes] for each artefact.Sum. A guest is never closed, so the garbage collector
-// decides when they are unused.
+// meteredInUse has a weak.Pointer[meteredBytes] for each artefact.Sum. A guest is never closed, so the garbage
+// collector decides when they are unused.
 var meteredInUse sync.Map
 
 // intern returns the equal bytes that another guest of a module has, or else m.

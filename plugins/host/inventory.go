@@ -27,8 +27,8 @@ func (p *Plugins) InUse() []*Plugin {
 	return used
 }
 
-// Retain releases the plugins of files and addresses whose names are not among the configured ones. Each is listed until
-// it has closed. Call it after a reload, also a refused one. Internal use: only the server needs it.
+// Retain releases the plugins of files and addresses whose names are not among the configured ones. Each is listed
+// until it has closed. Call it after a reload, also a refused one. Internal use: only the server needs it.
 func (p *Plugins) Retain(configured []string) {
 	p.mu.Lock()
 	for name, plugin := range p.loaded {

@@ -89,15 +89,17 @@ type verifications struct {
 
 // verification is one search for live keys that the stream has lost.
 type verification struct {
-	surplus, superseded int // of the table, when it began
+	surplus, superseded int    // of the table, when it began
+	lastSeq             uint64 // of the stream, when it began
 	keys                []verifiedKey
 	err                 error
 }
 
 type verifiedKey struct {
-	name    string
-	seq     uint64
-	missing bool
+	name       string
+	seq        uint64
+	missing    bool
+	verifiedAt uint64 // the last sequence of the stream at that time
 }
 
 // resolveSurplus finds the keys that the stream has lost, or returns errChanged to have the bucket loaded again.
@@ -121,16 +123,16 @@ func (f *feed) resolveSurplus(surplus int, state *api.StreamState) error {
 		f.extraMarkers = 2 * state.NumSubjects
 		return errChanged
 	}
-	f.beginVerification(surplus)
+	f.beginVerification(surplus, state.LastSeq)
 	return nil
 }
 
 // beginVerification verifies the live keys on other goroutines, so that the feed goes on applying changes.
-func (f *feed) beginVerification(surplus int) {
+func (f *feed) beginVerification(surplus int, lastSeq uint64) {
 	f.copy.mu.Lock()
 	f.dropMarkersLocked() // the stream may have lost these too
 	f.copy.mu.Unlock()
-	v := verification{surplus: surplus, superseded: f.table.superseded}
+	v := verification{surplus: surplus, superseded: f.table.superseded, lastSeq: lastSeq}
 	for name, e := range f.table.entries {
 		v.keys = append(v.keys, verifiedKey{name: name, seq: e.seq})
 	}
@@ -171,6 +173,7 @@ func (w *watcher) verify(prefix string, key *verifiedKey) error {
 		return errChanged
 	}
 	key.missing = len(response.State.Subjects) == 0
+	key.verifiedAt = response.State.LastSeq
 	return nil
 }
 
@@ -184,14 +187,19 @@ func (f *feed) endVerification(v verification) error {
 	t := f.table
 	f.copy.mu.Lock()
 	defer f.copy.mu.Unlock()
+	seen := max(v.lastSeq, f.complete)
+	latest := seen
 	for _, key := range v.keys {
+		latest = max(latest, key.verifiedAt)
 		if key.missing && t.entries[key.name].seq == key.seq {
 			t.remove(key.name)
 		}
 	}
-	// Each entry that has changed meanwhile may have been part of the surplus. Only the rest is surely due to markers.
+	// Each entry that has changed meanwhile may have been part of the surplus. So may one for each new message that is
+	// still on its way, since that can have written a purged key again. Only the rest is surely due to markers.
 	// A count that stays too high costs another verification, whereas one that is too low would hide a purge.
-	dueToMarkers := max(v.surplus-(t.superseded-v.superseded), 0)
+	changed := t.superseded - v.superseded + int(latest-seen)
+	dueToMarkers := max(v.surplus-changed, 0)
 	t.markers.dropped = max(t.markers.dropped-dueToMarkers, 0)
 	return f.chargeLocked()
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // modelBucket is a stream with one message for each key, and a feed that lags behind it.
@@ -128,7 +129,7 @@ func (b *modelBucket) expectEqual() {
 
 func TestACopyWithoutItsMarkersFindsEveryPurge(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(40) {
+	for seed := range testsize.Pick[uint64](40, 1000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 0))

@@ -37,7 +37,7 @@ func (p pluginControl) grantUsage() (fullest []sizedGrant, usage map[sizedGrant]
 	for _, u := range slices.Concat(p.auth.BucketUsage(), p.transforms.BucketUsage()) {
 		add("kv_memory", "bucket:"+u.Account+"/"+u.Bucket, u.Ratio)
 	}
-	isState := func(g artefact.Grant) bool { return strings.HasPrefix(g.Name, "state") }
+	isState := func(g artefact.Grant) bool { return g.Name == "state" }
 	for _, plugin := range p.plugins.InUse() {
 		if slices.ContainsFunc(plugin.Grants, isState) {
 			add("state", findingName(plugin), plugin.Status().StateUsage)
