@@ -69,7 +69,8 @@ func (c *churnSite) fillBucket(deleted int) error {
 	bucket, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "keys", Storage: nats.MemoryStorage})
 	value := []byte(`{"user":"ann"}`)
 	for n := 0; n < deleted && err == nil; n++ {
-		marker := &nats.Msg{Subject: "$KV.keys." + numberedKey(liveKeys+n), Header: nats.Header{"KV-Operation": {"DEL"}}}
+		marker := nats.NewMsg("$KV.keys." + numberedKey(liveKeys+n))
+		marker.Header.Set("KV-Operation", "DEL")
 		err = errors.Join(conn.Publish(marker.Subject, value), conn.PublishMsg(marker))
 	}
 	for n := 0; n < liveKeys && err == nil; n++ {

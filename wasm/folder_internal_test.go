@@ -38,7 +38,8 @@ func TestFileCallsEndAtTheDeadline(t *testing.T) {
 	// A module that calls fd_close(9) when it starts.
 	const module = "\x00asm\x01\x00\x00\x00" + "\x01\x09\x02\x60\x01\x7f\x01\x7f\x60\x00\x00" +
 		"\x02\x23\x01\x16wasi_snapshot_preview1\x08fd_close\x00\x00" + "\x03\x02\x01\x01" + "\x08\x01\x01" + "\x0a\x09\x01\x07\x00\x41\x09\x10\x00\x1a\x0b"
-	g := &guest{meteredBytes: &meteredBytes{metered: []byte(module)}, limits: limitsOf(nil), grants: grants{files: fileGrant{folder: "."}}}
+	g := &guest{limits: limitsOf(nil), grants: grants{files: fileGrant{folder: "."}}}
+	g.meteredBytes = &meteredBytes{metered: []byte(module)}
 	p, err := g.compile(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -66,8 +65,8 @@ func (l *statsTable) retain(c *chain) {
 }
 
 // BucketUsage says how full the authenticators' copies of buckets are. Internal use: only the server needs it.
-func (a *Authentication) BucketUsage() []hostservice.BucketUsage {
-	return a.environment.services.BucketUsage()
+func (a *Authentication) BucketUsage(visit func(account, bucket string, ratio float64)) {
+	a.environment.services.BucketUsage(visit)
 }
 
 // Usage returns the statistics of each authenticator, in chain order.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/plugin/hostservice"
 )
 
 // openGenerations lists the generations that are open, whether they are installed or not.
@@ -86,4 +85,6 @@ func (h *driverHost) OperatorBudget() *budget.Account {
 }
 
 // BucketUsage says how full the transforms' copies of buckets are. Internal use: only the server needs it.
-func (t *Transforms) BucketUsage() []hostservice.BucketUsage { return t.services.BucketUsage() }
+func (t *Transforms) BucketUsage(visit func(account, bucket string, ratio float64)) {
+	t.services.BucketUsage(visit)
+}

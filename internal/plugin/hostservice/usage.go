@@ -5,26 +5,19 @@ import (
 	"slices"
 )
 
-// BucketUsage says how full the copy of a bucket is.
-type BucketUsage struct {
-	Account, Bucket string
-	// Ratio is the part of kv_memory that the live keys take. It is 1 for a bucket that does not fit.
-	Ratio float64
-}
-
-// BucketUsage returns the usage of each copy that has keys, in no order.
-func (m *Manager) BucketUsage() (all []BucketUsage) {
+// BucketUsage calls visit for each copy that has keys, with the part of kv_memory that they take. That is 1 for a
+// bucket that does not fit.
+func (m *Manager) BucketUsage(visit func(account, bucket string, ratio float64)) {
 	m.mu.Lock()
 	sets := slices.Collect(maps.Values(m.buckets))
 	m.mu.Unlock()
 	for _, set := range sets {
 		for account, c := range set.copies.Range {
 			if ratio := c.(*bucketCopy).usage(set.limit); ratio > 0 {
-				all = append(all, BucketUsage{Account: account.(string), Bucket: set.bucket, Ratio: ratio})
+				visit(account.(string), set.bucket, ratio)
 			}
 		}
 	}
-	return all
 }
 
 // oversizedError is the error of look-ups in a bucket that does not fit into kv_memory.

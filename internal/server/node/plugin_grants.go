@@ -34,9 +34,9 @@ func (p pluginControl) grantUsage() (fullest []sizedGrant, usage map[sizedGrant]
 		g := sizedGrant{grant, strings.ToValidUTF8(holder, "\ufffd")}
 		usage[g] = max(usage[g], ratio)
 	}
-	for _, u := range slices.Concat(p.auth.BucketUsage(), p.transforms.BucketUsage()) {
-		add("kv_memory", "bucket:"+u.Account+"/"+u.Bucket, u.Ratio)
-	}
+	addBucket := func(account, bucket string, ratio float64) { add("kv_memory", "bucket:"+account+"/"+bucket, ratio) }
+	p.auth.BucketUsage(addBucket)
+	p.transforms.BucketUsage(addBucket)
 	isState := func(g artefact.Grant) bool { return g.Name == "state" }
 	for _, plugin := range p.plugins.InUse() {
 		if slices.ContainsFunc(plugin.Grants, isState) {

@@ -65,7 +65,7 @@ func (c *Client) Remove(ctx context.Context, request api.Request) (*api.Result, 
 func (c *Client) RemoveAll(ctx context.Context, owner string) ([]api.Result, error) {
 	response, err := c.requestJSON(ctx, api.RemoveSubject, api.Request{Owner: owner, All: true})
 	if errors.As(err, new(lostError)) {
-		return nil, &api.Error{Code: api.Unknown, Description: fmt.Sprintf("%v; repeat the removal to complete it", err)}
+		return nil, &api.Error{Code: api.Unknown, Description: err.Error() + "; repeat the removal to complete it"}
 	}
 	return response.Removed, err
 }
