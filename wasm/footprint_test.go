@@ -17,11 +17,14 @@ import (
 //nolint:paralleltest // it measures the heap
 func TestModulesAreChargedWhatTheyUse(t *testing.T) {
 	for _, language := range []string{"c", "rust", "assemblyscript"} {
+		name := byte('a')
 		footprint.Check(t, language, 2, func(a *budget.Account) (any, error) {
 			module, err := os.ReadFile("../examples/guests/tenant/" + language + "/tenant.wasm")
 			if err != nil {
 				return nil, err
 			}
+			name++
+			module = append(module, 0, 2, 1, name) // a custom section, so that the copies share no code
 			ctx := budget.With(t.Context(), budget.Payer{Account: a})
 			p, err := wasm.Runtime{}.Load(ctx, &artefact.Artefact{Content: string(module)})
 			if err != nil {
