@@ -56,7 +56,12 @@ func meantSubjects(entry string) string {
 }
 
 // topicsAsSubjects finds the MQTT filters in the place of subjects. They are valid, but match no device's message.
-func topicsAsSubjects(o *config.Options) []Weakness { return topicsBelow(o.Written.Written()) }
+func topicsAsSubjects(o *config.Options) []Weakness {
+	if o.Written == nil { // there is no file
+		return nil
+	}
+	return topicsBelow(o.Written.Written())
+}
 
 func topicsBelow(block *option.Value) (found []Weakness) {
 	for _, field := range fieldsOf(block) {
