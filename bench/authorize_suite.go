@@ -90,7 +90,7 @@ func createRooms(addr address) error {
 		return err
 	}
 	bucket, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "rooms"})
-	rooms := numbered("room.%d", floodedRooms)
+	rooms := numbered("room.%04d", floodedRooms)
 	for i := 0; i < len(rooms) && err == nil; i++ {
 		_, err = bucket.PutString(rooms[i], "open")
 	}
@@ -100,11 +100,15 @@ func createRooms(addr address) error {
 // floodRooms measures the rate of one publisher, once all its subjects are decided.
 func (o options) floodRooms(rooms int) func(context.Context, *server, string) (float64, error) {
 	return func(ctx context.Context, s *server, user string) (_ float64, err error) {
+		s.end(syscall.SIGTERM) // it may still be reading the previous flood
+		if err := s.launch(ctx); err != nil {
+			return 0, err
+		}
 		l := new(load)
 		defer func() { err = errors.Join(err, l.stop()) }()
 		err = l.addCounted(rawSockets{}.receive(s.addr.as("static"), subscription{subjects: []string{"room.>"}}))
 		if err == nil {
-			flood := publication{subjects: numbered("room.%d", rooms), size: 128}
+			flood := publication{subjects: numbered("room.%04d", rooms), size: 128}
 			err = l.add(rawSockets{}.publish(s.addr.as(user), flood))
 		}
 		deciding, cancel := context.WithTimeout(ctx, time.Minute)
@@ -147,7 +151,7 @@ func joinRooms(addr address, user string) (*nats.Conn, error) {
 	nc, err := nats.Connect(addr.String(), nats.UserInfo(user, benchPassword), nats.Timeout(time.Minute),
 		nats.RetryOnFailedConnect(true))
 	messages := make(chan *nats.Msg)
-	rooms := numbered("room.%d", roomsPerClient)
+	rooms := numbered("room.%04d", roomsPerClient)
 	for i := 0; i < len(rooms) && err == nil; i++ {
 		_, err = nc.ChanSubscribe(rooms[i], messages)
 	}

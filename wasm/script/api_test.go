@@ -90,8 +90,9 @@ func TestContextDescribesTheCall(t *testing.T) {
 	o := open(t, evaluator, "{}")
 	o.host.SetNow(time.UnixMilli(1234567))
 	check(t, o, map[string]string{
-		`return {json: ctx.publisher}`: `payload={"user":"ann","account":"A","tags":["x","y"],"address":"10.0.0.1"}`,
-		`return {json: ctx.config}`:    `payload={"Level":3,"names":["a"]}`,
+		`return {json: ctx.publisher}`: `payload={"user":"ann","account":"A","tags":["x","y"],"address":"10.0.0.1",` +
+			`"client_id":""}`,
+		`return {json: ctx.config}`: `payload={"Level":3,"names":["a"]}`,
 
 		`return {json: [ctx.hook, ctx.account, ctx.connection]}`: `payload=["publish","A","MQTT"]`,
 		`return {json: [ctx.now(), new Date()]}`:                 `payload=[1234567,"1970-01-01T00:20:34.567Z"]`,

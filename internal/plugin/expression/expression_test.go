@@ -69,7 +69,7 @@ func TestExpressionsReadTheMessage(t *testing.T) {
 		`{"b": b"hi", "a": "q\"\n"}`:                                  `{"a":"q\"\n","b":"aGk="}`,
 		`json.customer.without("vip")`:                                `{"name":"Ada"}`,
 
-		`publisher`: `{"user":"alice","account":"SHOP","tags":["staff"],"address":"10.0.0.1"}`,
+		`publisher`: `{"user":"alice","account":"SHOP","tags":["staff"],"address":"10.0.0.1","client_id":""}`,
 		`json.without(["items", "customer"]).with({"card": "****", "by": publisher.user})`: `{"id":9007199254740993,` +
 			`"total":1200,"price":1.50,"card":"****","note":null,"by":"alice"}`,
 	} {

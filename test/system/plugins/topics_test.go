@@ -59,7 +59,8 @@ func TestDevicesGetTheirOwnTopicsFromEverySourceOfPermissions(t *testing.T) {
 			return fmt.Sprintf(`auth: [{driver: http, config {url: %q}}]`, service.URL)
 		},
 		"sql": func(t *testing.T) string {
-			query := fmt.Sprintf(`SELECT :user AS user, '%s' AS publish, '%[1]s' AS subscribe WHERE :password = 'pw'`, lists)
+			query := fmt.Sprintf(`SELECT :user AS user, '%s' AS publish, '%[1]s' AS subscribe WHERE :password = 'pw'`,
+				lists)
 			return fmt.Sprintf(`auth: [{driver: sql, config {database: sqlite, dsn: %q, query: %q}}]`,
 				emptyDatabase(t), query)
 		},
@@ -90,7 +91,8 @@ func TestDevicesGetTheirOwnTopicsFromEverySourceOfPermissions(t *testing.T) {
 				c.Disconnect()
 			}
 			for _, id := range []string{"+", "#", "*", ">", "a/b", "$JS", "_INBOX", "a\u00a0b"} {
-				if ack := mqtt.Dial(t, addr, 5).Connect(mqtt.Connect{ID: id, User: user, Password: "pw"}); ack.Code == 0 {
+				ack := mqtt.Dial(t, addr, 5).Connect(mqtt.Connect{ID: id, User: user, Password: "pw"})
+				if ack.Code == 0 {
 					t.Errorf("the client ID %q is accepted", id)
 				}
 			}

@@ -16,7 +16,8 @@ func checkPermission(t rapid.TB, text string) {
 	if subjects, err := auth.TopicSubjects(text); err == nil && len(text) < 1000 && !strings.HasPrefix(text, "$MQTT/") {
 		want, err := FilterSubject(text)
 		parent, hasParent := Parent(want)
-		if err != nil || subjects[0] != want || hasParent != (len(subjects) == 2) || subjects[len(subjects)-1] != parent {
+		coversParent := hasParent == (len(subjects) == 2) && subjects[len(subjects)-1] == parent
+		if err != nil || subjects[0] != want || !coversParent {
 			t.Fatalf("the filter %q gives %q, and for a client %q, %v", text, subjects, want, err)
 		}
 	}

@@ -1,0 +1,44 @@
+//go:build integration
+
+package plugins
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/runtimes"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+func TestPluginTestShowsThatOnlyTrueIsAScriptsYes(t *testing.T) {
+	runtimes.LargeGuest(t)
+	t.Parallel()
+	const script = `export async function authorize(request, ctx) {
+		if (request.subject === "throws") throw new Error("a bug");
+		if (request.subject === "rejects") ctx.reject("banned");
+		if (request.subject === "announces") ctx.announce();
+		return { yes: true, no: false, text: "allow", one: 1, null: null, rejects: true }[request.subject];
+	}`
+	var cases []string
+	for outcome, subjects := range map[string]string{
+		"accept": "yes", "not mine": "other", "reject": "no text one null throws rejects announces",
+	} {
+		for subject := range strings.FieldsSeq(subjects) {
+			const form = `{"name": %q, "request": {"action": "publish", "subject": %[1]q}, "outcome": %q}`
+			cases = append(cases, fmt.Sprintf(form, subject, outcome))
+		}
+	}
+	right := `{"runtime": {"limits": {"timeout": "1m"}}, "cases": [` + strings.Join(cases, ",") + "]}"
+	for text, passes := range map[string]bool{right: true, strings.Replace(right, "not mine", "accept", 1): false} {
+		test := server.Command(t, server.Binary(t), "plugin", "test", "--cases", "cases.json", "policy.js")
+		test.Dir = t.TempDir()
+		must(t, os.WriteFile(filepath.Join(test.Dir, "policy.js"), []byte(script), 0o600))
+		must(t, os.WriteFile(filepath.Join(test.Dir, "cases.json"), []byte(text), 0o600))
+		if out, err := test.CombinedOutput(); (err == nil) != passes {
+			t.Errorf("%v:\n%s", err, out)
+		}
+	}
+}
