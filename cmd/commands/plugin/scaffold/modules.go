@@ -29,12 +29,12 @@ const (
 var (
 	guestPackages = []string{
 		"artefact", "auth", "guest/go", "host", "internal/pluginstore", "jsonindex", "option", "option/suggest",
-		"proto/frame", "storage", "storage/claim", "storage/readonly", "textfile", "transform",
+		"proto/frame", "storage", "storage/claim", "storage/readonly", "textfile", "transform", "internal/subjectlists",
 	}
 	processPackages = []string{
 		"artefact", "auth", "host", "internal/pluginstore", "jsonindex", "option", "option/suggest", "option/tlsoption",
 		"plugin", "proto", "proto/frame", "proto/pluginpb", "storage", "storage/claim", "storage/readonly", "textfile",
-		"textfile/reread", "transform",
+		"textfile/reread", "transform", "internal/subjectlists",
 	}
 	// testPackages are for the project's own Go tests. "go mod tidy" fetches testModules once they are imported.
 	testPackages = []string{
