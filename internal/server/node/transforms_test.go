@@ -43,15 +43,19 @@ func TestWarningNamesTheProtocolSubjectsThatATransformCovers(t *testing.T) {
 		{"", `on: publish, subjects: ">"`, all},
 		{"", `on: [ingest, deliver], subjects: "*.>"`, all},
 		{"", `on: publish, subjects: ">", except: ` + all, ""},
-		{"", `on: publish, subjects: ">", except: ["$JS.API.>", "$SYS.>", "_INBOX.>"]`, `["$JS.>"]`},
+		{
+			"", `on: publish, subjects: ">", except: ["$JS.API.>", "$SYS.>", "_INBOX.>"]`,
+			`["$JS.API.>", "$SYS.>", "_INBOX.>", "$JS.>"]`,
+		},
 		{"", `on: publish, subjects: "$JS.API.STREAM.>"`, `["$JS.>"]`},
 		{"", `on: publish, subjects: ["*.orders", "*.orders.>", "$KV.>", "*"]`, ""},
 		{"", `on: ingest, subjects: ">"`, ""},
 		{mqtt, `on: ingest, subjects: ">"`, `["$MQTT.>"]`},
-		{"streaming {}\n", `on: publish, subjects: ">", except: ` + all, `["_STAN.>"]`},
+		{"streaming {}\n", `on: publish, subjects: ">", except: ` + all, `["$JS.>", "$SYS.>", "_INBOX.>", "_STAN.>"]`},
 	} {
 		o := options(t, test.top+"transforms: [ { name: m, driver: mapping, "+test.transform+" } ]")
-		_, got, _ := strings.Cut(strings.Join(protocolWarnings(o), "\n"), "add `except: ")
+		warnings := protocolWarnings(o, func(string) bool { return false })
+		_, got, _ := strings.Cut(strings.Join(warnings, "\n"), " `except: ")
 		if strings.TrimSuffix(got, "`") != test.want {
 			t.Errorf("%s%s: suggests %q, want %q", test.top, test.transform, got, test.want)
 		}

@@ -185,7 +185,7 @@ func TestGrantsOfAnAuthenticatorNameAnAccountThatExists(t *testing.T) {
 		`kv: "A/a.b"`:     "not a valid bucket name",
 		`ask: "svc.>"`:    "want ACCOUNT/subject",
 		`kv: "TYPO/keys"`: `the account "TYPO" of a grant is not defined`,
-		`counters: true`:  `unknown grant "counters", want one of: kv, kv_memory, ask`,
+		`metrics: true`:   `unknown grant "metrics", want one of: kv, kv_memory, counters, ask`,
 	} {
 		s := reserveSingle(t, testcluster.Options{})
 		s.Settings.Config = "accounts { A {} }\nauth: [{ driver: userpass, grants: { " + grants + " } }]"
