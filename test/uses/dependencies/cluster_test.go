@@ -54,6 +54,7 @@ type broker struct {
 	*server.Server
 	cluster                   *cluster
 	name, dir, address, route string
+	mqtt                      string
 	timeout                   time.Duration
 	site                      *web.Site
 }
@@ -63,7 +64,7 @@ func newCluster(t *testing.T, d *dependency, servers int) *cluster {
 	for i := range servers {
 		c.brokers = append(c.brokers, &broker{
 			cluster: c, name: fmt.Sprint("n", i), dir: shortdir.New(t), timeout: timeout,
-			address: freeport.Addr(t), route: freeport.Addr(t),
+			address: freeport.Addr(t), route: freeport.Addr(t), mqtt: freeport.Addr(t),
 		})
 	}
 	return c
@@ -80,6 +81,9 @@ func (c *cluster) start() {
 		b.start()
 	}
 	c.recovers()
+	if load := c.dependency.load; load != nil && load.cluster == nil {
+		load.prepare(c)
+	}
 }
 
 func (b *broker) config() string {
@@ -94,12 +98,16 @@ func (b *broker) config() string {
 	if b.cluster.dependency.stream {
 		text += "jetstream { store_dir: state }\n"
 	}
+	if b.cluster.dependency.load != nil {
+		text += fmt.Sprintf("mqtt { listen: %q }\n", b.mqtt)
+	}
 	return text + b.cluster.dependency.config(b) + "\n"
 }
 
 func (b *broker) launch() {
 	b.Server = server.Launch(b.cluster.t, server.Options{
 		Config: b.config(), Dir: b.dir, Listen: b.address, Env: []string{"TRELLIS_INVALID_CONFIG_EXIT=78"},
+		Program: b.cluster.dependency.release,
 	})
 }
 
@@ -199,12 +207,15 @@ func (c *cluster) eventually(check func() error) {
 	}
 }
 
-func (c *cluster) createStream(js nats.JetStreamContext) error {
-	replicas := len(c.brokers)
+func (c *cluster) replicas() int {
 	if c.dependency.shared {
-		replicas = 1
+		return 1
 	}
-	_, err := js.AddStream(&nats.StreamConfig{Name: "ORDERS", Replicas: replicas})
+	return len(c.brokers)
+}
+
+func (c *cluster) createStream(js nats.JetStreamContext) error {
+	_, err := js.AddStream(&nats.StreamConfig{Name: "ORDERS", Replicas: c.replicas()})
 	if err == nil {
 		_, err = js.AddConsumer("ORDERS", &nats.ConsumerConfig{Durable: "hook", AckPolicy: nats.AckExplicitPolicy})
 	}
@@ -223,7 +234,7 @@ func (c *cluster) recovers() {
 			if err := c.dependency.work(b); err != nil {
 				return fmt.Errorf("%s has not recovered: %w", b.name, err)
 			}
-			if up := b.metric(); up != "1" {
+			if up := b.metric(); up != "1" && c.dependency.release == "" {
 				return fmt.Errorf("the metric of %s is %q although the work succeeds", b.name, up)
 			}
 			return nil

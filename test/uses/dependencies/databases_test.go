@@ -3,6 +3,7 @@
 package dependencies
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/tls"
 	"fmt"
@@ -104,7 +105,7 @@ func postgresStoreInAPlugin(t *testing.T) *dependency {
 	asStore(d, nil)
 	d.config = func(b *broker) string {
 		return fmt.Sprintf(`storage { main { process: %q, args: [plugin, serve, storage/postgres]
-			config { dsn: %q, timeout: %q } } }`, server.Binary(t), dsn(), b.timeout)
+			config { dsn: %q, timeout: %q } } }`, cmp.Or(d.release, server.Binary(t)), dsn(), b.timeout)
 	}
 	return d
 }

@@ -4,4 +4,8 @@
 // Each cell runs real processes, on one server and on three, and checks the rules in
 // docs/guides/daemon/dependencies.md. "go test ./..." runs the quick cells, and TRELLIS_TEST_EXTENDED=1 all of them.
 // The slow cells mostly wait for timeouts, so give them a high -parallel.
+//
+// The events of stores also run while clients do every kind of work that a store must keep, and so does a pause for all
+// servers. Where this build drops work, the cell runs on the release that TRELLIS_TEST_RELEASED names, and fails if
+// that keeps more.
 package dependencies

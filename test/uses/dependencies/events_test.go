@@ -26,6 +26,10 @@ type dependency struct {
 	// work does one thing that needs it. It fails the test at a wrong answer, and returns an error if there is none.
 	work func(*broker) error
 	outages
+	// load is given to the first cluster that starts. It may be nil.
+	load *workload
+	// release is the program of an earlier release that the servers run, or "".
+	release string
 
 	// The rest is nil if its event makes no sense.
 

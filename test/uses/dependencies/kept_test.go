@@ -1,0 +1,172 @@
+//go:build unix
+
+package dependencies
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/test/kit/testsize"
+)
+
+// These tests run the events of stores under a workload, and count what the stores have kept.
+
+const (
+	pauseEvent = "pauses for all servers"
+	// comparisons is how often a loss must show beside the last release. Whether work at the edge of an outage is kept
+	// depends on timing in both.
+	comparisons = 3
+)
+
+func pausesFor(pause time.Duration) func(*testing.T, *dependency, int) {
+	return func(t *testing.T, d *dependency, servers int) {
+		c := newCluster(t, d, servers)
+		for _, b := range c.brokers {
+			b.timeout = 30 * time.Second // the default
+		}
+		c.start()
+		d.Drop()
+		rounds := maxRounds - d.load.rounds
+		for range rounds {
+			time.Sleep(pause / time.Duration(rounds))
+			d.load.round()
+		}
+		d.Restore()
+		c.recovers()
+	}
+}
+
+// eventsUnderLoad returns the events in which servers run, and so can be given work.
+func eventsUnderLoad() map[string]func(*testing.T, *dependency, int) {
+	all := maps.Clone(events)
+	delete(all, "late")
+	delete(all, "silent at start")
+	all["down at stop"] = func(t *testing.T, d *dependency, servers int) { // a plain publish may use up the time limits
+		c := startCluster(t, d, servers)
+		d.Refuse()
+		c.signal(syscall.SIGTERM)
+		time.Sleep(beyondSilence)
+		d.Restore()
+		c.restart()
+	}
+	for _, seconds := range []time.Duration{3, 8, 20} {
+		all[fmt.Sprint(pauseEvent, " for ", seconds*time.Second)] = pausesFor(seconds * time.Second)
+	}
+	return all
+}
+
+// loadedOutages gives the servers work as soon as an outage has begun.
+type loadedOutages struct {
+	outages
+	load *workload
+}
+
+func (o loadedOutages) Refuse() {
+	o.outages.Refuse()
+	o.load.roundOnEachServer()
+}
+
+func (o loadedOutages) Drop() {
+	o.outages.Drop()
+	o.load.roundOnEachServer()
+}
+
+func (o loadedOutages) Forget() {
+	o.outages.Forget()
+	o.load.roundOnEachServer()
+}
+
+// loadedCell is a cell of the matrix with a workload.
+type loadedCell struct {
+	kind    kind
+	event   string
+	servers int
+}
+
+// mustKeepAll reports whether the event is a pause of a database, all of which end within the store's timeout.
+func (c loadedCell) mustKeepAll() bool {
+	return strings.HasPrefix(c.event, pauseEvent) && c.kind.never["doubled"] == twoWriters
+}
+
+// dropped runs the cell with the program of a release, or with this build if that is "".
+func (c loadedCell) dropped(t *testing.T, name, release string) (counts map[string]int) {
+	isComplete := t.Run(name, func(t *testing.T) {
+		d := c.kind.start(t)
+		d.release = release
+		d.load = new(workload)
+		d.outages = loadedOutages{d.outages, d.load}
+		upgrade := d.upgrade
+		d.upgrade = func(marks ...string) {
+			upgrade(marks...)
+			d.load.roundOnEachServer()
+		}
+		eventsUnderLoad()[c.event](t, d, c.servers)
+		if d.load.rounds == 0 { // the event is a lasting state, and no outage
+			d.load.roundOnEachServer()
+		}
+		limit := attempt
+		if c.mustKeepAll() {
+			limit = recoveryLimit / 2
+		}
+		counts = d.load.dropped(limit)
+		t.Logf("dropped, of %d each: %v", d.load.rounds, counts)
+	})
+	if !isComplete {
+		t.FailNow()
+	}
+	return counts
+}
+
+func (c loadedCell) run(t *testing.T) {
+	t.Parallel()
+	released := os.Getenv("TRELLIS_TEST_RELEASED")
+	suspects := slices.Sorted(maps.Keys(workKinds))
+	for range comparisons {
+		ours := c.dropped(t, "this build", "")
+		if c.mustKeepAll() && len(ours) > 0 {
+			t.Errorf("the pause has cost work: %v", ours)
+		}
+		suspects = slices.DeleteFunc(suspects, func(kind string) bool { return ours[kind] == 0 })
+		if len(suspects) == 0 { // no release can do better
+			return
+		}
+		if released == "" {
+			t.Skip("NOT TESTED: TRELLIS_TEST_RELEASED does not name the program of the last release")
+		}
+		theirs := c.dropped(t, "last release", released)
+		suspects = slices.DeleteFunc(suspects, func(kind string) bool { return ours[kind] <= theirs[kind] })
+		if len(suspects) == 0 {
+			return
+		}
+		if t.Failed() {
+			break
+		}
+	}
+	t.Errorf("the last release keeps work that this build drops: %q", suspects)
+}
+
+func TestWorkIsKeptOnOneServer(t *testing.T) { runUnderLoad(t, 1) }
+
+func TestWorkIsKeptOnThreeServers(t *testing.T) { runUnderLoad(t, 3) }
+
+func runUnderLoad(t *testing.T, servers int) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	inPlugin := kind{
+		name: "postgres plugin store", start: postgresStoreInAPlugin,
+		never: map[string]string{"upgraded": noManifest, "doubled": twoWriters},
+	}
+	for _, k := range append(slices.Clone(kinds), inPlugin) {
+		for event := range eventsUnderLoad() {
+			if strings.HasSuffix(k.name, " store") && !k.isExempt(event) {
+				t.Run(k.name+"/"+event, loadedCell{k, event, servers}.run)
+			}
+		}
+	}
+}
