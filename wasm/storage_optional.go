@@ -104,6 +104,14 @@ func (s *store) ReloadCredentials(_ context.Context, settings *option.Settings) 
 	}, nil
 }
 
+// AnnounceShutdown tells the guest that the server has begun to shut down, if the guest has asked for that.
+func (s *store) AnnounceShutdown(context.Context) error {
+	if !s.Features().Shutdown {
+		return nil
+	}
+	return s.applier.ask(&frame.Question{Call: frame.AnnounceShutdown}, new(frame.Reply), func() {})
+}
+
 // tell makes a call without a result, unless the instance has failed. The caller holds mu.
 func (a *applier) tell(q *frame.Question) error {
 	if a.instance == nil {

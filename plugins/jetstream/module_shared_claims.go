@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -40,7 +41,7 @@ type refusalKind uint8
 
 const (
 	refusedForTransforms refusalKind = iota // its deployed transforms do not run
-	refusedForNow                           // a server outside the cluster has taken it from this one
+	refusedForNow                           // a server outside the cluster has taken it from this one, or may be leaving
 	refusedForGood                          // such a server has it; final until a reload
 )
 
@@ -97,7 +98,7 @@ func (c *sharedClaims) noteTakenOver(store string) { c.lost[store] = true }
 
 func (c *sharedClaims) noteOwner(grant meta.Ownership, err error) {
 	kind := refusedForGood
-	if c.lost[grant.Store] {
+	if c.lost[grant.Store] || errors.Is(err, claim.ErrTemporary) {
 		kind = refusedForNow
 	}
 	c.refusals.Store(grant.Store, storeRefusal{storeFailure{time.Now(), err.Error()}, kind, grant.Confirmed})

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/internal/streams/streamhost"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/cutoff"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/claim"
@@ -35,6 +35,7 @@ type sharedStores struct {
 	*moduleService
 	stop   func() // ends run
 	claims sharedClaims
+	reach  *sharedReach
 
 	// These belong to run.
 	meta     *meta.Cluster
@@ -71,6 +72,7 @@ func (s *sharedStores) start(_ context.Context, o *config.Options) error {
 	s.epochs = make(map[string]uint64)
 	s.claims.start(s.meta, streamhost.StateDirectory(o))
 	ctx, cancel := context.WithCancel(s.Context)
+	s.reach = startSharedReach(ctx, s.moduleService, r, &s.claims)
 	wake, done := make(chan struct{}, 1), make(chan struct{})
 	unobserve := r.Meta.Observe(func() {
 		select {
@@ -188,8 +190,8 @@ func (s *sharedStores) reconcile(ctx context.Context, usable []string) {
 	}
 }
 
-// lost reports whether an open store was fenced, for example by a former owner that had been paused, or has been out of
-// reach for so long that another server should try.
+// lost reports whether an open store was fenced, for example by a former owner that had been paused, or whether another
+// server should try it.
 func (s *sharedStores) lost(name string) bool {
 	held := s.Stores().Store(name)
 	if held == nil {
@@ -202,11 +204,16 @@ func (s *sharedStores) lost(name string) bool {
 	}
 	staysOffline := status.Phase == "offline" && !errors.Is(status.Cause, storage.ErrFull) &&
 		s.Clock.Now().Sub(status.Since) > unusableFor
-	unreachable := staysOffline || errors.Is(status.Cause, storefault.ErrUnreachable)
-	if unreachable {
+	switch {
+	case staysOffline:
+		// Its waiting work has failed already, so a handover costs nothing.
 		s.fail(name, status.Cause)
+	case s.reach.isCutOff(held):
+		s.fail(name, errCutOff)
+	default:
+		return false
 	}
-	return unreachable
+	return true
 }
 
 func (s *sharedStores) fail(name string, err error) {
@@ -288,7 +295,9 @@ func (s *sharedStores) release(ctx context.Context, name string) {
 func (s *sharedStores) detach(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wiring.StopTimeout)
 	defer cancel()
-	if held := s.Stores().Store(name); held != nil && errors.Is(held.Status().Cause, storefault.ErrUnreachable) {
+	s.reach.forget(name)
+	_, hasFailed := s.unusable[name]
+	if held := s.Stores().Store(name); held != nil && hasFailed && held.Silence() > cutoff.SuspectAfter {
 		// Its streams cannot stop while they wait for their writes, so those must fail first.
 		brief, cancel := context.WithTimeout(ctx, abandonTimeout)
 		s.Stores().Release(brief, name)

@@ -79,6 +79,14 @@ func (s *store) ReloadCredentials(ctx context.Context, settings *option.Settings
 	}, nil
 }
 
+// AnnounceShutdown tells the plugin that the server has begun to shut down, if the plugin has asked for that.
+func (s *store) AnnounceShutdown(ctx context.Context) error {
+	if !s.Features().Shutdown {
+		return nil
+	}
+	return s.ask(ctx, &frame.Question{Call: frame.AnnounceShutdown}, new(frame.Reply))
+}
+
 // tell makes a call without a result in a session, unless that is nil.
 func (s *store) tell(ctx context.Context, current *session, q *frame.Question) error {
 	if current == nil {

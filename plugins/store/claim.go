@@ -3,12 +3,9 @@ package store
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
-	"fmt"
 	"strconv"
 
 	"github.com/trellismq/trellis/internal/base/hostid"
-	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/claim"
 )
@@ -32,6 +29,12 @@ func isContested(d storage.Description) bool {
 	return d.Capabilities&(storage.Persistent|storage.Local) == storage.Persistent
 }
 
+// honoursClaims reports whether a driver is known to leave a store to its owner. The option declares that, and not a
+// capability, because the plugins of release 0.10 have it too, and a reload refuses a plugin with other capabilities.
+func honoursClaims(d storage.Description) bool {
+	return d.Options != nil && d.Options.Lookup("take_over") != nil
+}
+
 // withRole returns a context for opening stores in a role.
 func withRole(ctx context.Context, role claim.Role) context.Context {
 	c := claim.From(ctx)
@@ -45,6 +48,7 @@ func (p *Planned) withClaim(ctx context.Context, catalogue *Catalogue) context.C
 	if c.Role == claim.None {
 		c.Role = claim.Command
 	}
+	c.AnnouncesShutdown = true
 	if catalogue != nil && catalogue.lock != nil {
 		// An earlier owner with this key held the same lock, so it has ended.
 		if lock := hostid.File(catalogue.lock.Path()); lock != "" {
@@ -72,30 +76,3 @@ func (s *Store) recordEpoch(opening storage.Opening) {
 		s.log.Warn("Cannot record the epoch of the store", "store", s.name, "error", err)
 	}
 }
-
-// explainOwner adds the remedy to the error of a store that another server owns.
-func (p *Planned) explainOwner(err error, role claim.Role) error {
-	if !errors.Is(err, claim.ErrOwned) {
-		return err
-	}
-	switch role {
-	case claim.Command:
-		return fmt.Errorf("%w.\nStop that server first. Commands that only read, such as inspect, verify and backup, "+
-			"work while it runs", err)
-	case claim.Server, claim.Candidate, claim.Standby:
-		advice := "Stop that server first, or give this one its own database or `prefix`"
-		if p.written != nil && p.Driver.Describe().Options.Lookup("take_over") != nil {
-			advice += fmt.Sprintf(". To take the store from it, set `take_over` to true in store %q", p.Name)
-		}
-		var report option.Report
-		report.Errorf(option.Position{}, "%v. %s", err, advice)
-		return refusedStart{report.Err()}
-	}
-	return err
-}
-
-// refusedStart is an error that counts as one of the configuration, so that no service manager repeats the start until
-// the owner happens to be down.
-type refusedStart struct{ error }
-
-func (e refusedStart) Unwrap() []error { return []error{e.error, claim.ErrOwned} }

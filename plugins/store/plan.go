@@ -109,7 +109,7 @@ func (p *Planned) Open(ctx context.Context, log *slog.Logger) (*Store, error) {
 // open opens the store. The catalogue may be nil.
 func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, catalogue *Catalogue) (*Store, error) {
 	ctx = p.withClaim(ctx, catalogue)
-	s, err := Open(ctx, Options{
+	s, err := p.openAfterOwner(ctx, Options{
 		Name: p.Name, Driver: p.Driver, Settings: p.Settings, Host: driverHost{log.With("store", p.Name), c},
 		Master: p.Master, Budget: p.Budget, Clock: c, Log: log, catalogue: catalogue, rebuild: p.rebuild,
 		fallback: p.fallback,

@@ -2,19 +2,29 @@ package store
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
-const (
-	// silenceLimit is how long a shared store may leave its owner without an answer. It then counts as unreachable, so
-	// that another server can try it long before the driver's own timeouts end.
-	silenceLimit = 4 * time.Second
-	// probeInterval is the time between two reads from a shared store whose driver does not watch it.
-	probeInterval = time.Second
-)
+// probeInterval is the time between two reads from a shared store whose driver does not watch it.
+const probeInterval = time.Second
+
+// probeKey names a document that never exists, so that its deletion is a write without an effect.
+var probeKey = []byte("trellis.probe")
+
+// reachWatch follows whether a shared store answers its owner. It is guarded by Store.mu.
+type reachWatch struct {
+	reporter silenceReporter
+	batches  uint64    // the applied batches at the last call of Store.Silence
+	wroteAt  time.Time // when such a call last found more of them
+}
 
 // silenceReporter is a driver's store that keeps testing its way to the data.
 type silenceReporter interface {
@@ -22,7 +32,7 @@ type silenceReporter interface {
 	Silence() time.Duration
 }
 
-// watchReach makes Status report a store that does not answer.
+// watchReach makes Silence report a store that does not answer.
 func (s *Store) watchReach() {
 	reporter, watchesItself := s.inner.(silenceReporter)
 	if !watchesItself {
@@ -32,7 +42,59 @@ func (s *Store) watchReach() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.reach = reporter
+	s.reach.reporter = reporter
+}
+
+// Silence returns how long a shared store has neither answered a test nor applied a batch. A batch counts from the
+// first call that sees it. Internal use: only the store's owner in a cluster needs it.
+func (s *Store) Silence() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w := &s.reach
+	if w.reporter == nil {
+		return 0
+	}
+	if w.batches != s.counts.Batches {
+		w.batches = s.counts.Batches
+		w.wroteAt = time.Now()
+	}
+	return min(w.reporter.Silence(), time.Since(w.wroteAt))
+}
+
+// ProbeWrite writes a batch that changes nothing. Internal use: only the store's owner in a cluster needs it.
+func (s *Store) ProbeWrite(ctx context.Context) error {
+	return s.writeSynced(ctx, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: probeKey}})
+}
+
+// Probe opens a shared store for reading, on new connections, and returns the ID of its data. Unless mayTakeOver is
+// set, it refuses to call a driver that might fence the owner. Internal use: only the servers of a cluster need it.
+func (s *Stores) Probe(ctx context.Context, name string, mayTakeOver bool) (dataID string, err error) {
+	s.mu.RLock()
+	planned := s.plan.find(name)
+	s.mu.RUnlock()
+	if planned == nil || !planned.shared {
+		return "", fmt.Errorf("store %q is not a shared store", name)
+	}
+	if !mayTakeOver && !honoursClaims(planned.Driver.Describe()) {
+		return "", storefault.ErrMayTakeOver
+	}
+	if owned := s.Store(name); owned != nil && owned.supervisedPlugin() != nil {
+		// A second process would work even while the one that has the store is frozen.
+		if err := owned.supervisedPlugin().AwaitHealthy(ctx); err != nil {
+			return "", err
+		}
+	}
+	ctx = readonly.Request(storage.RequireExisting(ctx))
+	opened, err := planned.open(ctx, s.clock, slog.New(slog.DiscardHandler), nil)
+	if err != nil {
+		return "", err
+	}
+	defer opened.Close(ctx) // nothing was written
+	list, err := opened.documents(ctx, opened.inner, dataIDKey, keyAfter(dataIDKey), 1)
+	if err != nil || len(list) == 0 {
+		return "", err
+	}
+	return string(list[0].Value), nil
 }
 
 // prober is the silenceReporter for a plugin, which may itself be down.

@@ -3,8 +3,10 @@ package store
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/pagecache"
+	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/claim"
 )
@@ -24,7 +26,7 @@ var (
 )
 
 // Reclaim opens a store again that another process has taken over, and puts it in the place of the fenced one. It fails
-// while that process runs. Internal use: only the server needs it.
+// while that process runs, and if the driver cannot tell. Internal use: only the server needs it.
 func Reclaim(ctx context.Context, stores *Stores, name string, users reclaimUsers) error {
 	stores.mu.RLock()
 	lost := stores.open[name]
@@ -34,6 +36,9 @@ func Reclaim(ctx context.Context, stores *Stores, name string, users reclaimUser
 		return errNotLost
 	}
 	planned := plan.find(name)
+	if !honoursClaims(planned.Driver.Describe()) { // two servers would take the store from each other for ever
+		return fmt.Errorf("%w: stop the other server, and restart this one", storefault.ErrMayTakeOver)
+	}
 	opening := storage.WithSpace(storage.RequireExisting(ctx), storage.Space{Limit: stores.limit.Load})
 	opening = withRole(pagecache.With(opening, stores.cache), claim.Returning)
 	// The other process may have deleted streams, so logs of the catalogue may be missing.

@@ -47,7 +47,7 @@ type silenceWatch struct {
 // run probes the store until it has a result from after the end of step, which is a step of the shutdown.
 func (w silenceWatch) run(ctx, step context.Context) {
 	s := w.store
-	if w.plugin() == nil && !isContested(s.description) {
+	if s.supervisedPlugin() == nil && !isContested(s.description) {
 		return // nothing can interrupt a call that waits for a local disk
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -73,9 +73,9 @@ func (w silenceWatch) run(ctx, step context.Context) {
 	}
 }
 
-// plugin returns nil if the store's driver is not in a process or remote plugin.
-func (w silenceWatch) plugin() (plugin supervised) {
-	inner := w.store.inner
+// supervisedPlugin returns nil if the store's driver is not in a process or remote plugin.
+func (s *Store) supervisedPlugin() (plugin supervised) {
+	inner := s.inner
 	if r, isWrapped := inner.(*rebuildable); isWrapped {
 		_ = r.do(func(current storage.Store) error { // during a rebuild there is no plugin
 			inner = current
@@ -96,7 +96,7 @@ func (w silenceWatch) probe(ctx context.Context) error {
 	deadline := time.Now().Add(maxShutdownSilence) // it may pass in a plugin before it ends ctx
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	if plugin := w.plugin(); plugin != nil {
+	if plugin := s.supervisedPlugin(); plugin != nil {
 		if err := plugin.AwaitHealthy(ctx); err != nil {
 			return err
 		}
@@ -121,7 +121,7 @@ func (w silenceWatch) probe(ctx context.Context) error {
 func (w silenceWatch) endOfRange() []byte {
 	w.store.mu.Lock()
 	defer w.store.mu.Unlock()
-	if _, isPolled := w.store.reach.(*prober); isPolled {
+	if _, isPolled := w.store.reach.reporter.(*prober); isPolled {
 		return keyAfter(dataIDKey)
 	}
 	return dataIDKey

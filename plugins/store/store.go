@@ -11,7 +11,6 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/pagecache"
-	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/internal/base/turns"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/host"
@@ -100,10 +99,10 @@ type Store struct {
 	views          []*view               // one for each open snapshot
 	barriers       int                   // snapshots being captured; while there are any, batches stay queued
 	draining       bool                  // a drain goroutine is running
-	drainers       sync.WaitGroup        // the drain goroutines and the prober; Close waits for them
+	drainers       sync.WaitGroup        // the goroutines that call the driver; Close waits for them
 	counts         Counts                // since the store was opened
 	stall          stallWatch            // detects a driver that neither completes batches nor fails them
-	reach          silenceReporter       // nil unless the store is shared
+	reach          reachWatch            // unused unless the store is shared
 	durable        position              // position of the last completed durable batch
 
 	turns turns.Scheduler[*Session, *pendingBatch] // the batches that wait for their turn
@@ -254,15 +253,6 @@ func (s *Store) Status() Status {
 	if s.phase == online && s.stall.stalled() {
 		status.Phase = "stalled"
 		status.Cause = errStalled
-	}
-	if s.phase != closed && s.reach != nil && s.reach.Silence() > silenceLimit {
-		if s.phase == online {
-			status.Phase = "stalled"
-		}
-		status.Cause = storefault.ErrUnreachable
-		if s.cause != nil {
-			status.Cause = fmt.Errorf("%w: %w", storefault.ErrUnreachable, s.cause)
-		}
 	}
 	if status.Cause == nil {
 		status.Cause = s.rebuildObstacle()

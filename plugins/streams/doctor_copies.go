@@ -136,7 +136,8 @@ func readCondition(stream *engine.Stream) diagnosis.Condition {
 	return c
 }
 
-const takenOverAdvice = "Stop the other server that uses this store. This server then loads the store again."
+const takenOverAdvice = "Stop the other server that uses this store. This server then loads the store again, " +
+	"or says in its log that it needs a restart."
 
 func writeCondition(err error) diagnosis.Condition {
 	if c := diagnosis.Of(err); c.Advice != "" {

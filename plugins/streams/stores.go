@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/storefault"
@@ -21,6 +22,9 @@ import (
 	"github.com/trellismq/trellis/plugins/system"
 	"github.com/trellismq/trellis/sdk/storage"
 )
+
+// predecessorShutdown is how long a start waits for the last owner of a store, beyond that server's lame duck mode.
+const predecessorShutdown = 30 * time.Second
 
 // storeManager owns the configured stores and the private store directory.
 type storeManager struct {
@@ -37,12 +41,13 @@ func storesComponent(h streamhost.Host, reloader *storeReloader) module.Componen
 	module.Provide[wiring.StoreChange](h.Contract(), checkStoreChange)
 	module.Provide[wiring.Backup](h.Contract(), http.HandlerFunc(m.serveBackup))
 	return module.Component{
-		Name:    "stores",
-		Stage:   module.BeforeBroker,
-		Start:   m.start,
-		Prepare: m.Prepare,
-		Stop:    m.stop,
-		Monitor: func(s *monitor.Source) { s.Stores, s.IndexCache = m.stats, m.indexCacheStats },
+		Name:     "stores",
+		Stage:    module.BeforeBroker,
+		Start:    m.start,
+		Prepare:  m.Prepare,
+		Stop:     m.stop,
+		LameDuck: func() { m.stores.AnnounceShutdown() },
+		Monitor:  func(s *monitor.Source) { s.Stores, s.IndexCache = m.stats, m.indexCacheStats },
 		Endpoints: func() []system.Endpoint {
 			return []system.Endpoint{
 				system.About(wiring.Storez.Serve(m.answerStorez)),
@@ -67,6 +72,8 @@ func checkStoreChange(old, next *config.Options, plugins *host.Plugins) ([]strin
 func (m *storeManager) start(ctx context.Context, o *config.Options) error {
 	m.stores = store.NewStores(m.Plugins(), m.Clock, m.Process().PluginLog)
 	module.Provide(m.Contract(), m.stores)
+	context.AfterFunc(m.Context, m.stores.AnnounceShutdown)
+	ctx = storefault.WithOwnerWait(ctx, o.LameDuck.Duration+predecessorShutdown)
 	if err := wiring.ApplyInitial(ctx, m, o); err != nil {
 		if _, damaged := errors.AsType[*storage.DamageError](err); damaged {
 			m.Logger.Errorf("A store is damaged; `trellis doctor -c FILE` says what to do")

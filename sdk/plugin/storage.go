@@ -202,7 +202,7 @@ func (s storeServer) Ask(ctx context.Context, m *pluginpb.Frame) (*pluginpb.Fram
 		reply.Documents, reply.Failure = store.Documents(ctx, q.From, q.To, int(q.Count))
 	case frame.Check:
 		reply.Slice, reply.Failure = store.Check(ctx, q.Cursor, q.Count)
-	case frame.Gauge, frame.PrepareCredentials, frame.CommitCredentials:
+	case frame.Gauge, frame.PrepareCredentials, frame.CommitCredentials, frame.AnnounceShutdown:
 		reply.Failure = store.AnswerOptional(ctx, &q, reply)
 	case frame.Reopen:
 		reply.Opening, reply.Failure = store.Reopen(ctx)

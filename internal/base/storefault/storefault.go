@@ -3,12 +3,13 @@ package storefault
 import (
 	"context"
 	"errors"
+	"time"
 )
 
 // ErrInDoubt marks the failure of a batch that the driver may have applied, as when a database crashes during a commit.
 var ErrInDoubt = errors.New("the last write may have been applied")
 
-// ErrUnreachable is the cause in the status of a shared store that has stopped answering its owner.
+// ErrUnreachable means that a store has stopped answering its owner.
 var ErrUnreachable = errors.New("the store does not answer")
 
 // Replaceable reports whether this server's copy of a stream is not needed: another server leads the stream now, or the
@@ -26,4 +27,20 @@ func WithReplaceable(ctx context.Context, r Replaceable) context.Context {
 func ReplaceableFrom(ctx context.Context) Replaceable {
 	r, _ := ctx.Value(replaceableKey{}).(Replaceable)
 	return r
+}
+
+// ErrMayTakeOver means that a store was not probed, because its driver might take it from its owner.
+var ErrMayTakeOver = errors.New("the driver is not known to leave a store to its owner")
+
+type ownerWaitKey struct{}
+
+// WithOwnerWait returns a context in which the opening of a store waits that long for an owner that may be leaving.
+func WithOwnerWait(ctx context.Context, limit time.Duration) context.Context {
+	return context.WithValue(ctx, ownerWaitKey{}, limit)
+}
+
+// OwnerWait returns the limit of a context, or 0.
+func OwnerWait(ctx context.Context) time.Duration {
+	limit, _ := ctx.Value(ownerWaitKey{}).(time.Duration)
+	return limit
 }

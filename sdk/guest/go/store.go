@@ -34,7 +34,7 @@ func callStore(q *frame.Question, r *frame.Reply) (err error) {
 		r.Documents, err = store.Documents(ctx, q.From, q.To, int(q.Count))
 	case frame.Check:
 		r.Slice, err = store.Check(ctx, q.Cursor, q.Count)
-	case frame.Gauge, frame.PrepareCredentials, frame.CommitCredentials:
+	case frame.Gauge, frame.PrepareCredentials, frame.CommitCredentials, frame.AnnounceShutdown:
 		err = store.AnswerOptional(ctx, q, r)
 	case frame.Reopen:
 		r.Opening, err = store.Reopen(ctx)

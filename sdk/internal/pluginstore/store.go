@@ -27,6 +27,11 @@ type credentialReloader interface {
 	ReloadCredentials(context.Context, *option.Settings) (commit func(), err error)
 }
 
+// shutdownAnnouncer is a store that can tell other claimants that its owner is shutting down.
+type shutdownAnnouncer interface {
+	AnnounceShutdown(context.Context) error
+}
+
 // Open opens a store, and fills in the reply's Opening and Features.
 func Open(
 	ctx context.Context, d storage.Driver, settings *option.Settings, h host.Host, c frame.StoreContext, r *frame.Reply,
@@ -54,6 +59,7 @@ func Open(
 	r.Features = frame.StoreFeatures{
 		Gauge: s.gauge != nil, BatchBytes: r.Opening.BatchBytes, Remote: r.Opening.Remote != nil, Reloads: reloads,
 	}
+	_, r.Features.Shutdown = s.Store.(shutdownAnnouncer)
 	if reloads {
 		r.Features.Credentials = credentialOptions(s.options, "")
 	}
@@ -85,7 +91,7 @@ func (s *Store) ReadPage(ctx context.Context, q *frame.Question, page *storage.F
 	return s.Read(ctx, q.Query, page)
 }
 
-// AnswerOptional answers Gauge, PrepareCredentials or CommitCredentials.
+// AnswerOptional answers the calls that a store announces in its features.
 func (s *Store) AnswerOptional(ctx context.Context, q *frame.Question, r *frame.Reply) error {
 	switch q.Call {
 	case frame.Gauge:
@@ -100,6 +106,12 @@ func (s *Store) AnswerOptional(ctx context.Context, q *frame.Question, r *frame.
 			return errors.New("no credentials are prepared")
 		}
 		(*commit)()
+	case frame.AnnounceShutdown:
+		announcer, ok := s.Store.(shutdownAnnouncer)
+		if !ok {
+			return errors.ErrUnsupported
+		}
+		return announcer.AnnounceShutdown(ctx)
 	}
 	return nil
 }

@@ -48,6 +48,7 @@ const (
 	Gauge              Call = 39 + iota // -> Crowded
 	PrepareCredentials                  // Settings
 	CommitCredentials                   //
+	AnnounceShutdown                    //
 )
 
 // String names the call.
@@ -64,7 +65,8 @@ var callNames = map[Call]string{
 	List: "list", Delete: "delete", Tick: "tick", Authorize: "authorize",
 	Apply: "apply", Sync: "sync", Read: "read", Logs: "logs", Documents: "documents", Check: "check", Reopen: "reopen",
 	Gauge: "gauge", PrepareCredentials: "prepare credentials", CommitCredentials: "commit credentials",
-	Announce: "announce", Server: "server", Ask: "ask", Sign: "sign", Seal: "seal", Unseal: "unseal",
+	AnnounceShutdown: "announce shutdown",
+	Announce:         "announce", Server: "server", Ask: "ask", Sign: "sign", Seal: "seal", Unseal: "unseal",
 	Lookup: "lookup", Increment: "increment", SHA256: "sha256", HMAC: "hmac", VerifyPassword: "verify password",
 }
 

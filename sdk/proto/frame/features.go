@@ -38,6 +38,7 @@ type StoreFeatures struct {
 	Remote      bool     // it has a storage.Remote, which the broker cannot call
 	Reloads     bool     // it answers PrepareCredentials and CommitCredentials
 	Credentials []string // the options that those calls can change, such as "objects.secret_key"
+	Shutdown    bool     // it answers AnnounceShutdown
 }
 
 func storeContext(r *fieldCodec, c *StoreContext) {
@@ -53,6 +54,7 @@ func storeContext(r *fieldCodec, c *StoreContext) {
 	integer(r, 10, &c.Claim.Epoch)
 	r.text(11, &c.Claim.Succeeds)
 	r.flag(12, &c.Claim.Polls)
+	r.flag(13, &c.Claim.AnnouncesShutdown)
 }
 
 func storeFeatures(r *fieldCodec, f *StoreFeatures) {
@@ -61,4 +63,5 @@ func storeFeatures(r *fieldCodec, f *StoreFeatures) {
 	r.flag(3, &f.Remote)
 	r.flag(4, &f.Reloads)
 	r.texts(5, &f.Credentials)
+	r.flag(6, &f.Shutdown)
 }

@@ -8,6 +8,16 @@ import (
 // ErrOwned is returned by Open if a running process owns the store.
 var ErrOwned = errors.New("it belongs to a running server")
 
+// An error of Open may wrap one of these beside ErrOwned. With neither, a server that starts waits as long as a
+// shutdown of the owner could take, and then gives up for good.
+var (
+	// ErrServing says that the owner is known to be serving. A server that starts gives up at once.
+	ErrServing = errors.New("the owner is serving")
+	// ErrTemporary says that the owner will end by itself, or may have ended. A server that starts waits for that, and
+	// never gives up for good.
+	ErrTemporary = errors.New("the owner may be gone soon")
+)
+
 // Role is the kind of program that opens a store.
 type Role uint8
 
@@ -34,6 +44,9 @@ type Claim struct {
 	// Polls says that the claimant lists an empty range of documents every second, unless the store watches itself.
 	// Once these calls end, a store in another process must not tell other claimants that its owner still runs.
 	Polls bool
+	// AnnouncesShutdown says that the claimant calls the store's method AnnounceShutdown(context.Context) error, if it
+	// has one, when it begins a shutdown after which the store has no owner.
+	AnnouncesShutdown bool
 }
 
 type contextKey struct{}

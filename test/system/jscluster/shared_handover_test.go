@@ -330,6 +330,21 @@ func (s pluginLikeStore) Documents(ctx context.Context, from, to []byte, n int) 
 	return s.Store.Documents(ctx, from, to, n)
 }
 
+func (s pluginLikeStore) Submit(batch *storage.Batch, done func(error)) error {
+	if s.down.Load() {
+		return storage.ErrStopped
+	}
+	return s.Store.Submit(batch, done)
+}
+
+func (s pluginLikeStore) Reopen(ctx context.Context) (storage.Opening, error) {
+	if s.down.Load() {
+		<-ctx.Done()
+		return storage.Opening{}, ctx.Err()
+	}
+	return s.Store.Reopen(ctx)
+}
+
 func TestAnIdleOwnerAnswersThroughItsPlugin(t *testing.T) {
 	t.Parallel()
 	config := fmt.Sprintf("storage { db { driver: pluginlike, dsn: %q } }", testdb.Start(t, dbserver.Postgres).DSN)

@@ -20,7 +20,7 @@ import (
 type holder struct {
 	pid     int
 	machine string
-	token   string // see newToken
+	token   string // see newToken and holderKind
 	// answers is set if the holder answers questions; see vacancy.go. Those of release 0.9 and earlier do not.
 	answers bool
 	pids    string // a digest of pidSpace, or ""
@@ -34,12 +34,35 @@ func newHolder(c claim.Claim) holder {
 	}
 	h := holder{pid: os.Getpid(), machine: machine, token: newToken()}
 	if c.Role != claim.None {
+		h.token += string(kindOf(c))
 		h.answers = true
 		h.pids = digest(pidSpace())
 		h.key = digest(c.Key)
 	}
 	return h
 }
+
+// holderKind is the end of a holder's token, after tokenSize characters. Release 0.10 accepts a token of any length,
+// but no further field in the column.
+type holderKind string
+
+const (
+	unknownKind holderKind = ""  // its host is of release 0.10 or earlier
+	serverKind  holderKind = "S" // a server that says when it is shutting down
+	commandKind holderKind = "C" // a command, which ends by itself
+)
+
+func kindOf(c claim.Claim) holderKind {
+	switch {
+	case c.Role == claim.Command:
+		return commandKind
+	case c.AnnouncesShutdown:
+		return serverKind
+	}
+	return unknownKind
+}
+
+func (h holder) kind() holderKind { return holderKind(h.token[min(len(h.token), tokenSize):]) }
 
 // digest shortens a text that is only compared. It keeps an empty one.
 func digest(text string) string {

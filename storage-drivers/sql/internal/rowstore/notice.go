@@ -12,8 +12,11 @@ import (
 // notice is the text of that row, or "" if there is none.
 type notice string
 
-// question asks a holder whether it still runs. The holder answers by deleting it.
+// question asks a holder whether it still runs. A holder that is serving answers by deleting it.
 func question(h holder) notice { return notice("is " + h.token + " running?") }
+
+// departure is the answer of a holder that is shutting down.
+func departure(h holder) notice { return notice(h.token + " is shutting down") }
 
 // farewell says that a holder has closed the store.
 func farewell(h holder) notice { return notice(h.token + " has closed the store") }

@@ -61,6 +61,14 @@ func (s *serverStore) Close(ctx context.Context) (storage.State, error) {
 	return s.Serial.Close(ctx)
 }
 
+// AnnounceShutdown makes the store tell other claimants that its owner is shutting down.
+func (s *serverStore) AnnounceShutdown(context.Context) error {
+	if w := s.store.watch; w != nil {
+		w.isDeparting.Store(true)
+	}
+	return nil
+}
+
 // Silence returns how long the database has not answered.
 func (s *serverStore) Silence() time.Duration { return s.store.watch.silence() }
 

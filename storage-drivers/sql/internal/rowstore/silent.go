@@ -14,12 +14,14 @@ const (
 	silenceMemory = time.Minute
 	// processTokenSize is the length of the part of a holder's token that identifies its process.
 	processTokenSize = 13
+	// tokenSize is the length of the random part of a token.
+	tokenSize = 26
 )
 
 // processToken begins the tokens of all holders in this process.
 var processToken = rand.Text()[:processTokenSize]
 
-func newToken() string { return processToken + rand.Text()[processTokenSize:] }
+func newToken() string { return processToken + rand.Text()[processTokenSize:tokenSize] }
 
 func (h holder) process() string { return h.token[:min(len(h.token), processTokenSize)] }
 

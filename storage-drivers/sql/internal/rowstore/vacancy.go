@@ -58,10 +58,6 @@ func (s *Store) acceptVacancy(ctx context.Context, conn *sql.Conn, v vacancy) er
 	return err
 }
 
-func ownedError(holder string) error {
-	return fmt.Errorf("%w, %s", claim.ErrOwned, holderName(holder))
-}
-
 // awaitVacancy fails with claim.ErrOwned while another holder runs.
 func (s *Store) awaitVacancy(ctx context.Context, conn *sql.Conn) (vacancy, error) {
 	role := s.claim.Role
@@ -115,6 +111,8 @@ func (s *Store) askHolder(ctx context.Context, conn *sql.Conn, row storeRow, n n
 		s.config.Log.Info("Asking whether the owner of the store still runs", "owner", holderName(row.holder),
 			"timeout", timeout.String())
 	}
+	wasDeparting := n == departure(other) // it may have died since, so it is asked again
+	hasWritten := false
 	for waited := time.Duration(0); waited < timeout; {
 		if n != question(other) && n != farewell(other) {
 			if err := s.putNotice(ctx, conn, question(other)); err != nil {
@@ -134,9 +132,20 @@ func (s *Store) askHolder(ctx context.Context, conn *sql.Conn, row storeRow, n n
 			return vacancy{}, fmt.Errorf("asking its owner: %w", err)
 		case now.holder == row.holder && s.isProvenGone(other, n):
 			return vacancy{row: &now}, nil
-		case now != row, n == "":
+		case now.holder != row.holder, n == "":
 			return vacancy{}, ownedError(now.holder)
+		case n == departure(other), now != row && wasDeparting:
+			return vacancy{}, departingError(row.holder)
+		case now != row && other.kind() != serverKind:
+			return vacancy{}, ownedError(row.holder)
+		case now != row && !hasWritten:
+			// A server that keeps writing answers only if it is shutting down, so it gets the time for that.
+			hasWritten = true
+			timeout = waited + shortAnswerTime
 		}
+	}
+	if hasWritten {
+		return vacancy{}, ownedError(row.holder)
 	}
 	other.noteSilence()
 	return vacancy{row: &row, bySilence: true}, nil
@@ -170,7 +179,7 @@ func (s *Store) observeHolder(ctx context.Context, conn *sql.Conn, row storeRow)
 		waited += min(time.Since(began), watchInterval)
 	}
 	if presence == Present || presence == PresenceUnknown && s.claim.Role == claim.Returning {
-		return vacancy{}, ownedError(row.holder)
+		return vacancy{}, inferredError(row.holder)
 	}
 	return vacancy{row: &row, bySilence: true}, nil
 }

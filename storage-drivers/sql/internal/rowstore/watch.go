@@ -2,6 +2,7 @@ package rowstore
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"sync/atomic"
 	"time"
@@ -16,7 +17,7 @@ const (
 
 // watch looks at the row of an idle store. It answers the questions of claimants, and notices a takeover, a failover
 // and a database that does not answer. A store that commits needs none of that: its fence checks the row, and claimants
-// see the row change.
+// see the row change. Only during a shutdown does it look too, so that claimants learn of that.
 type watch struct {
 	store      *Store
 	stopped    atomic.Pointer[func(error)] // see serverStore.OnStop
@@ -24,6 +25,8 @@ type watch struct {
 	polled     chan struct{}               // see poll
 	cancel     context.CancelFunc
 	done       chan struct{} // closed when run returns
+
+	isDeparting atomic.Bool // see serverStore.AnnounceShutdown
 }
 
 func startWatch(s *Store) *watch {
@@ -108,7 +111,8 @@ func (w *watch) run(ctx context.Context) {
 		committed := w.store.lastCommit()
 		isIdle := committed.applied == before.applied
 		before = committed
-		if !isIdle || committed.holder != w.store.holder { // the store may have been opened without an epoch
+		isDue := isIdle || w.isDeparting.Load()
+		if !isDue || committed.holder != w.store.holder { // the store may have been opened without an epoch
 			continue
 		}
 		w.unanswered.CompareAndSwap(nil, new(time.Now()))
@@ -145,11 +149,21 @@ func (w *watch) look(ctx context.Context) (storeRow, error) {
 	defer cancelShort()
 	row, n, err := s.readNotice(short, conn)
 	if err == nil && n == question(s.self) {
-		if _, err := conn.ExecContext(short, s.texts.notices.delete, string(n)); err != nil {
+		if err := w.answer(short, conn); err != nil {
 			s.config.Log.Warn("Cannot tell another process that this server owns the store", "error", err)
 		}
 	}
 	return row, err
+}
+
+// answer answers the question whether this holder runs.
+func (w *watch) answer(ctx context.Context, conn *sql.Conn) error {
+	s := w.store
+	if w.isDeparting.Load() {
+		return s.putNotice(ctx, conn, departure(s.self))
+	}
+	_, err := conn.ExecContext(ctx, s.texts.notices.delete, string(question(s.self)))
+	return err
 }
 
 // recheck asks the writer's connection, because the watch's own may lead to a standby. It has the host reopen a store
