@@ -41,7 +41,7 @@ type refusalKind uint8
 
 const (
 	refusedForTransforms refusalKind = iota // its deployed transforms do not run
-	refusedForNow                           // a server outside the cluster has taken it from this one, or may be leaving
+	refusedForNow                           // a server outside the cluster has taken it, or may be leaving
 	refusedForGood                          // such a server has it; final until a reload
 )
 

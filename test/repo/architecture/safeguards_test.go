@@ -52,6 +52,7 @@ var safeguards = map[string]safeguard{
 
 	// Interfaces that are detected by assertion.
 	"plugins/store.credentialReloader":      crosses("frame.PrepareCredentials"),
+	"plugins/store.shutdownAnnouncer":       crosses("frame.AnnounceShutdown"),
 	"plugins/store.backgroundWriter":        told("lacksRemote"), // without it, the next write finds out
 	"plugins/store.silenceReporter":         {"plugins/store/reach.go": "func (p *prober) Silence("},
 	"plugins/store.storeAdopter":            inRuntimes(") Adopt("),

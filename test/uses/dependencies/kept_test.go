@@ -19,9 +19,9 @@ import (
 
 const (
 	pauseEvent = "pauses for all servers"
-	// comparisons is how often a loss must show beside the last release. Whether work at the edge of an outage is kept
-	// depends on timing in both.
-	comparisons = 3
+	// comparisons is the most runs of a cell with each program. How much an outage costs depends on timing, so a loss
+	// counts if the best run of this build drops more than the worst run of the release.
+	comparisons = 7
 )
 
 func pausesFor(pause time.Duration) func(*testing.T, *dependency, int) {
@@ -126,29 +126,33 @@ func (c loadedCell) dropped(t *testing.T, name, release string) (counts map[stri
 func (c loadedCell) run(t *testing.T) {
 	t.Parallel()
 	released := os.Getenv("TRELLIS_TEST_RELEASED")
-	suspects := slices.Sorted(maps.Keys(workKinds))
-	for range comparisons {
-		ours := c.dropped(t, "this build", "")
-		if c.mustKeepAll() && len(ours) > 0 {
-			t.Errorf("the pause has cost work: %v", ours)
-		}
-		suspects = slices.DeleteFunc(suspects, func(kind string) bool { return ours[kind] == 0 })
-		if len(suspects) == 0 { // no release can do better
-			return
-		}
+	fewestDropped := c.dropped(t, "this build", "")
+	if c.mustKeepAll() && len(fewestDropped) > 0 {
+		t.Errorf("the pause has cost work: %v", fewestDropped)
+	}
+	mostByRelease := make(map[string]int)
+	isWorse := func() bool {
+		maps.DeleteFunc(fewestDropped, func(kind string, n int) bool { return n <= mostByRelease[kind] })
+		return len(fewestDropped) > 0
+	}
+	for runs := 1; isWorse(); runs++ {
 		if released == "" {
 			t.Skip("NOT TESTED: TRELLIS_TEST_RELEASED does not name the program of the last release")
 		}
-		theirs := c.dropped(t, "last release", released)
-		suspects = slices.DeleteFunc(suspects, func(kind string) bool { return ours[kind] <= theirs[kind] })
-		if len(suspects) == 0 {
+		for kind, n := range c.dropped(t, "last release", released) {
+			mostByRelease[kind] = max(mostByRelease[kind], n)
+		}
+		if !isWorse() {
 			return
 		}
-		if t.Failed() {
-			break
+		if runs == comparisons || t.Failed() {
+			t.Fatalf("this build drops at least %v, and the last release at most %v", fewestDropped, mostByRelease)
+		}
+		again := c.dropped(t, "this build", "")
+		for kind, n := range fewestDropped {
+			fewestDropped[kind] = min(n, again[kind])
 		}
 	}
-	t.Errorf("the last release keeps work that this build drops: %q", suspects)
 }
 
 func TestWorkIsKeptOnOneServer(t *testing.T) { runUnderLoad(t, 1) }

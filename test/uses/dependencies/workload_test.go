@@ -173,8 +173,9 @@ func (w *workload) prepare(c *cluster) {
 		client := &workClient{JetStream: js}
 		c.eventually(func() error { return client.createStreams(t.Context(), c.replicas()) })
 		c.eventually(func() error {
+			// A server that cannot store a message for MQTT sessions disconnects the device, which sends it again.
 			client.device = paho.NewClient(paho.NewClientOptions().AddBroker("tcp://" + b.mqtt).SetClientID(b.name).
-				SetKeepAlive(time.Hour).SetAutoReconnect(false))
+				SetKeepAlive(time.Hour).SetCleanSession(false).SetMaxReconnectInterval(time.Second))
 			return awaitToken(t.Context(), client.device.Connect())
 		})
 		t.Cleanup(func() { client.device.Disconnect(0) })
