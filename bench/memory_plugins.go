@@ -37,8 +37,8 @@ func (s memorySuite) copyOfBucket(ctx context.Context, deleted int) (float64, er
 no_auth_user: %[1]s
 auth: [
   { driver: userpass }
-  { name: measured, script: %[3]q, config { user: measured }, grants { kv: "AUTH/keys", kv_memory: %d } }
-  { name: warm, script: %[3]q, config { user: warm }, grants { kv: "AUTH/keys", kv_memory: 1000000 } }
+  { script: %[3]q, config { user: measured }, grants { kv: "AUTH/keys", kv_memory: %d } }
+  { script: %[3]q, config { user: warm }, grants { kv: "AUTH/keys", kv_memory: 1000000 } }
 ]
 `, benchUser, benchPassword, path, kvMemory)
 	c, err := s.openChurnSite(ctx, p, benchUser)
