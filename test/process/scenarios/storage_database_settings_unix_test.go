@@ -64,10 +64,10 @@ func TestABackupOutlastsTheIdleLimitsOfItsDatabase(t *testing.T) {
 	t.Parallel()
 	const idleInTransaction = "ALTER ROLE trellis SET idle_in_transaction_session_timeout = '3s'"
 	for name, limit := range map[string]string{
-		"postgres":               idleInTransaction,
-		"postgres pooled":        idleInTransaction,
-		"mysql wait":             "SET GLOBAL wait_timeout = 3",
-		"mysql idle transaction": "SET GLOBAL idle_transaction_timeout = 3, GLOBAL idle_readonly_transaction_timeout = 3",
+		"postgres":        idleInTransaction,
+		"postgres pooled": idleInTransaction,
+		"mysql wait":      "SET GLOBAL wait_timeout = 3",
+		"mysql idle":      "SET GLOBAL idle_transaction_timeout = 3, GLOBAL idle_readonly_transaction_timeout = 3",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

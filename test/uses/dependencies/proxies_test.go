@@ -164,7 +164,8 @@ func pluginsOf(t *testing.T, variable string) (logins, stamps, store contract) {
 		c.command = []string{program, "plugin", "serve", driver}
 		return c
 	}
-	return served(authPlugin, "auth/userpass"), served(stampPlugin, "transform/rule"), served(storePlugin, "storage/file")
+	return served(authPlugin, "auth/userpass"), served(stampPlugin, "transform/rule"),
+		served(storePlugin, "storage/file")
 }
 
 var pluginReleases = map[string]string{
