@@ -8,9 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	paho "github.com/eclipse/paho.mqtt.golang"
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -75,6 +77,45 @@ func expectJobsDone(t *testing.T, conn *nats.Conn, subject string) {
 			check(t, err)
 			if string(response.Data) != "app" {
 				t.Fatalf("the job %s is answered with %s", job, response.Data)
+			}
+		}
+	}
+}
+
+func TestJobWithheldFromOneMemberOfASharedSubscriptionGoesToAnother(t *testing.T) {
+	t.Parallel()
+	address := freeport.Addr(t)
+	p := newProcess(t, "n1", jetStream+block+fmt.Sprintf("mqtt { listen: %q, max_ack_pending: 8 }", address))
+	p.options.Config = strings.Replace(p.options.Config, "[ {", "[ { user: intern, password: intern }, {", 1)
+	p.start()
+	p.as("app").deploy(scriptOn("deliver", "jobs.>"), scriptOf(t, withholdFromIntern))
+	await := func(token paho.Token) {
+		t.Helper()
+		natsgo.Await(t, "a response", token.Done())
+		check(t, token.Error())
+	}
+	connect := func(user string) paho.Client {
+		c := paho.NewClient(paho.NewClientOptions().AddBroker("tcp://" + address).SetUsername(user).SetPassword(user))
+		await(c.Connect())
+		t.Cleanup(func() { c.Disconnect(0) })
+		return c
+	}
+	publisher := connect("app")
+	for qos := range byte(3) {
+		const rounds = 20
+		topic, done := fmt.Sprint("jobs/", qos), make(chan string, 6*rounds)
+		for user, most := range map[string]byte{"intern": min(qos, 1), "app": qos} {
+			await(connect(user).Subscribe("$share/g/"+topic, most, func(_ paho.Client, m paho.Message) {
+				done <- fmt.Sprint(user, m.Qos(), string(m.Payload()))
+			}))
+		}
+		for range rounds {
+			await(publisher.Publish(topic, qos, false, "nobody")) // it must not stay pending
+			for _, job := range []string{"drop", "reject"} {
+				await(publisher.Publish(topic, qos, false, job))
+				if got, want := natsgo.Await(t, "a job", done), fmt.Sprint("app", qos, job); got != want {
+					t.Fatalf("got %s, want %s", got, want)
+				}
 			}
 		}
 	}

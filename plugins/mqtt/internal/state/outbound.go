@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/runner"
 )
 
 // The bodies of acknowledgements to a consumer.
@@ -50,6 +51,8 @@ type outgoing struct {
 	order    uint64 // of its first transmission
 	sentAt   time.Time
 	charged  int64 // bytes of outbound.copies
+	// withheldFrom has the members of a shared subscription for which deliver transforms have left nothing of it.
+	withheldFrom []runner.Recipient
 }
 
 func (o *outgoing) judgedSubject() []byte {

@@ -176,11 +176,18 @@ func (out *outbound) transformQueued() {
 			s.failLocked(err)
 			break
 		}
+		var withheld []withheldMessage
 		for i, r := range results {
+			if len(r.Outputs) == 0 && !r.Failed {
+				withheld = out.takeWithheldLocked(withheld, list[i])
+			}
 			out.queueTransformedLocked(list[i], r)
 		}
 		out.untransformed = slices.Concat(list[len(results):], out.untransformed)
 		s.flushLocked()
+		s.mu.Unlock() // the locks of two sessions are never nested
+		offerToSubstitutes(withheld)
+		s.mu.Lock()
 	}
 	if !s.activeLocked() {
 		copies.Release()
@@ -228,7 +235,7 @@ func (s *Session) transform(list []*outgoing, copies *budget.Lease) (results []p
 		results = append(results, r)
 		return !r.Full
 	}
-	to := runner.Recipient{User: s.user(), Type: s.conn.Type()}
+	to := s.recipient()
 	err = s.account.delegate().Deliver(s.account.manager.ctx, to, b)
 	if err != nil {
 		return nil, fmt.Errorf("running deliver transforms: %w", err)

@@ -35,8 +35,8 @@ type shareGroup struct {
 	key     string
 	config  *api.ConsumerConfig
 	tag     uint32
-	members []*Session // guarded by account.mu; replaced, never changed
-	next    int        // belongs to the account's goroutine
+	members []*Session    // guarded by account.mu; replaced, never changed
+	next    atomic.Uint64 // the turn of the member that took the last message
 
 	hasConsumer atomic.Bool
 	refreshing  semaphore // orders the lookups of hasConsumer
@@ -287,39 +287,51 @@ func (out *outbound) returnLocked(o *outgoing) {
 	out.finishLocked(o)
 }
 
-// receive gives a message to the next member with room in its window, or else to the next member.
+// receive gives a message of the consumer to a member.
 func (g *shareGroup) receive(m *broker.Message) {
 	o, info := newOutgoing(g.config.Durable, m)
 	if o == nil {
 		return
 	}
 	o.origin.storedAt = info.StoredAt
-	name, filter, _ := strings.Cut(g.key, "/")
+	_, filter, _ := strings.Cut(g.key, "/")
 	if !topic.Matches(filter, subject.View(o.Subject)) || mqttcopy.ServedElsewhere(o.Header, g.config.Durable) {
 		g.account.acknowledge(o.ack, ackDone)
 		return
 	}
+	permitted := g.offer(o, (*Session).markDirtyLocked)
+	if !permitted {
+		g.noteDenied(deniedMessage{bytes.Clone(o.Subject), o.ack, info.Deliveries})
+	}
+}
+
+// offer gives a message to the next member with room in its window, or else to the next member, and calls flushLocked
+// for that member. It reports false, and does nothing, if no member on this server may receive the message.
+func (g *shareGroup) offer(o *outgoing, flushLocked func(*Session)) (permitted bool) {
+	name, filter, _ := strings.Cut(g.key, "/")
 	a := g.account
 	a.mu.Lock()
 	members := g.members
 	a.mu.Unlock()
-	permitted := len(members) == 0
+	permitted = len(members) == 0
+	last := g.next.Load()
 	for i := range 2 * len(members) {
-		g.next++
-		s := members[g.next%len(members)]
-		if !s.conn.MayReceive(filter, name, o.Subject) {
+		turn := last + 1 + uint64(i)
+		s := members[turn%uint64(len(members))]
+		if !s.conn.MayReceive(filter, name, o.Subject) || o.isWithheldFrom(s) {
 			continue
 		}
 		permitted = true
-		if s.out.offerShared(g, o, i >= len(members)) {
-			return
+		taken := s.out.offerShared(g, o, i >= len(members), flushLocked)
+		if taken {
+			g.next.Store(turn)
+			return true
 		}
 	}
 	if permitted { // the members are leaving or slow
 		a.acknowledge(o.ack, retryLater(1))
-	} else {
-		g.noteDenied(deniedMessage{bytes.Clone(o.Subject), o.ack, info.Deliveries})
 	}
+	return permitted
 }
 
 // acknowledge responds to a consumer's delivery without waiting for a confirmation.
@@ -340,7 +352,7 @@ func (a *account) mayBeOfOtherDomain(info jsclient.Delivery) (bool, error) {
 }
 
 // offerShared reports whether the session takes a message. Unless force is set, it needs room in its window.
-func (out *outbound) offerShared(g *shareGroup, o *outgoing, force bool) bool {
+func (out *outbound) offerShared(g *shareGroup, o *outgoing, force bool, flushLocked func(*Session)) bool {
 	s := out.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -362,6 +374,6 @@ func (out *outbound) offerShared(g *shareGroup, o *outgoing, force bool) bool {
 		o.SubscriptionIDs = []uint32{options.ID}
 	}
 	out.acceptLocked(o)
-	s.markDirtyLocked()
+	flushLocked(s)
 	return true
 }
