@@ -31,6 +31,8 @@ func (p *publisher) answerDrop(q *queuedPublish, original *transform.Message) {
 		outcome := broker.Outgoing{Subject: q.reply, Header: []byte(split.NoAck)}
 		if answered {
 			outcome.Body = s.dropAcks().Answer(q.drop.By.Name, original)
+		} else if awaitsAck {
+			outcome.Body = []byte(split.NoAnswer)
 		}
 		s.Send(s.service, []broker.Outgoing{outcome})
 	case isCopy && len(q.reply) > 0:

@@ -75,7 +75,11 @@ func (d *destination) isShortMember(m *Message) bool {
 func (eg *egress) sendToShortMember(g *queueGroup, m *Message) bool {
 	for i := range g.members {
 		d := &g.members[i]
-		if d.isShortMember(m) && eg.source.check(d, m) == deliverable && eg.sendOutputs(d, m) {
+		if !d.isShortMember(m) || eg.source.check(d, m) != deliverable {
+			continue
+		}
+		taken := eg.sendOutputs(d, m)
+		if taken {
 			return true
 		}
 	}

@@ -5,7 +5,9 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/dropack"
 	"github.com/trellismq/trellis/internal/core/forward"
+	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -21,9 +23,12 @@ func (p *Publisher) answerDrop(last *ingressItem, result *publishResult, drop pi
 	case s.leaf != nil && forward.IsCopy(last.Header()): // its consumer takes any acknowledgement for a stored copy
 		p.rejectLeafRequest(result.subject, last.Reply, forward.DroppedBy(drop.By.Name))
 		return
-	case !last.expectsResponse(), drop.Kind == pipeline.FailureDrop:
+	case !last.expectsResponse(), s.acksByProtocol():
 		return
-	case s.observer != nil, s.isMQTT(): // the protocol has acknowledgements of its own
+	case drop.Kind == pipeline.FailureDrop && s.split != nil:
+		s.split.noteDropped(last.Reply, []byte(split.NoAnswer))
+		return
+	case drop.Kind == pipeline.FailureDrop:
 		return
 	case s.trace != nil && s.trace.Only: // a stream would not respond either
 		return
@@ -34,12 +39,40 @@ func (p *Publisher) answerDrop(last *ingressItem, result *publishResult, drop pi
 	switch known := stream.Name != ""; {
 	case known && drop.Kind == pipeline.AnsweredDrop:
 		dropped := transform.Message{Subject: subject, Reply: last.Reply, Header: last.Header()}
-		s.respondToSender(last.Reply, stream.Answer(drop.By.Name, &dropped))
+		answer := stream.Answer(drop.By.Name, &dropped)
+		if s.split != nil { // a leaf node has split the message, and its other parts may be stored
+			s.split.noteDropped(last.Reply, answer)
+		} else {
+			s.respondToSender(last.Reply, answer)
+		}
 	case known:
 		transforms.WarnOfSilentDrop(drop.By, s.account.name, stream.Name)
 	case drop.Kind == pipeline.AnsweredDrop:
 		transforms.WarnOfUnknownStream(drop.By, s.account.name, result.subject)
 	}
+}
+
+// acksByProtocol reports whether the publisher's protocol has acknowledgements of its own.
+func (s *Source) acksByProtocol() bool { return s.observer != nil || s.isMQTT() }
+
+// droppedParts is the response to a split message if no stream stores any of its other parts.
+type droppedParts struct {
+	reply  string
+	answer []byte // or split.NoAnswer
+}
+
+// noteDropped records the answer for a dropped part. split.NoAnswer takes precedence.
+func (sm *splitMessage) noteDropped(reply, answer []byte) {
+	if sm.dropped == nil || string(answer) == split.NoAnswer {
+		sm.dropped = &droppedParts{string(reply), answer}
+	}
+}
+
+// weighsDrops reports whether the dropped parts count in the choice of the response. The stream of a batch must respond
+// itself, and never acknowledges a drop.
+func (sm *splitMessage) weighsDrops() bool {
+	inFastBatch := func(h *partHolder) bool { return marker.FastBatchTokens(string(h.first.Reply)) != "" }
+	return sm.dropped != nil && sm.failure == "" && !sm.batched && !slices.ContainsFunc(sm.holders, inFastBatch)
 }
 
 // streamOfDropped returns the stream that would have acknowledged an item, and the subject that it would have seen. Of

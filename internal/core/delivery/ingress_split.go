@@ -43,10 +43,10 @@ func (q *ingressQueue) completeSplit(result *publishResult) {
 	if result.pending > 0 {
 		return
 	}
-	q.drop = pipeline.Drop{}
 	if len(q.parts) > 0 && !result.rejected {
 		q.deliverParts(result)
 	}
+	q.drop = pipeline.Drop{}
 	q.parts = emptied(q.parts)
 }
 
@@ -78,6 +78,9 @@ func (q *ingressQueue) deliverParts(result *publishResult) {
 	}
 	p.source.deliverSplit(func() {
 		p.source.split.streams = len(streams)
+		if q.drop.Kind == pipeline.FailureDrop && q.parts[0].expectsResponse() && !p.source.acksByProtocol() {
+			p.source.split.noteDropped(q.parts[0].Reply, []byte(split.NoAnswer))
+		}
 		for i := range q.parts {
 			p.deliverTransformed(p.finalEntry(q.parts[i].Subject), &q.parts[i], result)
 		}

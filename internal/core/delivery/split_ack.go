@@ -26,10 +26,13 @@ var collectedExport = exchange.Export{Response: exchange.Single}
 
 // newAckCollector returns nil if each holder's response covers the whole message.
 func (s *Source) newAckCollector(sm *splitMessage, outcomeTo []byte) *ackCollector {
-	if len(outcomeTo) == 0 && sm.failure == "" && len(sm.excluded) == 0 && !sm.scattered() {
+	if len(outcomeTo) == 0 && sm.failure == "" && len(sm.excluded) == 0 && !sm.scattered() && !sm.weighsDrops() {
 		return nil
 	}
 	c := &ackCollector{dispatcher: s.dispatcher, tally: split.NewTally(sm.streams)}
+	if sm.weighsDrops() {
+		c.tally.Dropped(ackAddress{s.account, sm.dropped.reply}, sm.dropped.answer)
+	}
 	if len(outcomeTo) > 0 {
 		c.peer = s.peer
 		c.upstream = ackAddress{s.account, string(outcomeTo)}
@@ -79,6 +82,7 @@ func (c *ackCollector) take(s *Source, outcome *split.Outcome, streams int) {
 	switch {
 	case c.peer != nil:
 		c.respond(c.upstream, result.Block, fmt.Appendf(nil, "%d %s", total, result.Body))
+	case string(result.Block) == split.NoAck && string(result.Body) == split.NoAnswer: // the publisher should retry
 	case string(result.Block) == split.NoAck: // all parts were dropped
 		c.respond(result.To.(ackAddress), nil, result.Body)
 	default:

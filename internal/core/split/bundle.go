@@ -11,6 +11,10 @@ import (
 // outcome has a body, that is the answer for dropped parts, which the publisher gets unless a stream has another.
 const NoAck = header.Version + " 204\r\n\r\n"
 
+// NoAnswer is the body of a [NoAck] outcome for parts that were dropped without an answer, as after a failure. The
+// publisher then gets no answer for other dropped parts either, so that it retries.
+const NoAnswer = "-"
+
 // Bundle holds the parts of a message that one stream gets. It is the payload of a message in the stream's inbox, whose
 // reply subject gets the acknowledgement. If that is not [ReplyOf] the parts, a server is collecting
 // outcomes, and the stream must respond even with [NoAck].

@@ -32,8 +32,13 @@ type Outcome struct {
 // failureRank is below that of every acknowledgement.
 const failureRank = 0
 
-// dropRank is above that of every acknowledgement.
-const dropRank = math.MaxInt
+// dropRank returns the rank of a [NoAck] outcome, which is above that of every acknowledgement.
+func dropRank(body []byte) int {
+	if string(body) == NoAnswer {
+		return math.MaxInt - 1
+	}
+	return math.MaxInt
+}
 
 // NewTally returns the tally of a message for which so many streams must respond. Once all outcomes have been asked
 // for, call Take with nil.
@@ -49,6 +54,14 @@ func (t *Tally) Fail(to any, reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.best = failedOutcome(to, reason)
+}
+
+// Dropped records the answer for parts that were dropped on their way to streams, or [NoAnswer]. It must precede all
+// other calls.
+func (t *Tally) Dropped(to any, answer []byte) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.best = &Outcome{rank: dropRank(answer), To: to, Block: []byte(NoAck), Body: answer}
 }
 
 // Expect returns a further outcome, to be read and taken.
@@ -72,7 +85,7 @@ func (o *Outcome) Read(block, body []byte, fromPeer bool) (streams int) {
 	}
 	switch {
 	case string(o.Block) == NoAck:
-		o.rank = dropRank
+		o.rank = dropRank(o.Body)
 	case len(o.Block) > 0, bytes.HasPrefix(o.Body, []byte(`{"error"`)):
 		o.rank = failureRank
 	}

@@ -4,6 +4,9 @@ package deployments
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -202,6 +205,56 @@ func TestPartsOfASplitAreBoundedInBytes(t *testing.T) {
 		_, err = js.Publish(t.Context(), hook, make([]byte, 17<<10))
 		if err == nil || !strings.Contains(err.Error(), "at most 256 times max_payload") {
 			t.Errorf("%s: got %v", hook, err)
+		}
+	}
+}
+
+func TestFailedPartKeepsADropFromBeingAcknowledged(t *testing.T) {
+	onOneServerAndThree(t, func(t *testing.T, servers int) {
+		path := filepath.Join(t.TempDir(), "scatter.js")
+		check(t, os.WriteFile(path, []byte("export default m => m.json()"), 0o600))
+		scatter := fmt.Sprintf("{ name: scatter, script: %q, on: publish, subjects: parts, emit: \">\" }\n", path)
+		const lossy = "on_drop: ack, on_error: drop, subjects: "
+		s := startFilterSite(t, servers, scatter+obeying("early", "publish", lossy+"publish.a")+
+			obeying("late", "ingest", lossy+"[ingest.a, second]"))
+		s.addStream(t, jetstream.StreamConfig{Name: "second"})
+		behindLeaf := s.leafClient(t, "transforms: ["+scatter+"]\n")
+		subjects, verdicts := []string{"publish.a", "ingest.a", "second"}, []string{"keep", "drop", "fail"}
+		var parts []string
+		for _, subject := range subjects {
+			for _, verdict := range verdicts {
+				parts = append(parts, fmt.Sprintf(`{"subject": %q, "text": %q}`, subject, verdict))
+			}
+		}
+		for _, conn := range []*nats.Conn{s.conn, behindLeaf} {
+			checkPairs(t, conn, parts)
+		}
+	})
+}
+
+// checkPairs publishes each pair of parts as one message, and checks that it gets the right response, and no other.
+func checkPairs(t *testing.T, conn *nats.Conn, parts []string) {
+	inboxes := map[string]*nats.Subscription{}
+	for _, first := range parts {
+		for _, second := range slices.Backward(parts) { // the last pair has a response, which follows any stray one
+			pair := "[" + first + "," + second + "]"
+			inbox, err := conn.SubscribeSync(conn.NewInbox())
+			check(t, err)
+			inboxes[pair] = inbox
+			check(t, conn.PublishRequest("parts", inbox.Subject, []byte(pair)))
+			stored := strings.Contains(pair, "keep")
+			if !stored && strings.Contains(pair, "fail") {
+				continue
+			}
+			got := string(next(t, inbox).Data)
+			if strings.Contains(got, "error") || strings.Contains(got, "dropped_by") == stored {
+				t.Errorf("%s: got %s", pair, got)
+			}
+		}
+	}
+	for pair, inbox := range inboxes {
+		if n, _, _ := inbox.Pending(); n > 0 {
+			t.Errorf("%s: got the stray response %s", pair, next(t, inbox).Data)
 		}
 	}
 }

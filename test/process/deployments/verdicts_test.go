@@ -124,8 +124,8 @@ func (s *filterSite) count(t *testing.T, name, subject string) int {
 }
 
 // leafClient connects to a new leaf node of the site, once that reaches the streams.
-func (s *filterSite) leafClient(t *testing.T) *nats.Conn {
-	config := fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://app:app@%s" }] }`, s.leaf)
+func (s *filterSite) leafClient(t *testing.T, config string) *nats.Conn {
+	config += fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://app:app@%s" }] }`, s.leaf)
 	conn := natsgo.Connect(t, server.Start(t, server.Options{Config: config}).URL(""))
 	for _, hook := range storingHooks {
 		poll.Until(t, func() error {
@@ -167,7 +167,7 @@ func (s *filterSite) answeredWays(t *testing.T) map[string]publishWay {
 	return map[string]publishWay{
 		"request": byRequest(s.conn),
 		"no-echo": byRequest(natsgo.Connect(t, "nats://app:app@"+s.entry.options.Listen, nats.NoEcho())),
-		"leaf":    byRequest(s.leafClient(t)),
+		"leaf":    byRequest(s.leafClient(t, "")),
 		"sync": func(t *testing.T, subject, payload string) (*jetstream.PubAck, error) {
 			return s.js.Publish(t.Context(), subject, []byte(payload), jetstream.WithMsgID(subject))
 		},

@@ -337,7 +337,10 @@ function (native, messagePrototype, optionsText) {
     /** @param {unknown} data */
     sha256: (data) => native.compute(digestCalls.sha256, "", content(data)),
     /** @param {unknown} key @param {unknown} data */
-    hmac: (key, data) => native.compute(digestCalls.hmac, content(key), content(data)),
+    hmac(key, data) {
+      if (key === undefined || key === null) throw new TypeError(`the key of ctx.hmac is ${key}`);
+      return native.compute(digestCalls.hmac, content(key), content(data));
+    },
     get publisher() {
       return native.publisher();
     },
