@@ -10,5 +10,9 @@ func Of(path string) (capacity, free int64) {
 	if syscall.Statfs(path, &fs) != nil {
 		return 0, 0
 	}
-	return max(0, int64(fs.Blocks)*int64(fs.Bsize)), max(0, int64(fs.Bavail)*int64(fs.Bsize))
+	return bytesOf(&fs)
+}
+
+func bytesOf(fs *syscall.Statfs_t) (capacity, free int64) {
+	return max(0, int64(fs.Blocks)*blockSize(fs)), max(0, int64(fs.Bavail)*blockSize(fs))
 }

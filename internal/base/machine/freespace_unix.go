@@ -2,13 +2,10 @@
 
 package machine
 
-import "golang.org/x/sys/unix"
+import "github.com/trellismq/trellis/internal/base/diskspace"
 
 // FreeSpace returns the bytes available in the file system of dir, or 0 if that is unknown.
 func FreeSpace(dir string) int64 {
-	var stat unix.Statfs_t
-	if err := unix.Statfs(dir, &stat); err != nil {
-		return 0
-	}
-	return int64(stat.Bavail) * int64(stat.Bsize)
+	_, free := diskspace.Of(dir)
+	return free
 }

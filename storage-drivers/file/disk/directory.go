@@ -11,6 +11,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/trellismq/trellis/internal/base/diskspace"
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/base/fsync"
 )
@@ -34,6 +35,9 @@ func At(path string) (*Directory, error) {
 func (d *Directory) Place(name string) string {
 	return filepath.Join(d.root, filepath.FromSlash(name))
 }
+
+// Space returns the capacity and free space of the directory's file system in bytes, or 0 if they are unknown.
+func (d *Directory) Space() (capacity, free int64) { return diskspace.Of(d.root) }
 
 // Open implements [Disk].
 func (d *Directory) Open(name string, mode Mode) (File, error) {
