@@ -75,7 +75,13 @@ func (p *Pull) expire(now int64) {
 			p.finish(r, r.statusWithRemainder(wire.StatusTimeout))
 			continue
 		}
-		if r.heartbeatAt != 0 && r.heartbeatAt <= now {
+		isIdle := r.heartbeatAt != 0 && r.heartbeatAt <= now
+		if isIdle && r.NoWait && r.served && p.blockedByAcks() {
+			// Its client may acknowledge nothing before the request has ended, as in a fetch of nats.py.
+			p.finish(r, wire.Status(r.inbox, wire.StatusNoMessages))
+			continue
+		}
+		if isIdle {
 			w := newHeartbeat(p.consumer.State())
 			p.out.AddStatus(broker.Outgoing{Subject: r.inbox, Header: w.End()})
 			r.postponeHeartbeat(now)

@@ -166,6 +166,26 @@ func TestPullQueueNoWait(t *testing.T) {
 	}
 }
 
+func TestPartlyServedNoWaitPullThatIsHeldBackEndsAtItsFirstHeartbeat(t *testing.T) {
+	t.Parallel()
+	q := newQueueTest(t, api.PriorityNone)
+	q.Configure(&api.ConsumerConfig{AckPolicy: api.AckExplicit, MaxAckPending: 1, MaxWaiting: 10})
+	q.now = 1e18
+	q.state.Remaining = 20
+	q.request("a", api.PullRequest{Batch: 3, NoWait: true, Expires: time.Minute, IdleHeartbeat: time.Second})
+	q.request("b", api.PullRequest{Batch: 3, NoWait: true, Expires: time.Minute, IdleHeartbeat: 2 * time.Second})
+	q.wantDelivered(q.deliver(1), "a")
+	q.state.Pending = 1
+	q.CaughtUp()
+	q.wantStatuses()
+	q.Tick(q.now + int64(time.Second))
+	q.wantStatuses("a: 404 No Messages")
+	q.Tick(q.now + int64(2*time.Second))
+	if q.Waiting() != 1 {
+		t.Error("the request without a message has ended too")
+	}
+}
+
 func TestPullQueueTime(t *testing.T) {
 	t.Parallel()
 	q := newQueueTest(t, api.PriorityNone)
