@@ -83,9 +83,7 @@ func (l *link) serve(socket *netio.Conn, t *routing.TLS) {
 	}
 	if t != nil {
 		if err := l.handshakeTLS(socket, t); err != nil {
-			if !l.conn.Closed() {
-				l.conn.Errorf("TLS gateway handshake error: %v", err)
-			}
+			l.conn.LogHandshakeError("gateway", err)
 			l.conn.Abort(peer.TLSHandshake)
 			return
 		}

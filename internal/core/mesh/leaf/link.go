@@ -123,9 +123,7 @@ func (m *Manager) startLink(socket *netio.Conn, ws *webSocket, d *dialer, config
 // secured records the result of a TLS handshake, and reports whether it succeeded.
 func (l *link) secured(conn *tls.Conn, err error, first bool) bool {
 	if err != nil {
-		if !l.conn.Closed() {
-			l.conn.Errorf("TLS leafnode handshake error: %v", err)
-		}
+		l.conn.LogHandshakeError("leafnode", err)
 		l.conn.Close(peer.TLSHandshake)
 		return false
 	}

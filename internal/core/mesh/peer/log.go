@@ -2,11 +2,13 @@ package peer
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"regexp"
 
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
@@ -85,4 +87,15 @@ func (c *Conn) trace(arrow string, line, payload []byte) {
 		text = text[:limit] + "..."
 	}
 	c.host.log.Tracef("%s - %s MSG_PAYLOAD: [%q]", c, arrow, text)
+}
+
+// LogHandshakeError logs a failed TLS handshake. kind names the connection, as in "route".
+func (c *Conn) LogHandshakeError(kind string, err error) {
+	switch {
+	case c.Closed(): // which has caused the error
+	case errors.Is(err, netio.ErrNoHello): // a health check
+		c.Debugf("TLS %s handshake error: %v", kind, err)
+	default:
+		c.Errorf("TLS %s handshake error: %v", kind, err)
+	}
 }

@@ -65,9 +65,7 @@ func (r *Router) startRoute(socket *netio.Conn, d *dialer, account string) *rout
 func (rt *route) serve(socket *netio.Conn, t *TLS) {
 	if t != nil {
 		if err := rt.handshakeTLS(socket, t); err != nil {
-			if !rt.conn.Closed() {
-				rt.conn.Errorf("TLS route handshake error: %v", err)
-			}
+			rt.conn.LogHandshakeError("route", err)
 			rt.conn.Abort(peer.TLSHandshake)
 			return
 		}
