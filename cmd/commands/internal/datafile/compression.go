@@ -62,6 +62,9 @@ func (c *compression) explain(err error) error {
 	if err == nil || errors.Is(err, io.EOF) {
 		return err
 	}
+	if errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) {
+		return fmt.Errorf("decompressing it as zstd: %w: pipe it through `zstd -d --long=31`, and give --from -", err)
+	}
 	return fmt.Errorf("decompressing it as %s: %w", c.name, err)
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
@@ -56,6 +57,19 @@ func TestKeptPipeReadsLikeItsContent(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestZstdWithALongWindowIsRefusedWithItsRemedy(t *testing.T) {
+	t.Parallel()
+	const packed = "\x28\xb5\x2f\xfd\x00\xa0\x21\x00\x00data" // a window of 1 GiB, and one raw block
+	in, err := keptPipe(t.Context(), []byte(packed))
+	if err == nil {
+		defer in.Close()
+		_, err = in.ReaderAt().ReadAt(make([]byte, 4), 0)
+	}
+	if err == nil || !strings.Contains(err.Error(), "zstd -d --long=31") {
+		t.Errorf("the error is %v", err)
+	}
 }
 
 func FuzzInput(f *testing.F) {
