@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"syscall"
 
 	"github.com/trellismq/trellis/cmd/program/internal/earlysignal"
 	"github.com/trellismq/trellis/core/config"
@@ -20,6 +21,8 @@ func Main(modules ...module.Module) {
 	tuneGC(os.Getenv("GOGC") != "")
 	signals := earlysignal.Signals
 	signal.Notify(signals, handled()...)
+	// The server outlives the reader of its log. Plugin processes would inherit signal.Ignore.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	args := os.Args[1:]
 	os.Args = slices.Concat(os.Args[:1], config.Redact(args)) // profiles show them
 	os.Exit(supervise(Process{
