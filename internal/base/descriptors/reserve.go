@@ -1,9 +1,12 @@
 package descriptors
 
 import (
+	"errors"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -73,6 +76,22 @@ func (needs Needs) sizes(limit int) sizes {
 func (r *Reserve) Contains(fd int) bool {
 	limit := Limit()
 	return fd >= limit-r.needs.Load().sizes(limit).total
+}
+
+// IsRefusing reports whether the reserve has turned connections away, and would refuse the next client too.
+func (r *Reserve) IsRefusing() bool {
+	r.mu.Lock()
+	hasRefused := len(r.reported) > 0
+	r.mu.Unlock()
+	if !hasRefused {
+		return false
+	}
+	next, err := os.Open(os.DevNull) // it gets the lowest free descriptor, as a connection would
+	if err != nil {
+		return errors.Is(err, syscall.EMFILE)
+	}
+	defer next.Close()
+	return r.Contains(int(next.Fd()))
 }
 
 // Admit reports whether a connection that was just accepted may be served. kind names it in the log, as in "client".

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/descriptors"
@@ -27,6 +28,16 @@ func descriptorsComponent(n *Node) module.Component {
 		Start: func(_ context.Context, o *config.Options) error {
 			apply(o)
 			return nil
+		},
+		Findings: func(context.Context) []module.Finding {
+			if !n.descriptors.IsRefusing() {
+				return nil
+			}
+			return []module.Finding{{
+				Name:    "descriptors",
+				Summary: fmt.Sprintf("are near the limit of %d, so new clients are refused", descriptors.Limit()),
+				Advice:  "Raise the limit of open files with ulimit -n, or with LimitNOFILE under systemd.",
+			}}
 		},
 		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
 			return module.OnCommit(func() { apply(next) }), nil

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,7 +29,7 @@ func (n *Node) findings(ctx context.Context) []module.Finding {
 func (c *component) findings(ctx context.Context) (named []module.Finding) {
 	findings := c.Findings(ctx)
 	for _, f := range findings[:min(len(findings), maxFindings)] {
-		f.Name = c.module + ":" + f.Name
+		f.Name = cmp.Or(c.module, "server") + ":" + f.Name
 		named = append(named, f)
 	}
 	if more := len(findings) - maxFindings; more > 0 {

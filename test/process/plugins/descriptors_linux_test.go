@@ -272,6 +272,32 @@ func TestNewestConnectionsAreRefusedWithAnErrorUntilOthersLeave(t *testing.T) {
 	}
 }
 
+func TestDoctorFailsWhileTheReserveRefusesClients(t *testing.T) {
+	t.Parallel()
+	s := startLimited(t, openFiles, "")
+	awaitDoctor := func(succeeds bool, text string) {
+		poll.Until(t, func() error {
+			out, err := server.Command(t, server.Binary(t), "doctor", "-c", s.Path("limited.conf")).CombinedOutput()
+			if (err == nil) != succeeds || !strings.Contains(string(out), text) {
+				return fmt.Errorf("doctor ends with %v:\n%s", err, out)
+			}
+			return nil
+		})
+	}
+	var clients []*nats.Conn
+	for range openFiles {
+		if nc, err := nats.Connect(s.URL(""), nats.NoReconnect()); err == nil {
+			defer nc.Close()
+			clients = append(clients, nc)
+		}
+	}
+	awaitDoctor(false, "LimitNOFILE")
+	for _, nc := range clients {
+		nc.Close()
+	}
+	awaitDoctor(true, "All is well")
+}
+
 func TestConnectionsGetNearlyAllOfAUsualLimit(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
