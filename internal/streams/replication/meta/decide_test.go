@@ -369,6 +369,23 @@ func TestServerBelowTheFormatLevelIsNotAdmitted(t *testing.T) {
 	}
 }
 
+func TestStreamsFollowTheNewNameOfTheirCluster(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "", "", "", "@B")
+	id := l.do(request{Op: opCreate, Spec: stream("S", 2)}).ID
+	for _, name := range []string{"n1", "n2", "n3"} {
+		if got := l.Get(id).Cluster; got != "A" {
+			t.Fatalf("the stream is in %q, although %s is still in A", got, name)
+		}
+		l.change(name, func(s *ServerInfo) { s.Cluster = "renamed" })
+		l.must((*step).followClusterNames)
+	}
+	a := l.do(request{Op: opUpdate, ID: id, Spec: stream("S", 3)})
+	if a.Cluster != "renamed" || len(a.Members) != 3 || slices.Contains(a.Members, "n4") {
+		t.Errorf("after scaling up: %+v", a)
+	}
+}
+
 func TestSharedStoreMovesWithItsStreams(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "", "")

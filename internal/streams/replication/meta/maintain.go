@@ -76,7 +76,8 @@ func (c *Cluster) lead(ctx context.Context, last *repair) error {
 		return nil
 	}
 	repairs := []func(*step) error{
-		(*step).followStores, (*step).replaceRemoved, (*step).restartLost, (*step).forgetConsumers,
+		(*step).followStores, (*step).followClusterNames,
+		(*step).replaceRemoved, (*step).restartLost, (*step).forgetConsumers,
 	}
 	for _, decide := range repairs {
 		if _, err := c.commitAll(ctx, false, decide); err != nil {
