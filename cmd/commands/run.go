@@ -73,6 +73,8 @@ func normalize(root *cli.Command, args []string) []string {
 		return args
 	case isUnknown(root, args[0]): // its flags are not the mistake
 		return args[:1]
+	case lacksCommand(root.Command(args[0]), args[1]):
+		return args[:2]
 	case args[0] != "help":
 		return args
 	case isUnknown(root, args[1]):
@@ -86,6 +88,11 @@ func normalize(root *cli.Command, args []string) []string {
 		return args[1:3]
 	}
 	return []string{args[1], "help", args[2]} // the library reads only one word after help
+}
+
+// lacksCommand reports whether a command, which may be nil, only groups others, and has none of that name.
+func lacksCommand(group *cli.Command, word string) bool {
+	return group != nil && len(group.Commands) > 0 && len(group.Flags) == 0 && isUnknown(group, word)
 }
 
 // isUnknown reports whether a word is neither a flag, nor a command of the group, nor one that the library adds.

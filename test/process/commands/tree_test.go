@@ -220,6 +220,7 @@ func TestGuessedCommandLinesGetTheirRemedy(t *testing.T) {
 	run(t, "start").expect(t, fails, "trellis -c FILE")
 	run(t, "deploy").expect(t, fails, `"plugin deploy"`)
 	run(t, "plugin", "status", "--config", "a.conf").expect(t, misused, "did you mean -c?")
+	run(t, "store", "check", "-c", "a.conf").expect(t, misused, `unrecognized command: "check"`)
 	run(t, "plugin", "-c", "a.conf", "status").expect(t, misused, "it belongs after a command")
 	run(t, "-c", "a.conf", "plugin", "status").expect(t, fails, "a command goes first")
 	run(t, "declare", "aply").expect(t, fails, `did you mean "apply"?`)
