@@ -69,7 +69,17 @@ func fileHint(ctx context.Context, cmd *cli.Command) string {
 	for _, file := range files {
 		hint += "\n  " + commandWithFile(cmd, file)
 	}
+	if needsOwner(cmd) {
+		hint += "\nReplace ACCOUNT with your user's account. Without --owner, the command changes the operator's " +
+			"transforms, which can apply to every account."
+	}
 	return hint
+}
+
+// needsOwner reports whether -c alone would let a command change more than a tenant's login does.
+func needsOwner(cmd *cli.Command) bool {
+	changesTransforms := slices.Contains([]string{"deploy", "rollback", "remove"}, cmd.Name)
+	return changesTransforms && flagNamed(cmd.Flags, "owner") != nil && !cmd.IsSet("owner")
 }
 
 // packagedFile returns the configuration file of the packaged service, or a placeholder.
@@ -87,6 +97,9 @@ func packagedFile() string {
 // commandWithFile returns the command line with -c in place of the flags of a client, which may hold secrets.
 func commandWithFile(cmd *cli.Command, file string) string {
 	words := []string{cmd.FullName(), "-c", shellword.Quote(file)}
+	if needsOwner(cmd) {
+		words = append(words, "--owner", "ACCOUNT")
+	}
 	args := cmd.Lineage()[1].Args().Tail()
 	for i := 0; i < len(args); i++ {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")

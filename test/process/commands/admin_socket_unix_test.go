@@ -135,3 +135,20 @@ func TestCommandWithoutAccessPrintsTheOneThatWorks(t *testing.T) {
 		}
 	}
 }
+
+func TestRemedyForAWrongPasswordDoesNotDeployToEveryAccount(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Config: plainJetStream + `
+		accounts { A { users: [{ user: ann, password: right }] }, B { users: [{ user: bob, password: right }] } }
+		deployments { accounts: [A, B] }`})
+	refused := run(t, "plugin", "deploy", "same", "--driver", "identity", "--on", "publish", "--subjects", "orders",
+		"-s", s.URL(""), "--user=ann", "--pass", "wrong").expect(t, fails)
+	folder := filepath.Join(filepath.Base(filepath.Dir(s.Path(""))), filepath.Base(s.Path("")))
+	lines := strings.Split(refused.stderr, "\n")
+	i := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, folder) })
+	if i < 0 {
+		t.Fatalf("there is no remedy:\n%s", refused.stderr)
+	}
+	run(t, strings.Fields(lines[i])[1:]...).expect(t, fails, "ACCOUNT")
+	run(t, strings.Fields(strings.Replace(lines[i], "ACCOUNT", "A", 1))[1:]...).expect(t, succeeds)
+}
