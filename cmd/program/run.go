@@ -150,7 +150,7 @@ func (p Process) serve(
 	signals.watch(ctx, o.ReloadOnChange)
 	c := node.Config{
 		Modules: modules, Registry: registry, Options: o, File: command.Config,
-		Log: log, Quit: quit, DrainContext: drainCtx, Starting: p.Starting,
+		Log: log, Quit: quit, DrainContext: drainCtx, Starting: p.Starting, QuitIfLameDuck: signals.quitIfLameDuck,
 		ForceDebugf: log.ForceDebugf, ForceTracef: log.ForceTracef,
 		CommandLine: os.Args, Hooks: node.HooksFrom(ctx), DefaultAdminSocket: true, Variables: variables,
 		DontListen: p.streaming() && o.Streaming.NATSURL != "",

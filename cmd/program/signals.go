@@ -109,6 +109,12 @@ func (h *signalHandler) dispatch(a action) {
 	}
 }
 
+func (h *signalHandler) quitIfLameDuck() {
+	if h.lameDuck.Load() {
+		h.quit()
+	}
+}
+
 // serve runs pending actions until ctx ends.
 func (h *signalHandler) serve(ctx context.Context, n *node.Node) {
 	for {

@@ -22,6 +22,9 @@ import (
 // probeStoreMethod asks a server whether it reaches a shared store. The response is a cutoff.Result in JSON.
 const probeStoreMethod = "store.probe"
 
+// slowProbe is the time after which a server whose probe waits no longer offers to own the store.
+const slowProbe = 1500 * time.Millisecond
+
 type storeProbe struct {
 	Store    string `json:"store"`
 	IsForced bool   `json:"forced,omitempty"`
@@ -39,6 +42,7 @@ type sharedReach struct {
 
 	silences map[string]*storeSilence // by store; it belongs to sharedStores.run
 	failures sync.Map                 // a store's name to the text of its last probe's error, if that has failed
+	waiting  sync.Map                 // a store's name to the time since which a probe for its owner has waited
 }
 
 // storeSilence is a time in which an owned store has given no answer.
@@ -159,8 +163,17 @@ func (r *sharedReach) answer(ctx context.Context, _ string, request []byte) ([]b
 	}
 }
 
+// isWaiting reports whether another server's store is silent for this one too. A handover must then go to a third one.
+func (r *sharedReach) isWaiting(name string) bool {
+	since, found := r.waiting.Load(name)
+	group := r.cluster.Meta
+	return found && time.Since(since.(time.Time)) > slowProbe && group.Owner(name).Owner != group.Name()
+}
+
 func (r *sharedReach) probeForOwner(ctx context.Context, p storeProbe) cutoff.Result {
+	r.waiting.LoadOrStore(p.Store, time.Now())
 	err := r.probe(ctx, p)
+	r.waiting.Delete(p.Store)
 	switch {
 	case err == nil:
 		r.failures.Delete(p.Store)

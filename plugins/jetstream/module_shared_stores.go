@@ -150,7 +150,7 @@ func (s *sharedStores) run(ctx context.Context, wake <-chan struct{}) {
 // offer tells the meta group which stores this server can use, and returns them.
 func (s *sharedStores) offer() []string {
 	usable := slices.DeleteFunc(s.Stores().Shared(), func(name string) bool {
-		return time.Since(s.unusable[name].at) < unusableFor || s.claims.isForeign(name)
+		return time.Since(s.unusable[name].at) < unusableFor || s.claims.isForeign(name) || s.reach.isWaiting(name)
 	})
 	if !slices.Equal(usable, s.offered) {
 		s.offered = usable

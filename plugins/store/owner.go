@@ -49,19 +49,27 @@ func (s *Store) announceShutdown() {
 
 // openAfterOwner is Open, but waits as long as ctx allows for an owner that is not known to be serving.
 func (p *Planned) openAfterOwner(ctx context.Context, o Options) (*Store, error) {
-	limit := storefault.OwnerWait(ctx)
+	allowed := storefault.OwnerWaitFrom(ctx)
 	began := time.Now()
 	for isFirst := true; ; isFirst = false {
 		s, err := Open(ctx, o)
 		mayLeave := errors.Is(err, claim.ErrOwned) && !errors.Is(err, claim.ErrServing)
-		if !mayLeave || time.Since(began) >= limit {
+		if !mayLeave || time.Since(began) >= allowed.Limit {
 			return s, err
 		}
 		if isFirst {
-			o.Log.Warn("Waiting for the owner of the store to end", "reason", err, "timeout", limit.String(),
+			o.Log.Warn("Waiting for the owner of the store to end", "reason", err, "timeout", allowed.Limit.String(),
 				"otherwise", p.ownerAdvice())
 		}
-		if !wait.Sleep(ctx, ownerPoll) {
+		if !errors.Is(err, claim.ErrTemporary) {
+			// The owner may be serving, and this server a mistaken copy, which must not get ahead of its restart.
+			ctx = withRole(ctx, claim.Returning)
+		}
+		wait.Sleep(ctx, ownerPoll)
+		if allowed.Pausing != nil {
+			allowed.Pausing()
+		}
+		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 	}

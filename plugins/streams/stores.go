@@ -73,7 +73,9 @@ func (m *storeManager) start(ctx context.Context, o *config.Options) error {
 	m.stores = store.NewStores(m.Plugins(), m.Clock, m.Process().PluginLog)
 	module.Provide(m.Contract(), m.stores)
 	context.AfterFunc(m.Context, m.stores.AnnounceShutdown)
-	ctx = storefault.WithOwnerWait(ctx, o.LameDuck.Duration+predecessorShutdown)
+	ctx = storefault.WithOwnerWait(ctx, storefault.OwnerWait{
+		Limit: o.LameDuck.Duration + predecessorShutdown, Pausing: m.Process().QuitIfLameDuck,
+	})
 	if err := wiring.ApplyInitial(ctx, m, o); err != nil {
 		if _, damaged := errors.AsType[*storage.DamageError](err); damaged {
 			m.Logger.Errorf("A store is damaged; `trellis doctor -c FILE` says what to do")

@@ -32,15 +32,22 @@ func ReplaceableFrom(ctx context.Context) Replaceable {
 // ErrMayTakeOver means that a store was not probed, because its driver might take it from its owner.
 var ErrMayTakeOver = errors.New("the driver is not known to leave a store to its owner")
 
-type ownerWaitKey struct{}
-
-// WithOwnerWait returns a context in which the opening of a store waits that long for an owner that may be leaving.
-func WithOwnerWait(ctx context.Context, limit time.Duration) context.Context {
-	return context.WithValue(ctx, ownerWaitKey{}, limit)
+// OwnerWait says how the opening of a store waits for an owner that may be leaving. The zero value does not wait.
+type OwnerWait struct {
+	Limit time.Duration
+	// Pausing is called between two attempts, and may cancel the context. It may be nil.
+	Pausing func()
 }
 
-// OwnerWait returns the limit of a context, or 0.
-func OwnerWait(ctx context.Context) time.Duration {
-	limit, _ := ctx.Value(ownerWaitKey{}).(time.Duration)
-	return limit
+type ownerWaitKey struct{}
+
+// WithOwnerWait returns a context for opening stores.
+func WithOwnerWait(ctx context.Context, w OwnerWait) context.Context {
+	return context.WithValue(ctx, ownerWaitKey{}, w)
+}
+
+// OwnerWaitFrom returns the wait of a context.
+func OwnerWaitFrom(ctx context.Context) OwnerWait {
+	w, _ := ctx.Value(ownerWaitKey{}).(OwnerWait)
+	return w
 }

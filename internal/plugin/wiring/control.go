@@ -110,6 +110,9 @@ type Process struct {
 	DontListen bool
 	// TemporaryStore is set if streams go to a temporary directory unless store_dir is configured.
 	TemporaryStore bool
+	// QuitIfLameDuck ends the start if lame duck mode has been requested. A start that only waits calls it. It may be
+	// nil.
+	QuitIfLameDuck func()
 }
 
 // ApplyInitial prepares and commits an owner's first options.

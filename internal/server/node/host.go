@@ -71,6 +71,7 @@ func (c control) Process() wiring.Process {
 		ForceDebugf: c.config.ForceDebugf, ForceTracef: c.config.ForceTracef,
 		Network: c.network, Quit: c.config.Quit,
 		DontListen: c.config.DontListen, TemporaryStore: c.config.TemporaryStore,
+		QuitIfLameDuck: c.config.QuitIfLameDuck,
 	}
 	if p.ForceDebugf == nil {
 		p.ForceDebugf = c.log.Debugf

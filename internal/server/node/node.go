@@ -77,6 +77,9 @@ type Config struct {
 	DontListen bool
 	// TemporaryStore puts streams in a temporary directory, which Shutdown removes, unless store_dir is configured.
 	TemporaryStore bool
+	// QuitIfLameDuck ends the start if lame duck mode has been requested. A start that only waits calls it. It may be
+	// nil.
+	QuitIfLameDuck func()
 	// DefaultAdminSocket adds the socket that commands find by File.
 	DefaultAdminSocket bool
 	// Variables are those that the configuration has looked up. It may be nil.

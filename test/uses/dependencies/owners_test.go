@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -69,7 +70,7 @@ func (b *broker) logs(text string) {
 func TestAReplacementWaitsForAnOwnerInLameDuckMode(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"postgres", "mysql", "postgres in a plugin"} {
-		for _, state := range []string{"idle", "writing", "of the last release"} {
+		for _, state := range []string{"idle", "writing", "of the last release", "writing, of 0.9"} {
 			t.Run(name+"/"+state, func(t *testing.T) {
 				t.Parallel()
 				d := stores[name](t)
@@ -78,12 +79,15 @@ func TestAReplacementWaitsForAnOwnerInLameDuckMode(t *testing.T) {
 				if state == "of the last release" {
 					d.release = programIn(t, "TRELLIS_TEST_RELEASED")
 				}
+				if state == "writing, of 0.9" {
+					d.release = programIn(t, "TRELLIS_TEST_RELEASE_0_9")
+				}
 				owner := startCluster(t, d, 1).brokers[0]
 				client := owner.connect(nats.Name("keeps the owner in lame duck mode"))
 				var publisher sync.WaitGroup
 				t.Cleanup(publisher.Wait)
 				publisher.Go(func() {
-					for state == "writing" && wait.Sleep(t.Context(), 100*time.Millisecond) {
+					for strings.HasPrefix(state, "writing") && wait.Sleep(t.Context(), 100*time.Millisecond) {
 						_ = client.Publish("ORDERS", nil) // it fails once the owner has ended
 					}
 				})
@@ -120,12 +124,14 @@ func TestASessionThatMayBeTheOwnersIsNoReasonToGiveUp(t *testing.T) {
 	must(t, errorOf(session.Exec(t.Context(), "COMMIT")))
 
 	second := launchSecond(t, d)
-	second.logs(waitsForOwner)
-	second.Signal(syscall.SIGTERM)
-	if code := second.Wait(); code != 0 {
-		t.Fatalf("exit code %d after SIGTERM:\n%s", code, second.Stderr())
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGUSR2} {
+		second.logs(waitsForOwner)
+		second.Signal(signal)
+		if code := second.Wait(); code != 0 {
+			t.Fatalf("exit code %d after %v:\n%s", code, signal, second.Stderr())
+		}
+		second.launch()
 	}
-	second.launch()
 	time.Sleep(time.Minute) // the length of its wait
 	if second.becomesReady() || second.Wait() != 1 {
 		t.Fatalf("want exit code 1:\n%s", second.Stderr())
@@ -152,7 +158,7 @@ func TestAStoreIsNotReclaimedThroughADriverThatIgnoresClaims(t *testing.T) {
 	}
 }
 
-func TestAnOwnerThatAloneIsCutOffHandsOver(t *testing.T) {
+func TestAnOwnerThatIsCutOffHandsOverToTheServerThatIsNot(t *testing.T) {
 	t.Parallel()
 	for name, program := range map[string]func(*testing.T) string{
 		"compiled in":   func(*testing.T) string { return "" },
@@ -167,10 +173,12 @@ func TestAnOwnerThatAloneIsCutOffHandsOver(t *testing.T) {
 				return hostsOf(ways[b.name]) + " user=trellis dbname=postgres sslmode=disable"
 			}), 3)
 			owner := c.leader()
+			others := slices.DeleteFunc(slices.Clone(c.brokers), func(b *broker) bool { return b == owner })
 			ways[owner.name].Drop()
+			ways[others[0].name].Drop()
 			began := time.Now()
-			owner.logs("leaving it to other servers")
-			t.Logf("gave the store up after %v", time.Since(began))
+			others[1].logs("Storage opened store=main")
+			t.Logf("handed over after %v", time.Since(began))
 			c.recovers()
 		})
 	}
@@ -194,5 +202,41 @@ func TestAnOwnerThatCanWriteButNotConnectKeepsItsStore(t *testing.T) {
 	})
 	if strings.Contains(owner.Stderr(), "leaving it to other servers") {
 		t.Error(owner.Stderr())
+	}
+}
+
+func TestAnOwnerReplacesConnectionsThatHaveDiedSilently(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"postgres", "mysql", "postgres in a plugin"} {
+		for _, servers := range []int{1, 3} {
+			t.Run(fmt.Sprint(name, "/", servers), func(t *testing.T) {
+				t.Parallel()
+				d := stores[name](t)
+				c := startWithoutTimeouts(t, d, servers)
+				owner := c.leader()
+				client := owner.connect(nats.Name("publisher"))
+				time.Sleep(3 * time.Second) // in which the idle store gets a connection for its watch
+				d.Forget()
+				began := time.Now()
+				must(t, errorOf(client.Request("ORDERS", []byte("last"), recoveryLimit)))
+				t.Logf("stored after %v", time.Since(began))
+				c.hasLast()
+			})
+		}
+	}
+}
+
+func TestAWaitingCopyLetsAnOwnerOfTheLastReleaseRestart(t *testing.T) {
+	t.Parallel()
+	d := postgresStore(t)
+	d.release = programIn(t, "TRELLIS_TEST_RELEASED")
+	production := startCluster(t, d, 1).brokers[0]
+	staging := launchSecond(t, d)
+	staging.logs(waitsForOwner)
+	production.Stop()
+	time.Sleep(3 * time.Second) // in which the copy tries again
+	production.start()
+	if code := staging.Wait(); code != 78 {
+		t.Errorf("exit code %d:\n%s", code, staging.Stderr())
 	}
 }

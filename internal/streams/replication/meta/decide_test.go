@@ -386,6 +386,26 @@ func TestStreamsFollowTheNewNameOfTheirCluster(t *testing.T) {
 	}
 }
 
+func TestEveryServerGetsATurnAtASharedStoreThatOthersCannotOpen(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "", "", "")
+	var owners []string
+	for range l.peers {
+		for name := range l.peers {
+			offered := []string{"db"}
+			if name == l.Owner("db").Owner {
+				offered = nil
+			}
+			l.change(name, func(s *ServerInfo) { s.SharedStores = offered })
+		}
+		l.must(func(s *step) error { return s.assignStores(s.now) })
+		owners = append(owners, l.Owner("db").Owner)
+	}
+	if len(slices.Compact(slices.Sorted(slices.Values(owners)))) != len(l.peers) {
+		t.Errorf("the owners were %v", owners)
+	}
+}
+
 func TestSharedStoreMovesWithItsStreams(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "", "")

@@ -44,6 +44,11 @@ func (s *step) assignStores(leadingSince time.Time) error {
 			return cmp.Compare(s.loads[a].streams, s.loads[b].streams)
 		})
 		last := s.stores[store]
+		if last.Owner != "" && last.Confirmed == 0 {
+			// It could not open the store. By their load, two such servers could take turns for ever.
+			after, _ := slices.BinarySearch(servers, last.Owner)
+			next = servers[after%len(servers)]
+		}
 		grant := Ownership{Store: store, Owner: next, Revision: s.revision, DataID: last.DataID, Epoch: last.Epoch}
 		s.put(storePrefix+store, grant)
 		s.note("A shared store has a new owner", "store", store, "server", next)

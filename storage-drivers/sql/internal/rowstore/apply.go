@@ -39,9 +39,9 @@ func (s *Store) Apply(ctx context.Context, batches []*storage.Batch) (int, error
 func (s *Store) writeContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, s.config.Timeout)
 	if s.tables.Embedded {
-		ctx = unwatched{ctx}
+		return unwatched{ctx}, cancel
 	}
-	return ctx, cancel
+	return ctx, s.stale.track(cancel)
 }
 
 // unwatched is a context without a Done channel, whose end shows only in Err. SQLite's driver would otherwise start a

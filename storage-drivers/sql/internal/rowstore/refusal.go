@@ -22,16 +22,13 @@ func (r ownerRefusal) Is(target error) bool { return target == claim.ErrOwned ||
 // ownedError is the refusal for a holder that has written or answered, and has not said that it is shutting down.
 func ownedError(holder string) error {
 	other, _ := parseHolder(holder)
-	switch {
-	case other.kind() == commandKind:
+	switch other.kind() {
+	case commandKind:
 		return ownerRefusal{holder, ", which is a `trellis store` command", claim.ErrTemporary}
-	case other.kind() == serverKind:
-		return ownerRefusal{holder: holder, outlook: claim.ErrServing}
-	case !other.answers:
-		// Its writes may be its only sign of life, so a claimant that waited would take the store at their first gap.
+	case serverKind:
 		return ownerRefusal{holder: holder, outlook: claim.ErrServing}
 	}
-	return ownerRefusal{holder: holder} // it gives the same answer while it shuts down
+	return ownerRefusal{holder: holder} // it gives the same signs while it shuts down
 }
 
 func departingError(holder string) error {

@@ -46,6 +46,7 @@ type Store struct {
 	kick    chan struct{} // to the background goroutine: there are tasks
 	reading chan struct{} // see acquireReader
 	commits atomic.Uint64 // transactions, ever
+	stale   staleWriter
 
 	lifetime  context.Context // ends the reads and the work in the background when the store is closed
 	interrupt context.CancelFunc

@@ -107,11 +107,11 @@ func (s *Store) answerTimeFor(row storeRow) time.Duration {
 func (s *Store) askHolder(ctx context.Context, conn *sql.Conn, row storeRow, n notice) (vacancy, error) {
 	other, _ := parseHolder(row.holder)
 	timeout := s.answerTimeFor(row)
-	if s.claim.Role != claim.Returning {
+	wasDeparting := n == departure(other) // it may have died since, so it is asked again
+	if s.claim.Role != claim.Returning && !wasDeparting {
 		s.config.Log.Info("Asking whether the owner of the store still runs", "owner", holderName(row.holder),
 			"timeout", timeout.String())
 	}
-	wasDeparting := n == departure(other) // it may have died since, so it is asked again
 	hasWritten := false
 	for waited := time.Duration(0); waited < timeout; {
 		if n != question(other) && n != farewell(other) {
@@ -157,14 +157,17 @@ func (s *Store) observeHolder(ctx context.Context, conn *sql.Conn, row storeRow)
 		return vacancy{}, nil
 	}
 	presence := PresenceUnknown
-	// The session of a process that has just ended lingers for a moment.
-	for waited := time.Duration(0); waited < shortAnswerTime; {
+	timeout := shortAnswerTime // the session of a process that has just ended lingers for a moment
+	for waited := time.Duration(0); waited < timeout; {
 		began := time.Now()
 		short, cancel := s.bounded(ctx)
 		presence = s.tables.Presence(short, conn, row.holder)
 		cancel()
-		if presence == Absent {
+		if presence == Absent && s.claim.Role != claim.Returning {
 			break
+		}
+		if presence == Absent && timeout == shortAnswerTime {
+			timeout = waited + answerTime // in which the holder may restart
 		}
 		if !wait.Sleep(ctx, answerPoll) {
 			return vacancy{}, ctx.Err()

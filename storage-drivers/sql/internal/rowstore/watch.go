@@ -120,10 +120,15 @@ func (w *watch) run(ctx context.Context) {
 		if err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
 				w.store.closeIdle() // the other connections have the same way
+				w.store.stale.noteTimeout(w.store.commits.Load())
 			}
 			continue
 		}
 		w.noteAnswer()
+		hasInterrupted := w.store.stale.noteAnswer(w.store.commits.Load())
+		if hasInterrupted {
+			w.store.config.Log.Warn("Reconnecting, because the database answers only on new connections")
+		}
 		isIntact := row.holder == committed.holder && row.includes(committed)
 		if isIntact {
 			continue
@@ -140,7 +145,7 @@ func (w *watch) look(ctx context.Context) (storeRow, error) {
 	s := w.store
 	ctx, cancel := s.bounded(ctx)
 	defer cancel()
-	conn, err := s.db.Conn(ctx)
+	conn, err := w.connect(ctx)
 	if err != nil {
 		return storeRow{}, err
 	}
@@ -154,6 +159,17 @@ func (w *watch) look(ctx context.Context) (storeRow, error) {
 		}
 	}
 	return row, err
+}
+
+// connect returns a connection. A new one may take long, but the test of an idle one counts as a look.
+func (w *watch) connect(ctx context.Context) (*sql.Conn, error) {
+	db := w.store.db
+	if db.Stats().Idle == 0 {
+		return db.Conn(ctx)
+	}
+	short, cancel := context.WithTimeout(ctx, watchTimeout)
+	defer cancel()
+	return db.Conn(short)
 }
 
 // answer answers the question whether this holder runs.
