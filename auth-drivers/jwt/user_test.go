@@ -133,8 +133,12 @@ func TestTemplateNeverGrantsMoreThanWasWritten(t *testing.T) {
 		id := r.verdict(t, r.shown(r.userJWT(r.job, scoped))).Identity
 		if (id == nil) != (test.want == "") {
 			t.Errorf("%+v gives %+v", test, id)
-		} else if id != nil && !strings.Contains(fmt.Sprint(id.Permissions.Publish), test.want) {
-			t.Errorf("%+v gives %v", test, id.Permissions.Publish)
+		}
+		if id == nil {
+			continue
+		}
+		if got := id.Permissions.Publish; !strings.Contains(fmt.Sprintf("{%v %v}", got.Allow, got.Deny), test.want) {
+			t.Errorf("%+v gives %v", test, got)
 		}
 	}
 }
