@@ -42,9 +42,16 @@ func (l *planned) questionLimit() int64 {
 	return max(l.maxCalls/2, 1)
 }
 
-// Authorize asks the links that authorize in the user's account, in order, until one decides or fails. Internal use:
-// only the server needs it.
-func (a *Authentication) Authorize(ctx context.Context, q decision.Question) (decision.Answer, error) {
+// authorizers is the current chain in the role of decision.Chain.
+type authorizers struct{ *Authentication }
+
+var _ decision.Chain = authorizers{}
+
+// Authorizers returns an opaque value that decides subjects. Internal use: only the server needs it.
+func (a *Authentication) Authorizers() any { return authorizers{a} }
+
+// Authorize asks the links that authorize in the user's account, in order, until one decides or fails.
+func (a authorizers) Authorize(ctx context.Context, q decision.Question) (decision.Answer, error) {
 	c := a.hold()
 	if c == nil {
 		return decision.Answer{}, ErrNotServing

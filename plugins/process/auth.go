@@ -73,7 +73,7 @@ func (a *authenticator) Authorize(ctx context.Context, r *auth.Request) (auth.De
 	defer a.scoped.end(m.Call)
 	var malformed bool
 	answer, err := call(ctx, a.supervisor, func(ctx context.Context, s *session) (*pluginpb.Decision, error) {
-		answer, err := s.auth().Authorize(ctx, m)
+		answer, err := pluginpb.NewAuthorizerClient(s.conn).Authorize(ctx, m)
 		malformed = isEncodingError(err)
 		return answer, err
 	})

@@ -10,9 +10,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// authenticatorServer implements the Authenticator gRPC service.
+// authenticatorServer implements the gRPC services Authenticator and Authorizer.
 type authenticatorServer struct {
 	pluginpb.UnimplementedAuthenticatorServer
+	pluginpb.UnimplementedAuthorizerServer
 	server *server
 }
 
@@ -43,7 +44,7 @@ func (a authenticatorServer) Authenticate(ctx context.Context, m *pluginpb.Attem
 	return proto.EncodeVerdict(&verdict, err), nil
 }
 
-// Authorize implements pluginpb.AuthenticatorServer.
+// Authorize implements pluginpb.AuthorizerServer.
 func (a authenticatorServer) Authorize(ctx context.Context, m *pluginpb.AuthorizeRequest) (*pluginpb.Decision, error) {
 	authenticator, host, err := a.lookup(ctx)
 	if err != nil {

@@ -45,6 +45,7 @@ func (s *server) register(g grpc.ServiceRegistrar) {
 	pluginpb.RegisterPluginServer(g, s)
 	if s.drivers.Auth != nil {
 		pluginpb.RegisterAuthenticatorServer(g, authenticatorServer{server: s})
+		pluginpb.RegisterAuthorizerServer(g, authenticatorServer{server: s})
 	}
 	if s.drivers.Transform != nil {
 		pluginpb.RegisterTransformerServer(g, transformerServer{server: s})

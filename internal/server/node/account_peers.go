@@ -78,7 +78,7 @@ func (l *logins) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.
 
 // Authorize implements decision.Chain.
 func (l *logins) Authorize(ctx context.Context, q decision.Question) (decision.Answer, error) {
-	return l.node.auth.Authorize(ctx, q)
+	return l.node.auth.Authorizers().(decision.Chain).Authorize(ctx, q)
 }
 
 func (l *logins) needsRemoteJetStream(name string) bool {

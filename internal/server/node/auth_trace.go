@@ -152,7 +152,7 @@ func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.Lo
 
 // authorize asks the chain, and describes its answer.
 func (t loginTracer) authorize(ctx context.Context, q decision.Question) (allowed bool, description string) {
-	switch answer, err := t.chain.Authorize(ctx, q); {
+	switch answer, err := t.chain.Authorizers().(decision.Chain).Authorize(ctx, q); {
 	case err != nil:
 		return false, "unavailable: " + err.Error()
 	case answer.Allowed:

@@ -4597,7 +4597,7 @@ const file_plugin_proto_rawDesc = "" +
 	"\afailure\x18\x03 \x01(\v2\x1a.trellis.plugin.v1.FailureR\afailure2\xa5\x01\n" +
 	"\x06Plugin\x12S\n" +
 	"\bDescribe\x12\".trellis.plugin.v1.DescribeRequest\x1a#.trellis.plugin.v1.DescribeResponse\x12F\n" +
-	"\x04Open\x12\x1d.trellis.plugin.v1.FromBroker\x1a\x1b.trellis.plugin.v1.ToBroker(\x010\x012\xf7\x04\n" +
+	"\x04Open\x12\x1d.trellis.plugin.v1.FromBroker\x1a\x1b.trellis.plugin.v1.ToBroker(\x010\x012\xa8\x04\n" +
 	"\rAuthenticator\x12F\n" +
 	"\fAuthenticate\x12\x1a.trellis.plugin.v1.Attempt\x1a\x1a.trellis.plugin.v1.Verdict\x12P\n" +
 	"\aResolve\x12!.trellis.plugin.v1.ResolveRequest\x1a\".trellis.plugin.v1.ResolveResponse\x12S\n" +
@@ -4605,13 +4605,15 @@ const file_plugin_proto_rawDesc = "" +
 	"\x04Save\x12\x1e.trellis.plugin.v1.SaveRequest\x1a\x1f.trellis.plugin.v1.SaveResponse\x12G\n" +
 	"\x04List\x12\x1e.trellis.plugin.v1.ListRequest\x1a\x1f.trellis.plugin.v1.ListResponse\x12M\n" +
 	"\x06Delete\x12 .trellis.plugin.v1.DeleteRequest\x1a!.trellis.plugin.v1.DeleteResponse\x12G\n" +
-	"\x04Tick\x12\x1e.trellis.plugin.v1.TickRequest\x1a\x1f.trellis.plugin.v1.TickResponse\x12M\n" +
-	"\tAuthorize\x12#.trellis.plugin.v1.AuthorizeRequest\x1a\x1b.trellis.plugin.v1.Decision2R\n" +
+	"\x04Tick\x12\x1e.trellis.plugin.v1.TickRequest\x1a\x1f.trellis.plugin.v1.TickResponse2R\n" +
 	"\vTransformer\x12C\n" +
 	"\tTransform\x12\x18.trellis.plugin.v1.Frame\x1a\x18.trellis.plugin.v1.Frame(\x010\x012\x84\x01\n" +
 	"\x05Store\x12@\n" +
 	"\x06Submit\x12\x18.trellis.plugin.v1.Frame\x1a\x18.trellis.plugin.v1.Frame(\x010\x01\x129\n" +
-	"\x03Ask\x12\x18.trellis.plugin.v1.Frame\x1a\x18.trellis.plugin.v1.FrameB1Z/github.com/trellismq/trellis/sdk/proto/pluginpbb\x06proto3"
+	"\x03Ask\x12\x18.trellis.plugin.v1.Frame\x1a\x18.trellis.plugin.v1.Frame2[\n" +
+	"\n" +
+	"Authorizer\x12M\n" +
+	"\tAuthorize\x12#.trellis.plugin.v1.AuthorizeRequest\x1a\x1b.trellis.plugin.v1.DecisionB1Z/github.com/trellismq/trellis/sdk/proto/pluginpbb\x06proto3"
 
 var (
 	file_plugin_proto_rawDescOnce sync.Once
@@ -4769,10 +4771,10 @@ var file_plugin_proto_depIdxs = []int32{
 	41, // 74: trellis.plugin.v1.Authenticator.List:input_type -> trellis.plugin.v1.ListRequest
 	43, // 75: trellis.plugin.v1.Authenticator.Delete:input_type -> trellis.plugin.v1.DeleteRequest
 	26, // 76: trellis.plugin.v1.Authenticator.Tick:input_type -> trellis.plugin.v1.TickRequest
-	55, // 77: trellis.plugin.v1.Authenticator.Authorize:input_type -> trellis.plugin.v1.AuthorizeRequest
-	54, // 78: trellis.plugin.v1.Transformer.Transform:input_type -> trellis.plugin.v1.Frame
-	54, // 79: trellis.plugin.v1.Store.Submit:input_type -> trellis.plugin.v1.Frame
-	54, // 80: trellis.plugin.v1.Store.Ask:input_type -> trellis.plugin.v1.Frame
+	54, // 77: trellis.plugin.v1.Transformer.Transform:input_type -> trellis.plugin.v1.Frame
+	54, // 78: trellis.plugin.v1.Store.Submit:input_type -> trellis.plugin.v1.Frame
+	54, // 79: trellis.plugin.v1.Store.Ask:input_type -> trellis.plugin.v1.Frame
+	55, // 80: trellis.plugin.v1.Authorizer.Authorize:input_type -> trellis.plugin.v1.AuthorizeRequest
 	5,  // 81: trellis.plugin.v1.Plugin.Describe:output_type -> trellis.plugin.v1.DescribeResponse
 	7,  // 82: trellis.plugin.v1.Plugin.Open:output_type -> trellis.plugin.v1.ToBroker
 	30, // 83: trellis.plugin.v1.Authenticator.Authenticate:output_type -> trellis.plugin.v1.Verdict
@@ -4782,10 +4784,10 @@ var file_plugin_proto_depIdxs = []int32{
 	42, // 87: trellis.plugin.v1.Authenticator.List:output_type -> trellis.plugin.v1.ListResponse
 	44, // 88: trellis.plugin.v1.Authenticator.Delete:output_type -> trellis.plugin.v1.DeleteResponse
 	27, // 89: trellis.plugin.v1.Authenticator.Tick:output_type -> trellis.plugin.v1.TickResponse
-	56, // 90: trellis.plugin.v1.Authenticator.Authorize:output_type -> trellis.plugin.v1.Decision
-	54, // 91: trellis.plugin.v1.Transformer.Transform:output_type -> trellis.plugin.v1.Frame
-	54, // 92: trellis.plugin.v1.Store.Submit:output_type -> trellis.plugin.v1.Frame
-	54, // 93: trellis.plugin.v1.Store.Ask:output_type -> trellis.plugin.v1.Frame
+	54, // 90: trellis.plugin.v1.Transformer.Transform:output_type -> trellis.plugin.v1.Frame
+	54, // 91: trellis.plugin.v1.Store.Submit:output_type -> trellis.plugin.v1.Frame
+	54, // 92: trellis.plugin.v1.Store.Ask:output_type -> trellis.plugin.v1.Frame
+	56, // 93: trellis.plugin.v1.Authorizer.Authorize:output_type -> trellis.plugin.v1.Decision
 	81, // [81:94] is the sub-list for method output_type
 	68, // [68:81] is the sub-list for method input_type
 	68, // [68:68] is the sub-list for extension type_name
@@ -4827,7 +4829,7 @@ func file_plugin_proto_init() {
 			NumEnums:      4,
 			NumMessages:   56,
 			NumExtensions: 0,
-			NumServices:   4,
+			NumServices:   5,
 		},
 		GoTypes:           file_plugin_proto_goTypes,
 		DependencyIndexes: file_plugin_proto_depIdxs,

@@ -179,7 +179,6 @@ const (
 	Authenticator_List_FullMethodName         = "/trellis.plugin.v1.Authenticator/List"
 	Authenticator_Delete_FullMethodName       = "/trellis.plugin.v1.Authenticator/Delete"
 	Authenticator_Tick_FullMethodName         = "/trellis.plugin.v1.Authenticator/Tick"
-	Authenticator_Authorize_FullMethodName    = "/trellis.plugin.v1.Authenticator/Authorize"
 )
 
 // AuthenticatorClient is the client API for Authenticator service.
@@ -197,8 +196,6 @@ type AuthenticatorClient interface {
 	Delete(ctx context.Context, in *DeleteRequest, opts ...grpc.CallOption) (*DeleteResponse, error)
 	// Tick is called at the interval that the manifest states, and never when it states none.
 	Tick(ctx context.Context, in *TickRequest, opts ...grpc.CallOption) (*TickResponse, error)
-	// Authorize is called only if the manifest declares "authorizes".
-	Authorize(ctx context.Context, in *AuthorizeRequest, opts ...grpc.CallOption) (*Decision, error)
 }
 
 type authenticatorClient struct {
@@ -279,16 +276,6 @@ func (c *authenticatorClient) Tick(ctx context.Context, in *TickRequest, opts ..
 	return out, nil
 }
 
-func (c *authenticatorClient) Authorize(ctx context.Context, in *AuthorizeRequest, opts ...grpc.CallOption) (*Decision, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(Decision)
-	err := c.cc.Invoke(ctx, Authenticator_Authorize_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // AuthenticatorServer is the server API for Authenticator service.
 // All implementations must embed UnimplementedAuthenticatorServer
 // for forward compatibility.
@@ -304,8 +291,6 @@ type AuthenticatorServer interface {
 	Delete(context.Context, *DeleteRequest) (*DeleteResponse, error)
 	// Tick is called at the interval that the manifest states, and never when it states none.
 	Tick(context.Context, *TickRequest) (*TickResponse, error)
-	// Authorize is called only if the manifest declares "authorizes".
-	Authorize(context.Context, *AuthorizeRequest) (*Decision, error)
 	mustEmbedUnimplementedAuthenticatorServer()
 }
 
@@ -336,9 +321,6 @@ func (UnimplementedAuthenticatorServer) Delete(context.Context, *DeleteRequest) 
 }
 func (UnimplementedAuthenticatorServer) Tick(context.Context, *TickRequest) (*TickResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Tick not implemented")
-}
-func (UnimplementedAuthenticatorServer) Authorize(context.Context, *AuthorizeRequest) (*Decision, error) {
-	return nil, status.Error(codes.Unimplemented, "method Authorize not implemented")
 }
 func (UnimplementedAuthenticatorServer) mustEmbedUnimplementedAuthenticatorServer() {}
 func (UnimplementedAuthenticatorServer) testEmbeddedByValue()                       {}
@@ -487,24 +469,6 @@ func _Authenticator_Tick_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Authenticator_Authorize_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(AuthorizeRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(AuthenticatorServer).Authorize(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Authenticator_Authorize_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(AuthenticatorServer).Authorize(ctx, req.(*AuthorizeRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Authenticator_ServiceDesc is the grpc.ServiceDesc for Authenticator service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -539,10 +503,6 @@ var Authenticator_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Tick",
 			Handler:    _Authenticator_Tick_Handler,
-		},
-		{
-			MethodName: "Authorize",
-			Handler:    _Authenticator_Authorize_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
@@ -797,5 +757,111 @@ var Store_ServiceDesc = grpc.ServiceDesc{
 			ClientStreams: true,
 		},
 	},
+	Metadata: "plugin.proto",
+}
+
+const (
+	Authorizer_Authorize_FullMethodName = "/trellis.plugin.v1.Authorizer/Authorize"
+)
+
+// AuthorizerClient is the client API for Authorizer service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Authorizer decides subjects for an open authenticator. It is called only if the manifest declares "authorizes".
+type AuthorizerClient interface {
+	Authorize(ctx context.Context, in *AuthorizeRequest, opts ...grpc.CallOption) (*Decision, error)
+}
+
+type authorizerClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewAuthorizerClient(cc grpc.ClientConnInterface) AuthorizerClient {
+	return &authorizerClient{cc}
+}
+
+func (c *authorizerClient) Authorize(ctx context.Context, in *AuthorizeRequest, opts ...grpc.CallOption) (*Decision, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Decision)
+	err := c.cc.Invoke(ctx, Authorizer_Authorize_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// AuthorizerServer is the server API for Authorizer service.
+// All implementations must embed UnimplementedAuthorizerServer
+// for forward compatibility.
+//
+// Authorizer decides subjects for an open authenticator. It is called only if the manifest declares "authorizes".
+type AuthorizerServer interface {
+	Authorize(context.Context, *AuthorizeRequest) (*Decision, error)
+	mustEmbedUnimplementedAuthorizerServer()
+}
+
+// UnimplementedAuthorizerServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedAuthorizerServer struct{}
+
+func (UnimplementedAuthorizerServer) Authorize(context.Context, *AuthorizeRequest) (*Decision, error) {
+	return nil, status.Error(codes.Unimplemented, "method Authorize not implemented")
+}
+func (UnimplementedAuthorizerServer) mustEmbedUnimplementedAuthorizerServer() {}
+func (UnimplementedAuthorizerServer) testEmbeddedByValue()                    {}
+
+// UnsafeAuthorizerServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to AuthorizerServer will
+// result in compilation errors.
+type UnsafeAuthorizerServer interface {
+	mustEmbedUnimplementedAuthorizerServer()
+}
+
+func RegisterAuthorizerServer(s grpc.ServiceRegistrar, srv AuthorizerServer) {
+	// If the following call panics, it indicates UnimplementedAuthorizerServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Authorizer_ServiceDesc, srv)
+}
+
+func _Authorizer_Authorize_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AuthorizeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AuthorizerServer).Authorize(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Authorizer_Authorize_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AuthorizerServer).Authorize(ctx, req.(*AuthorizeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Authorizer_ServiceDesc is the grpc.ServiceDesc for Authorizer service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Authorizer_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "trellis.plugin.v1.Authorizer",
+	HandlerType: (*AuthorizerServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Authorize",
+			Handler:    _Authorizer_Authorize_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
 	Metadata: "plugin.proto",
 }

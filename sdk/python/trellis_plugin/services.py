@@ -53,8 +53,10 @@ class Services:
             },
             "Authenticator": {
                 "Authenticate": unary(self._authenticate, pb.Attempt.FromString, pb.Verdict.SerializeToString),
-                "Authorize": unary(self._authorize, pb.AuthorizeRequest.FromString, pb.Decision.SerializeToString),
                 "Tick": unary(self._tick, pb.TickRequest.FromString, pb.TickResponse.SerializeToString),
+            },
+            "Authorizer": {
+                "Authorize": unary(self._authorize, pb.AuthorizeRequest.FromString, pb.Decision.SerializeToString),
             },
             "Transformer": {"Transform": streaming(self._transform, pb.Frame.FromString, pb.Frame.SerializeToString)},
         }
