@@ -23,7 +23,7 @@ import (
 const probeStoreMethod = "store.probe"
 
 // slowProbe is the time after which a server whose probe waits no longer offers to own the store.
-const slowProbe = 1500 * time.Millisecond
+const slowProbe = time.Second
 
 type storeProbe struct {
 	Store    string `json:"store"`

@@ -61,7 +61,7 @@ func (p *Planned) openAfterOwner(ctx context.Context, o Options) (*Store, error)
 			o.Log.Warn("Waiting for the owner of the store to end", "reason", err, "timeout", allowed.Limit.String(),
 				"otherwise", p.ownerAdvice())
 		}
-		if !errors.Is(err, claim.ErrTemporary) {
+		if !errors.Is(err, claim.ErrLeaving) {
 			// The owner may be serving, and this server a mistaken copy, which must not get ahead of its restart.
 			ctx = withRole(ctx, claim.Returning)
 		}

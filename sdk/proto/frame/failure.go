@@ -23,7 +23,7 @@ var sentinels = []error{
 	storage.ErrLogExists, storage.ErrSequence, storage.ErrRevision, storage.ErrTooLarge, storage.ErrMalformed,
 	host.ErrNotReady, host.ErrLimit,
 	storage.ErrNoStore, storage.ErrRemote, readonly.ErrRequested, claim.ErrOwned,
-	claim.ErrServing, claim.ErrTemporary,
+	claim.ErrServing, claim.ErrTemporary, claim.ErrLeaving,
 }
 
 // wireError is an error in the form in which it is encoded.

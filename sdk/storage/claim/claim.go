@@ -3,12 +3,13 @@ package claim
 import (
 	"context"
 	"errors"
+	"fmt"
 )
 
 // ErrOwned is returned by Open if a running process owns the store.
 var ErrOwned = errors.New("it belongs to a running server")
 
-// An error of Open may wrap one of these beside ErrOwned. With neither, a server that starts waits as long as a
+// An error of Open may wrap one of these beside ErrOwned. Without one, a server that starts waits as long as a
 // shutdown of the owner could take, and then gives up for good.
 var (
 	// ErrServing says that the owner is known to be serving. A server that starts gives up at once.
@@ -16,6 +17,9 @@ var (
 	// ErrTemporary says that the owner will end by itself, or may have ended. A server that starts waits for that, and
 	// never gives up for good.
 	ErrTemporary = errors.New("the owner may be gone soon")
+	// ErrLeaving is an ErrTemporary for an owner that is known to be ending. A server that waits for any other owner
+	// gives it the time to restart.
+	ErrLeaving = fmt.Errorf("%w, since it is ending", ErrTemporary)
 )
 
 // Role is the kind of program that opens a store.

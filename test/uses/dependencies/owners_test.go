@@ -226,10 +226,17 @@ func TestAnOwnerReplacesConnectionsThatHaveDiedSilently(t *testing.T) {
 	}
 }
 
-func TestAWaitingCopyLetsAnOwnerOfTheLastReleaseRestart(t *testing.T) {
+func TestAWaitingCopyLetsAnOwnerOfAnEarlierReleaseRestart(t *testing.T) {
+	t.Parallel()
+	for _, variable := range []string{"TRELLIS_TEST_RELEASED", "TRELLIS_TEST_RELEASE_0_9"} {
+		t.Run(variable, func(t *testing.T) { letsOwnerRestart(t, programIn(t, variable)) })
+	}
+}
+
+func letsOwnerRestart(t *testing.T, release string) {
 	t.Parallel()
 	d := postgresStore(t)
-	d.release = programIn(t, "TRELLIS_TEST_RELEASED")
+	d.release = release
 	production := startCluster(t, d, 1).brokers[0]
 	staging := launchSecond(t, d)
 	staging.logs(waitsForOwner)

@@ -9,13 +9,14 @@ import (
 
 const (
 	// SuspectAfter is the silence after which the owner calls Await.
-	SuspectAfter = 2 * time.Second
+	SuspectAfter = 1500 * time.Millisecond
 	// probeTimeout bounds a probe, which opens the store.
 	probeTimeout = 20 * time.Second
 	// retryDelay is the time between two rounds of probes.
 	retryDelay = time.Second
-	// grace is how much later than another server the owner may get its answer. A plugin reports it with a delay.
-	grace = 3 * time.Second
+	// grace is how much later than another server the owner may get its answer. Work that arrives meanwhile is
+	// lost in a handover, so it is short.
+	grace = 2500 * time.Millisecond
 
 	// A forced probe costs the waiting work if a pause ends during it. So it is late, short and rare.
 	firstForced   = 7 * time.Second

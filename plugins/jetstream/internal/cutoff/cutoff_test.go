@@ -58,7 +58,7 @@ func TestOnlyAnOwnerThatAloneIsCutOffHandsOver(t *testing.T) {
 	t.Parallel()
 	for pause := time.Duration(0); pause < time.Minute; pause += 700 * time.Millisecond {
 		for name, o := range map[string]outage{
-			"the owner's answer is late": {pause, never, pause + 2500*time.Millisecond, false},
+			"the owner's answer is late": {pause, never, pause + 2*time.Second, false},
 			"the pause has a short gap":  {pause, pause + time.Second, never, false},
 			"the store never returns":    {never, never, never, false},
 			"probes must be forced":      {pause, never, pause + time.Second, true},

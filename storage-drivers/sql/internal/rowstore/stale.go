@@ -36,8 +36,8 @@ func (w *staleWriter) noteTimeout(commits uint64) {
 	w.looks = 0
 }
 
-// noteAnswer reports whether it has interrupted a transaction.
-func (w *staleWriter) noteAnswer(commits uint64) bool {
+// interruptIfStale is called after each answer to the watch, and reports whether it has interrupted a transaction.
+func (w *staleWriter) interruptIfStale(commits uint64) bool {
 	running := w.interrupt.Load()
 	if !w.isSuspect || commits != w.commits || running == nil {
 		return false

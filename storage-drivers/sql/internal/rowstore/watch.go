@@ -125,7 +125,7 @@ func (w *watch) run(ctx context.Context) {
 			continue
 		}
 		w.noteAnswer()
-		hasInterrupted := w.store.stale.noteAnswer(w.store.commits.Load())
+		hasInterrupted := w.store.stale.interruptIfStale(w.store.commits.Load())
 		if hasInterrupted {
 			w.store.config.Log.Warn("Reconnecting, because the database answers only on new connections")
 		}
