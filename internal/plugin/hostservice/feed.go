@@ -59,6 +59,7 @@ type feed struct {
 
 	origin        string // the bucket in the subjects of all deliveries, or "*" if they differ
 	verifications verifications
+	timePerKey    time.Duration // of the first load
 }
 
 // follow creates a feed and applies its messages until it fails. The stream was current at asOf.
@@ -197,7 +198,8 @@ func (f *feed) run(ctx context.Context) (err error) {
 
 func (f *feed) goLive() {
 	f.table.reserved = 0
-	_ = f.table.charge() // it can only shrink
+	_ = f.table.charge()                      // it can only shrink
+	f.noteLoad(time.Since(f.table.confirmed)) // which is still the start of the load
 	f.live = true
 	f.loaded = true
 	f.oversized = nil

@@ -18,8 +18,8 @@ import (
 // The feed resolves it in the cheaper of two ways:
 //
 //   - It verifies each live key with a request. That suits a few live keys among many deleted ones.
-//   - It loads the bucket again, and keeps all markers until their number has doubled. That suits a bucket whose keys
-//     come back all the time, but needs the memory for the markers.
+//   - It loads the bucket again, and keeps the markers, if they fit, until their number has doubled. That suits many
+//     live keys, and a bucket whose keys come back all the time.
 
 const (
 	// minMarkers is the number of markers that any table may keep.
@@ -34,6 +34,10 @@ const (
 	recurringWithin = time.Minute
 	// restPerKey is the pause after a verification for each of its keys, which bounds the load on the stream.
 	restPerKey = 200 * time.Microsecond
+	// restPerLoad is that pause after a load, as a multiple of its duration.
+	restPerLoad = 2
+	// usualTimePerKey stands in for the speed of a load of fewer than minTimedLoad keys, which is mostly round trips.
+	usualTimePerKey, minTimedLoad = 5 * time.Microsecond, 10_000
 )
 
 // markerSet holds the delete and purge markers of a table.
@@ -41,7 +45,11 @@ type markerSet struct {
 	kept    map[string]entry
 	bytes   int64 // of kept
 	dropped int   // at least the number of the stream's other markers
+
+	added, addedBytes int64 // of all markers so far
 }
+
+func (s *markerSet) meanSize() int64 { return s.addedBytes / max(s.added, 1) }
 
 func (s *markerSet) add(key string, e entry) {
 	if s.kept == nil {
@@ -49,6 +57,8 @@ func (s *markerSet) add(key string, e entry) {
 	}
 	s.kept[key] = e
 	s.bytes += e.size(key)
+	s.added++
+	s.addedBytes += e.size(key)
 }
 
 func (s *markerSet) remove(key string) {
@@ -61,7 +71,9 @@ func (s *markerSet) remove(key string) {
 // dropMarkersLocked leaves only the number of the table's markers. The caller holds the copy's lock.
 func (f *feed) dropMarkersLocked() {
 	markers := &f.table.markers
-	*markers = markerSet{dropped: markers.dropped + len(markers.kept)}
+	markers.dropped += len(markers.kept)
+	markers.kept = nil
+	markers.bytes = 0
 	f.extraMarkers = 0
 }
 
@@ -108,23 +120,48 @@ func (f *feed) resolveSurplus(surplus int, state *api.StreamState) error {
 	switch {
 	case f.table.markers.dropped == 0: // the count is exact, and a load costs no more than the table holds
 		return errChanged
-	case !f.live, v.running != nil, time.Now().Before(v.next): // a later comparison finds the surplus again
+	case !f.live, v.running != nil: // a later comparison finds the surplus again
 		return nil
 	case state.LastSeq < f.complete: // an outdated state may lack markers that the table has counted
 		return nil
 	}
-	if time.Since(v.next) > recurringWithin {
+	// Where the markers cannot be kept, the surplus can return at once. So only there the feed rests between attempts.
+	markersFit := f.markersFit(state)
+	if !markersFit && time.Now().Before(v.next) {
+		return nil
+	}
+	if !markersFit || time.Since(v.next) > recurringWithin {
 		v.requests = 0
 	}
 	v.requests += len(f.table.entries)
-	size := loadingSize(state)
-	markersFit := size <= f.set.limit && size <= f.set.payer.Spare()
-	if markersFit && state.NumSubjects <= v.requests*deliveriesPerRequest {
+	loadIsCheaper := state.NumSubjects <= v.requests*deliveriesPerRequest
+	loadIsQuick := markersFit || f.loadTime(state) < maxCopyAge/2 // logins fail during a longer one
+	if loadIsCheaper && loadIsQuick && min(loadingSize(state), f.set.limit) <= f.set.payer.Spare() {
 		f.extraMarkers = 2 * state.NumSubjects
 		return errChanged
 	}
 	f.beginVerification(surplus, state.LastSeq)
 	return nil
+}
+
+// markersFit estimates whether kv_memory has room for all markers of the stream, beside the live keys.
+func (f *feed) markersFit(state *api.StreamState) bool {
+	markers := int64(state.NumSubjects - len(f.table.entries))
+	return f.table.bytes+markers*f.table.markers.meanSize() <= f.set.limit
+}
+
+// noteLoad records how long the first load of the table has taken.
+func (f *feed) noteLoad(took time.Duration) {
+	f.verifications.next = time.Now().Add(restPerLoad * took)
+	f.timePerKey = usualTimePerKey
+	if f.received >= minTimedLoad {
+		f.timePerKey = took / time.Duration(f.received)
+	}
+}
+
+// loadTime estimates how long a new load would take.
+func (f *feed) loadTime(state *api.StreamState) time.Duration {
+	return time.Duration(state.NumSubjects) * f.timePerKey
 }
 
 // beginVerification verifies the live keys on other goroutines, so that the feed goes on applying changes.

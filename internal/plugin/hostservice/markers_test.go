@@ -173,3 +173,20 @@ func TestKeysThatNeverReturnCostNeitherMemoryNorRequests(t *testing.T) {
 		t.Errorf("%d markers are kept, after %d requests", kept, requests)
 	}
 }
+
+func TestAPurgeAmongManyLiveKeysNeedsNoRequestForEach(t *testing.T) {
+	t.Parallel()
+	const live, size = 1000, entryOverhead + 4
+	for _, room := range []int64{live, live + 2*minMarkers, 10 * live} {
+		b := newModelBucket(t, room*size)
+		for n := range live + 2*minMarkers {
+			b.write(fmt.Sprintf("%04d", n), n >= live)
+		}
+		b.deliver()
+		b.purge("0000")
+		b.check(b.feed.compare())
+		if _, found := b.feed.table.entries["0000"]; found {
+			t.Errorf("with room for %d keys, the purged one outlasts a comparison", room)
+		}
+	}
+}
