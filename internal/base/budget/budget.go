@@ -23,7 +23,6 @@ type Table struct {
 	mu       sync.Mutex // guards the fields below
 	limitsOf func(account string) Limits
 	accounts map[string]*Account
-	operator *Account // nil until Operator is called
 	// departed has the forgotten accounts whose budgets are still in use.
 	departed map[string]*Account
 }
@@ -96,13 +95,10 @@ func (t *Table) Of(name string) *Account {
 // Operator returns the budget for the instances that the operator's scripts keep for accounts. It shares the accounts'
 // capacity, and is not among their Usage.
 func (t *Table) Operator() *Account {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.operator == nil {
-		t.operator = &Account{server: &t.server}
-		t.operator.share.Pool = &t.server.Accounts
-	}
-	return t.operator
+	operator := &Account{server: &t.server}
+	operator.share.Pool = &t.server.Accounts
+	t.server.operator.CompareAndSwap(nil, operator)
+	return t.server.operator.Load()
 }
 
 // Forget drops the budget of an account that has been removed. If memory or a debt of CPU time is still charged to it,

@@ -58,8 +58,20 @@ const (
 	runningInSmallAccount watermark = 16
 )
 
-// room returns how many more bytes the accounts may take below a watermark. It is negative above it.
+// room returns how many more bytes the accounts may take below a watermark. It is negative above it. The
+// instances of the operator's scripts count like the rest of the heap: they lower the capacity, but never below its
+// least size. Otherwise calls that wait for a slow service could leave the tenants nothing.
 func (s *Server) room(mark watermark) int64 {
+	var scripts int64
+	if operator := s.operator.Load(); operator != nil {
+		scripts = operator.memory.Load()
+	}
+	capacity := max(s.AccountsCapacity()-scripts, s.Accounts.Limit())
+	return capacity/16*int64(mark) - (s.Accounts.Used() - scripts)
+}
+
+// totalRoom is room for the accounts and the operator's scripts together. Idle memory is kept only within it.
+func (s *Server) totalRoom(mark watermark) int64 {
 	return s.AccountsCapacity()/16*int64(mark) - s.Accounts.Used()
 }
 

@@ -106,7 +106,7 @@ func (l *idleList) oldest(offers *list.List) (*Idle, int) {
 // trimIdle gives idle memory to those who reserve none, such as connections and memory streams.
 func (s *Server) trimIdle() {
 	if s.Limit() > 0 {
-		s.idle.reclaimUntil(&s.idle.all, func() bool { return s.room(newInSmallAccount) >= 0 })
+		s.idle.reclaimUntil(&s.idle.all, func() bool { return s.totalRoom(newInSmallAccount) >= 0 })
 	}
 	s.idle.mu.Lock()
 	defer s.idle.mu.Unlock()

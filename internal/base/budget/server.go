@@ -50,6 +50,7 @@ type Server struct {
 	scratch     atomic.Int64 // bytes of running compilations
 	lookahead   atomic.Int64 // bytes that connections hold ahead of transforms, and stores ahead of readers
 	idle        idleList
+	operator    atomic.Pointer[Account] // nil until Table.Operator is called
 	onShortage  atomic.Pointer[func(*MemoryError)]
 
 	// Table.Of makes these channels with the first account.

@@ -65,7 +65,7 @@ func (w *WorkingSet) Grow(ctx context.Context, bytes int64) error {
 // watermark, so that the working set takes no room from new work.
 func (w *WorkingSet) Displace(bytes int64) {
 	if s := w.Account.server; s.Limit() > 0 {
-		s.idle.reclaimUntil(&s.idle.all, func() bool { return bytes <= s.room(newInLargeAccount) })
+		s.idle.reclaimUntil(&s.idle.all, func() bool { return bytes <= s.totalRoom(newInLargeAccount) })
 	}
 	w.Account.Force(bytes)
 	w.add(bytes)
