@@ -142,7 +142,7 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 	options := rollout.Options{
 		Server: d.Broker().Name(), Stores: d.DeploymentStores, Runtime: runtime, Log: d.Process().PluginLog,
 		Batch:          d.Transforms().Batch,
-		Erased:         func(key string) { wiring.Get[*observe.Logs](d.Contract()).Forget("transform/" + key) },
+		Erased:         wiring.Get[*observe.Logs](d.Contract()).ForgetTenant,
 		RollbackPolicy: func() rollout.RollbackPolicy { return d.policy.Load().Rollback() },
 		Announce: func(e *api.Event) {
 			if service := d.service.Load(); service != nil {

@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"strings"
 	"sync"
 	"time"
 )
@@ -73,11 +74,16 @@ func (l *Logs) addRing(plugin string) *logRing {
 	return l.rings[plugin]
 }
 
-// Forget discards the lines of a plugin.
-func (l *Logs) Forget(plugin string) {
+// ForgetTenant discards the lines of all transforms that an account has deployed, or has tried to.
+func (l *Logs) ForgetTenant(account string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.rings, plugin)
+	for plugin := range l.rings {
+		name, found := strings.CutPrefix(plugin, "transform/"+account+"/")
+		if found && !strings.Contains(name, "/") { // otherwise it belongs to an account with a longer name
+			delete(l.rings, plugin)
+		}
+	}
 }
 
 // Has reports whether a plugin has lines.

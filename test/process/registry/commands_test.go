@@ -122,11 +122,14 @@ func TestTenantDeploysAndTheOperatorRemoves(t *testing.T) {
 	w.run("trellis plugin history").succeeds("APP/redact")
 	w.run("trellis plugin remove redact").fails("redact")
 	w.run("trellis plugin remove --owner APP redact").succeeds("Removed APP/redact")
-	for arguments, want := range map[string]string{"--all": "--owner", "--owner APP --all redact": "either"} {
+	for arguments, want := range map[string]string{
+		"--all": "--owner", "--owner APP --all redact": "either", "--owner APP --owner B --all": "one --owner",
+	} {
 		if r := w.run("trellis plugin remove " + arguments); r.code != 2 || !strings.Contains(r.stderr, want) {
 			t.Errorf("%s: exit code %d: %s", arguments, r.code, r.stderr)
 		}
 	}
+	w.run("trellis plugin remove --owner A* --all").fails("is a pattern")
 	w.run("trellis plugin remove --owner APP --all").succeeds("Deleted the history of 1 transform")
 	w.run("trellis plugin remove --owner APP --all").succeeds("has no deployed transforms")
 	b.expect(order, order)

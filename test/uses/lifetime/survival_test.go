@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/internal/plugin/observe"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
@@ -112,4 +113,20 @@ func TestOnlyTheOperatorLearnsWhoHoldsTheMemory(t *testing.T) {
 		s.removeAll(fmt.Sprint("c-", i))
 	}
 	must(t, s.deploy("c-new", script))
+}
+
+func TestRemovingAllDeletesLogLinesThatHaveNoRecord(t *testing.T) {
+	t.Parallel()
+	s := start(t, fromTemplate)
+	logs := wiring.Get[*observe.Logs](s.Node().Host())
+	stays := map[string]bool{"transform/c-a/old": false, "transform/c-ab/old": true, "transform/c-a": true}
+	for plugin := range stays {
+		logs.Add(observe.LogLine{Plugin: plugin})
+	}
+	s.removeAll("c-a")
+	for plugin, want := range stays {
+		if logs.Has(plugin) != want {
+			t.Errorf("want %s to have lines: %v", plugin, want)
+		}
+	}
 }

@@ -40,6 +40,8 @@ func removeAll(ctx context.Context, cmd *cli.Command) (outcome, error) {
 	switch {
 	case cmd.Args().Present():
 		return nil, usage.Errorf("give either the name of a transform or --all")
+	case cmd.Count("owner") > 1:
+		return nil, usage.Errorf("--all takes one --owner: run the command once for each account")
 	case owner == "":
 		return nil, usage.Errorf("--all needs the account of a tenant, as in --owner c-ann")
 	}

@@ -125,8 +125,8 @@ func (m *Manager) install(next, old *entry) {
 	default:
 		log.Info(changeLines[change.Action], "user", change.User, "account", change.Account)
 	}
-	if next.IsTombstone() && m.Erased != nil {
-		m.Erased(key)
+	if next.IsTombstone() { // also on a server that has missed stepErased
+		m.Erased(next.Owner)
 	}
 }
 

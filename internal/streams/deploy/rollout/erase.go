@@ -35,7 +35,19 @@ func (m *Manager) EraseAll(ctx context.Context, q Request) (erased []api.Result,
 		}
 		erased = append(erased, *result)
 	}
-	return erased, nil
+	return erased, m.announceErasure(ctx, q)
+}
+
+// announceErasure reaches what the servers keep without a record, such as the log lines of a refused deployment.
+func (m *Manager) announceErasure(ctx context.Context, q Request) error {
+	c := &coordinator{Manager: m, Request: q}
+	online, _ := c.members()
+	for _, o := range c.callAll(ctx, online, c.request(stepErased)) {
+		if o.lost { // any other error is from release 0.10, which keeps the lines until its upgrade
+			return o.err
+		}
+	}
+	return nil
 }
 
 func (m *Manager) erase(ctx context.Context, q Request) (*api.Result, error) {

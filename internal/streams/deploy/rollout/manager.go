@@ -95,8 +95,8 @@ type Options struct {
 	Announce func(*api.Event)
 	// Batch calls change, and lets its installations and removals take effect together when that returns.
 	Batch func(change func())
-	// Erased is called when this server has deleted the history of a transform.
-	Erased func(key string)
+	// Erased is called when the histories of an owner are deleted. Calls may repeat.
+	Erased func(owner string)
 	Log    *slog.Logger
 }
 
@@ -157,6 +157,9 @@ func Open(ctx context.Context, o Options) (*Manager, error) {
 	}
 	if m.Batch == nil {
 		m.Batch = func(change func()) { change() }
+	}
+	if m.Erased == nil {
+		m.Erased = func(string) {}
 	}
 	m.store.candidates = o.Stores
 	stored, err := m.store.records(ctx)

@@ -27,6 +27,7 @@ const (
 	stepConfirm     step = "confirm"
 	stepActive      step = "active"  // asks the coordinator whether the change is still in progress
 	stepRecords     step = "records" // asks for the cluster's records, at a start
+	stepErased      step = "erased"  // says that the histories of an owner are deleted
 )
 
 type stepRequest struct {
@@ -105,6 +106,8 @@ func (m *Manager) handleStep(ctx context.Context, q stepRequest) (r stepResponse
 		err = m.confirm(ctx, &q)
 	case stepActive:
 		r.Active = m.coordinates(q.ID)
+	case stepErased:
+		m.Erased(q.Owner)
 	case stepRecords:
 		r.Records, r.UpToDate, err = m.offerRecords(ctx)
 	default:

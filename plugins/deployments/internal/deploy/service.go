@@ -233,7 +233,8 @@ func (s *Service) publish(account, subject string, document any) {
 	if err == nil {
 		err = s.service.Publish(account, subject, "", nil, body)
 	}
-	if err != nil && !errors.Is(err, broker.ErrClosed) {
+	// The account of a departed owner is usually not live.
+	if err != nil && !errors.Is(err, broker.ErrClosed) && !errors.Is(err, broker.ErrNoAccount) {
 		s.Log.Warn("A message about a deployment was not sent", "account", account, "subject", subject, "error", err)
 	}
 }
