@@ -9,8 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func TestOnlyAPlainAllowPermitsASubject(t *testing.T) {
@@ -40,4 +43,27 @@ func TestOnlyAPlainAllowPermitsASubject(t *testing.T) {
 	}
 	settings := fmt.Sprintf(`{"authorize_url": %q}`, service.URL)
 	authtest.Run(t, authtest.Suite{Driver: Driver{}, Settings: settings, Requests: cases})
+}
+
+func checkDecision(t rapid.TB, body string) {
+	d, err := new(authenticator).readDecision([]byte(body))
+	var members map[string]any
+	_ = json.Unmarshal([]byte(strings.TrimPrefix(body, "\ufeff")), &members)
+	if err == nil && d.outcome == auth.Accept && (len(members) != 1 || members["result"] != "allow") {
+		t.Fatalf("%q is a yes", body)
+	}
+}
+
+func TestNoOtherBodyIsAYes(t *testing.T) {
+	member := rapid.SampledFrom([]string{
+		`"result":"allow"`, `"result":"deny"`, `"Result":"allow"`, `"result":true`, `"result":null`, `"a":1`, `}`, ``,
+	})
+	proptest.Check(t, func(t *rapid.T) {
+		checkDecision(t, "{"+strings.Join(rapid.SliceOfN(member, 0, 3).Draw(t, "members"), ",")+"}")
+	})
+}
+
+func FuzzDecision(f *testing.F) {
+	f.Add(`{"result": "allow"}`)
+	f.Fuzz(func(t *testing.T, body string) { checkDecision(t, body) })
 }

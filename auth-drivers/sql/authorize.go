@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/trellismq/trellis/auth-drivers/internal/backend"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -74,10 +76,17 @@ func (a *authenticator) Authorize(ctx context.Context, request *auth.Request) (a
 	switch {
 	case err == nil:
 		return decision, nil
-	case isUnfitArgument(err, arguments): // a later entry must not allow what this one might have denied
+	case isUnfitArgument(err, arguments), isDataException(err): // a later entry must not allow what this might deny
 		return auth.Decision{Outcome: auth.Reject, Detail: backend.RedactText(err.Error(), new(auth.Attempt))}, nil
 	}
 	return auth.Decision{}, backend.Redact(err, new(auth.Attempt))
+}
+
+// isDataException reports whether PostgreSQL has failed on a value, as when the query casts a token of the subject to
+// a number. The same question would fail again.
+func isDataException(err error) bool {
+	failure, isPostgres := errors.AsType[*pgconn.PgError](err)
+	return isPostgres && strings.HasPrefix(failure.Code, "22")
 }
 
 // decide runs the query. A row that denies wins over one that allows, and no row means "not mine".

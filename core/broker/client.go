@@ -151,8 +151,11 @@ func (c *Client) Grant() (Grant, bool) {
 }
 
 // Authorize reports whether the client may publish on a subject, or subscribe to it without a queue group. For a
-// subject in a list authorize, it may block to ask the authorizers. If they cannot answer, it closes the client.
-func (c *Client) Authorize(action auth.Action, subject string) bool {
+// subject in a list authorize, it may block to ask the authorizers. It fails if they cannot answer.
+func (c *Client) Authorize(action auth.Action, subject string) (bool, error) {
 	_, _, _, loggedIn := c.conn().Grant()
-	return loggedIn && c.conn().Authorize(action, subject, "")
+	if !loggedIn {
+		return false, nil
+	}
+	return c.conn().Authorize(action, subject, "")
 }

@@ -19,6 +19,7 @@ func (p *planner) checkAuthorizeLists(o *config.Options) {
 	check := func(pos option.Position, account string, permissions *auth.Permissions) {
 		if permissions != nil && len(permissions.Publish.Authorize)+len(permissions.Subscribe.Authorize) > 0 {
 			p.requireAuthorizer(pos, account)
+			p.refusePlaceholders(pos, permissions)
 		}
 	}
 	check(o.Pos("authorization"), config.DefaultAccount, o.DefaultPermissions())
@@ -28,9 +29,24 @@ func (p *planner) checkAuthorizeLists(o *config.Options) {
 	for _, t := range o.AccountTemplates {
 		check(t.Pos, t.Match, t.Example.DefaultPermissions)
 	}
+	for _, u := range o.AccountUsers() {
+		if u.Permissions != nil {
+			p.refusePlaceholders(u.Pos, u.Permissions)
+		}
+	}
 	for _, l := range p.plan.links {
 		if l.origin == "" || l.servesUsers { // the keys of another plugin's settings can mean anything
 			p.checkTerms(l.raw)
+		}
+	}
+}
+
+// refusePlaceholders reports those in the lists authorize of the standard blocks, where nothing would replace them.
+func (p *planner) refusePlaceholders(pos option.Position, permissions *auth.Permissions) {
+	for _, entry := range slices.Concat(permissions.Publish.Authorize, permissions.Subscribe.Authorize) {
+		if strings.Contains(entry, "{{user()}}") || strings.Contains(entry, "{{client_id()}}") {
+			p.report.Errorf(pos, "the placeholder in authorize %q is not replaced here: "+
+				"write * for that token, and check the name in the authorizer", entry)
 		}
 	}
 }

@@ -193,6 +193,6 @@ func (h *questionHealth) outage(now time.Time) (_ Outage, failing bool) {
 	if f.cause == nil || now.Sub(f.last) >= outageMemory {
 		return Outage{}, false
 	}
-	isGeneral := f.blameless || len(f.users) == several
+	isGeneral := f.blameless || len(f.users) == several || f.last.Sub(f.first) >= time.Second // a retry has failed too
 	return Outage{Since: f.first, Cause: f.cause.Error(), Confirmed: isGeneral, Authorizing: true}, true
 }

@@ -46,8 +46,11 @@ func (r *streamReader) mayCall(operation string) bool {
 func (c *call) readBySubject(r streamReader) error {
 	user, filter := r.client, cmp.Or(r.filter, ">")
 	r.view = &subjectView{user: user, filter: filter, reader: c.host.ForReader(user.id, filter)}
-	if r.view.reader.Check() != nil {
+	switch err := r.view.reader.Check(); {
+	case errors.Is(err, module.ErrMayNotSubscribe), errors.Is(err, module.ErrCallerGone):
 		return errNotBySubject
+	case err != nil: // no authorizer can answer
+		return err
 	}
 	who, err := c.identity()
 	if err != nil {

@@ -8,11 +8,15 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// may reports whether the user's permissions allow an operation. It reports true for a closed connection, so that the
-// caller tries the operation, and fails with the reason for the close.
+// may reports whether the user's permissions allow an operation. It reports true if that is not known, so that the
+// caller tries the operation, and fails with the reason.
 func (c *client) may(action auth.Action, name string) bool {
 	conn, open := c.host.Broker().Client(c.id)
-	return !open || conn.Authorize(action, name) || conn.Reason() != ""
+	if !open {
+		return true
+	}
+	allowed, err := conn.Authorize(action, name)
+	return allowed || err != nil || conn.Reason() != ""
 }
 
 // mayCall reports whether the user's permissions allow an operation of the JetStream API. An operation that a request

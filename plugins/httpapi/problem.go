@@ -60,6 +60,9 @@ func problemOf(err error) *problem {
 	}
 	text := strings.TrimPrefix(err.Error(), nats.ErrPermissionViolation.Error()+": ")
 	text = strings.TrimPrefix(text, "nats: ")
+	if strings.HasSuffix(text, `": authorization is unavailable`) { // only a violation leaves nats.go connected
+		return failure(http.StatusServiceUnavailable, "%s", strings.TrimPrefix(text, "Permissions Violation for "))
+	}
 	for _, known := range statusByText {
 		if strings.HasPrefix(strings.ToLower(text), known.prefix) {
 			return failure(known.status, "%s", text)

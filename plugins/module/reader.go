@@ -29,7 +29,8 @@ type Reader interface {
 	// of streams, and create, pull from and delete consumers, with an inbox below ReaderInbox. It may not use the
 	// account's service imports. No deliver transform has seen its messages, so show them only through Deliver.
 	InProcessConn() (net.Conn, error)
-	// Check returns ErrCallerGone, ErrMayNotSubscribe or nil.
+	// Check returns ErrCallerGone, ErrMayNotSubscribe or nil. It may wait for an authorizer, and returns another error
+	// if that cannot answer.
 	Check() error
 	// Deliver calls take once with what the caller gets of a stored message, which may be nothing. Otherwise it returns
 	// an error of Check, or that of a transform that has failed. It may block.

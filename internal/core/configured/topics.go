@@ -77,6 +77,8 @@ func topicsBelow(block *option.Value) (found []Weakness) {
 				found = append(found, topicsIn(key, &option.Value{Pos: mapping.Pos, Text: mapping.Key})...)
 				found = append(found, topicsIn(key, mapping.Value)...)
 			}
+		case key == "allow_topics", key == "deny_topics":
+			found = append(found, mistakenTopics(key, field.Value)...)
 		case slices.Contains(subjectKeys, key):
 			found = append(found, topicsIn(key, field.Value)...)
 		}
@@ -96,10 +98,33 @@ func topicsIn(key string, value *option.Value) (found []Weakness) {
 		if slices.Contains(permissionKeys, key) {
 			advice += " A user's permissions also take filters, in allow_topics and deny_topics."
 		}
+		if strings.Contains(entry.Text, "{{") && slices.Contains(permissionKeys, key) { // a subject may keep it as text
+			advice = "Move it to allow_topics or deny_topics, with / between its levels."
+		}
 		found = append(found, Weakness{
 			Pos: entry.Pos, Name: fmt.Sprintf("%q in %s", entry.Text, key), Advice: advice,
 			Summary: "looks like an MQTT topic filter, but is read as a subject",
 		})
+	}
+	return found
+}
+
+// mistakenTopics finds the filters that look like a subject, or like a pattern of Mosquitto.
+func mistakenTopics(key string, value *option.Value) (found []Weakness) {
+	for _, entry := range append([]*option.Value{value}, value.List...) {
+		levels := strings.Split(entry.Text, "/")
+		w := Weakness{Pos: entry.Pos, Name: fmt.Sprintf("%q in %s", entry.Text, key)}
+		switch {
+		case slices.Contains(levels, "%u"), slices.Contains(levels, "%c"):
+			w.Summary = "has a placeholder of Mosquitto, which is taken literally"
+			w.Advice = "Write {{user()}} for %u, and {{client_id()}} for %c."
+		case len(levels) == 1 && strings.Contains(entry.Text, "."):
+			w.Summary = "looks like a subject, but is read as a topic of one level"
+			w.Advice = "Put / between its levels."
+		default:
+			continue
+		}
+		found = append(found, w)
 	}
 	return found
 }

@@ -56,5 +56,6 @@ type State uint8
 const (
 	Denied State = iota
 	Allowed
-	Undecided // the chain has to be asked
+	Undecided   // the chain has to be asked
+	Unavailable // the chain has just failed, and the operation is refused without a verdict
 )

@@ -33,7 +33,7 @@ type Permit struct {
 	Key
 	LeaseID uint64
 	Answer  atomic.Pointer[Answer] // the latest; never nil
-	// Pinned is set for a subscription that is about to be made. Such a permit is never evicted.
+	// Pinned is set for a will, and for a subscription that is about to be made. Such a permit is never evicted.
 	Pinned atomic.Bool
 
 	lastUse uint64 // guarded by Table.mu
@@ -48,7 +48,7 @@ type Table struct {
 	needed  int // the part of size that the last eviction had to keep
 
 	// The denials expire together.
-	denials      map[Key]bool
+	denials      map[Key]State
 	denialsSize  int
 	denialsSince time.Time
 }
@@ -136,24 +136,27 @@ func (t *Table) Evict(subscribed func() map[Key]bool) (evicted []*Permit) {
 	return evicted
 }
 
-// Deny remembers a no, for at most a second.
-func (t *Table) Deny(k Key, now time.Time) {
+// Deny remembers the state Denied or Unavailable, for at most a second.
+func (t *Table) Deny(k Key, state State, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.denialsExpiredLocked(now) || t.denialsSize >= maxDenials {
-		t.denials = make(map[Key]bool)
+		t.denials = make(map[Key]State)
 		t.denialsSize = 0
 		t.denialsSince = now
 	}
-	t.denials[k] = true
+	t.denials[k] = state
 	t.denialsSize += k.size()
 }
 
-// IsDenied reports whether a no is remembered.
-func (t *Table) IsDenied(k Key, now time.Time) bool {
+// Denial returns the state that Deny has remembered, or Undecided.
+func (t *Table) Denial(k Key, now time.Time) State {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.denials[k] && !t.denialsExpiredLocked(now)
+	if state, found := t.denials[k]; found && !t.denialsExpiredLocked(now) {
+		return state
+	}
+	return Undecided
 }
 
 func (t *Table) denialsExpiredLocked(now time.Time) bool {

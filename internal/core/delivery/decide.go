@@ -38,8 +38,11 @@ func (e *matchEntry) applyPermit(s *Source) {
 // mustAsk reports whether a message on a decidable subject needs awaitDecision. A permitted response does not.
 func (p *Publisher) mustAsk(e *matchEntry) bool {
 	decider := p.source.sender.(Decider)
-	isResponse := !isCommand(e.subject) && decider.ExpectsResponse(e.subject)
-	return !isResponse && decider.PublishState(e.subject) != decision.Denied
+	if !isCommand(e.subject) && decider.ExpectsResponse(e.subject) {
+		return false
+	}
+	state := decider.PublishState(e.subject)
+	return state == decision.Undecided || state == decision.Allowed // then e is older than the yes
 }
 
 // awaitDecision completes the earlier messages, and has the subject of e decided. It returns More or Closed. Anything

@@ -88,8 +88,13 @@ func (c *codec) Missing(p []byte) int { return c.parser.Missing(p) }
 // FlushEarlier implements [session.Codec].
 func (c *codec) FlushEarlier() {}
 
-// CanWait implements [session.Codec]. A module's caller, such as an HTTP request, needs an answer instead.
-func (c *codec) CanWait() bool { return c.conn.Type() != auth.Module }
+// OnOutage implements [session.Codec].
+func (c *codec) OnOutage() session.OutagePolicy {
+	if c.conn.Type() == auth.Module { // HTTP requests, for example, share the connection, and each needs an answer
+		return session.RefuseOperation
+	}
+	return session.WaitForGrace
+}
 
 // execute runs an operation other than a publish.
 func (c *codec) execute(op *protocol.Op) netio.Status {

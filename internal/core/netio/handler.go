@@ -47,11 +47,15 @@ type Link struct {
 	Lookahead *budget.Server
 
 	batch     *PollBatch
+	peer      interface{ hasHungUp() bool } // nil if the socket cannot tell
 	encrypted bool
 }
 
 // Encrypted reports whether the connection is served over TLS.
 func (l *Link) Encrypted() bool { return l.encrypted }
+
+// HasHungUp reports whether the peer is known to have closed its side, even if input is still unread.
+func (l *Link) HasHungUp() bool { return l.peer != nil && l.peer.hasHungUp() }
 
 // PollBatch returns the batch in which the poller serves the connection, or nil if it has its own goroutine.
 func (l *Link) PollBatch() *PollBatch { return l.batch }

@@ -48,8 +48,11 @@ func newTCPSocket(conn *net.TCPConn, p *poller) (socket, error) {
 
 func (s *rawSocket) serve(h Handler, in input, end func(err error)) {
 	s.handler, s.link, s.in, s.end = h, h.Link(), in, end
+	s.link.peer = s
 	s.run()
 }
+
+func (s *rawSocket) hasHungUp() bool { return peerClosed(s.fd) }
 
 func (s *rawSocket) blocking() bool { return false }
 

@@ -24,17 +24,18 @@ type Outbox struct {
 
 	mu struct {
 		sync.Mutex
-		writing bool        // a sender or the writer goroutine owns the transport
-		busy    bool        // the first chunk is being written, so nothing may be appended to it
-		closing bool        // new output is dropped
-		discard bool        // queued output is dropped
-		late    *QueueStats // the missed deadline of a receiver that the owner kept
-		queue   []chunk
-		first   [1]chunk // backs queue while it is short
-		pending int64    // bytes in queue
-		written int64    // bytes ever written from queue
-		sent    Traffic
-		lost    int64 // messages that were dropped from queue
+		writing      bool        // a sender or the writer goroutine owns the transport
+		busy         bool        // the first chunk is being written, so nothing may be appended to it
+		closing      bool        // new output is dropped
+		discard      bool        // queued output is dropped
+		keepsReading bool        // see KeepReading
+		late         *QueueStats // the missed deadline of a receiver that the owner kept
+		queue        []chunk
+		first        [1]chunk // backs queue while it is short
+		pending      int64    // bytes in queue
+		written      int64    // bytes ever written from queue
+		sent         Traffic
+		lost         int64 // messages that were dropped from queue
 		// lastWrite is when a write last took bytes from a congested or lagging queue, or left some in an inbox.
 		lastWrite    time.Time
 		batchBegan   time.Time // see advanceBatchLocked

@@ -81,8 +81,17 @@ func (o *Outbox) endWritingLocked() {
 
 // failAndUnlock closes the outbox after a write error. The caller owned the transport.
 func (o *Outbox) failAndUnlock(err error) {
-	o.mu.closing, o.mu.discard = true, true
+	o.mu.discard = true
+	o.mu.closing = o.mu.closing || !o.mu.keepsReading // which makes endWritingLocked interrupt the reads
 	o.endWritingLocked()
+	o.mu.closing = true
 	o.mu.Unlock()
 	o.owner.WriteFailed(err)
+}
+
+// KeepReading leaves the transport's reads alone after a failed write, so that the owner gets the rest of its input.
+func (o *Outbox) KeepReading() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.mu.keepsReading = true
 }

@@ -33,8 +33,8 @@ type Codec interface {
 
 	// FlushEarlier sends what the codec holds back of earlier operations, before one waits for an authorizer.
 	FlushEarlier()
-	// CanWait reports whether that operation may wait for the end of an outage. If not, the connection is closed.
-	CanWait() bool
+	// OnOutage says what becomes of that operation if the authorizer fails.
+	OnOutage() OutagePolicy
 
 	// LogDelivery and LogUnsubscribe are called from any goroutine while the protocol is being traced.
 	LogDelivery(sub *delivery.Subscription, subject []byte, m *delivery.Message)
@@ -52,7 +52,7 @@ func (BaseCodec) Accepted()                                                     
 func (BaseCodec) Rejected([]byte, []byte, rejection.Rejection) bool             { return false }
 func (BaseCodec) NoResponders(_, _ []byte)                                      {}
 func (BaseCodec) FlushEarlier()                                                 {}
-func (BaseCodec) CanWait() bool                                                 { return true }
+func (BaseCodec) OnOutage() OutagePolicy                                        { return WaitForGrace }
 func (BaseCodec) LogDelivery(*delivery.Subscription, []byte, *delivery.Message) {}
 func (BaseCodec) LogUnsubscribe(*delivery.Subscription)                         {}
 

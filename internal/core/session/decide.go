@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -29,15 +28,11 @@ type decisions struct {
 	matchesStale atomic.Bool
 	// followLogin is set while all permits are to be renewed after the login's next re-check.
 	followLogin atomic.Bool
+	// writeFailed is set once the client is gone, while its remaining input is still being decided.
+	writeFailed atomic.Bool
+	// refusing is the state of the publish that is being refused. It belongs to the connection's goroutine.
+	refusing decision.State
 }
-
-// outagePolicy says what becomes of a connection whose question meets an outage.
-type outagePolicy uint8
-
-const (
-	closeAtOnce outagePolicy = iota
-	waitForGrace
-)
 
 // publishKey returns a key that refers to the memory of name.
 func publishKey(name []byte) decision.Key {
@@ -81,21 +76,22 @@ func (c *Conn) stateOf(g *grant, k decision.Key) decision.State {
 		return listed
 	case g.decisions.Permit(k) != nil:
 		return decision.Allowed
-	case g.decisions.IsDenied(k, c.manager.clock.Now()):
-		return decision.Denied
 	}
-	return decision.Undecided
+	return g.decisions.Denial(k, c.manager.clock.Now())
 }
 
-// Authorize reports whether the client may do an operation, and asks the chain if that is necessary. An outage closes
-// the connection. Any goroutine may call it, and it may block.
-func (c *Conn) Authorize(action auth.Action, name, queue string) bool {
+// Authorize reports whether the client may do an operation, and asks the chain if that is necessary. In an outage it
+// returns ErrUndecided. Any goroutine may call it, and it may block.
+func (c *Conn) Authorize(action auth.Action, name, queue string) (bool, error) {
 	k := decision.Key{Action: action, Subject: name, Queue: queue}
 	for {
-		if state := c.stateOf(c.login.current(), k); state != decision.Undecided || c.IsClosed() {
-			return state == decision.Allowed
+		switch state := c.stateOf(c.login.current(), k); {
+		case state == decision.Unavailable:
+			return false, ErrUndecided
+		case state != decision.Undecided, c.IsClosed():
+			return state == decision.Allowed, nil
 		}
-		c.decide(k, closeAtOnce)
+		c.decide(k, RefuseOperation)
 	}
 }
 
@@ -109,10 +105,11 @@ func (c *Conn) PrepareSubscription(name, queue string) bool {
 	return c.login.current().allows(k)
 }
 
-// PinSubscription keeps the yes for a prepared subscription from being evicted by those that follow.
-func (c *Conn) PinSubscription(name, queue string) {
+// PinPermit makes the yes for a prepared subscription or a will count like that of a subscription: it is not evicted,
+// and the connection closes if it cannot be renewed.
+func (c *Conn) PinPermit(action auth.Action, name, queue string) {
 	if d := c.login.current().decisions; d != nil {
-		if p := d.Permit(subscribeKey(name, queue)); p != nil {
+		if p := d.Permit(decision.Key{Action: action, Subject: name, Queue: queue}); p != nil {
 			p.Pinned.Store(true)
 		}
 	}
@@ -129,6 +126,7 @@ func (c *Conn) CanPublishAfterClose(name []byte) bool {
 	defer cancel()
 	answer, err := c.askChain(ctx, g, k, nil)
 	if err != nil {
+		c.Errorf("The will on %.256q cannot be decided again: %v", name, err)
 		return g.allows(k)
 	}
 	return answer.Allowed
@@ -138,13 +136,9 @@ func (c *Conn) CanPublishAfterClose(name []byte) bool {
 // the batch for the wait, so that it holds back neither its output nor a change of the transforms. It reports false if
 // the connection has closed.
 func (c *Conn) awaitDecision(k decision.Key) bool {
-	policy := closeAtOnce
-	if c.codec.CanWait() {
-		policy = waitForGrace
-	}
 	c.codec.FlushEarlier()
 	c.publisher.Suspend()
-	c.decide(k, policy)
+	c.decide(k, c.codec.OnOutage())
 	closed := c.IsClosed()
 	if closed {
 		c.closing.Wait() // the codec must have stopped, or it could still acknowledge the operation
@@ -154,7 +148,7 @@ func (c *Conn) awaitDecision(k decision.Key) bool {
 }
 
 // decide returns when an undecided operation has got an answer, or the connection has closed.
-func (c *Conn) decide(k decision.Key, policy outagePolicy) {
+func (c *Conn) decide(k decision.Key, policy OutagePolicy) {
 	m, d := c.manager, c.login.current().decisions
 	if d == nil { // another login has begun
 		return
@@ -170,35 +164,15 @@ func (c *Conn) decide(k decision.Key, policy outagePolicy) {
 	case err == nil:
 	case m.ctx.Err() != nil:
 		c.Close(ServerShutdown)
-	case policy == waitForGrace && outage.Is(err):
+	case policy == WaitForGrace && outage.Is(err):
 		c.Errorf("The request to %s %.256q waits for a decision: %v", k.Action, k.Subject, err)
 		c.retryUntilAnswered(check, k)
+	case policy == RefuseOperation:
+		c.Errorf("The request to %s %.256q cannot be decided: %v", k.Action, k.Subject, err)
+		d.Deny(k, decision.Unavailable, m.clock.Now())
 	default:
 		c.Errorf("The request to %s %.256q cannot be decided: %v", k.Action, k.Subject, err)
 		c.Close(AuthUnavailable)
-	}
-}
-
-// retryUntilAnswered repeats a failed question at the pace of its backend. At the end of the grace period it closes the
-// connection without an error, so that the client reconnects and subscribes again.
-func (c *Conn) retryUntilAnswered(failed *lease.Check, k decision.Key) {
-	leases := c.manager.leases
-	answered, markAnswered := context.WithCancel(context.Background())
-	defer markAnswered()
-	h := c.holder(c.login.current().identity)
-	h.ID = leases.NewID()
-	h.Renew = func(check *lease.Check) error {
-		err := c.askAndRemember(check, k)
-		if err == nil {
-			markAnswered()
-		}
-		return err
-	}
-	leases.Begin(h, failed)
-	defer leases.End(h.ID)
-	select {
-	case <-answered.Done():
-	case <-(*sender)(c).Done():
 	}
 }
 
@@ -214,7 +188,7 @@ func (c *Conn) askAndRemember(check *lease.Check, k decision.Key) error {
 		return err
 	}
 	if !answer.Allowed {
-		g.decisions.Deny(k, m.clock.Now())
+		g.decisions.Deny(k, decision.Denied, m.clock.Now())
 		return nil
 	}
 	p := c.addPermit(g.decisions, k, answer)
@@ -241,37 +215,6 @@ func (c *Conn) askChain(ctx context.Context, g *grant, k decision.Key, lookups a
 	return &answer, err
 }
 
-// NewRequest describes an operation of a user to the authorizers.
-func NewRequest(a *auth.Attempt, id *auth.Identity, k decision.Key) *auth.Request {
-	r := &auth.Request{
-		Action: k.Action, Subject: k.Subject, Wildcard: subject.HasWildcard(k.Subject), Queue: k.Queue,
-		User: userName(id), Account: cmp.Or(id.Account, account.Default), Tags: id.Tags, ClientID: a.ClientID(),
-	}
-	if r.ClientID != "" {
-		r.Topic = topicOf(k)
-	}
-	return r
-}
-
-// topicEscapes reverses the escapes in a token that was a level of a topic. A single slash is an empty level.
-var topicEscapes = strings.NewReplacer("//", ".", "/%20", " ", "/", "")
-
-// topicOf returns the MQTT topic of a publish, or the filter of a subscription.
-func topicOf(k decision.Key) string {
-	levels := strings.Split(k.Subject, ".")
-	for i, token := range levels {
-		switch {
-		case k.Action == auth.Subscribe && token == "*":
-			levels[i] = "+"
-		case k.Action == auth.Subscribe && token == ">":
-			levels[i] = "#"
-		default:
-			levels[i] = topicEscapes.Replace(token)
-		}
-	}
-	return strings.Join(levels, "/")
-}
-
 var _ delivery.Decider = (*sender)(nil)
 
 func (s *sender) HasPermit(name []byte) bool {
@@ -280,7 +223,9 @@ func (s *sender) HasPermit(name []byte) bool {
 }
 
 func (s *sender) PublishState(name []byte) decision.State {
-	return s.conn().stateOf(s.login.current(), publishKey(name))
+	g := s.login.current()
+	g.decisions.refusing = s.conn().stateOf(g, publishKey(name))
+	return g.decisions.refusing
 }
 
 func (s *sender) ExpectsResponse(name []byte) bool {

@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/rejection"
+	"github.com/trellismq/trellis/internal/core/decision"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -113,6 +114,12 @@ func (s *sender) UseResponse(subject []byte) bool {
 }
 
 func (s *sender) DeniedSubject(subject []byte) string {
+	if d := s.login.current().decisions; d != nil && d.refusing == decision.Unavailable {
+		d.refusing = decision.Denied
+		err := violation(CodeAuthUnavailable, "Publish to %q: %v", subject, ErrUndecided)
+		s.conn().Report(err)
+		return err.Text
+	}
 	s.Errorf("Publish Violation - Subject %q", subject)
 	err := violation(CodePublishDenied, "Publish to %q", subject)
 	s.conn().Report(err)

@@ -335,7 +335,7 @@ func TestNewPermissionsApplyToOpenSubscriptions(t *testing.T) {
 				var stored []transform.Message
 				err := c.ReceiveStored(s.t.Context(), "*", transform.Message{Subject: []byte(subject)},
 					func(outputs []transform.Message) { stored = outputs })
-				maySubscribe := c.Authorize(auth.Subscribe, subject, "")
+				maySubscribe, _ := c.Authorize(auth.Subscribe, subject, "")
 				got := []bool{c.CanPublish([]byte(subject)), maySubscribe, len(stored) == 1, err == nil}
 				s.expect(name+" "+subject, got, []bool{want, want, want, true})
 			}

@@ -88,6 +88,8 @@ func (s *subscriptions) authorize(
 	c, name, queue := s.conn, sub.Subject(), sub.Queue()
 	allowed := account.MayQueue(queue) && !leafshare.IsEntryGroup(queue) && state == decision.Allowed
 	switch maxTokens := c.manager.settings.Load().MaxSubscriptionTokens; {
+	case state == decision.Unavailable:
+		return violation(CodeAuthUnavailable, "Subscription to %q: %v", name, ErrUndecided)
 	case !allowed && queue == "":
 		c.Errorf("Subscription Violation - Subject %q, SID %s", name, sub.Key())
 		return violation(CodeSubscribeDenied, "Subscription to %q", name)

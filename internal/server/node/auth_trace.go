@@ -133,7 +133,7 @@ func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.Lo
 		return trace
 	}
 	permissions, _ := account.Compile(&trace.Rights.Permissions) // the admission has compiled them too
-	for _, operation := range login.Operations {
+	for _, operation := range t.mapped(trace.Rights.Account, login.Operations) {
 		request := session.NewRequest(attempt, verdict.Identity, decision.Key(operation))
 		d := observe.Decision{Operation: operation}
 		switch session.ListedState(permissions, decision.Key(operation)) {
@@ -148,6 +148,31 @@ func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.Lo
 		trace.Decisions = append(trace.Decisions, d)
 	}
 	return trace
+}
+
+// mapped replaces each publish by those that the account's mappings can make of it, since permissions apply to these.
+func (t loginTracer) mapped(accountName string, operations []observe.Operation) (all []observe.Operation) {
+	in, found := t.accounts.Lookup(accountName)
+	if !found {
+		return operations
+	}
+	for _, o := range operations {
+		choices := in.Mappings().Find([]byte(o.Subject))
+		if o.Action != auth.Publish || choices == nil {
+			all = append(all, o)
+			continue
+		}
+		for _, choice := range choices {
+			destination := o
+			if choice.Transform != nil {
+				destination.Subject = string(choice.Transform.Append(nil, []byte(o.Subject)))
+			}
+			if !choice.Lost || len(choices) == 1 {
+				all = append(all, destination)
+			}
+		}
+	}
+	return all
 }
 
 // authorize asks the chain, and describes its answer.

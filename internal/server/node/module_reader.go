@@ -27,11 +27,13 @@ func (r *reader) Check() error {
 		return module.ErrCallerGone
 	}
 	_, _, _, loggedIn := r.caller.Grant()
-	allowed := loggedIn && r.caller.Authorize(auth.Subscribe, r.filter, "")
+	allowed, err := r.caller.Authorize(auth.Subscribe, r.filter, "")
 	switch {
-	case !allowed && r.caller.IsClosed(): // by the outage of an authorizer
+	case err != nil:
+		return err
+	case !allowed && r.caller.IsClosed(): // while it waited for an authorizer
 		return module.ErrCallerGone
-	case !allowed:
+	case !allowed, !loggedIn:
 		return module.ErrMayNotSubscribe
 	}
 	return nil

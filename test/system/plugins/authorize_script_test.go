@@ -42,3 +42,20 @@ func TestPluginTestShowsThatOnlyTrueIsAScriptsYes(t *testing.T) {
 		}
 	}
 }
+
+func TestAuthTestDecidesTheMappedSubject(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "server.conf")
+	script := scriptPlace(t, `export const authorize = (request) => request.subject === "room.1"`)
+	must(t, os.WriteFile(file, []byte(`mappings { free: room.2, old: room.1 }
+		authorization { timeout: 60, users: [
+			{user: ann, password: pw, permissions { publish { allow: free, authorize: "room.*" } }}] }
+		auth: [{driver: userpass}, {`+script+`}]`), 0o600))
+	for subject, want := range map[string]string{"free": "room.2  denied by the entry", "old": "room.1  allowed by"} {
+		out, err := server.Command(t, server.Binary(t),
+			"auth", "test", "-c", file, "--user", "ann", "--password", "pw", "--publish", subject).CombinedOutput()
+		if !strings.Contains(string(out), want) || (err == nil) != (subject == "old") {
+			t.Errorf("%s: %v\n%s", subject, err, out)
+		}
+	}
+}

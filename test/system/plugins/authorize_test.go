@@ -343,6 +343,10 @@ func TestHTTPCallersGetDecisionsOnTheJetStreamAPIAnd503InAnOutage(t *testing.T) 
 		}
 		s.revoke("$JS.API.DIRECT.GET.KV_b.$KV.b.k")
 		expect("/v1/kv/b/k", http.StatusOK)
+		s.down.Store(true)
+		expect("/v1/kv/b/new", http.StatusServiceUnavailable)
+		expect("/v1/kv/b/k", http.StatusOK)
+		s.down.Store(false)
 		s.revoke("$JS.API.STREAM.MSG.GET.KV_b")
 		time.Sleep(time.Second)
 		expect("/v1/kv/b/k", http.StatusForbidden)
@@ -423,5 +427,41 @@ func TestAWillNeedsAYesWhenItIsPublished(t *testing.T) {
 		}
 		natsgo.Expect(t, wills, "room.allowed", "gone")
 		expectNothing(t, wills)
+	})
+}
+
+func TestATakeoverLetsTheOldConnectionFinishItsQuestions(t *testing.T) {
+	withPolicy(t, "", func(t *testing.T, s *policySite) {
+		rooms := natsgo.Subscribe(t, s.admin, "room.*")
+		s.delay.Store(int64(300 * time.Millisecond))
+		for i := range 3 {
+			c := s.device(4, mqtt.Connect{ID: "d"})
+			c.Send(mqtt.Packet{Topic: fmt.Sprint("room/", i)})
+			time.Sleep(time.Millisecond)
+			c.Send(mqtt.Packet{Type: mqtt.DISCONNECT})
+		}
+		for i := range 3 {
+			natsgo.Expect(t, rooms, fmt.Sprint("room.", i), "")
+		}
+	})
+}
+
+func TestAPlaceholderThatNothingReplacesIsRefused(t *testing.T) {
+	withPolicy(t, "", func(t *testing.T, s *policySite) {
+		s.Stop()
+		s.edit(annsSubscriptions, `subscribe { authorize: "room.{{user()}}" }`)
+		if err := s.TryStart(); !strings.Contains(fmt.Sprint(err), "is not replaced here") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestADeviceDoesNotStayWithoutItsWillAfterTheGracePeriod(t *testing.T) {
+	withPolicy(t, `recheck: "1s", grace: "5s"`, func(t *testing.T, s *policySite) {
+		wills := natsgo.Subscribe(t, s.admin, "room.*")
+		c := s.device(4, mqtt.Connect{Will: &mqtt.Packet{Topic: "room/1"}})
+		s.down.Store(true)
+		c.ExpectClosed()
+		natsgo.Expect(t, wills, "room.1", "")
 	})
 }

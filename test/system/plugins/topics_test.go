@@ -117,7 +117,11 @@ func TestFiltersInPlaceOfSubjectsGetAWarningWithTheRightForm(t *testing.T) {
 	s := server.Start(t, server.Options{Config: `
 		transforms: [{name: who, driver: identity, on: publish, subjects: "cars/+/trip", except: "cars/7/trip"}]
 		mappings { "old.+": "new" }
-		authorization { users: [{user: ann, password: pw, permissions {publish {deny: "admin/#"}}}] }`})
+		authorization { users: [{user: ann, password: pw, permissions {
+			publish {deny: ["admin/#", "own/{{user()}}/#"], deny_topics: ["a.b", "a/%u"]}}}] }`})
+	s.WaitFor("is read as a subject. Move it to allow_topics or deny_topics")
+	s.WaitFor("looks like a subject")
+	s.WaitFor("placeholder of Mosquitto")
 	for _, meant := range []string{`"cars.*.trip"`, `"cars.7.trip"`, `"old.*"`, `"admin.>" and "admin"`} {
 		s.WaitFor("is read as a subject. Write " + meant)
 	}

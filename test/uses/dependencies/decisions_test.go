@@ -62,3 +62,11 @@ func mysqlDecisions(t *testing.T) *dependency {
 	d, dsn := startMySQL(t)
 	return asDecisions(d, "sql", func() string { return fmt.Sprintf(decisionSettings, "mysql", dsn()) })
 }
+
+func TestASubjectThatPostgresCannotCastIsRefused(t *testing.T) {
+	t.Parallel()
+	const settings = `database: postgres, dsn: %q
+		authorize_query: "SELECT replace(:subject, 'alice', '1')::int WHERE :queue::text IS NULL"`
+	d, dsn := startPostgres(t)
+	startCluster(t, asDecisions(d, "sql", func() string { return fmt.Sprintf(settings, dsn()) }), 1).recovers()
+}

@@ -110,8 +110,13 @@ func (c *codec) FlushEarlier() {
 	}
 }
 
-// CanWait implements [session.Codec]. Before CONNACK, the client is told that the server is unavailable instead.
-func (c *codec) CanWait() bool { return c.phase.Load() == connected }
+// OnOutage implements [session.Codec].
+func (c *codec) OnOutage() session.OutagePolicy {
+	if c.phase.Load() != connected { // CONNACK tells the client that the server is unavailable
+		return session.CloseConnection
+	}
+	return session.WaitForGrace
+}
 
 // offload runs work that may block, after the output of the earlier packets.
 func (c *codec) offload(work func()) netio.Status {

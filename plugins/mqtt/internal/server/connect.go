@@ -132,8 +132,11 @@ func (c *codec) login(r *connectRequest, credentials auth.Attempt) {
 	if !c.conn.Establish(session.Options{Echo: true, Headers: true}) {
 		return
 	}
-	if r.will != nil && c.conn.Publisher().Denies(r.will.Subject) && c.conn.IsClosed() {
-		return // no authorizer could decide on the will, and the stored session stays as it is
+	if r.will != nil {
+		denied := c.conn.Publisher().Denies(r.will.Subject)
+		if denied && c.conn.IsClosed() {
+			return // no authorizer could decide on the will, and the stored session stays as it is
+		}
 	}
 	s, present, err := c.server.state.Connect(request)
 	if err != nil {
@@ -247,7 +250,9 @@ func (c *codec) connackProperties(r *connectRequest, expiry uint32) *packet.Prop
 		p.MaximumQOS = new(byte(1))
 	}
 	if r.RequestResponseInfo {
-		if inbox := "_INBOX." + nuid.Next(); c.conn.PrepareSubscription(inbox+".>", "") {
+		inbox := "_INBOX." + nuid.Next()
+		allowed := c.conn.PrepareSubscription(inbox+".>", "")
+		if allowed {
 			p.ResponseInfo = topic.Name(inbox) + "/"
 		}
 	}

@@ -203,7 +203,10 @@ func (a *account) noteRemoteRecord(hash string, seq uint64) {
 		a.noteTakeover(hash)
 		a.manager.config.Log.Warnf("%s - Closing because a remote connection has started with the same client ID: %q",
 			s.conn, s.id)
-		go s.evict()
+		go func() {
+			s.conn.AwaitDecidedInput()
+			s.evict()
+		}()
 	}
 }
 

@@ -33,6 +33,9 @@ func (in *inbound) hold(m *Message) netio.Status {
 	s := in.session
 	op := &operation{kind: PubRec, id: m.ID, bytes: len(m.Payload)}
 	denied := s.conn.Publisher().Denies(m.Subject)
+	if denied && s.conn.IsClosed() { // while it waited for an authorizer
+		return netio.Closed
+	}
 	if denied && s.conn.Permissions().Responses() == nil {
 		s.conn.Errorf("Publish Violation - Subject %q", m.Subject)
 		op.reason = NotAuthorized

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // Subscriptions returns the filters of the session, in the order of their subjects. At level 4 they have no options.
@@ -29,7 +30,7 @@ func (s *Session) prepareFilters() error {
 			if !allowed {
 				break
 			}
-			s.conn.PinSubscription(name, sub.Share)
+			s.conn.PinPermit(auth.Subscribe, name, sub.Share)
 		}
 		if s.conn.IsClosed() {
 			return errors.New("the connection has closed before the filters of its session were authorized")

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // storedWill is a will after mappings, permissions and transforms, so that any server can publish it as it is.
@@ -74,6 +75,7 @@ func (s *Session) prepareWill(w *Will) *storedWill {
 			will.subject = name
 		}
 	}
+	s.conn.PinPermit(auth.Publish, string(will.subject), "")
 	will.Listed = s.listing(will)
 	return will
 }

@@ -1,0 +1,89 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/decision"
+	"github.com/trellismq/trellis/internal/core/lease"
+)
+
+// OutagePolicy says what becomes of an operation whose question meets an outage.
+type OutagePolicy uint8
+
+// The policies.
+const (
+	WaitForGrace    OutagePolicy = iota // it waits for the backend, at most for the grace period
+	RefuseOperation                     // it fails with ErrUndecided, and the connection goes on
+	CloseConnection
+)
+
+// ErrUndecided means that no authorizer could answer. Its text ends the error of such an operation.
+var ErrUndecided = errors.New("authorization is unavailable")
+
+const (
+	// hangUpInterval is how often a connection that waits out an outage checks that its client is still there.
+	hangUpInterval = time.Second
+	// inputGap is the time without a question after which a connection is taken to have no more input waiting.
+	inputGap = 250 * time.Millisecond
+)
+
+// retryUntilAnswered repeats a failed question at the pace of its backend. At the end of the grace period it closes the
+// connection without an error, so that the client reconnects and subscribes again.
+func (c *Conn) retryUntilAnswered(failed *lease.Check, k decision.Key) {
+	leases := c.manager.leases
+	answered, markAnswered := context.WithCancel(context.Background())
+	defer markAnswered()
+	h := c.holder(c.login.current().identity)
+	h.ID = leases.NewID()
+	h.Renew = func(check *lease.Check) error {
+		err := c.askAndRemember(check, k)
+		if err == nil {
+			markAnswered()
+		}
+		return err
+	}
+	leases.Begin(h, failed)
+	defer leases.End(h.ID)
+	for answered.Err() == nil && !c.IsClosed() {
+		due, stop := c.manager.clock.After(hangUpInterval)
+		select {
+		case <-answered.Done():
+		case <-(*sender)(c).Done():
+		case <-due:
+			c.closeIfAbandoned()
+		}
+		stop()
+	}
+}
+
+// closeIfAbandoned keeps clients that give up and retry from using up the server's connections.
+func (c *Conn) closeIfAbandoned() {
+	if c.link.HasHungUp() || c.login.current().decisions.writeFailed.Load() {
+		c.Close(ClientClosed)
+	}
+}
+
+// AwaitDecidedInput lets the connection finish the operations that wait for an authorizer, before another connection
+// replaces it. It waits at most for the authentication timeout. Any other goroutine may call it.
+func (c *Conn) AwaitDecidedInput() {
+	if c.login.current().decisions == nil {
+		return
+	}
+	clock := c.manager.clock
+	for left := c.EffectiveLogin().Timeout; left > 0 && !c.IsClosed(); left -= inputGap {
+		due, stop := clock.After(inputGap)
+		select {
+		case <-due:
+		case <-(*sender)(c).Done():
+		}
+		stop()
+		if c.source().HeldUntil() < clock.Now().Add(-inputGap).UnixNano() {
+			break
+		}
+	}
+	if c.IsClosed() {
+		c.closing.Wait()
+	}
+}
