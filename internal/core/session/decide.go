@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 	"unicode/utf8"
 
 	"github.com/trellismq/trellis/core/account"
@@ -21,8 +22,9 @@ import (
 type decisions struct {
 	decision.Table // its permits are added and removed under Conn.mu
 
-	asking sync.Mutex // is held during a new question, and guards rate
-	rate   decision.Rate
+	asking  sync.Mutex // is held during a new question, and guards rate and stalled
+	rate    decision.Rate
+	stalled time.Time // when a question under RefuseOperation last failed slowly
 
 	// matchesStale is set when a permit is removed, until the source has dropped its cached matches.
 	matchesStale atomic.Bool
@@ -159,6 +161,11 @@ func (c *Conn) decide(k decision.Key, policy OutagePolicy) {
 		m.clock.Sleep(m.ctx, delay)
 	}
 	k.Subject = strings.Clone(k.Subject)
+	began := m.clock.Now()
+	if policy == RefuseOperation && began.Sub(d.stalled).Abs() < stallPause {
+		d.Deny(k, decision.Unavailable, began)
+		return
+	}
 	check := m.leases.Login()
 	switch err := c.askAndRemember(check, k); {
 	case err == nil:
@@ -170,6 +177,9 @@ func (c *Conn) decide(k decision.Key, policy OutagePolicy) {
 	case policy == RefuseOperation:
 		c.Errorf("The request to %s %.256q cannot be decided: %v", k.Action, k.Subject, err)
 		d.Deny(k, decision.Unavailable, m.clock.Now())
+		if now := m.clock.Now(); now.Sub(began) >= slowFailure {
+			d.stalled = now
+		}
 	default:
 		c.Errorf("The request to %s %.256q cannot be decided: %v", k.Action, k.Subject, err)
 		c.Close(AuthUnavailable)

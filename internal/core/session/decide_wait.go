@@ -27,6 +27,9 @@ const (
 	hangUpInterval = time.Second
 	// inputGap is the time without a question after which a connection is taken to have no more input waiting.
 	inputGap = 250 * time.Millisecond
+	// After a failure that has taken slowFailure, RefuseOperation asks nothing for stallPause. Otherwise each queued
+	// operation would wait for a timeout of its own, ahead of those that need no decision.
+	slowFailure, stallPause = 200 * time.Millisecond, 2 * time.Second
 )
 
 // retryUntilAnswered repeats a failed question at the pace of its backend. At the end of the grace period it closes the

@@ -465,3 +465,47 @@ func TestADeviceDoesNotStayWithoutItsWillAfterTheGracePeriod(t *testing.T) {
 		natsgo.Expect(t, wills, "room.1", "")
 	})
 }
+
+func TestABackendThatHangsCostsAnHTTPCallerOneTimeout(t *testing.T) {
+	withPolicy(t, "", func(t *testing.T, s *policySite) {
+		s.delay.Store(int64(5 * time.Second))
+		for _, subject := range []string{"room.1", "room.2", "room.3", "news"} {
+			response, err := vnet.HTTPClient().Post("http://ann:pw@"+policyHTTP+"/v1/publish/"+subject, "", nil)
+			must(t, err)
+			response.Body.Close()
+			if (response.StatusCode == http.StatusServiceUnavailable) == (subject == "news") {
+				t.Errorf("%s: %s", subject, response.Status)
+			}
+		}
+		s.expectCalls(1)
+	})
+}
+
+func TestADeviceThatMovesBetweenServersInGoodOrderIsNotFlapping(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		p, c := new(policy), testcluster.Start(t, testcluster.Options{})
+		p.delay.Store(int64(100 * time.Millisecond))
+		servers := []*testcluster.Server{c.Reserve(), c.Reserve(), c.Reserve()}
+		address := func(i int) string { return fmt.Sprint("127.0.0.1:", 1883+i%3) }
+		for i, s := range servers {
+			s.Drivers = new(testcluster.Drivers())
+			s.Drivers.Auth = append(s.Drivers.Auth, p)
+			s.Settings.Routes = []string{servers[(i+1)%3].RouteURL(), servers[(i+2)%3].RouteURL()}
+			s.Settings.Config = jetStream(t) + fmt.Sprintf(`mqtt { listen: %q }
+				authorization { users: [{user: ann, password: pw, permissions { publish { authorize: "room.*" } }}] }
+				auth: [{ driver: userpass }, { driver: policy }]`, address(i))
+			s.Start()
+			t.Cleanup(s.Stop)
+		}
+		c.AwaitMesh()
+		rooms := natsgo.Subscribe(t, servers[0].Connect(nats.UserInfo("ann", "pw")), "room.*")
+		time.Sleep(10 * time.Second)
+		for i := range 9 {
+			device := mqtt.Open(t, address(i), 4, mqtt.Connect{ID: "d", User: "ann", Password: "pw"})
+			device.Send(mqtt.Packet{Topic: "room/1"}, mqtt.Packet{Type: mqtt.DISCONNECT})
+		}
+		for range 9 {
+			natsgo.Expect(t, rooms, "room.1", "")
+		}
+	})
+}

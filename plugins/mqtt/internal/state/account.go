@@ -200,14 +200,21 @@ func (a *account) noteRemoteRecord(hash string, seq uint64) {
 	}
 	s.remoteSeq.Store(max(seq, s.remoteSeq.Load()))
 	if s.superseded() && !s.closed.Load() {
-		a.noteTakeover(hash)
-		a.manager.config.Log.Warnf("%s - Closing because a remote connection has started with the same client ID: %q",
-			s.conn, s.id)
-		go func() {
-			s.conn.AwaitDecidedInput()
-			s.evict()
-		}()
+		go a.yieldToRemote(s)
 	}
+}
+
+// yieldToRemote closes a connection whose session another server has taken over. If its client has left in good order
+// behind operations that wait for an authorizer, that is no takeover.
+func (a *account) yieldToRemote(s *Session) {
+	s.conn.AwaitDecidedInput()
+	if s.closed.Load() {
+		return
+	}
+	a.noteTakeover(s.hash)
+	a.manager.config.Log.Warnf("%s - Closing because a remote connection has started with the same client ID: %q",
+		s.conn, s.id)
+	s.evict()
 }
 
 // listen subscribes to a delivery subject, and returns the tag for unlisten.
