@@ -42,7 +42,7 @@ var importRules = []importRule{
 	{folder: "internal/streams/doctor", ours: []string{"internal/base", "internal/streams/replication/meta"}},
 	{folder: "internal/core/configured", ours: []string{"core", "sdk", "internal/core/session", "internal/base"}},
 	{folder: "internal/plugin/provided", standard: true},
-	{folder: "internal/base/machine"},
+	{folder: "internal/base/machine", ours: []string{"internal/base"}},
 	{folder: "internal/base/namedsignal"},
 	{folder: "internal/core/timebase", ours: []string{"core/clock"}},
 	{folder: "internal/base/password", ours: []string{"internal/base"}},
