@@ -12,8 +12,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
@@ -124,6 +127,22 @@ func variantOf(t *testing.T, original, name string) string {
 	return path
 }
 
+// growCommitBuffers makes the file store's two buffers large enough for a module. They take turns, so the first
+// deployments might grow only one of them.
+func (s *site) growCommitBuffers() {
+	nc := s.as("app")
+	defer nc.Close()
+	js, err := nc.JetStream(nats.MaxWait(testcluster.Patience))
+	must(s.t, err)
+	_, err = js.AddStream(&nats.StreamConfig{Name: "LARGE"})
+	must(s.t, err)
+	for range 6 {
+		_, err := js.Publish("LARGE", make([]byte, heapNoise))
+		must(s.t, err)
+	}
+	must(s.t, js.DeleteStream("LARGE"))
+}
+
 // recordBytes covers a tombstone, an entry of a history, or the log lines of a plugin. Their numbers are limited.
 const recordBytes = 4 << 10
 
@@ -132,6 +151,7 @@ func TestRemovedTenantsAndReplacedVersionsLeaveNothing(t *testing.T) {
 	for name, code := range deployable {
 		t.Run("tenant/"+name, func(t *testing.T) {
 			s := start(t, fromTemplate)
+			s.growCommitBuffers()
 			s.expectNoGrowth(2, recordBytes, "c-", func(account string) {
 				must(t, s.deploy(account, code(t, account)))
 				s.call(account, "call.any", "")
@@ -144,6 +164,7 @@ func TestRemovedTenantsAndReplacedVersionsLeaveNothing(t *testing.T) {
 		t.Run("version/"+name, func(t *testing.T) {
 			testsize.ExtendedOnly(t)
 			s := start(t, fromTemplate)
+			s.growCommitBuffers()
 			s.expectNoGrowth(3, recordBytes, "v", func(version string) {
 				must(t, s.deploy("sys", code(t, version)))
 				s.call("app", "call.any", "")
