@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/abspath"
 )
 
 // Processes share the compiled code of a module's file, so they count its users on disk. Its folder has a claim for
@@ -22,7 +24,7 @@ const (
 
 // claimCache records that dir has the code of a file, and deletes the code that no file needs any more.
 func claimCache(dir, file string) {
-	file, err := filepath.Abs(file)
+	file, err := abspath.Of(file)
 	if err != nil {
 		return
 	}

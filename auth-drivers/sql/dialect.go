@@ -19,6 +19,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"modernc.org/sqlite"
 
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/mysqldsn"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/host"
@@ -68,12 +69,16 @@ func opaque(forms ...string) *regexp.Regexp {
 
 // sqliteConnector opens an existing file for reading.
 func sqliteConnector(from source) (driver.Connector, error) {
-	file, err := filepath.Abs(from.dsn)
+	file, err := abspath.Of(from.dsn)
 	if err != nil {
 		return nil, err
 	}
 	info, err := os.Stat(file)
 	if err != nil {
+		if former := abspath.BesideLink(from.dsn, ""); former != "" {
+			return nil, fmt.Errorf("cannot find the SQLite file %s: %w. If you mean %s, write that path",
+				file, errors.Unwrap(err), former)
+		}
 		directory, _ := os.Getwd() // only for the message
 		return nil, fmt.Errorf("cannot find the SQLite file from the directory %s: %w", directory, errors.Unwrap(err))
 	}

@@ -7,12 +7,12 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/backend"
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/password"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
@@ -68,7 +68,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	}
 	var file string
 	if d.reopens {
-		file, err = filepath.Abs(dsn)
+		file, err = abspath.Of(dsn)
 		if err != nil {
 			return nil, fmt.Errorf("dsn: %w", err)
 		}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/issuetime"
 )
@@ -49,9 +50,13 @@ func openStore(o *Store) (*store, error) {
 	if o.NSC != "" {
 		folder = o.NSC
 	}
-	root, err := filepath.Abs(folder)
+	root, err := abspath.Of(folder)
 	if err != nil {
 		return nil, err
+	}
+	if former := abspath.BesideLink(folder, ""); isFolder(former) && !isFolder(root) {
+		return nil, fmt.Errorf("directory of the JWTs: %s does not exist, but %s does, which an earlier release may "+
+			"have used: move it, or give an absolute path", root, former)
 	}
 	s.layout = layout{root: root, nsc: o.NSC != "", shard: o.Shard && o.NSC == ""}
 	if !s.readOnly {
@@ -233,4 +238,9 @@ func writeFile(path, text string) error {
 		return err
 	}
 	return fsync.WriteShared(path, []byte(text))
+}
+
+func isFolder(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }

@@ -8,13 +8,14 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/sdk/artefact"
 )
 
 // explainMissing adds where a relative location was looked for to an error that says it was not found. If the file is
 // beside the configuration file, it adds the path to write.
 func explainMissing(err error, location, configFile string) error {
-	here, absErr := filepath.Abs(location)
+	here, absErr := abspath.Of(location)
 	if err == nil || absErr != nil || filepath.IsAbs(location) {
 		return err
 	}
@@ -29,7 +30,7 @@ func explainMissing(err error, location, configFile string) error {
 	default:
 		return err
 	}
-	beside, absErr := filepath.Abs(filepath.Join(filepath.Dir(configFile), location))
+	beside, absErr := abspath.Of(filepath.Join(filepath.Dir(configFile), location))
 	if absErr != nil || !isFile(beside) {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/sdk/artefact"
 	sdk "github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -74,8 +75,8 @@ func (f *Preflight) Store(
 
 // isWithin reports whether a path is a directory, or is below it.
 func isWithin(path, dir string) bool {
-	path, pathErr := filepath.Abs(path)
-	dir, dirErr := filepath.Abs(dir)
+	path, pathErr := abspath.Of(path)
+	dir, dirErr := abspath.Of(dir)
 	relative, err := filepath.Rel(dir, path)
 	return errors.Join(pathErr, dirErr, err) == nil && filepath.IsLocal(relative)
 }

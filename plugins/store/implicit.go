@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/shellword"
+	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -30,7 +31,7 @@ var errAdoptionNeedsRestart = errors.New(
 
 // planImplicit plans the implicit store for a configuration that defines others. It is not added to the plan's stores.
 func (p *planner) planImplicit(o *config.Options) {
-	p.plan.commandFlags = commandFlags(o)
+	p.plan.commandFlags = configured.StoreCommandFlags(o)
 	if p.plan.find(Implicit) != nil {
 		return
 	}
@@ -187,18 +188,6 @@ func (s *Stores) reportImplicit() {
 			"online", plan.moveCommand(Implicit, to.Name),
 			"workdir", dir, "command", plan.migrateCommand(Implicit, to.Name))
 	}
-}
-
-// commandFlags returns the flags that give a store command the server's configuration.
-func commandFlags(o *config.Options) string {
-	if o.Written == nil || o.Written.Pos().File == "" {
-		return "-c CONFIG"
-	}
-	flags := "-c " + shellword.Quote(o.Written.Pos().File)
-	if o.StoreDir != o.Written.String("store_dir") {
-		flags += " --store_dir " + shellword.Quote(o.StoreDir) // from the server's command line
-	}
-	return flags
 }
 
 func (p *Plan) migrateCommand(from, to string) string {

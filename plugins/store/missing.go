@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/internal/base/snippet"
@@ -23,6 +23,7 @@ type MissingError struct {
 	store, location, catalogue string
 	example                    string       // the label of one of the logs, if any has one
 	held                       []labeledLog // what the store has
+	misplaced                  string       // another folder to which an earlier release has resolved the path
 	setAside                   bool         // the store has replaced a damaged one, for which replicas still wait
 	known                      bool         // the catalogue lists the identity of the store
 	syntax                     snippet.Syntax
@@ -36,6 +37,10 @@ func (e *MissingError) Error() string {
 		listed += fmt.Sprintf(", such as %q", e.example)
 	}
 	lines = append(lines, listed+". A relative path depends on the working directory.")
+	if e.misplaced != "" {
+		lines = append(lines, fmt.Sprintf("There is also a store in %s, where an earlier release has put it if it was "+
+			"started through a link to this folder. If that has the data, name it with an absolute path.", e.misplaced))
+	}
 	if e.setAside {
 		lines = append(lines, "If the files that were set aside have taken the place of its newer ones, restore a "+
 			"backup of those with `trellis store restore --keep-set-aside`.")
@@ -141,6 +146,9 @@ func (p *Planned) missing(c *Catalogue, lost []storage.LogID, held []labeledLog)
 	for _, id := range lost {
 		e.example = max(e.example, entries[id].label)
 	}
+	if m := p.findMisplaced(c); m != nil {
+		e.misplaced = m.folder()
+	}
 	e.syntax = p.syntax
 	e.setAside = len(c.SetAside(p.Name)) > 0
 	return e
@@ -169,8 +177,8 @@ func (p *Planned) path() string {
 }
 
 func absolute(path string) string {
-	if abs, err := filepath.Abs(path); err == nil && path != "" {
-		return abs
+	if path == "" {
+		return ""
 	}
-	return path
+	return abspath.OrGiven(path)
 }

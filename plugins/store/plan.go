@@ -108,6 +108,9 @@ func (p *Planned) Open(ctx context.Context, log *slog.Logger) (*Store, error) {
 
 // open opens the store. The catalogue may be nil.
 func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, catalogue *Catalogue) (*Store, error) {
+	if err := p.checkNotMisplaced(catalogue); err != nil {
+		return nil, err
+	}
 	ctx = p.withClaim(ctx, catalogue)
 	s, err := p.openAfterOwner(ctx, Options{
 		Name: p.Name, Driver: p.Driver, Settings: p.Settings, Host: driverHost{log.With("store", p.Name), c},

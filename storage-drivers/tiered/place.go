@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/trellismq/trellis/internal/base/abspath"
 )
 
 // placeOf identifies the file or directory of a local store, so that a copy of it can be told from the original.
@@ -12,8 +14,8 @@ func placeOf(path string) string {
 	if id := fileID(path); id != "" {
 		return id
 	}
-	hostname, _ := os.Hostname()      // without it, the path must do
-	absolute, _ := filepath.Abs(path) // likewise
+	hostname, _ := os.Hostname()    // without it, the path must do
+	absolute, _ := abspath.Of(path) // likewise
 	return hostname + ":" + absolute
 }
 

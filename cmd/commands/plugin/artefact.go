@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/plugin/script/bundle"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/artefact"
@@ -43,7 +44,7 @@ func openPluginFile(drivers daemon.Drivers, path string, settings []byte, log *s
 		if err != nil {
 			return nil, err
 		}
-		absolute, err := filepath.Abs(path)
+		absolute, err := abspath.Of(path)
 		if err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/plugin/scaffold"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/abspath"
 )
 
 func newCommand() *cli.Command {
@@ -50,7 +51,7 @@ Its name may have underscores, but no dashes.
 			if err := checkContract(cmd.Args().First()); err != nil {
 				return err
 			}
-			absolute, err := filepath.Abs(folder)
+			absolute, err := abspath.Of(folder)
 			if err != nil {
 				return err
 			}

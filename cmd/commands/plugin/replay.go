@@ -25,6 +25,7 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/plugin/observe"
 	"github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/plugins/host"
@@ -174,7 +175,7 @@ func (r *replayer) configure(ctx context.Context, cmd *cli.Command) (*config.Tra
 		}
 	}
 	maps.Copy(options, given)
-	path, err := filepath.Abs(module)
+	path, err := abspath.Of(module)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/abspath"
 )
 
 // A daemon's default socket is named PID-GIVEN-RESOLVED-RANDOM.sock. GIVEN and RESOLVED are hashes of the absolute path
@@ -63,7 +65,7 @@ func fileHashes(file string) (given, resolved string) {
 		return "0", "0"
 	}
 	hash := func(path string) string { return fmt.Sprintf("%.6x", sha256.Sum256([]byte(path))) }
-	if absolute, err := filepath.Abs(file); err == nil {
+	if absolute, err := abspath.Of(file); err == nil {
 		file = absolute
 	}
 	dir, err := filepath.EvalSymlinks(filepath.Dir(file))

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"syscall"
+
+	"github.com/trellismq/trellis/internal/base/abspath"
 )
 
 // Dir makes the entries of a directory durable. It does nothing where that is impossible: on Windows, on file systems
@@ -69,7 +71,7 @@ func replace(path string, temporary *os.File, content []byte) error {
 func MkdirAll(path string, perm fs.FileMode) error { return mkdirAll(path, perm, Dir) }
 
 func mkdirAll(path string, perm fs.FileMode, sync func(dir string) error) error {
-	path, err := filepath.Abs(path)
+	path, err := abspath.Of(path)
 	if err != nil {
 		return err
 	}

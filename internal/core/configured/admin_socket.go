@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/storedir"
 )
@@ -48,7 +49,7 @@ func AdminSocket(ctx context.Context, file string) (string, error) {
 		}
 		named = ""
 	case usesVariables: // they may select a stopped server, and one of an earlier release cannot say that it is another
-		return filepath.Abs(named)
+		return abspath.Of(named)
 	}
 	switch found, err := DefaultSocket(ctx, file); {
 	case !errors.Is(err, ErrNoServer):

@@ -10,11 +10,11 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/panics"
@@ -167,7 +167,7 @@ func (a *adminSocket) handler() http.Handler {
 func (a *adminSocket) origin(struct{}) (origin admin.Origin, err error) {
 	origin.Variables = a.config.Variables.Hashes()
 	if a.config.File != "" {
-		origin.File, err = filepath.Abs(a.config.File)
+		origin.File, err = abspath.Of(a.config.File)
 	}
 	return origin, err
 }

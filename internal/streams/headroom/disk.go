@@ -6,9 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/bytesize"
 	"github.com/trellismq/trellis/internal/base/diskspace"
 	"github.com/trellismq/trellis/internal/base/storedir"
@@ -84,24 +84,8 @@ func limitShare(o *config.Options) float64 {
 	return 1.0 / 3
 }
 
-// Absolute is filepath.Abs, but follows a leading ".." from the real working directory, as the system does. The
-// variable PWD may reach that through a link.
-func Absolute(path string) string {
-	dir, err := os.Getwd()
-	if err == nil && strings.HasPrefix(filepath.Clean(path), "..") {
-		dir, err = filepath.EvalSymlinks(dir)
-		if err == nil {
-			return filepath.Join(dir, path)
-		}
-	}
-	if absolute, err := filepath.Abs(path); err == nil {
-		return absolute
-	}
-	return path
-}
-
 func nearestExisting(path string) string {
-	path = Absolute(path)
+	path = abspath.OrGiven(path)
 	for path != filepath.Dir(path) {
 		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 			break

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/core/configured"
 )
@@ -45,7 +46,7 @@ func (w *writer) writeAccounts() error {
 		w.LeaveOut("the account JWTs: the resolver has no directory")
 		return nil
 	}
-	dir, err := filepath.Abs(ResolverDir(w.Options))
+	dir, err := abspath.Of(ResolverDir(w.Options))
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
@@ -91,7 +92,7 @@ func (s *source) find(name string) (string, error) {
 // readAbove looks for a Protobuf import in the folders above the schema's, because imports are relative to the root of
 // a tree of schemas. It returns missing if there is none.
 func readAbove(folder, name string, missing error) (string, error) {
-	folder, err := filepath.Abs(folder)
+	folder, err := abspath.Of(folder)
 	for err == nil && folder != filepath.Dir(folder) {
 		folder = filepath.Dir(folder)
 		if text, err := readFile(filepath.Join(folder, name)); !errors.Is(err, fs.ErrNotExist) {

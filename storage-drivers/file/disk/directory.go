@@ -11,6 +11,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/diskspace"
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/base/fsync"
@@ -21,7 +22,7 @@ type Directory struct{ root string }
 
 // At returns the directory at a path, and creates it if it is missing.
 func At(path string) (*Directory, error) {
-	root, err := filepath.Abs(path)
+	root, err := abspath.Of(path)
 	if err != nil {
 		return nil, fmt.Errorf("directory of the store: %w", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/gofrs/flock"
 	sqlite "modernc.org/sqlite"
 
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -45,7 +46,7 @@ const openingBytes = 64 << 10
 func (Driver) Open(
 	ctx context.Context, settings *option.Settings, h host.Host,
 ) (storage.Store, storage.Opening, error) {
-	file, err := filepath.Abs(fileOption.Get(settings))
+	file, err := abspath.Of(fileOption.Get(settings))
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("sqlite: %w", err)
 	}

@@ -25,6 +25,7 @@ var driverLibraries = []string{
 	"internal/base/mistake", "internal/base/pattern", "internal/base/redact",
 	"internal/base/varint", "internal/plugin/expression", "internal/plugin/script/bundle",
 	"internal/plugin/script/bundler",
+	"internal/base/abspath",
 	"internal/base/accounthash",
 	"internal/base/accountname",
 	"internal/base/algorithm",

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/trellismq/trellis/internal/base/abspath"
 )
 
 // moduleVersion is a Go module. In the target of a replacement, a Path without a Version is a folder.
@@ -42,7 +44,7 @@ func (g goTool) readModule(ctx context.Context, dir string) (*localModule, error
 
 // readSource reads the checkout that --source names.
 func (g goTool) readSource(ctx context.Context, source string) (*localModule, error) {
-	dir, err := filepath.Abs(source)
+	dir, err := abspath.Of(source)
 	if err != nil {
 		return nil, err
 	}

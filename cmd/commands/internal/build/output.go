@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/trellismq/trellis/internal/base/abspath"
 )
 
 // programMagic are the first bytes of ELF, PE and 64-bit Mach-O files.
@@ -63,5 +65,5 @@ func stagingDir(output string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("cannot write %s: %w", output, err)
 	}
-	return filepath.Abs(dir)
+	return abspath.Of(dir)
 }

@@ -3,9 +3,10 @@ package build
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/trellismq/trellis/internal/base/abspath"
 )
 
 // outside is a package that is not built in, and exports func Module() module.Module.
@@ -40,7 +41,7 @@ func parseOutside(argument string) (outside, error) {
 	case !local:
 		return outside{path: path, version: version}, nil
 	}
-	dir, err := filepath.Abs(dir)
+	dir, err := abspath.Of(dir)
 	return outside{path: path, version: version, dir: dir}, err
 }
 

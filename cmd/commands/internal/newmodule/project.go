@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/build"
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/snippet"
 )
 
@@ -42,7 +43,7 @@ type Project struct {
 // Write makes a project in a folder that does not exist, or is empty. The folder's name becomes that of the module.
 // source is a checkout of Trellis.
 func Write(ctx context.Context, folder, source string, syntax snippet.Syntax) (Project, error) {
-	absolute, err := filepath.Abs(folder)
+	absolute, err := abspath.Of(folder)
 	if err != nil {
 		return Project{}, err
 	}

@@ -3,12 +3,10 @@ package stopped
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/option"
@@ -49,31 +47,7 @@ func load(file, storeDir string, drivers host.Drivers) (*config.Options, *store.
 		inlineConnectionStrings(o.Storage)
 	}
 	plan, err := store.NewPlan(o, host.NewPlugins(registry, nil, ""))
-	if err != nil {
-		return o, plan, err
-	}
-	return o, plan, leaveLinkedWorkdir(plan)
-}
-
-// leaveLinkedWorkdir makes the drivers resolve a leading ".." as the server did. They take the working directory from
-// PWD, which a shell sets to a link such as "current". Only a server that was started in that way has done the same.
-func leaveLinkedWorkdir(plan *store.Plan) error {
-	paths := []string{plan.Dir()}
-	for _, p := range plan.Stores {
-		paths = append(paths, p.Paths()...)
-	}
-	if !slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(filepath.Clean(path), "..") }) {
-		return nil
-	}
-	record, _ := storedir.ReadWorkdir(plan.Dir())
-	if resolved, err := filepath.EvalSymlinks(record.Dir); record.Dir != "" && err == nil && resolved != record.Dir {
-		return nil
-	}
-	dir, err := filepath.EvalSymlinks(Absolute("."))
-	if err != nil {
-		return err
-	}
-	return os.Setenv("PWD", dir)
+	return o, plan, err
 }
 
 // inlineConnectionStrings replaces each dsn_file of a built-in driver with a dsn. The driver would read the file only

@@ -8,9 +8,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/streams/headroom"
 	"github.com/trellismq/trellis/plugins/store"
 )
 
@@ -195,5 +195,5 @@ func NearestExisting(path string) string {
 
 // Absolute returns a path for a message.
 func Absolute(path string) string {
-	return headroom.Absolute(path)
+	return abspath.OrGiven(path)
 }

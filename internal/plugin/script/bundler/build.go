@@ -14,6 +14,7 @@ import (
 
 	"github.com/evanw/esbuild/pkg/api"
 
+	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/plugin/script/bundle"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
@@ -61,7 +62,7 @@ func Build(path string) ([]byte, error) {
 
 // realPath resolves links as the bundler does, so that the names of the sources are relative to the script's folder.
 func realPath(path string) (string, error) {
-	absolute, err := filepath.Abs(path)
+	absolute, err := abspath.Of(path)
 	if err != nil {
 		return "", err
 	}

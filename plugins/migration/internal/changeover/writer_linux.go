@@ -5,12 +5,14 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/trellismq/trellis/internal/base/abspath"
 )
 
 // Writer returns the ID of another process that has a block of the source open for writing, or 0. It misses processes
 // of other users and containers, and a nats-server that has been idle for long enough to close its files.
 func (p *Plan) Writer() (pid int) {
-	root, err := filepath.Abs(p.Source)
+	root, err := abspath.Of(p.Source)
 	if err == nil {
 		root, err = filepath.EvalSymlinks(root)
 	}
