@@ -15,8 +15,8 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/remedy"
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/base/shellword"
 )
 
 // searchTimeout bounds the search for the servers of this machine, one of which may be frozen.
@@ -27,7 +27,7 @@ func suggestingFile(action cli.ActionFunc) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
 		err := action(ctx, cmd)
 		// With -c, the command would act on the transforms of the system account, and not on those of this user's.
-		if errors.Is(err, nats.ErrPermissionViolation) && flagNamed(cmd.Flags, "owner") != nil {
+		if errors.Is(err, nats.ErrPermissionViolation) && remedy.FlagNamed(cmd.Flags, "owner") != nil {
 			return fmt.Errorf("%w\nUse a user who may publish to $SYS.REQ.PLUGIN.>. "+
 				"On a server's machine, its operator can give `-c FILE --owner ACCOUNT` instead", err)
 		}
@@ -45,7 +45,7 @@ func lacksAccess(err error) bool {
 
 // couldUseFile reports whether a command has connected to this machine as a client, and can use an admin socket too.
 func couldUseFile(cmd *cli.Command) bool {
-	hasSocketFlags := flagNamed(cmd.Flags, "c") != nil && flagNamed(cmd.Flags, "socket") != nil
+	hasSocketFlags := remedy.FlagNamed(cmd.Flags, "c") != nil && remedy.FlagNamed(cmd.Flags, "socket") != nil
 	return hasSocketFlags && !cmd.IsSet("c") && !cmd.IsSet("socket") && isLoopback(cmd.String("server"))
 }
 
@@ -79,7 +79,7 @@ func fileHint(ctx context.Context, cmd *cli.Command) string {
 // needsOwner reports whether -c alone would let a command change more than a tenant's login does.
 func needsOwner(cmd *cli.Command) bool {
 	changesTransforms := slices.Contains([]string{"deploy", "rollback", "remove"}, cmd.Name)
-	return changesTransforms && flagNamed(cmd.Flags, "owner") != nil && !cmd.IsSet("owner")
+	return changesTransforms && remedy.FlagNamed(cmd.Flags, "owner") != nil && !cmd.IsSet("owner")
 }
 
 // packagedFile returns the configuration file of the packaged service, or a placeholder.
@@ -94,32 +94,11 @@ func packagedFile() string {
 	return "FILE"
 }
 
-// commandWithFile returns the command line with -c in place of the flags of a client, which may hold secrets.
+// commandWithFile returns the command line with -c in place of the flags of a client.
 func commandWithFile(cmd *cli.Command, file string) string {
-	words := []string{cmd.FullName(), "-c", shellword.Quote(file)}
+	flags := []string{"-c", file}
 	if needsOwner(cmd) {
-		words = append(words, "--owner", "ACCOUNT")
+		flags = append(flags, "--owner", "ACCOUNT")
 	}
-	args := cmd.Lineage()[1].Args().Tail()
-	for i := 0; i < len(args); i++ {
-		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
-		flag := flagNamed(connect.Flags(), name)
-		_, takesValue := flag.(*cli.StringFlag)
-		switch {
-		case flag == nil || !strings.HasPrefix(args[i], "-"):
-			words = append(words, shellword.Quote(args[i]))
-		case takesValue && !hasValue:
-			i++
-		}
-	}
-	return strings.Join(words, " ")
-}
-
-func flagNamed(flags []cli.Flag, name string) cli.Flag {
-	for _, flag := range flags {
-		if slices.Contains(flag.Names(), name) {
-			return flag
-		}
-	}
-	return nil
+	return remedy.Command(cmd, flags)
 }

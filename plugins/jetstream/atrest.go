@@ -15,15 +15,40 @@ import (
 )
 
 // AtRest calls do with the streams of the account owner while no server runs. The configured limits apply.
-// New streams go to the named store unless they name another.
+// New streams go to the named store unless they name another. Without a store, it also opens the streams that an
+// account has kept from when it had JetStream.
 func AtRest(
 	ctx context.Context, o *config.Options, in engine.Options, owner, store string, do func(*UnservedAccount) error,
-) (err error) {
+) error {
 	limits, enabled := limitsAtRest(o, owner)
-	if !enabled || !configured.JetStream(o) {
-		return fmt.Errorf("JetStream is not enabled for account %q", owner)
+	if !enabled && store != "" {
+		return notEnabledAtRest(owner)
 	}
-	b, err := offlineBroker(o, owner)
+	storeOf := func(api.Storage) string { return store }
+	return withStoppedServer(ctx, o, in, []string{owner}, storeOf, func(js *JetStream) error {
+		hasStreams := len(js.unservedNames(owner)) > 0
+		if !enabled && !hasStreams {
+			return notEnabledAtRest(owner)
+		}
+		streams := js.OpenUnserved(owner, limits)
+		defer streams.Close()
+		return do(streams)
+	})
+}
+
+func notEnabledAtRest(account string) error {
+	return fmt.Errorf("JetStream is not enabled for account %q", account)
+}
+
+// withStoppedServer calls do with a JetStream that has some accounts, and serves none.
+func withStoppedServer(
+	ctx context.Context, o *config.Options, in engine.Options, accounts []string, storeOf func(api.Storage) string,
+	do func(*JetStream) error,
+) (err error) {
+	if !configured.JetStream(o) {
+		return notEnabledAtRest(accounts[0])
+	}
+	b, err := offlineBroker(o, accounts)
 	if err != nil {
 		return err
 	}
@@ -35,39 +60,37 @@ func AtRest(
 	defer func() { err = errors.Join(err, e.Close(context.WithoutCancel(ctx))) }()
 	js, err := Start(Options{
 		Broker: b, Engine: e, Clock: clock.System(), Log: in.Log,
-		Domain: o.JetStream.Domain, Settings: configuredSettings(o),
-		Store: func(api.Storage) string { return store },
+		Domain: o.JetStream.Domain, Settings: configuredSettings(o), Store: storeOf,
 	})
 	if err != nil {
 		return err
 	}
 	defer js.Close()
-	streams := js.OpenUnserved(owner, limits)
-	defer streams.Close()
-	return do(streams)
+	return do(js)
 }
 
-// limitsAtRest returns the limits of an account, and reports false if it cannot have streams.
+// limitsAtRest returns the limits of an account, and reports false if it cannot get streams.
 func limitsAtRest(o *config.Options, name string) (_ AccountLimits, enabled bool) {
-	limits, listed := configuredAccounts(o)[name]
-	isConfigured := o.Account(name) != nil || name == config.DefaultAccount || name == config.SystemAccount
-	switch t := o.AccountTemplate(name); {
-	case isConfigured:
-		return limits, listed
-	case t != nil:
-		_, err := t.Account(name)
-		return writtenLimits(t.Example.JetStream), err == nil && t.Example.JetStream != nil
+	if !configured.MayUseJetStream(o, name) {
+		return AccountLimits{Limits: api.Unlimited()}, false
 	}
-	// Only a running server can ask a resolver.
-	return AccountLimits{Limits: api.Unlimited()}, configured.OperatorMode(o) || len(o.Auth) > 0
+	if limits, listed := configuredAccounts(o)[name]; listed {
+		return limits, true
+	}
+	if t := o.AccountTemplate(name); t != nil {
+		return writtenLimits(t.Example.JetStream), true
+	}
+	return AccountLimits{Limits: api.Unlimited()}, true // only a running server can ask a resolver
 }
 
-// offlineBroker returns a broker with one account and no listener.
-func offlineBroker(o *config.Options, name string) (*broker.Broker, error) {
+// offlineBroker returns a broker with some accounts and no listener.
+func offlineBroker(o *config.Options, names []string) (*broker.Broker, error) {
+	var defined coreaccount.Definitions
+	for _, name := range names {
+		defined.Accounts = append(defined.Accounts, coreaccount.Definition{Name: name, Limits: coreaccount.Unlimited()})
+	}
 	accounts := coreaccount.NewSet()
-	change, err := accounts.Prepare(coreaccount.Definitions{
-		Accounts: []coreaccount.Definition{{Name: name, Limits: coreaccount.Unlimited()}},
-	})
+	change, err := accounts.Prepare(defined)
 	if err != nil {
 		return nil, err
 	}

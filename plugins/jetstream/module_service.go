@@ -56,7 +56,7 @@ func (s *moduleService) component() module.Component {
 
 func (s *moduleService) findings(context.Context) []module.Finding {
 	if js := s.running.Load(); js != nil {
-		return js.closedStreams()
+		return append(js.unservedAccounts(s.Options()), js.closedStreams()...)
 	}
 	return nil
 }
@@ -100,6 +100,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	s.loadOwners(ctx, js)
 	js.starting.Store(false)
 	s.logSettings(o, &settings)
+	s.warnOfUnserved(js, o)
 	took := time.Duration(wiring.Get[streamhost.EngineLoadTime](s.Contract())) + time.Since(began)
 	s.Logger.Noticef("Took %s to start JetStream", took.Round(time.Microsecond))
 	return nil
@@ -202,6 +203,7 @@ func (s *moduleService) prepare(ctx context.Context, _, next *config.Options) (c
 		js.Configure(s.settings(next))
 		s.applyAccounts(js, next)
 		s.loadOwners(ctx, js)
+		s.warnOfUnserved(js, next)
 	}), nil
 }
 

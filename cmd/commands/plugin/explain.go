@@ -16,10 +16,13 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/remedy"
 	"github.com/trellismq/trellis/cmd/commands/internal/running"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
@@ -60,18 +63,29 @@ Costs are averages since the server started.
 			if err != nil {
 				return err
 			}
+			var applicable monitor.Transformz
+			if err := json.Unmarshal(document, &applicable); err != nil {
+				return fmt.Errorf("invalid response: %w", err)
+			}
+			if o.Account == "" {
+				defer reportOtherAccounts(cmd, applicable.OtherAccounts)
+			}
 			if cmd.Bool("json") {
 				_, err := fmt.Fprintf(cmd.Root().Writer, "%s\n", document)
 				return err
 			}
-			var applicable struct {
-				Transforms []monitor.TransformInfo `json:"transforms"`
-			}
-			if err := json.Unmarshal(document, &applicable); err != nil {
-				return fmt.Errorf("invalid response: %w", err)
-			}
 			return explain(cmd.Root().Writer, o.Subject, applicable.Transforms)
 		},
+	}
+}
+
+// reportOtherAccounts says that the answer is about the default account, and how to ask about the others.
+func reportOtherAccounts(cmd *cli.Command, others []string) {
+	notes := cmd.Root().ErrWriter
+	fmt.Fprintln(notes, "account:", config.DefaultAccount)
+	if len(others) > 0 {
+		fmt.Fprintf(notes, "not shown: the accounts with transforms of their own: %s%s\n", printable.List(others),
+			remedy.ForEach(cmd, "account", others))
 	}
 }
 

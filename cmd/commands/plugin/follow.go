@@ -55,7 +55,7 @@ func follow(
 		case err != nil:
 			warnings = []string{err.Error()}
 		case !found && answered.IsZero():
-			return noSuchPlugin(request.Name)
+			return notFound(ctx, cmd)
 		case !found:
 			warnings = append(warnings, fmt.Sprintf("no server runs %q any more", request.Name))
 		}

@@ -37,7 +37,7 @@ func quarantineCommand() *cli.Command {
 			for _, warning := range response.QuarantineWarnings() {
 				fmt.Fprintf(cmd.Root().ErrWriter, "warning: %s\n", warning)
 			}
-			return printQuarantine(cmd, response.Servers)
+			return printQuarantine(ctx, cmd, response.Servers)
 		},
 	}
 }
@@ -67,7 +67,7 @@ func askQuarantine(ctx context.Context, cmd *cli.Command) (*observe.Response, er
 }
 
 // printQuarantine prints the messages of all servers in order of time.
-func printQuarantine(cmd *cli.Command, reports []observe.Report) error {
+func printQuarantine(ctx context.Context, cmd *cli.Command, reports []observe.Report) error {
 	type line struct {
 		observe.Quarantined
 		Server string `json:"server,omitempty"`
@@ -85,7 +85,7 @@ func printQuarantine(cmd *cli.Command, reports []observe.Report) error {
 		}
 	}
 	if len(servers) == 0 {
-		return noSuchPlugin(cmd.Args().First())
+		return notFound(ctx, cmd)
 	}
 	if len(lines)+withheld == 0 {
 		fmt.Fprintf(cmd.Root().ErrWriter, "No message is quarantined on %s\n", strings.Join(servers, ", "))

@@ -11,8 +11,10 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/remedy"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/plugin/observe"
 )
 
@@ -111,6 +113,31 @@ func keepOnly(status *observe.Response, name string) (found bool) {
 
 func noSuchPlugin(name string) error {
 	return fmt.Errorf(`no server has a plugin named %q; "trellis plugin status" lists them`, name)
+}
+
+// notFound is noSuchPlugin for a command that takes a tenant's transform only with its owner. It names the tenants.
+func notFound(ctx context.Context, cmd *cli.Command) error {
+	name := cmd.Args().First()
+	if cmd.String("owner") != "" {
+		return noSuchPlugin(name)
+	}
+	status, err := askStatus(ctx, cmd)
+	if err != nil || !keepOnly(status, name) { // the tenants are only a hint
+		return noSuchPlugin(name)
+	}
+	var tenants []string
+	for _, s := range status.Servers {
+		for _, p := range s.Plugins {
+			tenants = append(tenants, p.Tenant)
+		}
+	}
+	slices.Sort(tenants)
+	tenants = slices.DeleteFunc(slices.Compact(tenants), func(tenant string) bool { return tenant == "" })
+	if len(tenants) == 0 {
+		return noSuchPlugin(name)
+	}
+	return fmt.Errorf("%w\nThese accounts have a transform of that name: %s%s", noSuchPlugin(name),
+		printable.List(tenants), remedy.ForEach(cmd, "owner", tenants))
 }
 
 // printJSON prints a value as one line.

@@ -56,6 +56,9 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 }
 
 func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+	if err := s.checkDefaultStore(ctx, cmd); err != nil {
+		return err
+	}
 	opened, err := s.source(ctx, cmd.String("store"))
 	if err != nil {
 		return err
@@ -76,6 +79,7 @@ func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		return err
 	})
 	if err == nil {
+		announceSource(cmd, opened.Name())
 		printBackup(cmd, report, serverbackup.Omissions(s.options, s.otherStores(opened.Name())))
 	}
 	return err

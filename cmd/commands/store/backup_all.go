@@ -122,7 +122,7 @@ func (s *storeSet) peek(ctx context.Context, p *store.Planned) (*store.Store, er
 
 // backUpAllOnline backs up a whole server that runs.
 func backUpAllOnline(ctx context.Context, cmd *cli.Command, socket, _ string) error {
-	disks, err := disksOfRunning(ctx, socket)
+	server, err := inspectIfKnown(ctx, socket)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func backUpAllOnline(ctx context.Context, cmd *cli.Command, socket, _ string) er
 		return errors.New("the server runs a release without --all: upgrade it, or stop it for the backup")
 	}
 	total, _ := strconv.ParseUint(response.Header.Get(serverbackup.SizeHeader), 10, 64) // it is only an estimate
-	return writeServerBackup(ctx, cmd, disks, total, func(to io.Writer, progress *bar) error {
+	return writeServerBackup(ctx, cmd, server.Disks, total, func(to io.Writer, progress *bar) error {
 		_, err := io.Copy(io.MultiWriter(to, &download{bar: progress, total: total}), response.Body)
 		if failure := response.Trailer.Get(daemon.BackupFailure); failure != "" {
 			return errors.New(failure)

@@ -28,6 +28,7 @@ func Command(drivers daemon.Drivers) *cli.Command {
 			importCommand(drivers),
 			migrateCommand(drivers),
 			moveCommand(),
+			reassignCommand(drivers),
 		},
 	}
 }
@@ -44,6 +45,10 @@ func configFlag() cli.Flag {
 
 func storeFlag() cli.Flag {
 	return &cli.StringFlag{Name: "store", Usage: "`NAME` of the store; the default one when not set"}
+}
+
+func storeDirFlag() cli.Flag {
+	return &cli.StringFlag{Name: "store_dir", TakesFile: true, Usage: "store `DIR`, if the server gets it by a flag"}
 }
 
 func hereFlag() cli.Flag {

@@ -48,6 +48,7 @@ func (s *storeSet) importStreams(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
+	announceAccount(cmd, account)
 	for _, b := range backups {
 		printStream(cmd, "imported", b.request)
 	}

@@ -56,20 +56,28 @@ func exportCommand(drivers daemon.Drivers) *cli.Command {
 
 // exportLog writes the archive of the stream whose messages a log holds, or else lines.
 func (s *storeSet) exportLog(ctx context.Context, cmd *cli.Command) error {
+	if err := s.checkDefaultStore(ctx, cmd); err != nil {
+		return err
+	}
 	opened, err := s.source(ctx, cmd.String("store"))
 	if err != nil {
 		return err
 	}
+	announceSource(cmd, opened.Name())
 	session, _ := opened.Session()
 	streams, err := engine.Names(ctx, session)
 	if err != nil && !cmd.Bool("lines") { // lines can be saved from a store whose documents are damaged
 		return fmt.Errorf("%w; --lines needs no documents", err)
 	}
+	inStore := byAccount(streams, jetStreamKind)
+	if account := cmd.String("account"); len(inStore[account]) == 0 && !s.mayHaveAccount(account) {
+		return inStore.adviseOnAccount(cmd, cmd.String("log"), s.notEnabled(account))
+	}
 	l, err := logOf(ctx, opened, cmd.String("log"), func(id storage.LogID) bool {
 		return streams[id].Stream == cmd.String("log") && streams[id].Account == cmd.String("account")
 	})
 	if err != nil {
-		return err
+		return inStore.adviseOnAccount(cmd, cmd.String("log"), err)
 	}
 	name, ok := streams[l.ID]
 	if !ok || cmd.Bool("lines") {
@@ -136,6 +144,12 @@ func (s *storeSet) importLines(ctx context.Context, cmd *cli.Command) error {
 	ctx, release := cancelOnHangup(ctx)
 	defer release()
 	name := cmd.String("from")
+	if account := cmd.String("account"); !s.mayHaveAccount(account) {
+		return s.notEnabled(account)
+	}
+	if cmd.IsSet("account") {
+		fmt.Fprintln(s.notes, "warning: --account has no effect, because a log belongs to no account")
+	}
 	in, err := s.openTwice(ctx, cmd, name)
 	if err != nil {
 		return err

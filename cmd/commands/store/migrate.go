@@ -41,7 +41,7 @@ The source keeps an old copy, which is not served, until it is written again. If
 			configFlag(), hereFlag(),
 			&cli.StringFlag{Name: "from", Required: true, Usage: "`NAME` of the store to copy"},
 			&cli.StringFlag{Name: "to", Required: true, Usage: "`NAME` of the store to write to"},
-			&cli.StringFlag{Name: "store_dir", TakesFile: true, Usage: "store `DIR`, if the server gets it by a flag"},
+			storeDirFlag(),
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			err := migrate(ctx, cmd)

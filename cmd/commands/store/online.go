@@ -77,11 +77,18 @@ func orOnline(online onlineAction, offline cli.ActionFunc) cli.ActionFunc {
 func backUpOnline(ctx context.Context, cmd *cli.Command, socket, defaultStore string) error {
 	var report *transfer.Report
 	var omissions string
-	disks, err := disksOfRunning(ctx, socket)
+	server, err := inspectIfKnown(ctx, socket)
 	if err != nil {
 		return err
 	}
-	err = writeOut(ctx, cmd, disks, func(file *datafile.Output) error {
+	var chosen string
+	if cmd.String("store") == "" {
+		chosen, err = checkRunningDefaultStore(cmd, server.Stores)
+		if err != nil {
+			return err
+		}
+	}
+	err = writeOut(ctx, cmd, server.Disks, func(file *datafile.Output) error {
 		response, err := requestBackup(ctx, socket, "store="+url.QueryEscape(cmp.Or(cmd.String("store"), defaultStore)))
 		if err != nil {
 			return err
@@ -92,6 +99,7 @@ func backUpOnline(ctx context.Context, cmd *cli.Command, socket, defaultStore st
 		return err
 	})
 	if err == nil {
+		announceSource(cmd, cmp.Or(defaultStore, chosen))
 		printBackup(cmd, report, omissions)
 	}
 	return err

@@ -51,6 +51,9 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 }
 
 func repairStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+	if err := s.checkDefaultStore(ctx, cmd); err != nil {
+		return err
+	}
 	opened, missing, err := s.openStore(ctx, cmd.String("store"), cmd.Bool("yes"))
 	if _, lacks := errors.AsType[*store.MissingError](err); lacks {
 		return fmt.Errorf("%w; --yes discards the missing logs", err)
@@ -59,6 +62,7 @@ func repairStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		return err
 	}
 	opened.RevealOldCopy()
+	s.announceChecked(cmd, opened.Name())
 	if cmd.Bool("yes") {
 		s.announce(opened.Name())
 	}

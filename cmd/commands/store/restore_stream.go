@@ -176,6 +176,7 @@ func (r *streamRestore) send(ctx context.Context, restore func(archive io.Reader
 	if r.expired > 0 {
 		r.request.State.Messages = min(r.request.State.Messages, r.Messages-r.expired)
 	}
+	announceAccount(r.cmd, r.Account)
 	printStream(r.cmd, "restored", &r.request)
 	for _, note := range r.notes {
 		fmt.Fprintln(notes, note)
@@ -242,6 +243,7 @@ func (r *streamRestore) importInto(ctx context.Context, s *storeSet, name string
 		if err := r.checkNoReplica(ctx, s); err != nil {
 			return err
 		}
+		r.noteSourcing(s.storedConfigs(ctx, r.Account))
 		return r.send(ctx, func(archive io.Reader) (api.StreamState, error) {
 			return a.Import(ctx, &r.request, archive, func(string, uint64, uint64) {})
 		})

@@ -8,7 +8,6 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
-	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/shellword"
@@ -17,7 +16,6 @@ import (
 	"github.com/trellismq/trellis/internal/streams/serverbackup"
 	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // This file holds the steps that the restores of a store and of a server share.
@@ -80,29 +78,11 @@ func (s *storeSet) writeParts(
 		}
 	}
 	for in := range backups {
-		if err := s.reportStillMissing(ctx, out, in); err != nil {
+		if err := s.settleMissing(ctx, out, in, parts); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// reportStillMissing says what to do about lost logs that are newer than the backup.
-func (s *storeSet) reportStillMissing(ctx context.Context, out io.Writer, in *store.Store) error {
-	missing := make(map[storage.LogID]bool)
-	for _, id := range s.catalogue.In(in.Name()) {
-		missing[id] = true
-	}
-	session, _ := in.Session()
-	err := storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
-		delete(missing, l.ID)
-		return nil
-	})
-	if err == nil && len(missing) > 0 {
-		fmt.Fprintf(out, "store %q still lacks %s that the backup does not have, so the server may not start: "+
-			"`trellis doctor -c FILE` shows how to give that up\n", in.Name(), terminal.Counted(len(missing), "log"))
-	}
-	return err
 }
 
 // reportDeletedStreams names the restored streams that the server's cluster has deleted, and will delete again.

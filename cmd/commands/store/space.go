@@ -39,19 +39,19 @@ func inspectRunning(ctx context.Context, socket string) (result streamhost.Inspe
 	return result, err
 }
 
-// disksOfRunning returns the disks of a running server. A release before 0.10 reports none.
-func disksOfRunning(ctx context.Context, socket string) (headroom.Disks, error) {
+// inspectIfKnown is inspectRunning, but returns no stores and no disks for a server that cannot report them.
+func inspectIfKnown(ctx context.Context, socket string) (none streamhost.Inspection, _ error) {
 	server, err := inspectRunning(ctx, socket)
 	if errors.Is(err, admin.ErrOlderRelease) {
-		return nil, nil
+		return none, nil
 	}
 	if _, hasAnswered := errors.AsType[admin.ServerError](err); hasAnswered { // it has no stores, but may have accounts
-		return nil, nil
+		return none, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the stores are in use, and no server responds: %w", err)
+		return none, fmt.Errorf("the stores are in use, and no server responds: %w", err)
 	}
-	return server.Disks, nil
+	return server, nil
 }
 
 // spaceNeed is what a restore takes on the disks.

@@ -42,6 +42,7 @@ var errNoData = errors.New("does not exist")
 
 // storeSet is a configuration and its open stores.
 type storeSet struct {
+	file    string
 	options *config.Options
 	drivers daemon.Drivers
 	plan    *store.Plan
@@ -101,7 +102,7 @@ func loadStoreSet(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers)
 		return nil, err
 	}
 	s := &storeSet{
-		options: o, drivers: drivers, plan: plan, notes: notes,
+		file: file, options: o, drivers: drivers, plan: plan, notes: notes,
 		log: slog.New(slog.NewTextHandler(notes, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	if cmd.Bool("here") {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/urfave/cli/v3"
 
@@ -15,46 +16,28 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/printable"
+	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/engine"
-	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
-
-func accountFlag() cli.Flag {
-	return &cli.StringFlag{Name: "account", Value: config.DefaultAccount, Usage: "`ACCOUNT` that the stream belongs to"}
-}
 
 // streams opens all stores and calls do with the account's streams.
 func (s *storeSet) streams(
 	ctx context.Context, account string, in engine.Stores, target string, do func(*jetstream.UnservedAccount) error,
 ) error {
-	if !s.mayHaveAccount(account) {
-		return fmt.Errorf("JetStream is not enabled for account %q", account)
+	_, readOnly := in.(readOnlyStores)
+	mayGetStreams := s.mayHaveAccount(account) && configured.MayUseJetStream(s.options, account)
+	if !readOnly && !mayGetStreams {
+		return s.notEnabled(account)
 	}
 	if err := s.openRest(ctx); err != nil {
 		return err
 	}
-	_, readOnly := in.(readOnlyStores)
 	options := engine.Options{Stores: in, Log: s.log, ReplicasAsStreams: readOnly}
 	return daemon.AtRest(ctx, s.options, options, account, target, do)
-}
-
-// mayHaveAccount reports false if the configuration lacks an account, and none of its authenticators defines any.
-func (s *storeSet) mayHaveAccount(name string) bool {
-	o := s.options
-	isWritten := name == config.DefaultAccount || o.Account(name) != nil || o.AccountTemplate(name) != nil
-	if isWritten || len(o.Auth) == 0 {
-		return true
-	}
-	registry, err := host.NewRegistry(s.drivers)
-	if err != nil {
-		return false
-	}
-	chain, err := host.Inspect(registry).Plan(o)
-	return err == nil && chain.ResolvesAccounts()
 }
 
 // exportStream writes a stream to a new folder, and removes the folder after a failure.
@@ -62,6 +45,9 @@ func (s *storeSet) exportStream(ctx context.Context, cmd *cli.Command, account, 
 	dir := cmd.String("out")
 	if dir == "" || dir == datafile.Standard {
 		return usage.Errorf("stream %q needs a folder as --out; --log with --lines writes its messages as text", name)
+	}
+	if err := s.checkExportable(ctx, cmd, account, name); err != nil {
+		return err
 	}
 	if err := stopped.AsInvoker(func() error { return os.Mkdir(dir, 0o700) }); err != nil {
 		return err
@@ -87,6 +73,28 @@ func (s *storeSet) exportStream(ctx context.Context, cmd *cli.Command, account, 
 		return errors.Join(fmt.Errorf("stream %q: %w", name, err), removal)
 	}
 	printStream(cmd, "exported", about)
+	return nil
+}
+
+// checkExportable names the other accounts with a stream of that name, and fails if only they have one.
+func (s *storeSet) checkExportable(ctx context.Context, cmd *cli.Command, account, name string) error {
+	stored, err := s.exportableStreams(ctx)
+	if err != nil {
+		return nil // the export reports what cannot be read, and may not need it
+	}
+	owners := stored.owners(name)
+	switch {
+	case len(stored[account]) == 0 && !s.mayHaveAccount(account):
+		return stored.adviseOnAccount(cmd, name, s.notEnabled(account))
+	case len(owners) > 0 && !slices.Contains(owners, account):
+		return stored.adviseOnAccount(cmd, name, fmt.Errorf("stream %q: stream not found in account %q", name, account))
+	}
+	announceAccount(cmd, account)
+	others := slices.DeleteFunc(owners, func(owner string) bool { return owner == account })
+	if len(others) > 0 && !cmd.IsSet("account") {
+		fmt.Fprintf(s.notes, "not exported: the streams of that name in %s; choose one with --account\n",
+			printable.List(others))
+	}
 	return nil
 }
 

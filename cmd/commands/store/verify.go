@@ -27,10 +27,14 @@ func verifyCommand(drivers daemon.Drivers) *cli.Command {
    trellis store verify -c server.conf --store main`,
 		Flags: []cli.Flag{configFlag(), hereFlag(), storeFlag()},
 		Action: action(drivers, reads, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+			if err := s.checkDefaultStore(ctx, cmd); err != nil {
+				return err
+			}
 			opened, err := s.store(ctx, cmd.String("store"))
 			if err != nil {
 				return err
 			}
+			s.announceChecked(cmd, opened.Name())
 			found, err := examine(ctx, opened, newBar(cmd.Root().ErrWriter))
 			if err != nil {
 				return err

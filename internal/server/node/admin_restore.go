@@ -15,14 +15,14 @@ func (a *adminSocket) serveRestorer(w http.ResponseWriter, r *http.Request) {
 	upgradeToClient(w, r, func() (net.Conn, error) { return a.connectRestorer(account) })
 }
 
-// connectRestorer opens a connection in an account that can only restore streams. Without an account, it can only ask
-// the other servers for their stores and disks.
+// connectRestorer opens a connection in an account that can only list and restore streams. Without an account, it can
+// only ask the other servers for their stores and disks.
 func (a *adminSocket) connectRestorer(account string) (net.Conn, error) {
 	if err := a.checkAccepting(); err != nil {
 		return nil, err
 	}
 	permissions := new(auth.Permissions)
-	permissions.Publish.Allow = []string{"$JS.API.STREAM.RESTORE.*", "$JS.SNAPSHOT.RESTORE.>"}
+	permissions.Publish.Allow = []string{"$JS.API.STREAM.RESTORE.*", "$JS.SNAPSHOT.RESTORE.>", "$JS.API.STREAM.LIST"}
 	if account == "" {
 		account = a.broker.SystemAccount()
 		permissions.Publish.Allow = []string{

@@ -41,6 +41,12 @@ func (p pluginControl) gather(ctx context.Context, verb string, r observe.Reques
 		reports[i].Plugins = ownedBy(r.Tenant, reports[i].Plugins)
 	}
 	reports = append(reports, own)
+	hasPlugin := func(r observe.Report) bool { return r.Found || len(r.Plugins) > 0 }
+	if r.Tenant != "" && !slices.ContainsFunc(reports, hasPlugin) { // a removed account may still have transforms
+		if err := p.checkAccountName(r.Tenant); err != nil {
+			return nil, err
+		}
+	}
 	if verb == observe.Quarantine.Name() { // or an empty response would pass for one without failures
 		reports = withUnreached(reports, p.unreachedServers())
 	}

@@ -36,6 +36,7 @@ func printing(run func(context.Context, *cli.Command) (outcome, error)) cli.Acti
 		stop := progress.StartFor(cmd, cmp.Or(activities[cmd.Name], "waiting for the servers"))
 		result, err := run(ctx, cmd)
 		stop()
+		err = adviseOnOwner(cmd, err)
 		out := cmd.Root().Writer
 		if result == nil && err != nil {
 			result = change{Error: classify(err)}
@@ -86,7 +87,7 @@ func (c change) print(w io.Writer) error {
 		c.Shadow.Print(w)
 	}
 	if c.Error == nil {
-		if _, err := fmt.Fprintln(w, c.summary()); err != nil {
+		if _, err := fmt.Fprint(w, c.summary(), "\n", scope(c.Result)); err != nil {
 			return err
 		}
 	}

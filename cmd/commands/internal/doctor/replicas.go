@@ -31,6 +31,8 @@ const (
 type storedStreams struct {
 	replicas, plain []string // JetStream's, on a single server
 	strays          []string // with messages of another history
+	// unserved has the plain streams of the accounts that cannot use JetStream.
+	unserved map[string][]string
 }
 
 // noteStreams adds the streams of a store.
@@ -52,6 +54,10 @@ func (s *stoppedServer) noteStreams(ctx context.Context, opened *store.Store) er
 		} else if single && name.Kind == "js" {
 			list := lists[d.Key[0]]
 			*list = append(*list, diagnosis.StreamName(name.Account, name.Stream))
+			isServed := configured.MayUseJetStream(s.options, name.Account)
+			if !isServed && d.Key[0] == streamKeyLetter {
+				s.streams.unserved[name.Account] = append(s.streams.unserved[name.Account], name.Stream)
+			}
 		}
 		return nil
 	})

@@ -123,6 +123,7 @@ func copyCatalogue(dir string) (c *store.Catalogue, discard func(), err error) {
 
 func (s *stoppedServer) examineAll(ctx context.Context, catalogue *store.Catalogue) (findings []doctor.Finding) {
 	s.remedies = make(map[string]remedy)
+	s.streams.unserved = make(map[string][]string)
 	add := func(name string, c diagnosis.Condition, giveUp remedy) {
 		f := doctor.Finding{Name: name, Server: "this server", Condition: c}
 		if giveUp != nil {
@@ -151,6 +152,9 @@ func (s *stoppedServer) examineAll(ctx context.Context, catalogue *store.Catalog
 	for _, name := range s.streams.strays {
 		add("stray:"+s.options.Identity.Name+":"+name, diagnosis.Wait("an operator", "has messages of another history",
 			"To keep them, run `trellis store export`. To delete them, start the server and run doctor again."), nil)
+	}
+	for account, streams := range s.streams.unserved {
+		add("jetstream:"+account, configured.UnservedStreams(s.options, account, streams), nil)
 	}
 	for name, logs := range unconfigured {
 		add(doctor.StoreName(name), doctor.NotConfigured(logs), nil)

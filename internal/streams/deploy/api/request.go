@@ -59,6 +59,8 @@ type Result struct {
 	Offline []string `json:"offline,omitempty"`
 	// Warnings say what the current version cannot do on the server that answers.
 	Warnings []string `json:"warnings,omitempty"`
+	// Namesakes are the tenants with a transform of the same name, if the operator's has changed.
+	Namesakes []string `json:"namesakes,omitempty"`
 	// Shadow is the report of all servers, if a shadow run was requested.
 	Shadow *observe.ShadowReport `json:"shadow,omitempty"`
 }
@@ -75,6 +77,9 @@ type Response struct {
 	// Deployments answer a list request, without their histories, or a history request.
 	Deployments []Deployment `json:"deployments,omitempty"`
 }
+
+// MaxNamesakes limits the tenants that a result or an error names.
+const MaxNamesakes = 100
 
 // MaxSignatureBytes limits the signatures of one request, as JSON.
 const MaxSignatureBytes = 64 << 10
@@ -103,6 +108,8 @@ type Error struct {
 	// Server is the one that caused the error, if it was not the request itself.
 	Server      string `json:"server,omitempty"`
 	Description string `json:"description"`
+	// Namesakes are the tenants with a transform of the name that the operator lacks.
+	Namesakes []string `json:"namesakes,omitempty"`
 }
 
 func (e *Error) Error() string {

@@ -37,6 +37,9 @@ func (s *Service) answer(ctx context.Context, q *request) (response api.Response
 		return response, invalid("the request is not valid JSON: %v", err)
 	}
 	owner, err := s.ownerOf(q, named.Owner)
+	if err == nil && q.system && owner != "" && q.subject != api.DeploySubject { // the policy judges a deployment
+		err = s.checkOwner(ctx, manager, owner)
+	}
 	if err == nil && named.All {
 		return removeAll(ctx, manager, q, owner, named.Name)
 	}
@@ -65,7 +68,11 @@ func (s *Service) answer(ctx context.Context, q *request) (response api.Response
 		changed := rollout.Record{Owner: owner, Name: named.Name}
 		response.Result.Warnings = s.Warnings(changed.Key())
 	}
-	return response, s.explain(err, named.Name)
+	err = s.explain(err, named.Name)
+	if q.system && named.Owner == "" {
+		err = addNamesakes(manager, named.Name, response.Result, err)
+	}
+	return response, err
 }
 
 // removeAll answers a request that has the member all.

@@ -35,6 +35,8 @@ type Options struct {
 	SettingsOf func(*api.Version) *option.Table
 	// Warnings returns the warnings about the installed transform with a record's key.
 	Warnings func(key string) []string
+	// CheckAccount returns an error for a name that no account can have.
+	CheckAccount func(name string) error
 	// Observe serves a user's request for the status, the log lines, the samples or the quarantine of transforms.
 	Observe func(ctx context.Context, verb string, user broker.Grant, body []byte) (any, error)
 }

@@ -30,6 +30,8 @@ type Target struct {
 	// FromOperator is set for an archive of the server's operator, whose messages a stream has held before. They may
 	// exceed a max_msg_size that was lowered since, and max_payload by the headers that a server has added.
 	FromOperator bool
+	// Created, if set, is the creation time of the stream that the new one continues.
+	Created time.Time
 	// Admit checks the storage limits of the account and the server for a message of size bytes. held is what the new
 	// stream holds already, which counts nowhere yet.
 	Admit func(size, held int64) error
@@ -125,9 +127,9 @@ func (l *loader) handle(item *archive.Item) error {
 		}
 		l.FirstSeq, l.lastSeq, l.lastTime = state.FirstSeq, state.LastSeq, state.LastTime
 		if state.FirstSeq > state.LastSeq && state.LastSeq > 0 && !state.LastTime.IsZero() {
-			return l.create(state.LastSeq, time.Time{}) // it is empty: restoreGaps needs room for its placeholder
+			return l.create(state.LastSeq, l.target.Created) // it is empty: restoreGaps needs room for its placeholder
 		}
-		return l.create(state.FirstSeq, time.Time{})
+		return l.create(state.FirstSeq, l.target.Created)
 	case archive.Config: // the older format
 		var old struct {
 			Name     string    `json:"name"`

@@ -1,0 +1,60 @@
+package deployment
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/internal/remedy"
+	"github.com/trellismq/trellis/internal/base/printable"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
+)
+
+// This file says which accounts a change covers, and which it leaves out.
+
+// coveredAccounts names the accounts to which a version of an owner's transform applies.
+func coveredAccounts(owner string, v *api.Version) string {
+	if owner != "" {
+		return "account " + printable.Line(owner)
+	}
+	written := v.Options["accounts"]
+	var names []string
+	var name string
+	switch {
+	case json.Unmarshal(written, &names) == nil && len(names) > 0:
+		return "the accounts " + printable.List(names)
+	case json.Unmarshal(written, &name) == nil && name != "":
+		return "account " + printable.Line(name)
+	}
+	return "all accounts but the system account"
+}
+
+// scope returns the lines that follow the summary of a change.
+func scope(r *api.Result) (lines string) {
+	switch {
+	case r.Current != nil:
+		lines = "It applies to " + coveredAccounts(r.Owner, r.Current) + "\n"
+	case r.Previous != nil:
+		lines = "It applied to " + coveredAccounts(r.Owner, r.Previous) + "\n"
+	}
+	if len(r.Namesakes) > 0 {
+		lines += "These accounts keep their own transform of that name: " + printable.List(r.Namesakes) + "\n"
+	}
+	return lines
+}
+
+// adviseOnOwner adds the tenants that have a transform to the error that the operator has none of its name.
+func adviseOnOwner(cmd *cli.Command, err error) error {
+	failure, ok := errors.AsType[*api.Error](err)
+	if !ok || len(failure.Namesakes) == 0 {
+		return err
+	}
+	next := ". Choose one with --owner" // a pasted command must not change a tenant that the user has not named
+	if cmd.Name == "history" {
+		next = remedy.ForEach(cmd, "owner", failure.Namesakes)
+	}
+	return fmt.Errorf("%w\nThese accounts have a transform of that name: %s%s", err,
+		printable.List(failure.Namesakes), next)
+}

@@ -1,0 +1,244 @@
+//go:build integration && unix
+
+package commands
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+// These tests concern stored data that the server does not serve.
+
+const shopAccount = "accounts { SHOP { jetstream: enabled, users: [{ user: shop, password: right }] } }\n"
+
+// messagesIn returns how many messages a stream has.
+func (s *swap) messagesIn(name string) uint64 {
+	s.t.Helper()
+	stream, err := s.js.Stream(s.t.Context(), name)
+	s.check(err)
+	return stream.CachedInfo().State.Msgs
+}
+
+// source makes the stream ALL copy from some streams.
+func (s *swap) source(names ...string) {
+	s.t.Helper()
+	config := jetstream.StreamConfig{Name: "ALL", Subjects: []string{"all"}}
+	for _, name := range names {
+		config.Sources = append(config.Sources, &jetstream.StreamSource{Name: name})
+	}
+	_, err := s.js.CreateOrUpdateStream(s.t.Context(), config)
+	s.check(err)
+}
+
+// expectCopiedOnce publishes a last message to OLD, and requires that ALL then has a number of messages.
+func (s *swap) expectCopiedOnce(want uint64) {
+	s.t.Helper()
+	ctx := s.t.Context()
+	last := fmt.Sprint("message ", want)
+	_, err := s.js.Publish(ctx, "OLD", []byte(last))
+	s.check(err)
+	all, err := s.js.Stream(ctx, "ALL")
+	s.check(err)
+	poll.Until(s.t, func() error {
+		m, err := all.GetLastMsgForSubject(ctx, "OLD")
+		if err == nil && string(m.Data) != last {
+			return fmt.Errorf("the last copy is %q", m.Data)
+		}
+		return err
+	})
+	if got := s.messagesIn("ALL"); got != want {
+		s.t.Errorf("ALL has %d messages, want %d", got, want)
+	}
+}
+
+func TestStreamsFromBeforeTheFirstAccountAreNamedAndMoved(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{"reload", "start"} {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			const config = plainJetStream + liteBlock
+			s := newSwap(t, config)
+			s.source("OLD")
+			s.expectCopiedOnce(swapMessages + 1)
+			if how == "reload" {
+				s.Reload(config + shopAccount)
+			} else {
+				s.Stop()
+				s.startAs("shop", config+shopAccount)
+			}
+			logged := firstRemedy(t, s.WaitForAt("WRN", "ALL, OLD").Text)
+			s.runLine("doctor -c server.conf").expect(t, fails, "$G", "ALL, OLD", logged)
+			s.paste(t, logged).expect(t, fails, "stop it first")
+			s.Stop()
+			s.runLine("doctor -c server.conf").expect(t, fails, "$G", "ALL, OLD", logged)
+			s.store(t, "export", "--stream", "OLD", "--out", "old").expect(t, succeeds, "4 messages, 1 consumer")
+
+			s.paste(t, logged).expect(t, succeeds, "OLD: 4 messages, 1 consumer", "SHOP")
+			s.runLine("doctor -c server.conf").expect(t, succeeds)
+			s.startAs("shop", config+shopAccount)
+			s.runLine("doctor -c server.conf").expect(t, succeeds)
+			s.expectCopiedOnce(swapMessages + 2)
+			s.check(s.js.DeleteStream(t.Context(), "ALL"))
+			s.expect("OLD")
+		})
+	}
+}
+
+func TestRemedyGivesNoTenantTheStreamsOfAnother(t *testing.T) {
+	t.Parallel()
+	s := &swap{storehouse: storehouse{t.TempDir()}, t: t}
+	s.startAs("shop", plainJetStream+twoAccounts)
+	s.create("ORDERS")
+	s.create("CARTS")
+	s.loginAs("bank")
+	s.create("ORDERS")
+	withoutShop := plainJetStream + strings.Replace(twoAccounts, "jetstream: enabled, ", "", 1)
+	s.Reload(withoutShop)
+	s.WaitForAt("WRN", "CARTS, ORDERS")
+	advice := s.runLine("doctor -c server.conf").expect(t, fails, "SHOP", "CARTS, ORDERS")
+	s.Stop()
+	move := firstRemedy(t, advice.stdout)
+	s.paste(t, move).expect(t, fails, "ACCOUNT")
+	s.paste(t, strings.Replace(move, "ACCOUNT", "BANK", 1)).expect(t, fails, "ORDERS", "nothing was moved")
+	s.paste(t, strings.Replace(move, "ACCOUNT", "BANK --stream CARTS", 1)).expect(t, succeeds, "CARTS", "ORDERS")
+	s.startAs("bank", plainJetStream+twoAccounts)
+	s.expect("ORDERS", "CARTS")
+	s.loginAs("shop")
+	s.expect("ORDERS")
+}
+
+// linkedRelease is a folder app with the link current to releases/1.
+type linkedRelease struct {
+	*swap
+	app storehouse
+}
+
+func newLinkedRelease(t *testing.T) linkedRelease {
+	app := storehouse{filepath.Join(t.TempDir(), "srv", "app")}
+	must(t, os.MkdirAll(app.path("releases/1"), 0o700))
+	must(t, os.Symlink("releases/1", app.path("current")))
+	return linkedRelease{&swap{storehouse: storehouse{app.path("current")}, t: t}, app}
+}
+
+// options starts a server as a shell does after `cd current`.
+func (r linkedRelease) options(config string) server.Options {
+	return server.Options{Config: config, Dir: r.dir, Env: []string{"PWD=" + r.dir}}
+}
+
+func (r linkedRelease) startInShell(config string) {
+	r.Server = server.Start(r.t, r.options(config))
+	r.js = jetStreamOf(r.t, r.Server)
+}
+
+var parentPaths = map[string]struct {
+	config string
+	files  []string // what release 0.10 has put beside the link, relative to app
+}{
+	"store_dir": {
+		`jetstream { store_dir: "../../data" }`,
+		[]string{"data/checkpoint.1", "data/checkpoint.2", "data/journal", "data/segments", "data/lock"},
+	},
+	"file store": {`jetstream { store_dir: data }, storage { main { driver: file, dir: "../../main" } }`, []string{"main"}},
+	"SQLite":     {`jetstream {}, storage { lite { driver: sqlite, file: "../../lite.db" } }`, []string{"lite.db"}},
+}
+
+func TestParentOfALinkedFolderIsTheSameForAllData(t *testing.T) {
+	t.Parallel()
+	for name, layout := range parentPaths {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newLinkedRelease(t)
+			r.startInShell(layout.config)
+			r.create("OLD")
+			r.Stop()
+			outside := filepath.Dir(r.app.dir)
+			if names := (storehouse{outside}).entries(t); names != "app" {
+				t.Fatalf("beside the application are: %s", names)
+			}
+			r.Server = server.Start(t, server.Options{Config: layout.config, Dir: r.app.path("releases/1")})
+			r.Stop()
+
+			for _, file := range layout.files {
+				must(t, os.MkdirAll(filepath.Dir(filepath.Join(outside, file)), 0o700))
+				if err := os.Rename(r.app.path(file), filepath.Join(outside, file)); !os.IsNotExist(err) {
+					must(t, err)
+				}
+			}
+			refused := server.Launch(t, r.options(layout.config))
+			if refused.Wait() == succeeds {
+				t.Fatalf("the server has started without its data:\n%s", refused.Stderr())
+			}
+			move := regexp.MustCompile(`mkdir -p .*`).FindString(refused.Stderr())
+			if out, err := exec.Command("sh", "-c", move).CombinedOutput(); move == "" || err != nil {
+				t.Fatalf("the remedy fails with %v: %s\n%s", err, out, refused.Stderr())
+			}
+			r.startInShell(layout.config)
+			r.expect("OLD")
+		})
+	}
+}
+
+func TestWholeRestoreReplacesALostStreamThatWasRestoredAlone(t *testing.T) {
+	t.Parallel()
+	const config = plainJetStream + liteBlock
+	s := newSwap(t, config)
+	s.store(t, "backup", "--all", "--out", "all").expect(t, succeeds)
+	s.check(s.js.DeleteStream(t.Context(), "OLD"))
+	s.store(t, "restore", "--from", "all", "--stream", "OLD").expect(t, succeeds)
+	s.Stop()
+	must(t, os.Remove(s.path("lite.db")))
+	s.store(t, "restore", "--from", "all").expect(t, succeeds, "in place of the lost stream")
+	s.start(config)
+	s.expect("OLD")
+
+	s.create("LATER")
+	s.Stop()
+	must(t, os.Remove(s.path("lite.db")))
+	restored := s.store(t, "restore", "--from", "all").expect(t, succeeds, "still lacks 3 logs", "LATER")
+	s.paste(t, firstRemedy(t, restored.stdout)).expect(t, succeeds)
+	s.start(config)
+	s.expect("OLD")
+}
+
+func TestRestoreOfAStreamNamesThoseThatSourceIt(t *testing.T) {
+	t.Parallel()
+	for _, stopped := range []bool{false, true} {
+		t.Run(fmt.Sprint("stopped ", stopped), func(t *testing.T) {
+			t.Parallel()
+			s := newSwap(t, plainJetStream)
+			s.store(t, "backup", "--out", "before the source").expect(t, succeeds)
+			s.source("OLD")
+			s.check(s.js.DeleteStream(t.Context(), "OLD"))
+			if stopped {
+				s.Stop()
+			}
+			s.store(t, "restore", "--from", "before the source", "--stream", "OLD").
+				expect(t, succeeds, "warning: ALL", "copies its messages again")
+		})
+	}
+}
+
+func TestSourceThatIsRemovedDuringARestoreCopiesNothingAgain(t *testing.T) {
+	t.Parallel()
+	s := newSwap(t, plainJetStream)
+	s.source("OLD")
+	s.expectCopiedOnce(swapMessages + 1)
+	s.store(t, "backup", "--out", "b").expect(t, succeeds)
+	s.check(s.js.DeleteStream(t.Context(), "OLD"))
+	s.source()
+	if r := s.store(t, "restore", "--from", "b", "--stream", "OLD").expect(t, succeeds); strings.Contains(r.stderr, "ALL") {
+		t.Errorf("a stream that has no source is named: %s", r.stderr)
+	}
+	s.source("OLD")
+	s.expectCopiedOnce(swapMessages + 2)
+}
