@@ -112,6 +112,8 @@ func (c *copyCollector) Publishing(m *Message) bool {
 
 func (c *copyCollector) Importing(*Message) bool { return false }
 
+func (*copyCollector) Mapped([]byte) {}
+
 func (c *copyCollector) Refused() {
 	if c.outer != nil {
 		c.outer.Refused()

@@ -5,6 +5,8 @@ import "github.com/trellismq/trellis/internal/core/netio"
 // Observer sees what mappings, permissions and transforms make of one published message. It lets a protocol store
 // messages besides delivering them. The publisher's goroutine calls it.
 type Observer interface {
+	// Mapped is called first, with the subject after mappings, to which permissions apply. It must not keep subject.
+	Mapped(subject []byte)
 	// Publishing is called for each resulting message, and reports whether to deliver it.
 	Publishing(m *Message) bool
 	// Importing is called for each message that a service import forwards to another account, m.Account. It reports

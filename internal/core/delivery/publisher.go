@@ -96,6 +96,9 @@ func (p *Publisher) Publish(m *Message) netio.Status {
 	if e.decidable && p.mustAsk(e) {
 		return p.publishWhenDecided(e, m)
 	}
+	if p.source.observer != nil {
+		p.source.observer.Mapped(e.subject)
+	}
 	status := p.publishOrQueue(e, m)
 	m.delegated = false // authorize marks a response, and the caller reuses m for its next message
 	return status

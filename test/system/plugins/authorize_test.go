@@ -430,6 +430,29 @@ func TestAWillNeedsAYesWhenItIsPublished(t *testing.T) {
 	})
 }
 
+func TestAWillIsJudgedByItsSubjectAfterMappingsAndBeforeTransforms(t *testing.T) {
+	withPolicy(t, "", func(t *testing.T, s *policySite) {
+		s.Stop()
+		s.Settings.Config += `transforms: [{ name: rename, driver: rule, on: publish, accounts: APP, subjects: "room.*"
+			emit: [news, log], config { rules: [
+				{ when: "subject == 'room.announced'", subject: "'news'" }, { subject: "'log'" }] } }]`
+		s.Start()
+		admin := s.Connect(nats.UserInfo("admin", "pw"))
+		wills := natsgo.Subscribe(t, admin, "*")
+		var devices []*mqtt.Client
+		for _, topic := range []string{"alias", "room/announced", "room/allowed"} {
+			devices = append(devices, s.device(4, mqtt.Connect{Will: &mqtt.Packet{Topic: topic, Payload: topic}}))
+		}
+		s.banned.Store("room.mapped", true)
+		s.banned.Store("room.announced", true)
+		for _, c := range devices {
+			c.Conn.Close()
+		}
+		natsgo.Expect(t, wills, "log", "room/allowed")
+		expectNothing(t, wills)
+	})
+}
+
 func TestATakeoverLetsTheOldConnectionFinishItsQuestions(t *testing.T) {
 	withPolicy(t, "", func(t *testing.T, s *policySite) {
 		rooms := natsgo.Subscribe(t, s.admin, "room.*")

@@ -87,6 +87,8 @@ func (ing *ingest) Importing(m *contract.Message) bool {
 	return true
 }
 
+func (*ingest) Mapped([]byte) {}
+
 func (ing *ingest) Refused() {
 	ing.session.mu.Lock()
 	defer ing.session.mu.Unlock()

@@ -25,7 +25,7 @@ type storedWill struct {
 	Listed *listing `json:"listed,omitempty"`
 
 	delay   time.Duration
-	subject []byte // as the client gave it, if permissions then allowed that; see mayPublishWill
+	subject []byte // after mappings and before transforms; see mayPublishWill
 }
 
 // listing says whose configuration has allowed a will.
@@ -40,6 +40,9 @@ type willMessage struct {
 	Header  []byte `json:"hdrs"`
 	Payload []byte `json:"payload,omitempty"`
 }
+
+// Mapped implements the Observer of package delivery.
+func (w *storedWill) Mapped(subject []byte) { w.subject = bytes.Clone(subject) }
 
 // Publishing implements the Observer of package delivery. It keeps the message instead of delivering it.
 func (w *storedWill) Publishing(m *contract.Message) bool {
@@ -68,12 +71,6 @@ func (s *Session) prepareWill(w *Will) *storedWill {
 	s.conn.PublishObserved(w.Subject, w.Reply, w.Header, w.Payload, will)
 	if len(will.Messages) == 0 {
 		return nil
-	}
-	// Permissions apply to the subject after mappings and before transforms, which is usually one of these two.
-	for _, name := range [][]byte{[]byte(will.Messages[0].Subject), bytes.Clone(w.Subject)} {
-		if will.subject == nil && s.conn.CanPublish(name) {
-			will.subject = name
-		}
 	}
 	s.conn.PinPermit(auth.Publish, string(will.subject), "")
 	will.Listed = s.listing(will)
@@ -109,7 +106,7 @@ func (s *Session) mayPublishWill() bool {
 	if s.will == nil || s.conn.Withdrawn() {
 		return false
 	}
-	if s.will.subject != nil && !s.conn.CanPublishAfterClose(s.will.subject) {
+	if !s.conn.CanPublishAfterClose(s.will.subject) {
 		s.conn.Errorf("Publish Violation - Subject %q", s.will.subject)
 		return false
 	}
