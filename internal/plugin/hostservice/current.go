@@ -123,20 +123,28 @@ func (f *feed) confirm() error {
 	next := &checkpoint{asOf: asked, lastSeq: info.State.LastSeq}
 	replicated := info.Cluster != nil && info.Cluster.Group != nil
 	if replicated || next.lastSeq > f.complete { // the rest is on its way, or has been removed
-		// Unlike a request for information, creating a consumer that exists waits until a majority confirms the leader.
-		consumer, err := f.client.CreateConsumer(f.stream, f.config)
+		next.deliveries, err = f.dueDeliveries()
 		if err != nil {
 			return err
 		}
-		if !consumer.Created.Equal(f.created) {
-			return errGap
-		}
-		next.deliveries = consumer.Delivered.Consumer + consumer.NumPending
 	}
 	if f.awaited == nil || next.deliveries <= f.awaited.deliveries {
 		f.awaited = next
 	}
 	return nil
+}
+
+// dueDeliveries returns the number of deliveries after which the feed has all that the stream has now.
+func (f *feed) dueDeliveries() (uint64, error) {
+	// Unlike a request for information, creating a consumer that exists waits until a majority confirms the leader.
+	consumer, err := f.client.CreateConsumer(f.stream, f.config)
+	if err != nil {
+		return 0, err
+	}
+	if !consumer.Created.Equal(f.created) {
+		return 0, errGap
+	}
+	return consumer.Delivered.Consumer + consumer.NumPending, nil
 }
 
 // passCheckpoint confirms the copy if the feed has reached the awaited checkpoint.

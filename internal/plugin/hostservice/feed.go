@@ -41,6 +41,8 @@ var (
 type feed struct {
 	*watcher
 	ctx      context.Context // ends with the feed
+	cancel   context.CancelFunc
+	began    time.Time // the start of its load
 	service  *broker.Service
 	messages chan *broker.Message
 	info     *api.StreamInfo // from before the consumer was created
@@ -54,70 +56,90 @@ type feed struct {
 	heard    bool   // a message has arrived since the last check
 	expiring bool   // some entry has had a time to live
 
+	stopped chan struct{} // nil unless the feed is outgoing; closed once it leaves its table alone
+
 	complete uint64      // the stream sequence up to which nothing remains to be delivered
 	awaited  *checkpoint // or nil
 
 	origin        string // the bucket in the subjects of all deliveries, or "*" if they differ
 	verifications verifications
-	timePerKey    time.Duration // of the first load
 }
 
 // follow creates a feed and applies its messages until it fails. The stream was current at asOf.
 func (w *watcher) follow(ctx context.Context, info *api.StreamInfo, asOf time.Time) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	f := &feed{
-		watcher: w, ctx: ctx, messages: make(chan *broker.Message, feedBuffer), info: info,
+		watcher: w, began: asOf, messages: make(chan *broker.Message, feedBuffer), info: info,
 		table: &table{entries: make(map[string]entry), lease: w.set.payer.NewLease(), confirmed: asOf},
 	}
-	defer func() {
-		if !f.live {
-			f.table.lease.Release()
-		}
-	}()
+	f.ctx, f.cancel = context.WithCancel(ctx)
+	err := f.open()
+	if err == nil {
+		err = f.run()
+	}
+	if errors.Is(err, errSurplus) {
+		f.becomeOutgoing(ctx)
+		return err
+	}
+	w.stopOutgoing()
+	tooLarge, refused := errors.Is(err, errTooLarge), budget.IsRefusal(err)
+	if f.hasConsumer() && !f.live && (tooLarge || refused) {
+		w.nextTrial = time.Now().Add(trialPause * time.Since(asOf))
+	}
+	if tooLarge {
+		w.giveUp(f.oversizedState())
+	}
+	if refused {
+		w.refuse(err)
+	}
+	f.close(ctx, err)
+	return err
+}
+
+// open creates the feed's consumer. The caller closes the feed, also after an error.
+func (f *feed) open() error {
 	err := f.reserve()
 	if err != nil {
-		w.refuse(err)
 		return err
 	}
-	f.service, err = w.set.manager.broker().NewService(f.serviceOptions(ctx))
+	f.service, err = f.set.manager.broker().NewService(f.serviceOptions(f.ctx))
 	if err != nil {
 		return err
 	}
-	defer f.service.Close()
 	// The grant is the right to read the bucket as it is stored.
 	contract.ServiceOf(f.service).ReadOriginals()
 	inbox := inboxPrefix + rand.Text()
-	if err := f.service.Subscribe(w.account, inbox, ""); err != nil {
+	if err := f.service.Subscribe(f.account, inbox, ""); err != nil {
 		return err
 	}
 	f.config = &api.ConsumerConfig{
-		Name: rand.Text(), Description: "copy of the bucket for " + w.set.manager.contract() + "s",
+		Name: rand.Text(), Description: "copy of the bucket for " + f.set.manager.contract() + "s",
 		DeliverSubject: inbox, DeliverPolicy: api.DeliverLastPerSubject, FilterSubject: "$KV.*.>",
 		AckPolicy: api.AckNone, FlowControl: true, IdleHeartbeat: heartbeatInterval, InactiveThreshold: consumerLinger,
 		Replicas: 1, MemoryStorage: true,
 	}
-	consumer, err := w.client.CreateConsumer(w.stream, f.config)
+	consumer, err := f.client.CreateConsumer(f.stream, f.config)
 	if err != nil {
 		return err
 	}
 	f.created = consumer.Created
 	f.initial = consumer.Delivered.Consumer + consumer.NumPending
-	err = f.run(ctx)
-	if !f.live && (errors.Is(err, errTooLarge) || budget.IsRefusal(err)) {
-		w.nextTrial = time.Now().Add(trialPause * time.Since(asOf))
+	return nil
+}
+
+func (f *feed) hasConsumer() bool { return !f.created.IsZero() }
+
+// close releases what a feed holds, after it has ended with cause. ctx is that of the watcher.
+func (f *feed) close(ctx context.Context, cause error) {
+	f.cancel() // the service must not wait for the feed meanwhile
+	if f.hasConsumer() && ctx.Err() == nil && !errors.Is(cause, errSilent) {
+		_ = f.client.DeleteConsumer(f.stream, f.config.Name) // or it expires
 	}
-	if errors.Is(err, errTooLarge) {
-		w.giveUp(f.oversizedState())
+	if f.service != nil {
+		f.service.Close()
 	}
-	if budget.IsRefusal(err) {
-		w.refuse(err)
+	if !f.live {
+		f.table.lease.Release()
 	}
-	if ctx.Err() == nil && !errors.Is(err, errSilent) {
-		cancel()                                             // the service must not wait for the watcher meanwhile
-		_ = w.client.DeleteConsumer(w.stream, consumer.Name) // or it expires
-	}
-	return err
 }
 
 // reserve refuses a copy that cannot fit before it is loaded, or each attempt would fill the heap with garbage.
@@ -163,7 +185,7 @@ func (f *feed) receive(ctx context.Context, m *broker.Message) {
 	}
 }
 
-func (f *feed) run(ctx context.Context) (err error) {
+func (f *feed) run() (err error) {
 	checks := time.NewTicker(checkInterval)
 	defer checks.Stop()
 	var confirmations <-chan time.Time
@@ -172,9 +194,18 @@ func (f *feed) run(ctx context.Context) (err error) {
 		defer ticker.Stop()
 		confirmations = ticker.C
 	}
+	advised := f.advised
+	if f.isOutgoing() { // its successor must get the advisories
+		advised = nil
+	}
 	for err == nil {
 		f.passCheckpoint()
-		if !f.live && f.received >= f.initial {
+		isLoaded := !f.live && f.received >= f.initial
+		if isLoaded && f.outgoing != nil {
+			err = f.overtake()
+			continue
+		}
+		if isLoaded {
 			f.goLive()
 		}
 		select {
@@ -183,14 +214,14 @@ func (f *feed) run(ctx context.Context) (err error) {
 			err = f.apply(m)
 		case v := <-f.verifications.running:
 			err = f.endVerification(v)
-		case <-f.advised:
+		case <-advised:
 			err = f.compare()
 		case <-checks.C:
 			err = f.check()
 		case <-confirmations:
 			err = f.confirm()
-		case <-ctx.Done():
-			err = ctx.Err()
+		case <-f.ctx.Done():
+			err = f.ctx.Err()
 		}
 	}
 	return err
@@ -198,8 +229,8 @@ func (f *feed) run(ctx context.Context) (err error) {
 
 func (f *feed) goLive() {
 	f.table.reserved = 0
-	_ = f.table.charge()                      // it can only shrink
-	f.noteLoad(time.Since(f.table.confirmed)) // which is still the start of the load
+	_ = f.table.charge() // it can only shrink
+	f.verifications.next = time.Now().Add(restPerLoad * time.Since(f.began))
 	f.live = true
 	f.loaded = true
 	f.oversized = nil

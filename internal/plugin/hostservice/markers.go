@@ -19,7 +19,7 @@ import (
 //
 //   - It verifies each live key with a request. That suits a few live keys among many deleted ones.
 //   - It loads the bucket again, and keeps the markers, if they fit, until their number has doubled. That suits many
-//     live keys, and a bucket whose keys come back all the time.
+//     live keys, and a bucket whose keys come back all the time. The feed goes on meanwhile; see outgoing.go.
 
 const (
 	// minMarkers is the number of markers that any table may keep.
@@ -36,8 +36,6 @@ const (
 	restPerKey = 200 * time.Microsecond
 	// restPerLoad is that pause after a load, as a multiple of its duration.
 	restPerLoad = 2
-	// usualTimePerKey stands in for the speed of a load of fewer than minTimedLoad keys, which is mostly round trips.
-	usualTimePerKey, minTimedLoad = 5 * time.Microsecond, 10_000
 )
 
 // markerSet holds the delete and purge markers of a table.
@@ -114,10 +112,12 @@ type verifiedKey struct {
 	verifiedAt uint64 // the last sequence of the stream at that time
 }
 
-// resolveSurplus finds the keys that the stream has lost, or returns errChanged to have the bucket loaded again.
+// resolveSurplus finds the keys that the stream has lost, or fails to have the bucket loaded again.
 func (f *feed) resolveSurplus(surplus int, state *api.StreamState) error {
 	v := &f.verifications
 	switch {
+	case f.isOutgoing(): // the load is under way
+		return nil
 	case f.table.markers.dropped == 0: // the count is exact, and a load costs no more than the table holds
 		return errChanged
 	case !f.live, v.running != nil: // a later comparison finds the surplus again
@@ -135,10 +135,9 @@ func (f *feed) resolveSurplus(surplus int, state *api.StreamState) error {
 	}
 	v.requests += len(f.table.entries)
 	loadIsCheaper := state.NumSubjects <= v.requests*deliveriesPerRequest
-	loadIsQuick := markersFit || f.loadTime(state) < maxCopyAge/2 // logins fail during a longer one
-	if loadIsCheaper && loadIsQuick && min(loadingSize(state), f.set.limit) <= f.set.payer.Spare() {
+	if loadIsCheaper && min(loadingSize(state), f.set.limit) <= f.set.payer.Spare() {
 		f.extraMarkers = 2 * state.NumSubjects
-		return errChanged
+		return errSurplus
 	}
 	f.beginVerification(surplus, state.LastSeq)
 	return nil
@@ -148,20 +147,6 @@ func (f *feed) resolveSurplus(surplus int, state *api.StreamState) error {
 func (f *feed) markersFit(state *api.StreamState) bool {
 	markers := int64(state.NumSubjects - len(f.table.entries))
 	return f.table.bytes+markers*f.table.markers.meanSize() <= f.set.limit
-}
-
-// noteLoad records how long the first load of the table has taken.
-func (f *feed) noteLoad(took time.Duration) {
-	f.verifications.next = time.Now().Add(restPerLoad * took)
-	f.timePerKey = usualTimePerKey
-	if f.received >= minTimedLoad {
-		f.timePerKey = took / time.Duration(f.received)
-	}
-}
-
-// loadTime estimates how long a new load would take.
-func (f *feed) loadTime(state *api.StreamState) time.Duration {
-	return time.Duration(state.NumSubjects) * f.timePerKey
 }
 
 // beginVerification verifies the live keys on other goroutines, so that the feed goes on applying changes.

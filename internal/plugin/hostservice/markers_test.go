@@ -80,7 +80,7 @@ func (b *modelBucket) purge(key string) {
 }
 
 func (b *modelBucket) check(err error) {
-	if errors.Is(err, errChanged) {
+	if errors.Is(err, errChanged) || errors.Is(err, errSurplus) {
 		b.load(b.feed.watcher)
 	} else if err != nil {
 		b.t.Fatal(err)

@@ -33,6 +33,7 @@ var (
 	errTooLarge = errors.New("the bucket exceeds its memory limit")
 	errStalled  = errors.New("the stream does not deliver all its keys; its store may be unavailable")
 	errChanged  = errors.New("the stream has changed")
+	errSurplus  = errors.New("the stream may have lost keys")
 )
 
 // watcher keeps a copy up to date. It belongs to one goroutine.
@@ -45,8 +46,9 @@ type watcher struct {
 	requests *requester.Requester
 	client   jsclient.Client
 	// advised gets an element when the stream has been created, updated or deleted.
-	advised chan struct{}
-	tasks   sync.WaitGroup // the verifications of its feeds
+	advised  chan struct{}
+	tasks    sync.WaitGroup // the verifications of its feeds, and the outgoing ones
+	outgoing *feed          // keeps the copy up to date while the next feed loads; or nil
 
 	loaded    bool             // the copy has had a table since the bucket was last missing
 	failing   time.Time        // since when the copy is out of date; zero while it is not
@@ -133,6 +135,17 @@ func (w *watcher) advise(*broker.Message) {
 
 // synchronize loads the bucket and follows it. It returns why that has ended.
 func (w *watcher) synchronize(ctx context.Context) error {
+	defer w.stopOutgoing()
+	for {
+		err := w.load(ctx)
+		if !errors.Is(err, errSurplus) {
+			return err
+		}
+	}
+}
+
+// load is synchronize for one feed.
+func (w *watcher) load(ctx context.Context) error {
 	asked := time.Now()
 	info, err := w.client.StreamInfo(w.stream)
 	if err != nil {
