@@ -41,6 +41,33 @@ func (p *planner) checkAuthorizeLists(o *config.Options) {
 	}
 }
 
+// loginSettings has the setting without which a compiled-in driver decides no login.
+var loginSettings = map[string]string{"http": "url", "sql": "query"}
+
+// onlyAuthorizes reports whether the link is known to decide subjects, and no login.
+func (l *planned) onlyAuthorizes() bool {
+	if !l.authorizes() {
+		return false
+	}
+	if setting, found := loginSettings[l.description.Name]; found && l.origin == "" {
+		return !l.settings.Has(setting)
+	}
+	return len(l.description.Reads) == 0 && l.description.Capabilities&auth.Reviews == 0
+}
+
+// refuseLoginOptions reports the options that would have no effect on a link that only authorizes. With users, the link
+// would seem to be asked about those users alone, while its yes counts for all.
+func (p *planner) refuseLoginOptions(l *planned, written *option.Settings) {
+	if len(l.users) > 0 {
+		p.report.Errorf(written.PosOf("users"), `"users" applies to logins, and the entry %q only authorizes: `+
+			`check the user in the authorizer, or limit the entry with "accounts"`, l.name)
+	}
+	if l.cache > 0 {
+		p.report.Errorf(written.PosOf("cache"), `"cache" applies to logins, and the entry %q only authorizes: `+
+			"remove it, since each connection remembers its answers", l.name)
+	}
+}
+
 // refusePlaceholders reports those in the lists authorize of the standard blocks, where nothing would replace them.
 func (p *planner) refusePlaceholders(pos option.Position, permissions *auth.Permissions) {
 	for _, entry := range slices.Concat(permissions.Publish.Authorize, permissions.Subscribe.Authorize) {

@@ -73,7 +73,7 @@ func permissiveManifest() artefact.Manifest {
 	return artefact.Manifest{
 		Auth: &auth.Description{
 			Name: "unknown", Options: anything, CacheKey: []auth.AttemptField{auth.ReadsUser},
-			Capabilities: auth.ResolvesAccounts | auth.Authorizes,
+			Reads: []auth.AttemptField{auth.ReadsUser}, Capabilities: auth.ResolvesAccounts | auth.Authorizes,
 		},
 		Transform: &transform.Description{Name: "unknown", Options: anything, Hooks: every},
 		Storage:   &storage.Description{Name: "unknown", Options: anything, Capabilities: ^storage.Capability(0)},

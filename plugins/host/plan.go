@@ -108,7 +108,11 @@ func (p *planner) explicit(o *config.Options) {
 			}
 		}
 		added := p.add(cmp.Or(entry.Serves, defaultName(&entry.Place)), &entry.Place, settings, l)
-		if added != nil && l.cache > 0 && len(added.description.CacheKey) == 0 {
+		switch {
+		case added == nil:
+		case added.onlyAuthorizes():
+			p.refuseLoginOptions(added, entry.Written)
+		case l.cache > 0 && len(added.description.CacheKey) == 0:
 			p.report.Errorf(entry.Written.PosOf("cache"),
 				"results of the authenticator %q cannot be cached: it declares no cache key", added.name)
 		}

@@ -90,18 +90,22 @@ func describe(b *bundle.Bundle) transform.Description {
 
 func describeAuth(b *bundle.Bundle) auth.Description {
 	reads := []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsRemote, auth.ReadsTLS}
-	capabilities := auth.Reevaluates
-	if b.ExportsAuthorize() {
-		capabilities |= auth.Authorizes
-	}
-	return auth.Description{
+	d := auth.Description{
 		Name:         "script",
 		Summary:      "the script " + b.Entry(),
 		Reads:        reads,
 		CacheKey:     append(slices.Clone(reads), auth.ReadsClient),
 		Options:      option.NewTable().IgnoreUnknown(),
-		Capabilities: capabilities,
+		Capabilities: auth.Reevaluates,
 	}
+	if b.Exports("authorize") {
+		d.Capabilities |= auth.Authorizes
+		if !b.Exports("default") { // it decides no login
+			d.Reads = nil
+			d.CacheKey = nil
+		}
+	}
+	return d
 }
 
 // Settings implements wasm.Script.

@@ -59,3 +59,30 @@ func TestAuthTestDecidesTheMappedSubject(t *testing.T) {
 		}
 	}
 }
+
+func TestOptionsForLoginsAreRefusedOnAnEntryThatOnlyAuthorizes(t *testing.T) {
+	t.Parallel()
+	const authorize = "export const authorize = () => true;"
+	const web = `driver: http, config { authorize_url: "http://127.0.0.1:1/"`
+	database := fmt.Sprintf(`driver: sql, config { database: sqlite, dsn: %q, authorize_query: "SELECT :wildcard"`,
+		emptyDatabase(t))
+	for entry, authenticates := range map[string]bool{
+		scriptPlace(t, authorize):                           false,
+		scriptPlace(t, authorize+"export default () => {}"): true,
+
+		web + " }":                              false,
+		web + `, url: "http://127.0.0.1:1/" }`:  true,
+		`address: "unix:x.sock"`:                true, // it has no manifest that could tell
+		database + " }":                         false,
+		database + `, query: "SELECT :token" }`: true,
+	} {
+		for _, option := range []string{`users: "staff-*"`, `cache: "1m"`} {
+			file := filepath.Join(t.TempDir(), "server.conf")
+			must(t, os.WriteFile(file, fmt.Appendf(nil, "auth: [{%s, %s}]", option, entry), 0o600))
+			out, err := server.Command(t, server.Binary(t), "config", "check", file).CombinedOutput()
+			if (err == nil) != authenticates || strings.Contains(string(out), "only authorizes") == authenticates {
+				t.Errorf("%s, %s: %v\n%s", option, entry, err, out)
+			}
+		}
+	}
+}

@@ -93,15 +93,15 @@ func (b *Bundle) Entry() string {
 	return sources[len(sources)-1]
 }
 
-// ExportsAuthorize reports whether the script has the export authorize. The bundler ends the code with one statement
+// Exports reports whether the script has an export, such as "default". The bundler ends the code with one statement
 // that lists all exports.
-func (b *Bundle) ExportsAuthorize() bool {
+func (b *Bundle) Exports(name string) bool {
 	start := bytes.LastIndex(b.Code, []byte("\nexport {"))
 	if start < 0 {
 		return false
 	}
 	list, _, _ := bytes.Cut(b.Code[start:], []byte("}"))
-	return bytes.Contains(list, []byte(" authorize,")) || bytes.Contains(list, []byte(" authorize\n"))
+	return bytes.Contains(list, []byte(" "+name+",")) || bytes.Contains(list, []byte(" "+name+"\n"))
 }
 
 // AuthPrefix begins the name of an artefact that is to authenticate. A script has no manifest that could tell, and is
