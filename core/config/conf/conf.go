@@ -33,7 +33,7 @@ func ParseFrom(source syntax.Source, name string, data []byte, env func(string) 
 		return nil, err
 	}
 	world := surroundings{env: env, files: source.Files(name), expansion: expansion}
-	root, err := world.parse(name, data)
+	root, err := world.parse(name, data, nil)
 	if err != nil {
 		return nil, expansion.Redact(err)
 	}
@@ -77,8 +77,8 @@ type surroundings struct {
 	expanding []string          // names of the environment variables being read, outermost first
 }
 
-// parse reads one file in w.
-func (w surroundings) parse(name string, data []byte) (*option.Value, error) {
+// parse reads one file in w. path has the keys of the fields within which it is included.
+func (w surroundings) parse(name string, data []byte, path []string) (*option.Value, error) {
 	text, err := syntax.Decode(name, data)
 	if err != nil {
 		return nil, err
@@ -86,6 +86,7 @@ func (w surroundings) parse(name string, data []byte) (*option.Value, error) {
 	p := parser{
 		scanner: scanner{file: name, text: text, line: 1},
 		world:   w,
+		path:    path,
 	}
 	return p.parseRoot()
 }

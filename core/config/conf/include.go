@@ -21,7 +21,7 @@ func (p *parser) include(word string, pos option.Position) error {
 	if !in.IsPlain() {
 		p.innermost().Value().OptionalInclude = true
 	}
-	roots, err := p.world.include(in)
+	roots, err := p.world.include(in, p.path)
 	if err == nil {
 		err = p.innermost().Join(roots)
 	}
@@ -42,7 +42,7 @@ func (p *parser) includeElements(word string) ([]*option.Value, error) {
 	if p.document != nil {
 		return []*option.Value{in.Field(pos).Value}, nil
 	}
-	roots, err := p.world.include(in)
+	roots, err := p.world.include(in, p.path)
 	if err != nil {
 		return nil, includeError(in, pos, err)
 	}
@@ -123,13 +123,13 @@ func (p *parser) refusePath(found string) error {
 	return p.fail("Expected include value but " + found)
 }
 
-// include reads and parses the files that a directive of the one being read names.
-func (w surroundings) include(in syntax.Inclusion) ([]*option.Value, error) {
+// include reads and parses the files that a directive of the one being read names. path is that of its parser.
+func (w surroundings) include(in syntax.Inclusion, path []string) ([]*option.Value, error) {
 	var roots []*option.Value
 	err := w.files.Each(in, func(file syntax.Files, data []byte) error {
 		inner := w
 		inner.files = file
-		root, err := inner.parse(file.Name(), data)
+		root, err := inner.parse(file.Name(), data, path)
 		roots = append(roots, root)
 		return err
 	})

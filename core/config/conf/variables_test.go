@@ -152,3 +152,24 @@ func TestVariableInAnEnvBlockKeepsItsText(t *testing.T) {
 		}
 	}
 }
+
+func TestVariableInAnIncludedEnvBlockKeepsItsText(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{"entry.conf": "env { PORT: $PORT }", "env.conf": "PORT: $PORT"}
+	readFile := func(path string) ([]byte, error) { return []byte(files[path]), nil }
+	env := option.TextMap("env")
+	for _, text := range []string{
+		"plugins: [{ include entry.conf }]", "plugins: [include entry.conf]", "plugins: [{ env { include env.conf } }]",
+	} {
+		root, err := Parse("test.conf", []byte(text), func(string) (string, bool) { return "443", true }, readFile)
+		if err != nil {
+			t.Fatal(text, err)
+		}
+		var report option.Report
+		plugin := find(t, root, "plugins").Value.List[0]
+		got := env.Get(option.NewTable(env).Read(option.NewNode("plugin", plugin.Pos, plugin, &report)))
+		if got["PORT"] != "443" || report.Err() != nil {
+			t.Errorf("%s: got %q and %v", text, got, report.Err())
+		}
+	}
+}
