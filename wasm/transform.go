@@ -199,6 +199,9 @@ func (t *transformer) portion(messages []transform.Message) int {
 	}
 	limit := min(int64(len(messages)), max(1, t.maxCallFuel()/2/(t.recentFuel.Load()+1)))
 	limit = min(limit, max(1, callOutput/(t.output.Load()+1)))
+	if d := t.plugin.manifest.Transform; d != nil && d.State == transform.Stateful {
+		limit = min(limit, int64(maxItems/d.Most())) // more items would end the instance, and with it the state
+	}
 	size := 0
 	for n := range messages[:limit] {
 		own := frame.MessageSize(&messages[n])
