@@ -26,6 +26,7 @@ type ingressQueue struct {
 	results   []publishResult
 	parts     []Message     // of the head's message, if that was split: those that have passed their transforms
 	drop      pipeline.Drop // of the head's message, or of its parts so far
+	decisive  *decisivePart // of the head's dropped parts so far, or nil
 	arena     buffer.Arena  // backs the changed parts of messages until the batch ends
 	io        *transformCall
 	call      *blockingCall    // in progress, or nil
@@ -179,8 +180,11 @@ func (q *ingressQueue) discard(it *ingressItem) {
 		q.reject(result, it.Reply, it.rejectedAs.Because(it.reason).At(it.stage.Name))
 	}
 	q.drop.Merge(pipeline.Drop{Kind: it.droppedAs, By: it.stage})
+	if result.splitBy != nil && it.droppedAs == pipeline.AnsweredDrop {
+		q.weighDroppedPart(it)
+	}
 	if nothingLeft := result.pending == 0 && len(q.parts) == 0; nothingLeft && !result.rejected {
-		q.publisher.answerDrop(it, result, q.drop)
+		q.answerWholeDrop(it, result)
 	}
 	q.completeSplit(result)
 	q.publisher.complete(result, &it.Message)

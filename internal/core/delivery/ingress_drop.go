@@ -15,18 +15,18 @@ import (
 func (d *Dispatcher) SetAckDirectory(f dropack.Directory) { d.ackingStreams.Store(&f) }
 
 // answerDrop responds in place of a stream to a message of which publish transforms have left nothing, or warns that
-// nobody does. last is the message, or the last of its parts.
-func (p *Publisher) answerDrop(last *ingressItem, result *publishResult, drop pipeline.Drop) {
+// nobody does. it is the message, or the part that stands for it.
+func (p *Publisher) answerDrop(it *ingressItem, result *publishResult, drop pipeline.Drop) {
 	s := &p.source
 	transforms := &s.dispatcher.transforms
 	switch {
-	case s.leaf != nil && forward.IsCopy(last.Header()): // its consumer takes any acknowledgement for a stored copy
-		p.rejectLeafRequest(result.subject, last.Reply, forward.DroppedBy(drop.By.Name))
+	case s.leaf != nil && forward.IsCopy(it.Header()): // its consumer takes any acknowledgement for a stored copy
+		p.rejectLeafRequest(result.subject, it.Reply, forward.DroppedBy(drop.By.Name))
 		return
-	case !last.expectsResponse(), s.acksByProtocol():
+	case !it.expectsResponse(), s.acksByProtocol():
 		return
 	case drop.Kind == pipeline.FailureDrop && s.split != nil:
-		s.split.noteDropped(last.Reply, []byte(split.NoAnswer))
+		s.split.noteDropped(it.Reply, []byte(split.NoAnswer))
 		return
 	case drop.Kind == pipeline.FailureDrop:
 		return
@@ -35,20 +35,69 @@ func (p *Publisher) answerDrop(last *ingressItem, result *publishResult, drop pi
 	case drop.Kind == pipeline.SilentDrop && transforms.WarnedOfDrop(drop.By):
 		return
 	}
-	stream, subject := p.streamOfDropped(last)
+	stream, subject := p.streamOfDropped(it)
 	switch known := stream.Name != ""; {
 	case known && drop.Kind == pipeline.AnsweredDrop:
-		dropped := transform.Message{Subject: subject, Reply: last.Reply, Header: last.Header()}
+		dropped := transform.Message{Subject: subject, Reply: it.Reply, Header: it.Header()}
 		answer := stream.Answer(drop.By.Name, &dropped)
 		if s.split != nil { // a leaf node has split the message, and its other parts may be stored
-			s.split.noteDropped(last.Reply, answer)
+			s.split.noteDropped(it.Reply, answer)
 		} else {
-			s.respondToSender(last.Reply, answer)
+			s.respondToSender(it.Reply, answer)
 		}
 	case known:
 		transforms.WarnOfSilentDrop(drop.By, s.account.name, stream.Name)
 	case drop.Kind == pipeline.AnsweredDrop:
 		transforms.WarnOfUnknownStream(drop.By, s.account.name, result.subject)
+	}
+}
+
+// decisivePart is the dropped part for which a split message is answered if no stream stores any of its parts.
+type decisivePart struct {
+	item    ingressItem
+	refused bool // its answer is an error
+}
+
+// weighDroppedPart chooses the decisive part among those that a stream would have acknowledged: the first whose answer
+// is an error, or else the first.
+func (q *ingressQueue) weighDroppedPart(it *ingressItem) {
+	decided := q.decisive != nil && q.decisive.refused
+	if decided || !it.expectsResponse() || forward.IsCopy(it.Header()) {
+		return
+	}
+	stream, subject := q.publisher.streamOfDropped(it)
+	if stream.Name == "" {
+		return
+	}
+	dropped := transform.Message{Subject: subject, Reply: it.Reply, Header: it.Header()}
+	_, refused := stream.Refusal(it.stage.Name, &dropped)
+	if q.decisive == nil || refused {
+		q.decisive = &decisivePart{*it, refused}
+	}
+}
+
+// answerWholeDrop answers the head's message, of which nothing is left. last is the message, or the last of its parts.
+func (q *ingressQueue) answerWholeDrop(last *ingressItem, result *publishResult) {
+	if q.decisive != nil {
+		last = &q.decisive.item
+	}
+	q.publisher.answerDrop(last, result, q.drop)
+}
+
+// answerPartialDrop is called before the remaining parts of the head's message are delivered. It notes the response in
+// case no stream stores them.
+func (q *ingressQueue) answerPartialDrop(result *publishResult) {
+	p := q.publisher
+	reachesStream := func(part Message) bool {
+		stream, _ := p.finalEntry(part.Subject).ackingStream(&p.source)
+		return stream.Name != ""
+	}
+	switch {
+	case q.drop.Kind == pipeline.FailureDrop && q.parts[0].expectsResponse() && !p.source.acksByProtocol():
+		p.source.split.noteDropped(q.parts[0].Reply, []byte(split.NoAnswer))
+	case q.drop.Kind == pipeline.AnsweredDrop && q.decisive != nil && !slices.ContainsFunc(q.parts, reachesStream):
+		p.answerDrop(&q.decisive.item, result, q.drop)
+		result.delivered = true // the stream is a responder
 	}
 }
 
@@ -61,9 +110,9 @@ type droppedParts struct {
 	answer []byte // or split.NoAnswer
 }
 
-// noteDropped records the answer for a dropped part. split.NoAnswer takes precedence.
+// noteDropped records the answer for a dropped part. split.NoAnswer takes precedence, and then an error.
 func (sm *splitMessage) noteDropped(reply, answer []byte) {
-	if sm.dropped == nil || string(answer) == split.NoAnswer {
+	if sm.dropped == nil || split.Outranks(answer, sm.dropped.answer) {
 		sm.dropped = &droppedParts{string(reply), answer}
 	}
 }

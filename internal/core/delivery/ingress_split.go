@@ -47,6 +47,7 @@ func (q *ingressQueue) completeSplit(result *publishResult) {
 		q.deliverParts(result)
 	}
 	q.drop = pipeline.Drop{}
+	q.decisive = nil
 	q.parts = emptied(q.parts)
 }
 
@@ -78,9 +79,7 @@ func (q *ingressQueue) deliverParts(result *publishResult) {
 	}
 	p.source.deliverSplit(func() {
 		p.source.split.streams = len(streams)
-		if q.drop.Kind == pipeline.FailureDrop && q.parts[0].expectsResponse() && !p.source.acksByProtocol() {
-			p.source.split.noteDropped(q.parts[0].Reply, []byte(split.NoAnswer))
-		}
+		q.answerPartialDrop(result)
 		for i := range q.parts {
 			p.deliverTransformed(p.finalEntry(q.parts[i].Subject), &q.parts[i], result)
 		}

@@ -34,11 +34,19 @@ const failureRank = 0
 
 // dropRank returns the rank of a [NoAck] outcome, which is above that of every acknowledgement.
 func dropRank(body []byte) int {
-	if string(body) == NoAnswer {
+	switch {
+	case string(body) == NoAnswer:
+		return math.MaxInt - 2
+	case isError(body): // an acknowledgement for the other parts would report a false success
 		return math.MaxInt - 1
 	}
 	return math.MaxInt
 }
+
+// Outranks reports whether the answer for one dropped part takes precedence over that for another.
+func Outranks(answer, other []byte) bool { return dropRank(answer) < dropRank(other) }
+
+func isError(body []byte) bool { return bytes.HasPrefix(body, []byte(`{"error"`)) }
 
 // NewTally returns the tally of a message for which so many streams must respond. Once all outcomes have been asked
 // for, call Take with nil.
@@ -86,7 +94,7 @@ func (o *Outcome) Read(block, body []byte, fromPeer bool) (streams int) {
 	switch {
 	case string(o.Block) == NoAck:
 		o.rank = dropRank(o.Body)
-	case len(o.Block) > 0, bytes.HasPrefix(o.Body, []byte(`{"error"`)):
+	case len(o.Block) > 0, isError(o.Body):
 		o.rank = failureRank
 	}
 	return streams

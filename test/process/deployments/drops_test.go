@@ -175,6 +175,29 @@ func TestSplitMessageIsAnsweredAsDroppedOnlyIfNoPartIsLeft(t *testing.T) {
 	})
 }
 
+func TestAnswerForDroppedPartsDoesNotDependOnTheirOrder(t *testing.T) {
+	onOneServerAndThree(t, func(t *testing.T, servers int) {
+		s := startFilterSite(t, servers, "")
+		scatter := with(scriptOn("publish", "parts"), `"emit": ">", "order": -1`)
+		scatter.Name = "scatter"
+		s.entry.as("sys").deploy(scatter, script(t, `return o.map(([subject, text]) => ({ subject, text }))`))
+		s.entry.as("app").subscribe("watched")
+		for _, hook := range storingHooks {
+			s.addStream(t, jetstream.StreamConfig{Name: "KV_" + hook, Subjects: []string{"$KV." + hook + ".>"}})
+			dropped := `["` + hook + `.a", "drop"]`
+			for other, want := range map[string]string{
+				`["$KV.` + hook + `.key", "drop"]`: "a write to a bucket must be stored",
+				`["plain.publish.a", "drop"]`:      dropAck(hook, hook),
+				`["watched", "keep"]`:              dropAck(hook, hook),
+				`["unwatched", "keep"]`:            dropAck(hook, hook),
+			} {
+				s.expectResponse(t, want, "parts", "["+dropped+","+other+"]")
+				s.expectResponse(t, want, "parts", "["+other+","+dropped+"]")
+			}
+		}
+	})
+}
+
 func TestTenantsDropIsAnsweredForAStreamBehindAServiceImport(t *testing.T) {
 	t.Parallel()
 	p := newProcess(t, "n1", jetStream+block)
