@@ -18,6 +18,27 @@ import (
 
 // This file keeps a command without --store from reporting success for an empty default store beside a full one.
 
+// holding ranks what a store holds.
+type holding int
+
+const (
+	noStreams holding = iota
+	// onlyMQTT is the state of MQTT, whose streams the first device creates in a new default store.
+	onlyMQTT
+	// userStreams is also what a store that cannot be read is taken to hold.
+	userStreams
+)
+
+func holdingOf(id storage.LogID, label string) holding {
+	switch {
+	case id != store.StreamOfLog(id).MessageLog() || rollout.IsModuleLog(id):
+		return noStreams
+	case strings.Contains(label, "/$MQTT_"):
+		return onlyMQTT
+	}
+	return userStreams
+}
+
 // checkDefaultStore fails if a command would save or check the default store, and only others have streams.
 func (s *storeSet) checkDefaultStore(ctx context.Context, cmd *cli.Command) error {
 	name := s.plan.Of(store.Default)
@@ -25,73 +46,87 @@ func (s *storeSet) checkDefaultStore(ctx context.Context, cmd *cli.Command) erro
 	if cmd.String("store") != "" || len(others) == 0 {
 		return nil
 	}
-	if has, err := s.hasStreams(ctx, name); has || err != nil {
-		return nil // the command itself reports why the store cannot be read
+	own := s.listedIn(name)
+	if own < userStreams { // the catalogue does not list an old copy
+		own = max(own, s.foundIn(ctx, name))
 	}
-	full := slices.DeleteFunc(others, func(other string) bool {
-		has, err := s.hasStreams(ctx, other)
-		return !has && err == nil
-	})
+	var full []string
+	for _, other := range others {
+		held := s.listedIn(other)
+		p := s.plan.Find(other)
+		if isListed := s.catalogued && (p == nil || !p.IsShared()); !isListed && own < userStreams {
+			held = max(held, s.foundIn(ctx, other))
+		}
+		if held > own {
+			full = append(full, other)
+		}
+	}
 	return emptyDefaultStore(cmd, name, full)
 }
 
-// hasStreams asks the catalogue, or else the store itself.
-func (s *storeSet) hasStreams(ctx context.Context, name string) (has bool, _ error) {
-	if slices.ContainsFunc(s.catalogue.In(name), isStreamLog) {
-		return true, nil
-	}
+// listedIn asks the catalogue what a store holds.
+func (s *storeSet) listedIn(name string) (held holding) {
+	s.catalogue.Each(func(id storage.LogID, store, label string) {
+		if store == name {
+			held = max(held, holdingOf(id, label))
+		}
+	})
+	return held
+}
+
+// foundIn asks a store itself what it holds.
+func (s *storeSet) foundIn(ctx context.Context, name string) (held holding) {
 	p := s.plan.Find(name)
-	if p == nil || !isDurable(p) || lacksFiles(p) || s.catalogued && !p.IsShared() {
-		return false, nil
+	if p == nil || !isDurable(p) || lacksFiles(p) {
+		return noStreams
 	}
 	opened, err := s.peek(storage.RequireExisting(ctx), p)
 	if errors.Is(err, errNoData) {
-		return false, nil
+		return noStreams
 	}
 	if err != nil {
-		return false, err
+		return userStreams
 	}
+	opened.RevealOldCopy()
 	session, _ := opened.Session()
 	err = storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
-		has = has || isStreamLog(l.ID)
+		held = max(held, holdingOf(l.ID, l.Label))
 		return nil
 	})
-	return has, errors.Join(err, s.closeStore(ctx, opened))
-}
-
-func isStreamLog(id storage.LogID) bool {
-	return id == store.StreamOfLog(id).MessageLog() && !rollout.IsModuleLog(id)
+	if errors.Join(err, s.closeStore(ctx, opened)) != nil {
+		return userStreams
+	}
+	return held
 }
 
 // checkRunningDefaultStore is checkDefaultStore for the stores of a running server. It returns the default one's name.
 func checkRunningDefaultStore(cmd *cli.Command, stores []contents) (name string, _ error) {
+	i := slices.IndexFunc(stores, func(s contents) bool { return slices.Contains(s.Roles, store.Default.String()) })
+	if i < 0 { // the server says why it has none
+		return "", nil
+	}
+	own := reportedIn(&stores[i])
 	var full []string
 	for _, s := range stores {
-		isDefault := slices.Contains(s.Roles, store.Default.String())
-		mayHaveStreams := s.Offline != "" || listsStreamLog(s)
-		switch {
-		case isDefault && mayHaveStreams:
-			return s.Name, nil
-		case isDefault:
-			name = s.Name
-		case mayHaveStreams && s.Survives != storage.SurvivesNothing.String():
+		if reportedIn(&s) > own && s.Survives != storage.SurvivesNothing.String() {
 			full = append(full, s.Name)
 		}
 	}
-	if name == "" { // the server says why it has none
-		return "", nil
-	}
-	return name, emptyDefaultStore(cmd, name, full)
+	return stores[i].Name, emptyDefaultStore(cmd, stores[i].Name, full)
 }
 
-func listsStreamLog(s contents) bool {
+func reportedIn(s *contents) (held holding) {
+	if s.Offline != "" {
+		return userStreams
+	}
 	for _, l := range s.Logs {
 		id, err := hex.DecodeString(l.ID)
-		if err != nil || len(id) != len(storage.LogID{}) || isStreamLog(storage.LogID(id)) {
-			return true
+		if err != nil || len(id) != len(storage.LogID{}) {
+			return userStreams
 		}
+		held = max(held, holdingOf(storage.LogID(id), l.Label))
 	}
-	return false
+	return held
 }
 
 // emptyDefaultStore returns the refusal of an empty default store, or nil if no other store is full.
@@ -103,7 +138,7 @@ func emptyDefaultStore(cmd *cli.Command, name string, full []string) error {
 	if cmd.Name == "backup" {
 		commands = "\n  " + remedy.Command(cmd, []string{"--all"}, "store")
 	}
-	return fmt.Errorf("the default store %q has no streams, so this would leave out the data in %s. "+
+	return fmt.Errorf("the default store %q has none of your streams, so this would leave out the data in %s. "+
 		"If you mean the empty store, add --store %[1]s. Otherwise run:%[3]s", name, storeTitles(full), commands)
 }
 

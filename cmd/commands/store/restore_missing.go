@@ -11,6 +11,8 @@ import (
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/streams/serverbackup"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -23,32 +25,29 @@ func (s *storeSet) settleMissing(ctx context.Context, out io.Writer, in *store.S
 	if err != nil {
 		return err
 	}
-	labels := s.labels()
-	replaced := s.replacedStreams(missing, labels, parts)
-	var lost []storage.LogID
-	var lostStreams []string
-	marks := s.marks()
+	labels, namesakes, marks := s.labels(), s.restoredLabels(parts), s.marks()
+	replaced := make(streamSet)
 	for _, log := range missing {
-		id := store.StreamOfLog(log)
-		isNamed := log == id.MessageLog() && labels[log] != ""
-		if !replaced[id] {
-			lost = append(lost, log)
-			if isNamed {
-				lostStreams = append(lostStreams, streamOfLabel(labels[log]))
-			}
-			continue
+		restored, isReplaced := namesakes[labels[log]]
+		if isReplaced {
+			replaced[store.StreamOfLog(log)] = true
+			marks.Forget(store.StreamOfLog(log))
+			fmt.Fprintf(out, "the backup's %s is in place of the lost stream of that name\n", streamTitle(restored))
 		}
-		if err := s.catalogue.Forget(log); err != nil {
+	}
+	var lost []string // the labels
+	for _, log := range missing {
+		if !replaced[store.StreamOfLog(log)] {
+			lost = append(lost, labels[log])
+		} else if err := s.catalogue.Forget(log); err != nil {
 			return err
-		}
-		if isNamed {
-			marks.Forget(id)
-			fmt.Fprintf(out, "the backup's %s is in place of the lost stream of that name, which was newer\n",
-				printable.Line(streamOfLabel(labels[log])))
 		}
 	}
 	if len(lost) > 0 {
-		s.reportLost(out, in, len(lost), lostStreams)
+		s.reportLost(out, in, lost)
+	}
+	if len(replaced) == 0 {
+		return nil
 	}
 	return marks.Save(marks.Unsaved())
 }
@@ -63,38 +62,39 @@ func (s *storeSet) missingLogs(ctx context.Context, in *store.Store) ([]storage.
 	return slices.DeleteFunc(s.catalogue.In(in.Name()), func(id storage.LogID) bool { return held[id] }), err
 }
 
-// replacedStreams returns the lost streams whose name a restored stream has. Such a stream was deleted, and then
-// created again or restored by itself. In a cluster, the metadata decides between two streams of one name.
-func (s *storeSet) replacedStreams(
-	missing []storage.LogID, labels map[storage.LogID]string, parts []restoredPart,
-) streamSet {
-	replaced := make(streamSet)
+// The label of a stream's message log is "js ACCOUNT/NAME messages"; see the engine's package layout.
+const (
+	labelPrefix = jetStreamKind + " "
+	labelSuffix = " messages"
+)
+
+// restoredLabels returns the restored streams by the catalogue's label for a message log of their name. A lost stream
+// with such a label was created again, or restored by itself, after the backup. The result is empty in a cluster, whose
+// metadata decides between two streams of one name.
+func (s *storeSet) restoredLabels(parts []restoredPart) map[string]serverbackup.Stream {
+	streams := make(map[string]serverbackup.Stream)
 	if configured.Replicated(s.options) {
-		return replaced
+		return streams
 	}
-	restored := make(map[string]bool)
 	for _, part := range parts {
-		for _, l := range part.Report.Logs {
-			restored[l.Label] = true
+		for _, stream := range part.Streams {
+			label := labelPrefix + stream.Account + "/" + stream.Name + labelSuffix
+			streams[label] = stream
+			streams[engine.LabelHash(label)] = stream // in a sealed store
 		}
 	}
-	for _, log := range missing {
-		hasName := labels[log] != "" // a sealed store hides the names
-		if isStreamLog(log) && hasName && restored[labels[log]] {
-			replaced[store.StreamOfLog(log)] = true
-		}
-	}
-	return replaced
+	return streams
 }
 
-// streamOfLabel turns the label of a message log, such as "js SHOP/ORDERS messages", into "SHOP/ORDERS".
-func streamOfLabel(label string) string {
-	return strings.TrimSuffix(strings.TrimPrefix(label, jetStreamKind+" "), " messages")
-}
-
-func (s *storeSet) reportLost(out io.Writer, in *store.Store, logs int, streams []string) {
+func (s *storeSet) reportLost(out io.Writer, in *store.Store, labels []string) {
 	fmt.Fprintf(out, "store %q still lacks %s that the backup does not have, so the server may not start.\n",
-		in.Name(), terminal.Counted(logs, "log"))
+		in.Name(), terminal.Counted(len(labels), "log"))
+	var streams []string
+	for _, label := range labels {
+		if name, isStream := strings.CutSuffix(label, labelSuffix); isStream {
+			streams = append(streams, strings.TrimPrefix(name, labelPrefix))
+		}
+	}
 	if len(streams) > 0 {
 		fmt.Fprintln(out, "They belong to these streams:", printable.List(streams))
 	}

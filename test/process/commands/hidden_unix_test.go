@@ -190,7 +190,14 @@ func TestParentOfALinkedFolderIsTheSameForAllData(t *testing.T) {
 
 func TestWholeRestoreReplacesALostStreamThatWasRestoredAlone(t *testing.T) {
 	t.Parallel()
-	const config = plainJetStream + liteBlock
+	t.Run("plain", func(t *testing.T) { restoreAfterLoss(t, plainJetStream+liteBlock, "LATER") })
+	sealed := strings.Replace(liteBlock, "lite.db", "lite.db, seal { key: hidden-word }", 1)
+	t.Run("sealed", func(t *testing.T) { restoreAfterLoss(t, plainJetStream+sealed, "") })
+}
+
+// restoreAfterLoss restores a lost store twice. lost is how the second restore names a stream that the backup lacks.
+func restoreAfterLoss(t *testing.T, config, lost string) {
+	t.Parallel()
 	s := newSwap(t, config)
 	s.store(t, "backup", "--all", "--out", "all").expect(t, succeeds)
 	s.check(s.js.DeleteStream(t.Context(), "OLD"))
@@ -204,7 +211,7 @@ func TestWholeRestoreReplacesALostStreamThatWasRestoredAlone(t *testing.T) {
 	s.create("LATER")
 	s.Stop()
 	must(t, os.Remove(s.path("lite.db")))
-	restored := s.store(t, "restore", "--from", "all").expect(t, succeeds, "still lacks 3 logs", "LATER")
+	restored := s.store(t, "restore", "--from", "all").expect(t, succeeds, "still lacks 3 logs", lost)
 	s.paste(t, firstRemedy(t, restored.stdout)).expect(t, succeeds)
 	s.start(config)
 	s.expect("OLD")

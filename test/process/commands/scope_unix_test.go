@@ -317,9 +317,11 @@ func TestEmptyDefaultStoreIsUsedIfItIsNamed(t *testing.T) {
 	t.Parallel()
 	s := newSwap(t, plainJetStream)
 	s.Reload(plainJetStream + liteBlock)
+	_, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "$MQTT_msgs", Subjects: []string{"$MQTT.msgs.>"}})
+	s.check(err)
 	refused := s.store(t, "backup", "--out", "b").expect(t, fails, `store "default"`)
 	s.paste(t, firstRemedy(t, refused.stderr)).expect(t, succeeds, "3 logs")
-	s.store(t, "backup", "--store", "lite", "--out", "empty").expect(t, succeeds, "0 logs")
+	s.store(t, "backup", "--store", "lite", "--out", "empty").expect(t, succeeds, "0 records")
 
 	s.create("NEW")
 	s.store(t, "backup", "--out", "online").expect(t, succeeds, `store "lite"`, `not in this backup: store "default"`)
