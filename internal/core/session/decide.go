@@ -134,6 +134,26 @@ func (c *Conn) CanPublishAfterClose(name []byte) bool {
 	return answer.Allowed
 }
 
+// PublishRequest returns the request that decides a publish, or nil if the lists of permissions settle it. It is for a
+// message that outlives the connection; see [Manager.Authorize].
+func (c *Conn) PublishRequest(name string) *auth.Request {
+	g, k := c.login.current(), decision.Key{Action: auth.Publish, Subject: name}
+	if ListedState(g.permissions, k) != decision.Undecided {
+		return nil
+	}
+	return NewRequest(g.attempt, g.identity, k)
+}
+
+// Authorize asks the chain on behalf of a connection that has ended. It blocks, and fails if there is no answer.
+func (m *Manager) Authorize(request *auth.Request) (bool, error) {
+	chain, canAsk := m.config.Authenticator.(decision.Chain)
+	if !canAsk {
+		return false, nil
+	}
+	answer, err := chain.Authorize(m.ctx, decision.Question{Request: request, Timeout: m.Settings().AuthTimeout})
+	return answer.Allowed, err
+}
+
 // awaitDecision is decide for the goroutine that serves the connection, once no message waits for a transform. It ends
 // the batch for the wait, so that it holds back neither its output nor a change of the transforms. It reports false if
 // the connection has closed.

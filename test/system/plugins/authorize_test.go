@@ -430,6 +430,53 @@ func TestAWillNeedsAYesWhenItIsPublished(t *testing.T) {
 	})
 }
 
+func TestADelayedWillNeedsAYesWhenItsDelayEnds(t *testing.T) {
+	const delay = 60
+	for name, endDelay := range map[string]func(s *policySite, ids []string){
+		"on time": func(*policySite, []string) { time.Sleep(delay * time.Second) },
+		"by a clean start": func(s *policySite, ids []string) {
+			for _, id := range ids {
+				s.device(5, mqtt.Connect{ID: id})
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPolicy(t, "", func(t *testing.T, s *policySite) {
+				wills := natsgo.Subscribe(t, s.admin, "room.*")
+				s.leaveWill("revoked", delay)
+				s.leaveWill("allowed", delay)
+				s.revoke("room.revoked")
+				s.last.Store(nil)
+				endDelay(s, []string{"revoked", "allowed"})
+				natsgo.Expect(t, wills, "room.allowed", "gone")
+				expectNothing(t, wills)
+				if r := s.last.Load(); r.User != "ann" || r.Account != "APP" || r.Topic != "room/"+r.ClientID {
+					t.Errorf("the request is %+v", r)
+				}
+			})
+		})
+	}
+}
+
+func TestADelayedWillKeepsItsYesDuringAnOutage(t *testing.T) {
+	withPolicy(t, "", func(t *testing.T, s *policySite) {
+		const delay = 60
+		wills := natsgo.Subscribe(t, s.admin, "room.*")
+		s.leaveWill("allowed", delay)
+		s.down.Store(true)
+		time.Sleep(delay * time.Second)
+		natsgo.Expect(t, wills, "room.allowed", "gone")
+	})
+}
+
+// leaveWill drops a device whose will on room/ID has a delay in seconds. It returns when the will is stored.
+func (s *policySite) leaveWill(id string, delay uint32) {
+	will := &mqtt.Packet{Topic: "room/" + id, Payload: "gone", Props: mqtt.Properties{WillDelayInterval: &delay}}
+	connect := mqtt.Connect{ID: id, Will: will, Props: mqtt.Properties{SessionExpiryInterval: new(2 * delay)}}
+	s.device(5, connect).Conn.Close()
+	time.Sleep(time.Second) // of virtual time, which passes only when the server is idle
+}
+
 func TestAWillIsJudgedByItsSubjectAfterMappingsAndBeforeTransforms(t *testing.T) {
 	withPolicy(t, "", func(t *testing.T, s *policySite) {
 		s.Stop()

@@ -246,6 +246,7 @@ func (s *Session) finish(d Disconnection) error {
 	if will != nil {
 		next.Will = will
 		will.Due = next.Disconnected.Add(will.delay)
+		will.Decided = s.question(will)
 	}
 	if s.subs.membersOutdated() {
 		_ = s.subs.storeMembers() // a failure of JetStream is reported below

@@ -23,6 +23,8 @@ type storedWill struct {
 	Due      time.Time     `json:"due"`
 	// Listed is set if the configuration has its user.
 	Listed *listing `json:"listed,omitempty"`
+	// Decided is set if an authorizer has allowed a will that waits for its delay.
+	Decided *question `json:"decided,omitempty"`
 
 	delay   time.Duration
 	subject []byte // after mappings and before transforms; see mayPublishWill
@@ -32,6 +34,12 @@ type storedWill struct {
 type listing struct {
 	Cluster string `json:"cluster"` // see Config.Cluster
 	Subject string `json:"subject"`
+}
+
+// question says whose authorizers have allowed a will, and what they were asked.
+type question struct {
+	Cluster string        `json:"cluster"` // see Config.Cluster
+	Request *auth.Request `json:"request"`
 }
 
 type willMessage struct {
@@ -96,6 +104,30 @@ func (a *account) withdrawn(w *storedWill) bool {
 		!m.settings.Load().allows(a.name, w.User, w.Listed.Subject)
 }
 
+// question returns nil unless the subject of a will needs the yes of an authorizer.
+func (s *Session) question(w *storedWill) *question {
+	request := s.conn.PublishRequest(string(w.subject))
+	if request == nil {
+		return nil
+	}
+	return &question{Cluster: s.account.manager.config.Cluster, Request: request}
+}
+
+// revoked asks again about a will that has waited for its delay, and reports whether the answer is no. A server outside
+// the will's cluster has other authorizers, and cannot tell.
+func (a *account) revoked(w *storedWill) bool {
+	m, q := a.manager, w.Decided
+	if q == nil || q.Request == nil || q.Cluster != m.config.Cluster {
+		return false
+	}
+	allowed, err := m.config.Broker.Sessions().Authorize(q.Request)
+	if err != nil { // an outage is no verdict, so the earlier yes counts
+		a.warnf("The will on %.256q in account %q cannot be decided again: %v", q.Request.Subject, a.name, err)
+		return false
+	}
+	return !allowed
+}
+
 func (s *Settings) allows(account, user, subject string) bool {
 	return s.Allows != nil && s.Allows(account, user, subject)
 }
@@ -119,6 +151,11 @@ func (a *account) publishWill(w *storedWill) {
 	if a.withdrawn(w) {
 		a.warnf("Discarding the will of user %q in account %q, who was removed or may no longer publish on %q",
 			w.User, a.name, w.Listed.Subject)
+		return
+	}
+	if a.revoked(w) {
+		a.warnf("Discarding the will of user %q in account %q, who may no longer publish on %.256q",
+			w.User, a.name, w.Decided.Request.Subject)
 		return
 	}
 	for _, m := range w.Messages {
