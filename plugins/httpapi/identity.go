@@ -113,21 +113,23 @@ func (c credentials) apply(o *nats.Options) {
 	o.Token = c.token
 }
 
+const standardInbox = "_INBOX"
+
 // permittedInbox returns the inbox prefix that a list of allowed subscriptions provides for, such as "_INBOX.ann".
+// It is empty if the list has none.
 func permittedInbox(allowed []string) string {
-	const standard = "_INBOX"
 	var own []string
 	for _, pattern := range allowed {
-		if subject.SubsetOf(standard+".*.*", pattern) {
-			return standard
+		if subject.SubsetOf(standardInbox+".*.*", pattern) {
+			return standardInbox
 		}
 		prefix, open := strings.CutSuffix(pattern, ".>")
-		if open && strings.HasPrefix(prefix, standard) && !subject.HasWildcard(prefix) {
+		if open && strings.HasPrefix(prefix, standardInbox) && !subject.HasWildcard(prefix) {
 			own = append(own, prefix)
 		}
 	}
 	if len(own) == 0 {
-		return standard
+		return ""
 	}
 	return own[0]
 }

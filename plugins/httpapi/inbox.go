@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // inbox receives the responses to requests. It subscribes at the first one, so that a user who may only publish causes
@@ -138,16 +140,17 @@ func (p *pendingRequest) end(settled bool) {
 func (c *client) newInboxPattern() string {
 	prefix := c.inboxPrefix
 	if prefix == "" {
-		prefix = permittedInbox(c.allowedSubscriptions())
+		lists := c.subscribeLists()
+		prefix = cmp.Or(permittedInbox(lists.Allow), permittedInbox(lists.Authorize), standardInbox)
 	}
 	return prefix + "." + nuid.Next() + ".*"
 }
 
-func (c *client) allowedSubscriptions() []string {
+func (c *client) subscribeLists() auth.Subjects {
 	if permissions := c.grant().Permissions; permissions != nil {
-		return permissions.Subscribe.Allow
+		return permissions.Subscribe
 	}
-	return nil
+	return auth.Subjects{}
 }
 
 // replySubject returns the nth subject that an inbox pattern matches.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"reflect"
 	"strings"
@@ -354,6 +355,31 @@ func TestHTTPCallersGetDecisionsOnTheJetStreamAPIAnd503InAnOutage(t *testing.T) 
 		expect("/v1/kv/b/other", http.StatusServiceUnavailable)
 		expect("/v1/subscribe/room.1", http.StatusServiceUnavailable)
 	})
+}
+
+func TestAnHTTPRequestFindsTheInboxThatTheListsProvide(t *testing.T) {
+	for _, lists := range []string{`authorize: "_INBOX_ann.>"`, `allow: "_INBOX_ann.>", authorize: ">"`} {
+		withPolicy(t, "", func(t *testing.T, s *policySite) {
+			s.Stop()
+			s.edit(annsSubscriptions, "subscribe { "+lists+" }")
+			s.Start()
+			admin := s.Connect(nats.UserInfo("admin", "pw"))
+			requests := natsgo.Subscribe(t, admin, "news")
+			go func() {
+				if m, err := requests.NextMsg(time.Minute); err == nil {
+					_ = m.Respond([]byte(m.Reply)) // the response is checked below
+				}
+			}()
+			response, err := vnet.HTTPClient().Post("http://ann:pw@"+policyHTTP+"/v1/request/news", "", nil)
+			must(t, err)
+			defer response.Body.Close()
+			body, err := io.ReadAll(response.Body)
+			must(t, err)
+			if !strings.HasPrefix(string(body), "_INBOX_ann.") {
+				t.Errorf("%s: got %s: %s", lists, response.Status, body)
+			}
+		})
+	}
 }
 
 func TestARequestDescribesAnMQTTFilter(t *testing.T) {
