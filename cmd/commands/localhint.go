@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -50,18 +52,43 @@ func couldUseFile(cmd *cli.Command) bool {
 }
 
 func isLoopback(server string) bool {
+	host := parseServer(server).Hostname()
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// parseServer returns an empty URL for an invalid address.
+func parseServer(server string) *url.URL {
 	if !strings.Contains(server, "://") {
 		server = "nats://" + server
 	}
 	address, err := url.Parse(server)
-	return err == nil && (address.Hostname() == "localhost" || net.ParseIP(address.Hostname()).IsLoopback())
+	if err != nil {
+		return new(url.URL)
+	}
+	return address
+}
+
+// addressedFiles returns the configuration files of the servers that a command may have meant. A remedy must not lead
+// from staging to production.
+func addressedFiles(cmd *cli.Command, running []admin.Origin) (files []string) {
+	port := cmp.Or(parseServer(cmd.String("server")).Port(), strconv.Itoa(nats.DefaultPort))
+	isAddressed := func(o admin.Origin) bool { return strconv.Itoa(o.Port) == port }
+	found := slices.ContainsFunc(running, isAddressed)
+	for _, o := range running {
+		mayBeMeant := !found && (o.Port == 0 || !cmd.IsSet("server"))
+		if isAddressed(o) || mayBeMeant {
+			files = append(files, o.File)
+		}
+	}
+	slices.Sort(files)
+	return slices.Compact(files)
 }
 
 func fileHint(ctx context.Context, cmd *cli.Command) string {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	hint := "To act as the operator of a server on this machine, name its configuration file:"
-	files := admin.RunningFiles(ctx)
+	files := addressedFiles(cmd, admin.RunningOrigins(ctx))
 	if len(files) == 0 {
 		hint = "For a server on this machine, name its configuration file, and run this as its user or as root:"
 		files = []string{packagedFile()}
@@ -79,7 +106,7 @@ func fileHint(ctx context.Context, cmd *cli.Command) string {
 // needsOwner reports whether -c alone would let a command change more than a tenant's login does.
 func needsOwner(cmd *cli.Command) bool {
 	changesTransforms := slices.Contains([]string{"deploy", "rollback", "remove"}, cmd.Name)
-	return changesTransforms && remedy.FlagNamed(cmd.Flags, "owner") != nil && !cmd.IsSet("owner")
+	return changesTransforms && remedy.FlagNamed(cmd.Flags, "owner") != nil && cmd.String("owner") == ""
 }
 
 // packagedFile returns the configuration file of the packaged service, or a placeholder.
@@ -96,9 +123,8 @@ func packagedFile() string {
 
 // commandWithFile returns the command line with -c in place of the flags of a client.
 func commandWithFile(cmd *cli.Command, file string) string {
-	flags := []string{"-c", file}
 	if needsOwner(cmd) {
-		flags = append(flags, "--owner", "ACCOUNT")
+		return remedy.Command(cmd, []string{"-c", file, "--owner", "ACCOUNT"}, "owner")
 	}
-	return remedy.Command(cmd, flags)
+	return remedy.Command(cmd, []string{"-c", file})
 }

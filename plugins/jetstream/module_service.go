@@ -46,6 +46,7 @@ func (s *moduleService) component() module.Component {
 		LameDuck:        s.lameDuck,
 		Stop:            s.stop,
 		Findings:        s.findings,
+		Reloaded:        s.reloaded,
 		Monitor: func(m *monitor.Source) {
 			m.Streams, m.StreamStats, m.Complaints, m.Queues = s.jsz, s.streamStats, s.health, s.queueStats
 			m.RaftGroups = s.raftGroups

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 )
 
 // Reassignment gives streams of one account to another while no server runs. Internal use: only the store commands
@@ -20,7 +20,9 @@ import (
 type Reassignment struct {
 	From, To string
 	Streams  []string
-	Progress Progress
+	// ReplaceEmpty lets a stream replace one of its name that has never had a message.
+	ReplaceEmpty bool
+	Progress     Progress
 	// Moved is called for each stream once it is in its new account alone.
 	Moved func(*api.RestoreRequest)
 }
@@ -35,6 +37,9 @@ func (r Reassignment) Run(ctx context.Context, o *config.Options, in engine.Opti
 	store.Store("")
 	storeOf := func(api.Storage) string { return store.Load().(string) }
 	return withStoppedServer(ctx, o, in, []string{r.From, r.To}, storeOf, func(js *JetStream) error {
+		settings := js.CurrentSettings()
+		settings.MaxFile = -1 // it would count a stream and its copy, and the server ends up with no more than before
+		js.Configure(settings)
 		from := js.OpenUnserved(r.From, AccountLimits{Limits: api.Unlimited()})
 		defer from.Close()
 		to := js.OpenUnserved(r.To, limits)
@@ -56,55 +61,109 @@ func (r Reassignment) Run(ctx context.Context, o *config.Options, in engine.Opti
 	})
 }
 
-func (r Reassignment) checkConflicts(from, to *UnservedAccount) error {
-	taken := slices.DeleteFunc(slices.Clone(r.Streams), func(name string) bool { return !to.Exists(name) })
-	if len(taken) > 0 {
-		return fmt.Errorf("account %q already has streams of these names: %s. Delete those, or choose the others "+
-			"with --stream", r.To, printable.List(taken))
+// namesake is what the new account has under the name of a stream.
+type namesake int
+
+const (
+	noNamesake    namesake = iota
+	finishedCopy           // an interrupted run has copied the stream, and has not deleted it
+	emptyNamesake          // it has never had a message
+	otherStream
+)
+
+func namesakeOf(original *stream, in *UnservedAccount) namesake {
+	s, err := in.account.stream(original.Name)
+	switch {
+	case err == api.ErrStreamNotFound:
+		return noNamesake
+	case err != nil: // it is offline
+		return otherStream
+	case s.engine.Created().Equal(original.engine.Created()) && isComplete(s.state(), original.state()):
+		return finishedCopy
+	case s.state().LastSeq == 0:
+		return emptyNamesake
 	}
+	return otherStream
+}
+
+// isComplete compares a copy with its original. The number of messages may differ, because messages expire.
+func isComplete(copied, original api.StreamState) bool {
+	return copied.LastSeq == original.LastSeq && copied.Consumers == original.Consumers
+}
+
+func (r Reassignment) checkConflicts(from, to *UnservedAccount) error {
+	namesakes := make(map[namesake][]string)
 	for _, name := range r.Streams {
 		s, err := from.account.stream(name)
 		if err != nil {
 			return fmt.Errorf("stream %q: %w", name, err)
 		}
-		if to.account.overlaps(s.Config()) {
+		kind := namesakeOf(s, to)
+		if kind == noNamesake && to.account.overlaps(s.Config()) {
 			return fmt.Errorf("the subjects of stream %q overlap with a stream of account %q", name, r.To)
 		}
+		namesakes[kind] = append(namesakes[kind], name)
+	}
+	if taken := namesakes[otherStream]; len(taken) > 0 {
+		return fmt.Errorf("account %q already has streams of these names: %s. Delete those, or choose the others "+
+			"with --stream", r.To, printable.List(taken))
+	}
+	if empty := namesakes[emptyNamesake]; len(empty) > 0 && !r.ReplaceEmpty {
+		return fmt.Errorf("account %q has streams of these names that have never had a message: %s. To replace them "+
+			"and their consumers, add --replace-empty", r.To, printable.List(empty))
 	}
 	return nil
 }
 
 func (r Reassignment) move(ctx context.Context, original *stream, to *UnservedAccount) error {
-	taken, err := original.takeSnapshot(ctx, true)
-	if err != nil {
-		return err
+	kind := namesakeOf(original, to)
+	if kind == emptyNamesake {
+		if err := to.Delete(ctx, original.Name); err != nil {
+			return err
+		}
 	}
-	moved := &api.RestoreRequest{Config: *original.Config(), State: taken.State}
-	if err := to.account.prepareRestore(&moved.Config); err != nil {
-		return err
+	if kind != finishedCopy {
+		if err := r.copy(ctx, original, to); err != nil {
+			return err
+		}
 	}
-	target := to.account.restoreTarget(&moved.Config)
-	target.FromOperator = true
-	target.Created = original.engine.Created() // or its mirrors and sources would take it for a new stream
-
-	reader, writer := io.Pipe()
-	var writing sync.WaitGroup
-	writing.Go(func() { _ = writer.CloseWithError(taken.Write(ctx, writer, nil)) }) // closing never fails
-	copied, err := to.account.restore(ctx, target, reader, r.Progress.accumulate(moved))
-	_ = reader.Close() // likewise
-	writing.Wait()
-	if err != nil {
-		return err
-	}
-
 	ctx = context.WithoutCancel(ctx) // the rest is short, and leaves the stream in one account
-	moved.State = copied.state()
-	if moved.State.LastSeq != taken.State.LastSeq || moved.State.Consumers != taken.State.Consumers {
-		return errors.Join(errors.New("its copy differs from it"), to.Delete(ctx, moved.Config.Name))
+	copied, err := to.account.stream(original.Name)
+	if err != nil {
+		return err
 	}
-	if err := (&UnservedAccount{original.account}).Delete(ctx, moved.Config.Name); err != nil {
+	moved := &api.RestoreRequest{Config: *copied.Config(), State: copied.state()}
+	if !isComplete(moved.State, original.state()) {
+		return errors.Join(errors.New("its copy differs from it"), to.Delete(ctx, original.Name))
+	}
+	if err := (&UnservedAccount{original.account}).Delete(ctx, original.Name); err != nil {
 		return fmt.Errorf("account %q has its copy, but it cannot be deleted: %w", r.To, err)
 	}
 	r.Moved(moved)
 	return nil
+}
+
+func (r Reassignment) copy(ctx context.Context, original *stream, to *UnservedAccount) error {
+	taken, err := original.takeSnapshot(ctx, true)
+	if err != nil {
+		return err
+	}
+	restore := &api.RestoreRequest{Config: *original.Config(), State: taken.State}
+	if err := to.account.prepareRestore(&restore.Config); err != nil {
+		return err
+	}
+	target := to.account.restoreTarget(&restore.Config)
+	target.FromOperator = true
+	target.Created = original.engine.Created() // or its mirrors and sources would take it for a new stream
+	target.Offsets, err = mirror.CarriedOffsets(ctx, original.engine, &restore.Config, original.js.Domain)
+	if err != nil {
+		return err
+	}
+	reader, writer := io.Pipe()
+	var writing sync.WaitGroup
+	writing.Go(func() { _ = writer.CloseWithError(taken.Write(ctx, writer, nil)) }) // closing never fails
+	_, err = to.account.restore(ctx, target, reader, r.Progress.accumulate(restore))
+	_ = reader.Close() // likewise
+	writing.Wait()
+	return err
 }

@@ -23,7 +23,7 @@ type MissingError struct {
 	store, location, catalogue string
 	example                    string       // the label of one of the logs, if any has one
 	held                       []labeledLog // what the store has
-	misplaced                  string       // another folder to which an earlier release has resolved the path
+	linkAdvice                 string       // see adviceOnLink
 	setAside                   bool         // the store has replaced a damaged one, for which replicas still wait
 	known                      bool         // the catalogue lists the identity of the store
 	syntax                     snippet.Syntax
@@ -37,9 +37,8 @@ func (e *MissingError) Error() string {
 		listed += fmt.Sprintf(", such as %q", e.example)
 	}
 	lines = append(lines, listed+". A relative path depends on the working directory.")
-	if e.misplaced != "" {
-		lines = append(lines, fmt.Sprintf("There is also a store in %s, where an earlier release has put it if it was "+
-			"started through a link to this folder. If that has the data, name it with an absolute path.", e.misplaced))
+	if e.linkAdvice != "" {
+		lines = append(lines, e.linkAdvice)
 	}
 	if e.setAside {
 		lines = append(lines, "If the files that were set aside have taken the place of its newer ones, restore a "+
@@ -146,9 +145,7 @@ func (p *Planned) missing(c *Catalogue, lost []storage.LogID, held []labeledLog)
 	for _, id := range lost {
 		e.example = max(e.example, entries[id].label)
 	}
-	if m := p.findMisplaced(c); m != nil {
-		e.misplaced = m.folder()
-	}
+	e.linkAdvice = p.adviceOnLink(c)
 	e.syntax = p.syntax
 	e.setAside = len(c.SetAside(p.Name)) > 0
 	return e

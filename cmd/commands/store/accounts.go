@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/nats-io/nkeys"
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/remedy"
@@ -33,8 +34,11 @@ func (s *storeSet) mayHaveAccount(name string) bool {
 	if name == config.DefaultAccount || o.Account(name) != nil || o.AccountTemplate(name) != nil {
 		return true
 	}
+	if configured.OperatorMode(o) {
+		return nkeys.IsValidPublicAccountKey(name)
+	}
 	if len(o.Auth) == 0 {
-		return configured.OperatorMode(o)
+		return false
 	}
 	registry, err := host.NewRegistry(s.drivers)
 	if err != nil {
@@ -44,9 +48,17 @@ func (s *storeSet) mayHaveAccount(name string) bool {
 	return err == nil && chain.ResolvesAccounts()
 }
 
+func (s *storeSet) mayGetStreams(account string) bool {
+	isSystem := account == configured.SystemAccount(s.options)
+	return !isSystem && s.mayHaveAccount(account) && configured.MayUseJetStream(s.options, account)
+}
+
 // notEnabled is the error for an account that cannot get streams.
 func (s *storeSet) notEnabled(account string) error {
 	err := fmt.Errorf("JetStream is not enabled for account %q", account)
+	if configured.OperatorMode(s.options) && !nkeys.IsValidPublicAccountKey(account) {
+		return fmt.Errorf("%w: in operator mode, give the account's public key", err)
+	}
 	enabled := slices.Sorted(maps.Keys(configured.JetStreamAccounts(s.options)))
 	if len(enabled) == 0 || !configured.JetStream(s.options) {
 		return err

@@ -33,7 +33,7 @@ func holdingOf(id storage.LogID, label string) holding {
 	switch {
 	case id != store.StreamOfLog(id).MessageLog() || rollout.IsModuleLog(id):
 		return noStreams
-	case strings.Contains(label, "/$MQTT_"):
+	case strings.Contains(label, "/"+mqttPrefix):
 		return onlyMQTT
 	}
 	return userStreams

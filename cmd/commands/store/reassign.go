@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/base/printable"
@@ -30,6 +32,7 @@ func reassignCommand(drivers daemon.Drivers) *cli.Command {
 			&cli.StringFlag{Name: "from", Required: true, OnlyOnce: true, Usage: "`ACCOUNT` that has the streams"},
 			&cli.StringFlag{Name: "to", Required: true, OnlyOnce: true, Usage: "`ACCOUNT` that gets them"},
 			&cli.StringSliceFlag{Name: "stream", Usage: "move only the stream `NAME`; can be repeated"},
+			&cli.BoolFlag{Name: "replace-empty", Usage: "replace streams of --to that have never had a message"},
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.String("from") == cmd.String("to") {
@@ -47,10 +50,9 @@ func reassignCommand(drivers daemon.Drivers) *cli.Command {
 func reassign(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	from, to := cmd.String("from"), cmd.String("to")
 	if configured.Replicated(s.options) {
-		return errors.New("the server belongs to a cluster: while both accounts have JetStream, " +
-			"use `nats account backup` in one and `nats account restore` in the other")
+		return errors.New("the server belongs to a cluster. " + configured.MoveInCluster)
 	}
-	if !s.mayHaveAccount(to) {
+	if !s.mayGetStreams(to) {
 		return s.notEnabled(to)
 	}
 	stored, err := s.storedStreams(ctx)
@@ -60,9 +62,14 @@ func reassign(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	if len(stored[from]) == 0 {
 		return fmt.Errorf("account %q has no streams%s", from, stored.otherAccounts())
 	}
-	chosen := stored[from]
-	if cmd.IsSet("stream") {
+	chosen := slices.Clone(stored[from])
+	// The streams of MQTT belong together, and no other stream depends on them.
+	hasDevices := slices.ContainsFunc(stored[to], isOfMQTT) && slices.ContainsFunc(chosen, isOfMQTT)
+	switch {
+	case cmd.IsSet("stream"):
 		chosen = slices.Compact(slices.Sorted(slices.Values(cmd.StringSlice("stream"))))
+	case hasDevices:
+		chosen = slices.DeleteFunc(chosen, isOfMQTT)
 	}
 	progress := newBar(cmd.Root().ErrWriter)
 	defer progress.end()
@@ -70,16 +77,27 @@ func reassign(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		progress.end()
 		printStream(cmd, "moved", about)
 	}
-	r := jetstream.Reassignment{From: from, To: to, Streams: chosen, Progress: progress.stream, Moved: moved}
+	r := jetstream.Reassignment{
+		From: from, To: to, Streams: chosen, ReplaceEmpty: cmd.Bool("replace-empty"),
+		Progress: progress.stream, Moved: moved,
+	}
 	if err := r.Run(ctx, s.options, engine.Options{Stores: daemon.Shelves(s), Log: s.log}); err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.Root().Writer, "account %q now has these streams of account %q\n", to, from)
-	left := slices.DeleteFunc(slices.Clone(stored[from]), func(name string) bool {
-		return slices.Contains(chosen, name)
-	})
+	fmt.Fprintf(cmd.Root().Writer, "moved %s from account %q to account %q\n",
+		terminal.Counted(len(chosen), "stream"), from, to)
+	left := slices.DeleteFunc(stored[from], func(name string) bool { return slices.Contains(chosen, name) })
 	if len(left) > 0 {
 		fmt.Fprintf(s.notes, "not moved: %s\n", printable.List(left))
 	}
+	if hasDevices && !cmd.IsSet("stream") {
+		return fmt.Errorf("account %q has MQTT sessions and retained messages of its own. To replace them, delete "+
+			"its streams that begin with %s and run this again", to, mqttPrefix)
+	}
 	return nil
 }
+
+// mqttPrefix begins the names of the streams in which MQTT keeps its state.
+const mqttPrefix = "$MQTT_"
+
+func isOfMQTT(stream string) bool { return strings.HasPrefix(stream, mqttPrefix) }

@@ -95,7 +95,7 @@ func restoreFile(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", datafile.Title(name), err)
 	}
-	return nil
+	return s.stillLost
 }
 
 // checkStopped fails if a server has locked the stores. It lets a command refuse before it reads its input.

@@ -1,7 +1,7 @@
 package store
 
 import (
-	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -19,15 +19,20 @@ import (
 
 // This file handles the logs that the catalogue lists for a restored store, and the backup does not have.
 
-// settleMissing forgets the lost streams that the backup replaces, and says what to do about the other lost logs.
-func (s *storeSet) settleMissing(ctx context.Context, out io.Writer, in *store.Store, parts []restoredPart) error {
-	missing, err := s.missingLogs(ctx, in)
-	if err != nil {
-		return err
+// settleLost forgets the lost streams that the backup replaces, and says what to do about the other lost logs.
+func (s *storeSet) settleLost(out io.Writer, in *store.Store, parts []restoredPart) error {
+	for _, part := range parts {
+		for _, l := range part.Report.Logs {
+			delete(s.lost, l.ID)
+		}
+	}
+	lost := slices.DeleteFunc(s.catalogue.In(in.Name()), func(id storage.LogID) bool { return !s.lost[id] })
+	if len(lost) == 0 {
+		return nil
 	}
 	labels, namesakes, marks := s.labels(), s.restoredLabels(parts), s.marks()
 	replaced := make(streamSet)
-	for _, log := range missing {
+	for _, log := range lost {
 		restored, isReplaced := namesakes[labels[log]]
 		if isReplaced {
 			replaced[store.StreamOfLog(log)] = true
@@ -35,31 +40,18 @@ func (s *storeSet) settleMissing(ctx context.Context, out io.Writer, in *store.S
 			fmt.Fprintf(out, "the backup's %s is in place of the lost stream of that name\n", streamTitle(restored))
 		}
 	}
-	var lost []string // the labels
-	for _, log := range missing {
+	var remaining []string // the labels
+	for _, log := range lost {
 		if !replaced[store.StreamOfLog(log)] {
-			lost = append(lost, labels[log])
+			remaining = append(remaining, labels[log])
 		} else if err := s.catalogue.Forget(log); err != nil {
 			return err
 		}
 	}
-	if len(lost) > 0 {
-		s.reportLost(out, in, lost)
-	}
-	if len(replaced) == 0 {
-		return nil
+	if len(remaining) > 0 {
+		s.stillLost = errors.Join(s.stillLost, s.lostError(in, remaining))
 	}
 	return marks.Save(marks.Unsaved())
-}
-
-func (s *storeSet) missingLogs(ctx context.Context, in *store.Store) ([]storage.LogID, error) {
-	held := make(map[storage.LogID]bool)
-	session, _ := in.Session()
-	err := storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
-		held[l.ID] = true
-		return nil
-	})
-	return slices.DeleteFunc(s.catalogue.In(in.Name()), func(id storage.LogID) bool { return held[id] }), err
 }
 
 // The label of a stream's message log is "js ACCOUNT/NAME messages"; see the engine's package layout.
@@ -86,18 +78,18 @@ func (s *storeSet) restoredLabels(parts []restoredPart) map[string]serverbackup.
 	return streams
 }
 
-func (s *storeSet) reportLost(out io.Writer, in *store.Store, labels []string) {
-	fmt.Fprintf(out, "store %q still lacks %s that the backup does not have, so the server may not start.\n",
-		in.Name(), terminal.Counted(len(labels), "log"))
+func (s *storeSet) lostError(in *store.Store, labels []string) error {
 	var streams []string
 	for _, label := range labels {
 		if name, isStream := strings.CutSuffix(label, labelSuffix); isStream {
 			streams = append(streams, strings.TrimPrefix(name, labelPrefix))
 		}
 	}
+	named := ""
 	if len(streams) > 0 {
-		fmt.Fprintln(out, "They belong to these streams:", printable.List(streams))
+		named = "They belong to these streams: " + printable.List(streams) + ". "
 	}
-	fmt.Fprintf(out, "Restore a later backup, or give them up:\n  trellis store repair -c %s --store %s --yes\n",
-		shellword.Quote(s.file), shellword.Quote(in.Name()))
+	return fmt.Errorf("store %q still lacks %s that the backup does not have, so the server does not start.\n"+
+		"%sRestore a later backup, or give them up:\n  trellis store repair -c %s --store %s --yes",
+		in.Name(), terminal.Counted(len(labels), "log"), named, shellword.Quote(s.file), shellword.Quote(in.Name()))
 }

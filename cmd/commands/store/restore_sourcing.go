@@ -24,19 +24,27 @@ func (r *streamRestore) noteSourcing(configs []api.StreamConfig, err error) {
 		return
 	}
 	isRestored := func(source *api.StreamSource) bool { return source.Name == r.Name && source.External == nil }
-	var names []string
+	var names, mirrors []string
 	for _, c := range configs {
 		if slices.ContainsFunc(c.Sources, isRestored) {
 			names = append(names, c.Name)
 		}
+		if c.Mirror != nil && isRestored(c.Mirror) {
+			mirrors = append(mirrors, c.Name)
+		}
+	}
+	slices.Sort(names)
+	slices.Sort(mirrors)
+	if len(mirrors) > 0 {
+		r.notes = append(r.notes, fmt.Sprintf("warning: %s: each mirrors %s, and stops if it has messages after "+
+			"sequence %d. `trellis doctor` then says what to do", printable.List(mirrors), printable.Line(r.Name), r.Last))
 	}
 	if len(names) == 0 {
 		return
 	}
-	slices.Sort(names)
 	r.notes = append(r.notes, fmt.Sprintf("warning: %s: each has %s as a source, and copies its messages again. "+
-		"To avoid that, remove a source before the restore, and add it again afterwards",
-		printable.List(names), printable.Line(r.Name)))
+		"To avoid that, remove a source before the restore, and add it again with opt_start_seq %d",
+		printable.List(names), printable.Line(r.Name), r.Last+1))
 }
 
 // runningConfigs lists the streams of the connection's account.

@@ -78,7 +78,7 @@ func (s *storeSet) writeParts(
 		}
 	}
 	for in := range backups {
-		if err := s.settleMissing(ctx, out, in, parts); err != nil {
+		if err := s.settleLost(out, in, parts); err != nil {
 			return err
 		}
 	}

@@ -58,6 +58,10 @@ type storeSet struct {
 	catalogued bool
 
 	open []*store.Store
+	// lost has the logs that keep the server from starting: the catalogue lists them, and their store lacks them.
+	lost map[storage.LogID]bool
+	// stillLost is the result of a restore that is complete, but has not brought all of those back.
+	stillLost error
 }
 
 // step is a command's work on a stopped server.
@@ -102,7 +106,7 @@ func loadStoreSet(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers)
 		return nil, err
 	}
 	s := &storeSet{
-		file: file, options: o, drivers: drivers, plan: plan, notes: notes,
+		file: file, options: o, drivers: drivers, plan: plan, notes: notes, lost: make(map[storage.LogID]bool),
 		log: slog.New(slog.NewTextHandler(notes, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	if cmd.Bool("here") {
@@ -283,6 +287,9 @@ func (s *storeSet) openPlanned(
 	}
 	s.open = append(s.open, opened)
 	if missing, lacks := errors.AsType[*store.MissingError](err); lacks {
+		for _, id := range missing.Logs {
+			s.lost[id] = true
+		}
 		return opened, missing.Logs, nil
 	}
 	if mustExist && s.plan.Dir() != "" && stopped.IsUnused(s.plan.Dir()) { // a database opens even if it is a wrong one

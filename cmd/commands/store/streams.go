@@ -18,7 +18,6 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -29,8 +28,7 @@ func (s *storeSet) streams(
 	ctx context.Context, account string, in engine.Stores, target string, do func(*jetstream.UnservedAccount) error,
 ) error {
 	_, readOnly := in.(readOnlyStores)
-	mayGetStreams := s.mayHaveAccount(account) && configured.MayUseJetStream(s.options, account)
-	if !readOnly && !mayGetStreams {
+	if !readOnly && !s.mayGetStreams(account) {
 		return s.notEnabled(account)
 	}
 	if err := s.openRest(ctx); err != nil {

@@ -120,22 +120,17 @@ func FindByProcess(ctx context.Context, pid int) string {
 	return found[0]
 }
 
-// RunningFiles returns the configuration files of the daemons that this user can reach, and that respond before ctx
-// ends. Releases before 0.9 do not report theirs.
-func RunningFiles(ctx context.Context) []string {
+// RunningOrigins describes the daemons with a configuration file that this user can reach, and that respond before ctx
+// ends. Releases before 0.9 do not report their file.
+func RunningOrigins(ctx context.Context) []Origin {
 	sockets := listening(ctx, clientFolders(""), func([]string) bool { return true })
-	files := make([]string, len(sockets))
+	origins := make([]Origin, len(sockets))
 	var asking sync.WaitGroup
 	for i, socket := range sockets {
-		asking.Go(func() {
-			var origin Origin
-			_ = Socket(socket).Exchange(ctx, AskOrigin.Name(), nil, &origin) // a failure leaves it empty
-			files[i] = origin.File
-		})
+		asking.Go(func() { _ = Socket(socket).Exchange(ctx, AskOrigin.Name(), nil, &origins[i]) }) // it stays empty
 	}
 	asking.Wait()
-	slices.Sort(files)
-	return slices.DeleteFunc(slices.Compact(files), func(file string) bool { return file == "" })
+	return slices.DeleteFunc(origins, func(o Origin) bool { return o.File == "" })
 }
 
 func listening(ctx context.Context, folders []string, matches func(parts []string) bool) (paths []string) {

@@ -26,7 +26,12 @@ func MayUseJetStream(o *config.Options, name string) bool {
 	return OperatorMode(o) || len(o.Auth) > 0 // only a running server can ask a resolver
 }
 
-// UnservedStreams describes the streams that a single server stores for an account without JetStream.
+// MoveInCluster says how streams get into another account where `trellis store reassign` does not work.
+const MoveInCluster = "To move the streams into another account, go back to the former configuration, and run " +
+	"`nats account backup FOLDER` as a user of their account. Then use the new configuration, and run " +
+	"`nats account restore FOLDER` as a user of the new account."
+
+// UnservedStreams describes the streams that a server stores for an account without JetStream.
 func UnservedStreams(o *config.Options, account string, streams []string) diagnosis.Condition {
 	summary := "has stored streams that no client can reach, because the account has no JetStream: " +
 		printable.List(slices.Sorted(slices.Values(streams)))
@@ -39,10 +44,14 @@ func UnservedStreams(o *config.Options, account string, streams []string) diagno
 		}
 	}
 	from := shellword.Quote(printable.Line(account))
-	advice += fmt.Sprintf("To move them into another account with their consumers, stop the server and run "+
-		"`trellis store reassign %s --from %s --to %s`; streams in memory end with the server. "+
-		"To delete them, run `nats server account purge %[2]s` as a user of the system account.",
-		StoreCommandFlags(o), from, shellword.Quote(target))
+	if Replicated(o) {
+		advice += MoveInCluster
+	} else {
+		advice += fmt.Sprintf("To move them into another account with their consumers, stop the server and run "+
+			"`trellis store reassign %s --from %s --to %s`; streams in memory end with the server.",
+			StoreCommandFlags(o), from, shellword.Quote(target))
+	}
+	advice += fmt.Sprintf(" To delete them, run `nats server account purge %s` as a user of the system account.", from)
 	return diagnosis.Wait("its account", summary, advice)
 }
 
@@ -52,7 +61,8 @@ func StoreCommandFlags(o *config.Options) string {
 		return "-c CONFIG"
 	}
 	flags := []string{"-c", shellword.Quote(o.Written.Pos().File)}
-	if o.StoreDir != o.Written.String("store_dir") { // from the server's command line
+	hasOnlyFlag := JetStream(o) && !o.Written.Has("jetstream") && o.StoreDir != "" // -js enables it
+	if hasOnlyFlag || o.StoreDir != o.Written.String("store_dir") {                // from the server's command line
 		flags = append(flags, "--store_dir", shellword.Quote(o.StoreDir))
 	}
 	return strings.Join(flags, " ")

@@ -166,6 +166,9 @@ func (a *adminSocket) handler() http.Handler {
 
 func (a *adminSocket) origin(struct{}) (origin admin.Origin, err error) {
 	origin.Variables = a.config.Variables.Hashes()
+	if address, listens := a.broker.Addr().(*net.TCPAddr); listens {
+		origin.Port = address.Port
+	}
 	if a.config.File != "" {
 		origin.File, err = abspath.Of(a.config.File)
 	}

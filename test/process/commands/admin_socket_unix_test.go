@@ -138,11 +138,15 @@ func TestCommandWithoutAccessPrintsTheOneThatWorks(t *testing.T) {
 
 func TestRemedyForAWrongPasswordDoesNotDeployToEveryAccount(t *testing.T) {
 	t.Parallel()
+	server.Start(t, server.Options{Config: "deployments {}"})
 	s := server.Start(t, server.Options{Config: plainJetStream + `
 		accounts { A { users: [{ user: ann, password: right }] }, B { users: [{ user: bob, password: right }] } }
 		deployments { accounts: [A, B] }`})
 	refused := run(t, "plugin", "deploy", "same", "--driver", "identity", "--on", "publish", "--subjects", "orders",
-		"-s", s.URL(""), "--user=ann", "--pass", "wrong").expect(t, fails)
+		"-s", s.URL(""), "--user=ann", "--pass", "wrong", "--owner", "").expect(t, fails)
+	if printed := remedies(refused.stderr); len(printed) != 1 {
+		t.Errorf("the remedies are not for that server alone: %q", printed)
+	}
 	folder := filepath.Join(filepath.Base(filepath.Dir(s.Path(""))), filepath.Base(s.Path("")))
 	lines := strings.Split(refused.stderr, "\n")
 	i := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, folder) })

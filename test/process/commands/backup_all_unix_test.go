@@ -177,5 +177,5 @@ func TestRestoreReportsLostLogsThatAreNewerThanTheBackup(t *testing.T) {
 	s.create("LATER")
 	s.Stop()
 	s.check(os.RemoveAll(s.path("main")))
-	s.store(t, "restore", "--from", "all", "--replace").expect(t, succeeds, `store "main" still lacks 3 logs`)
+	s.store(t, "restore", "--from", "all", "--replace").expect(t, fails, `store "main" still lacks 3 logs`)
 }

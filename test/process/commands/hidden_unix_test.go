@@ -71,7 +71,8 @@ func TestStreamsFromBeforeTheFirstAccountAreNamedAndMoved(t *testing.T) {
 			s.source("OLD")
 			s.expectCopiedOnce(swapMessages + 1)
 			if how == "reload" {
-				s.Reload(config + shopAccount)
+				s.write(t, "server.conf", config+shopAccount)
+				s.runLine("config reload -c server.conf").expect(t, succeeds, "ALL, OLD")
 			} else {
 				s.Stop()
 				s.startAs("shop", config+shopAccount)
@@ -89,6 +90,79 @@ func TestStreamsFromBeforeTheFirstAccountAreNamedAndMoved(t *testing.T) {
 			s.runLine("doctor -c server.conf").expect(t, succeeds)
 			s.expectCopiedOnce(swapMessages + 2)
 			s.check(s.js.DeleteStream(t.Context(), "ALL"))
+			s.expect("OLD")
+		})
+	}
+}
+
+func TestReassignedSourcesGoOnWhereTheyWere(t *testing.T) {
+	t.Parallel()
+	s, ctx := newSwap(t, plainJetStream), t.Context()
+	queue := jetstream.WorkQueuePolicy
+	for _, config := range []jetstream.StreamConfig{
+		{Name: "JOBS", Retention: queue},
+		{Name: "ARCHIVE", Sources: []*jetstream.StreamSource{{Name: "JOBS"}}},
+		{Name: "TASKS", Retention: queue},
+		{Name: "MIRROR", Mirror: &jetstream.StreamSource{Name: "TASKS"}},
+	} {
+		_, err := s.js.CreateStream(ctx, config)
+		s.check(err)
+	}
+	drain := func(copies uint64) {
+		for upstream, reader := range map[string]string{"JOBS": "ARCHIVE", "TASKS": "MIRROR"} {
+			_, err := s.js.Publish(ctx, upstream, nil)
+			s.check(err)
+			poll.Until(t, func() error {
+				if left, copied := s.messagesIn(upstream), s.messagesIn(reader); left != 0 || copied != copies {
+					return fmt.Errorf("%s has %d messages, and %s has %d", upstream, left, reader, copied)
+				}
+				return nil
+			})
+		}
+	}
+	drain(1)
+	s.source("OLD")
+	s.expectCopiedOnce(swapMessages + 1)
+	all, err := s.js.Stream(ctx, "ALL")
+	s.check(err)
+	s.check(all.Purge(ctx))
+	s.Stop()
+
+	s.write(t, "server.conf", plainJetStream+shopAccount)
+	s.store(t, "reassign", "--from", "$G", "--to", "SHOP").expect(t, succeeds, "moved 6 streams")
+	s.startAs("shop", plainJetStream+shopAccount)
+	drain(2)
+	s.expectCopiedOnce(1)
+}
+
+func TestReassignWorksWithFlagsLimitsAndEmptyNamesakes(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		config string
+		args   []string
+	}{
+		"flags":       {"", []string{"-js", "-sd", "data"}},
+		"store_dir":   {"store_dir: data\n", []string{"-js"}},
+		"nearly full": {"jetstream { store_dir: data, max_file: 1MB }\n", nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			start := func(s *swap) {
+				s.Server = server.Start(t, server.Options{Config: test.config + shopAccount, Dir: s.dir, Args: test.args})
+				s.loginAs("shop")
+			}
+			s := newSwap(t, test.config+"max_pending: 64MB\n", test.args...)
+			_, err := s.js.Publish(t.Context(), "OLD", make([]byte, 600<<10))
+			s.check(err)
+			s.Stop()
+			start(s)
+			move := firstRemedy(t, s.WaitForAt("WRN", "store reassign").Text)
+			_, err = s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "OLD"})
+			s.check(err)
+			s.Stop()
+			s.paste(t, move).expect(t, fails, "--replace-empty")
+			s.paste(t, move+" --replace-empty").expect(t, succeeds)
+			start(s)
 			s.expect("OLD")
 		})
 	}
@@ -149,7 +223,12 @@ var parentPaths = map[string]struct {
 		[]string{"data/checkpoint.1", "data/checkpoint.2", "data/journal", "data/segments", "data/lock"},
 	},
 	"file store": {`jetstream { store_dir: data }, storage { main { driver: file, dir: "../../main" } }`, []string{"main"}},
-	"SQLite":     {`jetstream {}, storage { lite { driver: sqlite, file: "../../lite.db" } }`, []string{"lite.db"}},
+	"tiered": {
+		`jetstream { store_dir: data }, storage { main { driver: tiered
+			local { driver: file, dir: "../../main" }, objects { driver: dir, dir: "../../objects" } } }`,
+		[]string{"main", "objects"},
+	},
+	"SQLite": {`jetstream {}, storage { lite { driver: sqlite, file: "../../lite.db" } }`, []string{"lite.db"}},
 }
 
 func TestParentOfALinkedFolderIsTheSameForAllData(t *testing.T) {
@@ -182,6 +261,9 @@ func TestParentOfALinkedFolderIsTheSameForAllData(t *testing.T) {
 			if out, err := exec.Command("sh", "-c", move).CombinedOutput(); move == "" || err != nil {
 				t.Fatalf("the remedy fails with %v: %s\n%s", err, out, refused.Stderr())
 			}
+			if left, _ := filepath.Glob(filepath.Join(outside, "objects")); len(left) > 0 {
+				t.Errorf("the remedy leaves %s behind", left)
+			}
 			r.startInShell(layout.config)
 			r.expect("OLD")
 		})
@@ -211,8 +293,8 @@ func restoreAfterLoss(t *testing.T, config, lost string) {
 	s.create("LATER")
 	s.Stop()
 	must(t, os.Remove(s.path("lite.db")))
-	restored := s.store(t, "restore", "--from", "all").expect(t, succeeds, "still lacks 3 logs", lost)
-	s.paste(t, firstRemedy(t, restored.stdout)).expect(t, succeeds)
+	restored := s.store(t, "restore", "--from", "all").expect(t, fails, "still lacks 3 logs", lost)
+	s.paste(t, firstRemedy(t, restored.stderr)).expect(t, succeeds)
 	s.start(config)
 	s.expect("OLD")
 }

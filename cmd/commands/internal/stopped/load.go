@@ -43,11 +43,25 @@ func load(file, storeDir string, drivers host.Drivers) (*config.Options, *store.
 			o.JetStream.StoreDir = ""
 		}
 	}
+	if storeDir != "" && o.JetStream == nil && o.Storage == nil && o.Streaming == nil {
+		// Such a server has stores only if it gets -js too.
+		if err := enableJetStream(o); err != nil {
+			return nil, nil, err
+		}
+	}
 	if o.Storage != nil && isInvokedByRoot() {
 		inlineConnectionStrings(o.Storage)
 	}
 	plan, err := store.NewPlan(o, host.NewPlugins(registry, nil, ""))
 	return o, plan, err
+}
+
+func enableJetStream(o *config.Options) error {
+	flags, err := config.ParseFlags([]string{"-js"})
+	if err != nil {
+		return err
+	}
+	return flags.Overrides.Apply(o)
 }
 
 // inlineConnectionStrings replaces each dsn_file of a built-in driver with a dsn. The driver would read the file only

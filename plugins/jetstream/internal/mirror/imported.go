@@ -34,9 +34,47 @@ func ImportedConsumers(c *api.StreamConfig, account, domain string) (entries []e
 	return entries, nil
 }
 
-// loadImportedConsumer looks up, once, whether the worker continues a source of nats-server.
+// CarriedOffsets returns the entries with which the copy of a stream in another account goes on where the stream is:
+// the offset of each upstream, and the name of its consumer there, which depends on the stream's account.
+func CarriedOffsets(
+	ctx context.Context, from *engine.Stream, c *api.StreamConfig, domain string,
+) (entries []engine.SourceOffset, err error) {
+	upstreams := slices.Clone(c.Sources)
+	if c.Mirror != nil {
+		upstreams = append(upstreams, c.Mirror)
+	}
+	for _, u := range upstreams {
+		filters, err := compileFilters(u)
+		if err != nil {
+			return nil, err
+		}
+		name := sourceLabel(u) + " " + sourceRules(filters)
+		consumer, err := from.SourceOffset(ctx, name+importedSuffix)
+		if err != nil {
+			return nil, err
+		}
+		if consumer.Seq == 0 {
+			own := ownConsumerName(c.Name, from.Name().Account, domain, u, u == c.Mirror)
+			consumer = engine.SourceOffset{Name: name + importedSuffix, Identity: own, Seq: 1}
+		}
+		entries = append(entries, consumer)
+		if u == c.Mirror {
+			name = mirrorOffset
+		}
+		offset, err := from.SourceOffset(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if offset.Seq > 0 {
+			entries = append(entries, offset)
+		}
+	}
+	return entries, nil
+}
+
+// loadImportedConsumer looks up, once, whether the worker continues a consumer of nats-server or of another account.
 func (w *worker) loadImportedConsumer(ctx context.Context) error {
-	if w.isMirror || w.importedConsumer.Load() != nil {
+	if w.importedConsumer.Load() != nil {
 		return nil
 	}
 	entry, err := w.stream.Engine().SourceOffset(ctx, w.offsetName+importedSuffix)

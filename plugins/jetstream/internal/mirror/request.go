@@ -76,11 +76,15 @@ func (w *worker) consumerName() string {
 	if name := w.importedConsumer.Load(); name != nil && *name != "" {
 		return *name
 	}
-	parts := []string{w.env.Name, w.env.Account, w.env.Domain}
-	if w.isMirror {
+	return ownConsumerName(w.env.Name, w.env.Account, w.env.Domain, w.upstream, w.isMirror)
+}
+
+func ownConsumerName(stream, account, domain string, upstream *api.StreamSource, isMirror bool) string {
+	parts := []string{stream, account, domain}
+	if isMirror {
 		return "JS_MIRROR_" + wire.HashName(strings.Join(parts, " "))
 	}
-	parts = append(append(parts, w.label), filterSubjects(w.upstream)...)
+	parts = append(append(parts, sourceLabel(upstream)), filterSubjects(upstream)...)
 	return "JS_SRC_" + wire.HashName(strings.Join(parts, " "))
 }
 

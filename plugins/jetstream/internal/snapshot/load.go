@@ -30,8 +30,9 @@ type Target struct {
 	// FromOperator is set for an archive of the server's operator, whose messages a stream has held before. They may
 	// exceed a max_msg_size that was lowered since, and max_payload by the headers that a server has added.
 	FromOperator bool
-	// Created, if set, is the creation time of the stream that the new one continues.
+	// Created and Offsets, if set, are the creation time and the source offsets of a stream that the new one continues.
 	Created time.Time
+	Offsets []engine.SourceOffset
 	// Admit checks the storage limits of the account and the server for a message of size bytes. held is what the new
 	// stream holds already, which counts nowhere yet.
 	Admit func(size, held int64) error
@@ -52,6 +53,9 @@ func Load(ctx context.Context, t Target, from io.Reader, progress Progress, fini
 		ctx: ctx, target: t, progress: progress, window: intake.NewWindow(nil, nil), rejected: make(chan error, 1),
 	}
 	err := l.load(from)
+	if err == nil && len(t.Offsets) > 0 {
+		err = l.Stream.SetSourceOffsets(ctx, t.Offsets)
+	}
 	if err == nil {
 		err = finish(&l.Loaded)
 	}
