@@ -64,22 +64,27 @@ type Key struct {
 	Internal bool
 	// Boolean means that the value is "true" or "false".
 	Boolean bool
+	// OnNATS says what nats-server, which ignores the key, does instead. `trellis migrate back` refuses the key with
+	// this text. Each key has either a text or Harmless.
+	OnNATS string
+	// Harmless means that clients notice nothing if a server ignores the key.
+	Harmless bool
 }
 
 var table = []Key{
-	{Name: Store, Owner: Stream},
-	{Name: ReadBySubject, Owner: Stream, Boolean: true},
-	{Name: Filter, Owner: Consumer},
-	{Name: Transform, Owner: Consumer},
-	{Name: OrderBy, Owner: Consumer},
-	{Name: DeadLetter, Owner: Consumer},
-	{Name: Forward, Owner: Consumer},
-	{Name: Declared, Owner: Stream, Internal: true},
-	{Name: Applied, Owner: Stream, Internal: true},
-	{Name: Awaits, Owner: Stream, Internal: true},
-	{Name: Origin, Owner: Stream, Internal: true},
-	{Name: Closed, Owner: Stream, Internal: true},
-	{Name: InactiveThreshold, Owner: Consumer, Internal: true},
+	{Name: Store, Owner: Stream, Harmless: true},
+	{Name: ReadBySubject, Owner: Stream, Boolean: true, OnNATS: "has no HTTP API to read it through"},
+	{Name: Filter, Owner: Consumer, OnNATS: "also delivers the messages that the filter leaves out"},
+	{Name: Transform, Owner: Consumer, OnNATS: "delivers the messages as they are stored, without masks"},
+	{Name: OrderBy, Owner: Consumer, OnNATS: "delivers a key's next message before the last one is acknowledged"},
+	{Name: DeadLetter, Owner: Consumer, OnNATS: "publishes no dead letters"},
+	{Name: Forward, Owner: Consumer, OnNATS: "forwards nothing"},
+	{Name: Declared, Owner: Stream, Internal: true, Harmless: true},
+	{Name: Applied, Owner: Stream, Internal: true, Harmless: true},
+	{Name: Awaits, Owner: Stream, Internal: true, OnNATS: "takes messages before those consumers exist"},
+	{Name: Origin, Owner: Stream, Internal: true, OnNATS: "serves the unfinished copy"},
+	{Name: Closed, Owner: Stream, Internal: true, OnNATS: "keeps the stream closed"},
+	{Name: InactiveThreshold, Owner: Consumer, Internal: true, OnNATS: "keeps the consumer when it is inactive"},
 }
 
 // All returns the stored keys.

@@ -108,7 +108,7 @@ var importRules = []importRule{
 	{folder: "internal/streams/migrate/stanstore", standard: true},
 	{folder: "internal/streams/migrate/online", ours: []string{
 		"core", "plugins/jetstream/api", "internal/base", "internal/plugin/jsclient",
-		"internal/streams/migrate/transfer",
+		"internal/streams/migrate/transfer", "plugins/jetstream/archive", "internal/streams/mqtt/streamname",
 	}},
 	{folder: "internal/streams/migrate", ours: []string{
 		"core", "plugins/engine", "plugins/jetstream", "plugins/store", "sdk", "internal/base",

@@ -27,7 +27,7 @@ const accountsHelp = `The user in a URL, or the credentials of a flag, selects t
 func Command() *cli.Command {
 	yes := func(text string) cli.Flag { return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: text} }
 	return &cli.Command{
-		Name: "migrate", Usage: "move JetStream from a running nats-server or Trellis",
+		Name: "migrate", Usage: "move JetStream from a running nats-server or Trellis, or back to nats-server",
 		Commands: []*cli.Command{
 			subcommand("plan", "list what will move, and what cannot", "Changes nothing.", plan,
 				&cli.BoolFlag{Name: "json", Usage: "print JSON"}),
@@ -43,6 +43,7 @@ func Command() *cli.Command {
 			subcommand("rollback", "reopen the old side",
 				"Also closes what a cutover has opened on the new side, if that can be reached. Messages that were "+
 					"published there stay there.", rollback, yes("accepted for scripts; rollback never asks")),
+			backCommand(),
 		},
 	}
 }
@@ -50,23 +51,35 @@ func Command() *cli.Command {
 type action func(context.Context, *cli.Command, *online.Migration) error
 
 func subcommand(name, summary, description string, do action, flags ...cli.Flag) *cli.Command {
-	flags = append(flags,
+	return &cli.Command{
+		Name: name, Usage: summary, Flags: slices.Concat(flags, optionFlags(), connectionFlags("Old side", "New side")),
+		Description: description + " " + accountsHelp +
+			"\n\n   trellis migrate " + name + " --from nats://app:secret@old:4222 --to nats://app:secret@new:4222",
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			return connected(cmd, func(pairs []online.Pair, options online.Options) error {
+				m, err := online.New(ctx, pairs, options)
+				if err != nil {
+					return err
+				}
+				return do(ctx, cmd, m)
+			})
+		},
+	}
+}
+
+func optionFlags() []cli.Flag {
+	return []cli.Flag{
 		&cli.StringSliceFlag{Name: "exclude", Usage: "leave the `STREAM` on the old side; may be repeated"},
 		&cli.StringSliceFlag{Name: "ignore",
 			Usage: "accept the risk that a refusal describes for `NAME`; may be repeated"},
 		&cli.IntFlag{Name: "replicas", HideDefault: true, Usage: "give every stream `N` replicas instead of its own"},
 		&cli.BoolFlag{Name: "drop-placement", Usage: "leave out the clusters and tags that streams ask for"},
 		&cli.DurationFlag{Name: "timeout", Value: 2 * time.Minute, Usage: "how long to wait for a server that fails"},
-	)
-	return &cli.Command{
-		Name: name, Usage: summary, Flags: append(flags, connectionFlags()...),
-		Description: description + " " + accountsHelp +
-			"\n\n   trellis migrate " + name + " --from nats://app:secret@old:4222 --to nats://app:secret@new:4222",
-		Action: func(ctx context.Context, cmd *cli.Command) error { return run(ctx, cmd, do) },
 	}
 }
 
-func run(ctx context.Context, cmd *cli.Command, do action) error {
+// connected checks the flags, and calls do with the connections to both sides.
+func connected(cmd *cli.Command, do func([]online.Pair, online.Options) error) error {
 	root := cmd.Root()
 	options := online.Options{
 		Exclude: cmd.StringSlice("exclude"), Replicas: cmd.Int("replicas"), DropPlacement: cmd.Bool("drop-placement"),
@@ -87,11 +100,7 @@ func run(ctx context.Context, cmd *cli.Command, do action) error {
 	if err != nil {
 		return err
 	}
-	m, err := online.New(ctx, pairs, options)
-	if err != nil {
-		return err
-	}
-	return do(ctx, cmd, m)
+	return do(pairs, options)
 }
 
 func plan(ctx context.Context, cmd *cli.Command, m *online.Migration) error {

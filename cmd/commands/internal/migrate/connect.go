@@ -31,8 +31,9 @@ func fileFlags() [][2]string {
 	}
 }
 
-func connectionFlags() (flags []cli.Flag) {
-	for _, side := range [][2]string{{"from", "Old side"}, {"to", "New side"}} {
+// connectionFlags returns the flags of both sides, under two headings.
+func connectionFlags(from, to string) (flags []cli.Flag) {
+	for _, side := range [][2]string{{"from", from}, {"to", to}} {
 		name, category := side[0], side[1]
 		flags = append(flags, &cli.StringSliceFlag{
 			Name: name, Category: category, HideDefault: true,

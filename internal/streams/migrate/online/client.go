@@ -38,7 +38,7 @@ var (
 // client sends requests to one side. It is safe for concurrent use.
 type client struct {
 	conn *nats.Conn
-	side string // "old" or "new"
+	side string // its name in errors, such as "old"
 
 	responses      *semaphore.Weighted       // see responseBudget
 	disconnectedAt atomic.Pointer[time.Time] // nil if it has never been

@@ -26,17 +26,23 @@ type Pair struct {
 // New identifies the accounts of some pairs. A user of the old side's system account moves nothing itself, but makes
 // sure that the other pairs cover all accounts with streams.
 func New(ctx context.Context, pairs []Pair, o Options) (*Migration, error) {
+	return newMigration(ctx, pairs, o, "old", "new")
+}
+
+// newMigration is New with the names that errors give to the two sides.
+func newMigration(ctx context.Context, pairs []Pair, o Options, from, to string) (*Migration, error) {
 	m := &Migration{options: o, bulkReads: semaphore.NewWeighted(bulkReadsAtOnce), warnedAt: make(map[string]time.Time)}
 	for _, pair := range pairs {
-		a := &account{migration: m, from: newClient(pair.From, "old"), copies: make(map[string]*streamCopy)}
+		a := &account{migration: m, from: newClient(pair.From, from), copies: make(map[string]*streamCopy)}
 		if pair.To != nil {
-			a.to = newClient(pair.To, "new")
+			a.to = newClient(pair.To, to)
 		}
 		info, err := m.accountInfo(ctx, a.from)
 		if errors.Is(err, api.ErrNotEnabledForAccount) {
 			if all, ok := a.from.accountsWithStreams(ctx); ok {
 				m.uncovered = append(m.uncovered, all...)
 				m.knowsAllAccounts = true
+				m.system = a.from
 				continue
 			}
 		}
@@ -133,8 +139,23 @@ func (c *client) takesCopies(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
-// checkTargets makes sure that each account has an account of its own on a new side that can take it.
-func (m *Migration) checkTargets(ctx context.Context) error {
+// checkTakesCopies fails unless the account's new side is a Trellis that takes a migration.
+func (a *account) checkTakesCopies(ctx context.Context, _ *api.AccountInfo) error {
+	var able bool
+	err := a.migration.retry(ctx, a.migration.options.Timeout, func() (err error) {
+		able, err = a.to.takesCopies(ctx)
+		return err
+	})
+	if err == nil && !able {
+		return errors.New("the new side does not take migrations: --to must name Trellis of this version or later")
+	}
+	return err
+}
+
+// checkTargets makes sure that each account has an account of its own on a new side that passes a check.
+func (m *Migration) checkTargets(
+	ctx context.Context, check func(*account, context.Context, *api.AccountInfo) error,
+) error {
 	names := make(map[string]bool)
 	for _, a := range m.accounts {
 		info, err := m.accountInfo(ctx, a.to)
@@ -142,16 +163,8 @@ func (m *Migration) checkTargets(ctx context.Context) error {
 			return err
 		}
 		a.domains[1] = info.Domain
-		var able bool
-		err = m.retry(ctx, m.options.Timeout, func() (err error) {
-			able, err = a.to.takesCopies(ctx)
+		if err := check(a, ctx, info); err != nil {
 			return err
-		})
-		if err != nil {
-			return err
-		}
-		if !able {
-			return errors.New("the new side does not take migrations: --to must name Trellis of this version or later")
 		}
 		name := a.to.accountName(ctx)
 		a.newName = name

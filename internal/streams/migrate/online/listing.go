@@ -17,18 +17,28 @@ import (
 
 // streamInfo is a stream as a server has described it.
 type streamInfo struct {
-	Raw     json.RawMessage                `json:"config"` // updates start from this, so that they keep unknown fields
-	Created time.Time                      `json:"created"`
-	State   api.StreamState                `json:"state"`
-	Cluster *struct{ Name, Leader string } `json:"cluster"`
-	Mirror  *api.SourceInfo                `json:"mirror"`
-	Sources []*api.SourceInfo              `json:"sources"`
+	Raw     json.RawMessage   `json:"config"` // updates start from this, so that they keep unknown fields
+	Created time.Time         `json:"created"`
+	State   api.StreamState   `json:"state"`
+	Cluster *group            `json:"cluster"`
+	Mirror  *api.SourceInfo   `json:"mirror"`
+	Sources []*api.SourceInfo `json:"sources"`
 
 	config      api.StreamConfig
 	unsupported error    // why Trellis cannot take the configuration
 	closure     *closure // nil unless the stream is closed
 	reopened    *closure // the record that is left in a stream whose subjects were restored by hand
 	asked       time.Time
+}
+
+// group names the servers of a stream or consumer.
+type group struct {
+	Name, Leader string
+	Replicas     []struct { // without the leader
+		Name    string
+		Current bool
+		Lag     uint64
+	}
 }
 
 // decodeStrictly decodes a configuration as far as possible, and reports a field that Trellis does not know.
@@ -235,16 +245,16 @@ func (c *client) streams(ctx context.Context) (*listing[*streamInfo], error) {
 
 // consumerInfo is a consumer as a server has described it.
 type consumerInfo struct {
-	Name           string                   `json:"name"`
-	Created        time.Time                `json:"created"`
-	Raw            json.RawMessage          `json:"config"`
-	Delivered      api.SequencePair         `json:"delivered"`
-	AckFloor       api.SequencePair         `json:"ack_floor"`
-	NumAckPending  int                      `json:"num_ack_pending"`
-	NumRedelivered int                      `json:"num_redelivered"`
-	NumPending     uint64                   `json:"num_pending"`
-	Paused         bool                     `json:"paused"`
-	Cluster        *struct{ Leader string } `json:"cluster"`
+	Name           string           `json:"name"`
+	Created        time.Time        `json:"created"`
+	Raw            json.RawMessage  `json:"config"`
+	Delivered      api.SequencePair `json:"delivered"`
+	AckFloor       api.SequencePair `json:"ack_floor"`
+	NumAckPending  int              `json:"num_ack_pending"`
+	NumRedelivered int              `json:"num_redelivered"`
+	NumPending     uint64           `json:"num_pending"`
+	Paused         bool             `json:"paused"`
+	Cluster        *group           `json:"cluster"`
 
 	config            api.ConsumerConfig
 	unsupported       error

@@ -51,7 +51,8 @@ type Migration struct {
 	committed   bool // a copy is open, or may be
 	bulkReads   *semaphore.Weighted
 
-	knowsAllAccounts bool // a user of the system account has listed those with streams
+	knowsAllAccounts bool    // a user of the system account has listed those with streams
+	system           *client // that user; nil if there is none
 
 	copied, compared counter
 

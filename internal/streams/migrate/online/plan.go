@@ -61,7 +61,7 @@ const (
 
 // Plan examines both sides and changes nothing. It waits up to timeout for streams and consumers without a leader.
 func (m *Migration) Plan(ctx context.Context, timeout time.Duration) (*Plan, error) {
-	if err := m.checkTargets(ctx); err != nil {
+	if err := m.checkTargets(ctx, (*account).checkTakesCopies); err != nil {
 		return nil, err
 	}
 	p := &Plan{Accounts: make([]*AccountPlan, len(m.accounts)), Problems: []string{}, Notes: []string{}}

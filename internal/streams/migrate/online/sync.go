@@ -118,6 +118,10 @@ func (m *Migration) stopSync(ctx context.Context) {
 
 // reportProgress reports regularly until stop is called, and once more then.
 func (m *Migration) reportProgress(ctx context.Context) (stop func()) {
+	return m.reportRegularly(ctx, m.describeProgress)
+}
+
+func (m *Migration) reportRegularly(ctx context.Context, describe func() string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var reporter sync.WaitGroup
 	reporter.Go(func() {
@@ -125,7 +129,7 @@ func (m *Migration) reportProgress(ctx context.Context) (stop func()) {
 		var reportedAt time.Time
 		for running := true; running; {
 			running = wait.Sleep(ctx, reportInterval)
-			if line := m.describeProgress(); line != previous || time.Since(reportedAt) > idleReport {
+			if line := describe(); line != previous || time.Since(reportedAt) > idleReport {
 				m.report("%s", line)
 				previous, reportedAt = line, time.Now()
 			}

@@ -1,0 +1,311 @@
+package online
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/metakey"
+	"github.com/trellismq/trellis/internal/streams/migrate/transfer"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/archive"
+)
+
+// This file compares a stream on Trellis with its copy on nats-server, and with what it was at the plan.
+
+const (
+	// settleTime is how long the two sides may differ. A cluster repeats the assignment of a consumer after 5 s.
+	settleTime = 12 * time.Second
+	// expirySlack is how much earlier than on this machine's clock a message may expire on a server.
+	expirySlack = 2 * clockSkew
+)
+
+// view is a stream with the consumers that move, as one side has described it.
+type view struct {
+	stream    *streamInfo
+	consumers []*consumerInfo
+}
+
+func (s *backStream) look(ctx context.Context, side *client) (view, error) {
+	stream, err := side.info(ctx, s.name)
+	if err != nil {
+		return view{}, err
+	}
+	consumers, err := side.consumers(ctx, stream)
+	return view{stream, slices.DeleteFunc(consumers, s.back.servesMovingStream)}, err
+}
+
+// consumer returns the one with a name, or nil.
+func (v view) consumer(name string) *consumerInfo {
+	i, found := slices.BinarySearchFunc(v.consumers, name, func(i *consumerInfo, name string) int {
+		return strings.Compare(i.Name, name)
+	})
+	if !found {
+		return nil
+	}
+	return v.consumers[i]
+}
+
+// difference says how a stream differs from what it should be.
+type difference struct{ text string }
+
+func (d *difference) Error() string { return d.text }
+
+func differentf(format string, args ...any) error { return &difference{fmt.Sprintf(format, args...)} }
+
+// changed returns the error for a stream that differs from what it was at the plan.
+func changed(how error) error {
+	return finalf("it has changed on Trellis meanwhile (%v): stop all applications that use it", how)
+}
+
+// compareExisting compares a stream that nats-server had before this command. Its error may be a [difference].
+func (s *backStream) compareExisting(ctx context.Context, found view) error {
+	if err := s.compareStates(ctx, s.original, found); err != nil {
+		return err
+	}
+	want := *s.config
+	if found.stream.config.Metadata[metakey.Origin] != "" {
+		want = s.closedConfig()
+	}
+	if err := s.compareConfigs(want, found); err != nil {
+		return err
+	}
+	return s.compareMessages(ctx)
+}
+
+// verify compares the messages of a stream that this command has copied. The plan has compared those of the others.
+func (s *backStream) verify(ctx context.Context) error {
+	if s.written == nil {
+		return nil
+	}
+	if err := s.confirm(ctx); err != nil {
+		return err
+	}
+	return s.persist(ctx, func(ctx context.Context) error {
+		equal, err := s.hasChecksum(ctx)
+		if err != nil || equal {
+			return err
+		}
+		err = s.compareMessages(ctx)
+		if errors.As(err, new(*difference)) {
+			return finalf("its copy on nats-server differs: %v", err)
+		}
+		return err
+	})
+}
+
+// hasChecksum reports whether the copy has the messages that were restored. That spares Trellis a second snapshot. It
+// does not try for a stream that has lost messages to their age since.
+func (s *backStream) hasChecksum(ctx context.Context) (bool, error) {
+	copied, err := s.account.to.info(ctx, s.name)
+	if err != nil || copied.State.Messages != s.written.Messages {
+		return false, err
+	}
+	var read transfer.Checksum
+	err = s.inBulk(ctx, func() error {
+		return s.account.to.scan(ctx, s.name, func(item *archive.Item) {
+			m := messageOf(item)
+			read.Add(m)
+			s.back.migration.compared.add(m)
+		})
+	})
+	return read == *s.written, err
+}
+
+// confirm checks that the original is as it was planned, and waits until all replicas of the copy agree with it.
+func (s *backStream) confirm(ctx context.Context) error {
+	var differsSince time.Time
+	return s.persist(ctx, func(ctx context.Context) error {
+		original, err := s.checkUnchanged(ctx)
+		if err != nil {
+			return err
+		}
+		copied, err := s.look(ctx, s.account.to)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(copied.checkReplicas(), s.checkLinks(copied.stream)); err != nil {
+			return err
+		}
+		err = s.compareStates(ctx, original, copied)
+		if !errors.As(err, new(*difference)) {
+			return err
+		}
+		if differsSince.IsZero() {
+			differsSince = time.Now()
+		}
+		err = fmt.Errorf("its copy on nats-server differs: %w", err)
+		if time.Since(differsSince) > settleTime {
+			return finalError{err}
+		}
+		return err
+	})
+}
+
+// checkUnchanged returns the original as it is now.
+func (s *backStream) checkUnchanged(ctx context.Context) (view, error) {
+	now, err := s.look(ctx, s.account.from)
+	if errors.Is(err, api.ErrStreamNotFound) {
+		return now, changed(differentf("it was deleted"))
+	}
+	if err != nil {
+		return now, err
+	}
+	before := s.original.stream
+	switch is, was := &now.stream.State, &before.State; {
+	case now.stream.origin() != before.origin():
+		err = differentf("it was created again")
+	case is.LastSeq != was.LastSeq:
+		err = differentf("the last sequence is %d, not %d", is.LastSeq, was.LastSeq)
+	case is.Messages != was.Messages && !s.expires(): // otherwise, the comparison with the copy tells
+		err = differentf("it has %d messages, not %d", is.Messages, was.Messages)
+	default:
+		err = cmp.Or(s.compareConfigs(before.config, now), s.compareConsumers(s.original, now))
+	}
+	if err != nil {
+		return now, changed(err)
+	}
+	return now, nil
+}
+
+// checkReplicas fails while a replica is behind.
+func (v view) checkReplicas() error {
+	groups := []*group{v.stream.Cluster}
+	for _, i := range v.consumers {
+		groups = append(groups, i.Cluster)
+	}
+	for _, g := range groups {
+		if g == nil {
+			continue
+		}
+		for _, r := range g.Replicas {
+			if !r.Current || r.Lag > 0 {
+				return fmt.Errorf("on nats-server, a replica on %q is not current", r.Name)
+			}
+		}
+	}
+	return nil
+}
+
+func (s *backStream) expires() bool { return s.config.MaxAge > 0 || s.config.AllowMsgTTL }
+
+// compareStates compares the sequences and counts of an original and its copy, and their consumers.
+func (s *backStream) compareStates(ctx context.Context, original, copied view) error {
+	want, got := original.stream, copied.stream
+	skipsAhead := s.config.Mirror != nil && got.State.LastSeq > want.State.LastSeq // over what its upstream lacks
+	sameMessages := got.State.Messages == want.State.Messages && (got.first() == want.first() || got.State.Messages == 0)
+	switch {
+	case got.State.LastSeq != want.State.LastSeq && !skipsAhead:
+		return differentf("the last sequence is %d, not %d", got.State.LastSeq, want.State.LastSeq)
+	case sameMessages, s.areExpiring(want, got), s.areExpiring(got, want):
+	case s.expires():
+		if err := s.compareMessages(ctx); err != nil {
+			return err
+		}
+	default:
+		return differentf("it has %d messages from sequence %d on, not %d from %d on",
+			got.State.Messages, got.first(), want.State.Messages, want.first())
+	}
+	return s.compareConsumers(original, copied)
+}
+
+// areExpiring reports whether one side has only those messages more than the other that have reached max_age.
+func (s *backStream) areExpiring(behind, ahead *streamInfo) bool {
+	isDue := s.config.MaxAge > 0 && time.Since(ahead.State.FirstTime)+expirySlack > s.config.MaxAge
+	more := behind.State.Messages - ahead.State.Messages
+	return isDue && ahead.State.Messages > 0 && ahead.first() > behind.first() && more <= ahead.first()-behind.first()
+}
+
+// compareConsumers compares the positions of two sets of consumers.
+func (s *backStream) compareConsumers(want, got view) error {
+	for _, i := range got.consumers {
+		if want.consumer(i.Name) == nil {
+			return differentf("it has the further consumer %q", i.Name)
+		}
+	}
+	first := max(want.stream.first(), got.stream.first())
+	sameMessages := want.stream.State.Messages == got.stream.State.Messages
+	for _, w := range want.consumers {
+		g := got.consumer(w.Name)
+		if g == nil {
+			return differentf("it lacks the consumer %q", w.Name)
+		}
+		a, b := positionOf(w, first), positionOf(g, first)
+		lostPending := !sameMessages && (s.config.AllowMsgTTL || min(w.AckFloor.Stream, g.AckFloor.Stream) < first-1)
+		if lostPending { // messages may have expired on one side while they were unacknowledged
+			a.floor, a.unacknowledged = b.floor, b.unacknowledged
+		}
+		if a != b {
+			return differentf("consumer %q has %s, not %s", w.Name, b, a)
+		}
+	}
+	return nil
+}
+
+// position is how far a consumer has come.
+type position struct {
+	deliveries, delivered, floor uint64
+	unacknowledged               int
+}
+
+// positionOf returns that of a consumer whose stream begins at a sequence. Servers step over removed messages at
+// different moments.
+func positionOf(i *consumerInfo, first uint64) position {
+	p := position{deliveries: i.Delivered.Consumer, delivered: max(i.Delivered.Stream, first-1)}
+	if i.NumAckPending > 0 {
+		p.floor, p.unacknowledged = max(i.AckFloor.Stream, first-1), i.NumAckPending
+	}
+	return p
+}
+
+func (p position) String() string {
+	return fmt.Sprintf("%d deliveries up to sequence %d with %d unacknowledged above %d",
+		p.deliveries, p.delivered, p.unacknowledged, p.floor)
+}
+
+// compareConfigs compares the settings of a stream with some that are wanted, and those of its consumers with the
+// planned ones.
+func (s *backStream) compareConfigs(want api.StreamConfig, got view) error {
+	config := got.stream.config
+	config.Metadata, want.Metadata = userMetadata(config.Metadata), userMetadata(want.Metadata)
+	config.MirrorDirect = want.MirrorDirect // nats-server takes it from the upstream
+	if name := differingField(&want, &config); name != "" {
+		return differentf("its setting %s differs", name)
+	}
+	for _, i := range got.consumers {
+		planned := s.original.consumer(i.Name)
+		if planned == nil {
+			continue
+		}
+		if name := differingField(new(s.consumerConfig(planned.config)), new(s.consumerConfig(i.config))); name != "" {
+			return differentf("the setting %s of consumer %q differs", name, i.Name)
+		}
+	}
+	return nil
+}
+
+// differingField returns the name of a JSON field in which two configurations differ, or "".
+func differingField(a, b any) string {
+	var fields [2]map[string]json.RawMessage
+	for i, config := range []any{a, b} {
+		text, err := json.Marshal(config)
+		if err != nil || json.Unmarshal(text, &fields[i]) != nil {
+			return "that cannot be encoded"
+		}
+	}
+	names := slices.AppendSeq(slices.Collect(maps.Keys(fields[0])), maps.Keys(fields[1]))
+	slices.Sort(names)
+	for _, name := range names {
+		if !bytes.Equal(fields[0][name], fields[1][name]) {
+			return name
+		}
+	}
+	return ""
+}
