@@ -103,6 +103,7 @@ func (r *request) streamInfo(response *api.StreamInfoResponse) error {
 		return err
 	}
 	r.reportTransforms(s)
+	r.reportFeatures(s)
 	info := s.detailedInfo()
 	if info.Domain = r.js.Domain; s.local == nil {
 		info.Cluster = &api.ClusterInfo{Leader: r.js.Broker.Name()}

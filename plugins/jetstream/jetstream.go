@@ -46,6 +46,8 @@ type Options struct {
 	stores *store.Stores
 	// componentTransfers may be nil.
 	componentTransfers wiring.ComponentTransfers
+	// runsStreaming means that the server also runs NATS Streaming.
+	runsStreaming bool
 	// Domain is the server's JetStream domain, or empty.
 	Domain string
 	// sharing names the accounts that share the API with their leaf node connections.

@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// This file tells a migration about transforms, which it does not move.
+// This file tells a migration about transforms and other features, which it does not move.
 
 // transformLister is the part of the server's transforms that only a migration and a shutdown need.
 type transformLister interface {
@@ -44,15 +44,39 @@ func (r *request) reportTransforms(s *stream) {
 			return slices.ContainsFunc(t.Subjects, func(own string) bool { return subject.Intersects(own, pattern) })
 		}
 		stored := len(s.engine.LastMatching(t.Subjects, 1, s.engine.State().Last, 1)) > 0
-		hasHook := slices.ContainsFunc(t.On, func(hook string) bool { return hook != config.ConsumerHook })
-		if hasHook && (stored || slices.ContainsFunc(s.Config().Subjects, selects)) {
-			onDeliver := slices.Contains(t.On, transform.OnDeliver.String())
-			all = append(all, transfer.Transform{Name: localName(t, s.Account), OnDeliver: onDeliver})
+		if runsUnasked(t) && (stored || slices.ContainsFunc(s.Config().Subjects, selects)) {
+			all = append(all, describeTransform(t, s.Account))
 		}
 	}
 	w := header.New(nil)
 	w.Add(transfer.TransformsHeader, string(wire.MustMarshal(all)))
 	r.responseHeader = w.End()
+}
+
+// reportFeatures adds transfer.FeaturesHeader to the response, if the request has it.
+func (r *request) reportFeatures(s *stream) {
+	if len(header.Get(r.header, transfer.FeaturesHeader)) == 0 {
+		return
+	}
+	features := transfer.Features{Streaming: r.js.runsStreaming}
+	for _, t := range r.js.transformsOf(s.Account) {
+		if runsUnasked(t) {
+			features.Transforms = append(features.Transforms, describeTransform(t, s.Account))
+		}
+	}
+	w := header.Extend(nil, r.responseHeader)
+	w.Add(transfer.FeaturesHeader, string(wire.MustMarshal(features)))
+	r.responseHeader = w.End()
+}
+
+// runsUnasked reports whether a transform also runs if no consumer names it.
+func runsUnasked(t *config.Transform) bool {
+	return slices.ContainsFunc(t.On, func(hook string) bool { return hook != config.ConsumerHook })
+}
+
+func describeTransform(t *config.Transform, account string) transfer.Transform {
+	onDeliver := slices.Contains(t.On, transform.OnDeliver.String())
+	return transfer.Transform{Name: localName(t, account), OnDeliver: onDeliver}
 }
 
 // missingTransforms returns those of some names that no transform of an account has.

@@ -28,10 +28,11 @@ func (s *backStream) closedConfig() api.StreamConfig {
 	c, original := *s.config, s.original.stream
 	c.Metadata = maps.Clone(c.Metadata)
 	c.Metadata[metakey.Origin] = fmt.Sprintf("%s %d", original.origin(), original.State.LastSeq)
-	if original.takesWrites() {
+	if len(c.Subjects) > 0 {
 		c.Subjects = []string{closedSubject(s.name)}
 	}
-	if !original.isBlocked() { // the limit may be what blocks it
+	c.Sealed = c.Sealed && len(originsOf(&c)) > 0 // reclaim cannot create a sealed stream, but a source must stay stopped
+	if !original.isBlocked() {                    // the limit may be what blocks it
 		c.MaxMsgSize = -1
 	}
 	if c.MaxConsumers > 0 {
@@ -93,10 +94,12 @@ func (s *backStream) copy(ctx context.Context) error {
 	request := api.RestoreRequest{Config: s.closedConfig(), State: s.original.stream.State}
 	request.State.Lost = nil // nats-server knows fewer of its fields
 	err := to.restore(ctx, &request, func(w io.Writer) error { return s.writeArchive(ctx, w) })
-	if errors.Is(err, api.ErrClusterNoPeers) {
+	switch {
+	case errors.Is(err, api.ErrStreamNameExistRestoreFailed):
+		return s.reclaim(ctx, &request.Config)
+	case errors.Is(err, api.ErrClusterNoPeers):
 		return fmt.Errorf("%w; see --replicas and --drop-placement", err)
-	}
-	if err != nil {
+	case err != nil:
 		return err
 	}
 	for _, m := range s.sources.placeholders {
@@ -108,10 +111,32 @@ func (s *backStream) copy(ctx context.Context) error {
 	return nil
 }
 
-// remove deletes a message of the copy, unless it is gone.
+// reclaim prepares another attempt after a name was found taken. A failed restore leaves a cluster with a name that no
+// server answers for, so its mark cannot be read. But the cluster accepts a creation only with the same configuration,
+// which has the mark.
+func (s *backStream) reclaim(ctx context.Context, config *api.StreamConfig) error {
+	err := s.account.to.call(ctx, "STREAM.CREATE."+s.name, config, nil)
+	switch {
+	case errors.Is(err, api.ErrStreamNameExist), errors.Is(err, api.ErrStreamInvalidConfig):
+		return finalf("nats-server has a stream of this name that the command does not recognize as its own: if " +
+			"that is only left from an interrupted run, delete it on nats-server")
+	case err != nil:
+		return err
+	}
+	return errors.New("an interrupted restore has left its name on nats-server")
+}
+
+// remove deletes a placeholder, unless it is gone. Each replica must have seen it, or would lack the position.
 func (s *backStream) remove(ctx context.Context, seq uint64) error {
 	to := s.account.to
-	_, err := to.message(ctx, s.name, 0, map[string]any{"seq": seq})
+	copied, err := to.info(ctx, s.name)
+	if err != nil {
+		return err
+	}
+	if err := s.checkReplicas(view{stream: copied}); err != nil {
+		return err
+	}
+	_, err = to.message(ctx, s.name, 0, map[string]any{"seq": seq})
 	if errors.Is(err, api.ErrNoMessageFound) {
 		return nil
 	}

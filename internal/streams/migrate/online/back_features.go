@@ -2,8 +2,6 @@ package online
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +9,8 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/metakey"
-	"github.com/trellismq/trellis/internal/base/transfer"
+	outflow "github.com/trellismq/trellis/internal/base/transfer"
+	"github.com/trellismq/trellis/internal/streams/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/archive"
 )
@@ -31,6 +30,14 @@ func (s *backStream) examineFeatures(ctx context.Context) error {
 		}
 		s.examineKeys(i.Name, fmt.Sprintf("consumer %q", i.Name), i.config.Metadata)
 	}
+	if err := s.examineTransforms(ctx); err != nil {
+		return err
+	}
+	return s.examineWebhooks(ctx)
+}
+
+// examineTransforms adds those of the stream, and asks its server for the other features.
+func (s *backStream) examineTransforms(ctx context.Context) error {
 	transforms, reported, err := s.account.from.transforms(ctx, s.name)
 	if err != nil {
 		return err
@@ -39,7 +46,13 @@ func (s *backStream) examineFeatures(ctx context.Context) error {
 		return finalf("--from names nats-server, or a Trellis that is too old to report its transforms: are --from " +
 			"and --to swapped?")
 	}
+	var features *transfer.Features
+	if _, err := s.account.from.askByHeader(ctx, s.name, transfer.FeaturesHeader, &features); err != nil {
+		return err
+	}
+	s.features, s.transforms = features, make(map[string]bool)
 	for _, t := range transforms {
+		s.transforms[t.Name] = true
 		if t.OnDeliver {
 			s.differs(t.Name, "the transform %q runs on delivery, and nats-server delivers the messages as they are "+
 				"stored, without masks", t.Name)
@@ -48,7 +61,7 @@ func (s *backStream) examineFeatures(ctx context.Context) error {
 				"published, without checks or masks", t.Name)
 		}
 	}
-	return s.examineWebhooks(ctx)
+	return nil
 }
 
 // examineKeys adds the metadata that only Trellis acts on. owner names the stream or consumer in a sentence.
@@ -73,7 +86,7 @@ func (s *backStream) examineWebhooks(ctx context.Context) error {
 		var page struct {
 			api.Response
 			api.Page
-			Transfers []transfer.Status `json:"transfers"`
+			Transfers []outflow.Status `json:"transfers"`
 		}
 		err := s.account.from.call(ctx, "STREAM.TRANSFERS."+s.name, map[string]int{"offset": offset}, &page)
 		if err != nil {
@@ -81,10 +94,10 @@ func (s *backStream) examineWebhooks(ctx context.Context) error {
 		}
 		for _, t := range page.Transfers {
 			switch t.Kind {
-			case transfer.Source, transfer.Mirror: // nats-server has these
-			case transfer.Forward, transfer.DeadLetter: // their metadata has shown them
+			case outflow.Source, outflow.Mirror: // nats-server has these
+			case outflow.Forward, outflow.DeadLetter: // their metadata has shown them
 			default:
-				s.differs(t.Name, "the %s %q sends its messages on, and nats-server has no such feature", t.Kind, t.Name)
+				s.differs(t.Name, "the %s %q sends its messages on, and nats-server does not", t.Kind, t.Name)
 			}
 		}
 		offset += max(page.Limit, 1)
@@ -129,86 +142,43 @@ func (s *backStream) scan(ctx context.Context, take func(*archive.Item)) error {
 	return s.inBulk(ctx, func() error { return s.account.from.scan(ctx, s.name, take) })
 }
 
-// streamingName is the argument of --ignore for NATS Streaming.
-const streamingName = "nats-streaming"
+// The arguments of --ignore for NATS Streaming, and for a Trellis that does not report its features.
+const streamingName, unreportedFeaturesName = "nats-streaming", "unreported-features"
 
 // examineServers adds what belongs to no stream.
-func (b *Back) examineServers(ctx context.Context, f *findings) {
-	m := b.migration
-	for _, name := range m.uncovered {
+func (b *Back) examineServers(f *findings) {
+	for _, name := range b.migration.uncovered {
 		b.weigh(f, name, fmt.Sprintf("account %q has streams, which stay on Trellis", name),
 			", or add --from and --to with a user of that account")
 	}
-	switch runs, err := b.runsStreaming(ctx); {
-	case err != nil:
-		b.weigh(f, streamingName, fmt.Sprintf("the command cannot tell whether Trellis runs NATS Streaming, whose "+
-			"channels do not move (%v)", err), ", or add a user of the system account")
-	case runs:
+	if slices.ContainsFunc(b.streams, func(s *backStream) bool { return s.features != nil && s.features.Streaming }) {
 		b.weigh(f, streamingName, "Trellis runs NATS Streaming, whose channels and subscriptions do not move", "")
 	}
-	f.notes = append(f.notes, "only streams and consumers move. Check for yourself what else nats-server lacks: "+
-		"transforms on subjects that no stream stores, logins from plugins, and clients of MQTT 5 or the HTTP API")
+	if slices.ContainsFunc(b.streams, func(s *backStream) bool { return s.transforms != nil && s.features == nil }) {
+		b.weigh(f, unreportedFeaturesName, "this release of Trellis does not report whether it runs NATS Streaming, "+
+			"or transforms on subjects that no stream stores", ", or upgrade Trellis")
+	}
+	for _, a := range b.migration.accounts {
+		for _, name := range b.transformsWithoutStream(a) {
+			b.weigh(f, name, fmt.Sprintf("the transform %q checks or changes messages of the account %q, and "+
+				"nats-server passes them on as they are published", name, a.name), "")
+		}
+	}
+	f.notes = append(f.notes, "only streams and consumers move. nats-server also has no logins from plugins, no "+
+		"MQTT 5 and no HTTP API")
 }
 
-// runsStreaming looks for the connections of a NATS Streaming server, in all accounts that the users can see.
-func (b *Back) runsStreaming(ctx context.Context) (bool, error) {
-	m := b.migration
-	if m.system != nil {
-		return m.system.hasStreamingConnection(ctx, "$SYS.REQ.SERVER.PING.CONNZ")
-	}
-	found := errors.New("found")
-	err := each(m.accounts, func(a *account) error {
-		runs, err := a.from.hasStreamingConnection(ctx, "$SYS.REQ.ACCOUNT.PING.CONNZ")
-		if runs {
-			return finalError{found}
+// transformsWithoutStream returns the names of an account's transforms that concern no moving stream.
+func (b *Back) transformsWithoutStream(a *account) []string {
+	all, ofStreams := make(map[string]bool), make(map[string]bool)
+	for _, s := range b.streams {
+		if s.account != a || s.features == nil {
+			continue
 		}
-		return err
-	})
-	if errors.Is(err, found) {
-		return true, nil
-	}
-	return false, err
-}
-
-// hasStreamingConnection asks all servers for their connections.
-func (c *client) hasStreamingConnection(ctx context.Context, endpoint string) (bool, error) {
-	const namePrefix = "_NSS-"
-	ctx, stop := c.watchers.Watch(ctx, func(err error) error { return requestFailure(endpoint, err) })
-	defer stop()
-	responses, err := c.conn.SubscribeSync(c.conn.NewInbox())
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = responses.Unsubscribe() }() // fails only if the connection is closed
-	// The oldest connections come first, and those of NATS Streaming are made when its server starts.
-	if err := c.conn.PublishRequest(endpoint, responses.Subject, []byte(`{"sort": "cid"}`)); err != nil {
-		return false, err
-	}
-	for timeout := requestTimeout; ; timeout = gatherTime {
-		waiting, stop := context.WithTimeout(ctx, timeout)
-		m, err := responses.NextMsgWithContext(waiting)
-		stop()
-		switch {
-		case ctx.Err() != nil:
-			return false, context.Cause(ctx)
-		case errors.Is(err, context.DeadlineExceeded) && timeout == gatherTime:
-			return false, nil
-		case err != nil:
-			return false, fmt.Errorf("%s: %w", endpoint, err)
-		}
-		var response struct {
-			Data *struct{ Connections []struct{ Name string } }
-		}
-		if json.Unmarshal(m.Data, &response) != nil || response.Data == nil {
-			return false, fmt.Errorf("%s: a server does not list its connections", endpoint)
-		}
-		for _, connection := range response.Data.Connections {
-			if strings.HasPrefix(connection.Name, namePrefix) {
-				return true, nil
-			}
-		}
-		if c.conn.ConnectedClusterName() == "" {
-			return false, nil
+		maps.Copy(ofStreams, s.transforms)
+		for _, t := range s.features.Transforms {
+			all[t.Name] = true
 		}
 	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return ofStreams[name] })
 }

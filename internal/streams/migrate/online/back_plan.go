@@ -55,11 +55,11 @@ func (b *Back) Plan(ctx context.Context, timeout time.Duration) (*Plan, error) {
 	listed := make(map[string]bool)
 	existing := make(map[*account]*listing[*streamInfo])
 	for _, a := range m.accounts {
-		originals, err := b.list(ctx, a.from, timeout)
+		originals, err := b.list(ctx, a.from)
 		if err != nil {
 			return nil, err
 		}
-		existing[a], err = b.list(ctx, a.to, timeout)
+		existing[a], err = b.list(ctx, a.to)
 		if err != nil {
 			return nil, err
 		}
@@ -83,7 +83,7 @@ func (b *Back) Plan(ctx context.Context, timeout time.Duration) (*Plan, error) {
 	if err := b.examineStreams(ctx, timeout, existing); err != nil {
 		return nil, err
 	}
-	b.examineServers(ctx, &general)
+	b.examineServers(&general)
 	return b.assemble(ctx, existing, general)
 }
 
@@ -102,23 +102,13 @@ func (a *account) checkIsNATSServer(ctx context.Context, info *api.AccountInfo) 
 
 var errNotNATSServer = errors.New("--to names Trellis, and must name nats-server: are --from and --to swapped?")
 
-// list lists the streams of one side, and waits for those that are absent. Some may stay so.
-func (b *Back) list(ctx context.Context, c *client, timeout time.Duration) (l *listing[*streamInfo], err error) {
-	err = b.migration.retry(ctx, timeout, func() (err error) {
+// list lists the streams of one side. Those that are absent are waited for when they are examined.
+func (b *Back) list(ctx context.Context, c *client) (l *listing[*streamInfo], err error) {
+	err = b.migration.persist(ctx, func(ctx context.Context) (err error) {
 		l, err = c.streams(ctx)
-		if err != nil {
-			return err
-		}
-		awaited := listing[*streamInfo]{absent: maps.Clone(l.absent)}
-		maps.DeleteFunc(awaited.absent, func(name, reason string) bool {
-			return reason != "" || slices.Contains(b.migration.options.Exclude, name)
-		})
-		return awaited.err(c.side, "streams")
+		return err
 	})
-	if l == nil || ctx.Err() != nil {
-		return nil, err
-	}
-	return l, nil
+	return l, err
 }
 
 // names returns those that were found and those that are absent, sorted.
@@ -175,11 +165,7 @@ func (s *backStream) examine(ctx context.Context, existing *listing[*streamInfo]
 	if err := checkOverlap(s.config, existing); err != nil {
 		return err
 	}
-	if reason, isAbsent := existing.absent[s.name]; isAbsent {
-		return finalf("nats-server has a stream of this name that is offline or has no leader%s: bring its servers "+
-			"back, or delete it there", strings.TrimSuffix(" ("+reason+")", " ()"))
-	}
-	if existing.found[s.name] == nil {
+	if _, isAbsent := existing.absent[s.name]; !isAbsent && existing.found[s.name] == nil {
 		s.standing = absent
 		return nil
 	}
@@ -225,6 +211,12 @@ func (s *backStream) checkPermissions(ctx context.Context) error {
 func (s *backStream) classify(ctx context.Context) error {
 	to := s.account.to
 	_, isTrellis, err := to.transforms(ctx, s.name)
+	if errors.Is(err, api.ErrStreamNotFound) { // see reclaim
+		s.standing = absent
+		s.notes = append(s.notes, "nats-server lists its name, but does not serve it. The copy fails unless an "+
+			"interrupted run of this command has left that name")
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -131,7 +131,7 @@ func (s *backStream) confirm(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(copied.checkReplicas(), s.checkLinks(copied.stream)); err != nil {
+		if err := errors.Join(s.checkReplicas(copied), s.checkLinks(copied.stream)); err != nil {
 			return err
 		}
 		err = s.compareStates(ctx, original, copied)
@@ -175,8 +175,11 @@ func (s *backStream) checkUnchanged(ctx context.Context) (view, error) {
 	return now, nil
 }
 
-// checkReplicas fails while a replica is behind.
-func (v view) checkReplicas() error {
+// checkReplicas fails while a replica of the copy is missing or behind.
+func (s *backStream) checkReplicas(v view) error {
+	if g := v.stream.Cluster; s.config.Replicas > 1 && (g == nil || len(g.Replicas)+1 < s.config.Replicas) {
+		return errors.New("on nats-server, it does not have all its replicas yet")
+	}
 	groups := []*group{v.stream.Cluster}
 	for _, i := range v.consumers {
 		groups = append(groups, i.Cluster)

@@ -42,7 +42,6 @@ func newMigration(ctx context.Context, pairs []Pair, o Options, from, to string)
 			if all, ok := a.from.accountsWithStreams(ctx); ok {
 				m.uncovered = append(m.uncovered, all...)
 				m.knowsAllAccounts = true
-				m.system = a.from
 				continue
 			}
 		}

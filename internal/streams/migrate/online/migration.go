@@ -51,8 +51,7 @@ type Migration struct {
 	committed   bool // a copy is open, or may be
 	bulkReads   *semaphore.Weighted
 
-	knowsAllAccounts bool    // a user of the system account has listed those with streams
-	system           *client // that user; nil if there is none
+	knowsAllAccounts bool // a user of the system account has listed those with streams
 
 	copied, compared counter
 

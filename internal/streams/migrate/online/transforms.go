@@ -21,26 +21,32 @@ const unreportedName = "unreported-transforms"
 
 // transforms returns those that concern a stream. nats-server and the first release ignore the request's header.
 func (c *client) transforms(ctx context.Context, stream string) (all []transfer.Transform, reported bool, err error) {
+	reported, err = c.askByHeader(ctx, stream, transfer.TransformsHeader, &all)
+	return all, reported, err
+}
+
+// askByHeader requests a stream's info with a header, and decodes that header of the response, if it has one.
+func (c *client) askByHeader(ctx context.Context, stream, name string, into any) (reported bool, err error) {
 	endpoint := "STREAM.INFO." + stream
 	request := nats.NewMsg(apiPrefix + endpoint)
-	request.Header.Set(transfer.TransformsHeader, "true")
+	request.Header.Set(name, "true")
 	response, err := c.requestMessage(ctx, request, requestTimeout)
 	if err != nil {
-		return nil, false, &requestError{c.side, endpoint, err}
+		return false, &requestError{c.side, endpoint, err}
 	}
 	var head struct{ Error *api.Error }
 	err = json.Unmarshal(response.Data, &head)
 	if err == nil && head.Error != nil {
 		err = head.Error
 	}
-	text := response.Header.Get(transfer.TransformsHeader)
+	text := response.Header.Get(name)
 	if err == nil && text != "" {
-		err = json.Unmarshal([]byte(text), &all)
+		err = json.Unmarshal([]byte(text), into)
 	}
 	if err != nil {
-		return nil, false, &requestError{c.side, endpoint, err}
+		return false, &requestError{c.side, endpoint, err}
 	}
-	return all, text != "", nil
+	return text != "", nil
 }
 
 // answersTransfers is takesCopies without the wait for a timeout. Trellis answers the requests about one stream in

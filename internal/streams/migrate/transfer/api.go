@@ -32,6 +32,16 @@ type Transform struct {
 	OnDeliver bool   `json:"on_deliver,omitempty"`
 }
 
+// FeaturesHeader is like [TransformsHeader]. Its response has [Features].
+const FeaturesHeader = "Trellis-Migrate-Features"
+
+// Features are what the server of a stream runs besides streams, and nats-server lacks.
+type Features struct {
+	Streaming bool `json:"streaming,omitempty"` // NATS Streaming, in any account
+	// Transforms are those that select messages of the stream's account, on any subject.
+	Transforms []Transform `json:"transforms,omitempty"`
+}
+
 // CheckResponse answers a CheckRequest.
 type CheckResponse struct {
 	api.Response
