@@ -21,9 +21,17 @@ import (
 type migrationRow struct {
 	name    string
 	servers int     // on each side; 0 if the row starts its own
-	floor   float64 // the highest ratio
+	floor   float64 // the highest ratio; 0 if the row has none
 	measure func(*migration) (reference, migrating time.Duration, err error)
 }
+
+// The memory of these two rows is compared.
+const (
+	smallReturn = "back with 100 MB of 1 KiB messages, against backup and restore"
+	largeReturn = "back with 1 GB of 1 KiB messages, against backup and restore"
+	// maxMemoryGrowth allows for the timing of the garbage collector. Memory that grew with the data would be tenfold.
+	maxMemoryGrowth = 1.25
+)
 
 // migrationRows returns those that were asked for.
 func (o options) migrationRows() []migrationRow {
@@ -34,11 +42,17 @@ func (o options) migrationRows() []migrationRow {
 	moving := func(m *migration) (time.Duration, time.Duration, error) {
 		return m.moveStore(max(int(o.size*1e9)>>10, 1), 1<<10)
 	}
+	returning := func(bytes float64, size int) func(*migration) (time.Duration, time.Duration, error) {
+		return func(m *migration) (time.Duration, time.Duration, error) { return m.back(int(o.size*bytes)/size, size) }
+	}
 	return slices.DeleteFunc([]migrationRow{
 		{"1 GB of 1 KiB messages, against backup and restore", 1, 2, copying(1 << 10)},
 		{"1 GB of 64 KiB messages, against backup and restore", 1, 2, copying(64 << 10)},
 		{"pause of 100 streams, against their infos", 1, 10, pausing},
 		{"pause of 100 replicated streams, against their infos", replicas, 10, pausing},
+		{smallReturn, 1, 0, returning(1e8, 1<<10)},
+		{largeReturn, 1, 0, returning(1e9, 1<<10)},
+		{"back with 1 GB of 64 KiB messages, against backup and restore", 1, 0, returning(1e9, 64<<10)},
 		{"store move of 1 GB, against store migrate", 0, 3, moving},
 	}, func(r migrationRow) bool { return !o.run.MatchString(r.name) || o.skip.MatchString(r.name) })
 }
@@ -46,6 +60,7 @@ func (o options) migrationRows() []migrationRow {
 // benchMigration runs the migration suite, from the first program to the second.
 func benchMigration(ctx context.Context, o options, programs []program, dir string, out, log io.Writer) (failed error) {
 	cells := [][]string{{"row", "reference ms", "migrate ms", "ratio", "floor", "missed", "peak memory"}}
+	peaks := make(map[string]float64)
 	for _, row := range o.migrationRows() {
 		var reference, migrating, memory []float64
 		var err error
@@ -62,17 +77,30 @@ func benchMigration(ctx context.Context, o options, programs []program, dir stri
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", row.name, err))
 			continue
 		}
-		ratio, missed := median(ratios(reference, migrating)), ""
-		if ratio > row.floor {
-			missed = "floor"
-		}
-		cells = append(cells, []string{row.name, formatDigits(median(reference)), formatDigits(median(migrating)),
-			formatDigits(ratio), fmt.Sprint(row.floor), missed, formatBytes(slices.Max(memory))})
+		peaks[row.name] = slices.Max(memory)
+		cells = append(cells, slices.Concat(
+			[]string{row.name, formatDigits(median(reference)), formatDigits(median(migrating))},
+			judged(median(ratios(reference, migrating)), row.floor), []string{formatBytes(peaks[row.name])}))
+	}
+	if small, large := peaks[smallReturn], peaks[largeReturn]; small > 0 && large > 0 {
+		cells = append(cells, slices.Concat([]string{"memory of back with 1 GB, against 100 MB", "", ""},
+			judged(large/small, maxMemoryGrowth), []string{formatBytes(large)}))
 	}
 	r := report{out: out, markdown: o.markdown}
 	r.facts(programs, fmt.Sprintf("medians of %d rounds, new servers for each", o.rounds))
 	r.printf("\n%s", formatCells(cells, o.markdown))
 	return errors.Join(failed, r.err)
+}
+
+// judged returns the cells of a ratio, its floor, and whether it has missed that.
+func judged(ratio, floor float64) []string {
+	switch {
+	case floor == 0:
+		return []string{formatDigits(ratio), "", ""}
+	case ratio > floor:
+		return []string{formatDigits(ratio), fmt.Sprint(floor), "floor"}
+	}
+	return []string{formatDigits(ratio), fmt.Sprint(floor), ""}
 }
 
 // A migration is one round of a row.
@@ -132,14 +160,26 @@ func (m *migration) command(name string, args ...string) (output string, memory 
 	return string(text), float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss) * 1024, nil
 }
 
-func (m *migration) cutover() (output string, err error) {
-	output, m.peakMemory, err = m.command(m.trellis,
-		"migrate", "cutover", "--yes", "--from", urlOf(m.from), "--to", urlOf(m.to))
+func (m *migration) migrate(command ...string) (output string, err error) {
+	sides := []string{"--from", urlOf(m.from), "--to", urlOf(m.to)}
+	output, m.peakMemory, err = m.command(m.trellis, slices.Concat([]string{"migrate"}, command, sides)...)
 	return output, err
 }
 
 // copy times a backup with its restore, and a whole cutover, of a stream of random messages.
 func (m *migration) copy(messages, size int) (reference, migrating time.Duration, err error) {
+	return m.againstBackup(messages, size, "cutover", "--yes")
+}
+
+// back is copy for the way from Trellis to nats-server.
+func (m *migration) back(messages, size int) (reference, migrating time.Duration, err error) {
+	m.from, m.to = m.to, m.from
+	return m.againstBackup(messages, size, "back")
+}
+
+func (m *migration) againstBackup(
+	messages, size int, command ...string,
+) (reference, migrating time.Duration, err error) {
 	if err := m.fill(max(messages, 1), size, ""); err != nil {
 		return 0, 0, err
 	}
@@ -156,7 +196,7 @@ func (m *migration) copy(messages, size int) (reference, migrating time.Duration
 	}
 	syscall.Sync()
 	began = time.Now()
-	_, err = m.cutover()
+	_, err = m.migrate(command...)
 	migrating = time.Since(began)
 	return reference, migrating, errors.Join(err,
 		m.to.api("STREAM.INFO.DATA", "", fmt.Sprintf(`"messages":%d,`, max(messages, 1))))
@@ -205,7 +245,7 @@ func (m *migration) pause(streams int) (reference, paused time.Duration, err err
 		}
 		listings = append(listings, float64(time.Since(began)))
 	}
-	output, err := m.cutover()
+	output, err := m.migrate("cutover", "--yes")
 	if err != nil {
 		return 0, 0, err
 	}

@@ -24,7 +24,7 @@ func TestMigrationSuiteMeasuresItsFloors(t *testing.T) {
 	if err := bench(t.Context(), o, &table, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range o.names() {
+	for _, name := range append(o.names(), "memory of back with 1 GB") {
 		if !strings.Contains(table.String(), name) {
 			t.Errorf("the table lacks %q:\n%s", name, &table)
 		}

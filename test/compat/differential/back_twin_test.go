@@ -276,6 +276,9 @@ func (h *journey) acknowledge(m heldMessage) {
 	}
 }
 
+// identityField matches the normalized identity in a source header, which the way back erases.
+var identityField = regexp.MustCompile(` (<|\\u003c)identity(>|\\u003e)`)
+
 // visible returns what clients can see of the streams and consumers, without times.
 func (h *journey) visible(side int) inventory {
 	all := make(inventory)
@@ -292,7 +295,8 @@ func (h *journey) visible(side int) inventory {
 				if seq == 0 {
 					break
 				}
-				all[fmt.Sprint(key, " message ", seq)] = encode(normalizeJSON("", field(found, "message")))
+				text := encode(normalizeJSON("", field(found, "message")))
+				all[fmt.Sprint(key, " message ", seq)] = identityField.ReplaceAllString(text, "")
 			}
 		}
 		for _, path := range historyConsumers {
@@ -390,6 +394,10 @@ func (w *twins) goBack() {
 		}
 	}
 	twin.server.Stop()
+	tolerated := w.tolerates
+	w.tolerates = func(d difference) bool {
+		return tolerated(d) || fmt.Sprint(d.trellis) == identityField.ReplaceAllString(fmt.Sprint(d.reference), "")
+	}
 	twin.program, twin.server = referenceBinary, returned
 	for _, target := range w.targets {
 		w.connectTo(target)

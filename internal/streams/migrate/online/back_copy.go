@@ -90,10 +90,14 @@ func (s *backStream) copy(ctx context.Context) error {
 	if err := s.discard(ctx); err != nil {
 		return err
 	}
-	to := s.account.to
 	request := api.RestoreRequest{Config: s.closedConfig(), State: s.original.stream.State}
 	request.State.Lost = nil // nats-server knows fewer of its fields
-	err := to.restore(ctx, &request, func(w io.Writer) error { return s.writeArchive(ctx, w) })
+	var err error
+	if request.State.LastSeq == 0 && !request.Config.Sealed {
+		err = s.create(ctx, &request.Config)
+	} else {
+		err = s.account.to.restore(ctx, &request, func(w io.Writer) error { return s.writeArchive(ctx, w) })
+	}
 	switch {
 	case errors.Is(err, api.ErrStreamNameExistRestoreFailed):
 		return s.reclaim(ctx, &request.Config)
@@ -108,6 +112,23 @@ func (s *backStream) copy(ctx context.Context) error {
 		}
 	}
 	s.standing = copying
+	return nil
+}
+
+// create copies a stream that has never had a message. A restore would purge it, after which nats-server ignores the
+// start of a mirror, and does not find the first message by its subject.
+func (s *backStream) create(ctx context.Context, config *api.StreamConfig) error {
+	to := s.account.to
+	if err := to.call(ctx, "STREAM.CREATE."+s.name, config, nil); err != nil {
+		return err
+	}
+	for _, i := range s.original.consumers {
+		request := map[string]any{"stream_name": s.name, "config": new(s.consumerConfig(i.config))}
+		if err := to.call(ctx, "CONSUMER.CREATE."+s.name+"."+i.Name, request, nil); err != nil {
+			return err
+		}
+	}
+	s.written = new(transfer.Checksum)
 	return nil
 }
 
@@ -222,6 +243,7 @@ func (w *archiveWriter) addConsumer(item *archive.Item) error {
 		return finalf("consumer %q: %w", item.Name, err)
 	}
 	c.Config = w.stream.consumerConfig(c.Config)
+	c.Config.Stamp() // a restore does not record the API level that the consumer needs
 	// nats-server starts a consumer before the stream's first message, and silently drops a state that is behind that.
 	c.State.Delivered.Stream = max(c.State.Delivered.Stream, w.first-1)
 	c.State.AckFloor.Stream = max(c.State.AckFloor.Stream, w.first-1)

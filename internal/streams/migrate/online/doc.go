@@ -46,9 +46,25 @@
 // streams that have moved earlier. After it, both sides could take messages under the same sequences, so only the
 // operator decides to go back.
 //
+// # Going back
+//
+// [Back] copies from Trellis to nats-server, which takes sequences and consumers' states only in a restore. A restore
+// cannot be continued, so the applications are stopped, and each stream goes in one piece from a snapshot into a
+// restore.
+//
+// A restore that is cut short leaves a working stream. So a copy is restored closed: it has other subjects, and
+// metakey.Origin marks it as one that a later run may delete. All copies are verified before the first is opened. The
+// mark then goes, because an application that creates its stream again would otherwise meet another configuration. An
+// unmarked stream is never touched, and counts as moved only if it equals the original.
+//
+// nats-server takes a source's position from the last Nats-Stream-Source header that it has stored, and starts over if
+// the upstream's identity in that header has changed, as it does in a restore. So the identities are erased. If the
+// message with the position is gone, a placeholder with such a header is restored at an unused sequence, and deleted
+// once all replicas have it. Mirrors and sources run as soon as they are restored, so upstreams go first.
+//
 // # Refusals
 //
-// The command refuses each of these, and names the remedy that stands in brackets.
+// A cutover refuses each of these, and names the remedy that stands in brackets.
 //
 //   - A work queue or interest stream without a stream that copies it, or the reverse (move them together, with all
 //     their accounts; or drain it and remove the source for the move).
