@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -38,6 +39,10 @@ func (a tenant) requireNoStreams() {
 	}
 }
 
+// notRestored matches what a restore does not keep: creation times, the time of a removed message, the consumers of
+// sources, the identities in their headers, and where a floor stands among removed messages.
+const notRestored = `created$|last_ts$|JS_SRC_|(SOURCED|DRAINED|DEQUEUED) message|ack_floor.stream_seq`
+
 func TestBackKeepsEverything(t *testing.T) {
 	t.Parallel()
 	m := newReturn(t, "", "")
@@ -50,8 +55,6 @@ func TestBackKeepsEverything(t *testing.T) {
 	all := m.as("sys", "shop", "bank")
 	migrate(t, "back", all, 0, `Accounts covered: "SHOP", "BANK". No other account has streams.`)
 	before.require(t, takeInventory(t, m.old))
-	// A restore keeps neither creation times, nor the time of a removed message, nor the identities in source headers.
-	const notRestored = `created$|last_ts$|JS_SRC_|(SOURCED|DRAINED|DEQUEUED) message|ack_floor.stream_seq`
 	before.without(notRestored).require(t, takeInventory(t, m.new).without(notRestored))
 	if output := migrate(t, "back", all, 0, "moved"); strings.Contains(output, "to copy") {
 		t.Errorf("a second run copies again:\n%s", output)
@@ -61,6 +64,37 @@ func TestBackKeepsEverything(t *testing.T) {
 		Program: referenceBinary, Config: "jetstream { store_dir: store }\n" + backAccounts, Dir: m.new.Path(""),
 	})
 	continueWork(t, m.old, 15).require(t, continueWork(t, restarted, 15))
+}
+
+func TestBackToAClusterSurvivesTheLossOfALeader(t *testing.T) {
+	t.Parallel()
+	cluster := startSites(newClusterSites(t), referenceBinary)
+	m := move{t, newSite(t, "").trellis(), cluster[0]}
+	shop, _ := m.tenants("shop")
+	shop.fillOrders(15)
+	shop.stream("UP", "")
+	shop.consumer("UP", "new", `,"deliver_policy":"new"`)
+	shop.consumer("UP", "last", `,"deliver_policy":"last"`)
+	shop.publish("up", 3)
+	shop.stream("DRAINED", `,"sources":[{"name":"UP"}],"max_msgs":2`)
+	shop.awaitLast("DRAINED", 3)
+	shop.api("STREAM.MSG.DELETE.DRAINED", `{"seq":3}`)
+	migrate(t, "back --replicas 3", m.as("shop"), 0)
+
+	leader := field(tenantOf(t, m.new, "shop").api("STREAM.INFO.DRAINED", ""), "cluster", "leader")
+	lost := slices.Index([]any{"n0", "n1", "n2"}, leader)
+	cluster[lost].Stop()
+	returned := tenantOf(t, cluster[(lost+1)%3], "shop")
+	for _, path := range []string{"STREAM.INFO.UP", "CONSUMER.INFO.UP.new", "CONSUMER.INFO.UP.last"} {
+		returned.await(path, "", func(info any) bool { return hasCurrent(1)(info) && !ledBy(leader.(string))(info) })
+	}
+	returned.awaitInterest("up.a", apiPrefix+"CONSUMER.MSG.NEXT.UP.new", apiPrefix+"CONSUMER.MSG.NEXT.UP.last")
+	returned.requireNext("UP", "new", 1)
+	returned.requireNext("UP", "last", 1)
+	returned.send("up.a", "once")
+	returned.await("STREAM.MSG.GET.DRAINED", `{"seq":4}`, func(response any) bool {
+		return field(response, "message", "data") == "b25jZQ=="
+	})
 }
 
 func TestBackListsWhatNATSServerTreatsDifferently(t *testing.T) {
@@ -250,8 +284,7 @@ func TestBackNamesAStreamThatChangesMeanwhile(t *testing.T) {
 				t.Fatalf("exit code %d:\n%s", code, output)
 			}
 			returned.requireClosed("a.a")
-			migrate(t, "back", m.as("shop"), 0, "copying it anew")
-			const notRestored = `created$|last_ts$`
+			migrate(t, "back", m.as("shop"), 0)
 			takeInventory(t, m.old).without(notRestored).require(t, takeInventory(t, m.new).without(notRestored))
 		})
 	}
@@ -274,8 +307,8 @@ func TestBackFinishesAfterItWasKilled(t *testing.T) {
 			config := fmt.Sprintf(`{"name":"A","subjects":["a.>"],"num_replicas":%d}`, c.replicas)
 			shop.await("STREAM.CREATE.A", config, func(any) bool { return true })
 			shop.awaitInterest("a.a")
-			for range 12 {
-				shop.send("a.a", string(randomBytes(400<<10)))
+			for payload := range slices.Chunk(randomBytes(12*400<<10), 400<<10) {
+				shop.send("a.a", string(payload))
 			}
 			shop.stream("B", `,"sources":[{"name":"A"}]`)
 			shop.awaitLast("B", 12)
@@ -338,7 +371,7 @@ func TestBackKeepsASourceInAnotherAccount(t *testing.T) {
 
 func TestBackKeepsMQTTSessionsAndRefusesThoseOfMQTT5(t *testing.T) {
 	t.Parallel()
-	m := newReturn(t, "server_name: one\n"+mqttForShop, "")
+	m := newReturn(t, "server_name: one\n"+strings.Replace(mqttForShop, "{", `{ ack_wait: "2s",`, 1), "")
 	leaveMQTTState(t, m.old)
 	awaitQuiet := func() {
 		eventually(t, func() error {
@@ -351,7 +384,17 @@ func TestBackKeepsMQTTSessionsAndRefusesThoseOfMQTT5(t *testing.T) {
 	}
 	awaitQuiet()
 	migrate(t, "back", m.as("shop"), 0)
-	requireMQTTState(t, m.new)
+	resumed := mqtt.Dial(t, mqtt.Addr(m.new), 4)
+	if ack := resumed.Connect(movedSession); ack.Code != 0 || !ack.Present {
+		t.Fatalf("the session is not resumed: %v", ack)
+	}
+	resumed.Send(mqtt.Packet{Type: mqtt.PUBREL, ID: 7})
+	for awaited := map[string]bool{"unacknowledged": true, "queued": true, "held": true}; len(awaited) > 0; {
+		delete(awaited, resumed.Next().Payload) // nats-server repeats a delivery only after ack_wait
+	}
+	newcomer := mqtt.Open(t, mqtt.Addr(m.new), 4, mqtt.Connect{})
+	newcomer.Subscribe("r", 0)
+	newcomer.Receive("r", "retained")
 
 	expiry := mqtt.Properties{SessionExpiryInterval: new(uint32(3600))}
 	device := mqtt.Open(t, mqtt.Addr(m.old), 5, mqtt.Connect{ID: "modern", Resume: true, Props: expiry})

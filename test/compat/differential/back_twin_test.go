@@ -68,13 +68,16 @@ func TestBackTwin(t *testing.T) {
 			for _, s := range moving {
 				s.Stop()
 			}
-			if seed%4 == 1 { // as on a machine where nats-server then takes over the port
+			h.connect(twin, returned[0])
+			h.run(returned, 30)
+			h.drain()
+			// Not before the drain: at a restart, nats-server loses what a source has copied of an interest stream.
+			if servers == 1 {
 				returned[0].Stop()
 				returned = startSites(sites, referenceBinary)
+				h.connect(twin, returned[0])
+				h.run(returned, 15)
 			}
-			h.connect(twin, returned[0])
-			h.run(returned, 40)
-			h.drain()
 		})
 	}
 }
@@ -327,6 +330,7 @@ func (h *journey) drain() {
 	for _, m := range h.held {
 		h.acknowledge(m)
 	}
+	h.held = nil
 	for account := range h.accounts {
 		for _, path := range historyConsumers {
 			for h.fetch(account, path, true) {

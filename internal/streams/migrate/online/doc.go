@@ -1,5 +1,6 @@
 // Package online moves the streams and consumers of running accounts to Trellis. It is the body of `trellis migrate`,
-// and is an ordinary client of both sides. The old side is nats-server 2.10 or later, or Trellis.
+// and is an ordinary client of both sides. The old side is nats-server 2.10 or later, or Trellis. [Back] goes the
+// other way; see "Going back".
 //
 // # State
 //
