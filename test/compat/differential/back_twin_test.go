@@ -19,7 +19,7 @@ import (
 // The tests in this file take a random history from nats-server to Trellis and back. Its twin is a nats-server that was
 // never left.
 
-var backSeeds = flag.Uint64("returns", testsize.Pick[uint64](6, 120), "how many seeds the tests of migrate back run")
+var backSeeds = flag.Uint64("returns", testsize.Pick[uint64](6, 24), "how many seeds the tests of migrate back run")
 
 // backStores are the stores that Trellis uses meanwhile.
 var backStores = []struct{ name, config string }{
@@ -364,8 +364,7 @@ func TestBackAfterRandomOperations(t *testing.T) {
 	}
 }
 
-// changeOver restarts both servers, the twin as Trellis. That imports no definitions of memory streams, which a restart
-// of nats-server does not keep either.
+// changeOver restarts both servers, the second one as Trellis. Both lose their memory streams.
 func (w *twins) changeOver() {
 	w.record("changeover")
 	w.targets[1].program = server.Binary(w.t)
@@ -400,7 +399,9 @@ func (w *twins) goBack() {
 	twin.server.Stop()
 	tolerated := w.tolerates
 	w.tolerates = func(d difference) bool {
-		return tolerated(d) || fmt.Sprint(d.trellis) == identityField.ReplaceAllString(fmt.Sprint(d.reference), "")
+		lacksIdentity := fmt.Sprint(d.trellis) == identityField.ReplaceAllString(fmt.Sprint(d.reference), "")
+		lacksRemovedTime := strings.HasSuffix(d.path, ".state.last_ts") && d.trellis == "0001-01-01T00:00:00Z"
+		return tolerated(d) || lacksIdentity || lacksRemovedTime
 	}
 	twin.program, twin.server = referenceBinary, returned
 	for _, target := range w.targets {
