@@ -157,6 +157,20 @@ func TestBackRefusesASelectionThatAnArchiveCannotHold(t *testing.T) {
 	returned.requireNext("A", "latest", 4)
 }
 
+func TestBackKeepsAJobThatWasGivenUpAfterItsOnlyDelivery(t *testing.T) {
+	t.Parallel()
+	m := newReturn(t, "", "")
+	shop, returned := m.tenants("shop")
+	shop.stream("WORK", `,"retention":"workqueue"`)
+	shop.consumer("WORK", "worker", `,"max_deliver":1`)
+	shop.publish("work", 3)
+	shop.fetch("WORK", "worker", nak, ack)
+	migrate(t, "back", m.as("shop"), 0)
+	returned.requireNext("WORK", "worker", 3)
+	returned.await("STREAM.INFO.WORK", "", func(info any) bool { return number(info, "state", "messages") == 1 })
+	returned.api("STREAM.MSG.GET.WORK", `{"seq":1}`)
+}
+
 func TestBackOverwritesNoStreamOfNATSServer(t *testing.T) {
 	t.Parallel()
 	m := newReturn(t, "", "")
@@ -347,7 +361,8 @@ func TestBackKeepsASourceInAnotherAccount(t *testing.T) {
 	accounts := strings.NewReplacer(
 		"SHOP { ", `SHOP { exports: [{service: "$JS.API.CONSUMER.>", response_type: stream}, {service: "$JS.FC.>"},
 			{stream: "tobank.>"}], `,
-		"BANK { ", `BANK { imports: [{service: {account: SHOP, subject: "$JS.API.CONSUMER.>"}, to: "SHOP.API.CONSUMER.>"},
+		"BANK { ", `BANK { imports: [
+			{service: {account: SHOP, subject: "$JS.API.CONSUMER.>"}, to: "SHOP.API.CONSUMER.>"},
 			{service: {account: SHOP, subject: "$JS.FC.>"}}, {stream: {account: SHOP, subject: "tobank.>"}}], `,
 	).Replace(changeoverAccounts)
 	config := "jetstream { store_dir: store }" + accounts

@@ -31,7 +31,8 @@ func (s *backStream) closedConfig() api.StreamConfig {
 	if len(c.Subjects) > 0 {
 		c.Subjects = []string{closedSubject(s.name)}
 	}
-	c.Sealed = c.Sealed && len(originsOf(&c)) > 0 // reclaim cannot create a sealed stream, but a source must stay stopped
+	// A sealed stream cannot be created, as reclaim needs it. But a mirror or source must stay stopped.
+	c.Sealed = c.Sealed && len(originsOf(&c)) > 0
 	if !original.isBlocked() {                    // the limit may be what blocks it
 		c.MaxMsgSize = -1
 	}

@@ -203,7 +203,8 @@ func (s *backStream) expires() bool { return s.config.MaxAge > 0 || s.config.All
 func (s *backStream) compareStates(ctx context.Context, original, copied view) error {
 	want, got := original.stream, copied.stream
 	skipsAhead := s.config.Mirror != nil && got.State.LastSeq > want.State.LastSeq // over what its upstream lacks
-	sameMessages := got.State.Messages == want.State.Messages && (got.first() == want.first() || got.State.Messages == 0)
+	sameStart := got.first() == want.first() || got.State.Messages == 0
+	sameMessages := sameStart && got.State.Messages == want.State.Messages
 	switch {
 	case got.State.LastSeq != want.State.LastSeq && !skipsAhead:
 		return differentf("the last sequence is %d, not %d", got.State.LastSeq, want.State.LastSeq)

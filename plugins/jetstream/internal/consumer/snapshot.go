@@ -129,8 +129,11 @@ func exportState(b engine.ConsumerBackup) snapshotState {
 		if m.Held {
 			state.Held[m.Seq] = uint64(m.Attempts)
 		}
-		if m.Attempts > 1 {
+		switch {
+		case m.Attempts > 1:
 			state.Redelivered[m.Seq] = uint64(m.Attempts - 1)
+		case m.GivenUp: // as nats-server counts it; without an entry, an interest stream or work queue would remove it
+			state.Redelivered[m.Seq] = 1
 		}
 	}
 	return state
