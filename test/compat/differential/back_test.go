@@ -59,11 +59,15 @@ func TestBackKeepsEverything(t *testing.T) {
 	if output := migrate(t, "back", all, 0, "moved"); strings.Contains(output, "to copy") {
 		t.Errorf("a second run copies again:\n%s", output)
 	}
+	continueWork(t, m.old, 15).require(t, continueWork(t, m.restartReference(), 15))
+}
+
+// restartReference restarts the nats-server of newReturn.
+func (m move) restartReference() *server.Server {
 	m.new.Stop()
-	restarted := server.Start(t, server.Options{
+	return server.Start(m.T, server.Options{
 		Program: referenceBinary, Config: "jetstream { store_dir: store }\n" + backAccounts, Dir: m.new.Path(""),
 	})
-	continueWork(t, m.old, 15).require(t, continueWork(t, restarted, 15))
 }
 
 func TestBackToAClusterSurvivesTheLossOfALeader(t *testing.T) {
@@ -160,12 +164,19 @@ func TestBackRefusesASelectionThatAnArchiveCannotHold(t *testing.T) {
 func TestBackKeepsAJobThatWasGivenUpAfterItsOnlyDelivery(t *testing.T) {
 	t.Parallel()
 	m := newReturn(t, "", "")
-	shop, returned := m.tenants("shop")
+	shop, _ := m.tenants("shop")
 	shop.stream("WORK", `,"retention":"workqueue"`)
 	shop.consumer("WORK", "worker", `,"max_deliver":1`)
 	shop.publish("work", 3)
 	shop.fetch("WORK", "worker", nak, ack)
-	migrate(t, "back", m.as("shop"), 0)
+	shop.stream("NEWS", `,"retention":"interest"`)
+	shop.consumer("NEWS", "reader", `,"max_deliver":1`)
+	shop.publish("news", 3)
+	shop.fetch("NEWS", "reader", nak, ack)
+	migrate(t, "back", m.as("shop"), 1, `"NEWS": its messages up to sequence 1 have reached max_deliver`)
+	migrate(t, "back --ignore NEWS", m.as("shop"), 0)
+	returned := tenantOf(t, m.restartReference(), "shop") // at its start, it checks which messages are still needed
+	returned.requireNext("NEWS", "reader", 3)
 	returned.requireNext("WORK", "worker", 3)
 	returned.await("STREAM.INFO.WORK", "", func(info any) bool { return number(info, "state", "messages") == 1 })
 	returned.api("STREAM.MSG.GET.WORK", `{"seq":1}`)

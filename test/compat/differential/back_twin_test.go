@@ -388,6 +388,13 @@ func (w *twins) goBack() {
 		if err == nil || len(w.state.streams) == 0 {
 			break
 		}
+		if found := givenUpFirst.FindSubmatch(output); found != nil { // nats-server would remove them within minutes
+			for _, target := range w.targets {
+				w.connect(target.server).api(fmt.Sprintf("STREAM.PURGE.%s", found[1]), `{"seq":%d}`,
+					number(string(found[2]))+1)
+			}
+			continue
+		}
 		found := unfinishedSelection.FindSubmatch(output)
 		if found == nil {
 			w.fail(fmt.Errorf("exit: %v\n%s", err, output))
@@ -412,4 +419,8 @@ func (w *twins) goBack() {
 	w.refreshConsumers()
 }
 
-var unfinishedSelection = regexp.MustCompile(`Cannot move: stream "(\w+)": consumer "(\w+)" has not finished`)
+// These match what the command rightly refuses in these histories.
+var (
+	unfinishedSelection = regexp.MustCompile(`Cannot move: stream "(\w+)": consumer "(\w+)" has not finished`)
+	givenUpFirst        = regexp.MustCompile(`Cannot move: stream "(\w+)": its messages up to sequence (\d+) have`)
+)

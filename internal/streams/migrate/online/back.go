@@ -41,13 +41,14 @@ type backStream struct {
 	name    string
 
 	// What the plan has found.
-	original   view              // on Trellis
-	config     *api.StreamConfig // that the copy has once it is open
-	standing   standing          // of the stream on nats-server
-	upstreams  []*backStream     // the streams that it may copy from
-	sources    sourcePositions
-	transforms map[string]bool    // the names of those that concern it; nil until Trellis has reported them
-	features   *transfer.Features // of its server; nil if that does not report them
+	original    view              // on Trellis
+	config      *api.StreamConfig // that the copy has once it is open
+	standing    standing          // of the stream on nats-server
+	upstreams   []*backStream     // the streams that it may copy from
+	sources     sourcePositions
+	transforms  map[string]bool    // the names of those that concern it; nil until Trellis has reported them
+	features    *transfer.Features // of its server; nil if that does not report them
+	firstNeeded uint64             // if not 0, nats-server may remove the messages below it; see examineGivenUp
 	findings
 
 	written *transfer.Checksum // of the messages that this command has restored; nil if it has not

@@ -33,7 +33,7 @@ func (s *backStream) closedConfig() api.StreamConfig {
 	}
 	// A sealed stream cannot be created, as reclaim needs it. But a mirror or source must stay stopped.
 	c.Sealed = c.Sealed && len(originsOf(&c)) > 0
-	if !original.isBlocked() {                    // the limit may be what blocks it
+	if !original.isBlocked() { // the limit may be what blocks it
 		c.MaxMsgSize = -1
 	}
 	if c.MaxConsumers > 0 {

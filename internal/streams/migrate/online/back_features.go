@@ -120,10 +120,8 @@ func (s *backStream) examineSelections(ctx context.Context) error {
 		return nil
 	}
 	err := s.scan(ctx, func(m *archive.Item) {
-		matches := func(filter string) bool { return subject.Matches(filter, m.Name) }
 		for i := range ahead {
-			filters := i.config.Filters()
-			if m.Seq > i.Delivered.Stream && (len(filters) == 0 || slices.ContainsFunc(filters, matches)) {
+			if m.Seq > i.Delivered.Stream && i.selects(m.Name) {
 				ahead[i]++
 			}
 		}
@@ -133,6 +131,39 @@ func (s *backStream) examineSelections(ctx context.Context) error {
 			s.differs(i.Name, "consumer %q has not finished the last message of each subject, and nats-server also "+
 				"delivers %d superseded ones unless it reads on first", i.Name, ahead[i]-i.NumPending)
 		}
+	}
+	return err
+}
+
+// selects reports whether a subject passes the consumer's filters.
+func (i *consumerInfo) selects(name string) bool {
+	filters := i.config.Filters()
+	matches := func(filter string) bool { return subject.Matches(filter, name) }
+	return len(filters) == 0 || slices.ContainsFunc(filters, matches)
+}
+
+// examineGivenUp adds the messages at the start of an interest stream that only remain because they have reached a
+// max_deliver. nats-server regularly removes all that precedes the first message which some consumer has not finished.
+func (s *backStream) examineGivenUp(ctx context.Context) error {
+	s.firstNeeded = 0
+	consumers := s.original.consumers
+	if s.config.Retention != api.InterestRetention || !slices.ContainsFunc(consumers, (*consumerInfo).mayHaveGivenUp) {
+		return nil
+	}
+	var last uint64
+	reachedNeeded := false
+	err := s.scan(ctx, func(m *archive.Item) {
+		reachedNeeded = reachedNeeded || slices.ContainsFunc(consumers, func(i *consumerInfo) bool {
+			return m.Seq > i.AckFloor.Stream && i.selects(m.Name)
+		})
+		if !reachedNeeded {
+			last = m.Seq
+		}
+	})
+	if err == nil && last > 0 {
+		s.firstNeeded = last + 1
+		s.differs(s.name, "its messages up to sequence %d have reached max_deliver, and nats-server removes such "+
+			"messages from the start of an interest stream", last)
 	}
 	return err
 }

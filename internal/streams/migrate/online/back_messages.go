@@ -54,10 +54,10 @@ func sameMessage(a, b *transfer.Message) bool {
 		bytes.Equal(a.Payload, b.Payload)
 }
 
-// hasExpired reports whether a server may have removed a message for its age.
+// hasExpired reports whether a server may have removed a message by itself.
 func (s *backStream) hasExpired(m *transfer.Message) bool {
 	age := time.Since(time.Unix(0, m.Time)) + expirySlack
-	if s.config.MaxAge > 0 && age >= s.config.MaxAge {
+	if m.Seq < s.firstNeeded || s.config.MaxAge > 0 && age >= s.config.MaxAge {
 		return true
 	}
 	text := string(header.Get(m.Header, "Nats-TTL"))

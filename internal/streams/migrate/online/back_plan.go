@@ -153,7 +153,7 @@ func (s *backStream) examine(ctx context.Context, existing *listing[*streamInfo]
 		return err
 	}
 	for _, examine := range []func(context.Context) error{
-		s.checkPermissions, s.examineFeatures, s.examineSelections, s.examineMQTT, s.examineLinks,
+		s.checkPermissions, s.examineFeatures, s.examineSelections, s.examineGivenUp, s.examineMQTT, s.examineLinks,
 	} {
 		if err := examine(ctx); err != nil {
 			return err

@@ -197,7 +197,10 @@ func (s *backStream) checkReplicas(v view) error {
 	return nil
 }
 
-func (s *backStream) expires() bool { return s.config.MaxAge > 0 || s.config.AllowMsgTTL }
+// expires reports whether a server may remove messages of the stream by itself.
+func (s *backStream) expires() bool {
+	return s.config.MaxAge > 0 || s.config.AllowMsgTTL || s.firstNeeded > 0
+}
 
 // compareStates compares the sequences and counts of an original and its copy, and their consumers.
 func (s *backStream) compareStates(ctx context.Context, original, copied view) error {
