@@ -59,18 +59,18 @@ func (p *Planned) moveFromLink(from, path string) string {
 		if !exists(from) || exists(path) || d.Name == p.Driver.Describe().Name {
 			return ""
 		}
-		return moveFiles(filepath.Dir(from), filepath.Dir(to), filepath.Base(from))
+		return mvCommand(filepath.Dir(from), filepath.Dir(to), filepath.Base(from))
 	case !p.hasDataAt(from) || p.hasDataAt(path):
 		return ""
 	case d.Name == sqliteDriver:
 		name := filepath.Base(from)
-		return moveFiles(filepath.Dir(from), filepath.Dir(to), name, name+"-wal", name+"-shm")
+		return mvCommand(filepath.Dir(from), filepath.Dir(to), name, name+"-wal", name+"-shm")
 	}
-	return moveFiles(from, to, append(slices.Clone(implicitFiles), storedir.Meta)...)
+	return mvCommand(from, to, append(slices.Clone(implicitFiles), storedir.Meta)...)
 }
 
-// moveFiles returns the command that moves those of some files that exist to another folder.
-func moveFiles(from, to string, names ...string) string {
+// mvCommand returns the command that moves those of some files that exist to another folder.
+func mvCommand(from, to string, names ...string) string {
 	var files []string
 	for _, name := range names {
 		if file := filepath.Join(from, name); exists(file) {

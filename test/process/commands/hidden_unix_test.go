@@ -224,7 +224,7 @@ var parentPaths = map[string]struct {
 	},
 	"file store": {`jetstream { store_dir: data }, storage { main { driver: file, dir: "../../main" } }`, []string{"main"}},
 	"tiered": {
-		`jetstream { store_dir: data }, storage { main { driver: tiered
+		`jetstream { store_dir: data }, storage { main { driver: tiered, keep_local: "1h"
 			local { driver: file, dir: "../../main" }, objects { driver: dir, dir: "../../objects" } } }`,
 		[]string{"main", "objects"},
 	},
