@@ -35,8 +35,6 @@ type Source struct {
 	Transforms func() []Transform
 	// Explain returns the transforms that apply to a message, in order. It may be nil.
 	Explain func(TransformzOptions) []Transform
-	// OtherAccounts returns the accounts that Explain leaves out if the account is "". It fails for an unknown one.
-	OtherAccounts func(account string) ([]string, error)
 	// Streams returns a snapshot of JetStream, or nil while that is off. It may be nil.
 	Streams func(JszOptions) *Streams
 	// StreamTotals is Streams with only the members of [JetStreamVarz], and visits no stream. Nil: Streams is used.

@@ -21,6 +21,7 @@ type Transformz struct {
 	envelope
 	Transforms []TransformInfo `json:"transforms"`
 	// OtherAccounts names up to 100 accounts with transforms of their own, if a subject was given without an account.
+	// The monitoring port leaves it out.
 	OtherAccounts []string `json:"other_accounts,omitempty"`
 }
 
@@ -79,13 +80,6 @@ func (m *Monitor) Transformz(o TransformzOptions) (*Transformz, error) {
 		return nil, fmt.Errorf("not a valid publish subject: %q", o.Subject)
 	}
 	z := &Transformz{envelope: m.envelope(), Transforms: []TransformInfo{}}
-	if o.Subject != "" && m.source.OtherAccounts != nil {
-		var err error
-		z.OtherAccounts, err = m.source.OtherAccounts(o.Account)
-		if err != nil {
-			return nil, err
-		}
-	}
 	all := m.source.transforms()
 	if o.Subject != "" && m.source.Explain != nil {
 		all = m.source.Explain(o)

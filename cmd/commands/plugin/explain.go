@@ -67,6 +67,9 @@ Costs are averages since the server started.
 			if err := json.Unmarshal(document, &applicable); err != nil {
 				return fmt.Errorf("invalid response: %w", err)
 			}
+			if cmd.String("monitor") != "" {
+				fmt.Fprintln(cmd.Root().ErrWriter, "note: --monitor neither checks the account nor names the others")
+			}
 			if o.Account == "" {
 				defer reportOtherAccounts(cmd, applicable.OtherAccounts)
 			}

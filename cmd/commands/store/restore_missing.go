@@ -30,7 +30,8 @@ func (s *storeSet) settleLost(out io.Writer, in *store.Store, parts []restoredPa
 	if len(lost) == 0 {
 		return nil
 	}
-	labels, namesakes, marks := s.labels(), s.restoredLabels(parts), s.marks()
+	labels, namesakes := s.labels(), s.restoredLabels(parts)
+	marks := s.marks()
 	replaced := make(streamSet)
 	for _, log := range lost {
 		restored, isReplaced := namesakes[labels[log]]

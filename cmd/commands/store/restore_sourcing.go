@@ -37,7 +37,8 @@ func (r *streamRestore) noteSourcing(configs []api.StreamConfig, err error) {
 	slices.Sort(mirrors)
 	if len(mirrors) > 0 {
 		r.notes = append(r.notes, fmt.Sprintf("warning: %s: each mirrors %s, and stops if it has messages after "+
-			"sequence %d. `trellis doctor` then says what to do", printable.List(mirrors), printable.Line(r.Name), r.Last))
+			"sequence %d. `trellis doctor` then says what to do",
+			printable.List(mirrors), printable.Line(r.Name), r.Last))
 	}
 	if len(names) == 0 {
 		return

@@ -60,13 +60,9 @@ func transformsComponent(n *Node) module.Component {
 		Monitor: func(s *monitor.Source) {
 			s.Transforms = func() []monitor.Transform { return allTransformStats(n.transforms) }
 			s.Explain = func(o monitor.TransformzOptions) []monitor.Transform { return n.explain(o) }
-			s.OtherAccounts = n.accountsBeside
 		},
 		Endpoints: func() []system.Endpoint {
-			transformz := func(o monitor.TransformzOptions) (*monitor.Transformz, error) {
-				return n.monitor.Transformz(o)
-			}
-			return []system.Endpoint{system.About(wiring.Transformz.Serve(transformz))}
+			return []system.Endpoint{system.About(wiring.Transformz.Serve(n.transformz))}
 		},
 	}
 }

@@ -5,9 +5,10 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/plugin/transformcheck"
+	"github.com/trellismq/trellis/plugins/monitor"
 )
 
-// maxOtherAccounts limits the accounts that /transformz names.
+// maxOtherAccounts limits the accounts that a response names.
 const maxOtherAccounts = 100
 
 // checkAccountName returns an error for a name that no account of this server has or can have.
@@ -18,11 +19,20 @@ func (n *Node) checkAccountName(name string) error {
 	return transformcheck.Account(n.Options(), n.auth.ResolvesAccounts(), name)
 }
 
-// accountsBeside implements monitor.Source.OtherAccounts.
-func (n *Node) accountsBeside(account string) (others []string, _ error) {
-	if account != "" {
-		return nil, n.checkAccountName(account)
+// transformz answers the operator. It refuses an unknown account, and names those that the default one leaves out.
+func (n *Node) transformz(o monitor.TransformzOptions) (*monitor.Transformz, error) {
+	z, err := n.monitor.Transformz(o)
+	switch {
+	case err != nil || o.Subject == "":
+		return z, err
+	case o.Account != "":
+		return z, n.checkAccountName(o.Account)
 	}
+	z.OtherAccounts = n.accountsWithTransforms()
+	return z, nil
+}
+
+func (n *Node) accountsWithTransforms() (others []string) {
 	for _, t := range n.Options().Transforms {
 		others = append(others, t.Accounts...)
 	}
@@ -33,5 +43,5 @@ func (n *Node) accountsBeside(account string) (others []string, _ error) {
 	others = slices.DeleteFunc(others, func(name string) bool { return name == "" || name == config.DefaultAccount })
 	slices.Sort(others)
 	others = slices.Compact(others)
-	return others[:min(len(others), maxOtherAccounts)], nil
+	return others[:min(len(others), maxOtherAccounts)]
 }
