@@ -282,7 +282,9 @@ func (d *deployments) startService(context.Context, *config.Options) error {
 		SettingsOf: (&deploy.Runtime{Plugins: d.Plugins()}).SettingsOf,
 		Broker:     d.Broker(), Policy: d.policy.Load, Manager: d.currentManager, Log: d.Log,
 		Observe: d.ObserveFor, Warnings: d.warningsOf,
-		CheckAccount: func(name string) error { return transformcheck.Account(d.Options(), d.ResolvesAccounts(), name) },
+		CheckAccount: func(name string) error {
+			return transformcheck.Account(d.Options(), d.ResolvesAccounts(), name)
+		},
 	})
 	d.service.Store(service)
 	return err

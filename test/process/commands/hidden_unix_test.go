@@ -148,7 +148,8 @@ func TestReassignWorksWithFlagsLimitsAndEmptyNamesakes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			start := func(s *swap) {
-				s.Server = server.Start(t, server.Options{Config: test.config + shopAccount, Dir: s.dir, Args: test.args})
+				options := server.Options{Config: test.config + shopAccount, Dir: s.dir, Args: test.args}
+				s.Server = server.Start(t, options)
 				s.loginAs("shop")
 			}
 			s := newSwap(t, test.config+"max_pending: 64MB\n", test.args...)
@@ -222,7 +223,9 @@ var parentPaths = map[string]struct {
 		`jetstream { store_dir: "../../data" }`,
 		[]string{"data/checkpoint.1", "data/checkpoint.2", "data/journal", "data/segments", "data/lock"},
 	},
-	"file store": {`jetstream { store_dir: data }, storage { main { driver: file, dir: "../../main" } }`, []string{"main"}},
+	"file store": {
+		`jetstream { store_dir: data }, storage { main { driver: file, dir: "../../main" } }`, []string{"main"},
+	},
 	"tiered": {
 		`jetstream { store_dir: data }, storage { main { driver: tiered, keep_local: "1h"
 			local { driver: file, dir: "../../main" }, objects { driver: dir, dir: "../../objects" } } }`,
@@ -325,7 +328,8 @@ func TestSourceThatIsRemovedDuringARestoreCopiesNothingAgain(t *testing.T) {
 	s.store(t, "backup", "--out", "b").expect(t, succeeds)
 	s.check(s.js.DeleteStream(t.Context(), "OLD"))
 	s.source()
-	if r := s.store(t, "restore", "--from", "b", "--stream", "OLD").expect(t, succeeds); strings.Contains(r.stderr, "ALL") {
+	r := s.store(t, "restore", "--from", "b", "--stream", "OLD").expect(t, succeeds)
+	if strings.Contains(r.stderr, "ALL") {
 		t.Errorf("a stream that has no source is named: %s", r.stderr)
 	}
 	s.source("OLD")

@@ -54,7 +54,10 @@ var scopedUses = []scopedUse{
 	{command: "store import", args: "--from exported", stopped: true, names: []string{"$G", "SHOP"}, mustFail: true},
 	{command: "store import", args: "--from orders.jsonl", stopped: true, names: []string{`"lite"`}},
 	{command: "store restore", args: "--from all.backup --stream GONE", names: []string{"SHOP", `"lite"`}},
-	{command: "store restore", args: "--from all.backup --stream GONE", stopped: true, names: []string{"SHOP", `"lite"`}},
+	{
+		command: "store restore", args: "--from all.backup --stream GONE", stopped: true,
+		names: []string{"SHOP", `"lite"`},
+	},
 	{command: "store put-back", args: "--from exported", stopped: true, names: []string{`"lite"`}, mustFail: true},
 	{command: "store move", args: "--from default --to lite", names: []string{"implicit store"}},
 	{
@@ -143,7 +146,8 @@ func (s *swap) runLine(line string) result {
 // paste types a printed command into a shell.
 func (h storehouse) paste(t *testing.T, line string) result {
 	t.Helper()
-	shell := exec.CommandContext(t.Context(), "sh", "-c", `"$0" `+strings.TrimPrefix(line, "trellis "), server.Binary(t))
+	script := `"$0" ` + strings.TrimPrefix(line, "trellis ")
+	shell := exec.CommandContext(t.Context(), "sh", "-c", script, server.Binary(t))
 	shell.Dir = h.dir
 	out, _ := shell.CombinedOutput()
 	return result{stdout: string(out), code: shell.ProcessState.ExitCode()}
@@ -317,7 +321,8 @@ func TestEmptyDefaultStoreIsUsedIfItIsNamed(t *testing.T) {
 	t.Parallel()
 	s := newSwap(t, plainJetStream)
 	s.Reload(plainJetStream + liteBlock)
-	_, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "$MQTT_msgs", Subjects: []string{"$MQTT.msgs.>"}})
+	ofDevices := jetstream.StreamConfig{Name: "$MQTT_msgs", Subjects: []string{"$MQTT.msgs.>"}}
+	_, err := s.js.CreateStream(t.Context(), ofDevices)
 	s.check(err)
 	refused := s.store(t, "backup", "--out", "b").expect(t, fails, `store "default"`)
 	s.paste(t, firstRemedy(t, refused.stderr)).expect(t, succeeds, "3 logs")

@@ -14,7 +14,7 @@ func TestOnlyOnePackageMakesPathsAbsolute(t *testing.T) {
 		}
 		for _, path := range p.files() {
 			if mentions(parse(t, path), "filepath.Abs") {
-				t.Errorf("%s calls filepath.Abs, which follows \"..\" from a shell's link; use internal/base/abspath", path)
+				t.Errorf("%s calls filepath.Abs, which follows \"..\" from a link; use internal/base/abspath", path)
 			}
 		}
 	}

@@ -72,7 +72,7 @@ var safeguards = map[string]safeguard{
 	"cmd/commands/internal/stopped/files.go":    told("lacksSetAside"),
 	"plugins/migration/changeover.go":           told("lacksReserve"), // only the gauge stops an import that is too large
 	"plugins/store/advice_relocate.go":          {},                   // the advice asks for another location, and suggests none
-	"plugins/store/misplaced.go":                {},                   // only those two drivers have resolved paths from a link
+	"plugins/store/misplaced.go":                {},                   // other drivers resolve their own paths
 	"plugins/store/implicit.go":                 {},                   // the implicit store is always a file store
 	"cmd/commands/internal/stopped/metadata.go": {},                   // as is the store of the cluster's metadata
 }
