@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -226,6 +227,7 @@ func (s *Stores) reconcileCatalogue(store *Store, held []labeledLog) error {
 	for _, id := range s.catalogue.In(name) {
 		known[id] = true
 	}
+	entries := s.catalogue.entries()
 	for _, l := range held {
 		delete(known, l.id)
 		where, listed := s.catalogue.Where(l.id)
@@ -234,7 +236,11 @@ func (s *Stores) reconcileCatalogue(store *Store, held []labeledLog) error {
 			s.log.Warn("A log exists in two stores", "log", l.id, "used", where, "left", name)
 			continue
 		}
-		if err := s.catalogue.Place(l.id, name, l.label); err != nil {
+		label := l.label
+		if entry := entries[l.id]; entry.store == name && path.Base(entry.label) == path.Base(label) {
+			label = entry.label // after a change of the stream's account, only the catalogue has the new one
+		}
+		if err := s.catalogue.Place(l.id, name, label); err != nil {
 			return err
 		}
 	}

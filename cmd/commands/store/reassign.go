@@ -23,8 +23,8 @@ func reassignCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "reassign",
 		Usage: "move the streams of one account into another, on a single server",
-		Description: `Each stream keeps its store, its sequences and its consumers. It is copied first and then ` +
-			`deleted, so its store needs room for it twice. Run the command again after an interruption.
+		Description: `Each stream keeps its store, its messages and its consumers, and nothing is copied. Run the ` +
+			`command again after an interruption.
 
    trellis store reassign -c server.conf --from '$G' --to SHOP`,
 		Flags: []cli.Flag{
@@ -33,6 +33,7 @@ func reassignCommand(drivers daemon.Drivers) *cli.Command {
 			&cli.StringFlag{Name: "to", Required: true, OnlyOnce: true, Usage: "`ACCOUNT` that gets them"},
 			&cli.StringSliceFlag{Name: "stream", Usage: "move only the stream `NAME`; can be repeated"},
 			&cli.BoolFlag{Name: "replace-empty", Usage: "replace streams of --to that have never had a message"},
+			&cli.BoolFlag{Name: "ignore-transforms", Usage: "go on although some transforms apply only to --from"},
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.String("from") == cmd.String("to") {
@@ -71,15 +72,14 @@ func reassign(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	case hasDevices:
 		chosen = slices.DeleteFunc(chosen, isOfMQTT)
 	}
-	progress := newBar(cmd.Root().ErrWriter)
-	defer progress.end()
-	moved := func(about *api.RestoreRequest) {
-		progress.end()
-		printStream(cmd, "moved", about)
+	if !cmd.Bool("ignore-transforms") {
+		if err := s.checkTransformsFollow(ctx, from, to); err != nil {
+			return err
+		}
 	}
 	r := jetstream.Reassignment{
 		From: from, To: to, Streams: chosen, ReplaceEmpty: cmd.Bool("replace-empty"),
-		Progress: progress.stream, Moved: moved,
+		Moved: func(about *api.RestoreRequest) { printStream(cmd, "moved", about) },
 	}
 	if err := r.Run(ctx, s.options, engine.Options{Stores: daemon.Shelves(s), Log: s.log}); err != nil {
 		return err
@@ -88,7 +88,8 @@ func reassign(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		terminal.Counted(len(chosen), "stream"), from, to)
 	left := slices.DeleteFunc(stored[from], func(name string) bool { return slices.Contains(chosen, name) })
 	if len(left) > 0 {
-		fmt.Fprintf(s.notes, "not moved: %s\n", printable.List(left))
+		fmt.Fprintf(s.notes, "not moved, and so cut off from any moved stream that they copy from or into: %s\n",
+			printable.List(left))
 	}
 	if hasDevices && !cmd.IsSet("stream") {
 		return fmt.Errorf("account %q has MQTT sessions and retained messages of its own. To replace them, delete "+

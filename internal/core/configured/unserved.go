@@ -29,7 +29,8 @@ func MayUseJetStream(o *config.Options, name string) bool {
 // MoveInCluster says how streams get into another account where `trellis store reassign` does not work.
 const MoveInCluster = "To move the streams into another account, go back to the former configuration, and run " +
 	"`nats account backup FOLDER` as a user of their account. Then use the new configuration, and run " +
-	"`nats account restore FOLDER` as a user of the new account."
+	"`nats account restore FOLDER` as a user of the new account. Remove sources and mirrors before the backup: " +
+	"they would copy again, and their consumers would keep work queues from draining."
 
 // UnservedStreams describes the streams that a server stores for an account without JetStream.
 func UnservedStreams(o *config.Options, account string, streams []string) diagnosis.Condition {

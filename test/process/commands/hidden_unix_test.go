@@ -135,6 +135,43 @@ func TestReassignedSourcesGoOnWhereTheyWere(t *testing.T) {
 	s.expectCopiedOnce(1)
 }
 
+func TestReassignedStreamKeepsWhatNoSnapshotHas(t *testing.T) {
+	t.Parallel()
+	s, ctx := newSwap(t, plainJetStream), t.Context()
+	_, err := s.js.Publish(ctx, "OLD", nil, jetstream.WithMsgID("once"))
+	s.check(err)
+	stream, err := s.js.Stream(ctx, "OLD")
+	s.check(err)
+	s.check(stream.DeleteMsg(ctx, swapMessages+1))
+	s.Stop()
+	s.write(t, "server.conf", plainJetStream+shopAccount)
+	s.store(t, "reassign", "--from", "$G", "--to", "SHOP").expect(t, succeeds)
+	s.startAs("shop", plainJetStream+shopAccount)
+	ack, err := s.js.Publish(ctx, "OLD", nil, jetstream.WithMsgID("once"))
+	if s.check(err); !ack.Duplicate {
+		t.Error("the ID of a removed message is forgotten")
+	}
+
+	s.store(t, "backup", "--out", "b").expect(t, succeeds)
+	s.check(s.js.DeleteStream(ctx, "OLD"))
+	s.store(t, "restore", "--from", "b", "--account", "SHOP", "--stream", "OLD").expect(t, succeeds)
+	s.expect("OLD")
+}
+
+func TestReassignRefusesToLeaveAMaskBehind(t *testing.T) {
+	t.Parallel()
+	const configured = `transforms: [{ name: hide, driver: identity, on: deliver, subjects: OLD, accounts: "$G" }]`
+	s := newSwap(t, plainJetStream+"deployments {}")
+	for _, selection := range []string{"mask --accounts $G", "everywhere"} {
+		s.runLine("plugin deploy -c server.conf --driver identity --on deliver --subjects OLD "+selection).
+			expect(t, succeeds)
+	}
+	s.Stop()
+	s.write(t, "server.conf", plainJetStream+shopAccount+"deployments {}\n"+configured)
+	s.store(t, "reassign", "--from", "$G", "--to", "SHOP").expect(t, fails, ": hide, mask.")
+	s.store(t, "reassign", "--from", "$G", "--to", "SHOP", "--ignore-transforms").expect(t, succeeds, "moved 1 stream")
+}
+
 func TestReassignWorksWithFlagsLimitsAndEmptyNamesakes(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {

@@ -86,9 +86,10 @@ func Find(ctx context.Context, in *datafile.Input, wanted Selection, place dataf
 	return found, nil
 }
 
-// mayHaveLabel reports whether a message log may be the stream's. The logs of a sealed store have no labels.
+// mayHaveLabel reports whether a message log may be the stream's. The logs of a sealed store have no labels, and
+// the label of a reassigned stream has its former account.
 func (s Selection) mayHaveLabel(l *storage.LogInfo) bool {
-	return l.Label == "" || strings.Contains(l.Label, s.Account+"/"+s.Name+" ")
+	return l.Label == "" || strings.Contains(l.Label, "/"+s.Name+" ")
 }
 
 // scan verifies the backup, and returns the stream with the part that has it.

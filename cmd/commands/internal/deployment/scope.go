@@ -1,7 +1,6 @@
 package deployment
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -19,14 +18,8 @@ func coveredAccounts(owner string, v *api.Version) string {
 	if owner != "" {
 		return "account " + printable.Line(owner)
 	}
-	written := v.Options["accounts"]
-	var names []string
-	var name string
-	switch {
-	case json.Unmarshal(written, &names) == nil && len(names) > 0:
+	if names := v.Accounts(); len(names) > 0 {
 		return "the accounts " + printable.List(names)
-	case json.Unmarshal(written, &name) == nil && name != "":
-		return "account " + printable.Line(name)
 	}
 	return "all accounts but the system account"
 }

@@ -101,3 +101,14 @@ func Digest(module []byte) string {
 	sum := sha256.Sum256(module)
 	return DigestPrefix + hex.EncodeToString(sum[:])
 }
+
+// Accounts returns the version's option accounts, which is a list or one name. It is empty if that is not set.
+func (v *Version) Accounts() (names []string) {
+	var name string
+	written := v.Options["accounts"]
+	if json.Unmarshal(written, &name) == nil && name != "" {
+		return []string{name}
+	}
+	_ = json.Unmarshal(written, &names) // the deployment has checked it
+	return names
+}

@@ -34,11 +34,9 @@ func ImportedConsumers(c *api.StreamConfig, account, domain string) (entries []e
 	return entries, nil
 }
 
-// CarriedOffsets returns the entries with which the copy of a stream in another account goes on where the stream is:
-// the offset of each upstream, and the name of its consumer there, which depends on the stream's account.
-func CarriedOffsets(
-	ctx context.Context, from *engine.Stream, c *api.StreamConfig, domain string,
-) (entries []engine.SourceOffset, err error) {
+// KeepConsumerNames records the names of a stream's consumers on its upstreams, before the stream changes its account.
+// The names depend on the account.
+func KeepConsumerNames(ctx context.Context, stream *engine.Stream, c *api.StreamConfig, domain string) error {
 	upstreams := slices.Clone(c.Sources)
 	if c.Mirror != nil {
 		upstreams = append(upstreams, c.Mirror)
@@ -46,30 +44,19 @@ func CarriedOffsets(
 	for _, u := range upstreams {
 		filters, err := compileFilters(u)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		name := sourceLabel(u) + " " + sourceRules(filters)
-		consumer, err := from.SourceOffset(ctx, name+importedSuffix)
+		name := sourceLabel(u) + " " + sourceRules(filters) + importedSuffix
+		kept, err := stream.SourceOffset(ctx, name)
+		if err == nil && kept.Seq == 0 {
+			consumer := ownConsumerName(c.Name, stream.Name().Account, domain, u, u == c.Mirror)
+			err = stream.SetSourceOffsets(ctx, []engine.SourceOffset{{Name: name, Identity: consumer, Seq: 1}})
+		}
 		if err != nil {
-			return nil, err
-		}
-		if consumer.Seq == 0 {
-			own := ownConsumerName(c.Name, from.Name().Account, domain, u, u == c.Mirror)
-			consumer = engine.SourceOffset{Name: name + importedSuffix, Identity: own, Seq: 1}
-		}
-		entries = append(entries, consumer)
-		if u == c.Mirror {
-			name = mirrorOffset
-		}
-		offset, err := from.SourceOffset(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		if offset.Seq > 0 {
-			entries = append(entries, offset)
+			return err
 		}
 	}
-	return entries, nil
+	return nil
 }
 
 // loadImportedConsumer looks up, once, whether the worker continues a consumer of nats-server or of another account.

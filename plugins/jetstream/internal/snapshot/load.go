@@ -30,9 +30,6 @@ type Target struct {
 	// FromOperator is set for an archive of the server's operator, whose messages a stream has held before. They may
 	// exceed a max_msg_size that was lowered since, and max_payload by the headers that a server has added.
 	FromOperator bool
-	// Created and Offsets, if set, are the creation time and the source offsets of a stream that the new one continues.
-	Created time.Time
-	Offsets []engine.SourceOffset
 	// Admit checks the storage limits of the account and the server for a message of size bytes. held is what the new
 	// stream holds already, which counts nowhere yet.
 	Admit func(size, held int64) error
@@ -53,9 +50,6 @@ func Load(ctx context.Context, t Target, from io.Reader, progress Progress, fini
 		ctx: ctx, target: t, progress: progress, window: intake.NewWindow(nil, nil), rejected: make(chan error, 1),
 	}
 	err := l.load(from)
-	if err == nil && len(t.Offsets) > 0 {
-		err = l.Stream.SetSourceOffsets(ctx, t.Offsets)
-	}
 	if err == nil {
 		err = finish(&l.Loaded)
 	}
@@ -131,9 +125,9 @@ func (l *loader) handle(item *archive.Item) error {
 		}
 		l.FirstSeq, l.lastSeq, l.lastTime = state.FirstSeq, state.LastSeq, state.LastTime
 		if state.FirstSeq > state.LastSeq && state.LastSeq > 0 && !state.LastTime.IsZero() {
-			return l.create(state.LastSeq, l.target.Created) // it is empty: restoreGaps needs room for its placeholder
+			return l.create(state.LastSeq, time.Time{}) // it is empty: restoreGaps needs room for its placeholder
 		}
-		return l.create(state.FirstSeq, l.target.Created)
+		return l.create(state.FirstSeq, time.Time{})
 	case archive.Config: // the older format
 		var old struct {
 			Name     string    `json:"name"`
