@@ -22,7 +22,8 @@ import (
 type holding int
 
 const (
-	noStreams holding = iota
+	noStore holding = iota // it has not been created
+	noStreams
 	// onlyMQTT is the state of MQTT, whose streams the first device creates in a new default store.
 	onlyMQTT
 	// userStreams is also what a store that cannot be read is taken to hold.
@@ -57,11 +58,11 @@ func (s *storeSet) checkDefaultStore(ctx context.Context, cmd *cli.Command) erro
 		if isListed := s.catalogued && (p == nil || !p.IsShared()); !isListed && own < userStreams {
 			held = max(held, s.foundIn(ctx, other))
 		}
-		if held > own {
+		if held > max(own, noStreams) {
 			full = append(full, other)
 		}
 	}
-	return emptyDefaultStore(cmd, name, full)
+	return emptyDefaultStore(cmd, name, own, full)
 }
 
 // listedIn asks the catalogue what a store holds.
@@ -77,16 +78,20 @@ func (s *storeSet) listedIn(name string) (held holding) {
 // foundIn asks a store itself what it holds.
 func (s *storeSet) foundIn(ctx context.Context, name string) (held holding) {
 	p := s.plan.Find(name)
-	if p == nil || !isDurable(p) || lacksFiles(p) {
+	if p == nil || !isDurable(p) {
 		return noStreams
+	}
+	if lacksFiles(p) {
+		return noStore
 	}
 	opened, err := s.peek(storage.RequireExisting(ctx), p)
 	if errors.Is(err, errNoData) {
-		return noStreams
+		return noStore
 	}
 	if err != nil {
 		return userStreams
 	}
+	held = noStreams
 	opened.RevealOldCopy()
 	session, _ := opened.Session()
 	err = storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
@@ -112,13 +117,14 @@ func checkRunningDefaultStore(cmd *cli.Command, stores []contents) (name string,
 			full = append(full, s.Name)
 		}
 	}
-	return stores[i].Name, emptyDefaultStore(cmd, stores[i].Name, full)
+	return stores[i].Name, emptyDefaultStore(cmd, stores[i].Name, own, full)
 }
 
 func reportedIn(s *contents) (held holding) {
 	if s.Offline != "" {
 		return userStreams
 	}
+	held = noStreams
 	for _, l := range s.Logs {
 		id, err := hex.DecodeString(l.ID)
 		if err != nil || len(id) != len(storage.LogID{}) {
@@ -130,13 +136,17 @@ func reportedIn(s *contents) (held holding) {
 }
 
 // emptyDefaultStore returns the refusal of an empty default store, or nil if no other store is full.
-func emptyDefaultStore(cmd *cli.Command, name string, full []string) error {
+func emptyDefaultStore(cmd *cli.Command, name string, own holding, full []string) error {
 	if len(full) == 0 {
 		return nil
 	}
 	commands := remedy.ForEach(cmd, "store", full)
 	if cmd.Name == "backup" {
 		commands = "\n  " + remedy.Command(cmd, []string{"--all"}, "store")
+	}
+	if own == noStore {
+		return fmt.Errorf("the default store %q does not exist yet, and the data is in %s. Run:%s",
+			name, storeTitles(full), commands)
 	}
 	return fmt.Errorf("the default store %q has none of your streams, so this would leave out the data in %s. "+
 		"If you mean the empty store, add --store %[1]s. Otherwise run:%[3]s", name, storeTitles(full), commands)
