@@ -132,7 +132,7 @@ type ConsumerBackup struct {
 type UnackedMessage struct {
 	Seq      uint64    // stream sequence
 	Position uint64    // consumer sequence of its first delivery
-	Given    time.Time // of its last delivery or progress report
+	Given    time.Time // when its ack wait began; after a nak, one ack wait before it is due
 	Attempts int       // number of its deliveries
 	GivenUp  bool      // it will not be redelivered
 	Held     bool      // it waits for an earlier message with the same key, and Attempts may be 0
@@ -150,7 +150,7 @@ func (c *Consumer) Backup(last uint64) ConsumerBackup {
 		}
 		b.Unsettled = append(b.Unsettled, UnackedMessage{
 			Seq: d.Seq, Position: d.ConsumerSeq, Attempts: int(d.Attempts),
-			Given:   c.wallTimeLocked(time.Unix(0, d.Time)),
+			Given:   c.wallTimeLocked(time.Unix(0, c.acks.WaitStart(d))),
 			GivenUp: !d.Pending() && d.Phase != ackstate.Held, Held: d.Phase == ackstate.Held,
 		})
 	}

@@ -34,6 +34,23 @@ func (s *State) LastDeadline() (at int64) {
 	return max(at, s.delayed.latest())
 }
 
+// WaitStart returns the start, in Unix nanoseconds, of an ack wait that ends when an unacknowledged message is due.
+// That is its Time, unless a nak or a timeout has ended its ack wait.
+func (s *State) WaitStart(d Delivery) int64 {
+	waits := s.policy.AckWaits
+	if len(waits) == 0 {
+		return d.Time
+	}
+	wait := int64(waits[min(max(int(d.Attempts), 1), len(waits))-1])
+	switch d.Phase {
+	case Delayed:
+		return s.delayed.due(s.find(d.Seq)) - wait
+	case Queued:
+		return d.Time - wait
+	}
+	return d.Time
+}
+
 // deadline returns the end of the entry's ack wait, saturating instead of overflowing.
 func (e *entry) deadline(wait time.Duration) int64 {
 	return e.Time + min(int64(wait), math.MaxInt64-e.Time)
