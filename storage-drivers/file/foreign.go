@@ -30,7 +30,7 @@ func refuseForeign(d disk.Disk) error {
 			return fmt.Errorf("reading %s: %w", d.Place(dir), err)
 		}
 		for _, account := range entries {
-			if account.Dir && has(d, path.Join(dir, account.Name), "streams", true) ||
+			if account.Dir && hasEntries(d, path.Join(dir, account.Name), "streams") ||
 				has(d, path.Join(dir, account.Name), "meta.inf", false) {
 				return fmt.Errorf("%s: %w", d.Place(path.Join(dir, account.Name)), ErrForeign)
 			}
@@ -40,6 +40,16 @@ func refuseForeign(d disk.Disk) error {
 		return fmt.Errorf("%s: %w", d.Place(""), ErrForeign)
 	}
 	return nil
+}
+
+// hasEntries reports whether dir has a directory of that name that is not known to be empty. nats-server leaves an
+// empty one for an account without file streams, and then there is nothing to import.
+func hasEntries(d disk.Disk, dir, name string) bool {
+	if !has(d, dir, name, true) {
+		return false
+	}
+	entries, err := d.List(path.Join(dir, name))
+	return err != nil || len(entries) > 0
 }
 
 // has reports whether dir is a directory with an entry of that name and kind.

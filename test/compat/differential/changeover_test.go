@@ -492,3 +492,12 @@ func TestChangeoverFromTheDefaultDirectory(t *testing.T) {
 		run.Stop()
 	}
 }
+
+func TestChangeoverFromAServerWithOnlyMemoryStreams(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	old := s.reference()
+	tenantOf(t, old, "shop").stream("CACHE", `,"storage":"memory"`)
+	old.Stop() // it leaves the account's folder for streams, which is empty
+	tenantOf(t, s.trellis(), "shop").stream("A", "")
+}
