@@ -104,6 +104,8 @@ func (s *backStream) copy(ctx context.Context) error {
 		return s.reclaim(ctx, &request.Config)
 	case errors.Is(err, api.ErrClusterNoPeers):
 		return fmt.Errorf("%w; see --replicas and --drop-placement", err)
+	case err != nil && strings.Contains(err.Error(), "maximum payload size"): // all failed restores have one code
+		return fmt.Errorf("%w: raise max_payload on nats-server", err)
 	case err != nil:
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
@@ -29,11 +30,21 @@ func (s *backStream) examineFeatures(ctx context.Context) error {
 			return finalf("consumer %q: %w", i.Name, i.unsupported)
 		}
 		s.examineKeys(i.Name, fmt.Sprintf("consumer %q", i.Name), i.config.Metadata)
+		if i.heldBack() > 0 && i.config.MaxDeliver == 1 {
+			s.problems = append(s.problems, fmt.Sprintf("consumer %q has %d messages that wait for their key, which "+
+				"nats-server would never deliver: let it finish them, or raise its max_deliver", i.Name, i.heldBack()))
+		}
 	}
 	if err := s.examineTransforms(ctx); err != nil {
 		return err
 	}
 	return s.examineWebhooks(ctx)
+}
+
+// heldBack returns how many messages wait for their key. On nats-server, they count as delivered and unacknowledged.
+func (i *consumerInfo) heldBack() int {
+	count, _ := strconv.Atoi(i.config.Metadata[metakey.ReportPrefix+"held_back"]) // absent without order per key
+	return count
 }
 
 // examineTransforms adds those of the stream, and asks its server for the other features.

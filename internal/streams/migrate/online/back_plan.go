@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -153,7 +154,8 @@ func (s *backStream) examine(ctx context.Context, existing *listing[*streamInfo]
 		return err
 	}
 	for _, examine := range []func(context.Context) error{
-		s.checkPermissions, s.examineFeatures, s.examineSelections, s.examineGivenUp, s.examineMQTT, s.examineLinks,
+		s.checkSubjects, s.checkPermissions, s.examineFeatures, s.examineSelections, s.examineGivenUp,
+		s.examineSkipped, s.examineMQTT, s.examineLinks,
 	} {
 		if err := examine(ctx); err != nil {
 			return err
@@ -195,6 +197,24 @@ func userMetadata(all map[string]string) map[string]string {
 		}
 	}
 	return own
+}
+
+// causedSubjects carry the command's requests, and the advisories about them.
+var causedSubjects = []string{
+	"$JS.API.STREAM.>", "$JS.EVENT.ADVISORY.API", "$JS.EVENT.ADVISORY.STREAM.UPDATED.*",
+	"$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_CREATE.*", "$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_COMPLETE.*",
+}
+
+// checkSubjects fails for a stream that the command itself would keep changing.
+func (s *backStream) checkSubjects(context.Context) error {
+	for _, own := range s.config.Subjects {
+		if slices.ContainsFunc(causedSubjects, func(caused string) bool { return subject.Intersects(own, caused) }) {
+			return finalf("its subject %q takes messages that this command causes, so no copy stays equal to it: "+
+				"replace that subject on Trellis, and add it again on nats-server afterwards. Or leave the stream out "+
+				"with --exclude %s", own, shellword.Quote(s.name))
+		}
+	}
+	return nil
 }
 
 // checkPermissions tries the subjects outside of $JS.API, so that no restore fails halfway for lack of them.

@@ -132,6 +132,10 @@ func (s *backStream) locateSources(ctx context.Context) error {
 	for _, o := range origins {
 		key, position := sourceKey(o), s.original.stream.reportOn(o).Seq
 		shown := newest[key]
+		if shown.seq == 0 && s.wouldSkipBacklog(o) {
+			return finalf("it refuses the next message of a source, and nats-server would skip messages of its "+
+				"source %q: make room in it, so that it catches up", o.Name)
+		}
 		misleads, err := s.misleads(ctx, o, shown.upstreamSeq, position)
 		switch {
 		case err != nil:
@@ -152,6 +156,14 @@ func (s *backStream) locateSources(ctx context.Context) error {
 			"that it catches up")
 	}
 	return nil
+}
+
+// wouldSkipBacklog reports whether a source of which the stream has no message loses some that are waiting. nats-server
+// starts it at the time of the stream's last message, if the stream lacks sequence 1 or the source has a start time.
+func (s *backStream) wouldSkipBacklog(o *api.StreamSource) bool {
+	original := s.original.stream
+	startsByTime := o.StartSeq == 0 && (original.first() > 1 || o.StartTime != nil)
+	return startsByTime && original.reportOn(o).Lag > 0
 }
 
 // scanSources returns the newest header of each source, and as many of the highest unused sequences as there are

@@ -266,8 +266,8 @@ type position struct {
 // different moments.
 func positionOf(i *consumerInfo, first uint64) position {
 	p := position{deliveries: i.Delivered.Consumer, delivered: max(i.Delivered.Stream, first-1)}
-	if i.NumAckPending > 0 {
-		p.floor, p.unacknowledged = max(i.AckFloor.Stream, first-1), i.NumAckPending
+	if unacknowledged := i.NumAckPending + i.heldBack(); unacknowledged > 0 {
+		p.floor, p.unacknowledged = max(i.AckFloor.Stream, first-1), unacknowledged
 	}
 	return p
 }
