@@ -233,6 +233,7 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 	if refilter {
 		c.refilterLocked()
 		cs.sweepLocked(lowest, oldPatterns...)
+		s.writer.flushLaterLocked() // saving a volatile consumer submits nothing
 	}
 	c.propagateLocked()
 	c.cursor.notifyLocked()
