@@ -19,7 +19,7 @@ import (
 // The tests in this file take a random history from nats-server to Trellis and back. Its twin is a nats-server that was
 // never left.
 
-var backSeeds = flag.Uint64("returns", testsize.Pick[uint64](6, 24), "how many seeds the tests of migrate back run")
+var backSeeds = flag.Uint64("returns", testsize.Pick[uint64](6, 120), "how many seeds the tests of migrate back run")
 
 // backStores are the stores that Trellis uses meanwhile.
 var backStores = []struct{ name, config string }{
@@ -368,6 +368,10 @@ func TestBackAfterRandomOperations(t *testing.T) {
 func (w *twins) changeOver() {
 	w.record("changeover")
 	w.targets[1].program = server.Binary(w.t)
+	tolerated := w.tolerates
+	w.tolerates = func(d difference) bool { // only nats-server takes it from the upstream again at each start
+		return tolerated(d) || strings.HasSuffix(d.path, ".config.mirror_direct")
+	}
 	w.restart(false)
 }
 
@@ -395,6 +399,13 @@ func (w *twins) goBack() {
 			}
 			continue
 		}
+		if found := skippedJobs.FindSubmatch(output); found != nil {
+			for _, target := range w.targets {
+				w.connect(target.server).api(fmt.Sprintf("CONSUMER.RESET.%s.%s", found[1], found[2]), `{"seq":%s}`,
+					found[3])
+			}
+			continue
+		}
 		found := unfinishedSelection.FindSubmatch(output)
 		if found == nil {
 			w.fail(fmt.Errorf("exit: %v\n%s", err, output))
@@ -404,6 +415,7 @@ func (w *twins) goBack() {
 		}
 	}
 	twin.server.Stop()
+	w.state.restarts++ // as at a restart, nats-server forgets the IDs of removed messages
 	tolerated := w.tolerates
 	w.tolerates = func(d difference) bool {
 		lacksIdentity := fmt.Sprint(d.trellis) == identityField.ReplaceAllString(fmt.Sprint(d.reference), "")
@@ -422,5 +434,6 @@ func (w *twins) goBack() {
 // These match what the command rightly refuses in these histories.
 var (
 	unfinishedSelection = regexp.MustCompile(`Cannot move: stream "(\w+)": consumer "(\w+)" has not finished`)
+	skippedJobs         = regexp.MustCompile(`stream "(\w+)": consumer "(\w+)" has skipped .* from sequence (\d+) on`)
 	givenUpFirst        = regexp.MustCompile(`Cannot move: stream "(\w+)": its messages up to sequence (\d+) have`)
 )

@@ -115,6 +115,11 @@ var intended = newDifferenceTable(
 			"The cause is not known.",
 	},
 	knownDifference{
+		avoidedBy: "withWholeBacklog",
+		reason: "If a stream no longer has sequence 1, nats-server starts a new source without opt_start_seq at the " +
+			"time of the stream's last message, and skips the older ones. Trellis copies them, as for any stream.",
+	},
+	knownDifference{
 		avoidedBy: "limitsAckPending",
 		reason: "nats-server applies consumer_limits.max_ack_pending to consumers without acknowledgements and then " +
 			"refuses them: it cannot copy such a stream, and loses such consumers at a restart. Trellis serves both.",

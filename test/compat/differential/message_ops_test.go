@@ -150,6 +150,9 @@ func (g *generator) batchMessage(stream, without string) request {
 			return r
 		}
 		name, value, _ := strings.Cut(r.headers[0], ": ")
+		if stream == "N" && name == "Nats-Schedule" { // it also lacks its increment
+			continue
+		}
 		if len(r.headers) == 1 && name != without && (name != "Nats-TTL" || !slices.Contains(invalidTTLs, value)) {
 			return r
 		}

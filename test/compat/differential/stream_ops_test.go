@@ -217,7 +217,7 @@ func updateStream(g *generator) {
 		}
 		i := slices.IndexFunc(s.Config.Sources, func(old link) bool { return old.Name == l["name"] })
 		if i < 0 {
-			c["sources"] = append(slices.Clone(sources), l)
+			c["sources"] = append(slices.Clone(sources), withWholeBacklog(l, s))
 		} else if len(sources) > 1 {
 			c["sources"] = slices.Delete(slices.Clone(sources), i, i+1)
 		}
@@ -239,6 +239,14 @@ func updateStream(g *generator) {
 	if c["sealed"] != true || sealable(c) {
 		g.call(api("stream update", "STREAM.UPDATE."+name, c))
 	}
+}
+
+// withWholeBacklog gives a source that is added to a stream an explicit start, where nats-server would choose another.
+func withWholeBacklog(l object, to *streamState) object {
+	if to.State.FirstSeq > 1 && number(convert[object](l), "opt_start_seq") == 0 {
+		l["opt_start_seq"] = 1
+	}
+	return l
 }
 
 // limitsAckPending reports whether a stream configuration limits the unacknowledged messages of its consumers.
