@@ -63,7 +63,9 @@ func (s *storeSet) exportLog(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	announceSource(cmd, opened.Name())
+	if len(s.otherStores(opened.Name())) > 0 { // otherwise the output is only the lines
+		announceSource(cmd, opened.Name())
+	}
 	session, _ := opened.Session()
 	streams, err := engine.Names(ctx, session)
 	if err != nil && !cmd.Bool("lines") { // lines can be saved from a store whose documents are damaged

@@ -82,7 +82,7 @@ func (s *storeSet) checkExportable(ctx context.Context, cmd *cli.Command, accoun
 	}
 	owners := stored.owners(name)
 	switch {
-	case len(stored[account]) == 0 && !s.mayHaveAccount(account):
+	case len(stored[account]) == 0 && !s.mayGetStreams(account):
 		return stored.adviseOnAccount(cmd, name, s.notEnabled(account))
 	case len(owners) > 0 && !slices.Contains(owners, account):
 		return stored.adviseOnAccount(cmd, name, fmt.Errorf("stream %q: stream not found in account %q", name, account))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
@@ -23,7 +24,14 @@ func (s *Service) checkOwner(ctx context.Context, manager *rollout.Manager, owne
 			return nil
 		}
 	}
+	if strings.Contains(owner, "*") {
+		return errPattern(owner)
+	}
 	return &api.Error{Code: api.NotFound, Description: unknown.Error()}
+}
+
+func errPattern(owner string) error {
+	return invalid("the owner %.100q is a pattern: name one account at a time", owner)
 }
 
 // addNamesakes names the tenants that run a transform of some name, in the answer about the operator's own.

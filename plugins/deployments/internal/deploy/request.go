@@ -92,7 +92,7 @@ func removeAll(
 	change := rollout.Request{Owner: owner, User: q.User, Account: q.Account, Progress: q.progress}
 	response.Removed, err = manager.EraseAll(ctx, change)
 	if err == nil && len(response.Removed) == 0 && strings.Contains(owner, "*") {
-		return response, invalid("the owner %.100q is a pattern: name one account at a time", owner)
+		return response, errPattern(owner)
 	}
 	for i := range response.Removed {
 		response.Removed[i].Previous = withoutConfig(response.Removed[i].Previous) // which may hold secrets
