@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -62,7 +63,10 @@ func (s *storeSet) checkDefaultStore(ctx context.Context, cmd *cli.Command) erro
 			full = append(full, other)
 		}
 	}
-	return emptyDefaultStore(cmd, name, own, full)
+	if err := emptyDefaultStore(cmd, name, own, full); err != nil {
+		return cmp.Or(s.plan.Settled(), err) // an interrupted migration is the cause, and has another remedy
+	}
+	return nil
 }
 
 // listedIn asks the catalogue what a store holds.
