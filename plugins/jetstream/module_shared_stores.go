@@ -127,9 +127,7 @@ func (s *sharedStores) run(ctx context.Context, wake <-chan struct{}) {
 	ticker := time.NewTicker(sharedStoreInterval)
 	defer ticker.Stop()
 	for {
-		if s.meta.Leader() != "" {
-			s.ledAt = time.Now()
-		}
+		s.noteLeader()
 		for _, name := range s.Stores().Shared() {
 			s.claims.observe(s.meta.Owner(name))
 		}
@@ -147,6 +145,12 @@ func (s *sharedStores) run(ctx context.Context, wake <-chan struct{}) {
 	}
 }
 
+func (s *sharedStores) noteLeader() {
+	if s.meta.Leader() != "" {
+		s.ledAt = time.Now()
+	}
+}
+
 // offer tells the meta group which stores this server can use, and returns them.
 func (s *sharedStores) offer() []string {
 	usable := slices.DeleteFunc(s.Stores().Shared(), func(name string) bool {
@@ -160,6 +164,7 @@ func (s *sharedStores) offer() []string {
 }
 
 func (s *sharedStores) reconcile(ctx context.Context, usable []string) {
+	s.noteLeader() // a reload may have held the control lock for longer than leaderlessLimit
 	granted := func(name string) meta.Ownership {
 		grant := s.meta.Owner(name)
 		if grant.Owner != s.meta.Name() || time.Since(s.ledAt) > leaderlessLimit || !slices.Contains(usable, name) {
