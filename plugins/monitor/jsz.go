@@ -21,6 +21,7 @@ type Jsz struct {
 	ServerID         string           `json:"server_id"`
 	Now              time.Time        `json:"now"`
 	Disabled         bool             `json:"disabled,omitempty"`
+	Waiting          string           `json:"waiting,omitempty"` // why JetStream has not started; not in nats-server
 	Config           JetStreamConfig  `json:"config"`
 	Limits           *JetStreamLimits `json:"limits,omitempty"`
 	Streams          int              `json:"streams"`
@@ -138,7 +139,8 @@ func (m *Monitor) Jsz(o JszOptions) (*Jsz, error) {
 	case o.LeaderOnly && (s == nil || s.Meta != nil && !s.Meta.IsLeader):
 		return nil, ErrNotLeader
 	case s == nil:
-		return &Jsz{ServerID: e.ServerID, Now: e.Now, Disabled: true}, nil
+		waiting := m.jetStreamWait()
+		return &Jsz{ServerID: e.ServerID, Now: e.Now, Disabled: waiting == "", Waiting: waiting}, nil
 	}
 	z := &Jsz{
 		JetStreamStats: s.Stats, ServerID: e.ServerID, Now: e.Now, Config: s.Config, Limits: &s.Limits,
@@ -152,6 +154,21 @@ func (m *Monitor) Jsz(o JszOptions) (*Jsz, error) {
 	}
 	z.Accounts = o.page(s.Accounts)
 	return z, nil
+}
+
+// jetStreamWait says what a JetStream that does not run is waiting for. It returns "" if that waits for nothing.
+func (m *Monitor) jetStreamWait() string {
+	if !m.jetStreamEnabled() {
+		return ""
+	}
+	complaints, _ := m.source.Complaints(HealthzOptions{})
+	switch {
+	case len(complaints) > 0 && complaints[0].Type == HealthJetStream: // the import of a cluster of nats-server
+		return complaints[0].Error
+	case slices.Contains(m.source.Down(), "deployments"):
+		return "JetStream waits for the cluster, from which this server loads the deployed transforms"
+	}
+	return ""
 }
 
 // page selects the accounts that are described.

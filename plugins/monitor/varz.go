@@ -150,12 +150,14 @@ type JetStreamVarz struct {
 	Stats  *JetStreamStats  `json:"stats,omitempty"`
 	Limits *JetStreamLimits `json:"limits,omitempty"`
 	Meta   *report.Meta     `json:"meta,omitempty"`
+	// Waiting is as in [Jsz].
+	Waiting string `json:"waiting,omitempty"`
 }
 
 func (m *Monitor) jetStreamVarz() JetStreamVarz {
 	s := m.source.streamTotals()
 	if s == nil {
-		return JetStreamVarz{}
+		return JetStreamVarz{Waiting: m.jetStreamWait()}
 	}
 	return JetStreamVarz{Config: &s.Config, Stats: &s.Stats, Limits: &s.Limits, Meta: s.Meta}
 }
