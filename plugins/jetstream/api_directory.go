@@ -24,6 +24,8 @@ type directoryRequest struct {
 	Stream  string `json:"stream"`
 	// Offline selects the streams that have an offline server.
 	Offline bool `json:"offline"`
+	// Server selects the streams that the server with this name should hold.
+	Server string `json:"server"`
 }
 
 // directoryResponse is one page, ordered by account and name.
@@ -62,8 +64,16 @@ func newDirectoryPage[S any](r *request) (*directoryPage[S], error) {
 	return &directoryPage[S]{Page: page, request: body}, err
 }
 
+// selects reports whether the request's Offline and Server select a stream that some servers should hold.
+func (q *directoryRequest) selects(holders []string, online func(server string) bool) bool {
+	if q.Server != "" && !slices.Contains(holders, q.Server) {
+		return false
+	}
+	return !q.Offline || slices.ContainsFunc(holders, func(server string) bool { return !online(server) })
+}
+
 // add counts the streams that match, and keeps those on the page.
-func (p *directoryPage[S]) add(account string, index *nameindex.Index[S], hasOfflineServer func(S) bool) {
+func (p *directoryPage[S]) add(account string, index *nameindex.Index[S], selects func(S) bool) {
 	q := &p.request
 	var streams []S
 	switch {
@@ -75,8 +85,8 @@ func (p *directoryPage[S]) add(account string, index *nameindex.Index[S], hasOff
 	default:
 		streams = index.Select("", q.Search)
 	}
-	if q.Offline {
-		streams = slices.DeleteFunc(slices.Clone(streams), func(s S) bool { return !hasOfflineServer(s) })
+	if q.Offline || q.Server != "" {
+		streams = slices.DeleteFunc(slices.Clone(streams), func(s S) bool { return !selects(s) })
 	}
 	from := min(max(p.Offset-p.Total, 0), len(streams))
 	to := min(from+p.Limit-len(p.streams), len(streams))
@@ -90,8 +100,9 @@ func (r *request) listAllStreams(response *directoryResponse) error {
 	if err != nil {
 		return err
 	}
+	selected := page.request.selects([]string{r.js.Broker.Name()}, func(string) bool { return true })
 	for _, a := range r.js.sortedAccounts() {
-		page.add(a.name, a.nameIndex(), func(namedStream) bool { return false })
+		page.add(a.name, a.nameIndex(), func(namedStream) bool { return selected })
 	}
 	response.Page = page.Page
 	for _, named := range page.streams {
@@ -112,11 +123,9 @@ func (r *request) listAllAssigned(response *directoryResponse) error {
 		return err
 	}
 	c := r.js.cluster
-	hasOfflineServer := func(a *meta.Assignment) bool {
-		return slices.ContainsFunc(a.Holders(), func(server string) bool { return !c.online(server) })
-	}
+	selects := func(a *meta.Assignment) bool { return page.request.selects(a.Holders(), c.online) }
 	for _, account := range c.Meta.Accounts() {
-		page.add(account, c.Meta.Index(account), hasOfflineServer)
+		page.add(account, c.Meta.Index(account), selects)
 	}
 	ctx, cancel := context.WithTimeout(r, listTimeout)
 	defer cancel()

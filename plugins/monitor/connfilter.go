@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -16,12 +17,18 @@ type connFilter struct {
 
 func parseConnFilter(q *query) connFilter {
 	f := connFilter{protocol: q.text("type"), search: strings.ToLower(q.text("search")), slow: q.flag("slow")}
-	switch f.protocol {
-	case "", "nats", "websocket", "mqtt", "leafnode":
-	default:
-		q.fail("invalid connection type: %s; use nats, websocket, mqtt or leafnode", f.protocol)
+	if err := f.check(); err != nil {
+		q.fail("%v", err)
 	}
 	return f
+}
+
+func (f *connFilter) check() error {
+	switch f.protocol {
+	case "", "nats", "websocket", "mqtt", "leafnode":
+		return nil
+	}
+	return fmt.Errorf("invalid connection type: %s; use nats, websocket, mqtt or leafnode", f.protocol)
 }
 
 func (f *connFilter) matches(c *broker.Connection) bool {

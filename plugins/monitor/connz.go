@@ -52,8 +52,11 @@ type ConnzOptions struct {
 	FilterSubject string `json:"filter_subject"`
 	// Search is a part of the name, user, account or address, in any letter case. nats-server does not have it.
 	Search string `json:"search,omitempty"`
+	// Type is nats, websocket, mqtt or leafnode, and Slow selects the slow consumers. nats-server has neither.
+	Type string `json:"type,omitempty"`
+	Slow bool   `json:"slow,omitempty"`
 
-	filter connFilter // only over HTTP, except for Search
+	filter connFilter // made from the three above
 }
 
 // Connz lists client connections (monitoring, connz).
@@ -105,7 +108,10 @@ func answerConnz(m *Monitor, q *query) (any, error) {
 
 // Connz lists connections, without blocking them. It returns an error for invalid options.
 func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
-	o.filter.search = strings.ToLower(o.Search)
+	o.filter = connFilter{protocol: o.Type, search: strings.ToLower(o.Search), slow: o.Slow}
+	if err := o.filter.check(); err != nil {
+		return nil, err
+	}
 	p, err := m.connPage(o)
 	if err != nil {
 		return nil, err

@@ -27,7 +27,11 @@ type consumerRow struct {
 	Deliveries   uint64    `json:"deliveries"`
 	AckFloor     uint64    `json:"ack_floor"` // stream sequence
 	LastDelivery time.Time `json:"last_delivery,omitzero"`
+
+	onFollower bool
 }
+
+func (c *consumerRow) ledElsewhere() bool { return c.onFollower }
 
 func (c *consumerRow) owner() (account, stream string) { return c.Account, c.Stream }
 
@@ -51,13 +55,14 @@ func consumerRows(streams []StreamStats) (rows []consumerRow) {
 				Account: s.Account, Stream: s.Name, Name: c.Name, Durable: c.Durable, Push: c.Push, Filter: c.Filter,
 				Pending: c.Pending, AckPending: c.AckPending, Redelivered: c.Redelivered, Waiting: c.Waiting,
 				Deliveries: c.DeliveredConsumerSeq, AckFloor: c.AckFloorStreamSeq, LastDelivery: c.LastDelivery.UTC(),
+				onFollower: s.Follower && s.Leader != "",
 			})
 		}
 	}
 	return rows
 }
 
-// ConsumerzOptions select a page of /consumerz or /transferz, like their query parameters.
+// ConsumerzOptions select a page of /streamz, /consumerz or /transferz, like their query parameters.
 type ConsumerzOptions struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
@@ -65,6 +70,8 @@ type ConsumerzOptions struct {
 	Sort    string `json:"sort"`
 	Offset  int    `json:"offset"`
 	Limit   int    `json:"limit"`
+	// StreamLeaderOnly leaves out the streams that another server leads.
+	StreamLeaderOnly bool `json:"stream_leader_only"`
 }
 
 // Consumerz returns the document of /consumerz, for encoding as JSON. Internal use: only the server needs it.
@@ -76,6 +83,7 @@ func (o ConsumerzOptions) query() *query {
 	return &query{values: url.Values{
 		"acc": {o.Account}, "stream": {o.Stream}, "search": {o.Search}, "sort": {o.Sort},
 		"offset": {strconv.Itoa(o.Offset)}, "limit": {strconv.Itoa(o.Limit)},
+		"stream-leader-only": {strconv.FormatBool(o.StreamLeaderOnly)},
 	}}
 }
 

@@ -15,6 +15,7 @@ import (
 type listing[R any] struct {
 	account, stream string // exact names; empty for all
 	search          string
+	led             bool // it leaves out the streams that another server leads
 	order           string
 	compare         func(a, b *R) int // of that order; nil keeps the order by name
 	offset, limit   int
@@ -30,6 +31,7 @@ type pageHead struct {
 
 func parseListing[R any](q *query, orders map[string]func(a, b *R) int) listing[R] {
 	l := listing[R]{account: q.text("acc"), stream: q.text("stream"), search: q.text("search"), order: q.text("sort")}
+	l.led = q.flag("stream-leader-only")
 	l.offset, l.limit = page(q.number("offset"), q.number("limit"))
 	if name := l.order; name != "" {
 		var known bool
@@ -48,6 +50,8 @@ type listedRow[R any] interface {
 	owner() (account, stream string)
 	// searchText joins the texts that a search covers, with line feeds.
 	searchText() string
+	// ledElsewhere reports whether another server is the leader of that stream.
+	ledElsewhere() bool
 }
 
 // rowTable holds rows that are ordered by account and stream, and sorts them once for each order that is asked for.
@@ -55,7 +59,13 @@ type rowTable[R any, P listedRow[R]] struct {
 	rows []R
 
 	mu      sync.Mutex
-	byOrder map[string]*nameindex.Index[P] // guarded by mu
+	indexes map[indexKey]*nameindex.Index[P] // guarded by mu
+}
+
+// indexKey identifies an index that covers all accounts.
+type indexKey struct {
+	order string
+	led   bool
 }
 
 // page returns the requested part of the rows that match. Rows that compare equal keep their order.
@@ -77,13 +87,14 @@ func (t *rowTable[R, P]) covered(l *listing[R]) *nameindex.Index[P] {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.byOrder == nil {
-		t.byOrder = make(map[string]*nameindex.Index[P])
+	if t.indexes == nil {
+		t.indexes = make(map[indexKey]*nameindex.Index[P])
 	}
-	if t.byOrder[l.order] == nil {
-		t.byOrder[l.order] = t.index(t.rows, l)
+	key := indexKey{l.order, l.led}
+	if t.indexes[key] == nil {
+		t.indexes[key] = t.index(t.rows, l)
 	}
-	return t.byOrder[l.order]
+	return t.indexes[key]
 }
 
 func (t *rowTable[R, P]) rowsOf(account, stream string) []R {
@@ -101,6 +112,9 @@ func (*rowTable[R, P]) index(rows []R, l *listing[R]) *nameindex.Index[P] {
 	pacer := newPacer(perGlance)
 	for i := range rows {
 		pacer.step()
+		if l.led && P(&rows[i]).ledElsewhere() {
+			continue
+		}
 		account, stream := P(&rows[i]).owner()
 		if (l.account == "" || l.account == account) && (l.stream == "" || l.stream == stream) {
 			found = append(found, &rows[i])

@@ -56,6 +56,8 @@ type Authenticator struct {
 	Failures uint64 `json:"failures"` // attempts without a verdict
 	// CallTime is the average duration of a call.
 	CallTime time.Duration `json:"call_time"`
+	// Failing is set while its backend gives no verdicts.
+	Failing bool `json:"failing,omitempty"`
 }
 
 // Pluginz returns the document about plugins.

@@ -1,5 +1,7 @@
 package monitor
 
+import "time"
+
 // Store is the status of a store.
 type Store struct {
 	Name   string `json:"name"`
@@ -13,6 +15,8 @@ type Store struct {
 
 	Epoch   uint64 `json:"epoch"`
 	Waiting int    `json:"waiting_bytes"` // bytes of batches in flight
+	// CallTime is how long the driver has recently taken for a batch, on average.
+	CallTime time.Duration `json:"call_time,omitempty"`
 	// These count since the start.
 	Batches  uint64 `json:"batches"`
 	Records  uint64 `json:"records"`

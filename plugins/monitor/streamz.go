@@ -41,6 +41,8 @@ type streamRow struct {
 
 func (s *streamRow) owner() (account, stream string) { return s.Account, s.Name }
 
+func (s *streamRow) ledElsewhere() bool { return s.Follower && s.Leader != "" }
+
 func (s *streamRow) searchText() string {
 	return s.Name + "\n" + s.Account + "\n" + strings.Join(s.Subjects, "\n")
 }
@@ -74,6 +76,9 @@ func streamRows(streams []StreamStats) []streamRow {
 	}
 	return rows
 }
+
+// Streamz returns the document of /streamz, for encoding as JSON. Internal use: only the server needs it.
+func (m *Monitor) Streamz(o ConsumerzOptions) (any, error) { return answerStreamz(m, o.query()) }
 
 func answerStreamz(m *Monitor, q *query) (any, error) {
 	l := parseListing(q, streamOrders)

@@ -29,6 +29,9 @@ type transferRow struct{ transfer.Report }
 
 func (t *transferRow) owner() (account, stream string) { return t.Account, t.Stream }
 
+// ledElsewhere is false, because only a stream's leader reports its transfers.
+func (*transferRow) ledElsewhere() bool { return false }
+
 func (t *transferRow) searchText() string { return t.Name + "\n" + t.Stream + "\n" + t.Account }
 
 func (t *transferRow) stalledValue() float64 {

@@ -6,6 +6,8 @@ import "time"
 type Transform struct {
 	Name   string
 	Driver string
+	// Hooks and Subjects are its options on and subjects, each with spaces between its values.
+	Hooks, Subjects string
 	// How it applies to a message, if that was requested: see TransformInfo.
 	On, Subject, DependsOn, Answer string
 	Becomes                        []string
@@ -17,6 +19,8 @@ type Transform struct {
 	Verdicts Verdicts
 	// CallTime and MessageTime are averages, 0 when nothing was measured.
 	CallTime, MessageTime time.Duration
+	// VersionCallTime is CallTime for the running version alone.
+	VersionCallTime time.Duration
 }
 
 // Verdicts counts messages by a transform's verdict. Failed messages got none.

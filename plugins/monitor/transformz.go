@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
 )
@@ -29,6 +30,9 @@ type Transformz struct {
 type TransformInfo struct {
 	Name   string `json:"name"`
 	Driver string `json:"driver"`
+	// Hooks and Subjects are its options on and subjects.
+	Hooks    []string `json:"hooks,omitempty"`
+	Subjects []string `json:"subjects,omitempty"`
 	// On is the hook, Subject the message's subject at that hook, and DependsOn what the result depends on. If that is
 	// only the subject, Answer is the result and Becomes lists the resulting subjects.
 	On        string   `json:"on,omitempty"`
@@ -43,6 +47,8 @@ type TransformInfo struct {
 	Quarantined uint64 `json:"quarantined"`
 	CallTime    int64  `json:"call_time"`    // ns, on average
 	MessageTime int64  `json:"message_time"` // likewise
+	// VersionCallTime is CallTime for the running version alone.
+	VersionCallTime int64 `json:"version_call_time,omitempty"`
 
 	Verdicts Verdicts `json:"verdicts"`
 }
@@ -51,6 +57,8 @@ func (t *Transform) info() TransformInfo {
 	return TransformInfo{
 		Name:        t.Name,
 		Driver:      t.Driver,
+		Hooks:       strings.Fields(t.Hooks),
+		Subjects:    strings.Fields(t.Subjects),
 		On:          t.On,
 		Subject:     t.Subject,
 		DependsOn:   t.DependsOn,
@@ -63,6 +71,8 @@ func (t *Transform) info() TransformInfo {
 		Verdicts:    t.Verdicts,
 		CallTime:    t.CallTime.Nanoseconds(),
 		MessageTime: t.MessageTime.Nanoseconds(),
+
+		VersionCallTime: t.VersionCallTime.Nanoseconds(),
 	}
 }
 

@@ -23,6 +23,7 @@ type pendingBatch struct {
 	pos         position      // zero until the batch is submitted to the driver
 	err         error         // the driver's error, or why the batch was refused before it reached the driver
 	queuedAt    time.Time     // zero unless its time in the queue is measured
+	submittedAt time.Time     // zero unless its time in the driver is measured
 	driverDone  func(error)   // the callback passed to the driver
 }
 
@@ -215,6 +216,9 @@ func (s *Store) assignPositionLocked(pb *pendingBatch) {
 	pb.batch.Epoch = pb.pos.epoch
 	pb.batch.Number = pb.pos.number
 	s.inFlight++
+	if pb.pos.number%timedEvery == 1 {
+		pb.submittedAt = time.Now()
+	}
 }
 
 // submitToDriver submits a batch that has its position. It returns ErrBusy if a retry may succeed, and another error if
@@ -274,6 +278,24 @@ func (s *Store) recordAppliedLocked(pb *pendingBatch) {
 	s.counts.Batches++
 	s.counts.Records += uint64(pb.records)
 	s.counts.Bytes += uint64(pb.size - batchOverhead)
+	if !pb.submittedAt.IsZero() {
+		s.recordBatchTimeLocked(time.Since(pb.submittedAt))
+	}
+}
+
+const (
+	// timedEvery is the number of batches per timed one. Reading the clock is expensive beside a write to memory.
+	timedEvery = 8
+	// batchTimeWeight is the number of timed batches that the moving average mostly covers.
+	batchTimeWeight = 8
+)
+
+func (s *Store) recordBatchTimeLocked(took time.Duration) {
+	if s.batchTime == 0 {
+		s.batchTime = took
+		return
+	}
+	s.batchTime += (took - s.batchTime) / batchTimeWeight
 }
 
 // finishBatch recycles a batch and wakes the goroutines that wait for it. Its done callback must have returned.

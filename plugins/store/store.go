@@ -101,6 +101,7 @@ type Store struct {
 	draining       bool                  // a drain goroutine is running
 	drainers       sync.WaitGroup        // the goroutines that call the driver; Close waits for them
 	counts         Counts                // since the store was opened
+	batchTime      time.Duration         // a moving average of the driver's time for a batch
 	stall          stallWatch            // detects a driver that neither completes batches nor fails them
 	reach          reachWatch            // unused unless the store is shared
 	durable        position              // position of the last completed durable batch
@@ -225,6 +226,7 @@ type Status struct {
 	Epoch        uint64
 	Waiting      int // bytes of pending batches
 	Counts       Counts
+	BatchTime    time.Duration    // how long the driver has recently taken for a batch; 0 before the first
 	Damage       []storage.Damage // found when the store was opened
 	Remote       storage.Remote   // nil unless the driver uses an object store
 	// Only [Stores.Statuses] sets these.
@@ -248,7 +250,7 @@ func (s *Store) Status() Status {
 	status := Status{
 		Name: s.name, Driver: s.description.Name, Class: s.opening.Class, Sealed: s.Sealed(),
 		Phase: s.phase.String(), Cause: s.cause, Since: s.since, Epoch: s.epoch,
-		Waiting: s.pendingBytes, Counts: s.counts, Damage: s.opening.Damage, Remote: s.remote,
+		Waiting: s.pendingBytes, Counts: s.counts, BatchTime: s.batchTime, Damage: s.opening.Damage, Remote: s.remote,
 	}
 	if s.phase == online && s.stall.stalled() {
 		status.Phase = "stalled"

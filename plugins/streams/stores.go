@@ -157,7 +157,7 @@ func (m *storeManager) stats() []monitor.Store {
 			Name: s.Name, Driver: s.Driver, Class: s.Class.String(), Sealed: s.Sealed, State: s.Phase,
 			Logs: s.Logs, Waiting: s.Waiting, Epoch: s.Epoch,
 			Batches: s.Counts.Batches, Records: s.Counts.Records, Bytes: s.Counts.Bytes,
-			Refused: s.Counts.Refused, Reopened: s.Counts.Reopened,
+			Refused: s.Counts.Refused, Reopened: s.Counts.Reopened, CallTime: s.BatchTime,
 			Verified: s.Scrub.Bytes, Damaged: s.Counts.Damaged + s.Scrub.Damaged + uint64(len(s.Damage)),
 			Objects: objectStats(s.Remote),
 		}

@@ -2,6 +2,7 @@ package transforms
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,8 @@ import (
 type Usage struct {
 	Name   string
 	Driver string
+	// Hooks and Subjects are the transform's options on and subjects, each with spaces between its values.
+	Hooks, Subjects string
 	// Calls counts the calls of the transformer, and Messages the messages passed to it. Results that the broker has
 	// cached by subject are not counted again.
 	Calls, Messages uint64
@@ -24,8 +27,8 @@ type Usage struct {
 	Verdicts observe.Verdicts
 	// CallTime and MessageTime are the mean time per call and per message, or 0 before the first sample.
 	CallTime, MessageTime time.Duration
-	// VersionMessageTime is MessageTime for the installed generation alone. Only [Transforms.Usage] sets it.
-	VersionMessageTime time.Duration
+	// VersionCallTime and VersionMessageTime cover the installed generation alone. Only [Transforms.Usage] sets them.
+	VersionCallTime, VersionMessageTime time.Duration
 }
 
 // stats holds the counters and the quarantined messages of one transform.
@@ -45,6 +48,7 @@ func (l *stats) usage(p *planned) Usage {
 	u := Usage{
 		Name: p.Name, Driver: p.description.Name, Calls: l.calls.Load(), Messages: l.messages.Load(),
 		Failures: l.failures.Load(), Quarantined: l.quarantined.Load(), Verdicts: l.verdicts.load(),
+		Hooks: strings.ToLower(strings.Join(p.On, " ")), Subjects: strings.Join(p.Subjects, " "),
 	}
 	u.CallTime, u.MessageTime = l.timing.means()
 	return u
@@ -113,7 +117,7 @@ func (t *Transforms) Usage() []Usage {
 	for i := range t.current.plan.stages {
 		p := &t.current.plan.stages[i]
 		u := t.stats.of(p.Name).usage(p)
-		_, u.VersionMessageTime = t.current.generations[i].timing.means()
+		u.VersionCallTime, u.VersionMessageTime = t.current.generations[i].timing.means()
 		all = append(all, u)
 	}
 	return all

@@ -5,6 +5,7 @@ import "slices"
 // Values of [Verb.Module].
 const (
 	core      = ""
+	console   = "console"
 	streams   = "streams"
 	streaming = "streaming"
 )
@@ -27,7 +28,10 @@ var (
 	PluginStatus     = declare(Verb{name: "PLUGIN.STATUS", module: core})
 	PluginTap        = declare(Verb{name: "PLUGIN.TAP", module: core})
 	StoreConnect     = declare(Verb{name: "STORE.CONNECT", module: core, socketOnly: true})
+	Streamz          = declare(Verb{name: "STREAMZ", module: core})
 	Transformz       = declare(Verb{name: "TRANSFORMZ", module: core})
+
+	ConsoleHistory = declare(Verb{name: "CONSOLE.HISTORY", module: console})
 
 	ClusterRescue = declare(Verb{name: "CLUSTER.RESCUE", module: streams})
 	Doctor        = declare(Verb{name: "DOCTOR", module: streams})

@@ -26,8 +26,19 @@ type Plugin struct {
 	// MessageTime is the mean time in nanoseconds that the running version of a transform takes for a message. It is 0
 	// until one has been measured.
 	MessageTime int64 `json:"message_time,omitempty"`
-	// Counts is set for a deployed transform.
+	// Counts and Use are set for a deployed transform.
 	Counts *Counts `json:"counts,omitempty"`
+	Use    *Use    `json:"use,omitempty"`
+}
+
+// Use says where a deployed transform runs, and how long that takes.
+type Use struct {
+	Hooks    []string `json:"hooks"`
+	Subjects []string `json:"subjects"`
+	// Position is its place in the pipeline, among the transforms of the same report. The first has 1.
+	Position int `json:"position"`
+	// CallTime is the mean time in nanoseconds of a call of the running version, or 0.
+	CallTime int64 `json:"call_time"`
 }
 
 // Counts are those of a transform on one server. They start with the server, and run on across versions.

@@ -10,6 +10,8 @@ import (
 var (
 	// Transformz returns the document of /transformz.
 	Transformz = admin.Define[monitor.TransformzOptions, *monitor.Transformz](admin.Transformz)
+	// Streamz returns the document of /streamz.
+	Streamz = admin.Define[monitor.ConsumerzOptions, any](admin.Streamz)
 	// Consumerz returns the document of /consumerz.
 	Consumerz = admin.Define[monitor.ConsumerzOptions, any](admin.Consumerz)
 	// Transferz returns the document of /transferz.

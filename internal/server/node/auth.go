@@ -192,8 +192,15 @@ func (a authentication) accountJWT(name string) (monitor.Described, bool) {
 
 func (a authentication) authenticatorStats() []monitor.Authenticator {
 	all := []monitor.Authenticator{}
+	failing := make(map[string]bool)
+	for _, o := range a.auth.Outages() {
+		failing[o.Name] = true
+	}
 	for _, u := range a.auth.Usage() {
-		all = append(all, monitor.Authenticator(u))
+		all = append(all, monitor.Authenticator{
+			Name: u.Name, Driver: u.Driver, Asked: u.Asked, Accepted: u.Accepted, Rejected: u.Rejected,
+			Failures: u.Failures, CallTime: u.CallTime, Failing: failing[u.Name],
+		})
 	}
 	return all
 }

@@ -47,6 +47,7 @@ func (n *Node) serverEndpoints() []system.Endpoint {
 			}
 			return z, err
 		}),
+		system.About(wiring.Streamz.Serve(m.Streamz)).Slowly(),
 		system.About(wiring.Consumerz.Serve(m.Consumerz)).Slowly(),
 		system.About(wiring.Transferz.Serve(m.Transferz)).Slowly(),
 		system.About(wiring.Build.Serve(func(struct{}) (buildinfo.Build, error) { return buildinfo.Current(), nil })),

@@ -115,20 +115,29 @@ func (p pluginControl) status(tenant string) []observe.Plugin {
 
 // addCounts adds the times of the transforms among some plugins, and the counts of the deployed ones.
 func (p pluginControl) addCounts(plugins []observe.Plugin) {
-	usage := make(map[string]transforms.Usage)
-	for _, u := range p.transforms.Usage() {
-		usage[transformPrefix+u.Name] = u
+	byName := make(map[string][]*observe.Plugin)
+	for i := range plugins {
+		byName[plugins[i].Name] = append(byName[plugins[i].Name], &plugins[i])
 	}
-	for i, plugin := range plugins {
-		u, found := usage[plugin.Name]
-		plugins[i].MessageTime = u.VersionMessageTime.Nanoseconds()
-		if !found || plugin.Deployed == 0 {
-			continue
+	position := 0 // it counts only these plugins, so that it tells a tenant nothing about the others
+	for _, u := range p.transforms.Usage() {
+		for _, plugin := range byName[transformPrefix+u.Name] {
+			position++
+			p.addUsage(plugin, u, position)
 		}
-		running, _ := p.transforms.InstalledVerdicts(u.Name) // none if it has been removed meanwhile
-		plugins[i].Counts = &observe.Counts{
-			Quarantined: u.Quarantined, Verdicts: u.Verdicts, VersionFailures: running.Failed,
-		}
+	}
+}
+
+func (p pluginControl) addUsage(plugin *observe.Plugin, u transforms.Usage, position int) {
+	plugin.MessageTime = u.VersionMessageTime.Nanoseconds()
+	if plugin.Deployed == 0 {
+		return
+	}
+	running, _ := p.transforms.InstalledVerdicts(u.Name) // none if it has been removed meanwhile
+	plugin.Counts = &observe.Counts{Quarantined: u.Quarantined, Verdicts: u.Verdicts, VersionFailures: running.Failed}
+	plugin.Use = &observe.Use{
+		Hooks: strings.Fields(u.Hooks), Subjects: strings.Fields(u.Subjects), Position: position,
+		CallTime: u.VersionCallTime.Nanoseconds(),
 	}
 }
 
