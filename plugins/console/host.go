@@ -26,7 +26,8 @@ type consoleHost struct {
 	wiring.Host
 	backend atomic.Pointer[backend.Backend] // nil while the console has no logins
 	// events is set by the first start, and kept while reloads turn logins off and on.
-	events *broker.Service
+	events  *broker.Service
+	traffic backend.Traffic // of all sessions since the server's start
 }
 
 func consoleLoginEnabled(o *config.Options) bool { return o.Console != nil && o.Console.Login }
@@ -37,7 +38,7 @@ func (h *consoleHost) component() module.Component {
 }
 
 func (h *consoleHost) start(_ context.Context, o *config.Options) error {
-	if o.Monitoring.Port == 0 && o.Monitoring.TLSPort == 0 && !consoleListenerEnabled(o) {
+	if !hasConsole(o) {
 		h.Logger.Warnf("The console's logins are on, but it has no port: set listen, https or http")
 	}
 	if h.events == nil {
@@ -47,7 +48,7 @@ func (h *consoleHost) start(_ context.Context, o *config.Options) error {
 		}
 		h.events = events
 	}
-	h.backend.Store(backend.New(h, h.Clock))
+	h.backend.Store(backend.New(h, h.Clock, &h.traffic))
 	return nil
 }
 
@@ -94,6 +95,9 @@ func (h *consoleHost) Identify(clientID uint64) (backend.Identity, bool) {
 
 // Budget implements [backend.Host].
 func (h *consoleHost) Budget(account string) *budget.Account { return h.Budgets().Of(account) }
+
+// HasSystemAccount implements [backend.Host].
+func (h *consoleHost) HasSystemAccount() bool { return h.Broker().SystemAccount() != "" }
 
 // HasSystemLeafNodes implements [backend.Host].
 func (h *consoleHost) HasSystemLeafNodes() bool {

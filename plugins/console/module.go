@@ -18,11 +18,13 @@ func Module() module.Module {
 		Validate: validate,
 		New: func(contract *module.Host) []module.Component {
 			h := &consoleHost{Host: wiring.HostOf(contract)}
+			history := &recorder{consoleHost: h}
 			mux := http.NewServeMux()
+			mux.Handle("GET /console/history", history)
 			pages.Register(mux, "", http.HandlerFunc(h.serveConsoleAPI))
 			contract.HandleHTTP("/console", mux)
 			contract.HandleHTTP("/console/", mux)
-			return []module.Component{listenerComponent(h), h.component()}
+			return []module.Component{history.component(), listenerComponent(h), h.component()}
 		},
 	}
 }

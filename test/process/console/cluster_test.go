@@ -106,7 +106,7 @@ func showsDetails(t *testing.T, nc *nats.Conn, admin, app *browser) {
 	printed, err := server.Command(t, server.Binary(t), "version").Output()
 	must(t, err)
 	version := `"version":"` + regexp.MustCompile(`\d+\.\d+\.\d+[^\s,]*`).FindString(string(printed)) + `"`
-	const lag = `"name":"slow","durable":true,"push":false,"num_pending":1`
+	const lag = `"num_pending":1,"num_redelivered":0,"num_waiting":0,"push":false,"seen_by":"n3","stream":"R1"`
 	for path, text := range map[string]string{
 		"cluster/server?server=n2":                           `"health":{"status":"ok"}`,
 		"cluster/server?server=n3":                           version,

@@ -309,6 +309,14 @@ func addConsumer(t *testing.T, nc *nats.Conn, stream, name, config string) {
 		"durable_name": %q, "ack_policy": "explicit", "ack_wait": 3600000000000, %s}}`, stream, name, config))
 }
 
+// differs is equal for [await].
+func differs(got, want any) error {
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		return fmt.Errorf("got %v, want %v", got, want)
+	}
+	return nil
+}
+
 func equal(t *testing.T, what string, got, want any) {
 	t.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {

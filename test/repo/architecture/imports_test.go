@@ -56,7 +56,7 @@ var importRules = []importRule{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core/mqttcopy", "internal/core/origin",
 		"internal/streams/deploy/api", "internal/streams/deploy/client", "internal/plugin/expression",
 		"internal/streams/mqtt/topic",
-		"internal/plugin/observe", "internal/plugin/jsclient/refusal",
+		"internal/plugin/observe", "internal/plugin/jsclient/refusal", "plugins/console/internal/history",
 	}},
 	{folder: "plugins/console/internal/pages", standard: true},
 	{folder: "internal/plugin/expression", ours: []string{"sdk", "internal/base"}},

@@ -30,6 +30,7 @@ func startWithModules(s *site) {
 func systemKinds() []kind {
 	rescue := fieldsIn("internal/streams/streamhost/requests.go", "encodedRescue")
 	declare := fieldsIn("plugins/declare/endpoints.go", "request")
+	history := fieldsIn("plugins/console/internal/history/ring.go", "Request")
 	all := []kind{
 		serverKind("CONNZ", `{"subscriptions":true,"auth":true,"offset":1}`, fieldsOf[monitor.ConnzOptions]()),
 		serverKind("SUBSZ", `{"subscriptions":true,"offset":1}`, fieldsOf[monitor.SubszOptions]()),
@@ -42,6 +43,8 @@ func systemKinds() []kind {
 		serverKind("IPQUEUESZ", `{}`, fieldsOf[monitor.IPQueueszOptions]()),
 		serverKind("RAFTZ", `{}`, fieldsIn("internal/server/node/endpoints.go", "raftzOptions")),
 		serverKind("TRANSFERZ", `{"account":"APP","stream":"S","offset":1}`, fieldsOf[monitor.ConsumerzOptions]()),
+		serverKind("STREAMZ", `{"account":"APP","stream":"S","offset":1}`, fieldsOf[monitor.ConsumerzOptions]()),
+		serverKind("CONSOLE.HISTORY", `{"seconds":60}`, history).refusedWith("no console"),
 		serverKind("CONSUMERZ", `{"account":"APP","stream":"S","offset":1}`, fieldsOf[monitor.ConsumerzOptions]()),
 		serverKind("TRANSFORMZ", `{"subject":"id.a","account":"APP"}`, fieldsOf[monitor.TransformzOptions]()),
 		serverKind("DOCTOR", `{}`, fieldsOf[doctor.Request]()),

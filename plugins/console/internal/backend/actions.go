@@ -34,20 +34,30 @@ func actions() map[string]action {
 		"purge":      purge,
 		"step_down":  stepDown,
 		"rollback":   rollback,
+		"close":      closeConnection,
 	}
 }
 
-// publish publishes a message. If the request names a stream, it waits for that stream's acknowledgement.
-func publish(r *request, a *actionRequest) (string, error) {
+// messageOf returns the message that the user has entered.
+func messageOf(a *actionRequest) (*nats.Msg, error) {
 	if err := checkLiteral("subject", a.Subject); err != nil {
-		return "", err
+		return nil, err
 	}
 	m := &nats.Msg{Subject: a.Subject, Header: nats.Header{}, Data: a.Payload}
 	for _, field := range a.Headers {
 		if err := checkHeader(field[0], field[1]); err != nil {
-			return "", err
+			return nil, err
 		}
 		m.Header.Add(field[0], field[1])
+	}
+	return m, nil
+}
+
+// publish publishes a message. If the request names a stream, it waits for that stream's acknowledgement.
+func publish(r *request, a *actionRequest) (string, error) {
+	m, err := messageOf(a)
+	if err != nil {
+		return "", err
 	}
 	if a.Stream == "" {
 		return fmt.Sprintf("Published %d bytes.", len(a.Payload)), r.conn.Publish(r, m)

@@ -44,6 +44,9 @@ type Target struct {
 	Key       string `json:"key,omitempty"`
 	Transform string `json:"transform,omitempty"`
 	Owner     string `json:"owner,omitempty"`
+	// ServerID and CID name a connection.
+	ServerID string `json:"server_id,omitempty"`
+	CID      uint64 `json:"cid,omitempty"`
 	// Seq is a message's sequence, or the revision of a key that an edit replaces.
 	Seq     uint64    `json:"seq,omitempty"`
 	Keep    uint64    `json:"keep,omitempty"`
@@ -52,7 +55,7 @@ type Target struct {
 }
 
 func (t *Target) check() error {
-	for _, text := range []string{t.Subject, t.Stream, t.Consumer, t.Bucket, t.Key, t.Transform, t.Owner} {
+	for _, text := range []string{t.Subject, t.Stream, t.Consumer, t.Bucket, t.Key, t.Transform, t.Owner, t.ServerID} {
 		if len(text) > maxSubject {
 			return invalid("%.40q is longer than %d bytes", text, maxSubject)
 		}
@@ -72,8 +75,21 @@ type actionRequest struct {
 // action changes something as the session's user, and returns a sentence that says what it did.
 type action func(*request, *actionRequest) (result string, err error)
 
+// outcome is the response to an action.
+type outcome struct {
+	Result string         `json:"result"`
+	Trace  *traceDocument `json:"trace,omitempty"`
+}
+
+func (perform action) withOutcome(r *request, a *actionRequest) (outcome, error) {
+	result, err := perform(r, a)
+	return outcome{Result: result}, err
+}
+
 // audited returns the handler of an action.
-func (b *Backend) audited(name string, perform action) func(http.ResponseWriter, *request) error {
+func (b *Backend) audited(
+	name string, perform func(*request, *actionRequest) (outcome, error),
+) func(http.ResponseWriter, *request) error {
 	return func(w http.ResponseWriter, r *request) error {
 		if err := r.slots.acquire(r); err != nil {
 			return err
@@ -88,7 +104,7 @@ func (b *Backend) audited(name string, perform action) func(http.ResponseWriter,
 			return err
 		}
 		r.Context = r.conn.Context() // the event needs the outcome, also if the browser leaves
-		result, err := perform(r, &body)
+		done, err := perform(r, &body)
 		event := &Event{
 			Type: EventType, ID: rand.Text(), Time: b.clock.Now().UTC(), Action: name, Target: body.Target,
 			User: r.identity.User, Account: r.identity.Account, Address: remoteOf(r.http).Addr().String(),
@@ -99,9 +115,9 @@ func (b *Backend) audited(name string, perform action) func(http.ResponseWriter,
 			b.host.Audit(event)
 			return err
 		}
-		event.Result = result
+		event.Result = done.Result
 		b.host.Audit(event)
-		respond(w, http.StatusOK, map[string]string{"result": result})
+		respond(w, http.StatusOK, done)
 		return nil
 	}
 }

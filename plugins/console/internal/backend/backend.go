@@ -18,6 +18,8 @@ type Host interface {
 	Connect(remote netip.AddrPort) (net.Conn, error)
 	// Identify returns who has logged in on a connection, or false if it is closed.
 	Identify(clientID uint64) (Identity, bool)
+	// HasSystemAccount reports whether the server has a system account, without which it cannot trace messages.
+	HasSystemAccount() bool
 	// HasSystemLeafNodes reports whether a leaf node connection carries the system account.
 	HasSystemLeafNodes() bool
 	// Budget returns the budget of an account.
@@ -60,9 +62,9 @@ type Backend struct {
 	logins   *logins
 }
 
-// New returns a backend without sessions.
-func New(host Host, clock clock.Clock) *Backend {
-	b := &Backend{host: host, clock: clock, mux: http.NewServeMux(), sessions: newSessionTable(clock)}
+// New returns a backend without sessions. It adds their traffic to a count.
+func New(host Host, clock clock.Clock, traffic *Traffic) *Backend {
+	b := &Backend{host: host, clock: clock, mux: http.NewServeMux(), sessions: newSessionTable(clock, traffic)}
 	b.logins = newLogins(b)
 	b.mux.Handle("GET /session", handler(b.describeSession))
 	b.mux.Handle("POST /login", handler(b.logins.begin))
@@ -75,8 +77,9 @@ func New(host Host, clock clock.Clock) *Backend {
 	b.mux.Handle("GET /download/message", b.inSession(downloadMessage))
 	b.mux.Handle("GET /download/object", b.inSession(downloadObject))
 	for name, perform := range actions() {
-		b.mux.Handle("POST /actions/"+name, b.inSession(b.audited(name, perform)))
+		b.mux.Handle("POST /actions/"+name, b.inSession(b.audited(name, perform.withOutcome)))
 	}
+	b.mux.Handle("POST /actions/trace", b.inSession(b.audited("trace", trace)))
 	return b
 }
 
@@ -87,7 +90,10 @@ func documents() map[string]func(*request) (any, error) {
 		"/cluster/health":      describeHealth,
 		"/cluster/server":      describeServer,
 		"/cluster/stream":      describeAnyStream,
-		"/cluster/consumers":   listAnyConsumers,
+		"/cluster/consumers":   consumerList.read,
+		"/cluster/streamz":     streamList.read,
+		"/cluster/each":        readFromEach,
+		"/cluster/findings":    listFindings,
 		"/cluster/transfers":   listAnyTransfers,
 		"/cluster/connection":  describeConnection,
 		"/cluster/streams":     listAllStreams,

@@ -105,7 +105,7 @@ func (headerOnly) Header() http.Header { return http.Header{} }
 
 func TestSessionIsUnknownAtAnotherAddress(t *testing.T) {
 	t.Parallel()
-	table := newSessionTable(clock.System())
+	table := newSessionTable(clock.System(), new(Traffic))
 	table.byID["id"] = &session{address: netip.MustParseAddr("192.0.2.1")}
 	if table.use("id", netip.MustParseAddr("192.0.2.2")) != nil {
 		t.Error("the session works from another address")

@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"time"
 
-	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// maxSubscriptions is the number of subscriptions above which those of a connection are not listed.
+// maxSubscriptions is the number of subscriptions above which those of a connection are listed only on request.
 const maxSubscriptions = 1000
 
 // namedServer returns the server that the parameter "server" names.
@@ -52,7 +52,7 @@ func describeServer(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	reports := askServers[healthz](r, []serverRow{server}, "HEALTHZ", func(int) any { return struct{}{} })
+	reports := askServers[healthz](r, []serverRow{server}, "HEALTHZ", struct{}{})
 	details := serverDetails{serverRow: server, Version: askVersion(r, server), Warnings: warningsOf(reports)}
 	if z := reports[0].data; reports[0].err == nil {
 		details.Health = &healthz{Status: z.Status, Error: z.Error}
@@ -87,29 +87,11 @@ func describeAnyStream(r *request) (any, error) {
 	return response.Streams[0], nil
 }
 
-// listAnyConsumers lists the consumers of any account's stream, as /consumerz does on the server that the parameter
-// "server" names. That is the stream's leader, which also serves its consumers.
-func listAnyConsumers(r *request) (any, error) {
-	if r.text("account") == "" {
-		r.note(invalid("the account is missing"))
-	}
-	options := map[string]any{
-		"account": r.text("account"), "stream": r.name("stream"), "search": r.text("search"), "sort": r.text("sort"),
-		"offset": r.offset(), "limit": rowsPerPage,
-	}
-	server, err := onlineServer(r)
-	if err != nil {
-		return nil, err
-	}
-	return askServer[json.RawMessage](r, server.Server.ID, admin.Consumerz.Name(), options)
-}
-
 // connectionDetails is one open or recently closed connection.
 type connectionDetails struct {
 	connection
-	RTT        string `json:"rtt,omitempty"`
 	TLSVersion string `json:"tls_version,omitempty"`
-	Reason     string `json:"reason,omitempty"` // of a closed connection
+	TLSCipher  string `json:"tls_cipher_suite,omitempty"`
 	List       []struct {
 		Subject  string `json:"subject"`
 		Queue    string `json:"qgroup,omitempty"`
@@ -128,22 +110,25 @@ func describeConnection(r *request) (any, error) {
 		return nil, err
 	}
 	c, err := askConnection(r, server, id, false)
-	if err == nil && c.Subscriptions > 0 && c.Subscriptions <= maxSubscriptions {
+	if err == nil && c.Subscriptions > 0 && (c.Subscriptions <= maxSubscriptions || r.text("subs") == "detail") {
 		c, err = askConnection(r, server, id, true)
 	}
 	return c, err
 }
 
 func askConnection(r *request, server serverRow, id uint64, subscriptions bool) (*connectionDetails, error) {
-	const openAndClosed = 2
-	options := map[string]any{"auth": true, "cid": id, "state": openAndClosed, "subscriptions_detail": subscriptions}
-	z, err := askServer[struct{ Connections []connectionDetails }](r, server.Server.ID, "CONNZ", options)
+	type detailed struct {
+		Now         time.Time
+		Connections []connectionDetails
+	}
+	options := map[string]any{"auth": true, "cid": id, "state": allConnections, "subscriptions_detail": subscriptions}
+	z, err := askServer[detailed](r, server.Server.ID, "CONNZ", options)
 	if err != nil {
 		return nil, err
 	}
 	if len(z.Connections) == 0 {
 		return nil, failure(http.StatusNotFound, "server %q has no connection %d", server.Server.Name, id)
 	}
-	z.Connections[0].Server = server.Server.Name
+	z.Connections[0].locate(server, z.Now)
 	return &z.Connections[0], nil
 }

@@ -18,4 +18,6 @@
 //     request, because a request of its own would need a permission that users do not have.
 //   - Keys, objects, retained messages and MQTT sessions are listed by their last change. The API has no sorted page of
 //     subjects, and sorting here would cost time and memory for all of them.
+//   - The page does not use /cluster/server, nor the parameter "stores" of /cluster/servers. They stay because releases
+//     have them.
 package backend

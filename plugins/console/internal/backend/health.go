@@ -140,7 +140,7 @@ func (h *clusterHealth) checkStreams(r *request, online []serverRow) {
 }
 
 func (h *clusterHealth) checkServers(r *request, online []serverRow) {
-	reports := askServers[healthz](r, online, "HEALTHZ", func(int) any { return struct{}{} })
+	reports := askServers[healthz](r, online, "HEALTHZ", struct{}{})
 	h.Unchecked = append(h.Unchecked, warningsOf(reports)...)
 	for _, report := range reports {
 		prefix := "Server " + report.server.Server.Name + ": "

@@ -29,7 +29,12 @@ const (
 	rosterLifetime = 10 * time.Second
 )
 
-var errNotSystem = failure(http.StatusForbidden, "this needs a user of the system account")
+var (
+	errNotSystem = failure(http.StatusForbidden, "this needs a user of the system account")
+	errOffline   = errors.New("offline")
+	// errUnserved is followed by the request's verb.
+	errUnserved = errors.New("offline, or its version does not serve")
+)
 
 // serverRow is a server's response to STATSZ, or only the name of one that is offline.
 type serverRow struct {
@@ -54,6 +59,8 @@ type serverStats struct {
 	SlowConsumers int64     `json:"slow_consumers"`
 	Sent          traffic   `json:"sent"`
 	Received      traffic   `json:"received"`
+	ToClients     traffic   `json:"sent_to_clients"`
+	FromClients   traffic   `json:"received_from_clients"`
 	ActiveServers int       `json:"active_servers"`
 	JetStream     struct {
 		Stats *struct {
@@ -236,26 +243,31 @@ type report[D any] struct {
 	err    error
 }
 
-// askServers sends a request to each server. options returns the body for a server by its index, or nil to skip it.
-func askServers[D any](r *request, servers []serverRow, verb string, options func(i int) any) []report[D] {
+// askOnline calls ask for each server that is online, with its index and its ID.
+func askOnline[D any](servers []serverRow, ask func(i int, id string) (D, error)) []report[D] {
 	return inParallel(len(servers), func(i int) report[D] {
-		result := report[D]{server: servers[i]}
-		if body := options(i); servers[i].Stats == nil {
-			result.err = errors.New("offline")
-		} else if body != nil {
-			result.data, result.err = askServer[D](r, servers[i].Server.ID, verb, body)
+		if servers[i].Stats == nil {
+			return report[D]{server: servers[i], err: errOffline}
 		}
-		return result
+		data, err := ask(i, servers[i].Server.ID)
+		return report[D]{servers[i], data, err}
 	})
 }
 
-func askServer[D any](r *request, id, verb string, body any) (D, error) {
-	return askSubject[D](r, "$SYS.REQ.SERVER."+id+"."+verb, verb, body)
+// askServers sends the same request to each server.
+func askServers[D any](r *request, servers []serverRow, verb string, body any) []report[D] {
+	return askOnline(servers, func(_ int, id string) (D, error) { return askServer[D](r, id, verb, body) })
 }
 
-// askSubject sends an administrative request, and returns the data of its response.
-func askSubject[D any](r *request, subject, verb string, body any) (D, error) {
-	ctx, cancel := context.WithTimeoutCause(r, serverTimeout, userconn.ErrTimeout)
+func askServer[D any](r *request, id, verb string, body any) (D, error) {
+	return askWithin[D](r, serverTimeout, serverSubject(id, verb), verb, body)
+}
+
+func serverSubject(id, verb string) string { return "$SYS.REQ.SERVER." + id + "." + verb }
+
+// askWithin sends an administrative request, and returns the data of its response.
+func askWithin[D any](r *request, timeout time.Duration, subject, verb string, body any) (D, error) {
+	ctx, cancel := context.WithTimeoutCause(r, timeout, userconn.ErrTimeout)
 	defer cancel()
 	var response struct {
 		Data  D
@@ -264,7 +276,7 @@ func askSubject[D any](r *request, subject, verb string, body any) (D, error) {
 	err := r.conn.Call(ctx, subject, body, &response)
 	switch {
 	case errors.Is(err, userconn.ErrNoResponders):
-		err = errors.New("offline, or its version does not serve " + verb)
+		err = fmt.Errorf("%w %s", errUnserved, verb)
 	case err == nil && response.Error != nil:
 		err = errors.New(response.Error.Description)
 	}

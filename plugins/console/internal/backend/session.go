@@ -72,6 +72,7 @@ func (s *session) beginTransfer() error {
 // sessionTable owns the sessions. It is safe for concurrent use.
 type sessionTable struct {
 	clock    clock.Clock
+	traffic  *Traffic
 	expiries sync.WaitGroup
 
 	mu     sync.Mutex
@@ -79,8 +80,8 @@ type sessionTable struct {
 	closed bool                // guarded by mu
 }
 
-func newSessionTable(clock clock.Clock) *sessionTable {
-	return &sessionTable{clock: clock, byID: make(map[string]*session)}
+func newSessionTable(clock clock.Clock, traffic *Traffic) *sessionTable {
+	return &sessionTable{clock: clock, traffic: traffic, byID: make(map[string]*session)}
 }
 
 // add starts a session on a connection. After an error, the caller closes that.
@@ -104,7 +105,11 @@ func (t *sessionTable) add(conn *userconn.Conn, id Identity, address netip.Addr,
 		t.endLocked(victim)
 	}
 	t.byID[s.id] = s
-	t.expiries.Go(func() { t.expire(s) })
+	closed := t.traffic.follow(conn)
+	t.expiries.Go(func() {
+		defer closed()
+		t.expire(s)
+	})
 	return s, nil
 }
 

@@ -48,7 +48,7 @@ func listAnyTransfers(r *request) (any, error) {
 // warning, because the other checks find one that does not respond.
 func (h *clusterHealth) checkTransfers(r *request, online []serverRow) {
 	options := map[string]any{"sort": "status", "limit": rowsPerPage}
-	reports := askServers[transferPage](r, online, admin.Transferz.Name(), func(int) any { return options })
+	reports := askServers[transferPage](r, online, admin.Transferz.Name(), options)
 	h.Warnings = append(h.Warnings, warningsOf(reports)...)
 	var names []string
 	for _, report := range reports {

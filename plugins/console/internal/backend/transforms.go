@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/plugin/observe"
@@ -14,10 +15,14 @@ import (
 )
 
 type transformz struct {
+	Now        time.Time `json:"now"`
 	Transforms []struct {
 		Name   string `json:"name"`
 		Driver string `json:"driver"`
 		observe.Counts
+		observe.Use
+		// VersionCallTime is missing in releases up to 0.10, whose call time covers all versions.
+		VersionCallTime int64 `json:"version_call_time"`
 	} `json:"transforms"`
 }
 
@@ -28,6 +33,8 @@ type transformRow struct {
 	Driver  string          `json:"driver,omitempty"`
 	Current *deploy.Version `json:"current,omitempty"`
 	Counts  *observe.Counts `json:"counts,omitempty"`
+	// Servers are those that run it. For the system account they lack the plugin, which is in the server's /pluginz.
+	Servers []transformOnServer `json:"servers,omitempty"`
 }
 
 // fullName is the name of a transform in monitoring.
@@ -38,18 +45,18 @@ func fullName(owner, name string) string {
 	return owner + "/" + name
 }
 
-// askAll sends the same request to all servers. For a tenant it sends none.
+// askAll sends the same request to the chosen server, or to all. For a tenant it sends none.
 func askAll[D any](r *request, verb string, body any) ([]report[D], error) {
 	if !r.identity.System {
 		return nil, nil
 	}
-	servers, err := r.servers(rosterLifetime)
-	return askServers[D](r, servers, verb, func(int) any { return body }), err
+	servers, err := serversInScope(r)
+	return askServers[D](r, servers, verb, body), err
 }
 
 // askAsTenant sends a request of package observe in the user's own account.
 func askAsTenant(r *request, verb string, body observe.Request) (*observe.Response, error) {
-	response, err := askSubject[observe.Response](r, observe.TenantPrefix+verb, verb, body)
+	response, err := askWithin[observe.Response](r, serverTimeout, observe.TenantPrefix+verb, verb, body)
 	return &response, err
 }
 
@@ -71,28 +78,32 @@ func tenantStatus(r *request) (reports []observe.Report, warnings []string) {
 	return status.Servers, warnings
 }
 
-// add adds the counts of one server.
-func (t *transformRow) add(counts *observe.Counts) {
+// add adds a server that has counts.
+func (t *transformRow) add(s transformOnServer) {
+	t.Servers = append(t.Servers, s)
 	t.Counts = cmp.Or(t.Counts, new(observe.Counts))
-	t.Counts.Quarantined += counts.Quarantined
-	t.Counts.Verdicts.Add(counts.Verdicts)
+	t.Counts.Quarantined += s.Counts.Quarantined
+	t.Counts.Verdicts.Add(s.Counts.Verdicts)
 }
 
 // addTenantCounts adds the counts of all servers to a tenant's rows.
 func addTenantCounts(r *request, byName map[string]*transformRow) (warnings []string) {
 	reports, warnings := tenantStatus(r)
+	now := time.Now() // the reports have no time
 	for _, report := range reports {
 		for _, p := range report.Plugins {
 			if row := byName[observe.TransformName(p.Name, "")]; row != nil && p.Counts != nil {
-				row.add(p.Counts)
+				row.Driver = p.Driver
+				row.add(transformOnServer{Server: report.Server, Now: now, Plugin: &p, Counts: p.Counts, Use: p.Use})
 			}
 		}
 	}
 	return warnings
 }
 
+// listTransforms lists transforms by name. With the parameter "all" it lists them on one page.
 func listTransforms(r *request) (any, error) {
-	offset := r.offset()
+	offset, limit := r.offset(), rowsPerPage
 	if r.problem != nil {
 		return nil, r.problem
 	}
@@ -113,18 +124,25 @@ func listTransforms(r *request) (any, error) {
 		byName[fullName(d.Owner, d.Name)] = &transformRow{Name: d.Name, Owner: d.Owner, Current: d.Current}
 	}
 	for _, report := range reports {
-		for _, t := range report.data.Transforms {
+		for i, t := range report.data.Transforms {
+			t.Position = i + 1
+			t.CallTime = cmp.Or(t.VersionCallTime, t.CallTime)
 			row := cmp.Or(byName[t.Name], &transformRow{Name: t.Name})
 			row.Driver = t.Driver
-			row.add(&t.Counts)
+			row.add(transformOnServer{
+				Server: report.server.Server.Name, Now: report.data.Now, Counts: &t.Counts, Use: &t.Use,
+			})
 			byName[t.Name] = row
 		}
 	}
 	if !r.identity.System {
 		warnings = addTenantCounts(r, byName)
 	}
+	if r.text("all") == "true" {
+		limit = len(byName)
+	}
 	page := list[*transformRow]{Total: len(byName), Rows: []*transformRow{}, Warnings: warnings}
-	for _, name := range cut(slices.Sorted(maps.Keys(byName)), offset, rowsPerPage) {
+	for _, name := range cut(slices.Sorted(maps.Keys(byName)), offset, limit) {
 		page.Rows = append(page.Rows, byName[name])
 	}
 	return page, nil
@@ -135,6 +153,8 @@ type transformOnServer struct {
 	Server string          `json:"server"`
 	Plugin *observe.Plugin `json:"plugin,omitempty"`
 	Counts *observe.Counts `json:"counts,omitempty"`
+	Use    *observe.Use    `json:"use,omitempty"`
+	Now    time.Time       `json:"now,omitzero"`
 	Error  string          `json:"error,omitempty"`
 }
 
@@ -164,7 +184,7 @@ func describeTransform(r *request) (any, error) {
 	for i := range counts {
 		servers[i] = counts[i].server
 	}
-	status := func(int) any { return observe.Request{Scope: observe.Server} }
+	status := observe.Request{Scope: observe.Server}
 	for i, plugins := range askServers[observe.Report](r, servers, observe.Status.Name(), status) {
 		row := describeOnServer(name, counts[i], plugins)
 		found = found || row.Counts != nil

@@ -1,6 +1,6 @@
 // The documents of the console's own API, which package backend defines. Bytes are base64.
 
-import type { Endpoints, Peer, Store, Transfer } from "./documents.js";
+import type { Connection, Consumer, Endpoints, Peer, Plugin, Stream, Transfer } from "./documents.js";
 
 /** The document of each path. */
 export interface Paths {
@@ -12,16 +12,14 @@ export interface Paths {
     has_meta: boolean;
   };
   "cluster/health": ClusterHealth;
-  "cluster/server": Server & { version?: string; health?: { status: string; error?: string }; warnings?: string[] };
+  "cluster/findings": List<Finding>;
+  /** data is the document of the endpoint that was asked for. */
+  "cluster/each": { names: string[]; reports: { server: string; offline?: boolean; data?: any; error?: string }[] };
+  "cluster/streamz": MergedPage & { streams?: Stream[] };
   "cluster/stream": DirectoryEntry;
-  "cluster/consumers": Endpoints["consumerz"];
+  "cluster/consumers": MergedPage & { consumers?: Consumer[] };
   "cluster/transfers": Endpoints["transferz"];
-  "cluster/connection": ClusterConnection & {
-    rtt?: string;
-    tls_version?: string;
-    reason?: string;
-    subscriptions_list_detail?: { subject: string; qgroup?: string; sid: string; msgs: number }[];
-  };
+  "cluster/connection": ClusterConnection;
   "cluster/streams": List<DirectoryEntry>;
   "cluster/connections": List<ClusterConnection>;
   transforms: List<TransformRow>;
@@ -49,6 +47,13 @@ export interface List<R> {
   total: number;
   rows: R[];
   warnings?: string[];
+}
+
+export interface MergedPage {
+  now: string;
+  total: number;
+  warnings?: string[];
+  unlisted?: string[];
 }
 
 export interface Scan<R> {
@@ -89,6 +94,8 @@ export interface Action {
   key?: string;
   transform?: string;
   owner?: string;
+  server_id?: string;
+  cid?: number;
   seq?: number;
   keep?: number;
   version?: number;
@@ -125,6 +132,46 @@ export interface ClusterHealth {
   warnings?: string[];
 }
 
+export interface Finding {
+  name: string;
+  server?: string;
+  state: "serving" | "healing" | "waiting";
+  summary?: string;
+  advice?: string;
+  may_pass?: boolean;
+  offer?: string;
+}
+
+/** What one server has done with a traced message. */
+export interface TraceEvent {
+  server: { name: string; cluster?: string };
+  hop: string;
+  events: TraceStep[];
+}
+
+/** Package msgtrace defines it. A transform is of the type "eg". */
+export interface TraceStep {
+  type: "in" | "sm" | "se" | "si" | "js" | "eg";
+  kind?: number;
+  cid?: number;
+  name?: string;
+  acc?: string;
+  subj?: string;
+  to?: string;
+  hop?: string;
+  sub?: string;
+  queue?: string;
+  stream?: string;
+  subject?: string;
+  nointerest?: boolean;
+  transform?: string;
+  on?: string;
+  verdict?: string;
+  error?: string;
+  /** The page sets it if the step's subject is not that of a mapping alone. */
+  final?: boolean;
+}
+
 export interface Server {
   server: {
     name: string;
@@ -141,37 +188,28 @@ export interface Server {
     cpu: number;
     connections: number;
     slow_consumers: number;
-    sent: { msgs: number };
-    received: { msgs: number };
+    sent_to_clients: { msgs: number };
+    received_from_clients: { msgs: number };
     jetstream: { stats?: { memory: number; storage: number }; meta: { leader?: string } };
   };
 }
 
-/** It has the stores and the version only if the parameters "stores" and "versions" are "true". */
+/** It has the version only if the parameter "versions" is "true". */
 export interface ListedServer extends Server {
   version?: string;
-  stores?: Store[];
-  store_problems?: { store: string; summary: string; advice?: string }[];
-  store_warning?: string;
 }
 
-export interface ClusterConnection {
+export interface ClusterConnection extends Connection {
   server: string;
-  cid: number;
-  type?: string;
-  name?: string;
-  mqtt_client?: string;
-  lang?: string;
-  version?: string;
-  ip: string;
-  port: number;
-  account?: string;
-  authorized_user?: string;
-  uptime: string;
-  pending_bytes: number;
-  subscriptions: number;
-  in_msgs: number;
-  out_msgs: number;
+  server_id: string;
+  now: string;
+}
+
+export interface UpstreamInfo {
+  name: string;
+  external?: { api: string };
+  lag: number;
+  active: number;
 }
 
 export interface StreamInfo {
@@ -181,6 +219,8 @@ export interface StreamInfo {
     subjects?: string[];
     storage: string;
     retention: string;
+    max_msgs: number;
+    max_bytes: number;
     max_msgs_per_subject: number;
     mirror?: { name: string };
   };
@@ -194,6 +234,9 @@ export interface StreamInfo {
     consumer_count: number;
   };
   cluster?: { leader?: string; replicas?: Peer[] };
+  mirror?: UpstreamInfo;
+  sources?: UpstreamInfo[];
+  ts?: string;
 }
 
 export interface StreamRow {
@@ -211,6 +254,7 @@ export interface DirectoryEntry {
   driver?: string;
   info?: StreamInfo;
   offline?: string;
+  max_pending?: number;
 }
 
 export interface ConsumerInfo {
@@ -315,18 +359,14 @@ export interface TransformRow {
   driver?: string;
   current?: Version;
   counts?: Counts;
+  servers?: TransformOnServer[];
 }
 
 export interface TransformOnServer {
   server: string;
-  plugin?: {
-    state: string;
-    reason?: string;
-    version?: string;
-    deployed?: number;
-    restarts: number;
-    counts?: { version_failures: number };
-  };
+  now?: string;
+  plugin?: Plugin & { deployed?: number; counts?: { version_failures: number } };
+  use?: { hooks?: string[] | null; subjects?: string[] | null; position: number; call_time: number };
   counts?: Counts;
   error?: string;
 }

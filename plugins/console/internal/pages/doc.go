@@ -5,6 +5,9 @@
 // server. documents.d.ts and backend.d.ts describe the responses, and package.json and tsconfig.json serve only the
 // type check.
 //
+// The views of servers read from a source: web/source.js is the monitoring port, and web/clustersource.js the system
+// account. Both return a list of servers' documents, which for a visitor has one entry.
+//
 // The console's own port has a separate router instead of a filter before the monitor's, so that a new monitoring
 // endpoint cannot appear on it.
 //

@@ -15,6 +15,20 @@ export interface Endpoints {
   storez: { now: string; stores: Store[] };
   pluginz: { now: string; plugins: Plugin[]; authenticators: Authenticator[]; mismatches?: Mismatch[] };
   transformz: { now: string; transforms: Transform[] };
+  "console/history": { server_id: string; samples: Sample[] };
+  /** Only the system account has it. */
+  buildz: { version: string };
+}
+
+/** A server's totals at one time. Package history defines it. */
+export interface Sample extends Traffic {
+  at: number;
+  from_servers: number;
+  to_servers: number;
+  connections: number;
+  cpu: number;
+  mem: number;
+  stored: number;
 }
 
 export interface Page {
@@ -45,6 +59,12 @@ export interface Varz extends Traffic {
   cores: number;
   mem: number;
   connections: number;
+  leafnodes: number;
+  in_client_msgs: number;
+  out_client_msgs: number;
+  in_client_bytes: number;
+  out_client_bytes: number;
+  tags?: string[];
   max_connections: number;
   max_payload: number;
   max_pending: number;
@@ -62,6 +82,7 @@ export interface Varz extends Traffic {
     config?: { max_memory: number; max_storage: number; store_dir?: string; domain?: string };
     stats?: { memory: number; storage: number };
     meta?: { leader?: string; cluster_size: number; replicas?: Peer[] };
+    waiting?: string;
   };
 }
 
@@ -148,24 +169,31 @@ export interface Upstream {
   active: number;
 }
 
+/** The figures are missing only if it comes from the directory, and no server has described the stream. */
 export interface Stream {
   account: string;
   name: string;
-  status: "ok" | "degraded" | "leaderless";
+  status: "ok" | "degraded" | "leaderless" | "silent" | "offline";
   subjects?: string[];
-  storage: string;
+  storage?: string;
   store?: string;
   driver?: string;
-  retention: string;
-  messages: number;
-  bytes: number;
-  max_msgs: number;
-  max_bytes: number;
-  first_seq: number;
-  last_seq: number;
-  num_subjects: number;
-  consumer_count: number;
-  max_pending: number;
+  retention?: string;
+  messages?: number;
+  bytes?: number;
+  max_msgs?: number;
+  max_bytes?: number;
+  first_seq?: number;
+  last_seq?: number;
+  num_subjects?: number;
+  consumer_count?: number;
+  max_pending?: number;
+  /** The server that has described it. A source adds this. */
+  seen_by?: string;
+  /** Only the directory has these three. */
+  servers?: string[];
+  reason?: string;
+  config?: object;
   leader?: string;
   follower?: boolean;
   replicas?: Peer[];
@@ -197,6 +225,8 @@ export interface Store {
   logs: number;
   move?: string;
   waiting_bytes: number;
+  call_time?: number;
+  batches: number;
   records: number;
   bytes: number;
   refused: number;
@@ -230,6 +260,7 @@ export interface Authenticator {
   rejected: number;
   failures: number;
   call_time: number;
+  failing?: boolean;
 }
 
 export interface Transform {
@@ -240,7 +271,10 @@ export interface Transform {
   failures: number;
   quarantined: number;
   call_time: number;
-  message_time: number;
+  version_call_time?: number;
+  hooks?: string[];
+  subjects?: string[];
+  verdicts: Record<string, number>;
 }
 
 export interface Transfer {

@@ -52,6 +52,18 @@ export const row = (page, ...texts) =>
   texts.reduce((rows, hasText) => rows.filter({ hasText }), page.locator("tbody tr"));
 export const seeRow = (page, ...texts) => row(page, ...texts).first().waitFor();
 export const link = (page, name) => page.getByRole("link", { name, exact: true }).first();
+export const button = (scope, name) => scope.getByRole("button", { name, exact: true }).first();
+export const field = (scope, label) => scope.getByLabel(label, { exact: true }).first();
+export const go = (page, server, view, params = {}) =>
+  page.goto(`${urls[server]}/console/#${view}?${new URLSearchParams(params)}`);
+
+export async function logIn(page, user) {
+  await field(page, "User").fill(user);
+  await field(page, "Password").fill("pw");
+  await button(page, "Log in").click();
+  await button(page, "Log out").waitFor();
+}
+
 export const focused = (page) =>
   page.evaluate(() => document.activeElement.ariaLabel ?? document.activeElement.textContent);
 
@@ -76,7 +88,7 @@ export async function screenshot(page, name) {
   const viewport = page.viewportSize();
   const dark = await page.evaluate(() => matchMedia("(prefers-color-scheme: dark)").matches);
   const fullPage = (await page.locator("dialog").count()) === 0;
-  for (const [device, width] of [["desktop", 1280], ["phone", 360]]) {
+  for (const [device, width] of [["desktop", 1360], ["phone", 400]]) {
     await page.setViewportSize({ width, height: 800 });
     for (const colorScheme of ["light", "dark"]) {
       await page.emulateMedia({ colorScheme });

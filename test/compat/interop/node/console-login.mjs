@@ -2,25 +2,14 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import {
-  check, focused, link, order, refreshed, row, run, screenshot, see, seeRow, tabTo, urls,
+  button, check, field, focused, go, link, logIn, order, refreshed, row, run, screenshot, see, seeRow, tabTo, urls,
 } from "./console-browser.mjs";
 
 const markup = `<img&src=x&onerror=alert(1)>"'<b>`;
 const markupName = markup.replaceAll(">", "");
 const desktop = { posts: true, viewport: { width: 1280, height: 800 } };
 
-const button = (scope, name) => scope.getByRole("button", { name, exact: true }).first();
-const field = (scope, label) => scope.getByLabel(label, { exact: true }).first();
 const message = (page, hasText) => page.locator("details.message", { hasText }).first();
-const go = (page, server, view, params = {}) =>
-  page.goto(`${urls[server]}/console/#${view}?${new URLSearchParams(params)}`);
-
-async function logIn(page, user) {
-  await field(page, "User").fill(user);
-  await field(page, "Password").fill("pw");
-  await button(page, "Log in").click();
-  await button(page, "Log out").waitFor();
-}
 
 /** Opens a dialog, fills in its form, and confirms it. */
 async function act(page, opener, values, verb) {
@@ -182,7 +171,7 @@ async function showsATenantItsFailures(page) {
   await logIn(page, "app");
   await row(page, "check").locator(".fault", { hasText: "1" }).first().waitFor();
   await picture(page, "tenant-transforms");
-  await link(page, "check").click();
+  await link(page, "SHOP/check").click();
   await row(page, "deployed").locator(".badge.bad", { hasText: "running, 1 failure" }).waitFor();
   await message(page, markup).locator("summary").click();
   await see(page, "details[open]", "not JSON");
@@ -278,8 +267,8 @@ async function fitsDeployedPlugins(page, open) {
   await open("plugins");
   await seeRow(page, "redact", "wasm");
   await picture(page, "plugins");
-  const hidden = await page.getByRole("region", { name: "Plugins" }).evaluate((e) => e.scrollWidth - e.clientWidth);
-  assert.equal(hidden, 0);
+  const table = page.getByRole("region", { name: "Transforms" });
+  assert.equal(await table.evaluate((e) => e.scrollWidth - e.clientWidth), 0);
   await seeRow(page, "redact", "wasm", "deployed");
 }
 
@@ -341,14 +330,17 @@ async function showsTheCluster(page) {
   await go(page, "n1-own", "login");
   await logIn(page, "admin");
   await see(page, "[role=status]", "Cluster healthy");
+  await see(page, ".card > header", /findingsAll is well/);
+  await link(page, "Servers").click();
   await see(page, ".tile", "3 of 3");
   await seeRow(page, "meta leader");
   assert.doesNotMatch(await page.innerText("tbody"), /2\.15\.\d/);
   await picture(page, "servers");
   await link(page, "n2").click();
-  await see(page, ".heading", /n2healthy/);
+  await see(page, ".facts", /^Namen2.*Version/);
   await picture(page, "server");
-  await link(page, "Overview").click();
+  await field(page, "Server").selectOption("All servers");
+  await see(page, ".node.self", "3 of 3 servers online");
   await see(page, ".tile", /^Messages in\d.*\/s/);
   await see(page, ".tile", /^JetStream[1-9]/);
   await picture(page, "totals");
@@ -360,16 +352,16 @@ async function showsTheCluster(page) {
   }
   await assertStoresFit(page, "n1");
   await picture(page, "all-stores");
-  await link(page, "All connections").click();
+  await link(page, "Connections").click();
   for (const texts of [["storefront", "n1"], ["checkout", "n2"], [markup, "n3"]]) await seeRow(page, ...texts);
   await picture(page, "connections");
   await link(page, "checkout").click();
   await seeRow(page, "_INBOX.");
   await picture(page, "connection");
-  await link(page, "Transforms").click();
-  await seeRow(page, "mask", "Configured");
+  await link(page, "Plugins").click();
+  await seeRow(page, "mask", "deliver", "compiled in");
   await picture(page, "transforms");
-  await link(page, "check").click();
+  await link(page, "SHOP/check").click();
   await message(page, markup).locator("summary").click();
   await see(page, "details[open]", "not JSON");
   await picture(page, "transform");
@@ -377,11 +369,11 @@ async function showsTheCluster(page) {
   await row(page, "restored", "admin").locator(".badge.ok", { hasText: "running" }).waitFor();
   await row(page, "Roll back to 2").locator(".badge.warn", { hasText: "rolled back" }).waitFor();
 
-  await link(page, "All streams").click();
+  await link(page, "Streams").click();
   await link(page, "ORDERS").click();
   await seeRow(page, "shipping", "durable", /[1-9]\d/);
   await picture(page, "any-stream-consumers");
-  await link(page, "All streams").click();
+  await link(page, "Streams").click();
   await seeRow(page, markupName, "leader");
   await order("kill n3");
   await seeRow(page, "ORDERS", "degraded", "leader", "n3 offline");

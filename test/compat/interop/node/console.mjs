@@ -35,7 +35,7 @@ async function showsTheCluster(page, open) {
   await open("stores");
   await seeRow(page, "file", "online", "power loss");
   await open("plugins");
-  await seeRow(page, "transform/redact", "running", "wasm", /\d [nµm]?s/);
+  await seeRow(page, "redact", "running", "wasm", /\d [nµm]?s/);
 }
 
 async function keepsNamesAsText(page, open) {

@@ -68,6 +68,16 @@ func (c *Conn) Gather(ctx context.Context, subject string, more func(*nats.Msg) 
 }
 
 func (c *Conn) exchange(ctx context.Context, request *nats.Msg, capacity int, more func(*nats.Msg) bool) error {
+	reply, responses := c.expect(capacity)
+	defer c.forget(reply)
+	addressed := &nats.Msg{Subject: request.Subject, Reply: reply, Header: request.Header, Data: request.Data}
+	return c.await(ctx, addressed, responses, more)
+}
+
+// await publishes a message, and passes each response to more until that returns false or ctx ends.
+func (c *Conn) await(
+	ctx context.Context, request *nats.Msg, responses <-chan *nats.Msg, more func(*nats.Msg) bool,
+) error {
 	if err := context.Cause(c.replies); err != nil {
 		return err
 	}
@@ -75,11 +85,8 @@ func (c *Conn) exchange(ctx context.Context, request *nats.Msg, capacity int, mo
 	defer cancel()
 	ctx, stop := c.watch(ctx, publishTo(request.Subject))
 	defer stop()
-	reply, responses := c.expect(capacity)
-	defer c.forget(reply)
-	addressed := &nats.Msg{Subject: request.Subject, Reply: reply, Header: request.Header, Data: request.Data}
 	c.sending.RLock()
-	err := c.nc.PublishMsg(addressed)
+	err := c.nc.PublishMsg(request)
 	c.sending.RUnlock()
 	for err == nil {
 		select {

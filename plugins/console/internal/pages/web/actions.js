@@ -3,13 +3,14 @@
 import { read } from "./backend.js";
 import { ask } from "./dialog.js";
 import { h } from "./dom.js";
-import { bytes, count, date, plural, sentence } from "./format.js";
+import { address, bytes, count, date, plural, sentence } from "./format.js";
 import { field, select, textArea } from "./forms.js";
 import { showToast } from "./page.js";
 import { fromBase64, fromHex, payloadSummary, textOf, toBase64, toHex } from "./payload.js";
 import { messageOf } from "./session.js";
 
 /** @import {ConsumerInfo, DeadLetter, Deployment, Message, StreamInfo} from "../backend.js" */
+/** @import {Client} from "./source.js" */
 /** @import {Values} from "./forms.js" */
 
 /** @type {[minutes: string, text: string][]} */
@@ -52,6 +53,21 @@ function code(text) {
   return text && h("code", { dir: "ltr" }, text);
 }
 
+/** @param {string} suggestion a subject, which may have wildcards */
+export function messageFields(suggestion) {
+  return [
+    field("Subject", "subject", suggestion.replace(/(^|\.)[*>](\..*)?$/, "$1"), { required: true }),
+    textArea("Headers", "headers", "", { rows: 2, placeholder: "Name: value" }),
+    payloadFields("Payload"),
+  ];
+}
+
+/** @param {Values} values of messageFields */
+export function messageFrom(values) {
+  const { payload, shown } = payloadOf(values);
+  return { body: { subject: values.subject.trim(), headers: parseHeaders(values.headers), payload }, shown };
+}
+
 /**
  * @param {string} suggestion a subject, which may have wildcards
  * @param {string} [stream] that must acknowledge the message
@@ -61,17 +77,13 @@ export function publish(suggestion, stream) {
     title: "Publish a message",
     action: "publish",
     verb: "Publish",
-    fields: [
-      field("Subject", "subject", suggestion.replace(/(^|\.)[*>](\..*)?$/, "$1"), { required: true }),
-      textArea("Headers", "headers", "", { rows: 2, placeholder: "Name: value" }),
-      payloadFields("Payload"),
-    ],
+    fields: messageFields(suggestion),
     confirmation(values) {
-      const [subject, headers] = [values.subject.trim(), parseHeaders(values.headers)];
-      const { payload, shown } = payloadOf(values);
+      const { body, shown } = messageFrom(values);
+      const { subject, headers } = body;
       const lines = headers.length > 0 && headers.map((header) => h("div", {}, code(header.join(": "))));
       return {
-        body: { subject, stream, headers, payload },
+        body: { ...body, stream },
         facts: [["Subject", code(subject)], ["Stream", stream], ["Headers", lines], ["Payload", shown]],
         effect: "Subscribers get the message at once. It cannot be taken back.",
       };
@@ -308,6 +320,32 @@ export function rollBack({ name: transform, owner, current }, version) {
         ["To", `version ${version}`],
       ],
       effect: "All servers switch to that version, or none does.",
+    }),
+  });
+}
+
+/**
+ * @param {Client} c
+ * @param {string} title its name on the page
+ */
+export function closeConnection(c, title) {
+  ask({
+    title: "Close a connection",
+    action: "close",
+    verb: "Close",
+    danger: true,
+    confirmation: () => ({
+      body: { server_id: c.server_id, cid: c.cid },
+      facts: [
+        ["Client", h("bdi", {}, title)],
+        ["Address", address(c.ip, c.port)],
+        ["Account", c.account],
+        ["User", c.authorized_user],
+        ["Server", c.server],
+      ],
+      effect:
+        "Messages that the server has not sent to it yet are lost. Most clients connect again at once; " +
+        "to keep one out, remove its user.",
     }),
   });
 }

@@ -2,10 +2,10 @@
 
 import { h } from "./dom.js";
 import { clock } from "./format.js";
-import { historySeconds } from "./rates.js";
+import { historySeconds } from "./history.js";
 
 /** @import {Value} from "./format.js" */
-/** @import {History, Metric} from "./rates.js" */
+/** @import {History, Metric} from "./history.js" */
 
 /**
  * @typedef {object} Chart
@@ -32,8 +32,8 @@ const steps = {
  */
 export function chart(history, definition) {
   const { title, lines, format } = definition;
-  const data = [history.samples.map((s) => s.time)];
-  const columns = lines.map(([, metric]) => history.samples.map((s) => s.values[metric] ?? null));
+  const data = [history.points.map((s) => s.time)];
+  const columns = lines.map(([, metric]) => history.points.map((s) => s.values[metric] ?? null));
   const summary = lines.map(([label, metric]) => `${label} ${format(history.latest(metric))}`).join(", ");
   const model = { ...definition, data: [...data, ...columns] };
   return h(

@@ -10,6 +10,15 @@ const precise = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const timeOfDay = new Intl.DateTimeFormat("en", { timeStyle: "medium", hourCycle: "h23" });
 const dateAndTime = new Intl.DateTimeFormat("en", { dateStyle: "medium", timeStyle: "long", hourCycle: "h23" });
 
+/**
+ * @template T
+ * @param {T[]} list
+ * @param {(item: T) => number} value
+ */
+export function sum(list, value) {
+  return list.reduce((total, item) => total + value(item), 0);
+}
+
 /** @param {Value} n */
 export function count(n) {
   return typeof n === "number" ? whole.format(n) : unknown;

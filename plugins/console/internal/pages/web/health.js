@@ -1,36 +1,43 @@
-// The health of the whole cluster, which only the system account can ask for.
+// The health of the whole cluster and doctor's findings, which only the system account can ask for.
 
 import { read } from "./backend.js";
 import { redraw } from "./page.js";
 import { messageOf } from "./session.js";
 
-/** @import {ClusterHealth} from "../backend.js" */
+/** @import {Paths} from "../backend.js" */
 
-/** A check visits every stream on every server. */
-const intervalMilliseconds = 6000;
-/** An older result says nothing about the present. */
-const lifetimeMilliseconds = 20_000;
-
-class ClusterCheck {
-  /** @type {ClusterHealth | undefined} */
+/**
+ * A check that visits every stream on every server, and so is repeated less often than a view.
+ * @template {keyof Paths} P
+ */
+class Check {
+  /** @type {Paths[P] | undefined} */
   #result;
   #receivedAt = 0;
   /** @type {AbortController | undefined} of the check in progress */
   #running;
 
+  /**
+   * @param {P} path
+   * @param {{interval: number, lifetime: number}} milliseconds an older result says nothing about the present
+   * @param {(reason: string) => Paths[P]} failed returns the result of a check that could not be made
+   */
+  constructor(path, milliseconds, failed) {
+    this.path = path;
+    this.milliseconds = milliseconds;
+    this.failed = failed;
+  }
+
   /** The latest result, unless it is too old. */
   get current() {
-    return performance.now() - this.#receivedAt < lifetimeMilliseconds ? this.#result : undefined;
+    return performance.now() - this.#receivedAt < this.milliseconds.lifetime ? this.#result : undefined;
   }
 
   async refresh() {
-    if (this.#running || (this.#result && performance.now() - this.#receivedAt < intervalMilliseconds)) return;
+    if (this.#running || (this.#result && performance.now() - this.#receivedAt < this.milliseconds.interval)) return;
     this.#running = new AbortController();
     const { signal } = this.#running;
-    /** @type {ClusterHealth} */
-    const result = await read("cluster/health", {}, signal).catch((error) => {
-      return { status: "unknown", online: 0, unchecked: [messageOf(error)] };
-    });
+    const result = await read(this.path, {}, signal).catch((error) => this.failed(messageOf(error)));
     if (signal.aborted) return;
     this.#running = undefined;
     this.#result = result;
@@ -45,4 +52,19 @@ class ClusterCheck {
   }
 }
 
-export const clusterCheck = new ClusterCheck();
+export const clusterCheck = new Check("cluster/health", { interval: 6000, lifetime: 20_000 }, (reason) => {
+  return { status: "unknown", online: 0, unchecked: [reason] };
+});
+
+export const doctor = new Check("cluster/findings", { interval: 10_000, lifetime: 30_000 }, (reason) => {
+  return { total: 0, rows: [], warnings: [reason] };
+});
+
+/**
+ * Returns what doctor says of one thing, such as "store:main", unless that serves.
+ * @param {string} name
+ * @param {string} server
+ */
+export function troubleOf(name, server) {
+  return doctor.current?.rows.find((f) => f.name === name && f.server === server && f.state !== "serving");
+}

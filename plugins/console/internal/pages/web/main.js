@@ -1,22 +1,30 @@
 // The refresh loop. A refresh is scheduled when the previous one has ended, so a slow server is asked less often.
 
+import { ClusterSource } from "./clustersource.js";
 import { closeDialogs } from "./dialog.js";
-import { printable, render } from "./dom.js";
-import { clusterCheck } from "./health.js";
+import { h, printable, render } from "./dom.js";
+import { clusterCheck, doctor } from "./health.js";
+import { History } from "./history.js";
 import { Loader } from "./loader.js";
 import { login } from "./login.js";
 import { mqttUse } from "./mqttuse.js";
 import { page, showToast } from "./page.js";
+import { Rates } from "./rates.js";
 import { currentRoute, linkTo } from "./route.js";
 import { messageOf, Session } from "./session.js";
 import { failureOf, focusHeading, shell } from "./shell.js";
+import { monitoringPort } from "./source.js";
 import { findView } from "./views/index.js";
+import { loginForm } from "./views/login.js";
+import { empty, warnings } from "./widgets.js";
 
 /** @import {Child} from "./dom.js" */
 /** @import {Varz} from "../documents.js" */
+/** @import {Report, Source} from "./source.js" */
+/** @import {View} from "./views/index.js" */
 
 const refreshMilliseconds = 2000;
-/** A hidden tab reads only /varz, to keep its charts complete. */
+/** A hidden tab reads only /varz and the session, which keeps that alive. */
 const hiddenMilliseconds = 10_000;
 
 const root = /** @type {HTMLElement} */ (document.getElementById("app"));
@@ -27,30 +35,92 @@ let view = findView(currentRoute().view);
 let content;
 /** @type {string | undefined} */
 let error;
+/** @type {string[]} the servers that the administrator can choose from */
+let serverNames = [];
+/** It belongs to one user and one chosen server. */
+let history = new History();
+let chosen = currentRoute().params.server;
 let paused = false;
 let running = false;
 let repeat = false;
 let timer = 0;
 
+/** Whether the view of servers needs a login: on a port without monitoring endpoints, or for another server. */
+function needsAdministrator() {
+  return !login.identity?.system && (login.standalone || Boolean(chosen && chosen !== session.varz?.server_name));
+}
+
+function shownContent() {
+  if ("open" in view) return { content: loader.drawing?.(), error: loader.error };
+  return { content: login.state && !login.identity && needsAdministrator() ? loginForm() : content, error };
+}
+
 function draw() {
-  const shown = "open" in view ? { content: loader.drawing?.(), error: loader.error } : { content, error };
-  render(root, shell({ session, view, ...shown, paused, togglePause, dismissRestart }));
+  render(root, shell({ session, view, ...shownContent(), serverNames, paused, togglePause, dismissRestart }));
   const server = failureOf(session) ? "Unreachable" : (session.varz?.server_name ?? login.state?.server);
   document.title = printable([view.title, server, "Trellis"].filter(Boolean).join(" · "));
 }
 
-/** @param {Varz} varz */
-async function loadView(varz) {
-  if ("open" in view) return;
-  const { hash } = location;
-  const { history, rates } = session;
-  rates.sweep();
-  try {
-    const loaded = await view.load({ params: currentRoute().params, varz, history, rates });
-    if (location.hash === hash) [content, error] = [loaded, undefined];
-  } catch (failure) {
-    if (location.hash === hash) error = messageOf(failure);
+/**
+ * @param {Varz | undefined} varz of the monitoring port
+ * @returns {Promise<{source: Source, servers: Report<Varz>[]}>}
+ */
+async function openSource(varz) {
+  if (varz && !login.identity?.system) {
+    return { source: monitoringPort(varz), servers: [{ server: varz.server_name, data: varz }] };
   }
+  const source = new ClusterSource(chosen);
+  const servers = await source.open();
+  serverNames = source.names;
+  return { source, servers };
+}
+
+/**
+ * @param {View} shown
+ * @param {Varz | undefined} varz
+ * @returns {Promise<Child>}
+ */
+async function contentOf(shown, varz) {
+  const state = { params: currentRoute().params, history, rates: session.rates };
+  const { source, servers } = await openSource(varz);
+  const silent = servers.length === 0;
+  const loaded = (!silent || shown.offline) && (await shown.load({ ...state, source, servers }));
+  const absence = empty("The server does not respond", "Choose all servers to see the rest of the cluster.");
+  const without = `Servers that are offline add nothing to these figures: ${source.offline.join(", ")}.`;
+  return [
+    warnings([...source.warnings]),
+    loaded,
+    silent && h("section.card", { key: "silent" }, absence),
+    !silent && source.offline.length > 0 && h("p.second", { key: "offline" }, without),
+  ];
+}
+
+/** @param {Varz | undefined} varz */
+async function loadView(varz) {
+  if ("open" in view || needsAdministrator()) return;
+  const { hash } = location;
+  const { identity } = login;
+  const wanted = () => location.hash === hash && login.identity === identity;
+  session.rates.sweep();
+  try {
+    const loaded = await contentOf(view, varz);
+    if (wanted()) [content, error] = [loaded, undefined];
+  } catch (failure) {
+    if (wanted()) error = messageOf(failure);
+  }
+}
+
+/** Forgets what the views of servers have loaded, which was for another user or another server. */
+function resetSource() {
+  [content, error] = [undefined, undefined];
+  history = new History();
+  session.rates = new Rates();
+}
+
+function checkCluster() {
+  if (!login.identity?.system) return;
+  void clusterCheck.refresh();
+  void doctor.refresh();
 }
 
 function loadUserView() {
@@ -61,9 +131,12 @@ function lookForMQTT() {
   if (login.identity && !login.identity.system) void mqttUse.refresh();
 }
 
-/** Leaves a view that reads the monitoring endpoints, if the port has none. */
-function leaveMonitoringView() {
-  if (login.standalone && !("open" in view)) location.replace(linkTo("login"));
+/** Leaves a view that is not for the user who has logged in, and has a counterpart that is. */
+function leaveForeignView() {
+  const { identity } = login;
+  if (identity?.system && currentRoute().view === "transforms") location.replace(linkTo("plugins"));
+  if (!identity || "open" in view || !needsAdministrator()) return;
+  location.replace(linkTo(login.standalone ? "data" : currentRoute().view, { server: undefined }));
 }
 
 async function refreshMonitoring() {
@@ -84,9 +157,10 @@ async function refresh() {
   try {
     const polled = login.poll();
     if (!login.state || login.standalone) await polled; // the first response says which kind of port this is
-    if (login.identity?.system && !document.hidden) void clusterCheck.refresh();
-    if (login.standalone) leaveMonitoringView();
-    else await refreshMonitoring();
+    if (!document.hidden) checkCluster();
+    if (!login.standalone) await refreshMonitoring();
+    else if (!document.hidden && !login.failure) await loadView(undefined);
+    leaveForeignView();
     draw();
   } finally {
     running = false;
@@ -100,9 +174,7 @@ function togglePause() {
   loader.paused = paused;
   clearTimeout(timer);
   draw();
-  if (paused) return;
-  session.history.interrupt();
-  void refresh();
+  if (!paused) void refresh();
 }
 
 function dismissRestart() {
@@ -112,6 +184,11 @@ function dismissRestart() {
 
 addEventListener("hashchange", () => {
   const next = findView(currentRoute().view);
+  if (chosen !== currentRoute().params.server) {
+    chosen = currentRoute().params.server;
+    resetSource();
+    draw();
+  }
   if (next !== view) {
     [view, content, error] = [next, undefined, undefined];
     loader.clear();
@@ -130,19 +207,24 @@ page.addEventListener("redraw", draw);
 page.addEventListener("reload", loadUserView);
 
 page.addEventListener("action", () => {
-  if ("open" in view && !view.continuous) loadUserView();
+  if (!("open" in view)) void refresh();
+  else if (!view.continuous) loadUserView();
 });
 
 // Nothing that one user has seen stays on the page for the next.
 page.addEventListener("login", () => {
   loader.clear();
+  resetSource();
+  serverNames = [];
   clusterCheck.clear();
+  doctor.clear();
   mqttUse.clear();
   lookForMQTT();
-  if (login.identity?.system) void clusterCheck.refresh();
+  checkCluster();
   closeDialogs();
   showToast(undefined);
-  loadUserView();
+  if ("open" in view) loadUserView();
+  else void refresh();
 });
 
 document.addEventListener("visibilitychange", () => {

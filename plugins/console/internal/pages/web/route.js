@@ -7,16 +7,29 @@ import { encodeQuery } from "./api.js";
 /** @returns {{view: string, params: Record<string, string | undefined>}} */
 export function currentRoute() {
   const [view, ...query] = location.hash.slice(1).split("?");
-  return { view: view || "overview", params: Object.fromEntries(new URLSearchParams(query.join("?"))) };
+  const params = Object.fromEntries(new URLSearchParams(query.join("?")));
+  return { view: formerViews.get(view) ?? (view || "overview"), params };
 }
 
 /**
+ * A link keeps the server that the administrator has chosen, unless it has that parameter itself.
  * @param {string} view
  * @param {Query} params
  */
 export function linkTo(view, params = {}) {
-  return `#${view}${encodeQuery(params)}`;
+  return `#${view}${encodeQuery({ server: currentRoute().params.server, ...params })}`;
 }
+
+/** The views of earlier releases, for bookmarks. */
+const formerViews = new Map([
+  ["totals", "overview"],
+  ["server", "overview"],
+  ["all-connections", "connections"],
+  ["client", "connection"],
+  ["all-streams", "streams"],
+  ["any-stream", "stream"],
+  ["all-stores", "stores"],
+]);
 
 /**
  * Returns a link to the current view with other parameters, on its first page unless they name one.

@@ -1,7 +1,7 @@
 // What the console knows about its server, across views.
 
 import { get } from "./api.js";
-import { History, Rates } from "./rates.js";
+import { Rates } from "./rates.js";
 
 /** @import {Healthz, Varz} from "../documents.js" */
 
@@ -21,7 +21,6 @@ export class Session {
   failure;
   /** @type {{before: Varz, after: Varz} | undefined} the latest change of the server's ID, until it is dismissed */
   restart;
-  history = new History();
   rates = new Rates();
   /** @type {Healthz | undefined} */
   #health;
@@ -48,7 +47,6 @@ export class Session {
       this.#interrupt();
     }
     [this.varz, this.failure] = [varz, undefined];
-    this.history.add(varz);
     return varz;
   }
 
@@ -60,7 +58,6 @@ export class Session {
   }
 
   #interrupt() {
-    this.history.interrupt();
     [this.rates, this.#health, this.#healthDue] = [new Rates(), undefined, 0];
   }
 }

@@ -3,10 +3,10 @@
 import { h } from "./dom.js";
 import { clock, count, plural, sentence, uptime } from "./format.js";
 import { button } from "./forms.js";
-import { clusterCheck } from "./health.js";
+import { clusterCheck, doctor } from "./health.js";
 import { login } from "./login.js";
 import { showToast, toast } from "./page.js";
-import { linkTo } from "./route.js";
+import { currentRoute, linkTo, linkWith } from "./route.js";
 import { messageOf } from "./session.js";
 import { userViews, views } from "./views/index.js";
 import { badge, name, stack } from "./widgets.js";
@@ -24,16 +24,18 @@ const maxWarnings = 3;
  * @param {View | UserView} state.view
  * @param {Child} state.content
  * @param {string | undefined} state.error of the view's latest load
+ * @param {string[]} state.serverNames
  * @param {boolean} state.paused
  * @param {() => void} state.togglePause
  * @param {() => void} state.dismissRestart
  */
-export function shell({ session, view, content, error, paused, togglePause, dismissRestart }) {
+export function shell({ session, view, content, error, serverNames, paused, togglePause, dismissRestart }) {
   const { varz } = session;
   const failure = failureOf(session);
   const cluster = varz?.cluster.name && [" · cluster ", name(varz.cluster.name)];
   const server = name(varz?.server_name ?? login.state?.server ?? "");
-  const about = [server, cluster, varz && ` · up ${uptime(varz.uptime)}`];
+  const own = [server, cluster, varz && ` · up ${uptime(varz.uptime)}`];
+  const about = login.identity?.system && "load" in view ? serverChoice(serverNames, view) : own;
   const header = h(
     "header.top",
     {},
@@ -45,7 +47,7 @@ export function shell({ session, view, content, error, paused, togglePause, dism
   const notices = [
     failure && unreachable(session),
     restarted(session, dismissRestart),
-    login.identity?.system ? !failure && clusterNotices() : healthNotices(session),
+    login.identity?.system ? !failure && !showsFindings(view) && clusterNotices() : healthNotices(session),
     !failure && error && notice("bad", "This view could not be loaded.", `${error}.`),
   ];
   const stale = (failure || error) && "stale";
@@ -61,6 +63,33 @@ export function shell({ session, view, content, error, paused, togglePause, dism
     ),
     login.state?.login && h("div.toast", { "aria-live": "polite" }, toastNotice()),
   ];
+}
+
+/**
+ * Lets the administrator choose between all servers and one.
+ * @param {string[]} names
+ * @param {View} view
+ */
+function serverChoice(names, { parent }) {
+  const { server: chosen = "" } = currentRoute().params;
+  /** @param {{target: HTMLSelectElement}} event the other server does not have the same item */
+  const onchange = ({ target: { value: server } }) =>
+    location.assign(parent ? linkTo(parent, { server }) : linkWith({ server }));
+  const all = [...new Set(["", ...names, chosen])];
+  const options = all.map((value) => h("option", { key: value, value }, value || "All servers"));
+  return h("select", { "aria-label": "Server", value: chosen, onchange }, options);
+}
+
+/**
+ * Doctor's findings include those of the health check, with more to say about each.
+ * @param {View | UserView} view
+ */
+function showsFindings(view) {
+  return view === views.get("overview") && hasTrouble() && !currentRoute().params.server;
+}
+
+function hasTrouble() {
+  return Boolean(doctor.current?.rows.some((f) => f.state !== "serving"));
 }
 
 /**
@@ -90,27 +119,36 @@ function reveal(link) {
 
 /** @param {View | UserView} current */
 function navigation(current) {
+  /** @param {string} title */
+  const group = (title) => h("div.group", { key: title }, title);
+  const parent = current.parent === "transforms" && login.identity?.system ? "plugins" : current.parent;
   /** @param {[string, View | UserView][]} entries */
   const links = (entries) =>
     entries
       .filter(([, view]) => !view.parent)
       .map(([id, view]) => {
-        const active = view === current || id === current.parent;
+        const active = view === current || id === parent;
         const attributes = { key: id, href: linkTo(id), "aria-current": active && "page" };
         return h("a", { ...attributes, sync: active && reveal }, view.title);
       });
   const { identity } = login;
-  const userLinks = identity && [
-    h("div.group", {}, identity.system ? "Cluster" : "Account"),
-    links([...userViews].filter(([, view]) => view.offeredTo(identity) && (view.listed?.() ?? true))),
-  ];
-  const serverLinks = !login.standalone && [identity && h("div.group", {}, "This server"), links([...views])];
+  const offered = [...userViews].filter(([, view]) => {
+    return identity && !view.parent && view.offeredTo(identity) && (view.listed?.() ?? true);
+  });
+  const [overview, ...others] = views;
+  const [servers, ...tools] = offered;
+  const groups = identity?.system
+    ? [group("Cluster"), links([overview, servers, ...others]), group("Messages"), links(tools)]
+    : [
+        identity && [group("Account"), links(offered)],
+        !login.standalone && [identity && group("This server"), links([...views])],
+      ];
   return h(
     "aside.side",
     {},
     h("div.brand", {}, h("img", { src: "icon.svg", alt: "", width: 26, height: 26 }), "Trellis"),
     login.state?.login && h("div.user", { key: "user", tabindex: -1 }, userBox()),
-    h("nav", { "aria-label": "Views" }, userLinks, serverLinks),
+    h("nav", { "aria-label": "Views" }, groups),
   );
 }
 
@@ -141,6 +179,7 @@ function status(session, paused) {
 function clusterStatus() {
   const health = clusterCheck.current;
   if (!health) return badge("Checking");
+  if (health.status !== "unhealthy" && hasTrouble()) return badge("Needs attention", "warn");
   if (health.status === "healthy") return badge(health.online > 1 ? "Cluster healthy" : "Healthy", "ok");
   if (health.status === "responding") return badge(`${plural(health.online, "server")} up`);
   return health.status === "unhealthy" ? badge("Unhealthy", "bad") : badge("Health unknown", "warn");

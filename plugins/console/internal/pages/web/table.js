@@ -63,6 +63,15 @@ export async function paged(load, param = "page") {
   return { ...result, pager: pager(page, result.total, param) };
 }
 
+/**
+ * Is `paged` for a list that the page has in full.
+ * @template R
+ * @param {R[]} rows
+ */
+export function pageOf(rows) {
+  return paged(({ offset, limit }) => ({ total: rows.length, rows: rows.slice(offset, offset + limit) }));
+}
+
 /** @param {number} total */
 function pageCount(total) {
   return Math.max(Math.ceil(total / pageSize), 1);

@@ -1,8 +1,9 @@
 // The small parts that views are made of.
 
 import { h } from "./dom.js";
-import { count } from "./format.js";
+import { count, sentence } from "./format.js";
 
+/** @import {Varz} from "../documents.js" */
 /** @import {Child} from "./dom.js" */
 
 /** @typedef {"ok" | "warn" | "bad" | "plain"} Tone */
@@ -98,7 +99,10 @@ export function empty(title, ...explanation) {
   return h("div.empty", { key: "empty" }, h("strong", {}, title), h("p", {}, explanation));
 }
 
-export function noJetStream() {
+/** @param {{data: Varz}[]} servers on none of which it runs */
+export function noJetStream(servers) {
+  const waiting = servers.find((s) => s.data.jetstream.waiting)?.data.jetstream.waiting;
+  if (waiting) return h("section.card", { key: "waiting" }, empty("JetStream has not started yet", sentence(waiting)));
   const how = ["Start the server with ", h("code", {}, "-js"), ", or add a ", h("code", {}, "jetstream"), " block."];
   return h("section.card", { key: "disabled" }, empty("JetStream is not enabled on this server", how));
 }

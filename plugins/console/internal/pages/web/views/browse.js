@@ -12,7 +12,7 @@ import { problem, scanned } from "../scan.js";
 import { messageOf } from "../session.js";
 import { paged, table } from "../table.js";
 import { badge, card, empty, heading, name, stack } from "../widgets.js";
-import { replicasOf } from "./cluster.js";
+import { replicasOf } from "./streams.js";
 import { filterOf, kindOf } from "./consumer.js";
 import { transferTable } from "./transfers.js";
 

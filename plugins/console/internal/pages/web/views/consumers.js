@@ -1,12 +1,10 @@
-import { get } from "../api.js";
 import { h } from "../dom.js";
 import { clock, compact, count, rate } from "../format.js";
 import { linkTo } from "../route.js";
 import { paged, searchBox, table, toolbar } from "../table.js";
 import { empty, meter, name, noJetStream, stack } from "../widgets.js";
 
-/** @import {Consumer, Endpoints, Varz} from "../../documents.js" */
-/** @import {Query} from "../api.js" */
+/** @import {Consumer, Stream} from "../../documents.js" */
 /** @import {Column} from "../table.js" */
 /** @import {Context} from "./index.js" */
 
@@ -15,13 +13,15 @@ const staleMilliseconds = 5000;
 
 /**
  * Says what a list of streams or consumers covers.
- * @param {Varz} varz
- * @param {string} now the time of the list
+ * @param {Context} context
+ * @param {{now: string}[]} rows
  */
-export function coverage(varz, now) {
+export function coverage({ source, servers }, rows) {
+  const varz = servers[0]?.data;
+  const now = rows[0]?.now;
   const notes = [
-    varz.jetstream.meta && "Only streams with a replica on this server are included.",
-    Date.parse(varz.now) - Date.parse(now) > staleMilliseconds && `The list is from ${clock(now)}.`,
+    !source.several && varz?.jetstream.meta && "Only streams with a replica on this server are included.",
+    now && Date.parse(varz?.now) - Date.parse(now) > staleMilliseconds && `The list is from ${clock(now)}.`,
   ].filter(Boolean);
   return notes.length > 0 && h("p.second", {}, notes.join(" "));
 }
@@ -51,8 +51,8 @@ function lagColumn(rows) {
 /** @type {Column<Consumer>} */
 const unacknowledged = { title: "Unacked", numeric: true, sort: "ack_pending", cell: (c) => count(c.num_ack_pending) };
 
-/** @param {Endpoints["consumerz"]} page */
-export function lagSummary({ consumers: rows }) {
+/** @param {Consumer[]} rows */
+export function lagSummary(rows) {
   /** @type {Column<Consumer>[]} */
   const columns = [
     { title: "Consumer", cell: (c) => name(c.name) },
@@ -60,29 +60,27 @@ export function lagSummary({ consumers: rows }) {
     lagColumn(rows),
     { ...unacknowledged, optional: true },
   ];
-  const otherwise = empty("No consumers on this server");
+  const otherwise = empty("No consumers");
   return table({ label: "Consumers with the most lag", columns, rows, key, otherwise });
 }
 
 /**
- * @param {Pick<Context, "params" | "rates">} context
- * @param {Query} scope selects one stream, or is empty
- * @param {(query: Query) => Promise<Endpoints["consumerz"]>} load reads one page
+ * @param {Context} context
+ * @param {Stream} [only] the stream whose consumers are listed
  */
-export async function consumerList({ params, rates }, scope, load = (query) => get("consumerz", query)) {
+export async function consumerList({ params, source, rates }, only) {
   const { search, sort = "pending" } = params;
-  const page = await paged((range) => load({ ...range, ...scope, sort, search }));
-  const rows = page.consumers;
+  const { rows, pager } = await paged((range) => source.consumers({ ...range, sort, search }, only));
   /** @param {Consumer} c */
   const kind = (c) => `${c.durable ? "durable" : "ephemeral"}, ${c.push ? "push" : "pull"}`;
-  /** @param {Consumer} c */
-  const deliveries = (c) => stack(compact(c.deliveries), rate(rates.of(key(c), c.deliveries, page.now)));
+  /** @param {(typeof rows)[number]} c */
+  const deliveries = (c) => stack(compact(c.deliveries), rate(rates.of(key(c), c.deliveries, c.now)));
   /** @type {Column<Consumer>[]} */
   const stream = [{ title: "Stream", cell: (c) => stack(streamLink(c), name(c.account)) }];
-  /** @type {Column<Consumer>[]} */
+  /** @type {Column<(typeof rows)[number]>[]} */
   const columns = [
     { title: "Consumer", sort: "name", cell: (c) => stack(name(c.name), kind(c)) },
-    ...(scope.stream ? [] : stream),
+    ...(only ? [] : stream),
     { title: "Filter", optional: true, cell: (c) => h("code", {}, name(c.filter ?? ">")) },
     lagColumn(rows),
     unacknowledged,
@@ -90,17 +88,17 @@ export async function consumerList({ params, rates }, scope, load = (query) => g
     { title: "Deliveries", numeric: true, cell: deliveries },
     { title: "Ack floor", numeric: true, optional: true, cell: (c) => count(c.ack_floor) },
   ];
-  const none = scope.stream ? "This stream has no consumers" : "No consumers on this server";
+  const none = only ? "This stream has no consumers" : "No consumers";
   const otherwise = empty(search ? "No consumer matches" : none);
-  const box = searchBox(scope.stream ? "Consumer or filter" : "Consumer, stream, account or filter");
-  const controls = toolbar([Boolean(scope.stream) && h("h2", {}, "Consumers"), box], page.pager);
+  const box = searchBox(only ? "Consumer or filter" : "Consumer, stream, account or filter");
+  const controls = toolbar([Boolean(only) && h("h2", {}, "Consumers"), box], pager);
   const list = table({ label: "Consumers", columns, rows, key, sort, otherwise });
-  return { now: page.now, content: h("section.card", { key: "consumers" }, controls, list) };
+  return { rows, content: h("section.card", { key: "consumers" }, controls, list) };
 }
 
 /** @param {Context} context */
 export async function consumers(context) {
-  if (!context.varz.jetstream.stats) return noJetStream();
-  const { now, content } = await consumerList(context, {});
-  return [content, coverage(context.varz, now)];
+  if (!context.servers.some((s) => s.data.jetstream.stats)) return noJetStream(context.servers);
+  const { rows, content } = await consumerList(context);
+  return [content, coverage(context, rows)];
 }

@@ -9,7 +9,7 @@ import { problem } from "../scan.js";
 import { messageOf } from "../session.js";
 import { paged, searchBox, table, toolbar } from "../table.js";
 import { badge, empty, name, stack } from "../widgets.js";
-import { replicasOf } from "./cluster.js";
+import { replicasOf } from "./streams.js";
 
 /** @import {StreamInfo, StreamRow} from "../../backend.js" */
 /** @import {Child} from "../dom.js" */

@@ -1,17 +1,20 @@
-// The server's links to other servers: routes, gateways and leaf nodes, in one form.
+// The links between servers: routes, gateways and leaf nodes, in one form.
 
-import { get } from "../api.js";
 import { h } from "../dom.js";
-import { address, count, plural, rate, roundTrip } from "../format.js";
+import { address, count, plural, rate, roundTrip, sum } from "../format.js";
+import { linkTo } from "../route.js";
 import { badge, name } from "../widgets.js";
 
-/** @import {Leaf, Leafz, Traffic, Varz} from "../../documents.js" */
+/** @import {Endpoints, Gatewayz, Leaf, Leafz, Traffic, Varz} from "../../documents.js" */
+/** @import {Report} from "../source.js" */
 /** @import {Context} from "./index.js" */
 
 /**
  * @typedef {object} Link
  * @property {string} key
- * @property {string} name
+ * @property {string} server at this end
+ * @property {string} name of the other end
+ * @property {string} [href]
  * @property {string} [role]
  * @property {string} [down] why nothing can be sent over it
  * @property {string} [detail]
@@ -26,45 +29,55 @@ import { badge, name } from "../widgets.js";
 /** @typedef {{routes: Link[], gateways: Link[], leafs: Link[], totalLeafs: number}} Links */
 
 /**
- * @template T
- * @param {T[]} list
- * @param {(item: T) => number} value
- */
-function sum(list, value) {
-  return list.reduce((total, item) => total + value(item), 0);
-}
-
-/**
  * @param {Context} context
- * @param {string} key
+ * @param {Report<{now: string}>} report
+ * @param {string} id of the link, on its server
  * @param {Traffic[]} connections
- * @param {string} now
  */
-function traffic({ rates }, key, connections, now) {
+function traffic({ rates }, { server, data: { now } }, id, connections) {
+  const key = `${server} ${id}`;
   return {
     key,
+    server,
     inRate: rates.of(`${key} in`, sum(connections, (c) => c.in_msgs), now),
     outRate: rates.of(`${key} out`, sum(connections, (c) => c.out_msgs), now),
   };
 }
 
 /**
+ * Reads an endpoint, unless no server has links of its kind. Each report gets its server's /varz.
+ * @template {keyof Endpoints} E
+ * @param {Context} context
+ * @param {(varz: Varz) => unknown} hasLinks
+ * @param {E} endpoint
+ * @param {{offset: number, limit: number}} [range]
+ */
+async function readLinks({ source, servers }, hasLinks, endpoint, range) {
+  const linked = servers.filter((s) => hasLinks(s.data));
+  const reports = linked.length > 0 ? await source.each(endpoint, range) : [];
+  return reports.flatMap((report) => {
+    const varz = linked.find((s) => s.server === report.server)?.data;
+    return varz ? { ...report, varz } : [];
+  });
+}
+
+/**
  * Returns one link for each peer, including the members of a JetStream cluster to which there is no route.
  * @param {Context} context
- * @returns {Promise<Link[]>}
+ * @param {Report<Endpoints["routez"]> & {varz: Varz}} report
+ * @returns {Link[]}
  */
-async function loadRoutes(context) {
-  const { cluster, gateway, leaf, jetstream } = context.varz;
-  if (!cluster.cluster_port) return [];
-  const { routes, now } = await get("routez");
+function routesOf(context, report) {
+  const { server, data: { routes }, varz: { gateway, leaf, jetstream } } = report;
   // The meta group also spans gateways and leaf nodes, so a member there may be online without a route.
   const absent = (jetstream.meta?.replicas ?? []).filter((p) => p.offline || !(gateway.name || leaf.port));
   const names = new Set([...routes.map((r) => r.remote_name), ...absent.map((p) => p.name)]);
+  names.delete(server);
   return [...names].toSorted().map((peer) => {
     const pool = routes.filter((r) => r.remote_name === peer);
-    if (pool.length === 0) return { key: peer, name: peer, down: "offline" };
+    if (pool.length === 0) return { key: `${server} ${peer}`, server, name: peer, down: "offline" };
     return {
-      ...traffic(context, `route ${peer}`, pool, now),
+      ...traffic(context, report, `route ${peer}`, pool),
       name: peer,
       role: jetstream.meta?.leader === peer ? "meta leader" : undefined,
       detail: plural(pool.length, "connection"),
@@ -79,21 +92,20 @@ async function loadRoutes(context) {
 /**
  * Returns one link for each cluster that is configured or connected.
  * @param {Context} context
- * @returns {Promise<Link[]>}
+ * @param {Report<Gatewayz> & {varz: Varz}} report
+ * @returns {Link[]}
  */
-async function loadGateways(context) {
-  const { gateway } = context.varz;
-  if (!gateway.name) return [];
-  const gatewayz = await get("gatewayz");
-  const outbound = new Map(Object.entries(gatewayz.outbound_gateways));
-  const inbound = new Map(Object.entries(gatewayz.inbound_gateways));
+function gatewaysOf(context, report) {
+  const { gateway } = report.varz;
+  const outbound = new Map(Object.entries(report.data.outbound_gateways));
+  const inbound = new Map(Object.entries(report.data.inbound_gateways));
   const names = new Set([...outbound.keys(), ...inbound.keys(), ...(gateway.gateways ?? []).map((g) => g.name)]);
-  names.delete(gateway.name);
+  names.delete(gateway.name ?? "");
   return [...names].toSorted().map((cluster) => {
     const out = outbound.get(cluster)?.connection;
     const incoming = (inbound.get(cluster) ?? []).map((g) => g.connection);
     return {
-      ...traffic(context, `gateway ${cluster}`, out ? [out, ...incoming] : incoming, gatewayz.now),
+      ...traffic(context, report, `gateway ${cluster}`, out ? [out, ...incoming] : incoming),
       name: cluster,
       down: out ? undefined : "disconnected",
       detail: `${out ? 1 : 0} outbound, ${count(incoming.length)} inbound`,
@@ -106,20 +118,22 @@ async function loadGateways(context) {
 }
 
 /**
- * Returns one page of the leaf node connections. The first page begins with the remotes that are disconnected.
+ * Returns one page of each server's leaf node connections. The first begins with the remotes that are disconnected.
  * @param {Context} context
  * @param {{offset: number, limit: number}} range
- * @returns {Promise<{leafs: Link[], total: number, disconnected: number}>}
+ * @returns {Promise<{leafs: Link[], total: number, all: number}>} total is that of the server with the most
  */
 export async function loadLeafs(context, range) {
-  const { leaf } = context.varz;
-  if (!leaf.port && !leaf.remotes) return { leafs: [], total: 0, disconnected: 0 };
-  const leafz = await get("leafz", range);
-  const down = (range.offset > 0 ? [] : (leafz.remotes ?? []))
-    .filter((r) => !r.connected)
-    .map((r) => ({ key: r.remote, name: remoteName(r.remote), down: "disconnected", detail: r.error ?? r.account }));
-  const connected = leafz.leafs.map((l) => leafLink(context, l, leafz));
-  return { leafs: [...down, ...connected], total: leafz.leafnodes, disconnected: down.length };
+  const reports = await readLinks(context, ({ leaf }) => leaf.port || leaf.remotes, "leafz", range);
+  const down = (range.offset > 0 ? [] : reports).flatMap(({ server, data: { remotes = [] } }) =>
+    remotes.filter((r) => !r.connected).map((r) => {
+      const detail = r.error ?? r.account;
+      return { key: `${server} ${r.remote}`, server, name: remoteName(r.remote), down: "disconnected", detail };
+    }),
+  );
+  const connected = reports.flatMap((report) => report.data.leafs.map((l) => leafLink(context, report, l)));
+  const totals = reports.map((r) => r.data.leafnodes);
+  return { leafs: [...down, ...connected], total: Math.max(0, ...totals), all: sum(totals, (n) => n) + down.length };
 }
 
 /** @param {string} remote its configured name, or a description such as `urls=["nats://hub:7422"], account="A"` */
@@ -129,13 +143,13 @@ function remoteName(remote) {
 
 /**
  * @param {Context} context
+ * @param {Report<Leafz>} report
  * @param {Leaf} leaf
- * @param {Leafz} leafz
  * @returns {Link}
  */
-function leafLink(context, leaf, leafz) {
+function leafLink(context, report, leaf) {
   return {
-    ...traffic(context, `leaf ${leaf.id}`, [leaf], leafz.now),
+    ...traffic(context, report, `leaf ${leaf.id}`, [leaf]),
     name: leaf.name,
     role: leaf.is_spoke ? "hub" : undefined,
     detail: `account ${leaf.account}${leaf.websocket ? ", over WebSocket" : ""}`,
@@ -147,36 +161,75 @@ function leafLink(context, leaf, leafz) {
 
 /**
  * @param {Context} context
- * @param {number} limit of leaf nodes
+ * @param {{offset: number, limit: number}} range of the leaf nodes
  * @returns {Promise<Links>}
  */
-export async function loadLinks(context, limit) {
-  const [routes, gateways, { leafs, total, disconnected }] = await Promise.all([
-    loadRoutes(context),
-    loadGateways(context),
-    loadLeafs(context, { offset: 0, limit }),
+export async function loadLinks(context, range) {
+  const [routes, gateways, { leafs, all }] = await Promise.all([
+    readLinks(context, (varz) => varz.cluster.cluster_port, "routez"),
+    readLinks(context, (varz) => varz.gateway.name, "gatewayz"),
+    loadLeafs(context, range),
   ]);
-  return { routes, gateways, leafs, totalLeafs: total + disconnected };
+  return {
+    routes: routes.flatMap((report) => routesOf(context, report)),
+    gateways: gateways.flatMap((report) => gatewaysOf(context, report)),
+    leafs,
+    totalLeafs: all,
+  };
 }
 
 /**
- * Draws the server above a branch for each kind of link.
- * @param {Varz} varz
+ * Returns a node for each of several servers.
+ * @param {Context} context
+ * @returns {Link[]}
+ */
+function members({ source, servers }) {
+  /** @param {string} server */
+  const node = (server) => ({ key: server, server, name: server, href: linkTo("overview", { server }) });
+  const online = servers.map(({ server, data }) => {
+    const role = data.jetstream.meta?.leader === server ? "meta leader" : undefined;
+    return { ...node(server), key: data.server_id, role, detail: plural(data.connections, "connection") };
+  });
+  return [...online, ...source.offline.map((server) => ({ ...node(server), down: "offline" }))];
+}
+
+/**
+ * Returns one link for each cluster at the far end of some gateways. It is down if one of them is.
+ * @param {Link[]} gateways
+ */
+function clustersBehind(gateways) {
+  return [...new Set(gateways.map((g) => g.name))].toSorted().map((cluster) => {
+    const all = gateways.filter((g) => g.name === cluster);
+    const down = all.find((g) => g.down);
+    const node = { key: cluster, server: "", name: cluster, detail: `from ${plural(all.length, "server")}` };
+    return { ...node, down: down && `disconnected from ${down.server}` };
+  });
+}
+
+/**
+ * Draws the server, or the clusters of several, above a branch for each kind of link.
+ * @param {Context} context
  * @param {Links} links
  * @param {number} limit of nodes in a branch; those that are down come first
  */
-export function topologyMap(varz, { routes, gateways, leafs, totalLeafs }, limit) {
+export function topologyMap(context, { routes, gateways, leafs, totalLeafs }, limit) {
+  const { source: { several }, servers } = context;
+  const near = several ? members(context) : routes;
+  const far = several ? clustersBehind(gateways) : gateways;
   const branches = [
-    branch("Routes", routes, routes.length, limit),
-    branch("Gateways", gateways, gateways.length, limit),
+    branch(several ? "Servers" : "Routes", near, near.length, limit),
+    branch("Gateways", far, far.length, limit),
     branch("Leaf nodes", leafs, totalLeafs, limit),
   ].filter(Boolean);
-  const leads = varz.jetstream.meta?.leader === varz.server_name;
+  const [{ server, data: varz }] = servers;
+  const clusters = [...new Set(servers.flatMap((s) => s.data.cluster.name ?? []))].join(", ");
+  const leads = varz.jetstream.meta?.leader === server;
+  const alone = branches.length > 0 ? "This server" : "This server has no links to others";
   const self = h(
     "div.node.self",
     {},
-    h("div.title", {}, name(varz.server_name), leads && badge("meta leader")),
-    h("div.second", {}, branches.length > 0 ? "This server" : "This server has no links to others"),
+    h("div.title", {}, several ? name(clusters || "All servers") : [name(server), leads && badge("meta leader")]),
+    h("div.second", {}, several ? `${count(servers.length)} of ${plural(near.length, "server")} online` : alone),
   );
   return h("div.map", {}, self, branches.length > 0 && h("div.branches", { key: "branches" }, branches));
 }
@@ -196,8 +249,8 @@ function branch(title, links, total, limit) {
     return h(
       "li.node",
       { key: link.key, class: link.down && "down" },
-      h("div.title", {}, name(link.name), link.role && badge(link.role)),
-      h("div.second", {}, link.down ?? (figures || "connected")),
+      h("div.title", {}, name(link.name, link.href), link.role && badge(link.role)),
+      h("div.second", {}, link.down ?? (figures || link.detail)),
     );
   });
   const more = total > shown.length && h("p.second", {}, `and ${count(total - shown.length)} more`);

@@ -68,6 +68,6 @@ export function loginForm() {
  * @returns {Promise<Drawing>}
  */
 export async function afterLogin({ identity }) {
-  location.replace(linkTo(identity.system ? "servers" : "data"));
+  location.replace(linkTo(identity.system ? "overview" : "data"));
   return () => null;
 }

@@ -3,6 +3,7 @@ import { bytes, count, rate, roundTrip, unknown } from "../format.js";
 import { paged, table } from "../table.js";
 import { badge, card, name, stack } from "../widgets.js";
 import { loadLeafs, loadLinks, topologyMap } from "./links.js";
+import { serverColumn } from "./servers.js";
 
 /** @import {Child} from "../dom.js" */
 /** @import {Column} from "../table.js" */
@@ -25,21 +26,21 @@ const columns = [
 /** @type {Column<Link>} */
 const pending = { title: "Pending", numeric: true, cell: (l) => bytes(l.pending) };
 
-/**
- * @param {string} label
- * @param {Link[]} rows
- * @param {Column<Link>[]} shown
- * @param {Child} [pager]
- */
-function linkTable(label, rows, shown, pager) {
-  return rows.length > 0 && card(label, pager, table({ label, columns: shown, rows, key: (l) => l.key }));
-}
-
 /** @param {Context} context */
 export async function topology(context) {
-  const [links, page] = await Promise.all([loadLinks(context, mapNodes), paged((range) => loadLeafs(context, range))]);
+  const { source } = context;
+  const [links, page] = await Promise.all([
+    loadLinks(context, { offset: 0, limit: mapNodes }),
+    paged((range) => loadLeafs(context, range)),
+  ]);
+  /** @type {(label: string, rows: Link[], shown: Column<Link>[], pager?: Child) => Child} */
+  const linkTable = (label, rows, shown, pager) => {
+    const all = [...serverColumn(source, "From"), ...shown];
+    return rows.length > 0 && card(label, pager, table({ label, columns: all, rows, key: (l) => l.key }));
+  };
+  const title = source.several ? "Servers and their links" : "Links of this server";
   return [
-    card("Links of this server", null, topologyMap(context.varz, links, mapNodes)),
+    card(title, null, topologyMap(context, links, mapNodes)),
     linkTable("Routes", links.routes, [...columns, pending]),
     linkTable("Gateways", links.gateways, [...columns, pending]),
     linkTable("Leaf nodes", page.leafs, columns, page.pager),

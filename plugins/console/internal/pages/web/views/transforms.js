@@ -1,3 +1,5 @@
+// One transform, with its history and its quarantine.
+
 import { rollBack } from "../actions.js";
 import { read } from "../backend.js";
 import { h } from "../dom.js";
@@ -9,9 +11,9 @@ import { problem } from "../scan.js";
 import { messageOf } from "../session.js";
 import { paged, table } from "../table.js";
 import { badge, card, empty, facts, faults, heading, name, stack, warnings } from "../widgets.js";
-import { serverLink } from "./cluster.js";
+import { serverLink } from "./servers.js";
 
-/** @import {Change, Counts, Deployment, TransformOnServer, TransformRow, Version} from "../../backend.js" */
+/** @import {Change, Counts, Deployment, TransformOnServer, Version} from "../../backend.js" */
 /** @import {Query} from "../api.js" */
 /** @import {Column} from "../table.js" */
 /** @import {Drawing, UserContext} from "./index.js" */
@@ -46,32 +48,6 @@ const countColumns = [
 /** @param {Version} v */
 function origin(v) {
   return [v.driver ?? v.source ?? v.kind, v.module_version].filter(Boolean).join(" ");
-}
-
-/** @param {TransformRow} t */
-function versionOf({ current, counts, driver }) {
-  if (current) return stack(`Version ${current.version}`, name(origin(current)));
-  return counts ? stack("Configured", name(driver ?? "")) : "Removed";
-}
-
-/**
- * @param {UserContext} context
- * @returns {Promise<Drawing>}
- */
-export async function transforms({ signal }) {
-  const page = await paged(({ offset }) => read("transforms", { offset }, signal));
-  /** @param {TransformRow} t */
-  const title = (t) => stack(name(t.name, linkTo("transform", { name: t.name, owner: t.owner })), name(t.owner ?? ""));
-  /** @type {Column<TransformRow>[]} */
-  const columns = [{ title: "Transform", cell: title }, { title: "Version", cell: versionOf }, ...countColumns];
-  const otherwise = empty("No transforms", "Deploy one with ", h("code", {}, "trellis plugin deploy"), ".");
-  const list = table({ label: "Transforms", columns, rows: page.rows, key: (t) => `${t.owner}/${t.name}`, otherwise });
-  const content = [
-    warnings(page.warnings),
-    card("Deployed and configured", page.pager, list),
-    h("p.second", {}, "Counts are the sums over all servers, since each one's start."),
-  ];
-  return () => content;
 }
 
 /** @param {TransformOnServer} s */
@@ -178,8 +154,10 @@ export async function transform({ params, identity, signal }) {
   const server = { title: "Server", cell: (s) => (identity.system ? serverLink(s.server) : name(s.server)) };
   const columns = [server, ...serverColumns];
   const verdictTable = table({ label: "Verdicts", columns, rows: servers, key: (s) => s.server });
+  /** @type {[string, string]} */
+  const back = identity.system ? ["Plugins", linkTo("plugins")] : ["Transforms", linkTo("transforms")];
   const content = [
-    heading({ back: ["Transforms", linkTo("transforms")], title: params.name ?? "", note: kind }),
+    heading({ back, title: params.name ?? "", note: kind }),
     warnings(notes),
     servers.length > 0 && card("Verdicts by server", null, verdictTable),
     deployment && history(deployment, servers),

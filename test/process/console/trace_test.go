@@ -1,0 +1,71 @@
+//go:build integration
+
+package console
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/natsgo"
+)
+
+func TestTraceDeliversNothingAndIsAudited(t *testing.T) {
+	t.Parallel()
+	s := start(t, loginOn+accounts(`
+		{user: clerk, password: pw, permissions: {publish: ["orders.eu", "_INBOX.>"]}}
+		{user: mute, password: pw, permissions: {publish: "orders.>"}}`))
+	nc := s.client("app")
+	addStream(t, nc, "S", `"subjects": ["orders.>"]`)
+	orders := natsgo.Subscribe(t, nc, "orders.>")
+	events := natsgo.Subscribe(t, s.client("admin"), "$SYS.EVENT.CONSOLE.>")
+	message := func(subject string, headers ...[2]string) object {
+		return object{"subject": subject, "headers": headers, "payload": []byte("traced")}
+	}
+	clerk := s.login("clerk")
+	clerk.act("trace", message("orders.eu")).ok(`"stream":"S"`, `"sub":"orders.\u003e"`)
+	expectText(t, events, `"action":"trace","user":"clerk"`)
+	clerk.act("trace", message("orders.eu", [2]string{"Nats-Trace-Only", "false"})).is(http.StatusBadRequest)
+	clerk.act("trace", message("orders.eu", [2]string{"Nats-Trace-Dest", "trace disabled"})).is(http.StatusBadRequest)
+	refused := clerk.act("trace", message("orders.us"))
+	if refused.check(http.StatusOK, "Permissions Violation") != nil {
+		refused.is(http.StatusForbidden, "Permissions Violation") // the server reports it in both ways at once
+	}
+	s.login("mute").act("trace", message("orders.eu")).is(http.StatusForbidden, "publish to _INBOX.")
+	s.login("other").act("trace", message("orders.eu")).ok(`"acc":"OTHER"`)
+
+	equal(t, "the first stored message", request(t, nc, "orders.eu", "real"), `{"stream":"S","seq":1}`)
+	expectText(t, orders, "real")
+}
+
+func TestTraceIsRefusedWhereTheMessageWouldTakeEffect(t *testing.T) {
+	t.Parallel()
+	s := start(t, loginOn+accounts(""))
+	nc := s.client("app")
+	kick := object{"subject": "$SYS.REQ.SERVER." + nc.ConnectedServerId() + ".KICK", "payload": []byte(`{"cid": 1}`)}
+	s.login("admin").act("trace", kick).is(http.StatusBadRequest, "belongs to the server itself")
+
+	untraced := start(t, loginOn+patient+"no_sys_acc: true")
+	b := untraced.browser()
+	b.logIn(object{}).ok()
+	b.act("trace", object{"subject": "orders"}).is(http.StatusConflict, "no system account")
+}
+
+func TestOnlyTheAdministratorClosesAConnection(t *testing.T) {
+	t.Parallel()
+	s := start(t, loginOn+accounts(`{user: clerk, password: pw}`))
+	victim, bystander := s.client("app"), s.client("app")
+	cid, err := victim.GetClientID()
+	must(t, err)
+	target := object{"server_id": victim.ConnectedServerId(), "cid": cid}
+	events := natsgo.Subscribe(t, s.client("admin"), "$SYS.EVENT.CONSOLE.close")
+	s.login("clerk").act("close", target).is(http.StatusForbidden)
+	expectText(t, events, `"error":"this needs a user of the system account"`)
+	admin := s.login("admin")
+	admin.act("close", object{"server_id": "EARLIER", "cid": cid}).is(http.StatusNotFound, "restarted")
+	admin.act("close", object{"server_id": "*", "cid": cid}).is(http.StatusBadRequest)
+	admin.get("cluster/connections?state=closed").ok(`"total":0`)
+	admin.act("close", target).ok("Closed connection")
+	admin.eventually("cluster/connections?state=closed", `"total":1`, `"reason":"Kicked"`)
+	admin.act("close", target).is(http.StatusBadGateway, "no such client")
+	equal(t, "reconnections of another client", bystander.Stats().Reconnects, 0)
+}
