@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"time"
 )
 
 // A footprintRow compares a figure of a build of Trellis with that of a reference.
@@ -44,6 +45,9 @@ func (o options) footprintRows() []footprintRow {
 			}
 			rows = append(rows, footprintRow{sc.name + ": CPU, µs", 1.1, 1, (*suite).full, cpu})
 		}
+	}
+	if o.baseline != "" {
+		rows = append(rows, footprintRow{"idle, with a console: CPU, µs/s", 1.1, 1, (*suite).full, (*suite).idleCPU})
 	}
 	return slices.DeleteFunc(rows, func(r footprintRow) bool {
 		return !o.run.MatchString(r.name) || o.skip.MatchString(r.name)
@@ -109,6 +113,29 @@ func (s *footprintSuite) idleMemory(ctx context.Context, p program) (float64, er
 	}
 	defer d.stop()
 	return s.memoryPerServer(ctx, d)
+}
+
+// idleCPU returns the microseconds of CPU that a server with JetStream and a monitoring port uses in a second. -time
+// should cover several of the console's samples, which are 10 seconds apart.
+func (s *footprintSuite) idleCPU(ctx context.Context, p program) (float64, error) {
+	p.monitor = true
+	p.streams = new(keeping)
+	d, err := deploy(ctx, nil, 1, p, s.dir)
+	if err != nil {
+		return 0, err
+	}
+	defer d.stop()
+	var used [2]time.Duration
+	for i, wait := range []time.Duration{s.options.timing.warmup, s.options.timing.window} {
+		if err := pause(ctx, wait); err != nil {
+			return 0, err
+		}
+		used[i], err = d.cpuTime()
+		if err != nil {
+			return 0, err
+		}
+	}
+	return float64((used[1] - used[0]).Microseconds()) / s.options.timing.window.Seconds(), nil
 }
 
 // clusterMemory returns the mean private memory of three healthy servers without streams.

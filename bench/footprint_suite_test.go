@@ -20,12 +20,13 @@ func TestFootprintSuiteMeasuresItsRows(t *testing.T) {
 	built := map[string]program{"trellis-core": trellis, "trellis-clustered": trellis}
 	s := &footprintSuite{options: o, dir: t.TempDir(), built: built}
 	rows := o.footprintRows()
-	if len(rows) != 6 {
+	if len(rows) != 7 {
 		t.Errorf("the rows are %q", o.names())
 	}
 	for _, row := range rows {
 		figures, err := s.compare(t.Context(), row, io.Discard)
-		if err != nil || !(figures[0][0] > 0 && figures[1][0] > 0) {
+		mayBeZero := strings.HasPrefix(row.name, "idle") // such a server may not run at all in so short a time
+		if err != nil || !(figures[0][0] > 0 && figures[1][0] > 0) && !mayBeZero {
 			t.Errorf("%s: %v, %v", row.name, figures, err)
 		}
 	}
