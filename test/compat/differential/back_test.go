@@ -254,7 +254,9 @@ func startRelay(t *testing.T, to *server.Server, pass func(line string) string) 
 }
 
 // interrupt runs the command, and holds back the first line from a side that has a text while during runs.
-func (m move) interrupt(side *server.Server, text string, during func(command *os.Process)) (code int, output string) {
+func (m move) interrupt(
+	side *server.Server, text string, during func(command *os.Process), flags ...string,
+) (code int, output string) {
 	reached, resume := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	urls := map[*server.Server]string{m.old: m.old.URL("shop:p"), m.new: m.new.URL("shop:p")}
@@ -268,7 +270,7 @@ func (m move) interrupt(side *server.Server, text string, during func(command *o
 		return line
 	})
 	var printed strings.Builder
-	cmd := migrateCommand(m.T, "back", []string{"--from", urls[m.old], "--to", urls[m.new]})
+	cmd := migrateCommand(m.T, "back", append(flags, "--from", urls[m.old], "--to", urls[m.new]))
 	cmd.Stdout, cmd.Stderr = &printed, &printed
 	if err := cmd.Start(); err != nil {
 		m.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/bytesize"
 	"github.com/trellismq/trellis/internal/streams/migrate/transfer"
@@ -16,6 +17,8 @@ import (
 type Back struct {
 	migration *Migration
 	streams   []*backStream // of all accounts
+	isDryRun  bool
+	examined  counter // the messages that the plan has read; see examineMessages
 
 	mu      sync.Mutex
 	ignored map[string]bool // the arguments of --ignore that have accepted something; guarded by mu
@@ -49,9 +52,11 @@ type backStream struct {
 	transforms  map[string]bool    // the names of those that concern it; nil until Trellis has reported them
 	features    *transfer.Features // of its server; nil if that does not report them
 	firstNeeded uint64             // if not 0, nats-server may remove the messages below it; see examineGivenUp
+	disarmsTTLs bool               // see examineMessages
 	findings
 
-	written *transfer.Checksum // of the messages that this command has restored; nil if it has not
+	written    *transfer.Checksum // of the messages that this command has restored; nil if it has not
+	restoredAt time.Time          // zero if it has not
 }
 
 func (s *backStream) String() string { return s.account.describe(s.name) }
@@ -64,6 +69,9 @@ func (b *Back) Run(ctx context.Context) error {
 	if err == nil {
 		err = b.each(b.streams, func(s *backStream) error { return s.verify(ctx) })
 	}
+	if err == nil {
+		err = b.inStages(func(s *backStream) error { return s.verifyReplicas(ctx) })
+	}
 	stop()
 	if err == nil { // a stream may have changed while a later one was verified
 		err = b.confirm(ctx)
@@ -72,12 +80,7 @@ func (b *Back) Run(ctx context.Context) error {
 		return fmt.Errorf("%w\nKeep the applications away from nats-server. Trellis is unchanged, and the same "+
 			"command continues the work", err)
 	}
-	for _, stage := range b.stages() {
-		err = b.each(stage, func(s *backStream) error { return s.open(ctx) })
-		if err != nil {
-			break
-		}
-	}
+	err = b.inStages(func(s *backStream) error { return s.open(ctx) })
 	if err == nil {
 		err = b.confirm(ctx)
 	}
@@ -99,6 +102,16 @@ func (b *Back) each(streams []*backStream, do func(*backStream) error) error {
 	})
 }
 
+// inStages calls do for all streams, upstreams first.
+func (b *Back) inStages(do func(*backStream) error) error {
+	for _, stage := range b.stages() {
+		if err := b.each(stage, do); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // persist repeats an attempt until it succeeds.
 func (s *backStream) persist(ctx context.Context, attempt func(context.Context) error) error {
 	return s.back.migration.persist(ctx, attempt)
@@ -116,8 +129,7 @@ func (s *backStream) inBulk(ctx context.Context, work func() error) error {
 
 // copyAll restores the streams that nats-server lacks.
 func (b *Back) copyAll(ctx context.Context) error {
-	stages := b.stages()
-	for _, stage := range slices.Backward(stages) { // a copy must not follow an upstream that is being replaced
+	for _, stage := range slices.Backward(b.stages()) { // a copy must not follow an upstream that is being replaced
 		err := b.each(stage, func(s *backStream) error {
 			if s.standing != obsolete {
 				return nil
@@ -129,18 +141,16 @@ func (b *Back) copyAll(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, stage := range stages {
-		err := b.each(stage, func(s *backStream) error {
-			if !s.needsCopy() {
-				return nil
-			}
-			return s.inBulk(ctx, func() error { return s.persist(ctx, s.copy) })
-		})
-		if err != nil {
+	return b.inStages(func(s *backStream) error {
+		if !s.needsCopy() {
+			return nil
+		}
+		err := s.inBulk(ctx, func() error { return s.persist(ctx, s.copy) })
+		if err != nil || !s.defersRetention() {
 			return err
 		}
-	}
-	return nil
+		return s.persist(ctx, s.restoreRetention)
+	})
 }
 
 func (s *backStream) needsCopy() bool { return s.standing == absent || s.standing == obsolete }

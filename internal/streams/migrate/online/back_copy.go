@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/streams/migrate/transfer"
@@ -117,38 +118,9 @@ func (s *backStream) copy(ctx context.Context) error {
 			return err
 		}
 	}
-	if s.defersRetention() {
-		if err := s.persist(ctx, s.restoreRetention); err != nil {
-			return err
-		}
-	}
 	s.standing = copying
+	s.restoredAt = time.Now()
 	return nil
-}
-
-// defersRetention reports whether the copy must begin with limits retention. After a restore, a cluster assigns the
-// consumers one by one. With interest retention, a replica that has only the first would remove what the others need.
-func (s *backStream) defersRetention() bool {
-	isReplicatedInterest := s.config.Retention == api.InterestRetention && s.config.Replicas > 1
-	return isReplicatedInterest && len(s.original.consumers) > 1 && !s.config.Sealed
-}
-
-// restoreRetention gives the closed copy its interest retention, once every replica has all consumers.
-func (s *backStream) restoreRetention(ctx context.Context) error {
-	copied, err := s.look(ctx, s.account.to)
-	if err != nil {
-		return err
-	}
-	for _, original := range s.original.consumers {
-		i := copied.consumer(original.Name)
-		if i == nil || i.Cluster == nil || len(i.Cluster.Replicas)+1 < s.config.Replicas {
-			return fmt.Errorf("on nats-server, consumer %q does not have all its replicas yet", original.Name)
-		}
-	}
-	if err := s.checkReplicas(copied); err != nil {
-		return err
-	}
-	return s.account.to.call(ctx, "STREAM.UPDATE."+s.name, s.closedConfig(), nil)
 }
 
 // create copies a stream that has never had a message. A restore would purge it, after which nats-server ignores the
@@ -297,9 +269,6 @@ func (s *backStream) consumerConfig(c api.ConsumerConfig) api.ConsumerConfig {
 	c.Metadata = userMetadata(c.Metadata)
 	if s.config.Replicas != s.original.stream.config.Replicas { // after --replicas, it has those of its stream
 		c.Replicas = 0
-	}
-	if s.defersRetention() && c.Durable == "" { // under limits retention, it would get one replica
-		c.Replicas = s.config.Replicas
 	}
 	return c
 }

@@ -119,15 +119,22 @@ func (s *backStream) hasChecksum(ctx context.Context) (bool, error) {
 	return read == *s.written, err
 }
 
-// confirm checks that the original is as it was planned, and waits until all replicas of the copy agree with it.
+// confirm checks that the original is as it was planned, and waits until the copy agrees with it.
 func (s *backStream) confirm(ctx context.Context) error {
+	_, err := s.awaitEqual(ctx)
+	return err
+}
+
+// awaitEqual is confirm, and returns the copy as its leader has described it.
+func (s *backStream) awaitEqual(ctx context.Context) (*streamInfo, error) {
+	var copied view
 	var differsSince time.Time
-	return s.persist(ctx, func(ctx context.Context) error {
+	err := s.persist(ctx, func(ctx context.Context) error {
 		original, err := s.checkUnchanged(ctx)
 		if err != nil {
 			return err
 		}
-		copied, err := s.look(ctx, s.account.to)
+		copied, err = s.look(ctx, s.account.to)
 		if err != nil {
 			return err
 		}
@@ -147,6 +154,7 @@ func (s *backStream) confirm(ctx context.Context) error {
 		}
 		return err
 	})
+	return copied.stream, err
 }
 
 // checkUnchanged returns the original as it is now.
@@ -175,28 +183,6 @@ func (s *backStream) checkUnchanged(ctx context.Context) (view, error) {
 	return now, nil
 }
 
-// checkReplicas fails while a replica of the copy is missing or behind.
-func (s *backStream) checkReplicas(v view) error {
-	if g := v.stream.Cluster; s.config.Replicas > 1 && (g == nil || len(g.Replicas)+1 < s.config.Replicas) {
-		return errors.New("on nats-server, it does not have all its replicas yet")
-	}
-	groups := []*group{v.stream.Cluster}
-	for _, i := range v.consumers {
-		groups = append(groups, i.Cluster)
-	}
-	for _, g := range groups {
-		if g == nil {
-			continue
-		}
-		for _, r := range g.Replicas {
-			if !r.Current || r.Lag > 0 {
-				return fmt.Errorf("on nats-server, a replica on %q is not current", r.Name)
-			}
-		}
-	}
-	return nil
-}
-
 // expires reports whether a server may remove messages of the stream by itself.
 func (s *backStream) expires() bool {
 	return s.config.MaxAge > 0 || s.config.AllowMsgTTL || s.firstNeeded > 0
@@ -220,14 +206,42 @@ func (s *backStream) compareStates(ctx context.Context, original, copied view) e
 		return differentf("it has %d messages from sequence %d on, not %d from %d on",
 			got.State.Messages, got.first(), want.State.Messages, want.first())
 	}
-	return s.compareConsumers(original, copied)
+	if err := s.compareConsumers(original, copied); err != nil {
+		return err
+	}
+	if !sameMessages || s.isFirstDue(want) { // the two sides count at different moments
+		return nil
+	}
+	return comparePending(original, copied)
+}
+
+// comparePending compares how many messages the same consumers on two sides have yet to deliver.
+func comparePending(original, copied view) error {
+	for _, w := range original.consumers {
+		switch metadata := w.config.Metadata; {
+		case w.selectsLast(): // after a restore, nats-server counts one message for each subject, but delivers all
+			continue
+		case metadata[metakey.Filter] != "", metadata[metakey.Transform] != "": // Trellis reports an upper bound
+			continue
+		}
+		want := w.NumPending - min(w.NumPending, uint64(w.heldBack()))
+		if got := copied.consumer(w.Name).NumPending; got != want {
+			return differentf("consumer %q has %d messages pending, not %d", w.Name, got, want)
+		}
+	}
+	return nil
+}
+
+// isFirstDue reports whether the first message of one side is about to reach max_age, or has reached it.
+func (s *backStream) isFirstDue(side *streamInfo) bool {
+	age := time.Since(side.State.FirstTime) + expirySlack
+	return s.config.MaxAge > 0 && side.State.Messages > 0 && age > s.config.MaxAge
 }
 
 // areExpiring reports whether one side has only those messages more than the other that have reached max_age.
 func (s *backStream) areExpiring(behind, ahead *streamInfo) bool {
-	isDue := s.config.MaxAge > 0 && time.Since(ahead.State.FirstTime)+expirySlack > s.config.MaxAge
 	more := behind.State.Messages - ahead.State.Messages
-	return isDue && ahead.State.Messages > 0 && ahead.first() > behind.first() && more <= ahead.first()-behind.first()
+	return s.isFirstDue(ahead) && ahead.first() > behind.first() && more <= ahead.first()-behind.first()
 }
 
 // compareConsumers compares the positions of two sets of consumers.

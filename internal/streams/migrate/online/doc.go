@@ -63,6 +63,11 @@
 // message with the position is gone, a placeholder with such a header is restored at an unused sequence, and deleted
 // once all replicas have it. Mirrors and sources run as soon as they are restored, so upstreams go first.
 //
+// In a cluster, the leader reports a follower as current once it has the Raft log, which has none of the restored
+// messages. It learns that they are missing only when the follower asks for them, and never that the follower has
+// removed some. Only the system account can ask a follower for its state. So each replica of a closed copy is made the
+// leader once, and compared.
+//
 // # Refusals
 //
 // A cutover refuses each of these, and names the remedy that stands in brackets.

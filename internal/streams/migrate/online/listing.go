@@ -39,6 +39,7 @@ type group struct {
 		Current bool
 		Lag     uint64
 	}
+	Desired *struct{} // set while nats-server changes the replicas or the retention
 }
 
 // decodeStrictly decodes a configuration as far as possible, and reports a field that Trellis does not know.
