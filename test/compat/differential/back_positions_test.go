@@ -83,17 +83,24 @@ func TestBackRefusesAStreamThatStoresTheCommandsAdvisories(t *testing.T) {
 	returned.api("STREAM.MSG.GET.AUDIT", `{"last_by_subj":"$JS.EVENT.ADVISORY.STREAM.CREATED.A"}`)
 }
 
-func TestBackNamesTheRemedyForAMessageAboveMaxPayload(t *testing.T) {
+
+func TestBackComparesHowManyMessagesAConsumerHasPending(t *testing.T) {
 	t.Parallel()
-	m := newReturn(t, "max_payload: 4096\n", "")
-	shop, _ := m.tenants("shop")
-	shop.stream("UP", "")
-	shop.send("up.a", strings.Repeat("x", 4096))
-	shop.stream("COPY", `,"sources":[{"name":"UP"}]`) // which adds a header
-	shop.awaitLast("COPY", 1)
-	migrate(t, "back", m.as("shop"), 1, "raise max_payload on nats-server")
-	m.new = m.restartReference() // with the default
+	m := newReturn(t, "", "")
+	shop, returned := m.tenants("shop")
+	shop.stream("A", "")
+	shop.publish("a", 3)
+	shop.consumer("A", "latest", `,"deliver_policy":"last_per_subject","filter_subject":"a.>"`)
+	shop.fetch("A", "latest", ack, ack, ack)
+	shop.send("a.a", "") // of these two, nats-server counts only one for that consumer, but delivers both
+	shop.send("a.a", "")
+	shop.consumer("A", "reader", "")
+	lacking := startRelay(t, m.new, strings.NewReplacer(`"num_pending":5`, `"num_pending":4`).Replace)
+	migrate(t, "back --timeout 1s", []string{"--from", m.old.URL("shop:p"), "--to", lacking}, 1,
+		`consumer "reader" has 4 messages pending, not 5`)
+
 	migrate(t, "back", m.as("shop"), 0)
+	returned.requireNext("A", "latest", 4, 5)
 }
 
 func TestBackRefusesJobsThatTheirConsumerHasSkipped(t *testing.T) {

@@ -36,7 +36,7 @@ func back(ctx context.Context, cmd *cli.Command, pairs []online.Pair, options on
 	if cmd.Bool("dry-run") && !cmd.IsSet("timeout") {
 		timeout = planTimeout
 	}
-	p, err := b.Plan(ctx, timeout)
+	p, err := b.Plan(ctx, timeout, cmd.Bool("dry-run"))
 	if err != nil {
 		return err
 	}

@@ -288,6 +288,9 @@ func (s *backStream) restored(item *archive.Item) *transfer.Message {
 	if len(s.config.Sources) > 0 {
 		s.sources.eraseIdentity(item.Header)
 	}
+	if s.disarmsTTLs {
+		disarmTTL(item.Header)
+	}
 	return messageOf(item)
 }
 

@@ -60,12 +60,20 @@ func (s *backStream) hasExpired(m *transfer.Message) bool {
 	if m.Seq < s.firstNeeded || s.config.MaxAge > 0 && age >= s.config.MaxAge {
 		return true
 	}
-	text := string(header.Get(m.Header, "Nats-TTL"))
+	return s.config.AllowMsgTTL && hasOutlivedTTL(m.Header, time.Unix(0, m.Time))
+}
+
+// hasOutlivedTTL reports whether a server may find that the TTL in a message's header has passed.
+func hasOutlivedTTL(block []byte, stored time.Time) bool {
+	text := string(header.Get(block, ttlHeader))
+	if text == "" {
+		return false
+	}
 	if _, err := strconv.ParseUint(text, 10, 64); err == nil {
 		text += "s"
 	}
 	ttl, err := time.ParseDuration(text)
-	return err == nil && s.config.AllowMsgTTL && ttl > 0 && age >= ttl
+	return err == nil && ttl > 0 && time.Since(stored)+expirySlack >= ttl
 }
 
 // endOfStream is the sequence of a cursor that has passed the last message.

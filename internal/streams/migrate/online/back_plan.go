@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/bytesize"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -46,9 +47,10 @@ func (s *backStream) differs(name, format string, args ...any) {
 }
 
 // Plan examines both sides and changes nothing. It waits up to timeout for streams and consumers without a leader, and
-// for mirrors and sources that are behind.
-func (b *Back) Plan(ctx context.Context, timeout time.Duration) (*Plan, error) {
+// for mirrors and sources that are behind. In a dry run, it also reads all messages.
+func (b *Back) Plan(ctx context.Context, timeout time.Duration, isDryRun bool) (*Plan, error) {
 	m := b.migration
+	b.isDryRun = isDryRun
 	if err := m.checkTargets(ctx, (*account).checkIsNATSServer); err != nil {
 		return nil, err
 	}
@@ -122,6 +124,10 @@ func (l *listing[T]) names() []string {
 func (b *Back) examineStreams(
 	ctx context.Context, timeout time.Duration, existing map[*account]*listing[*streamInfo],
 ) error {
+	if b.isDryRun {
+		stop := b.migration.reportRegularly(ctx, b.describeExamination)
+		defer stop()
+	}
 	err := each(b.streams, func(s *backStream) error {
 		err := b.migration.retry(ctx, timeout, func() error { return s.examine(ctx, existing[s.account]) })
 		if err != nil {
@@ -140,6 +146,11 @@ func (b *Back) examineStreams(
 	return nil
 }
 
+func (b *Back) describeExamination() string {
+	read := &b.examined
+	return fmt.Sprintf("examined %d messages (%s)", read.messages.Load(), bytesize.Format(read.bytes.Load()))
+}
+
 // examine fills in what the plan knows of the stream. It may be repeated.
 func (s *backStream) examine(ctx context.Context, existing *listing[*streamInfo]) (err error) {
 	a := s.account
@@ -155,7 +166,7 @@ func (s *backStream) examine(ctx context.Context, existing *listing[*streamInfo]
 	}
 	for _, examine := range []func(context.Context) error{
 		s.checkSubjects, s.checkPermissions, s.examineFeatures, s.examineSelections, s.examineGivenUp,
-		s.examineSkipped, s.examineMQTT, s.examineLinks,
+		s.examineSkipped, s.examineMQTT, s.examineLinks, s.examineMessages,
 	} {
 		if err := examine(ctx); err != nil {
 			return err

@@ -34,6 +34,28 @@ func TestOnlyTheIdentityOfASourceHeaderIsErased(t *testing.T) {
 	}
 }
 
+func TestOnlyTheNameOfATTLHeaderIsChanged(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(9, 10))
+	for range 1000 {
+		got, want := "NATS/1.0\r\n", "NATS/1.0\r\n"
+		for range random.IntN(6) {
+			name := []string{"Nats-TTL", "X-Nats-TTL", "Nats-TTL-X", "A"}[random.IntN(4)]
+			value := ": " + []string{"Nats-TTL: 1s", "1s", randomToken(random)}[random.IntN(3)] + "\r\n"
+			got += name + value
+			if name == "Nats-TTL" {
+				name = "Nats-Ttl"
+			}
+			want += name + value
+		}
+		block := []byte(got)
+		disarmTTL(block)
+		if string(block) != want {
+			t.Fatalf("%q becomes %q, want %q", got, block, want)
+		}
+	}
+}
+
 func TestASessionIsForeignIfAnyPartOfItIs(t *testing.T) {
 	t.Parallel()
 	parts := []struct {
@@ -65,6 +87,12 @@ func FuzzMessagesOnTheWayBack(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if !isForeignSession(&archive.Item{Payload: text}) && !json.Valid(text) {
 			t.Errorf("%q passes as a session", text)
+		}
+		disarmed := bytes.Clone(text)
+		disarmTTL(disarmed)
+		if !bytes.Equal(bytes.ReplaceAll(disarmed, []byte(inertTTLHeader), []byte(ttlHeader)),
+			bytes.ReplaceAll(text, []byte(inertTTLHeader), []byte(ttlHeader))) {
+			t.Errorf("%q becomes %q", text, disarmed)
 		}
 		erased := bytes.Clone(text)
 		new(sourcePositions).eraseIdentity(erased)
