@@ -83,6 +83,26 @@ func TestBackRefusesAStreamThatStoresTheCommandsAdvisories(t *testing.T) {
 	returned.api("STREAM.MSG.GET.AUDIT", `{"last_by_subj":"$JS.EVENT.ADVISORY.STREAM.CREATED.A"}`)
 }
 
+func TestBackRefusesAWaitingSourceOfAnInterestStream(t *testing.T) {
+	t.Parallel()
+	m := newReturn(t, "", "")
+	shop, returned := m.tenants("shop")
+	shop.stream("UP", `,"retention":"interest"`)
+	shop.consumer("UP", "reader", "")
+	shop.publish("up", 2)
+	const config = `{"name":"FULL","sources":[{"name":"UP"}],"discard":"new","max_msgs":%d}`
+	shop.api("STREAM.CREATE.FULL", config, 1)
+	shop.awaitLast("FULL", 1)
+	shop.await("STREAM.INFO.FULL", "", func(info any) bool { return field(list(info, "sources")[0], "error") != nil })
+	shop.fetch("UP", "reader", ack, ack)
+	migrate(t, "back --dry-run", m.as("shop"), 1, `"FULL": it refuses the next message of "UP"`, "make room")
+
+	shop.api("STREAM.UPDATE.FULL", config, 2)
+	shop.awaitLast("FULL", 2)
+	shop.await("STREAM.INFO.UP", "", func(info any) bool { return number(info, "state", "messages") == 0 })
+	migrate(t, "back", m.as("shop"), 0)
+	returned.requireState("FULL", 2, 2)
+}
 
 func TestBackComparesHowManyMessagesAConsumerHasPending(t *testing.T) {
 	t.Parallel()

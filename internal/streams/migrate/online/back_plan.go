@@ -141,6 +141,7 @@ func (b *Back) examineStreams(
 	for _, stage := range b.stages() {
 		for _, s := range stage {
 			s.followUpstreams()
+			s.examineBacklogs()
 		}
 	}
 	return nil

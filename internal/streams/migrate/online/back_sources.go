@@ -67,10 +67,12 @@ func (s *streamInfo) reportOn(o *api.StreamSource) *api.SourceInfo {
 
 // isBlocked reports whether the stream refuses the next message of an upstream, for example because it is full.
 func (s *streamInfo) isBlocked() bool {
-	return slices.ContainsFunc(originsOf(&s.config), func(o *api.StreamSource) bool {
-		r := s.reportOn(o)
-		return r != nil && r.Lag > 0 && r.Error != nil
-	})
+	return slices.ContainsFunc(originsOf(&s.config), s.isBlockedAt)
+}
+
+func (s *streamInfo) isBlockedAt(o *api.StreamSource) bool {
+	r := s.reportOn(o)
+	return r != nil && r.Lag > 0 && r.Error != nil
 }
 
 // sourceKey returns the key that parseSourceHeader finds in the headers of a source.
@@ -112,6 +114,25 @@ func (s *backStream) examineLinks(ctx context.Context) error {
 		return nil
 	}
 	return s.locateSources(ctx)
+}
+
+// examineBacklogs adds a problem for each interest stream that keeps messages for a blocked mirror or source of this
+// one. That link has no consumer in the restore, so nats-server removes what the other consumers have finished.
+func (s *backStream) examineBacklogs() {
+	if s.config == nil || s.config.Sealed {
+		return
+	}
+	for _, o := range originsOf(s.config) {
+		keepsBacklog := func(upstream *backStream) bool {
+			isInterest := upstream.config != nil && upstream.config.Retention == api.InterestRetention
+			return upstream.name == o.Name && isInterest && len(upstream.original.consumers) > 0
+		}
+		if s.original.stream.isBlockedAt(o) && slices.ContainsFunc(s.upstreams, keepsBacklog) {
+			s.problems = append(s.problems, fmt.Sprintf("it refuses the next message of %q, and nats-server would "+
+				"remove the waiting messages from that interest stream: make room in it, so that it catches up",
+				o.Name))
+		}
+	}
 }
 
 func (s *backStream) isLeftBehind(o *api.StreamSource) bool {
