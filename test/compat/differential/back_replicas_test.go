@@ -128,3 +128,60 @@ func TestBackFailsWhileAFollowerLacksTheMessages(t *testing.T) {
 	migrate(t, "back --replicas 3", m.as("shop"), 0)
 	m.requireOnEachReplica("A", 3)
 }
+
+func TestBackKeepsThePositionOfASourceWhoseLatestMessageWasConsumed(t *testing.T) {
+	t.Parallel()
+	m := newClusterReturn(t)
+	shop, returned := m.tenants("shop")
+	shop.stream("UP", "")
+	shop.publish("up", 3)
+	firstReplies := make(map[string]string) // by stream
+	for _, retention := range []string{"workqueue", "interest"} {
+		for state, reply := range map[string]string{"drained": ack, "waiting": leave} {
+			name := retention + "-" + state
+			firstReplies[name] = reply
+			shop.stream(name, `,"sources":[{"name":"UP","filter_subject":"none"}],"retention":"`+retention+`"`)
+			shop.consumer(name, "worker", "")
+			shop.api("STREAM.UPDATE."+name, `{"name":%q,"sources":[{"name":"UP"}],"retention":%q}`, name, retention)
+			shop.fetch(name, "worker", reply, ack, ack)
+		}
+	}
+	migrate(t, "back --replicas 3", m.as("shop"), 0)
+	returned.awaitInterest("up.a")
+	returned.send("up.a", "once")
+	for name, reply := range firstReplies {
+		returned.await("STREAM.MSG.GET."+name, `{"seq":4}`, func(response any) bool {
+			return field(response, "message", "data") == "b25jZQ=="
+		})
+		returned.awaitInterest(apiPrefix + "CONSUMER.MSG.NEXT." + name + ".worker")
+		returned.requireNext(name, "worker", 4)
+		returned.await("CONSUMER.INFO."+name+".worker", "", func(info any) bool {
+			return number(info, "num_ack_pending") == map[string]uint64{ack: 0, leave: 1}[reply]
+		})
+	}
+}
+
+// Only a placeholder tells a replica where these sources are. A follower that catches up late must still get it.
+func TestBackKeepsThePositionOfASourceOnEachReplica(t *testing.T) {
+	t.Parallel()
+	m := newClusterReturn(t)
+	shop, returned := m.tenants("shop")
+	shop.stream("UP", "")
+	shop.publish("up", 3)
+	var copies []string
+	for i := range 12 { // only some followers lose their first request for the messages
+		name := fmt.Sprint("COPY", i)
+		shop.stream(name, `,"sources":[{"name":"UP"}]`)
+		shop.awaitLast(name, 3)
+		shop.api("STREAM.MSG.DELETE."+name, `{"seq":3}`)
+		copies = append(copies, name)
+	}
+	migrate(t, "back --replicas 3", m.as("shop"), 0)
+	returned.awaitInterest("up.a")
+	returned.send("up.a", "once")
+	for _, name := range copies {
+		returned.await("STREAM.MSG.GET."+name, `{"seq":4}`, func(response any) bool {
+			return field(response, "message", "data") == "b25jZQ=="
+		})
+	}
+}

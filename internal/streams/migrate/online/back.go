@@ -146,10 +146,10 @@ func (b *Back) copyAll(ctx context.Context) error {
 			return nil
 		}
 		err := s.inBulk(ctx, func() error { return s.persist(ctx, s.copy) })
-		if err != nil || !s.defersRetention() {
+		if err != nil {
 			return err
 		}
-		return s.persist(ctx, s.restoreRetention)
+		return s.finishCopy(ctx)
 	})
 }
 

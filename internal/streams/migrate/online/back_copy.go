@@ -113,14 +113,27 @@ func (s *backStream) copy(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
-	for _, m := range s.sources.placeholders {
-		if err := s.persist(ctx, func(ctx context.Context) error { return s.remove(ctx, m.Seq) }); err != nil {
-			return err
-		}
-	}
 	s.standing = copying
 	s.restoredAt = time.Now()
 	return nil
+}
+
+// finishCopy undoes what only the restore has needed.
+func (s *backStream) finishCopy(ctx context.Context) error {
+	if err := s.removePlaceholders(ctx); err != nil {
+		return err
+	}
+	if err := s.persist(ctx, s.restoreFilters); err != nil {
+		return err
+	}
+	if !s.defersRetention() {
+		return nil
+	}
+	if err := s.persist(ctx, s.restoreRetention); err != nil {
+		return err
+	}
+	_, err := s.awaitRestored(ctx) // the retention must be in effect before a mirror or source links to the copy
+	return err
 }
 
 // create copies a stream that has never had a message. A restore would purge it, after which nats-server ignores the
@@ -153,26 +166,6 @@ func (s *backStream) reclaim(ctx context.Context, config *api.StreamConfig) erro
 		return err
 	}
 	return errors.New("an interrupted restore has left its name on nats-server")
-}
-
-// remove deletes a placeholder, unless it is gone. Each replica must have seen it, or would lack the position.
-func (s *backStream) remove(ctx context.Context, seq uint64) error {
-	to := s.account.to
-	copied, err := to.info(ctx, s.name)
-	if err != nil {
-		return err
-	}
-	if err := s.checkReplicas(view{stream: copied}); err != nil {
-		return err
-	}
-	_, err = to.message(ctx, s.name, 0, map[string]any{"seq": seq})
-	if errors.Is(err, api.ErrNoMessageFound) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return to.call(ctx, "STREAM.MSG.DELETE."+s.name, map[string]any{"seq": seq, "no_erase": true}, nil)
 }
 
 // writeArchive writes the original's archive as nats-server needs it.
@@ -243,7 +236,8 @@ type archivedConsumer struct {
 }
 
 func (w *archiveWriter) addConsumer(item *archive.Item) error {
-	if w.stream.original.consumer(item.Name) == nil { // it does not move, or is new, which the verification reports
+	planned := w.stream.original.consumer(item.Name)
+	if planned == nil { // it does not move, or is new, which the verification reports
 		return nil
 	}
 	var c archivedConsumer
@@ -251,6 +245,10 @@ func (w *archiveWriter) addConsumer(item *archive.Item) error {
 		return finalf("consumer %q: %w", item.Name, err)
 	}
 	c.Config = w.stream.consumerConfig(c.Config)
+	if w.stream.defersFilter(planned) {
+		c.Config.FilterSubject = closedSubject(w.stream.name) + ".for-" + item.Name
+		c.Config.FilterSubjects = nil
+	}
 	c.Config.Stamp() // a restore does not record the API level that the consumer needs
 	// nats-server starts a consumer before the stream's first message, and silently drops a state that is behind that.
 	c.State.Delivered.Stream = max(c.State.Delivered.Stream, w.first-1)

@@ -50,9 +50,14 @@ func (s *backStream) hasAllReplicas(g *group) bool {
 }
 
 // defersRetention reports whether the copy must begin with limits retention. After a restore, a cluster assigns the
-// consumers one by one. With interest retention, a follower that has only the first removes what the others need.
+// consumers one by one. With interest retention, a follower that has only the first removes what the others need. And
+// the leader removes a placeholder before the followers have it.
 func (s *backStream) defersRetention() bool {
-	return s.config.Retention == api.InterestRetention && s.config.Replicas > 1 && len(s.original.consumers) > 1
+	if s.config.Retention != api.InterestRetention || s.config.Replicas <= 1 {
+		return false
+	}
+	consumers := len(s.original.consumers)
+	return consumers > 1 || consumers == 1 && len(s.sources.placeholders) > 0
 }
 
 // restoreRetention gives the closed copy its interest retention, once all consumers are assigned. An ephemeral consumer
@@ -75,10 +80,35 @@ func (s *backStream) restoreRetention(ctx context.Context) error {
 	return s.account.to.call(ctx, "STREAM.UPDATE."+s.name, s.closedConfig(), nil)
 }
 
-// verifyReplicas lets each replica of a closed copy lead once, and compares it with the original. A replica that
-// differs stays the leader, so the next run replaces the copy.
+// verifyReplicas compares each replica of a closed copy with the original. A replica that differs stays the leader, so
+// the next run replaces the copy.
 func (s *backStream) verifyReplicas(ctx context.Context) error {
-	if s.config.Replicas <= 1 || s.standing == moved {
+	if s.standing == moved {
+		return nil
+	}
+	return s.onEachReplica(ctx, s.awaitEqual)
+}
+
+// awaitRestored waits until the leader of the copy has reached the last sequence and reports current replicas. It
+// returns what that leader has described.
+func (s *backStream) awaitRestored(ctx context.Context) (copied *streamInfo, err error) {
+	err = s.persist(ctx, func(ctx context.Context) (err error) {
+		copied, err = s.account.to.info(ctx, s.name)
+		if err != nil {
+			return err
+		}
+		if copied.State.LastSeq < s.original.stream.State.LastSeq {
+			return fmt.Errorf("on nats-server, its replica on %q is still catching up", copied.leader())
+		}
+		return s.checkReplicas(view{stream: copied})
+	})
+	return copied, err
+}
+
+// onEachReplica lets each replica of a replicated copy lead once. check returns the description that it has checked,
+// which must list all replicas.
+func (s *backStream) onEachReplica(ctx context.Context, check func(context.Context) (*streamInfo, error)) error {
+	if s.config.Replicas <= 1 {
 		return nil
 	}
 	if !wait.Sleep(ctx, time.Until(s.restoredAt.Add(catchUpDelay))) {
@@ -86,7 +116,7 @@ func (s *backStream) verifyReplicas(ctx context.Context) error {
 	}
 	verified := make(map[string]bool)
 	for {
-		copied, err := s.awaitEqual(ctx)
+		copied, err := check(ctx)
 		if err != nil {
 			return err
 		}
