@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/consensus/memnet"
 	"github.com/trellismq/trellis/internal/streams/replication/invariant"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/internal/streams/replication/transport/memroutes"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/test/kit/simkit"
@@ -25,7 +25,7 @@ type cluster struct {
 	*simkit.Journal
 	t        *testing.T
 	names    []string
-	network  *network
+	network  *memroutes.Routes
 	history  *history
 	deployed deploymentHistory
 	moves    moveTrace
@@ -48,7 +48,7 @@ type cluster struct {
 func newCluster(t *testing.T, seed uint64, names []string, mistakes invariant.Mistakes) *cluster {
 	c := &cluster{
 		Journal: new(simkit.Journal), t: t, names: names, mistakes: mistakes,
-		network: &network{Net: memnet.New(), servers: names},
+		network: memroutes.New(names),
 		delays:  simkit.Random(seed, 1), identifiers: simkit.Random(seed, 2), deployments: simkit.Random(seed, 3),
 		stopped: make(map[string]disks), levels: make(map[string]int),
 		servers: make(map[string]*server), backups: make(map[string][]disks),

@@ -119,17 +119,10 @@ func (s *server) open(level int) error {
 	if err != nil {
 		return err
 	}
-	var connection *endpoint
-	s.transport, err = transport.New(transport.Options{
-		Name: s.name, Log: log, Connect: func(receive func([]byte)) (transport.Endpoint, error) {
-			connection = c.network.connect(s.name, receive)
-			return connection, nil
-		},
-	})
+	s.transport, err = c.network.Connect(s.name, log)
 	if err != nil {
 		return err
 	}
-	connection.transport.Store(s.transport)
 	node := consensus.NewNode(consensus.Options{
 		Server: s.name, Network: s.transport, Logger: log, Loading: true, Seed: c.identifiers.Uint64(),
 		Mistakes: c.mistakes,
