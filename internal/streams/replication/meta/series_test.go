@@ -35,3 +35,27 @@ func TestSeriesGrowOnlyWithRestartsAndUpToALimit(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletionKeepsASeriesFromBeingForgotten(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "")
+	var ids []ID
+	createAfterAStart := func() {
+		l.ownSeries = series{}
+		ids = append(ids, l.do(request{Op: opCreate, Spec: stream(fmt.Sprint("S", len(ids)), 1)}).ID)
+	}
+	for range maxSeries {
+		createAfterAStart()
+	}
+	l.do(request{Op: opDelete, ID: ids[0]})
+	l.release(ids[0])
+	createAfterAStart()
+	if !l.state.disowns("n1", ids[0], 0) {
+		t.Error("the latest deletion is forgotten")
+	}
+	l.do(request{Op: opDelete, ID: ids[1]})
+	l.release(ids[1])
+	if !l.state.disowns("n1", ids[1], 0) {
+		t.Error("a stream of a forgotten series has left no tombstone")
+	}
+}

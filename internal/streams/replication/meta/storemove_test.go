@@ -138,3 +138,76 @@ func TestOnlyStreamsInTieredStoresReserveNoCapacity(t *testing.T) {
 		}
 	}
 }
+
+func TestStoreMoveOutlastsAChangeOfMembers(t *testing.T) {
+	t.Parallel()
+	l, id := newPair(t)
+	a := l.do(request{Op: opUpdate, ID: id, Spec: inStore(stream("S", 2, "x"), "lite")})
+	l.refuses(request{Op: opStoreMove, ID: id, Revision: a.Revision}, ErrInvalid)
+	report := func(done ...string) {
+		next := *a.StoreMove
+		next.Done = done
+		a = l.do(request{Op: opStoreMove, ID: id, Revision: a.Revision, StoreMove: &next})
+	}
+	report("n3")
+	if a.StoreOn("n3") != "lite" || a.StoreOn("n2") != "" || sorted(a.Unmoved()) != "n2" {
+		t.Errorf("halfway: %+v", a.StoreMove)
+	}
+	report("n2", "n3")
+	if a.StoreMove == nil {
+		t.Fatal("the move has ended, although a cancellation may bring n1 back")
+	}
+	a = l.converge(a)
+	if a.StoreMove != nil || a.Unmoved() != nil || a.StoreOn("n2") != "lite" || a.FormerStore() != "lite" {
+		t.Errorf("at the end: %+v", a)
+	}
+}
+
+func TestRedirectedStreamStaysUntilAnUpdateNamesAnotherStore(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "").withStores(map[string][]string{"n1": {"a", "b", "c", "d"}})
+	id := l.do(request{Op: opCreate, Spec: inStore(stream("S", 1), "a")}).ID
+	redirect := func(id ID, store string) request {
+		return request{Op: opRedirect, ID: id, Revision: l.Get(id).Revision, Name: store}
+	}
+	l.refuses(redirect(id, ""), ErrInvalid)
+	l.refuses(redirect(l.streamOn("UNNAMED", "n1").ID, "b"), ErrInvalid)
+	_, err := l.request("n1", redirect(id, "unknown"))
+	wantText(t, err, "store 'unknown' missing on ['n1']")
+	if a := l.do(redirect(id, "a")); a.StoreMove != nil {
+		t.Errorf("it moves to where it is: %+v", a.StoreMove)
+	}
+	outdated := redirect(id, "d")
+	l.do(redirect(id, "b"))
+	l.refuses(outdated, ErrConflict)
+	if a := l.do(redirect(id, "c")); a.StoreMove == nil || a.StoreMove.To != "" || a.FormerStore() != "a" {
+		t.Errorf("after two redirections: %+v", a)
+	}
+	for _, test := range [][2]string{{"a", "c"}, {"d", "d"}, {"a", "a"}} {
+		if a := l.do(request{Op: opUpdate, ID: id, Spec: inStore(stream("S", 1), test[0])}); a.Store != test[1] {
+			t.Errorf("an update that names %q leads to %q, want %q", test[0], a.Store, test[1])
+		}
+	}
+	l.state.cluster.Level = StoreLevel - 1
+	l.refuses(redirect(id, "b"), ErrInvalid)
+	l.refuses(request{Op: opStoreMove, ID: id, Revision: l.Get(id).Revision, StoreMove: new(StoreMove)}, ErrInvalid)
+}
+
+func TestServerHasAStoreIfItCanHoldTheStream(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "").withStores(map[string][]string{"n1": {"lite", "ram"}})
+	for _, test := range []struct {
+		spec  Spec
+		level int
+		want  bool
+	}{
+		{Spec{}, StoreLevel, true}, {Spec{Store: "lite"}, StoreLevel, true},
+		{Spec{Store: "ram"}, StoreLevel, false}, {Spec{Store: "ram", Memory: true}, StoreLevel, true},
+		{Spec{Store: "unknown"}, StoreLevel, false}, {Spec{Store: "unknown"}, StoreLevel - 1, true},
+	} {
+		l.state.cluster.Level = test.level
+		if got := l.HasStore(&test.spec, &l.peers["n1"].Info, new(PlacementError)); got != test.want {
+			t.Errorf("%+v at level %d: %v", test.spec, test.level, got)
+		}
+	}
+}
