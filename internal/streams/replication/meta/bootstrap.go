@@ -63,47 +63,76 @@ type bootstrap struct {
 	pending ID         // this server's proposal until it is refused or stored
 }
 
-// advance takes the next step towards a cluster ID.
+// advance takes the next step towards a cluster ID, and reports what holds it up.
 func (b *bootstrap) advance(ctx context.Context) {
-	topology := b.topology()
-	linked := b.network.Peers()
-	id := b.currentIdentity()
-	if id.Cluster == (ID{}) {
-		b.shareTopology(&topology)
+	err := b.joinOrFound(ctx)
+	if err == nil {
+		return
 	}
-	statuses := b.knownStatuses()
-
-	var err error
-	all := statuses
-	statuses, linked = withoutObservers(b.name, statuses, linked)
-	switch existing := clusterToJoin(statuses, linked, id.Promise.Cluster); {
-	case id.Cluster != ID{}:
-	case topology.Extends && id.Promise.Cluster == ID{}:
-		err = b.extend(ctx, &topology, all)
-	case topology.Single:
-		err = b.foundAlone(ctx, all[b.name].Info)
-	case existing != ID{}:
-		err = b.join(ctx, existing)
-	case b.accepted != nil:
-		err = b.found(ctx)
-	case b.checkMayFound() != nil:
-		err = b.checkMayFound()
-	case id.Promise.Cluster != ID{}:
-		err = b.checkPromise(ctx, id.Promise)
-	default:
-		var founders []consensus.Member
-		founders, err = chooseFounders(statuses, linked, time.Since(b.started) >= majorityAfter)
-		if err == nil {
-			err = b.propose(ctx, proposal{randomID(b.random), founders, offeringServers(statuses)})
-		}
-	}
-	if err != nil {
-		b.obstacle.Store(&err)
-	}
-	if err != nil && time.Since(b.started) >= majorityAfter && time.Since(b.reported) >= waitingReportInterval {
+	b.obstacle.Store(&err)
+	// Servers start at slightly different times, so a short wait is normal and needs no warning.
+	overdue := time.Since(b.started) >= majorityAfter
+	if overdue && time.Since(b.reported) >= waitingReportInterval {
 		b.reported = time.Now()
 		b.log.Warn("JetStream is waiting for its cluster", "reason", err)
 	}
+}
+
+// joinOrFound joins a cluster if there is one, and otherwise helps to found one. Its error says what is missing.
+func (b *bootstrap) joinOrFound(ctx context.Context) error {
+	topology := b.topology()
+	linked := b.network.Peers()
+	id := b.currentIdentity()
+	if id.Cluster != (ID{}) {
+		// The server has its ID, and only its replica is not open yet. maintain does that.
+		return nil
+	}
+	b.shareTopology(&topology)
+	all := b.knownStatuses()
+	voters, linkedVoters := withoutObservers(b.name, all, linked)
+	existing := clusterToJoin(voters, linkedVoters, id.Promise.Cluster)
+	hasPromised := id.Promise.Cluster != ID{}
+
+	switch {
+	case topology.Extends && !hasPromised:
+		// A leaf server joins its hub. One that has made a promise must keep it, since the proposer may count on it.
+		return b.extend(ctx, &topology, all)
+	case topology.Single:
+		// It has no routes or gateways, so there is nobody to wait for.
+		return b.foundAlone(ctx, all[b.name].Info)
+	case existing != ID{}:
+		// A connected server has a cluster, which may be the promised one. Joining comes first, so that no second
+		// cluster is founded beside it.
+		return b.join(ctx, existing)
+	default:
+		return b.helpToFound(ctx, id.Promise, voters, linkedVoters)
+	}
+}
+
+// helpToFound is the step of a server that has found no cluster to join. The promise is zero if it has made none.
+func (b *bootstrap) helpToFound(
+	ctx context.Context, promise proposal, voters map[string]status, linkedVoters []string,
+) error {
+	if b.accepted != nil {
+		// All founders have accepted this server's proposal, but storing it has failed. That write may have reached the
+		// disk, so the proposal can no longer be withdrawn, and the write is repeated.
+		return b.found(ctx)
+	}
+	if err := b.checkMayFound(); err != nil {
+		// Its damaged metadata is set aside, so a cluster exists. A new one would know none of its streams.
+		return err
+	}
+	if promise.Cluster != (ID{}) {
+		// It may take part in no other proposal until the proposer has withdrawn this one.
+		return b.checkPromise(ctx, promise)
+	}
+	// It is free. Every server works out the same founders, and only the first of them proposes.
+	majorityWillDo := time.Since(b.started) >= majorityAfter
+	founders, err := chooseFounders(voters, linkedVoters, majorityWillDo)
+	if err != nil {
+		return err
+	}
+	return b.propose(ctx, proposal{randomID(b.random), founders, offeringServers(voters)})
 }
 
 // shareTopology puts a topology into this server's status, which says that it has no metadata. nil takes it out.

@@ -231,24 +231,28 @@ func rank(first bool) int {
 // of them. The error is a [StepDownError].
 func (c *Cluster) Successors(leader string, candidates []string, preferred string, p Placement) ([]string, error) {
 	switch {
-	case preferred != "" && !slices.Contains(candidates, preferred) && preferred != leader:
-		return nil, StepDownError(`preferred server "` + preferred + `" not known`)
 	case preferred == leader:
+		// This comes first, because the candidates need not include the leader.
 		return nil, StepDownError(`preferred server "` + preferred + `" is already leader`)
+	case preferred != "" && !slices.Contains(candidates, preferred):
+		return nil, StepDownError(`preferred server "` + preferred + `" not known`)
 	}
 	servers := c.Servers()
-	next := slices.IndexFunc(servers, func(s Server) bool { return s.Name == leader }) + 1
+	afterLeader := slices.IndexFunc(servers, func(s Server) bool { return s.Name == leader }) + 1
+	ring := slices.Concat(servers[afterLeader:], servers[:afterLeader])
 	var suitable []string
-	for _, s := range slices.Concat(servers[next:], servers[:next]) {
-		matches := (p.Cluster == "" || p.Cluster == s.Cluster) && !slices.ContainsFunc(p.Tags, func(tag string) bool {
-			name, excluded := strings.CutPrefix(tag, "!")
-			return s.hasTag(name) == excluded
-		})
+	for _, s := range ring {
 		switch {
-		case s.Name == leader || !s.Online || !slices.Contains(candidates, s.Name):
+		case s.Name == leader || !slices.Contains(candidates, s.Name):
+			// It is not one of the servers that the caller can hand over to.
+		case !s.Online:
+			// It cannot take over now. If it is the preferred one, the others are tried instead.
 		case s.Name == preferred:
+			// The request names it, which outweighs the placement and its lame duck mode.
 			suitable = slices.Insert(suitable, 0, s.Name)
-		case matches && !s.LameDuck:
+		case s.LameDuck:
+			// It is about to stop, and would have to hand over again.
+		case p.allowsLeader(&s.ServerInfo):
 			suitable = append(suitable, s.Name)
 		}
 	}
@@ -256,6 +260,22 @@ func (c *Cluster) Successors(leader string, candidates []string, preferred strin
 		return nil, StepDownError("no replacement peer connected")
 	}
 	return suitable, nil
+}
+
+// allowsLeader reports whether a server matches the placement of a step-down. Unlike in matchesTags, excludeTag does
+// not count: it keeps only new streams away.
+func (p Placement) allowsLeader(server *ServerInfo) bool {
+	if p.Cluster != "" && p.Cluster != server.Cluster {
+		return false
+	}
+	for _, tag := range p.Tags {
+		name, excluded := strings.CutPrefix(tag, "!")
+		required := !excluded
+		if server.hasTag(name) != required {
+			return false
+		}
+	}
+	return true
 }
 
 // Room is what a server has left of its capacity, in bytes.

@@ -43,14 +43,7 @@ func (s *step) removeServer(name string) error {
 	if s.member(name) == nil && !givesUpStreams {
 		return ErrUnknownServer
 	}
-	remaining, online := 0, 0
-	for other := range s.servers {
-		if member := s.member(other); other != name && member != nil && !member.Observer {
-			remaining++
-			online += 1 - rank(s.online(other))
-		}
-	}
-	if online <= remaining/2 {
+	if !s.hasMajorityWithout(name) {
 		return ErrNoMajority
 	}
 	record := serverRecord{ServerInfo: s.servers[name].ServerInfo, Removed: true}
@@ -67,6 +60,24 @@ func (s *step) removeServer(name string) error {
 		}
 	}
 	return nil
+}
+
+// hasMajorityWithout reports whether more than half of the other voters are online. Otherwise the meta group could
+// commit nothing once the server has left it.
+func (s *step) hasMajorityWithout(server string) bool {
+	voters, online := 0, 0
+	for name := range s.servers {
+		member := s.member(name)
+		votes := member != nil && !member.Observer
+		if name == server || !votes {
+			continue
+		}
+		voters++
+		if s.online(name) {
+			online++
+		}
+	}
+	return online > voters/2
 }
 
 // evacuate moves streams off a server. A stream without a replacement goes on with fewer members, unless it has no

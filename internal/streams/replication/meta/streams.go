@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -91,82 +90,6 @@ func (s *step) adoptedAssignment(
 	return a, true, nil
 }
 
-func (s *step) update(id ID, spec Spec, leader string) (*Assignment, error) {
-	old, err := s.live(id)
-	if err != nil {
-		return nil, err
-	}
-	if spec.Account != old.Account || spec.Name != old.Name || spec.Memory != old.Memory {
-		return nil, fmt.Errorf("%w: a stream's account, name and storage type cannot change", ErrInvalid)
-	}
-	if _, err := s.check(&spec, id); err != nil {
-		return nil, err
-	}
-	a := old.withSpec(&spec)
-	move := !spec.Placement.Equal(old.Placement) && !spec.Placement.Equal(Placement{})
-	scale := spec.Replicas != old.Replicas
-	if err := s.checkStoreChange(old, &spec, move); err != nil {
-		return nil, err
-	}
-	members := old.Members
-	lacking := s.lackingNewStore(old, &spec)
-	switch {
-	case !move && !scale && len(lacking) == 0:
-	case old.Change != nil && old.Change.Move:
-		err = ErrMoveInProgress
-	case move && scale:
-		err = ErrMoveAndScale
-	case (move || len(lacking) > 0) && old.Change != nil:
-		err = ErrChangeInProgress
-	case move:
-		members, a.Cluster, err = s.chooseCluster(selection{spec: &spec, cluster: old.Cluster, prefer: old.Members})
-	case len(lacking) > 0:
-		keep := s.survivors(without(members, lacking...), leader, spec.Replicas)
-		members, err = s.choose(selection{spec: &spec, cluster: old.Cluster, keep: keep})
-		move = true
-	case spec.Replicas > len(members):
-		members, err = s.choose(selection{spec: &spec, cluster: old.Cluster, keep: members, prefer: old.Leaving})
-	default:
-		members = s.survivors(members, leader, spec.Replicas)
-	}
-	if err = cmp.Or(err, s.checkGrowth(old, &spec, members)); err != nil {
-		return nil, err
-	}
-	a.setMembers(old, members, move, s.now)
-	if a.Store != old.Store {
-		s.startStoreMove(a, old, s.sharedTarget(&spec, old.Members))
-	}
-	return a, s.putSpec(a)
-}
-
-// survivors returns at most a number of members, by preference the leader and those that are online.
-func (s *step) survivors(members []string, leader string, count int) []string {
-	members = slices.Clone(members)
-	slices.SortStableFunc(members, func(a, b string) int {
-		return cmp.Or(cmp.Compare(rank(a == leader), rank(b == leader)), s.onlineFirst(a, b))
-	})
-	return members[:min(count, len(members))]
-}
-
-// checkGrowth refuses a higher MaxBytes that a remaining member cannot reserve.
-func (s *step) checkGrowth(old *Assignment, spec *Spec, members []string) error {
-	for _, name := range members {
-		record := s.member(name)
-		if record == nil || !slices.Contains(old.Members, name) {
-			continue
-		}
-		growth := spec.MaxBytes
-		if old.Memory || !record.isTiered(old.Store) {
-			growth -= max(old.MaxBytes, 0)
-		}
-		capacity := record.capacityFor(spec)
-		if growth > 0 && capacity >= 0 && growth > capacity-s.reservedOn(&record.ServerInfo, spec.Memory) {
-			return &PlacementError{NoStorage: true}
-		}
-	}
-	return nil
-}
-
 func (s *step) delete(id ID) (*Assignment, error) {
 	old, err := s.live(id)
 	if err != nil {
@@ -249,45 +172,4 @@ func (s *step) replacePeer(id ID, server string, tags []string) (*Assignment, er
 	a.setMembers(old, members, true, s.now)
 	s.putAssignment(a)
 	return a, nil
-}
-
-func (s *step) cancelChange(id ID, config []byte, store string) (*Assignment, error) {
-	old, err := s.live(id)
-	if err != nil {
-		return nil, err
-	}
-	if old.Change == nil && old.StoreMove == nil {
-		return nil, ErrNoChange
-	}
-	a, members := old.clone(), old.Members
-	if old.Change != nil {
-		removed := func(name string) bool { return s.member(name) == nil }
-		members = slices.DeleteFunc(slices.Clone(old.Change.Members), removed)
-		a.Cluster = old.Change.Cluster
-		a.Replicas = old.Change.Replicas
-		a.Placement = old.Change.Placement
-	}
-	if len(members) == 0 {
-		return nil, ErrUnknownServer
-	}
-	if config != nil {
-		a.Config = config
-	}
-	if s.level >= StoreLevel {
-		a.Store = store
-	}
-	if old.StoreMove != nil || a.Store != old.Store {
-		if err := s.checkHasStore(&a.Spec, members); err != nil {
-			return nil, err
-		}
-	}
-	a.setMembers(old, members, false, s.now)
-	if a.Store != old.Store || old.MovesShared() {
-		shared := old.SharedStore
-		if shared == "" && a.Store != "" {
-			shared = s.sharedTarget(&a.Spec, members)
-		}
-		s.startStoreMove(a, old, shared)
-	}
-	return a, s.putSpec(a)
 }
