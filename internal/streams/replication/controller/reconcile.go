@@ -33,39 +33,32 @@ func (c *Copy) reconcile(ctx context.Context) error {
 	}
 }
 
-// converge is reconcile once the copy's data is known to be that of an assignment.
+// converge is reconcile once the copy's data is known to be that of an assignment. It takes one action after the other,
+// each for the latest assignment.
 func (c *Copy) converge(ctx context.Context, first *meta.Assignment) error {
 	for ctx.Err() == nil {
 		a := c.Assignment()
 		if a != first && (usesSharedStore(first) || usesSharedStore(a)) {
+			// With a shared store, the assignment also says which data is the stream. reconcileShared must settle that
+			// for the new one, so the round starts again.
 			return errOutdated
 		}
-		have, err := c.localState(ctx)
+		action, have, err := c.nextAction(ctx, a)
 		if err != nil {
 			return err
 		}
-		want := c.wanted(a)
-		action := Next(want, have)
-		if action == Join {
-			have.Better, err = c.holdsBetterCopy(ctx, a, have)
-			if err != nil {
-				return err
-			}
-			action = Next(want, have)
-		}
-		invariant.Check(action != Delete || a.Role(c.controller.server) == meta.Obsolete ||
-			c.controller.options.Mistakes.Has(DeletesLeaving), "only an obsolete copy is deleted")
 		if action != Shrink {
+			// shrinkTimeout counts only an unbroken wait to lead alone.
 			c.shrinking = time.Time{}
 		}
-		serves := action == Replicate || action == Serve
-		if !serves && action != Open {
+		if !continuesMove(action) {
 			c.endMove(ctx)
 		}
 		done, err := c.act(ctx, action, a, have)
-		if action == Replicate || serves && (err == nil || c.move.request.Load() != nil) {
+		if c.mayAdvanceMove(action, err) {
 			again := c.advanceMove(ctx, a)
 			if again {
+				// The move has closed the replica or ended an attempt, so the action's outcome is out of date.
 				continue
 			}
 		}
@@ -74,6 +67,63 @@ func (c *Copy) converge(ctx context.Context, first *meta.Assignment) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// nextAction finds the facts for [Next], and returns its decision with the state of the copy.
+func (c *Copy) nextAction(ctx context.Context, a *meta.Assignment) (Action, LocalState, error) {
+	have, err := c.localState(ctx)
+	if err != nil {
+		return Wait, have, err
+	}
+	want := c.wanted(a)
+	action := Next(want, have)
+	if action == Join {
+		// Joining overwrites the copy, so one with messages that an adopted stream lacks is kept as a stray instead.
+		// Finding that out reads the stored copy, which no other action needs.
+		have.Better, err = c.holdsBetterCopy(ctx, a, have)
+		if err != nil {
+			return Wait, have, err
+		}
+		action = Next(want, have)
+	}
+	invariant.Check(action != Delete || a.Role(c.controller.server) == meta.Obsolete ||
+		c.controller.options.Mistakes.Has(DeletesLeaving), "only an obsolete copy is deleted")
+	return action, have, nil
+}
+
+// continuesMove reports whether an attempt to move the replica to another store outlasts an action.
+func continuesMove(action Action) bool {
+	switch action {
+	case Replicate, Serve:
+		// The copy stays as it is, and advanceMove decides about the attempt.
+		return true
+	case Open:
+		// The move itself has closed the replica, and this opens it again. advanceMove then cleans up, or reports the
+		// failure.
+		return true
+	default:
+		// The copy stops serving, or is about to be replaced or deleted. The attempt must not go on reading it.
+		return false
+	}
+}
+
+// mayAdvanceMove reports whether a move between stores may take its next step, after an action with an outcome.
+func (c *Copy) mayAdvanceMove(action Action, outcome error) bool {
+	switch {
+	case action == Replicate:
+		// The replica runs, even if its service has failed or waits. It moves without that service.
+		return true
+	case action != Serve:
+		// The copy is not yet what its assignment asks for, and that comes first.
+		return false
+	case outcome == nil:
+		// The plain stream is served.
+		return true
+	default:
+		// A plain stream that is not served may have no frontend, so the move in its assignment waits. An operator's
+		// MoveOut does not, because the store must become empty.
+		return c.move.request.Load() != nil
+	}
 }
 
 // wanted returns what an assignment means for this server.
