@@ -157,36 +157,63 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 	return *at, d.writer.writeAndWait(ops...)
 }
 
-// loadLog reads and verifies the log, and returns the operations that repair it. Damage up to the position is cut off.
+// loadLog reads and verifies the log, and returns the operations that repair it. The replica needs only the entries
+// after its position, so damage up to there is cut off. If it may lack a later one, the error is one of isDamage.
 func (d *disk) loadLog(ctx context.Context, info *storage.LogInfo, at *position) (repairs []storage.Op, err error) {
 	switch {
 	case info == nil:
+		// The log is created together with the vote and the position, which exist.
 		return nil, fmt.Errorf("%w: the log is missing", errMalformed)
 	case info.Cut != nil && info.Cut.Acknowledged:
+		// The store has lost finished writes, so the replica may have confirmed entries that it no longer has.
 		return nil, fmt.Errorf("%w: the log has lost its end", errMalformed)
 	case info.Cut != nil:
+		// A crash has torn a write that nobody was told of. That is normal, and the store's note of it is cleared.
 		repairs = append(repairs, storage.Op{Kind: storage.Accept, Log: d.log.id})
 	}
 	d.log.reset(at)
 	if info.Count == 0 && info.Last <= at.index {
+		// The log is new or fully trimmed, and has never had an entry that is not applied.
 		return repairs, nil
 	}
-	first := info.First
+	first, err := d.log.scanPastAppliedDamage(ctx, info.First, at)
+	if err != nil {
+		return nil, err
+	}
+	_, last, _ := d.log.extent()
+	beginsTooLate := first > at.index+1 // entries between the position and the log are missing
+	lacksItsEnd := last != info.Last    // the store has had later entries, which the replica may have confirmed
+	endsTooEarly := last < at.index     // an entry is written before its steps (invariant 3), so some are lost
+	if beginsTooLate || lacksItsEnd || endsTooEarly {
+		return nil, fmt.Errorf("%w: the log has entries %d to %d, and %d is applied",
+			errMalformed, first, last, at.index)
+	}
+	if first != info.First {
+		// The scan has skipped damage, which is now removed from the store too.
+		repairs = append(repairs, storage.Op{Kind: storage.TruncateBefore, Log: d.log.id, Seq: first})
+	}
+	return repairs, nil
+}
+
+// scanPastAppliedDamage is scan, but starts again behind damaged entries that are applied. It returns the index at
+// which its last scan began.
+func (l *raftLog) scanPastAppliedDamage(ctx context.Context, first uint64, at *position) (uint64, error) {
 	for {
-		var damage *storage.DamageError
-		err = d.log.scan(ctx, first, at)
-		if !errors.As(err, &damage) || damage.Range.Last < first || damage.Range.Last > at.index {
-			break
+		err := l.scan(ctx, first, at)
+		damage, isDamaged := errors.AsType[*storage.DamageError](err)
+		switch {
+		case !isDamaged:
+			// The scan has succeeded, or has failed in a way that skipping records does not help with.
+			return first, err
+		case damage.Range.Last < first:
+			// The damage names no records of this scan, so nothing can be skipped.
+			return first, err
+		case damage.Range.Last > at.index:
+			// It reaches an entry that is not applied, and which the replica may have confirmed.
+			return first, err
 		}
 		first = damage.Range.Last + 1
 	}
-	if _, last, _ := d.log.extent(); err == nil && (first > at.index+1 || last != info.Last || last < at.index) {
-		err = fmt.Errorf("%w: the log has entries %d to %d, and %d is applied", errMalformed, first, last, at.index)
-	}
-	if first != info.First {
-		repairs = append(repairs, storage.Op{Kind: storage.TruncateBefore, Log: d.log.id, Seq: first})
-	}
-	return repairs, err
 }
 
 // scan rebuilds the table from the records from index first onwards.

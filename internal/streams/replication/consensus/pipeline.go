@@ -47,16 +47,20 @@ func (p *pipeline) AppendEntries(
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) (raft.AppendFuture, error) {
 	in := p.instance
-	if len(req.Entries) == 0 && in.commitFor(req.LeaderCommitIndex, req.PrevLogEntry) <= p.told {
+	tellsNothingNew := len(req.Entries) == 0 && in.commitFor(req.LeaderCommitIndex, req.PrevLogEntry) <= p.told
+	if tellsNothingNew {
 		if send, err := p.park(req); !send {
+			// There is news, with which the library calls again. Or, with an error, the pipeline has ended.
 			return nil, err
 		}
 	}
 	if p.ctx.Err() != nil || !in.replicatesTo(p.to, req.Term) {
+		// An earlier append has failed, or this replica no longer leads the follower. The error makes the library
+		// leave the pipeline.
 		return nil, errUnreachable
 	}
 	select {
-	case p.window <- struct{}{}:
+	case p.window <- struct{}{}: // waits while pipelineWindow appends are unanswered
 	case <-p.ctx.Done():
 		return nil, errUnreachable
 	}
@@ -71,24 +75,37 @@ func (p *pipeline) AppendEntries(
 	in.group.call(in.disk, p.to, f, callTicks, func(answer *frame) {
 		defer func() { <-p.window }()
 		in.record(p.to, req.Term, end, answer)
-		if answer == nil || answer.outcome != delivered {
-			p.cancel()
-			return
-		}
-		if answer.success && leavesNothingOut {
-			in.noteInStep(p.to, req.Term, future.start)
-		}
-		*resp = appendResponse(answer)
-		select {
-		case p.answered <- future:
-			if answer.success {
-				return
-			}
-		default:
-		}
-		p.cancel()
+		p.handleAnswer(future, answer, leavesNothingOut)
 	})
 	return future, nil
+}
+
+// handleAnswer passes a follower's answer, which is nil if there was none, to the library. It must not block.
+//
+// Each append continues the one before, so the pipeline ends with the first that fails. The library then sends single
+// appends until the follower accepts one.
+func (p *pipeline) handleAnswer(future *appendFuture, answer *frame, leavesNothingOut bool) {
+	if answer == nil || answer.outcome != delivered {
+		// The append has not reached the follower's log, so there is no response for the library.
+		p.cancel()
+		return
+	}
+	if answer.success && leavesNothingOut {
+		// The follower lacks only what is on its way, so it counts as current however distant it is.
+		p.instance.noteInStep(p.to, future.request.Term, future.start)
+	}
+	*future.response = appendResponse(answer)
+	select {
+	case p.answered <- future:
+	default:
+		// The library has stopped reading the answers, or is far behind. Waiting for it would block the node.
+		p.cancel()
+		return
+	}
+	if !answer.success {
+		// The follower has a later term, or a log that the append does not continue. The library reads which.
+		p.cancel()
+	}
 }
 
 // park waits until the library has a better request than the empty one, or that one should be sent after all.

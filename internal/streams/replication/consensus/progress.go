@@ -83,38 +83,57 @@ func (in *instance) noteRejoin() {
 	}
 }
 
-// updateProgress reports whether the follower has become full, or no longer is.
+// updateProgress applies the answer to a call of a term, which is nil if there was none. If the answer is a success,
+// the follower has the log up to match. It reports whether the follower has become full, or no longer is.
 func (in *instance) updateProgress(m Member, term, match uint64, answer *frame) (fullChanged bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	p := in.progressLocked(m)
-	if p.term == term && answer != nil && (answer.outcome == delivered || answer.outcome == noRoom) {
-		fullChanged = p.full != answer.full
-		p.full = answer.full
-	}
+	wasFull := p.full
 	switch {
 	case p.term != term:
-	case answer != nil && answer.outcome == delivered:
+		// The call is from an earlier term, and the follower's log may have been replaced since.
+	case answer == nil:
+		// Its server is down, or has not answered in time.
+		p.noteFailure()
+	case answer.outcome == delivered:
+		// The replica works, even if it has rejected the entries.
+		p.full = answer.full
 		p.contact = time.Now()
 		p.failingSince = time.Time{}
 		p.complete = answer.complete
 		p.reading = answer.reading
 		if answer.success {
+			// A heartbeat succeeds too, with a match of 0.
 			p.match = max(p.match, match)
 		}
 		if in.group.needsTick.Load() {
+			// The supervisor waits for something, perhaps for this follower to become current and get its vote.
 			in.group.poke()
+		}
+	case answer.outcome == noRoom:
+		// It has refused the entries for its quota, so the leader cannot count on it, but knows why.
+		p.full = answer.full
+		p.noteFailure()
+	case answer.outcome == otherMember:
+		// The server has a replica with another incarnation, so this member will never answer again (invariant 5).
+		p.noteFailure()
+		if !p.gone {
+			p.gone = true
+			in.group.poke() // the supervisor replaces the member
 		}
 	default:
-		if p.failingSince.IsZero() {
-			p.failingSince = time.Now()
-		}
-		if answer != nil && answer.outcome == otherMember && !p.gone {
-			p.gone = true
-			in.group.poke()
-		}
+		// The replica is not open, has stopped, or is of another generation. The answer says nothing about its quota.
+		p.noteFailure()
 	}
-	return fullChanged
+	return p.full != wasFull
+}
+
+// noteFailure keeps the time of the first failure in a row, from which refusalLimit counts.
+func (p *progress) noteFailure() {
+	if p.failingSince.IsZero() {
+		p.failingSince = time.Now()
+	}
 }
 
 // responsive reports whether a leader can count on a member.

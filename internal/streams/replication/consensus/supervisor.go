@@ -11,11 +11,6 @@ import (
 )
 
 const (
-	// leaderSilence is how long a follower waits for a leader whose server is up. Heartbeats come at least twice as
-	// often.
-	leaderSilence = 10 * time.Second
-	// commitLimit is how long a leader waits for an entry to be committed before it gives way.
-	commitLimit = 8 * time.Second
 	// campaignStagger is the head start of each voter over the next when there is no leader.
 	campaignStagger = 750 * time.Millisecond
 	// After an election without a winner, a voter waits between once and twice a pause that grows.
@@ -79,48 +74,72 @@ func (g *Group) do(ctx context.Context, command func(*supervisor) error) error {
 // inspect takes the actions that are due, and reports whether it wants to run again at the next tick.
 func (s *supervisor) inspect() (needsTick bool) {
 	if s.ctx.Err() != nil {
+		// The group is closing, so nothing may be started.
 		return false
 	}
-	if s.disk.Load().writer.failure() != nil && !s.recover() {
-		return true
+	if s.disk.Load().writer.failure() != nil {
+		// The store has failed, and the replica stays silent until it is reloaded (invariant 6).
+		resumed := s.recover()
+		if !resumed {
+			return true
+		}
 	}
+
+	// These may stop the instance, or make the replica a new member. So they come before the instance is looked at.
 	s.adoptGeneration()
 	s.superviseRollback()
 	s.superviseHistory()
 	s.superviseQuota()
-	needsTick = s.superviseCatchUp()
+	catchUpNeedsTick := s.superviseCatchUp()
+
 	in := s.instance.Load()
 	if reason := s.reasonToRestart(in); reason != "" {
 		s.logger.Debug("Starting a Raft instance", "reason", reason)
 		in = s.restart()
 	}
 	if in == nil {
+		// The restart has failed, or the group is closing. After a failure, the next inspection recovers.
 		return true
 	}
-	s.mu.Lock()
-	p := s.proposer
-	s.mu.Unlock()
-	if p != nil && !in.leads(p.term) {
-		s.applying.Lock()
-		if s.currentProposer() == p {
-			s.resignLocked(s.ctx)
-		}
-		s.applying.Unlock()
-	}
+
+	s.resignIfDeposed(in)
 	s.superviseProvisional()
 	s.maintainLog(in)
 	s.superviseScrub(in)
-	needsTick = s.superviseProbation(in) || needsTick
+	probationNeedsTick := s.superviseProbation(in)
+	roleNeedsTick := s.superviseRole(in)
+	return catchUpNeedsTick || probationNeedsTick || roleNeedsTick
+}
+
+// resignIfDeposed ends the leader epoch if the library no longer leads in its term. Otherwise the machine would learn
+// that only when the next epoch begins, which may be never.
+func (s *supervisor) resignIfDeposed(in *instance) {
+	p := s.currentProposer()
+	if p == nil || in.leads(p.term) {
+		return
+	}
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	if s.currentProposer() == p { // the next epoch may have begun during the wait for the lock
+		s.resignLocked(s.ctx)
+	}
+}
+
+// superviseRole does the work of a leader, of a follower, or of a replica that has no leader.
+func (s *supervisor) superviseRole(in *instance) (needsTick bool) {
 	switch {
 	case in.raft().State() == raft.Leader:
+		// It is elected, and begins its epoch or looks after the members.
 		s.foundLeader()
-		return s.lead(in) || needsTick
+		return s.lead(in)
 	case in.leader() != Member{}:
+		// It follows. The library must not give that leader up only because a congested link delays its heartbeats.
 		s.foundLeader()
 		in.keepLeader()
-		return needsTick
+		return false
 	default:
-		return s.seekLeader(in) || needsTick
+		// It knows no leader. The library would wait for its long timeout, so the supervisor starts the election.
+		return s.seekLeader(in)
 	}
 }
 
@@ -128,52 +147,6 @@ func (g *Group) currentProposer() *proposer {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.proposer
-}
-
-// reasonToRestart says why the instance must be replaced, or returns "".
-func (s *supervisor) reasonToRestart(in *instance) string {
-	if in == nil {
-		return "none is running"
-	}
-	in.mu.Lock()
-	retired := in.retired
-	lost := in.lost
-	heard := in.heard
-	in.lost = ""
-	in.mu.Unlock()
-	if retired != "" {
-		return retired
-	}
-	if in.raft().State() != raft.Leader {
-		switch leader := in.leader(); {
-		case lost != "" && (leader.Server == lost || leader.Server == "" && in.raft().State() == raft.Follower):
-			s.lostLeader = lost
-			return "the leader is gone"
-		case leader.Server != "" && leader != in.self &&
-			(time.Since(heard) > leaderSilence && !s.node.congested(leader.Server, leaderSilence) ||
-				!s.node.Up(leader.Server)):
-			s.lostLeader = leader.Server
-			return "the leader is silent"
-		case time.Since(in.started) > backstopTimeout/2 && in.canCampaign() && in.isSoleVoter() && in.abstains():
-			return "the library would elect a replica on probation"
-		}
-		return ""
-	}
-	s.mu.Lock()
-	p, incomplete := s.proposer, s.position.incomplete()
-	stuck := p != nil && len(p.proposed) > 0 && time.Since(p.since) > commitLimit
-	s.mu.Unlock()
-	members := in.disk.log.latest()
-	switch {
-	case incomplete && (p != nil || len(members.list) > 1):
-		return "the leader must catch up"
-	case !members.hasQuorum(in.responsive):
-		return "the leader has lost its majority"
-	case in.waitsForNetwork(members):
-	case stuck || p == nil && s.beginTerm == in.raft().CurrentTerm() && time.Since(s.beginTime) > commitLimit:
-		return "the leader commits nothing"
-	}
-	return ""
 }
 
 // halt stops the instance, ends the leader epoch, and waits for the instance's writes.

@@ -29,47 +29,72 @@ func (g *Group) Transfer(ctx context.Context, server string) error {
 		return ErrNotLeader
 	}
 	if server == g.node.server {
+		// This replica leads already, as the caller wants.
 		return nil
 	}
-	in := p.instance
-	to, err := g.successor(in, server)
+	to, err := g.successor(p.instance, server)
 	if err != nil {
 		return err
 	}
+	// New steps are held back, so that the log stops growing and the successor can reach its end. If the transfer
+	// fails, they are proposed after all.
 	if err := g.pause(p); err != nil {
 		return err
 	}
 	defer g.resume(p)
 
 	limit := transferTimeout + transferRoundTrips*g.node.RoundTrip(to.Server)
-	err = g.await(ctx, limit, func() bool {
-		g.mu.Lock()
-		drained := len(p.proposed) == 0
-		g.mu.Unlock()
-		_, last, _ := in.disk.log.extent()
-		return !in.leads(p.term) || drained && in.progressOf(to).match >= last
-	})
-	if err != nil {
+	if err := g.await(ctx, limit, func() bool { return g.isReadyForTransfer(p, to) }); err != nil {
 		return fmt.Errorf("waiting for %s to have the whole log: %w", to.Server, err)
 	}
-	if in.leads(p.term) {
-		answer := g.ask(ctx, in.disk, to, &frame{kind: kindTransfer, term: p.term}, callTicks)
+	// A replica that was deposed meanwhile has nothing to hand over, and only waits for the next leader.
+	if p.instance.leads(p.term) {
+		// The successor campaigns at once, without a pre-vote.
+		answer := g.ask(ctx, p.instance.disk, to, &frame{kind: kindTransfer, term: p.term}, callTicks)
 		if answer == nil || answer.outcome != delivered {
 			return fmt.Errorf("%s did not accept leadership: %w", to.Server, errors.Join(ErrNoPeer, ctx.Err()))
 		}
 	}
-	err = g.await(ctx, limit, func() bool {
-		now := g.instance.Load()
-		if now == nil || g.currentProposer() != nil {
-			return false
-		}
-		leader := now.leader()
-		return leader.Server != "" && leader != now.self && g.currentPosition().leaderEpoch != p.leaderEpoch
-	})
-	if err != nil {
+	if err := g.await(ctx, limit, func() bool { return g.followsSuccessorOf(p) }); err != nil {
 		return fmt.Errorf("waiting for %s to lead: %w", to.Server, err)
 	}
 	return nil
+}
+
+// isReadyForTransfer reports whether a paused leader has no more reason to wait before it hands over to a member.
+func (g *Group) isReadyForTransfer(p *proposer, to Member) bool {
+	g.mu.Lock()
+	uncommitted := len(p.proposed)
+	g.mu.Unlock()
+	in := p.instance
+	_, last, _ := in.disk.log.extent()
+	switch {
+	case !in.leads(p.term):
+		// It was deposed, so its entries will get no further.
+		return true
+	case uncommitted > 0:
+		// Their steps would fail with ErrUnknown if the leader changed now.
+		return false
+	default:
+		// With a shorter log than this replica, the successor could lose the election.
+		return in.progressOf(to).match >= last
+	}
+}
+
+// followsSuccessorOf reports whether another replica serves in place of the leader that had a proposer.
+func (g *Group) followsSuccessorOf(p *proposer) bool {
+	in := g.instance.Load() // the supervisor may have replaced that of the proposer
+	if in == nil || g.currentProposer() != nil {
+		// This replica is between two instances, or its machine still leads.
+		return false
+	}
+	leader := in.leader()
+	if leader.Server == "" || leader == in.self {
+		// The election is not over, or this replica has won it again.
+		return false
+	}
+	// The new leader serves only once the entry that begins its epoch is committed (invariant 2).
+	return g.currentPosition().leaderEpoch != p.leaderEpoch
 }
 
 // CheckTransfer returns the error with which a Transfer to another server would fail at once, or an error if the
