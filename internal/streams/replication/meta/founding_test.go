@@ -136,6 +136,17 @@ func TestMajorityFoundsAClusterAfterAWaitAndTheRestJoinsLater(t *testing.T) {
 	})
 }
 
+func TestServerNoticesAChangeOfItsRoutesPromptly(t *testing.T) {
+	inCluster(t, "ab", func(t *testing.T, c *testCluster) {
+		var single atomic.Bool
+		c.changeTopology("a", func(t *Topology) { t.Single = single.Load() })
+		c.start("a")
+		pass(statusInterval + 10*time.Millisecond)
+		single.Store(true)
+		c.within(3*pollInterval, "the founding", c.servers["a"].Current)
+	})
+}
+
 func TestFoundingWaitsForWhatAServerAsksFor(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*Topology){
@@ -516,6 +527,32 @@ func TestServerWithAPromiseNeitherExtendsAHubNorFoundsAClusterAlone(t *testing.T
 				}
 			})
 		})
+	}
+}
+
+func TestFormatLevelWaitsForEveryServerThatIsNotRemoved(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "", "", "")
+	register := func(want int) {
+		t.Helper()
+		l.must((*step).registerServers)
+		if got := l.Level(); got != want {
+			t.Errorf("the level is %d, want %d", got, want)
+		}
+	}
+	l.state.cluster.Level = 1
+	l.peers["n4"] = &peer{status: status{Info: ServerInfo{Name: "n4", Level: 1}}, known: true, member: true}
+	register(1)
+	l.setOnline(false, "n4")
+	l.change("n3", func(s *ServerInfo) { s.Level = 2 })
+	register(1)
+	l.remove("n4")
+	register(2)
+	l.change("n3", func(s *ServerInfo) { s.Level = SharedMoveLevel })
+	register(SharedMoveLevel - 1) // only a move into or out of a shared store raises it further
+	l.change("n3", func(s *ServerInfo) { s.Level = FormatLevel })
+	if l.Level() != SharedMoveLevel-1 || !l.state.allKnow(SharedMoveLevel) {
+		t.Errorf("the level is %d with %+v", l.Level(), l.Servers())
 	}
 }
 

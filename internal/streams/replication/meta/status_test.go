@@ -153,7 +153,7 @@ func TestEachServerKnowsTheSumsOfTheOthersUsage(t *testing.T) {
 		}
 		a := newAccountant(c.servers["a"], times(100, "A", "R1"))
 		b := newAccountant(c.servers["b"], times(1, "A", "R1"), times(2, "A", "R3"), times(3, "B", ""))
-		newAccountant(c.servers["c"], times(10, "A", "R1"))
+		third := newAccountant(c.servers["c"], times(10, "A", "R1"))
 		c.within(2*statusInterval, "the sums", a.knows(times(11, "A", "R1"), times(2, "A", "R3"), times(3, "B", "")))
 		c.soon("the sums", b.knows(times(110, "A", "R1")))
 		before := a.count()
@@ -165,6 +165,14 @@ func TestEachServerKnowsTheSumsOfTheOthersUsage(t *testing.T) {
 		b.set(times(5, "A", "R1"), times(1, "C", ""))
 		c.servers["b"].RefreshUsage()
 		c.soon("the refreshed sums", a.knows(times(15, "A", "R1"), times(1, "C", "")))
+		before = a.count()
+		third.set(times(10, "A", "R1"), Usage{Account: "A", Tier: "R9"})
+		pass(2 * statusInterval)
+		third.set(times(10, "A", "R1"))
+		pass(2 * statusInterval)
+		if n := a.count() - before; n != 2 {
+			t.Errorf("%d updates for two changes of one account", n)
+		}
 		want := []Room{{1000, 800}, {1000, 988}, {1000, 980}}
 		if got := c.servers["a"].Room(new(Spec)); !reflect.DeepEqual(got, want) {
 			t.Errorf("the servers have room for %v, want %v", got, want)
@@ -280,6 +288,7 @@ func TestReleaseIsReportedWhenThereIsALeaderAgain(t *testing.T) {
 		if !b.Disowns(id) {
 			t.Error("the deletion is forgotten")
 		}
+		b.Release(c.assigned(b.Create(t.Context(), stream("KEPT", 1, "b"), "")).ID) // it is not obsolete
 		before := b.Status().LastIndex
 		pass(2 * repairInterval)
 		if n := b.Status().LastIndex - before; n > 0 {

@@ -526,3 +526,52 @@ func TestOnlySettledStreamsWithoutANamedClusterFollowItsNewName(t *testing.T) {
 		}
 	}
 }
+
+func TestChangeOfManyLargeStreamsIsDividedIntoSteps(t *testing.T) {
+	t.Parallel()
+	const streams = 3
+	for name, test := range map[string]struct {
+		store  string
+		change func(*leader) (decide func(*step) error)
+	}{
+		"a new name of the cluster": {"", func(l *leader) func(*step) error {
+			l.change("n1", func(s *ServerInfo) { s.Cluster = "B" })
+			l.change("n2", func(s *ServerInfo) { s.Cluster = "B" })
+			return (*step).followClusterNames
+		}},
+		"a new owner of the store": {"db", func(l *leader) func(*step) error {
+			l.change("n1", func(s *ServerInfo) { s.SharedStores = nil })
+			l.change("n2", func(s *ServerInfo) { s.SharedStores = []string{"db"} })
+			l.must(func(s *step) error { return s.assignStores(s.now) })
+			return (*step).followStores
+		}},
+		"the release of their copies": {"", func(l *leader) func(*step) error {
+			released := make(map[ID]uint64)
+			for _, a := range l.All() {
+				released[a.ID] = l.converge(l.do(request{Op: opUpdate, ID: a.ID, Spec: onServerTwo(a.Spec)})).Revision
+			}
+			return func(s *step) error {
+				s.release("n1", released)
+				return nil
+			}
+		}},
+	} {
+		l := newSharingLeader(t)
+		for i := range streams {
+			spec := inStore(stream(fmt.Sprint("S", i), 1, "one"), test.store)
+			spec.Config = make([]byte, maxStepBytes/2)
+			l.do(request{Op: opCreate, Spec: spec})
+		}
+		decide := test.change(l)
+		before := l.state.cluster.Revision
+		l.must(decide)
+		if steps := l.state.cluster.Revision - before; steps != 2 || l.All()[0].Revision <= before {
+			t.Errorf("%s took %d steps", name, steps)
+		}
+	}
+}
+
+func onServerTwo(spec Spec) Spec {
+	spec.Placement.Tags = []string{"two"}
+	return spec
+}
