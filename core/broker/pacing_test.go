@@ -119,7 +119,8 @@ func (f *pacedFlood) read(lines string) (took time.Duration, trips int64) {
 	began, earlierTrips := time.Now(), f.plugin.trips.Load()
 	f.reads++
 	f.publisher.say("%sPING\r\n", lines)
-	f.publisher.wait(f.t, "PONG", func(got []byte) bool { return strings.Count(string(got), "PONG") == f.reads })
+	// Only whole lines count, since the random keys in INFO can contain "PONG".
+	f.publisher.wait(f.t, "PONG", func(got []byte) bool { return strings.Count(string(got), "PONG\r\n") == f.reads })
 	return time.Since(began), f.plugin.trips.Load() - earlierTrips
 }
 
