@@ -60,14 +60,10 @@ func (t *tap) TryWrite(bufs [][]byte) (int, error) {
 }
 
 func (t *tap) Write(bufs [][]byte) (int, error) {
-	t.mu.Lock()
-	for t.stuck && !t.closed {
-		t.changed.Wait()
-	}
-	t.mu.Unlock()
 	total := 0
 	for _, b := range bufs {
 		for len(b) > 0 {
+			t.awaitRelease()
 			n, err := t.TryWrite([][]byte{b})
 			total += n
 			if err != nil {
@@ -77,6 +73,15 @@ func (t *tap) Write(bufs [][]byte) (int, error) {
 		}
 	}
 	return total, nil
+}
+
+// awaitRelease blocks while the transport is held. A write that spun instead would keep virtual time from passing.
+func (t *tap) awaitRelease() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for t.stuck && !t.closed {
+		t.changed.Wait()
+	}
 }
 
 func (t *tap) Interrupt() {
