@@ -219,17 +219,6 @@ func (s *testServer) online() (names string) {
 	return names
 }
 
-// lead makes a server the leader.
-func (c *testCluster) lead(name string) *testServer {
-	c.t.Helper()
-	s := c.servers[name]
-	if !s.IsLeader() {
-		c.check(s.StepDown(c.t.Context(), name, Placement{}))
-		c.awaitMembers()
-	}
-	return s
-}
-
 // logged fails the test unless so many lines of all servers' logs contain a text.
 func (c *testCluster) logged(lines int, text string) {
 	c.t.Helper()
