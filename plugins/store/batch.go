@@ -242,6 +242,12 @@ func (s *Store) submitToDriver(pb *pendingBatch) error {
 	return err
 }
 
+// awaitSubmission waits for a submission to the driver that is in progress.
+func (s *Store) awaitSubmission() {
+	s.submitMu.Lock()
+	defer s.submitMu.Unlock()
+}
+
 // onDriverDone is the driver's completion callback for a batch.
 func (s *Store) onDriverDone(pb *pendingBatch, err error) {
 	s.ahead.exclude(pb.batch.Ops) // even a batch that has failed may be applied

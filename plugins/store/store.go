@@ -281,7 +281,7 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	s.cancel()
 	<-s.recoveryDone
 	s.drainers.Wait()
-	awaitRelease(&s.submitMu) // a submission to the driver may still use its batch
+	s.awaitSubmission() // a submission to the driver may still use its batch
 	s.ahead.close()
 	state, err := s.inner.Close(ctx)
 	var left []batchFailure
@@ -294,12 +294,6 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	s.mu.Unlock()
 	s.reportFailures(left)
 	return state, errors.Join(waitErr, err)
-}
-
-// awaitRelease returns when the current holder of a lock has released it.
-func awaitRelease(lock sync.Locker) {
-	lock.Lock()
-	defer lock.Unlock()
 }
 
 // setPhaseLocked changes the phase, unless the store is closed.
