@@ -12,7 +12,8 @@ type Message struct {
 	Reply   []byte // empty for none
 	// HeaderSize is the length of the header block at the start of Payload.
 	HeaderSize int
-	// Payload is the header block and the body. CRLF follows it within its capacity.
+	// Payload is the header block and then the body, whereas codec.Message.Payload is only the body. Use
+	// [Message.Header] and [Message.Body] to get one of them. CRLF follows it within its capacity.
 	Payload []byte
 	// Tag is that of the service's subscription which matched.
 	Tag uint32

@@ -30,7 +30,8 @@ type Message struct {
 	// Subject and Reply have no blanks or line breaks. Reply may be empty.
 	Subject, Reply []byte
 	// Header is empty, or a NATS header block from "NATS/1.0" to its blank line.
-	Header  []byte
+	Header []byte
+	// Payload is only the body, whereas broker.Message.Payload begins with the header block.
 	Payload []byte
 }
 
