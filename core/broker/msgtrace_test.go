@@ -118,7 +118,7 @@ func TestTraceOnlyMessageIsNotDeliveredWhenATransformRemovesItsHeaders(t *testin
 	if want := "MSG in.b 1 1\r\n2\r\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	r.expect(t, "$G t in:in.a eg:test:replaced", "$G t in:in.b eg:test:replaced")
+	r.expect(t, "$G t in:in.a eg:test:replaced eg:in.*", "$G t in:in.b eg:test:replaced")
 }
 
 func TestTraceShowsBlockingTransformsInOrderWithOtherMessages(t *testing.T) {

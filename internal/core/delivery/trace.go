@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 )
 
@@ -11,7 +12,11 @@ import (
 func (s *Source) mayTrace(m *Message) bool { return m.HeaderSize > 0 && s.mayRequestTrace(m.Header()) }
 
 func (s *Source) mayRequestTrace(block []byte) bool {
-	return s.dispatcher.traceHandler.Load() != nil && msgtrace.MayRequest(block, s.account.Trace() != nil)
+	if s.dispatcher.traceHandler.Load() == nil {
+		// This server reports nothing, but it must not deliver a message that another server only traces.
+		return s.peer != nil && header.Get(block, msgtrace.HopHeader) != nil && msgtrace.MayRequest(block, false)
+	}
+	return msgtrace.MayRequest(block, s.account.Trace() != nil)
 }
 
 // withTrace calls deliver and, if m is traced, records its path and publishes the trace.

@@ -51,11 +51,17 @@ func (s *Source) deliverTracedOutput(e *matchEntry, m *Message, published []byte
 	if !s.trace.HasMapping() && (s.account.Mappings().Find(published) != nil || !bytes.Equal(e.subject, published)) {
 		s.trace.Mapped(e.subject)
 	}
+	if s.trace.Only {
+		// A transform may have removed these headers, without which other servers would deliver the message.
+		addressed := m.withHeader(msgtrace.DestHeader, s.trace.Destination)
+		only := addressed.withHeader(msgtrace.OnlyHeader, "true")
+		return s.deliverTraceable(e, &only)
+	}
 	if msgtrace.Requested(m.Header()) {
 		return s.deliverTraceable(e, m)
 	}
-	// A transform has removed the header, so other servers would deliver the message as an ordinary one.
-	return s.trace.Only || s.untraced(func() bool {
+	// A transform has removed the header, so the message continues as an ordinary one.
+	return s.untraced(func() bool {
 		defer s.output.endRun()
 		return s.deliverStored(e, m).accepted
 	})

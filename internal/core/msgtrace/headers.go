@@ -13,7 +13,7 @@ const (
 	DestHeader   = "Nats-Trace-Dest"
 	OriginHeader = "Nats-Trace-Origin-Account"
 	HopHeader    = "Nats-Trace-Hop"
-	onlyHeader   = "Nats-Trace-Only"
+	OnlyHeader   = "Nats-Trace-Only"
 	acceptHeader = "Accept-Encoding"
 )
 
@@ -56,7 +56,7 @@ func (h Headers) lookup(name string) (string, bool) {
 
 // TraceOnly reports whether the message is to be traced but not delivered.
 func (h Headers) TraceOnly() bool {
-	switch strings.ToLower(h.Get(onlyHeader)) {
+	switch strings.ToLower(h.Get(OnlyHeader)) {
 	case "1", "true", "on":
 		return true
 	}

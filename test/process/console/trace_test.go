@@ -3,9 +3,13 @@
 package console
 
 import (
+	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 )
 
@@ -26,9 +30,8 @@ func TestTraceDeliversNothingAndIsAudited(t *testing.T) {
 	expectText(t, events, `"action":"trace","user":"clerk"`)
 	clerk.act("trace", message("orders.eu", [2]string{"Nats-Trace-Only", "false"})).is(http.StatusBadRequest)
 	clerk.act("trace", message("orders.eu", [2]string{"Nats-Trace-Dest", "trace disabled"})).is(http.StatusBadRequest)
-	refused := clerk.act("trace", message("orders.us"))
-	if refused.check(http.StatusOK, "Permissions Violation") != nil {
-		refused.is(http.StatusForbidden, "Permissions Violation") // the server reports it in both ways at once
+	for range 20 { // the server sends an error and the trace, which race in the client
+		clerk.act("trace", message("orders.us")).ok(`"type":"in"`, "Permissions Violation")
 	}
 	s.login("mute").act("trace", message("orders.eu")).is(http.StatusForbidden, "publish to _INBOX.")
 	s.login("other").act("trace", message("orders.eu")).ok(`"acc":"OTHER"`)
@@ -48,6 +51,50 @@ func TestTraceIsRefusedWhereTheMessageWouldTakeEffect(t *testing.T) {
 	b := untraced.browser()
 	b.logIn(object{}).ok()
 	b.act("trace", object{"subject": "orders"}).is(http.StatusConflict, "no system account")
+}
+
+// hubWithLeaf starts a hub, and a leaf node in its account SHOP.
+func hubWithLeaf(t *testing.T, hubConfig, leafConfig string) (hub, leaf *site) {
+	listen := freeport.Addr(t)
+	hub = start(t, loginOn+accounts("")+hubConfig+fmt.Sprintf("\nleafnodes { listen: %q }", listen))
+	remote := fmt.Sprintf(`leafnodes { remotes: [{url: "nats://app:pw@%s"}] }`, listen)
+	return hub, start(t, patient+leafConfig+"\n"+remote)
+}
+
+func TestTraceIsNotDeliveredByAServerWithoutASystemAccount(t *testing.T) {
+	t.Parallel()
+	hub, leaf := hubWithLeaf(t, "", "no_sys_acc: true")
+	orders := natsgo.Subscribe(t, natsgo.Connect(t, leaf.URL("")), "orders")
+	b := hub.login("app")
+	await(t, func() error {
+		return b.act("trace", object{"subject": "orders", "payload": []byte("traced")}).check(http.StatusOK, `"hop":"1"`)
+	})
+	natsgo.Publish(t, hub.client("app"), "orders", "real")
+	expectText(t, orders, "real")
+}
+
+func TestTraceContinuesBehindATransformThatRemovesHeaders(t *testing.T) {
+	t.Parallel()
+	for name, headers := range map[string]string{
+		"all":         `{}`,
+		"all but one": `{"Nats-Trace-Dest": msg.headers.get("Nats-Trace-Dest") ?? "trace disabled"}`,
+	} {
+		for _, hook := range []string{"publish", "deliver"} {
+			t.Run(name+" on "+hook, func(t *testing.T) {
+				t.Parallel()
+				script := filepath.Join(t.TempDir(), "strip.ts")
+				must(t, os.WriteFile(script, fmt.Appendf(nil, "export default (msg) => ({headers: %s})", headers), 0o600))
+				hub, leaf := hubWithLeaf(t, fmt.Sprintf(
+					`transforms: [{name: strip, script: %q, on: %s, subjects: orders, limits: {timeout: "1m"}}]`,
+					script, hook), "")
+				orders := natsgo.Subscribe(t, natsgo.Connect(t, leaf.URL("")), "orders")
+				b, traced := hub.login("app"), object{"subject": "orders", "payload": []byte("traced")}
+				await(t, func() error { return b.act("trace", traced).check(http.StatusOK, "2 of 2", `"sub":"orders"`) })
+				natsgo.Publish(t, hub.client("app"), "orders", "real")
+				expectText(t, orders, "real")
+			})
+		}
+	}
 }
 
 func TestOnlyTheAdministratorClosesAConnection(t *testing.T) {

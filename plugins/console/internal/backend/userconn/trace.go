@@ -20,10 +20,35 @@ func (c *Conn) Trace(ctx context.Context, m *nats.Msg, more func(event []byte) b
 	watched, stop := c.watch(ctx, publishTo(destination))
 	defer stop()
 	err := c.await(watched, traced, events, func(event *nats.Msg) bool { return more(event.Data) })
-	if _, refused := errors.AsType[*Refusal](context.Cause(watched)); refused && err != nil {
+	if isRefusal(err) && !isRefusal(context.Cause(watched)) {
+		return awaitAfterRefusal(watched, events, more, err)
+	}
+	if isRefusal(err) {
 		return &Refusal{"to trace a message, the user must also be allowed to publish to " + c.inboxPrefix() + ".>"}
 	}
 	return err
+}
+
+func isRefusal(err error) bool {
+	_, refused := errors.AsType[*Refusal](err)
+	return refused
+}
+
+// awaitAfterRefusal reads the events of a message that permissions or a transform have refused. They follow the
+// server's error, and show the steps that have led to it. Without them, it returns the refusal.
+func awaitAfterRefusal(ctx context.Context, events <-chan *nats.Msg, more func([]byte) bool, refusal error) error {
+	ctx, cancel := context.WithTimeout(ctx, refusalDelay)
+	defer cancel()
+	for {
+		select {
+		case event := <-events:
+			if !more(event.Data) {
+				return nil
+			}
+		case <-ctx.Done():
+			return refusal
+		}
+	}
 }
 
 // inboxPrefix returns the user's prefix of reply subjects.
