@@ -157,6 +157,7 @@ export interface TraceStep {
   name?: string;
   acc?: string;
   subj?: string;
+  from?: string;
   to?: string;
   hop?: string;
   sub?: string;

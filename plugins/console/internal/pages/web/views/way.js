@@ -16,6 +16,9 @@ const links = new Map([[1, "Route"], [2, "Gateway"], [4, "Leaf node connection"]
 /** @type {Record<string, Tone | undefined>} */
 const verdictTones = { unchanged: "ok", replaced: "ok", dropped: "warn", rejected: "bad", failed: "bad" };
 
+const silence =
+  "It is slow, or has no system account. Without one, nats-server and releases up to 0.10 deliver the message.";
+
 const omissions = h(
   "p.second",
   {},
@@ -68,6 +71,38 @@ function stepNode(step) {
   return node("Subscriber", name || `Connection ${cid}`, outcome, subscription, error);
 }
 
+/** @param {TraceStep} step */
+function entersAnotherAccount(step) {
+  return step.type === "se" || step.type === "si";
+}
+
+/**
+ * Reports whether a step lies behind an export or an import. Without allow_trace none does, and the next step is
+ * another destination in the publisher's account.
+ * @param {TraceStep} step
+ * @param {TraceStep} crossing
+ * @param {{account?: string, subject?: string}} origin of the message, before the crossing
+ */
+function liesBehind(step, crossing, origin) {
+  if (step.transform) return false; // a trace has only those of its own account
+  if (step.type === "eg") return (step.acc ?? origin.account) === crossing.acc;
+  // The other steps do not say in which account they are, so only a new subject tells.
+  const subject = step.type === "js" ? step.subject : step.from;
+  return subject === crossing.to && subject !== origin.subject;
+}
+
+/**
+ * Reports whether a step continues the branch that ends with another.
+ * @param {TraceStep} step
+ * @param {TraceStep} last
+ * @param {Parameters<typeof liesBehind>[2]} origin
+ */
+function continues(step, last, origin) {
+  if (step.on === "ingest") return true; // it follows its stream
+  if (entersAnotherAccount(last)) return liesBehind(step, last, origin);
+  return Boolean(last.transform) && !["dropped", "rejected", "pending"].includes(last.verdict ?? "");
+}
+
 /**
  * Divides a server's steps into those that every copy of the message takes, and a branch for each destination.
  * @param {TraceStep[]} steps
@@ -75,17 +110,26 @@ function stepNode(step) {
 function fork(steps) {
   /** @param {TraceStep} step */
   const shared = (step) => step.type === "in" || step.type === "sm" || step.on === "publish";
+  const arrival = steps.find((s) => s.type === "in");
+  const origin = { account: arrival?.acc, subject: steps.find((s) => s.type === "sm")?.to ?? arrival?.subj };
   /** @type {TraceStep[][]} */
   const branches = [];
-  let open = false; // whether the last branch still lacks its destination
   for (const step of steps.filter((s) => !shared(s))) {
-    const followsStream = step.on === "ingest" && branches.length > 0;
-    if (open || followsStream) branches[branches.length - 1].push(step);
+    const branch = branches.at(-1);
+    if (branch && continues(step, branch[branch.length - 1], origin)) branch.push(step);
     else branches.push([step]);
-    const ends = ["dropped", "rejected", "pending"].includes(step.verdict ?? "");
-    open = step.transform ? !ends : step.type === "se" || step.type === "si";
   }
   return { trunk: inRunningOrder(steps.filter(shared)), branches };
+}
+
+/**
+ * Returns the end of a branch that enters another account, of which the trace shows nothing.
+ * @param {TraceStep[]} branch
+ */
+function hiddenEnd(branch) {
+  const last = branch[branch.length - 1];
+  const reason = "A trace shows the receivers there only if the import or export has allow_trace.";
+  return entersAnotherAccount(last) && node("Account", last.acc ?? "", badge("not shown"), reason);
 }
 
 /**
@@ -120,9 +164,9 @@ function serverBox(event, all) {
   /** @param {TraceStep} step */
   const beyond = ({ hop }) => {
     const next = hop && all.find((e) => e.hop === hop && e !== event);
-    return next ? serverBox(next, all) : hop && node("Server", "No report", badge("unknown", "warn"));
+    return next ? serverBox(next, all) : hop && node("Server", "No report", badge("unknown", "warn"), silence);
   };
-  const items = shown.map((steps) => h("li", {}, steps.map((step) => [stepNode(step), beyond(step)])));
+  const items = shown.map((steps) => h("li", {}, steps.map((s) => [stepNode(s), beyond(s)]), hiddenEnd(steps)));
   const more = branches.length > shown.length && h("li", {}, `and ${count(branches.length - shown.length)} more`);
   const own = trunk.filter((step) => !event.hop || step.type !== "in" || step.error); // the link is drawn already
   const { name, cluster } = event.server;
@@ -144,6 +188,11 @@ export function picture(events) {
   const hops = new Set(events.flatMap((e) => e.events.map((s) => s.hop)));
   const roots = events.filter((e) => !e.hop || !hops.has(e.hop)); // the first, and those behind a silent server
   const silent = [...hops].some((hop) => hop && !events.some((e) => e.hop === hop));
-  const text = h("p", { role: "status" }, summary, silent && " A server has not reported, so there may be more.");
+  const hidden = events.some((e) => fork(e.events).branches.some(hiddenEnd));
+  const doubts = [
+    silent && " A server has not reported, so there may be more.",
+    hidden && " It passes to another account, so there may be more.",
+  ];
+  const text = h("p", { role: "status" }, summary, doubts);
   return h("div.way", { key: "way" }, text, roots.map((event) => serverBox(event, events)), omissions);
 }
