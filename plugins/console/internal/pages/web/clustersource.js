@@ -60,7 +60,10 @@ export class ClusterSource {
   async each(endpoint, query = {}) {
     const { reports } = await read("cluster/each", { ...query, endpoint, server: this.#chosen });
     // An earlier release has no history, and a program may be built without stores. Their views say what they lack.
-    return this.#answered(reports, ["console/history", "storez", "buildz"].includes(endpoint));
+    const answered = this.#answered(reports, ["console/history", "storez", "buildz"].includes(endpoint));
+    // Rates need a time. Unlike /storez, the response to STOREZ has none.
+    const now = new Date().toISOString();
+    return answered.map(({ server, data }) => ({ server, data: { now, ...data } }));
   }
 
   /** @param {Query} query */

@@ -83,8 +83,10 @@ async function openSource(varz) {
 async function contentOf(shown, varz) {
   const state = { params: currentRoute().params, history, rates: session.rates };
   const { source, servers } = await openSource(varz);
-  const silent = servers.length === 0;
-  const loaded = (!silent || shown.offline) && (await shown.load({ ...state, source, servers }));
+  const refused = servers.length === 0 && source.warnings.size > 0; // they say why, such as a missing permission
+  const silent = servers.length === 0 && !refused;
+  const loadable = servers.length > 0 || shown.offline || (refused && shown.withoutVarz);
+  const loaded = loadable && (await shown.load({ ...state, source, servers }));
   const absence = empty("The server does not respond", "Choose all servers to see the rest of the cluster.");
   const without = `Servers that are offline add nothing to these figures: ${source.offline.join(", ")}.`;
   return [

@@ -167,7 +167,7 @@ export async function slowConsumers(context) {
 /** @param {Context} context */
 export async function connection(context) {
   const { params, source, servers } = context;
-  const server = params.at ?? servers[0].server;
+  const server = params.at ?? params.server ?? servers[0]?.server ?? "";
   const c = Number(params.cid) > 0 ? await source.connection(server, { cid: params.cid }) : undefined;
   if (!c) return empty("There is no such connection", "A server remembers only recently closed ones.");
   const about = facts([

@@ -2,7 +2,7 @@
 
 import { h } from "../dom.js";
 import { count, plural, sentence } from "../format.js";
-import { doctor } from "../health.js";
+import { clusterCheck, doctor } from "../health.js";
 import { linkTo, linkWith } from "../route.js";
 import { badge, card, warnings } from "../widgets.js";
 
@@ -71,6 +71,14 @@ function finding(f) {
   );
 }
 
+/** @param {string[]} unchecked */
+function withoutProblems(unchecked) {
+  if (unchecked.length > 0) return badge("incomplete", "warn");
+  // Doctor waits longer than the health check for a server that hangs, so its result may be from before that.
+  if (clusterCheck.current?.status === "unhealthy") return badge("none so far");
+  return badge("All is well", "ok");
+}
+
 /** @param {Context} context */
 export function findingsCard({ params }) {
   const title = "Doctor's findings";
@@ -82,12 +90,11 @@ export function findingsCard({ params }) {
     unchecked.push(`These are the first ${count(result.rows.length)} of ${count(result.total)} findings.`);
   }
   const troubles = all.filter((f) => f.state !== "serving").length;
-  const fine = unchecked.length > 0 ? badge("incomplete", "warn") : badge("All is well", "ok");
   const shown = params.findings ? all : all.slice(0, shownAtFirst);
   const more = h("a", { href: linkWith({ findings: "all" }) }, `Show all ${count(all.length)}`);
   return card(
     title,
-    troubles > 0 ? badge(plural(troubles, "problem"), "bad") : fine,
+    troubles > 0 ? badge(plural(troubles, "problem"), "bad") : withoutProblems(unchecked),
     shown.length > 0 && h("ul.findings", {}, shown.map(finding)),
     shown.length < all.length && h("p.padded", { key: "more" }, more),
     h("div.padded", {}, warnings(unchecked)),

@@ -40,6 +40,7 @@ import { empty } from "../widgets.js";
  * @property {string} title
  * @property {(context: Context) => Promise<Child>} load reads from the source, at every refresh
  * @property {boolean} [offline] it has something to show of a server that is offline
+ * @property {boolean} [withoutVarz] it also works for a user who may not ask for VARZ
  * @property {string} [parent] the list that a view of one item belongs to
  */
 
@@ -47,14 +48,14 @@ import { empty } from "../widgets.js";
 export const views = new Map([
   ["overview", { title: "Overview", load: overview, offline: true }],
   ["topology", { title: "Topology", load: topology }],
-  ["connections", { title: "Connections", load: connections }],
-  ["connection", { title: "Connection", load: connection, parent: "connections" }],
+  ["connections", { title: "Connections", load: connections, withoutVarz: true }],
+  ["connection", { title: "Connection", load: connection, parent: "connections", withoutVarz: true }],
   ["slow", { title: "Slow consumers", load: slowConsumers }],
   ["streams", { title: "Streams", load: streams, offline: true }],
   ["stream", { title: "Stream", load: stream, parent: "streams", offline: true }],
   ["consumers", { title: "Consumers", load: consumers }],
   ["stores", { title: "Stores", load: stores }],
-  ["plugins", { title: "Plugins", load: plugins }],
+  ["plugins", { title: "Plugins", load: plugins, withoutVarz: true }],
 ]);
 
 /** @typedef {{params: Context["params"], identity: Identity, signal: AbortSignal, rates: Rates}} UserContext */

@@ -216,19 +216,21 @@ export function topologyMap(context, { routes, gateways, leafs, totalLeafs }, li
   const { source: { several }, servers } = context;
   const near = several ? members(context) : routes;
   const far = several ? clustersBehind(gateways) : gateways;
+  // A hub among the servers lists the same connection from its own end.
+  const leaves = leafs.filter((l) => l.role !== "hub" || !several || !servers.some((s) => s.server === l.name));
   const branches = [
     branch(several ? "Servers" : "Routes", near, near.length, limit),
     branch("Gateways", far, far.length, limit),
-    branch("Leaf nodes", leafs, totalLeafs, limit),
+    branch("Leaf nodes", leaves, totalLeafs - (leafs.length - leaves.length), limit),
   ].filter(Boolean);
   const [{ server, data: varz }] = servers;
-  const clusters = [...new Set(servers.flatMap((s) => s.data.cluster.name ?? []))].join(", ");
+  const cluster = servers.every((s) => s.data.cluster.name === varz.cluster.name) && varz.cluster.name;
   const leads = varz.jetstream.meta?.leader === server;
   const alone = branches.length > 0 ? "This server" : "This server has no links to others";
   const self = h(
     "div.node.self",
     {},
-    h("div.title", {}, several ? name(clusters || "All servers") : [name(server), leads && badge("meta leader")]),
+    h("div.title", {}, several ? name(cluster || "All servers") : [name(server), leads && badge("meta leader")]),
     h("div.second", {}, several ? `${count(servers.length)} of ${plural(near.length, "server")} online` : alone),
   );
   return h("div.map", {}, self, branches.length > 0 && h("div.branches", { key: "branches" }, branches));
