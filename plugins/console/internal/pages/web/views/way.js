@@ -16,8 +16,7 @@ const links = new Map([[1, "Route"], [2, "Gateway"], [4, "Leaf node connection"]
 /** @type {Record<string, Tone | undefined>} */
 const verdictTones = { unchanged: "ok", replaced: "ok", dropped: "warn", rejected: "bad", failed: "bad" };
 
-const silence =
-  "It is slow, or has no system account. Without one, nats-server and releases up to 0.10 deliver the message.";
+const silence = "It is slow, or has no system account. Without one, a server of release 0.10 delivers the message.";
 
 const omissions = h(
   "p.second",
