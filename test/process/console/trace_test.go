@@ -83,7 +83,8 @@ func TestTraceContinuesBehindATransformThatRemovesHeaders(t *testing.T) {
 			t.Run(name+" on "+hook, func(t *testing.T) {
 				t.Parallel()
 				script := filepath.Join(t.TempDir(), "strip.ts")
-				must(t, os.WriteFile(script, fmt.Appendf(nil, "export default (msg) => ({headers: %s})", headers), 0o600))
+				source := fmt.Appendf(nil, "export default (msg) => ({headers: %s})", headers)
+				must(t, os.WriteFile(script, source, 0o600))
 				hub, leaf := hubWithLeaf(t, fmt.Sprintf(
 					`transforms: [{name: strip, script: %q, on: %s, subjects: orders, limits: {timeout: "1m"}}]`,
 					script, hook), "")
