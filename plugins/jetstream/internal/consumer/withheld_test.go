@@ -1,0 +1,147 @@
+package consumer_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/metakey"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// inBothPlaces runs a test with the transform on the way to the client, and with it as the consumer's own. The test
+// passes each configuration through transformed.
+func inBothPlaces(t *testing.T, test func(s *stream, transformed func(config) config)) {
+	inEachCase(t, map[string]bool{"deliver hook": false, "consumer's transform": true}, func(s *stream, own bool) {
+		if !own {
+			s.install(transform.OnDeliver, "s.")
+		}
+		test(s, func(c config) config {
+			if own {
+				c.Metadata[metakey.Transform] = "by-body"
+			}
+			return c
+		})
+	})
+}
+
+func TestDroppedAndRejectedMessagesAreSettledAndDoNotUseUpARequest(t *testing.T) {
+	inBothPlaces(t, func(s *stream, transformed func(config) config) {
+		s.create(transformed(durable()))
+		events := s.listen("$JS.EVENT.>")
+		s.add("drop", "secret", "reject", "4", "5")
+		s.ack(s.pull("2").expect("masked", "4")...)
+		s.expectProgress(progress{floor: 4, delivered: 4, left: 1})
+		s.contains(events.expectEvents("MSG_TERMINATED")[0].body, "rejected by by-body: no")
+	})
+}
+
+func TestRequestWithoutAcknowledgementsIsRefundedToo(t *testing.T) {
+	inBothPlaces(t, func(s *stream, transformed func(config) config) {
+		s.create(transformed(with(durable(), func(c *config) { c.AckPolicy = api.AckNone })))
+		events := s.listen("$JS.EVENT.>")
+		s.add("drop", "2", "reject", "4", "5")
+		s.pull("2").expect("2", "4")
+		events.expectEvents()
+	})
+}
+
+func TestFailedMessageComesAgainAfterItsAckWait(t *testing.T) {
+	inBothPlaces(t, func(s *stream, transformed func(config) config) {
+		s.create(transformed(pushed(api.AckExplicit)))
+		out := s.listen("out")
+		s.failing.Store(true)
+		s.add("fragile", "2")
+		s.ack(out.expect("2")...)
+		s.failing.Store(false)
+		elapse(ackWait)
+		out.expect("fragile#2")
+	})
+}
+
+func TestAckAllDoesNotCoverAMessageThatFailedInATransform(t *testing.T) {
+	inBothPlaces(t, func(s *stream, transformed func(config) config) {
+		s.create(transformed(pushed(api.AckAll)))
+		out := s.listen("out")
+		s.failing.Store(true)
+		s.add("1", "fragile", "3", "4", "fragile5")
+		early := out.expect("1", "3", "4")
+		s.equal("confirmed", s.confirmed(early[1].reply, "+ACK"), true)
+		s.expectProgress(progress{floor: 1, delivered: 5, unacked: 3})
+
+		s.failing.Store(false)
+		elapse(ackWait)
+		out.expect("fragile#2", "4#2", "fragile5#2")
+		s.ack(early[2]) // the client has received this one before the repeated ones
+		s.expectProgress(progress{floor: 1, delivered: 5, unacked: 2})
+		s.add("6")
+		s.ack(out.expect("6")...)
+		s.expectProgress(progress{floor: 6, delivered: 6})
+	})
+}
+
+func TestDroppedMessageDoesNotAcknowledgeEarlierOnes(t *testing.T) {
+	inBothPlaces(t, func(s *stream, transformed func(config) config) {
+		s.create(transformed(pushed(api.AckAll)))
+		out := s.listen("out")
+		s.add("1", "drop", "reject")
+		out.expect("1")
+		s.expectProgress(progress{delivered: 3, unacked: 1})
+	})
+}
+
+func TestOnlyTheLastPartAcknowledgesASplitMessage(t *testing.T) {
+	inBothPlaces(t, func(s *stream, transformed func(config) config) {
+		s.create(transformed(pushed(api.AckAll)))
+		out := s.listen("out")
+		s.add("split", "2")
+		received := out.expect("first", "second", "2")
+		s.ack(received[0], received[2])
+		s.expectProgress(progress{delivered: 2, unacked: 1})
+		s.ack(received[1])
+		s.expectProgress(progress{floor: 2, delivered: 2})
+	})
+}
+
+func TestConsumerWithoutAcknowledgementsPausesAfterAFailure(t *testing.T) {
+	inBothPlaces(t, func(s *stream, transformed func(config) config) {
+		s.create(transformed(pushed(api.AckNone)))
+		out := s.listen("out")
+		s.failing.Store(true)
+		s.add("fragile")
+		s.add("2")
+		elapse(990 * time.Millisecond)
+		out.expect()
+		elapse(10 * time.Millisecond)
+		out.expect("2")
+	})
+}
+
+func TestConsumerThatReplacesAFailedOnePausesTooUnlessItTakesAcknowledgements(t *testing.T) {
+	onStream(t, func(s *stream) {
+		s.install(transform.OnDeliver, "s.")
+		s.create(pushed(api.AckNone))
+		s.listen("out")
+		s.failing.Store(true)
+		s.add("fragile")
+		s.failing.Store(false)
+		s.create(config{Name: "ordered", DeliverSubject: "ordered"})
+		s.create(config{Name: "acks", DeliverSubject: "acks", AckPolicy: api.AckExplicit})
+		ordered := s.listen("ordered")
+		s.listen("acks").expect("fragile")
+		ordered.expect()
+		elapse(time.Second)
+		ordered.expect("fragile")
+	})
+}
+
+func TestDroppedMessageIsSettledForAConsumerThatAcknowledgesByFlowControl(t *testing.T) {
+	onStream(t, func(s *stream) {
+		s.install(transform.OnDeliver, "s.")
+		s.create(pushed(api.AckFlowControl))
+		out := s.listen("out")
+		s.add("1", "drop")
+		out.expect("1")
+		s.expectProgress(progress{delivered: 2, unacked: 1})
+	})
+}
