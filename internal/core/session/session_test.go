@@ -256,6 +256,29 @@ func TestTrialOfALoginAgreesWithTheLogin(t *testing.T) {
 	}
 }
 
+func TestLoweredServerLimitLeavesExactlyThatManyConnections(t *testing.T) {
+	onServer(t, func(s *server) {
+		for range 5 {
+			s.connect("ann")
+		}
+		for _, limit := range []int{5, 4, 2} {
+			settings := *s.Settings()
+			settings.MaxConnections = limit
+			s.Reload(settings)
+			open := 0
+			for _, c := range s.clients {
+				if c.Reason() == "" {
+					open++
+				} else {
+					s.expect("reason", c.Reason(), TooManyConnections)
+					c.Finish(nil)
+				}
+			}
+			s.expect("open connections", open, limit)
+		}
+	})
+}
+
 func TestLoweredLimitsCloseTheNewestConnections(t *testing.T) {
 	onServer(t, func(s *server) {
 		reasons := func() (all []Reason) {
