@@ -85,39 +85,77 @@ func (b *Fast) next(seq uint64, r *fastReply) transition {
 	return transition{seq: r.seq, gap: gap, stores: true, ends: r.op == opCommit}
 }
 
-// respondLocked appends the responses to a committed message, and reports whether the batch ends with it.
+// respondLocked appends the responses to a committed message, and reports whether the batch ends with it. The first
+// response may concern the message's place in the batch, and the others what has become of it.
 func (s *FastSet) respondLocked(b *Fast, r *fastReply, m *engine.Message, out *[]broker.Outgoing) (ends bool) {
 	respond := func(body []byte) { *out = append(*out, broker.Outgoing{Subject: m.Reply, Body: body}) }
-	t, err := b.next(b.committedSeq, r), m.Outcome.Err
+	t, expected := b.next(b.committedSeq, r), b.committedSeq+1
+	b.committedSeq = t.seq
+
 	switch {
 	case t.gap && r.op == opPing:
-		respond(wire.MustMarshal(&gapResponse{"gap", b.committedSeq + 1, r.seq + 1}))
+		// A ping has the sequence of the last message that the client has sent, so that message is missing too.
+		respond(wire.MustMarshal(&gapResponse{"gap", expected, r.seq + 1}))
 	case t.gap:
-		respond(wire.MustMarshal(&gapResponse{"gap", b.committedSeq + 1, r.seq}))
+		// Messages before this one are missing, or its sequence was used already.
+		respond(wire.MustMarshal(&gapResponse{"gap", expected, r.seq}))
 	case r.op == opStart:
+		// The client learns that the batch is open, and after how many messages it gets the next ack.
 		respond(wire.MustMarshal(&ackResponse{"ack", 0, b.ackEvery}))
 	}
-	b.committedSeq = t.seq
-	rejected := t.stores && err != nil
+
 	switch {
-	case rejected && r.seq == 1 && !b.allowGaps:
-		respond(s.Acks.AppendError(nil, err))
-		return true
-	case rejected:
-		respond(wire.MustMarshal(&errorResponse{"err", r.seq, wire.PublishError(err)}))
-		if t.ends = t.ends || !b.allowGaps; t.ends {
-			b.committedSeq = r.seq - 1
-		}
-	case t.stores && (!m.Outcome.Duplicate || b.streamSeq == 0):
+	case !t.stores:
+		// A ping, an end without a message, or a message at a gap that ends the batch. The error in its outcome only
+		// says that it was not to be stored.
+	case m.Outcome.Err != nil:
+		return s.respondToRejectionLocked(b, r, m.Outcome.Err, t.ends, respond)
+	case m.Outcome.Duplicate && b.streamSeq != 0:
+		// It counts as a message of the batch. But its sequence is that of the older original, and the final publish
+		// ack names the last message that the batch has stored.
+	default:
+		// It is stored. Or it is a duplicate at the start of the batch, which has no other sequence to report.
 		b.streamSeq = m.Outcome.Seq
 	}
-	switch {
-	case t.ends:
-		respond(s.Acks.AppendBatch(nil, b.streamSeq, b.id, b.committedSeq))
-	case !rejected && (b.advanceAck(s.active) || r.op == opPing):
+
+	if t.ends { // the final publish ack takes the place of any ack that is due
+		respond(s.finalAck(b))
+		return true
+	}
+	ackIsDue := b.advanceAck(s.active)
+	if ackIsDue || r.op == opPing { // a ping repeats the latest ack, which the client may have missed
 		respond(wire.MustMarshal(&ackResponse{"ack", b.ackedSeq, b.ackEvery}))
 	}
-	return t.ends
+	return false
+}
+
+// respondToRejectionLocked responds to a message that the stream has rejected, and reports whether the batch ends.
+// isLast says that the client has marked the message as the last of its batch.
+func (s *FastSet) respondToRejectionLocked(
+	b *Fast, r *fastReply, cause error, isLast bool, respond func(body []byte),
+) (ends bool) {
+	switch {
+	case !b.allowGaps && r.seq == 1:
+		// The batch ends before it has stored anything, so the client gets the error of an ordinary publish.
+		respond(s.Acks.AppendError(nil, cause))
+		return true
+	case !b.allowGaps, isLast:
+		// The client has forbidden the gap that this message would leave, or will send no other. The final publish ack
+		// counts the messages before it.
+		respond(wire.MustMarshal(&errorResponse{"err", r.seq, wire.PublishError(cause)}))
+		b.committedSeq = r.seq - 1
+		respond(s.finalAck(b))
+		return true
+	default:
+		// The batch goes on without the message. An ack that is due follows the next message that is not rejected.
+		respond(wire.MustMarshal(&errorResponse{"err", r.seq, wire.PublishError(cause)}))
+		return false
+	}
+}
+
+// finalAck returns the publish ack that ends a batch.
+func (s *FastSet) finalAck(b *Fast) []byte {
+	return s.Acks.AppendBatch(nil, b.streamSeq, b.id, b.committedSeq)
 }
 
 // advanceAck reports whether an ack is due. If so, it advances ackedSeq and moves the ack interval towards an equal
