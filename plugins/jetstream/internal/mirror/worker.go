@@ -186,6 +186,7 @@ func (w *worker) run(ctx context.Context) {
 
 // runSession opens a session and monitors it. It returns why the session ended, which the next call gets as previous.
 func (w *worker) runSession(ctx context.Context, previous error) error {
+	// Messages of the previous session may still be stored or rejected, and so move the offset.
 	if err := w.progress.drain(ctx); err != nil {
 		return err
 	}
@@ -193,44 +194,49 @@ func (w *worker) runSession(ctx context.Context, previous error) error {
 		return err
 	}
 	offset, err := w.loadOffset(ctx)
-	if errors.Is(err, engine.ErrUnreadable) {
+	switch {
+	case errors.Is(err, engine.ErrUnreadable):
+		// A source without a stored offset looks for its last copy, and that may be among the unreadable messages. Any
+		// guess could repeat or skip messages. As an API error, the reason appears in the stream's info.
 		return w.setupError("searching for the last copied message: " + wire.Redact(err).Error())
-	}
-	if err != nil {
+	case err != nil:
 		return err
 	}
-	timeFailed := previous == errStartsLate || previous == errTimeNotFound
-	s := w.newSession(offset, offset.hasTime() && !timeFailed && !w.stream.Config().Sealed)
+
+	s := w.newSession(offset, w.startsByTime(offset, previous))
 	defer w.closeSession(s)
 	if err := w.openSession(ctx, s); err != nil {
 		return err
 	}
-	if previous == errTimeNotFound {
+	if previous == errTimeNotFound { // this session has started by sequence instead
 		w.env.Log.Warn("Copying continues without a check for sequences that the upstream uses again",
 			"upstream", w.upstream.Name, "reason", previous)
 	}
 	w.openErr.Store(nil)
 	w.wasLinked.Store(w.linked())
-	for {
-		tick, release := w.env.Clock.After(heartbeatInterval)
-		select {
-		case <-ctx.Done():
-			release()
-			return ctx.Err()
-		case err := <-s.failed:
-			release()
-			return err
-		case <-tick:
-			if w.linkLost() {
-				return w.unreachable()
-			}
-			if w.env.Now()-w.activeAt.Load() > int64(heartbeatTimeout) {
-				return w.silent()
-			}
-			if w.isMirror && w.lag.Load() <= maxDirectLag && w.conflict.Load() == nil {
-				w.serveDirectGets(w.stream.Config().MirrorDirect)
-			}
-		}
+	return w.monitorSession(ctx, s)
+}
+
+// startsByTime reports whether a session asks for the messages after the time of an offset, and not after its sequence.
+// previous is why the last session has ended.
+func (w *worker) startsByTime(offset position, previous error) bool {
+	switch {
+	case !offset.hasTime():
+		// Nothing has been copied yet, or the offset is known only as a sequence.
+		return false
+	case previous == errStartsLate:
+		// The last start by time was above the offset. A start by sequence gets any messages in between.
+		return false
+	case previous == errTimeNotFound:
+		// The upstream could not search by time, as when some of its messages are unavailable. Copying must go on.
+		return false
+	case w.stream.Config().Sealed:
+		// A sealed stream stores nothing more, so it has no use for messages under sequences that are used again.
+		return false
+	default:
+		// Only a start by time finds the new messages of an upstream that was restored or recreated, and uses sequences
+		// up to the offset again.
+		return true
 	}
 }
 
