@@ -100,6 +100,8 @@ func (s *Set) deleteSuperseded(ctx context.Context, c *api.ConsumerConfig) error
 	return s.Delete(ctx, name)
 }
 
+// createOrUpdate first does the checks that need no lock. The choice between creating and updating needs the lock of
+// the name, so that no other request changes the consumer in between.
 func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, error) {
 	config := r.Config
 	rules := s.stream.ConsumerRules(config.Replicas)
@@ -115,42 +117,83 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 	}
 	defer admitted.Close()
 	name := config.Name
-	for name == "" {
-		name = wire.RandomName()
-		if _, err := s.Get(name); err == nil {
-			name = ""
-		}
+	if name == "" {
+		name = s.unusedName()
 	}
 	denied := s.deniedDestinations(&config, r.by)
+
 	var result Created
 	err = s.change(ctx, name, func() (committed bool, err error) {
+		// This needs the lock, because a denied destination is allowed if the existing consumer has it already.
 		if err := s.checkRights(name, &config, denied); err != nil {
 			return false, err
 		}
-		switch existing, err := s.Get(name); {
-		case s.resigned:
-			return false, api.ErrClusterNotAvailable
-		case err == nil && r.Action == api.CreateOnly && !s.clustered && omitsThreshold(&r.Config, rules.Stream):
-			return false, api.ErrConsumerAlreadyExists
-		case err == nil:
-			committed, err = existing.update(ctx, &config, admitted, r.Action)
-			if err != nil {
-				return false, err
-			}
-			result.Info = existing.Info()
-			if result.Info.Paused {
-				existing.advisePause(config.PauseUntil)
-			}
-			return committed, nil
-		case !errors.Is(err, api.ErrConsumerNotFound):
+		existing, err := s.findTarget(name, r, rules.Stream)
+		switch {
+		case err != nil:
 			return false, err
-		case r.Action == api.UpdateOnly:
-			return false, api.ErrConsumerDoesNotExist
+		case existing == nil:
+			result, err = s.createNew(ctx, name, &config, admitted, rules.Stream)
+			return err == nil, err
+		default:
+			result, committed, err = existing.answerUpdate(ctx, &config, admitted, r.Action)
+			return committed, err
 		}
-		result, err = s.createNew(ctx, name, &config, admitted, rules.Stream)
-		return err == nil, err
 	})
 	return result, err
+}
+
+// unusedName returns a random name that no consumer has now.
+func (s *Set) unusedName() string {
+	for {
+		name := wire.RandomName()
+		if _, err := s.Get(name); err != nil {
+			return name
+		}
+	}
+}
+
+// findTarget returns the existing consumer that a request applies to, nil if the request creates one, or the error that
+// refuses the request. The caller has locked the name.
+func (s *Set) findTarget(name string, r *createRequest, stream *api.StreamConfig) (*Consumer, error) {
+	existing, err := s.Get(name)
+	missing := errors.Is(err, api.ErrConsumerNotFound)
+	switch {
+	case s.resigned:
+		// Another server leads the stream now. This set has given up its consumers, so each would seem to be missing.
+		return nil, api.ErrClusterNotAvailable
+	case missing && r.Action == api.UpdateOnly:
+		// The client has forbidden a new consumer.
+		return nil, api.ErrConsumerDoesNotExist
+	case missing:
+		return nil, nil
+	case err != nil:
+		// The consumer is offline, because this version cannot read its configuration. It stays untouched until it is
+		// deleted.
+		return nil, err
+	case r.Action == api.CreateOnly && !s.clustered && omitsThreshold(&r.Config, stream):
+		// To a single nats-server, such a request differs from every stored consumer, even from the one that the same
+		// request has created. Clients rely on this error; see omitsThreshold.
+		return nil, api.ErrConsumerAlreadyExists
+	default:
+		// That includes CreateOnly: a repeated request succeeds if its configuration is the same, and changes nothing.
+		return existing, nil
+	}
+}
+
+// answerUpdate is update with the result for the requester.
+func (c *Consumer) answerUpdate(
+	ctx context.Context, config *api.ConsumerConfig, admitted *selector.Selector, action api.ConsumerAction,
+) (result Created, committed bool, err error) {
+	committed, err = c.update(ctx, config, admitted, action)
+	if err != nil {
+		return Created{}, false, err
+	}
+	info := c.Info()
+	if info.Paused { // an update never changes a pause, but nats-server announces it again
+		c.advisePause(config.PauseUntil)
+	}
+	return Created{Info: info}, committed, nil
 }
 
 // omitsThreshold reports whether a request leaves the inactive threshold of an ephemeral consumer to the server's
