@@ -82,43 +82,83 @@ func (s *doctorService) applyLocally(ctx context.Context, q remedyRequest) (loss
 	return "", errChanged
 }
 
+// applyToCluster carries out a remedy that concerns the JetStream cluster. The remedy comes from a diagnosis that is a
+// moment old, and perhaps from another server. If its object is gone by now, the result is errChanged.
 func (s *doctorService) applyToCluster(ctx context.Context, r *streamhost.Replication, remedy doctor.Remedy) error {
+	const apply = true // a rescue can also be only planned
 	switch remedy.Action {
 	case doctor.RescueMeta:
-		return rescueError(r.Meta.RescueOne(ctx, "", "", true))
+		// The meta group cannot elect a leader, and restarts from a replica that is left. Empty names stand for it.
+		return rescueError(r.Meta.RescueOne(ctx, "", "", apply))
 	case doctor.RescueStream:
-		if a := r.Meta.Get(remedy.ID); a != nil && !a.Deleted {
-			return rescueError(r.Meta.RescueOne(ctx, a.Account, a.Name, true))
+		// The same for the group of one stream.
+		a := r.Meta.Get(remedy.ID)
+		if a == nil || a.Deleted {
+			// A rescue goes by the name, which may belong to a new stream now.
+			return errChanged
 		}
+		return rescueError(r.Meta.RescueOne(ctx, a.Account, a.Name, apply))
 	case doctor.GiveUpVolume:
+		// The streams that wait for a server's missing or set-aside stores go on without what those held.
 		return rescueError(r.Meta.ResumeWithoutVolumes(ctx, remedy.Streams))
 	case doctor.DeleteStream:
+		// The stream's only copies are on servers that were removed from the cluster, so nothing can be rescued.
 		_, err := r.Meta.Delete(ctx, remedy.ID)
 		return err
 	case doctor.RemoveServer:
-		if len(remedy.Servers) == 1 {
-			return r.Meta.RemoveServer(ctx, remedy.Servers[0])
+		// The cluster stops waiting for an absent server. Here Servers names that one, and not those that act.
+		if len(remedy.Servers) != 1 {
+			// A diagnosis names exactly one, and the operator has accepted no other loss.
+			return errChanged
 		}
+		return r.Meta.RemoveServer(ctx, remedy.Servers[0])
 	case doctor.Rejoin:
+		// The servers have formed two clusters, and the operator gives up that of this server. At its next start, this
+		// server discards its metadata and joins the cluster with that ID.
 		return r.Meta.Rejoin(ctx, remedy.ID)
 	case doctor.GiveUpSetAside:
+		// This server's metadata is damaged, and no connected server has a copy. The servers can found a new cluster
+		// once none waits for its damaged files.
 		return giveUpSetAside(r.MetaStore.Load())
 	case doctor.DiscardStray:
-		named := func(stray controller.Stray) bool { return stray.ID == remedy.ID }
-		if c := s.jetStreamController(); c != nil && slices.ContainsFunc(c.Strays(), named) {
-			c.Discard(remedy.ID, nil)
-			return nil
-		}
+		// This server has stored a stream for which it has no assignment, and keeps it offline.
+		return s.discardStray(remedy.ID)
 	case doctor.DiscardUnserved:
-		if c := s.jetStreamController(); c != nil {
-			if found, err := c.DiscardUnservedCopies(ctx, remedy.ID); found {
-				return err
-			}
-		}
+		// A shared store has a copy of a stream that is served from another store.
+		return s.discardUnserved(ctx, remedy.ID)
 	default:
+		// The server that made the diagnosis may run a later version.
 		return fmt.Errorf("it does not know the remedy %q", remedy.Action)
 	}
-	return errChanged
+}
+
+func (s *doctorService) discardStray(id meta.ID) error {
+	c := s.jetStreamController()
+	switch {
+	case c == nil:
+		// Clustered JetStream does not run on this server now.
+		return errChanged
+	case !slices.ContainsFunc(c.Strays(), func(stray controller.Stray) bool { return stray.ID == id }):
+		// The copy is gone, or it is served by now. Discard would delete a copy that serves, too.
+		return errChanged
+	default:
+		c.Discard(id, nil)
+		return nil
+	}
+}
+
+func (s *doctorService) discardUnserved(ctx context.Context, id meta.ID) error {
+	c := s.jetStreamController()
+	if c == nil {
+		// Clustered JetStream does not run on this server now.
+		return errChanged
+	}
+	found, err := c.DiscardUnservedCopies(ctx, id)
+	if !found {
+		// The copy is gone, or it is served by now.
+		return errChanged
+	}
+	return err
 }
 
 // rescueError returns nil only if there were groups to rescue, and all were.
