@@ -85,7 +85,8 @@ func (u *scriptedUpstream) check(err error) {
 }
 
 func (u *scriptedUpstream) configure(verb, config string) {
-	u.check(u.service.Publish("$G", "$JS.API.STREAM."+verb+".COPY", "ignored", nil, []byte(`{"name":"COPY",`+config+`}`)))
+	u.check(u.service.Publish("$G", "$JS.API.STREAM."+verb+".COPY", "ignored", nil,
+		[]byte(`{"name":"COPY",`+config+`}`)))
 	synctest.Wait()
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -93,7 +92,7 @@ func checkResponses(t *testing.T, gapMode string, messages []fastMessage) {
 		if strings.Join(got, ", ") != sent.responses {
 			t.Fatalf("message %d got %q, want %q", sent.seq, got, sent.responses)
 		}
-		ends := slices.ContainsFunc(got, func(text string) bool { return text == "error" || strings.HasPrefix(text, "end") })
+		ends := strings.HasSuffix(sent.responses, "error") || strings.Contains(sent.responses, "end")
 		if isOpen := set.Usage.fast.Load() == 1; isOpen == ends {
 			t.Fatalf("after message %d the batch is open: %t", sent.seq, isOpen)
 		}

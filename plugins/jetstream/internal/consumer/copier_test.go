@@ -21,7 +21,7 @@ import (
 const (
 	isStored = `{"stream":"T","seq":1}`
 	isFull   = `{"stream":"T","error":{"code":503,"err_code":10077,"description":"the disk is full"}}`
-	tooLarge = `{"stream":"T","error":{"code":400,"err_code":10054,"description":"message size exceeds maximum allowed"}}`
+	tooLarge = `{"stream":"T","error":{"code":400,"err_code":10054,"description":"message size exceeds maximum"}}`
 )
 
 // forwarding is durable for a consumer that forwards to the subject to.
@@ -296,6 +296,9 @@ func TestCopyPassesAStreamImportOnlyOnce(t *testing.T) {
 			copied = c.target.expect("1")[0]
 			c.contains(copied.reply, forward.ImportedMark)
 		}
+		c.answer(isStored, copied)
+		c.publish(message{subject: copied.reply, header: statusBlock(forward.StatusImported)}) // a late one
+		c.expectStatus(0, 0, "")
 	})
 }
 
@@ -361,7 +364,8 @@ func TestDeadLetterSaysWhereItComesFromAndWhy(t *testing.T) {
 		letter := dead.expect("1")[0]
 		for name, want := range map[string]string{
 			"Trellis-Stream": "S", "Trellis-Subject": "s.x", "Trellis-Sequence": "1", "Trellis-Consumer": "C",
-			"Trellis-Deliveries": "2", "Trellis-Reason": "maximum deliveries", "Colour": "red", "Nats-Expected-Stream": "",
+			"Trellis-Deliveries": "2", "Trellis-Reason": "maximum deliveries", "Colour": "red",
+			"Nats-Expected-Stream": "",
 		} {
 			s.equal(name, letter.field(name), want)
 		}
@@ -395,8 +399,9 @@ func TestForwardedCopyHasItsOriginAndOnlyTheFieldsThatSuitItsTarget(t *testing.T
 	}
 	inEachCase(t, map[string]route{
 		"stream": {"s.a", "to", false, metadata{
-			"Colour": "red", "Nats-Expected-Stream": "", "Trellis-Origin": "s.first,s.a", "Nats-Marker-Reason": "MaxAge",
-			"Nats-TTL": "", "Nats-Rollup": "", "Nats-Msg-Size": "", "Nmqtt-Pub": "0",
+			"Colour": "red", "Nats-Expected-Stream": "", "Trellis-Origin": "s.first,s.a",
+			"Nats-Marker-Reason": "MaxAge",
+			"Nats-TTL":           "", "Nats-Rollup": "", "Nats-Msg-Size": "", "Nmqtt-Pub": "0",
 		}},
 		"headers only":     {"s.a", "to", true, metadata{"Nats-Msg-Size": "4"}},
 		"bucket to bucket": {"$KV.a.k", "$KV.b.k", false, metadata{"Nats-TTL": "5s", "Nats-Rollup": "sub"}},

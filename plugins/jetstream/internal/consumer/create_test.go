@@ -302,13 +302,15 @@ func TestStreamWithALimitHasRoomFor1024MirrorsAndSources(t *testing.T) {
 	onStreamWith(t, setup{stream: api.StreamConfig{MaxConsumers: 2}}, func(s *stream) {
 		s.create(durable())
 		follower := func(n int) error {
-			_, err := s.request(config{Name: fmt.Sprint(n), Direct: true, DeliverSubject: "out"}, api.CreateOnly, owner)
+			c := config{Name: fmt.Sprint(n), Direct: n%2 == 0, Sourcing: n%2 != 0, DeliverSubject: "out"}
+			_, err := s.request(c, api.CreateOnly, owner)
 			return err
 		}
 		for n := range 1024 {
 			s.check(follower(n))
 		}
 		s.contains(follower(-1), "at most 1024 mirrors and sources")
+		s.contains(follower(-2), "at most 1024 mirrors and sources")
 		s.create(named("D", durable()))
 		s.reconfigure(func(c *api.StreamConfig) { c.MaxConsumers = 0 })
 		s.check(follower(-1))
@@ -330,7 +332,8 @@ func TestEachAttemptOfASourceGetsItsOwnConsumerWithLimitsRetention(t *testing.T)
 		s.reconfigure(func(c *api.StreamConfig) { c.ConsumerLimits.InactiveThreshold = time.Minute })
 		second := s.create(ofSource())
 		s.equal("consumers", []int{len(s.All()), s.Count()}, "[2 0]")
-		s.equal("thresholds", []any{first.Config().InactiveThreshold, second.Config().InactiveThreshold}, "[1h0m0s 1m0s]")
+		s.equal("thresholds", []any{first.Config().InactiveThreshold, second.Config().InactiveThreshold},
+			"[1h0m0s 1m0s]")
 		s.restart()
 		s.equal("consumers", len(s.All()), 0)
 	})
@@ -460,7 +463,8 @@ func TestResetStaysWithinTheDeliverPolicy(t *testing.T) {
 				c.StartTime = new(time.Now())
 			}
 		}))
-		for _, added := range [][]string{nil, {"2", "3"}} { // the start is first ahead of the stream, and then within it
+		// The start is first ahead of the stream, and then within it.
+		for _, added := range [][]string{nil, {"2", "3"}} {
 			if added != nil {
 				s.add(added...)
 			}

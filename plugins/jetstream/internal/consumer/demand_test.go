@@ -95,7 +95,8 @@ func TestHeartbeatsAndExpiriesAreSentOnTime(t *testing.T) {
 }
 
 func TestMessagesBehindTheEndOfASubscriptionGoToTheNextOne(t *testing.T) {
-	inEachCase(t, map[string]api.AckPolicy{"acks": api.AckExplicit, "none": api.AckNone}, func(s *stream, p api.AckPolicy) {
+	policies := map[string]api.AckPolicy{"acks": api.AckExplicit, "none": api.AckNone}
+	inEachCase(t, policies, func(s *stream, p api.AckPolicy) {
 		s.create(pushed(p))
 		out := s.listen("out")
 		s.write("UNSUB " + out.sid + " 1\r\n")
@@ -120,5 +121,24 @@ func TestConsumerWaitsForAReadBufferOfItsAccountAndReturnsIt(t *testing.T) {
 		in.expect("1")
 		s.check(other.Acquire())
 		other.Release()
+	})
+}
+
+func TestWiderFilterFindsTheMessagesThatCameWhileNoClientAsked(t *testing.T) {
+	inEachCase(t, map[string]config{"pull": durable(), "push": pushed(api.AckExplicit)}, func(s *stream, wide config) {
+		ask := func() *inbox {
+			if wide.Push() {
+				return s.listen("out")
+			}
+			return s.pull("1")
+		}
+		s.create(with(wide, func(c *config) { c.FilterSubject = "s.a" }))
+		first := ask()
+		s.add("1")
+		first.expect("1")
+		first.leave()
+		s.add("s.b 2")
+		s.create(wide)
+		ask().expect("2")
 	})
 }

@@ -35,7 +35,8 @@ func TestRequesterNeedsTheRightToPublishWhereTheConsumerDoes(t *testing.T) {
 		"added forward":          {new(durable()), forward, false, false},
 		"other subjects":         {&forward, changed(func(c *config) { c.FilterSubject = "s.a" }), false, false},
 		"other content":          {&forward, changed(func(c *config) { c.HeadersOnly = true }), false, false},
-		"other filter":           {&forward, durable(metakey.Forward, "orders.x", metakey.Filter, wanted), false, false},
+		"other filter": {&forward, durable(metakey.Forward, "orders.x", metakey.Filter, wanted), false,
+			false},
 	}, func(s *stream, c request) {
 		if c.existing != nil {
 			s.create(*c.existing)
@@ -62,7 +63,8 @@ func TestStreamCannotBeginToStoreTheCopiesOfItsOwnConsumers(t *testing.T) {
 		s.check(s.CheckSubjects(subjects("other")))
 		s.contains(s.CheckSubjects(subjects("to.*")), "forms a cycle", metakey.Forward)
 		s.contains(s.CheckSubjects(subjects("dead.>")), "forms a cycle", metakey.DeadLetter)
-		s.reconfigure(func(c *api.StreamConfig) { c.Subjects = subjects("to.*").Subjects }) // as an earlier release could
+		// An earlier release may have allowed a cycle, which must not block other updates.
+		s.reconfigure(func(c *api.StreamConfig) { c.Subjects = subjects("to.*").Subjects })
 		s.check(s.CheckSubjects(subjects("to.*", "other")))
 	})
 }

@@ -39,7 +39,8 @@ func TestFormerLeaderNamesTheClientsThatMustAskAgain(t *testing.T) {
 
 		elapse(time.Second)
 		since, earlier := s.env.Now(), consumer.Pulls{"C": {"earlier"}}
-		s.equal("of an unused consumer", s.WaitingPulls(earlier, since), consumer.Pulls{"C": {"earlier"}, "mirror": {"copy"}})
+		s.equal("of an unused consumer", s.WaitingPulls(earlier, since),
+			consumer.Pulls{"C": {"earlier"}, "mirror": {"copy"}})
 		want["C"] = append(want["C"], s.pull("1").subject)
 		s.equal("of a used one", s.WaitingPulls(earlier, since), want)
 
@@ -70,7 +71,8 @@ func TestFollowerAndNextLeaderReportWhatTheLeaderDid(t *testing.T) {
 		led := s.info()
 		s.equal("redelivered", led.NumRedelivered, 0)
 		s.Resign()
-		s.equal("follower", describe(consumer.Describe("S", s.stored.Consumer("C"), time.Now().UnixNano())), describe(led))
+		s.equal("follower", describe(consumer.Describe("S", s.stored.Consumer("C"), time.Now().UnixNano())),
+			describe(led))
 		s.serveStored()
 		s.equal("next leader", describe(s.info()), describe(led))
 
@@ -85,7 +87,8 @@ func TestPatternsMatchTheRequestsAndAcknowledgementsOfAllConsumers(t *testing.T)
 		s.add("1")
 		s.equal("subjects", s.PullSubjects(), "[$JS.API.CONSUMER.MSG.NEXT.S.C]")
 		for _, name := range append(s.PullSubjects(), c.AckSubject(s.t.Context(), 1), c.AckSubject(s.t.Context(), 2)) {
-			s.equal(name, slices.ContainsFunc(s.Patterns(), func(p string) bool { return subject.Matches(p, name) }), true)
+			s.equal(name, slices.ContainsFunc(s.Patterns(), func(p string) bool { return subject.Matches(p, name) }),
+				true)
 		}
 	})
 }

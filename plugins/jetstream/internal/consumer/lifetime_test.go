@@ -40,11 +40,14 @@ func TestConsumerIsDeletedAtItsThresholdAfterTheLastActivity(t *testing.T) {
 		"none":          {pull, func(*stream) {}, threshold / 2},
 		"info":          {pull, func(s *stream) { s.info() }, threshold / 2},
 		"no subscriber": {push, func(s *stream) { s.add("1") }, threshold / 2},
-		"update":        {pull, func(s *stream) { s.create(pull) }, threshold},
-		"reset":         {pull, func(s *stream) { must(must(s.Get("C")).Reset(s.t.Context(), 0)) }, threshold},
-		"restart":       {pull, (*stream).restart, threshold},
-		"request":       {pull, func(s *stream) { s.pull(`{"no_wait":true}`) }, threshold},
-		"unknown ack":   {pull, func(s *stream) { s.confirmed("$JS.ACK.S.C.1.1.1.0.0", "what") }, threshold},
+		"subscriber of another group": {push, func(s *stream) {
+			s.write("SUB out other 99\r\nUNSUB 99\r\n")
+		}, threshold / 2},
+		"update":      {pull, func(s *stream) { s.create(pull) }, threshold},
+		"reset":       {pull, func(s *stream) { must(must(s.Get("C")).Reset(s.t.Context(), 0)) }, threshold},
+		"restart":     {pull, (*stream).restart, threshold},
+		"request":     {pull, func(s *stream) { s.pull(`{"no_wait":true}`) }, threshold},
+		"unknown ack": {pull, func(s *stream) { s.confirmed("$JS.ACK.S.C.1.1.1.0.0", "what") }, threshold},
 		"waiting request": {pull, func(s *stream) {
 			s.pull(fmt.Sprintf(`{"expires":%d}`, 25*time.Second))
 		}, 25*time.Second + threshold},
@@ -89,7 +92,8 @@ func TestWaitingRequestLearnsWhyItsConsumerHasStopped(t *testing.T) {
 	}
 	deleted := []string{"DELETED"}
 	inEachCase(t, map[string]end{
-		"deleted":        {func(s *stream) { s.check(s.Delete(s.t.Context(), "C")) }, wire.StatusConsumerDeleted, deleted},
+		"deleted": {func(s *stream) { s.check(s.Delete(s.t.Context(), "C")) }, wire.StatusConsumerDeleted,
+			deleted},
 		"stream deleted": {func(s *stream) { s.StreamDeleted() }, wire.StatusConsumerDeleted, deleted},
 		"closed":         {func(s *stream) { s.Close() }, wire.StatusServerShutdown, nil},
 		"announced":      {func(s *stream) { s.AnnounceShutdown(s.t.Context()) }, wire.StatusServerShutdown, nil},

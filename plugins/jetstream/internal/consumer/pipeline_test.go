@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/test/kit/testsize"
@@ -42,7 +43,8 @@ func TestEachRequestWaitsOnlyForItsOwnCommit(t *testing.T) {
 		for _, first := range []int{1, 5} {
 			in := s.pullInTurn("1", "2", "1")
 			elapse(commitTime - 31*time.Millisecond)
-			for i, want := range [][]string{numbers(first, first), numbers(first+1, first+2), numbers(first+3, first+3)} {
+			all := numbers(first, first+3)
+			for i, want := range [][]string{all[:1], all[1:3], all[3:]} {
 				in[i].expect()
 				elapse(10 * time.Millisecond)
 				in[i].expect(want...)
@@ -69,7 +71,8 @@ func TestOtherWorkForAConsumerWaitsUntilItsPipelineIsEmpty(t *testing.T) {
 		"{": wire.StatusBadRequest + "unexpected EOF", `{"batch":3}`: "409 Exceeded MaxRequestBatch of 2",
 	} {
 		t.Run(body, func(t *testing.T) {
-			onDistantStream(t, with(durable(), func(c *config) { c.MaxRequestBatch = 2 }), numbers(1, 9), func(s *stream) {
+			limited := with(durable(), func(c *config) { c.MaxRequestBatch = 2 })
+			onDistantStream(t, limited, numbers(1, 9), func(s *stream) {
 				in := s.pullInTurn("1", body, "1")
 				elapse(commitTime)
 				in[0].expect("1")
@@ -142,7 +145,8 @@ func TestPipelineDeliversEachMessageOnceAndInOrder(t *testing.T) {
 					elapse(time.Duration(random.IntN(60)) * time.Millisecond)
 				}
 				elapse(5 * time.Second)
-				s.equal("last consumer sequence", in.expect(numbers(1, count)...)[count-1].metadata().ConsumerSeq, count+1)
+				s.equal("last consumer sequence", in.expect(numbers(1, count)...)[count-1].metadata().ConsumerSeq,
+					count+1)
 			})
 		})
 	}
@@ -173,5 +177,16 @@ func TestPipelineFetchesNothingBehindARedelivery(t *testing.T) {
 		both[1].expect()
 		elapse(commitTime)
 		both[1].expect("2")
+	})
+}
+
+func TestConsumerWithASelectorUsesNoPipeline(t *testing.T) {
+	onDistantStream(t, durable(metakey.Transform, "by-body"), []string{"secret", "2"}, func(s *stream) {
+		in := s.pullInTurn("1", "1")
+		elapse(commitTime)
+		in[0].expect("masked")
+		in[1].expect()
+		elapse(commitTime)
+		in[1].expect("2")
 	})
 }

@@ -27,9 +27,17 @@ func (s *stream) drain() (bodies []string) {
 	return bodies
 }
 
+// expectResolved checks that the consumer C has its name, the stream's replicas and the API level that it needs.
+func (s *stream) expectResolved() {
+	s.t.Helper()
+	c := must(s.Get("C")).Config()
+	s.equal("configuration", []any{c.Name, c.Replicas, c.Metadata["_nats.req.level"] != ""}, "[C 0 true]")
+}
+
 func TestRestoredConsumerGoesOnWhereItsSnapshotWasTaken(t *testing.T) {
 	onStreamWith(t, interest, func(s *stream) {
-		s.create(with(durable(metakey.OrderBy, "subject", metakey.Filter, "true"), func(c *config) { c.MaxDeliver = 3 }))
+		selective := durable(metakey.OrderBy, "subject", metakey.Filter, "true")
+		s.create(with(selective, func(c *config) { c.MaxDeliver = 3 }))
 		s.add("s.a acked", "s.b exhausted", "s.c repeated", "s.d pending", "s.d held")
 		received := s.pull("4").expect("acked", "exhausted", "repeated", "pending")
 		s.ack(received[0])
@@ -59,7 +67,7 @@ func TestRestoredConsumerGoesOnWhereItsSnapshotWasTaken(t *testing.T) {
 	})
 }
 
-// stateIn returns the part of a snapshot that does not depend on how exactly a message was given up.
+// stateIn returns the acknowledgement state in a snapshot.
 func stateIn(from consumer.Snapshot) string {
 	_, state, _ := strings.Cut(string(from.Document), `"state":`)
 	return state
@@ -88,20 +96,21 @@ func TestSnapshotIsCheckedLikeARequestButMayPublishIntoItsOwnStream(t *testing.T
 		"bad dead letters":  {"C", acks + `"metadata":{"trellis.dead_letter":"*"}`, "not valid"},
 		"bad order":         {"C", `"metadata":{"trellis.order_by":"subject"}`, "ack policy explicit"},
 	}, func(s *stream, c restored) {
-		err := s.Restore(s.t.Context(), consumer.Snapshot{Name: c.name, Document: []byte(`{"config":{` + c.config + `}}`)})
+		err := s.Restore(s.t.Context(),
+			consumer.Snapshot{Name: c.name, Document: []byte(`{"config":{` + c.config + `}}`)})
 		if c.failure != "" {
 			s.contains(err, c.failure)
 			return
 		}
 		s.check(err)
-		stored := must(s.Get("C")).Config()
-		s.equal("configuration", []any{stored.Name, stored.Replicas, stored.Metadata["_nats.req.level"] != ""}, "[C 0 true]")
+		s.expectResolved()
 	})
 }
 
 func TestRestoreKeepsToTheLimitsAndWaitsForAllServers(t *testing.T) {
 	t.Parallel()
-	for name, o := range map[string]setup{"stream": {stream: api.StreamConfig{MaxConsumers: 1}}, "account": {tierLimit: 1}} {
+	limits := map[string]setup{"stream": {stream: api.StreamConfig{MaxConsumers: 1}}, "account": {tierLimit: 1}}
+	for name, o := range limits {
 		t.Run(name, func(t *testing.T) {
 			onStreamWith(t, o, func(s *stream) {
 				s.create(forwarding())
@@ -231,7 +240,8 @@ func TestConsumerFromTheFilesOfNATSServerSkipsNoMessage(t *testing.T) {
 		"last, state lost": {`,"deliver_policy":"last"`, nil, true, "[3 4 5]"},
 		"all, state lost":  {``, nil, true, "[1 2 3 4 5]"},
 		"pending": {`,"num_replicas":3`, &state{
-			Delivered: at(4, 3), Pending: pending{1: {Sequence: 1}, 3: {Sequence: 3}}, Redelivered: map[uint64]uint64{3: 1},
+			Delivered: at(4, 3), Pending: pending{1: {Sequence: 1}, 3: {Sequence: 3}},
+			Redelivered: map[uint64]uint64{3: 1},
 		}, false, "[1#2 3#3 4 5]"},
 		"ahead of the stream": {``, &state{
 			Delivered: at(9, 9), Pending: pending{4: {Sequence: 4}, 5: {Sequence: 5}},
@@ -248,15 +258,15 @@ func TestConsumerFromTheFilesOfNATSServerSkipsNoMessage(t *testing.T) {
 		s.addOverTime(3, 4)
 		imported := must(consumer.DecodeImported(&natsstore.Consumer{
 			Name: "C", State: c.state, StateLost: c.stateLost,
-			Config: fmt.Appendf(nil, `{"Created":%q,"Name":"C","durable_name":"C","ack_policy":"explicit"%s}`, created, c.config),
+			Config: fmt.Appendf(nil, `{"Created":%q,"Name":"C","durable_name":"C","ack_policy":"explicit"%s}`,
+				created, c.config),
 		}, s.config.Load()))
 		s.check(imported.Store(s.t.Context(), s.stored))
 		s.restart()
 		s.add("5")
 		elapse(time.Second)
 		s.equal("deliveries", s.drain(), c.want)
-		stored := must(s.Get("C")).Config()
-		s.equal("configuration", []any{stored.Name, stored.Replicas, stored.Metadata["_nats.req.level"] != ""}, "[C 0 true]")
+		s.expectResolved()
 	})
 }
 
@@ -282,7 +292,8 @@ func TestImportLeavesOutTheConsumersOfMirrorsAndRefusesLaterVersions(t *testing.
 	for text, fails := range map[string]bool{
 		`{"direct":true}`: false, `{"of_tomorrow":1}`: true, `{"metadata":{"_nats.req.level":"99"}}`: true,
 	} {
-		imported, err := consumer.DecodeImported(&natsstore.Consumer{Name: "C", Config: []byte(text)}, &api.StreamConfig{})
+		imported, err := consumer.DecodeImported(&natsstore.Consumer{Name: "C", Config: []byte(text)},
+			&api.StreamConfig{})
 		if (err != nil) != fails || !fails && imported != nil {
 			t.Errorf("%s gives %v, %v", text, imported, err)
 		}
@@ -341,9 +352,10 @@ func TestMigratedConsumerSkipsNoMessageAndRepeatsFew(t *testing.T) {
 		"no floor, a later time":    {startAfter(2 * time.Second), noFloor(1, 4), "[3#2 4#2 5 6 7]"},
 		"no floor, new":             {policy(api.DeliverNew), noFloor(1, 4), "[3#2 4#2 5 6 7]"},
 		"no floor, new, by count":   {policy(api.DeliverNew), noFloor(3, 4), "[2#2 3#2 4#2 5 6 7]"},
-		"floor, new":                {policy(api.DeliverNew), info{Delivered: pair(1, 3), AckFloor: pair(1, 1), NumAckPending: 1}, "[2#2 3#2 4 5 6 7]"},
-		"no floor, last":            {policy(api.DeliverLast), noFloor(2, 3), "[2#2 3#2 4 5 6 7]"},
-		"no floor, unknown last":    {policy(api.DeliverLast), noFloor(1, 3), "[1#2 2#2 3#2 4 5 6 7]"},
+		"floor, new": {policy(api.DeliverNew),
+			info{Delivered: pair(1, 3), AckFloor: pair(1, 1), NumAckPending: 1}, "[2#2 3#2 4 5 6 7]"},
+		"no floor, last":         {policy(api.DeliverLast), noFloor(2, 3), "[2#2 3#2 4 5 6 7]"},
+		"no floor, unknown last": {policy(api.DeliverLast), noFloor(1, 3), "[1#2 2#2 3#2 4 5 6 7]"},
 		"last per subject": {func(c *config, _ time.Time) {
 			c.DeliverPolicy = api.DeliverLastPerSubject
 			c.FilterSubject = "s.>"
@@ -365,8 +377,7 @@ func TestMigratedConsumerSkipsNoMessageAndRepeatsFew(t *testing.T) {
 		s.add("7")
 		elapse(time.Second)
 		s.equal("deliveries", s.drain(), c.want)
-		stored := must(s.Get("C")).Config()
-		s.equal("configuration", []any{stored.Name, stored.Replicas, stored.Metadata["_nats.req.level"] != ""}, "[C 0 true]")
+		s.expectResolved()
 	})
 }
 

@@ -124,7 +124,8 @@ func subscriptionIDs(p packet) (ids []int) {
 	if p.Props.SubscriptionIdentifier == nil {
 		return nil
 	}
-	for rest := p.Raw[:len(p.Raw)-len(p.Payload)]; rest[len(rest)-2] == subscriptionIdentifier; rest = rest[:len(rest)-2] {
+	rest := p.Raw[:len(p.Raw)-len(p.Payload)]
+	for ; rest[len(rest)-2] == subscriptionIdentifier; rest = rest[:len(rest)-2] {
 		ids = append(ids, int(rest[len(rest)-1]))
 		if int(rest[len(rest)-3]) == 2*len(ids) { // the length of the properties
 			break

@@ -276,6 +276,9 @@ func TestClientThatLeavesDuringItsConnectLeavesNoSession(t *testing.T) {
 func TestRecordThatCannotBeTrustedRefusesTheConnection(t *testing.T) {
 	type stored struct{ record, connack, log string }
 	const invalid = "CONNACK 0x88"
+	withConsumer := func(name string) string {
+		return `{"id":"c","cons":{"t":{"durable_name":"` + name + `","deliver_subject":"d"}}}`
+	}
 	inEachCase(t, map[string]stored{
 		"other client":    {`{"id":"other"}`, "CONNACK 0x85", "does not match client ID"},
 		"no JSON":         {`{`, invalid, "invalid session record"},
@@ -287,8 +290,8 @@ func TestRecordThatCannotBeTrustedRefusesTheConnection(t *testing.T) {
 		"no share name":   {`{"id":"c","shares":{"/t":{}}}`, invalid, "invalid shared"},
 		"share name":      {`{"id":"c","shares":{"a b/t":{}}}`, invalid, "invalid shared"},
 		"shared filter":   {`{"id":"c","shares":{"g/":{}}}`, invalid, "invalid shared"},
-		"consumer name":   {`{"id":"c","cons":{"t":{"durable_name":"a.b","deliver_subject":"d"}}}`, invalid, "invalid consumer"},
-		"wildcard name":   {`{"id":"c","cons":{"t":{"durable_name":"*","deliver_subject":"d"}}}`, invalid, "invalid consumer"},
+		"consumer name":   {withConsumer("a.b"), invalid, "invalid consumer"},
+		"wildcard name":   {withConsumer("*"), invalid, "invalid consumer"},
 		"deliver subject": {`{"id":"c","pubrel":{"durable_name":"a"}}`, invalid, "invalid consumer"},
 	}, func(s *site, c stored) {
 		s.publish()
@@ -302,8 +305,9 @@ func TestRecordThatCannotBeTrustedRefusesTheConnection(t *testing.T) {
 func TestRecordOfNATSServerIsResumedAndItsMissingConsumersAreCreated(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.publish()
-		s.put(recordSubject("c"), `{"origin":"other","id":"c","subs":{"t":1},"cons":{"gone":null,"t":{"durable_name":"old",`+
-			`"deliver_subject":"$MQTT.sub.old","filter_subject":"$MQTT.msgs.t","ack_policy":"explicit"}}}`)
+		s.put(recordSubject("c"), `{"origin":"other","id":"c","subs":{"t":1},"cons":{"gone":null,`+
+			`"t":{"durable_name":"old","deliver_subject":"$MQTT.sub.old",`+
+			`"filter_subject":"$MQTT.msgs.t","ack_policy":"explicit"}}}`)
 		c := s.open(4, persistent("c"))
 		s.publish(message("t", "1", 1))
 		c.receive("t=1 q1")

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
 	"github.com/trellismq/trellis/test/system/mqtt"
@@ -138,13 +139,17 @@ func TestRefusedFilterLeavesNothingAndKeepsTheOldOne(t *testing.T) {
 		s.equal("SUBACK", c.request(properties{}, r.filter, filter{Topic: "ok"}), []byte{0x97, 0})
 		s.repair()
 		s.equal("stored", stored(), before)
-		c.leave()
-		c = s.open(5, persistent("c"))
-		s.publish(message("t", "1", 1))
-		if slices.Contains(r.existing, filter{Topic: "t"}) {
-			c.receive("t=1 q0")
+		for _, resumes := range []bool{false, true} {
+			if resumes {
+				c.leave()
+				c = s.open(5, persistent("c"))
+			}
+			s.publish(message("t", "1", 1))
+			if slices.Contains(r.existing, filter{Topic: "t"}) {
+				c.receive("t=1 q0")
+			}
+			c.receive()
 		}
-		c.receive()
 	})
 }
 
@@ -266,5 +271,52 @@ func TestResumptionRepairsPages(t *testing.T) {
 		s.equal("consumers", len(s.consumers(messages)), d.consumers)
 		s.equal("has a page", s.last(sessions, pages) != "", d.want != nil)
 		s.equal("left", s.count(messages), 0)
+	})
+}
+
+var placesOfFilters = map[string]state.Settings{"own consumer": {}, "page": inPages}
+
+func TestRefusedFilterCanBeRequestedAgainAsANewOne(t *testing.T) {
+	inEachCase(t, placesOfFilters, func(s *site, settings state.Settings) {
+		s.reload(settings)
+		s.publish(retain(message("t", "kept", 0)))
+		c, ifNew := s.visitor().subscribe("first", 1), filter{Topic: "t", QoS: 1, RetainHandling: 1}
+		s.intercept(func(subject, body string) string {
+			if strings.HasPrefix(subject, "CONSUMER.") && strings.Contains(subject, "CREATE."+messages) {
+				// The consumer is created, and only the response is lost.
+				_ = s.admin.Publish("A", "$JS.API."+subject, "$nowhere", nil, []byte(body))
+				return ignore
+			}
+			return pass
+		})
+		c.Send(packet{Type: mqtt.SUBSCRIBE, ID: 1, Filters: []filter{ifNew}})
+		elapse(apiTimeout + time.Second)
+		s.equal("SUBACK", c.first(mqtt.SUBACK).Codes, []byte{0x80})
+		s.equal("consumers", len(s.consumers(messages)), 1)
+		s.repair()
+		c.request(properties{}, ifNew)
+		s.publish(message("t", "1", 1))
+		c.receive("t=kept q0 retain", "t=1 q1")
+	})
+}
+
+func TestFilterThatIsReplacedKeepsItsPlaceAndItsMessages(t *testing.T) {
+	inEachCase(t, placesOfFilters, func(s *site, settings state.Settings) {
+		s.reload(settings)
+		c := s.open(5, persistent("c")).subscribe("first", 1).subscribe("t", 1).subscribe("u", 1)
+		s.publish(message("t", "1", 1))
+		c.expect("t=1 q1")
+		before := s.consumers(messages)
+		c.unsubscribe("first") // which makes room in the record
+		c.subscribe("t", 2).subscribe("u", 0).subscribe("u", 0).vanish()
+		for _, name := range s.consumers(messages) {
+			s.contains(before, name)
+		}
+		c = s.open(5, persistent("c"))
+		s.publish(message("u", "2", 1))
+		c.receive("t=1 q1 dup", "u=2 q0")
+		c.unsubscribe("t")
+		s.equal("consumers", s.consumers(messages), "[]")
+		s.equal("has a page", s.last(sessions, "$MQTT.sess.page.>") != "", settings.MaxAckPending != 0)
 	})
 }

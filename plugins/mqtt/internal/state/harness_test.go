@@ -37,7 +37,8 @@ import (
 
 func TestMain(m *testing.M) {
 	runtime.GOMAXPROCS(testsize.ForRace(runtime.GOMAXPROCS(0), 1)) // concurrent virtual timers crash the race detector
-	debug.SetGCPercent(400)                                        // many short-lived sites on a small heap would spend much of their time collecting
+	// Many short-lived sites on a small heap would spend much of their time collecting.
+	debug.SetGCPercent(400)
 	os.Exit(m.Run())
 }
 
@@ -155,7 +156,8 @@ func (s *site) defineAccounts() {
 		{Name: "A", Limits: account.Unlimited(), Imports: []*exchange.Import{
 			{Kind: exchange.Services, Account: "B", Subject: "svc.>"},
 		}},
-		{Name: "B", Limits: account.Unlimited(), Exports: []*exchange.Export{{Kind: exchange.Services, Subject: "svc.>"}}},
+		{Name: "B", Limits: account.Unlimited(),
+			Exports: []*exchange.Export{{Kind: exchange.Services, Subject: "svc.>"}}},
 	}})).Commit()
 }
 

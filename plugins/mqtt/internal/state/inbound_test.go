@@ -19,7 +19,8 @@ func TestAcknowledgementsFollowTheCommitsInTheOrderOfThePackets(t *testing.T) {
 		s.visitor().subscribe("t", 1)
 		c := s.visitor()
 		s.delayCommits(slow)
-		c.send(retain(message("t", "1", 1)), withID(2, message("t", "2", 2)), withID(3, message("$MQTT/sess/x", "3", 1)),
+		c.send(retain(message("t", "1", 1)), withID(2, message("t", "2", 2)),
+			withID(3, message("$MQTT/sess/x", "3", 1)),
 			withID(4, message("$MQTT/sess/x", "4", 2)), message("t", "again", 1), message("t", "again", 2))
 		c.expect()
 		s.repair()
@@ -161,7 +162,8 @@ func TestReleaseBeforeItsPUBRECIsAProtocolError(t *testing.T) {
 func TestPUBRECOfAnUnknownMessageIsAnsweredUnlessItIsARefusal(t *testing.T) {
 	inEachCase(t, map[string]byte{"no consumer": 0, "consumer": 2}, func(s *site, qos byte) {
 		c := s.visitor().subscribe("t", qos)
-		c.send(packet{Type: mqtt.PUBREC, ID: 6, Code: 0x80}, ack(mqtt.PUBREC, 7), ack(mqtt.PUBACK, 8), ack(mqtt.PUBCOMP, 9))
+		c.send(packet{Type: mqtt.PUBREC, ID: 6, Code: 0x80}, ack(mqtt.PUBREC, 7), ack(mqtt.PUBACK, 8),
+			ack(mqtt.PUBCOMP, 9))
 		c.expect("PUBREL 7 0x92")
 	})
 }
@@ -215,6 +217,10 @@ func TestReceiptsWithoutAHeldMessageAreSweptAway(t *testing.T) {
 		reader.drain()
 		elapse(sweep)
 		s.equal("young receipts", s.count(messages), 5)
+		s.answer("STREAM.MSG.GET."+held, refusal)
+		elapse(sweep)
+		s.equal("while the held messages are unknown", s.count(messages), 5)
+		s.repair()
 		elapse(sweep)
 		s.equal("old receipts", s.count(messages), 1)
 	})
@@ -279,10 +285,11 @@ func TestHeldMessagesOfOtherWriters(t *testing.T) {
 		want   []string
 	}
 	inEachCase(t, map[string]record{
-		"mapped by nats-server": {[]string{"Nmqtt-Pub:24", "Nmqtt-Subject:other", "Nmqtt-Mapped:t"}, []string{"t=1 q0"}},
-		"wrong QoS":             {[]string{"Nmqtt-Pub:1", "Nmqtt-Subject:t"}, nil},
-		"blank in the subject":  {[]string{"Nmqtt-Pub:24", "Nmqtt-Subject:t u"}, nil},
-		"blank in the reply":    {[]string{"Nmqtt-Pub:24", "Nmqtt-Subject:t", "Nmqtt-Reply:a b"}, nil},
+		"mapped by nats-server": {[]string{"Nmqtt-Pub:24", "Nmqtt-Subject:other", "Nmqtt-Mapped:t"},
+			[]string{"t=1 q0"}},
+		"wrong QoS":            {[]string{"Nmqtt-Pub:1", "Nmqtt-Subject:t"}, nil},
+		"blank in the subject": {[]string{"Nmqtt-Pub:24", "Nmqtt-Subject:t u"}, nil},
+		"blank in the reply":   {[]string{"Nmqtt-Pub:24", "Nmqtt-Subject:t", "Nmqtt-Reply:a b"}, nil},
 	}, func(s *site, r record) {
 		watcher := s.visitor().subscribe("#", 0)
 		s.put(recordSubject("c"), `{"id":"c"}`)

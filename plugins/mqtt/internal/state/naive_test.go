@@ -45,7 +45,8 @@ func matchesTopic(filter, topic string) bool {
 
 // deliver gives a session a message. Only a connected one gets it with QoS 0.
 func (s *naiveSession) deliver(m packet, qos byte, retain bool, ids ...int) {
-	text := describe(packet{Type: mqtt.PUBLISH, Topic: m.Topic, Payload: m.Payload, QoS: min(m.QoS, qos), Retain: retain})
+	text := describe(packet{Type: mqtt.PUBLISH, Topic: m.Topic, Payload: m.Payload, QoS: min(m.QoS, qos),
+		Retain: retain})
 	ids = slices.DeleteFunc(ids, func(id int) bool { return id == 0 })
 	if len(ids) > 0 {
 		text += fmt.Sprint(" ids", slices.Sorted(slices.Values(ids)))

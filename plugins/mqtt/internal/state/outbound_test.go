@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/system/mqtt"
 )
@@ -129,7 +130,8 @@ func TestResumedSessionRepeatsItsOpenExchangesFirst(t *testing.T) {
 			inEachCase(t, interruptions, func(s *site, interrupt func(*site, *client)) {
 				s.reload(settings)
 				c := s.open(5, withWindow(5, persistent("c"))).subscribe("t", 2).subscribe("u/#", 1)
-				s.publish(message("t", "done", 1), message("t", "released", 2), message("u", "1", 1), message("t", "2", 2),
+				s.publish(message("t", "done", 1), message("t", "released", 2), message("u", "1", 1),
+					message("t", "2", 2),
 					message("t", "3", 1), message("u/x", "4", 1), message("t", "5", 2), message("u", "6", 1))
 				c.send(ack(mqtt.PUBACK, 1), ack(mqtt.PUBREC, 2))
 				c.received.take()
@@ -142,7 +144,8 @@ func TestResumedSessionRepeatsItsOpenExchangesFirst(t *testing.T) {
 					s.contains(got, "u=1 q1 dup", "t=2 q2 dup", "t=3 q1 dup", "u/x=4 q1 dup", "t=5 q2", "u=6 q1")
 					s.equal("messages", len(got), 6)
 				} else {
-					packets := c.expect("PUBREL 2", "u=1 q1 dup", "t=2 q2 dup", "t=3 q1 dup", "u/x=4 q1 dup", "t=5 q2", "u=6 q1")
+					packets := c.expect("PUBREL 2", "u=1 q1 dup", "t=2 q2 dup", "t=3 q1 dup", "u/x=4 q1 dup",
+						"t=5 q2", "u=6 q1")
 					for i, p := range packets {
 						s.equal("identifier of "+describe(p), p.ID, i+2)
 						c.received.add(p)
@@ -224,20 +227,23 @@ func TestResumptionCompletesTheStepsThatACrashHasLeftInTheJournal(t *testing.T) 
 		want    []string
 	}
 	sent := func(id, seq int) record {
-		return record{fmt.Sprint("Nmqtt-Sent:", id), "Nmqtt-Subject:t", fmt.Sprintf("Nmqtt-Ack:CONSUMER.1.%d.%[1]d.0.0", seq)}
+		return record{fmt.Sprint("Nmqtt-Sent:", id), "Nmqtt-Subject:t",
+			fmt.Sprintf("Nmqtt-Ack:CONSUMER.1.%d.%[1]d.0.0", seq)}
 	}
 	inEachCase(t, map[string]leftover{
 		"original not acknowledged": {[]record{sent(7, 1)}, []string{"t=copy q2 dup", "t=2 q1"}},
 		"message not deleted":       {[]record{sent(7, 1), {"Nmqtt-PubRel:7"}}, []string{"t=2 q1"}},
 		"delivery forgotten":        {[]record{sent(7, 2)}, []string{"t=1 q1 dup", "t=2 q1"}},
-		"invalid":                   {[]record{{"Nmqtt-Sent:7"}, {"Nmqtt-Subject:t"}}, []string{"t=1 q1 dup", "t=2 q1"}},
+		"invalid": {[]record{{"Nmqtt-Sent:7"}, {"Nmqtt-Subject:t"}},
+			[]string{"t=1 q1 dup", "t=2 q1"}},
 	}, func(s *site, l leftover) {
 		c := s.open(5, persistent("c")).subscribe("t", 2)
 		s.publish(message("t", "1", 1))
 		c.vanish()
 		s.publish(message("t", "2", 1))
 		for _, fields := range l.records {
-			block := strings.ReplaceAll(strings.Join(fields, "\r\n"), "CONSUMER", "$JS.ACK."+messages+"."+s.consumers(messages)[0])
+			block := strings.ReplaceAll(strings.Join(fields, "\r\n"), "CONSUMER",
+				"$JS.ACK."+messages+"."+s.consumers(messages)[0])
 			s.put("$MQTT.out.pubrel."+state.Hash("c"), "copy", block)
 		}
 		s.open(5, persistent("c")).receive(l.want...)
@@ -315,7 +321,8 @@ func TestUnsubscribingDropsTheMessagesThatNoOtherFilterWants(t *testing.T) {
 		s.publish(message("t", "1", 2), message("t", "2", 1), message("t", "3", 1), message("u", "4", 1))
 		c.expect("t=1 q2", "t=2 q1")
 		c.Send(packet{Type: mqtt.UNSUBSCRIBE, ID: 1, Filters: []filter{{Topic: "#"}}})
-		s.equal("has the other message", strings.Contains(fmt.Sprint(describeAll(c.received.take())), "u=4 q1"), otherQoS == 1)
+		s.equal("has the other message", strings.Contains(fmt.Sprint(describeAll(c.received.take())), "u=4 q1"),
+			otherQoS == 1)
 		c.send(ack(mqtt.PUBREC, 1))
 		c.expect("PUBREL 1")
 		s.equal("subscriptions for deliveries", s.listeners(), 1+otherQoS)
@@ -339,7 +346,8 @@ func TestDeliverTransformsDecideWhatAStoredMessageBecomes(t *testing.T) {
 		s.deny("reader", "renamed")
 		c := s.open(level, as("reader", persistent("c"))).subscribe("t", 1)
 		s.failing.Store(true)
-		s.publish(message("t", "drop", 1), message("t", "fragile", 1), message("t", "greet", 1), message("t", "to renamed", 1))
+		s.publish(message("t", "drop", 1), message("t", "fragile", 1), message("t", "greet", 1),
+			message("t", "to renamed", 1))
 		c.receive("t=hello reader q1", "renamed=to renamed q1")
 		s.failing.Store(false)
 		elapse(ackWait + time.Second)
@@ -383,5 +391,51 @@ func TestJournalRecordIsWithdrawnIfAnotherServerHasTakenTheSessionMeanwhile(t *t
 		s.repair()
 		c.receive("t=1 q2")
 		s.equal("left", []int{s.count(messages), s.count(journal)}, "[0 0]")
+	})
+}
+
+func TestUnsubscribingLeavesTheMessagesOfOtherFiltersAlone(t *testing.T) {
+	onSite(t, func(s *site) {
+		c := s.open(4, persistent("c")).subscribe("t", 1).subscribe("u", 1)
+		s.publish(message("t", "1", 1), message("u", "2", 1))
+		c.expect("t=1 q1", "u=2 q1")
+		c.unsubscribe("t")
+		elapse(ackWait)
+		c.receive("u=2 q1 dup")
+		s.equal("left", s.count(messages), 0)
+	})
+}
+
+func TestIdentifiersOfMessagesThatDidNotComeAreFreeAgain(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.open(5, persistent("c")).subscribe("t", 1).leave()
+		_, record, _ := strings.Cut(s.last(sessions, recordSubject("c")), "{")
+		s.put(recordSubject("c"), `{"unacked":[{"pi":1,"cons":"gone","seq":9}],`+record)
+		c := s.open(5, persistent("c"))
+		s.publish(message("t", "1", 1))
+		s.equal("identifier", c.receive("t=1 q1")[0].ID, 1)
+	})
+}
+
+func TestAuthorizerDecidesOnAFilterAndNotOnEachOfItsSubjects(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.permit("reader", auth.Permissions{Subscribe: auth.Subjects{Authorize: []string{">"}}})
+		c := s.open(5, connect{ID: "c", User: "reader"}).subscribe("+/#", 1)
+		s.publish(message("t", "1", 1), message("t/x", "2", 1))
+		c.receive("t=1 q1", "t/x=2 q1")
+	})
+}
+
+func TestMessageOnADeliverySubjectThatNoConsumerHasSentIsIgnored(t *testing.T) {
+	onSite(t, func(s *site) {
+		c := s.visitor().subscribe("t", 1).subscribe("$share/g/t", 1)
+		for _, sub := range s.broker.InspectInterest("A", "") {
+			if strings.HasPrefix(sub.Subject, "$MQTT.sub.") || strings.HasPrefix(sub.Subject, "$MQTT.share.") {
+				s.check(s.admin.Publish("A", sub.Subject, "$admin", nil, []byte("forged")))
+				s.check(s.admin.Publish("A", sub.Subject, "$JS.ACK.S.C.1.1.1.0.0", nil, []byte("forged")))
+			}
+		}
+		c.expect()
+		s.equal("responses", s.responses.take(), "[]")
 	})
 }

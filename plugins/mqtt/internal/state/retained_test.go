@@ -74,7 +74,8 @@ func TestIndexNoticesWhatHasHappenedToItsStream(t *testing.T) {
 	both := []string{"t=1 q0 retain", "u=2 q0 retain"}
 	deliver := func(s *site, consumerSeq int) {
 		var info api.ConsumerInfo
-		s.check(json.Unmarshal([]byte(s.put("$JS.API.CONSUMER.INFO."+retained+"."+s.consumers(retained)[0], "")), &info))
+		response := s.put("$JS.API.CONSUMER.INFO."+retained+"."+s.consumers(retained)[0], "")
+		s.check(json.Unmarshal([]byte(response), &info))
 		reply := fmt.Sprintf("$JS.ACK.%s.%s.1.9.%d.0.0", retained, info.Name, consumerSeq)
 		s.check(s.admin.Publish("A", info.Config.DeliverSubject, reply, nil, nil))
 	}

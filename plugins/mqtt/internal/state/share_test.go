@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/system/mqtt"
@@ -258,5 +259,21 @@ func TestMemberThatLeavesReturnsItsMessagesInOrder(t *testing.T) {
 		first.vanish()
 		second.receive("t=1 q1", "t=2 q1", "t=3 q1", "t=4 q1", "t=5 q1", "t=6 q1")
 		s.open(5, persistent("first")).receive("t=stays q2 dup")
+	})
+}
+
+func TestSharedConsumersOfTwoDomainsMayUseTheSameSequence(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.joinCluster()
+		c := s.member("c", 2)
+		s.publish(message("t", "own", 1))
+		name := s.consumers(messages)[0]
+		s.check(s.admin.Subscribe("A", "$JS.ACK."+messages+"."+name+".1.1.1.77.0", ""))
+		s.check(s.admin.Send("A", []broker.Outgoing{{
+			To: []byte("$MQTT.share." + strings.TrimPrefix(name, "$MQTT_share_")), Subject: []byte("$MQTT.msgs.t"),
+			Reply: []byte("$JS.ACK." + messages + "." + name + ".1.1.1.77.0"), Body: []byte("of another domain"),
+		}}))
+		c.receive("t=own q1", "t=of another domain q1")
+		s.equal("acknowledgements", s.responses.take(), "[+ACK]")
 	})
 }

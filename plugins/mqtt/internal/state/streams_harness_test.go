@@ -206,9 +206,10 @@ func (s *streams) put(subject, body string, fields ...string) string {
 
 // respond gives all requests on a subject the same response, until the result is closed.
 func (s *streams) respond(subject, response string) *broker.Service {
-	responder := must(s.site.broker.NewService(broker.ServiceOptions{Name: "responder", Handle: func(m *broker.Message) {
+	handle := func(m *broker.Message) {
 		_ = s.admin.Publish("A", string(m.Reply), "", nil, []byte(response)) // fails only at the end
-	}}))
+	}
+	responder := must(s.site.broker.NewService(broker.ServiceOptions{Name: "responder", Handle: handle}))
 	s.site.check(responder.Subscribe("A", subject, ""))
 	return responder
 }
@@ -223,12 +224,12 @@ func (s *streams) call(subject, body string) {
 
 func (s *streams) streamIn(account, name string) *engine.Stream {
 	synctest.Wait()
-	all := s.engine.Streams()
-	i := slices.IndexFunc(all, func(e *engine.Stream) bool { return e.Name().Account == account && e.Name().Stream == name })
-	if i < 0 {
-		return nil
+	for _, e := range s.engine.Streams() {
+		if e.Name().Account == account && e.Name().Stream == name {
+			return e
+		}
 	}
-	return all[i]
+	return nil
 }
 
 func (s *streams) stream(name string) *engine.Stream { return s.streamIn("A", name) }

@@ -130,7 +130,8 @@ func TestStreamsOfOldVersionsAreUpgraded(t *testing.T) {
 		config := s.configOf(messages)
 		s.equal("messages", []any{config.Description, config.AllowMsgTTL}, "[kept true]")
 		s.equal("old streams", []bool{
-			s.stream(sessions+"_valid") != nil, s.stream(sessions+"_empty") != nil, s.stream(sessions+"_invalid") != nil,
+			s.stream(sessions+"_valid") != nil, s.stream(sessions+"_empty") != nil,
+			s.stream(sessions+"_invalid") != nil,
 		}, "[false false true]")
 		c := s.open(4, persistent("c"))
 		s.publish(message("u", "1", 0))
@@ -164,12 +165,13 @@ func TestSessionStreamTakesTheRecordsOfEachDomainThatUsesIt(t *testing.T) {
 	}
 	const plain = "$MQTT.sess.* $MQTT.sess.page.*.* $MQTT.sess.share.*.*"
 	inEachCase(t, map[string]domains{
-		"no domain":        {own: "", shares: true, want: "[$MQTT.sess.>]"},
-		"own stream":       {own: "leaf", want: "[$MQTT.sess.leaf.>]"},
-		"named domain":     {api: proxyDomain, own: "leaf", shares: true, want: "[$MQTT.sess.leaf.>]"},
-		"shared API":       {own: "leaf", shares: true, want: "[$MQTT.sess.leaf.> " + plain + "]"},
-		"stored here":      {own: "leaf", shares: true, storing: "leaf", want: "[$MQTT.sess.leaf.> " + plain + "]"},
-		"stored at a hub":  {own: "leaf", shares: true, storing: "hub", want: "[$MQTT.sess.leaf.> " + plain + " $MQTT.sess.hub.>]"},
+		"no domain":    {own: "", shares: true, want: "[$MQTT.sess.>]"},
+		"own stream":   {own: "leaf", want: "[$MQTT.sess.leaf.>]"},
+		"named domain": {api: proxyDomain, own: "leaf", shares: true, want: "[$MQTT.sess.leaf.>]"},
+		"shared API":   {own: "leaf", shares: true, want: "[$MQTT.sess.leaf.> " + plain + "]"},
+		"stored here":  {own: "leaf", shares: true, storing: "leaf", want: "[$MQTT.sess.leaf.> " + plain + "]"},
+		"stored at a hub": {own: "leaf", shares: true, storing: "hub",
+			want: "[$MQTT.sess.leaf.> " + plain + " $MQTT.sess.hub.>]"},
 		"joins another":    {existing: "$MQTT.sess.hub.>", own: "leaf", want: "[$MQTT.sess.hub.> $MQTT.sess.leaf.>]"},
 		"joins, no domain": {existing: "$MQTT.sess.hub.x.y.>", want: "[$MQTT.sess.hub.x.y.> " + plain + "]"},
 		"is covered":       {existing: "$MQTT.sess.>", own: "leaf", want: "[$MQTT.sess.>]"},
@@ -183,10 +185,12 @@ func TestSessionStreamTakesTheRecordsOfEachDomainThatUsesIt(t *testing.T) {
 		}
 		reader := s.visitor().subscribe("t", 1)
 		s.equal("subjects", s.configOf(sessions).Subjects, d.want)
-		s.equal("warns", len(s.log.take()) > 0, strings.Count(d.want, d.existing+" $") == 1 && d.existing != "")
+		isExtended := d.existing != "" && d.want != "["+d.existing+"]"
+		s.equal("warns", len(s.log.take()) > 0, isExtended)
 		s.publish(message("t", "1", 2))
 		s.equal("the message ID names the domain",
-			strings.Contains(s.last(messages, "$MQTT.msgs.t"), "q2-1-"+state.Hash("$MQTT.sess."+d.own+".")), d.own != "")
+			strings.Contains(s.last(messages, "$MQTT.msgs.t"), "q2-1-"+state.Hash("$MQTT.sess."+d.own+".")),
+			d.own != "")
 		reader.receive("t=1 q1")
 	})
 }

@@ -75,7 +75,8 @@ func TestExpiryOfAWillCountsFromItsPublication(t *testing.T) {
 		request.Will.Props.MessageExpiry = new(uint32(20))
 		s.open(5, request).vanish()
 		elapse(15 * time.Second)
-		s.equal("seconds left", *s.visitor().subscribe("will", 1).receive("will=gone q1 retain")[0].Props.MessageExpiry, 15)
+		s.equal("seconds left",
+			*s.visitor().subscribe("will", 1).receive("will=gone q1 retain")[0].Props.MessageExpiry, 15)
 	})
 }
 
@@ -85,7 +86,8 @@ func TestWillPassesPublishTransforms(t *testing.T) {
 		want    []string
 	}
 	inEachCase(t, map[string]outcome{
-		"split": {"split", []string{"t=first q1", "t=second q1"}}, "drop": {"drop", nil}, "forge": {"to $MQTT.sess.x", nil},
+		"split": {"split", []string{"t=first q1", "t=second q1"}}, "drop": {"drop", nil},
+		"forge": {"to $MQTT.sess.x", nil},
 	}, func(s *site, c outcome) {
 		s.install(transform.OnPublish)
 		watcher := s.visitor().subscribe("t", 1)
