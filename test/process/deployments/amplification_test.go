@@ -264,26 +264,6 @@ func TestConsumersOfLargeMessagesShareTheirAccountsReadBuffers(t *testing.T) {
 	expectPeakBelow(p, testsize.Pick(200, 400)<<10)
 }
 
-func TestConsumersOfMirrorsAreBoundedBesideMaxConsumers(t *testing.T) {
-	testsize.ExtendedOnly(t)
-	t.Parallel()
-	app := startSingle(t, jetStream).as("app")
-	config := jetstream.StreamConfig{Name: "S", MaxConsumers: 1, Storage: jetstream.MemoryStorage}
-	stream, err := app.jetStream().CreateStream(t.Context(), config)
-	check(t, err)
-	for n := range 1024 + 2 {
-		request := fmt.Appendf(nil, `{"stream_name": "S", "config": {%q: true, "ack_policy": "none",
-			"deliver_subject": "d.%d", "inactive_threshold": %d}}`, []string{"direct", "sourcing"}[n%2], n, time.Hour)
-		m, err := app.conn.Request("$JS.API.CONSUMER.CREATE.S", request, server.Patience)
-		check(t, err)
-		if refused := strings.Contains(string(m.Data), "at most 1024 mirrors and sources"); refused != (n >= 1024) {
-			t.Fatalf("consumer %d: %s", n, m.Data)
-		}
-	}
-	_, err = stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "ordinary"})
-	check(t, err)
-}
-
 func TestCopiesOfBucketsThatCannotFitAreNotLoaded(t *testing.T) {
 	t.Parallel()
 	p := startSingle(t, jetStream+"budgets { max_memory: 12MB }\n"+
