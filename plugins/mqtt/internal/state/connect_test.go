@@ -407,6 +407,8 @@ func TestShutdownWaitsBrieflyForSessionsToBeStored(t *testing.T) {
 		s.equal("time", time.Since(began), 2*time.Second)
 		s.dial(5, persistent("c")).expect("CONNACK 0x88", "closed")
 		s.expectLog("shutting down")
+		s.dial(5, connect{ID: "c", User: "b/ea"}).expect("CONNACK 0x88", "closed")
+		s.equal("serves a new account", s.broker.Interested("B", "$MQTT.share.changed"), false)
 		s.repair()
 		s.contains(s.last(sessions, recordSubject("a")), `"disc"`)
 		s.equal("serves the account", s.servesAccount(), false)

@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +11,6 @@ import (
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
-	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/system/mqtt"
 )
 
@@ -93,23 +93,30 @@ func TestClientMustKeepToTheReceiveMaximum(t *testing.T) {
 }
 
 func TestConnectionStopsReadingWhileTooMuchWaitsForTheStore(t *testing.T) {
-	type flood struct{ size, sent, read int }
-	inEachCase(t, map[string]flood{"packets": {1, 1030, 1024}, "bytes": {4 << 20, 3, 2}}, func(s *site, f flood) {
-		if f.size > 1 {
-			testsize.ExtendedOnly(s.t)
-		}
+	onSite(t, func(s *site) {
 		s.open(5, persistent("absent")).subscribe("t", 1).leave()
-		s.check(s.admin.Subscribe("A", "t", ""))
-		c, payload := s.visitor(), strings.Repeat("x", f.size)
-		s.delayCommits("$MQTT.msgs.")
-		var packets []packet
-		for id := range uint16(f.sent) {
-			packets = append(packets, withID(id+1, message("t", payload, 1)))
+		s.check(s.admin.Subscribe("A", "probe", ""))
+		s.deny("ann", "secret")
+		c := s.visitor()
+		// isRead sends packets behind one that waits for the store, and reports whether the server reads all at once.
+		isRead := func(packets ...packet) bool {
+			s.delayCommits("$MQTT.msgs.")
+			slow, probe := withID(9, message("t", "1", 1)), message("probe", "", 0)
+			c.send(slices.Concat([]packet{slow}, packets, []packet{probe})...)
+			read := len(s.responses.take()) == 1
+			s.repair()
+			s.equal("responses", len(c.received.take()), 1+len(packets))
+			s.responses.take()
+			return read
 		}
-		c.send(packets...)
-		s.equal("published", len(s.responses.take()), f.read)
-		s.repair()
-		s.equal("acknowledged", len(c.received.take()), f.sent)
+		unknown := ack(mqtt.PUBREL, 7)
+		releases := slices.Repeat([]packet{unknown}, 1023)
+		for _, last := range []packet{unknown, message("u", "1", 1), message("u", "1", 2), message("$MQTT/x", "1", 1)} {
+			s.equal("1025 packets", isRead(append(releases, last)...), false)
+		}
+		large := withID(2, message("secret", strings.Repeat("x", 4<<20), 1))
+		s.equal("8 MiB", isRead(large, withID(3, large), unknown), false)
+		s.equal("1024 packets", isRead(releases...), true)
 	})
 }
 
@@ -377,5 +384,41 @@ func TestSparkplugBirthIsRetainedAsACertificate(t *testing.T) {
 		s.publish(message(birth, "1", 0), message(birth, "", 0))
 		live.receive(certificate + "=1 q0 retain")
 		s.visitor().subscribe("$sparkplug/#", 1).receive(certificate + "=1 q0 retain")
+	})
+}
+
+func TestImportedQoS2MessageStaysHeldWhileTheExporterCannotKeepItsReceipt(t *testing.T) {
+	onSite(t, func(s *site) {
+		reader := s.open(5, connect{ID: "reader", User: "b/ea"}).subscribe("svc/t", 1)
+		s.publish(message("svc/t", "of a clean session", 2))
+		c := s.open(5, persistent("c"))
+		c.publish(message("svc/t", "QoS 1", 1), message("t", "not imported", 2))
+		s.equal("consumers of the exporter", len(s.streamIn("B", messages).Consumers()), 1)
+		s.answer("CONSUMER.INFO", ignore)
+		c.send(message("svc/t", "held", 2))
+		c.send(ack(mqtt.PUBREL, 1))
+		elapse(apiTimeout + time.Second)
+		c.expect("PUBREC 1", "DISCONNECT 0x80", "closed")
+		s.equal("held", s.count(held), 1)
+		s.contains(describeAll(reader.drain()), "svc/t=of a clean session q1", "svc/t=QoS 1 q1")
+	})
+}
+
+func TestMessageIsHeldEvenIfAnotherDomainHasOneUnderItsIdentifier(t *testing.T) {
+	const inUse = `{"error":{"code":503,"err_code":10077,"description":"maximum messages per subject exceeded"}}`
+	inEachCase(t, map[string]bool{"purged": true, "purge fails": false}, func(s *site, purges bool) {
+		watcher, c := s.visitor().subscribe("t", 0), s.open(5, connect{ID: "c"})
+		defer s.respond("$MQTT.qos2.in.>", inUse).Close()
+		s.answer("STREAM.PURGE", map[bool]string{true: `{"success":true}`, false: refusal}[purges])
+		s.delayCommits("$MQTT.qos2.in.")
+		c.send(message("t", "1", 2))
+		s.repair()
+		if !purges {
+			c.expect("PUBREC 1 0x80")
+			return
+		}
+		c.receive()
+		watcher.receive("t=1 q0")
+		s.equal("held", s.count(held), 0)
 	})
 }

@@ -198,10 +198,10 @@ func TestClientMayAcknowledgeMessagesOfItsLastConnectionBeforeTheyAreRepeated(t 
 		c = s.open(5, withWindow(1, persistent("c")))
 		c.send(ack(mqtt.PUBACK, 2), ack(mqtt.PUBREC, 3))
 		c.expect("t=1 q1 dup", "PUBREL 3")
-		c.send(ack(mqtt.PUBCOMP, 3))
-		c.expect()
 		c.send(ack(mqtt.PUBACK, 1))
-		c.receive("t=4 q1 dup")
+		c.expect("t=4 q1 dup")
+		c.send(ack(mqtt.PUBCOMP, 3), ack(mqtt.PUBACK, 4))
+		c.expect()
 		s.equal("left", []int{s.count(messages), s.count(journal)}, "[0 0]")
 	})
 }
@@ -299,6 +299,7 @@ func TestMessageThatTheClientCannotTakeIsPassedOver(t *testing.T) {
 		s.deny("reader", "secret")
 		elapse(6 * time.Second)
 		c.receive("t=1 q1", "t=in time q1")
+		s.equal("deliveries by the consumer", s.stream(messages).Consumers()[0].State().Delivered.Consumer, 6)
 		s.equal("left", []int{s.count(messages), s.count(journal)}, "[0 0]")
 	})
 }
@@ -437,5 +438,16 @@ func TestMessageOnADeliverySubjectThatNoConsumerHasSentIsIgnored(t *testing.T) {
 		}
 		c.expect()
 		s.equal("responses", s.responses.take(), "[]")
+	})
+}
+
+func TestJournalOutlastsTheConsumerOfItsMessage(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.joinCluster()
+		c := s.open(5, persistent("c")).subscribe("t", 2).subscribe("$share/g/s", 2)
+		s.publish(message("t", "1", 2), message("s", "2", 2))
+		c.vanish()
+		s.deleteConsumers(messages)
+		s.open(5, persistent("c")).receive("t=1 q2 dup", "s=2 q2 dup")
 	})
 }

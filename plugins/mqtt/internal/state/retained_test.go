@@ -207,3 +207,31 @@ func TestPruningClearsWhatThisServerHasStoredForAUserWhoMayNoLongerPublishIt(t *
 		s.expectLog()
 	})
 }
+
+func TestIndexAnswersOnlyTheFlowControlOfItsConsumer(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.publish()
+		var stored struct{ Config api.ConsumerConfig }
+		s.check(json.Unmarshal(s.stream(retained).Consumers()[0].Config(), &stored))
+		for reply, answers := range map[string]int{"$JS.FC.x": 2, "chosen.by.a.client": 0} {
+			s.check(s.admin.Subscribe("A", reply, ""))
+			stalled := "NATS/1.0 100 Idle Heartbeat\r\nNats-Consumer-Stalled: " + reply + "\r\n\r\n"
+			s.check(s.admin.Publish("A", stored.Config.DeliverSubject, reply, nil, nil))
+			s.check(s.admin.Publish("A", stored.Config.DeliverSubject, "", []byte(stalled), nil))
+			s.equal("answers on "+reply, len(s.responses.take()), answers)
+		}
+	})
+}
+
+func TestFailureToPruneIsLogged(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.publish(retain(message("t", "1", 0)))
+		nobody := func(_, _, _ string) bool { return false }
+		s.refuseMessages(retained)
+		s.manager.PruneRetained(nobody)
+		s.expectLog("Unable to clear the retained message")
+		s.answer("CONSUMER.", refusal)
+		s.manager.PruneRetained(nobody)
+		s.expectLog("Unable to check the retained messages")
+	})
+}

@@ -97,6 +97,16 @@ func TestWillPassesPublishTransforms(t *testing.T) {
 	})
 }
 
+func TestWillIsNotPublishedInAnotherAccountBeforeItsTime(t *testing.T) {
+	onSite(t, func(s *site) {
+		exporter := s.open(5, connect{ID: "watcher", User: "b/ea"}).subscribe("svc/t", 1)
+		c := s.open(5, connect{ID: "c", Will: &packet{Topic: "svc/t", Payload: "gone"}})
+		exporter.receive()
+		c.vanish()
+		exporter.receive("svc/t=gone q0")
+	})
+}
+
 func TestWillThatCannotBeStoredIsLogged(t *testing.T) {
 	inEachCase(t, map[string]string{"message": messages, "retained": retained}, func(s *site, stream string) {
 		s.visitor().subscribe("will", 1)
