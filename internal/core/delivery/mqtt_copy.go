@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // MQTT copies messages to subjects of its own; see package mqttcopy. Any client or leaf node can publish or subscribe
@@ -122,12 +123,20 @@ func (c *copyCollector) Refused() {
 
 // hidesInternal reports whether a client or an importing account misses a message of MQTT's state that it matches only
 // through a leading wildcard. With transforms, such a message may hold what they would remove.
+//
+// An MQTT client always misses it. Its codec would discard the message, and with a filter such as $share/g/# it would
+// take deliveries away from the server's own subscription in the queue group g.
 func (e *matchEntry) hidesInternal(s *Source, sub *Subscription) bool {
-	if !s.stagesActive() || !mqttcopy.IsInternal(e.subject) {
+	if !mqttcopy.IsInternal(e.subject) || (!s.stagesActive() && !isOfMQTTClient(sub)) {
 		return false
 	}
 	if sub.shadowOf != nil {
 		return !strings.HasPrefix(sub.shadowOf.stream.Remote, mqttcopy.Internal)
 	}
 	return sub.target.subscriber != nil && !strings.HasPrefix(sub.subject, mqttcopy.Internal)
+}
+
+func isOfMQTTClient(sub *Subscription) bool {
+	client := sub.target.subscriber
+	return client != nil && (client.Type() == auth.MQTT || client.Type() == auth.MQTTWS)
 }

@@ -277,3 +277,11 @@ func TestSharedConsumersOfTwoDomainsMayUseTheSameSequence(t *testing.T) {
 		s.equal("acknowledgements", s.responses.take(), "[+ACK]")
 	})
 }
+
+func TestSharedFilterThatBeginsWithAWildcardGetsEachMessageAtOnce(t *testing.T) {
+	onSite(t, func(s *site) {
+		c := s.visitor().subscribe("$share/g/#", 1) // it also matches the subject on which its consumer delivers
+		s.publish(series(20, 1)...)
+		s.equal("messages", len(c.drain()), 20)
+	})
+}
