@@ -75,6 +75,8 @@ type serverStores struct {
 	crowded   atomic.Bool
 	down      atomic.Bool // no record can be read
 	readOnly  atomic.Bool
+	// beforeRead, if set, is called before messages are read.
+	beforeRead atomic.Pointer[func()]
 
 	mu           sync.Mutex
 	catalogue    map[storage.LogID]catalogueEntry
@@ -195,6 +197,11 @@ func (s *serverSession) Reopen(ctx context.Context) (storage.Opening, error) {
 // Read ends a page before a damaged record, and fails if that is the first one.
 func (s *serverSession) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	d := s.stores
+	if _, log := layout.SplitLogID(q.Log); log == layout.Messages {
+		if before := d.beforeRead.Load(); before != nil {
+			(*before)()
+		}
+	}
 	if d.down.Load() {
 		return storage.ErrRemote
 	}
