@@ -181,7 +181,7 @@ func (l *loader) readCheckpoints(ctx context.Context, messages *storage.LogState
 	case errors.Is(err, storage.ErrNoLog):
 		return 1, nil
 	case err != nil:
-		return 0, fmt.Errorf("%w: %w", checkpoint.ErrMismatch, err)
+		return 0, err // no mismatch: that would drop the log, which may not exist
 	case state.Cut != nil && state.Cut.Acknowledged || len(state.Damage) > 0:
 		// An unacknowledged cut is harmless: the message log ends with the same batch.
 		return 0, fmt.Errorf("%w: the log is damaged", checkpoint.ErrMismatch)

@@ -77,3 +77,22 @@ func TestInterruptedLoadDoesNotBlameTheCheckpoint(t *testing.T) {
 		t.Errorf("the context ended with %v, and the log says %q", ctx.Err(), said.String())
 	}
 }
+
+func TestPassingFailureDuringALoadCausesNoRefusedBatch(t *testing.T) {
+	eachFailure(t, func(t *testing.T, failing func(*server, func() error) error) {
+		s := serverWith(t, engine.Settings{}, "a")
+		must(t, s.engine.UnloadStore(t.Context(), "main"))
+		var loaded []*engine.Stream
+		load := func() (err error) {
+			loaded, err = s.engine.LoadStore(t.Context(), "main")
+			return err
+		}
+		if failing(s, load) != nil {
+			must(t, load())
+		}
+		s.adopt(loaded...)
+		s.publish("b")
+		want(t, "refused batches", s.log.count("was refused"), 0)
+		want(t, "messages", messagesOf(t, s.stream), "1:a 2:b")
+	})
+}
