@@ -341,32 +341,52 @@ type reservation struct {
 	perSubject      map[string]int64 // messages
 }
 
-// checkStreamLimits returns an error if a discard-new policy rejects a message.
+// checkStreamLimits returns an error if a discard-new policy rejects a message. Such a policy does not let MaxMessages
+// or MaxBytes remove old messages. MaxPerSubject still does, unless DiscardNewPerSubject is set too.
 func (a *appender) checkStreamLimits(m *Message, size index.Size, reserved *reservation) error {
 	s, set := a.stream, &a.stream.settings
 	id, count := s.index.Lookup(m.Subject), reserved.perSubject[string(m.Subject)]
 	if id != index.NoSubject {
 		count += s.index.CountOf(id)
 	}
-	evictsOldest := set.MaxPerSubject > 0 && count >= set.MaxPerSubject
-	if evictsOldest && set.DiscardNewPerSubject && m.Rollup == RollupNone {
+	// The message would take the place of the oldest one of its subject.
+	replaces := set.MaxPerSubject > 0 && count >= set.MaxPerSubject
+	atMaxMessages := set.MaxMessages > 0 && int64(s.state.Messages)+reserved.messages >= set.MaxMessages
+	// As in nats-server, a message that would fill the stream exactly does not fit.
+	reachesMaxBytes := set.MaxBytes > 0 && int64(s.state.Bytes)+reserved.bytes+set.charge(size) >= set.MaxBytes
+	switch {
+	case replaces && set.DiscardNewPerSubject && m.Rollup == RollupNone:
+		// The subject is full. Only a rollup passes, because it asks for the removal of the subject's messages.
 		return ErrMaxPerSubject
-	}
-	if !set.DiscardNew {
+	case !set.DiscardNew:
+		// The stream makes room by removing its oldest messages.
+		return nil
+	case !replaces && atMaxMessages:
+		// The message would be one too many. One that replaces another leaves their number as it is.
+		return ErrMaxMessages
+	case !reachesMaxBytes:
+		// There is room.
+		return nil
+	case !replaces:
+		// The stream has too few bytes left, and the message frees none.
+		return ErrMaxBytes
+	case id == index.NoSubject:
+		// It replaces an earlier message of its own atomic batch. The index does not have that one, or its size.
+		return ErrMaxBytes
+	case a.oldestCharge(id) < set.charge(size):
+		// It replaces a smaller message, so the stream would grow.
+		return ErrMaxBytes
+	default:
+		// It frees at least as many bytes as it takes. So the keys of a full bucket can still be updated.
 		return nil
 	}
-	if set.MaxMessages > 0 && int64(s.state.Messages)+reserved.messages >= set.MaxMessages && !evictsOldest {
-		return ErrMaxMessages
-	}
-	if set.MaxBytes > 0 && int64(s.state.Bytes)+reserved.bytes+set.charge(size) >= set.MaxBytes {
-		if !evictsOldest || id == index.NoSubject {
-			return ErrMaxBytes
-		}
-		if oldest, _ := s.index.Get(s.index.FirstOf(id)); set.charge(oldest.Size) < set.charge(size) {
-			return ErrMaxBytes
-		}
-	}
-	return nil
+}
+
+// oldestCharge returns the bytes that the oldest message of a subject counts for. It may load a page of the index.
+func (a *appender) oldestCharge(id index.SubjectID) int64 {
+	s := a.stream
+	oldest, _ := s.index.Get(s.index.FirstOf(id))
+	return s.settings.charge(oldest.Size)
 }
 
 // store adds an accepted message, and removes those that it replaces or pushes over a limit.

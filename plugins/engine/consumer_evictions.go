@@ -82,32 +82,55 @@ func (e *consumerEvictions) enlistLocked() {
 	}
 }
 
-// noteLocked handles the eviction of a message that matches the consumer's filters.
+// noteLocked handles the eviction of a message that matches the consumer's filters. It counts the message if the
+// consumer still needed it, unless the client may yet process it.
 func (e *consumerEvictions) noteLocked(seq uint64) {
 	c := e.consumer
 	d, known := c.acks.Get(seq)
-	isDeadLetter := known && (d.Phase == ackstate.DeadLetterExhausted || d.Phase == ackstate.DeadLetterTerminated)
-	unacknowledged := known && c.settings.Ack == AckExplicit && d.Phase != ackstate.Exhausted
 	undelivered := seq >= c.acks.Next() && !c.acks.Excludes(seq)
-	mayArrive := undelivered && c.live.active || unacknowledged && d.Phase == ackstate.AwaitingAck
+	// With another policy than AckExplicit, the delivery is all that counts. An exhausted message was given up before
+	// the limit removed it.
+	unacknowledged := known && c.settings.Ack == AckExplicit && d.Phase != ackstate.Exhausted
 	switch {
-	case isDeadLetter:
+	case known && d.DeadLetterPending():
+		// The message was waiting to be copied to the stream of dead letters, and now cannot be.
 		e.counts.DeadLetters++
 		e.warnLocked()
-	case !e.enabled, !undelivered && !unacknowledged:
-	case mayArrive && len(e.inDoubt) < maxInDoubt:
-		if e.inDoubt == nil {
-			e.inDoubt = make(map[uint64]int64)
-		}
-		patience := deliveryPatience
-		if c.settings.Ack == AckExplicit {
-			patience += max(c.settings.AckWait, 0)
-		}
-		e.inDoubt[seq] = ttl.ExpiresAt(c.nowLocked(), patience)
-		e.armLocked()
-	default:
+	case !e.enabled:
+		// Nobody has called CountEvictions, so the consumer counts only dead letters.
+	case undelivered && c.live.active:
+		// The consumer is caught up, and so gets a copy of the message, which it can still deliver.
+		e.doubtLocked(seq)
+	case unacknowledged && d.Phase == ackstate.AwaitingAck:
+		// A client has the message, and may still acknowledge it.
+		e.doubtLocked(seq)
+	case undelivered:
+		// The consumer has no copy, so no client will get the message.
 		e.missLocked(1, seq)
+	case unacknowledged:
+		// No client is working on the message: it was waiting for its redelivery, or held back behind its key.
+		e.missLocked(1, seq)
+	default:
+		// The consumer was done with the message, or its start position had left the message out.
 	}
+}
+
+// doubtLocked gives the client time to process an evicted message, before that counts as missed.
+func (e *consumerEvictions) doubtLocked(seq uint64) {
+	c := e.consumer
+	if len(e.inDoubt) >= maxInDoubt { // bounds the memory, at the price of a count that may be too high
+		e.missLocked(1, seq)
+		return
+	}
+	if e.inDoubt == nil {
+		e.inDoubt = make(map[uint64]int64)
+	}
+	patience := deliveryPatience
+	if c.settings.Ack == AckExplicit {
+		patience += max(c.settings.AckWait, 0)
+	}
+	e.inDoubt[seq] = ttl.ExpiresAt(c.nowLocked(), patience)
+	e.armLocked()
 }
 
 func (e *consumerEvictions) armLocked() {

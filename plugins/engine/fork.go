@@ -28,38 +28,76 @@ type forkKeeper struct {
 	document streamDocument // the local one
 }
 
+// run saves in a stray the local messages that the survivor may never have had. The caller then overwrites or deletes
+// the local copy, unless there is an error.
 func (k *forkKeeper) run(ctx context.Context) error {
-	err := k.readDocument(ctx)
-	if err != nil || k.survivor.Deleted && !k.document.Listed {
+	if err := k.readDocument(ctx); err != nil {
 		return err
+	}
+	if k.survivor.Deleted && !k.document.Listed {
+		// A user has deleted the stream, and with it these messages. A copy that doctor has listed is the exception:
+		// only an operator may give that up.
+		return nil
 	}
 	messages, err := storeio.LogState(ctx, k.copier.Store, k.copier.ID.Log(layout.Messages))
+	if err != nil {
+		return err
+	}
 	if messages == nil || messages.Count == 0 {
+		// The store has no message of the stream.
+		return nil
+	}
+	first := max(messages.First, 1)
+	newest, err := k.copier.NewestReadable(ctx, storage.Range{First: first, Last: messages.Last})
+	if err != nil {
 		return err
 	}
-	newest, err := k.copier.NewestReadable(ctx, storage.Range{First: max(messages.First, 1), Last: messages.Last})
 	if newest == nil {
+		// All local messages are damaged, and a stray cannot hold a damaged one.
+		return nil
+	}
+	shared, err := k.lastShared(ctx, storage.Range{First: first, Last: newest.Seq})
+	if err != nil {
 		return err
 	}
-	var found catchup.Fork
-	if k.survivor.Fetch != nil {
-		found, err = k.copier.FindFork(ctx, newest.Seq)
+	if shared == newest.Seq {
+		// The survivor has had all of them, so the local copy merely lags.
+		return nil
 	}
-	if err != nil || found.Common == newest.Seq {
-		return err
-	}
-	absent := storage.Range{First: max(found.Common+1, messages.First), Last: newest.Seq}
-	if k.survivor.Fetch != nil && !found.Conflict {
-		removedTo, err := k.lastRemovedBySurvivor(ctx, absent)
-		if err != nil || removedTo == absent.Last {
-			return err
-		}
-		absent.First = max(absent.First, removedTo+1)
-	}
+	absent := storage.Range{First: max(shared+1, first), Last: newest.Seq}
 	if err := k.keep(ctx, absent, newest.Time); err != nil {
 		return fmt.Errorf("keeping messages %d to %d of another history: %w", absent.First, absent.Last, err)
 	}
 	return nil
+}
+
+// lastShared returns the sequence up to which the survivor has, or has had, the local messages. That is 0 for none, and
+// at most local.Last.
+func (k *forkKeeper) lastShared(ctx context.Context, local storage.Range) (uint64, error) {
+	if k.survivor.Fetch == nil {
+		// The other history lacks the stream, so it has none of the messages.
+		return 0, nil
+	}
+	found, err := k.copier.FindFork(ctx, local.Last)
+	switch {
+	case err != nil:
+		return 0, err
+	case found.Common == local.Last:
+		// Both have the newest local message, and so the same history up to it.
+		return found.Common, nil
+	case found.Conflict:
+		// The survivor has another message under some sequence, which proves that the histories have forked. Only the
+		// messages up to the last equal one are certain to be from before the fork.
+		return found.Common, nil
+	}
+	// The survivor lacks the later messages without contradicting them. It may never have had them, or it may have
+	// removed them since, as a work queue or a bucket does.
+	absent := storage.Range{First: max(found.Common+1, local.First), Last: local.Last}
+	removed, err := k.lastRemovedBySurvivor(ctx, absent)
+	if err != nil {
+		return 0, err
+	}
+	return max(found.Common, removed), nil
 }
 
 // readDocument reads the local document. One that is damaged or missing counts as that of an unfinished copy.

@@ -107,43 +107,67 @@ func (c *Copier) CanRead(ctx context.Context, replica Call, messages storage.Ran
 	return err == nil && len(records) > 0
 }
 
-// appendReadable appends a page that leaves out damaged records rather than repairing them. It fails where it cannot
-// tell: at records that are missing, or that the replica may have only in its Raft log.
+// appendReadable appends a page that leaves out damaged records rather than repairing them. The requester takes a
+// record that no replica supplies for lost. So where this replica may yet get a record, the request fails instead.
 func (s *Source) appendReadable(ctx context.Context, response []byte, q *request) ([]byte, error) {
-	local, err := logState(ctx, s.Unrepaired, s.ID.Log(q.log))
+	end, err := s.lastAnswerable(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	if q.copied == asProof {
 		ctx = storage.WithUncachedPass(ctx)
 	}
-	end := q.span.Last
-	if local.Last < end && !s.Copying(ctx) {
-		end = local.Last
-	}
-	for part := (storage.Range{First: q.span.First, Last: end}); ; {
-		if part.First > end {
-			return nil, fmt.Errorf("it has not reached record %d", part.First)
-		}
+	part := storage.Range{First: q.span.First, Last: end}
+	for part.First <= end {
 		page, next, err := readPage(ctx, s.Unrepaired, s.ID.Log(q.log), part)
 		damage, damaged := DamageIn(err)
 		switch {
 		case err == nil:
-			defer framePool.Put(page)
+			// The page is good. If it had to end before the request does, the requester continues behind it.
 			if next == 0 && part.Last < q.span.Last {
 				next = part.Last + 1
 			}
-			return appendPage(response, page.Records, next), nil
-		case !damaged || damage.Range.Last < part.First || damage.Range.First > part.Last:
+			response = appendPage(response, page.Records, next)
+			framePool.Put(page)
+			return response, nil
+		case !damaged:
+			// The store has failed, which says nothing about the records.
+			return nil, err
+		case damage.Range.Last < part.First || damage.Range.First > part.Last:
+			// The store blames records that were not asked for, so leaving them out would not help.
 			return nil, err
 		case damage.Range.First > part.First:
+			// The records before the damage may be good. Read them alone.
 			part.Last = damage.Range.First - 1
 		case isMissing(err):
+			// The file or object with the first record is absent. It may come back, so that record is not lost.
 			return nil, err
 		case damage.Range.Last >= q.span.Last:
+			// The rest of the request is damaged. An empty last page says that this replica has no good copy.
 			return appendPage(response, nil, 0), nil
 		default:
+			// The first records are damaged. Go on behind them.
 			part = storage.Range{First: damage.Range.Last + 1, Last: end}
 		}
+	}
+	// The store ends before these records, which the replica may have in its Raft log.
+	return nil, fmt.Errorf("it has not reached record %d", part.First)
+}
+
+// lastAnswerable returns the last sequence of a request of which the store can tell whether the replica has it.
+func (s *Source) lastAnswerable(ctx context.Context, q *request) (uint64, error) {
+	local, err := logState(ctx, s.Unrepaired, s.ID.Log(q.log))
+	switch {
+	case err != nil:
+		return 0, err
+	case local.Last >= q.span.Last:
+		// The store has reached all of the requested records.
+		return q.span.Last, nil
+	case s.Copying(ctx):
+		// An unfinished copy gets the later records only from other replicas, so it has no copy of its own to offer.
+		return q.span.Last, nil
+	default:
+		// The later records may be in the replica's Raft log, and not in its store yet.
+		return local.Last, nil
 	}
 }
