@@ -59,7 +59,7 @@ type Store interface {
 	Reopen(ctx context.Context) (Opening, error)
 
 	// Close waits for the queued batches, makes them durable, and releases all resources, even if it returns an error.
-	// It is called once.
+	// It is called once. No done is called after it has returned, even if the store has stopped or ctx has ended.
 	Close(ctx context.Context) (State, error)
 }
 

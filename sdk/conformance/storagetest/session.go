@@ -55,6 +55,7 @@ type callbackOrder struct {
 	mu         sync.Mutex    // guards all below
 	last       uint64        // number of the last batch done
 	nextDone   chan struct{} // closed when the next batch is done; nil without waiters
+	closed     bool          // Close has returned
 	violations []string
 }
 
@@ -140,6 +141,9 @@ func (w *callbackOrder) record(sub *submission, err error) {
 		w.violations = append(w.violations,
 			fmt.Sprintf("done of batch %d was called while another was running", number))
 	}
+	if w.closed {
+		w.violations = append(w.violations, fmt.Sprintf("done of batch %d was called after Close had returned", number))
+	}
 	if number != w.last+1 {
 		w.violations = append(w.violations, fmt.Sprintf("batch %d was done after batch %d", number, w.last))
 	}
@@ -154,6 +158,13 @@ func (w *callbackOrder) record(sub *submission, err error) {
 		sub.err = err
 		close(sub.done)
 	})
+}
+
+// noteClosed makes any further callback a violation.
+func (w *callbackOrder) noteClosed() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.closed = true
 }
 
 // check reports the recorded violations.

@@ -14,12 +14,18 @@ import (
 var shutdownChecks = []check{
 	{"ends/Close finishes what was taken", (*kit).closeFinishes},
 	{"ends/a stopped store closes", (*kit).closesStopped},
+	{lateCallbackCheck, (*kit).endsCallbacks},
 	{"ends/calls return when the context ends", (*kit).returnsWhenCancelled},
 	{leakCheck, (*kit).leavesNothing},
 }
 
 // leakCheck counts the goroutines of the process, so it must not run in parallel with other checks.
 const leakCheck = "ends/nothing is left behind"
+
+const lateCallbackCheck = "ends/no callback follows Close"
+
+// lateCallbackWait is how long the kit looks for a further callback of a closed store.
+const lateCallbackWait = 200 * time.Millisecond
 
 func (k *kit) closeFinishes() {
 	s := k.open()
@@ -66,6 +72,45 @@ func (k *kit) closesStopped() {
 	}
 	s.restart()
 	s.verify()
+}
+
+// endsCallbacks closes stores that have queued batches. The host frees what a callback uses when Close returns, so none
+// may follow, even if the store has stopped or Close has given up.
+func (k *kit) endsCallbacks() {
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	var closed []*callbackOrder
+	for _, c := range []struct {
+		name  string
+		ctx   context.Context
+		first storage.Op
+	}{
+		{"a running store", context.Background(), put("k", "v", 1)},
+		{"a store that refuses a batch", context.Background(), create(logA)},
+		{"a store with a context that has ended", ended, put("k", "v", 1)},
+	} {
+		s := k.open()
+		s.must(create(logA))
+		s.mustSubmit(storage.Deferred, c.first)
+		for seq := range uint64(20) {
+			_, _ = s.submit(storage.Deferred, add(logA, seq+1)) // a store that has stopped queues no more
+		}
+		_, _ = s.store.Close(c.ctx) // other checks test its result
+		s.store = nil
+		s.callbacks.noteClosed()
+		for _, sub := range s.pending {
+			select {
+			case <-sub.done:
+			default:
+				k.Fatalf("closing %s: batch %d was not done when Close returned", c.name, sub.batch.Number)
+			}
+		}
+		closed = append(closed, s.callbacks)
+	}
+	time.Sleep(lateCallbackWait)
+	for _, callbacks := range closed {
+		callbacks.check(k.TB)
+	}
 }
 
 // returnsWhenCancelled makes calls with a cancelled context. They need not fail, because a fast driver may ignore the
