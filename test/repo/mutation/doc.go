@@ -7,8 +7,13 @@
 // likely, and the same seed and sources give the same bugs.
 //
 // The package's own tests run first, at their default size. Only a bug that survives them meets the tests of the
-// package -then. A bug under which the tests hang counts as found, and is listed. A bug that does not compile is listed
-// and not counted. The command fails if the share of found bugs is below -floor.
+// packages that -then names, in their order. A bug under which the tests hang counts as found, and is listed. A bug
+// that does not compile is listed and not counted. The command fails if the share of found bugs is below -floor.
+//
+// -then-conformance runs a storage driver's conformance suite on its database server, as the gate does:
+//
+//	go run ./test/repo/mutation -then ./storage-drivers/sql/sqlite -then-conformance ./storage-drivers/sql/postgres \
+//		-then-conformance ./storage-drivers/sql/mysql ./storage-drivers/sql/internal/rowstore
 //
 // A survivor shows a gap in the tests, or is a change that no caller can observe, such as the loss of an optimization.
 // Close a gap with a test of the behaviour that the bug breaks.

@@ -20,10 +20,16 @@ type options struct {
 	seed     uint64
 	bugs     int
 	floor    int
-	then     string
+	then     []testRun
 	margin   time.Duration
 	packages []string
 	scratch  string // a folder for overlays and programs
+}
+
+// testRun names the tests of a package that the survivors meet.
+type testRun struct {
+	folder      string
+	conformance bool // only TestConformance, as an extended test
 }
 
 func main() {
@@ -31,7 +37,14 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 1, "chooses the bugs")
 	flag.IntVar(&o.bugs, "bugs", 10, "number of bugs in each package")
 	flag.IntVar(&o.floor, "floor", 0, "fail if less than this `percentage` of the bugs is found")
-	flag.StringVar(&o.then, "then", "", "the `folder` of a package whose tests run for the survivors")
+	then := func(conformance bool) func(string) error {
+		return func(folder string) error {
+			o.then = append(o.then, testRun{folder, conformance})
+			return nil
+		}
+	}
+	flag.Func("then", "the `folder` of a package whose tests run for the survivors; may be repeated", then(false))
+	flag.Func("then-conformance", "like -then, but runs only the extended TestConformance in the `folder`", then(true))
 	flag.DurationVar(&o.margin, "margin", 30*time.Second, "tests hang after this plus five times their usual time")
 	flag.Parse()
 	o.packages = flag.Args()
@@ -59,16 +72,12 @@ func mutate(ctx context.Context, o options, w io.Writer) error {
 	defer os.RemoveAll(o.scratch)
 	for _, p := range targets {
 		fmt.Fprintf(w, "testing %d bugs of seed %d in %s\n", len(p.bugs), o.seed, p.argument)
-		if err := trySurvivors(ctx, o, p, []*target{p}); err != nil {
+		if err := trySurvivors(ctx, o, testRun{folder: p.Dir}, []*target{p}); err != nil {
 			return err
 		}
 	}
-	if o.then != "" {
-		tests, err := load(ctx, o.then)
-		if err != nil {
-			return err
-		}
-		fmt.Fprintln(w, "testing the survivors in", o.then)
+	for _, tests := range o.then {
+		fmt.Fprintln(w, "testing the survivors in", tests.folder)
 		if err := trySurvivors(ctx, o, tests, targets); err != nil {
 			return err
 		}
@@ -141,7 +150,7 @@ func (p *target) possibleBugs() (possible []*bug, _ error) {
 }
 
 // trySurvivors runs the tests of one package for each bug in some packages that has not been found yet.
-func trySurvivors(ctx context.Context, o options, tests *target, planted []*target) error {
+func trySurvivors(ctx context.Context, o options, tests testRun, planted []*target) error {
 	s, err := newSuite(ctx, o, tests, planted)
 	if err != nil {
 		return err

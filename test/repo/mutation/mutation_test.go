@@ -83,6 +83,7 @@ func TestReportTellsTheFateOfEachBug(t *testing.T) {
 func Checked(n int) int { return n + 1 }
 func CheckedAbove(n int) int { return n - 1 }
 func Unchecked(n int) int { return n + 2 }
+func Conforming(n int) int { return n * (n + 1) }
 func Unused(n int) int { return n - 2 }
 func Fraction(x float64) float64 { return x + 1 }
 func Signal(c chan int) { close(c) }
@@ -100,6 +101,13 @@ func Test(t *testing.T) {
 import ("testing"; "sample/low")
 func Test(t *testing.T) { if low.CheckedAbove(1) != 0 { t.Fail() } }
 `,
+		"driver/driver_test.go": `package driver
+import ("os"; "testing"; "sample/low")
+func TestOther(t *testing.T) { t.Fail() }
+func TestConformance(t *testing.T) {
+	if os.Getenv("TRELLIS_TEST_EXTENDED") != "" && low.Conforming(1) != 2 { t.Fail() }
+}
+`,
 	} {
 		_ = os.MkdirAll(filepath.Dir(name), 0o700) // WriteFile fails without it
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
@@ -107,17 +115,18 @@ func Test(t *testing.T) { if low.CheckedAbove(1) != 0 { t.Fail() } }
 		}
 	}
 	var output strings.Builder
-	o := options{bugs: 10, floor: 61, then: "high", margin: 10 * time.Second, packages: []string{"./low"}}
+	o := options{bugs: 10, floor: 67, margin: 10 * time.Second, packages: []string{"./low"}}
+	o.then = []testRun{{folder: "high"}, {folder: "driver", conformance: true}}
 	err := mutate(t.Context(), o, &output)
-	if err == nil || !strings.Contains(err.Error(), "found 60 % of the bugs") {
+	if err == nil || !strings.Contains(err.Error(), "found 66 % of the bugs") {
 		t.Errorf("the error is %v, want one about the floor", err)
 	}
 	for _, want := range []string{
 		"SURVIVED: low/low.go:4: without + 2: n + 2\n",
-		"SURVIVED, not reached: low/low.go:5: without - 2: n - 2\n",
-		"does not compile: low/low.go:6: without + 1: x + 1\n",
-		"timed out: low/low.go:7: removed: close(c)\n",
-		"low: found 3 of 5\n",
+		"SURVIVED, not reached: low/low.go:6: without - 2: n - 2\n",
+		"does not compile: low/low.go:7: without + 1: x + 1\n",
+		"timed out: low/low.go:8: removed: close(c)\n",
+		"low: found 4 of 6\n",
 	} {
 		if !strings.Contains(output.String(), want) {
 			t.Errorf("the report lacks %q:\n%s", want, &output)

@@ -18,18 +18,18 @@ import (
 // suite is the compiled tests of one package, with the bugs of some packages.
 type suite struct {
 	program string
-	dir     string        // in which the tests run
+	tests   testRun
 	reached string        // the folder with a file for each bug that the tests reach
 	limit   time.Duration // after which a run counts as hanging
 }
 
 // newSuite compiles the tests of a package, and runs them without a bug. It marks the bugs that do not compile.
-func newSuite(ctx context.Context, o options, tests *target, planted []*target) (*suite, error) {
+func newSuite(ctx context.Context, o options, tests testRun, planted []*target) (*suite, error) {
 	folder, err := os.MkdirTemp(o.scratch, "suite")
 	if err != nil {
 		return nil, err
 	}
-	s := &suite{program: filepath.Join(folder, "tests.exe"), dir: tests.Dir, reached: filepath.Join(folder, "reached")}
+	s := &suite{program: filepath.Join(folder, "tests.exe"), tests: tests, reached: filepath.Join(folder, "reached")}
 	if err := s.compile(ctx, folder, planted); err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func newSuite(ctx context.Context, o options, tests *target, planted []*target) 
 	began := time.Now()
 	output, err := s.command(ctx, reachedVariable+"="+s.reached).CombinedOutput()
 	if err != nil {
-		return nil, fmt.Errorf("the tests of %s fail without a bug: %w\n%s", tests.ImportPath, err, output)
+		return nil, fmt.Errorf("the tests of %s fail without a bug: %w\n%s", tests.folder, err, output)
 	}
 	s.limit = 5*time.Since(began) + o.margin
 	return s, nil
@@ -53,14 +53,14 @@ func (s *suite) compile(ctx context.Context, folder string, planted []*target) e
 		}
 		cmd := exec.CommandContext(ctx, "go", "test", "-c", "-o", s.program, "-overlay", overlay,
 			"-vet=off", "-ldflags=-w")
-		cmd.Dir = s.dir
+		cmd.Dir = s.tests.folder
 		output, err := cmd.CombinedOutput()
 		if err == nil {
 			return nil
 		}
 		blamed := blame(string(output), planted)
 		if len(blamed) == 0 {
-			return fmt.Errorf("compiling the tests in %s: %w\n%s", s.dir, err, output)
+			return fmt.Errorf("compiling the tests in %s: %w\n%s", s.tests.folder, err, output)
 		}
 		for _, b := range blamed {
 			b.outcome = notCompiled
@@ -87,18 +87,23 @@ func blame(output string, planted []*target) (blamed []*bug) {
 	return blamed
 }
 
-// command returns a run of the tests, at their default size and with their own seeds.
+// command returns a run of the tests. The caller's environment sets neither their size nor their seeds.
 func (s *suite) command(ctx context.Context, variable string) *exec.Cmd {
 	arguments := []string{s.program, "-test.failfast", "-test.timeout=10m"}
+	variables := []string{variable, "RAPID_SHRINKTIME=1ms"}
+	if s.tests.conformance {
+		arguments = append(arguments, "-test.run=^TestConformance$")
+		variables = append(variables, "TRELLIS_TEST_EXTENDED=1")
+	}
 	if runtime.GOOS == "linux" {
 		arguments = append([]string{"/bin/sh", "-c", `ulimit -d 4194304; exec "$0" "$@"`}, arguments...)
 	}
 	cmd := exec.CommandContext(ctx, arguments[0], arguments[1:]...)
-	cmd.Dir = s.dir
+	cmd.Dir = s.tests.folder
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		return strings.HasPrefix(entry, "TRELLIS_") || strings.HasPrefix(entry, "RAPID_")
 	})
-	cmd.Env = append(cmd.Env, variable, "RAPID_SHRINKTIME=1ms")
+	cmd.Env = append(cmd.Env, variables...)
 	return cmd
 }
 
@@ -115,7 +120,7 @@ func (s *suite) try(ctx context.Context, b *bug) (outcome, error) {
 	case err == nil:
 		return survived, nil
 	case ctx.Err() != nil, !failed:
-		return notReached, fmt.Errorf("running the tests in %s: %w", s.dir, err)
+		return notReached, fmt.Errorf("running the tests in %s: %w", s.tests.folder, err)
 	case limited.Err() != nil:
 		return timedOut, nil
 	}
