@@ -111,8 +111,9 @@ func TestRelatedMessagesAreStoredTogetherOrNotAtAll(t *testing.T) {
 		"refusal on arrival comes first": {
 			batchOf("a+ b", expectAt(0, lastIs(9)), refuseAt(1, engine.OnArrival, "no")), "no, no", "",
 		},
-		"refusal comes before deduplication": {batchOf("a#0+ b", refuseAt(0, engine.AfterSequences, "no")), "no, no", ""},
-		"late refusal of a part":             {batchOf("a+ b", refuseAt(1, engine.AfterInterest, "no")), "no, no", ""},
+		"refusal comes before deduplication": {batchOf("a#0+ b", refuseAt(0, engine.AfterSequences, "no")), "no, no",
+			""},
+		"late refusal of a part": {batchOf("a+ b", refuseAt(1, engine.AfterInterest, "no")), "no, no", ""},
 		"parts that were copied before": {
 			batchOf("a+ b c+ d e", chained, copiedFrom(1, 5), copiedFrom(3, 5), copiedFrom(4, 6)),
 			"2, 3, sequence is not above the last, sequence is not above the last, 4", "2:a 3:b 4:e",
@@ -127,7 +128,8 @@ func TestRelatedMessagesAreStoredTogetherOrNotAtAll(t *testing.T) {
 		},
 		"atomic batch with a known ID":    {whole(batchOf("a#0 b")), "chain, duplicate message ID", ""},
 		"atomic batch with a repeated ID": {whole(batchOf("a#1 b#1")), "chain, duplicate message ID", ""},
-		"atomic batch with a refusal":     {whole(batchOf("a#0 b", refuseAt(0, engine.OnArrival, "no"))), "chain, no", ""},
+		"atomic batch with a refusal": {whole(batchOf("a#0 b", refuseAt(0, engine.OnArrival, "no"))), "chain, no",
+			""},
 	} {
 		subtest(t, name, func(t *testing.T) {
 			s := serverWith(t, engine.Settings{Duplicates: time.Minute, MaxMessages: 5, DiscardNew: true})
@@ -215,7 +217,8 @@ func TestDerivedMessageFollowsItsPredecessor(t *testing.T) {
 			}
 		}
 		var bodies []string
-		for _, b := range []*engine.Batch{batchOf("a", derived), whole(batchOf("b a a", derived)), batchOf("b+ b", derived)} {
+		for _, b := range []*engine.Batch{batchOf("a", derived), whole(batchOf("b a a", derived)),
+			batchOf("b+ b", derived)} {
 			for _, m := range s.appendAll(b) {
 				bodies = append(bodies, string(m.Header[:1])+string(m.Body))
 			}

@@ -65,7 +65,8 @@ func TestUncountedNakTakesOneDeliveryBack(t *testing.T) {
 		for range 3 {
 			d := s.fetch(c, 1).Deliveries[0]
 			want(t, "attempts", d.Attempts, 1)
-			nak := engine.Acknowledgement{Kind: engine.Nak, Uncounted: true, Seq: 1, Position: d.Position - 1, Attempt: 1}
+			nak := engine.Acknowledgement{Kind: engine.Nak, Uncounted: true, Seq: 1, Position: d.Position - 1,
+				Attempt: 1}
 			if d.Position > 1 {
 				want(t, "a repeat of the last nak counts", c.Acknowledge(nak, nil).Effective, false)
 			}
@@ -237,7 +238,8 @@ func TestMirrorResumesAtTheSameTimeAsOtherConsumers(t *testing.T) {
 		for second, first := range []string{"2", "2", "2", "3", "4", "5", "8", "8", "8", "9", "10", "11", "", ""} {
 			for _, hidden := range []bool{false, true} {
 				c := s.consumer("c", engine.ConsumerSettings{
-					Start: engine.StartAtTime, StartTime: begin.Add(time.Duration(second) * time.Second), Hidden: hidden,
+					Start: engine.StartAtTime, StartTime: begin.Add(time.Duration(second) * time.Second),
+					Hidden: hidden,
 				})
 				got := ""
 				for _, d := range s.fetch(c, 1).Deliveries {

@@ -166,7 +166,8 @@ func TestRelationDecidesAboutCopiesWithoutEpochs(t *testing.T) {
 			ctx := t.Context()
 			local, other := serverWith(t, engine.Settings{Store: test.store}, "a", "b"), newServer(t)
 			id := layout.StreamID(local.stream.ID())
-			s, err := other.engine.CreateWithID(ctx, id, named("S"), engine.Settings{Store: "main"}, nil, other.frontend)
+			s, err := other.engine.CreateWithID(ctx, id, named("S"), engine.Settings{Store: "main"}, nil,
+				other.frontend)
 			must(t, err)
 			must(t, s.Skip(ctx, test.reached))
 			must(t, engine.UnloadCopy(ctx, local.stream))

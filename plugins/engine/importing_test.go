@@ -96,7 +96,8 @@ func TestSourceOffsetsAreReplacedAndPruned(t *testing.T) {
 			want   error
 		}{
 			{kept, engine.ErrSequence},
-			{engine.SourceOffset{Name: "kept", Identity: "first", Seq: 2, Time: 101}, nil}, // the upstream has gone back
+			{engine.SourceOffset{Name: "kept", Identity: "first", Seq: 2, Time: 101},
+				nil}, // the upstream has gone back
 			{engine.SourceOffset{Name: "kept", Identity: "second", Seq: 1}, nil},
 			{engine.SourceOffset{Name: "kept", Identity: "second", Seq: 1, Time: 200}, engine.ErrSequence},
 		} {

@@ -81,7 +81,8 @@ func TestWalkThroughASharedStoreReadsAhead(t *testing.T) {
 		"local store": {"main", func(seq uint64) engine.Lookup { return engine.Lookup{Seq: seq} }, 1, false, 0},
 	} {
 		subtest(t, name, func(t *testing.T) {
-			s := serverWithoutPages(t, engine.Settings{Store: test.store}, strings.Fields(strings.Repeat("a b ", 30))...)
+			s := serverWithoutPages(t, engine.Settings{Store: test.store},
+				strings.Fields(strings.Repeat("a b ", 30))...)
 			lookups := 0
 			reads := s.readsDuring(func() {
 				for seq := uint64(2); seq <= 60; seq += test.step {
@@ -124,7 +125,8 @@ func TestGroupAnswersLikeSingleLookupsWithOneRead(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := serverWithoutPages(t, engine.Settings{}, "a", "b", "a", "c")
 		lookups := []*engine.Lookup{
-			{Seq: 2}, {Seq: 9}, new(latest("a")), nil, new(latest("a")), {Select: engine.From, Messages: 3, Count: true},
+			{Seq: 2}, {Seq: 9}, new(latest("a")), nil, new(latest("a")), {Select: engine.From, Messages: 3,
+				Count: true},
 			{Select: engine.LatestOfEach, Messages: 2},
 		}
 		var got []string
@@ -150,7 +152,8 @@ func TestGroupAnswersLikeSingleLookupsWithOneRead(t *testing.T) {
 func TestGroupNeverGoesBackInTime(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := serverWithoutPages(t, engine.Settings{}, "a", "b", "c")
-		g := engine.NewGetGroup(s.stream, []*engine.Lookup{new(latest("b")), {Seq: 3}, new(latest("a")), new(latest("b"))})
+		g := engine.NewGetGroup(s.stream,
+			[]*engine.Lookup{new(latest("b")), {Seq: 3}, new(latest("a")), new(latest("b"))})
 		g.Prefetch(t.Context())
 		s.publish("a", "b")
 		want(t, "as of the group's creation", lookUpIn(t, g, 0), "2:b +0")
@@ -176,7 +179,8 @@ func TestSnapshotHasEverySubjectThoughEachReadMeetsAnOverwrite(t *testing.T) {
 				overwrites = overwrites[1:]
 			}
 		}))
-		want(t, "snapshot", m.lookUp(engine.Lookup{Select: engine.LatestOfEach, Subjects: 9, Messages: 9}), "3:c 4:a 5:b +0")
+		want(t, "snapshot", m.lookUp(engine.Lookup{Select: engine.LatestOfEach, Subjects: 9, Messages: 9}),
+			"3:c 4:a 5:b +0")
 		overwrites = []string{"c"}
 		want(t, "last message", m.lookUp(latest("c")), "6:c +0")
 
@@ -202,7 +206,8 @@ func TestStoreCountsAsSlowAfterTwoSlowReadsInARow(t *testing.T) {
 		for i, test := range []struct {
 			delay time.Duration
 			slow  bool
-		}{{time.Millisecond, false}, {0, false}, {time.Millisecond, false}, {time.Second, true}, {time.Second, true}, {}} {
+		}{{time.Millisecond, false}, {0, false}, {time.Millisecond, false}, {time.Second, true}, {time.Second,
+			true}, {}} {
 			s.disks.beforeRead.Store(new(func() { time.Sleep(test.delay) }))
 			s.lookUp(engine.Lookup{Seq: 1})
 			want(t, fmt.Sprint("slow after read ", i), engine.ReadsSlowly(s.stream), test.slow)
@@ -255,7 +260,8 @@ func TestLookupEndsBeforeAMessageThatTheIndexLacks(t *testing.T) {
 		m.damage(layout.Messages, corrupt, 2)
 		m.reboot()
 		want(t, "page", m.lookUp(engine.Lookup{Select: engine.From, Messages: 9}), "1:a +1")
-		want(t, "filtered", m.lookUp(engine.Lookup{Select: engine.From, Messages: 9, Filters: []string{"a"}}), "1:a 3:a +0")
+		want(t, "filtered", m.lookUp(engine.Lookup{Select: engine.From, Messages: 9, Filters: []string{"a"}}),
+			"1:a 3:a +0")
 		_, _, err := get(t, m.stream, engine.Lookup{Select: engine.From, Seq: 2, Filters: []string{">"}})
 		wantError(t, err, engine.ErrLost)
 		want(t, "a later last message", m.lookUp(latest("a")), "3:a +0")

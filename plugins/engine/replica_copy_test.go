@@ -356,7 +356,8 @@ func TestReplicaMovesToAnotherStoreWhileItsStreamChanges(t *testing.T) {
 				d.Value = append(d.Value, " adapted"...)
 				return nil
 			}))
-			want(t, "replicas", m.engine.Replicas(), []engine.StoredReplica{{ID: g.id, Name: named("S"), Store: "other"}})
+			want(t, "replicas", m.engine.Replicas(),
+				[]engine.StoredReplica{{ID: g.id, Name: named("S"), Store: "other"}})
 			want(t, "messages", m.stored("other", g.id), "4:d 6:f")
 			want(t, "the copy of message 2 was erased", m.hasErased(2), true)
 			m.wantEmpty("main")

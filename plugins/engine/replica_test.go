@@ -201,7 +201,8 @@ func TestUncommittedChangesLeaveNoTraceInAFormerLeader(t *testing.T) {
 			g.refuse(test.refusal)
 			err := old.try("b", withID("b")).Err
 			wantError(t, err, test.reported)
-			want(t, "may be retried elsewhere", errors.Is(err, engine.ErrFollowing), test.reported == engine.ErrFollowing)
+			want(t, "may be retried elsewhere", errors.Is(err, engine.ErrFollowing),
+				test.reported == engine.ErrFollowing)
 			synctest.Wait()
 			wantError(t, old.try("b", nil).Err, engine.ErrFollowing)
 			wantError(t, old.r().Lead(), engine.ErrIncomplete)
@@ -322,12 +323,16 @@ func TestFollowerRefusesABatchThatDoesNotFit(t *testing.T) {
 		"huge truncation": func(id layout.StreamID) storage.Op {
 			return storeio.TruncateBefore(id.Log(layout.Messages), 1<<63-1)
 		},
-		"dropped log":      func(id layout.StreamID) storage.Op { return storage.Op{Kind: storage.Drop, Log: id.Log(1)} },
+		"dropped log": func(id layout.StreamID) storage.Op {
+			return storage.Op{Kind: storage.Drop, Log: id.Log(1)}
+		},
 		"foreign document": func(id layout.StreamID) storage.Op { return storeio.PutDocument(id.MoveKey(), nil, 1) },
 		"deleted stream":   func(id layout.StreamID) storage.Op { return storeio.DeleteDocument(id.ReplicaKey()) },
 		"deleted check":    func(id layout.StreamID) storage.Op { return storeio.DeleteDocument(id.CheckKey()) },
 		"bad check":        func(id layout.StreamID) storage.Op { return storeio.PutDocument(id.CheckKey(), nil, 9) },
-		"bad consumer":     func(id layout.StreamID) storage.Op { return storeio.PutDocument(id.ConsumerKey("c"), nil, 1) },
+		"bad consumer": func(id layout.StreamID) storage.Op {
+			return storeio.PutDocument(id.ConsumerKey("c"), nil, 1)
+		},
 	} {
 		subtest(t, name, func(t *testing.T) {
 			g, members := newGroup(t, engine.Settings{}, 2)

@@ -110,7 +110,9 @@ func (d *serverStores) edit(change func()) {
 func (d *serverStores) Names() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(d.storeSet)), func(name string) bool { return d.unconfigured[name] })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(d.storeSet)), func(name string) bool {
+		return d.unconfigured[name]
+	})
 }
 
 func (d *serverStores) Open(ctx context.Context, name string) (engine.Session, error) {

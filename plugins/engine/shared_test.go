@@ -409,7 +409,8 @@ func TestReplicaThatHasMovedToAnUnconfiguredStoreIsStale(t *testing.T) {
 		m.configure("other", false)
 		m.reboot()
 		store, stale := m.engine.StaleReplica(g.id)
-		want(t, "stale", []any{store, stale, m.engine.Replicas(), m.stored("main", g.id)}, "[other true [] "+busyMessages+"]")
+		want(t, "stale", []any{store, stale, m.engine.Replicas(), m.stored("main", g.id)},
+			"[other true [] "+busyMessages+"]")
 		m.configure("other", true)
 		reload := engine.StoreReload{Engine: m.engine, Store: "other"}
 		must(t, reload.Load(t.Context(), func([]*engine.Stream, []engine.StoredReplica) {}))
