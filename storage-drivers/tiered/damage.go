@@ -82,8 +82,8 @@ func (s *store) markIntact(e *extent, r storage.Range) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e.object.markPresent()
-	e.damage.Subtract(r)
-	e.corrupt.Subtract(r)
+	e.damage.Remove(r)
+	e.corrupt.Remove(r)
 }
 
 // markPresent ends the damage of an object that was absent.

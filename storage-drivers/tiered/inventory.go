@@ -186,7 +186,7 @@ func (v *inventory) remove(e *extent, r storage.Range, erase bool) {
 	}
 	fresh := format.Ranges{r}
 	for _, dead := range e.Dead.Within(r) {
-		fresh.Subtract(dead)
+		fresh.Remove(dead)
 	}
 	if e.retired || len(fresh) == 0 {
 		return
@@ -298,7 +298,7 @@ func (v *inventory) markDamaged(e *extent, r storage.Range, why string) {
 func (v *inventory) unrepaired(e *extent) (ranges format.Ranges) {
 	damage := e.damage.Within(e.span)
 	for _, p := range v.patchesOf(e, e.span) {
-		damage.Subtract(p.Range)
+		damage.Remove(p.Range)
 	}
 	for _, r := range damage {
 		r = e.Dead.Trim(r)

@@ -254,7 +254,7 @@ func (im *Image) loadLog(d *varint.Reader) (*log, error) {
 		if d.Failed() || r.Last < r.First {
 			return nil, errCheckpoint
 		}
-		l.damage = l.damage.add(r)
+		l.damage.Add(r)
 	}
 	for range d.Uint() {
 		if l.patches == nil {
@@ -330,7 +330,7 @@ func (im *Image) noteDamage(l *log, s *segment.Segment, err error) storage.Damag
 		found.Missing = s.Missing
 		s.Ascend(0, func(p segment.Place) bool {
 			if l.patches[p.Seq] == nil {
-				l.damage = l.damage.add(storage.Range{First: p.Seq, Last: p.Seq})
+				l.damage.Add(storage.Range{First: p.Seq, Last: p.Seq})
 			}
 			return true
 		})

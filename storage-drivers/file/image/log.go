@@ -8,11 +8,14 @@ import (
 	"sort"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/rangeset"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
+
+type ranges = rangeset.Set[storage.Range]
 
 // log is the state of one log. Its segments are in sequence order; only the last may be empty or open.
 type log struct {
@@ -246,7 +249,7 @@ func (im *Image) truncateAfter(l *log, seq uint64) {
 
 // forget discards the damage and the repairs in a range.
 func (l *log) forget(r storage.Range) {
-	l.damage = l.damage.remove(r)
+	l.damage.Remove(r)
 	for seq := range l.patches {
 		if r.Contains(seq) {
 			delete(l.patches, seq)
@@ -257,14 +260,14 @@ func (l *log) forget(r storage.Range) {
 // repair replaces damaged records.
 func (im *Image) repair(l *log, records *frame.Records) {
 	for seq, record := range records.All() {
-		if !l.damage.contains(seq) && im.intact(l, seq) {
+		if !l.damage.Contains(seq) && im.intact(l, seq) {
 			continue
 		}
 		if l.patches == nil {
 			l.patches = make(map[uint64][]byte)
 		}
 		l.patches[seq] = bytes.Clone(record)
-		l.damage = l.damage.remove(storage.Range{First: seq, Last: seq})
+		l.damage.Remove(storage.Range{First: seq, Last: seq})
 	}
 }
 

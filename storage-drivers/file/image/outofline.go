@@ -257,7 +257,7 @@ func (im *Image) replayOutOfLine(l *log, records *frame.Records) error {
 			frame.Salt(rest, head.Salt())
 		} else {
 			frame.Damage(rest[:size], seq)
-			lost = lost.add(storage.Range{First: seq, Last: seq})
+			lost.Add(storage.Range{First: seq, Last: seq})
 		}
 		rest = rest[size:]
 	}
@@ -266,7 +266,7 @@ func (im *Image) replayOutOfLine(l *log, records *frame.Records) error {
 	}
 	for _, r := range lost {
 		im.missingRecords = im.missingRecords || !slices.Contains(im.givenUp, at.File)
-		l.damage = l.damage.add(r)
+		l.damage.Add(r)
 		im.damage = append(im.damage, segmentDamage{storage.Damage{
 			Log: l.id, Range: r, Where: fmt.Sprintf("%s from %d on", im.files.Place(at.File), at.Offset),
 			Why: "checksum", Acknowledged: true,

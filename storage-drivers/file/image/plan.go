@@ -156,7 +156,7 @@ func (p *planner) waste(s *segment.Segment) int64 {
 
 // movable reports whether a segment may be rewritten. A damaged one is kept, because it may help with a repair.
 func (p *planner) movable(l *log, s *segment.Segment) bool {
-	if s.Count() == 0 || l.damage.touches(span(s)) {
+	if s.Count() == 0 || l.damage.Overlaps(span(s)) {
 		return false
 	}
 	if p.effort == Routine {
@@ -169,7 +169,7 @@ func (p *planner) movable(l *log, s *segment.Segment) bool {
 func (p *planner) wanted(l *log, s *segment.Segment, waste int64, patched ranges) bool {
 	kept := p.files.Size(s.File) - waste - segment.Page
 	switch {
-	case s.Sealed && (p.mustRewrite(l, s) || patched.touches(span(s))):
+	case s.Sealed && (p.mustRewrite(l, s) || patched.Overlaps(span(s))):
 		return true
 	case waste < segment.Page:
 		return false
@@ -254,7 +254,7 @@ func (im *Image) mustRewrite(l *log, s *segment.Segment) bool {
 func (l *log) patched() ranges {
 	var set ranges
 	for seq := range l.patches {
-		set = set.add(storage.Range{First: seq, Last: seq})
+		set.Add(storage.Range{First: seq, Last: seq})
 	}
 	return set
 }

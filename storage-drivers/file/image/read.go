@@ -180,7 +180,7 @@ func (im *Image) planListed(q *storage.Query, f *storage.Frame, p *page) {
 // add adds a record to the page. It reports false if the page ends before it.
 func (im *Image) add(f *storage.Frame, p *page, place segment.Place, index uint64) bool {
 	patch := p.log.patches[place.Seq]
-	damaged := len(p.log.damage) > 0 && p.log.damage.contains(place.Seq)
+	damaged := p.log.damage.Contains(place.Seq)
 	if place.Unknown() && patch == nil && !damaged && p.records > 0 && !p.resolve(&place, index) {
 		return false
 	}
@@ -350,7 +350,7 @@ func (im *Image) markDamaged(l *log, it *item) (damaged bool, err error) {
 		return false, errMoved
 	}
 	if l.patches[seq] == nil {
-		l.damage = l.damage.add(storage.Range{First: seq, Last: seq})
+		l.damage.Add(storage.Range{First: seq, Last: seq})
 	}
 	return true, nil
 }
@@ -368,7 +368,8 @@ func (im *Image) damaged(l *log, place segment.Place, why string) *storage.Damag
 // that ends with the segment: the next one may only be missing.
 func (im *Image) knownDamage(l *log, place segment.Place) *storage.DamageError {
 	known := im.damaged(l, place, "known to be damaged")
-	known.Range.Last = min(l.damage[l.damage.at(place.Seq)].Last, place.Segment.Last())
+	run, _ := l.damage.Find(place.Seq)
+	known.Range.Last = min(run.Last, place.Segment.Last())
 	if place.Segment.Missing {
 		known.Why = "the file is gone or cut off, or another is in its place"
 		known.Missing = true

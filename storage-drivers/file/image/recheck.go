@@ -21,7 +21,7 @@ func (im *Image) reload(l *log, i int) bool {
 	}
 	l.segments[i] = found
 	l.size = l.size - lost.Bytes() + found.Bytes()
-	l.damage = l.damage.remove(span(found))
+	l.damage.Remove(span(found))
 	im.compactionDue = true
 	return true
 }
@@ -51,7 +51,7 @@ func (im *Image) reloadMissing(d *storage.Damage) bool {
 func (im *Image) recheckDamage(l *log) {
 	for _, r := range slices.Clone(l.damage) {
 		for seq := r.First; seq <= r.Last && im.intact(l, seq); seq++ {
-			l.damage = l.damage.remove(storage.Range{First: seq, Last: seq})
+			l.damage.Remove(storage.Range{First: seq, Last: seq})
 		}
 	}
 }

@@ -34,6 +34,7 @@ var driverLibraries = []string{
 	"internal/base/descriptors",
 	"internal/base/diskspace",
 	"internal/base/printable",
+	"internal/base/rangeset",
 	"internal/base/mysqldsn",
 	"internal/base/pgdsn",
 }

@@ -13,7 +13,9 @@ func (s *Store) damagedRecord(log storage.LogID, r *storage.Record) storage.Dama
 	defer s.mu.Unlock()
 	no := int64(0)
 	if row := s.logs[log]; row != nil {
-		s.damage[log] = s.damage[log].with(r.Seq)
+		damage := s.damage[log]
+		damage.Add(storage.Range{First: r.Seq, Last: r.Seq})
+		s.damage[log] = damage
 		no = row.no
 	}
 	return storage.Damage{
@@ -41,8 +43,10 @@ func (s *Store) damaged(log storage.LogID) []storage.Range {
 
 // heal forgets damage in a range. The caller holds mu.
 func (s *Store) heal(log storage.LogID, r storage.Range) {
-	s.damage[log] = s.damage[log].without(r)
-	if len(s.damage[log]) == 0 {
+	damage := s.damage[log]
+	damage.Remove(r)
+	s.damage[log] = damage
+	if len(damage) == 0 {
 		delete(s.damage, log)
 	}
 }

@@ -208,7 +208,7 @@ func (g *group) advanceFirsts(ctx context.Context) error {
 	logs := slices.Collect(maps.Values(g.stale))
 	found := make([]uint64, len(logs)) // 0: there is none
 	for i, log := range logs {
-		from := log.hidden.above(log.first)
+		from := log.hidden.Trim(storage.Range{First: log.first, Last: log.last}).First
 		if from > log.last {
 			continue
 		}
@@ -221,7 +221,7 @@ func (g *group) advanceFirsts(ctx context.Context) error {
 	}
 	for i, log := range logs {
 		log.first = cmp.Or(found[i], log.last+1)
-		if found[i] == 0 || !log.hidden.contains(log.first) {
+		if found[i] == 0 || !log.hidden.Contains(log.first) {
 			delete(g.stale, log.id)
 		}
 	}

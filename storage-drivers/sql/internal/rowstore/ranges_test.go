@@ -10,44 +10,23 @@ import (
 	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
-func TestRangesSurviveEncodingAndMatchASet(t *testing.T) {
+func TestRangesSurviveEncoding(t *testing.T) {
 	t.Parallel()
 	proptest.Check(t, func(t *rapid.T) {
-		const most = 60
 		var list ranges
-		var set [most + 2]bool
-		for range rapid.IntRange(0, 4).Draw(t, "unions") {
-			var other []storage.Range
-			for range rapid.IntRange(0, 5).Draw(t, "ranges") {
-				first := rapid.Uint64Range(1, most).Draw(t, "first")
-				r := storage.Range{First: first, Last: min(first+rapid.Uint64Range(0, 6).Draw(t, "length"), most)}
-				for other = append(other, r); r.First <= r.Last; r.First++ {
-					set[r.First] = true
-				}
-			}
-			list = list.union(other)
+		for range rapid.IntRange(0, 10).Draw(t, "ranges") {
+			first := rapid.Uint64Range(1, storage.MaxSequence).Draw(t, "first")
+			list.Add(storage.Range{First: first, Last: first + rapid.Uint64Range(0, 1<<20).Draw(t, "length")})
 		}
-		for seq := uint64(1); seq <= most; seq++ {
-			above, below := seq, seq
-			for set[above] {
-				above++
-			}
-			for set[below] {
-				below--
-			}
-			if list.contains(seq) != set[seq] || list.above(seq) != above || list.below(seq) != below {
-				t.Fatalf("%v at %d: %v, %d, %d", list, seq, list.contains(seq), list.above(seq), list.below(seq))
-			}
-		}
-		if decoded, err := decodeRanges(list.encode()); err != nil || !slices.Equal(decoded, list) {
+		if decoded, err := decodeRanges(encodeRanges(list)); err != nil || !slices.Equal(decoded, list) {
 			t.Fatalf("%v has become %v, %v", list, decoded, err)
 		}
 	})
 }
 
 func FuzzDecodeRanges(f *testing.F) {
-	f.Add(ranges{everything}.encode())
-	f.Add(ranges{{First: 3, Last: 3}, {First: 200, Last: 70_000}}.encode())
+	f.Add(encodeRanges(ranges{everything}))
+	f.Add(encodeRanges(ranges{{First: 3, Last: 3}, {First: 200, Last: 70_000}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		list, _ := decodeRanges(b)
 		end := uint64(0)

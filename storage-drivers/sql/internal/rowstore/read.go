@@ -128,11 +128,12 @@ func (p *page) readRange(ctx context.Context) error {
 	f := p.frame
 	log := p.log
 	texts := &p.store.texts
-	from, to := log.hidden.above(max(q.From, log.first, 1)), log.last
+	from, to := max(q.From, log.first, 1), log.last
 	if q.To > 0 {
 		to = min(to, q.To)
 	}
-	to = log.hidden.below(to)
+	visible := log.hidden.Trim(storage.Range{First: from, Last: to})
+	from, to = visible.First, visible.Last
 	if from > to {
 		return nil
 	}
@@ -140,7 +141,7 @@ func (p *page) readRange(ctx context.Context) error {
 	limit = int(min(uint64(limit-1), to-from)) + 1
 	selection := &texts.forward
 	end := to
-	hiding := log.hidden.overlaps(from, to)
+	hiding := log.hidden.Overlaps(visible)
 	if q.Reverse {
 		selection, end = &texts.backward, from
 	}
@@ -154,7 +155,7 @@ func (p *page) readRange(ctx context.Context) error {
 			seen++
 			last = r.Seq
 			row.next = r.Seq
-			return hiding && log.hidden.contains(r.Seq) || p.add(r, row)
+			return hiding && log.hidden.Contains(r.Seq) || p.add(r, row)
 		})
 	if err != nil {
 		return err
@@ -186,7 +187,7 @@ func (p *page) readListed(ctx context.Context, at int) error {
 			break
 		}
 		some := all[at:min(at+min(lists.lengthFor(p.log, p.bytes), p.records), len(all))]
-		asked := slices.DeleteFunc(slices.Clone(some), p.log.hidden.contains)
+		asked := slices.DeleteFunc(slices.Clone(some), p.log.hidden.Contains)
 		copies.Reset()
 		clear(found)
 		rows = rows[:0]

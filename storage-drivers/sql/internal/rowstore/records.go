@@ -51,7 +51,7 @@ func (g *group) removeRecords(ctx context.Context) error {
 	var deletions []*deletion
 	postponed := make(map[*logRow]ranges)
 	for _, log := range logs {
-		now, later := g.planDeletions(log, ranges(nil).union(byLog[log]))
+		now, later := g.planDeletions(log, ranges(nil).Union(byLog[log]))
 		deletions = append(deletions, now...)
 		postponed[log] = later
 	}
@@ -66,7 +66,7 @@ func (g *group) removeRecords(ctx context.Context) error {
 		}
 	}
 	for _, log := range logs {
-		if err := g.postpone(ctx, log, ranges(nil).union(postponed[log])); err != nil {
+		if err := g.postpone(ctx, log, ranges(nil).Union(postponed[log])); err != nil {
 			return err
 		}
 	}

@@ -93,7 +93,7 @@ func hiddenBy(tasks []task) map[int64]ranges {
 		hidden[t.log] = append(hidden[t.log], t.ranges...)
 	}
 	for no, list := range hidden {
-		hidden[no] = ranges(nil).union(list)
+		hidden[no] = ranges(nil).Union(list)
 	}
 	return hidden
 }
@@ -105,7 +105,7 @@ func (g *group) schedule(ctx context.Context, log int64, list ranges) error {
 	g.next += int64(len(parts))
 	g.scheduled = g.scheduled || len(parts) > 0
 	return g.store.texts.insertTasks.insert(ctx, g.writer, len(parts), func(i int, into []any) []any {
-		t, encoded := task{log: log, no: first + int64(i)}, parts[i].encode()
+		t, encoded := task{log: log, no: first + int64(i)}, encodeRanges(parts[i])
 		return append(into, t.log, t.no, encoded, t.sum(encoded))
 	}, nil)
 }
@@ -115,8 +115,8 @@ func (g *group) postpone(ctx context.Context, log *logRow, list ranges) error {
 	if len(list) == 0 {
 		return nil
 	}
-	log.hidden = log.hidden.union(list)
-	if log.hidden.contains(log.first) {
+	log.hidden = log.hidden.Union(list)
+	if log.hidden.Contains(log.first) {
 		g.stale[log.id] = log
 	}
 	return g.schedule(ctx, log.no, list)
@@ -167,10 +167,11 @@ func (g *group) empty(ctx context.Context, log *logRow) error {
 
 // unhideAbove takes the sequences above one out of a log's tasks, so that they can be used again. Their rows are gone.
 func (g *group) unhideAbove(ctx context.Context, log *logRow, seq uint64) error {
-	if !log.hidden.overlaps(seq+1, storage.MaxSequence) {
+	above := storage.Range{First: seq + 1, Last: storage.MaxSequence}
+	if !log.hidden.Overlaps(above) {
 		return nil
 	}
-	log.hidden = log.hidden.without(storage.Range{First: seq + 1, Last: storage.MaxSequence})
+	log.hidden = log.hidden.Within(storage.Range{First: 0, Last: seq}) // a copy, because readers share the set
 	if err := g.writer.exec(ctx, g.store.texts.dropTasks, log.no); err != nil {
 		return err
 	}
@@ -207,14 +208,14 @@ const countRows = 20_000
 func (s *Store) visible(ctx context.Context, from *statements, log *logRow) (count, bytes uint64, err error) {
 	left := *log
 	for seq := uint64(1); seq > 0 && err == nil; {
-		rest := log.hidden.from(seq)
-		if len(rest) == 0 {
+		r, found := log.hidden.From(seq)
+		if !found {
 			break
 		}
-		r := storage.Range{First: max(seq, rest[0].First), Last: rest[len(rest)-1].Last}
+		r.Last = log.hidden[len(log.hidden)-1].Last
 		ctx, cancel := s.bounded(ctx)
 		seq, err = s.sizes(ctx, from, log.no, r, countRows, func(seq, size uint64) bool {
-			if rest.contains(seq) {
+			if log.hidden.Contains(seq) {
 				left.subtract(1, size)
 			}
 			return true
@@ -323,7 +324,7 @@ func (g *group) step(ctx context.Context, log *logRow, t *task) error {
 // gone does no harm.
 func (g *group) saveTask(ctx context.Context, log *logRow, t *task) error {
 	texts := &g.store.texts
-	if encoded := t.ranges.encode(); len(encoded) > 0 {
+	if encoded := encodeRanges(t.ranges); len(encoded) > 0 {
 		return g.writer.exec(ctx, texts.updateTask, encoded, t.sum(encoded), t.log, t.no)
 	}
 	if err := g.writer.exec(ctx, texts.dropTask, t.log, t.no); err != nil {

@@ -25,36 +25,6 @@ func drawRanges(t *rapid.T, most uint64) (set Ranges) {
 	return set
 }
 
-func TestRangesAreASet(t *testing.T) {
-	t.Parallel()
-	proptest.Check(t, func(t *rapid.T) {
-		var set Ranges
-		var model [41]bool
-		for range 10 {
-			r, adds := drawRange(t, 40), rapid.Bool().Draw(t, "adds")
-			if adds {
-				set.Add(r)
-			} else {
-				set.Subtract(r)
-			}
-			for seq := r.First; seq <= r.Last; seq++ {
-				model[seq] = adds
-			}
-		}
-		r := drawRange(t, 40)
-		within, trimmed := set.Within(r), set.Trim(r)
-		for seq := range uint64(len(model)) {
-			if set.Contains(seq) != model[seq] || within.Contains(seq) != (model[seq] && r.Contains(seq)) ||
-				r.Contains(seq) && !model[seq] && !trimmed.Contains(seq) {
-				t.Fatalf("%d in %v, with %v", seq, set, r)
-			}
-		}
-		if !Empty(trimmed) && (model[trimmed.First] || model[trimmed.Last]) {
-			t.Fatalf("%v trims %v to %v", set, r, trimmed)
-		}
-	})
-}
-
 func TestAnExtentHasItsRecords(t *testing.T) {
 	t.Parallel()
 	proptest.Check(t, func(t *rapid.T) {

@@ -110,9 +110,8 @@ func (t *Table) From(seq uint64) int {
 func (t *Table) Count(set Ranges) (totals Totals) {
 	for i := range t.Blocks {
 		b := &t.Blocks[i]
-		next := set.from(b.First)
 		switch {
-		case next == len(set) || set[next].First > b.Last:
+		case !set.Overlaps(b.Range):
 		case Empty(set.Trim(b.Range)):
 			totals.Add(b.Totals)
 		default:
