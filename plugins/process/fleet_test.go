@@ -58,10 +58,12 @@ func want(t testing.TB, what string, got, wanted any) {
 	}
 }
 
-// wantError checks that an error has a text in it. The empty text stands for no error.
+// wantError checks that an error has a text in it, or one of several that | separates. The empty text stands for
+// no error.
 func wantError(t testing.TB, err error, text string) {
 	t.Helper()
-	if (err == nil) != (text == "") || err != nil && !strings.Contains(err.Error(), text) {
+	matches := func(part string) bool { return strings.Contains(err.Error(), part) }
+	if (err == nil) != (text == "") || err != nil && !slices.ContainsFunc(strings.Split(text, "|"), matches) {
 		t.Fatalf("the error is %v, want %q", err, text)
 	}
 }
@@ -197,6 +199,9 @@ func (f *fleet) logged(text string) int { return strings.Count(f.host.Logged(), 
 
 var errGone = status.Error(codes.Unavailable, "the instance is gone")
 
+// crashed matches the error of a call during a crash, which depends on whether the call or the session ends first.
+const crashed = "the instance is gone|process exited"
+
 // end ends the open streams whose method has a text in its name.
 func (f *fleet) end(method string, err error) {
 	f.edit(func() {
@@ -241,6 +246,9 @@ func (f *fleet) handle(_ any, call grpc.ServerStream) error {
 		misrouted = slices.ContainsFunc(md.Get(proto.InstanceHeader), func(id string) bool { return !in.drivers[id] })
 	})
 	defer f.edit(func() { delete(f.streams, s) })
+	if in.buffered {
+		defer time.Sleep(time.Millisecond) // the proxy's latency: the caller sees its deadline before the header
+	}
 	text, _ := json.Marshal(in.manifest)
 	switch {
 	case in.down:

@@ -73,9 +73,9 @@ func TestFailureOfAMessageCostsNoOtherAndRepeatsNoEffect(t *testing.T) {
 		{"late", false, "", "[late]", "too late", 0},
 		{"ok fails", false, "", "[ok fails]", "cannot parse", 0},
 		{"dies1", false, "dropped", "[dies1 dies1]", "", 1},
-		{"dies", false, "process exited", "[dies dies]", "gone", 2},
-		{"dies", true, "process exited", "[dies]", "gone", 1},
-		{"ok dies", false, "", "[ok dies]", "gone", 1},
+		{"dies", false, "process exited", "[dies dies]", crashed, 2},
+		{"dies", true, "process exited", "[dies]", crashed, 1},
+		{"ok dies", false, "", "[ok dies]", crashed, 1},
 		{"hangs1", false, "dropped", "[hangs1 hangs1]", "", 1},
 		{"hangs", true, "timeout", "[hangs]", "stuck", 1},
 		{"ok hangs", true, "", "[ok hangs]", "stuck", 1},
@@ -137,8 +137,10 @@ func TestTransformWithoutATimeoutRepeatsOnlyASingleMessageWithoutEffects(t *test
 			return r.Transform(t.Context(), batchOf(payloads), new(transform.Answer))
 		}
 		must(t, run(plain, "dies1"))
-		wantError(t, run(plain, "ok dies"), "gone")
-		wantError(t, run(effects, "dies"), "gone")
+		wantError(t, run(plain, "ok dies"), crashed)
+		elapse(time.Second) // both sessions notice the crash
+		wantError(t, run(effects, "dies"), crashed)
+		elapse(time.Second)
 		wantError(t, run(plain, "fails"), "cannot parse")
 		want(t, "sent", f.seen("message"), "[dies1 dies1 ok dies dies fails]")
 

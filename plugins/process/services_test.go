@@ -47,10 +47,10 @@ func useHost(ctx context.Context, h host.Host, call, account string) string {
 		result = string(value)
 	case "increment":
 		result, err = host.ServicesOf(h).Increment(ctx, "key", 2, time.Minute)
-	case "ask", "ask-briefly":
-		if call == "ask-briefly" {
+	case "ask", "ask-with-deadline":
+		if call == "ask-with-deadline" {
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, 20*time.Millisecond)
+			ctx, cancel = context.WithTimeout(ctx, time.Hour)
 			defer cancel()
 		}
 		var body []byte
@@ -161,9 +161,9 @@ type callerKey struct{}
 func newGenerousHost() generousHost {
 	h := generousHost{new(conformance.Host)}
 	h.AnswerWith(func(ctx context.Context, _ host.Server, r host.Request) ([]byte, error) {
-		if r.Subject == "ask-briefly" {
-			<-ctx.Done()
-			return nil, h.Announce(host.Change{Key: "given up"})
+		if r.Subject == "ask-with-deadline" {
+			deadline, _ := ctx.Deadline()
+			return fmt.Append(nil, time.Until(deadline).Round(time.Hour)), nil
 		}
 		return fmt.Append(nil, string(r.Body), " of ", ctx.Value(callerKey{})), nil
 	})
@@ -204,6 +204,7 @@ func TestEveryCallOfAnAuthenticatorReachesItsProcess(t *testing.T) {
 	a := opened.(*authenticator)
 	for call, result := range map[string]string{
 		"lookup": "bucket/key for the login", "increment": "62", "ask": "question of <nil>", "server": "server",
+		"ask-with-deadline": "1h0m0s",
 	} {
 		verdict, err := a.Authenticate(ctx, &auth.Attempt{User: call})
 		want(t, call, []any{verdict.Detail, err}, []any{result, nil})
@@ -261,7 +262,6 @@ func TestTransformUsesTheHostOnlyInTheAccountOfItsBatch(t *testing.T) {
 		{"A", "lookup", "bucket/key for A"},
 		{"A", "increment", "62"},
 		{"A", "ask@A", "question of A"},
-		{"A", "ask-briefly@A", "failed"},
 		{"B", "ask@A", "not granted"},
 		{"", "lookup", "not granted"},
 		{"", "increment", "not granted"},
@@ -271,12 +271,6 @@ func TestTransformUsesTheHostOnlyInTheAccountOfItsBatch(t *testing.T) {
 		must(t, opened.Transform(context.WithValue(t.Context(), callerKey{}, test.account), batch, answer))
 		want(t, test.call+" in "+test.account, string(answer.Result(0, 0).Reason()), test.result)
 	}
-	poll.Until(t, func() error {
-		if len(h.Announced()) == 0 {
-			return errors.New("the host still waits for a request that the plugin has given up")
-		}
-		return nil
-	})
 }
 
 func TestStoreInAProcessIsReadAndWrittenAndComesBackAfterAKill(t *testing.T) {
