@@ -1,11 +1,13 @@
 package wasm
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -215,4 +217,27 @@ func TestModuleThatDoesNotDescribeItselfIsRefused(t *testing.T) {
 		_, err := Runtime{}.Load(t.Context(), a)
 		wantError(t, err, "does not return one from Describe")
 	})
+}
+
+func TestModuleThatDoesNotFitTheHostIsRefusedWithTheCause(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct{ name, replacement, err string }{
+		{"puppet", "nosuch", "imports nosuch from " + moduleTrellis + ", which the broker does not provide"},
+		{"puppet", "__wbg_", bindgenRemedy},
+		{"puppet", "random", "imports random from " + moduleTrellis + " with the wrong signature"},
+		{exportMarker, markerPrefix + "9", "with a matching kit"},
+		{exportMarker, strings.ToUpper(exportMarker), "does not export the ABI version marker"},
+		{exportCall, strings.ToUpper(exportCall), "does not export the function " + exportCall},
+	} {
+		subtest(t, test.replacement, func(t *testing.T) {
+			module, _ := newPuppet()
+			a := artefactWith(t, "{}")
+			a.Location = filepath.Join(t.TempDir(), "puppet.wasm")
+			module = bytes.Replace(module, []byte(test.name), []byte(test.replacement), 1)
+			must(t, os.WriteFile(a.Location, module, 0o600))
+			_, err := Runtime{}.Load(t.Context(), a)
+			wantError(t, err, test.err)
+			want(t, "is ErrGuest", errors.Is(err, ErrGuest), true)
+		})
+	}
 }

@@ -115,6 +115,8 @@ type stage struct {
 	call func(p puppet, q *frame.Question, r *frame.Reply) error
 	// message returns the reason for rejecting a message, or an error like call.
 	message func(p puppet, payload string) (string, error)
+	// portions has the number of messages of each call of a transform.
+	portions []int
 
 	mu     sync.Mutex
 	events []string
@@ -164,7 +166,11 @@ func pullStrings(i *instance, stack []uint64) {
 		response = append(binary.LittleEndian.AppendUint32(nil, 5), "stack"...)
 	case exportTransform:
 		var answer transform.Answer
-		for _, text := range strings.Split(string(i.memoryAt(puppetRequest, size)), "<<")[1:] {
+		texts := strings.Split(string(i.memoryAt(puppetRequest, size)), "<<")[1:]
+		s.mu.Lock()
+		s.portions = append(s.portions, len(texts))
+		s.mu.Unlock()
+		for _, text := range texts {
 			var reason string
 			payload, _, _ := strings.Cut(text, ">>")
 			reason, err = s.message(p, payload)

@@ -1,0 +1,88 @@
+package wasm
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/artefact"
+	"github.com/trellismq/trellis/sdk/proto/frame"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// openTransform opens a stateless module with one instance. It rejects a message with the first word of its payload,
+// unless that word names a failure.
+func openTransform(t *testing.T, effects bool) (transform.Transformer, *stage, *artefact.Plugin) {
+	t.Helper()
+	s := newStage()
+	s.message = func(_ puppet, payload string) (string, error) {
+		word, _, _ := strings.Cut(payload, ".")
+		switch word {
+		case "fails":
+			return "", errors.New("cannot log in with hunter2-secret")
+		case "dawdles":
+			time.Sleep(time.Minute)
+			return "", errTrap
+		case "traps":
+			return "", errTrap
+		}
+		return word, nil
+	}
+	p, _, _ := loadPuppet(t, artefact.Manifest{Transform: &transform.Description{
+		Name: "puppet", Hooks: transform.OnPublish, Reads: transform.Payload, Options: puppetOptions,
+		State: transform.Stateless, Effects: effects,
+	}}, `{"limits": {"instances": 1}}`)
+	opened, err := p.Transform.Open(t.Context(), settingsOf(t, puppetOptions, withPassword), s)
+	must(t, err)
+	t.Cleanup(func() { must(t, opened.Close(context.Background())) })
+	return opened, s, p
+}
+
+func TestMessagesShareACallUnlessTheyAreLargeHaveEffectsOrFail(t *testing.T) {
+	t.Parallel()
+	large := "a." + strings.Repeat("x", 100<<10) + " "
+	for name, test := range map[string]struct {
+		effects                bool
+		payloads               string
+		portions, reasons, err string
+		restarts               int
+	}{
+		"small":                {false, "a b c", "[3]", "[a b c]", "", 0},
+		"large":                {false, strings.Repeat(large, 5), "[2 2 1]", "[a a a a a]", "", 0},
+		"effects":              {true, "a b c", "[1 1 1]", "[a b c]", "", 0},
+		"trap":                 {false, "a traps b", "[3 1 1 1]", "[a trap b]", "trapped", 2},
+		"trap with effects":    {true, "a traps b", "[1 1 1]", "[a trap b]", "trapped", 1},
+		"failure":              {false, "fails a", "[2]", "[]", "cannot log in", 0},
+		"failure with effects": {true, "a fails b", "[1 1 1]", "[a  b]", "cannot log in", 0},
+		"failing for too long": {true, "dawdles dawdles a", "[1 1]", "[trap]", "keeps failing", 2},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			module, s, p := openTransform(t, test.effects)
+			reasons, err := try(t.Context(), module, "A", test.payloads)
+			wantError(t, err, test.err)
+			want(t, "the error has the password", err != nil && strings.Contains(err.Error(), "hunter2"), false)
+			want(t, "portions", s.portions, test.portions)
+			want(t, "reasons", reasons, test.reasons)
+			want(t, "restarts", p.Status().Restarts, test.restarts)
+			reasons, err = try(t.Context(), module, "A", "next")
+			want(t, "next batch", []any{reasons, err, p.Status().State}, []any{"[next]", nil, artefact.Running})
+		})
+	}
+}
+
+func TestTransformIsUnavailableOnlyWhileNoInstanceStarts(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		module, s, _ := openTransform(t, false)
+		s.call = func(puppet, *frame.Question, *frame.Reply) error { return errors.New("no licence") }
+		for _, payloads := range []string{"traps a", "a"} {
+			_, err := try(t.Context(), module, "A", payloads)
+			wantError(t, err, "no licence")
+			want(t, "unavailable", errors.Is(err, transform.ErrUnavailable), true)
+		}
+		s.call = nil
+		reasons, err := try(t.Context(), module, "A", "a")
+		want(t, "result", []any{reasons, err}, "[[a] <nil>]")
+	})
+}
