@@ -89,7 +89,7 @@ func (c *Copier) repairFrom(ctx context.Context, replica Call, ask kind, d Damag
 		c.source = nil // committed records are the same in any state of any replica
 		records, next, err := c.fetchPage(ctx, replica, &request{kind: ask, log: d.Log, span: rest})
 		if err == nil {
-			err = c.writeRecords(ctx, storage.Op{Kind: storage.Repair, Log: c.ID.Log(d.Log), Records: records})
+			err = c.writeRepair(ctx, storage.Op{Kind: storage.Repair, Log: c.ID.Log(d.Log), Records: records})
 		}
 		if err != nil {
 			return received, err
@@ -98,6 +98,16 @@ func (c *Copier) repairFrom(ctx context.Context, replica Call, ask kind, d Damag
 		rest.First = next
 	}
 	return received, nil
+}
+
+// writeRepair writes twice if the session has stopped. After a failure of the store, only the next write finds that
+// out, however long ago the store has recovered, and the write after it reopens the session. A repair may be repeated.
+func (c *Copier) writeRepair(ctx context.Context, op storage.Op) error {
+	err := c.writeRecords(ctx, op)
+	if errors.Is(err, storage.ErrStopped) {
+		return c.writeRecords(ctx, op)
+	}
+	return err
 }
 
 // CanRead reports whether another replica can read the first page of a range of messages, without its caches.
