@@ -65,6 +65,25 @@ func TestListsOfTheClusterHaveEachStreamAndConsumerOnce(t *testing.T) {
 	}
 }
 
+// The overview shows the first rows of the consumers, and must not repeat the warning about the end of their list.
+func TestOnlyWholePagesSayThatAListIsCut(t *testing.T) {
+	t.Parallel()
+	sites := startCluster(t)
+	nc := sites[0].client("app")
+	insist(t, nc, "$JS.API.STREAM.CREATE.S", `{"name": "S", "storage": "memory"}`)
+	for i := range 1001 {
+		addConsumer(t, nc, "S", fmt.Sprint("C", i), `"max_deliver": -1`)
+	}
+	b := sites[0].login("admin")
+	b.eventually("cluster/consumers?sort=pending&limit=50", "This list has the first 1,000 rows")
+	summary := decode[struct {
+		Consumers []listed
+		Warnings  []string
+	}](b.get("cluster/consumers?sort=pending&limit=4"))
+	equal(t, "warnings", summary.Warnings, "[]")
+	equal(t, "rows", len(summary.Consumers), 4)
+}
+
 func descending(rows []listed) []listed {
 	return slices.SortedStableFunc(slices.Values(rows), func(a, b listed) int {
 		return cmp.Compare(b.Messages+b.Pending, a.Messages+a.Pending)

@@ -143,11 +143,13 @@ var consumerList = rowList{
 	},
 }
 
-// read returns a page of the chosen server's list, or else of the lists of all servers in the JetStream domain.
+// read returns a page of the chosen server's list, or else of the lists of all servers in the JetStream domain. The
+// parameter "limit" asks for less than a page, for a summary.
 func (l rowList) read(r *request) (any, error) {
+	limit := int(min(cmp.Or(r.number("limit"), rowsPerPage), rowsPerPage))
 	options := listOptions{
 		Account: r.text("account"), Stream: r.text("stream"), Search: r.text("search"), Sort: r.text("sort"),
-		Offset: r.offset(), Limit: rowsPerPage,
+		Offset: r.offset(), Limit: limit,
 	}
 	if options.Sort != "" && options.Sort != "name" && l.figures[options.Sort] == nil {
 		r.note(invalid("invalid sorting option: %.40s", options.Sort))
@@ -163,16 +165,17 @@ func (l rowList) read(r *request) (any, error) {
 	if len(servers) > 1 {
 		offset = options.Offset
 		options.Offset = 0
-		options.Limit = min(offset+rowsPerPage, maxSorted)
+		options.Limit = min(offset+limit, maxSorted)
 		options.Led = true
 	}
 	page := l.merge(askServers[rowPage](r, servers, l.verb, options), options.Sort)
 	rows := l.rows(&page)
-	if len(servers) > 1 && page.Total > maxSorted {
+	summary := limit < rowsPerPage // which has no further pages that could be missing
+	if len(servers) > 1 && page.Total > maxSorted && !summary {
 		page.Warnings = append(page.Warnings, "This list has the first 1,000 rows; choose a server to see more")
 		page.Total = maxSorted
 	}
-	*rows = cut(cut(*rows, 0, maxSorted), offset, rowsPerPage)
+	*rows = cut(cut(*rows, 0, maxSorted), offset, limit)
 	return page, nil
 }
 
