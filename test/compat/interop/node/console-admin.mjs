@@ -171,6 +171,7 @@ async function findsThePlantedTroubles(page) {
   await see(page, ".findings li", /auth:http .* on n1.*Next step: Check its service/);
   await see(page, ".findings li", /server:n3 does not answerNext step: Start n3/);
   assert.match(await page.locator(".view > .card").first().innerText(), /^Doctor's findings/);
+  await see(page, ".notice", /^Transforms that stand out: score \(slow\), spam \(passes few\)\. See Plugins\.$/);
   await picture(page, "overview");
   await link(page, "auth:http").click();
   await see(region(page, "Authenticators"), "tbody tr", /^2httpfailingOn n1.*: .*compiled in/);

@@ -1,13 +1,14 @@
-// The health of the whole cluster and doctor's findings, which only the system account can ask for.
+// Checks of the whole cluster, which only the system account can ask for: health, doctor's findings and transforms.
 
 import { read } from "./backend.js";
 import { redraw } from "./page.js";
 import { messageOf } from "./session.js";
 
 /** @import {Paths} from "../backend.js" */
+/** @import {Query} from "./api.js" */
 
 /**
- * A check that visits every stream on every server, and so is repeated less often than a view.
+ * A check that visits every stream or transform on every server, and so is repeated less often than a view.
  * @template {keyof Paths} P
  */
 class Check {
@@ -21,9 +22,11 @@ class Check {
    * @param {P} path
    * @param {{interval: number, lifetime: number}} milliseconds an older result says nothing about the present
    * @param {(reason: string) => Paths[P]} failed returns the result of a check that could not be made
+   * @param {Query} query
    */
-  constructor(path, milliseconds, failed) {
+  constructor(path, milliseconds, failed, query = {}) {
     this.path = path;
+    this.query = query;
     this.milliseconds = milliseconds;
     this.failed = failed;
   }
@@ -37,7 +40,7 @@ class Check {
     if (this.#running || (this.#result && performance.now() - this.#receivedAt < this.milliseconds.interval)) return;
     this.#running = new AbortController();
     const { signal } = this.#running;
-    const result = await read(this.path, {}, signal).catch((error) => this.failed(messageOf(error)));
+    const result = await read(this.path, this.query, signal).catch((error) => this.failed(messageOf(error)));
     if (signal.aborted) return;
     this.#running = undefined;
     this.#result = result;
@@ -59,6 +62,13 @@ export const clusterCheck = new Check("cluster/health", { interval: 6000, lifeti
 export const doctor = new Check("cluster/findings", { interval: 10_000, lifetime: 30_000 }, (reason) => {
   return { total: 0, rows: [], warnings: [reason] };
 });
+
+export const transformCheck = new Check(
+  "transforms",
+  { interval: 10_000, lifetime: 30_000 },
+  (reason) => ({ total: 0, rows: [], warnings: [reason] }),
+  { all: "true" },
+);
 
 /**
  * Returns what doctor says of one thing, such as "store:main", unless that serves.

@@ -3,7 +3,7 @@
 import { ClusterSource } from "./clustersource.js";
 import { closeDialogs } from "./dialog.js";
 import { h, printable, render } from "./dom.js";
-import { clusterCheck, doctor } from "./health.js";
+import { clusterCheck, doctor, transformCheck } from "./health.js";
 import { History } from "./history.js";
 import { Loader } from "./loader.js";
 import { login } from "./login.js";
@@ -220,6 +220,7 @@ page.addEventListener("login", () => {
   serverNames = [];
   clusterCheck.clear();
   doctor.clear();
+  transformCheck.clear();
   mqttUse.clear();
   lookForMQTT();
   checkCluster();

@@ -1,12 +1,14 @@
 import { chart } from "../chart.js";
 import { h } from "../dom.js";
-import { address, byteRate, bytes, count, date, percent, plural, rate, sum } from "../format.js";
+import { address, byteRate, bytes, compact, count, date, percent, plural, rate, sum } from "../format.js";
+import { transformCheck } from "../health.js";
 import { login } from "../login.js";
 import { linkTo } from "../route.js";
 import { card, facts, tiles } from "../widgets.js";
 import { lagSummary } from "./consumers.js";
 import { findingsCard } from "./findings.js";
 import { loadLinks, topologyMap } from "./links.js";
+import { transformHint } from "./plugins.js";
 
 /** @import {Varz} from "../../documents.js" */
 /** @import {Chart} from "../chart.js" */
@@ -41,6 +43,7 @@ export async function overview(context) {
   const { source, servers, history } = context;
   const findings = () => login.identity?.system && findingsCard(context);
   if (servers.length === 0) return findings();
+  if (login.identity?.system) void transformCheck.refresh();
   const hasStreams = servers.some((s) => s.data.jetstream.stats);
   const [links, lagging, builds] = await Promise.all([
     loadLinks(context, { offset: 0, limit: summaryRows }),
@@ -54,6 +57,7 @@ export async function overview(context) {
   const lag = lagging && lagSummary(lagging.rows.slice(0, summaryRows));
   return [
     findings(),
+    transformHint(transformCheck.current?.rows ?? [], context.params.server),
     figures(context),
     h("div.columns", { key: "traffic" }, trafficCharts.map((c) => chart(history, c))),
     historyNote(history),

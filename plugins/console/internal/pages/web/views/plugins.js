@@ -5,6 +5,7 @@ import { h } from "../dom.js";
 import { bytes, compact, count, duration, percent, rate, sum, unknown } from "../format.js";
 import { troubleOf } from "../health.js";
 import { login } from "../login.js";
+import { Rates } from "../rates.js";
 import { linkTo } from "../route.js";
 import { pageOf, searchBox, table } from "../table.js";
 import { badge, card, empty, faults, name, stack, warnings } from "../widgets.js";
@@ -12,7 +13,6 @@ import { badge, card, empty, faults, name, stack, warnings } from "../widgets.js
 /** @import {TransformRow} from "../../backend.js" */
 /** @import {Endpoints, Mismatch, Plugin} from "../../documents.js" */
 /** @import {Child} from "../dom.js" */
-/** @import {Rates} from "../rates.js" */
 /** @import {Report} from "../source.js" */
 /** @import {Column} from "../table.js" */
 /** @import {Context, Drawing, UserContext} from "./index.js" */
@@ -46,6 +46,9 @@ const hooks = ["publish", "export", "import", "ingest", "consumer", "deliver"];
 
 /** From these figures on, a cell stands out. A transform delays each message, and the others only logins or batches. */
 const notable = { transformNanoseconds: 5e6, otherNanoseconds: 250e6, refusedShare: 0.5 };
+
+/** The number of transforms that the overview names. */
+const maxHinted = 3;
 
 /**
  * Returns why an instance does not work, if it does not. Doctor knows more than the monitoring port tells.
@@ -190,6 +193,19 @@ function refusedShare(instances) {
 }
 
 /**
+ * Says which figures stand out, or returns "".
+ * @param {Instance[]} instances
+ * @param {number} slow nanoseconds
+ */
+function remarkOn(instances, slow) {
+  const remarks = [
+    instances.some((i) => (i.time ?? 0) >= slow) && "slow",
+    refusedShare(instances) >= notable.refusedShare && "passes few",
+  ];
+  return remarks.filter(Boolean).join(", ");
+}
+
+/**
  * The state also points at the figures that stand out, whose columns a phone has no room for.
  * @param {Entry} entry
  * @param {number} slow nanoseconds
@@ -200,11 +216,7 @@ function state({ instances, deployed }, slow) {
   const note = restarts > 0 && h("div.fault", {}, `restarts: ${count(restarts)}`);
   const faulty = instances.filter((i) => i.fault);
   const fault = faulty[0]?.fault;
-  const remarks = [
-    instances.some((i) => (i.time ?? 0) >= slow) && "slow",
-    refusedShare(instances) >= notable.refusedShare && "passes few",
-  ];
-  const remark = remarks.filter(Boolean).join(", ");
+  const remark = remarkOn(instances, slow);
   if (!fault) return stack(badge("running", "ok"), [remark && h("div.remark", {}, remark), note]);
   const where = instances.length > 1 ? `On ${faulty.map((i) => i.server).join(", ")}` : "";
   const text = h("span.wrap.reason", {}, [where, fault.reason].filter(Boolean).join(": "));
@@ -321,6 +333,26 @@ export async function plugins({ source, rates, params }) {
     section("Stores", "", columnsOf({ kind: "Store", unit: "Batches", slow }), stores(storez, find, rates)),
     footnote,
   ];
+}
+
+/**
+ * Returns the overview's line about the transforms whose figures stand out, if there are any.
+ * @param {TransformRow[]} rows
+ * @param {string | undefined} chosen a server's name
+ */
+export function transformHint(rows, chosen) {
+  const texts = transforms(rows, () => undefined, new Rates()).flatMap((entry) => {
+    const instances = entry.instances.filter((i) => !chosen || i.server === chosen);
+    const remark = remarkOn(instances, notable.transformNanoseconds);
+    return remark ? `${entry.name} (${remark})` : [];
+  });
+  const all = [...new Set(texts)]; // a transform has an entry for each hook
+  if (all.length === 0) return null;
+  const more = all.length > maxHinted && ` and ${count(all.length - maxHinted)} more`;
+  const listed = h("bdi", {}, all.slice(0, maxHinted).join(", "));
+  const link = h("a", { href: linkTo("plugins") }, "Plugins");
+  const text = h("p", {}, h("strong", {}, "Transforms that stand out: "), listed, more, ". See ", link, ".");
+  return h("div.notice.warn", { key: "transforms" }, text);
 }
 
 /**
