@@ -1,5 +1,7 @@
 // The lines of the charts. They come from each server's ring of samples, to which every refresh adds one.
 
+import { sum } from "./format.js";
+
 /** @import {Sample, Varz} from "../documents.js" */
 /** @import {Report, Source} from "./source.js" */
 
@@ -70,6 +72,10 @@ class Series {
 
   get from() {
     return this.#origin + this.#samples[0].at;
+  }
+
+  get latest() {
+    return this.#samples[this.#samples.length - 1];
   }
 
   /**
@@ -164,5 +170,14 @@ export class History {
   /** @param {Metric} metric */
   latest(metric) {
     return this.points.at(-1)?.values[metric];
+  }
+
+  /**
+   * Returns the sum of a counter over the servers that respond, since each one's start.
+   * @param {(typeof counters)[number]} counter
+   */
+  total(counter) {
+    const responding = [...this.#series.values()].filter((s) => s.until === this.#refreshedAt);
+    return sum(responding, (s) => s.latest[counter]);
   }
 }

@@ -94,6 +94,8 @@ function openColumns(context) {
   const limit = (c) => context.servers.find((s) => s.server === c.server)?.data.max_pending ?? 0;
   /** @param {Connection} c */
   const pending = (c) => [bytes(c.pending_bytes), c.pending_bytes > 0 && meter(c.pending_bytes, limit(c))];
+  /** @param {Connection} c */
+  const idle = (c) => stack(uptime(c.idle), `up ${uptime(c.uptime)}`);
   return [
     ...identity(context),
     { title: "Pending", numeric: true, sort: "pending", cell: pending },
@@ -101,7 +103,7 @@ function openColumns(context) {
     { title: "Messages in", numeric: true, sort: "msgs_from", cell: messages("in_msgs") },
     { title: "Messages out", numeric: true, sort: "msgs_to", cell: messages("out_msgs") },
     { title: "Round trip", numeric: true, optional: true, sort: "rtt", cell: (c) => roundTrip(c.rtt) },
-    { title: "Idle", numeric: true, optional: true, sort: "idle", cell: (c) => uptime(c.idle) },
+    { title: "Idle", numeric: true, optional: true, sort: "idle", cell: idle },
   ];
 }
 

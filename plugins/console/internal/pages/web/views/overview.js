@@ -88,9 +88,14 @@ function figures({ source, servers, history }) {
   const stored = bytes(sum(usages, (u) => u.storage + u.memory));
   const waits = all.some((varz) => varz.jetstream.waiting);
   const off = waits ? { value: "Waiting", note: "for the cluster" } : { value: "Off", note: "not enabled" };
+  /** @type {(counter: "in_msgs" | "out_msgs", direction: string) => {value: string, note: string}} */
+  const flow = (counter, direction) => ({
+    value: rate(history.latest(counter)),
+    note: `${direction} clients, ${compact(history.total(counter))} in all`,
+  });
   return tiles([
-    { label: "Messages in", value: rate(history.latest("in_msgs")), note: "from clients" },
-    { label: "Messages out", value: rate(history.latest("out_msgs")), note: "to clients" },
+    { label: "Messages in", ...flow("in_msgs", "from") },
+    { label: "Messages out", ...flow("out_msgs", "to") },
     {
       label: "Connections",
       value: count(sum(all, (varz) => varz.connections)),
