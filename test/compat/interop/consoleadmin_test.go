@@ -29,6 +29,8 @@ func TestConsoleOfAnAdministratorInChromium(t *testing.T) {
 	site.start("n1")
 	runConsoleScript(t, "console-admin.mjs", chromium, site.urls, func(command, _ string) {
 		switch command {
+		case "single":
+			site.startSingle()
 		case "form":
 			site.form()
 		case "plant":
@@ -71,7 +73,31 @@ func prepareAdminSite(t *testing.T) *adminSite {
 		}
 		s.options[name] = options
 	}
+	monitor := freeport.Addr(t)
+	s.urls["single"] = "http://" + monitor
+	s.options["single"] = server.Options{
+		Dir: t.TempDir(), Listen: freeport.Addr(t), Config: fmt.Sprintf(singleServerConfig, monitor),
+	}
 	return s
+}
+
+const singleServerConfig = `
+	http: %q
+	console { login: true }
+	authorization { timeout: 60 }
+	jetstream { store_dir: store }
+	system_account: SYS
+	accounts {
+		SYS { users: [{user: admin, password: pw}] }
+		SHOP { jetstream: enabled, users: [{user: app, password: pw}] }
+	}`
+
+// startSingle starts a server outside the cluster. One client sends it two requests, which each create a stream.
+func (s *adminSite) startSingle() {
+	s.start("single")
+	nc := s.connectAs("single", "setup")
+	s.call(nc, "STREAM.CREATE.ORDERS", `{"name": "ORDERS", "subjects": ["shop.>"]}`)
+	s.call(nc, "STREAM.CREATE.MAIL", `{"name": "MAIL"}`)
 }
 
 const adminSiteConfig = `

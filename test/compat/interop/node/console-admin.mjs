@@ -30,6 +30,22 @@ const as = (user, view, steps) => async (page) => {
   await steps(page);
 };
 
+async function showsASingleServer(page) {
+  await go(page, "single", "login");
+  await logIn(page, "admin");
+  await see(page, ".card", "Doctor's findings");
+  await go(page, "single", "streams", { search: "shop." });
+  await region(page, "Streams").waitFor();
+  assert.deepEqual(await names(region(page, "Streams")), ["ORDERS", "SHOP"]);
+  await link(page, "Overview").click();
+  await see(page, ".tile", /^Messages in.*from clients, 2 in all$/);
+  await link(page, "Connections").click();
+  await seeRow(page, "setup", /up \d+[ms]/);
+  await link(page, "Stores").click();
+  await seeRow(page, "default", "online");
+  await picture(page, "single-stores"); // the server's name is its long ID
+}
+
 async function saysThatJetStreamWaits(page, open) {
   for (const view of ["streams", "consumers"]) {
     await open(view);
@@ -252,6 +268,8 @@ async function offersAVisitorNoAction(page, open) {
 }
 
 await run(async () => {
+  await order("single all");
+  await check("shows a single server", "single", desktop, showsASingleServer);
   await check("says that JetStream waits for the cluster", "n1", desktop, saysThatJetStreamWaits);
   await order("form all");
   await check("counts only the traffic of clients", "n1-own", desktop, as("admin", "login", countsOnlyClients));

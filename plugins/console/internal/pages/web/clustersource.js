@@ -84,11 +84,16 @@ export class ClusterSource {
 
   /**
    * Only the directory of the JetStream domain has the streams whose servers are all offline, and those on a server of
-   * an earlier release. But it has no other order than that by name.
+   * an earlier release. But it has no other order than that by name, and does not search subjects.
    * @param {Query} query
    */
   async streams(query) {
     const server = this.#chosen;
+    if (query.search && !server && !this.several) {
+      // A single server searches as it does for a visitor. The directory may still find a stream that is offline.
+      const page = await read("cluster/streamz", query);
+      if (page.total > 0) return timed(page, page.streams ?? []);
+    }
     if (server || query.sort !== "name") {
       const page = await read("cluster/streamz", { ...query, server });
       const unlisted = (page.unlisted ?? []).filter((name) => server || !this.offline.includes(name));
