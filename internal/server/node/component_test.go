@@ -212,7 +212,7 @@ func TestBuiltInComponentsKeepTheirOrder(t *testing.T) {
 		"admin, clients, leafnodes, websocket, cluster, gateway, system, replication, stored deployments, " +
 		"cluster deployments, deployment policy, deployed transforms, deployed transforms, deployment service, " +
 		"cluster changeover, engine, lost stores, jetstream, shared stores, streaming, streaming standby, mqtt, " +
-		"console listener, console, store move, doctor"
+		"console history, console listener, console, store move, doctor"
 	random := rand.New(rand.NewPCG(1, 1))
 	for range 50 {
 		random.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
