@@ -83,7 +83,7 @@ func (s *doctorService) applyLocally(ctx context.Context, q remedyRequest) (loss
 }
 
 // applyToCluster carries out a remedy that concerns the JetStream cluster. The remedy comes from a diagnosis that is a
-// moment old, and perhaps from another server. If its object is gone by now, the result is errChanged.
+// moment old, and perhaps from another server. A rescue or a discard whose object is gone returns errChanged.
 func (s *doctorService) applyToCluster(ctx context.Context, r *streamhost.Replication, remedy doctor.Remedy) error {
 	const apply = true // a rescue can also be only planned
 	switch remedy.Action {

@@ -102,7 +102,8 @@ func continuesMove(action Action) bool {
 		// failure.
 		return true
 	default:
-		// The copy stops serving, or is about to be replaced or deleted. The attempt must not go on reading it.
+		// The copy is not what its assignment asks for, or that is unknown. It may be closed, converted or deleted, so
+		// the attempt must stop reading it.
 		return false
 	}
 }

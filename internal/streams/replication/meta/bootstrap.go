@@ -95,14 +95,15 @@ func (b *bootstrap) joinOrFound(ctx context.Context) error {
 
 	switch {
 	case topology.Extends && !hasPromised:
-		// A leaf server joins its hub. One that has made a promise must keep it, since the proposer may count on it.
+		// A leaf server joins its hub, unless its own cluster already has a meta group. One that has made a promise
+		// must keep it, since the proposer may count on it.
 		return b.extend(ctx, &topology, all)
 	case topology.Single:
-		// It has no routes or gateways, so there is nobody to wait for.
+		// It has no routes or gateways, so there is nobody to wait for. If it has made a promise, adopt refuses.
 		return b.foundAlone(ctx, all[b.name].Info)
 	case existing != ID{}:
 		// A connected server has a cluster, which may be the promised one. Joining comes first, so that no second
-		// cluster is founded beside it.
+		// cluster is founded beside it. A cluster of which only the ID is left does not count.
 		return b.join(ctx, existing)
 	default:
 		return b.helpToFound(ctx, id.Promise, voters, linkedVoters)

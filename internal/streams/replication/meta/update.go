@@ -75,7 +75,8 @@ func (u memberUpdate) check(running *Change) error {
 		// The client must send two updates. A new store is Trellis's own case, and may come with a new number.
 		return ErrMoveAndScale
 	case running != nil && u.moves():
-		// The stream is scaling. Only another number of replicas may redirect that change.
+		// A change other than a move is running, such as scaling or the replacement of a removed server. Only another
+		// number of replicas may redirect it.
 		return ErrChangeInProgress
 	}
 	return nil
