@@ -341,8 +341,8 @@ type reservation struct {
 	perSubject      map[string]int64 // messages
 }
 
-// checkStreamLimits returns an error if a discard-new policy rejects a message. Such a policy does not let MaxMessages
-// or MaxBytes remove old messages. MaxPerSubject still does, unless DiscardNewPerSubject is set too.
+// checkStreamLimits returns an error if a discard-new policy rejects a message. DiscardNew does not let MaxMessages or
+// MaxBytes remove old messages. MaxPerSubject still does, unless DiscardNewPerSubject is set.
 func (a *appender) checkStreamLimits(m *Message, size index.Size, reserved *reservation) error {
 	s, set := a.stream, &a.stream.settings
 	id, count := s.index.Lookup(m.Subject), reserved.perSubject[string(m.Subject)]
@@ -356,7 +356,8 @@ func (a *appender) checkStreamLimits(m *Message, size index.Size, reserved *rese
 	reachesMaxBytes := set.MaxBytes > 0 && int64(s.state.Bytes)+reserved.bytes+set.charge(size) >= set.MaxBytes
 	switch {
 	case replaces && set.DiscardNewPerSubject && m.Rollup == RollupNone:
-		// The subject is full. Only a rollup passes, because it asks for the removal of the subject's messages.
+		// The subject is full. Only a rollup goes on to the other limits, because it asks for the removal of the
+		// subject's messages.
 		return ErrMaxPerSubject
 	case !set.DiscardNew:
 		// The stream makes room by removing its oldest messages.
@@ -368,7 +369,7 @@ func (a *appender) checkStreamLimits(m *Message, size index.Size, reserved *rese
 		// There is room.
 		return nil
 	case !replaces:
-		// The stream has too few bytes left, and the message frees none.
+		// The stream has too few bytes left. What a rollup would free does not count.
 		return ErrMaxBytes
 	case id == index.NoSubject:
 		// It replaces an earlier message of its own atomic batch. The index does not have that one, or its size.
@@ -377,7 +378,8 @@ func (a *appender) checkStreamLimits(m *Message, size index.Size, reserved *rese
 		// It replaces a smaller message, so the stream would grow.
 		return ErrMaxBytes
 	default:
-		// It frees at least as many bytes as it takes. So the keys of a full bucket can still be updated.
+		// It is no larger than the oldest stored message of its subject. So the keys of a full bucket can still be
+		// updated.
 		return nil
 	}
 }

@@ -97,9 +97,9 @@ func (e *consumerEvictions) noteLocked(seq uint64) {
 		e.counts.DeadLetters++
 		e.warnLocked()
 	case !e.enabled:
-		// Nobody has called CountEvictions, so the consumer counts only dead letters.
+		// Nobody has called CountEvictions or CountEvictionsAfter, so the consumer counts only dead letters.
 	case undelivered && c.live.active:
-		// The consumer is caught up, and so gets a copy of the message, which it can still deliver.
+		// The consumer is live, so a copy of the message is normally retained for it, which it can still deliver.
 		e.doubtLocked(seq)
 	case unacknowledged && d.Phase == ackstate.AwaitingAck:
 		// A client has the message, and may still acknowledge it.

@@ -28,8 +28,9 @@ type forkKeeper struct {
 	document streamDocument // the local one
 }
 
-// run saves in a stray the local messages that the survivor may never have had. The caller then overwrites or deletes
-// the local copy, unless there is an error.
+// run saves in a stray the local messages that the survivor may never have had. Only the stored messages decide whether
+// there is a stray, which then also gets the later ones that are only in the Raft log. The caller then overwrites or
+// deletes the local copy, unless there is an error.
 func (k *forkKeeper) run(ctx context.Context) error {
 	if err := k.readDocument(ctx); err != nil {
 		return err
@@ -61,7 +62,7 @@ func (k *forkKeeper) run(ctx context.Context) error {
 		return err
 	}
 	if shared == newest.Seq {
-		// The survivor has had all of them, so the local copy merely lags.
+		// The survivor has had all readable ones, so there is nothing to keep.
 		return nil
 	}
 	absent := storage.Range{First: max(shared+1, first), Last: newest.Seq}

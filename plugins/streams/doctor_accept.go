@@ -113,8 +113,8 @@ func (s *doctorService) applyToCluster(ctx context.Context, r *streamhost.Replic
 		}
 		return r.Meta.RemoveServer(ctx, remedy.Servers[0])
 	case doctor.Rejoin:
-		// The servers have formed two clusters, and the operator gives up that of this server. At its next start, this
-		// server discards its metadata and joins the cluster with that ID.
+		// The servers have formed several clusters, and the operator gives up that of this server. At its next start,
+		// this server discards its metadata and joins the cluster with that ID.
 		return r.Meta.Rejoin(ctx, remedy.ID)
 	case doctor.GiveUpSetAside:
 		// This server's metadata is damaged, and no connected server has a copy. The servers can found a new cluster

@@ -158,7 +158,8 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 }
 
 // loadLog reads and verifies the log, and returns the operations that repair it. The replica needs only the entries
-// after its position, so damage up to there is cut off. If it may lack a later one, the error is one of isDamage.
+// after its position, so records up to there that the store reports as damaged are cut off. If it may lack a later
+// entry, or any entry is malformed, the error is one of isDamage.
 func (d *disk) loadLog(ctx context.Context, info *storage.LogInfo, at *position) (repairs []storage.Op, err error) {
 	switch {
 	case info == nil:
@@ -173,7 +174,7 @@ func (d *disk) loadLog(ctx context.Context, info *storage.LogInfo, at *position)
 	}
 	d.log.reset(at)
 	if info.Count == 0 && info.Last <= at.index {
-		// The log is new or fully trimmed, and has never had an entry that is not applied.
+		// The log is new or fully trimmed, and ends no later than the position. So there is nothing to verify.
 		return repairs, nil
 	}
 	first, err := d.log.scanPastAppliedDamage(ctx, info.First, at)

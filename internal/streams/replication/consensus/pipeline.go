@@ -42,7 +42,8 @@ func (p *pipeline) Close() error {
 }
 
 // AppendEntries sends an append. The library offers an empty one every commitTimeout; if that tells nothing new, the
-// call sends nothing and blocks until there is news, which keeps an idle group quiet. The library ignores the future.
+// call blocks until there is news or a nudge, which keeps an idle group quiet. It sends that append only for a nudge.
+// The library ignores the future.
 func (p *pipeline) AppendEntries(
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) (raft.AppendFuture, error) {
@@ -55,8 +56,8 @@ func (p *pipeline) AppendEntries(
 		}
 	}
 	if p.ctx.Err() != nil || !in.replicatesTo(p.to, req.Term) {
-		// An earlier append has failed, or this replica no longer leads the follower. The error makes the library
-		// leave the pipeline.
+		// An earlier append or the store has failed, or this replica no longer leads the follower. The error makes the
+		// library leave the pipeline.
 		return nil, errUnreachable
 	}
 	select {
@@ -71,6 +72,7 @@ func (p *pipeline) AppendEntries(
 	future, end := &appendFuture{time.Now(), req, resp}, f.end()
 	p.paceCommit(f, future.start)
 	p.told = f.commit
+	// A few entries may be missing: a follower that is behind by at most currentLag is current anyway.
 	leavesNothingOut := end+currentLag >= f.applied
 	in.group.call(in.disk, p.to, f, callTicks, func(answer *frame) {
 		defer func() { <-p.window }()
@@ -86,7 +88,7 @@ func (p *pipeline) AppendEntries(
 // appends until the follower accepts one.
 func (p *pipeline) handleAnswer(future *appendFuture, answer *frame, leavesNothingOut bool) {
 	if answer == nil || answer.outcome != delivered {
-		// The append has not reached the follower's log, so there is no response for the library.
+		// The follower has refused the append or not answered, so there is no response for the library.
 		p.cancel()
 		return
 	}

@@ -116,14 +116,15 @@ func (in *instance) updateProgress(m Member, term, match uint64, answer *frame) 
 		p.full = answer.full
 		p.noteFailure()
 	case answer.outcome == otherMember:
-		// The server has a replica with another incarnation, so this member will never answer again (invariant 5).
+		// The server has a replica with another incarnation, so this member is gone (invariant 5).
 		p.noteFailure()
 		if !p.gone {
 			p.gone = true
 			in.group.poke() // the supervisor replaces the member
 		}
 	default:
-		// The replica is not open, has stopped, or is of another generation. The answer says nothing about its quota.
+		// The replica is not open, is busy or stopped, has refused this leader, or is of another generation. What is
+		// known about its quota stays.
 		p.noteFailure()
 	}
 	return p.full != wasFull

@@ -20,7 +20,8 @@ const (
 // reasonToRestart says why the instance must be replaced, or returns "".
 func (s *supervisor) reasonToRestart(in *instance) string {
 	if in == nil {
-		// The group has just started, or the supervisor has stopped the instance to change the replica's state.
+		// The group has just started, or the supervisor has stopped the instance: after a failure of the store, or to
+		// change the replica's state.
 		return "none is running"
 	}
 	in.mu.Lock()
@@ -31,7 +32,7 @@ func (s *supervisor) reasonToRestart(in *instance) string {
 	in.mu.Unlock()
 	switch {
 	case retired != "":
-		// Another goroutine has found a reason; see instance.retire.
+		// An entry of this leader was lost, so none of its later ones can apply (invariant 2); see instance.retire.
 		return retired
 	case in.raft().State() == raft.Leader:
 		return s.reasonToStopLeading(in)
@@ -41,7 +42,7 @@ func (s *supervisor) reasonToRestart(in *instance) string {
 }
 
 // reasonToStopFollowing is reasonToRestart for a follower or candidate. lost is the server of its last leader, if that
-// has just gone down or said that it no longer leads. heard is when a leader last spoke.
+// has just gone down, or said that it no longer leads or has removed this replica. heard is when a leader last spoke.
 //
 // It notes a leader that it gives up in lostLeader, so that the other voters do not wait for that one to campaign.
 func (s *supervisor) reasonToStopFollowing(in *instance, lost string, heard time.Time) string {
@@ -89,8 +90,8 @@ func (s *supervisor) reasonToStopLeading(in *instance) string {
 		// Its state needs a copy or a repair, and superviseCatchUp starts neither while it serves.
 		return "the leader must catch up"
 	case incomplete && len(members.list) > 1:
-		// It was elected but may not serve, so it makes way for another member. A replica that is the only member
-		// stays elected, and repairs itself.
+		// It was elected but may not serve, so it makes way for another member. A replica that is the only member stays
+		// elected, and tries to repair itself.
 		return "the leader must catch up"
 	case !members.hasQuorum(in.responsive):
 		// It can commit nothing. Its steps fail now, rather than when the library's lease ends.

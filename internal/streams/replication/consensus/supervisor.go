@@ -85,7 +85,8 @@ func (s *supervisor) inspect() (needsTick bool) {
 		}
 	}
 
-	// These may stop the instance, or make the replica a new member. So they come before the instance is looked at.
+	// All but superviseQuota may stop the instance, so they come before it is looked at. superviseQuota cancels a copy
+	// that no longer fits, before superviseCatchUp could install it.
 	s.adoptGeneration()
 	s.superviseRollback()
 	s.superviseHistory()
@@ -102,6 +103,7 @@ func (s *supervisor) inspect() (needsTick bool) {
 		return true
 	}
 
+	// This comes first, because the later steps take a replica with a proposer for the leader.
 	s.resignIfDeposed(in)
 	s.superviseProvisional()
 	s.maintainLog(in)
@@ -138,7 +140,8 @@ func (s *supervisor) superviseRole(in *instance) (needsTick bool) {
 		in.keepLeader()
 		return false
 	default:
-		// It knows no leader. The library would wait for its long timeout, so the supervisor starts the election.
+		// It knows no leader. The library would wait for its long timeout, so the supervisor starts the election when
+		// it is this replica's turn.
 		return s.seekLeader(in)
 	}
 }

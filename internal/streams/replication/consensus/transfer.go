@@ -19,8 +19,8 @@ const (
 )
 
 // Transfer hands leadership to the voter on a server, or to the best one if server is "". It returns when another
-// replica leads. Steps that were submitted before are committed first; later ones fail with ErrNotLeader, unless the
-// transfer fails.
+// replica leads, which need not be that one. Earlier steps are committed first, as far as they fit into entryWindow.
+// The others, and later ones, fail with ErrNotLeader if this replica loses its leadership.
 //
 // It does not use the library's transfer, which can stay in progress for ever.
 func (g *Group) Transfer(ctx context.Context, server string) error {
@@ -36,8 +36,8 @@ func (g *Group) Transfer(ctx context.Context, server string) error {
 	if err != nil {
 		return err
 	}
-	// New steps are held back, so that the log stops growing and the successor can reach its end. If the transfer
-	// fails, they are proposed after all.
+	// New steps are held back, so that the log stops growing and the successor can reach its end. If this replica still
+	// leads at the end, they are proposed after all.
 	if err := g.pause(p); err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (g *Group) successor(in *instance, server string) (Member, error) {
 	return best, ErrNoPeer
 }
 
-// pause proposes the waiting steps, and holds back later ones.
+// pause proposes the waiting steps that fit into entryWindow, and holds back the others and later ones.
 func (g *Group) pause(p *proposer) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -48,7 +48,7 @@ func (c *Copy) converge(ctx context.Context, first *meta.Assignment) error {
 			return err
 		}
 		if action != Shrink {
-			// shrinkTimeout counts only an unbroken wait to lead alone.
+			// shrinkTimeout counts only an unbroken run of Shrink actions.
 			c.shrinking = time.Time{}
 		}
 		if !continuesMove(action) {
@@ -98,8 +98,8 @@ func continuesMove(action Action) bool {
 		// The copy stays as it is, and advanceMove decides about the attempt.
 		return true
 	case Open:
-		// The move itself has closed the replica, and this opens it again. advanceMove then cleans up, or reports the
-		// failure.
+		// If there is an attempt, it has closed the replica itself, and this opens it again. advanceMove then cleans
+		// up, or reports the failure.
 		return true
 	default:
 		// The copy is not what its assignment asks for, or that is unknown. It may be closed, converted or deleted, so
@@ -115,7 +115,7 @@ func (c *Copy) mayAdvanceMove(action Action, outcome error) bool {
 		// The replica runs, even if its service has failed or waits. It moves without that service.
 		return true
 	case action != Serve:
-		// The copy is not yet what its assignment asks for, and that comes first.
+		// The copy is not yet what its assignment asks for, or that is unknown. The move waits until that is settled.
 		return false
 	case outcome == nil:
 		// The plain stream is served.

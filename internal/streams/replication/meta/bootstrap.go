@@ -102,10 +102,11 @@ func (b *bootstrap) joinOrFound(ctx context.Context) error {
 		// It has no routes or gateways, so there is nobody to wait for. If it has made a promise, adopt refuses.
 		return b.foundAlone(ctx, all[b.name].Info)
 	case existing != ID{}:
-		// A connected server has a cluster, which may be the promised one. Joining comes first, so that no second
-		// cluster is founded beside it. A cluster of which only the ID is left does not count.
+		// A connected server other than an observer has a cluster, which may be the promised one. Joining comes first,
+		// so that no second cluster is founded beside it. A cluster of which only the ID is left does not count.
 		return b.join(ctx, existing)
 	default:
+		// There is no cluster to join, so the connected servers must agree on a new one.
 		return b.helpToFound(ctx, id.Promise, voters, linkedVoters)
 	}
 }
@@ -127,7 +128,8 @@ func (b *bootstrap) helpToFound(
 		// It may take part in no other proposal until the proposer has withdrawn this one.
 		return b.checkPromise(ctx, promise)
 	}
-	// It is free. Every server works out the same founders, and only the first of them proposes.
+	// It is free, and proposes if it is the first of the founders that it sees. Other servers may see other founders,
+	// but each takes part in only one proposal.
 	majorityWillDo := time.Since(b.started) >= majorityAfter
 	founders, err := chooseFounders(voters, linkedVoters, majorityWillDo)
 	if err != nil {

@@ -42,7 +42,8 @@ func (c *Cluster) execute(ctx context.Context, from string, q *request) (r respo
 		server := q.Name
 		r.Revision, err = c.commitAll(ctx, true, func(s *step) error { return s.evacuate(server) })
 	default:
-		// Every other request is one step. Its refusal goes through the log too, so a deposed leader gives none.
+		// Every other request is one step. Its refusal goes through the log too, so a deposed leader gives none. Only
+		// the error of a precondition is returned at once.
 		r.Revision, _, err = c.commit(ctx, true, func(s *step) (err error) {
 			r.Assignment, err = s.execute(from, q)
 			return err
@@ -81,7 +82,8 @@ func (s *step) execute(sender string, q *request) (*Assignment, error) {
 		formerConfig, formerStore := q.Spec.Config, q.Spec.Store
 		return s.cancelChange(q.ID, formerConfig, formerStore)
 
-	// The next stage of a change. It names the revision that it was decided on, and fails if that is out of date.
+	// A request that starts, advances or ends a change. It names the revision that it was decided on, and changes
+	// nothing if that is out of date. Older servers send none with opConverged, which then compares only the members.
 	case opConverged:
 		groupMembers := q.List
 		return s.converged(q.ID, groupMembers, q.Revision)

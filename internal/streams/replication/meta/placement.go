@@ -227,8 +227,8 @@ func rank(first bool) int {
 }
 
 // Successors returns the servers among candidates that may take over from a leader, as a step-down request asks: the
-// preferred one first, if it is online. The others follow the leader in a ring, so that repeated step-downs visit all
-// of them. The error is a [StepDownError].
+// preferred one first, if it is online. The others follow the leader in a ring. So if the caller takes the first, as
+// the meta group does, repeated step-downs visit all of them in turn. The error is a [StepDownError].
 func (c *Cluster) Successors(leader string, candidates []string, preferred string, p Placement) ([]string, error) {
 	switch {
 	case preferred == leader:

@@ -8,6 +8,8 @@ import (
 
 // The leader's decisions about the update of a stream, and about its cancellation.
 
+// update replaces a stream's specification, and starts the change of members and the move between stores that this
+// needs. A scale-down keeps leader, the server that leads the stream, which may be "".
 func (s *step) update(id ID, spec Spec, leader string) (*Assignment, error) {
 	old, err := s.live(id)
 	if err != nil {
@@ -19,8 +21,9 @@ func (s *step) update(id ID, spec Spec, leader string) (*Assignment, error) {
 	if _, err := s.check(&spec, id); err != nil {
 		return nil, err
 	}
+	// This comes before the stores are compared, because it corrects spec.Store for a stream that was redirected.
 	a := old.withSpec(&spec)
-	// Every server matches the empty placement, so dropping a placement moves nothing.
+	// The empty placement asks nothing of the members, so dropping a placement moves nothing.
 	newPlacement := !spec.Placement.Equal(old.Placement) && !spec.Placement.Equal(Placement{})
 	if err := s.checkStoreChange(old, &spec, newPlacement); err != nil {
 		return nil, err
@@ -69,7 +72,7 @@ func (u memberUpdate) check(running *Change) error {
 		// It cannot disturb a change in progress, so limits and subjects can be edited at any time.
 		return nil
 	case running != nil && running.Move:
-		// A move must end, or be cancelled, before the members change again.
+		// A move must end, or be cancelled, before an update changes the members again.
 		return ErrMoveInProgress
 	case u.newPlacement && u.scales:
 		// The client must send two updates. A new store is Trellis's own case, and may come with a new number.
@@ -89,7 +92,8 @@ func (s *step) updatedMembers(old *Assignment, spec *Spec, u memberUpdate) (_ []
 		// Even if a member is missing or offline: replaceRemoved fills gaps, and an update must not fail for them.
 		return old.Members, old.Cluster, nil
 	case u.newPlacement:
-		// Any member may have to leave, even for another cluster. Those that match stay, since they need no copy.
+		// Any member may have to leave, even for another cluster. Those that match are preferred, since they need no
+		// copy.
 		return s.chooseCluster(selection{spec: spec, cluster: old.Cluster, prefer: old.Members})
 	case len(u.lackingStore) > 0:
 		// The members without the new store are replaced. The others stay, as far as the number of replicas allows.
@@ -97,11 +101,12 @@ func (s *step) updatedMembers(old *Assignment, spec *Spec, u memberUpdate) (_ []
 		members, err := s.choose(selection{spec: spec, cluster: old.Cluster, keep: keep})
 		return members, old.Cluster, err
 	case spec.Replicas > len(old.Members):
-		// A scale-up. Servers that an unfinished scale-down has dropped come first, since they still have a copy.
+		// The stream needs more members. Servers that an unfinished change has dropped are preferred, since they still
+		// have a copy.
 		members, err := s.choose(selection{spec: spec, cluster: old.Cluster, keep: old.Members, prefer: old.Leaving})
 		return members, old.Cluster, err
 	default:
-		// A scale-down needs no new server, so it cannot fail.
+		// The stream has enough members, as in a scale-down. It needs no new server, so this cannot fail.
 		return s.survivors(old.Members, u.leader, spec.Replicas), old.Cluster, nil
 	}
 }

@@ -117,14 +117,16 @@ func (c *Copier) CanRead(ctx context.Context, replica Call, messages storage.Ran
 	return err == nil && len(records) > 0
 }
 
-// appendReadable appends a page that leaves out damaged records rather than repairing them. The requester takes a
-// record that no replica supplies for lost. So where this replica may yet get a record, the request fails instead.
+// appendReadable appends a page that leaves out damaged records rather than repairing them. If all replicas answer and
+// none supplies a record, the requester takes it for lost. So where this replica may yet get a record, the request
+// fails instead.
 func (s *Source) appendReadable(ctx context.Context, response []byte, q *request) ([]byte, error) {
 	end, err := s.lastAnswerable(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	if q.copied == asProof {
+		// A record in a cache does not prove that the store can still read it.
 		ctx = storage.WithUncachedPass(ctx)
 	}
 	part := storage.Range{First: q.span.First, Last: end}
@@ -141,7 +143,7 @@ func (s *Source) appendReadable(ctx context.Context, response []byte, q *request
 			framePool.Put(page)
 			return response, nil
 		case !damaged:
-			// The store has failed, which says nothing about the records.
+			// The read has failed without naming damaged records, so it says nothing about them.
 			return nil, err
 		case damage.Range.Last < part.First || damage.Range.First > part.Last:
 			// The store blames records that were not asked for, so leaving them out would not help.

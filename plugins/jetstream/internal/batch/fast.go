@@ -114,7 +114,7 @@ func (s *FastSet) respondLocked(b *Fast, r *fastReply, m *engine.Message, out *[
 		// It counts as a message of the batch. But its sequence is that of the older original, and the final publish
 		// ack names the last message that the batch has stored.
 	default:
-		// It is stored. Or it is a duplicate at the start of the batch, which has no other sequence to report.
+		// It is stored. Or it is a duplicate, and the batch has no other sequence to report yet.
 		b.streamSeq = m.Outcome.Seq
 	}
 
@@ -147,7 +147,8 @@ func (s *FastSet) respondToRejectionLocked(
 		respond(s.finalAck(b))
 		return true
 	default:
-		// The batch goes on without the message. An ack that is due follows the next message that is not rejected.
+		// The batch goes on without the message. An ack that is due follows the next ping, or message that is not
+		// rejected.
 		respond(wire.MustMarshal(&errorResponse{"err", r.seq, wire.PublishError(cause)}))
 		return false
 	}

@@ -124,7 +124,8 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 
 	var result Created
 	err = s.change(ctx, name, func() (committed bool, err error) {
-		// This needs the lock, because a denied destination is allowed if the existing consumer has it already.
+		// This needs the lock, because a denied destination is allowed if the existing consumer already sends the same
+		// messages there.
 		if err := s.checkRights(name, &config, denied); err != nil {
 			return false, err
 		}
@@ -160,7 +161,8 @@ func (s *Set) findTarget(name string, r *createRequest, stream *api.StreamConfig
 	missing := errors.Is(err, api.ErrConsumerNotFound)
 	switch {
 	case s.resigned:
-		// Another server leads the stream now. This set has given up its consumers, so each would seem to be missing.
+		// This server no longer leads the stream. This set has given up its consumers, so each would seem to be
+		// missing.
 		return nil, api.ErrClusterNotAvailable
 	case missing && r.Action == api.UpdateOnly:
 		// The client has forbidden a new consumer.

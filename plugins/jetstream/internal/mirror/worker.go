@@ -218,7 +218,8 @@ func (w *worker) runSession(ctx context.Context, previous error) error {
 }
 
 // startsByTime reports whether a session asks for the messages after the time of an offset, and not after its sequence.
-// previous is why the last session has ended.
+// For a consumer that the configuration names, a start by time is a return to its ack floor. previous is why the last
+// session has ended.
 func (w *worker) startsByTime(offset position, previous error) bool {
 	switch {
 	case !offset.hasTime():
