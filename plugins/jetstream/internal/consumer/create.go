@@ -108,9 +108,11 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 	if err := resolveConfig(s.env.Log, &config, rules, r.Pedantic); err != nil {
 		return Created{}, err
 	}
+	// A consumer that forwards messages is refused while an older server, which would not forward them, could lead.
 	if err := s.checkServersForward(&config); err != nil {
 		return Created{}, err
 	}
+	// The filter, transform and order must be valid and fit the memory budget. admitted holds their memory meanwhile.
 	admitted, err := s.checkSelection(&config, r.by.Client)
 	if err != nil {
 		return Created{}, err
@@ -122,6 +124,7 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 	}
 	denied := s.deniedDestinations(&config, r.by)
 
+	// An answer without a commit may rest on outdated state, so change then confirms that this server still leads.
 	var result Created
 	err = s.change(ctx, name, func() (committed bool, err error) {
 		// This needs the lock, because a denied destination is allowed if the existing consumer already sends the same

@@ -190,6 +190,7 @@ func (w *worker) runSession(ctx context.Context, previous error) error {
 	if err := w.progress.drain(ctx); err != nil {
 		return err
 	}
+	// A stream from nats-server or another account keeps its upstream consumer, whose name the session must ask for.
 	if err := w.loadImportedConsumer(ctx); err != nil {
 		return err
 	}
@@ -213,6 +214,8 @@ func (w *worker) runSession(ctx context.Context, previous error) error {
 			"upstream", w.upstream.Name, "reason", previous)
 	}
 	w.openErr.Store(nil)
+	// If an external upstream's API has subscribers now and loses them later, the connection to it is down. The session
+	// then ends without waiting for a missed heartbeat.
 	w.wasLinked.Store(w.linked())
 	return w.monitorSession(ctx, s)
 }
