@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,4 +70,48 @@ func TestEveryModuleFindsTheCodeOfAnEarlierRelease(t *testing.T) {
 			t.Errorf("the %s module finds %q: %v", module, code, err)
 		}
 	}
+}
+
+func TestOnlyStaleCodeThatNoFileClaimsIsDeleted(t *testing.T) {
+	t.Parallel()
+	cache, longAgo := t.TempDir(), time.Now().Add(-2*staleCache)
+	own := filepath.Join(filesCache, "own")
+	kept := map[string]bool{
+		"wazero-new": true, "wazero-old": false, "metered-old": false, "other-old": true, own: true,
+		filepath.Join(filesCache, "new"): true, filepath.Join(filesCache, "old"): false,
+	}
+	for name := range kept {
+		dir := filepath.Join(cache, name)
+		must(t, errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "code"), []byte("doc.go"), 0o600)))
+		if !strings.HasSuffix(name, "new") {
+			must(t, os.Chtimes(dir, longAgo, longAgo))
+		}
+	}
+	for range 2 { // the second time, the claim exists, and only its use renews the folder
+		must(t, os.Chtimes(filepath.Join(cache, own), longAgo, longAgo))
+		claimCache(filepath.Join(cache, own), "gone.wasm")
+	}
+	claimCache(filepath.Join(cache, filesCache, "next"), "doc.go")
+	for name, isKept := range kept {
+		_, err := os.Stat(filepath.Join(cache, name))
+		want(t, name+" is kept", err == nil, isKept)
+	}
+	_, err := os.Stat(filepath.Join(cache, own, "wazero-new"))
+	want(t, "a folder that has code gets no links", errors.Is(err, os.ErrNotExist), true)
+}
+
+func TestCodeOfADeployedModuleIsNotStaleWhileItIsUsed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		cache := t.TempDir()
+		used, other := &guest{cache: cache, digest: "used"}, &guest{cache: cache, digest: "other"}
+		must(t, os.MkdirAll(used.cacheDir(), 0o700))
+		dir, release := used.holdCache()
+		defer release()
+		elapse(2 * staleCache)
+		_, releaseOther := other.holdCache()
+		defer releaseOther()
+		info, err := os.Stat(dir)
+		must(t, err)
+		want(t, "age for other processes", time.Since(info.ModTime()), 2*staleCache)
+	})
 }

@@ -96,3 +96,22 @@ func TestACachedModuleIsNotMeteredAgainButStillChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyALargeModuleIsKeptMeteredAndOnlyForItsOwnDigest(t *testing.T) {
+	t.Parallel()
+	cache := t.TempDir()
+	keep := func(sum artefact.Sum, size int) *guest {
+		g := &guest{cache: cache, sum: sum, meteredBytes: &meteredBytes{sliced: make([]byte, size)}}
+		must(t, os.MkdirAll(g.cacheDir(), 0o700))
+		g.keepMetered()
+		return g
+	}
+	large, small := keep(artefact.Sum{1}, minCachedModule), keep(artefact.Sum{2}, minCachedModule-1)
+	unknown := keep(artefact.Sum{}, minCachedModule)
+	want(t, "kept", []bool{large.readMetered() != nil, small.readMetered() != nil, unknown.readMetered() != nil},
+		"[true false false]")
+	_, err := large.readMetered().estimate(nil, 0)
+	want(t, "error at a limit of its cost", err, nil)
+	must(t, os.Rename(large.meteredPath(), small.meteredPath()))
+	want(t, "the file of another module is used", small.readMetered() != nil, false)
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -49,4 +50,44 @@ func TestFileCallsEndAtTheDeadline(t *testing.T) {
 	if _, err := p.runtime.InstantiateModule(late, p.module, wazero.NewModuleConfig()); !errors.Is(err, ErrTime) {
 		t.Errorf("a call after the deadline: %v", err)
 	}
+}
+
+func TestGuestCannotChangeModesOrTimesOrUseLinks(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, "f"), nil, 0o600))
+	root, err := os.OpenRoot(dir)
+	must(t, err)
+	defer root.Close()
+	d := newFolder(root)
+	_, readlink := d.Readlink("f")
+	for _, errno := range []sys.Errno{
+		d.Chmod("f", 0o777), d.Utimens("f", 1, 1), d.Link("f", "g"), d.Symlink("f", "g"), readlink,
+	} {
+		want(t, "errno", errno, sys.ENOSYS)
+	}
+	if err := os.Symlink(t.TempDir(), filepath.Join(dir, "out")); err != nil {
+		t.Skipf("no links: %v", err)
+	}
+	_, stat := d.Lstat("out")
+	_, open := d.OpenFile("out/new", sys.O_CREAT|sys.O_RDWR, 0)
+	for _, errno := range []sys.Errno{
+		stat, open, d.Mkdir("out/d", 0), d.Rmdir("out"), d.Unlink("out/f"), d.Rename("f", "out/f"),
+	} {
+		want(t, "errno outside", errno, sys.EPERM)
+	}
+}
+
+func TestSingleFileThatHasBecomeAFolderIsRefused(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "f")
+	must(t, os.WriteFile(path, nil, 0o600))
+	s, err := newSingles([]string{path})
+	must(t, err)
+	must(t, os.Remove(path))
+	_, err = s.Open(path)
+	want(t, "is missing", errors.Is(err, os.ErrNotExist), true)
+	must(t, os.Mkdir(path, 0o700))
+	_, err = s.Open(path)
+	want(t, "error", err, os.ErrPermission)
 }

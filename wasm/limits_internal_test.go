@@ -22,9 +22,11 @@ func moduleOfShape(name string, size int) []byte {
 }
 
 // tenantOfLargeServer has the default budget.
-func tenantOfLargeServer() budget.Payer {
+func tenantOfLargeServer() budget.Payer { return tenantOfServer(16 << 30) }
+
+func tenantOfServer(memory int64) budget.Payer {
 	budgets := new(budget.Table)
-	budgets.Server().SetLimit(16 << 30)
+	budgets.Server().SetLimit(memory)
 	budgets.SetLimits(func(string) budget.Limits { return budget.Limits{Shared: true} })
 	return budget.Payer{Account: budgets.Of("A")}
 }

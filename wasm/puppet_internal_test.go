@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/option"
@@ -115,6 +116,8 @@ type stage struct {
 	call func(p puppet, q *frame.Question, r *frame.Reply) error
 	// message returns the reason for rejecting a message, or an error like call.
 	message func(p puppet, payload string) (string, error)
+	// intercept may answer the call of an export in place of the usual code, with a result other than 0. It may be nil.
+	intercept func(p puppet, export string, argument uint32) (result uint32)
 	// portions has the number of messages of each call of a transform.
 	portions []int
 
@@ -154,11 +157,68 @@ func (*stage) Increment(_ context.Context, _ string, delta int64, ttl time.Durat
 	return delta + int64(ttl.Seconds()), nil
 }
 
+func (s *stage) own() *stage { return s }
+
+// describing has the *stage of a puppet that is run to describe itself, by its number.
+var describing sync.Map
+
+// stageOf returns the stage that is the puppet's host, or is embedded in that.
+func stageOf(p puppet) *stage {
+	if h, ok := p.hostState.host.(interface{ own() *stage }); ok {
+		return h.own()
+	}
+	if s, ok := describing.Load(p.module); ok {
+		return s.(*stage)
+	}
+	return newStage()
+}
+
+// allocate is an intercept that gives each request buffer new memory, so that a request may have any size.
+func allocate(p puppet, export string, size uint32) uint32 {
+	if export != exportBuffer {
+		return 0
+	}
+	at := p.memory.Size()
+	p.grow(int(size) + pageSize)
+	return at
+}
+
+// fuel returns the budget of the current call, in thousands.
+func (p puppet) fuel() int64 { return (p.left() + 500) / 1000 }
+
+// tenant is the payer of a test's modules.
+type tenant struct {
+	budgets budget.Table
+	budget.Payer
+}
+
+func newTenant(memory int64) *tenant {
+	n := new(tenant)
+	n.limit(memory)
+	n.Account = n.budgets.Of("A")
+	return n
+}
+
+func (n *tenant) limit(memory int64) {
+	n.budgets.SetLimits(func(string) budget.Limits { return budget.Limits{Memory: memory} })
+}
+
+func (n *tenant) used() int64 { return n.budgets.Usage()["A"].Memory }
+
+func (n *tenant) context(t testing.TB) context.Context { return budget.With(t.Context(), n.Payer) }
+
 func pullStrings(i *instance, stack []uint64) {
 	p, export, size := puppet{i, int(uint32(stack[0]))}, puppetExports[uint32(stack[1])], stack[2]
 	var response []byte
 	var err error
-	switch s, _ := i.hostState.host.(*stage); export {
+	s := stageOf(p)
+	if s.intercept != nil {
+		stack[0] = uint64(s.intercept(p, export, uint32(size)))
+		if stack[0] != 0 {
+			return
+		}
+	}
+	switch export {
 	case exportBuffer:
 		stack[0] = puppetRequest
 		return
@@ -166,7 +226,7 @@ func pullStrings(i *instance, stack []uint64) {
 		response = append(binary.LittleEndian.AppendUint32(nil, 5), "stack"...)
 	case exportTransform:
 		var answer transform.Answer
-		texts := strings.Split(string(i.memoryAt(puppetRequest, size)), "<<")[1:]
+		texts := strings.Split(string(i.memoryAt(uint64(i.at), size)), "<<")[1:]
 		s.mu.Lock()
 		s.portions = append(s.portions, len(texts))
 		s.mu.Unlock()
@@ -183,8 +243,8 @@ func pullStrings(i *instance, stack []uint64) {
 	case exportCall:
 		var q frame.Question
 		var r frame.Reply
-		err = frame.ReadQuestion(bytes.Clone(i.memoryAt(puppetRequest, size)), &q)
-		if err == nil && s != nil && s.call != nil {
+		err = frame.ReadQuestion(bytes.Clone(i.memoryAt(uint64(i.at), size)), &q)
+		if err == nil && s.call != nil {
 			err = s.call(p, &q, &r)
 		}
 		r.Failure = err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"strings"
@@ -257,7 +258,7 @@ func loginStage() *stage {
 	return s
 }
 
-func openLogin(t *testing.T, s *stage) (*scriptAuthenticator, *artefact.Plugin) {
+func openLogin(t *testing.T, s host.Host) (*scriptAuthenticator, *artefact.Plugin) {
 	p, err := newPuppetInterpreter().LoadAuth(artefactWith(t, "{}"), auth.Description{Name: "script"}, puppetScript{})
 	must(t, err)
 	a, err := p.Auth.Open(t.Context(), settingsOf(t, puppetOptions, withPassword), s)
@@ -394,5 +395,195 @@ func TestHostComputesForAGuestThatPaysOrAuthenticates(t *testing.T) {
 		want(t, "results of a transform", []any{s.seen(), err}, []any{[]string{allRight, "false true"}, nil})
 		_, err = try(t.Context(), script, "A", "hashes")
 		want(t, "out of fuel", errors.Is(err, ErrFuel), true)
+	})
+}
+
+func loadScript(t *testing.T, settings string) *artefact.Plugin {
+	t.Helper()
+	p, err := newPuppetInterpreter().Load(artefactWith(t, settings), *transformManifest(0).Transform, puppetScript{})
+	must(t, err)
+	return p
+}
+
+func TestDefaultLimitsOfAScriptGrowWithItsMessage(t *testing.T) {
+	t.Parallel()
+	for settings, limits := range map[string]string{
+		"{}": "[2000000 2.8s 79908864]",
+		`{"limits": {"fuel": 5000000, "timeout": "2s", "memory": "4MB"}}`: "[5000 2s 4194304]",
+	} {
+		subtest(t, settings, func(t *testing.T) {
+			s := newStage()
+			s.message = func(p puppet, _ string) (string, error) {
+				return fmt.Sprint(p.fuel(), time.Until(p.deadline), p.linear.limit), nil
+			}
+			script, _, err := openScript(t.Context(), t, s, settings)
+			must(t, err)
+			got, err := try(t.Context(), script, "A", payloadOf("", 200_000))
+			want(t, "fuel, time and memory", []any{got, err}, []any{limits, nil})
+		})
+	}
+}
+
+func TestScriptReadsItsAccountAndHasEffectsIfItKeepsState(t *testing.T) {
+	t.Parallel()
+	d := loadScript(t, `{"grants": {"state": 1}}`).Transform.Describe()
+	want(t, "description", []any{d.Reads, d.Effects}, []any{transform.Payload | transform.Account, true})
+	declared := *transformManifest(0).Transform
+	declared.Effects = true
+	p, err := newPuppetInterpreter().Load(artefactWith(t, "{}"), declared, puppetScript{})
+	want(t, "declared effects", []any{p.Transform.Describe().Effects, err}, "[true <nil>]")
+}
+
+func TestOutputsOfEarlierMessagesDoNotFailAScriptsMessage(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStage()
+		var calls int
+		s.message = func(p puppet, payload string) (string, error) {
+			if payload == "needs" && len(s.portions) == 1 && !p.grow(64<<20) {
+				return "", errors.New("InternalError")
+			}
+			calls++
+			return payload, nil
+		}
+		script, _, err := openScript(t.Context(), t, s, `{"limits": {"memory": "4MB"}}`)
+		must(t, err)
+		reasons, err := try(t.Context(), script, "A", "a needs b")
+		want(t, "results", []any{reasons, err, s.portions, calls}, "[[a needs b] <nil> [3 1 1] 3]")
+	})
+}
+
+func TestRefusalOfMemoryIsNotBlamedForALaterFailure(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s, payer := scriptStage(), newTenant(4<<20)
+		usual := s.message
+		s.message = func(p puppet, payload string) (string, error) {
+			if payload == "tries" {
+				return fmt.Sprint(p.grow(8 << 20)), nil
+			}
+			return usual(p, payload)
+		}
+		script, _, err := openScript(payer.context(t), t, s, "{}")
+		must(t, err)
+		for _, step := range [][2]string{
+			{"tries", "false"}, {"throws", "script error at line 1"}, {"tries", "false"}, {"traps", "trap"},
+		} {
+			reasons, _ := try(t.Context(), script, "A", step[0])
+			want(t, step[0], reasons, step[1:])
+		}
+	})
+}
+
+func TestTenantPaysForTheSourceOfAScriptButNotForOneThatFails(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a, payer := artefactWith(t, "{}"), newTenant(4<<20)
+		s := newStage()
+		open := func(size int) (transform.Transformer, error) {
+			a.Content = strings.Repeat("x", size)
+			p, err := newPuppetInterpreter().Load(a, *transformManifest(0).Transform, puppetScript{})
+			must(t, err)
+			return p.Transform.Open(payer.context(t), settingsOf(t, puppetOptions, "{}"), s)
+		}
+		script, err := open(1000)
+		want(t, "charge for the source and the snapshot", []any{payer.used(), err}, []any{3000 + pageSize, nil})
+		must(t, script.Close(t.Context()))
+		for _, size := range []int{2 << 20, 1 << 20} { // too little is left for the source, and for an instance
+			_, err = open(size)
+			want(t, fmt.Sprint(err), []any{budget.IsRefusal(err), strings.Contains(err.Error(), "2 MiB"), payer.used()},
+				"[true false 0]")
+		}
+		s.call = func(puppet, *frame.Question, *frame.Reply) error { return errors.New("ReferenceError") }
+		_, err = open(1000)
+		want(t, "error and charge", []any{err, payer.used()}, "[(ReferenceError) 0]")
+	})
+}
+
+func TestAuthenticatingScriptThatCannotStartIsRefused(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStage()
+		s.call = func(puppet, *frame.Question, *frame.Reply) error { return errors.New("ReferenceError") }
+		for text, interpreter := range map[string]*Interpreter{
+			"(ReferenceError)": newPuppetInterpreter(), ErrGuest.Error(): NewInterpreter([]byte("junk")),
+		} {
+			p, err := interpreter.LoadAuth(artefactWith(t, "{}"), auth.Description{Name: "script"}, puppetScript{})
+			must(t, err)
+			_, err = p.Auth.Open(t.Context(), settingsOf(t, puppetOptions, "{}"), s)
+			wantError(t, err, text)
+			want(t, "state", p.Status().State, artefact.Idle)
+		}
+		withFiles := artefactWith(t, `{"grants": {"files": "."}}`)
+		_, err := newPuppetInterpreter().LoadAuth(withFiles, auth.Description{}, nil)
+		wantError(t, err, "cannot have the grant files")
+	})
+}
+
+func TestLoginOfAScriptGetsTheNamesOfItsCertificateAndCleanMemory(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const far = puppetVariable + 5*snapshotBlock // which the top level leaves empty
+		s := newStage()
+		s.SetNow(time.Unix(77, 0))
+		s.call = func(p puppet, q *frame.Question, r *frame.Reply) error {
+			if q.Call == frame.Authenticate {
+				left, _ := p.memory.ReadByte(far)
+				p.memory.WriteByte(far, 1)
+				s.note("%d %d %t %t", q.Now.Unix(), left, q.Attempt.TLS == nil,
+					strings.Contains(string(q.Attempt.Nonce), "ann.example"))
+			}
+			r.Verdict.Outcome = auth.NotMine
+			return nil
+		}
+		a, _ := openLogin(t, s)
+		certificates := []*x509.Certificate{{DNSNames: []string{"ann.example"}}}
+		for _, state := range []*auth.TLSState{{PeerCertificates: certificates}, nil} {
+			_, err := a.Authenticate(t.Context(), &auth.Attempt{TLS: state})
+			must(t, err)
+		}
+		want(t, "logins", s.seen(), "[77 0 true true 77 0 true false]")
+	})
+}
+
+// deafStage refuses announcements.
+type deafStage struct {
+	*stage
+	err error
+}
+
+func (s deafStage) Announce(host.Change) error { return s.err }
+
+func TestFailedAnnouncementIsLoggedUnlessTheServerIsClosing(t *testing.T) {
+	t.Parallel()
+	for failure, warnings := range map[error]int{host.ErrNotGranted: 1, host.ErrClosed: 0} {
+		subtest(t, failure.Error(), func(t *testing.T) {
+			s := loginStage()
+			a, _ := openLogin(t, deafStage{s, failure})
+			_, err := a.Authenticate(t.Context(), &auth.Attempt{User: "announces"})
+			must(t, err)
+			elapse(announceDelay)
+			want(t, "warnings", s.logged("ctx.announce has failed"), warnings)
+		})
+	}
+}
+
+func TestQuestionsOfAScriptLeaveInstancesToLogins(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := loginStage()
+		a, _ := openLogin(t, s)
+		usual := s.call
+		s.call = func(p puppet, q *frame.Question, r *frame.Reply) error {
+			if q.Call == frame.Authorize {
+				time.Sleep(time.Second)
+			}
+			return usual(p, q, r)
+		}
+		for range a.pool.limit / 2 {
+			go func() { _, _ = a.Authorize(t.Context(), &auth.Request{}) }()
+		}
+		elapse(0)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		_, err := a.Authorize(ctx, &auth.Request{})
+		wantError(t, err, "deadline exceeded")
+		_, err = a.Authenticate(ctx, &auth.Attempt{})
+		must(t, err)
+		elapse(time.Second)
 	})
 }
