@@ -102,7 +102,8 @@ type fleet struct {
 	state     storage.State
 	crowded   bool
 	failures  map[frame.Call]error
-	held      chan struct{} // if set, batches are applied only once it is closed
+	held      chan struct{}                            // if set, batches are applied only once it is closed
+	handlers  map[string]func(grpc.ServerStream) error // by method, in place of the usual ones
 }
 
 // instance is one process of a fleet.
@@ -138,6 +139,7 @@ func newFleet(t *testing.T, instances ...func(*instance)) *fleet {
 	f := &fleet{
 		server: &server{address: "fleet"}, t: t, listener: bufconn.Listen(64 << 10), host: new(conformance.Host),
 		streams: make(map[*stream]bool), failures: make(map[frame.Call]error),
+		handlers: make(map[string]func(grpc.ServerStream) error),
 	}
 	for i, adapt := range instances {
 		in := &instance{name: string(rune('a' + i)), manifest: fullManifest(), drivers: make(map[string]bool)}
@@ -283,7 +285,17 @@ func unary[Request any](call grpc.ServerStream, respond func(*Request) any) erro
 	return call.SendMsg(respond(request))
 }
 
+// replace sets the handler of a method. nil restores the usual one.
+func (f *fleet) replace(method string, handler func(grpc.ServerStream) error) {
+	f.edit(func() { f.handlers[method] = handler })
+}
+
 func (f *fleet) serve(s *stream, call grpc.ServerStream, manifest string) error {
+	var handler func(grpc.ServerStream) error
+	f.edit(func() { handler = f.handlers[s.method] })
+	if handler != nil {
+		return handler(call)
+	}
 	switch s.method {
 	case pluginpb.Plugin_Describe_FullMethodName:
 		return unary(call, func(*pluginpb.DescribeRequest) any {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"strconv"
@@ -119,4 +120,48 @@ func TestLeakingPlugin(t *testing.T) {
 	if verdict, err := asked(t, a, "leaks", patienceOfTests); err == nil || !strings.Contains(err.Error(), "too many open files") {
 		t.Errorf("%+v, %v", verdict, err)
 	}
+}
+
+// startScript starts a shell script as a plugin's process, and waits until it has printed a handshake.
+func startScript(t *testing.T, script string) (*child, *conformance.Host) {
+	t.Helper()
+	log := new(conformance.Host)
+	p := &program{path: "/bin/sh", args: []string{"-c", script}, log: log.Log()}
+	ctx, cancel := context.WithTimeout(t.Context(), patienceOfTests)
+	t.Cleanup(cancel)
+	c, err := newChild(ctx, p, []string{"READY=1|1|unix|/socket|grpc"}, t.TempDir())
+	must(t, err)
+	must(t, c.Start(t.Context()))
+	_, err = io.ReadAll(c.Stdout())
+	must(t, err)
+	return c, log
+}
+
+func TestProcessIsAskedToEndByItsInputAndByASignal(t *testing.T) {
+	t.Parallel()
+	for script, reason := range map[string]string{
+		`trap "" TERM; echo "$READY"; read line; exit 4`: "exit status 4",
+		`echo "$READY"; exec /bin/sleep 1000`:            "signal: terminated",
+	} {
+		c, log := startScript(t, script)
+		c.end()
+		if strings.Contains(log.Logged(), "killing it") {
+			reason = "signal: killed|" + reason // the machine was too busy
+		}
+		wantError(t, c.reason(), reason)
+		must(t, c.Kill(t.Context()))
+		want(t, "killed after its end", c.killed.Load(), false)
+	}
+}
+
+// The broker's end closes the pipe. Here the test does so, by putting another file in the place of one of its ends.
+func TestGroupOfAPluginIsKilledWhenTheBrokersPipeCloses(t *testing.T) {
+	t.Parallel()
+	c, log := startScript(t, `echo "$READY"; exec /bin/sleep 1000`)
+	null, err := os.Open(os.DevNull)
+	must(t, err)
+	defer null.Close()
+	must(t, syscall.Dup3(int(null.Fd()), c.group.tether[1], syscall.O_CLOEXEC))
+	wantError(t, c.reason(), "signal: killed")
+	want(t, "killed by the test's deadline, and warnings", []any{c.killed.Load(), log.Logged()}, "[false ]")
 }

@@ -3,6 +3,7 @@ package process
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -312,5 +313,46 @@ func TestShutdownWaitsForAStoreThatIsDownWithoutItsBackOff(t *testing.T) {
 		want(t, "wait", took(func() { must(t, await()) }), lastAttemptsInterval)
 		must(t, s.AnnounceShutdown(t.Context()))
 		want(t, "announcements", len(f.seen("shutdown")), 1)
+	})
+}
+
+func TestGaugeIsReadAgainExactlyAtItsLimitsOfBytes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFleet(t, usual)
+		f.features.Gauge = true
+		var backlog atomic.Int64
+		s := f.store(storage.WithSpace(t.Context(), storage.Space{Backlog: backlog.Load}))
+		reads := func(more int64, crowded bool, probes int) {
+			t.Helper()
+			backlog.Add(more)
+			want(t, "crowded, and probes", []any{s.opened.Gauge(), len(f.seen("gauge"))}, []any{crowded, probes})
+		}
+		reads(0, false, 1)
+		reads(probeBytes-1, false, 0)
+		reads(1, false, 1)
+		f.edit(func() { f.crowded = true })
+		reads(unprobedBytes, true, 1)
+		f.edit(func() { f.features.Gauge = false })
+		f.crash(false)
+		elapse(time.Second)
+		reads(0, false, 0) // the successor has no gauge
+	})
+}
+
+func TestStoreAcceptsNoBatchWhileItCloses(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFleet(t, usual)
+		s := f.store(t.Context())
+		release := f.hold()
+		must(t, s.submit(0))
+		closed := make(chan error)
+		go func() {
+			_, err := s.Close(t.Context())
+			closed <- err
+		}()
+		elapse(0)
+		wantError(t, s.submit(0), storage.ErrStopped.Error())
+		release()
+		want(t, "results", []error{<-s.results, <-closed}, "[<nil> <nil>]")
 	})
 }
