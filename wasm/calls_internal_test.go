@@ -411,3 +411,35 @@ func TestAuthenticatorWithTicksHasOneInstance(t *testing.T) {
 		want(t, "instances", p.Status().Instances, 1)
 	})
 }
+
+func TestConfiguredFuelAlsoLimitsTheAllocationOfABuffer(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		module, s := playModule(t, `{"limits": {"fuel": 5000}}`, func(puppet, string) (string, error) {
+			return "", nil
+		})
+		s.intercept = func(p puppet, export string, _ uint32) uint32 {
+			s.note("%s %d", export, p.fuel())
+			return 0
+		}
+		_, err := try(t.Context(), module, "A", payloadOf("", 10_000))
+		want(t, "budgets", []any{s.seen(), err}, "[[trellis_buffer 5 trellis_transform 5] <nil>]")
+	})
+}
+
+func TestResultBeforeAReportedFailureIsDiscardedIfThereAreEffects(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		module, s, _ := openTransform(t, true)
+		s.intercept = func(p puppet, export string, _ uint32) uint32 {
+			if export != exportTransform || !strings.Contains(string(p.memoryAt(puppetRequest, 100)), "<<half") {
+				return 0
+			}
+			p.spend(30_000)
+			var answer transform.Answer
+			answer.Reject("half done")
+			return p.respond(frame.AppendAnswer(nil, &answer, errors.New("dial: Connection refused")))
+		}
+		reasons, err := try(t.Context(), module, "A", "half b")
+		wantError(t, err, "a module has no network")
+		want(t, "reasons and fuel", []any{reasons, fuelUsed(err) / 1000}, "[[ b] 30]")
+	})
+}

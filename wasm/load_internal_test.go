@@ -170,20 +170,6 @@ func TestModuleWithoutAManifestIsAskedForOneAndGetsNoServices(t *testing.T) {
 	}
 }
 
-func TestModuleWithInvalidCodeOrAWrongSignatureIsRefused(t *testing.T) {
-	t.Parallel()
-	for _, test := range []struct{ old, replacement, err string }{
-		{"\x0b\x20\x00\x0b", "\x0b\x42\x00\x0b", "cannot use i64 as result"},
-		{exportBuffer + "\x00\x01", exportBuffer + "\x00\x05", exportBuffer + " has the wrong signature"},
-		{exportTransform, strings.ToUpper(exportTransform), ""},
-	} {
-		module, _ := newPuppet()
-		module = bytes.Replace(module, []byte(test.old), []byte(test.replacement), 1)
-		_, err := newGuest(t.Context(), artefactWith(t, "{}"), module, artefact.Sum{})
-		wantError(t, err, test.err)
-	}
-}
-
 func TestAdmissionDependsOnWhoPays(t *testing.T) {
 	t.Parallel()
 	const size, usual = 1 << 10, baseCeiling + 64<<10

@@ -41,17 +41,21 @@ var puppetExports = []string{exportBuffer, exportCall, exportTransform, exportBa
 
 var lastPuppet atomic.Int32
 
+// sized returns bytes after their length.
+func sized(parts ...[]byte) []byte {
+	content := slices.Concat(parts...)
+	return append(binary.AppendUvarint(nil, uint64(len(content))), content...)
+}
+
+// sectionOf returns a section with fewer than 128 items.
+func sectionOf(id byte, items ...[]byte) []byte {
+	return append([]byte{id}, sized([]byte{byte(len(items))}, slices.Concat(items...))...)
+}
+
 // newPuppet returns a module that differs from all earlier ones, and its number. Each of its functions calls the
 // import, and traps if that returns 0.
 func newPuppet() (module []byte, number int) {
 	number = int(lastPuppet.Add(1))
-	sized := func(parts ...[]byte) []byte {
-		content := slices.Concat(parts...)
-		return append(binary.AppendUvarint(nil, uint64(len(content))), content...)
-	}
-	section := func(id byte, items ...[]byte) []byte {
-		return append([]byte{id}, sized([]byte{byte(len(items))}, slices.Concat(items...))...)
-	}
 	exports := [][]byte{append(sized([]byte(exportMemory)), 2, 0)}
 	var signatures, bodies [][]byte
 	for k, name := range puppetExports {
@@ -68,10 +72,10 @@ func newPuppet() (module []byte, number int) {
 	signatures, bodies = append(signatures, []byte{2}), append(bodies, sized([]byte{0, 0x0b}))
 	exports = append(exports, append(sized([]byte(exportMarker)), 0, byte(len(bodies))))
 	return slices.Concat([]byte("\x00asm\x01\x00\x00\x00"),
-		section(1, []byte{0x60, 3, i32, i32, i32, 1, i32}, []byte{0x60, 1, i32, 1, i32}, []byte{0x60, 0, 0}),
-		section(2, slices.Concat(sized([]byte(moduleTrellis)), sized([]byte("puppet")), []byte{0, 0})),
-		section(3, signatures...), section(5, []byte{0, interpreterStack/pageSize + 1}), section(7, exports...),
-		section(10, bodies...)), number
+		sectionOf(1, []byte{0x60, 3, i32, i32, i32, 1, i32}, []byte{0x60, 1, i32, 1, i32}, []byte{0x60, 0, 0}),
+		sectionOf(2, slices.Concat(sized([]byte(moduleTrellis)), sized([]byte("puppet")), []byte{0, 0})),
+		sectionOf(3, signatures...), sectionOf(5, []byte{0, interpreterStack/pageSize + 1}), sectionOf(7, exports...),
+		sectionOf(10, bodies...)), number
 }
 
 // puppet is a running instance, as the test sees it during a call.

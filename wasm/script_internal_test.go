@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -585,5 +586,88 @@ func TestQuestionsOfAScriptLeaveInstancesToLogins(t *testing.T) {
 		_, err = a.Authenticate(ctx, &auth.Attempt{})
 		must(t, err)
 		elapse(time.Second)
+	})
+}
+
+func TestStackOfAScriptIsReadAlthoughItsFuelAndMemoryAreUsedUp(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStage()
+		s.message = func(p puppet, _ string) (string, error) {
+			for p.grow(pageSize) {
+			}
+			p.spend(1 << 40)
+			return "", nil
+		}
+		s.intercept = func(p puppet, export string, _ uint32) uint32 {
+			if export == exportBacktrace && !p.grow(pageSize) {
+				panic(errTrap)
+			}
+			return 0
+		}
+		script, _, err := openScript(t.Context(), t, s, `{"limits": {"memory": "2MB"}}`)
+		must(t, err)
+		_, err = try(t.Context(), script, "A", "a")
+		want(t, "error", err, "ran out of fuel (stack)")
+		s.intercept = func(_ puppet, export string, _ uint32) uint32 {
+			if export == exportBacktrace {
+				panic(errTrap)
+			}
+			return 0
+		}
+		_, err = try(t.Context(), script, "A", "a")
+		want(t, "error without a stack", err, "ran out of fuel ()")
+		script.ForgetAccount("A")
+		want(t, "pools that are left", len(script.pools), 0)
+	})
+}
+
+func TestEachLoginOfAScriptStartsWithTheBufferOfTheTopLevel(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStage()
+		s.call = func(p puppet, q *frame.Question, r *frame.Reply) error {
+			r.Verdict.Outcome = auth.NotMine
+			switch {
+			case q.Call == frame.Open:
+				s.note("%t", time.Until(p.deadline) > p.program.limits.timeout) // its source gives it more time
+			case q.Attempt.User == "tries":
+				p.grow(1 << 30)
+			case q.Attempt.User == "traps":
+				return errTrap
+			}
+			return nil
+		}
+		a, _ := openLogin(t, s)
+		s.intercept = func(_ puppet, export string, _ uint32) uint32 {
+			if export == exportBuffer {
+				s.note("buffer")
+			}
+			return 0
+		}
+		var err error
+		long := strings.Repeat("x", 1000)
+		for _, user := range []string{"a", long, long, "tries", "traps"} {
+			_, err = a.Authenticate(t.Context(), &auth.Attempt{User: user})
+		}
+		want(t, "events", s.seen(), "[true buffer buffer]")
+		wantError(t, err, "trapped: unreachable") // and not the memory that an earlier login was refused
+	})
+}
+
+func TestInterpreterIsCachedUnderItsDigestForTheRunningProgram(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		program, err := os.Executable()
+		must(t, err)
+		cache := t.TempDir()
+		for _, dir := range []string{cache, "doc.go"} { // the second is unusable, and there is no log to say so
+			a, interpreter := artefactWith(t, "{}"), newPuppetInterpreter()
+			a.Cache = dir
+			p, err := interpreter.Load(a, *transformManifest(0).Transform, puppetScript{})
+			must(t, err)
+			openModule(t.Context(), t, p, newStage())
+			claim := fmt.Sprintf("%s/wasm/%s/%x/%s%x", cache, filesCache, sha256.Sum256(interpreter.module),
+				claimPrefix, sha256.Sum256([]byte(program)))
+			_, err = os.Stat(claim)
+			want(t, "claimed", err == nil, dir == cache)
+		}
 	})
 }

@@ -3,9 +3,11 @@ package wasm
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/diskspace"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -254,5 +256,30 @@ func TestReplacedModuleKeepsTheCountersAndFreesItsCode(t *testing.T) {
 		want(t, "charge after Close", []any{payer.used(), err}, "[0 <nil>]")
 		s.seen()
 		want(t, "the new plugin has no store", []any{next.Restart(t.Context()), s.seen()}, "[<nil> []]")
+	})
+}
+
+func TestOnlyCommittedCredentialsReachANewModuleButAllStaySecret(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		settings := fmt.Sprintf(`{"grants": {"files": %q}}`, t.TempDir())
+		p, _, _ := loadPuppet(t, storeManifest(storage.Persistent), settings)
+		s := newPuppetStore(t).open(t.Context(), p)
+		disk := &diskspace.Gauge{Paths: []string{t.TempDir()}}
+		want(t, "the host watches the folder", s.opened.Gauge != nil, disk.Works())
+		commit, err := s.store.ReloadCredentials(t.Context(), settingsOf(t, puppetOptions, withPassword))
+		must(t, err)
+		commit()
+		s.fault = func(puppet, *frame.Question, *frame.Reply) error { return errors.New("not hunter2-secret") }
+		other := settingsOf(t, puppetOptions, `{"password": "other-secret"}`)
+		_, refusal := s.store.ReloadCredentials(t.Context(), other)
+		for _, err := range []error{refusal, s.store.applier.Sync(t.Context())} {
+			wantError(t, err, "not ")
+			want(t, "the error shows the secret", strings.Contains(err.Error(), "hunter2"), false)
+		}
+		s.fault = nil
+		next, _, _ := loadPuppet(t, storeManifest(storage.Persistent), settings)
+		must(t, next.Storage.(*storageDriver).Adopt(t.Context(), s.store))
+		calls := s.seen()
+		want(t, "last call", calls[len(calls)-1], frame.Open.String()+`"password":"hunter2-secret"`)
 	})
 }
