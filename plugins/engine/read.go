@@ -220,7 +220,7 @@ func (r *reader) watchVisibleLocked(seqs []uint64) commit.Waiter {
 	if len(seqs) > 0 && seqs[len(seqs)-1] <= w.queue.Committed().Last {
 		return w.queue.Watch(w.lastExplicit)
 	}
-	return w.queue.Watch(w.serial)
+	return w.queue.Watch(w.lastAccepted)
 }
 
 // resolveTimes returns the lookup with sequences in place of its times.

@@ -39,6 +39,7 @@ func (r *Replica) Follow(ops []storage.Op) (private []storage.Op, written func(e
 	w.submitted = s.state
 	wb.entry.State = s.state
 	w.serial = w.queue.Push(&wb.entry)
+	w.lastAccepted = w.serial
 	return wb.batch.Ops, wb.done, nil
 }
 

@@ -60,7 +60,7 @@ func (s *Stream) coverForUpload(ctx context.Context) uint64 {
 		}
 	}
 	covered := k.log.Covered()
-	waiter := s.writer.queue.Watch(s.writer.serial)
+	waiter := s.writer.queue.Watch(s.writer.lastAccepted)
 	s.mu.Unlock()
 	if covered == 0 || waiter.Wait(ctx, &s.store) != nil {
 		return 0

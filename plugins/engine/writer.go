@@ -22,6 +22,7 @@ type writer struct {
 	open         *writeBatch   // collects the changes since the last submission; nil if there are none
 	backlog      []*writeBatch // submitted while the store was busy
 	serial       uint64        // of the last submitted batch
+	lastAccepted uint64        // serial of the last batch that was not rejected because the stream had stopped
 	lastExplicit uint64        // serial of the last batch of an API request, which may have removed messages
 	lastPlainAck atomic.Uint64 // serial of the last batch with an unconfirmed acknowledgement; read without the lock
 	submitted    State         // state after the last submitted batch
@@ -91,6 +92,9 @@ func (w *writer) submitLocked() {
 	w.submitted = s.state
 	wb.entry.State, wb.entry.Rejected = s.state, s.stopped
 	w.serial = w.queue.Push(&wb.entry)
+	if s.stopped == nil {
+		w.lastAccepted = w.serial
+	}
 	switch {
 	case s.stopped == nil && s.index.Err() != nil: // the batch may rest on wrong answers
 		wb.done(s.failedBatchErrLocked())
@@ -231,7 +235,7 @@ func (w *writer) flushAndUnlock(ctx context.Context) error {
 // reveal an uncommitted removal.
 func (w *writer) commitAndUnlock(ctx context.Context) error {
 	w.submitLocked()
-	w.lastExplicit = w.serial
+	w.lastExplicit = w.lastAccepted
 	return w.flushAndUnlock(ctx)
 }
 

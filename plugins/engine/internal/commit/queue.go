@@ -49,6 +49,8 @@ type Queue[B, S any] struct {
 	completed  uint64         // serial of the newest successful entry
 	committed  S              // state of that entry
 	failure    error
+	rejected   uint64 // serial of the newest entry that has completed as rejected
+	rejection  error  // of that entry
 	waiters    []Waiter
 	running    bool // a goroutine is completing entries, or is about to
 	inliners   int  // goroutines inside Inline
@@ -142,6 +144,7 @@ func (q *Queue[B, S]) resolveLocked(e *Entry[B, S]) {
 	switch {
 	case e.Rejected != nil:
 		e.Err = e.Rejected
+		q.rejected, q.rejection = e.serial, e.Rejected
 	case q.failure != nil:
 		e.Err = q.failure
 	case e.Err != nil:
@@ -228,9 +231,12 @@ func (q *Queue[B, S]) Watch(serial uint64) Waiter {
 		return Waiter{}
 	}
 	w := Waiter{serial, make(chan error, 1)}
-	if q.failure != nil {
+	switch {
+	case q.failure != nil:
 		w.result <- q.failure
-	} else {
+	case q.rejected >= serial: // a stream stays stopped after Reset has cleared the failure
+		w.result <- q.rejection
+	default:
 		q.waiters = append(q.waiters, w)
 	}
 	return w
