@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/highwater"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
@@ -70,20 +71,26 @@ var errInjected = errors.New("injected failure")
 // serverStores is the stores and the catalogue of a server, with the faults that a test asks for.
 type serverStores struct {
 	storeSet
-	sessions  atomic.Int64 // that are open
-	untilFail atomic.Int64 // the call that takes this to 0 fails
-	crowded   atomic.Bool
-	down      atomic.Bool // no record can be read
-	readOnly  atomic.Bool
-	// beforeRead, if set, is called before messages are read.
-	beforeRead atomic.Pointer[func()]
+	sessions    atomic.Int64 // that are open
+	untilFail   atomic.Int64 // the call that takes this to 0 fails
+	crowded     atomic.Bool
+	down        atomic.Bool // no record can be read
+	readOnly    atomic.Bool
+	pageRecords atomic.Int64 // if not 0, the most records that a read returns
+	// beforeRead and afterRead, if set, are called before and after messages are read.
+	beforeRead, afterRead atomic.Pointer[func()]
 
 	mu           sync.Mutex
 	catalogue    map[storage.LogID]catalogueEntry
 	unconfigured map[string]bool
 	limits       storage.Limits
 	damaged      map[recordID]readFault
-	erased       []storage.Range // of any message log
+	erased       []storage.Range      // of any message log
+	durabilities []storage.Durability // of all batches
+	holding      bool                 // the results of batches are not reported
+	held         []func()             // reports them
+	// adapt, if set, changes each new session.
+	adapt func(store string, session *engine.Session)
 }
 
 type catalogueEntry struct{ store, label string }
@@ -128,7 +135,12 @@ func (d *serverStores) Open(ctx context.Context, name string) (engine.Session, e
 	s.Description.Capabilities &^= storage.Persistent | storage.Local
 	s.Description.Capabilities |= capabilities[name]
 	s.Opening.Gauge = d.crowded.Load
-	d.edit(func() { s.Description.Limits = d.limits })
+	d.edit(func() {
+		s.Description.Limits = d.limits
+		if d.adapt != nil {
+			d.adapt(name, &s)
+		}
+	})
 	return s, err
 }
 
@@ -186,7 +198,19 @@ func (s *serverSession) Submit(b *storage.Batch, done func(error)) error {
 		return err
 	}
 	s.stores.observe(b.Ops)
-	return s.Store.Submit(b, done)
+	s.stores.edit(func() { s.stores.durabilities = append(s.stores.durabilities, b.Durability) })
+	return s.Store.Submit(b, func(err error) {
+		var holding bool
+		s.stores.edit(func() {
+			holding = s.stores.holding
+			if holding {
+				s.stores.held = append(s.stores.held, func() { done(err) })
+			}
+		})
+		if !holding {
+			done(err)
+		}
+	})
 }
 
 func (s *serverSession) Reopen(ctx context.Context) (storage.Opening, error) {
@@ -203,6 +227,13 @@ func (s *serverSession) Read(ctx context.Context, q *storage.Query, f *storage.F
 		if before := d.beforeRead.Load(); before != nil {
 			(*before)()
 		}
+		if after := d.afterRead.Load(); after != nil {
+			defer (*after)()
+		}
+	}
+	if most := int(d.pageRecords.Load()); most > 0 && (q.MaxRecords == 0 || q.MaxRecords > most) {
+		q = new(*q)
+		q.MaxRecords = most
 	}
 	if d.down.Load() {
 		return storage.ErrRemote
@@ -322,9 +353,11 @@ func newServerOn(t *testing.T, clock *clocktest.Manual) *server {
 func (s *server) start() {
 	s.Helper()
 	s.options.Stores = s.disks
-	s.options.Clock = s.clock
+	if s.options.Clock == nil {
+		s.options.Clock = s.clock
+	}
 	s.options.Log = slog.New(slog.NewTextHandler(&s.log, nil))
-	e, err := engine.Open(highwater.With(context.Background(), s.marks), s.options)
+	e, err := engine.Open(budget.With(highwater.With(context.Background(), s.marks), s.budgets), s.options)
 	must(s, err)
 	s.engine = e
 	s.running = true
@@ -352,6 +385,25 @@ func (s *server) reboot() {
 	s.stop()
 	s.start()
 	s.adopt(s.engine.Recovered()...)
+}
+
+// crash is reboot, but the engine writes nothing more before it ends.
+func (s *server) crash() {
+	s.Helper()
+	synctest.Wait()
+	s.disks.readOnly.Store(true)
+	s.running = false
+	_ = s.engine.Close(context.Background()) // fails if it has something to write
+	s.disks.readOnly.Store(false)
+	s.reboot()
+}
+
+// adaptSessions reboots the server with sessions that a function has changed.
+func (s *server) adaptSessions(adapt func(store string, session *engine.Session)) {
+	s.Helper()
+	s.stop()
+	s.disks.edit(func() { s.disks.adapt = adapt })
+	s.reboot()
 }
 
 func (s *server) adopt(streams ...*engine.Stream) {
@@ -393,6 +445,100 @@ func (s *server) elapse(d time.Duration) {
 		synctest.Wait()
 	}
 }
+
+// writesDuring returns the durability of each batch that the server's stores get during a function.
+func (s *server) writesDuring(f func()) (batches []storage.Durability) {
+	synctest.Wait()
+	s.disks.edit(func() { s.disks.durabilities = nil })
+	f()
+	synctest.Wait()
+	s.disks.edit(func() { batches = s.disks.durabilities })
+	return batches
+}
+
+// withoutCommits runs a function, during which the stores report no batch as done.
+func (s *server) withoutCommits(f func()) {
+	synctest.Wait()
+	s.disks.edit(func() { s.disks.holding = true })
+	defer func() {
+		synctest.Wait()
+		var held []func()
+		s.disks.edit(func() {
+			held = s.disks.held
+			s.disks.held, s.disks.holding = nil, false
+		})
+		for _, report := range held {
+			report()
+		}
+		synctest.Wait()
+	}()
+	f()
+}
+
+// inBackground starts a function, and lets it run until it ends or waits. The channel gets its result.
+func inBackground[T any](f func() T) <-chan T {
+	result := make(chan T, 1)
+	go func() { result <- f() }()
+	synctest.Wait()
+	return result
+}
+
+// duringNextRead calls a function once, after the next read of messages has begun.
+func (s *server) duringNextRead(f func()) {
+	s.disks.beforeRead.Store(new(func() {
+		s.disks.beforeRead.Store(nil)
+		f()
+	}))
+}
+
+// afterNextRead calls a function once, when the next read of messages has its result.
+func (s *server) afterNextRead(f func()) {
+	s.disks.afterRead.Store(new(func() {
+		s.disks.afterRead.Store(nil)
+		f()
+	}))
+}
+
+// woken returns the names of the consumers that have become ready since the last call.
+func (s *server) woken() (names []string) {
+	for synctest.Wait(); len(s.frontend.ready) > 0; {
+		names = append(names, (<-s.frontend.ready).Name())
+	}
+	slices.Sort(names)
+	return names
+}
+
+// happened returns the events since the last call, such as "exhausted 3".
+func (s *server) happened() (events []string) {
+	kinds := []string{"stopped", "resumed", "exhausted", "terminated", "disappeared", "marked"}
+	for synctest.Wait(); len(s.frontend.events) > 0; {
+		e := <-s.frontend.events
+		events = append(events, fmt.Sprint(kinds[e.Kind], " ", e.Seq))
+	}
+	return events
+}
+
+// contents returns the messages of the server's stream in the store "main".
+func (s *server) contents() string {
+	s.Helper()
+	synctest.Wait()
+	return s.stored("main", s.stream.ID())
+}
+
+func (s *server) update(settings engine.Settings) {
+	s.Helper()
+	must(s, s.stream.Update(s.Context(), settings, nil))
+}
+
+func (s *server) remove(seqs ...uint64) {
+	s.Helper()
+	for _, seq := range seqs {
+		must(s, s.stream.Remove(s.Context(), seq, false))
+	}
+}
+
+// repair ends all damage.
+func (s *server) repair() { s.disks.edit(func() { clear(s.disks.damaged) }) }
 
 // damage makes records of the server's stream unreadable, until they are written again.
 func (s *server) damage(log layout.Log, fault readFault, seqs ...uint64) {
