@@ -23,7 +23,8 @@ func TestPreviewTellsWhatAppendWouldDo(t *testing.T) {
 		for _, start := range []uint64{1, 2} {
 			subtest(t, fmt.Sprint(name, " for a consumer from ", start), func(t *testing.T) {
 				s := serverWith(t, engine.Settings{Retention: engine.Interest, MaxBytes: 50, DiscardNew: true})
-				s.consumer("c", engine.ConsumerSettings{Filters: []string{"a"}, Start: engine.StartAtSequence, StartSeq: start})
+				s.consumer("c", engine.ConsumerSettings{Filters: []string{"a"}, Start: engine.StartAtSequence,
+					StartSeq: start})
 				m := engine.Message{Subject: []byte("a")}
 				change(&m)
 				wanted, err := s.stream.Preview(&m)

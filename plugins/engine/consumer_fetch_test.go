@@ -3,13 +3,11 @@ package engine_test
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
-	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -53,13 +51,19 @@ func TestFetchFollowsWhatHappensDuringItsRead(t *testing.T) {
 		change change
 		want   string
 	}{
-		"nothing":                 {func(*server, *engine.Consumer) {}, "1/2/2 2/2/2 3/1/1 4/1/0"},
-		"ack of a redelivery":     {func(s *server, c *engine.Consumer) { s.ack(c, engine.Ack, 1) }, "2/2/2 3/1/1 4/1/0"},
+		"nothing": {func(*server, *engine.Consumer) {}, "1/2/2 2/2/2 3/1/1 4/1/0"},
+		"ack of a redelivery": {
+			func(s *server, c *engine.Consumer) { s.ack(c, engine.Ack, 1) }, "2/2/2 3/1/1 4/1/0",
+		},
 		"delete of a redelivery":  {func(s *server, _ *engine.Consumer) { s.remove(2) }, "1/2/2 3/1/1 4/1/0"},
 		"delete of a new message": {func(s *server, _ *engine.Consumer) { s.remove(3) }, "1/2/1 2/2/1 4/1/0"},
 		"purge":                   {func(s *server, _ *engine.Consumer) { s.purgeAll() }, ""},
-		"publish":                 {func(s *server, _ *engine.Consumer) { s.publish("e") }, "1/2/3 2/2/3 3/1/2 4/1/1 5/1/0"},
-		"reset":                   {func(s *server, c *engine.Consumer) { must(s, c.Reset(s.Context(), 2)) }, "2/1/2 3/1/1 4/1/0"},
+		"publish": {
+			func(s *server, _ *engine.Consumer) { s.publish("e") }, "1/2/3 2/2/3 3/1/2 4/1/1 5/1/0",
+		},
+		"reset": {
+			func(s *server, c *engine.Consumer) { must(s, c.Reset(s.Context(), 2)) }, "2/1/2 3/1/1 4/1/0",
+		},
 		"new filter": {func(s *server, c *engine.Consumer) {
 			s.reconfigure(c, engine.ConsumerSettings{Filters: []string{"a", "b", "d"}})
 		}, "1/2/1 2/2/1 4/1/0"},
@@ -148,13 +152,17 @@ func TestWaitingConsumerIsWokenOnlyIfItMayHaveMessages(t *testing.T) {
 		"most of the ack wait": {wait(4 * time.Second), false, false},
 		"the ack wait":         {wait(6 * time.Second), true, true},
 		"a purge":              {func(s *server, _ *engine.Consumer) { s.purge(engine.Purge{Before: 3}) }, false, true},
-		"a single ack":         {func(_ *server, c *engine.Consumer) { c.AcknowledgeOnly(engine.Acknowledgement{Seq: 1}) }, false, true},
-		"a return":             {func(_ *server, c *engine.Consumer) { c.Return([]uint64{1}) }, true, true},
-		"an empty return":      {func(_ *server, c *engine.Consumer) { c.Return(nil) }, false, false},
-		"a request to repeat":  {func(_ *server, c *engine.Consumer) { c.RedeliverPending() }, true, true},
-		"a reset":              {func(s *server, c *engine.Consumer) { must(s, c.Reset(s.Context(), 1)) }, true, true},
-		"an update":            {func(s *server, c *engine.Consumer) { s.reconfigure(c, engine.ConsumerSettings{}) }, true, true},
-		"a new selector":       {func(_ *server, c *engine.Consumer) { c.SetSelector(nil) }, true, true},
+		"a single ack": {
+			func(_ *server, c *engine.Consumer) { c.AcknowledgeOnly(engine.Acknowledgement{Seq: 1}) }, false, true,
+		},
+		"a return":            {func(_ *server, c *engine.Consumer) { c.Return([]uint64{1}) }, true, true},
+		"an empty return":     {func(_ *server, c *engine.Consumer) { c.Return(nil) }, false, false},
+		"a request to repeat": {func(_ *server, c *engine.Consumer) { c.RedeliverPending() }, true, true},
+		"a reset":             {func(s *server, c *engine.Consumer) { must(s, c.Reset(s.Context(), 1)) }, true, true},
+		"an update": {
+			func(s *server, c *engine.Consumer) { s.reconfigure(c, engine.ConsumerSettings{}) }, true, true,
+		},
+		"a new selector": {func(_ *server, c *engine.Consumer) { c.SetSelector(nil) }, true, true},
 		"a delayed nak": {func(s *server, c *engine.Consumer) {
 			c.Acknowledge(engine.Acknowledgement{Kind: engine.Nak, Seq: 1, Position: 1, Delay: time.Second}, nil)
 			want(s, "woken at once", s.woken(), "[]")
@@ -378,7 +386,8 @@ func (r rejecting) Select(ctx context.Context, records []storage.Record, verdict
 
 func TestRedeliveryThatTheSelectorSkipsCountsAsAcknowledged(t *testing.T) {
 	t.Parallel()
-	for retention, left := range map[engine.Retention]string{engine.Interest: "2:a.2", engine.WorkQueue: "1:a.1 2:a.2"} {
+	messagesLeft := map[engine.Retention]string{engine.Interest: "2:a.2", engine.WorkQueue: "1:a.1 2:a.2"}
+	for retention, left := range messagesLeft {
 		for _, keyed := range []bool{false, true} {
 			subtest(t, fmt.Sprint(retention, " keyed ", keyed), func(t *testing.T) {
 				s := serverWith(t, engine.Settings{Retention: retention})
@@ -423,7 +432,9 @@ func TestSuccessorWaitsForTheCommitOfItsPredecessorsAck(t *testing.T) {
 		next     string
 		waits    bool
 	}{
-		"same key": {next: "a.ok", waits: true}, "other key": {next: "b.ok"}, "volatile": {volatile: true, next: "a.ok"},
+		"same key":  {next: "a.ok", waits: true},
+		"other key": {next: "b.ok"},
+		"volatile":  {volatile: true, next: "a.ok"},
 	} {
 		subtest(t, name, func(t *testing.T) {
 			s := serverWithoutPages(t, engine.Settings{}, "a.ok", "c.ok", test.next)
@@ -483,144 +494,5 @@ func TestSelectorSeesFewMoreMessagesThanAreNeeded(t *testing.T) {
 			s.expect(c, 1, seq)
 		}
 		want(t, "messages of the last page", probe.largest, 1)
-	})
-}
-
-func TestLostMessageThatIsUnavailableLaterHoldsUpNoOther(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := serverWithoutPages(t, engine.Settings{}, "a", "b")
-		c := s.consumer("c", engine.ConsumerSettings{})
-		s.damage(layout.Messages, corrupt, 1)
-		want(t, "delivered", s.drainAcking(c), "[2]")
-		want(t, "reported", s.log.count("A consumer passes over lost messages"), 1)
-		s.recoverMessages()
-		want(t, "woken", s.woken(), "[c]")
-		s.damage(layout.Messages, missing, 1)
-		s.publish("c")
-		s.elapse(time.Second)
-		want(t, "delivered while it is unavailable", s.drainAcking(c), "[3]")
-		want(t, "waits", c.Unavailable(), nil)
-		want(t, "ack floor", c.State().Floor.Stream, 0)
-		s.recoverMessages()
-		want(t, "delivered in the end", s.drainAcking(c), "[1]")
-		want(t, "ack floor in the end", c.State().Floor.Stream, 3)
-	})
-}
-
-func TestMissedMessagesReturnInOrderAndWithinTheLimits(t *testing.T) {
-	t.Parallel()
-	for name, test := range map[string]struct {
-		settings engine.ConsumerSettings
-		lost     []uint64
-		before   string
-	}{
-		"explicit":             {lost: []uint64{2, 4}, before: "[1 3 5]"},
-		"one at a time":        {engine.ConsumerSettings{MaxPending: 1}, []uint64{1, 2, 4}, "[3 5]"},
-		"without acks":         {engine.ConsumerSettings{Ack: engine.AckNone}, []uint64{2, 3}, "[1 4 5]"},
-		"at the end":           {lost: []uint64{4, 5}, before: "[1 2 3]"},
-		"all":                  {lost: []uint64{1, 2, 3, 4, 5}, before: "[]"},
-		"filtered":             {engine.ConsumerSettings{Filters: []string{"b"}}, []uint64{4}, "[2]"},
-		"of a start selection": {engine.ConsumerSettings{Start: engine.StartWithLastPerSubject}, []uint64{3, 4, 5}, "[]"},
-		"at a selection's end": {engine.ConsumerSettings{Start: engine.StartWithLastPerSubject}, []uint64{4, 5}, "[3]"},
-	} {
-		subtest(t, name, func(t *testing.T) {
-			s := serverWithoutPages(t, engine.Settings{}, "a", "b", "a", "b", "c")
-			c := s.consumer("c", test.settings)
-			s.damage(layout.Messages, corrupt, test.lost...)
-			want(t, "delivered before", s.drainAcking(c), test.before)
-			want(t, "reads while they are lost", s.readsDuring(func() { s.drainAcking(c) }), 0)
-			s.recoverMessages()
-			want(t, "delivered afterwards", s.drainAcking(c), test.lost)
-			s.reboot()
-			want(t, "delivered after a restart", s.drainAcking(s.stream.Consumer("c")), "[]")
-		})
-	}
-}
-
-func TestAckFloorPassesAMissedMessageThatIsSettledOtherwise(t *testing.T) {
-	t.Parallel()
-	for name, settle := range map[string]func(*server, *engine.Consumer){
-		"acknowledged": func(s *server, c *engine.Consumer) { s.ack(c, engine.Ack, 1) },
-		"deleted":      func(s *server, _ *engine.Consumer) { s.remove(1) },
-		"filtered out": func(s *server, c *engine.Consumer) {
-			s.reconfigure(c, engine.ConsumerSettings{Filters: []string{"b"}})
-		},
-		"skipped": func(s *server, c *engine.Consumer) {
-			c.SetSelector(rejecting{subject: "a"})
-			s.recoverMessages()
-			s.expect(c, 9)
-		},
-	} {
-		subtest(t, name, func(t *testing.T) {
-			s := serverWithoutPages(t, engine.Settings{}, "a", "b")
-			c := s.consumer("c", engine.ConsumerSettings{})
-			s.expect(c, 1, 1)
-			s.ack(c, engine.Nak, 1)
-			s.damage(layout.Messages, corrupt, 1)
-			want(t, "delivered", s.drainAcking(c), "[2]")
-			want(t, "ack floor before", c.State().Floor.Stream, 0)
-			settle(s, c)
-			want(t, "ack floor", c.State().Floor.Stream, 2)
-			s.repair()
-			s.reboot()
-			s.expect(s.stream.Consumer("c"), 9)
-		})
-	}
-}
-
-func TestMissedMessageWithoutAcksCanBeReturned(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := serverWithoutPages(t, engine.Settings{}, "a", "b", "c")
-		c := s.consumer("c", engine.ConsumerSettings{Ack: engine.AckNone})
-		s.damage(layout.Messages, corrupt, 1, 2)
-		s.expect(c, 9, 3)
-		s.recoverMessages()
-		page := s.fetch(c, 9)
-		want(t, "size of the page", len(page.Deliveries), 1)
-		c.Return([]uint64{page.Deliveries[0].Seq})
-		want(t, "delivered", slices.Sorted(slices.Values(s.drainAcking(c))), "[1 2]")
-	})
-}
-
-func TestLostMessageThatIsHeldBackIsDeliveredAfterItsRepair(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := serverWithoutPages(t, engine.Settings{}, "a.ok", "a.ok", "a.ok")
-		c := s.keyedConsumer("c")
-		s.expect(c, 9, 1)
-		s.damage(layout.Messages, corrupt, 2)
-		s.ack(c, engine.Ack, 1)
-		want(t, "delivered", s.drainAcking(c), "[3]")
-		want(t, "unacknowledged", unacked(c), "[]")
-		s.recoverMessages()
-		want(t, "delivered after the repair", s.drainAcking(c), "[2]")
-	})
-}
-
-func TestOnlyAConsumerThatNeedsAnUnavailableMessageSaysSo(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := serverWithoutPages(t, engine.Settings{}, "a", "b")
-		waiting, other := s.consumer("waiting", engine.ConsumerSettings{}), s.consumer("other", consumerKinds["filtered"])
-		s.damage(layout.Messages, missing, 2)
-		s.expect(other, 9, 1)
-		s.expect(waiting, 1, 1)
-		for range 2 {
-			wantError(t, waiting.Fetch(t.Context(), 1, new(engine.Page)), engine.ErrUnavailable)
-			wantError(t, waiting.Unavailable(), engine.ErrUnavailable)
-			want(t, "the other", other.Unavailable(), nil)
-			s.elapse(time.Second)
-			want(t, "woken to try again", s.woken(), "[waiting]")
-		}
-		s.recoverMessages()
-		want(t, "after the repair", waiting.Unavailable(), nil)
-		s.expect(waiting, 9, 2)
-		want(t, "logged", []int{s.log.count("their readers wait"), s.log.count("no longer wait")}, "[1 1]")
-		want(t, "later reads", s.readsDuring(func() { s.elapse(10 * time.Second) }), 0)
-
-		s.damage(layout.Messages, missing, 1)
-		s.lookUp(engine.Lookup{Seq: 1})
-		want(t, "during an outage that it has not met", waiting.Unavailable(), nil)
-		want(t, "logged again", s.log.count("their readers wait"), 2)
-		s.reboot()
-		wantError(t, s.stream.Consumer("other").Unavailable(), engine.ErrUnavailable)
 	})
 }

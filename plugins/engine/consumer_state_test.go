@@ -94,7 +94,8 @@ func TestLiveConsumerThatKeepsUpNeverReachesItsLimitOfCopies(t *testing.T) {
 		c.EnableLive()
 		body := make([]byte, 3<<20)
 		for seq := uint64(1); seq < 10; seq += 2 {
-			s.appendAll(&engine.Batch{Messages: []engine.Message{{Subject: []byte("a"), Body: body}, {Subject: []byte("a")}}})
+			s.appendAll(&engine.Batch{Messages: []engine.Message{{Subject: []byte("a"), Body: body},
+				{Subject: []byte("a")}}})
 			s.expect(c, 9, seq, seq+1)
 		}
 	})
@@ -106,7 +107,10 @@ func TestNewMessagesStayInMemoryOnlyBriefly(t *testing.T) {
 		live           bool
 		flushes, reads int
 	}{
-		"at once": {false, 0, 0}, "later": {false, 1, 1}, "later for a live one": {true, 1, 0}, "much later": {true, 2, 1},
+		"at once":              {false, 0, 0},
+		"later":                {false, 1, 1},
+		"later for a live one": {true, 1, 0},
+		"much later":           {true, 2, 1},
 	} {
 		for kind, selector := range selectors {
 			subtest(t, name+"/"+kind, func(t *testing.T) {
@@ -205,7 +209,8 @@ func TestRestoredConsumerTakesOnlyWhatFitsItsStream(t *testing.T) {
 			}}, "[1:awaiting_ack]", "[4 5]",
 		},
 		"a removed message": {
-			engine.ConsumerBackup{Delivered: at(6), Unsettled: unsettled{{Seq: 6, Position: 6, Attempts: 1}}}, "[]", "[]",
+			engine.ConsumerBackup{Delivered: at(6), Unsettled: unsettled{{Seq: 6, Position: 6, Attempts: 1}}}, "[]",
+			"[]",
 		},
 		"a selection":                {engine.ConsumerBackup{SelectedTo: 4}, "[]", "[3 4 5]"},
 		"a selection beyond the end": {engine.ConsumerBackup{SelectedTo: 99}, "[]", "[4 5]"},
@@ -332,7 +337,10 @@ func TestConsumerLogStaysShortAndKeepsIdleConsumers(t *testing.T) {
 			}
 			s.elapse(16 * time.Second)
 			want(t, "it is shortened when idle", work(0) < 1<<10, true)
-			want(t, "later writes", s.writesDuring(func() { work(1); s.elapse(20 * time.Second) }), []any{storage.Durable})
+			want(t, "later writes", s.writesDuring(func() {
+				work(1)
+				s.elapse(20 * time.Second)
+			}), []any{storage.Durable})
 		}
 		digest := s.stream.Digest()
 		s.crash()

@@ -52,12 +52,15 @@ func TestEachMessageExpiresAtItsOwnTime(t *testing.T) {
 				for i := range messages {
 					messages[i].age += time.Second
 				}
-				messages = slices.DeleteFunc(messages, func(m agingMessage) bool { return m.hasExpired(settings.MaxAge) })
+				messages = slices.DeleteFunc(messages, func(m agingMessage) bool {
+					return m.hasExpired(settings.MaxAge)
+				})
 				var left []string
 				for _, m := range messages {
 					left = append(left, fmt.Sprint(m.seq, ":a"))
 				}
-				want(t, fmt.Sprint("after second ", second), s.stored(settings.Store, s.stream.ID()), strings.Join(left, " "))
+				want(t, fmt.Sprint("after second ", second), s.stored(settings.Store, s.stream.ID()),
+					strings.Join(left, " "))
 			}
 			want(t, "errors", s.log.count("level=ERROR"), 0)
 		})
@@ -215,8 +218,10 @@ func TestMarkerReplacesOnlyTheLastMessageOfASubject(t *testing.T) {
 		"a later message stays":   {before: func(s *server) { s.publish("b") }, want: "5:b 6:a 7:c"},
 		"a later message arrives": {duringRead: func(s *server) { s.publish("b") }, want: "5:b 6:a 7:c"},
 		"it is deleted":           {duringRead: func(s *server) { s.remove(3) }, want: "5:a 6:c"},
-		"it is damaged":           {before: func(s *server) { s.damage(layout.Messages, corrupt, 3) }, want: "5:a 6:b 7:c"},
-		"the stream is sealed":    {duringRead: func(s *server) { s.stream.Seal() }, want: "2:a 3:b 4:c"},
+		"it is damaged": {
+			before: func(s *server) { s.damage(layout.Messages, corrupt, 3) }, want: "5:a 6:b 7:c",
+		},
+		"the stream is sealed": {duringRead: func(s *server) { s.stream.Seal() }, want: "2:a 3:b 4:c"},
 	} {
 		subtest(t, name, func(t *testing.T) {
 			s := markingServer(t)
@@ -243,7 +248,8 @@ func TestFrontendLearnsOfEachStoredMarker(t *testing.T) {
 		s.disks.crowded.Store(true) // a marker takes the place of its message
 		s.elapse(2 * time.Second)
 		m := s.event(engine.Marked, nil, 0).Marker
-		want(t, "marker", fmt.Sprintf("%s %s %d %d", m.Subject, m.Header, m.Outcome.Seq, m.Outcome.Previous), "a marker 3 2")
+		want(t, "marker", fmt.Sprintf("%s %s %d %d", m.Subject, m.Header, m.Outcome.Seq, m.Outcome.Previous),
+			"a marker 3 2")
 		s.disks.crowded.Store(false)
 
 		s.try("b", expiring(time.Second))

@@ -61,14 +61,20 @@ func TestMissingMessageIsGivenUpOnlyIfItHasExpiredForCertain(t *testing.T) {
 		noExpiry bool
 		want     string
 	}{
-		"expired":                 {settings: engine.Settings{MaxAge: maxAge}, want: "3:young"},
-		"no age limit":            {want: "1:a 2:b 3:young"},
-		"importing":               {settings: engine.Settings{MaxAge: maxAge, Importing: true}, want: "1:a 2:b 3:young"},
-		"sealed":                  {settings: engine.Settings{MaxAge: maxAge, Sealed: true}, want: "1:a 2:b 3:young"},
-		"opened by a tool":        {settings: engine.Settings{MaxAge: maxAge}, noExpiry: true, want: "1:a 2:b 3:young"},
-		"it never expires":        {engine.Settings{MaxAge: maxAge}, [2]time.Duration{engine.Never}, false, "1:a 2:b 3:young"},
-		"it has a longer TTL":     {engine.Settings{MaxAge: maxAge}, [2]time.Duration{time.Hour}, false, "3:young"},
-		"the next one never does": {engine.Settings{MaxAge: maxAge}, [2]time.Duration{0, engine.Never}, false, "2:b 3:young"},
+		"expired":      {settings: engine.Settings{MaxAge: maxAge}, want: "3:young"},
+		"no age limit": {want: "1:a 2:b 3:young"},
+		"importing": {
+			settings: engine.Settings{MaxAge: maxAge, Importing: true}, want: "1:a 2:b 3:young",
+		},
+		"sealed":           {settings: engine.Settings{MaxAge: maxAge, Sealed: true}, want: "1:a 2:b 3:young"},
+		"opened by a tool": {settings: engine.Settings{MaxAge: maxAge}, noExpiry: true, want: "1:a 2:b 3:young"},
+		"it never expires": {
+			engine.Settings{MaxAge: maxAge}, [2]time.Duration{engine.Never}, false, "1:a 2:b 3:young",
+		},
+		"it has a longer TTL": {engine.Settings{MaxAge: maxAge}, [2]time.Duration{time.Hour}, false, "3:young"},
+		"the next one never does": {
+			engine.Settings{MaxAge: maxAge}, [2]time.Duration{0, engine.Never}, false, "2:b 3:young",
+		},
 	} {
 		subtest(t, name, func(t *testing.T) {
 			s := serverWithoutPages(t, engine.Settings{Importing: test.settings.Importing})

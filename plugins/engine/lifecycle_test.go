@@ -133,7 +133,9 @@ func TestRequestThatTheStoreCouldNotHoldIsRefusedAndStopsNothing(t *testing.T) {
 			_, err := s.stream.Purge(s.Context(), engine.Purge{Before: tooHigh})
 			return err
 		},
-		"sequence":               func(s *server) error { return s.try("a", func(m *engine.Message) { m.Seq = tooHigh }).Err },
+		"sequence": func(s *server) error {
+			return s.try("a", func(m *engine.Message) { m.Seq = tooHigh }).Err
+		},
 		"consumer name":          add(long, engine.ConsumerSettings{}, nil),
 		"consumer configuration": add("d", engine.ConsumerSettings{}, large),
 		"time of a pause":        add("d", engine.ConsumerSettings{Paused: time.Unix(1<<40, 0)}, nil),
@@ -167,9 +169,15 @@ func TestLimitsOfTheStoreAreInclusive(t *testing.T) {
 		limits  storage.Limits
 		message func(size int) []engine.Message
 	}{
-		"subject": {storage.Limits{Subject: 3000}, func(n int) []engine.Message { return []engine.Message{sized(n, 0, 0)} }},
-		"header":  {storage.Limits{Header: 3000}, func(n int) []engine.Message { return []engine.Message{sized(1, n, 0)} }},
-		"record":  {storage.Limits{Record: 3000}, func(n int) []engine.Message { return []engine.Message{sized(1, 1, n-2)} }},
+		"subject": {
+			storage.Limits{Subject: 3000}, func(n int) []engine.Message { return []engine.Message{sized(n, 0, 0)} },
+		},
+		"header": {
+			storage.Limits{Header: 3000}, func(n int) []engine.Message { return []engine.Message{sized(1, n, 0)} },
+		},
+		"record": {
+			storage.Limits{Record: 3000}, func(n int) []engine.Message { return []engine.Message{sized(1, 1, n-2)} },
+		},
 		"half a batch": {storage.Limits{Batch: 6000}, func(n int) []engine.Message {
 			return []engine.Message{sized(1, 1, n-2)}
 		}},
@@ -264,7 +272,8 @@ func TestDamagedReplicaKeepsNoStreamFromStarting(t *testing.T) {
 		m.options.ReplicasAsStreams = true
 		m.reboot()
 		want(t, "streams", namesOf(m.engine.Streams()), "[T]")
-		want(t, "errors", []int{m.log.count("Failed to list the replicas"), m.log.count("replica cannot be read")}, "[1 1]")
+		want(t, "errors", []int{m.log.count("Failed to list the replicas"), m.log.count("replica cannot be read")},
+			"[1 1]")
 		other, err := m.engine.OpenSession(t.Context(), "other")
 		must(t, err)
 		_, err = engine.Names(t.Context(), other)
@@ -302,7 +311,8 @@ func TestDigestDiffersWithEveryPartOfTheStoredState(t *testing.T) {
 			r := recipe{message: engine.Message{Subject: []byte("a"), ID: []byte("1"), TTL: time.Hour}}
 			change(&r)
 			settings := engine.Settings{Store: "main", Duplicates: time.Hour}
-			stream, err := s.engine.CreateWithID(t.Context(), [15]byte{1}, named("S"), settings, []byte(r.config), s.frontend)
+			stream, err := s.engine.CreateWithID(t.Context(), [15]byte{1}, named("S"), settings, []byte(r.config),
+				s.frontend)
 			must(t, err)
 			defer func() { must(t, stream.Delete(t.Context())) }()
 			s.stream = stream

@@ -214,7 +214,9 @@ func TestIndexIsCheckpointedHoweverAStreamGetsIntoAStore(t *testing.T) {
 			s.create("S", engine.Settings{Store: "volatile"})
 			fill(s)
 			s.elapse(time.Minute)
-			s.disks.edit(func() { want(s, "logs in a volatile store", len(s.disks.catalogue), len(layout.RequiredLogs)) })
+			s.disks.edit(func() {
+				want(s, "logs in a volatile store", len(s.disks.catalogue), len(layout.RequiredLogs))
+			})
 			s.update(engine.Settings{Store: "main"})
 		},
 		"its checkpoint is damaged": func(s *server) {
@@ -238,7 +240,8 @@ func TestIndexIsCheckpointedHoweverAStreamGetsIntoAStore(t *testing.T) {
 			if read := messages.Load(); read > 5 || s.stream.State().Messages != 100 {
 				t.Errorf("the start has read %d messages for %+v", read, s.stream.State())
 			}
-			want(t, "store of the checkpoints", s.disks.Where(layout.StreamID(s.stream.ID()).Log(layout.Checkpoints)), "main")
+			want(t, "store of the checkpoints", s.disks.Where(layout.StreamID(s.stream.ID()).Log(layout.Checkpoints)),
+				"main")
 		})
 	}
 }

@@ -31,7 +31,8 @@ func TestLookupCountsWhatAShortPageLeavesOut(t *testing.T) {
 	lacking := func(seq uint64) func(*server) {
 		return func(s *server) {
 			log := layout.StreamID(s.stream.ID()).Log(layout.Messages)
-			s.write("main", storage.Op{Kind: storage.Remove, Log: log, Ranges: []storage.Range{{First: seq, Last: seq}}})
+			s.write("main", storage.Op{Kind: storage.Remove, Log: log,
+				Ranges: []storage.Range{{First: seq, Last: seq}}})
 		}
 	}
 	for name, test := range map[string]struct {

@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 )
 
-// serverLacking returns a server that has started while some messages were damaged. Those have a "!" after their subject.
+// serverLacking returns a server that has started while the messages with a "!" after their subject were damaged.
 func serverLacking(t *testing.T, settings engine.Settings, subjects string) *server {
 	s := serverWithoutPages(t, settings)
 	for _, word := range strings.Fields(subjects) {
@@ -50,7 +50,8 @@ func TestRequestFailsOnlyIfALostMessageMayChangeItsResult(t *testing.T) {
 	}
 	start := func(start engine.Start, filters ...string) func(*server) error {
 		return func(s *server) error {
-			_, err := s.stream.AddConsumer(s.Context(), "c", engine.ConsumerSettings{Start: start, Filters: filters}, nil)
+			_, err := s.stream.AddConsumer(s.Context(), "c", engine.ConsumerSettings{Start: start, Filters: filters},
+				nil)
 			return err
 		}
 	}
@@ -58,19 +59,21 @@ func TestRequestFailsOnlyIfALostMessageMayChangeItsResult(t *testing.T) {
 		request             func(*server) error
 		fails, failsWithOne bool // with any number of messages per subject, and with only one
 	}{
-		"last of an earlier subject":       {last("old.1"), true, false},
-		"last of a later subject":          {last("new.1"), false, false},
-		"last of an unknown subject":       {last("none"), true, true},
-		"last of an earlier pattern":       {last("old.*"), true, true},
-		"last of earlier subjects":         {last("old.1", "old.2"), true, true},
-		"last of both":                     {last("old.1", "new.1"), false, false},
-		"last of all":                      {last(), false, false},
-		"last of each earlier subject":     {lastOfEach(0, "old.*"), true, true},
-		"last of each later subject":       {lastOfEach(0, "new.*"), false, false},
-		"last of each before the loss":     {lastOfEach(2, "old.*"), false, false},
-		"last of each up to the loss":      {lastOfEach(3, "old.*"), true, true},
-		"last of each without a filter":    {lastOfEach(0), false, false},
-		"next of a subject":                {lookUp(engine.Lookup{Select: engine.From, Filters: []string{"old.1"}}), false, false},
+		"last of an earlier subject":    {last("old.1"), true, false},
+		"last of a later subject":       {last("new.1"), false, false},
+		"last of an unknown subject":    {last("none"), true, true},
+		"last of an earlier pattern":    {last("old.*"), true, true},
+		"last of earlier subjects":      {last("old.1", "old.2"), true, true},
+		"last of both":                  {last("old.1", "new.1"), false, false},
+		"last of all":                   {last(), false, false},
+		"last of each earlier subject":  {lastOfEach(0, "old.*"), true, true},
+		"last of each later subject":    {lastOfEach(0, "new.*"), false, false},
+		"last of each before the loss":  {lastOfEach(2, "old.*"), false, false},
+		"last of each up to the loss":   {lastOfEach(3, "old.*"), true, true},
+		"last of each without a filter": {lastOfEach(0), false, false},
+		"next of a subject": {
+			lookUp(engine.Lookup{Select: engine.From, Filters: []string{"old.1"}}), false, false,
+		},
 		"publish":                          {func(s *server) error { return s.try("old.1", nil).Err }, false, false},
 		"update of an earlier subject":     {compareAndSet("old.1", "", 1), true, false},
 		"update of a later subject":        {compareAndSet("new.1", "", 4), false, false},
@@ -123,7 +126,8 @@ func TestDroppedMessageHidesOnlyWhatIsOlder(t *testing.T) {
 			want(t, "the older subject is unknown", errors.Is(err, engine.ErrUnknownSubject), test.hides)
 			want(t, "newer subject", s.lookUp(latest("new")), "3:new +0")
 			for upTo, fails := range map[uint64]bool{1: false, 2: test.hides} {
-				_, _, err := get(t, s.stream, engine.Lookup{Select: engine.LatestOfEach, Filters: []string{"old"}, UpTo: upTo})
+				_, _, err := get(t, s.stream,
+					engine.Lookup{Select: engine.LatestOfEach, Filters: []string{"old"}, UpTo: upTo})
 				want(t, fmt.Sprint("fails up to ", upTo), err != nil, fails)
 			}
 		})
@@ -226,10 +230,14 @@ func TestNewConsumerGetsALostMessageOnlyIfItStartsBeforeIt(t *testing.T) {
 		resetTo  uint64
 		want     []uint64
 	}{
-		"all":                       {want: []uint64{1, 3}},
-		"from it":                   {settings: engine.ConsumerSettings{Start: engine.StartAtSequence, StartSeq: 3}, want: []uint64{3}},
-		"after it":                  {settings: engine.ConsumerSettings{Start: engine.StartAtSequence, StartSeq: 4}},
-		"reset to it":               {settings: engine.ConsumerSettings{Start: engine.StartWithNew}, resetTo: 3, want: []uint64{3}},
+		"all": {want: []uint64{1, 3}},
+		"from it": {
+			settings: engine.ConsumerSettings{Start: engine.StartAtSequence, StartSeq: 3}, want: []uint64{3},
+		},
+		"after it": {settings: engine.ConsumerSettings{Start: engine.StartAtSequence, StartSeq: 4}},
+		"reset to it": {
+			settings: engine.ConsumerSettings{Start: engine.StartWithNew}, resetTo: 3, want: []uint64{3},
+		},
 		"reset after it":            {resetTo: 4},
 		"other subject":             {settings: engine.ConsumerSettings{Filters: []string{"b"}}},
 		"ordered":                   {settings: engine.ConsumerSettings{Ack: engine.AckNone, Ordered: true}},

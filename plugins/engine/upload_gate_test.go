@@ -60,7 +60,8 @@ type tieredStore struct {
 }
 
 func (s tieredStore) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
-	if _, log := layout.SplitLogID(q.Log); log == layout.Messages && !q.TimesOnly && q.From <= s.objects.uploaded.Load() {
+	_, log := layout.SplitLogID(q.Log)
+	if log == layout.Messages && !q.TimesOnly && q.From <= s.objects.uploaded.Load() {
 		return storage.ErrRemote
 	}
 	return s.Store.Read(ctx, q, f)

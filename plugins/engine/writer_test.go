@@ -25,7 +25,9 @@ func TestChangesAreSyncedOnlyIfSomebodyWaitsForThem(t *testing.T) {
 		change   func(*server, *engine.Consumer)
 		want     []storage.Durability
 	}{
-		"publish": {change: func(s *server, _ *engine.Consumer) { s.publish("a") }, want: []storage.Durability{durable}},
+		"publish": {
+			change: func(s *server, _ *engine.Consumer) { s.publish("a") }, want: []storage.Durability{durable},
+		},
 		"publish to a deferred stream": {
 			engine.Settings{Deferred: true}, func(s *server, _ *engine.Consumer) { s.publish("a") },
 			[]storage.Durability{deferred},
@@ -45,7 +47,8 @@ func TestChangesAreSyncedOnlyIfSomebodyWaitsForThem(t *testing.T) {
 			s.publish("a")
 		}, want: []storage.Durability{durable}},
 		"confirmed ack and its repeat": {
-			change: func(s *server, c *engine.Consumer) { s.ack(c, engine.Ack, 1, 1) }, want: []storage.Durability{durable},
+			change: func(s *server, c *engine.Consumer) { s.ack(c, engine.Ack, 1, 1) },
+			want:   []storage.Durability{durable},
 		},
 		"confirmed repeat of a plain ack": {change: func(s *server, c *engine.Consumer) {
 			plainAck(s, c, 1)
@@ -138,7 +141,9 @@ func TestBatchesWaitInOrderForABusyStore(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := serverWithoutPages(t, engine.Settings{})
 		room, more := new(atomic.Int64), make(chan int64)
-		s.adaptSessions(func(_ string, session *engine.Session) { session.Store = busyStore{session.Store, room, more} })
+		s.adaptSessions(func(_ string, session *engine.Session) {
+			session.Store = busyStore{session.Store, room, more}
+		})
 		room.Store(0)
 		s.stream.Append(batchOf("a"))
 		synctest.Wait()
@@ -213,7 +218,8 @@ func TestFrontendAdmitsAndLearnsEveryChangeOfSize(t *testing.T) {
 		}
 		withHeader := func(all []engine.Message) { all[1].Header = []byte("h") }
 		step("publish", publish(batchOf("a b", withHeader), "1, 2"), "[0+10 10+15]")
-		step("atomic batch", publish(whole(batchOf("a b c")), "chain, chain, "+errFrontend.Error()), "[25+10 25+20 25+30]")
+		step("atomic batch", publish(whole(batchOf("a b c")), "chain, chain, "+errFrontend.Error()),
+			"[25+10 25+20 25+30]")
 		step("over the quota", publish(batchOf("a b c"), "3, 4, "+errFrontend.Error()), "[25+10 35+10 45+10]")
 		step("delete", func() { s.remove(2) }, "[30]")
 		step("update", func() { s.update(engine.Settings{}) }, "[]")
