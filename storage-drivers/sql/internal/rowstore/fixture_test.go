@@ -79,6 +79,7 @@ type network struct {
 	mu         sync.Mutex
 	log        bytes.Buffer
 	roundTrips int
+	service    string // the user that a file outside the connection string gives for the name "service"
 }
 
 func newNetwork(t testing.TB) *network {
@@ -111,6 +112,11 @@ func (n *network) parse(dsn string) (target rowstore.Target, _ error) {
 	hosts, _, complete := strings.Cut(hosts, "/")
 	if !complete {
 		return target, errors.New("malformed connection string")
+	}
+	if user == "service" {
+		n.mu.Lock()
+		user, _, hasPassword = strings.Cut(n.service, ":")
+		n.mu.Unlock()
 	}
 	target.HasPassword = hasPassword
 	for name := range strings.SplitSeq(hosts, ",") {

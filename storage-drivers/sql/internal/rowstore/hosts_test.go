@@ -274,6 +274,20 @@ func TestOnlyTheCredentialsInAFileChangeWithoutAReload(t *testing.T) {
 	}
 }
 
+func TestFileThatAnUnchangedConnectionStringNamesIsReadAgain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		n := newNetwork(t)
+		n.service = "owner:secret"
+		s := n.open(context.Background(), dsn("service@a/"))
+		steps := [][2]string{{"next:secret", "next@a"}, {"incomplete", "next@a"}, {"last:secret", "last@a"}}
+		for _, step := range steps {
+			n.service = step[0]
+			must(t, s.reopen())
+			want(t, "writer", n.writer(), step[1])
+		}
+	})
+}
+
 func TestSettingsAreRefusedWithTheirReason(t *testing.T) {
 	t.Parallel()
 	for text, reason := range map[string]string{

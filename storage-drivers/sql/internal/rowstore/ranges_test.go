@@ -1,6 +1,7 @@
 package rowstore
 
 import (
+	"encoding/binary"
 	"slices"
 	"testing"
 
@@ -22,6 +23,35 @@ func TestRangesSurviveEncoding(t *testing.T) {
 			t.Fatalf("%v has become %v, %v", list, decoded, err)
 		}
 	})
+}
+
+func TestMalformedRangesAreRefused(t *testing.T) {
+	t.Parallel()
+	const most = storage.MaxSequence
+	varints := func(numbers ...uint64) (b []byte) {
+		for _, n := range numbers {
+			b = binary.AppendUvarint(b, n)
+		}
+		return b
+	}
+	for name, test := range map[string]struct {
+		encoded []byte
+		valid   bool
+	}{
+		"the highest sequence":       {varints(1, 0, most-1, 0), true},
+		"up to the highest sequence": {varints(2, most-2), true},
+		"begins too high":            {varints(1, 0, most, 0), false},
+		"ends too high":              {varints(2, most-1), false},
+		"sequence 0":                 {varints(0, 1), false},
+		"overlap":                    {varints(1, 1, 0, 1), false},
+		"no length":                  {varints(1), false},
+		"cut off":                    {[]byte{0x80}, false},
+		"overflow":                   {slices.Repeat([]byte{0xff}, 11), false},
+	} {
+		if list, err := decodeRanges(test.encoded); (err == nil) != test.valid {
+			t.Errorf("%s: %v, %v", name, list, err)
+		}
+	}
 }
 
 func FuzzDecodeRanges(f *testing.F) {
