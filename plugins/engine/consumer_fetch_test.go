@@ -86,6 +86,35 @@ func TestFetchFollowsWhatHappensDuringItsRead(t *testing.T) {
 	}
 }
 
+func TestFetchThatReleasesAKeySaysThatThereIsMore(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := serverWithoutPages(t, engine.Settings{}, "a.1", "a.2", "b.1")
+		c := s.keyedConsumer("c")
+		s.expect(c, 2, 1, 3)
+		s.ack(c, engine.Nak, 3)
+		s.afterNextRead(func() { s.ack(c, engine.Ack, 1) })
+		want(t, "deliveries", s.deliveries(c), "3/2/1 2/1/0")
+	})
+}
+
+func TestOneFetchFillsItsPageAndKnowsTheEnd(t *testing.T) {
+	t.Parallel()
+	for kind, selector := range selectors {
+		subtest(t, kind, func(t *testing.T) {
+			s := serverWithoutPages(t, engine.Settings{}, "a", "b", "c", "d", "e")
+			c := s.selecting(selector, engine.ConsumerSettings{})
+			fetch := func() []any {
+				page := s.fetch(c, 3)
+				return []any{len(page.Deliveries), page.More}
+			}
+			want(t, "first page", fetch(), "[3 true]")
+			s.ack(c, engine.Nak, 1, 2)
+			want(t, "with redeliveries", fetch(), "[3 true]")
+			want(t, "last page", fetch(), "[1 false]")
+		})
+	}
+}
+
 func TestFetchDeliversEverythingFromShortPages(t *testing.T) {
 	t.Parallel()
 	for kind, selector := range selectors {

@@ -316,3 +316,15 @@ func TestEveryOneOfManyLostMessagesIsReadAgain(t *testing.T) {
 		want(t, "lost", len(s.stream.Lost().Ranges), 39)
 	})
 }
+
+func TestShortPageEndsBeforeAMessageThatTheStoreLeavesOut(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := serverWithoutPages(t, engine.Settings{}, "a", "b", "c", "d", "e")
+		log := layout.StreamID(s.stream.ID()).Log(layout.Messages)
+		s.write("main", storage.Op{Kind: storage.Remove, Log: log, Ranges: []storage.Range{{First: 2, Last: 2}}})
+		s.disks.pageRecords.Store(2)
+		want(t, "page", s.lookUp(engine.Lookup{Select: engine.From, Messages: 9}), "1:a +4")
+		_, _, err := get(t, s.stream, engine.Lookup{Select: engine.From, Seq: 2, Messages: 9})
+		wantError(t, err, engine.ErrUnavailable)
+	})
+}
