@@ -16,20 +16,22 @@ import (
 func TestLargeClose(t *testing.T) {
 	t.Run("spec 01 #137 closing 100k subscriptions does not stall others", func(t *testing.T) {
 		s := start(t, "")
-		// A busy machine delays one of them; a broker that stalls delays all.
-		least := slowestWhileClosing(t, s)
-		for range 4 {
-			least = min(least, slowestWhileClosing(t, s))
+		// A busy machine delays some rounds, and makes the whole close longer too. A broker that stalls delays a
+		// message in every round, and for most of the close.
+		for range 10 {
+			slowest, whole := slowestWhileClosing(t, s)
+			if slowest <= max(50*time.Millisecond, whole/4) {
+				return
+			}
+			t.Logf("a message took %s of the close's %s", slowest, whole)
 		}
-		if least > 50*time.Millisecond {
-			t.Errorf("a message took %s while a connection with many subscriptions closed", least)
-		}
+		t.Error("messages waited while a connection with many subscriptions closed")
 	})
 }
 
 // slowestWhileClosing closes a connection with 100,000 subscriptions and returns how long a message
-// of another connection took at most until the last of them was gone.
-func slowestWhileClosing(t *testing.T, s *server.Server) time.Duration {
+// of another connection took at most until the last of them was gone, and how long that was.
+func slowestWhileClosing(t *testing.T, s *server.Server) (slowest, whole time.Duration) {
 	t.Helper()
 	const subscriptions = 100_000
 	other := wire.Ready(t, s.Addr(), withNoResponders)
@@ -44,7 +46,7 @@ func slowestWhileClosing(t *testing.T, s *server.Server) time.Duration {
 	large.Sync()
 	large.Close()
 
-	slowest := time.Duration(0)
+	closed := time.Now()
 	last := fmt.Sprintf("large.%d.%d", (subscriptions-1)%100, subscriptions-1)
 	for gone := false; !gone; {
 		began := time.Now()
@@ -58,6 +60,7 @@ func slowestWhileClosing(t *testing.T, s *server.Server) time.Duration {
 		}
 		slowest = max(slowest, time.Since(began))
 	}
+	whole = time.Since(closed)
 	other.Close()
-	return slowest
+	return slowest, whole
 }

@@ -75,7 +75,10 @@ func compareFolders(t *testing.T, block string, absolute, running bool) {
 		if absolute {
 			storeDir = t.TempDir()
 		}
-		s := newSwap(t, fmt.Sprintf("jetstream { store_dir: %q }\ndeployments {}\n%s", storeDir, block))
+		s := &swap{storehouse: storehouse{dir: t.TempDir()}, t: t}
+		s.start(fmt.Sprintf("jetstream { store_dir: %q }\ndeployments {}\n%s", storeDir, block))
+		// Without a consumer: its delivery and acknowledgement take one record or two, so the servers could differ.
+		s.fill("OLD")
 		files := newStorehouse(t)
 		files.write(t, "pass.js", "export default function () {}")
 		s.store(t, "backup", "--out", files.path("one")).expect(t, succeeds)

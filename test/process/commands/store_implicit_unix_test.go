@@ -65,8 +65,8 @@ func (s *swap) start(config string) {
 	s.check(err)
 }
 
-// create makes a stream with messages and a consumer that has acknowledged the first.
-func (s *swap) create(name string) {
+// fill makes a stream with messages.
+func (s *swap) fill(name string) jetstream.Stream {
 	s.t.Helper()
 	ctx := s.t.Context()
 	stream, err := s.js.CreateStream(ctx, jetstream.StreamConfig{Name: name})
@@ -75,7 +75,14 @@ func (s *swap) create(name string) {
 		_, err := s.js.Publish(ctx, name, fmt.Append(nil, "confidential ", i+1))
 		s.check(err)
 	}
-	consumer, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker"})
+	return stream
+}
+
+// create makes a stream with messages and a consumer that has acknowledged the first.
+func (s *swap) create(name string) {
+	s.t.Helper()
+	ctx := s.t.Context()
+	consumer, err := s.fill(name).CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker"})
 	s.check(err)
 	m, err := consumer.Next()
 	s.check(err)
