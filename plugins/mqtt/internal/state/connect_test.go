@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -86,6 +87,25 @@ func TestSessionEndsAtItsExpiryAndLeavesNothing(t *testing.T) {
 			elapse(20 * time.Millisecond)
 		}
 		s.expectNothingLeft()
+	})
+}
+
+func TestRestartedServerEndsEachStoredSessionOnTime(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.publish()
+		s.put(recordSubject("damaged"), "not a record")
+		ids := []string{"a", "b", "c"}
+		for i, id := range ids {
+			s.open(5, lasting(id, uint32(2*i+2))).leave()
+		}
+		s.restart()
+		s.publish() // the server looks at an account when a client connects
+		for _, id := range ids {
+			elapse(time.Second)
+			s.contains(s.last(sessions, recordSubject(id)), `"id":"`+id+`"`)
+			elapse(time.Second + 10*time.Millisecond)
+			s.equal("record of "+id, s.last(sessions, recordSubject(id)), "")
+		}
 	})
 }
 
@@ -394,6 +414,59 @@ func TestResumedFiltersAreAuthorizedBeforeTheirMessagesAreJudged(t *testing.T) {
 		s.contains(describeAll(c.received.take()), "closed")
 		s.users.unreachable.Store(false)
 		s.open(5, persistent("c")).receive("t=3 q1")
+	})
+}
+
+func TestResumedSessionLosesNoMessageToASlowAuthorizer(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.permit("ann", auth.Permissions{Subscribe: auth.Subjects{Authorize: []string{">"}}})
+		s.open(5, persistent("c")).subscribe("t/#", 1).leave()
+		s.publish(message("t", "1", 1), message("t/x", "2", 1))
+		s.users.slow.Store(true)
+		c := s.dial(5, persistent("c"))
+		elapse(time.Second)
+		c.first(mqtt.CONNACK)
+		s.equal("messages", slices.Sorted(slices.Values(describeAll(c.drain()))), "[t/x=2 q1 t=1 q1]")
+	})
+}
+
+func TestResumedSessionLosesOnlyTheFilterThatGetsANo(t *testing.T) {
+	inEachCase(t, map[string]string{"filter": "t.>", "its parent": "t"}, func(s *site, refused string) {
+		s.permit("ann", auth.Permissions{Subscribe: auth.Subjects{Authorize: []string{">"}}})
+		s.open(5, persistent("c")).subscribe("t/#", 1).subscribe("u", 1).leave()
+		s.publish(message("t", "1", 1), message("t/x", "2", 1), message("u", "3", 1))
+		s.users.refused.Store(refused, true)
+		c := s.open(5, persistent("c"))
+		c.receive("u=3 q1")
+		c.leave()
+
+		s.users.refused.Clear()
+		c = s.open(5, persistent("c"))
+		s.publish(message("t", "4", 1), message("t/x", "5", 1), message("u", "6", 1))
+		c.receive("u=6 q1")
+	})
+}
+
+func TestRecheckThatFailsDuringAResumptionLosesNoMessage(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.permit("ann", auth.Permissions{Subscribe: auth.Subjects{Authorize: []string{">"}}})
+		s.open(5, persistent("c")).subscribe("t", 1).leave()
+		s.publish(message("t", "1", 1))
+		s.intercept(func(subject, _ string) string {
+			if strings.HasPrefix(subject, "CONSUMER.INFO."+messages) { // the filter has a yes, and no subscription yet
+				s.failRecheck()
+				time.Sleep(time.Millisecond)
+				s.users.slow.Store(true) // the consumer delivers before a new question fails
+			}
+			return pass
+		})
+		c := s.dial(5, persistent("c"))
+		elapse(time.Second)
+		c.expect("CONNACK 0x88", "closed")
+		s.repair()
+		s.users.unreachable.Store(false)
+		s.users.slow.Store(false)
+		s.equal("messages", len(s.open(5, persistent("c")).drain()), 1)
 	})
 }
 

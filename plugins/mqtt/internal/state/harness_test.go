@@ -127,6 +127,8 @@ type site struct {
 	clients  []*client
 	failing  atomic.Bool // the transform gives no result for the payload "fragile"
 
+	transformTimeout time.Duration // for install; a transform that takes time needs one
+
 	// These apply to the servers that start afterwards.
 	config         state.Config
 	settings       state.Settings
@@ -244,11 +246,16 @@ func (s *site) reload(settings state.Settings) {
 	s.manager.Reload(settings)
 }
 
+// slowAnswer is the time that a slow authorizer or transform takes.
+const slowAnswer = 100 * time.Millisecond
+
 // users admits every user. Those of the account B have a name that begins with "b/".
 type users struct {
 	permissions sync.Map // *auth.Permissions by name
 	refusing    atomic.Bool
 	unreachable atomic.Bool // the authorizer
+	slow        atomic.Bool // each answer of the authorizer takes slowAnswer
+	refused     sync.Map    // has the subjects that get a no even without refusing
 }
 
 func (u *users) Authenticate(_ context.Context, a *auth.Attempt) (auth.Verdict, error) {
@@ -262,11 +269,15 @@ func (u *users) Authenticate(_ context.Context, a *auth.Attempt) (auth.Verdict, 
 	return auth.Verdict{Outcome: auth.Accept, Identity: id}, nil
 }
 
-func (u *users) Authorize(context.Context, decision.Question) (decision.Answer, error) {
+func (u *users) Authorize(_ context.Context, q decision.Question) (decision.Answer, error) {
+	if u.slow.Load() {
+		time.Sleep(slowAnswer)
+	}
 	if u.unreachable.Load() {
 		return decision.Answer{}, errors.New("the authorizer is away")
 	}
-	return decision.Answer{Allowed: !u.refusing.Load()}, nil
+	_, refused := u.refused.Load(q.Subject)
+	return decision.Answer{Allowed: !refused && !u.refusing.Load()}, nil
 }
 
 func (*users) Required() bool   { return true }
@@ -277,6 +288,12 @@ func (s *site) permit(user string, p auth.Permissions) {
 	s.users.permissions.Store(user, &p)
 	s.broker.Recheck(func(id *auth.Identity) bool { return id.User == user })
 	synctest.Wait()
+}
+
+// failRecheck makes the authorizer unreachable, with no grace period, and has all its answers checked again.
+func (s *site) failRecheck() {
+	s.users.unreachable.Store(true)
+	s.broker.Recheck(func(*auth.Identity) bool { return true })
 }
 
 // deny keeps a user from publishing and receiving some subjects.
@@ -292,6 +309,9 @@ func (f byPayload) Transform(_ context.Context, b *transform.Batch, answer *tran
 	for _, m := range b.Messages {
 		switch payload := string(m.Payload); {
 		case payload == "drop", payload == "not for "+b.Subscriber:
+			answer.Drop()
+		case payload == "slowly not for "+b.Subscriber:
+			time.Sleep(slowAnswer)
 			answer.Drop()
 		case payload == "split":
 			answer.Replace(with("first"), with("second"))
@@ -318,6 +338,7 @@ func (s *site) install(hook transform.Hooks) {
 	}
 	s.broker.SetTransforms([]passage.Stage{{
 		Name: "by-payload", Hook: hook, Transformer: byPayload{s}, Failure: transform.Rejected, Reads: reads,
+		Timeout:  s.transformTimeout,
 		Concerns: func(_ string, _ auth.ConnectionType, subject []byte) bool { return string(subject) == "t" },
 	}}, func() {})
 }

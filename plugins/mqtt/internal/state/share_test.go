@@ -192,6 +192,18 @@ func TestDeniedMessageWaitsOnlyWhileSomeMemberMayReceiveIt(t *testing.T) {
 	})
 }
 
+func TestConnectedMemberIsJudgedByItsPermissionsEvenIfItsRecordIsOutdated(t *testing.T) {
+	onSite(t, func(s *site) {
+		publisher, c := s.visitor(), s.member("c", 1)
+		s.refuseMessages(sessions)
+		s.deny("c", "t.secret")
+		publisher.publish(message("t/secret", "1", 1))
+		elapse(time.Second)
+		c.receive()
+		s.equal("left", s.count(messages), 0)
+	})
+}
+
 func TestInAClusterADeniedMessageIsOfferedTenTimesAndUpdatesTheRecordsOfTheMembers(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.joinCluster()
@@ -224,6 +236,43 @@ func TestMessageThatTransformsWithholdFromOneMemberGoesToAnother(t *testing.T) {
 			message("t", "not for b", 2), message("t", "not for b", 2))
 		a.receive("t=not for b q1", "t=not for b q1")
 		b.receive("t=not for a q2", "t=not for a q2")
+		s.equal("left", s.count(messages), 0)
+	})
+}
+
+func TestWithheldMessageStaysWithinItsOwnSubscription(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.install(transform.OnDeliver)
+		a := s.member("a", 1).subscribe("$share/other/t", 1).subscribe("t", 1)
+		b := s.member("b", 1)
+		c := s.open(5, as("c", persistent("c"))).subscribe("$share/other/t", 1)
+		s.publish(message("t", "not for a", 1), message("t", "not for a", 1))
+		a.receive()
+		b.receive("t=not for a q1", "t=not for a q1")
+		c.receive("t=not for a q1", "t=not for a q1")
+		s.equal("left", s.count(messages), 0)
+	})
+}
+
+func TestMessageWhoseMemberLeavesDuringItsTransformGoesToAnotherOnce(t *testing.T) {
+	inEachCase(t, map[string]func(*client){
+		"vanishes":     (*client).vanish,
+		"unsubscribes": func(c *client) { c.unsubscribe(shared) },
+		"subscribes again": func(c *client) {
+			c.unsubscribe(shared)
+			c.subscribe(shared, 1)
+		},
+	}, func(s *site, leave func(*client)) {
+		s.transformTimeout = time.Second
+		s.install(transform.OnDeliver)
+		s.member("a", 1).leave()
+		s.publish(message("t", "slowly not for a", 1))
+		a := s.open(5, as("a", persistent("a")))
+		b := s.member("b", 1)
+		leave(a)
+		b.receive("t=slowly not for a q1")
+		elapse(2 * slowAnswer)
+		b.receive()
 		s.equal("left", s.count(messages), 0)
 	})
 }

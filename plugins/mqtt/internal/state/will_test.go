@@ -130,6 +130,22 @@ func TestWillNeedsThePermissionThatItsUserHasAtTheEnd(t *testing.T) {
 	})
 }
 
+func TestConnectionEndsIfTheYesForItsWillCannotBeRenewed(t *testing.T) {
+	onSite(t, func(s *site) {
+		watcher := s.open(5, connect{ID: "watcher", User: "other"}).subscribe("will", 1)
+		s.permit("ann", auth.Permissions{Publish: auth.Subjects{Authorize: []string{">"}}})
+		withoutWill := s.visitor()
+		withoutWill.publish(message("t", "1", 1))
+		c := s.open(5, withWill(connect{ID: "c"}, 0))
+		s.failRecheck()
+		elapse(time.Second)
+		const serverBusy = 0x89
+		c.expectEnd(serverBusy)
+		withoutWill.expect()
+		watcher.receive("will=gone q1") // during an outage, the earlier yes counts
+	})
+}
+
 func TestDelayedWillIsJudgedAgainByItsOwnCluster(t *testing.T) {
 	type change struct {
 		listed     bool // the configuration has the user; otherwise an authorizer decides
