@@ -403,6 +403,20 @@ func TestSelectiveConsumerDeliversNothingWithoutItsSelector(t *testing.T) {
 	}
 }
 
+func TestFetchWithoutTheSelectorFailsOnAPageThatWasUsedBefore(t *testing.T) {
+	t.Parallel()
+	h := newFixture(t, "memory", engine.Settings{})
+	c := h.keyedConsumer("c")
+	h.publish("a.ok", "b.ok")
+	page := h.fetch(c, 1)
+	c.SetSelector(nil)
+	if err := c.Fetch(t.Context(), 1, &page); err == nil || len(page.Deliveries) > 0 || page.More {
+		t.Errorf("fetched %v, more %v, error %v", page.Deliveries, page.More, err)
+	}
+	c.SetSelector(bySubject{keyed: true})
+	h.expect(c, 1, 2)
+}
+
 // A crash must not take back the acknowledgement of a message whose successor a client has seen.
 func TestSuccessorIsSentOnlyWhenTheAcknowledgementIsWritten(t *testing.T) {
 	t.Parallel()
@@ -425,6 +439,21 @@ func TestSuccessorIsSentOnlyWhenTheAcknowledgementIsWritten(t *testing.T) {
 			t.Errorf("held %v: after the crash %+v", held, state)
 		}
 		h.close()
+	}
+}
+
+func TestConsumerKeepsNoMemoryForTheKeysThatItHasFinished(t *testing.T) {
+	t.Parallel()
+	h := newFixture(t, "memory", engine.Settings{})
+	c := h.keyedConsumer("c")
+	const keys = 20
+	for seq := uint64(1); seq <= keys; seq++ {
+		h.publish(fmt.Sprint(seq, ".ok"))
+		h.expect(c, 1, seq)
+		h.ack(c, engine.Ack, seq)
+	}
+	if n := c.ReleaseLogEntries(); n > keys/4 {
+		t.Errorf("%d entries are left of %d keys whose acknowledgements are written", n, keys)
 	}
 }
 

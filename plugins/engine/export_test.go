@@ -112,5 +112,12 @@ func (c *Consumer) SetMaxHeld(n int) {
 	c.selection.maxHeld = n
 }
 
+// ReleaseLogEntries returns the size of what the consumer keeps in memory about released keys.
+func (c *Consumer) ReleaseLogEntries() int {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	return len(c.selection.releases.serials) + len(c.selection.releases.queue)
+}
+
 // CachedValueBytes returns the size of the value caches of all streams.
 func (e *Engine) CachedValueBytes() int64 { return e.valueBudget.Used() }

@@ -313,6 +313,27 @@ func TestMoveLeavesOutALostMessageAndWaitsForAnUnavailableOne(t *testing.T) {
 	}
 }
 
+func TestWarningAboutALostMessageEndsWhenAMoveLeavesItOut(t *testing.T) {
+	t.Parallel()
+	withLossFixture(t, "damaged", engine.Settings{}, func(h lossFixture) {
+		h.publish("a", "a", "a")
+		h.spoil(2, corrupt)
+		h.expectGet(2, engine.ErrLost)
+		if len(h.stream.Warnings()) == 0 {
+			h.Error("the stream does not warn of its damaged message")
+		}
+		h.check(h.stream.Update(h.Context(), engine.Settings{Store: "other"}, nil))
+		synctest.Wait()
+		h.expectMessages(2)
+		if warnings := h.stream.Warnings(); len(warnings) > 0 {
+			h.Errorf("the stream warns of a message that it no longer holds: %q", warnings)
+		}
+		if reason := h.stream.Lost().Reason; !strings.Contains(reason, "no longer in the store") {
+			h.Errorf("the loss is reported as %q", reason)
+		}
+	})
+}
+
 func TestExpiryPassesALostOrMissingMessageAndResumesAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	for fault := range outage + 1 {
