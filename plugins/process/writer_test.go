@@ -193,6 +193,20 @@ func TestStoreMovesToAnotherPluginOnlyIfThatFindsTheSameState(t *testing.T) {
 	})
 }
 
+func TestUnreadableStateOfANewPluginIsNotReportedAsDifferentData(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		ctx := t.Context()
+		next, f := newFleet(t, usual), newFleet(t, usual)
+		f.state.Records = 3
+		next.refusal = &pluginpb.Opened{Instance: 1, Opening: frame.AppendReply(nil, frame.Sync, new(frame.Reply))}
+		s := f.store(ctx)
+		wantError(t, next.plugin.Storage.(*storageDriver).Adopt(ctx, s.store), "got a response to")
+		must(t, s.reopen(ctx))
+		must(t, s.apply(0))
+		want(t, "batches", []any{f.seen("batches"), next.seen("batches")}, "[[1] []]")
+	})
+}
+
 func TestVolatileStoreIsNotRestartedOnRequest(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFleet(t, func(in *instance) { in.manifest.Storage.Capabilities = 0 })
