@@ -75,6 +75,39 @@ func TestCopyOfTheMetadataTellsWatchersWhatHasGone(t *testing.T) {
 	})
 }
 
+func TestRequestReturnsWithoutALeaderWhenACopyOfTheMetadataBringsItsResult(t *testing.T) {
+	inFoundedCluster(t, "abcd", func(t *testing.T, c *testCluster) {
+		leader := c.servers["a"].Leader()
+		followers := without(letters("abcd"), leader)
+		lagging := c.servers[followers[0]]
+		c.volume(leader).damaged.Store(serverPrefix+leader, true) // so that it cannot supply the copy
+		lagging.group.Load().Resync()
+		answered := make(chan error, 1)
+		go func() {
+			_, err := lagging.Create(t.Context(), stream("S", 1), "")
+			answered <- err
+		}()
+		pass(100 * time.Millisecond)
+		if len(c.servers[leader].All()) != 1 || len(answered) > 0 {
+			t.Fatal("the request does not wait for a result that the leader has committed")
+		}
+
+		copied := make(chan struct{}, 1)
+		defer lagging.Watch(func(*Assignment) { signal(copied) })()
+		c.stop(leader + followers[1]) // the other two cannot elect a leader
+		select {
+		case <-copied:
+		case <-time.After(time.Minute):
+			t.Fatal("the server has got no copy")
+		}
+		pass(0)
+		if len(answered) == 0 {
+			t.Fatal("the request still waits, although its server has the result")
+		}
+		c.check(<-answered)
+	})
+}
+
 func TestManyDocumentsAreWrittenAndReadInParts(t *testing.T) {
 	inCluster(t, "a", func(t *testing.T, c *testCluster) {
 		var ops []storage.Op

@@ -127,6 +127,25 @@ func TestStreamsAndTheirDeletionsFollowTheOwnerOfASharedStore(t *testing.T) {
 	}
 }
 
+func TestNewOwnerOfASharedStoreInheritsNoFailureOfAMove(t *testing.T) {
+	t.Parallel()
+	for from, to := range map[string]string{"lite": "db", "db": "lite"} {
+		l := newSharingLeader(t)
+		a := l.do(request{Op: opCreate, Spec: inStore(stream("S", 1, "one"), from)})
+		a = l.takeTurn(l.do(request{Op: opUpdate, ID: a.ID, Spec: inStore(a.Spec, to)}))
+		failed := *a.StoreMove
+		failed.Failure = "the disk is full"
+		a = l.do(request{Op: opStoreMove, ID: a.ID, Revision: a.Revision, StoreMove: &failed})
+		if a.StoreMove.Failure != failed.Failure {
+			t.Fatalf("from %s to %s, the failure is not recorded: %+v", from, to, a.StoreMove)
+		}
+		l.changeOwner()
+		if move := l.Get(a.ID).StoreMove; move == nil || move.Failure != "" {
+			t.Errorf("from %s to %s, the new owner has the move %+v", from, to, move)
+		}
+	}
+}
+
 func TestStreamGoesToTheOwnerOfItsNewStoreAfterTheChangeInProgress(t *testing.T) {
 	t.Parallel()
 	l := newSharingLeader(t)
