@@ -395,6 +395,8 @@ typedef struct {
     int delegated;             /* that JWT does not describe this user, and is never disclosed */
     /* The subjects that trellis_authorize decides. Other subjects then need an allow list. */
     trellis_list authorize_publish, authorize_subscribe;
+    /* MQTT topic filters. The broker adds their subjects to the lists of publish and subscribe. */
+    trellis_permission publish_topics, subscribe_topics;
 } trellis_full_identity;
 
 /* In a re-check, returns the proof of the identity that this driver has accepted. It is empty otherwise. */
@@ -407,24 +409,33 @@ static inline void trellis_write_list(uint32_t number, trellis_list list) {
         trellis_text(number, list.at[i]);
 }
 
-static inline void trellis_write_permission(uint32_t number, const trellis_permission *p, trellis_list authorize) {
+static inline int trellis_has_lists(const trellis_permission *p) { return p->allow.at || p->deny.at; }
+
+static inline void trellis_write_permission(uint32_t number, const trellis_permission *p, trellis_list authorize,
+                                            const trellis_permission *topics) {
     uint32_t subjects = trellis_begin(number);
     trellis_write_list(1, p->allow);
     trellis_write_list(2, p->deny);
-    trellis_number(3, (p->allow.at || authorize.at) && p->allow.count == 0);
+    if (topics->deny.count > 0) /* for a broker that skips the denied topics; field 7 tells a newer one */
+        trellis_text(2, trellis_string(">"));
+    trellis_number(3, (p->allow.at || authorize.at || topics->allow.at) && p->allow.count == 0);
     trellis_write_list(4, authorize);
+    trellis_write_list(5, topics->allow);
+    trellis_write_list(6, topics->deny);
+    trellis_number(7, topics->deny.count > 0);
     trellis_end(subjects);
 }
 
 static inline void trellis_write_permissions(const trellis_full_identity *id) {
-    int has_lists = id->publish.allow.at || id->publish.deny.at || id->subscribe.allow.at || id->subscribe.deny.at ||
+    int has_lists = trellis_has_lists(&id->publish) || trellis_has_lists(&id->subscribe) ||
+                    trellis_has_lists(&id->publish_topics) || trellis_has_lists(&id->subscribe_topics) ||
                     id->authorize_publish.at || id->authorize_subscribe.at;
     int has_responses = id->responses.allow || id->responses.max || id->responses.expires;
     if (!has_lists && !has_responses)
         return;
     uint32_t permissions = trellis_begin(5);
-    trellis_write_permission(1, &id->publish, id->authorize_publish);
-    trellis_write_permission(2, &id->subscribe, id->authorize_subscribe);
+    trellis_write_permission(1, &id->publish, id->authorize_publish, &id->publish_topics);
+    trellis_write_permission(2, &id->subscribe, id->authorize_subscribe, &id->subscribe_topics);
     if (has_responses) {
         uint32_t responses = trellis_begin(3);
         trellis_number(1, id->responses.max);

@@ -62,6 +62,10 @@ class Subjects:
     deny: Sequence[str] = ()
     authorize: Sequence[str] | None = None
     """The subjects that `Authenticator.authorize` decides. Other subjects then need to be in `allow`."""
+    allow_topics: Sequence[str] | None = None
+    """MQTT topic filters, whose subjects the broker adds to `allow`. With this list, only listed ones are allowed."""
+    deny_topics: Sequence[str] = ()
+    """MQTT topic filters, whose subjects the broker adds to `deny`."""
 
 
 @dataclass(frozen=True, kw_only=True)

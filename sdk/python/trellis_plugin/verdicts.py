@@ -151,7 +151,19 @@ def encode_subjects(subjects: Subjects) -> pb.Subjects:
         raise TypeError("allow and deny are lists of subjects")
     if isinstance(subjects.authorize, str):
         raise TypeError("authorize is a list of subjects")
-    allow = None if subjects.allow is None else list(subjects.allow)  # an empty iterator is true
-    if allow is None and subjects.authorize is not None:
-        allow = []
-    return pb.Subjects(allow=allow, deny=subjects.deny, nothing=allow == [], authorize=subjects.authorize)
+    if isinstance(subjects.allow_topics, str) or isinstance(subjects.deny_topics, str):
+        raise TypeError("allow_topics and deny_topics are lists of topic filters")
+    encoded = pb.Subjects(
+        allow=subjects.allow,
+        deny=subjects.deny,
+        authorize=subjects.authorize,
+        allow_topics=subjects.allow_topics,
+        deny_topics=subjects.deny_topics,
+    )
+    restricts = subjects.allow is not None or subjects.authorize is not None or subjects.allow_topics is not None
+    encoded.nothing = restricts and not encoded.allow
+    if encoded.deny_topics:
+        # A broker that skips the denied topics must deny everything.
+        encoded.deny.append(">")
+        encoded.deny_fallback = True
+    return encoded

@@ -55,6 +55,24 @@ var Rows = []Row{
 		Subscribe: auth.Subjects{Allow: []string{}},
 	})},
 	{"all subjects despite the account's defaults", `{"publish": {"deny": []}}`, permitting(auth.Permissions{})},
+	{"authorize", `{"publish": {"authorize": "a.>"}, "subscribe": {"allow": "b", "authorize": ["c.*", "d"]}}`,
+		permitting(auth.Permissions{
+			Publish:   auth.Subjects{Allow: []string{}, Authorize: []string{"a.>"}},
+			Subscribe: auth.Subjects{Allow: []string{"b"}, Authorize: []string{"c.*", "d"}},
+		})},
+	{"allowed topics", `{"publish": {"allow_topics": ["a/#", "b"]}, "subscribe": {"allow": "c", "allow_topics": "d"}}`,
+		permitting(auth.Permissions{
+			Publish:   auth.Subjects{Allow: []string{}, AllowTopics: []string{"a/#", "b"}},
+			Subscribe: auth.Subjects{Allow: []string{"c"}, AllowTopics: []string{"d"}},
+		})},
+	{"denied topics", `{"publish": {"deny_topics": "a/+"}, "subscribe": {"deny": "b", "deny_topics": ["c", "d/#"]}}`,
+		permitting(auth.Permissions{
+			Publish:   auth.Subjects{DenyTopics: []string{"a/+"}},
+			Subscribe: auth.Subjects{Deny: []string{"b"}, DenyTopics: []string{"c", "d/#"}},
+		})},
+	{"no topic", `{"publish": {"allow_topics": []}, "subscribe": {"deny_topics": []}}`, permitting(auth.Permissions{
+		Publish: auth.Subjects{Allow: []string{}},
+	})},
 
 	{"default responses", `{"allow_responses": true}`, replying(1, 2*time.Minute)},
 	{"responses", `{"allow_responses": {"max": 5, "expires": "90s"}}`, replying(5, 90*time.Second)},

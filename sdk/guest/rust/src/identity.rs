@@ -42,6 +42,10 @@ pub struct FullIdentity {
     pub authorize_publish: Option<Vec<String>>,
     /// The same for subscriptions.
     pub authorize_subscribe: Option<Vec<String>>,
+    /// MQTT topic filters. The broker adds their subjects to the lists of `publish`.
+    pub publish_topics: Option<Subjects>,
+    /// The same for `subscribe`.
+    pub subscribe_topics: Option<Subjects>,
     /// Permits replies to received requests. Other subjects then need an allow list in `publish`.
     pub responses: Option<Responses>,
     /// The most bytes of a message's headers and payload; `None` sets no limit.
@@ -115,8 +119,7 @@ impl FullIdentity {
         w.bytes(2, self.display_name.as_bytes());
         w.number(3, self.renamed.into());
         w.bytes(4, self.account.as_bytes());
-        let authorizes = self.authorize_publish.is_some() || self.authorize_subscribe.is_some();
-        if authorizes || self.publish.is_some() || self.subscribe.is_some() || self.responses.is_some() {
+        if self.publishing().is_set() || self.subscribing().is_set() || self.responses.is_some() {
             w.nested(5, |w| self.write_permissions(w));
         }
         w.number(6, limit(self.max_payload));
@@ -133,30 +136,60 @@ impl FullIdentity {
         w.bytes(14, self.proof.as_bytes());
     }
 
+    fn publishing(&self) -> Direction<'_> {
+        Direction { subjects: &self.publish, authorize: &self.authorize_publish, topics: &self.publish_topics }
+    }
+
+    fn subscribing(&self) -> Direction<'_> {
+        Direction { subjects: &self.subscribe, authorize: &self.authorize_subscribe, topics: &self.subscribe_topics }
+    }
+
     fn write_permissions(&self, w: &mut Writer) {
-        write_subjects(1, self.publish.as_ref(), self.authorize_publish.as_deref(), w);
-        write_subjects(2, self.subscribe.as_ref(), self.authorize_subscribe.as_deref(), w);
+        for (number, direction) in [(1, self.publishing()), (2, self.subscribing())] {
+            if direction.is_set() {
+                w.nested(number, |w| direction.write(w));
+            }
+        }
         if let Some(responses) = &self.responses {
             w.nested(3, |w| responses.write(w));
         }
     }
 }
 
-/// Writes the permissions for one direction.
-fn write_subjects(number: u16, lists: Option<&Subjects>, authorize: Option<&[String]>, w: &mut Writer) {
-    if lists.is_none() && authorize.is_none() {
-        return;
+/// All lists for one direction.
+struct Direction<'a> {
+    subjects: &'a Option<Subjects>,
+    authorize: &'a Option<Vec<String>>,
+    topics: &'a Option<Subjects>,
+}
+
+impl Direction<'_> {
+    fn is_set(&self) -> bool {
+        self.subjects.is_some() || self.authorize.is_some() || self.topics.is_some()
     }
-    let allow = lists.and_then(|lists| lists.allow.as_deref());
-    let restricts = allow.is_some() || authorize.is_some();
-    w.nested(number, |w| {
-        write_texts(1, allow.unwrap_or_default(), w);
-        write_texts(2, lists.map_or(&[], |lists| &lists.deny), w);
-        if restricts && allow.unwrap_or_default().is_empty() {
+
+    fn write(&self, w: &mut Writer) {
+        let unset = Subjects::default();
+        let subjects = self.subjects.as_ref().unwrap_or(&unset);
+        let topics = self.topics.as_ref().unwrap_or(&unset);
+        let allow = subjects.allow.as_deref().unwrap_or_default();
+        let restricts = subjects.allow.is_some() || self.authorize.is_some() || topics.allow.is_some();
+        write_texts(1, allow, w);
+        write_texts(2, &subjects.deny, w);
+        if !topics.deny.is_empty() {
+            // For a broker that skips the denied topics. Field 7 tells a newer one to remove it.
+            w.bytes(2, b">");
+        }
+        if restricts && allow.is_empty() {
             w.number(3, 1);
         }
-        write_texts(4, authorize.unwrap_or_default(), w);
-    });
+        write_texts(4, self.authorize.as_deref().unwrap_or_default(), w);
+        write_texts(5, topics.allow.as_deref().unwrap_or_default(), w);
+        write_texts(6, &topics.deny, w);
+        if !topics.deny.is_empty() {
+            w.number(7, 1);
+        }
+    }
 }
 
 impl Responses {

@@ -42,6 +42,21 @@ void trellis_authenticate(trellis_bytes attempt, int64_t now) {
         id.subscribe.allow = TRELLIS_EMPTY_LIST;
     } else if (trellis_is(row, "all subjects despite the account's defaults")) {
         id.publish.deny = TRELLIS_EMPTY_LIST;
+    } else if (trellis_is(row, "authorize")) {
+        id.authorize_publish = TRELLIS_LIST(TEXT("a.>"));
+        id.subscribe.allow = TRELLIS_LIST(TEXT("b"));
+        id.authorize_subscribe = TRELLIS_LIST(TEXT("c.*"), TEXT("d"));
+    } else if (trellis_is(row, "allowed topics")) {
+        id.publish_topics.allow = TRELLIS_LIST(TEXT("a/#"), TEXT("b"));
+        id.subscribe.allow = TRELLIS_LIST(TEXT("c"));
+        id.subscribe_topics.allow = TRELLIS_LIST(TEXT("d"));
+    } else if (trellis_is(row, "denied topics")) {
+        id.publish_topics.deny = TRELLIS_LIST(TEXT("a/+"));
+        id.subscribe.deny = TRELLIS_LIST(TEXT("b"));
+        id.subscribe_topics.deny = TRELLIS_LIST(TEXT("c"), TEXT("d/#"));
+    } else if (trellis_is(row, "no topic")) {
+        id.publish_topics.allow = TRELLIS_EMPTY_LIST;
+        id.subscribe_topics.deny = TRELLIS_EMPTY_LIST;
     } else if (trellis_is(row, "default responses")) {
         id.responses.allow = 1;
     } else if (trellis_is(row, "responses")) {

@@ -19,6 +19,16 @@ ROWS = {
     "no subject": replace(ANN, publish=Subjects(allow=[]), subscribe=Subjects(allow=[])),
     "no subscription": replace(ANN, subscribe=Subjects(allow=[])),
     "all subjects despite the account's defaults": replace(ANN, publish=Subjects()),
+    "authorize": replace(
+        ANN, publish=Subjects(authorize=["a.>"]), subscribe=Subjects(allow=["b"], authorize=["c.*", "d"])
+    ),
+    "allowed topics": replace(
+        ANN, publish=Subjects(allow_topics=["a/#", "b"]), subscribe=Subjects(allow=["c"], allow_topics=["d"])
+    ),
+    "denied topics": replace(
+        ANN, publish=Subjects(deny_topics=["a/+"]), subscribe=Subjects(deny=["b"], deny_topics=["c", "d/#"])
+    ),
+    "no topic": replace(ANN, publish=Subjects(allow_topics=[]), subscribe=Subjects(deny_topics=[])),
     "default responses": replace(ANN, responses=Responses()),
     "responses": replace(ANN, responses=Responses(max=5, expires=timedelta(seconds=90))),
     "unlimited responses": replace(ANN, responses=Responses(max=None, expires=None)),

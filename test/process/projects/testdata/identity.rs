@@ -37,6 +37,25 @@ fn identity(attempt: Attempt) -> Option<FullIdentity> {
         "no subject" => return without_subjects(),
         "no subscription" => id.subscribe = Some(Subjects { allow: Some(vec![]), deny: vec![] }),
         "all subjects despite the account's defaults" => id.publish = Some(Subjects::default()),
+        "authorize" => {
+            id.authorize_publish = Some(list(&["a.>"]));
+            id.subscribe = Some(Subjects { allow: Some(list(&["b"])), deny: vec![] });
+            id.authorize_subscribe = Some(list(&["c.*", "d"]));
+        }
+        "allowed topics" => {
+            id.publish_topics = Some(Subjects { allow: Some(list(&["a/#", "b"])), deny: vec![] });
+            id.subscribe = Some(Subjects { allow: Some(list(&["c"])), deny: vec![] });
+            id.subscribe_topics = Some(Subjects { allow: Some(list(&["d"])), deny: vec![] });
+        }
+        "denied topics" => {
+            id.publish_topics = Some(Subjects { allow: None, deny: list(&["a/+"]) });
+            id.subscribe = Some(Subjects { allow: None, deny: list(&["b"]) });
+            id.subscribe_topics = Some(Subjects { allow: None, deny: list(&["c", "d/#"]) });
+        }
+        "no topic" => {
+            id.publish_topics = Some(Subjects { allow: Some(vec![]), deny: vec![] });
+            id.subscribe_topics = Some(Subjects::default());
+        }
         "default responses" => id.responses = Some(Responses::default()),
         "responses" => id.responses = Some(Responses { max: Some(5), expires: Some(Duration::from_secs(90)) }),
         "unlimited responses" => id.responses = Some(Responses { max: None, expires: None }),
