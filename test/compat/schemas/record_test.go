@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -32,7 +33,7 @@ func TestRecord(t *testing.T) {
 		t.Run(string(name), func(t *testing.T) {
 			for document := range bytes.Lines(documents) {
 				if hasPublishedSchema(document) {
-					judge(t, withStream(document))
+					judge(t, withStream(withoutDroppedBy(document)))
 					count++
 				}
 			}
@@ -51,6 +52,14 @@ func withStream(document []byte) []byte {
 		return document
 	}
 	return append([]byte(`{"stream":"unknown",`), document[1:]...)
+}
+
+// droppedBy is the member that names the transform in the acknowledgement of a message that it has dropped.
+var droppedBy = regexp.MustCompile(`^(\{"stream":"[^"]*","seq":0),"dropped_by":"[^"]+"`)
+
+// withoutDroppedBy removes that member, which only on_drop: ack adds. The rest must be a valid acknowledgement.
+func withoutDroppedBy(document []byte) []byte {
+	return droppedBy.ReplaceAll(document, []byte("$1"))
 }
 
 // ownResponses are the types of Trellis's own endpoints in the JetStream API.
