@@ -246,7 +246,7 @@ func proof(stored string) string {
 // Close closes the connections to the database.
 func (a *authenticator) Close(context.Context) error {
 	if a.killer != nil {
-		a.killer.pending.Wait()
+		a.killer.close()
 	}
 	_ = a.db.Close() // fails for a connection that is broken already
 	return nil

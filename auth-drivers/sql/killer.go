@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -14,28 +15,42 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 )
 
-// killTimeout limits the attempt to end an abandoned query.
-const killTimeout = 5 * time.Second
+const (
+	// killTimeout limits an attempt to end an abandoned query.
+	killTimeout = 5 * time.Second
+	// secondLook is the pause before the killer looks again for a query that it has not found.
+	secondLook = time.Second
+)
 
 // killer ends the queries of MariaDB and MySQL whose login has given up. Their library only closes the connection,
 // which the database does not notice before the query is done.
 //
-// A query holds one of max_connections slots until it has ended or been killed, and starts with a comment that names
-// the slot. Unlike a connection ID, that cannot select a stranger's query on another server behind the same address.
+// A query holds one of max_connections slots until it has ended or the killer has looked for it, and starts with a
+// unique comment. Unlike a connection ID, that cannot select a stranger's query on another server behind the same
+// address.
 type killer struct {
 	db      *sql.DB
 	log     *slog.Logger
-	id      string   // differs for each authenticator
-	slots   chan int // the free ones
+	id      string        // differs for each authenticator
+	queries atomic.Uint64 // how many have begun
+	slots   chan struct{} // has an element for each slot in use
 	pending wait.Group
+	after   func(time.Duration) <-chan time.Time
+
+	closing    context.Context
+	beginClose context.CancelFunc
 }
 
 func newKiller(db *sql.DB, connections int, log *slog.Logger) *killer {
-	k := &killer{db: db, log: log, id: rand.Text(), slots: make(chan int, connections)}
-	for slot := range connections {
-		k.slots <- slot
-	}
+	k := &killer{db: db, log: log, id: rand.Text(), slots: make(chan struct{}, connections), after: time.After}
+	k.closing, k.beginClose = context.WithCancel(context.Background())
 	return k
+}
+
+// close returns when the killer has dealt with all abandoned queries.
+func (k *killer) close() {
+	k.beginClose()
+	k.pending.Wait()
 }
 
 // run calls read in a slot, and kills its query in the background if ctx ends first.
@@ -43,52 +58,69 @@ func (k *killer) run(ctx context.Context, read func(querier) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	var slot int
 	select {
-	case slot = <-k.slots:
+	case k.slots <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	comment := fmt.Sprintf("/* trellis %s %d */ ", k.id, slot)
+	comment := fmt.Sprintf("/* trellis %s %d */ ", k.id, k.queries.Add(1))
 	err := read(commented{k.db, comment})
 	if ctx.Err() == nil {
-		k.slots <- slot
+		<-k.slots
 		return err
 	}
 	k.pending.Go(func() {
-		if err := k.kill(comment); err != nil {
+		if err := k.abandon(comment); err != nil {
 			k.log.Warn("The query of a login that has timed out may still be running", "error", err)
 		}
-		k.slots <- slot
 	})
+	return err
+}
+
+// abandon kills a query, and frees its slot.
+func (k *killer) abandon(comment string) error {
+	found, err := k.kill(comment)
+	<-k.slots
+	if found || err != nil {
+		return err
+	}
+	// The query has ended, or the database has not started it yet. Logins may use the slot during the pause, or else
+	// clients that leave early could hold up all others.
+	select {
+	case <-k.after(secondLook):
+	case <-k.closing.Done():
+	}
+	k.slots <- struct{}{}
+	_, err = k.kill(comment)
+	<-k.slots
 	return err
 }
 
 // kill ends the connection whose query starts with comment, if there is one. A user needs no privilege to see and kill
 // its own connections.
-func (k *killer) kill(comment string) error {
+func (k *killer) kill(comment string) (found bool, err error) {
 	const unknownThread = 1094
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	conn, err := k.db.Conn(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer conn.Close()
 	var id uint64
 	find := "SELECT id FROM information_schema.processlist WHERE info LIKE '" + comment + "%'"
 	err = conn.QueryRowContext(ctx, find).Scan(&id)
 	if errors.Is(err, sql.ErrNoRows) {
-		return nil
+		return false, nil
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	_, err = conn.ExecContext(ctx, fmt.Sprintf("KILL CONNECTION %d", id))
 	if failure, ok := errors.AsType[*mysql.MySQLError](err); ok && failure.Number == unknownThread {
-		return nil
+		return true, nil
 	}
-	return err
+	return true, err
 }
 
 // commented is a pool that puts a comment before each query.

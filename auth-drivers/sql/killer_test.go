@@ -2,11 +2,14 @@ package sql
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
@@ -41,15 +44,6 @@ func TestTheQueryOfALoginThatGivesUpEnds(t *testing.T) {
 			query := byName + " AND CASE WHEN name = 'ann' THEN " + c.slow + " ELSE true END"
 			limited := strings.Replace(settings(c.database, dsn, query), "{", `{"max_connections": 2, `, 1)
 			a, _ := authtest.Open(t, cheapDecoy{}, limited)
-			awaitQueries := func(want int) {
-				t.Helper()
-				poll.Until(t, func() error {
-					if n, err := s.Count(t.Context(), c.sessions); n != want || err != nil {
-						return fmt.Errorf("%d queries run, want %d: %v", n, want, err)
-					}
-					return nil
-				})
-			}
 			for range 2 {
 				ctx, giveUp := context.WithCancel(t.Context())
 				var logins sync.WaitGroup
@@ -60,12 +54,66 @@ func TestTheQueryOfALoginThatGivesUpEnds(t *testing.T) {
 						}
 					})
 				}
-				awaitQueries(2)
+				awaitQueries(t, s, c.sessions, 2)
 				giveUp()
 				logins.Wait()
-				awaitQueries(0)
+				awaitQueries(t, s, c.sessions, 0)
 				expect(t, a, login("o'hara"), "accept")
 			}
 		})
 	}
+}
+
+// A busy database can start a query after the killer has looked for it.
+func TestAQueryThatStartsAfterItsLoginHasGivenUpEnds(t *testing.T) {
+	t.Parallel()
+	s := testdb.Start(t, dbserver.MariaDB)
+	db, err := sql.Open("mysql", s.DSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	for _, occasion := range []string{"after a pause", "at the close"} {
+		k := newKiller(db, 1, slog.New(slog.NewTextHandler(t.Output(), nil)))
+		pause := make(chan time.Time, 1)
+		k.after = func(time.Duration) <-chan time.Time { return pause }
+		ctx, giveUp := context.WithCancel(t.Context())
+		var late querier
+		_ = k.run(ctx, func(q querier) error {
+			late = q
+			giveUp()
+			return ctx.Err()
+		})
+		// This gets the only slot when the killer has looked once.
+		if err := k.run(t.Context(), func(querier) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+
+		var query sync.WaitGroup
+		query.Go(func() {
+			if rows, err := late.QueryContext(t.Context(), "SELECT SLEEP(3600)"); err == nil {
+				rows.Close()
+			}
+		})
+		sleepers := "information_schema.processlist WHERE info LIKE '/* trellis " + k.id + "%'"
+		awaitQueries(t, s, sleepers, 1)
+		if occasion == "at the close" {
+			k.close()
+		} else {
+			pause <- time.Time{}
+		}
+		awaitQueries(t, s, sleepers, 0)
+		query.Wait()
+		k.close()
+	}
+}
+
+func awaitQueries(t *testing.T, s *dbserver.Server, sessions string, want int) {
+	t.Helper()
+	poll.Until(t, func() error {
+		if n, err := s.Count(t.Context(), sessions); n != want || err != nil {
+			return fmt.Errorf("%d queries run, want %d: %v", n, want, err)
+		}
+		return nil
+	})
 }
