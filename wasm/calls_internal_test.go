@@ -101,24 +101,53 @@ func TestPortionsFollowTheFuelAndTheOutputOfRecentMessages(t *testing.T) {
 
 		cost = 0
 		var output int
-		s.intercept = func(p puppet, export string, size uint32) uint32 {
-			if export != exportTransform {
-				return 0
-			}
-			n := strings.Count(string(p.memoryAt(puppetRequest, uint64(size))), "<<")
-			s.portions = append(s.portions, n)
-			var answer transform.Answer
-			for range n {
-				answer.Replace(transform.Change{}.WithPayload(make([]byte, output)))
-			}
-			return p.respond(frame.AppendAnswer(nil, &answer, nil))
-		}
+		s.replaceAllWith(&output)
 		output = 600 << 10
 		want(t, "portions of the first large output", portions(1), "[1]")
 		output = 200 << 10
 		want(t, "portions after a large output", portions(7), "[3 3 1]")
 		output = 10
 		want(t, "portions after a small output", portions(9), "[3 6]")
+	})
+}
+
+// replaceAllWith makes the guest replace each payload with one of a size, and note the size of each portion.
+func (s *stage) replaceAllWith(output *int) {
+	s.intercept = func(p puppet, export string, size uint32) uint32 {
+		if export != exportTransform {
+			return 0
+		}
+		n := strings.Count(string(p.memoryAt(puppetRequest, uint64(size))), "<<")
+		s.portions = append(s.portions, n)
+		var answer transform.Answer
+		for range n {
+			answer.Replace(transform.Change{}.WithPayload(make([]byte, *output)))
+		}
+		return p.respond(frame.AppendAnswer(nil, &answer, nil))
+	}
+}
+
+func TestLargeOutputsShareACallOnlyWhileTheBudgetHasRoom(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s, payer := newStage(), newTenant(1<<30)
+		p, _, _ := loadPuppet(t, transformManifest(transform.Stateless), "{}")
+		module := openModule(payer.context(t), t, p, s)
+		var output int
+		s.replaceAllWith(&output)
+		portions := func(messages int) []int {
+			s.portions = nil
+			_, err := try(t.Context(), module, "A", strings.Repeat("a ", messages))
+			must(t, err)
+			return s.portions
+		}
+		output = 500 << 10
+		portions(1)
+		want(t, "portions with room", portions(4), "[4]")
+		payer.limit(payer.used() + 6<<20)
+		want(t, "portions near the limit", portions(3), "[1 1 1]")
+		output = 10
+		portions(1)
+		want(t, "portions of small outputs near the limit", portions(9), "[9]")
 	})
 }
 

@@ -22,6 +22,11 @@ const (
 	callBytes = 256 << 10
 	// callOutput is the target limit for the output of a call with several messages, in bytes.
 	callOutput = 2 << 20
+	// modestOutput is the output that a call with several messages may have however little memory a tenant has left.
+	modestOutput = 256 << 10
+	// outputCopies is how many times the output of a call must fit into a tenant's spare memory. The instance grows
+	// by several times the output, and the host keeps the answer and copies of it.
+	outputCopies = 8
 	// manyItems is the number of results and replacements that any call may return.
 	manyItems = 16 << 10
 	// maxItems is the number that no call may exceed. Its messages then get a call each.
@@ -187,6 +192,12 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 // maxCallFuel returns the largest budget of a call.
 func (t *transformer) maxCallFuel() int64 { return max(t.plugin.limits.fuel, callFuel) }
 
+// maxCallOutput returns the target limit for the output of the next call. It is lower for a tenant near its limit,
+// whose messages would otherwise fail together although each has room.
+func (t *transformer) maxCallOutput() int64 {
+	return min(callOutput, max(modestOutput, t.hostState.payer.Account.Spare()/outputCopies))
+}
+
 // portion returns the number of messages for the next call: as many as should fit its fuel and output limit, judging by
 // recent messages.
 func (t *transformer) portion(messages []transform.Message) int {
@@ -198,7 +209,10 @@ func (t *transformer) portion(messages []transform.Message) int {
 		return 1
 	}
 	limit := min(int64(len(messages)), max(1, t.maxCallFuel()/2/(t.recentFuel.Load()+1)))
-	limit = min(limit, max(1, callOutput/(t.output.Load()+1)))
+	output := t.output.Load() + 1
+	if limit*output > modestOutput {
+		limit = min(limit, max(1, t.maxCallOutput()/output))
+	}
 	if d := t.plugin.manifest.Transform; d != nil && d.State == transform.Stateful {
 		limit = min(limit, int64(maxItems/d.Most())) // more items would end the instance, and with it the state
 	}
