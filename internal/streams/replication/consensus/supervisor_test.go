@@ -1,6 +1,8 @@
 package consensus
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -42,11 +44,14 @@ func TestLeaderThatCannotBeginItsEpochGivesWay(t *testing.T) {
 		c.converge()
 		stuck := &c.group("b").applying
 		stuck.Lock()
-		if err := c.group("a").Transfer(t.Context(), "b"); err != nil {
-			t.Error(err)
-		}
+		transferred := make(chan error, 1)
+		go func() { transferred <- c.group("a").Transfer(t.Context(), "b") }()
 		c.expectRestart(commitLimit, "the leader commits nothing")
 		stuck.Unlock()
+		// The transfer times out if b gets stuck before it has told a of its first commit.
+		if err := <-transferred; err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
 		c.write(1, 0)
 		c.converge()
 	})

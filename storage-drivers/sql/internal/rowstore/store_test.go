@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -383,10 +384,18 @@ func TestRemovalInTheBackgroundSurvivesAFailure(t *testing.T) {
 func TestSpaceIsReturnedUntilAQuietStoreHasNoneLeft(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork(t)
-		var calls []bool // whether the store was quiet
+		var mu sync.Mutex // guards calls and failure
+		var calls []bool  // whether the store was quiet
 		var failure error
+		failWith := func(err error) {
+			mu.Lock()
+			defer mu.Unlock()
+			failure = err
+		}
 		n.change = func(c *rowstore.Config) {
 			c.Dialect.Shrink = func(_ context.Context, _ *sql.Conn, quiet bool) (bool, error) {
+				mu.Lock()
+				defer mu.Unlock()
 				calls = append(calls, quiet)
 				return false, failure
 			}
@@ -394,19 +403,21 @@ func TestSpaceIsReturnedUntilAQuietStoreHasNoneLeft(t *testing.T) {
 		s := n.open(context.Background(), dsn("owner@a/"))
 		tick := func(writes int, shrinks string) {
 			t.Helper()
-			calls = nil
 			for range writes {
 				s.w.Must(t, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: []byte("a")}})
 			}
 			elapse(10 * time.Second)
+			mu.Lock()
+			defer mu.Unlock()
 			want(t, "calls", calls, shrinks)
+			calls = nil
 		}
 		tick(0, "[true]")
 		tick(0, "[]")
 		tick(100, "[false]")
-		failure = errRefused
+		failWith(errRefused)
 		tick(0, "[true]")
-		failure = nil
+		failWith(nil)
 		tick(0, "[true]")
 		tick(0, "[]")
 		tick(1, "[true]")
