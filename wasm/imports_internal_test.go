@@ -20,7 +20,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// caller is an instance without code, for which the test calls the imports. Its memory is full of ones at first.
+// caller is an instance without code, for which the test calls the imports. Its initial memory is all ones.
 type caller struct {
 	*instance
 	t      *testing.T

@@ -97,7 +97,7 @@ func (e *consumerEvictions) noteLocked(seq uint64) {
 		e.counts.DeadLetters++
 		e.warnLocked()
 	case !e.enabled:
-		// Nobody has called CountEvictions or CountEvictionsAfter, so the consumer counts only dead letters.
+		// Without a call of CountEvictions or CountEvictionsAfter, the consumer counts only dead letters.
 	case undelivered && c.live.active:
 		// The consumer is live, so a copy of the message is normally retained for it, which it can still deliver.
 		e.doubtLocked(seq)

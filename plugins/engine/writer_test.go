@@ -181,7 +181,7 @@ func TestLargeBatchIsWrittenInTheSizesThatTheStoreAsksFor(t *testing.T) {
 	}
 }
 
-// accounting is a frontend with a quota, which records what it is told about the stream's size.
+// accounting is a frontend with a quota, which records each reported change of the stream's size.
 type accounting struct {
 	*eventFrontend
 	quota int64

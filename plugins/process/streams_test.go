@@ -313,7 +313,7 @@ func TestUnwritableStoreRefusesBatchesAndGarbageStopsAWriter(t *testing.T) {
 	})
 }
 
-// idleUser is a streamUser that notes when it is told that its stream is idle.
+// idleUser is a streamUser that records each notice that its stream is idle.
 type idleUser struct {
 	stream frameStream
 	began  time.Time
