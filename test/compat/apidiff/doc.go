@@ -16,5 +16,5 @@
 //	go run -C test/compat/apidiff . -list     update exports.txt
 //	go run -C test/compat/apidiff . -write    also replace released.zip, for a new release
 //
-// released.zip holds the API of release 0.10.
+// released.zip holds the API of release 0.11.
 package main
