@@ -101,6 +101,30 @@ run_examples() {
 # Other units use the WASM modules that are committed. This builds them from their sources.
 build_guests() { wasm/script/internal/engine/build && CARGO_TARGET_DIR=$scratch/cargo examples/guests/build; }
 
+# compiler_of MODULE prints the compiler that a WASM module names, if any.
+compiler_of() { LC_ALL=C tr -c '[:print:]' ' ' <"$1" | grep -oE 'processed-by[^0-9]*[0-9.]+' || true; }
+
+# check_guests fails if a committed example module differs from a fresh build. It takes the modules from git, because
+# build_guests replaces those in the working tree.
+check_guests() {
+  local copy=$scratch/guests committed=$scratch/committed.wasm file failed=0
+  mkdir "$copy" && sources examples/{guests,shop} sdk/guest ':!*.wasm' | tar -c -T - | tar -x -C "$copy" &&
+    "$copy/examples/guests/build" || return 1
+  for file in $(git ls-files 'examples/*.wasm'); do
+    git show "HEAD:$file" >"$committed" || return 1
+    if [ ! -e "$copy/$file" ]; then
+      echo "examples/guests/build does not build $file"
+      failed=1
+    elif [ "$(compiler_of "$committed")" != "$(compiler_of "$copy/$file")" ]; then
+      echo "*** NOT TESTED: $file is from another version of the compiler"
+    elif ! cmp -s "$committed" "$copy/$file"; then
+      echo "$file differs from a fresh build; run examples/guests/build, and commit the result"
+      failed=1
+    fi
+  done
+  return $failed
+}
+
 # kept NAME prints the paths of that file or folder in the logs of the units that a release needs.
 kept() {
   local unit
