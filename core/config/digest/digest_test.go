@@ -77,6 +77,10 @@ func TestJSON(t *testing.T) {
 		{"line separators", text("\u2028\u2029"), `"\u2028\u2029"`},
 		{"control characters", text("\x00\t\n\x1f"), `"\u0000\t\n\u001f"`},
 		{"bytes that are not UTF-8", text("\xffa"), "\"\\ufffda\""},
+		{"U+FFFD itself", text("\ufffd\xe2\x82<\ufffd"), "\"\ufffd" + `\ufffd\ufffd\u003c` + "\ufffd\""},
+		{"keys that are not UTF-8", &option.Value{Kind: option.Map, Fields: []option.Field{
+			{Key: "\xff", Value: text("c")}, {Key: "\xe9", Value: text("a")}, {Key: "\ufffd", Value: text("b")},
+		}}, `{"\ufffd":"a",` + "\"\ufffd\"" + `:"b","\ufffd":"c"}`},
 		{"floats in shortest form", list(float(1), float(0.1), float(-2.5), float(1e21), float(1e-7)), `[1,0.1,-2.5,1e+21,1e-7]`},
 		{"floats that JSON lacks", list(float(math.Inf(1)), float(math.Inf(-1)), float(math.NaN())), `["+Inf","-Inf","NaN"]`},
 		{"largest integers", parse(t, "a=9223372036854775807;b=-9223372036854775808"), `{"a":9223372036854775807,"b":-9223372036854775808}`},
