@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 
+	"github.com/trellismq/trellis/core/config/digest"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -63,6 +64,12 @@ func decode(text []byte, into any) error {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	return decoder.Decode(into)
+}
+
+// canonicalText returns a string as JSON. Unlike encoding/json, it writes bytes that are not UTF-8 alike in all
+// versions of Go.
+func canonicalText(s string) json.RawMessage {
+	return digest.JSON(&option.Value{Kind: option.String, Text: s})
 }
 
 // digestOf identifies decoded documents and strings, whatever the order of their keys.

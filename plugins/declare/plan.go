@@ -2,6 +2,7 @@ package declare
 
 import (
 	"cmp"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -62,7 +63,9 @@ func newPlan(o *config.Options, settings *option.Settings, report *option.Report
 	p.inheritTemplates(report)
 	var all []string
 	for _, stream := range p.streams {
-		owner := []string{stream.settings.String("account"), stream.settings.String("template")}
+		owner := []json.RawMessage{
+			canonicalText(stream.settings.String("account")), canonicalText(stream.settings.String("template")),
+		}
 		for _, d := range stream.objects() {
 			all = append(all, digestOf(owner, d.name(), d.digest))
 		}

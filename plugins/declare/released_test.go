@@ -45,3 +45,14 @@ func TestReleasedDeclarationsKeepTheirDigests(t *testing.T) {
 		}
 	}
 }
+
+func TestDigestOfAnAccountInLatin1IsThatOfGo126(t *testing.T) {
+	t.Parallel()
+	p, err := read(`accounts { "`+"caf\xe9"+`" { jetstream: enabled } }`, `streams: [{ name: S, account: "`+"caf\xe9"+`" }]`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "068c8a2addfd2db48ec6479d"; p.digest != want {
+		t.Errorf("got the digest %s, want %s", p.digest, want)
+	}
+}
