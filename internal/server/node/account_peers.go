@@ -19,6 +19,9 @@ import (
 
 // A server without JetStream sends its clients' API requests to the servers that subscribe to them, and these subscribe
 // only in accounts that they have loaded. So it shows them the accounts of its clients by interest in demandSubject.
+//
+// A server with JetStream does the same for the accounts of a resolver that servers forget. The others then keep such
+// an account while it has a client anywhere, and can take its new streams during an outage of the resolver.
 
 const (
 	demandSubject = "$JS.DEMAND"
@@ -63,17 +66,24 @@ type logins struct {
 // Authenticate implements broker.Authenticator.
 func (l *logins) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	verdict, err := l.Keeper.Authenticate(ctx, attempt)
-	isLogin := err == nil && verdict.Outcome == auth.Accept && attempt.Before == nil
-	if isLogin && l.needsRemoteJetStream(verdict.Identity.Account) {
-		if err := l.demand(verdict.Identity.Account); err != nil {
-			l.node.log.Debugf("Cannot ask other servers to load account %q: %v", verdict.Identity.Account, err)
+	if err != nil || verdict.Outcome != auth.Accept {
+		return verdict, err
+	}
+	name := verdict.Identity.Account
+	needsPeers := l.needsPeers(name)
+	if needsPeers { // also at a re-check, since the account may have got JetStream
+		if err := l.demand(name); err != nil {
+			l.node.log.Debugf("Cannot ask other servers to load account %q: %v", name, err)
 		}
-		l.awaitJetStream(ctx, verdict.Identity.Account)
 	}
-	if isLogin {
-		l.node.holdLogin(attempt, verdict.Identity.Account)
+	if attempt.Before != nil {
+		return verdict, nil
 	}
-	return verdict, err
+	if needsPeers && !configured.JetStream(l.node.Options()) {
+		l.awaitJetStream(ctx, name)
+	}
+	l.node.holdLogin(attempt, name)
+	return verdict, nil
 }
 
 // Authorize implements decision.Chain.
@@ -81,13 +91,22 @@ func (l *logins) Authorize(ctx context.Context, q decision.Question) (decision.A
 	return l.node.auth.Authorizers().(decision.Chain).Authorize(ctx, q)
 }
 
-func (l *logins) needsRemoteJetStream(name string) bool {
+// needsPeers reports whether the other servers must have loaded an account while it has a client here.
+func (l *logins) needsPeers(name string) bool {
 	o := l.node.Options()
-	if configured.JetStream(o) || !configured.Peers(o) {
+	if !configured.Peers(o) {
 		return false
 	}
 	a, found := l.node.accounts.Lookup(name)
-	return found && len(a.Streams()) > 0 // a configured account has none, and every server has loaded it
+	switch {
+	case !found || len(a.Streams()) == 0: // a configured account has none, and every server has loaded it
+		return false
+	case !configured.JetStream(o): // the others serve its API
+		return true
+	case o.AccountTemplate(name) != nil: // they can make it at any time, and it would count towards their max_accounts
+		return false
+	}
+	return l.node.mayForget(name)
 }
 
 // demand subscribes to demandSubject until the account has no connections.

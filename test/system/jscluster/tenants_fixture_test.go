@@ -72,6 +72,23 @@ func (d *directory) Resolve(_ context.Context, name string) (*auth.Account, erro
 	}, nil
 }
 
+// distantDirectory is a directory that one server may be unable to reach for accounts.
+type distantDirectory struct {
+	*directory
+	reaches func() bool
+}
+
+func (d distantDirectory) Open(context.Context, *option.Settings, host.Host) (auth.Authenticator, error) {
+	return d, nil
+}
+
+func (d distantDirectory) Resolve(ctx context.Context, name string) (*auth.Account, error) {
+	if !d.reaches() {
+		return nil, errors.New("the directory cannot be reached")
+	}
+	return d.directory.Resolve(ctx, name)
+}
+
 // tenantBody returns the options of a tenant's account.
 func tenantBody(name string, maxStreams int64) string {
 	return fmt.Sprintf(`jetstream { max_file: 1MB, max_streams: %d }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -172,13 +173,21 @@ func TestResolverOutageAtAStartKeepsTheStreamsAndIsRetried(t *testing.T) {
 
 func TestResolverOutageIsNoVerdictOnLiveTenants(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		c := startTenantCluster(t, 3, true, anyAccount)
+		c := reserveTenantCluster(t, 3, true, anyAccount)
+		var only atomic.Pointer[testcluster.Server]
+		for _, s := range c.Servers {
+			reaches := func() bool { return only.Load() == nil || only.Load() == s }
+			s.Drivers.Auth[len(s.Drivers.Auth)-1] = distantDirectory{c.directory, reaches}
+		}
+		c.start()
 		follower := c.Servers[0]
 		if follower.Replication().Meta.IsLeader() {
 			follower = c.Servers[1]
 		}
+		only.Store(follower) // so that the others cannot load the account
 		app := connect(t, follower, "p-1")
 		c.directory.down.Store(true)
+		only.Store(nil)
 		c.directory.maxStreams.Store(7)
 		c.reload(anyAccount)
 		app.refused("STREAM.CREATE.S", streamConfig("S", 1, ""), api.ErrClusterNotAvailable.Code, "")
