@@ -57,6 +57,7 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	if err != nil {
 		return wire.ClientError(err, api.ErrConsumerCreate)
 	}
+	r.unchanged = created.Unchanged
 	if c, err := s.consumers.Get(created.Info.Name); err == nil {
 		r.reportMissedBySource(c)
 	}

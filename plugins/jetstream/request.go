@@ -13,10 +13,12 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/dispatch"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // request is one API request. Its context ends when JetStream closes.
@@ -44,6 +46,7 @@ type request struct {
 	responseHeader []byte
 	responseMark   []byte // the reply subject of a response that holds a stored message; see package getresponse
 	afterResponse  func() // called once the response is sent
+	unchanged      bool   // it asks for a change that is in effect already
 }
 
 // callCounts counts API responses.
@@ -128,6 +131,8 @@ type outcome struct {
 	Mark   []byte          `json:"mark,omitempty"` // see request.responseMark
 	Body   json.RawMessage `json:"body,omitempty"` // nil if there is no response
 	Failed bool            `json:"failed,omitempty"`
+	// Unchanged is request.unchanged.
+	Unchanged bool `json:"unchanged,omitempty"`
 	// Interest lists the subscriptions that the response tells the client to use.
 	Interest []subscriptionRef `json:"interest,omitempty"`
 
@@ -148,7 +153,8 @@ func (r *request) serve(e *endpoint) {
 	if result.Body == nil {
 		return
 	}
-	counted := !e.quiet || result.Failed
+	changesNothing := e.reads() || result.Unchanged
+	counted := (!e.quiet || result.Failed) && !(changesNothing && r.isOwnCheck())
 	if counted { // before the response, so that the client's next request sees it counted
 		r.js.calls.add(result.Failed)
 		if r.account != nil {
@@ -166,6 +172,23 @@ func (r *request) serve(e *endpoint) {
 	if counted {
 		r.audit(result.Body)
 	}
+}
+
+// isOwnCheck reports whether a server, or one of its modules, has marked the request as its own check.
+func (r *request) isOwnCheck() bool {
+	if !header.Has(r.header, jsclient.CheckHeader) {
+		return false
+	}
+	if r.connection == 0 {
+		return true
+	}
+	client, found := r.js.Broker.Client(r.connection)
+	if !found {
+		return false
+	}
+	var c broker.Connection
+	client.Inspect(&c)
+	return c.Type == auth.Module && strings.HasPrefix(c.User, "module:") // and not a user whom a module serves
 }
 
 // execute runs the handler on this server.
@@ -191,6 +214,7 @@ func (r *request) encode(response api.Answer) outcome {
 	failure := response.Head().Error
 	return outcome{
 		Header: r.responseHeader, Mark: r.responseMark, Body: text, Failed: failure != nil, Interest: r.interest,
+		Unchanged: r.unchanged,
 		unavailable: failure == api.ErrClusterNotAvailable || failure == wire.ErrOutcomeUnknown,
 	}
 }

@@ -29,6 +29,9 @@ const (
 	missedHeader      = "Trellis-Missed"
 )
 
+// checkHeader keeps that request out of the account's statistics and advisories.
+const checkHeader = "Trellis-Check"
+
 // consumerInfo is the response to that request.
 type consumerInfo struct {
 	jetstream.ConsumerInfo
@@ -118,6 +121,7 @@ func (w *watcher) refresh(ctx context.Context, js jetstream.JetStream) consumerS
 func (w *watcher) requestInfo(ctx context.Context, nc *nats.Conn) (*consumerInfo, error) {
 	request := nats.NewMsg(jetstream.DefaultAPIPrefix + "CONSUMER.INFO." + w.stream + "." + w.consumer)
 	request.Header.Set(countMissedHeader, "true")
+	request.Header.Set(checkHeader, "true")
 	response, err := nc.RequestMsgWithContext(ctx, request)
 	if err != nil {
 		return nil, err

@@ -26,6 +26,8 @@ type Created struct {
 	// Activate starts delivery. Call it after sending the response, so that no message overtakes the response. It is
 	// nil if an existing consumer was updated.
 	Activate func()
+	// Unchanged says that the consumer existed with the requested configuration.
+	Unchanged bool
 }
 
 // Requester is who asks for a consumer.
@@ -78,6 +80,7 @@ func (s *Set) createForSource(ctx context.Context, r *createRequest) (Created, e
 	if err != nil {
 		return result, err
 	}
+	result.Unchanged = false
 	result.Info, err = existing.Reset(ctx, 0)
 	return result, err
 }
@@ -198,7 +201,7 @@ func (c *Consumer) answerUpdate(
 	if info.Paused { // an update never changes a pause, but nats-server announces it again
 		c.advisePause(config.PauseUntil)
 	}
-	return Created{Info: info}, committed, nil
+	return Created{Info: info, Unchanged: !committed}, committed, nil
 }
 
 // omitsThreshold reports whether a request leaves the inactive threshold of an ephemeral consumer to the server's

@@ -17,6 +17,9 @@ import (
 // requestTimeout bounds a request to JetStream.
 const requestTimeout = 5 * time.Second
 
+// checkHeader is the header block that keeps the polling of a stream out of its account's statistics and advisories.
+var checkHeader = []byte("NATS/1.0\r\n" + jsclient.CheckHeader + ": true\r\n\r\n")
+
 var errNoJetStream = errors.New("JetStream does not answer; it must be enabled for the streaming server's account")
 
 // isRejection reports whether a deliver transform has rejected the message that a get asks for.
@@ -29,7 +32,7 @@ func isRejection(err error) bool {
 // jetStream returns a client whose requests end with the context.
 func (l *Log) jetStream(ctx context.Context) jsclient.Client {
 	return jsclient.Client{Transport: func(_ jsclient.Operation, subject string, body []byte) ([]byte, error) {
-		response, err := l.requester.Request(ctx, subject, body, requestTimeout)
+		response, err := l.requester.RequestWithHeader(ctx, subject, checkHeader, body, requestTimeout)
 		if errors.Is(err, natsconn.ErrNoResponders) {
 			return nil, errNoJetStream
 		}

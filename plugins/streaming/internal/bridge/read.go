@@ -49,7 +49,7 @@ func (l *Log) readDirect(ctx context.Context, from uint64, n int, f *storage.Fra
 	request := fmt.Appendf(nil, `{"seq":%d,"next_by_subj":">","batch":%d,"max_bytes":%d}`, from, n, maxPageBytes)
 	var previous uint64
 	subject := l.jetStream(ctx).Subject(jsclient.DirectGet, l.Stream)
-	_ = l.requester.RequestMany(ctx, subject, request, requestTimeout, func(m *natsconn.Message) bool {
+	_ = l.requester.RequestMany(ctx, subject, nil, request, requestTimeout, func(m *natsconn.Message) bool {
 		r, after, ok := parseDirect(m)
 		if !ok || after != previous || r.Seq < from {
 			return false

@@ -75,8 +75,15 @@ func (r *Requester) Inbox(receive func(*Message)) (subject string, cancel func()
 
 // Request sends a request, and returns the data of the first reply.
 func (r *Requester) Request(ctx context.Context, subject string, data []byte, timeout time.Duration) ([]byte, error) {
+	return r.RequestWithHeader(ctx, subject, nil, data, timeout)
+}
+
+// RequestWithHeader is Request with a header block.
+func (r *Requester) RequestWithHeader(
+	ctx context.Context, subject string, block, data []byte, timeout time.Duration,
+) ([]byte, error) {
 	var reply []byte
-	err := r.RequestMany(ctx, subject, data, timeout, func(m *Message) bool {
+	err := r.RequestMany(ctx, subject, block, data, timeout, func(m *Message) bool {
 		reply = bytes.Clone(m.Data)
 		return false
 	})
@@ -86,7 +93,7 @@ func (r *Requester) Request(ctx context.Context, subject string, data []byte, ti
 // RequestMany sends a request, and passes replies to receive until it returns false. receive must not block or use the
 // requester. The error is ErrTimeout if that did not happen in time.
 func (r *Requester) RequestMany(
-	ctx context.Context, subject string, data []byte, timeout time.Duration, receive func(*Message) (more bool),
+	ctx context.Context, subject string, block, data []byte, timeout time.Duration, receive func(*Message) (more bool),
 ) error {
 	result, finished := make(chan error, 1), false
 	inbox, cancel := r.Inbox(func(m *Message) {
@@ -101,9 +108,11 @@ func (r *Requester) RequestMany(
 		}
 	})
 	defer cancel()
-	if reached, err := Publish(r, subject, inbox, data); err != nil {
+	batch := []Outgoing{{Subject: []byte(subject), Reply: []byte(inbox), Header: block, Body: data}}
+	if err := r.Send(batch); err != nil {
 		return err
-	} else if !reached {
+	}
+	if !batch[0].Reached {
 		return ErrNoResponders
 	}
 	timer := time.NewTimer(timeout)
