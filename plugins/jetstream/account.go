@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/contract"
@@ -150,35 +149,6 @@ func (a *account) recoverStream(e *engine.Stream) error {
 		return err
 	}
 	return a.serve(s)
-}
-
-// serve attaches the frontend of a stored stream to the engine, unless that is a replica, and starts it.
-func (a *account) serve(s *stream) error {
-	lastWrite := time.Unix(0, s.engine.State().LastTime) // before Adopt, which may store delete markers
-	if !s.replicated {
-		if s.Config().Sealed && !s.migration.closed.Load() {
-			s.engine.Seal()
-		}
-		s.engine.Adopt(s)
-	}
-	a.add(s)
-	if s.migration.closed.Load() {
-		return nil
-	}
-	return s.startRecovered(lastWrite)
-}
-
-// startRecovered starts a stream that has stored consumers and schedules. lastWrite is the time of its last message.
-func (s *stream) startRecovered(lastWrite time.Time) error {
-	if err := s.start(); err != nil {
-		return fmt.Errorf("starting stream %q: %w", s.Name, err)
-	}
-	s.consumers.Start()
-	if s.recorder != nil {
-		s.recorder.ChangedAll()
-	}
-	s.scheduler.Recover(lastWrite)
-	return nil
 }
 
 // wrapStored builds the frontend of a stored stream and its consumers, without attaching it to the engine.

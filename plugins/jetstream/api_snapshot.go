@@ -151,11 +151,14 @@ func (a *account) serveRestored(ctx context.Context, c *api.StreamConfig, loaded
 	if err != nil {
 		return nil, err
 	}
-	a.add(s)
 	s.refreshUsage()
-	s.scheduler.Recover(lastWrite)
+	if err := a.open(s, lastWrite); err != nil {
+		s.close()
+		a.remove(s)
+		return nil, err
+	}
 	adviseStreamAction(s.Stream, "CREATED", "create")
-	return s, s.start()
+	return s, nil
 }
 
 // completeRestored gives a loaded stream its consumers, limits and configuration, which it stores as document.

@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"strings"
+	"time"
 
-	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -88,8 +87,7 @@ func (a *account) createStream(ctx context.Context, c *api.StreamConfig) (*strea
 		s.Log.Error("Failed to create a stream", "error", err)
 		return nil, api.ErrStreamCreate.With("error creating store for stream")
 	}
-	a.add(s)
-	if err := s.start(); err != nil {
+	if err := a.open(s, time.Time{}); err != nil {
 		return nil, wire.ClientError(err, api.ErrStreamCreate)
 	}
 	adviseStreamAction(s.Stream, "CREATED", "create")
@@ -156,52 +154,6 @@ func (s *stream) checkConsumerLimits(next *api.StreamConfig) error {
 		return api.ErrStreamUpdate.With("change to limits violates consumers: " + strings.Join(names, ", "))
 	}
 	return nil
-}
-
-// update applies a resolved configuration and stores it as document. The caller holds account.changeMu, or in a cluster
-// localCopy.serviceMu.
-func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byte) error {
-	compiled, err := compileConfig(c)
-	if err != nil {
-		return err
-	}
-	s.migration.mu.Lock()
-	defer s.migration.mu.Unlock()
-	settings, err := s.updatedSettings(c)
-	if err != nil {
-		return err
-	}
-	old, store := s.Config(), s.engine.Settings().Store
-	sameStore := c.Metadata[metakey.Store] == old.Metadata[metakey.Store] && c.Storage == old.Storage
-	if sameStore || s.local.controllerMoves() {
-		settings.Store = "" // it stays, also after a migration; a changed default applies only to new streams
-	} else if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {
-		return err
-	}
-	err = s.engine.Update(ctx, settings, document)
-	if missing, ok := errors.AsType[*streamhost.NoStoreError](err); ok {
-		return api.ErrStreamUpdate.With(missing)
-	}
-	if err != nil {
-		return err
-	}
-	s.account.replaceConfig(s, compiled)
-	s.recallHeaders(old, c)
-	if !c.AllowAtomic {
-		s.publisher.atomic.DropAll()
-	}
-	if !c.AllowBatched {
-		s.publisher.fast.DropAll()
-	}
-	kept := slices.Sorted(slices.Values(c.Subjects))
-	for _, name := range old.Subjects {
-		if _, found := slices.BinarySearch(kept, name); !found {
-			if err := s.service.Unsubscribe(s.Account, name, ""); err != nil {
-				return err
-			}
-		}
-	}
-	return s.start()
 }
 
 // deleteStream handles STREAM.DELETE.

@@ -55,6 +55,8 @@ type stream struct {
 	// directGets is nil unless the configuration allows them. It is guarded by account.changeMu, or in a
 	// cluster by localCopy.serviceMu.
 	directGets *directget.Service
+	// subjects are those that start has subscribed to, sorted. They are guarded like directGets.
+	subjects []string
 
 	accountedBytes atomic.Int64 // the stream's part of account.usage and JetStream.usage
 	unaccounted    bool         // set for good by close; guarded by the lock of the engine's stream
@@ -172,30 +174,6 @@ func (a *account) capturing(subject string) *api.StreamConfig {
 		return nil
 	}
 	return found[0].Config()
-}
-
-// start brings the subscriptions, the mirror or sources, and the direct get service in line with the configuration. It
-// is called again after each update, and does nothing for a closed copy, or while the stream awaits its consumers.
-func (s *stream) start() (err error) {
-	config := s.Config()
-	if s.migration.closed.Load() || awaitsConsumers(config) {
-		return nil
-	}
-	s.publisher.gate.endHandover()
-	for _, name := range config.Subjects {
-		if err := s.service.SubscribeTagged(tagPublish, s.Account, name, ""); err != nil {
-			return err
-		}
-	}
-	if err := s.upstreams.Configure(config); err != nil {
-		return err
-	}
-	if !config.AllowDirect || s.replicated { // a replica serves them whether it leads or not
-		s.stopDirectGets()
-	} else if s.directGets == nil {
-		s.directGets, err = directget.Start(s.Stream, s.engine, s.Name)
-	}
-	return err
 }
 
 func (s *stream) stopDirectGets() {
