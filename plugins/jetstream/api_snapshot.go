@@ -161,7 +161,8 @@ func (a *account) serveRestored(ctx context.Context, c *api.StreamConfig, loaded
 	return s, nil
 }
 
-// completeRestored gives a loaded stream its consumers, limits and configuration, which it stores as document.
+// completeRestored gives a loaded stream its consumers, limits and configuration, which it stores as document. It
+// starts none of the consumers.
 func (a *account) completeRestored(
 	ctx context.Context, c *api.StreamConfig, document []byte, loaded *snapshot.Loaded,
 ) (*stream, error) {

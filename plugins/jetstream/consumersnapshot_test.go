@@ -35,6 +35,7 @@ func TestConsumerSnapshotRestoresItsState(t *testing.T) {
 	if err := s.consumers.Restore(t.Context(), saved[0]); err != nil {
 		t.Fatal(err)
 	}
+	s.consumers.Start()
 	after := c.info("C")
 	for _, i := range []*api.ConsumerInfo{before, after} {
 		i.Created, i.Time = time.Time{}, time.Time{}

@@ -72,6 +72,7 @@ type Consumer struct {
 	pausedUntil  int64              // a wall time; 0 unless paused
 	unserved     uint64             // connection of the latest pull request, until messages are next looked for; else 0
 	retryAt      int64              // earliest time to repeat a failed deletion for inactivity
+	unstarted    bool               // recovered or restored, and waiting for Set.Start; it takes no steps
 	stopped      bool               // deleted, being deleted or shut down
 	timer        clock.Timer
 	timerAt      int64 // when timer fires; nanotime.Never if it is not armed

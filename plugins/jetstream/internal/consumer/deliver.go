@@ -18,6 +18,9 @@ type assignFunc func(limit int, now int64)
 // step handles what is due, delivers messages with assign and arms the timer. It reports whether clients want more
 // messages.
 func (c *Consumer) step(assign assignFunc) (starved bool) {
+	if c.unstarted { // the engine may not have the stream's retention yet
+		return false
+	}
 	now := c.env.Now()
 	if c.timerAt <= now {
 		c.timerAt = nanotime.Never

@@ -617,3 +617,9 @@ func (f *transforms) ConsumerStage(_, name string) (passage.Stage, func(), error
 func (s *stream) install(hook transform.Hooks, prefix string) {
 	s.broker.SetTransforms([]passage.Stage{s.stage(hook, prefix)}, func() {})
 }
+
+// Restore also starts the consumer, as the stream does once it has its settings.
+func (s *stream) Restore(ctx context.Context, from consumer.Snapshot) error {
+	defer s.Start()
+	return s.Set.Restore(ctx, from)
+}

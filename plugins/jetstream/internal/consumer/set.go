@@ -82,10 +82,11 @@ type Set struct {
 
 	mu sync.RWMutex // guards the fields below
 	index
-	lastID   uint32
-	offline  map[string]offlineConsumer // by name
-	closed   bool
-	resigned bool // another server will serve the consumers; set under changeMu too
+	lastID    uint32
+	unstarted []*Consumer                // wait for Start
+	offline   map[string]offlineConsumer // by name
+	closed    bool
+	resigned  bool // another server will serve the consumers; set under changeMu too
 }
 
 // offlineConsumer is a stored consumer that this version cannot serve. It stays untouched until it is deleted.
@@ -119,7 +120,7 @@ func (s *Set) Recover(e *engine.Consumer) error {
 		activity := e.Activity()
 		c.deliveredAt = s.env.FromWall(activity.DeliveredAt)
 		c.ackedAt.Store(s.env.FromWall(activity.AckedAt))
-		s.add(c)
+		s.addUnstarted(c)
 		return nil
 	}
 	s.mu.Lock()
@@ -131,9 +132,25 @@ func (s *Set) Recover(e *engine.Consumer) error {
 	return err
 }
 
-// Start serves the recovered consumers.
+// addUnstarted adds a consumer that no other goroutine knows yet, and that does nothing until [Set.Start].
+func (s *Set) addUnstarted(c *Consumer) {
+	c.unstarted = true
+	s.add(c)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unstarted = append(s.unstarted, c)
+}
+
+// Start serves the recovered and restored consumers. The engine must have the stream's settings by then.
 func (s *Set) Start() {
-	for _, c := range s.All() {
+	s.mu.Lock()
+	unstarted := s.unstarted
+	s.unstarted = nil
+	s.mu.Unlock()
+	for _, c := range unstarted {
+		if c.ctx.Err() != nil { // it has been deleted
+			continue
+		}
 		if c.pull != nil { // a push client leaves the deliver subject at the first mismatch
 			c.engine.SkipUsedPositions()
 		}

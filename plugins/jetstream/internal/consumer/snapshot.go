@@ -88,7 +88,7 @@ func (s *Set) decodeSnapshot(from Snapshot) (d snapshotDocument, err error) {
 	return d, cmp.Or(document.CheckStorable(config), config.Check(rules), checkDeadLetterSubject(config, &noSubjects))
 }
 
-// Restore creates and starts a consumer from a snapshot.
+// Restore creates a consumer from a snapshot; [Set.Start] then serves it.
 func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 	d, err := s.decodeSnapshot(from)
 	if err != nil {
@@ -111,9 +111,8 @@ func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 	if err != nil {
 		return err
 	}
-	c := newConsumer(s, e, &stored, admitted)
-	s.add(c)
-	return c.start()
+	s.addUnstarted(newConsumer(s, e, &stored, admitted))
+	return nil
 }
 
 func exportState(b engine.ConsumerBackup) snapshotState {

@@ -43,6 +43,7 @@ func (c *Consumer) subscriptions() (all []subscription) {
 
 // start subscribes and begins to deliver.
 func (c *Consumer) start() error {
+	c.post(func() { c.unstarted = false })
 	if err := c.subscribe(); err != nil {
 		return err
 	}
