@@ -24,6 +24,13 @@ type Frontend interface {
 // durableFrontend is a Frontend that knows whether its stream must survive a restart.
 type durableFrontend interface{ Durable() bool }
 
+// updatedFrontend is a Frontend that keeps its own form of the configuration.
+type updatedFrontend interface {
+	// Updated reports that an update has passed its checks, and that the stream acts on it from now on. The commit
+	// follows, and may fail. It is called with the stream locked.
+	Updated(config []byte)
+}
+
 // contestedFrontend is a Frontend whose store another server may take over without notice.
 type contestedFrontend interface {
 	// Contested reports whether there are such servers. It is called with the stream locked.

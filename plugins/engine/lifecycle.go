@@ -134,6 +134,9 @@ func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) e
 	}
 	settings.Store = s.store.name
 	s.settings, s.config = settings, config
+	if f, ok := s.frontend.(updatedFrontend); ok {
+		f.Updated(config)
+	}
 	s.applySettingsLocked(&old)
 	if err := s.writer.commitAndUnlock(st.ctx); err != nil {
 		return fmt.Errorf("updating stream %q: %w", s.name.Stream, st.failure(err))

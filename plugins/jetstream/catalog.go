@@ -33,11 +33,12 @@ func (c *catalog) add(s *stream) {
 	c.reserve(s.Config().Storage, reservation(s.Config()), s.reservedLocally)
 }
 
-func (c *catalog) remove(s *stream) {
+// remove takes the configuration with which the stream was added.
+func (c *catalog) remove(s *stream, config *api.StreamConfig) {
 	c.byName.Delete(s.Name)
 	c.names.Store(nil)
-	c.bySubject.Remove(s, s.Config().Subjects...)
-	c.reserve(s.Config().Storage, -reservation(s.Config()), -s.reservedLocally)
+	c.bySubject.Remove(s, config.Subjects...)
+	c.reserve(config.Storage, -reservation(config), -s.reservedLocally)
 }
 
 func (c *catalog) reserve(storage api.Storage, bytes, local int64) {
@@ -67,15 +68,14 @@ func (a *account) add(s *stream) {
 func (a *account) remove(s *stream) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.streams.remove(s)
+	a.streams.remove(s, s.Config())
 }
 
-// replaceConfig gives a stream of the account a new configuration and indexes it again.
-func (a *account) replaceConfig(s *stream, config *compiledConfig) {
+// reindex records that the configuration of a stream has changed from old to the current one.
+func (a *account) reindex(s *stream, old *api.StreamConfig) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.streams.remove(s)
-	s.config.Store(config)
+	a.streams.remove(s, old)
 	a.streams.add(s)
 }
 

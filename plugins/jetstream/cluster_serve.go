@@ -268,6 +268,12 @@ func (l *localCopy) Marker(subject, expired []byte) (marker []byte, ok bool) {
 	return nil, false
 }
 
+func (l *localCopy) Updated(document []byte) {
+	if s := l.served.Load(); s != nil {
+		s.Updated(document)
+	}
+}
+
 func (l *localCopy) Ready(c *engine.Consumer) {
 	if s := l.served.Load(); s != nil {
 		s.Ready(c)

@@ -44,6 +44,7 @@ type stream struct {
 	engine  *engine.Stream
 	service *broker.Service // receives publishes and consumer traffic
 	config  atomic.Pointer[compiledConfig]
+	next    atomic.Pointer[nextConfig] // nil unless an update is under way
 
 	publisher *publisher
 	consumers *consumer.Set

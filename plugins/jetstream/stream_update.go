@@ -1,11 +1,13 @@
 package jetstream
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/streams/streamhost"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -29,14 +31,42 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 	} else if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {
 		return err
 	}
-	err = s.engine.Update(ctx, settings, document)
+	err = s.commitConfig(ctx, &nextConfig{compiled, document}, settings)
 	if missing, ok := errors.AsType[*streamhost.NoStoreError](err); ok {
 		return api.ErrStreamUpdate.With(missing)
 	}
 	if err != nil {
 		return err
 	}
-	s.account.replaceConfig(s, compiled)
+	s.account.reindex(s, old)
 	s.recallHeaders(old, c)
 	return s.start()
+}
+
+// nextConfig is the configuration of an update, with the document that the engine stores for it.
+type nextConfig struct {
+	compiled *compiledConfig
+	document []byte
+}
+
+// commitConfig gives the engine new settings. The configuration changes at the same moment, in [stream.Updated], since
+// the engine calls the frontend while it applies them. After a failure the stream has its old configuration.
+func (s *stream) commitConfig(ctx context.Context, next *nextConfig, settings engine.Settings) error {
+	old := s.config.Load()
+	s.next.Store(next)
+	err := s.engine.Update(ctx, settings, next.document)
+	s.next.Store(nil)
+	if err != nil {
+		s.config.Store(old)
+		return err
+	}
+	s.config.Store(next.compiled)
+	return nil
+}
+
+// Updated publishes the configuration of an update. It runs with the engine's stream locked.
+func (s *stream) Updated(document []byte) {
+	if next := s.next.Load(); next != nil && bytes.Equal(next.document, document) {
+		s.config.Store(next.compiled)
+	}
 }

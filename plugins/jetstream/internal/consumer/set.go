@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/subjectindex"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -203,7 +202,8 @@ func (s *Set) HandleEvent(e engine.Event) {
 	if err != nil {
 		return
 	}
-	if e.Kind != engine.Disappeared && c.Config().Metadata[metakey.DeadLetter] != "" {
+	// An update may have caused the event. The engine then has its settings, and the task runs after it has ended.
+	if e.Kind != engine.Disappeared && e.Consumer.Settings().DeadLetters {
 		c.post(func() { c.deadLetters.Load().add(e) })
 	}
 	switch e.Kind {

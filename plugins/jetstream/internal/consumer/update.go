@@ -67,27 +67,37 @@ func (c *Consumer) reconfigure(
 		return false, err
 	}
 	stored := &storedConfig{Created: c.created, Config: *config, Author: author}
+	old := c.Config()
+	// The consumer takes no step and handles no event between the engine's change and its own. So nothing that the new
+	// settings cause is handled under the old configuration.
+	c.call(func() {
+		committed, err = c.engine.UpdateIfChanged(ctx, c.nextSettings(stored), stored.encode())
+		if err != nil {
+			return
+		}
+		c.applyConfig(config)
+		c.applySelection(config, author, admitted)
+		if old.DeliverSubject != config.DeliverSubject {
+			c.set.interest.move(c, old.DeliverSubject, config.DeliverSubject)
+			c.engine.RedeliverPending()
+		}
+		c.activeAt.Store(c.env.Now()) // unlike touch, this goes on waiting for a migrated consumer's first client
+		c.updateBound()
+	})
+	if err != nil {
+		return false, err
+	}
+	c.set.reindex(c, old)
+	return committed, nil
+}
+
+// nextSettings returns the engine's settings for an update.
+func (c *Consumer) nextSettings(stored *storedConfig) engine.ConsumerSettings {
 	settings := c.set.engineSettings(stored)
 	if c.keptUntil.Load() != 0 {
 		settings.KeptUntil = c.engine.Settings().KeptUntil
 	}
-	committed, err = c.engine.UpdateIfChanged(ctx, settings, stored.encode())
-	if err != nil {
-		return false, err
-	}
-	old := c.Config()
-	if old.DeliverSubject != config.DeliverSubject {
-		c.set.interest.move(c, old.DeliverSubject, config.DeliverSubject)
-		c.engine.RedeliverPending()
-	}
-	c.call(func() {
-		c.applyConfig(config)
-		c.applySelection(config, author, admitted)
-		c.activeAt.Store(c.env.Now()) // unlike touch, this goes on waiting for a migrated consumer's first client
-		c.updateBound()
-	})
-	c.set.reindex(c, old)
-	return committed, nil
+	return settings
 }
 
 // Pause suspends delivery until a time. The zero time resumes it.
