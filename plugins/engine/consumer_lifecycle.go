@@ -136,6 +136,9 @@ type UnackedMessage struct {
 	Attempts int       // number of its deliveries
 	GivenUp  bool      // it will not be redelivered
 	Held     bool      // it waits for an earlier message with the same key, and Attempts may be 0
+	// DeadLetter says that a message which was given up waits to be stored as a dead letter, and Terminated that a
+	// client has caused that. Internal use.
+	DeadLetter, Terminated bool
 }
 
 // Backup returns the acknowledgement state, as if the stream ended at the sequence last.
@@ -152,6 +155,7 @@ func (c *Consumer) Backup(last uint64) ConsumerBackup {
 			Seq: d.Seq, Position: d.ConsumerSeq, Attempts: int(d.Attempts),
 			Given:   c.wallTimeLocked(time.Unix(0, c.acks.WaitStart(d))),
 			GivenUp: !d.Pending() && d.Phase != ackstate.Held, Held: d.Phase == ackstate.Held,
+			DeadLetter: d.DeadLetterPending(), Terminated: d.Phase == ackstate.DeadLetterTerminated,
 		})
 	}
 	return b
@@ -169,16 +173,10 @@ func (s *Stream) RestoreConsumer(
 			if !s.index.Contains(m.Seq) || m.Attempts == 0 && !m.Held || uint64(m.Attempts) > math.MaxUint32 {
 				continue
 			}
-			d := ackstate.Delivery{
+			unacked = append(unacked, ackstate.Delivery{
 				Seq: m.Seq, ConsumerSeq: m.Position, Attempts: uint32(m.Attempts),
-				Time: min(m.Given.UnixNano()+s.clock.fromWall, now),
-			}
-			if m.GivenUp {
-				d.Phase = ackstate.Exhausted
-			} else if m.Held {
-				d.Phase = ackstate.Held
-			}
-			unacked = append(unacked, d)
+				Time: min(m.Given.UnixNano()+s.clock.fromWall, now), Phase: m.phase(),
+			})
 		}
 		selected := c.lastPerSubjectLocked(b.SelectedTo)
 		unacked = slices.DeleteFunc(unacked, func(d ackstate.Delivery) bool {
@@ -196,7 +194,26 @@ func (s *Stream) RestoreConsumer(
 			first, _ := slices.BinarySearch(selected, c.acks.Next())
 			c.acks.Select(selected[first:], end)
 		}
+		for _, d := range unacked {
+			if m, ok := s.index.Get(d.Seq); ok && !c.filter.Matches(m.Subject) {
+				s.consumers.refiltered.add(c)
+			}
+		}
 	})
+}
+
+func (m *UnackedMessage) phase() ackstate.Phase {
+	switch {
+	case m.DeadLetter && m.Terminated:
+		return ackstate.DeadLetterTerminated
+	case m.DeadLetter:
+		return ackstate.DeadLetterExhausted
+	case m.GivenUp:
+		return ackstate.Exhausted
+	case m.Held:
+		return ackstate.Held
+	}
+	return ackstate.AwaitingAck
 }
 
 // lastPerSubjectLocked returns, in order, the last sequence up to end of each subject that the filter matches.
@@ -219,7 +236,7 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 		s.mu.Unlock()
 		return err
 	}
-	lowest, oldPatterns := c.lowestHeldLocked(), c.settings.patterns()
+	lowest, oldPatterns := c.lowestHeldLocked(), c.heldPatternsLocked()
 	refilter := !slices.Equal(settings.Filters, c.settings.Filters)
 	if c.settings.DeadLetters && !settings.DeadLetters {
 		c.cancelDeadLettersLocked()
@@ -257,8 +274,9 @@ func (c *Consumer) UpdateIfChanged(ctx context.Context, settings ConsumerSetting
 }
 
 // refilterLocked applies new filters to the messages that the consumer has not passed. On an interest stream the
-// consumer gives up the unacknowledged messages that no longer match. On a work queue it keeps them: a worker has
-// them, and its acknowledgement must remove them. Held messages that no client has had are given up in any case.
+// consumer gives up the unacknowledged messages that no longer match, unless the frontend is copying them. On a work
+// queue it keeps them: a worker has them, and its acknowledgement must remove them. Held messages that no client has
+// had are given up in any case.
 func (c *Consumer) refilterLocked() {
 	s, acks := c.stream, c.acks
 	c.filter.Release()
@@ -269,7 +287,7 @@ func (c *Consumer) refilterLocked() {
 	c.invalidateLocked()
 	interest := s.settings.Retention == Interest
 	for d := range acks.Unacked {
-		if !interest && (d.Phase != ackstate.Held || d.Attempts > 0) {
+		if !interest && (d.Phase != ackstate.Held || d.Attempts > 0) || c.isBeingCopiedLocked(d) {
 			continue
 		}
 		if m, ok := s.index.Get(d.Seq); !ok || !c.filter.Matches(m.Subject) {
@@ -277,14 +295,14 @@ func (c *Consumer) refilterLocked() {
 		}
 	}
 	acks.Acked = acks.Acked[:0] // the caller sweeps them
-	if !interest && acks.LowestUnacked() != 0 {
+	if acks.LowestUnacked() != 0 {
 		s.consumers.refiltered.add(c)
 	}
 }
 
 // Reset forgets all deliveries, makes seq the next message to deliver, and returns when that is durable. seq may lie
 // beyond the stream's end; 0 means the sequence above the ack floor. With StartWithLastPerSubject, the consumer skips
-// the messages that are not the last of their subject at this moment.
+// the messages that are not the last of their subject at this moment. Dead letters below seq go on waiting.
 func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 	s := c.stream
 	s.mu.Lock()
@@ -316,7 +334,7 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 		s.consumers.log.saveLocked(s.writer.batchLocked(), c)
 	}
 	c.invalidateLocked()
-	s.consumers.sweepLocked(lowest, c.settings.patterns()...)
+	s.consumers.sweepLocked(lowest, c.heldPatternsLocked()...)
 	c.propagateLocked()
 	c.cursor.notifyLocked()
 	if err := s.writer.commitAndUnlock(ctx); err != nil {
@@ -349,9 +367,9 @@ func (c *Consumer) Delete(ctx context.Context) error {
 		s.mu.Unlock()
 		return err
 	}
-	lowest := c.lowestHeldLocked()
+	lowest, patterns := c.lowestHeldLocked(), c.heldPatternsLocked()
 	c.closeLocked()
-	s.consumers.sweepLocked(lowest, c.settings.patterns()...)
+	s.consumers.sweepLocked(lowest, patterns...)
 	if !c.settings.Volatile {
 		s.writer.batchLocked().addOps(storeio.DeleteDocument(s.id.ConsumerKey(c.name)))
 	}

@@ -34,6 +34,9 @@ type ConsumerSettings struct {
 	Selective bool `json:",omitempty"`
 	// KeptUntil is stored for the frontend, which does not delete the consumer as inactive before. Internal use.
 	KeptUntil time.Time `json:",omitzero"`
+	// FormerFilters is stored for a frontend that forwards the pending messages, and needs the filters that have
+	// selected them. While there are any, an interest stream keeps those messages. Internal use.
+	FormerFilters []string `json:",omitempty"`
 }
 
 // Start selects the first message of a new consumer.
@@ -87,7 +90,7 @@ func (c *ConsumerSettings) equal(o *ConsumerSettings) bool {
 		slices.Equal(c.Backoff, o.Backoff) && c.MaxDeliver == o.MaxDeliver && c.MaxPending == o.MaxPending &&
 		c.Paused.Equal(o.Paused) && c.Volatile == o.Volatile && c.Hidden == o.Hidden &&
 		c.DeadLetters == o.DeadLetters && c.Ordered == o.Ordered && c.Selective == o.Selective &&
-		c.KeptUntil.Equal(o.KeptUntil)
+		c.KeptUntil.Equal(o.KeptUntil) && slices.Equal(c.FormerFilters, o.FormerFilters)
 }
 
 // patterns returns the filters, or only ">" if they exclude nothing.

@@ -46,3 +46,14 @@ func (c *Consumer) AcknowledgeBelow(seq uint64, spared []uint64) (finished []uin
 	}
 	return finished
 }
+
+// GiveUp ends the redelivery of a pending message as if it had reached the delivery limit, but without an event. The
+// message stays in the stream. Internal use.
+func (c *Consumer) GiveUp(seq uint64) {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	if d, ok := c.acks.Get(seq); ok && d.Pending() && !c.frozenLocked() {
+		c.acks.Exhaust(seq)
+		c.propagateLocked()
+	}
+}

@@ -3,6 +3,7 @@ package engine
 import (
 	"slices"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
 )
 
@@ -21,6 +22,33 @@ func (c *Consumer) lowestHeldLocked() uint64 {
 		return min(c.tentative[0], c.acks.Next())
 	}
 	return c.acks.Next()
+}
+
+// heldPatternsLocked returns patterns that match every message that the consumer holds.
+func (c *Consumer) heldPatternsLocked() []string {
+	if _, found := c.stream.consumers.refiltered[c]; found {
+		return []string{">"}
+	}
+	return c.settings.patterns()
+}
+
+// isBeingCopiedLocked reports whether the frontend is storing an unacknowledged message in another stream, as a dead
+// letter or a forward. No client has such a message, so the consumer holds it even if its filters no longer match.
+func (c *Consumer) isBeingCopiedLocked(d ackstate.Delivery) bool {
+	return d.DeadLetterPending() || d.Pending() && len(c.settings.FormerFilters) > 0
+}
+
+// heldByRefilteredLocked reports whether a consumer of an interest stream holds a message under its former filters.
+func (cs *consumerSet) heldByRefilteredLocked(seq uint64) bool {
+	if len(cs.refiltered) == 0 || cs.stream.settings.Retention != Interest {
+		return false
+	}
+	for c := range cs.refiltered {
+		if d, ok := c.acks.Get(seq); ok && c.isBeingCopiedLocked(d) {
+			return true
+		}
+	}
+	return false
 }
 
 // holdsLocked reports whether the consumer still needs a message that its filter matches.
@@ -42,6 +70,9 @@ func (c *Consumer) holdsLocked(m index.Message) bool {
 // slowest consumer.
 func (cs *consumerSet) heldLocked(m index.Message) bool {
 	if c := cs.lastHolder; c != nil && c.filter.Matches(m.Subject) && c.holdsLocked(m) {
+		return true
+	}
+	if cs.heldByRefilteredLocked(m.Seq) {
 		return true
 	}
 	holds := func(c *Consumer) bool { return c.holdsLocked(m) }

@@ -90,8 +90,8 @@ func (s *State) snapshotPhases(out *Changes, queued []uint64, clock int64) {
 	}
 }
 
-// Restore replaces the state with one from a backup. It ignores deliveries that are inconsistent with the position,
-// and treats those that are neither pending nor held as exhausted. It reorders unacked.
+// Restore replaces the state with one from a backup. It ignores deliveries that are inconsistent with the position.
+// Without dead letters in the policy, those that wait to become one count as exhausted. It reorders unacked.
 func (s *State) Restore(at Position, unacked []Delivery) {
 	s.do(opReset, at.Consumer, at.Stream)
 	if s.policy.Mode == AckNone {
@@ -108,9 +108,12 @@ func (s *State) Restore(at Position, unacked []Delivery) {
 		previous = d.Seq
 	}
 	for _, d := range unacked {
-		if d.Phase == Held {
+		switch {
+		case d.Phase == Held:
 			s.Hold(d.Seq)
-		} else if !d.Pending() {
+		case d.DeadLetterPending() && s.policy.DeadLetters:
+			s.do(opDeadLetter, s.back(d.Seq), uint64(d.Phase-DeadLetterExhausted))
+		case !d.Pending():
 			s.Exhaust(d.Seq)
 		}
 	}

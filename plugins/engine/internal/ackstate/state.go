@@ -164,7 +164,22 @@ func (s *State) TrimSelection() {
 }
 
 // Reset forgets all deliveries, and restarts at the stream sequence next with consumer sequence 1.
-func (s *State) Reset(next uint64) { s.do(opReset, 0, next-1) }
+//
+// The messages below next that wait to become dead letters stay, because nothing would deliver them again. An entry
+// needs a consumer sequence, so they share the first one, and the next delivery has the second.
+func (s *State) Reset(next uint64) {
+	var letters []Delivery
+	for d := range s.Unacked {
+		if d.Seq < next && d.DeadLetterPending() {
+			letters = append(letters, Delivery{Seq: d.Seq, ConsumerSeq: 1, Attempts: d.Attempts, Phase: d.Phase})
+		}
+	}
+	if len(letters) == 0 {
+		s.do(opReset, 0, next-1)
+		return
+	}
+	s.Restore(Position{Consumer: 1, Stream: next - 1}, letters)
+}
 
 // SkipTo passes over the sequences below next, which must be above Next.
 func (s *State) SkipTo(next uint64) { s.do(opSkip, next-s.next) }

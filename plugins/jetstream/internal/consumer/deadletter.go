@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"errors"
+	"math"
 	"strings"
 	"sync/atomic"
 
@@ -43,7 +44,8 @@ type deadLetters struct {
 	subject  string
 	idPrefix string
 	queued   []deadLetter
-	backlog  atomic.Uint64 // those that are queued or with the copier
+	isQueued map[uint64]bool // by sequence
+	backlog  atomic.Uint64   // those that are queued or with the copier
 }
 
 type deadLetter struct {
@@ -79,7 +81,9 @@ func (c *Consumer) configureDeadLetters(to string) {
 		return
 	}
 	if d == nil {
-		d = &deadLetters{consumer: c, idPrefix: forward.DeadLetterIDPrefix + c.fingerprint("")}
+		d = &deadLetters{
+			consumer: c, idPrefix: forward.DeadLetterIDPrefix + c.fingerprint(""), isQueued: make(map[uint64]bool),
+		}
 		d.copier = newCopier(c, d, &c.set.deadLetterAcks, deadLetterWindow)
 		d.copier.progress.warning = "Failed to publish dead letters"
 		c.deadLetters.Store(d)
@@ -87,10 +91,38 @@ func (c *Consumer) configureDeadLetters(to string) {
 	d.subject = to
 }
 
-// add queues a dead letter. d may be nil.
+// resume queues the dead letters that the engine has from before the consumer's start. d may be nil.
+func (d *deadLetters) resume() {
+	if d == nil {
+		return
+	}
+	for _, m := range d.consumer.engine.Backup(math.MaxUint64).Unsettled {
+		if !m.DeadLetter {
+			continue
+		}
+		e := engine.Event{Kind: engine.Exhausted, Seq: m.Seq, Attempts: m.Attempts}
+		if m.Terminated {
+			e.Kind = engine.Terminated
+		}
+		d.add(e)
+	}
+}
+
+// add queues a dead letter, unless the engine does not have it as one any more. d may be nil.
 func (d *deadLetters) add(e engine.Event) {
-	if d != nil && !d.copier.has(e.Seq) {
-		d.queued = append(d.queued, deadLetter{e.Seq, e.Attempts, deadLetterReason(e)})
+	if d == nil || d.copier.has(e.Seq) {
+		return
+	}
+	found := d.consumer.engine.Unacked(e.Seq, 1, func(engine.DeliveryStatus) bool { return true })
+	if len(found) > 0 && found[0].Seq == e.Seq && found[0].State == "dead_letter" {
+		d.queue(deadLetter{e.Seq, e.Attempts, deadLetterReason(e)})
+	}
+}
+
+func (d *deadLetters) queue(letter deadLetter) {
+	if !d.isQueued[letter.seq] {
+		d.isQueued[letter.seq] = true
+		d.queued = append(d.queued, letter)
 	}
 }
 
@@ -126,6 +158,7 @@ func (d *deadLetters) readQueued(limit int) {
 	for i, bytes := 0, 0; i < len(lookups) && bytes < assumedRead/2; i++ {
 		letter := d.queued[0]
 		d.queued = d.queued[1:]
+		delete(d.isQueued, letter.seq)
 		_, err := group.Get(c.ctx, i, &page)
 		var own storage.Frame // the copier holds the message beyond the next Get
 		if err == nil {
@@ -175,7 +208,7 @@ func (d *deadLetters) refused(*pendingCopy, error) bool { return false }
 // retry queues dead letters behind the others, so that those which keep failing block none.
 func (d *deadLetters) retry(messages []*pendingCopy) {
 	for _, m := range messages {
-		d.queued = append(d.queued, deadLetter{m.seq, m.attempts, m.reason})
+		d.queue(deadLetter{m.seq, m.attempts, m.reason})
 	}
 }
 

@@ -32,6 +32,7 @@ var (
 	errCycle           = permanentError{errors.New("forwards form a cycle: this consumer has sent the message already")}
 	errTooManyHops     = permanentError{fmt.Errorf("the message has been forwarded %d times, the maximum", maxHops)}
 	errUnmapped        = permanentError{errors.New("the mapped subject is invalid or too long")}
+	errRefiltered      = permanentError{errors.New("an update has removed the filter that maps the subject")}
 	errTransformFailed = errors.New("the consumer's transform has failed")
 	errUnchecked       = errors.New("an earlier version has stored " + metakey.Forward + ": update the consumer")
 )
@@ -52,8 +53,9 @@ type forwarder struct {
 	consumer    *Consumer
 	copier      *copier
 	destination *forward.Destination
-	invalid     error  // why it forwards nothing
-	hop         string // the value of forward.HopField
+	former      []*forward.Destination // for the pending messages that the filters no longer match, newest first
+	invalid     error                  // why it forwards nothing
+	hop         string                 // the value of forward.HopField
 	idPrefix    string
 	resumed     bool // it has taken over the messages that were pending before it
 }
@@ -78,11 +80,54 @@ func (c *Consumer) configureForward(config *api.ConsumerConfig) {
 	to := config.Metadata[metakey.Forward]
 	f.hop = c.fingerprint(to)
 	f.destination, f.invalid = forward.Compile(config.Filters(), to)
+	f.former = nil
+	for _, filter := range c.engine.Settings().FormerFilters {
+		if d, err := forward.Compile([]string{filter}, to); err == nil { // a new destination may not fit
+			f.former = append(f.former, d)
+		}
+	}
 	// A version without forwards has checked neither the configuration nor the permissions of its author.
 	if c.engine.Settings().AckWait != 0 || config.AckPolicy != api.AckExplicit || config.Push() {
 		f.invalid = errUnchecked
 	}
 	f.copier.progress.setObstacle(f.invalid, c.env.Now())
+}
+
+// maxFormerFilters is how many filters a forward remembers from before its last change of them.
+const maxFormerFilters = 64
+
+// formerFilters returns the filters that an update to next leaves behind, for the messages that are pending. It runs
+// on the consumer's goroutine, so no more messages become pending meanwhile.
+func (c *Consumer) formerFilters(next *api.ConsumerConfig) []string {
+	if !forwards(next) || c.engine.State().Pending == 0 {
+		return nil
+	}
+	earlier := c.engine.Settings().FormerFilters
+	if sameFilters(c.Config(), next) {
+		return earlier
+	}
+	former := slices.Clone(filtersOrAll(c.Config()))
+	for _, filter := range earlier[:min(len(earlier), maxFormerFilters)] {
+		if !slices.Contains(former, filter) {
+			former = append(former, filter)
+		}
+	}
+	return former
+}
+
+// mapSubject returns the subject of a message's copy.
+func (f *forwarder) mapSubject(name []byte) ([]byte, error) {
+	to, valid := f.destination.Map(name)
+	for i := 0; to == nil && i < len(f.former); i++ {
+		to, valid = f.former[i].Map(name)
+	}
+	switch {
+	case to == nil:
+		return nil, errRefiltered
+	case !valid:
+		return nil, errUnmapped
+	}
+	return to, nil
 }
 
 // activeForwarder returns nil if the consumer serves clients.
@@ -171,9 +216,9 @@ func (f *forwarder) copies(d *engine.Delivery) ([]transform.Message, error) {
 	if err := f.checkHops(d.Header); err != nil {
 		return nil, err
 	}
-	to, valid := f.destination.Map(d.Subject)
-	if !valid {
-		return nil, errUnmapped
+	to, err := f.mapSubject(d.Subject)
+	if err != nil {
+		return nil, err
 	}
 	var outcome selector.Outcome
 	if c.selector != nil {
@@ -278,8 +323,15 @@ func (f *forwarder) refused(m *pendingCopy, err error) bool {
 		ack.Delay = config.Backoff[min(m.attempts, n)-1]
 	}
 	ack.Delay = max(ack.Delay, retryInterval)
-	// The engine has an update first, and would discard a message that is terminated without dead letters.
+	// After a failed update the engine may have other settings, and discard a message that is terminated.
 	mayLeave := c.deadLetters.Load() != nil && c.engine.Settings().DeadLetters && !m.staysInStream
+	if !mayLeave && errors.Is(err, errRefiltered) { // no retry can succeed, and it would keep its slot for ever
+		c.env.Log.Warn("A message stays in its stream and is not forwarded", "consumer", c.name, "sequence", m.seq,
+			"reason", err)
+		c.engine.GiveUp(m.seq)
+		f.copier.progress.advance(m.seq, c.env.Now())
+		return true
+	}
 	if mayLeave && m.attempts >= config.MaxDeliver {
 		ack.Kind = engine.Term
 		ack.Reason = err.Error()

@@ -36,6 +36,16 @@ type snapshotState struct {
 	// Held has the number of deliveries, usually 0, of each message that order per key holds back. Those are in Pending
 	// too, so that nats-server delivers them.
 	Held map[uint64]uint64 `json:"trellis_held,omitempty"`
+	// DeadLetters has the messages that wait to be stored as dead letters. Those are in Redelivered too, so that
+	// nats-server keeps them. It is nil if the consumer has no dead letters, or if an earlier release has written it.
+	DeadLetters map[uint64]snapshotDeadLetter `json:"trellis_dead_letters,omitzero"`
+	// FormerFilters is as in the engine's settings.
+	FormerFilters []string `json:"trellis_former_filters,omitempty"`
+}
+
+type snapshotDeadLetter struct {
+	Deliveries int  `json:"deliveries"`
+	Terminated bool `json:"terminated,omitempty"`
 }
 
 type snapshotPosition struct {
@@ -52,7 +62,8 @@ type snapshotPending struct {
 // Snapshot returns the visible consumers, sorted by name, as they would be if the stream ended at lastSeq.
 func (s *Set) Snapshot(lastSeq uint64) (all []Snapshot, err error) {
 	for _, c := range s.Visible() {
-		text, err := json.Marshal(&snapshotDocument{Config: *c.Config(), State: exportState(c.engine.Backup(lastSeq))})
+		state := exportState(c.engine.Backup(lastSeq), c.engine.Settings())
+		text, err := json.Marshal(&snapshotDocument{Config: *c.Config(), State: state})
 		if err != nil {
 			return nil, fmt.Errorf("consumer %q: %w", c.name, err)
 		}
@@ -107,6 +118,12 @@ func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 	defer admitted.Close()
 	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config, Author: authorOf(admitted)}
 	settings, state := s.engineSettings(&stored), importState(&d.State)
+	if forwards(config) {
+		settings.FormerFilters = d.State.FormerFilters
+	}
+	if settings.DeadLetters {
+		markDeadLetters(state.Unsettled, d.State.DeadLetters)
+	}
 	e, err := s.stream.Engine().RestoreConsumer(ctx, from.Name, settings, stored.encode(), state)
 	if err != nil {
 		return err
@@ -115,13 +132,33 @@ func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 	return nil
 }
 
-func exportState(b engine.ConsumerBackup) snapshotState {
+// markDeadLetters marks the messages that wait to be stored as dead letters. If the snapshot does not list them, these
+// are all that were given up, since a dead letter that is stored leaves the state.
+func markDeadLetters(unsettled []engine.UnackedMessage, listed map[uint64]snapshotDeadLetter) {
+	for i := range unsettled {
+		m := &unsettled[i]
+		letter, isListed := listed[m.Seq]
+		m.DeadLetter = m.GivenUp && (isListed || listed == nil)
+		if m.DeadLetter && isListed {
+			m.Terminated = letter.Terminated
+			m.Attempts = max(letter.Deliveries, 1)
+		}
+	}
+}
+
+func exportState(b engine.ConsumerBackup, settings engine.ConsumerSettings) snapshotState {
 	state := snapshotState{
 		Delivered: snapshotPosition(b.Delivered), AckFloor: snapshotPosition(b.Floor),
 		Pending: make(map[uint64]snapshotPending), Redelivered: make(map[uint64]uint64),
-		Held: make(map[uint64]uint64),
+		Held: make(map[uint64]uint64), FormerFilters: settings.FormerFilters,
+	}
+	if settings.DeadLetters {
+		state.DeadLetters = make(map[uint64]snapshotDeadLetter)
 	}
 	for _, m := range b.Unsettled {
+		if m.DeadLetter && settings.DeadLetters {
+			state.DeadLetters[m.Seq] = snapshotDeadLetter{m.Attempts, m.Terminated}
+		}
 		if !m.GivenUp {
 			state.Pending[m.Seq] = snapshotPending{m.Position, m.Given.UnixNano()}
 		}

@@ -43,7 +43,10 @@ func (c *Consumer) subscriptions() (all []subscription) {
 
 // start subscribes and begins to deliver.
 func (c *Consumer) start() error {
-	c.post(func() { c.unstarted = false })
+	c.post(func() {
+		c.unstarted = false
+		c.deadLetters.Load().resume()
+	})
 	if err := c.subscribe(); err != nil {
 		return err
 	}

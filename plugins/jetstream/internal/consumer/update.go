@@ -91,9 +91,10 @@ func (c *Consumer) reconfigure(
 	return committed, nil
 }
 
-// nextSettings returns the engine's settings for an update.
+// nextSettings returns the engine's settings for an update. It runs on the consumer's goroutine.
 func (c *Consumer) nextSettings(stored *storedConfig) engine.ConsumerSettings {
 	settings := c.set.engineSettings(stored)
+	settings.FormerFilters = c.formerFilters(&stored.Config)
 	if c.keptUntil.Load() != 0 {
 		settings.KeptUntil = c.engine.Settings().KeptUntil
 	}
