@@ -44,10 +44,14 @@ func (r *request) snapshotStream(response *api.SnapshotResponse) error {
 
 // takeSnapshot fixes the last sequence and the consumer states of a snapshot.
 func (s *stream) takeSnapshot(ctx context.Context, withConsumers bool) (taken *snapshot.Snapshot, err error) {
+	config := s.Config()
+	subjects := snapshot.CountSubjects(s.engine, config)
 	if err := s.engine.Barrier(ctx); err != nil {
 		return nil, err
 	}
-	taken = &snapshot.Snapshot{Stream: s.engine, State: s.state()}
+	taken = &snapshot.Snapshot{
+		Stream: s.engine, State: s.state(), Subjects: subjects, HasUpstreams: len(config.Origins()) > 0,
+	}
 	if withConsumers {
 		if taken.Consumers, err = s.consumers.Snapshot(taken.State.LastSeq); err != nil {
 			return nil, err

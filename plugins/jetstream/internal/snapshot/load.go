@@ -28,7 +28,7 @@ type Target struct {
 	Config     *api.StreamConfig
 	MaxPayload int // of the server, in bytes
 	// FromOperator is set for an archive of the server's operator, whose messages a stream has held before. They may
-	// exceed a max_msg_size that was lowered since, and max_payload by the headers that a server has added.
+	// exceed a max_msg_size that was lowered since, and max_payload by their headers.
 	FromOperator bool
 	// Admit checks the storage limits of the account and the server for a message of size bytes. held is what the new
 	// stream holds already, which counts nowhere yet.
@@ -163,23 +163,37 @@ func (l *loader) create(firstSeq uint64, created time.Time) (err error) {
 	return err
 }
 
-// addedHeaderBytes allows for the headers that a server adds to a message of the largest size, as a source does.
-const addedHeaderBytes = 4 << 10
+// maxAddedBytes bounds what servers add to a message. It is the largest header block that a stream stores.
+const maxAddedBytes = 65535
 
-// maxSize returns the most bytes that a message with a header of some size may have.
-func (t *Target) maxSize(headerSize int) int {
+// maxSize returns the most bytes that a message with a header block may have.
+func (t *Target) maxSize(block []byte) int {
 	switch {
 	case t.FromOperator:
-		return t.MaxPayload + min(headerSize, addedHeaderBytes)
+		return t.MaxPayload + min(len(block), maxAddedBytes)
 	case t.Config.MaxMsgSize > 0:
-		return min(t.MaxPayload, int(t.Config.MaxMsgSize))
+		return min(t.MaxPayload, int(t.Config.MaxMsgSize)) + addedBytes(block)
 	}
-	return t.MaxPayload
+	return t.MaxPayload + addedBytes(block)
+}
+
+// addedBytes returns how much of a header block servers may have added after the message had passed max_payload, as
+// they do for a dead letter, a forward, a source or a republished message.
+func addedBytes(block []byte) (size int) {
+	for name, value := range header.Fields(block) {
+		if header.HasPrefix(name, "Nats-", "Nmqtt-", "Trellis-") {
+			size += len(name) + len(": ") + len(value) + len("\r\n")
+		}
+	}
+	if size == 0 {
+		return 0
+	}
+	return min(size+len("NATS/1.0\r\n\r\n"), maxAddedBytes) // the message may have had no header block
 }
 
 func (l *loader) addMessage(item *archive.Item) error {
 	config, size := l.target.Config, len(item.Header)+len(item.Payload)
-	if limit := l.target.maxSize(len(item.Header)); size > limit {
+	if limit := l.target.maxSize(item.Header); size > limit {
 		return fmt.Errorf("message %d has %d bytes, more than %d (max_payload or the stream's max_msg_size)",
 			item.Seq, size, limit)
 	}

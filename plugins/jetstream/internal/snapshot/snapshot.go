@@ -29,10 +29,15 @@ func (p Progress) report(messages int) {
 }
 
 // Snapshot is a stream up to State.LastSeq. The stream keeps running, and messages are read only when they are written.
+// If newer messages replace some of them meanwhile, the archive goes on beyond State.LastSeq; see replaced.go.
 type Snapshot struct {
 	Stream    *engine.Stream
 	State     api.StreamState // State.Consumers must be len(Consumers)
 	Consumers []consumer.Snapshot
+	// Subjects is the result of [CountSubjects] before State was read. Write consumes it.
+	Subjects map[string]uint64
+	// HasUpstreams says that the stream has a mirror or sources.
+	HasUpstreams bool
 }
 
 // Write writes the archive.
@@ -50,35 +55,63 @@ func (s *Snapshot) Write(ctx context.Context, to io.Writer, progress Progress) e
 			return err
 		}
 	}
-	if err := s.writeMessages(ctx, w, progress); err != nil {
+	out := &messageWriter{stream: s.Stream, to: w, progress: progress, next: 1}
+	if err := s.writeMessages(ctx, out); err != nil {
+		return err
+	}
+	if err := s.writeReplacements(ctx, out); err != nil {
 		return err
 	}
 	return w.Close()
 }
 
-func (s *Snapshot) writeMessages(ctx context.Context, w *archive.Writer, progress Progress) error {
-	var page storage.Frame
-	q := &engine.Lookup{Select: engine.From, Seq: 1, Messages: pageMessages, Bytes: pageBytes}
-	for q.Seq <= s.State.LastSeq {
-		if _, err := s.Stream.Get(ctx, q, &page); errors.Is(err, engine.ErrNotFound) {
-			return nil
-		} else if err != nil {
+func (s *Snapshot) writeMessages(ctx context.Context, out *messageWriter) error {
+	for out.next <= s.State.LastSeq {
+		more, err := out.writePage(ctx, s.State.LastSeq, func(subject []byte) bool {
+			s.noteWritten(subject)
+			return true
+		})
+		if !more || err != nil {
 			return err
 		}
-		for i := range page.Records {
-			m := &page.Records[i]
-			if m.Seq > s.State.LastSeq {
-				return nil
-			}
-			item := archive.Item{
-				Name: string(m.Subject), Seq: m.Seq, Time: m.Time, Header: m.Header, Payload: m.Payload,
-			}
-			if err := w.Message(&item); err != nil {
-				return err
-			}
-			q.Seq = m.Seq + 1
-		}
-		progress.report(len(page.Records))
 	}
 	return nil
+}
+
+// messageWriter copies the messages of a stream to an archive, in order.
+type messageWriter struct {
+	stream   *engine.Stream
+	to       *archive.Writer
+	progress Progress
+	next     uint64 // the lowest sequence that it has not passed
+	page     storage.Frame
+}
+
+// writePage reads the next page up to the sequence last, and writes the messages that wanted accepts. It reports
+// whether there may be more up to last.
+func (w *messageWriter) writePage(ctx context.Context, last uint64, wanted func(subject []byte) bool) (bool, error) {
+	q := &engine.Lookup{Select: engine.From, Seq: w.next, Messages: pageMessages, Bytes: pageBytes}
+	_, err := w.stream.Get(ctx, q, &w.page)
+	if errors.Is(err, engine.ErrNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	for i := range w.page.Records {
+		m := &w.page.Records[i]
+		if m.Seq > last {
+			return false, nil
+		}
+		w.next = m.Seq + 1
+		if !wanted(m.Subject) {
+			continue
+		}
+		item := archive.Item{Name: string(m.Subject), Seq: m.Seq, Time: m.Time, Header: m.Header, Payload: m.Payload}
+		if err := w.to.Message(&item); err != nil {
+			return false, err
+		}
+	}
+	w.progress.report(len(w.page.Records))
+	return true, nil
 }
