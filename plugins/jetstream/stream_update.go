@@ -31,7 +31,9 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 	} else if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {
 		return err
 	}
-	err = s.commitConfig(ctx, &nextConfig{compiled, document}, settings)
+	err = s.upstreams.Replace(ctx, c, func() error {
+		return s.commitConfig(ctx, &nextConfig{compiled, document}, settings)
+	})
 	if missing, ok := errors.AsType[*streamhost.NoStoreError](err); ok {
 		return api.ErrStreamUpdate.With(missing)
 	}

@@ -9,4 +9,6 @@
 // at or below the offset that is later than all copied ones was never copied. So a session starts by time, which needs
 // no other request than that for the consumer, and compares only timestamps of the upstream. A source copies such
 // messages. A mirror cannot, and stops.
+//
+// An update that changes the filters of a source replaces its worker and its consumer; see predecessor.go.
 package mirror

@@ -8,6 +8,7 @@ import (
 // monitorSession checks an open session at every heartbeat interval, and returns why it has ended.
 func (w *worker) monitorSession(ctx context.Context, s *session) error {
 	for {
+		w.releasePredecessors(ctx, s)
 		tick, release := w.env.Clock.After(heartbeatInterval)
 		select {
 		case <-ctx.Done():

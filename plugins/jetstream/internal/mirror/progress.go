@@ -47,6 +47,12 @@ func (p *progress) reset(at position, identity string) {
 	p.stored, p.known, p.identity = at, true, identity
 }
 
+func (p *progress) upstreamIdentity() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.identity
+}
+
 func (p *progress) setIdentity(identity string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -117,7 +117,8 @@ func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata
 		return
 	}
 	s.consumerSeq, s.streamSeq = at.ConsumerSeq, at.StreamSeq
-	if w.scanned.Load().covers(delivered.seq, delivered.time) || !w.progress.begin(delivered) {
+	isCopied := w.scanned.Load().covers(delivered.seq, delivered.time) || w.copiedByPredecessor(s, m.Subject, delivered)
+	if isCopied || !w.progress.begin(delivered) {
 		w.lag.Store(at.Pending)
 		return
 	}

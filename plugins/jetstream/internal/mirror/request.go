@@ -26,9 +26,13 @@ func (w *worker) apiSubject(endpoint string) []byte {
 // deleteConsumer asks the upstream to delete a consumer, and does not wait for the result. The request has a reply
 // subject all the same: without one, a hub does not pass it from a leaf node to an API that it renames.
 func (w *worker) deleteConsumer(name string) {
-	w.send(broker.Outgoing{
-		Subject: w.apiSubject("CONSUMER.DELETE." + w.upstream.Name + "." + name),
-		Reply:   []byte(wire.InboxPrefix + wire.RandomName()),
+	w.requestDeletion(name, wire.InboxPrefix+wire.RandomName())
+}
+
+// requestDeletion reports whether the request has reached a subscriber.
+func (w *worker) requestDeletion(name, reply string) bool {
+	return w.send(broker.Outgoing{
+		Subject: w.apiSubject("CONSUMER.DELETE." + w.upstream.Name + "." + name), Reply: []byte(reply),
 	})
 }
 

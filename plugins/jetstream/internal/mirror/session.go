@@ -137,12 +137,26 @@ func (w *worker) openSession(ctx context.Context, s *session) error {
 }
 
 // closeSession unsubscribes and deletes an ephemeral consumer, which would otherwise linger until it is inactive.
-func (w *worker) closeSession(s *session) {
+// reason is why the session has ended.
+func (w *worker) closeSession(s *session, reason error) {
 	s.ended.Store(true)
 	w.service.Unsubscribe(w.env.Account, s.deliver, "")
 	w.service.Unsubscribe(w.env.Account, s.reply, "")
+	w.deleteLingering()
 	if s.consumer != "" && w.ownsConsumer() && !w.durable.Load() {
-		w.deleteConsumer(s.consumer)
+		w.lingering = s.consumer
+	}
+	// While the stream rejects a message, the consumer stays until the next session has one. If the upstream changes to
+	// interest retention meanwhile, that is how it knows of a stream in another account or domain.
+	if reason != errRejected {
+		w.deleteLingering()
+	}
+}
+
+func (w *worker) deleteLingering() {
+	if w.lingering != "" {
+		w.deleteConsumer(w.lingering)
+		w.lingering = ""
 	}
 }
 
@@ -158,10 +172,7 @@ func (w *worker) requestConsumer(ctx context.Context, s *session) (*api.Consumer
 		w.durable.Store(wasDurable)
 		return nil, w.unreachable()
 	}
-	r, err := w.awaitResponse(ctx, s, createTimeout)
-	if err != nil && context.Cause(ctx) == errRemoved { // the request to delete the consumer must not overtake this one
-		r, err = w.awaitResponse(context.WithoutCancel(ctx), s, removeTimeout)
-	}
+	r, err := w.awaitOutcome(ctx, s, createTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -187,12 +198,23 @@ func (w *worker) requestConsumer(ctx context.Context, s *session) (*api.Consumer
 	}
 	w.missed.update(s, r.header)
 	s.consumer = result.ConsumerInfo.Name
+	w.hasConsumer.Store(true)
 	w.durable.Store(w.ownsConsumer() && result.ConsumerInfo.Config.Durable != "")
 	if identity, ok := header.Lookup(r.header, wire.HeaderStreamIdentity); ok {
 		s.identity = string(identity)
 		w.progress.setIdentity(s.identity)
 	}
 	return result.ConsumerInfo, nil
+}
+
+// awaitOutcome is awaitResponse, but goes on waiting for a moment if the worker is removed. The next request about the
+// consumer must not overtake this one.
+func (w *worker) awaitOutcome(ctx context.Context, s *session, timeout time.Duration) (response, error) {
+	r, err := w.awaitResponse(ctx, s, timeout)
+	if err != nil && context.Cause(ctx) == errRemoved {
+		return w.awaitResponse(context.WithoutCancel(ctx), s, removeTimeout)
+	}
+	return r, err
 }
 
 func (w *worker) awaitResponse(ctx context.Context, s *session, timeout time.Duration) (response, error) {

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -26,6 +27,9 @@ type Set struct {
 	env    *env.Stream
 	stream Stream
 
+	// configured is the list of workers after the last Configure. Workers read it, for whom Configure may be waiting.
+	configured atomic.Pointer[[]*worker]
+
 	mu      sync.Mutex
 	workers []*worker
 	// resuming is set until the first Configure of a stream that existed before. Its upstreams may still have durable
@@ -44,7 +48,9 @@ func (s *Set) Configure(c *api.StreamConfig) error {
 	defer s.mu.Unlock()
 	var next []*worker
 	for _, upstream := range c.Origins() {
-		i := slices.IndexFunc(s.workers, func(w *worker) bool { return reflect.DeepEqual(w.upstream, upstream) })
+		i := slices.IndexFunc(s.workers, func(w *worker) bool {
+			return !w.replaced && w.isMirror == (upstream == c.Mirror) && reflect.DeepEqual(w.upstream, upstream)
+		})
 		if i >= 0 {
 			next = append(next, s.workers[i])
 			s.workers = slices.Delete(s.workers, i, i+1)
@@ -61,9 +67,10 @@ func (s *Set) Configure(c *api.StreamConfig) error {
 		w.remove(next)
 	}
 	s.workers, s.resuming = next, false
+	s.configured.Store(new(slices.Clone(next)))
 	var offsets []string
 	for _, w := range next {
-		offsets = append(offsets, w.offsetName, w.offsetName+importedSuffix)
+		offsets = append(offsets, w.offsetName, w.offsetName+importedSuffix, w.offsetName+predecessorsSuffix)
 		if w.isMirror {
 			offsets = append(offsets, mirrorOffset)
 		}

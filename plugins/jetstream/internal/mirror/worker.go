@@ -51,6 +51,7 @@ var (
 
 // worker copies one upstream. Its run goroutine opens sessions, and its service goroutine receives the messages.
 type worker struct {
+	set      *Set
 	env      *env.Stream
 	stream   Stream
 	upstream *api.StreamSource
@@ -58,6 +59,7 @@ type worker struct {
 	service  *broker.Service
 	cancel   context.CancelCauseFunc
 	done     chan struct{} // closed when run returns
+	replaced bool          // [Set.Replace] has stopped it, and others look after its consumer. Guarded by Set.mu
 
 	filters    []filter
 	label      string // identifies the upstream in the source header
@@ -66,6 +68,10 @@ type worker struct {
 
 	// importedConsumer is the name that nats-server gave the consumer, or empty. It is nil until the first session.
 	importedConsumer atomic.Pointer[string]
+
+	// predecessors is nil until the first session. The list is replaced, never modified.
+	predecessors atomic.Pointer[[]predecessor]
+	hasConsumer  atomic.Bool // the upstream has confirmed its consumer at least once
 
 	session  atomic.Pointer[session] // the latest one; nil before the first
 	progress progress
@@ -88,13 +94,19 @@ type worker struct {
 	locationBuf []byte        // scratch space for the value of the source header
 	rejectedTo  position      // of the last message that an ingest transform has rejected
 
+	// Owned by the run goroutine.
+	lingering string // the ephemeral consumer of the last session, if that is not deleted yet
+	releaseAt int64  // earliest time of the next attempt to delete the consumers of predecessors
+
 	directGets   *directget.Service // for the upstream's name; nil if not serving. Owned by the run goroutine
 	servesDirect atomic.Bool        // directGets is not nil
 }
 
 // startWorker requires s.mu.
 func (s *Set) startWorker(upstream *api.StreamSource, isMirror bool) (*worker, error) {
-	w := &worker{env: s.env, stream: s.stream, upstream: upstream, isMirror: isMirror, done: make(chan struct{})}
+	w := &worker{
+		set: s, env: s.env, stream: s.stream, upstream: upstream, isMirror: isMirror, done: make(chan struct{}),
+	}
 	var err error
 	if w.filters, err = compileFilters(upstream); err != nil {
 		return nil, err
@@ -130,29 +142,41 @@ func (w *worker) close() {
 	<-w.done
 }
 
-// remove stops the worker for good. It deletes its durable consumer, which would retain messages on the upstream,
-// unless one of the successors uses the same one.
+// remove stops the worker for good. It deletes its durable consumer and those of its predecessors, which would retain
+// messages on the upstream, unless one of the successors continues it.
 func (w *worker) remove(successors []*worker) {
 	w.cancel(errRemoved)
 	<-w.done
 	defer w.service.Close()
-	if !w.durable.Load() {
-		return
-	}
 	for _, next := range successors {
 		sameSource := next.offsetName == w.offsetName && next.isMirror == w.isMirror
-		if next.ownsConsumer() && (sameSource || next.consumerName() == w.consumerName()) {
+		sameConsumer := next.ownsConsumer() && sameUpstream(next.upstream, w.upstream) &&
+			(sameSource || next.consumerName() == w.consumerName())
+		if sameConsumer && w.durable.Load() {
 			next.durable.Store(true)
+		}
+		if sameSource {
 			return
 		}
 	}
-	w.deleteConsumer(w.consumerName())
+	if w.replaced {
+		return
+	}
+	if w.ownsConsumer() { // even after an ephemeral one: a new retention of the upstream may have added a durable one
+		w.deleteConsumer(w.consumerName())
+	}
+	for _, p := range w.knownPredecessors() {
+		if p.Consumer != "" {
+			w.deleteConsumer(p.Consumer)
+		}
+	}
 }
 
 // run runs one session after another, with a growing delay after failures, until the context ends.
 func (w *worker) run(ctx context.Context) {
 	defer close(w.done)
 	defer w.serveDirectGets(false)
+	defer w.deleteLingering()
 	failures := 0
 	var err error
 	for delay := firstAttemptDelay; w.awaitRetry(ctx, delay); {
@@ -185,13 +209,16 @@ func (w *worker) run(ctx context.Context) {
 }
 
 // runSession opens a session and monitors it. It returns why the session ended, which the next call gets as previous.
-func (w *worker) runSession(ctx context.Context, previous error) error {
+func (w *worker) runSession(ctx context.Context, previous error) (err error) {
 	// Messages of the previous session may still be stored or rejected, and so move the offset.
 	if err := w.progress.drain(ctx); err != nil {
 		return err
 	}
 	// A stream from nats-server or another account keeps its upstream consumer, whose name the session must ask for.
 	if err := w.loadImportedConsumer(ctx); err != nil {
+		return err
+	}
+	if err := w.loadPredecessors(ctx); err != nil {
 		return err
 	}
 	offset, err := w.loadOffset(ctx)
@@ -205,10 +232,11 @@ func (w *worker) runSession(ctx context.Context, previous error) error {
 	}
 
 	s := w.newSession(offset, w.startsByTime(offset, previous))
-	defer w.closeSession(s)
+	defer func() { w.closeSession(s, err) }()
 	if err := w.openSession(ctx, s); err != nil {
 		return err
 	}
+	w.deleteLingering()
 	if previous == errTimeNotFound { // this session has started by sequence instead
 		w.env.Log.Warn("Copying continues without a check for sequences that the upstream uses again",
 			"upstream", w.upstream.Name, "reason", previous)

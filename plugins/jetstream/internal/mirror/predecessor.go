@@ -1,0 +1,177 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// A source with other filters is a new source. It gets a new consumer, and starts at the upstream's beginning, where
+// messages may wait that only the new filters select. With interest or work queue retention, that needs two more steps:
+//
+//   - The old consumer is all that retains the waiting messages. It is deleted once the new ones exist.
+//   - The upstream may still have messages that the old source has copied. The new one leaves them out.
+//
+// So each source has a list of its predecessors. The list is stored before the update, as the identity of an additional
+// source offset, and so survives a restart and a change of leader.
+
+// predecessorsSuffix is appended to a source's offset name for that entry.
+const predecessorsSuffix = " predecessors"
+
+// maxPredecessors is how many a source remembers, apart from those whose consumers are not deleted yet.
+const maxPredecessors = 16
+
+// predecessor is a former mirror or source of the same upstream.
+type predecessor struct {
+	// Consumer is the name of its durable consumer, if it may have one. It is empty once that is deleted.
+	Consumer string `json:"consumer,omitempty"`
+	// Copied is nil if the source has run beside this predecessor, and so makes copies of its own.
+	Copied *copiedRange `json:"copied,omitempty"`
+}
+
+// copiedRange describes the messages that a predecessor has copied. Its times are the upstream's, in Unix ns.
+type copiedRange struct {
+	Filters   []string `json:"filters"`
+	Identity  string   `json:"identity"`
+	FirstSeq  uint64   `json:"first_seq"`
+	LastSeq   uint64   `json:"last_seq"`
+	FirstTime int64    `json:"first_time"`
+	LastTime  int64    `json:"last_time"`
+}
+
+func (r *copiedRange) contains(identity string, name []byte, at position) bool {
+	if r == nil || identity != r.Identity || at.seq < r.FirstSeq || at.seq > r.LastSeq {
+		return false
+	}
+	if at.time < r.FirstTime || at.time > r.LastTime { // before its start, or under a sequence that is used again
+		return false
+	}
+	return slices.ContainsFunc(r.Filters, func(filter string) bool { return subject.Matches(filter, name) })
+}
+
+// copiedByPredecessor reports whether the stream has a delivered message from a former source. With limits retention,
+// a new source copies everything again, as in nats-server.
+func (w *worker) copiedByPredecessor(s *session, name []byte, at position) bool {
+	return w.durable.Load() && slices.ContainsFunc(w.knownPredecessors(), func(p predecessor) bool {
+		return p.Copied.contains(s.identity, name, at)
+	})
+}
+
+func (w *worker) knownPredecessors() []predecessor {
+	if list := w.predecessors.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// loadPredecessors reads the worker's list, once.
+func (w *worker) loadPredecessors(ctx context.Context) error {
+	if w.predecessors.Load() != nil {
+		return nil
+	}
+	entry, err := w.stream.Engine().SourceOffset(ctx, w.offsetName+predecessorsSuffix)
+	if err != nil {
+		return err
+	}
+	var list []predecessor
+	if entry.Seq > 0 {
+		if err := json.Unmarshal([]byte(entry.Identity), &list); err != nil {
+			return err
+		}
+	}
+	w.predecessors.Store(&list)
+	return nil
+}
+
+// predecessorsEntry returns the source offset that stores a list, or deletes it if it is empty.
+func predecessorsEntry(offsetName string, list []predecessor) engine.SourceOffset {
+	entry := engine.SourceOffset{Name: offsetName + predecessorsSuffix}
+	if len(list) > 0 {
+		entry.Identity = string(wire.MustMarshal(list))
+		entry.Seq = 1
+	}
+	return entry
+}
+
+// sameUpstream reports whether two mirrors or sources copy from the same stream.
+func sameUpstream(a, b *api.StreamSource) bool {
+	prefix := func(u *api.StreamSource) string {
+		if u.External == nil {
+			return ""
+		}
+		return u.External.APIPrefix
+	}
+	return a.Name == b.Name && prefix(a) == prefix(b)
+}
+
+// releasePredecessors deletes the consumers of the predecessors, once every worker of the upstream has its own. It runs
+// on the run goroutine, during a session.
+func (w *worker) releasePredecessors(ctx context.Context, s *session) {
+	hasConsumer := func(p predecessor) bool { return p.Consumer != "" }
+	if !slices.ContainsFunc(w.knownPredecessors(), hasConsumer) || w.env.Now() < w.releaseAt {
+		return
+	}
+	inUse, complete := w.consumersOfUpstream()
+	if !complete {
+		return
+	}
+	var rest []predecessor
+	for _, p := range w.knownPredecessors() {
+		isOwned := hasConsumer(p) && !slices.Contains(inUse, p.Consumer) // a source with the same filters continues it
+		if isOwned && !w.deleteAndConfirm(ctx, s, p.Consumer) {
+			w.releaseAt = w.env.Now() + int64(maxRetryDelay)
+			return
+		}
+		if p.Copied != nil {
+			rest = append(rest, predecessor{Copied: p.Copied})
+		}
+	}
+	rest = rest[max(len(rest)-maxPredecessors, 0):]
+	w.predecessors.Store(&rest)
+	// After a failure, the next start repeats the deletions.
+	_ = w.stream.Engine().SetSourceOffsets(ctx, []engine.SourceOffset{predecessorsEntry(w.offsetName, rest)})
+}
+
+// consumersOfUpstream returns the names of the consumers that the stream's workers have on the upstream of this one,
+// and whether each of them has one.
+func (w *worker) consumersOfUpstream() (names []string, complete bool) {
+	workers := w.set.configured.Load()
+	if workers == nil || !slices.Contains(*workers, w) { // Configure has not ended
+		return nil, false
+	}
+	for _, other := range *workers {
+		switch {
+		case !sameUpstream(other.upstream, w.upstream):
+		case !other.hasConsumer.Load():
+			return nil, false
+		case other.ownsConsumer():
+			names = append(names, other.consumerName())
+		default:
+			names = append(names, other.upstream.Consumer.Name)
+		}
+	}
+	return names, true
+}
+
+// deleteAndConfirm reports whether the upstream has confirmed that a consumer is gone.
+func (w *worker) deleteAndConfirm(ctx context.Context, s *session, name string) bool {
+	select {
+	case <-s.responses: // to an earlier attempt
+	default:
+	}
+	if ctx.Err() != nil || !w.requestDeletion(name, s.reply) {
+		return false
+	}
+	r, err := w.awaitOutcome(ctx, s, createTimeout)
+	var result api.SuccessResponse
+	if err != nil || json.Unmarshal(r.body, &result) != nil {
+		return false
+	}
+	return result.Error == nil || errors.Is(result.Error, api.ErrConsumerNotFound)
+}

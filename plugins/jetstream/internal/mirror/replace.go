@@ -1,0 +1,163 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// Replace runs commit, which stores the configuration next. If that replaces sources by others of the same upstream,
+// Replace first stops them, and stores them as the predecessors of the others. The caller calls [Set.Configure] after a
+// success.
+func (s *Set) Replace(ctx context.Context, next *api.StreamConfig, commit func() error) error {
+	stopped, err := s.handOver(ctx, next)
+	if err == nil {
+		err = commit()
+	}
+	if err != nil && stopped {
+		return errors.Join(err, s.Configure(s.stream.Config()))
+	}
+	return err
+}
+
+// successor is a source of the next configuration.
+type successor struct {
+	upstream   *api.StreamSource
+	offsetName string
+}
+
+func (n successor) continues(w *worker) bool { return !w.isMirror && w.offsetName == n.offsetName }
+
+// handOver reports whether it has stopped any workers.
+func (s *Set) handOver(ctx context.Context, next *api.StreamConfig) (stopped bool, err error) {
+	var successors []successor
+	for _, u := range next.Sources {
+		filters, err := compileFilters(u)
+		if err != nil {
+			return false, err
+		}
+		successors = append(successors, successor{u, sourceLabel(u) + " " + sourceRules(filters)})
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var entries []engine.SourceOffset
+	for _, w := range s.workers {
+		sharesUpstream := func(n successor) bool { return sameUpstream(n.upstream, w.upstream) }
+		if w.replaced || isContinued(w, successors) || !slices.ContainsFunc(successors, sharesUpstream) {
+			continue
+		}
+		stopped = true
+		group, err := s.stopUpstream(ctx, w.upstream)
+		if err != nil {
+			return true, err
+		}
+		left, err := predecessorsIn(ctx, group, successors)
+		if err != nil {
+			return true, err
+		}
+		for _, n := range successors {
+			if sharesUpstream(n) {
+				entries = append(entries, predecessorsEntry(n.offsetName, n.inherit(left, group)))
+			}
+		}
+	}
+	if !stopped {
+		return false, nil
+	}
+	return true, s.stream.Engine().SetSourceOffsets(ctx, entries)
+}
+
+func isContinued(w *worker, successors []successor) bool {
+	return slices.ContainsFunc(successors, func(n successor) bool { return n.continues(w) })
+}
+
+// stopUpstream stops all workers of an upstream, and returns them. Those that stay start again with their new lists.
+// It requires s.mu.
+func (s *Set) stopUpstream(ctx context.Context, upstream *api.StreamSource) (group []*worker, err error) {
+	for _, w := range s.workers {
+		if !sameUpstream(w.upstream, upstream) {
+			continue
+		}
+		w.replaced = true
+		w.cancel(errRemoved)
+		<-w.done
+		w.service.Close()
+		if err := cmp.Or(w.loadImportedConsumer(ctx), w.loadPredecessors(ctx)); err != nil {
+			return nil, err
+		}
+		group = append(group, w)
+	}
+	return group, nil
+}
+
+// predecessorsIn returns the stopped workers that no successor continues, each after its own predecessors.
+func predecessorsIn(ctx context.Context, group []*worker, successors []successor) (all []predecessor, err error) {
+	for _, w := range group {
+		if isContinued(w, successors) {
+			continue
+		}
+		p := predecessor{}
+		if w.ownsConsumer() {
+			p.Consumer = w.consumerName()
+		}
+		p.Copied, err = w.copiedRange(ctx)
+		if err != nil {
+			return nil, err
+		}
+		all = append(append(all, w.knownPredecessors()...), p)
+	}
+	return all, nil
+}
+
+// inherit returns the list of a successor, given the predecessors that leave a group of workers.
+func (n successor) inherit(left []predecessor, group []*worker) []predecessor {
+	i := slices.IndexFunc(group, n.continues)
+	if i < 0 {
+		return left
+	}
+	list := slices.Clone(group[i].knownPredecessors())
+	for _, p := range left {
+		if p.Consumer != "" {
+			list = append(list, predecessor{Consumer: p.Consumer})
+		}
+	}
+	return list
+}
+
+// copiedRange returns what a stopped worker has copied, or nil if that is nothing or unknown.
+func (w *worker) copiedRange(ctx context.Context) (*copiedRange, error) {
+	if !w.ownsConsumer() { // the filters and the start of its consumer are unknown
+		return nil, nil
+	}
+	stored, err := w.stream.Engine().SourceOffset(ctx, w.offsetName) // waits for the messages in flight
+	if err != nil {
+		return nil, err
+	}
+	last, err := w.loadOffset(ctx)
+	if errors.Is(err, engine.ErrUnreadable) { // the successor may then repeat messages, but skips none
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	r := &copiedRange{Identity: w.progress.upstreamIdentity(), FirstSeq: w.upstream.StartSeq}
+	if !w.isMirror && stored.Identity == r.Identity {
+		last = last.advance(position{stored.Seq, stored.Time})
+	}
+	if last.seq == 0 {
+		return nil, nil
+	}
+	r.LastSeq = last.seq
+	r.LastTime = cmp.Or(last.time, w.env.ToWall(w.env.Now()))
+	if start := w.upstream.StartTime; start != nil {
+		r.FirstTime = start.UnixNano()
+	}
+	for _, f := range w.filters {
+		r.Filters = append(r.Filters, f.source)
+	}
+	return r, nil
+}
