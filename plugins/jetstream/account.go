@@ -109,6 +109,23 @@ func (a *account) streamConfig(name string) *api.StreamConfig {
 	return s.Config()
 }
 
+// streamConfigs returns the readable configurations of all streams of the account, on any server.
+func (a *account) streamConfigs() (all []*api.StreamConfig) {
+	c := a.js.cluster
+	if c == nil {
+		for _, s := range a.sortedStreams() {
+			all = append(all, s.Config())
+		}
+		return all
+	}
+	for _, assignment := range c.Meta.List(a.name) {
+		if config, err := c.configOf(assignment); err == nil {
+			all = append(all, config)
+		}
+	}
+	return all
+}
+
 // offlineReasons maps the name of each offline stream to the reason. It returns nil if there are none.
 func (a *account) offlineReasons() map[string]string {
 	a.mu.RLock()

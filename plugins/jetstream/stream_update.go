@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 )
 
 // update applies a resolved configuration and stores it as document. The caller holds account.changeMu, or in a cluster
@@ -32,7 +33,11 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 		return err
 	}
 	err = s.upstreams.Replace(ctx, c, func() error {
-		return s.commitConfig(ctx, &nextConfig{compiled, document}, settings)
+		commit := func() error { return s.commitConfig(ctx, &nextConfig{compiled, document}, settings) }
+		if c.Retention == old.Retention || s.migration.closed.Load() {
+			return commit()
+		}
+		return s.consumers.ChangeRetention(ctx, c, s.followerRequests(), commit)
 	})
 	if missing, ok := errors.AsType[*streamhost.NoStoreError](err); ok {
 		return api.ErrStreamUpdate.With(missing)
@@ -43,6 +48,22 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 	s.account.reindex(s, old)
 	s.recallHeaders(old, c)
 	return s.start()
+}
+
+// followerRequests returns the consumers that the mirrors and sources in the stream's account ask it for.
+func (s *stream) followerRequests() (requests []*api.ConsumerConfig) {
+	for _, c := range s.account.streamConfigs() {
+		for _, u := range c.Origins() {
+			if u.Name != s.Name || u.External != nil && u.External.APIPrefix != "" || u.Consumer != nil {
+				continue
+			}
+			request, err := mirror.RequestedConsumer(s.js.env.ForStream(s.Account, c.Name), u, u == c.Mirror)
+			if err == nil { // otherwise the follower cannot make it either
+				requests = append(requests, request)
+			}
+		}
+	}
+	return requests
 }
 
 // nextConfig is the configuration of an update, with the document that the engine stores for it.

@@ -44,6 +44,8 @@ type Consumer struct {
 	activeAt   atomic.Int64                       // last request, ack or update by a client
 	ackedAt    atomic.Int64                       // last effective ack; 0 if none
 	keptUntil  atomic.Int64                       // a migrated consumer waits until then for its first client
+	// confirmedTo is the last stream sequence that a flow control response has named; 0 if none has.
+	confirmedTo atomic.Uint64
 	// awaitsAcks is set while ack waits may be all that keeps the consumer from being deleted as inactive.
 	awaitsAcks atomic.Bool
 

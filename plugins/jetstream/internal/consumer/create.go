@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/panics"
@@ -49,58 +48,6 @@ func (s *Set) Create(ctx context.Context, request *api.ConsumerCreateRequest, by
 		return s.createForSource(ctx, r)
 	}
 	return s.createOrUpdate(ctx, r)
-}
-
-// createForSource creates the consumer through which a mirror or source copies this stream.
-//
-// With limits retention, each attempt gets a direct consumer of its own. With interest or work queue retention that
-// would lose messages between attempts, so the consumer is durable and acknowledges by flow control. A repeated request
-// rewinds it to its ack floor.
-func (s *Set) createForSource(ctx context.Context, r *createRequest) (Created, error) {
-	c := &r.Config
-	if stream := s.stream.Config(); stream.Retention == api.LimitsRetention {
-		c.Name += "-" + wire.RandomName()
-		if limit := stream.ConsumerLimits.InactiveThreshold; limit > 0 {
-			c.InactiveThreshold = min(c.InactiveThreshold, limit)
-		}
-		return s.createOrUpdate(ctx, r)
-	}
-	makeDurable(c)
-	existing, err := s.Get(c.Name)
-	if err != nil {
-		created, err := s.createOrUpdate(ctx, r)
-		if err == nil {
-			err = s.deleteSuperseded(ctx, c)
-		}
-		return created, err
-	}
-	old := existing.Config()
-	c.DeliverPolicy, c.StartSequence, c.StartTime = old.DeliverPolicy, old.StartSequence, old.StartTime
-	result, err := s.createOrUpdate(ctx, r)
-	if err != nil {
-		return result, err
-	}
-	result.Unchanged = false
-	result.Info, err = existing.Reset(ctx, 0)
-	return result, err
-}
-
-// makeDurable turns the consumer that a mirror or source requests into one that acknowledges by flow control.
-func makeDurable(c *api.ConsumerConfig) {
-	c.Direct, c.Durable, c.AckPolicy = false, c.Name, api.AckFlowControl
-	c.AckWait, c.MaxDeliver, c.InactiveThreshold = 0, 0, 0
-}
-
-// deleteSuperseded deletes the consumer that a source had under nats-server, which a backup restores with the upstream.
-// The source now uses c, so the old one would retain messages for ever.
-func (s *Set) deleteSuperseded(ctx context.Context, c *api.ConsumerConfig) error {
-	source := func(key string) string { return c.Metadata[wire.SourceMetadataPrefix+key] }
-	name := wire.NATSSourceConsumer(source("stream"), source("acc"), source("domain"), "")
-	old, err := s.Get(name)
-	if err != nil || name == c.Name || !old.Config().Sourcing || !slices.Equal(old.Config().Filters(), c.Filters()) {
-		return nil
-	}
-	return s.Delete(ctx, name)
 }
 
 // createOrUpdate first does the checks that need no lock. The choice between creating and updating needs the lock of

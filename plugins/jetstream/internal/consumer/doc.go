@@ -11,5 +11,5 @@
 // Forwards and dead letters share a copier, which publishes a message until a stream acknowledges it. It keeps only
 // sequences, and reads a message again for each retry. The engine's ack state is all that is stored.
 //
-// Lock order: Set.changeMu, the lock of a name, claims.mu, Set.mu, Consumer.mailbox.
+// Lock order: Set.retentionMu, Set.changeMu, the lock of a name, claims.mu, Set.mu, Consumer.mailbox.
 package consumer

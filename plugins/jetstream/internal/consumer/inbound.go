@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"bytes"
+	"math"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -224,15 +225,19 @@ func (c *Consumer) handleFlowResponse(m *broker.Message) {
 	c.touch()
 	var ack engine.Acknowledgement
 	last := header.Get(m.Header(), wire.HeaderLastStream)
-	if len(last) > 0 && c.Config().AckPolicy == api.AckFlowControl {
+	if len(last) > 0 {
 		ack.Seq = wire.ParseSequence(last)
 		ack.Position = wire.ParseSequence(header.Get(m.Header(), wire.HeaderLastConsumer))
 	}
 	reply := string(m.Subject)
 	c.post(func() {
 		// A consumer of the same name in another domain gets this response too, but has not asked for it.
-		if ack.Seq != 0 && c.push.AwaitsFlow(reply) {
+		confirms := ack.Seq != 0 && c.push.AwaitsFlow(reply)
+		switch {
+		case confirms && c.Config().AckPolicy == api.AckFlowControl:
 			c.engine.Acknowledge(ack, nil)
+		case confirms && ack.Seq != math.MaxUint64: // it is a number
+			c.confirmedTo.Store(ack.Seq)
 		}
 		c.push.ConfirmFlow(reply)
 	})

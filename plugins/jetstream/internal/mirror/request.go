@@ -96,7 +96,7 @@ func ownConsumerName(stream, account, domain string, upstream *api.StreamSource,
 func (w *worker) consumerMetadata() map[string]string {
 	prefix := wire.SourceMetadataPrefix
 	if w.isMirror {
-		prefix = "_nats.mirror."
+		prefix = wire.MirrorMetadataPrefix
 	}
 	metadata := map[string]string{prefix + "stream": w.env.Name, prefix + "acc": w.env.Account}
 	if w.env.Domain != "" {

@@ -5,6 +5,9 @@ import "strings"
 // SourceMetadataPrefix precedes "stream", "acc" and "domain" in the metadata of a source's consumer.
 const SourceMetadataPrefix = "_nats.src."
 
+// MirrorMetadataPrefix is the same for a mirror's consumer.
+const MirrorMetadataPrefix = "_nats.mirror."
+
 // NATSSourceConsumer returns nats-server's name for the consumer through which a stream copies an upstream. source
 // tells several sources of one upstream apart, and is empty if there is only one.
 func NATSSourceConsumer(stream, account, domain, source string) string {
