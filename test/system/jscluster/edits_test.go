@@ -1,0 +1,310 @@
+//go:build integration
+
+package jscluster
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
+)
+
+const (
+	byInterest  = `,"retention":"interest"`
+	asWorkQueue = `,"retention":"workqueue"`
+	holdsOne    = `,"max_msgs":1,"discard":"new"`
+	deadLetters = `"metadata":{"trellis.dead_letter":"DEAD.x"}`
+)
+
+// editCases edit, back up and restore streams that have unfinished work.
+var editCases = map[string]func(*editor){
+	"wider source of an interest stream":     func(e *editor) { widenSource(e, byInterest) },
+	"wider source of a work queue":           func(e *editor) { widenSource(e, asWorkQueue) },
+	"source edited under traffic":            editSourceUnderTraffic,
+	"upstream changes to interest":           changeUpstreamToInterest,
+	"upstream changes to limits":             changeUpstreamToLimits,
+	"limit and dead letters in one edit":     addLimitAndDeadLetters,
+	"filter of a forward with limits":        func(e *editor) { refilterForward(e, "", 20) },
+	"filter of a forward with interest":      func(e *editor) { refilterForward(e, byInterest, 0) },
+	"filter of a forward of a work queue":    func(e *editor) { refilterForward(e, asWorkQueue, 0) },
+	"work queue restored with a forward":     restoreForwardedWorkQueue,
+	"dead letters restored":                  restoreWaitingDeadLetters,
+	"dead letters reset":                     resetWithWaitingDeadLetters,
+	"dead letters outside of a new filter":   refilterWithWaitingDeadLetters,
+	"bucket overwritten during its backup":   backUpBucketInUse,
+	"dead letter of the largest size":        restoreLargestDeadLetter,
+	"age limit and its markers in one edit":  addAgeLimitAndMarkers,
+	"source edited with its replicas":        editSourceAndScale,
+	"retention edited with replicas changed": editRetentionAndScale,
+}
+
+func TestEditsAndRestoresKeepEveryMessage(t *testing.T) {
+	for name, test := range editCases {
+		t.Run(name, func(t *testing.T) { withEditor(t, test) })
+	}
+}
+
+func sourcing(filter string) string {
+	return `,"sources":[{"name":"U","filter_subject":"` + filter + `"}]`
+}
+
+func widenSource(e *editor, retention string) {
+	e.add("U", retention)
+	e.add("D", sourcing("U.a")+holdsOne)
+	e.awaitConsumers("U", 1)
+	e.send("U.a", 1, 10)
+	e.awaitMessages("D", 1)
+	e.edit("D", sourcing("U.*")+holdsOne)
+	e.disturb("U")
+	e.edit("D", sourcing("U.*"))
+	e.expectNumbers("D", 1, 10)
+	e.send("U.b", 11, 20)
+	e.disturb("D", "U")
+	e.expectNumbers("D", 1, 20)
+	e.awaitMessages("U", 0)
+	e.awaitConsumers("U", 1)
+	e.must("STREAM.DELETE.D", "", nil)
+	e.awaitConsumers("U", 0)
+}
+
+func editSourceUnderTraffic(e *editor) {
+	e.add("U", byInterest)
+	e.add("D", sourcing("U.x"))
+	e.awaitConsumers("U", 1)
+	last := e.publishDuring("U", 1, func() {
+		for _, sources := range []string{
+			sourcing("U.*"), sourcing("U.>"), sourcing("U.x"),
+			`,"sources":[{"name":"U","subject_transforms":[{"src":"U.x","dest":"renamed"}]}]`,
+			`,"sources":[{"name":"U","filter_subject":"U.y"},{"name":"U","filter_subject":"U.x"}]`,
+			sourcing("U.*"),
+		} {
+			before := e.info("D").State.Messages
+			e.awaitInfo("D", "copies", func(i *api.StreamInfo) bool { return i.State.Messages > before+5 })
+			e.edit("D", sources)
+		}
+	})
+	e.awaitMessages("U", 0)
+	e.expectNumbers("D", 1, int(last))
+	e.awaitConsumers("U", 1)
+}
+
+func editSourceAndScale(e *editor) {
+	e.add("U", byInterest)
+	e.add("D", sourcing("U.a")+holdsOne)
+	e.awaitConsumers("U", 1)
+	e.send("U.a", 1, 10)
+	e.awaitMessages("D", 1)
+	e.must("STREAM.UPDATE.D", streamConfig("D", 1, sourcing("U.*")+holdsOne), nil)
+	e.awaitInfo("D", "one replica", func(i *api.StreamInfo) bool { return len(servers(i.Cluster)) == 1 })
+	e.must("STREAM.UPDATE.D", streamConfig("D", e.replicas, sourcing("U.>")), nil)
+	e.expectNumbers("D", 1, 10)
+	e.awaitMessages("U", 0)
+	e.awaitConsumers("U", 1)
+}
+
+func (e *editor) addMirror() {
+	e.t.Helper()
+	e.must("STREAM.CREATE.M", fmt.Sprintf(`{"name":"M","mirror":{"name":"U"},"num_replicas":%d}`, e.replicas), nil)
+}
+
+func changeUpstreamToInterest(e *editor) {
+	e.add("U", "")
+	e.add("D", sourcing("U.*")+holdsOne)
+	e.addMirror()
+	e.send("U.a", 1, 10)
+	e.awaitMessages("D", 1)
+	e.expectNumbers("M", 1, 10)
+	e.edit("U", byInterest)
+	e.send("U.a", 11, 20)
+	e.disturb("U")
+	e.send("U.a", 21, 30)
+	e.edit("D", sourcing("U.*"))
+	e.expectNumbers("D", 1, 30)
+	e.expectNumbers("M", 1, 30)
+	e.awaitMessages("U", 0)
+	e.awaitConsumers("U", 2)
+}
+
+func editRetentionAndScale(e *editor) {
+	e.must("STREAM.CREATE.U", streamConfig("U", 1, ""), nil)
+	e.add("D", sourcing("U.*")+holdsOne)
+	e.send("U.a", 1, 10)
+	e.awaitMessages("D", 1)
+	e.must("STREAM.UPDATE.U", streamConfig("U", e.replicas, byInterest), nil)
+	e.send("U.a", 11, 20)
+	e.edit("D", sourcing("U.*"))
+	e.expectNumbers("D", 1, 20)
+	e.awaitMessages("U", 0)
+}
+
+func changeUpstreamToLimits(e *editor) {
+	e.add("U", byInterest)
+	e.add("D", sourcing("U.*"))
+	e.addMirror()
+	e.awaitConsumers("U", 2)
+	e.send("U.a", 1, 10)
+	e.edit("U", "")
+	e.send("U.a", 11, 20)
+	e.awaitConsumers("U", 0)
+	e.disturb("U")
+	e.expectNumbers("D", 1, 20)
+	e.expectNumbers("M", 1, 20)
+}
+
+func addLimitAndDeadLetters(e *editor) {
+	e.add("S", asWorkQueue)
+	e.add("DEAD", "")
+	e.setConsumer("S", `"max_deliver":-1`)
+	e.send("S.x", 1, 10)
+	for range 4 {
+		e.answer("-NAK", e.take("S", 10))
+	}
+	e.setConsumer("S", `"max_deliver":3,`+deadLetters)
+	e.expectNumbers("DEAD", 1, 10)
+	e.awaitMessages("S", 0)
+}
+
+func refilterForward(e *editor, retention string, left uint64) {
+	const forward = `"max_ack_pending":10,"metadata":{"trellis.forward":"T.>"},"filter_subject":`
+	e.add("S", retention)
+	e.setConsumer("S", forward+`"S.a.>"`)
+	e.send("S.a.x", 1, 10)
+	poll.Until(e.t, func() error {
+		var info api.ConsumerInfo
+		e.must("CONSUMER.INFO.S.C", "", &info)
+		if info.NumAckPending != 10 {
+			return fmt.Errorf("%d messages are pending", info.NumAckPending)
+		}
+		return nil
+	})
+	e.setConsumer("S", forward+`"S.c.>"`)
+	e.setConsumer("S", forward+`"S.b.>"`)
+	e.send("S.b.x", 11, 20)
+	e.replace(e.backUp("S", nil), nil)
+	e.add("T", "")
+	e.expectNumbers("T", 1, 20)
+	for _, m := range e.stored("T") {
+		if m.Subject != "T.x" {
+			e.t.Errorf("%s was forwarded to %s", m.Data, m.Subject)
+		}
+	}
+	e.awaitMessages("S", left)
+}
+
+func restoreForwardedWorkQueue(e *editor) {
+	e.add("S", asWorkQueue)
+	e.setConsumer("S", `"metadata":{"trellis.forward":"T.x"},"filter_subject":"S.x"`)
+	for n := range 30 { // each takes a commit, after C was restored
+		body := fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":"idle%d","ack_policy":"explicit",`+
+			`"filter_subject":"S.%[1]d"}}`, n)
+		e.must(fmt.Sprint("CONSUMER.CREATE.S.idle", n), body, nil)
+	}
+	e.send("S.x", 1, 100)
+	e.replace(e.backUp("S", nil), func() { e.add("T", "") })
+	e.expectNumbers("T", 1, 100)
+	e.awaitMessages("S", 0)
+}
+
+// failJobs leaves the consumer C of the stream S with ten dead letters, for which there is no stream.
+func failJobs(e *editor, retention string) {
+	e.add("S", retention)
+	e.setConsumer("S", `"max_deliver":1,"filter_subject":"S.x",`+deadLetters)
+	e.send("S.x", 1, 10)
+	jobs := e.take("S", 10)
+	e.answer("-NAK", jobs[:5])
+	e.answer("+TERM", jobs[5:])
+}
+
+// expectDeadLetters creates the stream that those of failJobs wait for.
+func expectDeadLetters(e *editor) {
+	e.t.Helper()
+	e.add("DEAD", "")
+	e.expectNumbers("DEAD", 1, 10)
+	for _, m := range e.stored("DEAD") {
+		reason := "terminated"
+		if n, _ := strconv.Atoi(string(m.Data)); n <= 5 {
+			reason = "maximum deliveries"
+		}
+		if want := "Trellis-Deliveries: 1\r\nTrellis-Reason: " + reason; !strings.Contains(string(m.Header), want) {
+			e.t.Errorf("the dead letter %s has the header %q", m.Data, m.Header)
+		}
+	}
+	e.awaitMessages("S", 0)
+}
+
+func restoreWaitingDeadLetters(e *editor) {
+	failJobs(e, asWorkQueue)
+	e.replace(e.backUp("S", nil), nil)
+	expectDeadLetters(e)
+}
+
+func resetWithWaitingDeadLetters(e *editor) {
+	failJobs(e, byInterest)
+	e.must("CONSUMER.RESET.S.C", "", nil)
+	e.disturb("S")
+	e.send("S.x", 11, 12)
+	e.answer("+ACK", e.take("S", 2))
+	expectDeadLetters(e)
+}
+
+func refilterWithWaitingDeadLetters(e *editor) {
+	failJobs(e, byInterest)
+	e.setConsumer("S", `"max_deliver":1,"filter_subject":"S.y",`+deadLetters)
+	e.replace(e.backUp("S", nil), nil)
+	expectDeadLetters(e)
+}
+
+func backUpBucketInUse(e *editor) {
+	const keys = 120
+	e.add("B", `,"max_msgs_per_subject":1`)
+	value := make([]byte, 32<<10)
+	put := func(key int) {
+		rand.Read(value)
+		_, err := e.Publish(e.ctx, fmt.Sprint("B.", key), value)
+		check(e.t, err)
+	}
+	for key := range keys {
+		put(key)
+	}
+	writes := 0
+	b := e.backUp("B", func() {
+		for range 3 {
+			writes++
+			put(keys - 1 - writes*7%keys)
+		}
+	})
+	e.replace(b, nil)
+	if state := e.info("B").State; state.Messages != keys || writes == 0 {
+		e.t.Fatalf("after %d writes, the backup has %d of %d keys", writes, state.Messages, keys)
+	}
+}
+
+func restoreLargestDeadLetter(e *editor) {
+	e.add("S", "")
+	e.add("DEAD", "")
+	e.setConsumer("S", deadLetters)
+	_, err := e.Publish(e.ctx, "S.x", []byte("1"+strings.Repeat(" ", int(e.nc.MaxPayload())-1)))
+	check(e.t, err)
+	e.answer("+TERM", e.take("S", 1))
+	e.awaitMessages("DEAD", 1)
+	e.replace(e.backUp("DEAD", nil), nil)
+	e.awaitMessages("DEAD", 1)
+}
+
+func addAgeLimitAndMarkers(e *editor) {
+	e.add("B", `,"duplicate_window":100000000`)
+	e.send("B.x", 1, 1)
+	poll.Until(e.t, func() error {
+		if info := e.info("B"); time.Since(info.State.LastTime) < 1100*time.Millisecond {
+			return fmt.Errorf("the message is from %v", info.State.LastTime)
+		}
+		return nil
+	})
+	e.edit("B", `,"duplicate_window":100000000,"max_age":1000000000,"subject_delete_marker_ttl":3600000000000`)
+	e.awaitInfo("B", "a marker", func(i *api.StreamInfo) bool { return i.State.LastSeq == 2 })
+}
