@@ -1,7 +1,8 @@
 /* Calls the host service that the subject's last token names, with the payload as its argument. */
 #include "trellis.h"
 
-TRELLIS_MANIFEST({"transform": {"name": "services", "summary": "calls host services", "hooks": ["publish"],
+TRELLIS_MANIFEST({"transform": {"name": "services", "summary": "calls host services",
+                                "hooks": ["publish", "ingest", "export", "import", "deliver"],
                                 "reads": ["subject", "payload", "publisher"], "writes": ["payload"]}})
 
 static void put_text(const char *text) { trellis_put(text, trellis_length(text)); }

@@ -1,0 +1,258 @@
+package flight
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/core/clock/clocktest"
+	"github.com/trellismq/trellis/internal/plugin/script/bundler"
+	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/internal/streams/deploy/client"
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/plugin"
+	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/runtimes"
+	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/system/plugins/probe"
+)
+
+func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Transform: probe.Driver{}}) }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+const (
+	shortTimeout = 2 * time.Second
+	pingInterval = 2 * time.Minute
+)
+
+// mask replaces "svc" in payloads without asking anyone. It also reads the subscriber, so it serves as the neighbour.
+type mask struct{}
+
+func (mask) Describe() transform.Description {
+	return transform.Description{
+		Name: "mask", Options: option.NewTable(), Deployable: true,
+		Hooks: transform.OnPublish | transform.OnIngest | transform.OnDeliver,
+		Reads: transform.Payload | transform.Subscriber, Writes: transform.Payload,
+	}
+}
+
+func (m mask) Open(context.Context, *option.Settings, host.Host) (transform.Transformer, error) {
+	return m, nil
+}
+
+func (mask) Close(context.Context) error { return nil }
+
+func (mask) Transform(_ context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	for _, m := range batch.Messages {
+		answer.Replace(transform.Change{}.WithPayload(bytes.Replace(m.Payload, []byte("svc"), []byte("masked"), 1)))
+	}
+	return nil
+}
+
+// site is a server with the transforms of a cell.
+type site struct {
+	*testcluster.Server
+	cell
+	t                   *testing.T
+	clock               *clocktest.Manual // nil unless the cell needs it
+	dir                 string
+	mqttAddr, webSocket string
+	service             *service
+	bystanders          []*nats.Conn // all clients but the publisher
+}
+
+func start(t *testing.T, c cell, v version) *site {
+	s := &site{cell: c, t: t, dir: t.TempDir(), mqttAddr: freeport.Addr(t), webSocket: freeport.Addr(t)}
+	var options testcluster.Options
+	if c.hasManualClock() {
+		s.clock = clocktest.NewAt(time.Now())
+		options.Clock = s.clock
+	}
+	drivers := testcluster.Drivers()
+	drivers.Transform = append(drivers.Transform, probe.Driver{}, mask{})
+	s.Server = testcluster.Start(t, options).Reserve()
+	s.Drivers = &drivers
+	s.Settings.Standalone = true
+	s.Settings.Config = s.config(v)
+	s.Start()
+	t.Cleanup(s.Stop) // before the removal of its store
+	s.service = serve(t, c.delay, s.bystander("ann"), s.bystander("ivy"))
+	if c.deployed {
+		s.deploy(v)
+	}
+	if c.neighbour == otherTenant {
+		request := api.DeployRequest{Name: "neighbour", Kind: api.Driver, Driver: "mask"}
+		s.send("bob", request, map[string]any{"on": "deliver", "subjects": "call.>"}, nil)
+	}
+	return s
+}
+
+func (s *site) connect(url, user string) *nats.Conn {
+	// The errors are rejections, which the twin has too.
+	ignoreErrors := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
+	return natsgo.Connect(s.t, url, nats.UserInfo(user, "pw"), nats.NoReconnect(), ignoreErrors)
+}
+
+func (s *site) bystander(user string) *nats.Conn {
+	url := s.URL()
+	if user == "web" {
+		url = "ws://" + s.webSocket
+	}
+	nc := s.connect(url, user)
+	s.bystanders = append(s.bystanders, nc)
+	return nc
+}
+
+// apply reloads or upgrades.
+func (s *site) apply(v version) {
+	if s.deployed {
+		s.deploy(v)
+		return
+	}
+	s.Settings.Config = s.config(v)
+	s.Reload()
+}
+
+func (s *site) config(v version) string {
+	config := fmt.Sprintf(`system_account: SYS, ping_interval: %q, authorization { timeout: 30 }
+jetstream { store_dir: %q, sync_interval: "1m" }
+websocket { listen: %q, no_tls: true, handshake_timeout: "30s" }
+deployments { accounts: [B] }
+accounts {
+  SYS { users: [{ user: sys, password: pw }] }
+  A {
+    users: [{ user: ann, password: pw }, { user: amy, password: pw }, { user: web, password: pw }]
+    jetstream: enabled, exports: [{ stream: "call.>" }], mappings { "in.*": %q }
+  }
+  B { users: [{ user: bob, password: pw }] }
+  I {
+    users: [{ user: ivy, password: pw }, { user: ian, password: pw }]
+    imports: [{ stream: { account: A, subject: "call.>" } }]
+  }
+}
+`, pingInterval, s.dir, s.webSocket, v.mappedTo)
+	if s.usesMQTT() {
+		config += fmt.Sprintf("mqtt { listen: %q }\n", s.mqttAddr)
+	}
+	return config + "transforms: [\n" + s.neighbourEntry() + s.entry(v) + "]\n"
+}
+
+func (s *site) neighbourEntry() string {
+	const entry = "{ name: neighbour, driver: mask, on: deliver, accounts: [%s], subjects: %q }\n"
+	switch s.neighbour {
+	case otherAccount:
+		return fmt.Sprintf(entry, "B", "call.>")
+	case otherSubject:
+		return fmt.Sprintf(entry, "A", "other.>")
+	}
+	return ""
+}
+
+func (s *site) entry(v version) string {
+	if s.deployed {
+		return ""
+	}
+	options := s.options(v)
+	options["name"] = "waits"
+	switch s.runtime {
+	case compiledIn:
+		options["driver"] = "probe"
+	case process:
+		options["process"] = s.absolute(os.Args[0])
+	case module:
+		options["wasm"] = s.code()
+	case script:
+		options["script"] = s.code()
+	}
+	if v.mappedTo == "call.mask" {
+		options = map[string]any{"name": "mask", "driver": "mask", "on": v.hook, "subjects": v.mappedTo}
+	}
+	text, err := json.Marshal(options)
+	must(s.t, err)
+	return string(bytes.ReplaceAll(text, []byte(`\u003e`), []byte(">"))) + "\n"
+}
+
+// options are those that a configured and a deployed transform share.
+func (s *site) options(v version) map[string]any {
+	account, timeout, memory := "A", shortTimeout, 16<<20
+	if v.hook == "import" {
+		account = "I"
+	}
+	if s.isPatient() {
+		timeout = 10 * pingInterval
+	}
+	if v.generous {
+		timeout += time.Second
+		memory *= 2
+	}
+	options := map[string]any{
+		"on": v.hook, "accounts": []string{account}, "subjects": []string{"call.ask", "call.fail"},
+		"timeout": timeout.String(), "grants": map[string]any{"ask": []string{v.grant}},
+	}
+	if s.runtime == module || s.runtime == script {
+		options["limits"] = map[string]any{"timeout": timeout.String(), "memory": memory}
+	}
+	return options
+}
+
+func (s *site) absolute(path string) string {
+	path, err := filepath.Abs(path)
+	must(s.t, err)
+	return path
+}
+
+func (s *site) code() string {
+	if s.runtime == module {
+		return s.absolute("../../../wasm/testdata/services.wasm")
+	}
+	runtimes.LargeGuest(s.t)
+	return s.absolute("../../system/plugins/testdata/probe.js")
+}
+
+func (s *site) deploy(v version) {
+	request, read := api.DeployRequest{Name: "waits", Kind: api.WASM}, os.ReadFile
+	if s.runtime == script {
+		request.Kind = api.Script
+		read = bundler.Build
+	}
+	code, err := read(s.code())
+	must(s.t, err)
+	s.send("sys", request, s.options(v), code)
+}
+
+func (s *site) send(user string, request api.DeployRequest, options map[string]any, code []byte) {
+	text, err := json.Marshal(options)
+	must(s.t, err)
+	must(s.t, json.Unmarshal(text, &request.Options))
+	nc := s.connect(s.URL(), user)
+	defer nc.Close()
+	_, err = client.New(nc).Deploy(s.t.Context(), request, code)
+	must(s.t, err)
+}
+
+// outlastPings moves the clock past the time at which a silent client is closed.
+func (s *site) outlastPings() {
+	for range 5 {
+		s.clock.Elapse(pingInterval)
+		for _, nc := range s.bystanders {
+			natsgo.Flush(s.t, nc) // the first receives the PING, and the second follows the PONG
+			natsgo.Flush(s.t, nc)
+		}
+	}
+}
