@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"math"
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/outbox"
@@ -39,10 +38,6 @@ func (s *Source) canWait() bool {
 	return fromClients && !s.dispatcher.limits.Load().NoStall
 }
 
-// HeldUntil returns the last time at which back-pressure kept the client's socket from being read, in Unix nanoseconds.
-// While it does, the time is in the future. Any goroutine may call it.
-func (s *Source) HeldUntil() int64 { return s.output.heldUntil.Load() }
-
 // minRouteWait is the smallest write, in bytes, that waits for a route. Smaller ones do not come from a flood.
 const minRouteWait = maxStagedPerTarget / 2
 
@@ -58,8 +53,7 @@ type inboxWaiter output
 
 // Done is called before each wait, so it also leaves the goroutine of a poller, and writes what it has deferred.
 func (w *inboxWaiter) Done() <-chan struct{} {
-	w.heldUntil.Store(math.MaxInt64)
-	w.source.link.Detach()
+	w.source.BeginWait()
 	w.deferred.Flush()
 	if w.source.replays {
 		return w.source.dispatcher.ctx.Done()

@@ -1,8 +1,6 @@
 package delivery
 
 import (
-	"math"
-
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/decision"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
@@ -72,6 +70,5 @@ func (p *Publisher) publishWhenDecided(e *matchEntry, m *Message) netio.Status {
 // The wait does not count as the client's silence. Source.Begin ends it.
 func (p *Publisher) Suspend() {
 	p.End()
-	p.source.link.Detach()
-	p.source.output.heldUntil.Store(math.MaxInt64)
+	p.source.BeginWait()
 }

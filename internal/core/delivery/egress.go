@@ -117,10 +117,11 @@ func (eg *egress) deliver() {
 	b.begin()
 	for rest := b.items; len(rest) > 0; {
 		step := b.execute(eg, rest)
-		rest = rest[len(step):]
 		if s.sender != nil && s.sender.IsClosed() {
+			s.reportAbandoned(len(rest))
 			break
 		}
+		rest = rest[len(step):]
 		for i := range step {
 			eg.deliverItem(&step[i])
 		}
@@ -266,7 +267,7 @@ func (eg *egress) Wait(bytes int64) (ctx context.Context, done func(), err error
 		return nil, nil, runner.ErrBlockedBytes
 	}
 	s.output.writeStaged()
-	s.link.Detach()
+	s.BeginWait()
 	ctx = s.dispatcher.ctx
 	if s.sender != nil {
 		ctx = connContext{ctx, s.sender.Done()}

@@ -78,6 +78,20 @@ func (q *ingressQueue) release() {
 // busy reports whether messages are queued. q may be nil.
 func (q *ingressQueue) busy() bool { return q != nil && (q.head < len(q.items) || q.ahead != nil) }
 
+// unfinished returns the number of messages that are neither delivered nor discarded.
+func (q *ingressQueue) unfinished() int {
+	n := len(q.items) - q.head
+	if q.postponedEntry != nil {
+		n++
+	}
+	if q.ahead != nil {
+		for _, b := range q.ahead.batches {
+			n += b.queue.unfinished()
+		}
+	}
+	return n
+}
+
 // drain transforms and delivers the queued messages until none is left or a blocking call parks the connection.
 func (q *ingressQueue) drain() netio.Status {
 	if q.ahead != nil {

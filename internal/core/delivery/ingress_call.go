@@ -24,7 +24,7 @@ type blockingCall struct {
 
 // start calls a transform on another goroutine.
 func (c *blockingCall) start(s *Source, timeout time.Duration, call func(context.Context)) {
-	s.link.Detach()
+	s.BeginWait()
 	s.output.pacing.NoteCall()
 	c.done = make(chan struct{})
 	ctx, cancel := context.WithTimeout(s.dispatcher.ctx, timeout)

@@ -44,8 +44,7 @@ type output struct {
 	stalls    atomic.Int64
 	pacing    pacing.Pacer
 	slowScore int
-	paused    *pause.Path  // of messages in this batch, if another server has asked for a pause
-	heldUntil atomic.Int64 // see Source.HeldUntil
+	paused    *pause.Path // of messages in this batch, if another server has asked for a pause
 
 	crossAccount bool           // some target may be in another account
 	sent         outbox.Traffic // not yet added to the account

@@ -125,6 +125,9 @@ func (p *Publisher) Await() netio.Status {
 func (p *Publisher) End() {
 	p.source.End()
 	if p.queue != nil {
+		if p.queue.busy() {
+			p.source.reportAbandoned(p.queue.unfinished())
+		}
 		p.queue.release()
 		p.queue = nil
 	}

@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"context"
-	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -77,6 +76,8 @@ type Source struct {
 
 	in       outbox.Traffic // not yet added to received
 	received outbox.Counter // as of the last Flush; any goroutine may read it
+
+	heldUntil atomic.Int64 // see HeldUntil
 
 	worker         *backlogWorker   // that owns the source, or nil
 	backlogEntries []*backlog.Entry // of the message being delivered
@@ -201,8 +202,9 @@ func (s *Source) detachIfSlow() {
 }
 
 // transformContext returns the context for a transform that runs on the source's goroutine. A tenant stops waiting for
-// its budget when the connection closes.
+// its budget when the connection closes. The call counts as a wait, because any transform can be slow.
 func (s *Source) transformContext() context.Context {
+	s.noteWait()
 	if s.tenantContext != nil {
 		return s.tenantContext
 	}
@@ -287,9 +289,7 @@ func (s *Source) End() {
 	if s.output.paused != nil {
 		s.awaitResumption(bytes)
 	}
-	if s.output.heldUntil.Load() == math.MaxInt64 {
-		s.output.heldUntil.Store(s.dispatcher.config.Clock.Now().UnixNano())
-	}
+	s.endWait()
 }
 
 func (s *Source) finishBatch() {

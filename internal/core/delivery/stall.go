@@ -33,7 +33,7 @@ func (o *output) wait(done <-chan struct{}, limit time.Duration) {
 	if limit <= 0 {
 		return
 	}
-	o.source.link.Detach()
+	o.source.BeginWait()
 	clock := o.source.dispatcher.config.Clock
 	start := clock.Now()
 	clock.Await(limit, done, nil)
@@ -42,7 +42,7 @@ func (o *output) wait(done <-chan struct{}, limit time.Duration) {
 
 // Hold implements outbox.Producer.
 func (o *output) Hold(gate <-chan struct{}) {
-	o.source.link.Detach()
+	o.source.BeginWait()
 	o.source.dispatcher.config.Clock.Await(holdPoll, gate, nil)
 }
 

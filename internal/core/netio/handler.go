@@ -54,7 +54,8 @@ type Link struct {
 // Encrypted reports whether the connection is served over TLS.
 func (l *Link) Encrypted() bool { return l.encrypted }
 
-// HasHungUp reports whether the peer is known to have closed its side, even if input is still unread.
+// HasHungUp reports whether the peer is known to have closed its side, even if input is still unread. Other
+// goroutines may call it once the connection is served, but the answer means nothing after its end.
 func (l *Link) HasHungUp() bool { return l.peer != nil && l.peer.hasHungUp() }
 
 // PollBatch returns the batch in which the poller serves the connection, or nil if it has its own goroutine.

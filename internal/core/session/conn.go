@@ -42,11 +42,12 @@ type Conn struct {
 	tls          atomic.Pointer[tlsInfo]     // nil without TLS
 	description  atomic.Pointer[description] // nil before the first login attempt
 	maxPayload   atomic.Int64
-	rtt          atomic.Int64 // nanoseconds
-	lastActivity atomic.Int64 // Unix nanoseconds
-	withdrawn    atomic.Bool  // see Withdrawn
-	evicted      atomic.Bool  // an error is being sent before the close
-	linger       clock.Timer
+	rtt          atomic.Int64   // nanoseconds
+	lastActivity atomic.Int64   // Unix nanoseconds
+	withdrawn    atomic.Bool    // see Withdrawn
+	evicted      atomic.Bool    // an error is being sent before the close
+	writeFailed  atomic.Bool    // see finishInput
+	linger       clock.Timer    // bounds the time after a failed write, and after Close
 	closing      sync.WaitGroup // the call of Close that closes the connection
 
 	mu struct {
@@ -78,6 +79,7 @@ func (m *Manager) newConn(p *Protocol, t outbox.Transport, remote netip.AddrPort
 	}
 	c.target.SetLogged(m.config.Log.Trace())
 	c.link.Outbox = c.target.Outbox()
+	c.link.Outbox.KeepReading() // see finishInput
 	c.publisher.Init(d, delivery.SourceConfig{Kind: delivery.KindClient, Own: &c.target, Type: p.Type, Link: &c.link},
 		(*sender)(c))
 	c.source().Bind(m.defaultAccount, nil)

@@ -30,8 +30,6 @@ type decisions struct {
 	matchesStale atomic.Bool
 	// followLogin is set while all permits are to be renewed after the login's next re-check.
 	followLogin atomic.Bool
-	// writeFailed is set once the client is gone, while its remaining input is still being decided.
-	writeFailed atomic.Bool
 	// refusing is the state of the publish that is being refused. It belongs to the connection's goroutine.
 	refusing decision.State
 }

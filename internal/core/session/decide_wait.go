@@ -25,8 +25,6 @@ var ErrUndecided = errors.New("authorization is unavailable")
 const (
 	// hangUpInterval is how often a connection that waits out an outage checks that its client is still there.
 	hangUpInterval = time.Second
-	// inputGap is the time without a question after which a connection is taken to have no more input waiting.
-	inputGap = 250 * time.Millisecond
 	// After a failure that has taken slowFailure, RefuseOperation asks nothing for stallPause. Otherwise each queued
 	// operation would wait for a timeout of its own, ahead of those that need no decision.
 	slowFailure, stallPause = 200 * time.Millisecond, 2 * time.Second
@@ -63,30 +61,7 @@ func (c *Conn) retryUntilAnswered(failed *lease.Check, k decision.Key) {
 
 // closeIfAbandoned keeps clients that give up and retry from using up the server's connections.
 func (c *Conn) closeIfAbandoned() {
-	if c.link.HasHungUp() || c.login.current().decisions.writeFailed.Load() {
+	if c.hasLeft() {
 		c.Close(ClientClosed)
-	}
-}
-
-// AwaitDecidedInput lets the connection finish the operations that wait for an authorizer, before another connection
-// replaces it. It waits at most for the authentication timeout. Any other goroutine may call it.
-func (c *Conn) AwaitDecidedInput() {
-	if c.login.current().decisions == nil {
-		return
-	}
-	clock := c.manager.clock
-	for left := c.EffectiveLogin().Timeout; left > 0 && !c.IsClosed(); left -= inputGap {
-		due, stop := clock.After(inputGap)
-		select {
-		case <-due:
-		case <-(*sender)(c).Done():
-		}
-		stop()
-		if c.source().HeldUntil() < clock.Now().Add(-inputGap).UnixNano() {
-			break
-		}
-	}
-	if c.IsClosed() {
-		c.closing.Wait()
 	}
 }

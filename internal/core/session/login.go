@@ -304,9 +304,6 @@ func (l *login) leaveAccount() {
 // setGrantLocked publishes g and arms its expiry.
 func (l *login) setGrantLocked(g *grant) {
 	l.grant.Store(g)
-	if g.decisions != nil {
-		l.conn.target.Outbox().KeepReading() // see receiver.WriteFailed
-	}
 	clock := l.conn.manager.clock
 	if l.conn.mu.closed || g.identity.Expires.IsZero() {
 		clock.Stop(&l.expiry)

@@ -96,10 +96,5 @@ func (r *receiver) Recovered(b outbox.QueueStats, took time.Duration) {
 
 func (r *receiver) WriteFailed(err error) {
 	r.conn().Debugf("Error writing to the client: %v", err)
-	if d := r.login.current().decisions; d != nil {
-		// Questions delay its input, so the client may have left in good order. The end of that input closes it.
-		d.writeFailed.Store(true)
-		return
-	}
-	r.conn().Close(WriteError)
+	r.conn().finishInput()
 }

@@ -114,7 +114,7 @@ func (s *subscriptions) add(sub *delivery.Subscription, g *grant) (retry bool, e
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch limit := s.limit.Load(); {
-	case c.mu.closed:
+	case c.mu.closed, c.writeFailed.Load():
 		return false, nil
 	case c.login.current() != g:
 		return true, nil

@@ -39,6 +39,9 @@ func (c *Conn) pingDue(time.Time) {
 		return
 	}
 	l := c.limits.Load()
+	if c.leaf != nil && c.leaf.publisher.Source().HasWaitingInput() { // the PONG is behind that input
+		c.pinger.outstanding.Store(0)
+	}
 	if int(c.pinger.outstanding.Add(1)) > l.PingMax {
 		c.host.stale.Add(1)
 		c.Debugf("Stale Client Connection - Closing")

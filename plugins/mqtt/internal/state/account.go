@@ -205,9 +205,9 @@ func (a *account) noteRemoteRecord(hash string, seq uint64) {
 }
 
 // yieldToRemote closes a connection whose session another server has taken over. If its client has left in good order
-// behind operations that wait for an authorizer, that is no takeover.
+// behind operations that wait, that is no takeover.
 func (a *account) yieldToRemote(s *Session) {
-	s.conn.AwaitDecidedInput()
+	s.conn.AwaitInput()
 	if s.closed.Load() {
 		return
 	}

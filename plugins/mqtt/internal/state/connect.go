@@ -94,7 +94,7 @@ func (s *Session) replaceLocal() error {
 	if old == nil {
 		return nil
 	}
-	old.conn.AwaitDecidedInput()
+	old.conn.AwaitInput()
 	if !old.closed.Load() {
 		if old.id != s.id {
 			return s.collisionError()

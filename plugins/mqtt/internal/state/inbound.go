@@ -111,7 +111,7 @@ func (in *inbound) blockLocked(condition func() bool) {
 func (in *inbound) detach() {
 	s := in.session
 	s.conn.Flush()
-	s.conn.Link().Detach()
+	s.conn.Publisher().Source().BeginWait()
 }
 
 // enqueueLocked appends an operation, which stays incomplete at least until endOperation.
