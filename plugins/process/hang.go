@@ -104,9 +104,15 @@ func (t *transformer) repeatSingly(
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	one, hangs := *batch, 0
+	one, hangs, began := *batch, 0, time.Now()
 	var result transform.Answer
 	for i := 0; i < len(batch.Messages) && hangs < maxHangs; {
+		if time.Since(began) >= timeout { // ctx has no time for a whole batch of slow messages
+			answer.SetLimit(answer.Limit(), began)
+		}
+		if answer.Yield() {
+			break
+		}
 		if _, err := t.session(ctx); err != nil {
 			return fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
 		}

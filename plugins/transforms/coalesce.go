@@ -62,6 +62,9 @@ func (s *stage) BatchesPerTrip() int {
 	if !ok || needsSingleBatches || !plugin.Coalesces() {
 		return 1
 	}
+	if s.portion.of(pipeline.MaxBatch) < pipeline.MaxBatch {
+		return 1
+	}
 	return s.pace.batchesPerTrip(s.timeout)
 }
 
@@ -83,6 +86,12 @@ func (s *stage) TransformBatches(ctx context.Context, batches []*transform.Batch
 			err = failure
 		}
 		sampled := s.beginCall()
+		if s.needsSmallerPortions(batch, answers[i], err) {
+			s.portion.messages.Store(1)
+			_ = s.evaluateInPortions(ctx, batch, answers[i]) // a message without a result shows the failure
+			s.recordResults(batch, answers[i])
+			continue
+		}
 		if !sampled.IsZero() {
 			sampled = sampled.Add(-perBatch)
 		}

@@ -23,6 +23,7 @@ type generation struct {
 	timing      timing
 	history     history
 	pace        pace
+	portion     portionLimit
 	// renamedUnexpectedly is set once the driver has changed a subject that it was taken to keep.
 	renamedUnexpectedly atomic.Bool
 }

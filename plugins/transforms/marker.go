@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/internal/core/pipeline"
@@ -51,7 +52,11 @@ func (p *planned) markerWrites() transform.Parts {
 func (s *stage) evaluateMarkers(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	skips := s.description.Reads == transform.Payload && s.markerWrites() == 0
 	var result transform.Answer
+	began := time.Now()
 	for i := range batch.Messages {
+		if s.timeout > 0 && time.Since(began) >= stepTime {
+			yield(answer)
+		}
 		if answer.Yield() {
 			break
 		}

@@ -21,7 +21,7 @@ const (
 	failureWeight = 4
 	// failureBudget is how long a tenant's module may go on failing within one call.
 	failureBudget = 250 * time.Millisecond
-	// stepTime is how long a tenant's transform works on a batch before it yields, and its budget is checked again.
+	// stepTime is how long a transform with a budget or a timeout works on a batch before it yields.
 	stepTime = 20 * time.Millisecond
 	// maxQuotaWait extends the timeout of a tenant's stage that has one.
 	maxQuotaWait = time.Minute

@@ -28,7 +28,7 @@ type stage struct {
 	// maxSubject is the longest subject or reply that the transformer may produce, in bytes.
 	maxSubject int
 	accounts   accountRules
-	timeout    time.Duration // limit for one call
+	timeout    time.Duration // limit for one call of the driver; see evaluateInPortions
 	markers    bool          // it gets only markers; see ForMarkers
 	// forConsumer is set if it runs for the consumers that name it.
 	forConsumer bool
@@ -57,9 +57,9 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 	if timeout == 0 && p.description.Capabilities&transform.Waits != 0 {
 		timeout = defaultTimeout
 	}
-	limit := timeout
-	if _, ok := g.transformer.(restartable); ok {
-		limit = recoveryTimeout(timeout)
+	var limit time.Duration
+	if timeout > 0 {
+		limit = batchTimeout(timeout)
 	}
 	mayWait := g.preload(p, plan)
 	if mayWait && limit == 0 {
@@ -144,6 +144,9 @@ func (s *stage) evaluate(ctx context.Context, batch *transform.Batch, answer *tr
 	if s.markers {
 		return s.evaluateMarkers(ctx, batch, answer)
 	}
+	if s.timeout > 0 {
+		return s.evaluateInPortions(ctx, batch, answer)
+	}
 	began := s.beginCall()
 	return s.finishCall(ctx, batch, answer, began, s.callAndCheck(ctx, batch, answer))
 }
@@ -180,7 +183,14 @@ func (s *stage) check(batch *transform.Batch, answer *transform.Answer, err erro
 	return cmp.Or(err, s.checkOutput(batch, answer))
 }
 
-func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transform.Answer) (err error) {
+func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	if _, appliesTimeout := s.transformer.(restartable); s.timeout > 0 && !appliesTimeout {
+		return s.callWithTimeout(ctx, batch, answer)
+	}
+	return s.callDriver(ctx, batch, answer)
+}
+
+func (s *stage) callDriver(ctx context.Context, batch *transform.Batch, answer *transform.Answer) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			panics.Count()

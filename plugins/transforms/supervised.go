@@ -16,9 +16,6 @@ type restartable interface {
 	TransformWithin(ctx context.Context, timeout time.Duration, batch *transform.Batch, answer *transform.Answer) error
 }
 
-// recoveryTimeout bounds one batch of a restartable transformer, with all its restarts and repeated calls.
-func recoveryTimeout(timeout time.Duration) time.Duration { return 5*timeout + 30*time.Second }
-
 // stoppable is a transformer whose plugin can be down.
 type stoppable interface{ Outage() error }
 

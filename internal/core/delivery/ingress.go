@@ -28,6 +28,7 @@ type ingressQueue struct {
 	drop      pipeline.Drop // of the head's message, or of its parts so far
 	decisive  *decisivePart // of the head's dropped parts so far, or nil
 	arena     buffer.Arena  // backs the changed parts of messages until the batch ends
+	input     buffer.Arena  // backs the messages of the latest blocking call
 	io        *transformCall
 	call      *blockingCall    // in progress, or nil
 	charges   pipeline.Charges // by index in results
@@ -66,11 +67,12 @@ func (q *ingressQueue) release() {
 		q.ahead.release()
 	}
 	q.arena.Free()
+	q.input.Free()
 	q.charges.Release(len(q.results))
 	pipeline.Recycle(&q.io.answer)
 	*q = ingressQueue{
 		items: emptied(q.items), replaced: emptied(q.replaced), results: emptied(q.results), arena: q.arena, io: q.io,
-		parts: emptied(q.parts),
+		parts: emptied(q.parts), input: q.input,
 	}
 	ingressQueues.Put(q)
 }

@@ -23,11 +23,12 @@ type blockingCall struct {
 }
 
 // start calls a transform on another goroutine.
-func (c *blockingCall) start(s *Source, timeout time.Duration, call func(context.Context)) {
+func (c *blockingCall) start(p *Publisher, timeout time.Duration, call func(context.Context)) {
+	s := &p.source
 	s.BeginWait()
 	s.output.pacing.NoteCall()
 	c.done = make(chan struct{})
-	ctx, cancel := context.WithTimeout(s.dispatcher.ctx, timeout)
+	ctx, cancel := context.WithTimeout(p.timeouts.Attach(s.dispatcher.ctx), timeout)
 	s.dispatcher.config.Clock.Arm(&c.deadline, timeout, func(time.Time) { c.finish(false) })
 	go func() {
 		defer cancel()
@@ -54,6 +55,9 @@ func (c *blockingCall) finish(returned bool) {
 func (q *ingressQueue) callStage(n int) netio.Status {
 	s := &q.publisher.source
 	d, stage, io := s.dispatcher, q.items[q.head].stage, q.io
+	if stage.Timeout > 0 && !d.transforms.HasRoomForBatch(&s.account.transforms, q.payloadBytes(n)) {
+		n = 1
+	}
 	if q.isMarker(&q.items[q.head]) {
 		stage = q.stageForMarkers(stage, n)
 	}
@@ -64,10 +68,7 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 		q.applyAnswer(n)
 		return netio.More
 	}
-	call := &blockingCall{messages: n}
-	for i := range n {
-		call.bytes += int64(len(q.items[q.head+i].Payload))
-	}
+	call := &blockingCall{messages: n, bytes: q.payloadBytes(n)}
 	if !d.transforms.ReserveBlocked(&s.account.transforms, call.bytes) {
 		s.sender.Errorf("Transform %s: %v", stage.Name, runner.ErrBlockedBytes)
 		q.applyAnswer(n)
@@ -75,10 +76,18 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 	}
 	s.Flush()
 	q.call = call
-	call.start(s, stage.Timeout, func(ctx context.Context) {
+	call.start(q.publisher, stage.Timeout, func(ctx context.Context) {
 		_ = stage.Transformer.Transform(ctx, &io.batch, &io.answer)
 	})
 	return netio.Parked
+}
+
+// payloadBytes returns the size of the first n items.
+func (q *ingressQueue) payloadBytes(n int) (bytes int64) {
+	for i := range n {
+		bytes += int64(len(q.items[q.head+i].Payload))
+	}
+	return bytes
 }
 
 // freeFinished drops the items before the head, whose outputs may be large.
@@ -95,6 +104,7 @@ func (q *ingressQueue) freeFinished() {
 func (q *ingressQueue) fillBatch(stage *pipeline.Stage, n int) {
 	at, batch := q.publisher.source.publishHookPoint(), &q.io.batch
 	pipeline.BeginStep(&q.io.answer)
+	q.input.Free()
 	stage.ResetBatch(batch, &at)
 	batch.Publisher = q.publisher.source.identity(stage.Reads)
 	batch.Messages = append(batch.Messages, make([]transform.Message, n)...)
@@ -106,7 +116,7 @@ func (q *ingressQueue) fillBatch(stage *pipeline.Stage, n int) {
 		}
 		for _, part := range [...]*[]byte{&m.Subject, &m.Reply, &m.Header, &m.Payload} {
 			if *part != nil { // the call may outlive the read buffer
-				*part = q.arena.Copy(*part)
+				*part = q.input.Copy(*part)
 			}
 		}
 	}
@@ -223,5 +233,5 @@ func (q *ingressQueue) endCall() *blockingCall {
 // abandonInput leaves the input and the answer of a call to a transform that has not returned.
 func (q *ingressQueue) abandonInput() {
 	q.io = new(transformCall)
-	q.arena = nil
+	q.input = nil
 }

@@ -186,7 +186,7 @@ func (l *lookahead) send() {
 	l.trip = trip
 	coalescer := l.stage.Transformer.(pipeline.Coalescer)
 	clock := l.publisher.source.dispatcher.config.Clock
-	trip.start(&l.publisher.source, l.stage.Timeout, func(ctx context.Context) {
+	trip.start(l.publisher, l.stage.Timeout, func(ctx context.Context) {
 		began := clock.Now()
 		trip.handled = coalescer.TransformBatches(ctx, batches, answers)
 		trip.took = clock.Now().Sub(began)

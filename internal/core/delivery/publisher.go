@@ -55,6 +55,8 @@ type Publisher struct {
 	acks    bool
 	inspect bool // set whenever acks is
 
+	timeouts pipeline.Timeouts // of its publish transforms
+
 	storedLogged     bool // a leaf node's forbidden stored subject has been logged
 	delegationLogged bool // so has a forbidden subject in one of its requests
 }

@@ -22,6 +22,8 @@ type Chain struct {
 
 	stages []Stage
 	cache  []map[string]*transform.Answer // by stage, then subject
+
+	timeouts Timeouts
 }
 
 // NewChain returns the chain of p at a hook point. It may be empty.

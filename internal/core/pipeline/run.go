@@ -237,7 +237,8 @@ func (r *Run) publisherOf(item int) *transform.Identity {
 }
 
 // callStage calls a transform that depends on whole messages. n is how many of the items it has dealt with.
-func (r *Run) callStage(ctx context.Context, s *Stage, items []int) (answer *transform.Answer, n int) {
+func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer *transform.Answer, n int) {
+	s := stage
 	if r.isMarker(items[0]) {
 		s = s.ForMarkers()
 	}
@@ -256,12 +257,16 @@ func (r *Run) callStage(ctx context.Context, s *Stage, items []int) (answer *tra
 	}
 	if s.Timeout > 0 {
 		waitCtx, done, err := r.owner.Wait(c.size())
+		if err != nil && len(items) > 1 { // there may be room for one message
+			clear(c.batch.Messages)
+			return r.callStage(ctx, stage, items[:1])
+		}
 		if err != nil {
 			r.owner.Report(s.Name, err)
 			return &c.answer, len(items)
 		}
 		defer done()
-		ctx = waitCtx
+		ctx = r.chain.timeouts.Attach(waitCtx)
 	}
 	if !s.invoke(ctx, c) {
 		r.calls[r.usedCalls] = new(call)

@@ -22,6 +22,11 @@ func (r *Runner) ReserveBlocked(a *Account, n int64) bool {
 	return false
 }
 
+// HasRoomForBatch reports whether n more bytes of an account leave half of the limits to calls with one message.
+func (r *Runner) HasRoomForBatch(a *Account, n int64) bool {
+	return a.blockedBytes.Load()+n <= maxBlockedPerAccount/2 && r.blockedBytes.Load()+n <= maxBlocked/2
+}
+
 // ReleaseBlocked undoes ReserveBlocked.
 func (r *Runner) ReleaseBlocked(a *Account, n int64) {
 	a.blockedBytes.Add(-n)

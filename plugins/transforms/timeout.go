@@ -1,0 +1,190 @@
+package transforms
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// The server chooses the batches, so a transform's timeout must hold for each message. A batch therefore reaches a
+// driver with a timeout in portions, each of which has the whole timeout:
+//
+//   - A driver with effects gets one message at a time. It may not see a message twice, so a timeout of several
+//     messages could not be undone.
+//   - Any other driver gets the whole batch. If that times out, it gets the same messages one at a time, and then as
+//     many at once as take half of the timeout.
+//
+// After stepTime the stage yields, so that the results so far are delivered.
+
+// maxTimeouts is the number of timeouts in a row from which on the driver is taken to hang, and not a message. Each
+// timeout then fails the rest of its batch.
+const maxTimeouts = 3
+
+// batchTimeout bounds one call of a stage, with all its portions, repeated calls and restarts of a plugin.
+func batchTimeout(timeout time.Duration) time.Duration { return 5*timeout + 30*time.Second }
+
+// portionLimit is the largest number of messages for one call of a driver. It is 0, for no limit, until a timeout.
+type portionLimit struct{ messages atomic.Int64 }
+
+// of returns how many of n messages go into the next call.
+func (p *portionLimit) of(n int) int {
+	if limit := int(p.messages.Load()); limit > 0 {
+		return min(n, limit)
+	}
+	return n
+}
+
+// record adapts the limit to a call with n messages.
+func (p *portionLimit) record(n int, took, timeout time.Duration) {
+	limit := p.messages.Load()
+	switch {
+	case took >= timeout && n > 1:
+		p.messages.Store(1)
+	case int64(n) == limit:
+		fitting := limit * int64(timeout/2/max(took, 1))
+		p.messages.Store(min(max(limit, fitting), pipeline.MaxBatch))
+	}
+}
+
+// evaluateInPortions is evaluate for a driver with a timeout.
+func (s *stage) evaluateInPortions(ctx context.Context, batch *transform.Batch, answer *transform.Answer) (fault error) {
+	timeouts, began := pipeline.TimeoutsOf(ctx), time.Now()
+	var scratch *transform.Answer
+	alone := s.description.Effects
+	for n := len(batch.Messages); answer.Answered() < n && !answer.Yielded(); {
+		part := *batch
+		part.Messages = batch.Messages[answer.Answered():]
+		part.Messages = part.Messages[:s.portion.of(len(part.Messages))]
+		if alone {
+			part.Messages = part.Messages[:1]
+		}
+		results := answer // the usual batch is one portion, whose results need no copy
+		if answer.Answered() > 0 {
+			scratch = emptyAnswer(scratch, answer.Limit())
+			results = scratch
+		}
+		if s.budget != nil {
+			results.SetLimit(answer.Limit(), began.Add(stepTime))
+		}
+		timedOut, err := s.evaluatePortion(ctx, &part, results)
+		if err != nil {
+			fault = err
+		}
+		if results != answer {
+			answer.Append(results)
+		}
+		switch {
+		case ctx.Err() != nil, errors.Is(err, transform.ErrUnavailable):
+			failRemaining(answer, n, errors.Join(err, ctx.Err()))
+		case !timedOut:
+			timeouts.Reset(s.Name)
+		case timeouts.Add(s.Name) >= maxTimeouts:
+			failRemaining(answer, n, context.DeadlineExceeded)
+		default:
+			alone = true
+		}
+		if answer.Answered() < n && (results.Yielded() || time.Since(began) >= stepTime || answer.Yield()) {
+			yield(answer)
+		}
+	}
+	return fault
+}
+
+// evaluatePortion calls the driver once, and isolates a failure. If several messages time out together, they get no
+// results.
+func (s *stage) evaluatePortion(
+	ctx context.Context, part *transform.Batch, answer *transform.Answer,
+) (timedOut bool, err error) {
+	sampled, began := s.beginCall(), time.Now()
+	err = s.callAndCheck(ctx, part, answer)
+	took := time.Since(began)
+	if !errors.Is(err, transform.ErrUnavailable) {
+		s.portion.record(len(part.Messages), took, s.timeout)
+	}
+	// A driver may have turned the timeout into a result. A runtime that restarts its plugin takes long without one.
+	_, restarts := s.transformer.(restartable)
+	timedOut = isTimeout(err) || took >= s.timeout && !restarts
+	if s.needsSmallerPortions(part, answer, err) {
+		return true, nil
+	}
+	return timedOut, s.finishCall(ctx, part, answer, sampled, err)
+}
+
+// needsSmallerPortions reports whether a call has timed out for several messages, which may each pass alone. If so, it
+// prepares the answer for further results.
+func (s *stage) needsSmallerPortions(part *transform.Batch, answer *transform.Answer, err error) bool {
+	if !isTimeout(err) || len(part.Messages) == 1 || answer.Answered() > 0 {
+		return false
+	}
+	s.host.log.Warn("Several messages have timed out together, and are repeated one at a time",
+		"messages", len(part.Messages))
+	answer.Truncate(0)
+	return true
+}
+
+func isTimeout(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, transform.ErrUnavailable)
+}
+
+// failRemaining fails the messages without a result, unless they are left to the next call.
+func failRemaining(answer *transform.Answer, n int, err error) {
+	if !answer.Yielded() {
+		pipeline.FailRest(answer, n, publicCause(err))
+	}
+}
+
+// yield leaves the remaining messages to the next call. It does nothing without a result, or for a caller that needs
+// all results at once.
+func yield(answer *transform.Answer) {
+	if answer.Answered() > 0 {
+		answer.SetLimit(answer.Limit(), time.Unix(0, 0))
+		answer.Yield()
+	}
+}
+
+// emptyAnswer returns an answer with a limit in bytes. It reuses the given one unless that is nil.
+func emptyAnswer(reused *transform.Answer, limit int) *transform.Answer {
+	if reused == nil {
+		reused = new(transform.Answer)
+	}
+	reused.Reset()
+	reused.SetLimit(limit, time.Time{})
+	return reused
+}
+
+// callWithTimeout is callDriver, and returns at the timeout even if the driver does not.
+func (s *stage) callWithTimeout(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	if s.budget != nil { // its turn cannot be left to another goroutine
+		err := s.callDriver(ctx, batch, answer)
+		if err != nil && ctx.Err() != nil && len(batch.Messages) > 1 {
+			emptyAnswer(answer, answer.Limit())
+			return ctx.Err()
+		}
+		return err
+	}
+	held := s.TryHold()
+	if !held {
+		return transform.ErrUnavailable
+	}
+	own, results := cloneBatch(batch), emptyAnswer(nil, answer.Limit())
+	done := make(chan error, 1)
+	go func() {
+		defer s.Release()
+		done <- s.callDriver(ctx, &own, results)
+	}()
+	select {
+	case err := <-done:
+		if ctx.Err() == nil { // otherwise the results may be those of interrupted requests
+			*answer = *results
+			return err
+		}
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
