@@ -18,6 +18,7 @@ const (
 // inbox is the transport of a service. Unless the service never blocks, it takes nothing directly, so that the
 // service's code runs on the writer goroutine of its outbox.
 type inbox struct {
+	target  *delivery.Target
 	handle  func(m *Message)
 	drained func()       // may be nil
 	pending func() int64 // returns the bytes in the outbox
@@ -25,6 +26,7 @@ type inbox struct {
 
 	partial []byte         // a frame cut by the end of a chunk
 	batch   outbox.Traffic // handled since drained was called
+	ingest  uint32         // of those messages; see delivery.Message
 	behind  bool           // more messages waited after the last write
 	message Message        // scratch
 	closed  atomic.Bool
@@ -52,10 +54,32 @@ func (in *inbox) Write(bufs [][]byte) (int, error) {
 	}
 	in.behind = in.pending() > int64(total) // the outbox still counts this write
 	if !in.behind || in.batch.Messages >= minBatchMessages || in.batch.Bytes >= minBatchBytes {
-		in.batch = outbox.Traffic{}
-		in.drained()
+		in.endBatch()
 	}
 	return total, nil
+}
+
+func (in *inbox) endBatch() {
+	messages := in.batch.Messages
+	in.batch = outbox.Traffic{}
+	in.drained()
+	if in.target.IsStream() {
+		in.target.EndIngest(messages)
+	}
+}
+
+// enterGeneration precedes a frame. A stream's batch has only messages for the same ingest transforms.
+func (in *inbox) enterGeneration(frame []byte) {
+	ingest := binary.LittleEndian.Uint32(frame[ingestOffset:])
+	if ingest == in.ingest || !in.target.IsStream() {
+		return
+	}
+	if in.batch.Messages > 0 && in.drained != nil {
+		in.behind = true
+		in.endBatch()
+	}
+	in.ingest = ingest
+	in.target.BeginIngest(ingest)
 }
 
 // Interrupt implements [Transport].
@@ -84,6 +108,7 @@ func (in *inbox) handleFrames(b []byte) []byte {
 		if n == 0 {
 			break
 		}
+		in.enterGeneration(b)
 		in.handled.Add(1)
 		in.handle(&in.message)
 		in.batch.Add(outbox.Traffic{Messages: 1, Bytes: int64(n)})
@@ -93,13 +118,14 @@ func (in *inbox) handleFrames(b []byte) []byte {
 	return b
 }
 
-// inboxFramer encodes messages for services: the tag, the connection ID and five lengths, little-endian, and then
-// account, subject, reply, payload and CRLF.
+// inboxFramer encodes messages for services: the tag, the connection ID, the ingest generation and five lengths,
+// little-endian, and then account, subject, reply, payload and CRLF.
 type inboxFramer struct{}
 
 const (
 	tagSize         = 4
-	lengthsOffset   = tagSize + 8
+	ingestOffset    = tagSize + 8
+	lengthsOffset   = ingestOffset + 4
 	frameHeaderSize = lengthsOffset + 5*4
 )
 
@@ -108,6 +134,7 @@ func (inboxFramer) AppendFrame(dst, key []byte, m *delivery.Message) []byte {
 	var tag [tagSize]byte
 	copy(tag[:], key)
 	dst = binary.LittleEndian.AppendUint64(append(dst, tag[:]...), m.Connection)
+	dst = binary.LittleEndian.AppendUint32(dst, m.Ingest)
 	for _, n := range [...]int{len(m.Account), len(m.Subject), len(m.Reply), m.HeaderSize, len(m.Payload)} {
 		dst = binary.LittleEndian.AppendUint32(dst, uint32(n))
 	}

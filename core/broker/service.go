@@ -79,6 +79,7 @@ func (b *Broker) NewService(o ServiceOptions) (*Service, error) {
 	s := &Service{options: o}
 	queue := s.target.Outbox()
 	s.inbox.handle, s.inbox.drained, s.release = o.Handle, o.Drained, queue.Release
+	s.inbox.target = &s.target
 	s.inbox.direct = o.NonBlocking
 	s.inbox.pending = s.Target().Pending
 	limits := &outbox.Limits{MaxPending: o.MaxPending, Refuse: true}
@@ -168,6 +169,7 @@ func (r *serviceReceiver) HandleInline(frame []byte, link *netio.Link) bool {
 	}
 	m := messages.Get().(*Message)
 	defer messages.Put(m)
+	r.inbox.enterGeneration(frame)
 	if readFrame(frame, m) != len(frame) || o.Suits != nil && !o.Suits(m) {
 		r.release()
 		return false

@@ -4,6 +4,7 @@ import (
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -40,7 +41,12 @@ func (b *Broker) IngestFrom(
 	result := func(n int, outputs []transform.Message, r rejection.Rejection, _ pipeline.Drop) {
 		take(n, Ingested{Messages: outputs, By: r.By, Reason: r.Reason})
 	}
-	return b.dispatcher.Transforms().Delegate(accountName).IngestPublished(batch, connections, result)
+	p := b.dispatcher.Transforms().Acquire()
+	if p != nil {
+		defer p.Release()
+	}
+	published := runner.Published{Messages: batch, Connections: connections}
+	return b.dispatcher.Transforms().Delegate(accountName).IngestPublished(p, published, result)
 }
 
 // Ingests reports whether any account has ingest transforms.

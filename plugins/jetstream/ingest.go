@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/rejection"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/runner"
@@ -50,6 +51,9 @@ func (q *ingestQueue) reset() {
 	*q = ingestQueue{q.publishes[:0], q.messages[:0], q.connections[:0]}
 }
 
+// needsIngest reports whether the configuration that the message in hand has passed so far has ingest transforms.
+func (p *publisher) needsIngest() bool { return contract.ServiceOf(p.stream.service).NeedsIngest() }
+
 // queueForIngest copies a published message into the queue for the ingest transforms, which run once per drain of the
 // inbox.
 func (p *publisher) queueForIngest(m *broker.Message) {
@@ -68,7 +72,11 @@ func (p *publisher) runIngest() {
 	if len(q.publishes) == 0 {
 		return
 	}
-	if p.window.Closed() {
+	transforms, open := contract.ServiceOf(s.service).AcquireIngest()
+	if transforms != nil {
+		defer transforms.Release()
+	}
+	if !open || p.window.Closed() {
 		p.skipIngest()
 		return
 	}
@@ -98,7 +106,9 @@ func (p *publisher) runIngest() {
 		earlier = nil
 		publishes = publishes[1:]
 	}
-	err := s.Delegate().IngestPublished(q.messages, q.connections, take)
+	// The earlier messages are stored and acknowledged while a transform waits for the later ones.
+	published := runner.Published{Messages: q.messages, Connections: q.connections, BeforeWait: p.submit}
+	err := s.Delegate().IngestPublished(transforms, published, take)
 	if errors.Is(err, runner.ErrIngestCancelled) {
 		p.window.Close()
 		q.publishes = publishes

@@ -28,7 +28,7 @@ const maxInlineBatch = 48 << 10
 func (p *publisher) canPublishInline(m *broker.Message) bool {
 	s := p.stream
 	return m.Tag == tagPublish && len(m.Reply) > 0 && p.traffic.isSolePublisher(m.Connection) &&
-		!s.Broker.Ingests() && !s.Config().AllowCounter &&
+		!p.needsIngest() && !s.Config().AllowCounter &&
 		p.window.Fits(len(m.Payload)+len(m.Subject)+len(m.Reply)+intake.MessageOverhead) && p.backoff.allows(s.Now())
 }
 

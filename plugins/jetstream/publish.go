@@ -79,7 +79,7 @@ func (js *JetStream) batchLimits() batch.Limits {
 
 // handle accepts one published message from the inbox.
 func (p *publisher) handle(m *broker.Message) {
-	if len(p.ingest.publishes) > 0 || p.stream.Broker.Ingests() {
+	if len(p.ingest.publishes) > 0 || p.needsIngest() {
 		p.queueForIngest(m)
 		return
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -209,6 +210,16 @@ func (s *stage) callDriver(ctx context.Context, batch *transform.Batch, answer *
 		return err
 	}
 	return s.transformer.Transform(ctx, batch, answer)
+}
+
+// IsEquivalent reports whether other is a stage of the same transform with the same options.
+func (s *stage) IsEquivalent(other transform.Transformer) bool {
+	if r, ok := other.(*recorder); ok {
+		other = stageOf(&r.inner)
+	}
+	o, ok := other.(*stage)
+	return ok && s.generation == o.generation && s.maxSubject == o.maxSubject && s.accounts.equal(o.accounts) &&
+		(s.config == o.config || option.Same(s.config, o.config))
 }
 
 // EditsHeaders reports whether the driver removes only the fields that its settings name.

@@ -129,6 +129,11 @@ func (r *recorder) Outage(account string, patterns []string) error {
 	return stageOf(&r.inner).Outage(account, patterns)
 }
 
+// IsEquivalent forwards to the transform's stage.
+func (r *recorder) IsEquivalent(other transform.Transformer) bool {
+	return stageOf(&r.inner).IsEquivalent(other)
+}
+
 // EditsHeaders forwards to the transform's stage.
 func (r *recorder) EditsHeaders() bool { return stageOf(&r.inner).EditsHeaders() }
 

@@ -4,6 +4,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 )
 
 // Service is the part of a [broker.Service] that only built-in modules may use. Set its options before the service
@@ -31,6 +32,13 @@ func (s Service) TakeAllWhile(condition func() bool) { s.target.TakeAllWhile(con
 // TakeBundles makes the service a stream. On its subscriptions with tag, it gets the parts of a split message together,
 // as a bundle with bundleTag.
 func (s Service) TakeBundles(tag, bundleTag uint32) { s.target.TakeBundles(tag, bundleTag) }
+
+// NeedsIngest reports whether the messages that a stream is handling must pass ingest transforms.
+func (s Service) NeedsIngest() bool { return s.target.NeedsIngest() }
+
+// AcquireIngest returns the pipeline for the messages that a stream is handling. The caller must release it unless it
+// is nil. It reports false if the stream has been closed.
+func (s Service) AcquireIngest() (p *pipeline.Pipeline, open bool) { return s.target.AcquireIngest() }
 
 // RefuseOnlyIf sets the condition under which publishers may learn that the service has not taken their messages.
 func (s Service) RefuseOnlyIf(condition func() bool) { s.target.RefuseOnlyIf(condition) }

@@ -41,6 +41,12 @@ func (t Transforms) WarnOfSilentDrop(s *pipeline.Stage, account, stream string) 
 	t.dispatcher.Transforms().WarnOfSilentDrop(s, account, stream)
 }
 
+// BeginReload keeps changed mappings from taking effect before FinishReload.
+func (t Transforms) BeginReload() { t.dispatcher.BeginReload() }
+
+// FinishReload calls commit, and lets the transforms that it sets take effect together with the current mappings.
+func (t Transforms) FinishReload(commit func()) { t.dispatcher.FinishReload(commit) }
+
 // CancelIngest ends all present and later calls of ingest transforms, so that the streams can close.
 func (t Transforms) CancelIngest() { t.dispatcher.Transforms().CancelIngest() }
 

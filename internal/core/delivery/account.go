@@ -23,12 +23,12 @@ type Account struct {
 	dispatcher *Dispatcher
 	name       string
 	interest   SubscriptionList
-	local      interest.Local   // announced to routes
-	leafs      interest.Leafs   // announced to leaf nodes
-	cluster    interest.Cluster // announced to gateways
-	replies    replypath.Table  // to requesters in other clusters
-	recent     replypath.Recent // the subscriptions of this server, once it is tracked for gateways
-	mappings   *mapping.Rules   // those that cached matches were built from; guarded by Dispatcher.mu
+	local      interest.Local                // announced to routes
+	leafs      interest.Leafs                // announced to leaf nodes
+	cluster    interest.Cluster              // announced to gateways
+	replies    replypath.Table               // to requesters in other clusters
+	recent     replypath.Recent              // the subscriptions of this server, once it is tracked for gateways
+	mappings   atomic.Pointer[mapping.Rules] // of the current generation
 	imports    atomic.Pointer[imports]
 	responses  responseTable    // owed by the account's services
 	measured   measuredRequests // made by the account's requesters

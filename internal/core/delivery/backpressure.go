@@ -15,6 +15,10 @@ const maxInboxWait = 30 * time.Second
 func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
 	s, t := o.source, st.target
 	refusable := func() bool { return t.service.AllRequests(bufs) }
+	pinned := t.IsStream() && s.generation.ingest != 0
+	if pinned {
+		t.pins.add(s.generation, n.Messages)
+	}
 	var result outbox.Result
 	switch {
 	case s.peer != nil:
@@ -26,6 +30,9 @@ func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
 		result = t.out.SendWaiting(bufs, n, &st.load, o, (*inboxWaiter)(o), refusable)
 	default:
 		result = t.out.Send(bufs, n, nil)
+	}
+	if pinned && result != outbox.Sent {
+		t.pins.remove(s.generation.ingest, n.Messages)
 	}
 	if result == outbox.Refused || result == outbox.Dropped && t.IsStream() {
 		t.service.Refuse(bufs)

@@ -57,6 +57,7 @@ type Dispatcher struct {
 
 	limits        atomic.Pointer[Limits]
 	transforms    runner.Runner
+	configured    generations
 	traceHandler  atomic.Pointer[func(*msgtrace.Trace)]
 	gateways      atomic.Pointer[Gateways] // nil without gateways
 	cacheBudget   cacheBudget
@@ -87,6 +88,7 @@ type Dispatcher struct {
 func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatcher {
 	d := &Dispatcher{config: config, ctx: ctx, generations: sublist.NewGenerations()}
 	d.transforms.Init(ctx, runnerHost{d}, &d.budgets, config.Log)
+	d.configured.current.Store(&generation{number: 1})
 	d.latency.Init(latency.Config{
 		ServerName: config.ServerName, Clock: config.Clock, Log: config.Log,
 		SystemAccount: d.systemAccount, Publish: config.PublishMetric,
@@ -166,9 +168,10 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 	}
 	a := &Account{
 		Account: definition, name: name, interest: newSubscriptionList(d.generations),
-		mappings: definition.Mappings(), replyToken: appendToken(nil),
+		replyToken: appendToken(nil),
 	}
 	a.dispatcher = d
+	a.mappings.Store(definition.Mappings())
 	a.replies.Init(d.config.Clock, &a.interest)
 	a.recent.Init(d.config.Clock)
 	a.transforms.Name = name

@@ -55,15 +55,13 @@ func (d *Dispatcher) linkImportsLocked(a *Account) (changed bool, err error) {
 // changed; the caller must call UpdateShadows on the subscriptions in them.
 func (d *Dispatcher) RefreshAccounts() map[*Account]bool {
 	relinked := make(map[*Account]bool)
+	defer d.changeGeneration(nil)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, a := range d.mu.accounts {
 		changed, _ := d.linkImportsLocked(a) // a removed exporter is also gone from the imports
 		if changed {
 			relinked[a] = true
-		}
-		if mappings := a.Mappings(); changed || mappings != a.mappings {
-			a.mappings = mappings
 			a.interest.Invalidate()
 			a.refreshImplied()
 		}

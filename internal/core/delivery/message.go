@@ -28,6 +28,8 @@ type Message struct {
 	StoredSubject []byte
 	// Connection is the ID of the publishing client, or 0.
 	Connection uint64
+	// Ingest identifies the ingest transforms that the message must pass, or is 0 for none. It is set for a [Framer].
+	Ingest uint32
 
 	queues      []byte                     // the groups that a routed message is for
 	share       leafshare.Share            // of a routed message

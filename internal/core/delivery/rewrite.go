@@ -88,7 +88,7 @@ func (rw *cachedRewrite) flushCounts() {
 // findMapping caches the result of the account's mappings for the entry's subject.
 func (e *matchEntry) findMapping(s *Source, a *Account) {
 	e.mapping = nil
-	rules := a.Mappings()
+	rules := s.generation.mappingsOf(a)
 	if rules == nil {
 		return
 	}

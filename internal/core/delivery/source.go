@@ -45,6 +45,9 @@ type Source struct {
 	pipeline *pipeline.Pipeline // of the current or the last batch; may be nil
 	inBatch  bool               // between Begin and End, during which pipeline is referenced
 	listed   bool               // in runner.Publishers
+	// generation is nil outside a batch, because it refers to all later ones. generationNumber is that of the last batch.
+	generation       *generation
+	generationNumber uint32
 
 	// inUse keeps a sweep, which runs on another goroutine, from the pipeline and the caches. It also guards swept. The
 	// owner holds it during a batch, Bind and Close.
@@ -163,20 +166,25 @@ func (s *Source) Received() outbox.Traffic { return s.received.Load() }
 // Stalls returns how often the source was stalled by a congested receiver.
 func (s *Source) Stalls() int64 { return s.output.stalls.Load() }
 
-// Begin starts a batch, or resumes it after a wait. The whole batch uses the pipeline that is current at its start.
+// Begin starts a batch, or resumes it after a wait. The whole batch uses the generation that is current at its start.
 func (s *Source) Begin() {
 	if !s.inBatch {
 		s.inUse.Lock()
 		s.inBatch = true
 		s.output.pacing.BeginRead(s.link.Lookahead != nil, s.link.Encrypted())
 		s.link.Lookahead = nil
-		s.usePipeline(s.dispatcher.transforms.Acquire())
+		s.useGeneration(s.dispatcher.configured.acquire())
 	}
 	s.link.BatchTime = s.dispatcher.config.Clock.Now().UnixNano()
 }
 
-func (s *Source) usePipeline(p *pipeline.Pipeline) {
-	if p != s.pipeline {
+func (s *Source) useGeneration(g *generation) {
+	s.generation = g
+	if g.number != s.generationNumber {
+		s.generationNumber = g.number
+		s.Invalidate()
+	}
+	if p := g.pipeline; p != s.pipeline {
 		s.pipeline, s.egress.chains = p, nil
 		s.matcher.clearStageCaches()
 		s.Invalidate()
@@ -305,6 +313,7 @@ func (s *Source) finishBatch() {
 		}
 	}
 	s.inBatch = false
+	s.generation = nil
 }
 
 // Close ends any batch and releases the caches.

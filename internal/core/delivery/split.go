@@ -44,6 +44,7 @@ type partHolder struct {
 // the given tag. It must precede them.
 func (t *Target) TakeBundles(tag, bundleTag uint32) {
 	t.bundles = &bundleKeys{TagKey(tag), TagKey(bundleTag)}
+	t.pins = new(pins)
 }
 
 // TagKey returns the key of a service's subscription with a tag.

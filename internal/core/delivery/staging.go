@@ -139,6 +139,7 @@ func (o *output) appendFrame(dst []byte, d *destination, m *Message) []byte {
 			path := Path{Source: o.source.id(), Own: t == o.source.own, Imported: d.shadow != nil}
 			return t.encoder.AppendDelivery(dst, d.sub.key, d.view(m, o.view), path)
 		}
+		m.Ingest = o.source.generation.ingest
 		return t.framer.AppendFrame(dst, d.sub.key, d.view(m, o.view))
 	}
 	if t.takesTail(m) {

@@ -22,6 +22,7 @@ type Target struct {
 	service    Service     // nil unless the target is a service
 	peer       *Peer       // nil unless the target is another server
 	bundles    *bundleKeys // nil unless the target is a stream
+	pins       *pins       // likewise
 	hold       *activeHold // nil unless the target only stands for a hold
 	takesAll   func() bool // see TakeAllWhile
 	mayRefuse  func() bool // see RefuseOnlyIf
@@ -153,6 +154,9 @@ func (t *Target) LastDelivery() int64 { return t.lastDelivery.Load() }
 // MarkClosed lets sources forget the target. Its subscriptions must have been removed.
 func (t *Target) MarkClosed() {
 	t.closed.Store(true)
+	if t.pins != nil {
+		t.pins.close()
+	}
 	t.sweeper.targetClosed()
 }
 

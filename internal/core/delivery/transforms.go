@@ -1,23 +1,9 @@
 package delivery
 
-import (
-	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/internal/core/runner"
-)
+import "github.com/trellismq/trellis/internal/core/runner"
 
 // Transforms returns the server's transforms. Replace them with SetStages.
 func (d *Dispatcher) Transforms() *runner.Runner { return &d.transforms }
-
-// SetStages is [runner.Runner.Replace], and also updates what depends on the transforms.
-func (d *Dispatcher) SetStages(stages []pipeline.Stage, released func()) {
-	hadPipeline := d.transforms.Replace(stages, released)
-	if hadPipeline {
-		d.sweeper.schedule()
-	}
-	for _, a := range d.ActiveAccounts() {
-		a.refreshImplied()
-	}
-}
 
 // SubscriberRenamed invalidates all cached matches if a deliver transform reads the subscriber's user name.
 func (d *Dispatcher) SubscriberRenamed() {

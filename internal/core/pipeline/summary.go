@@ -21,6 +21,29 @@ func (p *Pipeline) DeliverReadsSubscriber() bool {
 	return p != nil && p.Reads(transform.OnDeliver)&transform.Subscriber != 0
 }
 
+// equivalent is a transformer that can tell whether another one selects and changes messages as it does.
+type equivalent interface {
+	IsEquivalent(other transform.Transformer) bool
+}
+
+// SameBeforeIngest reports whether two pipelines are known to have the same transforms on the way to a stream.
+func (p *Pipeline) SameBeforeIngest(other *Pipeline) bool {
+	same := func(a, b Stage) bool {
+		t, canTell := a.Transformer.(equivalent)
+		return canTell && a.Hook == b.Hook && t.IsEquivalent(b.Transformer)
+	}
+	return slices.EqualFunc(p.beforeIngest(), other.beforeIngest(), same)
+}
+
+// beforeIngest leaves out the stages without a name, which only watch.
+func (p *Pipeline) beforeIngest() []Stage {
+	if p == nil {
+		return nil
+	}
+	stages := slices.Concat(p.At(transform.OnPublish), p.At(transform.OnExport), p.At(transform.OnImport))
+	return slices.DeleteFunc(stages, func(s Stage) bool { return s.Name == "" })
+}
+
 // MaskHooks returns the hooks before the store at which the named transform may remove data from messages.
 func (p *Pipeline) MaskHooks(name string) (hooks transform.Hooks) {
 	isMask := func(s Stage) bool { return s.Name == name && s.MayMask() }

@@ -38,13 +38,26 @@ func (g Delegate) Repeating() Delegate {
 // Ingest runs the ingest transforms on copied or scheduled messages. repeated has the indexes of those that are retried
 // after a rejection, of which rejects_to gets no second copy.
 func (g Delegate) Ingest(batch []transform.Message, repeated []int, result IngestResult) error {
-	return g.runner.ingest(g.account, batch, nil, repeated, result)
+	p := g.runner.Acquire()
+	if p != nil {
+		defer p.Release()
+	}
+	return g.runner.ingest(p, g.account, Published{Messages: batch}, repeated, result)
 }
 
-// IngestPublished runs the ingest transforms on messages that a stream is about to store, and calls result for each in
-// order. Outputs are valid during that call. connections has the ID of each message's publisher, or is nil.
-func (g Delegate) IngestPublished(batch []transform.Message, connections []uint64, result IngestResult) error {
-	return g.runner.ingest(g.account, batch, connections, nil, result)
+// Published is messages that a stream is about to store.
+type Published struct {
+	Messages []transform.Message
+	// Connections has the ID of each message's publisher, or is nil.
+	Connections []uint64
+	// BeforeWait, if set, is called before each blocking call of a transform.
+	BeforeWait func()
+}
+
+// IngestPublished runs the ingest transforms of p, which the caller holds and which may be nil. It calls result for each
+// message in order. Outputs are valid during that call.
+func (g Delegate) IngestPublished(p *pipeline.Pipeline, published Published, result IngestResult) error {
+	return g.runner.ingest(p, g.account, published, nil, result)
 }
 
 // MarkCopy returns the header block for the copy of a message on another subject. If a transform on the way to
@@ -97,7 +110,7 @@ func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed)
 	stages := p.For(transform.OnPublish, g.account)
 	due := slices.DeleteFunc(slices.Clone(stages), func(s pipeline.Stage) bool { return passed(&s) })
 	chain := pipeline.NewChain(pipeline.New(due, nil), g.at(transform.OnPublish))
-	run := pipeline.NewRun(chain, &ingestOwner{g.runner, a})
+	run := pipeline.NewRun(chain, &ingestOwner{runner: g.runner, account: a})
 	defer run.Release()
 	run.Add(m, 0, 0, pipeline.MaxOutputs)
 	if g.repeating {

@@ -76,7 +76,7 @@ func (g Delegate) run(ctx context.Context, at pipeline.HookPoint, b Batch) error
 		at.Subscriber = ""
 	}
 	chain := pipeline.NewChain(p, at)
-	run := pipeline.NewRun(chain, &ingestOwner{g.runner, a})
+	run := pipeline.NewRun(chain, &ingestOwner{runner: g.runner, account: a})
 	defer run.Release()
 	for n, m := range b.Messages {
 		if at.Hook == transform.OnDeliver {

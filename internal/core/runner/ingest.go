@@ -25,12 +25,9 @@ func (r *Runner) CancelIngest() { r.cancelIngest() }
 
 // ingest runs the ingest transforms. repeated has the indexes of the messages that have been rejected before.
 func (r *Runner) ingest(
-	accountName string, batch []transform.Message, connections []uint64, repeated []int, result IngestResult,
+	p *pipeline.Pipeline, accountName string, published Published, repeated []int, result IngestResult,
 ) error {
-	p := r.Acquire()
-	if p != nil {
-		defer p.Release()
-	}
+	batch := published.Messages
 	if p == nil || len(p.At(transform.OnIngest)) == 0 {
 		for n := range batch {
 			result(n, batch[n:n+1:n+1], rejection.Rejection{}, pipeline.Drop{})
@@ -42,11 +39,15 @@ func (r *Runner) ingest(
 		return err
 	}
 	chain := r.ingestChains.get(p, a.Name)
-	defer r.ingestChains.put(p, chain)
-	run := pipeline.NewRun(chain, &ingestOwner{r, a})
+	defer func() {
+		if p == r.Current() {
+			r.ingestChains.put(p, chain)
+		}
+	}()
+	run := pipeline.NewRun(chain, &ingestOwner{r, a, published.BeforeWait})
 	defer run.Release()
 	for n, m := range batch {
-		run.SetPublisher(r.publisherAt(p.Reads(transform.OnIngest), connections, n))
+		run.SetPublisher(r.publisherAt(p.Reads(transform.OnIngest), published.Connections, n))
 		run.Add(m, 0, 0, pipeline.MaxOutputs)
 	}
 	for _, n := range repeated {
@@ -112,8 +113,9 @@ func (cp *chainPool) put(p *pipeline.Pipeline, c *pipeline.Chain) {
 
 // ingestOwner implements [pipeline.Owner] for the streams of one account.
 type ingestOwner struct {
-	runner  *Runner
-	account *Account
+	runner     *Runner
+	account    *Account
+	beforeWait func() // may be nil
 }
 
 func (o *ingestOwner) MaxPayload() int64 { return o.runner.host.MaxPayload() }
@@ -123,6 +125,9 @@ func (o *ingestOwner) Report(stage string, err error) {
 }
 
 func (o *ingestOwner) Wait(bytes int64) (ctx context.Context, done func(), err error) {
+	if o.beforeWait != nil {
+		o.beforeWait()
+	}
 	if !o.runner.ReserveBlocked(o.account, bytes) {
 		return nil, nil, ErrBlockedBytes
 	}

@@ -49,23 +49,20 @@ func (r *Runner) Init(ctx context.Context, host Host, budgets *budget.Table, log
 	r.ingestCtx, r.cancelIngest = context.WithCancel(ctx)
 }
 
-// Replace replaces the pipeline atomically, and reports whether there was one. Batches in progress finish with the old
-// one. released is called once these stages have been replaced and no batch uses them.
-func (r *Runner) Replace(stages []pipeline.Stage, released func()) (hadPipeline bool) {
+// Replace replaces the pipeline atomically. Batches in progress finish with the old one. Unless there are no stages,
+// released is called once they have been replaced and no batch uses them.
+func (r *Runner) Replace(stages []pipeline.Stage, released func()) {
 	var next *pipeline.Pipeline
 	if len(stages) > 0 {
 		next = pipeline.New(stages, released)
-	} else {
-		defer released()
 	}
 	old := r.current.Swap(next)
 	if old == nil {
-		return false
+		return
 	}
 	old.Release()
 	r.ingestChains.clear()
 	r.pruneDropWarnings(stages)
-	return true
 }
 
 // Current returns the pipeline, or nil if there is none. The caller may ask about its stages, but not run them.

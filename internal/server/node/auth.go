@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/plugins/host"
@@ -146,6 +147,7 @@ type authChange struct {
 
 // Commit implements config.Change.
 func (c *authChange) Commit() {
+	contract.Of(c.node.broker).Transforms().BeginReload() // until pipelineChange commits
 	c.accounts.Commit()
 	c.node.broker.Retire(c.accounts.Removed())
 	c.node.jwtAccounts.SetTemplates(c.templates)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
@@ -47,8 +48,11 @@ func transformsComponent(n *Node) module.Component {
 		},
 		Prepare: func(ctx context.Context, old, next *config.Options) (config.Change, error) {
 			change, err := n.transforms.Prepare(ctx, old, next)
-			if change == nil {
+			if err != nil {
 				return nil, err
+			}
+			if change == nil {
+				return module.OnCommit(func() { contract.Of(n.broker).Transforms().FinishReload(func() {}) }), nil
 			}
 			return pipelineChange{change, n, next}, nil
 		},
@@ -67,7 +71,7 @@ func transformsComponent(n *Node) module.Component {
 	}
 }
 
-// pipelineChange warns of the new pipeline once that has the deployed transforms too.
+// pipelineChange installs a pipeline together with the new mappings, and warns once it has the deployed transforms too.
 type pipelineChange struct {
 	config.Change
 	node    *Node
@@ -76,7 +80,7 @@ type pipelineChange struct {
 
 // Commit implements config.Change.
 func (c pipelineChange) Commit() {
-	c.Change.Commit()
+	contract.Of(c.node.broker).Transforms().FinishReload(c.Change.Commit)
 	c.node.warnOfSelections(c.options)
 	c.node.warnOfSkips(c.options)
 }
