@@ -222,6 +222,12 @@ func (s *stage) IsEquivalent(other transform.Transformer) bool {
 		(s.config == o.config || option.Same(s.config, o.config))
 }
 
+// Audience says for which clients of an account the transform runs.
+func (s *stage) Audience(account string) pipeline.Audience {
+	covered := coversAccount(s.config, s.accounts, account)
+	return pipeline.Audience{Covered: covered, Kinds: s.config.Kinds, Reads: s.description.Reads}
+}
+
 // EditsHeaders reports whether the driver removes only the fields that its settings name.
 func (s *stage) EditsHeaders() bool { return s.Driver == "rule" }
 

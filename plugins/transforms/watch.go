@@ -134,6 +134,11 @@ func (r *recorder) IsEquivalent(other transform.Transformer) bool {
 	return stageOf(&r.inner).IsEquivalent(other)
 }
 
+// Audience forwards to the transform's stage, so that a watcher does not change how often that runs.
+func (r *recorder) Audience(account string) pipeline.Audience {
+	return stageOf(&r.inner).Audience(account)
+}
+
 // EditsHeaders forwards to the transform's stage.
 func (r *recorder) EditsHeaders() bool { return stageOf(&r.inner).EditsHeaders() }
 

@@ -22,22 +22,26 @@ const maxHookChains = 1024
 // egress runs the export, import and deliver transforms of one source.
 type egress struct {
 	source     *Source
-	chains     map[chainID]*hookChain // of the source's pipeline
-	batch      *egressBatch           // non-nil while output.run.entry is egressRun
-	scratch    *Message               // see copyOf; nil until needed
-	rejections int                    // total number of rejected messages
+	chains     map[chainID]*hookChain      // of the source's pipeline
+	clients    map[string]pipeline.Clients // likewise, by account
+	batch      *egressBatch                // non-nil while output.run.entry is egressRun
+	scratch    *Message                    // see copyOf; nil until needed
+	rejections int                         // total number of rejected messages
 }
 
 // chainID identifies a chain within its source.
 type chainID struct {
 	pipeline.HookPoint
 	toBucket bool
+	shared   bool // by all subscribers of the account; see pipeline.Clients
 }
 
 // hookChain is a chain with the run that is being filled, if any.
 type hookChain struct {
 	*pipeline.Chain
 	run *pipeline.Run
+	// class is the same for the chains that have the same results, and differ only in the type of connection.
+	class chainID
 }
 
 // active reports whether the pipeline has any egress transforms.
@@ -53,9 +57,29 @@ func (eg *egress) chainAt(at chainID) *hookChain {
 		}
 		chain = &hookChain{Chain: pipeline.NewChain(eg.source.pipeline, at.HookPoint)}
 		chain.ToBucket = at.toBucket
+		chain.class = at
+		switch {
+		case at.shared:
+			chain.ShareAmong(eg.clientsOf(at.Account))
+			chain.class.Connection = ""
+		case at.Hook == transform.OnDeliver:
+			chain.class.Connection = eg.clientsOf(at.Account).Representative(at.Connection)
+		}
 		eg.chains[at] = chain
 	}
 	return chain
+}
+
+func (eg *egress) clientsOf(account string) pipeline.Clients {
+	clients, found := eg.clients[account]
+	if !found {
+		if eg.clients == nil || len(eg.clients) == maxHookChains {
+			eg.clients = make(map[string]pipeline.Clients)
+		}
+		clients = eg.source.pipeline.ClientsOf(account)
+		eg.clients[account] = clients
+	}
+	return clients
 }
 
 // add puts m into the batch, and reports whether it has a receiver, provided that no transform drops it.

@@ -196,6 +196,10 @@ func (b *egressBatch) startRuns(eg *egress, items []egressItem, depth int) {
 func (it *egressItem) addToHook(ctx context.Context, h *egressHook) {
 	out := &it.outputs[h.index]
 	out.run = h.chain.run
+	if h.shared != nil {
+		it.continueShared(h)
+		return
+	}
 	add := func(m transform.Message, changed transform.Parts, firstStage, maxOutputs int) {
 		if it.get != nil && h.chain.Hook == transform.OnDeliver {
 			m.Subject = runner.PresentedSubject(ctx, h.chain.Chain, m.Subject)
@@ -245,6 +249,18 @@ func (it *egressItem) addToHook(ctx context.Context, h *egressHook) {
 			add(m, item.Changed, 0, pipeline.MaxOutputs/total)
 		}
 	})
+}
+
+// continueShared adds what the shared part of a deliver hook has made of the message to the run of h.
+func (it *egressItem) continueShared(h *egressHook) {
+	shared, out := it.outputs[h.shared.index], &it.outputs[h.index]
+	for i := range shared.count {
+		n := out.run.Continue(shared.run, shared.first+i)
+		if i == 0 {
+			out.first = n
+		}
+	}
+	out.count = shared.count
 }
 
 func (b *egressBatch) release() {

@@ -13,14 +13,15 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// maxHookDepth is the number of hooks before one receiver: export, import and deliver.
-const maxHookDepth = 3
+// maxHookDepth is the number of hooks before one receiver: export, import, and the two parts of deliver.
+const maxHookDepth = 4
 
 // egressHook holds the export, import or deliver transforms that some receivers of a match entry share. Hooks form
 // chains towards the receivers. They may change the subject that receivers see, but not who receives the message.
 type egressHook struct {
 	chain    *hookChain
 	previous *egressHook // nil for the first
+	shared   *egressHook // the part of a deliver hook that all subscribers share, and that this one continues; or nil
 	depth    int         // number of hooks before it
 	index    int         // in matchEntry.hooks
 
@@ -39,9 +40,11 @@ func (h *egressHook) isFirst() bool { return h.previous == nil || h.previous.res
 
 // egressHookID identifies a hook within its entry.
 type egressHookID struct {
-	chain       *hookChain
+	chain       chainID
 	previous    *egressHook
 	name, local string
+	firstStage  int
+	resolved    bool
 }
 
 // boundary translates subjects between the account of a hook and that of the previous one. The zero value changes
@@ -71,14 +74,16 @@ func (h *egressHook) startAt(stage int, name []byte) {
 
 // addHook adds h to the entry, or returns an equal hook that it already has.
 func (e *matchEntry) addHook(h egressHook) *egressHook {
-	id := egressHookID{h.chain, h.previous, string(h.name), string(h.local)}
+	id := egressHookID{h.chain.class, h.previous, string(h.name), string(h.local), h.firstStage, h.resolved}
 	if existing := e.hookIDs[id]; existing != nil {
 		return existing
 	}
 	if e.hookIDs == nil {
 		e.hookIDs = make(map[egressHookID]*egressHook)
 	}
-	if h.previous != nil {
+	if h.shared != nil {
+		h.depth = h.shared.depth + 1
+	} else if h.previous != nil {
 		h.depth = h.previous.depth + 1
 	}
 	h.index = len(e.hooks)
@@ -94,7 +99,7 @@ func (e *matchEntry) addAccountHook(
 	s *Source, hook transform.Hooks, a *Account, previous *egressHook, name []byte, b boundary,
 ) *egressHook {
 	at := pipeline.HookPoint{Hook: hook, Account: a.name, Connection: s.connType}
-	chain := s.egress.chainAt(chainID{at, a.importsKey(name, 0)})
+	chain := s.egress.chainAt(chainID{HookPoint: at, toBucket: a.importsKey(name, 0)})
 	h := egressHook{chain: chain, previous: previous, name: name, local: name, boundary: b}
 	if previous == nil && chain.Empty() {
 		return nil
@@ -143,7 +148,8 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 		return
 	}
 	at := pipeline.HookPoint{Hook: transform.OnDeliver, Account: d.sub.account.name, Connection: subscriber.Type()}
-	if s.pipeline.Reads(transform.OnDeliver)&transform.Subscriber != 0 {
+	clients := s.egress.clientsOf(at.Account)
+	if clients.ReadSubscriber(at.Connection) {
 		at.Subscriber = subscriber.User()
 	}
 	h := egressHook{chain: s.egress.chainAt(chainID{HookPoint: at}), previous: d.hook, name: name, local: name}
@@ -158,6 +164,12 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 			d.name = resolved
 		}
 	}
+	if clients.NeedSharedRun() {
+		shared := h
+		at.Subscriber = ""
+		shared.chain = s.egress.chainAt(chainID{HookPoint: at, shared: true})
+		h.shared = e.addHook(shared)
+	}
 	d.hook = e.addHook(h)
 }
 
@@ -170,6 +182,9 @@ func (e *matchEntry) hooksApplyToStored(s *Source, stored, block []byte) bool {
 // hooksApplyTo reports whether the entry's hooks must run for a message that they select by the given subject.
 func (e *matchEntry) hooksApplyTo(s *Source, stored []byte) bool {
 	for _, h := range e.hooks {
+		if h.chain.IsShared() { // the hook that continues it has the same stages
+			continue
+		}
 		if !h.isFirst() || h.exported != nil {
 			return true
 		}

@@ -185,7 +185,7 @@ func (s *Source) useGeneration(g *generation) {
 		s.Invalidate()
 	}
 	if p := g.pipeline; p != s.pipeline {
-		s.pipeline, s.egress.chains = p, nil
+		s.pipeline, s.egress.chains, s.egress.clients = p, nil, nil
 		s.matcher.clearStageCaches()
 		s.Invalidate()
 		s.listPublisher()

@@ -23,6 +23,7 @@ type Chain struct {
 	stages []Stage
 	cache  []map[string]*transform.Answer // by stage, then subject
 
+	shared   *Clients // nil unless ShareAmong was called
 	timeouts Timeouts
 }
 

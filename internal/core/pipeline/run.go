@@ -70,6 +70,7 @@ type Item struct {
 
 	input      int
 	firstStage int
+	stagesLeft int            // by a shared run, at the end of the chain
 	others     *otherSubjects // nil if stages select it only by its own subject
 }
 

@@ -63,7 +63,9 @@ func (r *Run) resume() {
 // step takes the items through the chain, as far as they are not postponed.
 func (r *Run) step() {
 	for stage := range r.chain.stages {
-		if r.selectItems(stage) {
+		if shared := r.chain.shared; shared != nil && shared.audiences[stage].varies() {
+			r.stopAt(stage)
+		} else if r.selectItems(stage) {
 			r.runStage(r.ctx, stage)
 		}
 	}
