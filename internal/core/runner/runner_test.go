@@ -87,7 +87,7 @@ func messages(name string, payloads ...string) (batch []transform.Message) {
 	return batch
 }
 
-func ingest(g runner.Delegate, batch []transform.Message, connections ...uint64) (string, error) {
+func ingest(r *runner.Runner, account string, batch []transform.Message, connections ...uint64) (string, error) {
 	var got []string
 	take := func(_ int, outputs []transform.Message, r rejection.Rejection, _ pipeline.Drop) {
 		text := r.Reason
@@ -96,7 +96,8 @@ func ingest(g runner.Delegate, batch []transform.Message, connections ...uint64)
 		}
 		got = append(got, text)
 	}
-	err := g.IngestPublished(batch, connections, take)
+	published := runner.Published{Messages: batch, Connections: connections}
+	err := r.Delegate(account).IngestPublished(r.Current(), published, take)
 	return strings.Join(got, ","), err
 }
 
@@ -104,12 +105,12 @@ func TestIngestGivesEachMessageItsResultInOrder(t *testing.T) {
 	t.Parallel()
 	r, _ := start(t, stage(transform.OnIngest, "a", obey))
 	for account, want := range map[string]string{"A": "X,,as asked,Y", "B": "x,drop,reject,y"} {
-		got, err := ingest(r.Delegate(account), messages("a", "x", "drop", "reject", "y"))
+		got, err := ingest(r, account, messages("a", "x", "drop", "reject", "y"))
 		if got != want || err != nil {
 			t.Errorf("account %s: got %q and %v, want %q", account, got, err, want)
 		}
 	}
-	if _, err := ingest(r.Delegate("unknown"), messages("a", "x")); err == nil {
+	if _, err := ingest(r, "unknown", messages("a", "x")); err == nil {
 		t.Error("an unknown account has ingested a message")
 	}
 }
@@ -118,7 +119,7 @@ func TestCancelledIngestRejectsNothing(t *testing.T) {
 	t.Parallel()
 	r, _ := start(t, stage(transform.OnIngest, "a", obey))
 	r.CancelIngest()
-	if got, err := ingest(r.Delegate("A"), messages("a", "reject")); got != "" || err != runner.ErrIngestCancelled {
+	if got, err := ingest(r, "A", messages("a", "reject")); got != "" || err != runner.ErrIngestCancelled {
 		t.Errorf("got %q and %v", got, err)
 	}
 }
@@ -140,7 +141,7 @@ func TestIngestKnowsAPublisherThatHasClosed(t *testing.T) {
 	r.Publishers.Add(1, user("open"))
 	r.Publishers.Add(2, user("closed"))
 	r.Publishers.Close(2, user("closed").Identity())
-	if got, err := ingest(r.Delegate("A"), messages("a", "", "", ""), 1, 2, 3); got != "open,closed,unknown" {
+	if got, err := ingest(r, "A", messages("a", "", "", ""), 1, 2, 3); got != "open,closed,unknown" {
 		t.Errorf("got %q and %v", got, err)
 	}
 }
@@ -151,7 +152,8 @@ func TestReplacedPipelineIsReleasedByItsLastUser(t *testing.T) {
 	released := false
 	r.Replace([]pipeline.Stage{stage(transform.OnIngest, "a", obey)}, func() { released = true })
 	old := r.Acquire()
-	if !r.Replace(nil, func() {}) || released || r.Acquire() != nil {
+	r.Replace(nil, nil)
+	if released || r.Acquire() != nil {
 		t.Fatal("the old pipeline is still current, or released while in use")
 	}
 	old.Release()

@@ -17,6 +17,7 @@ type cell struct {
 	publisher string
 	neighbour string
 	change    string
+	late      bool // the change comes while the second message waits, and not the first
 	deployed  bool // the transform is deployed and upgraded, instead of configured and reloaded
 }
 
@@ -153,6 +154,7 @@ func generate(seed uint64) cell {
 			neighbour: pick(r, "", otherTenant, otherAccount, otherSubject),
 			change: pick(r, "", movesHook, movesHook, movesMapping, movesMapping, lowersGrant, raisesGrant,
 				lowersLimits, raisesLimits),
+			late:     r.IntN(2) == 0,
 			deployed: r.IntN(3) == 0,
 		}
 		c.badAt = r.IntN(c.burst)

@@ -34,10 +34,10 @@ func TestSmallCells(t *testing.T) {
 		"a slow burst is consumed":  {runtime: module, path: path{"consumer", fetch}, burst: 200, delay: slow},
 		"one message hangs":         {runtime: module, path: path{"export", importers}, burst: 50, bad: hangs, badAt: 9},
 		"one message fails":         {runtime: process, path: path{"import", importers}, burst: 50, bad: fails},
-		"a reload moves to publish": {runtime: compiledIn, path: ingest, burst: 700, change: movesHook},
-		"a reload moves to ingest":  {runtime: compiledIn, path: stored, burst: 300, change: movesHook},
-		"a deployment moves":        {runtime: module, path: ingest, burst: 700, change: movesHook, deployed: true},
-		"a reload moves a mapping":  {runtime: compiledIn, path: live, burst: 700, change: movesMapping},
+		"a reload moves to publish": {runtime: compiledIn, path: ingest, burst: 50, change: movesHook},
+		"a reload moves to ingest":  {runtime: compiledIn, path: stored, burst: 50, change: movesHook},
+		"a deployment moves":        {runtime: module, path: ingest, burst: 50, change: movesHook, deployed: true},
+		"a reload moves a mapping":  {runtime: compiledIn, path: live, burst: 300, change: movesMapping, late: true},
 		"a tenant reads users":      {runtime: compiledIn, path: deliver, burst: 50, neighbour: otherTenant},
 		"an account reads users":    {runtime: module, path: deliver, burst: 50, neighbour: otherAccount},
 		"a subject reads users":     {runtime: compiledIn, path: deliver, burst: 50, neighbour: otherSubject},
@@ -99,7 +99,8 @@ func (c cell) twin(t *testing.T, v version) map[string]result {
 	results := make(map[string]result)
 	for n, bad := range slices.Compact([]string{"", c.bad}) {
 		m := c.message(n, bad)
-		s.publish(m, end)
+		publish, _ := s.connectPublisher()
+		publish(m, end)
 		results[bad] = s.resultOf(m, s.untilEnd(next))
 	}
 	if v.grant == "svc.>" && results[""].payloads != "asked.N" && results[""].payloads != "masked.N" {
@@ -122,23 +123,31 @@ func (c cell) run(t *testing.T) {
 	}
 
 	s := start(t, c, old)
-	t.Cleanup(func() {
-		if t.Failed() {
-			lines := s.Log.Lines()
-			t.Log(strings.Join(lines[max(len(lines)-10, 0):], "\n"))
-		}
-	})
 	receivers := s.receivers()
 	willReader := s.bystander("amy")
 	wills := natsgo.Subscribe(t, willReader, "will")
-	asked, release := s.service.holdFirst()
-	defer release()
-	if !c.isPatient() {
-		release()
+	requests := 0
+	for _, bad := range badness {
+		requests += twins[0][bad].calls
 	}
-	s.burstAndLeave(append(messages, end))
-	if slices.ContainsFunc(badness, func(bad string) bool { return twins[0][bad].calls > 0 }) {
-		natsgo.Await(t, "the first request", asked)
+	first, second := s.service.addGate(), s.service.addGate()
+	defer first.release()
+	defer second.release()
+	if !c.isPatient() {
+		first.release()
+		second.release()
+	}
+	// The first message keeps the transform busy, so that the others gather and form large batches.
+	publish, leave := s.connectPublisher()
+	publish(messages[0])
+	if twins[0][badness[0]].calls > 0 {
+		natsgo.Await(t, "the first request", first.asked)
+	}
+	publish(append(messages[1:], end)...)
+	leave()
+	if c.late && requests > 1 {
+		first.release()
+		natsgo.Await(t, "the second request", second.asked)
 	}
 	if c.change != "" {
 		s.apply(next)
@@ -146,9 +155,10 @@ func (c cell) run(t *testing.T) {
 	if c.hasManualClock() {
 		s.outlastPings()
 	}
-	release()
+	first.release()
+	second.release()
 	if c.publisher == reconnects {
-		s.connectDevice()
+		s.connectDevice(new(cork))
 	}
 
 	for _, receive := range receivers {
@@ -164,7 +174,7 @@ func (c cell) run(t *testing.T) {
 		}
 	}
 	if c.publisher == disconnects {
-		s.connectDevice() // which waits for the end of the earlier connection
+		s.connectDevice(new(cork)) // which waits for the end of the earlier connection
 	}
 	natsgo.Flush(t, willReader)
 	if n, _, _ := wills.Pending(); n > 0 {

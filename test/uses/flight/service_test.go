@@ -17,8 +17,13 @@ type service struct {
 
 	mu    sync.Mutex
 	calls map[string]int // by subject
-	// The first request closes asked, and waits for released, unless these are nil.
+	gates []gate         // for the next requests
+}
+
+// gate holds one request back.
+type gate struct {
 	asked, released chan struct{}
+	release         func()
 }
 
 func serve(t *testing.T, delay time.Duration, accounts ...*nats.Conn) *service {
@@ -31,25 +36,25 @@ func serve(t *testing.T, delay time.Duration, accounts ...*nats.Conn) *service {
 	return s
 }
 
-// holdFirst makes the next request wait for release.
-func (s *service) holdFirst() (asked <-chan struct{}, release func()) {
+// addGate holds the next request that has no gate yet.
+func (s *service) addGate() gate {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	released := make(chan struct{})
-	s.asked = make(chan struct{})
-	s.released = released
-	return s.asked, sync.OnceFunc(func() { close(released) })
+	g := gate{asked: make(chan struct{}), released: make(chan struct{})}
+	g.release = sync.OnceFunc(func() { close(g.released) })
+	s.gates = append(s.gates, g)
+	return g
 }
 
 func (s *service) answer(m *nats.Msg) {
 	s.mu.Lock()
 	s.calls[m.Subject]++
-	asked, released := s.asked, s.released
-	s.asked = nil
+	gates := s.gates[:min(1, len(s.gates))]
+	s.gates = s.gates[len(gates):]
 	s.mu.Unlock()
-	if asked != nil {
-		close(asked)
-		<-released
+	for _, g := range gates {
+		close(g.asked)
+		<-g.released
 	}
 	if !strings.Contains(m.Subject, hangs) {
 		time.Sleep(s.delay)

@@ -103,10 +103,11 @@ func start(t *testing.T, c cell, v version) *site {
 	return s
 }
 
-func (s *site) connect(url, user string) *nats.Conn {
+func (s *site) connect(url, user string, options ...nats.Option) *nats.Conn {
 	// The errors are rejections, which the twin has too.
 	ignoreErrors := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
-	return natsgo.Connect(s.t, url, nats.UserInfo(user, "pw"), nats.NoReconnect(), ignoreErrors)
+	options = append(options, nats.UserInfo(user, "pw"), nats.NoReconnect(), ignoreErrors)
+	return natsgo.Connect(s.t, url, options...)
 }
 
 func (s *site) bystander(user string) *nats.Conn {

@@ -3,6 +3,8 @@ package flight
 import (
 	"context"
 	"fmt"
+	"net"
+	"net/url"
 	"strings"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
@@ -98,15 +101,18 @@ func (s *site) consume() receiver {
 	}
 	consumer, err := stored.CreateConsumer(ctx, reading)
 	must(s.t, err)
-	messages, err := consumer.Messages(jetstream.PullMaxMessages(200), jetstream.PullExpiry(time.Minute))
+	payloads := make(chan string, 2*s.burst+10)
+	take := func(m jetstream.Msg) { payloads <- string(m.Data()) }
+	consuming, err := consumer.Consume(take, jetstream.PullMaxMessages(200), jetstream.PullExpiry(time.Minute))
 	must(s.t, err)
-	s.t.Cleanup(messages.Stop)
+	s.t.Cleanup(consuming.Stop)
 	return func() (string, error) {
-		m, err := messages.Next(jetstream.NextMaxWait(testcluster.Patience))
-		if err != nil {
-			return "", err
+		select {
+		case payload := <-payloads:
+			return payload, nil
+		case <-time.After(testcluster.Patience):
+			return "", nats.ErrTimeout
 		}
-		return string(m.Data()), nil
 	}
 }
 
@@ -125,53 +131,73 @@ func (s *site) untilEnd(next receiver) (payloads []string) {
 	}
 }
 
-// publish sends messages from a new client, without waiting for the server.
-func (s *site) publish(messages ...message) *nats.Conn {
-	nc := s.connect(s.URL(), "ann")
-	natsgo.Subscribe(s.t, nc, "tick")
-	for _, m := range messages {
-		must(s.t, nc.Publish(s.publishedAs(m), []byte(m.payload)))
-	}
-	return nc
-}
-
 func (s *site) await(token mqtt.Token) {
 	s.t.Helper()
 	natsgo.Await(s.t, "the MQTT client", token.Done())
 	must(s.t, token.Error())
 }
 
-func (s *site) connectDevice() mqtt.Client {
+func (s *site) connectDevice(socket *cork) mqtt.Client {
 	options := mqtt.NewClientOptions().AddBroker("tcp://" + s.mqttAddr).SetClientID("device").SetProtocolVersion(4)
 	options.SetUsername("ann").SetPassword("pw").SetAutoReconnect(false).SetWill("will", "lost", 0, false)
+	options.SetCustomOpenConnectionFn(func(to *url.URL, _ mqtt.ClientOptions) (net.Conn, error) {
+		return socket.Dial("tcp", to.Host)
+	})
 	device := mqtt.NewClient(options.SetKeepAlive(pingInterval).SetConnectTimeout(2 * testcluster.Patience))
 	s.await(device.Connect())
 	s.t.Cleanup(func() { device.Disconnect(0) })
 	return device
 }
 
-func (s *site) publishFromDevice(messages []message) mqtt.Client {
-	device := s.connectDevice()
-	s.await(device.Subscribe("tick", 0, func(mqtt.Client, mqtt.Message) {}))
-	for _, m := range messages {
-		s.await(device.Publish(strings.ReplaceAll(s.publishedAs(m), ".", "/"), 0, false, m.payload))
+// connectPublisher connects the cell's publisher. publish returns once the server's socket has the messages.
+func (s *site) connectPublisher() (publish func(...message), leave func()) {
+	socket, connect := new(cork), s.connectNATSPublisher
+	if s.usesMQTT() {
+		connect = s.connectMQTTPublisher
 	}
-	return device
+	write, leave := connect(socket)
+	return func(messages ...message) { socket.join(s.t, func() { write(messages...) }) }, leave
 }
 
-// burstAndLeave sends messages as the cell's publisher.
-func (s *site) burstAndLeave(messages []message) {
-	switch s.publisher {
-	case closes:
-		s.publish(messages...).Close()
-		s.tick()
-	case disconnects, reconnects:
-		s.publishFromDevice(messages).Disconnect(uint(testcluster.Patience.Milliseconds()))
-		s.tick()
-	case keptAlive:
-		s.publishFromDevice(messages)
-	default:
-		s.publish(messages...)
+func (s *site) connectNATSPublisher(socket *cork) (publish func(...message), leave func()) {
+	nc := s.connect(s.URL(), "ann", nats.SetCustomDialer(socket))
+	natsgo.Subscribe(s.t, nc, "tick")
+	publish = func(messages ...message) {
+		for _, m := range messages {
+			must(s.t, nc.Publish(s.publishedAs(m), []byte(m.payload)))
+		}
+		poll.Until(s.t, func() error {
+			n, err := nc.Buffered()
+			if n > 0 {
+				return fmt.Errorf("%d bytes are not written", n)
+			}
+			return err
+		})
+	}
+	return publish, func() {
+		switch {
+		case s.publisher == closes:
+			nc.Close()
+			s.tick()
+		case s.path.hook == "ingest": // the messages are then in the stream's inbox
+			natsgo.Flush(s.t, nc)
+		}
+	}
+}
+
+func (s *site) connectMQTTPublisher(socket *cork) (publish func(...message), leave func()) {
+	device := s.connectDevice(socket)
+	s.await(device.Subscribe("tick", 0, func(mqtt.Client, mqtt.Message) {}))
+	publish = func(messages ...message) {
+		for _, m := range messages {
+			s.await(device.Publish(strings.ReplaceAll(s.publishedAs(m), ".", "/"), 0, false, m.payload))
+		}
+	}
+	return publish, func() {
+		if s.publisher != keptAlive {
+			device.Disconnect(uint(testcluster.Patience.Milliseconds()))
+			s.tick()
+		}
 	}
 }
 
