@@ -55,8 +55,8 @@
 //   - A tenant's deliver transforms do so only for its own connections. Other sources copy into its backlog, and never
 //     stall for it, so a full backlog disconnects the subscriber. The backlog uses the pipeline that is current when a
 //     message leaves it: removing a slow transform then drains it, and it keeps no old generation open.
-//   - A connection holds one pipeline version per read. Counting per message would cost two atomic operations, and no
-//     message may see parts of two versions.
+//   - A connection holds one [Generation] per read, and a stream's inbox one per write. Counting per message would cost
+//     two atomic operations, and no message may see parts of two generations.
 //   - The goroutine that reads a message also writes it, once per batch and without blocking. A standing writer
 //     goroutine costs 50 % more CPU per request.
 //   - An uncontended mutex costs 19 ns, against about 50 ns of work per small message. So permissions are cached per

@@ -11,7 +11,8 @@
 // +OK and -ERR in order.
 //
 // A transform may yield in the middle of a batch. Its results so far are then delivered and freed before it goes on, so
-// no message fails for the size of another's output, and none is shown twice.
+// no message fails for the size of another's output, and none is shown twice. A stage with a timeout yields for time
+// too; see plugins/transforms.
 //
 // # Design
 //
