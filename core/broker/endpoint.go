@@ -152,11 +152,12 @@ func (e *endpoint) publish(m delivery.Message) error {
 // Send sends messages in an account, in order, with one write per receiver. It keeps none of the slices. A message
 // with white space in its destination, or without To in its reply, is logged and skipped.
 func (e *endpoint) Send(accountName string, batch []Outgoing) error {
-	return e.send(accountName, batch, nil)
+	return e.send(accountName, batch, nil, nil)
 }
 
 // send is Send. Small writes are deferred to the end of pollBatch, which must be nil or the calling goroutine's.
-func (e *endpoint) send(accountName string, batch []Outgoing, pollBatch *netio.PollBatch) error {
+// The messages pass the generation g, or the current one if that is nil.
+func (e *endpoint) send(accountName string, batch []Outgoing, pollBatch *netio.PollBatch, g *delivery.Generation) error {
 	a, err := e.broker.dispatcher.Account(accountName)
 	if err != nil {
 		return err
@@ -168,6 +169,9 @@ func (e *endpoint) send(accountName string, batch []Outgoing, pollBatch *netio.P
 		return err
 	}
 	source.Begin()
+	if g != nil {
+		source.ContinueIn(g)
+	}
 	source.DeferWrites(pollBatch)
 	for len(batch) > 0 {
 		size, n := 0, 0

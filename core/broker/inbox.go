@@ -26,7 +26,7 @@ type inbox struct {
 
 	partial []byte         // a frame cut by the end of a chunk
 	batch   outbox.Traffic // handled since drained was called
-	ingest  uint32         // of those messages; see delivery.Message
+	ingest  uint32         // of those messages, if the service is a stream; see delivery.Message
 	behind  bool           // more messages waited after the last write
 	message Message        // scratch
 	closed  atomic.Bool
@@ -63,7 +63,7 @@ func (in *inbox) endBatch() {
 	messages := in.batch.Messages
 	in.batch = outbox.Traffic{}
 	in.drained()
-	if in.target.IsStream() {
+	if in.ingest != 0 {
 		in.target.EndIngest(messages)
 	}
 }

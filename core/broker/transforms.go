@@ -41,12 +41,8 @@ func (b *Broker) IngestFrom(
 	result := func(n int, outputs []transform.Message, r rejection.Rejection, _ pipeline.Drop) {
 		take(n, Ingested{Messages: outputs, By: r.By, Reason: r.Reason})
 	}
-	p := b.dispatcher.Transforms().Acquire()
-	if p != nil {
-		defer p.Release()
-	}
 	published := runner.Published{Messages: batch, Connections: connections}
-	return b.dispatcher.Transforms().Delegate(accountName).IngestPublished(p, published, result)
+	return b.dispatcher.Transforms().Delegate(accountName).IngestPublished(published, result)
 }
 
 // Ingests reports whether any account has ingest transforms.

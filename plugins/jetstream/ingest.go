@@ -108,7 +108,7 @@ func (p *publisher) runIngest() {
 	}
 	// The earlier messages are stored and acknowledged while a transform waits for the later ones.
 	published := runner.Published{Messages: q.messages, Connections: q.connections, BeforeWait: p.submit}
-	err := s.Delegate().IngestPublished(transforms, published, take)
+	err := s.Delegate().In(transforms).IngestPublished(published, take)
 	if errors.Is(err, runner.ErrIngestCancelled) {
 		p.window.Close()
 		q.publishes = publishes
@@ -149,8 +149,15 @@ func appendClones(dst, messages []transform.Message) []transform.Message {
 // Append validates and submits a batch of copied or scheduled messages. needsIngest selects those that pass the ingest
 // transforms first.
 func (s *stream) Append(b *engine.Batch, route intake.Route, needsIngest func(*engine.Message) bool) {
-	if s.Broker.Ingests() {
-		b = s.ingestBatch(b, route, needsIngest)
+	s.AppendAs(s.Delegate(), b, route, needsIngest)
+}
+
+// AppendAs is Append with the transforms of a delegate.
+func (s *stream) AppendAs(
+	g runner.Delegate, b *engine.Batch, route intake.Route, needsIngest func(*engine.Message) bool,
+) {
+	if g.Ingests() {
+		b = s.ingestBatch(g, b, route, needsIngest)
 	}
 	s.validateAndSubmit(b, route)
 }
@@ -169,7 +176,9 @@ func (s *stream) validateAndSubmit(b *engine.Batch, route intake.Route) {
 // ingestBatch passes the selected messages of a batch through the ingest transforms, and returns the batch that
 // replaces it. Each message leaves exactly one result that carries its tag, so that its sender learns the outcome.
 // If the results grow large, it submits the earlier ones itself.
-func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func(*engine.Message) bool) *engine.Batch {
+func (s *stream) ingestBatch(
+	g runner.Delegate, in *engine.Batch, route intake.Route, selected func(*engine.Message) bool,
+) *engine.Batch {
 	var inputs []transform.Message
 	var indexes []int  // of the inputs in the batch
 	var repeated []int // of the inputs that were rejected before
@@ -203,7 +212,7 @@ func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func
 			out, unsubmitted = new(engine.Batch), 0
 		}
 	}
-	err := s.Delegate().Ingest(inputs, repeated, take)
+	err := g.Ingest(inputs, repeated, take)
 	if errors.Is(err, runner.ErrIngestCancelled) { // the messages are declined, and so copied or scheduled again
 		s.publisher.window.Close()
 	}

@@ -88,7 +88,7 @@ type Dispatcher struct {
 func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatcher {
 	d := &Dispatcher{config: config, ctx: ctx, generations: sublist.NewGenerations()}
 	d.transforms.Init(ctx, runnerHost{d}, &d.budgets, config.Log)
-	d.configured.current.Store(&generation{number: 1})
+	d.configured.current.Store(&Generation{number: 1})
 	d.latency.Init(latency.Config{
 		ServerName: config.ServerName, Clock: config.Clock, Log: config.Log,
 		SystemAccount: d.systemAccount, Publish: config.PublishMetric,

@@ -39,12 +39,12 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 			return nil, false
 		case admission.Enqueue:
 			inOutage := e.leaderless && e.hold == nil // a planned change needs no confirmation of its leader
-			f.NoRoom = !e.stream.Queue.Add(m.queued(), inOutage)
+			f.NoRoom = !e.stream.Queue.Add(m.queued(g.source.generation), inOutage)
 			if !f.NoRoom {
 				return nil, g.deliverWithoutStream(e, m)
 			}
 		case admission.Defer:
-			added, closed := e.hold.deferred.add(g.source.account, m)
+			added, closed := e.hold.deferred.add(g.source, m)
 			if added {
 				return nil, true
 			}

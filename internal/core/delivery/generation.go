@@ -9,9 +9,9 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// generation is one configuration of the message path: the transforms, and the mappings of all accounts. A message
+// Generation is one configuration of the message path: the transforms, and the mappings of all accounts. A message
 // passes the generation that is current when its batch begins, up to the stream that stores it; see [pins].
-type generation struct {
+type Generation struct {
 	number   uint32             // never 0
 	pipeline *pipeline.Pipeline // nil without transforms
 	// ingest is number if the pipeline has ingest transforms, and otherwise 0. The frames for services carry it.
@@ -21,14 +21,14 @@ type generation struct {
 
 // replacement says how a generation differs from the next one.
 type replacement struct {
-	next     *generation
+	next     *Generation
 	mappings map[*Account]*mapping.Rules // the earlier ones, of the accounts whose mappings have changed
 	// sameUpToIngest is set if nothing has changed that a message passes before the ingest hook.
 	sameUpToIngest bool
 }
 
 // mappingsOf returns the mappings that an account has in the generation. Without one, it returns the current ones.
-func (g *generation) mappingsOf(a *Account) *mapping.Rules {
+func (g *Generation) mappingsOf(a *Account) *mapping.Rules {
 	current := a.mappings.Load() // first, because a replacement is recorded before its mappings are
 	for g != nil {
 		r := g.replaced.Load()
@@ -44,9 +44,16 @@ func (g *generation) mappingsOf(a *Account) *mapping.Rules {
 }
 
 // acquire adds a reference to the pipeline, and reports false if that has been released.
-func (g *generation) acquire() bool { return g.pipeline == nil || g.pipeline.Acquire() }
+func (g *Generation) acquire() bool { return g.pipeline == nil || g.pipeline.Acquire() }
 
-func (g *generation) release() {
+// Hold adds a reference to a generation that the caller holds.
+func (g *Generation) Hold() { g.acquire() }
+
+// Pipeline returns the transforms, or nil if there are none.
+func (g *Generation) Pipeline() *pipeline.Pipeline { return g.pipeline }
+
+// Release drops a reference.
+func (g *Generation) Release() {
 	if g.pipeline != nil {
 		g.pipeline.Release()
 	}
@@ -54,7 +61,7 @@ func (g *generation) release() {
 
 // acquireForIngest returns the generation whose ingest transforms follow the earlier hooks of g, which the caller holds.
 // If only later hooks have changed since, that is the current one: removing a slow transform then drains the streams.
-func (g *generation) acquireForIngest() *generation {
+func (g *Generation) acquireForIngest() *Generation {
 	latest := g
 	for r := latest.replaced.Load(); r != nil && r.sameUpToIngest; r = latest.replaced.Load() {
 		latest = r.next
@@ -63,7 +70,7 @@ func (g *generation) acquireForIngest() *generation {
 	if acquired {
 		return latest
 	}
-	g.acquire()
+	g.Hold()
 	return g
 }
 
@@ -78,7 +85,7 @@ const (
 
 // generations makes the generations of a dispatcher.
 type generations struct {
-	current atomic.Pointer[generation]
+	current atomic.Pointer[Generation]
 
 	mu      sync.Mutex // guards the fields below, and orders the changes of current; it precedes Dispatcher.mu
 	phase   reloadPhase
@@ -92,7 +99,7 @@ type stageList struct {
 }
 
 // acquire returns the current generation, which the caller must release.
-func (gs *generations) acquire() *generation {
+func (gs *generations) acquire() *Generation {
 	for {
 		g := gs.current.Load()
 		acquired := g.acquire()
@@ -101,6 +108,9 @@ func (gs *generations) acquire() *generation {
 		}
 	}
 }
+
+// AcquireGeneration returns the current generation, which the caller must release.
+func (d *Dispatcher) AcquireGeneration() *Generation { return d.configured.acquire() }
 
 // SetStages replaces the transforms. released is called once these stages have been replaced and no message uses them.
 func (d *Dispatcher) SetStages(stages []pipeline.Stage, released func()) {
@@ -132,7 +142,7 @@ func (d *Dispatcher) changeGeneration(edit func(*generations)) {
 	}
 	old, lists := gs.acquire(), gs.pending
 	gs.pending = nil
-	defer old.release() // like the calls of released, without the lock
+	defer old.Release() // like the calls of released, without the lock
 	accounts := d.ActiveAccounts()
 	var mappings map[*Account]*mapping.Rules
 	if gs.phase == notReloading {
@@ -175,7 +185,7 @@ func changedMappings(accounts []*Account) map[*Account]*mapping.Rules {
 // install makes the next generation current. The caller holds mu.
 func (gs *generations) install(p *pipeline.Pipeline, mappings map[*Account]*mapping.Rules) {
 	old := gs.current.Load()
-	next := &generation{number: max(old.number+1, 1), pipeline: p}
+	next := &Generation{number: max(old.number+1, 1), pipeline: p}
 	if p.HasStages(transform.OnIngest) {
 		next.ingest = next.number
 	}

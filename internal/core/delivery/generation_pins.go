@@ -10,7 +10,7 @@ import (
 // pins keep the generations of the messages in a stream's inbox, until those have passed the ingest transforms. A
 // generation without ingest transforms needs no pin.
 type pins struct {
-	// handling is generation.ingest of the messages that the stream has now. It belongs to the inbox's reader.
+	// handling is Generation.ingest of the messages that the stream has now. It belongs to the inbox's reader.
 	handling uint32
 
 	mu     sync.Mutex // guards the fields below
@@ -20,7 +20,7 @@ type pins struct {
 
 // pin holds one reference to a generation.
 type pin struct {
-	generation *generation
+	generation *Generation
 	messages   int64
 }
 
@@ -29,13 +29,13 @@ func (p *pins) findLocked(ingest uint32) int {
 }
 
 // add counts messages of a generation that the caller holds.
-func (p *pins) add(g *generation, messages int64) {
+func (p *pins) add(g *Generation, messages int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if i := p.findLocked(g.ingest); i >= 0 {
 		p.list[i].messages += messages
 	} else if !p.closed {
-		g.acquire()
+		g.Hold()
 		p.list = append(p.list, pin{g, messages})
 	}
 }
@@ -50,7 +50,7 @@ func (p *pins) remove(ingest uint32, messages int64) {
 	}
 	p.list[i].messages -= messages
 	if p.list[i].messages <= 0 {
-		p.list[i].generation.release()
+		p.list[i].generation.Release()
 		p.list = slices.Delete(p.list, i, i+1)
 	}
 }
@@ -59,7 +59,7 @@ func (p *pins) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, held := range p.list {
-		held.generation.release()
+		held.generation.Release()
 	}
 	p.list = nil
 	p.closed = true
@@ -88,8 +88,4 @@ func (t *Target) AcquireIngest() (p *pipeline.Pipeline, open bool) {
 }
 
 // EndIngest says that a stream has dealt with so many of those messages.
-func (t *Target) EndIngest(messages int64) {
-	if t.NeedsIngest() {
-		t.pins.remove(t.pins.handling, messages)
-	}
-}
+func (t *Target) EndIngest(messages int64) { t.pins.remove(t.pins.handling, messages) }

@@ -104,21 +104,23 @@ type deferredMessages struct {
 }
 
 type deferredMessage struct {
-	account *Account
-	message Message
+	account    *Account
+	message    Message
+	generation *Generation // held until the message is published
 }
 
 // add keeps a copy of m, unless the queue is full or closed.
-func (q *deferredMessages) add(a *Account, m *Message) (added, closed bool) {
+func (q *deferredMessages) add(s *Source, m *Message) (added, closed bool) {
 	const overhead = 256 // bytes of a deferredMessage
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed || q.bytes >= maxDeferredBytes {
 		return false, q.closed
 	}
-	kept := BuildMessage(nil, a.name, m.Subject, m.Reply, m.Header(), m.Body())
+	kept := BuildMessage(nil, s.account.name, m.Subject, m.Reply, m.Header(), m.Body())
 	kept.delegated = m.delegated
-	q.messages = append(q.messages, deferredMessage{a, kept})
+	s.generation.Hold()
+	q.messages = append(q.messages, deferredMessage{s.account, kept, s.generation})
 	q.bytes += len(m.Subject) + len(m.Reply) + len(m.Payload) + overhead
 	return true, false
 }
@@ -145,6 +147,8 @@ func (q *deferredMessages) publishAll(d *Dispatcher) {
 		for len(messages) > 0 {
 			s := newServiceSource(d, messages[0].account)
 			for ; len(messages) > 0 && messages[0].account == s.account; messages = messages[1:] {
+				s.ContinueIn(messages[0].generation)
+				messages[0].generation.Release()
 				s.Publish(&messages[0].message)
 			}
 			s.Close()

@@ -63,10 +63,10 @@ func (d *Dispatcher) FlushLeaderQueue(account, id string) {
 func (d *Dispatcher) DrainLeaderQueues(ctx context.Context) { d.leaderQueues.Drain(ctx) }
 
 // queued returns the stream's copy of m, which refers to its memory.
-func (m *Message) queued() *leaderqueue.Message {
+func (m *Message) queued(g *Generation) *leaderqueue.Message {
 	return &leaderqueue.Message{
 		Subject: m.Subject, Payload: m.Payload, HeaderSize: m.HeaderSize, Connection: m.Connection,
-		Delegated: m.delegated,
+		Delegated: m.delegated, Generation: g,
 	}
 }
 
@@ -96,6 +96,7 @@ func (b *queueBatch) Find(name []byte) (stream *leaderqueue.Subject, leaderless 
 }
 
 func (b *queueBatch) Send(m *leaderqueue.Message) bool {
+	b.source.ContinueIn(m.Generation.(*Generation))
 	b.message = Message{
 		Account: b.source.account.name, Subject: m.Subject, HeaderSize: m.HeaderSize, Payload: m.Payload,
 		Connection: m.Connection, delegated: m.Delegated, audience: peerproto.StreamOnly,

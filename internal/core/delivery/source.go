@@ -46,7 +46,7 @@ type Source struct {
 	inBatch  bool               // between Begin and End, during which pipeline is referenced
 	listed   bool               // in runner.Publishers
 	// generation is nil outside a batch, because it refers to all later ones. generationNumber is that of the last batch.
-	generation       *generation
+	generation       *Generation
 	generationNumber uint32
 
 	// inUse keeps a sweep, which runs on another goroutine, from the pipeline and the caches. It also guards swept. The
@@ -178,7 +178,19 @@ func (s *Source) Begin() {
 	s.link.BatchTime = s.dispatcher.config.Clock.Now().UnixNano()
 }
 
-func (s *Source) useGeneration(g *generation) {
+// ContinueIn makes the rest of the batch use a generation that the caller holds. It is for messages that have passed
+// that generation's earlier hooks elsewhere.
+func (s *Source) ContinueIn(g *Generation) {
+	if g == s.generation {
+		return
+	}
+	s.Flush()
+	g.Hold()
+	s.generation.Release()
+	s.useGeneration(g)
+}
+
+func (s *Source) useGeneration(g *Generation) {
 	s.generation = g
 	if g.number != s.generationNumber {
 		s.generationNumber = g.number

@@ -130,6 +130,9 @@ func (t *Target) SetEncoder(e Encoder) { t.framer, t.encoder = e, e }
 // ID returns the connection ID, which is unique in the dispatcher and increases.
 func (t *Target) ID() uint64 { return t.id }
 
+// Service returns the service behind the target, or nil.
+func (t *Target) Service() Service { return t.service }
+
 // Kind returns the target's kind.
 func (t *Target) Kind() Kind { return t.kind }
 

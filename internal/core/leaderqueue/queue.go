@@ -16,6 +16,14 @@ type Message struct {
 	HeaderSize int
 	Connection uint64
 	Delegated  bool
+	// Generation is the configuration that the message has passed so far, or nil. A queue holds a reference to it.
+	Generation Generation
+}
+
+// Generation is a reference-counted configuration.
+type Generation interface {
+	Hold()
+	Release()
 }
 
 const (
@@ -82,6 +90,9 @@ func (q *Queue) Add(m *Message, inOutage bool) bool {
 		return false
 	}
 	q.charge(size)
+	if m.Generation != nil {
+		m.Generation.Hold()
+	}
 	memory := slices.Concat(m.Subject, m.Payload, []byte("\r\n"))
 	added := &queuedMessage{message: *m}
 	added.message.Subject = memory[:len(m.Subject)]
@@ -132,6 +143,9 @@ func (q *Queue) removeFirst() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.charge(-queuedSize(&q.head.message))
+	if g := q.head.message.Generation; g != nil {
+		g.Release()
+	}
 	q.head = q.head.next
 	q.movedAt = q.table.config.Clock.Now()
 	if q.head == nil {

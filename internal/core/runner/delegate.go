@@ -22,11 +22,39 @@ type Delegate struct {
 	runner    *Runner
 	account   string
 	repeating bool
+	fixed     bool // it runs pipeline, even if that is nil, instead of the current one
+	pipeline  *pipeline.Pipeline
 }
 
 // Delegate returns the delegate of an account.
 func (r *Runner) Delegate(account string) Delegate {
 	return Delegate{runner: r, account: account}
+}
+
+// In returns the delegate that runs the transforms of p, which may be nil. The caller holds p while it uses the result.
+func (g Delegate) In(p *pipeline.Pipeline) Delegate {
+	g.fixed = true
+	g.pipeline = p
+	return g
+}
+
+// acquire returns a reference to the pipeline that the delegate runs, or nil.
+func (g Delegate) acquire() *pipeline.Pipeline {
+	if !g.fixed {
+		return g.runner.Acquire()
+	}
+	if g.pipeline != nil {
+		g.pipeline.Acquire()
+	}
+	return g.pipeline
+}
+
+// Ingests reports whether any account has ingest transforms.
+func (g Delegate) Ingests() bool {
+	if g.fixed {
+		return g.pipeline.HasStages(transform.OnIngest)
+	}
+	return g.runner.Current().HasStages(transform.OnIngest)
 }
 
 // Repeating returns the delegate that admits the retry of a rejected message. rejects_to gets no second copy of it.
@@ -38,11 +66,7 @@ func (g Delegate) Repeating() Delegate {
 // Ingest runs the ingest transforms on copied or scheduled messages. repeated has the indexes of those that are retried
 // after a rejection, of which rejects_to gets no second copy.
 func (g Delegate) Ingest(batch []transform.Message, repeated []int, result IngestResult) error {
-	p := g.runner.Acquire()
-	if p != nil {
-		defer p.Release()
-	}
-	return g.runner.ingest(p, g.account, Published{Messages: batch}, repeated, result)
+	return g.ingest(Published{Messages: batch}, repeated, result)
 }
 
 // Published is messages that a stream is about to store.
@@ -54,10 +78,10 @@ type Published struct {
 	BeforeWait func()
 }
 
-// IngestPublished runs the ingest transforms of p, which the caller holds and which may be nil. It calls result for each
-// message in order. Outputs are valid during that call.
-func (g Delegate) IngestPublished(p *pipeline.Pipeline, published Published, result IngestResult) error {
-	return g.runner.ingest(p, g.account, published, nil, result)
+// IngestPublished runs the ingest transforms, and calls result for each message in order. Outputs are valid during
+// that call.
+func (g Delegate) IngestPublished(published Published, result IngestResult) error {
+	return g.ingest(published, nil, result)
 }
 
 // MarkCopy returns the header block for the copy of a message on another subject. If a transform on the way to
@@ -98,7 +122,7 @@ func (g Delegate) PassedOn(subject []byte) Passed {
 // Admit returns what the publish transforms make of a message that the server is about to publish for a user. Its
 // publisher is unknown to them. The results are m itself or copies, and there are none if it was dropped. It may block.
 func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed) ([]transform.Message, error) {
-	p := g.runner.Acquire()
+	p := g.acquire()
 	if p == nil {
 		return []transform.Message{m}, nil
 	}

@@ -61,7 +61,7 @@ func (g Delegate) Deliver(ctx context.Context, to Recipient, b Batch) error {
 }
 
 func (g Delegate) run(ctx context.Context, at pipeline.HookPoint, b Batch) error {
-	p := g.runner.Acquire()
+	p := g.acquire()
 	if p == nil {
 		b.passUnchanged()
 		return nil

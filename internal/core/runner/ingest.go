@@ -24,17 +24,19 @@ var ErrIngestCancelled = errors.New("the server shuts down")
 func (r *Runner) CancelIngest() { r.cancelIngest() }
 
 // ingest runs the ingest transforms. repeated has the indexes of the messages that have been rejected before.
-func (r *Runner) ingest(
-	p *pipeline.Pipeline, accountName string, published Published, repeated []int, result IngestResult,
-) error {
-	batch := published.Messages
+func (g Delegate) ingest(published Published, repeated []int, result IngestResult) error {
+	r, batch := g.runner, published.Messages
+	p := g.acquire()
+	if p != nil {
+		defer p.Release()
+	}
 	if p == nil || len(p.At(transform.OnIngest)) == 0 {
 		for n := range batch {
 			result(n, batch[n:n+1:n+1], rejection.Rejection{}, pipeline.Drop{})
 		}
 		return nil
 	}
-	a, err := r.host.Account(accountName)
+	a, err := r.host.Account(g.account)
 	if err != nil {
 		return err
 	}

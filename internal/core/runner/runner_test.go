@@ -97,7 +97,7 @@ func ingest(r *runner.Runner, account string, batch []transform.Message, connect
 		got = append(got, text)
 	}
 	published := runner.Published{Messages: batch, Connections: connections}
-	err := r.Delegate(account).IngestPublished(r.Current(), published, take)
+	err := r.Delegate(account).IngestPublished(published, take)
 	return strings.Join(got, ","), err
 }
 

@@ -12,6 +12,7 @@ type cell struct {
 	path      path
 	burst     int
 	delay     time.Duration // of the service, for each message
+	timeout   time.Duration // replaces shortTimeout
 	bad       string        // what one message of the burst does
 	badAt     int
 	publisher string
@@ -29,13 +30,15 @@ const (
 	subscribers = "subscribers" // three users of the publisher's account, one of them on WebSocket
 	importers   = "importers"   // two users of another account
 	stream      = "stream"
-	source      = "source" // a stream that copies the messages from another
+	source      = "source"  // a stream that copies the messages from another
+	forward     = "forward" // a stream to which a consumer of another forwards the messages
 	fetch       = "fetch"
 )
 
 var paths = []path{
 	{"publish", subscribers}, {"publish", stream}, {"ingest", stream}, {"ingest", source}, {"deliver", subscribers},
 	{"deliver", fetch}, {"export", importers}, {"import", importers}, {"consumer", fetch},
+	{"publish", forward}, {"ingest", forward},
 }
 
 // The runtimes.
@@ -119,15 +122,17 @@ func (c cell) hasManualClock() bool { return c.publisher == pinged || c.publishe
 
 // isValid leaves out the combinations that have no meaning, or no end.
 func (c cell) isValid() bool {
-	retriesRejections := c.path.receiver == source || c.path.hook == "consumer"
+	retriesRejections := c.path.receiver == source || c.path.receiver == forward || c.path.hook == "consumer"
 	rejects := c.bad != "" || c.change == lowersGrant || c.change == raisesGrant
 	isLive := c.path.receiver == subscribers || c.path.receiver == importers
 	switch {
 	case retriesRejections && rejects:
 		return false
-	case c.change == movesHook && c.path.receiver != stream:
+	case c.change == movesHook && c.path.receiver != stream && c.path.receiver != forward:
 		return false
 	case c.change == movesMapping && (c.deployed || c.path.hook != "publish" && c.path.receiver != stream):
+		return false
+	case c.change == movesMapping && c.path.receiver == forward:
 		return false
 	case c.deployed && c.runtime != module && c.runtime != script:
 		return false

@@ -36,6 +36,7 @@ func TestSmallCells(t *testing.T) {
 		"one message fails":         {runtime: process, path: path{"import", importers}, burst: 50, bad: fails},
 		"a reload moves to publish": {runtime: compiledIn, path: ingest, burst: 50, change: movesHook},
 		"a reload moves to ingest":  {runtime: compiledIn, path: stored, burst: 50, change: movesHook},
+		"a reload meets a forward":  {runtime: compiledIn, path: path{"publish", forward}, burst: 50, change: movesHook},
 		"a deployment moves":        {runtime: module, path: ingest, burst: 50, change: movesHook, deployed: true},
 		"a reload moves a mapping":  {runtime: compiledIn, path: live, burst: 300, change: movesMapping, late: true},
 		"a tenant reads users":      {runtime: compiledIn, path: deliver, burst: 50, neighbour: otherTenant},

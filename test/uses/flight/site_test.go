@@ -2,6 +2,7 @@ package flight
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -191,7 +192,7 @@ func (s *site) entry(v version) string {
 
 // options are those that a configured and a deployed transform share.
 func (s *site) options(v version) map[string]any {
-	account, timeout, memory := "A", shortTimeout, 16<<20
+	account, timeout, memory := "A", cmp.Or(s.timeout, shortTimeout), 16<<20
 	if v.hook == "import" {
 		account = "I"
 	}

@@ -37,7 +37,7 @@ func (c cell) message(n int, bad string) message {
 
 // publishedAs returns the subject on which a message is published.
 func (c cell) publishedAs(m message) string {
-	if c.path.receiver == source {
+	if c.path.receiver == source || c.path.receiver == forward {
 		return "raw." + m.subject
 	}
 	return m.subject
@@ -95,6 +95,14 @@ func (s *site) consume() receiver {
 	}
 	stored, err := js.CreateStream(ctx, config)
 	must(s.t, err)
+	if s.path.receiver == forward {
+		raw, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "RAW", Subjects: []string{"raw.>"}})
+		must(s.t, err)
+		_, err = raw.CreateConsumer(ctx, jetstream.ConsumerConfig{
+			Durable: "forward", FilterSubject: "raw.call.>", Metadata: map[string]string{"trellis.forward": "call.>"},
+		})
+		must(s.t, err)
+	}
 	reading := jetstream.ConsumerConfig{Durable: "reader", MaxDeliver: 1, AckWait: time.Hour, MaxAckPending: -1}
 	if s.path.hook == "consumer" {
 		reading.Metadata = map[string]string{"trellis.transform": "waits"}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
@@ -69,8 +70,9 @@ type copier struct {
 	inboxID     uint64 // 0 unless it has joined the inbox
 	replyPrefix string
 
-	out     []broker.Outgoing // added and not flushed
-	outSeqs []uint64          // of out
+	out        []broker.Outgoing   // added and not flushed
+	outSeqs    []uint64            // of out
+	generation contract.Generation // that the copies in out pass; set during send
 
 	sent      map[uint64]*pendingCopy // await a response, by stream sequence
 	waiting   map[uint64]*pendingCopy // await a retry
@@ -144,8 +146,11 @@ func (p *copier) send(now int64, read func(limit int)) bool {
 		c.wakeAt(now + int64(budgetPause))
 		return false
 	}
+	p.generation = c.env.AcquireGeneration()
 	read(limit)
 	p.flush()
+	p.generation.Release()
+	p.generation = contract.Generation{}
 	return true
 }
 
@@ -209,8 +214,15 @@ func (p *copier) flush() {
 	if len(p.out) == 0 {
 		return
 	}
-	p.consumer.set.send(p.out)
+	c := p.consumer
+	if err := p.generation.Send(c.set.service, c.env.Account, p.out); err != nil { // the stream or account is going away
+		c.env.Log.Debug("Failed to send copies", "error", err)
+	}
+	now := c.env.Now()
 	for i, seq := range p.outSeqs {
+		if m := p.sent[seq]; m != nil { // the transforms of its page may have taken long
+			m.sentAt = now
+		}
 		if out := &p.out[i]; !out.Reached && p.sent[seq] != nil {
 			p.fail(p.sent[seq], fmt.Errorf("%.256q: %w", out.Subject, errNoStream))
 		}

@@ -48,14 +48,15 @@ func isForOwnStream(name []byte) bool { return header.HasPrefix(name, "Nats-") }
 
 // admitCopy passes the copy of a message that was stored on original through the publish transforms. It may modify the
 // header block.
-func (c *Consumer) admitCopy(m transform.Message, original []byte) ([]transform.Message, error) {
+func (p *copier) admitCopy(m transform.Message, original []byte) ([]transform.Message, error) {
+	c := p.consumer
 	if reserved.NoDelegation.Covers(m.Subject) {
 		return nil, permanentError{runner.ErrProtocolSubject}
 	}
 	if mqttcopy.Announced(m.Header) { // MQTT has stored nothing for the subscribers of the new subject
 		mqttcopy.ClearQoS(m.Header)
 	}
-	delegate := c.env.Delegate()
+	delegate := p.generation.Delegate(c.env.Account)
 	parts, err := delegate.Admit(c.ctx, m, delegate.PassedOn(original))
 	r, isRejection := errors.AsType[rejection.Rejection](err)
 	switch {

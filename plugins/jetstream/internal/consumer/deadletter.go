@@ -197,7 +197,8 @@ func (d *deadLetters) format(letter deadLetter, m *storage.Record) ([]transform.
 	w.AddUint(headerDeadDeliveries, uint64(letter.attempts))
 	w.Add(headerDeadReason, letter.reason)
 	w.AddBytes(wire.HeaderMsgID, copyID(d.idPrefix, m))
-	return c.admitCopy(transform.Message{Subject: []byte(d.subject), Header: w.End(), Payload: m.Payload}, m.Subject)
+	copied := transform.Message{Subject: []byte(d.subject), Header: w.End(), Payload: m.Payload}
+	return d.copier.admitCopy(copied, m.Subject)
 }
 
 func (d *deadLetters) stored(m *pendingCopy) { d.consumer.engine.DeadLettered(m.seq) }

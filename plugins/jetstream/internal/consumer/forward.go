@@ -238,7 +238,7 @@ func (f *forwarder) copies(d *engine.Delivery) ([]transform.Message, error) {
 		if c.Config().HeadersOnly {
 			copied.Payload = nil
 		}
-		admitted, err := c.admitCopy(copied, d.Subject)
+		admitted, err := f.copier.admitCopy(copied, d.Subject)
 		if err != nil {
 			return nil, err
 		}

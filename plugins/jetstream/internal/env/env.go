@@ -84,6 +84,11 @@ func (s *Stream) Budget() *budget.Account {
 // Delegate returns the delegate of the stream's account. Every copy of a stored message must pass it.
 func (s *Stream) Delegate() runner.Delegate { return s.DelegateOf(s.Account) }
 
+// AcquireGeneration returns the current transforms, for copies that pass several hooks. The caller must release them.
+func (s *Server) AcquireGeneration() contract.Generation {
+	return contract.Of(s.Broker).Transforms().Acquire()
+}
+
 // Send publishes messages in the stream's account through one of the stream's services. Sending fails only when the
 // service or the account is gone, which is logged and otherwise ignored.
 func (s *Stream) Send(service *broker.Service, messages []broker.Outgoing) {

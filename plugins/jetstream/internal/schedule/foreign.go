@@ -29,7 +29,7 @@ var errNoAck = errors.New("its stream does not respond")
 // publishForeign publishes the parts that transforms have moved from the target to subjects outside the stream, and
 // returns the others. Those are stored afterwards, so the schedule stays until every stream has its parts.
 func (s *Scheduler) publishForeign(
-	ctx context.Context, e *Entry, target string, parts []transform.Message,
+	ctx context.Context, g contract.Generation, e *Entry, target string, parts []transform.Message,
 ) (own []transform.Message, err error) {
 	foreign := 0
 	for _, part := range parts {
@@ -44,7 +44,7 @@ func (s *Scheduler) publishForeign(
 		to := s.stream.Capturing(string(part.Subject))
 		block := s.foreignHeader(e, foreign, part.Header, to)
 		m := broker.Outgoing{Subject: part.Subject, Header: block, Body: part.Payload}
-		if err := s.publish(ctx, m, to); err != nil {
+		if err := s.publish(ctx, g, m, to); err != nil {
 			return nil, fmt.Errorf("publishing a part on %q: %w", part.Subject, err)
 		}
 		e.firing.published = foreign
@@ -76,7 +76,7 @@ func (s *Scheduler) foreignHeader(e *Entry, part int, block []byte, to *api.Stre
 }
 
 // publish sends a message on the user's behalf. If a stream of the account captures it, publish waits for the ack.
-func (s *Scheduler) publish(ctx context.Context, m broker.Outgoing, to *api.StreamConfig) error {
+func (s *Scheduler) publish(ctx context.Context, g contract.Generation, m broker.Outgoing, to *api.StreamConfig) error {
 	responses := make(chan []byte, maxResponses)
 	service, err := s.env.Broker.NewService(broker.ServiceOptions{Name: "schedule", Handle: func(r *broker.Message) {
 		select {
@@ -90,14 +90,14 @@ func (s *Scheduler) publish(ctx context.Context, m broker.Outgoing, to *api.Stre
 	defer service.Close()
 	contract.ServiceOf(service).SendForOthers()
 	if to == nil || to.NoAck {
-		return service.Send(s.env.Account, []broker.Outgoing{m})
+		return g.Send(service, s.env.Account, []broker.Outgoing{m})
 	}
 	m.Reply = []byte(wire.InboxPrefix + rand.Text())
 	if err := service.Subscribe(s.env.Account, string(m.Reply), ""); err != nil {
 		return err
 	}
 	request := []broker.Outgoing{m}
-	if err := service.Send(s.env.Account, request); err != nil {
+	if err := g.Send(service, s.env.Account, request); err != nil {
 		return err
 	}
 	if !request[0].Reached {

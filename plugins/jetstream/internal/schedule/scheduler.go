@@ -13,7 +13,9 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
@@ -30,9 +32,9 @@ const retryDelay = time.Second
 type Stream interface {
 	Config() *api.StreamConfig
 	Engine() *engine.Stream
-	// Append validates a batch and submits it to the engine. needsIngest selects the messages that pass the ingest
+	// AppendAs validates a batch and submits it to the engine. needsIngest selects the messages that pass the ingest
 	// transforms first. When a message is committed, the stream calls [Scheduler.Committed] with its tag.
-	Append(b *engine.Batch, route intake.Route, needsIngest func(*engine.Message) bool)
+	AppendAs(g runner.Delegate, b *engine.Batch, route intake.Route, needsIngest func(*engine.Message) bool)
 	// Capturing returns the configuration of the account's stream that captures a subject, or nil.
 	Capturing(subject string) *api.StreamConfig
 	// Go runs a task in the background. Its context ends when JetStream closes.
@@ -200,7 +202,10 @@ func (s *Scheduler) fire(ctx context.Context) {
 		return
 	}
 	b := intake.NewBatch()
-	submit := func() { s.stream.Append(b, intake.Scheduled, func(*engine.Message) bool { return true }) }
+	g := s.env.AcquireGeneration()
+	defer g.Release()
+	delegate := g.Delegate(s.env.Account)
+	submit := func() { s.stream.AppendAs(delegate, b, intake.Scheduled, func(*engine.Message) bool { return true }) }
 	for next := range s.inGroups(due) {
 		e := next.Entry
 		if ctx.Err() != nil { // the others stay in the stream, and are due when it is served again
@@ -210,7 +215,7 @@ func (s *Scheduler) fire(ctx context.Context) {
 			submit()
 			b = intake.NewBatch()
 		}
-		if err := s.produce(ctx, next, now, b); errors.Is(err, engine.ErrNotFound) {
+		if err := s.produce(ctx, g, next, now, b); errors.Is(err, engine.ErrNotFound) {
 			s.end(e)
 		} else if errors.Is(err, intake.ErrDropped) {
 			s.Committed(e, err)
@@ -225,7 +230,9 @@ func (s *Scheduler) fire(ctx context.Context) {
 
 // produce adds the message of one schedule to a batch. It is stored only if the schedule's subject has not changed
 // meanwhile.
-func (s *Scheduler) produce(ctx context.Context, due dueEntry, now time.Time, b *engine.Batch) error {
+func (s *Scheduler) produce(
+	ctx context.Context, g contract.Generation, due dueEntry, now time.Time, b *engine.Batch,
+) error {
 	var own, source storage.Frame
 	stream := s.stream.Engine()
 	e := due.Entry
@@ -255,11 +262,11 @@ func (s *Scheduler) produce(ctx context.Context, due dueEntry, now time.Time, b 
 	if e.firing.due.IsZero() {
 		e.firing.due = e.due
 	}
-	parts, err := s.admit(ctx, e, content, []byte(d.target), d.producedHeader(e.subject, content.Header, e.next))
+	parts, err := s.admit(ctx, g, e, content, []byte(d.target), d.producedHeader(e.subject, content.Header, e.next))
 	if err != nil {
 		return err
 	}
-	parts, err = s.publishForeign(ctx, e, d.target, parts)
+	parts, err = s.publishForeign(ctx, g, e, d.target, parts)
 	if err != nil {
 		return err
 	}
@@ -286,9 +293,9 @@ func (s *Scheduler) produce(ctx context.Context, due dueEntry, now time.Time, b 
 
 // admit returns the messages to store, at least one, for the copy of content with a new subject and header block.
 func (s *Scheduler) admit(
-	ctx context.Context, e *Entry, content *storage.Record, to, block []byte,
+	ctx context.Context, g contract.Generation, e *Entry, content *storage.Record, to, block []byte,
 ) ([]transform.Message, error) {
-	delegate := s.env.Delegate()
+	delegate := g.Delegate(s.env.Account)
 	if e.WasRejected() {
 		delegate = delegate.Repeating()
 	}

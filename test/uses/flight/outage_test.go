@@ -1,0 +1,84 @@
+package flight
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
+)
+
+func TestTransformThatHangsFailsABurstAfterThreeTimeouts(t *testing.T) {
+	t.Parallel()
+	c := cell{runtime: compiledIn, path: path{"publish", subscribers}, burst: 200, bad: hangs, timeout: time.Second / 5}
+	v, _ := c.versions()
+	s := start(t, c, v)
+	next := s.soleReceiver()
+	var messages []message
+	for n := range c.burst {
+		messages = append(messages, c.message(n, hangs))
+	}
+	publish, _ := s.connectPublisher()
+	publish(append(messages, end)...)
+	if received := s.untilEnd(next); len(received) > 0 {
+		t.Errorf("got %q", received)
+	}
+	calls := 0
+	for _, m := range messages {
+		calls += s.service.callsFor(m.payload)
+	}
+	if calls > 4 { // the burst may take two reads
+		t.Errorf("%d messages have each waited for the timeout", calls)
+	}
+}
+
+func TestRemovingASlowIngestTransformDrainsTheStream(t *testing.T) {
+	t.Parallel()
+	c := cell{runtime: compiledIn, path: path{"ingest", stream}, burst: 2}
+	v, _ := c.versions()
+	s := start(t, c, v)
+	next := s.soleReceiver()
+	first := s.service.addGate()
+	defer first.release()
+	publish, leave := s.connectPublisher()
+	publish(c.message(0, ""))
+	natsgo.Await(t, "the first request", first.asked)
+	publish(c.message(1, hangs), end)
+	leave()
+	v.hook = "consumer"
+	s.apply(v)
+	first.release()
+	if received := s.untilEnd(next); len(received) != 2 {
+		t.Errorf("got %q", received)
+	}
+}
+
+func TestClientThatHasLeftGetsNoMessagesWhileItsInputWaits(t *testing.T) {
+	t.Parallel()
+	c := cell{runtime: compiledIn, path: path{"publish", subscribers}, burst: 1, publisher: closes}
+	v, _ := c.versions()
+	s := start(t, c, v)
+	next := s.soleReceiver()
+	first := s.service.addGate()
+	defer first.release()
+	publish, leave := s.connectPublisher()
+	publish(c.message(0, ""), end)
+	natsgo.Await(t, "the first request", first.asked)
+	leave()
+	nc := s.bystander("amy")
+	poll.Until(t, func() error {
+		_, err := nc.Request("tick", nil, 10*time.Millisecond)
+		if !errors.Is(err, nats.ErrNoResponders) {
+			return fmt.Errorf("it still subscribes: %v", err)
+		}
+		return nil
+	})
+	first.release()
+	if received := s.untilEnd(next); len(received) != 1 {
+		t.Errorf("got %q", received)
+	}
+}
