@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"reflect"
 	"sync"
 	"sync/atomic"
 
@@ -190,9 +191,10 @@ func (gs *generations) install(p *pipeline.Pipeline, mappings map[*Account]*mapp
 		next.ingest = next.number
 	}
 	r := &replacement{next: next, mappings: make(map[*Account]*mapping.Rules, len(mappings))}
-	r.sameUpToIngest = len(mappings) == 0 && p.SameBeforeIngest(old.pipeline)
-	for a := range mappings {
+	r.sameUpToIngest = p.SameBeforeIngest(old.pipeline)
+	for a, rules := range mappings {
 		r.mappings[a] = a.mappings.Load()
+		r.sameUpToIngest = r.sameUpToIngest && reflect.DeepEqual(r.mappings[a], rules) // each reload compiles them anew
 	}
 	old.replaced.Store(r)
 	for a, rules := range mappings {
