@@ -286,8 +286,10 @@ func (c *Consumer) refilterLocked() {
 	}
 	c.invalidateLocked()
 	interest := s.settings.Retention == Interest
+	keepsSome := false
 	for d := range acks.Unacked {
 		if !interest && (d.Phase != ackstate.Held || d.Attempts > 0) || c.isBeingCopiedLocked(d) {
+			keepsSome = true
 			continue
 		}
 		if m, ok := s.index.Get(d.Seq); !ok || !c.filter.Matches(m.Subject) {
@@ -295,7 +297,7 @@ func (c *Consumer) refilterLocked() {
 		}
 	}
 	acks.Acked = acks.Acked[:0] // the caller sweeps them
-	if acks.LowestUnacked() != 0 {
+	if keepsSome {
 		s.consumers.refiltered.add(c)
 	}
 }

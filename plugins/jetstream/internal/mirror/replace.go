@@ -42,31 +42,21 @@ func (s *Set) handOver(ctx context.Context, next *api.StreamConfig) (stopped boo
 		}
 		successors = append(successors, successor{u, sourceLabel(u) + " " + sourceRules(filters)})
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	groups := s.stopReplaced(successors)
+	if len(groups) == 0 {
+		return false, nil
+	}
 	var entries []engine.SourceOffset
-	for _, w := range s.workers {
-		sharesUpstream := func(n successor) bool { return sameUpstream(n.upstream, w.upstream) }
-		if w.replaced || isContinued(w, successors) || !slices.ContainsFunc(successors, sharesUpstream) {
-			continue
-		}
-		stopped = true
-		group, err := s.stopUpstream(ctx, w.upstream)
-		if err != nil {
-			return true, err
-		}
+	for _, group := range groups { // without s.mu, so that the stream's info does not wait for the store
 		left, err := predecessorsIn(ctx, group, successors)
 		if err != nil {
 			return true, err
 		}
 		for _, n := range successors {
-			if sharesUpstream(n) {
+			if sameUpstream(n.upstream, group[0].upstream) {
 				entries = append(entries, predecessorsEntry(n.offsetName, n.inherit(left, group)))
 			}
 		}
-	}
-	if !stopped {
-		return false, nil
 	}
 	return true, s.stream.Engine().SetSourceOffsets(ctx, entries)
 }
@@ -75,28 +65,36 @@ func isContinued(w *worker, successors []successor) bool {
 	return slices.ContainsFunc(successors, func(n successor) bool { return n.continues(w) })
 }
 
-// stopUpstream stops all workers of an upstream, and returns them. Those that stay start again with their new lists.
-// It requires s.mu.
-func (s *Set) stopUpstream(ctx context.Context, upstream *api.StreamSource) (group []*worker, err error) {
+// stopReplaced stops all workers of each upstream that loses one and keeps a source, and returns them by upstream.
+// Those that stay start again, with their new lists.
+func (s *Set) stopReplaced(successors []successor) (groups [][]*worker) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, w := range s.workers {
-		if !sameUpstream(w.upstream, upstream) {
+		sharesUpstream := func(n successor) bool { return sameUpstream(n.upstream, w.upstream) }
+		if w.replaced || isContinued(w, successors) || !slices.ContainsFunc(successors, sharesUpstream) {
 			continue
 		}
-		w.replaced = true
-		w.cancel(errRemoved)
-		<-w.done
-		w.service.Close()
-		if err := cmp.Or(w.loadImportedConsumer(ctx), w.loadPredecessors(ctx)); err != nil {
-			return nil, err
+		group := slices.DeleteFunc(slices.Clone(s.workers), func(other *worker) bool {
+			return !sameUpstream(other.upstream, w.upstream)
+		})
+		for _, member := range group {
+			member.replaced = true
+			member.cancel(errRemoved)
+			<-member.done
+			member.service.Close()
 		}
-		group = append(group, w)
+		groups = append(groups, group)
 	}
-	return group, nil
+	return groups
 }
 
 // predecessorsIn returns the stopped workers that no successor continues, each after its own predecessors.
 func predecessorsIn(ctx context.Context, group []*worker, successors []successor) (all []predecessor, err error) {
 	for _, w := range group {
+		if err := cmp.Or(w.loadImportedConsumer(ctx), w.loadPredecessors(ctx)); err != nil {
+			return nil, err
+		}
 		if isContinued(w, successors) {
 			continue
 		}
