@@ -93,7 +93,10 @@ func TestWaitingDeadLettersOutlastAChangeOfTheirConsumer(t *testing.T) {
 	}
 	listed := regexp.MustCompile(`,"trellis_dead_letters":\{.*?\}\}`)
 	changes := map[string]func(*stream){
-		"reset":       func(s *stream) { must(must(s.Get("C")).Reset(s.t.Context(), 0)) },
+		"reset": func(s *stream) {
+			info := must(must(s.Get("C")).Reset(s.t.Context(), 0))
+			s.equal("position", info.Delivered.Consumer, 1)
+		},
 		"reset ahead": func(s *stream) { must(must(s.Get("C")).Reset(s.t.Context(), 3)) },
 		"new filter": func(s *stream) {
 			s.create(with(durable(metakey.DeadLetter, "dead"), func(c *config) { c.FilterSubject = "s.b" }))
@@ -148,6 +151,17 @@ func TestRestoredConsumerDoesNothingUntilItIsStarted(t *testing.T) {
 		target.expect()
 		s.Start()
 		target.expect("1", "2")
+	})
+}
+
+func TestConsumerFromBeforeAScaleUpOfItsInterestStreamIsRestored(t *testing.T) {
+	onStreamWith(t, interest, func(s *stream) {
+		s.create(with(durable(), func(c *config) { c.Replicas = 1 }))
+		s.reconfigure(func(c *api.StreamConfig) { c.Replicas = 3 })
+		saved := must(s.Snapshot(0))[0]
+		s.check(s.Delete(s.t.Context(), "C"))
+		s.check(s.Restore(s.t.Context(), saved))
+		s.expectResolved()
 	})
 }
 

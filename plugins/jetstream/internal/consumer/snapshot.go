@@ -83,7 +83,12 @@ func (s *Set) decodeSnapshot(from Snapshot) (d snapshotDocument, err error) {
 	}
 	config, rules := &d.Config, s.stream.ConsumerRules(d.Config.Replicas)
 	config.Name = from.Name
-	if config.Replicas > max(rules.Stream.Replicas, 1) { // the stream is restored with fewer replicas than it had
+	switch replicas := max(rules.Stream.Replicas, 1); {
+	case config.Replicas > replicas:
+		// The stream is restored with fewer replicas than it had.
+		config.Replicas = 0
+	case config.Replicas > 0 && config.Replicas < replicas && rules.Stream.Retention != api.LimitsRetention:
+		// The stream was scaled up or got its retention after the consumer's creation.
 		config.Replicas = 0
 	}
 	if err := config.Complete(rules, false); err != nil {

@@ -138,11 +138,15 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) (*api.ConsumerInfo, er
 		return nil, err
 	}
 	c.activeAt.Store(c.env.Now()) // the reset ends the ack waits that may have kept the consumer
-	if err := c.engine.Reset(ctx, seq); err != nil {
-		return nil, api.ErrConsumerInvalidReset.With(err)
-	}
-	c.ackedAt.Store(0)
-	c.call(func() {
+	restart := api.SequencePair{Stream: seq - 1}
+	var err error
+	c.call(func() { // so that nothing is delivered between the engine's reset and its own
+		err = c.engine.Reset(ctx, seq)
+		if err != nil {
+			return
+		}
+		restart.Consumer = c.engine.State().Delivered.Consumer // 1 if dead letters still wait, and otherwise 0
+		c.ackedAt.Store(0)
 		c.deliveredAt = 0
 		if f := c.activeForwarder(); f != nil {
 			f.restart()
@@ -151,8 +155,10 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) (*api.ConsumerInfo, er
 			c.push.ResetFlow()
 		}
 	})
+	if err != nil {
+		return nil, api.ErrConsumerInvalidReset.With(err)
+	}
 	info := c.Info()
-	restart := api.SequencePair{Stream: seq - 1}
 	info.Delivered = restart
 	info.AckFloor = restart
 	return info, nil
