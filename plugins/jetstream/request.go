@@ -214,7 +214,7 @@ func (r *request) encode(response api.Answer) outcome {
 	failure := response.Head().Error
 	return outcome{
 		Header: r.responseHeader, Mark: r.responseMark, Body: text, Failed: failure != nil, Interest: r.interest,
-		Unchanged: r.unchanged,
+		Unchanged:   r.unchanged,
 		unavailable: failure == api.ErrClusterNotAvailable || failure == wire.ErrOutcomeUnknown,
 	}
 }
