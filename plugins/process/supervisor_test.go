@@ -230,3 +230,28 @@ func TestResetsOfAProxyAreReportedWhileTheyAreFrequent(t *testing.T) {
 		})
 	}
 }
+
+func TestRestartAfterAReloadRunsOnlyAPluginThatTheReloadHasAccepted(t *testing.T) {
+	for name, c := range map[string]struct{ refusal, batches string }{
+		"refused":  {"no licence", "[[1] []]"},
+		"accepted": {"", "[[] [1]]"},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			ctx := t.Context()
+			next, f := newFleet(t, usual), newFleet(t, usual)
+			s := f.store(ctx)
+			if c.refusal != "" {
+				next.refuse(c.refusal)
+			}
+			wantError(t, next.plugin.Storage.(*storageDriver).Adopt(ctx, s.store), c.refusal)
+			next.edit(func() { next.refusal = nil }) // so that a restart of the wrong plugin would succeed
+			f.crash(false)
+			next.crash(false)
+			elapse(time.Minute)
+			want(t, "restarts", s.currentStatus().Restarts, 1)
+			must(t, s.reopen(ctx))
+			must(t, s.apply(0))
+			want(t, "batches", []any{f.seen("batches"), next.seen("batches")}, c.batches)
+		})
+	}
+}
