@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 var (
@@ -32,6 +33,18 @@ type grants struct {
 	clock, random, log, metrics bool
 	state                       int64 // bytes; 0: none
 	files                       fileGrant
+}
+
+// applyTo adds to the description of a module or a script what follows from its grants. What it has put into its state
+// outlasts a trap, so it must not get a message again, and a result may depend on earlier messages.
+func (g *grants) applyTo(d *transform.Description) {
+	if g.state == 0 {
+		return
+	}
+	d.Effects = true
+	if d.Dependence == transform.OnSubject {
+		d.Dependence = transform.OnMessage
+	}
 }
 
 // fileGrant is a folder, single files, or nothing.

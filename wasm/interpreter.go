@@ -73,7 +73,7 @@ func (in *Interpreter) Load(a *artefact.Artefact, d transform.Description, s Scr
 	}
 	d.State = transform.Stateful // global variables must not carry data from one account to another
 	d.Reads |= transform.Account
-	d.Effects = d.Effects || p.grants.state > 0
+	p.grants.applyTo(&d)
 	p.manifest.Transform = &d
 	return &artefact.Plugin{
 		Manifest: p.manifest, Grants: p.grants.list(), Status: p.status, Transform: &scriptDriver{p},

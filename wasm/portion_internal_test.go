@@ -86,3 +86,31 @@ func TestTransformIsUnavailableOnlyWhileNoInstanceStarts(t *testing.T) {
 		want(t, "result", []any{reasons, err}, "[[a] <nil>]")
 	})
 }
+
+func TestModuleWithTheGrantStateSeesNoMessageTwice(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStage()
+		var seen []string
+		s.message = func(_ puppet, payload string) (string, error) {
+			seen = append(seen, payload)
+			if payload == "traps" {
+				return "", errTrap
+			}
+			return payload, nil
+		}
+		p, _, _ := loadPuppet(t, transformManifest(transform.Stateless), `{"grants": {"state": 1000}}`)
+		reasons, _ := try(t.Context(), openModule(t.Context(), t, p, s), "A", "a b traps c")
+		want(t, "seen and answered", []any{seen, reasons}, "[[a b traps c] [a b trap c]]")
+		want(t, "effects", p.Transform.Describe().Effects, true)
+	})
+}
+
+func TestResultsOfAModuleWithTheGrantStateAreNotCachedBySubject(t *testing.T) {
+	t.Parallel()
+	m := transformManifest(transform.Stateless)
+	m.Transform.Reads = transform.Subject
+	m.Transform.Dependence = transform.OnSubject
+	p, _, _ := loadPuppet(t, m, `{"grants": {"state": 1000}}`)
+	d := p.Transform.Describe()
+	want(t, "dependence", []any{d.Dependence, d.Validate()}, []any{transform.OnMessage, nil})
+}

@@ -94,6 +94,7 @@ func (Runtime) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin
 		if shown.State == transform.Stateful {
 			shown.Reads |= transform.Account
 		}
+		p.grants.applyTo(&shown)
 		made.Manifest.Transform = &shown
 		made.Transform = &transformDriver{plugin: p, description: shown}
 	}
