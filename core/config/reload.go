@@ -98,15 +98,16 @@ func Refused(old, new *Options) error {
 }
 
 // excused reports whether a difference that is refused in general can be applied
-// after all: what JetStream is like while it is off, a stand-in user that leaves together with the option, and naming the
-// system account by its default name.
+// after all: what JetStream is like while it is off, a stand-in user that leaves together with the option or
+// that the server has generated, and naming the system account by its default name.
 func excused(d option.Difference, old, new *Options) bool {
 	if strings.HasPrefix(d.Path, "jetstream.") || d.Path == "store_dir" {
 		return !old.hasJetStream() || !new.hasJetStream()
 	}
 	switch d.Path {
 	case "no_auth_user":
-		if new.System.NoAuthUser != "" {
+		isGenerated := new.Pos("no_auth_user").IsZero() // by the server, for a file whose only users are the system's
+		if new.System.NoAuthUser != "" && !isGenerated {
 			return false
 		}
 		for _, u := range new.AccountUsers() {

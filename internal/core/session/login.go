@@ -23,9 +23,9 @@ type login struct {
 	override *Login // of the listener, or nil
 	nonce    []byte
 	grant    atomic.Pointer[grant] // nil before the login; stored under Conn.mu
+	pending  atomic.Bool           // credentials are required and not yet accepted; a reload may set it
 
 	// These belong to the goroutine that serves the connection.
-	pending bool              // credentials are required and not yet accepted
 	attempt *auth.Attempt     // the latest
 	applied *grant            // the one that the source and the limits reflect
 	counted *delivery.Account // whose connection count includes this one, or nil
@@ -37,7 +37,7 @@ type login struct {
 func (l *login) init(c *Conn, override *Login) {
 	m := c.manager
 	l.conn, l.override = c, override
-	l.pending = c.AuthRequired()
+	l.pending.Store(c.AuthRequired())
 	if m.AuthRequired() && m.config.Authenticator.NeedsNonce() || len(m.settings.Load().TrustedProxies) > 0 {
 		c.NewNonce()
 	}
@@ -47,7 +47,7 @@ func (l *login) init(c *Conn, override *Login) {
 func (c *Conn) Nonce() []byte { return c.login.nonce }
 
 // LoginPending reports whether the client must log in before it does anything else.
-func (c *Conn) LoginPending() bool { return c.login.pending }
+func (c *Conn) LoginPending() bool { return c.login.pending.Load() }
 
 // Authenticate checks credentials and binds the connection to the user's account, in place of any earlier login. On
 // failure it closes the connection and reports false. It blocks, so call it through Offload, and then call Establish.
@@ -59,6 +59,8 @@ func (c *Conn) Authenticate(credentials auth.Attempt, proxySignature string) boo
 	if l.counted != nil {
 		c.subs.clear()
 		l.unbind()
+	} else if l.pending.Load() {
+		c.subs.clear() // a subscription may have crossed the reload that turned logins on
 	}
 	c.SetRTT(m.clock.Now().Sub(c.started))
 	c.description.Store(newDescription(&credentials, anonymous.identity))
@@ -85,7 +87,8 @@ func (c *Conn) Establish(o Options) bool {
 		return false
 	}
 	c.SetOptions(o)
-	c.login.pending, c.link.Established = false, true
+	c.login.pending.Store(false)
+	c.link.Established = true
 	c.manager.config.Observer.Connected(c)
 	return true
 }
@@ -97,16 +100,26 @@ func (c *Conn) RefuseLogin(detail string) {
 
 // require closes the connection and reports false if a login is pending.
 func (l *login) require() bool {
-	if l.pending {
+	pending := l.pending.Load()
+	if pending {
 		l.conn.RefuseLogin("the client did not log in first")
 	}
-	return !l.pending
+	return !pending
 }
 
+// startTimeout makes a login pending and limits its time, if one is required. A reload may have turned logins on since
+// init, and has not seen a connection that was not yet registered.
 func (l *login) startTimeout() {
-	if c := l.conn; l.pending {
-		c.manager.clock.Arm(&l.timeout, c.EffectiveLogin().Timeout, func(time.Time) { c.Evict(ErrAuthTimeout, AuthTimeout) })
+	c := l.conn
+	if !l.pending.Load() && !c.AuthRequired() {
+		return
 	}
+	l.pending.Store(true)
+	c.manager.clock.Arm(&l.timeout, c.EffectiveLogin().Timeout, func(time.Time) {
+		if l.pending.Load() { // a reload can arm this during the login
+			c.Evict(ErrAuthTimeout, AuthTimeout)
+		}
+	})
 }
 
 // current returns the grant that applies. Any goroutine may call it.

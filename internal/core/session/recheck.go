@@ -186,6 +186,9 @@ func (l *login) regrantAs(g *grant, attempt *auth.Attempt, id *auth.Identity) (s
 	if next.permissions != g.permissions || !sameRequester(g.identity, id) {
 		c.renewPermits()
 	}
+	if id.Limits != g.identity.Limits {
+		l.enforceSubscriptionLimit()
+	}
 	return superseded
 }
 

@@ -10,7 +10,8 @@ import (
 )
 
 // Reload applies new settings, and the current account definitions, to open connections. It closes those above the
-// limits and those whose proxy is no longer trusted. It returns the accounts whose imports changed.
+// limits, those whose proxy is no longer trusted, and those that have subscribed without a login that is now required.
+// It returns the accounts whose imports changed.
 func (m *Manager) Reload(s Settings) (relinked map[*delivery.Account]bool) {
 	m.setSettings(s)
 	m.authChanges.add(nil)
@@ -19,6 +20,7 @@ func (m *Manager) Reload(s Settings) (relinked map[*delivery.Account]bool) {
 	for _, c := range conns {
 		c.target.SetLogged(m.traces(c.Account()))
 		c.login.review()
+		c.login.enforceSubscriptionLimit()
 	}
 	m.enforceAccountLimits(conns)
 	m.enforceServerLimit(conns, max(s.MaxConnections, 0))
@@ -44,6 +46,7 @@ func (m *Manager) UpdateAccounts(changed []*account.Account) (relinked map[*deli
 	for _, c := range conns {
 		c.login.review()
 		c.login.refreshLimits()
+		c.login.enforceSubscriptionLimit() // it may have applied the new limit already
 	}
 	m.enforceAccountLimits(conns)
 	return relinked
@@ -90,11 +93,49 @@ func (m *Manager) refreshAccounts(conns []*Conn) map[*delivery.Account]bool {
 func (l *login) review() {
 	switch g := l.grant.Load(); {
 	case g == nil:
+		l.requireLate()
 	case !l.conn.manager.settings.Load().TrustedProxies.Trusts(g.attempt.Proxy):
 		l.conn.withdrawn.Store(true)
 		l.revoke(g, ErrAuthorization, ProxyNotTrusted, auth.Verdict{})
 	case !g.hasCurrentRules():
 		l.regrant(g, g.identity)
+	}
+}
+
+// requireLate handles a connection that has not logged in, after a reload may have turned logins on. A client can
+// publish and subscribe without CONNECT while they are off. It is closed if it has subscribed. Otherwise it is treated
+// like a new connection, since its CONNECT may be on the way.
+func (l *login) requireLate() {
+	c := l.conn
+	if !c.AuthRequired() {
+		return
+	}
+	c.mu.Lock() // a login stores its grant under the lock, and only then ceases to be pending
+	isExempt := l.grant.Load() == nil && !l.pending.Load() && !c.mu.closed
+	if isExempt {
+		l.startTimeout()
+	}
+	hasSubscribed := len(c.subs.byID) > 0
+	c.mu.Unlock()
+	if isExempt && hasSubscribed {
+		c.subs.clear() // or they would get the event of this failure
+		c.withdrawn.Store(true)
+		l.revoke(anonymous, ErrAuthorization, AuthFailure, auth.Verdict{})
+	}
+}
+
+// enforceSubscriptionLimit closes a connection that has more subscriptions than its limit now allows.
+func (l *login) enforceSubscriptionLimit() {
+	c := l.conn
+	c.mu.Lock()
+	g, count := l.grant.Load(), int64(len(c.subs.byID))
+	c.mu.Unlock()
+	if g == nil || c.IsClosed() {
+		return
+	}
+	if limit := c.manager.settings.Load().subscriptionLimit(g.account.Limits(), g.identity); limit >= 0 && count > limit {
+		c.Errorf("%s", ErrMaxSubscriptions)
+		c.Evict(ErrMaxSubscriptions, TooManySubscriptions)
 	}
 }
 

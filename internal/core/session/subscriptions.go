@@ -28,7 +28,7 @@ type subscriptions struct {
 // identifies the subscription; if it is in use, the existing subscription stays. It may wait for an authorizer, and
 // returns ErrAuthUnavailable if the connection closes meanwhile.
 func (c *Conn) Subscribe(name, queue string, id []byte) *Error {
-	if c.login.pending {
+	if c.login.pending.Load() {
 		return ErrAuthorization
 	}
 	c.active = true

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
@@ -57,6 +58,8 @@ func (n *Node) gatewayActivation() peer.Activation {
 type logins struct {
 	*accounts.Keeper
 	node *Node
+	// anonymous is the string that anonymousUser returns for the latest reload.
+	anonymous atomic.Value
 
 	mu       sync.Mutex      // guards the fields below
 	service  *broker.Service // holds the interest in demandSubject; nil until there is some
@@ -65,7 +68,7 @@ type logins struct {
 
 // Authenticate implements broker.Authenticator.
 func (l *logins) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
-	verdict, err := l.Keeper.Authenticate(ctx, attempt)
+	verdict, err := l.authenticateAnyone(ctx, attempt)
 	if err != nil || verdict.Outcome != auth.Accept {
 		return verdict, err
 	}

@@ -127,7 +127,9 @@ func (a authentication) prepare(ctx context.Context, old, next *config.Options) 
 	if err != nil {
 		return nil, err
 	}
-	change := &authChange{node: a.Node, accounts: accounts, templates: accountTemplates(next), chain: chain}
+	change := &authChange{
+		node: a.Node, accounts: accounts, templates: accountTemplates(next), chain: chain, anonymous: anonymousUser(next),
+	}
 	resolves := a.auth.WillResolveAccounts(chain)
 	a.willResolveAccounts.Store(resolves)
 	if err := checkAccountNames(next, resolves); err != nil {
@@ -143,6 +145,7 @@ type authChange struct {
 	accounts  *account.Change
 	templates []accounts.Template
 	chain     config.Change // nil if the chain is unchanged
+	anonymous string        // see anonymousUser
 }
 
 // Commit implements config.Change.
@@ -154,6 +157,7 @@ func (c *authChange) Commit() {
 	for _, removed := range c.accounts.Removed() {
 		c.node.releaseIfGone(removed.Name())
 	}
+	c.node.logins.anonymous.Store(c.anonymous)
 	if c.chain != nil {
 		c.chain.Commit()
 	}

@@ -66,3 +66,17 @@ func TestRefusingResponsesInABackendLiftsNoDefaultPermission(t *testing.T) {
 		t.Errorf("got  %swant %s", got, want)
 	}
 }
+
+func TestRecheckClosesAConnectionAboveItsUsersLoweredSubscriptionLimit(t *testing.T) {
+	t.Parallel()
+	store := usersInService(t)
+	limited := func(limit string) string {
+		return store([]storedUser{{"ann", "first", json.RawMessage(`{"max_subscriptions": ` + limit + `}`)}})
+	}
+	s := server.Start(t, server.Options{Config: limited("3")})
+	ann := accepted(t, s, password("ann", "first"))
+	ann.Send("SUB a 1\r\nSUB b 2\r\n")
+	ann.Sync()
+	s.Reload(limited("1"))
+	ann.ExpectFatal("maximum subscriptions exceeded")
+}
