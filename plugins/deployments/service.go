@@ -30,6 +30,7 @@ type deployments struct {
 	policy  atomic.Pointer[deploy.Policy]
 	manager atomic.Pointer[rollout.Manager] // nil while the server cannot hold deployments
 	service atomic.Pointer[deploy.Service]  // nil without a deployments block
+	outcome atomic.Pointer[reloadOutcome]   // nil before the start
 	// admit lets the listeners accept clients. It is nil unless the start has made them wait.
 	admit func()
 	// clientsHeld is set until the server has the deployments, and has started the components that need them.
@@ -50,7 +51,7 @@ func (d *deployments) components() []module.Component {
 		{
 			Name:    "deployment policy",
 			Start:   func(ctx context.Context, o *config.Options) error { return wiring.ApplyInitial(ctx, d, o) },
-			Prepare: d.Prepare,
+			Prepare: d.Prepare, Reloaded: d.reloaded,
 		},
 		manager(configured.Replicated),
 		manager(func(o *config.Options) bool {
@@ -75,7 +76,7 @@ func newDeploymentPolicy(o *config.Options, plugins *host.Plugins) (*deploy.Poli
 }
 
 // Prepare implements config.Owner for the policy.
-func (d *deployments) Prepare(_ context.Context, _, next *config.Options) (config.Change, error) {
+func (d *deployments) Prepare(_ context.Context, old, next *config.Options) (config.Change, error) {
 	policy, err := newDeploymentPolicy(next, d.Plugins())
 	if err != nil {
 		return nil, err
@@ -91,6 +92,7 @@ func (d *deployments) Prepare(_ context.Context, _, next *config.Options) (confi
 		d.warnOfIdleDeployments(next)
 		d.followDefaultStore()
 		d.updateDatabases()
+		d.outcome.Store(new(d.followBounds(old, next)))
 	}), nil
 }
 

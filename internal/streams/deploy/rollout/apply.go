@@ -74,8 +74,12 @@ func (m *Manager) apply(ctx context.Context, c *committed, stored bool) error {
 
 // instanceFor returns the instance that was prepared for a record, or opens one.
 func (m *Manager) instanceFor(ctx context.Context, c *committed) (Instance, error) {
-	if prepared := m.takePrepared(c.Key(), c.ID); prepared != nil {
+	prepared := m.takePrepared(c.Key(), c.ID)
+	if prepared != nil && !prepared.IsOutdated() {
 		return prepared, nil
+	}
+	if prepared != nil { // a reload has come between
+		defer prepared.Close()
 	}
 	candidate := &Candidate{Owner: c.Owner, Name: c.Name, Version: c.Current(), Committed: true}
 	fetched, err := m.loadModule(ctx, candidate, "")

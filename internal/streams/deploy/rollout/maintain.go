@@ -70,12 +70,12 @@ func (m *Manager) nextRound(retryAt time.Time) <-chan time.Time {
 // repair brings the entries up to date.
 func (m *Manager) repair(ctx context.Context) error {
 	if m.Cluster == nil || !m.Cluster.Meta.Current() {
-		return errors.Join(m.retryPlaceholders(ctx), m.retryCopies(ctx))
+		return errors.Join(m.retryPlaceholders(ctx), m.reopenOutdated(ctx), m.retryCopies(ctx))
 	}
 	if err := m.reconcile(ctx, false); err != nil {
 		return err
 	}
-	return errors.Join(m.retryPlaceholders(ctx), m.adoptAll(ctx), m.retryCopies(ctx))
+	return errors.Join(m.retryPlaceholders(ctx), m.reopenOutdated(ctx), m.adoptAll(ctx), m.retryCopies(ctx))
 }
 
 // adoptAll commits the records that come from outside the cluster.

@@ -47,6 +47,8 @@ type Instance interface {
 	Install()
 	// Close releases the instance. If it is installed, it runs on until it is replaced.
 	Close()
+	// IsOutdated reports whether the server's policy would now give the version other limits than it has.
+	IsOutdated() bool
 	ModuleVersion() string
 	Verdicts() observe.Verdicts
 	StartShadow(ctx context.Context) (stop func() *observe.ShadowReport, err error)

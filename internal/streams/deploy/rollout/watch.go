@@ -51,6 +51,7 @@ type changeKey struct {
 	transform string
 	versions  uint64
 	time      int64
+	instance  Instance // one that is opened again counts its verdicts from zero
 }
 
 // isFresh reports whether an entry runs a version that is within its rollback window.
@@ -65,7 +66,7 @@ func (m *Manager) watch() {
 	for {
 		fresh := make(map[changeKey]*probation)
 		for _, e := range m.snapshot() {
-			key := changeKey{transform: e.Key(), versions: e.Versions, time: e.latest().Time.UnixNano()}
+			key := changeKey{e.Key(), e.Versions, e.latest().Time.UnixNano(), e.instance}
 			p := cmp.Or(watched[key], new(probation))
 			switch {
 			case e.instance == nil:

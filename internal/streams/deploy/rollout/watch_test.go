@@ -29,6 +29,7 @@ func (c *counted) Open(context.Context, *Candidate) (Instance, error) { return c
 func (*counted) Remove(string)                                        {}
 func (*counted) Install()                                             {}
 func (*counted) Close()                                               {}
+func (*counted) IsOutdated() bool                                     { return false }
 func (*counted) ModuleVersion() string                                { return "" }
 func (c *counted) Verdicts() observe.Verdicts                         { return *c.verdicts.Load() }
 func (*counted) BeginProbation(Instance)                              {}

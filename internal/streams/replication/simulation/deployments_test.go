@@ -117,6 +117,8 @@ func (i *instance) Install() {
 
 func (i *instance) Close() { i.count(-1) }
 
+func (*instance) IsOutdated() bool { return false }
+
 func (*instance) ModuleVersion() string { return "" }
 
 func (i *instance) Verdicts() (v observe.Verdicts) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -53,12 +54,12 @@ func configOf(c *rollout.Candidate) (*config.Transform, error) {
 // Authorize implements rollout.Runtime.
 func (r *Runtime) Authorize(c *rollout.Candidate, others int) (err error) {
 	defer panics.Recover(r.Log, &err)
-	t, err := r.boundedConfigOf(c)
+	policy := r.Policy()
+	t, err := r.boundedConfigOf(c, policy)
 	if err != nil {
 		return err
 	}
 	resolvesAccounts := r.ResolvesAccounts != nil && r.ResolvesAccounts()
-	policy := r.Policy()
 	if err := policy.authorize(c, t, others, resolvesAccounts); err != nil {
 		return err
 	}
@@ -74,12 +75,12 @@ func (r *Runtime) Authorize(c *rollout.Candidate, others int) (err error) {
 }
 
 // boundedConfigOf is configOf with the defaults that the policy lowers.
-func (r *Runtime) boundedConfigOf(c *rollout.Candidate) (*config.Transform, error) {
+func (r *Runtime) boundedConfigOf(c *rollout.Candidate, policy *Policy) (*config.Transform, error) {
 	if err := r.checkDeployable(c.Version); err != nil {
 		return nil, err
 	}
 	t, err := configOf(c)
-	if bounds := r.Policy().bounds; err == nil && bounds != nil {
+	if bounds := policy.bounds; err == nil && bounds != nil {
 		var grants api.Options
 		_ = json.Unmarshal(c.Version.Options[grantsKey], &grants) // there may be none
 		bounds.lower(t, grants["kv_memory"] != nil)
@@ -111,7 +112,8 @@ func deploymentOf(c *rollout.Candidate, t *config.Transform) transforms.Deployme
 
 // Open implements rollout.Runtime.
 func (r *Runtime) Open(ctx context.Context, c *rollout.Candidate) (rollout.Instance, error) {
-	t, err := r.boundedConfigOf(c)
+	policy := r.Policy()
+	t, err := r.boundedConfigOf(c, policy)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +138,11 @@ func (r *Runtime) Open(ctx context.Context, c *rollout.Candidate) (rollout.Insta
 			"`trellis plugin inspect` lists the settings"
 		return nil, adviseMissing(withoutPositions(err), advice)
 	}
-	opened := &instance{Deployed: deployed, runtime: r, name: t.Name, lease: lease}
+	opened := &instance{
+		Deployed: deployed, runtime: r, name: t.Name, lease: lease,
+		source: &rollout.Candidate{Owner: c.Owner, Name: c.Name, Version: c.Version}, limits: limitsOf(t),
+	}
+	opened.policy.Store(policy)
 	if err := deployed.CheckOutputs(); err != nil && !c.Committed {
 		opened.Close()
 		return nil, forbidden("%v", err)
@@ -225,6 +231,36 @@ type instance struct {
 	name    string
 	version string
 	lease   *budget.Lease // of a compiled-in driver; may be nil
+
+	// A placeholder has none of these.
+	source *rollout.Candidate     // without its module
+	limits string                 // see limitsOf
+	policy atomic.Pointer[Policy] // the latest one that is known to give it those limits
+}
+
+// limitsOf describes those options of a transform whose defaults a policy can lower.
+func limitsOf(t *config.Transform) string {
+	var text []byte
+	if limits := field(t.Beside, limitsKey); limits != nil && len(limits.Fields) > 0 {
+		text = option.WriteJSON(limits).Text
+	}
+	if t.Grants != nil && len(t.Grants.KV) > 0 {
+		text = fmt.Append(text, t.Grants.KVMemory)
+	}
+	return string(text)
+}
+
+func (i *instance) IsOutdated() bool {
+	policy := i.runtime.Policy()
+	if i.source == nil || i.policy.Load() == policy {
+		return false
+	}
+	t, err := i.runtime.boundedConfigOf(i.source, policy)
+	if err == nil && limitsOf(t) != i.limits { // no policy causes an error
+		return true
+	}
+	i.policy.Store(policy)
+	return false
 }
 
 func (i *instance) ModuleVersion() string { return i.version }
