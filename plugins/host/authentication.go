@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/plugin/hostservice"
+	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -98,7 +99,8 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 // generationFor returns a reference to the generation of the current chain that p can keep, or else to a new one.
 func (a *Authentication) generationFor(ctx context.Context, current *chain, p planned) (*generation, error) {
 	unchanged := current.unchanged(&p)
-	if unchanged != nil && p.description.Capabilities&auth.Rereads == 0 {
+	rereads := p.description.Capabilities&auth.Rereads != 0 && pluginsettings.AreReread(ctx)
+	if unchanged != nil && !rereads {
 		unchanged.Hold()
 		return unchanged, nil
 	}

@@ -47,7 +47,7 @@ func (p *Plugins) Retain(configured []string) {
 func (p *Plugins) Absent() []string {
 	var names []string
 	for _, plugin := range p.InUse() {
-		if state := plugin.Status().State; plugin.Optional && state != artefact.Running && state != artefact.Failing {
+		if plugin.Optional && !plugin.works() {
 			names = append(names, plugin.Name)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 
 	"github.com/trellismq/trellis/internal/base/abspath"
-	"github.com/trellismq/trellis/sdk/artefact"
 )
 
 // explainMissing adds where a relative location was looked for to an error that says it was not found. If the file is
@@ -35,24 +34,6 @@ func explainMissing(err error, location, configFile string) error {
 		return err
 	}
 	return fmt.Errorf("%w; write %q for the file beside the configuration", err, beside)
-}
-
-// keptWithoutProgram returns the process plugin that is in use with the same entry as fresh, if err, the error of
-// loading fresh, says that the program is missing. A package upgrade may be replacing it. An optional plugin is kept
-// after any error, since the reload would otherwise give its working process up. In other cases the result is nil.
-func (p *Plugins) keptWithoutProgram(fresh *Plugin, err error) *Plugin {
-	lookup, lookupFailed := errors.AsType[*exec.Error](err)
-	isMissing := lookupFailed && (errors.Is(lookup, fs.ErrNotExist) || errors.Is(lookup, exec.ErrNotFound))
-	wouldBeGivenUp := err != nil && fresh.Optional && fresh.Runtime == "process"
-	if !isMissing && !wouldBeGivenUp {
-		return nil
-	}
-	used := p.unchanged(fresh)
-	if used == nil || used.Optional && used.Status().State != artefact.Running { // it may never have been loaded
-		return nil
-	}
-	fresh.source.Log.Warn("The plugin is kept, and will read its files when it can", "error", err)
-	return used
 }
 
 func isFile(path string) bool {

@@ -21,6 +21,8 @@ type optional struct {
 	artefact.Plugin
 	log       func(format string, v ...any)
 	isProcess bool
+	// protectsWorking reports whether a failure must be returned, because an earlier version still works.
+	protectsWorking func(failure error) bool
 
 	mu           sync.Mutex // guards all below
 	mustOpen     bool       // set after Renew: the next failure to open is returned, and gets no placeholder
@@ -31,9 +33,8 @@ type optional struct {
 
 // makeOptional wraps a loaded plugin as an optional one. If loading failed with err, it uses the artefact's manifest
 // instead, as far as that can be read.
-func (p *Plugins) makeOptional(
-	runtime Runtime, a *artefact.Artefact, loaded *artefact.Plugin, err error, mustOpen bool,
-) *artefact.Plugin {
+func (p *Plugins) makeOptional(fresh *Plugin, err error, mustOpen bool) *artefact.Plugin {
+	runtime, a, loaded := fresh.loader, fresh.source, fresh.Plugin
 	if err != nil {
 		m, inspectErr := runtime.Inspect(a)
 		if inspectErr != nil {
@@ -42,6 +43,7 @@ func (p *Plugins) makeOptional(
 		loaded = pluginFromManifest(m)
 	}
 	o := &optional{Plugin: *loaded, mustOpen: mustOpen, isProcess: runtime.Name() == "process"}
+	o.protectsWorking = func(failure error) bool { return p.protectsWorking(fresh, failure) }
 	if p.log != nil {
 		o.log = func(format string, v ...any) { p.log.Errorf("%s: "+format, append([]any{a.Name}, v...)...) }
 	}
@@ -67,9 +69,12 @@ func (o *optional) status() artefact.Status {
 }
 
 // openPlaceholder returns a placeholder for the unavailable plugin. It returns reason instead if mustOpen is set, or if
-// the placeholder would replace a running process whose program is missing or cut off.
+// the placeholder would replace a version that works, such as a running process whose program is missing or cut off.
 func (o *optional) openPlaceholder(reason error) (*placeholder, error) {
 	if o.isProcess && outage.Is(reason) && o.status().State == artefact.Running {
+		return nil, reason
+	}
+	if o.protectsWorking(reason) {
 		return nil, reason
 	}
 	o.mu.Lock()

@@ -40,7 +40,8 @@ type Plugins struct {
 	renewing  string             // name of the plugin whose next load must succeed even if it is optional
 	unchecked option.Report
 	outages   map[entry]option.Complaint // the latest complaint that a plugin has not answered
-	keepsDown bool                       // see RetryKeepingDown
+	keeping   keeping
+	broken    map[string]error // see Broken
 }
 
 // NewPlugins returns a Plugins that runs artefacts. cache is a directory for files that runtimes can regenerate, or
@@ -204,11 +205,11 @@ func (p *Plugins) findIn(
 	}
 	fresh.source = a
 	fresh.loader = runtime
+	if used := p.kept(fresh); used != nil {
+		return p.reinstate(used)
+	}
 	if known := p.unchangedModule(fresh); known != nil {
 		return known
-	}
-	if down := p.keptWhileDown(fresh); down != nil {
-		return p.reinstate(down)
 	}
 	mustOpen := p.takeRenewal(fresh.Name)
 	var err error
@@ -221,7 +222,7 @@ func (p *Plugins) findIn(
 		fresh.Plugin, err = p.load(ctx, runtime, a, at.Pos)
 	}
 	if !mustOpen {
-		if used := p.keptWithoutProgram(fresh, err); used != nil {
+		if used := p.keptAfterLoad(fresh, err); used != nil {
 			return p.reinstate(used)
 		}
 	}
@@ -232,7 +233,7 @@ func (p *Plugins) findIn(
 		if err != nil && p.inspectOnly {
 			p.warnUnchecked(at.Pos, "%s cannot be loaded, so the server would start without it: %v", fresh.Name, err)
 		}
-		fresh.Plugin = p.makeOptional(runtime, a, fresh.Plugin, err, mustOpen)
+		fresh.Plugin = p.makeOptional(fresh, err, mustOpen)
 		err = nil
 	}
 	if err != nil {

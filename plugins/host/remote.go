@@ -82,7 +82,7 @@ type manifestChange interface {
 func (p *Plugins) Upgraded() (names []string) {
 	p.mu.Lock()
 	supervised := slices.DeleteFunc(slices.Clone(p.all), func(plugin *Plugin) bool {
-		return plugin.isStore() || plugin.Runtime != addressRuntime && plugin.Runtime != "process"
+		return plugin.isStore() || !plugin.isSupervised()
 	})
 	p.mu.Unlock()
 	for _, plugin := range supervised {
@@ -102,41 +102,4 @@ func (p *Plugin) isUpgraded() bool {
 // its entry.
 func (p *Plugin) mayRefuseItsSettings() bool {
 	return p.isUpgraded() || p.Runtime == addressRuntime && p.Status().State == artefact.Restarting
-}
-
-// RetryKeepingDown calls reload. If that fails while a plugin is down that may have been upgraded, it calls reload once
-// more without loading such plugins, so that their new versions do not hold up other changes. The error is always that
-// of the first call. Internal use: only the server needs it.
-func (p *Plugins) RetryKeepingDown(reload func() error) error {
-	err := reload()
-	if err == nil || !slices.ContainsFunc(p.InUse(), (*Plugin).mayRefuseItsSettings) {
-		return err
-	}
-	p.setKeepsDown(true)
-	defer p.setKeepsDown(false)
-	if reload() != nil {
-		return err
-	}
-	NewLog(p.log).Warn("The reload is applied, but a plugin stays down", "error", err)
-	return nil
-}
-
-func (p *Plugins) setKeepsDown(keeps bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.keepsDown = keeps
-}
-
-// keptWhileDown returns the plugin that the second call of RetryKeepingDown uses in place of fresh, or nil.
-func (p *Plugins) keptWhileDown(fresh *Plugin) *Plugin {
-	p.mu.Lock()
-	keeps := p.keepsDown && p.renewing != fresh.Name
-	p.mu.Unlock()
-	if !keeps {
-		return nil
-	}
-	if used := p.unchanged(fresh); used != nil && used.mayRefuseItsSettings() {
-		return used
-	}
-	return nil
 }

@@ -43,7 +43,11 @@ type planned struct {
 
 // NewPlan determines which drivers the configuration needs, and validates their settings. It opens nothing. The error
 // is an *option.InvalidError that lists all problems.
-func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
+func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) { return newPlan(o, drivers, nil) }
+
+// newPlan is NewPlan, except that it does not validate those of some stages again that are unchanged. A validation may
+// read the files that the settings name.
+func newPlan(o *config.Options, drivers Drivers, valid []planned) (*Plan, error) {
 	p := &Plan{mqtt: o.MQTT}
 	p.accounts = accountRules{system: cmp.Or(o.System.Account, config.SystemAccount), patterns: o.AccountPatterns()}
 	p.maxSubject = cmp.Or(int(o.Limits.MaxControlLine), broker.DefaultMaxControlLine)
@@ -52,6 +56,11 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	for _, t := range o.Transforms {
 		driver, origin := drivers.Transform(&t.Place, t.Name, &report)
 		if driver == nil {
+			continue
+		}
+		isSame := func(s planned) bool { return s.Name == t.Name && s.origin == origin && option.Same(s.Transform, t) }
+		if i := slices.IndexFunc(valid, isSame); i >= 0 {
+			p.stages = append(p.stages, valid[i])
 			continue
 		}
 		s := planned{Transform: t, driver: driver, origin: origin, description: driver.Describe()}

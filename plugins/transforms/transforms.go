@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/passage"
 	outages "github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/plugin/hostservice"
+	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -64,7 +65,11 @@ func NewTransforms(drivers Drivers, broker func() *broker.Broker, now func() tim
 // pipeline would stay the same. On an error nothing changes; the error is an *option.InvalidError for an invalid
 // configuration, or else the error from opening a driver.
 func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
-	plan, err := NewPlan(next, t.drivers)
+	var valid []planned
+	if !pluginsettings.AreReread(ctx) {
+		valid = t.configuredStages()
+	}
+	plan, err := newPlan(next, t.drivers, valid)
 	if err != nil {
 		return nil, err
 	}
@@ -85,10 +90,21 @@ func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (conf
 	return &change{t, r}, nil
 }
 
+// configuredStages returns the installed transforms that come from the configuration.
+func (t *Transforms) configuredStages() []planned {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.current == nil {
+		return nil
+	}
+	return t.configured.plan.stages
+}
+
 // generationFor returns a reference to the installed generation that p can keep, or else to a new one.
 func (t *Transforms) generationFor(ctx context.Context, p *planned) (*generation, error) {
 	unchanged := t.unchanged(p)
-	if unchanged != nil && p.description.Capabilities&transform.Rereads == 0 {
+	rereads := p.description.Capabilities&transform.Rereads != 0 && pluginsettings.AreReread(ctx)
+	if unchanged != nil && !rereads {
 		unchanged.Hold()
 		return unchanged, nil
 	}

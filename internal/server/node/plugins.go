@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
@@ -69,18 +70,18 @@ func (p pluginControl) renew(name string) error {
 	if err != nil || !reopen {
 		return err
 	}
-	p.plugins.CancelRenewal(name) // each attempt makes its own
-	return p.plugins.RetryKeepingDown(func() error {
-		if _, err := p.plugins.Renew(p.ctx, name); err != nil {
-			return err
+	o := p.Options()
+	err = p.plugins.KeepingOthers(func(fullName string) error {
+		var owner config.Owner = p.auth
+		if strings.HasPrefix(fullName, transformPrefix) {
+			owner = p.transforms
 		}
-		o := p.Options()
-		err := config.Reload(p.ctx, []config.Owner{p.auth, p.transforms}, o, o)
-		if err != nil {
-			p.plugins.CancelRenewal(name)
-		}
-		return err
+		return config.Reload(pluginsettings.WithoutRereading(p.ctx), []config.Owner{owner}, o, o)
 	})
+	if err != nil {
+		p.plugins.CancelRenewal(name)
+	}
+	return err
 }
 
 func (p pluginControl) stats() []monitor.Plugin {

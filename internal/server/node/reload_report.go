@@ -23,6 +23,7 @@ func (n *Node) reloadAndReport(struct{}) (report wiring.ReloadReport, _ error) {
 	err := n.whileServing(context.Background(), func() error {
 		old := n.Options()
 		oldDigests := pluginDigests(n.plugins)
+		oldAbsent := n.plugins.Absent()
 		next, err := n.reload(n.load)
 		if err != nil {
 			return errors.New(withPosition(err) + refusedAt(err, next))
@@ -32,6 +33,9 @@ func (n *Node) reloadAndReport(struct{}) (report wiring.ReloadReport, _ error) {
 			report.Changes = append(report.Changes, describe(d)...)
 		}
 		report.Changes = append(report.Changes, describeNewCode(oldDigests, pluginDigests(n.plugins))...)
+		for _, failure := range pluginFailures(n.plugins, oldDigests, oldAbsent) {
+			report.Failures = append(report.Failures, redactChange(failure, old, next).Error())
+		}
 		if notes, found := module.Find[wiring.ReloadNotes](n.host); found {
 			report.Notes = notes()
 		}
@@ -79,6 +83,20 @@ func describeNewCode(old, next map[string]artefact.Sum) (lines []string) {
 		}
 	}
 	return lines
+}
+
+// pluginFailures returns an error for each optional plugin that worked before a reload, and whose new version does not.
+func pluginFailures(plugins *host.Plugins, old map[string]artefact.Sum, oldAbsent []string) (failures []error) {
+	broken := plugins.Broken()
+	for _, name := range slices.Sorted(maps.Keys(broken)) {
+		failures = append(failures, fmt.Errorf("plugin %s keeps its old version: %w", name, broken[name]))
+	}
+	for _, name := range slices.Compact(plugins.Absent()) {
+		if _, wasUsed := old[name]; wasUsed && !slices.Contains(oldAbsent, name) {
+			failures = append(failures, fmt.Errorf("plugin %s is now down: `trellis plugin status` says why", name))
+		}
+	}
+	return failures
 }
 
 // refusedAt returns where the option or the block stands that needs a restart, in parentheses, or "".
