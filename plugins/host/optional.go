@@ -34,7 +34,8 @@ type optional struct {
 // makeOptional wraps a loaded plugin as an optional one. If loading failed with err, it uses the artefact's manifest
 // instead, as far as that can be read.
 func (p *Plugins) makeOptional(fresh *Plugin, err error, mustOpen bool) *artefact.Plugin {
-	runtime, a, loaded := fresh.loader, fresh.source, fresh.Plugin
+	runtime, a := fresh.loader, fresh.source
+	loaded := fresh.Plugin
 	if err != nil {
 		m, inspectErr := runtime.Inspect(a)
 		if inspectErr != nil {
