@@ -49,9 +49,7 @@ func (s *stream) takeSnapshot(ctx context.Context, withConsumers bool) (taken *s
 	if err := s.engine.Barrier(ctx); err != nil {
 		return nil, err
 	}
-	taken = &snapshot.Snapshot{
-		Stream: s.engine, State: s.state(), Subjects: subjects, HasUpstreams: len(config.Origins()) > 0,
-	}
+	taken = &snapshot.Snapshot{Stream: s.engine, State: s.state(), Subjects: subjects, Config: config}
 	if withConsumers {
 		if taken.Consumers, err = s.consumers.Snapshot(taken.State.LastSeq); err != nil {
 			return nil, err

@@ -38,6 +38,7 @@ var editCases = map[string]func(*editor){
 	"dead letters outside of a new filter":   refilterWithWaitingDeadLetters,
 	"bucket overwritten during its backup":   backUpBucketInUse,
 	"dead letter of the largest size":        restoreLargestDeadLetter,
+	"limits lowered before a backup":         restoreWithLoweredLimits,
 	"age limit and its markers in one edit":  addAgeLimitAndMarkers,
 	"source edited with its replicas":        editSourceAndScale,
 	"retention edited with replicas changed": editRetentionAndScale,
@@ -294,6 +295,18 @@ func restoreLargestDeadLetter(e *editor) {
 	e.awaitMessages("DEAD", 1)
 	e.replace(e.backUp("DEAD", nil), nil)
 	e.awaitMessages("DEAD", 1)
+}
+
+func restoreWithLoweredLimits(e *editor) {
+	e.add("S", "")
+	_, err := e.Publish(e.ctx, "S.x", []byte("1"+strings.Repeat(" ", 1000)))
+	check(e.t, err)
+	e.setConsumer("S", `"max_deliver":-1`)
+	e.must("CONSUMER.CREATE.S.D", `{"stream_name":"S","config":{"durable_name":"D"}}`, nil)
+	e.edit("S", `,"max_msg_size":100,"max_consumers":1`)
+	e.replace(e.backUp("S", nil), nil)
+	e.expectNumbers("S", 1, 1)
+	e.awaitConsumers("S", 2)
 }
 
 func addAgeLimitAndMarkers(e *editor) {

@@ -18,6 +18,8 @@ import (
 type Snapshot struct {
 	Name     string
 	Document []byte // JSON in the format that nats-server uses
+	// MaxConsumers is the limit that the consumer's stream had, or 0. A restore applies only a lower one.
+	MaxConsumers int
 }
 
 // snapshotDocument is the decoded form of Snapshot.Document.
@@ -67,7 +69,7 @@ func (s *Set) Snapshot(lastSeq uint64) (all []Snapshot, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("consumer %q: %w", c.name, err)
 		}
-		all = append(all, Snapshot{c.name, text})
+		all = append(all, Snapshot{Name: c.name, Document: text})
 	}
 	return all, nil
 }
@@ -113,7 +115,8 @@ func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 	config := &d.Config
 	config.Stamp()
 	defer s.lockName(from.Name)()
-	if s.streamIsFull(config, nil) || s.tierIsFull(config, nil) {
+	keepsLimit := from.MaxConsumers > 0 && s.stream.Config().MaxConsumers >= from.MaxConsumers
+	if !keepsLimit && s.streamIsFull(config, nil) || s.tierIsFull(config, nil) {
 		return fmt.Errorf("consumer %q: %w", from.Name, api.ErrMaximumConsumersLimit)
 	}
 	admitted, err := s.admitCopied(config)

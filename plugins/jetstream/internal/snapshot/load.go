@@ -69,7 +69,8 @@ type loader struct {
 	target   Target
 	progress Progress
 
-	lastSeq  uint64 // the highest sequence that the original stream ever assigned
+	state    stateDocument // zero for the older format
+	lastSeq  uint64        // the highest sequence that the original stream ever assigned
 	lastTime time.Time
 	removed  []uint64 // sequences to remove after loading
 
@@ -119,8 +120,8 @@ func (l *loader) load(from io.Reader) error {
 func (l *loader) handle(item *archive.Item) error {
 	switch item.Kind {
 	case archive.State:
-		var state api.StreamState
-		if err := json.Unmarshal(item.Document, &state); err != nil {
+		state := &l.state
+		if err := json.Unmarshal(item.Document, state); err != nil {
 			return err
 		}
 		l.FirstSeq, l.lastSeq, l.lastTime = state.FirstSeq, state.LastSeq, state.LastTime
@@ -145,7 +146,9 @@ func (l *loader) handle(item *archive.Item) error {
 		}
 		return l.create(old.FirstSeq, old.Created)
 	case archive.Consumer:
-		l.Consumers = append(l.Consumers, consumer.Snapshot{Name: item.Name, Document: bytes.Clone(item.Document)})
+		l.Consumers = append(l.Consumers, consumer.Snapshot{
+			Name: item.Name, Document: bytes.Clone(item.Document), MaxConsumers: l.state.MaxConsumers,
+		})
 	case archive.Message:
 		return l.addMessage(item)
 	case archive.Removal:
@@ -167,11 +170,13 @@ func (l *loader) create(firstSeq uint64, created time.Time) (err error) {
 const maxAddedBytes = 65535
 
 // maxSize returns the most bytes that a message with a header block may have.
-func (t *Target) maxSize(block []byte) int {
+func (l *loader) maxSize(block []byte) int {
+	t := &l.target
+	keepsLimit := l.state.MaxMsgSize > 0 && t.Config.MaxMsgSize >= l.state.MaxMsgSize
 	switch {
 	case t.FromOperator:
 		return t.MaxPayload + min(len(block), maxAddedBytes)
-	case t.Config.MaxMsgSize > 0:
+	case t.Config.MaxMsgSize > 0 && !keepsLimit:
 		return min(t.MaxPayload, int(t.Config.MaxMsgSize)) + addedBytes(block)
 	}
 	return t.MaxPayload + addedBytes(block)
@@ -193,7 +198,7 @@ func addedBytes(block []byte) (size int) {
 
 func (l *loader) addMessage(item *archive.Item) error {
 	config, size := l.target.Config, len(item.Header)+len(item.Payload)
-	if limit := l.target.maxSize(item.Header); size > limit {
+	if limit := l.maxSize(item.Header); size > limit {
 		return fmt.Errorf("message %d has %d bytes, more than %d (max_payload or the stream's max_msg_size)",
 			item.Seq, size, limit)
 	}

@@ -67,7 +67,7 @@ func (s *Snapshot) writeReplacements(ctx context.Context, out *messageWriter) er
 			return nil
 		}
 		more, err := out.writePage(ctx, math.MaxUint64, wanted)
-		if room == 0 && s.HasUpstreams { // a restored mirror or source would never copy the messages in a gap
+		if room == 0 && len(s.Config.Origins()) > 0 { // a restored mirror or source would never copy the messages in a gap
 			return errTooBusy
 		}
 		if !more || err != nil {

@@ -60,7 +60,10 @@ func (b *bucket) put(n int, key func() string) {
 // backUp runs meanwhile after each page. It checks that the archive has each key as it was at the start, or newer.
 func (b *bucket) backUp(hasUpstreams bool, meanwhile func()) error {
 	b.t.Helper()
-	s := &Snapshot{Stream: b.stream, Subjects: CountSubjects(b.stream, &b.config), HasUpstreams: hasUpstreams}
+	s := &Snapshot{Stream: b.stream, Subjects: CountSubjects(b.stream, &b.config), Config: &b.config}
+	if hasUpstreams {
+		b.config.Sources = []*api.StreamSource{{Name: "U"}}
+	}
 	s.State.LastSeq, s.State.Messages = b.stream.State().Last, b.stream.State().Messages
 	lacking := make(map[string]uint64)
 	for key := range s.Subjects {
@@ -125,13 +128,13 @@ func TestBackupReachesABusyKeyBehindAFloodOfNewOnes(t *testing.T) {
 
 func TestRestoreAllowsOnlyForTheHeadersThatServersAdd(t *testing.T) {
 	t.Parallel()
-	target := Target{MaxPayload: 1000, Config: new(api.StreamConfig)}
+	l := loader{target: Target{MaxPayload: 1000, Config: new(api.StreamConfig)}}
 	for fields, want := range map[string]int{
 		"Mine: 1\r\n":                                    1000,
 		"Mine: 1\r\nTrellis-Stream: S\r\n":               1000 + len("NATS/1.0\r\nTrellis-Stream: S\r\n\r\n"),
 		"Nats-X: " + strings.Repeat("x", 1<<17) + "\r\n": 1000 + maxAddedBytes,
 	} {
-		if got := target.maxSize([]byte("NATS/1.0\r\n" + fields + "\r\n")); got != want {
+		if got := l.maxSize([]byte("NATS/1.0\r\n" + fields + "\r\n")); got != want {
 			t.Errorf("a message with %.40q may have %d bytes, want %d", fields, got, want)
 		}
 	}

@@ -36,13 +36,23 @@ type Snapshot struct {
 	Consumers []consumer.Snapshot
 	// Subjects is the result of [CountSubjects] before State was read. Write consumes it.
 	Subjects map[string]uint64
-	// HasUpstreams says that the stream has a mirror or sources.
-	HasUpstreams bool
+	Config   *api.StreamConfig
+}
+
+// stateDocument is the first entry of an archive.
+type stateDocument struct {
+	api.StreamState
+	// The stream's limits, if it has them. An update may have lowered them below what the stream holds, which must not
+	// make its backup unusable. So a restore applies only a limit that is lower still.
+	MaxMsgSize   int32 `json:"trellis_max_msg_size,omitempty"`
+	MaxConsumers int   `json:"trellis_max_consumers,omitempty"`
 }
 
 // Write writes the archive.
 func (s *Snapshot) Write(ctx context.Context, to io.Writer, progress Progress) error {
-	state, err := json.Marshal(&s.State)
+	state, err := json.Marshal(&stateDocument{
+		StreamState: s.State, MaxMsgSize: max(s.Config.MaxMsgSize, 0), MaxConsumers: max(s.Config.MaxConsumers, 0),
+	})
 	if err != nil {
 		return err
 	}
