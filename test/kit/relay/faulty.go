@@ -24,6 +24,7 @@ type Faulty struct {
 	listener net.Listener // nil while connections are refused
 	tls      *tls.Config
 	dropping bool
+	hangsUp  bool
 	links    map[*link]bool
 	accepted int
 }
@@ -64,6 +65,16 @@ func (f *Faulty) Refuse() {
 	}
 }
 
+// HangUp closes all connections, and each new one after accepting it, as a proxy does whose server has stopped.
+func (f *Faulty) HangUp() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.hangsUp = true
+	for l := range f.links {
+		f.closeLocked(l)
+	}
+}
+
 // Drop lets nothing pass, on old and new connections. Like TCP, the relay delivers it after Restore.
 func (f *Faulty) Drop() {
 	f.mu.Lock()
@@ -80,12 +91,13 @@ func (f *Faulty) Forget() {
 	}
 }
 
-// Restore ends Refuse and Drop.
+// Restore ends Refuse, HangUp and Drop.
 func (f *Faulty) Restore() {
 	f.tb.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.dropping = false
+	f.hangsUp = false
 	f.changed.Broadcast()
 	if f.listener != nil {
 		return
@@ -126,7 +138,7 @@ func (f *Faulty) accept(listener net.Listener) {
 func (f *Faulty) join(from net.Listener, l *link) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.listener != from {
+	if f.listener != from || f.hangsUp {
 		f.closeLocked(l)
 		return
 	}

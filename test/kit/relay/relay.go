@@ -38,6 +38,9 @@ func (r *Relay) Redirect(dsn string) string {
 	return strings.Replace(dsn, filepath.Dir(r.target), r.dir, 1)
 }
 
+// Addr returns the path of the relay's socket.
+func (r *Relay) Addr() string { return r.listener.Addr().String() }
+
 // Connections returns how many it has accepted.
 func (r *Relay) Connections() int64 { return r.connections.Load() }
 

@@ -5,7 +5,6 @@ package dependencies
 import (
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -17,12 +16,7 @@ import (
 
 // These tests run the events of stores under a workload, and count what the stores have kept.
 
-const (
-	pauseEvent = "pauses for all servers"
-	// comparisons is the most runs of a cell with each program. How much an outage costs depends on timing, so a loss
-	// counts if the best run of this build drops more than the worst run of the release.
-	comparisons = 7
-)
+const pauseEvent = "pauses for all servers"
 
 func pausesFor(pause time.Duration) func(*testing.T, *dependency, int) {
 	return func(t *testing.T, d *dependency, servers int) {
@@ -80,6 +74,12 @@ func (o loadedOutages) Drop() {
 func (o loadedOutages) Forget() {
 	o.outages.Forget()
 	o.load.roundOnEachServer()
+	o.load.timeResumption()
+}
+
+func (o loadedOutages) Restore() {
+	o.outages.Restore()
+	o.load.timeResumption()
 }
 
 // loadedCell is a cell of the matrix with a workload.
@@ -94,65 +94,35 @@ func (c loadedCell) mustKeepAll() bool {
 	return strings.HasPrefix(c.event, pauseEvent) && c.kind.never["doubled"] == twoWriters
 }
 
-// dropped runs the cell with the program of a release, or with this build if that is "".
-func (c loadedCell) dropped(t *testing.T, name, release string) (counts map[string]int) {
-	isComplete := t.Run(name, func(t *testing.T) {
-		d := c.kind.start(t)
-		d.release = release
-		d.load = new(workload)
-		d.outages = loadedOutages{d.outages, d.load}
-		upgrade := d.upgrade
-		d.upgrade = func(marks ...string) {
-			upgrade(marks...)
-			d.load.roundOnEachServer()
-		}
-		eventsUnderLoad()[c.event](t, d, c.servers)
-		if d.load.rounds == 0 { // the event is a lasting state, and no outage
-			d.load.roundOnEachServer()
-		}
-		limit := attempt
-		if c.mustKeepAll() {
-			limit = recoveryLimit / 2
-		}
-		counts = d.load.dropped(limit)
-		t.Logf("dropped, of %d each: %v", d.load.rounds, counts)
-	})
-	if !isComplete {
-		t.FailNow()
+// measure runs the cell with the program of a release, or with this build if that is "".
+func (c loadedCell) measure(t *testing.T, release string) outcome {
+	d := c.kind.start(t)
+	d.release = release
+	d.load = new(workload)
+	d.outages = loadedOutages{d.outages, d.load}
+	upgrade := d.upgrade
+	d.upgrade = func(marks ...string) {
+		upgrade(marks...)
+		d.load.roundOnEachServer()
 	}
-	return counts
+	eventsUnderLoad()[c.event](t, d, c.servers)
+	if d.load.rounds == 0 { // the event is a lasting state, and no outage
+		d.load.roundOnEachServer()
+	}
+	limit := attempt
+	if c.mustKeepAll() {
+		limit = recoveryLimit / 2
+	}
+	dropped := d.load.dropped(limit)
+	if c.mustKeepAll() && release == "" && len(dropped) > 0 {
+		t.Errorf("the pause has cost work: %v", dropped)
+	}
+	return outcome{dropped, d.load.resumption()}
 }
 
 func (c loadedCell) run(t *testing.T) {
 	t.Parallel()
-	released := os.Getenv("TRELLIS_TEST_RELEASED")
-	fewestDropped := c.dropped(t, "this build", "")
-	if c.mustKeepAll() && len(fewestDropped) > 0 {
-		t.Errorf("the pause has cost work: %v", fewestDropped)
-	}
-	mostByRelease := make(map[string]int)
-	isWorse := func() bool {
-		maps.DeleteFunc(fewestDropped, func(kind string, n int) bool { return n <= mostByRelease[kind] })
-		return len(fewestDropped) > 0
-	}
-	for runs := 1; isWorse(); runs++ {
-		if released == "" {
-			t.Skip("NOT TESTED: TRELLIS_TEST_RELEASED does not name the program of the last release")
-		}
-		for kind, n := range c.dropped(t, "last release", released) {
-			mostByRelease[kind] = max(mostByRelease[kind], n)
-		}
-		if !isWorse() {
-			return
-		}
-		if runs == comparisons || t.Failed() {
-			t.Fatalf("this build drops at least %v, and the last release at most %v", fewestDropped, mostByRelease)
-		}
-		again := c.dropped(t, "this build", "")
-		for kind, n := range fewestDropped {
-			fewestDropped[kind] = min(n, again[kind])
-		}
-	}
+	compareWithReleases(t, recoveryLimit, c.measure)
 }
 
 func TestWorkIsKeptOnOneServer(t *testing.T) { runUnderLoad(t, 1) }

@@ -12,6 +12,8 @@ import (
 	paho "github.com/eclipse/paho.mqtt.golang"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // maxRounds is how often a workload can do each kind of work.
@@ -28,6 +30,8 @@ type workload struct {
 	giveUp    context.CancelFunc
 	running   sync.WaitGroup
 	confirmed sync.Map // of workItem
+
+	resumed chan time.Duration // the result of the last timeResumption, or nil
 }
 
 type workClient struct {
@@ -229,6 +233,36 @@ func (w *workload) roundOnEachServer() {
 	for range w.clients {
 		w.round()
 	}
+}
+
+// timeResumption begins to measure the time until a publish is acknowledged. It gives up if the servers have stopped.
+func (w *workload) timeResumption() {
+	if w.cluster == nil {
+		return
+	}
+	began, resumed := time.Now(), make(chan time.Duration, 1)
+	w.resumed = resumed
+	unanswered, finish := context.WithTimeout(w.cluster.t.Context(), recoveryLimit)
+	context.AfterFunc(unanswered, func() { resumed <- time.Since(began) })
+	client := w.clients[0]
+	go func() {
+		for wait.Sleep(unanswered, 200*time.Millisecond) {
+			go func() { // an earlier one may never get a response
+				_, err := client.Publish(unanswered, "work.probe", nil, jetstream.WithRetryAttempts(0))
+				if err == nil || errors.Is(err, nats.ErrConnectionClosed) {
+					finish()
+				}
+			}()
+		}
+	}()
+}
+
+// resumption waits for the result of timeResumption. It is 0 if that was not called.
+func (w *workload) resumption() time.Duration {
+	if w.resumed == nil {
+		return 0
+	}
+	return <-w.resumed
 }
 
 // dropped counts the items of each kind that the store lacks, or whose confirmation has not come. It waits up to a

@@ -1,0 +1,137 @@
+//go:build unix
+
+package dependencies
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+const (
+	// maxRuns is the most runs of a cell with each program. What an outage costs depends on timing, so a cell that
+	// does worse is repeated, and judged by the medians after each odd number of runs.
+	maxRuns = 7
+	// sameTime is the difference up to which two programs resume equally soon. It covers their polling intervals.
+	sameTime = 3 * time.Second
+)
+
+// comparedReleases maps the name of a release to the variable with its program.
+var comparedReleases = map[string]string{
+	"the last release": "TRELLIS_TEST_RELEASED", "0.10": "TRELLIS_TEST_RELEASE_0_10",
+}
+
+// outcome is what one outage has cost.
+type outcome struct {
+	dropped map[string]int // by kind of work
+	resumed time.Duration  // until the store took writes again
+}
+
+func (o outcome) String() string {
+	return fmt.Sprintf("drops %v, and resumes after %v", o.dropped, o.resumed.Round(100*time.Millisecond))
+}
+
+func (o outcome) dropsMoreThan(other outcome) bool {
+	for kind, n := range o.dropped {
+		if n > other.dropped[kind] {
+			return true
+		}
+	}
+	return false
+}
+
+// isWorseThan does not take the time of a program as the measure if that has gained it by dropping work.
+func (o outcome) isWorseThan(other outcome) bool {
+	isLater := o.resumed > other.resumed+sameTime
+	return o.dropsMoreThan(other) || isLater && !other.dropsMoreThan(o)
+}
+
+func medianOf[T cmp.Ordered](runs []outcome, value func(outcome) T) T {
+	var values []T
+	for _, o := range runs {
+		values = append(values, value(o))
+	}
+	slices.Sort(values)
+	return values[len(values)/2]
+}
+
+func median(runs []outcome) outcome {
+	m := outcome{make(map[string]int), medianOf(runs, func(o outcome) time.Duration { return o.resumed })}
+	for _, run := range runs {
+		for kind := range run.dropped {
+			if n := medianOf(runs, func(o outcome) int { return o.dropped[kind] }); n > 0 {
+				m.dropped[kind] = n
+			}
+		}
+	}
+	return m
+}
+
+// series is the runs of one cell with one program.
+type series struct {
+	name, program string
+	measure       func(t *testing.T, program string) outcome
+	runs          []outcome
+}
+
+// medianOfFirst runs the cell until it has n results.
+func (s *series) medianOfFirst(t *testing.T, n int) outcome {
+	for len(s.runs) < n {
+		isComplete := t.Run(s.name, func(t *testing.T) {
+			o := s.measure(t, s.program)
+			t.Log(o)
+			s.runs = append(s.runs, o)
+		})
+		if !isComplete {
+			t.FailNow()
+		}
+	}
+	return median(s.runs[:n])
+}
+
+// compareWithReleases fails the test if this build resumes later than a limit, or does worse than a release.
+func compareWithReleases(t *testing.T, limit time.Duration, measure func(t *testing.T, program string) outcome) {
+	build := &series{name: "this build", measure: measure}
+	for n := 1; build.medianOfFirst(t, n).resumed > limit; n += 2 {
+		if n == maxRuns {
+			t.Fatalf("this build %v, and the limit is %v", median(build.runs), limit)
+		}
+	}
+	if !median(build.runs).isWorseThan(outcome{}) { // no release could do better
+		return
+	}
+	for name, variable := range comparedReleases {
+		release := &series{name: name, program: programIn(t, variable), measure: measure}
+		for n := len(build.runs); build.medianOfFirst(t, n).isWorseThan(release.medianOfFirst(t, n)); n += 2 {
+			if n == maxRuns {
+				t.Fatalf("this build %v, but %s %v", median(build.runs), name, median(release.runs))
+			}
+		}
+	}
+}
+
+func TestComparisonJudgesByMedians(t *testing.T) {
+	t.Parallel()
+	runs := func(resumed time.Duration, dropped ...int) (all []outcome) {
+		for _, n := range dropped {
+			all = append(all, outcome{map[string]int{"publish": n}, resumed})
+		}
+		return all
+	}
+	for name, test := range map[string]struct {
+		build, release []outcome
+		isWorse        bool
+	}{
+		"one good run":               {runs(0, 0, 5, 5), runs(0, 1, 1, 9), true},
+		"one bad run":                {runs(0, 1, 1, 9), runs(0, 0, 5, 5), false},
+		"later":                      {runs(time.Minute, 0), runs(time.Second, 0), true},
+		"later, but with more kept":  {runs(time.Minute, 0), runs(time.Second, 1), false},
+		"sooner, but with less kept": {runs(time.Second, 1), runs(time.Minute, 0), true},
+	} {
+		if got := median(test.build).isWorseThan(median(test.release)); got != test.isWorse {
+			t.Errorf("%s: worse is %v", name, got)
+		}
+	}
+}
