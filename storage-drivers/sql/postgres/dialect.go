@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
@@ -105,9 +107,9 @@ func (s session) begin(ctx context.Context, conn *sql.Conn) (string, error) {
 		{"enable_sort", "SET LOCAL enable_sort = off"},
 	} {
 		// Servers that only speak the protocol may lack a setting, or the means to change it.
-		_, err := conn.ExecContext(ctx, "BEGIN; "+setting.statement)
-		if _, undone := conn.ExecContext(ctx, "ROLLBACK"); err == nil {
-			err = undone
+		_, err := conn.ExecContext(ctx, "BEGIN; "+setting.statement+"; ROLLBACK")
+		if err != nil {
+			_, _ = conn.ExecContext(ctx, "ROLLBACK") // the next statement reports a connection that has failed
 		}
 		switch {
 		case err == nil:
@@ -145,9 +147,12 @@ func (s session) verifyDurable(ctx context.Context, conn *sql.Conn) error {
 	return nil
 }
 
+// inOneRoundTrip is the first argument of a statement that runs only once on a connection, and so is not prepared.
+const inOneRoundTrip = pgx.QueryExecModeExec
+
 // show returns the value of a setting, if the server has it.
 func show(ctx context.Context, conn *sql.Conn, setting string) (value string, known bool, err error) {
-	err = conn.QueryRowContext(ctx, "SHOW "+setting).Scan(&value)
+	err = conn.QueryRowContext(ctx, "SHOW "+setting, inOneRoundTrip).Scan(&value)
 	if unknownSetting(err) {
 		return "", false, nil
 	}

@@ -100,7 +100,7 @@ func namedConnector(config *pgx.ConnConfig) driver.Connector {
 // standing implements [rowstore.Dialect.Standing].
 func standing(ctx context.Context, conn *sql.Conn) (rowstore.Standing, error) {
 	s, err := pgdsn.ReadStanding(func(statement string) (value string, err error) {
-		err = conn.QueryRowContext(ctx, statement).Scan(&value)
+		err = conn.QueryRowContext(ctx, statement, inOneRoundTrip).Scan(&value)
 		return value, err
 	})
 	return rowstore.Standing{Standby: s.Standby, Timeline: s.Timeline}, err

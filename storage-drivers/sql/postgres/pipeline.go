@@ -123,25 +123,46 @@ func isSetting(text string) bool {
 		strings.HasPrefix(text, "SELECT set_config(")
 }
 
-// describe asks for the parameter types of new statements, and prepares them if the connection keeps statements.
+// describe asks for the parameter types of new statements in one round trip, and prepares them if the connection keeps
+// statements.
 func (s *sender) describe(ctx context.Context, steps []step) error {
 	if s.mode == pgx.QueryExecModeExec || s.mode == pgx.QueryExecModeSimpleProtocol {
 		return nil
 	}
+	var texts []string
 	for _, statement := range steps {
-		if s.described[statement.Text] != nil {
-			continue
+		if s.described[statement.Text] == nil && !slices.Contains(texts, statement.Text) {
+			texts = append(texts, statement.Text)
 		}
-		name := ""
-		if s.mode == pgx.QueryExecModeCacheStatement && !searchesTable(statement.Text) {
-			name = "t" + strconv.Itoa(len(s.described))
-		}
-		description, err := s.conn.Prepare(ctx, name, statement.Text)
-		if err != nil {
-			return err
-		}
-		s.described[statement.Text] = description
 	}
+	if len(texts) == 0 {
+		return nil
+	}
+	p, names := s.conn.PgConn().StartPipeline(ctx), make([]string, len(texts))
+	for i, text := range texts {
+		if s.mode == pgx.QueryExecModeCacheStatement && !searchesTable(text) {
+			names[i] = "t" + strconv.Itoa(len(s.described)+i)
+		}
+		p.SendPrepare(names[i], text, nil)
+	}
+	err := p.Sync()
+	for i := 0; i < len(texts) && err == nil; i++ { // after a failure, the server skips the other statements
+		err = s.receiveDescription(p, names[i], texts[i])
+	}
+	return cmp.Or(err, p.Close())
+}
+
+func (s *sender) receiveDescription(p *pgconn.Pipeline, name, text string) error {
+	result, err := p.GetResults()
+	if err != nil {
+		return err
+	}
+	description, isDescription := result.(*pgconn.StatementDescription)
+	if !isDescription {
+		return fmt.Errorf("the server has described a statement with %T", result)
+	}
+	description.Name = name
+	s.described[text] = description
 	return nil
 }
 

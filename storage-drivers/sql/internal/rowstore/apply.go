@@ -84,7 +84,7 @@ func (s *Store) commit(ctx context.Context, batches []*storage.Batch) (int, erro
 func (s *Store) takeOver(g *group) {
 	s.applied, s.next = g.applied, g.next
 	s.commits.Add(1)
-	s.watch.noteAnswer()
+	s.silence.noteAnswer()
 	if g.scheduled {
 		s.tasks = true
 		s.wake()

@@ -13,7 +13,8 @@ import (
 
 // A reader's connection may lead to a standby that lags, and behind a proxy each of its statements may. So a reading
 // statement has a guard, with which it returns no rows unless its own snapshot has the store's last commit. That costs
-// no round trip. Only an empty result is ambiguous, and is read again in a transaction that checks the store's row.
+// no round trip. Only an empty result is ambiguous. A second statement confirms it, or else it is read again in a
+// transaction that checks the store's row.
 
 var errLagging = errors.New("the database that answered lacks the store's last commit: it may be a standby that lags")
 
@@ -96,7 +97,24 @@ func (s *Store) query(ctx context.Context, text string, args ...any) (*currentRo
 	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
 		return nil, err
 	}
+	isEmpty, err := s.confirmEmpty(ctx, text, args)
+	if err != nil {
+		return nil, err
+	}
+	if isEmpty {
+		return &currentRows{Rows: rows}, nil
+	}
 	return s.queryInTransaction(ctx, text, args...)
+}
+
+// confirmEmpty reports whether a statement has no rows in a database that has the store's last commit.
+func (s *Store) confirmEmpty(ctx context.Context, text string, args []any) (isEmpty bool, err error) {
+	text, args = s.guarded("SELECT 1 FROM "+s.config.Prefix+"store WHERE NOT EXISTS ("+text+")", args)
+	err = s.reads.first(ctx, text, args, new(int))
+	if errors.Is(err, sql.ErrNoRows) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // queryInTransaction is query for any statement.

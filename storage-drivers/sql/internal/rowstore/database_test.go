@@ -16,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"modernc.org/sqlite"
 
@@ -53,6 +54,8 @@ type database struct {
 	down     atomic.Bool
 	standby  atomic.Bool
 	timeline atomic.Uint64
+	// hangsUntil, if set, is the time before which an attempt to connect never gets an answer.
+	hangsUntil atomic.Pointer[time.Time]
 
 	mu       sync.Mutex
 	sessions []*session
@@ -147,6 +150,9 @@ func (c connector) Driver() driver.Driver { return nil }
 
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	d := c.database
+	if until := d.hangsUntil.Load(); until != nil && time.Now().Before(*until) {
+		<-ctx.Done()
+	}
 	if d.down.Load() || ctx.Err() != nil {
 		return nil, errors.Join(errRefused, ctx.Err())
 	}

@@ -11,6 +11,9 @@
 // memory and updates on commit. Readers have their own connections, and accept only a database that has the last commit
 // (current.go).
 //
+// A connection may die without a sign. The watch (watch.go) notices that, keeps trying new connections (connect.go),
+// and interrupts a writer that alone gets no answer (stale.go).
+//
 // No statement grows with the size of a log. Pages are limited by bytes (read.go), and large removals are hidden at
 // once and deleted in the background (removals.go, background.go).
 //

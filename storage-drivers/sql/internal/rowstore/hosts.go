@@ -179,7 +179,9 @@ func connectorOf(l *hostList) *connector {
 }
 
 // Connect implements [driver.Connector].
-func (c *connector) Connect(ctx context.Context) (driver.Conn, error) { return c.Load().connect(ctx) }
+func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
+	return c.Load().connectRepeatedly(ctx)
+}
 
 // Driver implements [driver.Connector]. Only sql.DB.Driver calls it, which the store does not use.
 func (c *connector) Driver() driver.Driver { return nil }

@@ -70,7 +70,7 @@ func (s *serverStore) AnnounceShutdown(context.Context) error {
 }
 
 // Silence returns how long the database has not answered.
-func (s *serverStore) Silence() time.Duration { return s.store.watch.silence() }
+func (s *serverStore) Silence() time.Duration { return s.store.silence.length() }
 
 // ReloadCredentials reads the connection string again. A changed one must lead to the same store, with all its writes.
 // If the store's dsn_file is missing or cut off, the store keeps the string that it has read last.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
@@ -40,7 +41,11 @@ func (s *Store) openSnapshot(ctx context.Context) (storage.Opening, error) {
 		return storage.Opening{}, s.mapError("connecting", err)
 	}
 	s.writer, s.halted = w, true
-	opening, err := s.beginSnapshot(short, w.conn)
+	begin := s.beginSnapshot
+	if storefault.IsProbe(ctx) {
+		begin = s.beginProbe
+	}
+	opening, err := begin(short, w.conn)
 	if err == nil {
 		err = s.discountHidden(ctx, s.snapshot.statements(), &opening.Previous)
 	}
@@ -50,6 +55,17 @@ func (s *Store) openSnapshot(ctx context.Context) (storage.Opening, error) {
 	}
 	s.snapshot.opening = opening
 	return opening, nil
+}
+
+// beginProbe is beginSnapshot in one round trip, for a caller that reads only documents. The store appears to have no
+// logs.
+func (s *Store) beginProbe(ctx context.Context, conn *sql.Conn) (storage.Opening, error) {
+	tx, err := conn.BeginTx(context.WithoutCancel(ctx), readTransaction)
+	if err != nil {
+		return storage.Opening{}, err
+	}
+	s.snapshot = &snapshot{tx: tx, version: len(s.tables.Migrations)}
+	return storage.Opening{Unwritable: readonly.ErrRequested}, nil
 }
 
 func (s *Store) beginSnapshot(ctx context.Context, conn *sql.Conn) (storage.Opening, error) {

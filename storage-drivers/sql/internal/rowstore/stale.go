@@ -9,16 +9,20 @@ import (
 const staleLooks = 3
 
 // staleWriter replaces a writer's connection that has died silently, as when a firewall has forgotten all connections.
-// It acts only after the watch has lost its own connection in that way. It then interrupts a transaction that stays
-// unanswered while the database answers the watch. The host reopens the store, and submits those batches again.
+// It acts only after another connection has died in that way. It then interrupts a transaction that stays unanswered
+// while the database answers the watch. The host reopens the store, and submits those batches again.
 type staleWriter struct {
 	interrupt atomic.Pointer[context.CancelFunc] // of the running transaction, or nil
+	suspicion atomic.Pointer[suspicion]          // nil if there is none
+}
+
+// suspicion is the time from the death of another connection until the writer's next commit.
+type suspicion struct {
+	commits uint64 // those of the store when it arose
 
 	// These belong to the watch.
-	isSuspect bool
-	commits   uint64              // those of the store when the suspicion arose
-	seen      *context.CancelFunc // interrupt at the last look
-	looks     int                 // that have found it
+	seen  *context.CancelFunc // staleWriter.interrupt at the last look
+	looks int                 // that have found it
 }
 
 // track registers a transaction until the returned function is called, which also calls cancel.
@@ -30,27 +34,26 @@ func (w *staleWriter) track(cancel context.CancelFunc) context.CancelFunc {
 	}
 }
 
-func (w *staleWriter) noteTimeout(commits uint64) {
-	w.isSuspect = true
-	w.commits = commits
-	w.looks = 0
+// noteDeadConnection is called when a connection has had no answer, and was given up.
+func (w *staleWriter) noteDeadConnection(commits uint64) {
+	w.suspicion.Store(&suspicion{commits: commits})
 }
 
 // interruptIfStale is called after each answer to the watch, and reports whether it has interrupted a transaction.
 func (w *staleWriter) interruptIfStale(commits uint64) bool {
-	running := w.interrupt.Load()
-	if !w.isSuspect || commits != w.commits || running == nil {
+	running, s := w.interrupt.Load(), w.suspicion.Load()
+	if s == nil || commits != s.commits || running == nil {
 		return false
 	}
-	if running != w.seen {
-		w.seen = running
-		w.looks = 0
+	if running != s.seen {
+		s.seen = running
+		s.looks = 0
 	}
-	w.looks++
-	if w.looks < staleLooks {
+	s.looks++
+	if s.looks < staleLooks {
 		return false
 	}
-	w.isSuspect = false
+	w.suspicion.Store(nil)
 	(*running)()
 	return true
 }

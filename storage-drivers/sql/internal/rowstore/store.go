@@ -47,6 +47,7 @@ type Store struct {
 	reading chan struct{} // see acquireReader
 	commits atomic.Uint64 // transactions, ever
 	stale   staleWriter
+	silence silence
 
 	lifetime  context.Context // ends the reads and the work in the background when the store is closed
 	interrupt context.CancelFunc

@@ -19,12 +19,11 @@ const (
 // and a database that does not answer. A store that commits needs none of that: its fence checks the row, and claimants
 // see the row change. Only during a shutdown does it look too, so that claimants learn of that.
 type watch struct {
-	store      *Store
-	stopped    atomic.Pointer[func(error)] // see serverStore.OnStop
-	unanswered atomic.Pointer[time.Time]   // when the first look began that has not succeeded; nil if there is none
-	polled     chan struct{}               // see poll
-	cancel     context.CancelFunc
-	done       chan struct{} // closed when run returns
+	store   *Store
+	stopped atomic.Pointer[func(error)] // see serverStore.OnStop
+	polled  chan struct{}               // see poll
+	cancel  context.CancelFunc
+	done    chan struct{} // closed when run returns
 
 	isDeparting atomic.Bool // see serverStore.AnnounceShutdown
 }
@@ -44,31 +43,29 @@ func (w *watch) stop() {
 	}
 }
 
-// silence returns how long the database has not answered. The watch may be nil.
-func (w *watch) silence() time.Duration {
-	if w == nil {
-		return 0
-	}
-	since := w.unanswered.Load()
+// silence is the time for which the database has not answered the watch. It is safe for concurrent use.
+type silence struct {
+	since atomic.Pointer[time.Time] // when the first look began that has not succeeded; nil if there is none
+}
+
+func (s *silence) length() time.Duration {
+	since := s.since.Load()
 	if since == nil {
 		return 0
 	}
 	return time.Since(*since)
 }
 
-// noteAnswer records that the database has answered. The watch may be nil.
-func (w *watch) noteAnswer() {
-	if w != nil {
-		w.unanswered.Store(nil)
-	}
-}
+func (s *silence) noteQuestion() { s.since.CompareAndSwap(nil, new(time.Now())) }
+
+func (s *silence) noteAnswer() { s.since.Store(nil) }
 
 var errNoAnswer = errors.New("the database does not answer")
 
 // poll is a sign of life from the host, which asks for an empty range of documents. It starts the next look, and
 // reports on the earlier ones, so that an idle store needs no second query.
 func (w *watch) poll() error {
-	silence := w.silence()
+	silence := w.store.silence.length()
 	select {
 	case w.polled <- struct{}{}:
 	default:
@@ -111,20 +108,21 @@ func (w *watch) run(ctx context.Context) {
 		committed := w.store.lastCommit()
 		isIdle := committed.applied == before.applied
 		before = committed
-		isDue := isIdle || w.isDeparting.Load()
+		hasNoSpare := w.store.db.Stats().OpenConnections < 2 // one that would show that the writer's has died too
+		isDue := isIdle || hasNoSpare || w.isDeparting.Load()
 		if !isDue || committed.holder != w.store.holder { // the store may have been opened without an epoch
 			continue
 		}
-		w.unanswered.CompareAndSwap(nil, new(time.Now()))
+		w.store.silence.noteQuestion()
 		row, err := w.look(ctx)
 		if err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
 				w.store.closeIdle() // the other connections have the same way
-				w.store.stale.noteTimeout(w.store.commits.Load())
+				w.store.stale.noteDeadConnection(w.store.commits.Load())
 			}
 			continue
 		}
-		w.noteAnswer()
+		w.store.silence.noteAnswer()
 		hasInterrupted := w.store.stale.interruptIfStale(w.store.commits.Load())
 		if hasInterrupted {
 			w.store.config.Log.Warn("Reconnecting, because the database answers only on new connections")

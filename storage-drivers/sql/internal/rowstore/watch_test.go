@@ -203,6 +203,26 @@ func TestWriterIsInterruptedIfOnlyNewConnectionsAreAnswered(t *testing.T) {
 	}
 }
 
+func TestWriterIsInterruptedAfterAFailoverBehindAProxy(t *testing.T) {
+	t.Parallel()
+	for _, hang := range []time.Duration{time.Second, 5500 * time.Millisecond, 14 * time.Second} {
+		subtest(t, hang.String(), func(t *testing.T) {
+			n := newNetwork(t)
+			s := n.owner()
+			elapse(2900 * time.Millisecond)
+			old, began := n.db.open(), time.Now()
+			n.db.freeze(func(c *session) bool { return slices.Contains(old, c) })
+			n.db.hangsUntil.Store(new(began.Add(hang)))
+			wantError(t, s.append(), "context")
+			must(t, s.reopen())
+			must(t, s.append())
+			if late := time.Since(began) - hang; late > 6*time.Second {
+				t.Errorf("the store has taken writes %v after the failover", late)
+			}
+		})
+	}
+}
+
 func TestReadersTakeTurnsAndOutlastTheirCallersBriefly(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork(t)
