@@ -44,7 +44,7 @@ type contestedFrontend interface {
 type Event struct {
 	Kind     EventKind
 	Consumer *Consumer // nil for events of the stream
-	Seq      uint64    // stream sequence of the message
+	Seq      uint64    // stream sequence of the message; for Resumed, the last that the store had
 	Position uint64    // consumer sequence of its first delivery; for Terminated, of the one that the client named
 	Attempts int       // number of its deliveries
 	Reason   string    // Terminated: the client's reason

@@ -42,7 +42,13 @@ type Message struct {
 	Refusals [Stages]error
 	// Outcome is valid once the batch is handed to Frontend.Settled.
 	Outcome Outcome
+
+	failedSeq uint64 // see FailedSequence
 }
+
+// FailedSequence returns the sequence that a message had in a write that has failed, or 0. The write may have been
+// applied all the same; see [Resumed]. Internal use: only a frontend that appends the message again needs it.
+func FailedSequence(m *Message) uint64 { return m.failedSeq }
 
 // size returns the total length of subject, header and body.
 func (m *Message) size() int { return len(m.Subject) + len(m.Header) + len(m.Body) }
@@ -186,6 +192,9 @@ func (b *Batch) fail(err error, committed uint64, mayHaveLost bool) {
 	for i := range b.Messages {
 		o := &b.Messages[i].Outcome
 		accepted := o.Err == nil && o.Seq != 0
+		if accepted && !o.Duplicate && o.Seq > committed {
+			b.Messages[i].failedSeq = o.Seq
+		}
 		if !accepted || o.Seq > committed || o.Duplicate && mayHaveLost {
 			*o = Outcome{Err: err}
 		}

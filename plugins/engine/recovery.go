@@ -81,25 +81,38 @@ func (r *recovery) run(cause error) {
 		if !reloaded { // so that readers see what the store has
 			reloaded = s.reload(e.ctx) == nil
 		}
-		r.sleep(backoff.Next())
+		r.sleep(backoff.Next(), storeReturn(s.store.Store))
 		if e.ctx.Err() != nil {
 			return
 		}
 	}
 	log.Info("Stream has resumed")
-	r.emit(Event{Kind: Resumed})
 	if s.adoptedFrontend() != nil {
 		s.expirer.run(e.ctx)
 	}
 }
 
+// reopeningStore is a session whose store keeps trying to reopen by itself.
+type reopeningStore interface {
+	// Returned returns a channel that is closed when the store works again. It is nil if the store works now.
+	Returned() <-chan struct{}
+}
+
+func storeReturn(session storage.Store) <-chan struct{} {
+	if store, reopens := session.(reopeningStore); reopens {
+		return store.Returned()
+	}
+	return nil
+}
+
 // sleep waits between two attempts.
-func (r *recovery) sleep(d time.Duration) {
+func (r *recovery) sleep(d time.Duration, storeReturned <-chan struct{}) {
 	e := r.stream.engine
 	fired, release := e.clock.After(d)
 	defer release()
 	select {
 	case <-fired:
+	case <-storeReturned:
 	case <-r.wake:
 	case <-e.ctx.Done():
 	}
@@ -151,6 +164,11 @@ func (r *recovery) reopen(ctx context.Context) error {
 		return nil
 	}
 	s.stopped = nil
+	if frontend := s.frontend; frontend != nil { // before any later write, which may fail again
+		resumed := Event{Kind: Resumed, Seq: s.state.Last}
+		s.writer.batchLocked().onComplete(func(error) { frontend.Happened(resumed) })
+		s.writer.submitLocked()
+	}
 	s.skipToMarkLocked()
 	if s.frontend != nil {
 		s.frontend.Shrunk(int64(s.state.Bytes))
@@ -175,6 +193,18 @@ func (r *recovery) probe() {
 		s.writer.batchLocked().addOps(s.noOp())
 		s.writer.submitLocked()
 	}
+}
+
+// TestWrite makes a write that changes nothing, and returns its result. Internal use: only a frontend that looks for
+// the cause of failed writes needs it.
+func TestWrite(ctx context.Context, s *Stream) error {
+	s.mu.Lock()
+	if err := s.stopped; err != nil {
+		s.mu.Unlock()
+		return err
+	}
+	s.writer.batchLocked().addOps(s.noOp())
+	return s.writer.flushAndUnlock(ctx)
 }
 
 // noOp returns an operation that changes nothing.

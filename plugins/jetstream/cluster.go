@@ -69,6 +69,8 @@ type cluster struct {
 	calls      calls
 	clocks     peerClocks
 	barrier    sharedBarrier
+	stopped    stoppedStreams
+	left       leftPublishes
 
 	stopWatching []func()
 	leaving      atomic.Bool // the server is about to stop, and passes on every leadership
@@ -111,6 +113,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 		}
 	}
 	c.clocks.readings = make(map[string]clockReading)
+	c.left.byStream = make(map[meta.ID]*leftList)
 	c.calls = c.newCalls()
 	c.storage.Store(new(meta.ServerInfo))
 	js.writeQueue.MaxWorkers = clusterWorkers
@@ -151,6 +154,7 @@ func (c *cluster) prepare(ctx context.Context) error {
 func (c *cluster) run(ctx context.Context) {
 	for wait.SleepOn(ctx, c.js.Clock, tickInterval) {
 		c.reportStorage()
+		c.expireStopNotices()
 		c.scaleAdopted(ctx)
 		for _, l := range c.localCopies("") {
 			l.tick()
@@ -227,7 +231,7 @@ func (c *cluster) leaderCheck(account, name string) func() bool {
 		}
 		ctx, cancel := context.WithTimeout(c.js.ctx, handOverTimeout) // a frozen server would not answer
 		defer cancel()
-		_, err := c.askLeader(ctx, a, "READY", readyRequest{}, new(api.StreamResponse))
+		_, err := c.askLeader(ctx, a, "READY", readyRequest{ForQueue: true}, new(api.StreamResponse))
 		return err == nil
 	}
 }
@@ -317,6 +321,7 @@ func (c *cluster) close(ctx context.Context) {
 	c.Meta.ReportUsage(nil, nil)
 	c.stopCalls()
 	c.controller.Close(ctx)
+	c.dropLeftPublishes()
 }
 
 // assignedConfig is the decoded configuration of one revision of an assignment.

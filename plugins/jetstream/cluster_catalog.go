@@ -116,6 +116,8 @@ type readyRequest struct {
 	Revision uint64 `json:"revision"`
 	// Flush makes the leader wait until all servers have its subscriptions. Releases up to 0.9 do not know it.
 	Flush bool `json:"flush,omitempty"`
+	// ForQueue says that a leader queue asks, whose messages must follow those that the stream keeps.
+	ForQueue bool `json:"for_queue,omitempty"`
 }
 
 // awaitStream waits until a leader serves the stream with the configuration of an assignment.
@@ -143,6 +145,9 @@ func (r *request) streamReady(response *api.StreamResponse) error {
 		return api.ErrClusterNotAvailable
 	}
 	if s.local.Assignment().Revision < body.Revision {
+		return api.ErrClusterNotAvailable
+	}
+	if body.ForQueue && !s.publisher.outages.isReady() {
 		return api.ErrClusterNotAvailable
 	}
 	if body.Flush {

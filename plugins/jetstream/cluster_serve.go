@@ -67,10 +67,13 @@ func (l *localCopy) startLeadingLocked(account *account) error {
 	}
 	l.served.Store(s)
 	l.countAsFollower()
+	loadedUpTo := e.State().Last // the start of the stream may add messages
+	s.publisher.outages.inherit(l.cluster.takePublishes(l.ID()))
 	if err := account.serve(s); err != nil {
 		l.stopLeadingLocked()
 		return err
 	}
+	s.publisher.outages.noteResumed(loadedUpTo)
 	s.ready.Store(true)
 	l.answerInheritedPulls()
 	return nil
@@ -114,6 +117,7 @@ func (s *stream) resign() consumer.Pulls {
 	pulls := s.consumers.Resign()
 	s.declineInbox()
 	s.publisher.window.Wait()
+	s.js.cluster.leavePublishes(s.local.Assignment(), s.publisher.outages.handOver())
 	s.close()
 	return pulls
 }

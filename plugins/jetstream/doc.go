@@ -10,7 +10,8 @@
 //
 // The stream's service goroutine copies the message into a write batch and validates it (publish.go, validate.go). When
 // the inbox is drained, it submits the batch to the engine. Once the store has committed the batch, the engine calls
-// back (frontend.go), and the stream sends the publish acks and wakes its consumers.
+// back (frontend.go), and the stream sends the publish acks and wakes its consumers. If the store has failed, the
+// stream keeps the plain publishes until it works again (outage.go).
 //
 // # Layout
 //
@@ -25,7 +26,7 @@
 //	snapshot             backup and restore
 //
 // They share the packages wire (formats), env (broker, clock, advisories), intake (write batches), document (stored
-// configurations), listing and nanotime. Package dispatch orders API requests.
+// configurations), unstored, listing and nanotime. Package dispatch orders API requests.
 //
 // # In a cluster
 //

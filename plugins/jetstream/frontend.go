@@ -13,6 +13,9 @@ import (
 // Admit checks that the server and the account have room for a message of size bytes, and counts it. held is what the
 // stream holds without it. If the message is not stored after all, the next update corrects the count.
 func (s *stream) Admit(size, held int64) error {
+	if s.publisher.outages.is(awaitingStore) {
+		return errReplayPending
+	}
 	c := s.Config()
 	if s.js.storageFull(c.Storage, held-s.accountedBytes.Load()) {
 		s.setUsage(held)
@@ -63,6 +66,7 @@ func (s *stream) Happened(e engine.Event) {
 		s.Log.Error("The stream cannot be written", "error", e.Err)
 	case e.Kind == engine.Resumed:
 		s.refreshUsage() // the stream was rebuilt from its store
+		s.publisher.outages.noteResumed(e.Seq)
 		s.Log.Info("The stream can be written again")
 	case e.Kind == engine.Marked:
 		s.refreshUsage() // a marker does not pass Admit

@@ -97,7 +97,8 @@ func (r *sharedReach) startProbes(held *store.Store) *storeSilence {
 		Others: func(ctx context.Context, isForced bool) cutoff.Result {
 			return r.askOthers(ctx, storeProbe{held.Name(), isForced})
 		},
-		Own: []func(context.Context) error{held.ProbeWrite, reconnect},
+		Own:       []func(context.Context) error{held.ProbeWrite, reconnect},
+		HasFailed: func() bool { return held.Status().Phase == "offline" },
 	}
 	go func() { silence.isCutOff.Store(probes.Await(ctx)) }()
 	return silence

@@ -17,11 +17,32 @@ import (
 	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
+// A server is in one of these states for each shared store. They decide only who reaches the database: plain publishes
+// wait in every state, and follow the store to its next owner (outage.go).
+//
+//	state     entered                                          left for
+//	standby   at the start, and when the store is closed       opening, when the meta group grants the store
+//	opening   see acquire                                      serving; resting, if that fails
+//	serving   the streams are loaded, or the store answers     doubting, after cutoff.SuspectAfter of silence;
+//	          again                                            resting, after maxRejected; standby, when the grant
+//	                                                           ends, or another server has fenced the store
+//	doubting  the database does not answer, or refuses         serving, at its first answer; resting, when package
+//	          connections; the other servers probe it          cutoff finds that they reach it, or after maxOffline
+//	resting   this server cannot use the store, and has        standby, after unusableFor
+//	          closed it; the meta group grants it to another
+//
+// So an outage for all servers causes no handover. The store layer reopens the store meanwhile, and the driver replaces
+// its dead connections. The timers are those of package cutoff, and these:
 const (
 	// sharedStoreInterval is how often a server checks the shared stores, besides whenever the meta group changes.
 	sharedStoreInterval = 500 * time.Millisecond
-	// leaderlessLimit is how long an owner keeps a store without a meta leader. Another server may own it by then.
+	// leaderlessLimit ends a grant while there is no meta leader. Another server may own the store by then.
 	leaderlessLimit = 5 * time.Second
+	// maxRejected is how long a database may answer the owner, and yet not let it write. No probe shows whether another
+	// server could write, so that has to try.
+	maxRejected = 5 * time.Second
+	// maxOffline closes a store that no server reaches, so that a reload can point it to a restored database.
+	maxOffline = 30 * time.Second
 	// unusableFor is how long a server leaves a store to the others after failing to use it.
 	unusableFor = 5 * time.Second
 	// acquireTimeout bounds the opening of a store, and each request to the meta leader.
@@ -207,17 +228,16 @@ func (s *sharedStores) lost(name string) bool {
 		s.claims.noteTakenOver(name)
 		return true
 	}
-	staysOffline := status.Phase == "offline" && !errors.Is(status.Cause, storage.ErrFull) &&
-		s.Clock.Now().Sub(status.Since) > unusableFor
-	switch {
-	case staysOffline:
-		// Its waiting work has failed already, so a handover costs nothing.
-		s.fail(name, status.Cause)
-	case s.reach.isCutOff(held):
-		s.fail(name, errCutOff)
-	default:
+	hasFailed := status.Phase == "offline" && !errors.Is(status.Cause, storage.ErrFull)
+	cause := errCutOff
+	if hasFailed {
+		cause = status.Cause
+	}
+	staysOffline := hasFailed && (held.RejectedFor() > maxRejected || s.Clock.Now().Sub(status.Since) > maxOffline)
+	if !staysOffline && !s.reach.isCutOff(held) {
 		return false
 	}
+	s.fail(name, cause)
 	return true
 }
 

@@ -34,6 +34,7 @@ type publisher struct {
 	atomic    *batch.AtomicSet
 	fast      *batch.FastSet
 	gate      refusalGate
+	outages   outageKeeper
 	backoff   inlineBackoff
 	handled   atomic.Int64 // messages of the inbox that are submitted to the engine, or need not be
 	ingesting atomic.Int64 // messages that the ingest transforms have got, until they are handled
@@ -61,6 +62,7 @@ type refusal struct {
 
 func newPublisher(s *stream) *publisher {
 	p := &publisher{stream: s, acks: wire.NewPubAcks(s.Name, s.Domain), gate: refusalGate{stream: s}}
+	p.outages.stream = s
 	p.window = intake.NewWindow(&s.Memory().Writes, func() { s.inbox().ExpectProgress() })
 	options := batch.Options{Env: s.Stream, Acks: p.acks, Usage: &s.js.batchUsage, Limits: s.js.batchLimits}
 	p.fast = batch.NewFastSet(options)
@@ -200,11 +202,16 @@ var errStreamEnded = errors.New("it has ended on this server")
 // decline responds to the messages of a batch that came after the stream stopped or its leadership ended.
 func (p *publisher) decline(b *engine.Batch) {
 	var out []broker.Outgoing
-	for i := range b.Messages {
-		if m := &b.Messages[i]; len(m.Reply) > 0 && m.Tag == nil {
-			out = append(out, p.notStored(m))
-		} else if m.Tag == nil && !p.ingestAbandoned.Load() {
-			p.reportDrop(drops.StreamClosed, errStreamEnded)
+	for parts := range publishesOf(b) {
+		if !b.Whole && p.outages.keepDeclined(parts) {
+			continue
+		}
+		for i := range parts {
+			if m := &parts[i]; len(m.Reply) > 0 && m.Tag == nil {
+				out = append(out, p.notStored(m))
+			} else if m.Tag == nil && !p.ingestAbandoned.Load() {
+				p.reportDrop(drops.StreamClosed, errStreamEnded)
+			}
 		}
 	}
 	if len(out) > 0 && p.gate.allows() {
@@ -253,6 +260,7 @@ func (p *publisher) committed(batches []*engine.Batch) {
 	s, config := p.stream, p.stream.config.Load()
 	mayRefuse := !slices.ContainsFunc(batches, hasUnconfirmedRefusal) || p.gate.allows()
 	for _, b := range batches {
+		p.outages.keepFailed(b)
 		for i := range b.Messages {
 			m := &b.Messages[i]
 			if tag, migrated := m.Tag.(*migration); migrated {

@@ -61,6 +61,8 @@ func (sh *shutdown) drainInboxes(ctx context.Context) {
 		sh.mark()
 		for !sh.poll() && wait.SleepOn(ctx, sh.js.env.Clock, drainPoll) {
 		}
+		for sh.awaitsStore() && wait.SleepOn(ctx, sh.js.env.Clock, drainPoll) {
+		}
 		if ctx.Err() != nil || !sh.receivedMore() {
 			return
 		}
@@ -128,6 +130,16 @@ func (sh *shutdown) poll() bool {
 		finished = d.poll() != drainMoving && finished
 	}
 	return finished
+}
+
+// awaitsStore reports whether a stream keeps publishes for a store that has failed only just now.
+func (sh *shutdown) awaitsStore() bool {
+	for s := range sh.inboxes {
+		if s.publisher.outages.beganWithin(maxShutdownStall) {
+			return true
+		}
+	}
+	return false
 }
 
 func (sh *shutdown) receivedMore() bool {

@@ -205,6 +205,7 @@ func (s *stream) close() {
 	s.consumers.Close()
 	s.service.Close()
 	s.publisher.abandonIngest()
+	s.publisher.outages.close()
 	s.publisher.fast.DropAll()
 	s.publisher.atomic.DropAll()
 	s.scheduler.Close()

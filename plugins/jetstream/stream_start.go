@@ -57,6 +57,7 @@ func (s *stream) start() (err error) {
 	if !config.AllowBatched {
 		s.publisher.fast.DropAll()
 	}
+	s.publisher.outages.relist()
 	subjects := slices.Sorted(slices.Values(config.Subjects))
 	if err := s.unsubscribeExcept(subjects); err != nil {
 		return err

@@ -24,6 +24,9 @@ type reachWatch struct {
 	reporter silenceReporter
 	batches  uint64    // the applied batches at the last call of Store.Silence
 	wroteAt  time.Time // when such a call last found more of them
+
+	// The first and the latest of the failed attempts in a row to reopen the store while it answered. See RejectedFor.
+	firstRejected, lastRejected time.Time
 }
 
 // silenceReporter is a driver's store that keeps testing its way to the data.
@@ -61,6 +64,27 @@ func (s *Store) Silence() time.Duration {
 	return min(w.reporter.Silence(), time.Since(w.wroteAt))
 }
 
+// RejectedFor returns how long a shared store has answered its tests, but has failed each attempt to reopen it, as a
+// read-only database does. Internal use: only the store's owner in a cluster needs it.
+func (s *Store) RejectedFor() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.phase != offline {
+		return 0
+	}
+	return s.reach.lastRejected.Sub(s.reach.firstRejected)
+}
+
+// noteFailedReopenLocked is called before the store goes offline, or stays so.
+func (s *Store) noteFailedReopenLocked() {
+	w := &s.reach
+	w.lastRejected = s.clock.Now()
+	isAnswering := w.reporter != nil && w.reporter.Silence() < probeInterval
+	if s.phase != offline || w.firstRejected.IsZero() || !isAnswering {
+		w.firstRejected = w.lastRejected
+	}
+}
+
 // ProbeWrite writes a batch that changes nothing. Internal use: only the store's owner in a cluster needs it.
 func (s *Store) ProbeWrite(ctx context.Context) error {
 	return s.writeSynced(ctx, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: probeKey}})
@@ -84,7 +108,7 @@ func (s *Stores) Probe(ctx context.Context, name string, mayTakeOver bool) (data
 			return "", err
 		}
 	}
-	ctx = readonly.Request(storage.RequireExisting(ctx))
+	ctx = storefault.WithProbe(readonly.Request(storage.RequireExisting(ctx)))
 	opened, err := planned.open(ctx, s.clock, slog.New(slog.DiscardHandler), nil)
 	if err != nil {
 		return "", err

@@ -15,7 +15,13 @@ import (
 const (
 	firstReopenDelay = 100 * time.Millisecond
 	maxReopenDelay   = 15 * time.Second
+	// maxReconnectDelay takes its place for a database server, where an attempt that fails costs only a connection.
+	maxReconnectDelay = time.Second
 )
+
+// newCauseInterval is the least time between two log lines for one outage. The text of a network error may differ in
+// each attempt.
+const newCauseInterval = 15 * time.Second
 
 // stopLocked records that the driver has stopped, and wakes recoveryLoop.
 func (s *Store) stopLocked(cause error) {
@@ -101,6 +107,9 @@ func (s *Store) recoveryLoop(ctx context.Context) {
 			return
 		}
 		backoff := wait.Backoff{First: firstReopenDelay, Limit: maxReopenDelay}
+		if isContested(s.description) {
+			backoff.Limit = maxReconnectDelay
+		}
 		for !s.tryReopen(ctx) {
 			again, stop := s.clock.After(backoff.Next())
 			select {
@@ -200,10 +209,9 @@ func (s *Store) removeRefusedLocked() []batchFailure {
 // goOffline stops all sessions and fails all pending batches, because the store may be down for a long time.
 func (s *Store) goOffline(cause error) {
 	s.mu.Lock()
-	if s.phase != offline || s.cause.Error() != cause.Error() {
-		s.log.Error("Storage cannot be written", "store", s.name, "error", cause)
-		s.setPhaseLocked(offline, cause)
-	}
+	s.logOutageLocked(cause)
+	s.noteFailedReopenLocked()
+	s.setPhaseLocked(offline, cause)
 	for session := range s.sessions {
 		if session.stopped == nil {
 			session.stopped = stoppedBy(cause)
@@ -223,6 +231,22 @@ func (s *Store) goOffline(cause error) {
 	s.queue.replace(nil)
 	s.mu.Unlock()
 	s.reportFailures(failures)
+}
+
+// logOutageLocked logs the start of an outage, and from time to time a cause that has changed.
+func (s *Store) logOutageLocked(cause error) {
+	now := s.clock.Now()
+	isDue := now.Sub(s.logged.at) >= newCauseInterval || errors.Is(cause, storage.ErrFenced)
+	if s.phase != offline || isDue && s.logged.text != cause.Error() {
+		s.log.Error("Storage cannot be written", "store", s.name, "error", cause)
+		s.logged = loggedCause{cause.Error(), now}
+	}
+}
+
+// loggedCause is what the log last said about an outage.
+type loggedCause struct {
+	text string
+	at   time.Time
 }
 
 // abandoned returns the failure of a batch whose outcome the store can no longer wait for.

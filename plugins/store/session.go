@@ -228,6 +228,21 @@ func (sess *Session) Reopen(ctx context.Context) (storage.Opening, error) {
 	}, nil
 }
 
+// Returned returns a channel that is closed when the store is online again. It is nil while the store is online, or
+// closed. Internal use: only the recovery of a stream needs it.
+func (sess *Session) Returned() <-chan struct{} {
+	s := sess.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.phase == online || s.phase == closed {
+		return nil
+	}
+	if s.returned == nil {
+		s.returned = make(chan struct{})
+	}
+	return s.returned
+}
+
 // Read implements storage.Store.
 func (sess *Session) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	s := sess.store

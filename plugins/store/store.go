@@ -83,6 +83,8 @@ type Store struct {
 	phase          phase                 // after Open, only setPhaseLocked changes it
 	cause          error                 // why the store is not online
 	since          time.Time             // when the phase began
+	returned       chan struct{}         // see Session.Returned; nil until a session waits
+	logged         loggedCause           // of the phase offline
 	opening        storage.Opening       // the result of the driver's latest Open or Reopen
 	fallback       *gaugeFallback        // nil unless a plugin had a gauge when it opened the store
 	epoch          uint64                // the driver's epoch
@@ -301,9 +303,15 @@ func (s *Store) setPhaseLocked(p phase, cause error) {
 	if s.phase == closed {
 		return
 	}
+	if p != offline || s.phase != offline { // a new cause is no new outage
+		s.since = s.clock.Now()
+	}
 	s.phase = p
 	s.cause = cause
-	s.since = s.clock.Now()
+	if p == online && s.returned != nil {
+		close(s.returned)
+		s.returned = nil
+	}
 	s.passTurnsLocked()
 	s.changed.Broadcast()
 }

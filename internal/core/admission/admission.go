@@ -9,6 +9,7 @@ type Facts struct {
 	Queue   Queue
 
 	Leaderless bool // no interest leads to the stream
+	Stopped    bool // interest does, but the stream's store has failed
 	Flushed    bool // the sender has just tried to empty the queue, and has checked for a leader again
 	NoRoom     bool // the message cannot be kept for later
 	TimedOut   bool // the sender may wait no longer for a leader
@@ -82,6 +83,13 @@ func Decide(f Facts) Action {
 		return Enqueue
 	case held && (f.Sender == Client || f.Sender == LeafNode):
 		return AwaitRelease
+
+	// A stopped stream refuses requests itself, and keeps the plain messages that reach it. So only a message that
+	// would overtake the queue has to wait for room there.
+	case f.Stopped && queueable:
+		return Enqueue
+	case f.Stopped && (f.Request || f.Split):
+		return Send
 
 	// Only clients have messages in the queue, so other senders cannot overtake their own.
 	case f.Sender != Client && wouldBeLost:

@@ -135,3 +135,24 @@ func TestAnAttemptThatHasFailedIsNotRepeated(t *testing.T) {
 		}
 	}
 }
+
+func TestAStoppedStreamGetsWhatItCanRefuseOrKeepInOrder(t *testing.T) {
+	t.Parallel()
+	for f, values := range combinations() {
+		if f.Leaderless {
+			continue
+		}
+		want := Decide(f) // a hold comes first, and other senders have no queue
+		isClient := f.Sender == Client && f.Hold == NoHold
+		switch {
+		case isClient && (f.Request || f.Split):
+			want = Send
+		case isClient && !f.NoRoom:
+			want = Enqueue
+		}
+		f.Stopped = true
+		if got := Decide(f); got != want {
+			t.Errorf("%s: action %d, want %d", values, got, want)
+		}
+	}
+}

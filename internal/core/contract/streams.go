@@ -12,7 +12,7 @@ import (
 // APIQueue is the queue group in which the JetStream servers take the API requests of servers without JetStream.
 const APIQueue = delivery.APIQueue
 
-// Streams is what the core does for the streams of a cluster.
+// Streams is what the core does for streams, above all in a cluster.
 type Streams Core
 
 // Streams returns that part of the core.
@@ -24,11 +24,20 @@ func (s Streams) SetDirectory(find func(account string, subject []byte) string) 
 }
 
 // SetAckDirectory sets the function that finds the stream for which a dropped message is answered. nil removes it.
-// Unlike the other methods, it is for a single server too.
 func (s Streams) SetAckDirectory(find dropack.Directory) { s.dispatcher.SetAckDirectory(find) }
 
 // Set records the subjects and servers of a stream, so that its messages are queued while it has no leader.
 func (s Streams) Set(stream leaderqueue.Stream) { s.dispatcher.SetClusterStream(stream) }
+
+// SetStopped records whether the store of a stream has failed. Its plain publishes are queued meanwhile.
+func (s Streams) SetStopped(account, id string, stopped bool) {
+	s.dispatcher.SetStreamStopped(account, id, stopped)
+}
+
+// Queue returns this server's queue for a stream, or nil if Set has recorded no subjects for it.
+func (s Streams) Queue(account, id string) *leaderqueue.Queue {
+	return s.dispatcher.LeaderQueue(account, id)
+}
 
 // SetLocations records where the JetStream servers are, by name. A server without a location may be anywhere.
 func (s Streams) SetLocations(locations map[string]leaderqueue.Location) {

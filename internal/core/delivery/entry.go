@@ -91,6 +91,7 @@ type matchEntry struct {
 	size  int    // approximate bytes of memory
 
 	leaderless bool // stream is not subscribed to the subject
+	stopped    bool // stream is subscribed, but its store has failed
 	separable  bool // stream can get a message later than the other receivers, and none of them twice
 
 	transformsOriginal bool // stage is that of the subject which this one is an MQTT copy of

@@ -16,8 +16,11 @@ type gate struct {
 
 // needsAdmission reports whether the subject is held, or its stream has no leader or a queue. Every publish asks.
 func (e *matchEntry) needsAdmission() bool {
-	return e.hold != nil || e.stream != nil && (e.leaderless || e.stream.Queue.Busy())
+	return e.hold != nil || e.stream != nil && (e.lacksLeader() || e.stream.Queue.Busy())
 }
+
+// lacksLeader reports whether the queue of the entry's stream has to keep its messages.
+func (e *matchEntry) lacksLeader() bool { return e.leaderless || e.stopped }
 
 // admit returns the entry with which to deliver m to all receivers. If that is nil, m has been dealt with, and accepted
 // says whether anyone has taken it.
@@ -38,7 +41,7 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 		case admission.Refuse:
 			return nil, false
 		case admission.Enqueue:
-			inOutage := e.leaderless && e.hold == nil // a planned change needs no confirmation of its leader
+			inOutage := e.lacksLeader() && e.hold == nil // a planned change needs no confirmation of its leader
 			f.NoRoom = !e.stream.Queue.Add(m.queued(g.source.generation), inOutage)
 			if !f.NoRoom {
 				return nil, g.deliverWithoutStream(e, m)
@@ -53,6 +56,7 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 			}
 			e = e.rebuiltCopy(g.source)
 			f.Leaderless = e.leaderless
+			f.Stopped = e.stopped
 			f.NoRoom = true
 		case admission.Flush:
 			e = g.catchUp(e, &f)
@@ -77,7 +81,7 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 func (g *gate) facts(e *matchEntry, m *Message, held admission.Hold) admission.Facts {
 	f := admission.Facts{
 		Sender: g.sender(), Request: len(m.Reply) > 0, Split: g.source.split != nil, Hold: held,
-		Leaderless: e.leaderless, NoRoom: !e.separable,
+		Leaderless: e.leaderless, Stopped: e.stopped, NoRoom: !e.separable,
 	}
 	if held != admission.NoHold && g.mayDefer(e, m) {
 		f.Sender = admission.Service
@@ -107,7 +111,7 @@ func (g *gate) catchUp(e *matchEntry, f *admission.Facts) *matchEntry {
 	for e.stream != nil {
 		q := e.stream.Queue
 		empty := !q.Busy()
-		if !e.leaderless {
+		if !e.lacksLeader() {
 			empty = g.flush(q)
 		}
 		// The flush may have waited, so the entry is checked after it. The parts of a message must keep theirs.
@@ -118,12 +122,13 @@ func (g *gate) catchUp(e *matchEntry, f *admission.Facts) *matchEntry {
 		if !empty {
 			f.Queue = admission.Waiting
 		}
-		if !empty && !e.leaderless && !s.sender.IsClosed() && q.ExpectsLeader() {
+		if !empty && !e.lacksLeader() && !s.sender.IsClosed() && q.ExpectsLeader() {
 			f.Queue = admission.Confirming
 		}
 		break
 	}
 	f.Leaderless = e.leaderless
+	f.Stopped = e.stopped
 	f.NoRoom = !e.separable
 	f.Flushed = true
 	return e

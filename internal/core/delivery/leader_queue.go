@@ -23,6 +23,23 @@ func (d *Dispatcher) SetClusterStream(c leaderqueue.Stream) {
 	}
 }
 
+// SetStreamStopped records whether the store of a stream has failed.
+func (d *Dispatcher) SetStreamStopped(account, id string, stopped bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	changed := d.leaderQueues.SetStopped(account, id, stopped)
+	if a := d.mu.accounts[account]; a != nil {
+		for _, pattern := range changed {
+			a.interest.InvalidateSubject(pattern)
+		}
+	}
+}
+
+// LeaderQueue returns the queue of a stream, or nil if no subjects are recorded for it.
+func (d *Dispatcher) LeaderQueue(account, id string) *leaderqueue.Queue {
+	return d.leaderQueues.Index(account).QueueOf(id)
+}
+
 // SetServerLocations records the locations of the JetStream servers by name. One without a location may be anywhere.
 func (d *Dispatcher) SetServerLocations(locations map[string]leaderqueue.Location) {
 	d.mu.Lock()
@@ -92,7 +109,7 @@ type queueBatch struct {
 
 func (b *queueBatch) Find(name []byte) (stream *leaderqueue.Subject, leaderless bool) {
 	b.entry = b.source.gate.awaitRelease(b.source.matcher.lookup(name))
-	return b.entry.stream, b.entry.leaderless
+	return b.entry.stream, b.entry.lacksLeader()
 }
 
 func (b *queueBatch) Send(m *leaderqueue.Message) bool {

@@ -9,11 +9,12 @@ import (
 	"github.com/trellismq/trellis/internal/core/leaderqueue"
 )
 
-// findStream sets e.stream, e.leaderless and e.separable, given the plain subscriptions that match. A stream that has
-// a leader matters only to sources whose earlier messages may be in its queue.
+// findStream sets e.stream, e.leaderless, e.stopped and e.separable, given the plain subscriptions that match. A stream
+// that has a leader matters only to sources whose earlier messages may be in its queue.
 func (e *matchEntry) findStream(s *Source, a *Account, matches []*Subscription) {
 	e.stream = nil
 	e.leaderless = false
+	e.stopped = false
 	e.separable = false
 	if e.forwarded(s) && len(e.plain)+len(e.queues) > 0 { // it may have been sent here for those subscribers alone
 		var stream *leaderqueue.Subject
@@ -28,10 +29,13 @@ func (e *matchEntry) findStream(s *Source, a *Account, matches []*Subscription) 
 		return
 	}
 	hasLeader := e.markStreamDestinations(stream, matches)
-	if hasLeader && !e.forwarded(s) {
-		stream.NoteLeader()
-	} else {
+	switch {
+	case !hasLeader || e.forwarded(s):
 		e.leaderless = !stream.Dormant()
+	case stream.Stopped():
+		e.stopped = true
+	default:
+		stream.NoteLeader()
 	}
 	if e.leaderless || s.kind == KindClient || s.replays {
 		e.stream = stream

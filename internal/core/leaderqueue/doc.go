@@ -5,6 +5,9 @@
 // with the message. If that is to wait, the stream's copy goes into the stream's [Queue]. The subscribers get theirs at
 // once: deferring the whole message would reorder it for them.
 //
+// A stream whose store has failed is *stopped*. It stays subscribed, to refuse requests and to keep the messages that
+// cannot be queued, but for the queue it has no leader. A single server lists only such streams.
+//
 // A queue seeks a leader every 100 ms. It sends its messages in order through a [Batch], once there is interest in the
 // subject and a leader has answered.
 //

@@ -29,6 +29,8 @@ type Generation interface {
 const (
 	// queuedMessageSize is the approximate size of a queuedMessage in bytes, without its content.
 	queuedMessageSize = 256
+	// keptFactor is by how much the messages that a stream keeps may exceed the size of its queue.
+	keptFactor = 3
 	// queuePoll is how often a queue checks for a leader.
 	queuePoll = 100 * time.Millisecond
 	// maxConfirmation is how long a client waits for a queue to learn whether new interest is that of a leader.
@@ -45,6 +47,8 @@ type Queue struct {
 	accountBytes    *atomic.Int64 // in all queues of the account
 	share           budget.Share  // the bytes in this one
 	hasLeader       func() bool   // see Stream
+
+	stopped atomic.Bool // see Table.SetStopped
 
 	busy atomic.Bool   // some message has not been written to the leader yet
 	turn chan struct{} // held during Flush
@@ -86,7 +90,7 @@ func (q *Queue) Add(m *Message, inOutage bool) bool {
 	size := queuedSize(m)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !q.hasRoom(size) {
+	if !q.hasRoom(size, q.maxBytes) {
 		return false
 	}
 	q.charge(size)
@@ -115,13 +119,28 @@ func (q *Queue) Add(m *Message, inOutage bool) bool {
 	return true
 }
 
+// Reserve charges the queue for a message that its stream keeps, and reports whether there was room for it. Such
+// messages may be a whole inbox, and the writes that were under way, so they may exceed the size of the queue.
+func (q *Queue) Reserve(bytes int64) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.hasRoom(bytes, keptFactor*q.maxBytes) {
+		return false
+	}
+	q.charge(bytes)
+	return true
+}
+
+// Release undoes Reserve.
+func (q *Queue) Release(bytes int64) { q.charge(-bytes) }
+
 // hasRoom limits a stream and its account by the memory that is still free. A queue may never empty, so an equal share
 // would not leave room for those that come later.
-func (q *Queue) hasRoom(size int64) bool {
+func (q *Queue) hasRoom(size, maxBytes int64) bool {
 	own, limit := q.share.Bytes()+size, q.share.Pool.Limit()
 	free := limit - q.share.Pool.Used() - size
 	withinBudget := limit == 0 || own <= free && q.accountBytes.Load()+size <= 2*free
-	return own <= q.maxBytes && withinBudget
+	return own <= maxBytes && withinBudget
 }
 
 func (q *Queue) charge(bytes int64) {

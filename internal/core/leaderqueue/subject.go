@@ -24,6 +24,9 @@ type Subject struct {
 // Dormant reports whether the stream needs no leader; see [Stream.Dormant].
 func (p *Subject) Dormant() bool { return p.dormant.Load() }
 
+// Stopped reports whether the stream's store has failed; see [Table.SetStopped].
+func (p *Subject) Stopped() bool { return p.Queue.stopped.Load() }
+
 // ResignedRecently reports whether the stream has left this server so recently that its messages may still arrive.
 func (p *Subject) ResignedRecently(now time.Time) bool {
 	return now.UnixNano()-p.resignedAt.Load() <= int64(maxInFlight)

@@ -82,6 +82,22 @@ func (t *Table) Set(c Stream) (changed []string) {
 	return changed
 }
 
+// SetStopped records whether the store of a stream has failed, and returns the patterns whose matches change.
+func (t *Table) SetStopped(account, id string, stopped bool) (changed []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	index := t.byAccount[account]
+	queue := index.QueueOf(id)
+	if queue == nil || queue.stopped.Load() == stopped {
+		return nil
+	}
+	queue.stopped.Store(stopped)
+	for _, s := range index.byID[id] { // t.mu excludes writers
+		changed = append(changed, s.Pattern)
+	}
+	return changed
+}
+
 // Index returns the streams of an account, or nil if it has none. Only Set and Clear change the result.
 func (t *Table) Index(account string) *Index {
 	t.mu.Lock()

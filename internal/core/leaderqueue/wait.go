@@ -22,7 +22,7 @@ type Wait struct {
 // Spend counts one interval of [Poll]. It reports false if the client has waited enough, or the stream has been without
 // a leader for too long.
 func (w *Wait) Spend(stream *Subject, at time.Time) bool {
-	if stream.alone.Load() { // no election will bring a leader for a single replica
+	if stream.alone.Load() && !stream.Stopped() { // no election will bring a leader for a single replica
 		return false
 	}
 	now := at.UnixNano()

@@ -10,12 +10,11 @@ import (
 const (
 	// SuspectAfter is the silence after which the owner calls Await.
 	SuspectAfter = 1500 * time.Millisecond
-	// probeTimeout bounds a probe, which opens the store.
+	// probeTimeout bounds a probe, for which a plugin opens the whole store.
 	probeTimeout = 20 * time.Second
 	// retryDelay is the time between two rounds of probes.
 	retryDelay = time.Second
-	// grace is how much later than another server the owner may get its answer. Work that arrives meanwhile is
-	// lost in a handover, so it is short.
+	// grace is how much later than another server the owner may get its answer.
 	grace = 2500 * time.Millisecond
 
 	// A forced probe costs the waiting work if a pause ends during it. So it is late, short and rare.
@@ -41,6 +40,8 @@ type Probes struct {
 	Others func(ctx context.Context, isForced bool) Result
 	// Own are the ways in which the owner can still get an answer. Each returns nil if it does.
 	Own []func(context.Context) error
+	// HasFailed reports whether the work that waited for the store has failed, so that a forced probe costs nothing.
+	HasFailed func() bool
 }
 
 // Await returns true once the owner should give the store up. It returns false when ctx ends, which the caller brings
@@ -52,10 +53,8 @@ func (p Probes) Await(ctx context.Context) bool {
 		isCutOff := false
 		switch {
 		case result == Reached:
-			isCutOff = p.ownerFailsDuring(ctx, func() bool {
-				return wait.Sleep(ctx, grace) && p.askOthers(ctx, probeTimeout, false) == Reached
-			})
-		case result == Untested && !time.Now().Before(forceAt):
+			isCutOff = p.ownerFailsDuring(ctx, func() bool { return p.othersKeepReaching(ctx) })
+		case result == Untested && (p.HasFailed() || !time.Now().Before(forceAt)):
 			forceAt = time.Now().Add(forcedDelay)
 			isCutOff = p.askOthers(ctx, forcedTimeout, true) == Reached &&
 				p.ownerFailsDuring(ctx, func() bool { return wait.Sleep(ctx, forcedGrace) })
@@ -66,6 +65,21 @@ func (p Probes) Await(ctx context.Context) bool {
 		wait.Sleep(ctx, retryDelay)
 	}
 	return false
+}
+
+// othersKeepReaching reports whether the probes of the other servers succeed until grace has passed. The first begins
+// retryDelay after the owner's, so that those have had more time, however distant the store is.
+func (p Probes) othersKeepReaching(ctx context.Context) bool {
+	end := time.Now().Add(grace)
+	for pause := retryDelay; time.Now().Before(end); {
+		wait.Sleep(ctx, pause)
+		began := time.Now()
+		if ctx.Err() != nil || p.askOthers(ctx, probeTimeout, false) != Reached {
+			return false
+		}
+		pause = time.Until(end) - time.Since(began) // so that the next probe ends with the grace
+	}
+	return true
 }
 
 func (p Probes) askOthers(ctx context.Context, timeout time.Duration, isForced bool) Result {

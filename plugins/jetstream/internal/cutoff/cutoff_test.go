@@ -15,7 +15,7 @@ const never = time.Hour
 type outage struct {
 	othersFrom, othersUntil time.Duration // the other servers get answers in between
 	ownerFrom               time.Duration
-	needsForce              bool
+	needsForce, hasFailed   bool
 }
 
 // handover returns when the owner gives the store up, or never.
@@ -27,6 +27,7 @@ func (o outage) handover(t *testing.T) (at time.Duration) {
 			return ctx.Err()
 		}
 		p := Probes{
+			HasFailed: func() bool { return o.hasFailed },
 			Own: []func(context.Context) error{
 				func(ctx context.Context) error { return await(ctx, never) },
 				func(ctx context.Context) error { return await(ctx, o.ownerFrom) },
@@ -35,7 +36,7 @@ func (o outage) handover(t *testing.T) (at time.Duration) {
 				switch {
 				case o.needsForce && !isForced:
 					return Untested
-				case isForced && (!o.needsForce || time.Since(began) <= 8*time.Second):
+				case isForced && (!o.needsForce || !o.hasFailed && time.Since(began) <= 8*time.Second):
 					t.Errorf("%+v: a probe is forced after %v", o, time.Since(began))
 				case await(ctx, o.othersFrom) != nil, time.Since(began) > o.othersUntil:
 					return Unreached
@@ -58,20 +59,23 @@ func TestOnlyAnOwnerThatAloneIsCutOffHandsOver(t *testing.T) {
 	t.Parallel()
 	for pause := time.Duration(0); pause < time.Minute; pause += 700 * time.Millisecond {
 		for name, o := range map[string]outage{
-			"the owner's answer is late": {pause, never, pause + 2*time.Second, false},
-			"the pause has a short gap":  {pause, pause + time.Second, never, false},
-			"the store never returns":    {never, never, never, false},
-			"probes must be forced":      {pause, never, pause + time.Second, true},
+			"the owner's answer is late": {pause, never, pause + 2*time.Second, false, false},
+			"the pause has a short gap":  {pause, pause + time.Second, never, false, false},
+			"the store never returns":    {never, never, never, false, false},
+			"probes must be forced":      {pause, never, pause + time.Second, true, false},
 		} {
 			if at := o.handover(t); at != never {
 				t.Errorf("%s, with a pause of %v: a handover after %v", name, pause, at)
 			}
 		}
-		if at := (outage{pause, never, never, false}).handover(t); at > pause+6*time.Second {
+		if at := (outage{pause, never, never, false, false}).handover(t); at > pause+6*time.Second {
 			t.Errorf("the others reach the store after %v, and get it after %v", pause, at)
 		}
 	}
-	if at := (outage{0, never, never, true}).handover(t); at > 12*time.Second {
+	if at := (outage{0, never, never, true, false}).handover(t); at > 12*time.Second {
 		t.Errorf("with forced probes, the others get the store after %v", at)
+	}
+	if at := (outage{0, never, never, true, true}).handover(t); at > 5*time.Second {
+		t.Errorf("with forced probes, the others get a store that has failed after %v", at)
 	}
 }

@@ -1,12 +1,13 @@
 // Package cutoff decides whether the owner of a silent shared store is cut off from it, or the store is paused for all
 // servers.
 //
-// A handover fails all work that waits for the store, including plain publishes, whose senders never learn of it. So
-// the owner gives the store up only if another server reaches it, twice and some seconds apart, while the owner gets no
-// answer in between: not to its tests, not to a write, and not on a new connection. One success of another server
-// proves nothing, because all servers get their answers at about the same time when a pause ends.
+// A handover fails the requests that wait for the store, and the next owner must load all its streams. So the owner
+// gives the store up only if another server keeps reaching it for some seconds, while the owner gets no answer: not to
+// its tests, not to a write, and not on a new connection. One success of another server proves nothing, because all
+// servers get their answers at about the same time when a pause ends.
 //
 // Some servers cannot test a store without harm. A server of release 0.10 knows no such test, and some drivers fence
 // the owner whenever they open a store. If all other servers are like that, the owner waits as long as a handover
-// within 15 seconds allows. It then lets such drivers try briefly, and takes an older server to be able.
+// within 15 seconds allows, or until its waiting work has failed. It then lets such drivers try briefly, and takes an
+// older server to be able.
 package cutoff

@@ -28,6 +28,7 @@ type Window struct {
 	committed uint64    // batches so far
 	lastPlain uint64    // the number of the latest batch with a plain publish, counting from 1
 	closed    bool
+	exclusive bool         // Exclusively is running
 	share     budget.Share // follows bytes
 	waiters   atomic.Int32 // calls of Acquire that wait for room
 	onWait    func()
@@ -53,12 +54,33 @@ func Size(b *engine.Batch) int {
 
 // Acquire waits for room and counts the batch as in flight. An empty window takes a batch of any size. It returns
 // false after Close; the batch must then not be submitted.
-func (w *Window) Acquire(b *engine.Batch) bool {
+func (w *Window) Acquire(b *engine.Batch) bool { return w.acquire(b, (*Window).admitsLocked) }
+
+// AcquireExclusive is Acquire for the work of Exclusively.
+func (w *Window) AcquireExclusive(b *engine.Batch) bool { return w.acquire(b, (*Window).fitsLocked) }
+
+// Exclusively runs work once the batches in flight are released, and makes Acquire wait until it has returned. Its
+// calls must not overlap.
+func (w *Window) Exclusively(work func()) {
+	w.setExclusive(true)
+	defer w.setExclusive(false)
+	w.Wait()
+	work()
+}
+
+func (w *Window) setExclusive(exclusive bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.exclusive = exclusive
+	w.released.Broadcast()
+}
+
+func (w *Window) acquire(b *engine.Batch, hasRoom func(w *Window, size int) bool) bool {
 	size, hasPlain := Size(b), containsPlain(b)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.fitsLocked(size) {
-		w.awaitRoomLocked(size)
+	if !hasRoom(w, size) {
+		w.awaitRoomLocked(size, hasRoom)
 	}
 	if w.closed {
 		return false
@@ -88,13 +110,13 @@ func (w *Window) HoldsPlain() bool {
 	return w.lastPlain > w.committed
 }
 
-func (w *Window) awaitRoomLocked(size int) {
+func (w *Window) awaitRoomLocked(size int, hasRoom func(w *Window, size int) bool) {
 	if w.onWait != nil {
 		w.onWait()
 	}
 	w.waiters.Add(1)
 	defer w.waiters.Add(-1)
-	for !w.closed && !w.fitsLocked(size) {
+	for !w.closed && !hasRoom(w, size) {
 		w.released.Wait()
 	}
 }
@@ -128,8 +150,10 @@ func (w *Window) Batches() (acquired, released uint64) {
 func (w *Window) Fits(size int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.fitsLocked(size)
+	return w.admitsLocked(size)
 }
+
+func (w *Window) admitsLocked(size int) bool { return !w.exclusive && w.fitsLocked(size) }
 
 func (w *Window) fitsLocked(size int) bool {
 	return w.bytes == 0 || w.bytes+size <= WindowBytes && !w.share.Exceeds(poolLevel, int64(size))

@@ -1,0 +1,176 @@
+package jetstream
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/unstored"
+)
+
+// A frontend that resigns leaves its kept publishes with its server. The next owner of their store fetches them before
+// it serves the streams, and each new frontend inherits those of its stream. They are moved and never copied, so a lost
+// response loses them, but nothing stores them twice.
+
+const (
+	// unstoredPageBytes is the size of the publishes at which a response is full.
+	unstoredPageBytes = 1 << 20
+	// resignationWait is how long a former owner delays its response while it still serves streams of the store.
+	resignationWait = time.Second
+	// unstoredTimeout bounds one call for publishes, which includes resignationWait.
+	unstoredTimeout = 2 * time.Second
+)
+
+// leftPublishes has the publishes that wait for the next frontend of their stream. It is safe for concurrent use.
+type leftPublishes struct {
+	mu       sync.Mutex // guards the field below, and the lists in it
+	byStream map[meta.ID]*leftList
+}
+
+type leftList struct {
+	unstored.List
+	assignment *meta.Assignment // when the list was made
+}
+
+// unstoredPage is the response to a call for the publishes of a store. The last one is empty.
+type unstoredPage map[meta.ID][]unstored.Publish
+
+// leavePublishes keeps publishes for the next frontend of a stream.
+func (c *cluster) leavePublishes(a *meta.Assignment, publishes []unstored.Publish) {
+	if len(publishes) == 0 {
+		return
+	}
+	queue := contract.Of(c.js.Broker).Streams().Queue(a.Account, a.ID.String())
+	if queue == nil {
+		c.reportUnstored(a, len(publishes), "it was deleted, or lost its subjects, before its store returned")
+		return
+	}
+	c.left.mu.Lock()
+	defer c.left.mu.Unlock()
+	list := c.left.byStream[a.ID]
+	if list == nil {
+		list = &leftList{assignment: a}
+		c.left.byStream[a.ID] = list
+		go c.dropIfPassedOver(list)
+	}
+	lost := 0
+	for _, p := range publishes {
+		if !list.Add(p, queue) {
+			lost++
+		}
+	}
+	c.reportUnstored(a, lost, "there is no room for them while they wait for its store")
+}
+
+// takePublishes removes all publishes that are left for a stream.
+func (c *cluster) takePublishes(id meta.ID) []unstored.Publish {
+	c.left.mu.Lock()
+	defer c.left.mu.Unlock()
+	list := c.left.byStream[id]
+	if list == nil {
+		return nil
+	}
+	delete(c.left.byStream, id)
+	return list.TakeAll()
+}
+
+func (c *cluster) isLeft(list *leftList) bool {
+	c.left.mu.Lock()
+	defer c.left.mu.Unlock()
+	return c.left.byStream[list.assignment.ID] == list
+}
+
+// dropIfPassedOver drops publishes whose stream is deleted, or is served without them. Its server has then not reached
+// this one, or runs release 0.11. They would come after later ones, and the sequences no longer show which are stored.
+func (c *cluster) dropIfPassedOver(list *leftList) {
+	a := list.assignment
+	hasLeader := c.leaderCheck(a.Account, a.Name)
+	for wait.SleepOn(c.js.ctx, c.js.Clock, tickInterval) && c.isLeft(list) {
+		current := c.Meta.Get(a.ID)
+		isPassedOver := current == nil || current.Deleted || hasLeader()
+		if isPassedOver && c.isLeft(list) {
+			c.reportUnstored(a, len(c.takePublishes(a.ID)), "it was deleted, or has gone on without them")
+		}
+	}
+}
+
+// dropLeftPublishes is called when JetStream closes.
+func (c *cluster) dropLeftPublishes() {
+	c.left.mu.Lock()
+	defer c.left.mu.Unlock()
+	for _, list := range c.left.byStream {
+		c.reportUnstored(list.assignment, len(list.TakeAll()), "it has ended on this server before its store returned")
+	}
+	clear(c.left.byStream)
+}
+
+func (c *cluster) reportUnstored(a *meta.Assignment, publishes int, reason string) {
+	if publishes > 0 {
+		c.js.env.Drops().Report(drops.StreamClosed, int64(publishes), 0, func() string {
+			return fmt.Sprintf("stream %q in account %q: %s", a.Name, a.Account, reason)
+		})
+	}
+}
+
+// fetchUnstored takes over the publishes that other servers have left for the streams of a shared store.
+func (c *cluster) fetchUnstored(ctx context.Context, store string) {
+	var fetches sync.WaitGroup
+	for _, server := range c.Meta.Servers() {
+		if server.Name != c.name && server.Online {
+			fetches.Go(func() { c.fetchUnstoredFrom(ctx, server.Name, store) })
+		}
+	}
+	fetches.Wait()
+}
+
+func (c *cluster) fetchUnstoredFrom(ctx context.Context, server, store string) {
+	for {
+		calling, cancel := c.withTimeoutFor(ctx, []string{server}, unstoredTimeout)
+		page, err := c.calls.takeUnstored.Call(calling, server, &store)
+		cancel()
+		if err != nil { // that server counts what it still has as dropped
+			c.js.Log.Debug("Failed to ask a server for unstored messages", "server", server, "error", err)
+		}
+		if len(page) == 0 {
+			return
+		}
+		for id, publishes := range page {
+			if a := c.Meta.Get(id); a != nil {
+				c.leavePublishes(a, publishes)
+			}
+		}
+	}
+}
+
+// giveUnstored handles the call of fetchUnstoredFrom.
+func (c *cluster) giveUnstored(ctx context.Context, store *string) unstoredPage {
+	servesStore := func(l *localCopy) bool { return l.served.Load() != nil && l.Assignment().SharedStore == *store }
+	waiting, cancel := context.WithTimeout(ctx, resignationWait)
+	defer cancel()
+	for slices.ContainsFunc(c.localCopies(""), servesStore) && wait.SleepOn(waiting, c.js.Clock, 10*drainPoll) {
+	}
+	if ctx.Err() != nil { // the caller would not get the response
+		return nil
+	}
+	c.left.mu.Lock()
+	defer c.left.mu.Unlock()
+	page, room := make(unstoredPage), int64(unstoredPageBytes)
+	for id, list := range c.left.byStream {
+		if list.assignment.SharedStore != *store || room <= 0 {
+			continue
+		}
+		publishes, size := list.Take(room)
+		page[id] = publishes
+		room -= size
+		if list.Len() == 0 {
+			delete(c.left.byStream, id)
+		}
+	}
+	return page
+}

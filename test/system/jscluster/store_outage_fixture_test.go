@@ -1,0 +1,130 @@
+//go:build integration
+
+package jscluster
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
+	"github.com/trellismq/trellis/storage-drivers/memory"
+)
+
+// storeFault is what happens to the calls of one server.
+type storeFault int32
+
+const (
+	noFault           storeFault = iota
+	refusesAll                   // as a database that is down
+	losesConfirmation            // the next write is applied, but reported as failed; then refusesAll
+	refusesWrites                // the store opens, and can be read
+	isFull
+)
+
+// fatalPayload makes each write fail that contains it.
+const fatalPayload = "fatal"
+
+// fallibleStore is the driver with which one server reaches a store that others may share.
+type fallibleStore struct {
+	data  *fallibleData
+	fault atomic.Int32 // a storeFault
+}
+
+type fallibleData struct {
+	mu    sync.Mutex
+	store storage.Store
+}
+
+// fallibleOptions has the option by which a driver declares that it opens a store for reading without fencing it.
+var fallibleOptions = option.NewTable(option.Switch("take_over").Doc("Unused."))
+
+// useFallibleStore gives the servers the store "db", and returns their drivers by name.
+func useFallibleStore(t *testing.T, c *cluster) map[string]*fallibleStore {
+	settings, err := conformance.Settings(t, memory.Driver{}.Describe().Options, "{}")
+	check(t, err)
+	data := new(fallibleData)
+	data.store, _, err = memory.Driver{}.Open(t.Context(), settings, nil)
+	check(t, err)
+	drivers := make(map[string]*fallibleStore)
+	for _, s := range c.Servers {
+		drivers[s.Name] = &fallibleStore{data: data}
+		s.Drivers.Storage = append(s.Drivers.Storage, drivers[s.Name])
+		s.Settings.Config += "\nstorage { db { driver: fallible } }\n"
+	}
+	return drivers
+}
+
+func (d *fallibleStore) set(f storeFault) { d.fault.Store(int32(f)) }
+
+func (d *fallibleStore) has(f storeFault) bool { return d.fault.Load() == int32(f) }
+
+func (d *fallibleStore) Describe() storage.Description {
+	description := memory.Driver{}.Describe()
+	description.Name = "fallible"
+	description.Capabilities = storage.Persistent
+	description.Options = fallibleOptions
+	return description
+}
+
+func (d *fallibleStore) Open(
+	ctx context.Context, _ *option.Settings, _ host.Host,
+) (storage.Store, storage.Opening, error) {
+	connection := fallibleConnection{d.data.store, d}
+	if readonly.Requested(ctx) {
+		return connection, storage.Opening{Unwritable: readonly.ErrRequested}, nil
+	}
+	opening, err := connection.Reopen(ctx)
+	return connection, opening, err
+}
+
+type fallibleConnection struct {
+	storage.Store
+	driver *fallibleStore
+}
+
+func isFatal(op storage.Op) bool {
+	return slices.ContainsFunc(op.Records, func(r storage.Record) bool {
+		return bytes.Equal(r.Payload, []byte(fatalPayload))
+	})
+}
+
+func (c fallibleConnection) Submit(b *storage.Batch, done func(error)) error {
+	d, down := c.driver, fmt.Errorf("%w: %w", storage.ErrStopped, errDatabaseDown)
+	switch {
+	case d.has(isFull):
+		return fmt.Errorf("%w: %w", storage.ErrStopped, storage.ErrFull)
+	case d.has(losesConfirmation):
+		d.set(refusesAll)
+		return c.Store.Submit(b, func(error) { done(down) })
+	case !d.has(noFault), slices.ContainsFunc(b.Ops, isFatal):
+		return down
+	}
+	return c.Store.Submit(b, done)
+}
+
+func (c fallibleConnection) Reopen(ctx context.Context) (storage.Opening, error) {
+	if c.driver.has(refusesAll) {
+		return storage.Opening{}, errDatabaseDown
+	}
+	c.driver.data.mu.Lock()
+	defer c.driver.data.mu.Unlock()
+	return c.Store.Reopen(ctx)
+}
+
+func (c fallibleConnection) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
+	if c.driver.has(refusesAll) {
+		return nil, errDatabaseDown
+	}
+	return c.Store.Documents(ctx, from, to, n)
+}
+
+func (fallibleConnection) Close(context.Context) (storage.State, error) { return storage.State{}, nil }
