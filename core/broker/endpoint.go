@@ -24,9 +24,14 @@ type endpoint struct {
 
 	reachesServices func(subject []byte) bool // see ServiceOptions; may be nil
 
+	// subs has its own lock, which follows mu, because a send holds mu while it waits for deliver transforms.
+	subs struct {
+		sync.Mutex
+		byKey map[string]*delivery.Subscription // by subscriptionKey; nil once the endpoint is closed
+	}
+
 	mu struct {
 		sync.Mutex
-		subs    map[string]*delivery.Subscription // by subscriptionKey
 		sources map[*delivery.Account]*delivery.Source
 		retired outbox.Traffic   // published in accounts that have been removed
 		message delivery.Message // scratch
@@ -39,7 +44,7 @@ func (e *endpoint) init(b *Broker, config delivery.TargetConfig) {
 	e.broker = b
 	e.target.Init(b.dispatcher, config)
 	e.target.SetHeaders(true)
-	e.mu.subs = make(map[string]*delivery.Subscription)
+	e.subs.byKey = make(map[string]*delivery.Subscription)
 	e.mu.sources = make(map[*delivery.Account]*delivery.Source)
 }
 
@@ -58,19 +63,19 @@ func (e *endpoint) subscribe(accountName string, config delivery.SubscriptionCon
 	}
 	config.Origin = e.origin
 	sub := delivery.NewSubscription(&e.target, a, config)
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.mu.closed {
+	e.subs.Lock()
+	defer e.subs.Unlock()
+	if e.subs.byKey == nil {
 		return ErrClosed
 	}
 	if err := sub.Insert(); err != nil {
 		return err
 	}
 	key := subscriptionKey(a, config.Subject, config.Queue)
-	if old := e.mu.subs[key]; old != nil {
+	if old := e.subs.byKey[key]; old != nil {
 		old.Remove()
 	}
-	e.mu.subs[key] = sub
+	e.subs.byKey[key] = sub
 	return nil
 }
 
@@ -80,20 +85,20 @@ func (e *endpoint) Unsubscribe(accountName, subject, queue string) error {
 	if err != nil {
 		return err
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
+	e.subs.Lock()
+	defer e.subs.Unlock()
 	key := subscriptionKey(a, subject, queue)
-	if sub := e.mu.subs[key]; sub != nil {
-		delete(e.mu.subs, key)
+	if sub := e.subs.byKey[key]; sub != nil {
+		delete(e.subs.byKey, key)
 		sub.Remove()
 	}
 	return nil
 }
 
 func (e *endpoint) updateShadows(accounts map[*delivery.Account]bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for _, sub := range e.mu.subs {
+	e.subs.Lock()
+	defer e.subs.Unlock()
+	for _, sub := range e.subs.byKey {
 		if accounts[sub.Account()] {
 			sub.UpdateShadows()
 		}
@@ -111,7 +116,9 @@ func (e *endpoint) forget(removed map[*account.Account]bool) {
 			delete(e.mu.sources, a)
 		}
 	}
-	maps.DeleteFunc(e.mu.subs, func(_ string, sub *delivery.Subscription) bool {
+	e.subs.Lock()
+	defer e.subs.Unlock()
+	maps.DeleteFunc(e.subs.byKey, func(_ string, sub *delivery.Subscription) bool {
 		gone := removed[sub.Account().Account]
 		if gone {
 			sub.Remove()
@@ -157,7 +164,9 @@ func (e *endpoint) Send(accountName string, batch []Outgoing) error {
 
 // send is Send. Small writes are deferred to the end of pollBatch, which must be nil or the calling goroutine's.
 // The messages pass the generation g, or the current one if that is nil.
-func (e *endpoint) send(accountName string, batch []Outgoing, pollBatch *netio.PollBatch, g *delivery.Generation) error {
+func (e *endpoint) send(
+	accountName string, batch []Outgoing, pollBatch *netio.PollBatch, g *delivery.Generation,
+) error {
 	a, err := e.broker.dispatcher.Account(accountName)
 	if err != nil {
 		return err
@@ -261,8 +270,10 @@ func (e *endpoint) close() bool {
 		return false
 	}
 	e.mu.closed = true
-	delivery.RemoveAll(e.mu.subs)
-	e.mu.subs = nil
+	e.subs.Lock()
+	delivery.RemoveAll(e.subs.byKey)
+	e.subs.byKey = nil
+	e.subs.Unlock()
 	e.target.MarkClosed()
 	for _, source := range e.mu.sources {
 		source.Close()

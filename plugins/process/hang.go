@@ -104,7 +104,8 @@ func (t *transformer) repeatSingly(
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	one, hangs, began := *batch, 0, time.Now()
+	one, hangs := *batch, 0
+	began := time.Now()
 	var result transform.Answer
 	for i := 0; i < len(batch.Messages) && hangs < maxHangs; {
 		if time.Since(began) >= timeout { // ctx has no time for a whole batch of slow messages

@@ -51,7 +51,8 @@ func (p *portionLimit) record(n int, took, timeout time.Duration) {
 }
 
 // evaluateInPortions is evaluate for a driver with a timeout.
-func (s *stage) evaluateInPortions(ctx context.Context, batch *transform.Batch, answer *transform.Answer) (fault error) {
+func (s *stage) evaluateInPortions(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	var fault error
 	timeouts, began := pipeline.TimeoutsOf(ctx), time.Now()
 	var scratch *transform.Answer
 	alone := s.description.Effects

@@ -70,6 +70,11 @@ func (eg *egress) chainAt(at chainID) *hookChain {
 	return chain
 }
 
+func (eg *egress) forgetPipeline() {
+	eg.chains = nil
+	eg.clients = nil
+}
+
 func (eg *egress) clientsOf(account string) pipeline.Clients {
 	clients, found := eg.clients[account]
 	if !found {

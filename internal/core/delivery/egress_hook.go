@@ -140,7 +140,8 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 	if d.shadow != nil {
 		stream := d.shadow.shadowOf.stream
 		first := e.addAccountHook(s, transform.OnExport, stream.exporter, nil, e.subject, boundary{})
-		d.hook = e.addAccountHook(s, transform.OnImport, d.sub.account, first, name, boundary{rewriting: stream.Rewriting})
+		d.hook = e.addAccountHook(s, transform.OnImport, d.sub.account, first, name,
+			boundary{rewriting: stream.Rewriting})
 	}
 	subscriber := d.sub.target.subscriber
 	transforms := verdict.Decide(verdict.Published, d.sub.target.receiver(), 0) == verdict.Transform

@@ -60,8 +60,9 @@ func (g *Generation) Release() {
 	}
 }
 
-// acquireForIngest returns the generation whose ingest transforms follow the earlier hooks of g, which the caller holds.
-// If only later hooks have changed since, that is the current one: removing a slow transform then drains the streams.
+// acquireForIngest returns the generation whose ingest transforms follow the earlier hooks of g, which the caller
+// holds. If only later hooks have changed since, that is the current one, so that removing a slow transform drains the
+// streams.
 func (g *Generation) acquireForIngest() *Generation {
 	latest := g
 	for r := latest.replaced.Load(); r != nil && r.sameUpToIngest; r = latest.replaced.Load() {

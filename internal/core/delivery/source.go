@@ -45,9 +45,9 @@ type Source struct {
 	pipeline *pipeline.Pipeline // of the current or the last batch; may be nil
 	inBatch  bool               // between Begin and End, during which pipeline is referenced
 	listed   bool               // in runner.Publishers
-	// generation is nil outside a batch, because it refers to all later ones. generationNumber is that of the last batch.
+	// generation is nil outside a batch, because it refers to all later ones.
 	generation       *Generation
-	generationNumber uint32
+	generationNumber uint32 // of the current or the last batch
 
 	// inUse keeps a sweep, which runs on another goroutine, from the pipeline and the caches. It also guards swept. The
 	// owner holds it during a batch, Bind and Close.
@@ -197,7 +197,8 @@ func (s *Source) useGeneration(g *Generation) {
 		s.Invalidate()
 	}
 	if p := g.pipeline; p != s.pipeline {
-		s.pipeline, s.egress.chains, s.egress.clients = p, nil, nil
+		s.pipeline = p
+		s.egress.forgetPipeline()
 		s.matcher.clearStageCaches()
 		s.Invalidate()
 		s.listPublisher()

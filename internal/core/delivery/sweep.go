@@ -131,7 +131,8 @@ func (s *Source) dropCaches() {
 	s.matcher.result = sublist.Result[*Subscription]{}
 	s.importer = importer{source: s}
 	s.returned = nil
-	s.egress.chains, s.egress.clients, s.egress.scratch = nil, nil, nil
+	s.egress.forgetPipeline()
+	s.egress.scratch = nil
 	s.pipeline, s.tenantContext = nil, nil
 	o := &s.output
 	o.byTarget, o.view = nil, nil

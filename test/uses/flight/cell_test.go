@@ -18,8 +18,9 @@ type cell struct {
 	publisher string
 	neighbour string
 	change    string
-	late      bool // the change comes while the second message waits, and not the first
-	deployed  bool // the transform is deployed and upgraded, instead of configured and reloaded
+	late      bool   // the change comes while the second message waits, and not the first
+	leafAddr  string // on which the server accepts leaf nodes
+	deployed  bool   // the transform is deployed and upgraded, instead of configured and reloaded
 }
 
 // path is the transform's hook, and how the messages are received.

@@ -20,6 +20,8 @@ const slow = 15 * time.Millisecond
 func TestSmallCells(t *testing.T) {
 	live, stored := path{"publish", subscribers}, path{"publish", stream}
 	ingest, deliver := path{"ingest", stream}, path{"deliver", subscribers}
+	exported, forwarded := path{"export", importers}, path{"publish", forward}
+	fetched := path{"deliver", fetch}
 	runCells(t, map[string]cell{
 		"a client closes":           {runtime: script, path: live, burst: 50, publisher: closes},
 		"it closes during deliver":  {runtime: compiledIn, path: deliver, burst: 50, publisher: closes},
@@ -29,14 +31,15 @@ func TestSmallCells(t *testing.T) {
 		"a keep-alive passes":       {runtime: compiledIn, path: deliver, burst: 2, publisher: keptAlive},
 		"a slow burst is published": {runtime: process, path: live, burst: 200, delay: slow},
 		"a slow burst is stored":    {runtime: module, path: ingest, burst: 200, delay: slow},
-		"a slow burst is fetched":   {runtime: compiledIn, path: path{"deliver", fetch}, burst: 200, delay: slow},
+		"a slow burst is fetched":   {runtime: compiledIn, path: fetched, burst: 200, delay: slow},
 		"a slow burst is sourced":   {runtime: compiledIn, path: path{"ingest", source}, burst: 200, delay: slow},
 		"a slow burst is consumed":  {runtime: module, path: path{"consumer", fetch}, burst: 200, delay: slow},
-		"one message hangs":         {runtime: module, path: path{"export", importers}, burst: 50, bad: hangs, badAt: 9},
+		"one message hangs":         {runtime: module, path: exported, burst: 50, bad: hangs, badAt: 9},
 		"one message fails":         {runtime: process, path: path{"import", importers}, burst: 50, bad: fails},
 		"a reload moves to publish": {runtime: compiledIn, path: ingest, burst: 50, change: movesHook},
 		"a reload moves to ingest":  {runtime: compiledIn, path: stored, burst: 50, change: movesHook},
-		"a reload meets a forward":  {runtime: compiledIn, path: path{"publish", forward}, burst: 50, change: movesHook},
+		"a reload meets a forward":  {runtime: compiledIn, path: forwarded, burst: 50, change: movesHook},
+		"a reload meets a fetch":    {runtime: compiledIn, path: fetched, burst: 2, change: lowersGrant},
 		"a deployment moves":        {runtime: module, path: ingest, burst: 50, change: movesHook, deployed: true},
 		"a reload moves a mapping":  {runtime: compiledIn, path: live, burst: 300, change: movesMapping, late: true},
 		"a tenant reads users":      {runtime: compiledIn, path: deliver, burst: 50, neighbour: otherTenant},
@@ -154,7 +157,9 @@ func (c cell) run(t *testing.T) {
 		s.apply(next)
 	}
 	if c.hasManualClock() {
-		s.outlastPings()
+		for range 5 { // a silent client would be closed
+			s.passPingInterval()
+		}
 	}
 	first.release()
 	second.release()

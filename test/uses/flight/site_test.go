@@ -149,6 +149,9 @@ accounts {
   }
 }
 `, pingInterval, s.dir, s.webSocket, v.mappedTo)
+	if s.leafAddr != "" {
+		config += fmt.Sprintf("leafnodes { listen: %q }\n", s.leafAddr)
+	}
 	if s.usesMQTT() {
 		config += fmt.Sprintf("mqtt { listen: %q }\n", s.mqttAddr)
 	}
@@ -192,11 +195,15 @@ func (s *site) entry(v version) string {
 
 // options are those that a configured and a deployed transform share.
 func (s *site) options(v version) map[string]any {
-	account, timeout, memory := "A", cmp.Or(s.timeout, shortTimeout), 16<<20
+	account, memory := "A", 16<<20
+	timeout := cmp.Or(s.timeout, shortTimeout)
 	if v.hook == "import" {
 		account = "I"
 	}
 	if s.isPatient() {
+		timeout = testcluster.Patience * 4
+	}
+	if s.hasManualClock() {
 		timeout = 10 * pingInterval
 	}
 	if v.generous {
@@ -248,13 +255,11 @@ func (s *site) send(user string, request api.DeployRequest, options map[string]a
 	must(s.t, err)
 }
 
-// outlastPings moves the clock past the time at which a silent client is closed.
-func (s *site) outlastPings() {
-	for range 5 {
-		s.clock.Elapse(pingInterval)
-		for _, nc := range s.bystanders {
-			natsgo.Flush(s.t, nc) // the first receives the PING, and the second follows the PONG
-			natsgo.Flush(s.t, nc)
-		}
+// passPingInterval moves the clock, and keeps the bystanders connected.
+func (s *site) passPingInterval() {
+	s.clock.Elapse(pingInterval)
+	for _, nc := range s.bystanders {
+		natsgo.Flush(s.t, nc) // the first receives the PING, and the second follows the PONG
+		natsgo.Flush(s.t, nc)
 	}
 }

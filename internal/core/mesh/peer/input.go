@@ -162,6 +162,7 @@ func (in *input) control(op *peerproto.Op) {
 	case peerproto.OpPing:
 		in.endSources() // so that PONG confirms the delivery of earlier messages
 		c.Send([]byte(peerproto.PongLine))
+		c.pinged()
 	case peerproto.OpPong:
 		c.pong()
 	case peerproto.OpErr:

@@ -60,6 +60,14 @@ func (c *Conn) Ping() {
 	c.pingThen(nil)
 }
 
+// pinged follows a PING of the peer. A leaf node or hub that still sends those may have input that waits for its
+// transforms, with this server's PINGs behind it. If it hears nothing, it closes the connection itself.
+func (c *Conn) pinged() {
+	if c.leaf != nil {
+		c.pinger.outstanding.Store(0)
+	}
+}
+
 func (c *Conn) pong() {
 	p := &c.pinger
 	ping := p.unanswered.pop()

@@ -215,7 +215,8 @@ func (p *copier) flush() {
 		return
 	}
 	c := p.consumer
-	if err := p.generation.Send(c.set.service, c.env.Account, p.out); err != nil { // the stream or account is going away
+	err := p.generation.Send(c.set.service, c.env.Account, p.out)
+	if err != nil { // the stream or account is going away
 		c.env.Log.Debug("Failed to send copies", "error", err)
 	}
 	now := c.env.Now()
