@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -120,7 +121,7 @@ func excused(d option.Difference, old, new *Options) bool {
 		// If the block is on both sides, only the content of its files differs.
 		return d.Old.(*TLS) != nil && d.New.(*TLS) != nil
 	case "system_account":
-		return old.System.Account == SystemAccount && new.System.Account == ""
+		return cmp.Or(old.System.Account, SystemAccount) == cmp.Or(new.System.Account, SystemAccount)
 	}
 	return false
 }

@@ -53,6 +53,17 @@ func anonymousUser(o *config.Options) string {
 	return o.System.NoAuthUser
 }
 
+// withoutAnonymousUser returns the options as they were before addAnonymousUser.
+func withoutAnonymousUser(o *config.Options) *config.Options {
+	if !hasAnonymousUser(o) {
+		return o
+	}
+	written := *o
+	written.System.NoAuthUser = ""
+	written.Authorization = nil
+	return &written
+}
+
 // authenticateAnyone calls the keeper. If that does not know a client without credentials, it tries the generated user.
 // A reload that adds this user changes the chain before the broker's settings, and then checks the connections again
 // with what they presented earlier: nothing, or a user that was generated before.

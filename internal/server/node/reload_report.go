@@ -29,7 +29,7 @@ func (n *Node) reloadAndReport(struct{}) (report wiring.ReloadReport, _ error) {
 			return errors.New(withPosition(err) + refusedAt(err, next))
 		}
 		report = wiring.ReloadReport{File: n.config.File, Digest: next.Digest}
-		for _, d := range config.Diff(old, next) {
+		for _, d := range config.Diff(withoutAnonymousUser(old), withoutAnonymousUser(next)) {
 			report.Changes = append(report.Changes, describe(d)...)
 		}
 		report.Changes = append(report.Changes, describeNewCode(oldDigests, pluginDigests(n.plugins))...)

@@ -74,8 +74,10 @@ func connectInCrowd(t *testing.T, s *server.Server) (stop func()) {
 
 func TestReloadAddsTheFirstSystemUserAndKeepsOtherClients(t *testing.T) {
 	t.Parallel()
-	for _, start := range []string{"debug: false\n", "accounts { $SYS {} }\n"} {
-		const administered = "accounts { $SYS { users: [{user: admin, password: pw}] } }\n"
+	const user = "accounts { $SYS { users: [{user: admin, password: pw}] } }\n"
+	for start, administered := range map[string]string{
+		"debug: false\n": user, "accounts { $SYS {} }\n": user, "trace: false\n": user + `system_account: "$SYS"`,
+	} {
 		s := server.Start(t, server.Options{Config: start})
 		stopCrowd := connectInCrowd(t, s)
 		defer stopCrowd()
