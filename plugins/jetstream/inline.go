@@ -54,6 +54,7 @@ func (p *publisher) canCommitInline() bool {
 func (p *publisher) commitInline(release func()) {
 	b, start := p.batch, p.stream.Now()
 	p.batch = nil
+	p.prepare(b)
 	if !p.window.Acquire(b) {
 		release()
 		p.decline(b)

@@ -1,11 +1,16 @@
 package jetstream
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/plugins/jetstream/internal/counter"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/test/kit/natsgo"
@@ -78,4 +83,30 @@ func TestSlowCommitsSuspendInlineCommits(t *testing.T) {
 			t.Errorf("after %v at %d: inline commits resume at %d", c.waits, now, p.until.Load())
 		}
 	}
+}
+
+func TestInlineCommitReadsTheCountersThatAreNotCached(t *testing.T) {
+	t.Parallel()
+	const config = `{"name":"S","subjects":["s.>"],"allow_msg_counter":true}`
+	js, c := startStreamWithClock(t, manualClock(), config, memory.Driver{}, "{}", // no commit is slow
+		func(s storage.Store) storage.Store { return s })
+	incrementAll := func(want string) {
+		for i := range 2 * publishOnlyRun {
+			m, err := c.RequestMsg(&nats.Msg{Subject: fmt.Sprint("s.", i), Header: nats.Header{"Nats-Incr": {"1"}}},
+				natsgo.Patience)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !strings.Contains(string(m.Data), want) {
+				t.Fatalf("counter %d: %s", i, m.Data)
+			}
+		}
+	}
+	incrementAll(`"val":"1"`)
+	s, err := js.account("$G").stream("S")
+	if err != nil {
+		t.Fatal(err)
+	}
+	*s.counters = *counter.NewCache(s.Stream, s) // as after a restart
+	incrementAll(`"val":"2"`)
 }

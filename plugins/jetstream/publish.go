@@ -179,13 +179,18 @@ func (p *publisher) submit() {
 
 // append hands a validated batch to the engine, after waiting for room in the window. Any goroutine may call it.
 func (p *publisher) append(b *engine.Batch) {
-	if p.stream.Config().AllowCounter {
-		p.stream.totals.Prepare(p.stream.js.ctx, b)
-	}
+	p.prepare(b)
 	p.appendPrepared(b)
 }
 
-// appendPrepared is append for a batch whose counters have been read.
+// prepare makes a validated batch ready for the engine, on whichever path it is committed. It reads its counters.
+func (p *publisher) prepare(b *engine.Batch) {
+	if p.stream.Config().AllowCounter {
+		p.stream.totals.Prepare(p.stream.js.ctx, b)
+	}
+}
+
+// appendPrepared is append for a batch that is ready for the engine.
 func (p *publisher) appendPrepared(b *engine.Batch) {
 	if p.window.Acquire(b) {
 		p.stream.engine.Append(b)
