@@ -335,25 +335,16 @@ func (a *appender) checkStoreLimits(r *storage.Record) error {
 	return nil
 }
 
-// reservation is the room that the earlier messages of an atomic batch will take.
-type reservation struct {
-	messages, bytes int64
-	perSubject      map[string]int64 // messages
-}
-
 // checkStreamLimits returns an error if a discard-new policy rejects a message. DiscardNew does not let MaxMessages or
 // MaxBytes remove old messages. MaxPerSubject still does, unless DiscardNewPerSubject is set.
 func (a *appender) checkStreamLimits(m *Message, size index.Size, reserved *reservation) error {
 	s, set := a.stream, &a.stream.settings
-	id, count := s.index.Lookup(m.Subject), reserved.perSubject[string(m.Subject)]
-	if id != index.NoSubject {
-		count += s.index.CountOf(id)
-	}
-	// The message would take the place of the oldest one of its subject.
-	replaces := set.MaxPerSubject > 0 && count >= set.MaxPerSubject
+	id, ofSubject := s.index.Lookup(m.Subject), reserved.perSubject[string(m.Subject)]
+	replaces := a.replaces(id, ofSubject)
+	used := int64(s.state.Bytes) + reserved.bytes - reserved.freed
 	atMaxMessages := set.MaxMessages > 0 && int64(s.state.Messages)+reserved.messages >= set.MaxMessages
 	// As in nats-server, a message that would fill the stream exactly does not fit.
-	reachesMaxBytes := set.MaxBytes > 0 && int64(s.state.Bytes)+reserved.bytes+set.charge(size) >= set.MaxBytes
+	reachesMaxBytes := set.MaxBytes > 0 && used+set.charge(size) >= set.MaxBytes
 	switch {
 	case replaces && set.DiscardNewPerSubject && m.Rollup == RollupNone:
 		// The subject is full. Only a rollup goes on to the other limits, because it asks for the removal of the
@@ -372,23 +363,15 @@ func (a *appender) checkStreamLimits(m *Message, size index.Size, reserved *rese
 		// The stream has too few bytes left. What a rollup would free does not count.
 		return ErrMaxBytes
 	case id == index.NoSubject:
-		// It replaces an earlier message of its own atomic batch. The index does not have that one, or its size.
+		// It replaces an earlier message of its own atomic batch. Only a subject that the stream has is exempt.
 		return ErrMaxBytes
-	case a.oldestCharge(id) < set.charge(size):
+	case a.oldest(id, ofSubject).charge < set.charge(size):
 		// It replaces a smaller message, so the stream would grow.
 		return ErrMaxBytes
 	default:
-		// It is no larger than the oldest stored message of its subject. So the keys of a full bucket can still be
-		// updated.
+		// It is no larger than the message that it replaces. So the keys of a full bucket can still be updated.
 		return nil
 	}
-}
-
-// oldestCharge returns the bytes that the oldest message of a subject counts for. It may load a page of the index.
-func (a *appender) oldestCharge(id index.SubjectID) int64 {
-	s := a.stream
-	oldest, _ := s.index.Get(s.index.FirstOf(id))
-	return s.settings.charge(oldest.Size)
 }
 
 // store adds an accepted message, and removes those that it replaces or pushes over a limit.

@@ -59,7 +59,7 @@ func (a *appender) checkAtomic(b *Batch) error {
 	}
 	s.duplicates.Expire(s.windowStart(s.nextTime(a.now)))
 	check := atomicCheck{
-		reservation: reservation{perSubject: make(map[string]int64)},
+		reservation: reservation{perSubject: make(map[string]subjectReservation)},
 		ids:         make(map[string]int), derived: make(map[string]uint64),
 	}
 	for i := range b.Messages {
@@ -121,8 +121,6 @@ func (a *appender) reserve(m *Message, check *atomicCheck) error {
 	if !m.Continued {
 		check.complete++
 	}
-	check.messages++
-	check.bytes += charge
-	check.perSubject[string(m.Subject)]++
+	a.addToReservation(&check.reservation, m.Subject, charge)
 	return nil
 }

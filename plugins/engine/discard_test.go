@@ -41,6 +41,15 @@ func TestDiscardNewRejectsAMessageUnlessItMakesRoomForItself(t *testing.T) {
 		"batch that fills a subject": {
 			limits{MaxPerSubject: 1, DiscardNewPerSubject: true}, "", "a a", 0, engine.ErrMaxPerSubject,
 		},
+		"batch that replaces a large and a small message": {
+			limits{MaxBytes: 7, MaxPerSubject: 2}, "a123 a", "a123 a123", 0, engine.ErrMaxBytes,
+		},
+		"batch that replaces each message with as much": {
+			limits{MaxBytes: 6, MaxPerSubject: 2}, "a a123", "a a123 a a123", 0, nil,
+		},
+		"batch that uses the room that it has freed": {
+			limits{MaxBytes: 6, MaxPerSubject: 1}, "a123", "a a123", 0, nil,
+		},
 		"batch that replaces its own message": {limits{MaxMessages: 1, MaxPerSubject: 1}, "", "a a", 0, nil},
 		"large batch that replaces its own message": {
 			limits{MaxBytes: 5, MaxPerSubject: 1}, "", "a12 a12", 0, engine.ErrMaxBytes,

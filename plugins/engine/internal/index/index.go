@@ -228,6 +228,14 @@ func (x *Index) FirstOf(id SubjectID) uint64 {
 	return seq
 }
 
+// NextOf returns the lowest sequence of a subject above after. The subject must have one.
+func (x *Index) NextOf(id SubjectID, after uint64) uint64 {
+	if first := x.FirstOf(id); first > after {
+		return first
+	}
+	return x.firstFrom(id, after+1)
+}
+
 // IsFirst reports whether a message exists and is the oldest of its subject.
 func (x *Index) IsFirst(seq uint64) bool {
 	c, ok := x.rows.find(seq)
