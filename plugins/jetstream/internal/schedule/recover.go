@@ -22,13 +22,13 @@ func (s *Scheduler) Recover(lastWrite time.Time) {
 	if !s.stream.Config().AllowSchedules {
 		return
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	// The caller may hold a lock that Go needs, so a timer makes the call.
-	s.env.Wheel.Arm(&s.recoverTimer, 0, func(time.Time) {
-		s.stream.Go(func(ctx context.Context) {
-			for name, r := range s.scan(ctx) {
-				s.add(&Entry{subject: name, seq: r.seq, due: r.pattern.skipUntil(r.due, lastWrite)})
-			}
-		})
+	s.startLocked(&s.recoverTimer, 0, func(ctx context.Context) {
+		for name, r := range s.scan(ctx) {
+			s.add(&Entry{subject: name, seq: r.seq, due: r.pattern.skipUntil(r.due, lastWrite)})
+		}
 	})
 }
 

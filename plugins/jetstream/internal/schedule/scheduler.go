@@ -82,8 +82,10 @@ func (e *Entry) NoteRejected() { e.firing.rejected = true }
 // New returns a scheduler without schedules.
 func New(e *env.Stream, stream Stream) *Scheduler { return &Scheduler{env: e, stream: stream} }
 
-// Close stops the timers and the recovery.
+// Close stops the timers and the recovery for good. Outcomes that are reported later arm no timer.
 func (s *Scheduler) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.closed.Store(true)
 	s.env.Wheel.Stop(&s.recoverTimer)
 	s.env.Wheel.Stop(&s.timer)
@@ -178,7 +180,14 @@ func (s *Scheduler) end(e *Entry) {
 
 func (s *Scheduler) armLocked() {
 	if first, ok := queueOf(s).Min(); ok {
-		s.env.Wheel.Arm(&s.timer, first.due.Sub(s.env.Time.Wall()), func(time.Time) { s.stream.Go(s.fire) })
+		s.startLocked(&s.timer, first.due.Sub(s.env.Time.Wall()), s.fire)
+	}
+}
+
+// startLocked has a timer start a task after a delay, unless the scheduler is closed.
+func (s *Scheduler) startLocked(timer *clock.Timer, delay time.Duration, task func(context.Context)) {
+	if !s.closed.Load() {
+		s.env.Wheel.Arm(timer, delay, func(time.Time) { s.stream.Go(task) })
 	}
 }
 
@@ -208,7 +217,7 @@ func (s *Scheduler) fire(ctx context.Context) {
 	submit := func() { s.stream.AppendAs(delegate, b, intake.Scheduled, func(*engine.Message) bool { return true }) }
 	for next := range s.inGroups(due) {
 		e := next.Entry
-		if ctx.Err() != nil { // the others stay in the stream, and are due when it is served again
+		if ctx.Err() != nil || s.closed.Load() { // the others stay in the stream, and are due when it is served again
 			break
 		}
 		if len(b.Messages) >= pipeline.MaxBatch || intake.Size(b) >= pipeline.StepBytes { // sources may be large
