@@ -198,3 +198,13 @@ func TestMirrorsAndSources(t *testing.T) {
 		c.copied("T", 4)
 	})
 }
+
+func TestStreamWithALimitOfPendingAcksCanBeCopied(t *testing.T) {
+	t.Parallel()
+	c, _ := startStreamWithManualClock(t, `{"name":"S","consumer_limits":{"max_ack_pending":10}}`)
+	c.store("S")
+	c.create("M", `"mirror":{"name":"S"}`)
+	c.create("T", `"sources":[{"name":"S"}]`)
+	c.copied("M", 1)
+	c.copied("T", 1)
+}

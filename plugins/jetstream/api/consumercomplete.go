@@ -55,7 +55,7 @@ func (c *ConsumerConfig) completeAcks(correct *correction, place *ConsumerPlace)
 		replace(correct, &c.AckWait, c.Backoff[0], "first backoff value has to equal batch AckWait")
 	}
 	limits := &place.Stream.ConsumerLimits
-	if c.MaxAckPending == 0 && limits.MaxAckPending > 0 {
+	if c.MaxAckPending == 0 && limits.MaxAckPending > 0 && !c.Direct { // a mirror or source acknowledges nothing
 		replace(correct, &c.MaxAckPending, limits.MaxAckPending,
 			"max_ack_pending must be set if it's configured in stream limits")
 	}
