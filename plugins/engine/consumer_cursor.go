@@ -88,13 +88,25 @@ func (c *Consumer) Await() {
 }
 
 // Halt reports that no client wants messages for now. The consumer does not pass the messages that arrive before the
-// next Fetch, so they are still considered if its filters change.
+// next Fetch, so they are still considered if its filters change. What it has passed until now is stored, so that a
+// restart makes no difference to that. A consumer with AckNone is left out, because Return relies on its position.
 func (c *Consumer) Halt() {
 	c.stream.mu.Lock()
 	defer c.stream.mu.Unlock()
 	c.live.setActiveLocked(false)
 	if k := &c.cursor; k.caughtUp {
 		k.scanned, k.caughtUp = max(k.scanned, k.passedLocked()), false
+	}
+	if c.settings.Ack != AckNone && !c.frozenLocked() {
+		c.skipPassedLocked()
+		c.stream.consumers.log.markDirtyLocked(c)
+	}
+}
+
+// skipPassedLocked moves the position in the acknowledgement state up to the cursor.
+func (c *Consumer) skipPassedLocked() {
+	if passed := c.cursor.passedLocked(); passed >= c.acks.Next() {
+		c.acks.SkipTo(passed + 1)
 	}
 }
 

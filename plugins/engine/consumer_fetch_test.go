@@ -525,3 +525,17 @@ func TestSelectorSeesFewMoreMessagesThanAreNeeded(t *testing.T) {
 		want(t, "messages of the last page", probe.largest, 1)
 	})
 }
+
+func TestPassedMessagesStayPassedAfterARestart(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := serverWith(t, engine.Settings{}, "a", "b")
+		c := s.consumer("c", engine.ConsumerSettings{Ack: engine.AckExplicit, Filters: []string{"a"}})
+		s.expect(c, 9, 1)
+		c.Halt()
+		s.publish("b")
+		s.reboot()
+		c = s.stream.Consumer("c")
+		s.reconfigure(c, engine.ConsumerSettings{Ack: engine.AckExplicit, Filters: []string{"b"}})
+		s.expect(c, 9, 3)
+	})
+}

@@ -126,6 +126,12 @@ type ConsumerBackup struct {
 	// SelectedTo, if not 0, restricts a restored consumer up to this sequence to the last message of each subject.
 	// Backup does not set it. Internal use.
 	SelectedTo uint64
+	// Passed is the highest sequence that the consumer has delivered or ruled out. Internal use.
+	Passed uint64
+	// Selection is what remains of a start with StartWithLastPerSubject: up to SelectionEnd, the consumer delivers only
+	// these sequences. Internal use.
+	Selection    []uint64
+	SelectionEnd uint64
 }
 
 // UnackedMessage is a message that was delivered and is not acknowledged.
@@ -146,7 +152,14 @@ func (c *Consumer) Backup(last uint64) ConsumerBackup {
 	c.stream.mu.Lock()
 	defer c.stream.mu.Unlock()
 	b := ConsumerBackup{Delivered: Position(c.acks.Delivered()), Floor: Position(c.acks.Floor())}
-	b.Delivered.Stream, b.Floor.Stream = min(b.Delivered.Stream, last), min(b.Floor.Stream, last)
+	if b.Delivered.Stream <= c.stream.state.Last { // otherwise it is a start that the stream has not reached
+		b.Delivered.Stream, b.Floor.Stream = min(b.Delivered.Stream, last), min(b.Floor.Stream, last)
+	}
+	b.Passed = min(c.cursor.passedLocked(), last)
+	if end := min(c.acks.SelectedTo(), last); end > b.Passed {
+		b.Selection = slices.Clone(c.acks.SelectedFrom(b.Passed + 1))
+		b.SelectionEnd = end
+	}
 	for d := range c.acks.Unacked {
 		if d.Seq > last {
 			break
@@ -193,6 +206,8 @@ func (s *Stream) RestoreConsumer(
 		if end := min(b.SelectedTo, s.state.Last); end >= c.acks.Next() {
 			first, _ := slices.BinarySearch(selected, c.acks.Next())
 			c.acks.Select(selected[first:], end)
+		} else {
+			c.restoreProgressLocked(&b)
 		}
 		for _, d := range unacked {
 			if m, ok := s.index.Get(d.Seq); ok && !c.filter.Matches(m.Subject) {
@@ -214,6 +229,23 @@ func (m *UnackedMessage) phase() ackstate.Phase {
 		return ackstate.Held
 	}
 	return ackstate.AwaitingAck
+}
+
+// restoreProgressLocked makes a restored consumer leave out the undelivered messages that the original has ruled out.
+func (c *Consumer) restoreProgressLocked(b *ConsumerBackup) {
+	passed, end := min(b.Passed, c.stream.state.Last), min(b.SelectionEnd, c.stream.state.Last)
+	first := max(c.acks.Next(), passed+1)
+	selection := slices.Compact(slices.Sorted(slices.Values(b.Selection)))
+	selection = slices.DeleteFunc(selection, func(seq uint64) bool { return seq < first || seq > end })
+	if len(selection) == 0 {
+		passed = max(passed, end)
+	}
+	if passed >= c.acks.Next() {
+		c.acks.SkipTo(passed + 1)
+	}
+	if len(selection) > 0 {
+		c.acks.Restrict(selection, end)
+	}
 }
 
 // lastPerSubjectLocked returns, in order, the last sequence up to end of each subject that the filter matches.
@@ -281,9 +313,7 @@ func (c *Consumer) refilterLocked() {
 	s, acks := c.stream, c.acks
 	c.filter.Release()
 	c.filter = s.index.NewFilter(c.settings.Filters...)
-	if passed := c.cursor.passedLocked(); passed >= acks.Next() {
-		acks.SkipTo(passed + 1)
-	}
+	c.skipPassedLocked()
 	c.invalidateLocked()
 	interest := s.settings.Retention == Interest
 	keepsSome := false

@@ -33,6 +33,7 @@ func TestConsumerBackup(t *testing.T) {
 			{Seq: 3, Position: 3, Given: from.clock.Now(), Attempts: 1},
 			{Seq: 4, Position: 4, Given: from.clock.Now(), Attempts: 2, GivenUp: true},
 		},
+		Passed: 4,
 	}); fmt.Sprint(backup) != fmt.Sprint(want) {
 		t.Fatalf("%+v, want %+v", backup, want)
 	}

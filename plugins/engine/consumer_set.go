@@ -246,7 +246,7 @@ func (cs *consumerSet) advanceCoveredLocked(purged string) {
 
 // advanceLocked moves the consumer to next, past purged messages.
 func (c *Consumer) advanceLocked(next uint64) {
-	if next > c.acks.Next() {
+	if next >= c.acks.Next() && next > c.acks.Delivered().Stream+1 {
 		blocked := c.cursor.blocked
 		c.acks.AdvanceTo(next)
 		c.invalidateLocked()

@@ -51,3 +51,63 @@ func TestConsumerSnapshotRestoresItsState(t *testing.T) {
 		t.Errorf("%+v became %+v", before, after)
 	}
 }
+
+// restoreConsumer replaces the consumer C of stream S, which ends at lastSeq, with its snapshot.
+func (c client) restoreConsumer(js *JetStream, lastSeq uint64) {
+	c.Helper()
+	s, err := js.account("$G").stream("S")
+	if err != nil {
+		c.Fatal(err)
+	}
+	saved, err := s.consumers.Snapshot(lastSeq)
+	if err != nil {
+		c.Fatal(err)
+	}
+	c.call("CONSUMER.DELETE.S.C", "", new(api.SuccessResponse))
+	if err := s.consumers.Restore(c.Context(), saved[0]); err != nil {
+		c.Fatal(err)
+	}
+	s.consumers.Start()
+}
+
+func TestRestoredConsumerDoesNotRevisitWhatItsOldFilterPassed(t *testing.T) {
+	t.Parallel()
+	js, c := startManualStream(t)
+	c.store("s.a", "s.b")
+	c.consumer("C", `"durable_name":"C","ack_policy":"explicit","filter_subject":"s.a"`)
+	c.ack(c.pull("C", "2").expect("s.a"), "")
+	c.consumer("C", `"durable_name":"C","ack_policy":"explicit"`)
+	c.restoreConsumer(js, 2)
+	c.store("s.c")
+	c.pull("C", "1").expect("s.c")
+}
+
+func TestRestoreGivesNoInactiveThresholdToAConsumerThatHadNone(t *testing.T) {
+	t.Parallel()
+	js, c := startManualStream(t)
+	before := c.consumer("C", `"durable_name":"C","ack_policy":"explicit"`)
+	const limited = `{"name":"S","subjects":["s.>"],"consumer_limits":{"inactive_threshold":5000000000}}`
+	var updated struct{ Error *api.Error }
+	if c.call("STREAM.UPDATE.S", limited, &updated); updated.Error != nil {
+		t.Fatal(updated.Error)
+	}
+	c.restoreConsumer(js, 0)
+	if after := c.info("C"); !before.Config.Same(after.Config) {
+		t.Errorf("%+v became %+v", before.Config, after.Config)
+	}
+}
+
+func TestRestoredConsumerKeepsItsStart(t *testing.T) {
+	t.Parallel()
+	for start, want := range map[string][]string{
+		`"deliver_policy":"last_per_subject","filter_subject":"s.*"`: {"s.b", "s.a", "s.c", "s.d"},
+		`"deliver_policy":"by_start_sequence","opt_start_seq":6`:     {"s.d"},
+	} {
+		js, c := startManualStream(t)
+		c.store("s.b", "s.a", "s.a", "s.a")
+		c.consumer("C", `"durable_name":"C","ack_policy":"explicit",`+start)
+		c.restoreConsumer(js, 4)
+		c.store("s.c", "s.d")
+		c.pull("C", "9").expect(want...)
+	}
+}

@@ -43,6 +43,12 @@ type snapshotState struct {
 	DeadLetters map[uint64]snapshotDeadLetter `json:"trellis_dead_letters,omitzero"`
 	// FormerFilters is as in the engine's settings.
 	FormerFilters []string `json:"trellis_former_filters,omitempty"`
+	// Passed is the last sequence that the consumer has ruled out, if that is above the delivered one. A wider filter
+	// does not go back to those messages.
+	Passed uint64 `json:"trellis_passed,omitempty"`
+	// Selection has the only messages up to SelectionEnd that a last_per_subject consumer has yet to deliver.
+	Selection    []uint64 `json:"trellis_selection,omitempty"`
+	SelectionEnd uint64   `json:"trellis_selection_end,omitempty"`
 }
 
 type snapshotDeadLetter struct {
@@ -93,6 +99,10 @@ func (s *Set) decodeSnapshot(from Snapshot) (d snapshotDocument, err error) {
 		// The stream was scaled up or got its retention after the consumer's creation.
 		config.Replicas = 0
 	}
+	// The stream's consumer limits are defaults for new consumers. An older one must not get their inactive threshold.
+	noLimits := *rules.Stream
+	noLimits.ConsumerLimits = api.ConsumerLimits{}
+	rules.Stream = &noLimits
 	if err := config.Complete(rules, false); err != nil {
 		return d, err
 	}
@@ -159,9 +169,13 @@ func exportState(b engine.ConsumerBackup, settings engine.ConsumerSettings) snap
 		Delivered: snapshotPosition(b.Delivered), AckFloor: snapshotPosition(b.Floor),
 		Pending: make(map[uint64]snapshotPending), Redelivered: make(map[uint64]uint64),
 		Held: make(map[uint64]uint64), FormerFilters: settings.FormerFilters,
+		Selection: b.Selection, SelectionEnd: b.SelectionEnd,
 	}
 	if settings.DeadLetters {
 		state.DeadLetters = make(map[uint64]snapshotDeadLetter)
+	}
+	if b.Passed > b.Delivered.Stream {
+		state.Passed = b.Passed
 	}
 	for _, m := range b.Unsettled {
 		if m.DeadLetter && settings.DeadLetters {
@@ -184,7 +198,10 @@ func exportState(b engine.ConsumerBackup, settings engine.ConsumerSettings) snap
 }
 
 func importState(state *snapshotState) engine.ConsumerBackup {
-	b := engine.ConsumerBackup{Delivered: engine.Position(state.Delivered), Floor: engine.Position(state.AckFloor)}
+	b := engine.ConsumerBackup{
+		Delivered: engine.Position(state.Delivered), Floor: engine.Position(state.AckFloor),
+		Passed: state.Passed, Selection: state.Selection, SelectionEnd: state.SelectionEnd,
+	}
 	for seq, p := range state.Pending {
 		m := engine.UnackedMessage{
 			Seq: seq, Position: p.Sequence, Given: time.Unix(0, p.Timestamp), Attempts: 1 + int(state.Redelivered[seq]),
