@@ -141,7 +141,7 @@ func (c *StreamConfig) checkDiscard(*StreamRules) error {
 	switch {
 	case c.DenyPurge && c.AllowRollup:
 		return invalid("roll-ups require the purge permission")
-	case c.AllowCounter && c.Discard == DiscardNew:
+	case c.AllowCounter && c.Discard == DiscardNew && !c.Sealed: // sealing implies it
 		return invalid("counter stream cannot use discard new")
 	case c.AllowCounter && c.AllowMsgTTL:
 		return invalid("counter stream cannot use message TTLs")
@@ -176,9 +176,9 @@ func (c *StreamConfig) completeMarkers(r *StreamRules) error {
 	return nil
 }
 
-// allowRollup permits roll-ups because something else needs them.
+// allowRollup permits roll-ups because something else needs them. In a sealed stream, nothing does.
 func (c *StreamConfig) allowRollup() {
-	if !c.AllowRollup {
+	if !c.AllowRollup && !c.Sealed {
 		c.AllowRollup, c.DenyPurge = true, false
 	}
 }
@@ -187,7 +187,7 @@ func (c *StreamConfig) allowRollup() {
 func (c *StreamConfig) completeFeatures(r *StreamRules) error {
 	if c.AllowSchedules {
 		switch {
-		case c.Discard == DiscardNew:
+		case c.Discard == DiscardNew && !c.Sealed: // sealing implies it
 			return invalid("message scheduling cannot use discard new")
 		case r.Pedantic && !c.AllowRollup:
 			return invalid("message scheduling cannot be set if roll-ups are disabled")
