@@ -33,23 +33,51 @@ type predecessor struct {
 	Consumer string `json:"consumer,omitempty"`
 	// Copied is nil if the source has run beside this predecessor, and so makes copies of its own.
 	Copied *copiedRange `json:"copied,omitempty"`
+	// Start is set instead if the predecessor is the source itself, before an update of its start. Such an update does
+	// not move a source, so it has never had the messages before its former start.
+	Start *start `json:"start,omitempty"`
 }
+
+// start is the first sequence and the first time, in Unix ns, that a source copies.
+type start struct {
+	Seq  uint64 `json:"seq"`
+	Time int64  `json:"time"`
+}
+
+func startOf(u *api.StreamSource) start {
+	if u.StartTime == nil {
+		return start{Seq: u.StartSeq}
+	}
+	return start{u.StartSeq, u.StartTime.UnixNano()}
+}
+
+// latestStart returns the latest start that the worker's source has had.
+func (w *worker) latestStart() start {
+	latest := startOf(w.upstream)
+	for _, p := range w.knownPredecessors() {
+		if p.Start != nil {
+			latest = start{max(latest.Seq, p.Start.Seq), max(latest.Time, p.Start.Time)}
+		}
+	}
+	return latest
+}
+
+func isStart(p predecessor) bool { return p.Start != nil }
 
 // copiedRange describes the messages that a predecessor has copied. Its times are the upstream's, in Unix ns.
 type copiedRange struct {
-	Filters   []string `json:"filters"`
-	Identity  string   `json:"identity"`
-	FirstSeq  uint64   `json:"first_seq"`
-	LastSeq   uint64   `json:"last_seq"`
-	FirstTime int64    `json:"first_time"`
-	LastTime  int64    `json:"last_time"`
+	Filters  []string `json:"filters"`
+	Identity string   `json:"identity"`
+	First    start    `json:"first"`
+	LastSeq  uint64   `json:"last_seq"`
+	LastTime int64    `json:"last_time"`
 }
 
 func (r *copiedRange) contains(identity string, name []byte, at position) bool {
-	if r == nil || identity != r.Identity || at.seq < r.FirstSeq || at.seq > r.LastSeq {
+	if r == nil || identity != r.Identity || at.seq < r.First.Seq || at.seq > r.LastSeq {
 		return false
 	}
-	if at.time < r.FirstTime || at.time > r.LastTime { // before its start, or under a sequence that is used again
+	if at.time < r.First.Time || at.time > r.LastTime { // before its start, or under a sequence that is used again
 		return false
 	}
 	return slices.ContainsFunc(r.Filters, func(filter string) bool { return subject.Matches(filter, name) })
@@ -133,6 +161,9 @@ func (w *worker) releasePredecessors(ctx context.Context, s *session) {
 		}
 	}
 	rest = rest[max(len(rest)-maxPredecessors, 0):]
+	if i := slices.IndexFunc(w.knownPredecessors(), isStart); i >= 0 {
+		rest = append(rest, w.knownPredecessors()[i])
+	}
 	w.predecessors.Store(&rest)
 	// After a failure, the next start repeats the deletions.
 	_ = w.stream.Engine().SetSourceOffsets(ctx, []engine.SourceOffset{predecessorsEntry(w.offsetName, rest)})

@@ -65,14 +65,16 @@ func isContinued(w *worker, successors []successor) bool {
 	return slices.ContainsFunc(successors, func(n successor) bool { return n.continues(w) })
 }
 
-// stopReplaced stops all workers of each upstream that loses one and keeps a source, and returns them by upstream.
-// Those that stay start again, with their new lists.
+// stopReplaced stops all workers of each upstream that keeps a source, and loses or changes one. It returns them by
+// upstream. Those that stay start again, with their new lists.
 func (s *Set) stopReplaced(successors []successor) (groups [][]*worker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range s.workers {
 		sharesUpstream := func(n successor) bool { return sameUpstream(n.upstream, w.upstream) }
-		if w.replaced || isContinued(w, successors) || !slices.ContainsFunc(successors, sharesUpstream) {
+		isUnchanged := func(n successor) bool { return n.continues(w) && startOf(n.upstream) == startOf(w.upstream) }
+		isReplaced := !slices.ContainsFunc(successors, isUnchanged) && slices.ContainsFunc(successors, sharesUpstream)
+		if w.replaced || !isReplaced {
 			continue
 		}
 		group := slices.DeleteFunc(slices.Clone(s.workers), func(other *worker) bool {
@@ -106,7 +108,8 @@ func predecessorsIn(ctx context.Context, group []*worker, successors []successor
 		if err != nil {
 			return nil, err
 		}
-		all = append(append(all, w.knownPredecessors()...), p)
+		all = append(all, slices.DeleteFunc(slices.Clone(w.knownPredecessors()), isStart)...)
+		all = append(all, p)
 	}
 	return all, nil
 }
@@ -117,7 +120,10 @@ func (n successor) inherit(left []predecessor, group []*worker) []predecessor {
 	if i < 0 {
 		return left
 	}
-	list := slices.Clone(group[i].knownPredecessors())
+	list := slices.DeleteFunc(slices.Clone(group[i].knownPredecessors()), isStart)
+	if former := group[i].latestStart(); former != startOf(n.upstream) {
+		list = append(list, predecessor{Start: &former})
+	}
 	for _, p := range left {
 		if p.Consumer != "" {
 			list = append(list, predecessor{Consumer: p.Consumer})
@@ -142,7 +148,7 @@ func (w *worker) copiedRange(ctx context.Context) (*copiedRange, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &copiedRange{Identity: w.progress.upstreamIdentity(), FirstSeq: w.upstream.StartSeq}
+	r := &copiedRange{Identity: w.progress.upstreamIdentity(), First: w.latestStart()}
 	if !w.isMirror && stored.Identity == r.Identity {
 		last = last.advance(position{stored.Seq, stored.Time})
 	}
@@ -151,9 +157,6 @@ func (w *worker) copiedRange(ctx context.Context) (*copiedRange, error) {
 	}
 	r.LastSeq = last.seq
 	r.LastTime = cmp.Or(last.time, w.env.ToWall(w.env.Now()))
-	if start := w.upstream.StartTime; start != nil {
-		r.FirstTime = start.UnixNano()
-	}
 	for _, f := range w.filters {
 		r.Filters = append(r.Filters, f.source)
 	}

@@ -94,6 +94,22 @@ func TestNewSourceCopiesWhatLayBeforeTheStartOfItsPredecessor(t *testing.T) {
 	})
 }
 
+func TestStartOfASourceCountsAfterAnUpdateHasRemovedIt(t *testing.T) {
+	withRig(t, true, func(r *rig) {
+		late := sourcing("U.a")
+		late.Sources[0].StartSeq = 2
+		r.update(late)
+		r.deliver("U.a", "U.a:2")
+		r.update(sourcing("U.a")) // the source goes on from where it is
+		r.restart()
+		r.update(sourcing("U.*"))
+		r.deliver("U.*", "U.a:1", "U.a:2", "U.a:3")
+		r.update(sourcing("U.>"))
+		r.deliver("U.>", "U.a:1", "U.a:4")
+		r.expectStored("2 1 3 4")
+	})
+}
+
 func TestSourceThatStaysMakesItsOwnCopies(t *testing.T) {
 	withRig(t, true, func(r *rig) {
 		r.update(sourcing("U.a", "U.*"))
