@@ -12,6 +12,8 @@ import (
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 const (
@@ -48,6 +50,41 @@ func TestEditsAndRestoresKeepEveryMessage(t *testing.T) {
 	for name, test := range editCases {
 		t.Run(name, func(t *testing.T) { withEditor(t, test) })
 	}
+}
+
+// The account OTHER has a full stream that copies the stream U of APP, through imports.
+func TestSourceInAnotherAccountOutlastsEditsOfBothStreams(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := testcluster.Start(t, testcluster.Options{}).Reserve()
+		s.Settings = testcluster.Settings{Standalone: true, Config: fmt.Sprintf(`
+			jetstream { store_dir: %q }
+			accounts {
+			  APP { jetstream: enabled, users: [{user: app, password: app}]
+			    exports: [{service: "$JS.API.CONSUMER.>"}, {service: "$JS.FC.>"}, {stream: "to.>"}] }
+			  OTHER { jetstream: enabled, users: [{user: other, password: other}]
+			    imports: [
+			      {service: {account: APP, subject: "$JS.API.CONSUMER.>"}, to: "APP.API.CONSUMER.>"}
+			      {service: {account: APP, subject: "$JS.FC.>"}}, {stream: {account: APP, subject: "to.>"}}] }
+			}`, t.TempDir())}
+		s.Start()
+		defer s.Stop()
+		app := &editor{client: connect(t, s, "app"), replicas: 1, prepare: func(string) {}}
+		other := &editor{client: connect(t, s, "other"), replicas: 1, prepare: func(string) {}}
+		external := func(filter string) string {
+			return `,"sources":[{"name":"U","external":{"api":"APP.API","deliver":"to"},` +
+				`"filter_subject":"` + filter + `"}]`
+		}
+		app.add("U", "")
+		other.add("D", external("U.a")+holdsOne)
+		app.send("U.a", 1, 10)
+		other.awaitInfo("D", "a refusal", func(i *api.StreamInfo) bool { return i.Sources[0].Error != nil })
+		app.edit("U", byInterest)
+		app.send("U.a", 11, 20)
+		other.edit("D", external("U.*"))
+		other.expectNumbers("D", 1, 20)
+		app.awaitMessages("U", 0)
+		app.awaitConsumers("U", 1)
+	})
 }
 
 func sourcing(filter string) string {

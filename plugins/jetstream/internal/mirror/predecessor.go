@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -26,6 +27,9 @@ const predecessorsSuffix = " predecessors"
 
 // maxPredecessors is how many a source remembers, apart from those whose consumers are not deleted yet.
 const maxPredecessors = 16
+
+// maxReleaseDelay is the longest pause between attempts to delete their consumers, which a permission may forbid.
+const maxReleaseDelay = 10 * time.Minute
 
 // predecessor is a former mirror or source of the same upstream.
 type predecessor struct {
@@ -153,7 +157,8 @@ func (w *worker) releasePredecessors(ctx context.Context, s *session) {
 	for _, p := range w.knownPredecessors() {
 		isOwned := hasConsumer(p) && !slices.Contains(inUse, p.Consumer) // a source with the same filters continues it
 		if isOwned && !w.deleteAndConfirm(ctx, s, p.Consumer) {
-			w.releaseAt = w.env.Now() + int64(maxRetryDelay)
+			w.releaseDelay = min(max(2*w.releaseDelay, retryStep), maxReleaseDelay)
+			w.releaseAt = w.env.Now() + int64(w.releaseDelay)
 			return
 		}
 		if p.Copied != nil {

@@ -95,8 +95,9 @@ type worker struct {
 	rejectedTo  position      // of the last message that an ingest transform has rejected
 
 	// Owned by the run goroutine.
-	lingering string // the ephemeral consumer of the last session, if that is not deleted yet
-	releaseAt int64  // earliest time of the next attempt to delete the consumers of predecessors
+	lingering    string        // the ephemeral consumer of the last session, if that is not deleted yet
+	releaseAt    int64         // earliest time of the next attempt to delete the consumers of predecessors
+	releaseDelay time.Duration // the last pause between those attempts
 
 	directGets   *directget.Service // for the upstream's name; nil if not serving. Owned by the run goroutine
 	servesDirect atomic.Bool        // directGets is not nil
