@@ -117,7 +117,9 @@ func (s *stream) resign() consumer.Pulls {
 	pulls := s.consumers.Resign()
 	s.declineInbox()
 	s.publisher.window.Wait()
-	s.js.cluster.leavePublishes(s.local.Assignment(), s.publisher.outages.handOver())
+	if s.local != nil { // the frontend that completes a restore has no assignment, and has taken no publishes
+		s.js.cluster.leavePublishes(s.local.Assignment(), s.publisher.outages.handOver())
+	}
 	s.close()
 	return pulls
 }
