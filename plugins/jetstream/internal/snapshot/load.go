@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
@@ -162,6 +163,11 @@ func (l *loader) handle(item *archive.Item) error {
 func (l *loader) create(firstSeq uint64, created time.Time) (err error) {
 	s := intake.Load.Settings(l.target.Settings)
 	s.FirstSequence, s.Created = max(firstSeq, 1), created
+	// An archive may have both the old and the new value of a key, and needs no room for both; see replaced.go. The
+	// older format has no state, and contains removed messages, which must replace none.
+	if l.state.LastSeq > 0 && !l.target.Config.Sealed {
+		s.MaxPerSubject = l.target.Settings.MaxPerSubject
+	}
 	l.Stream, err = l.target.Engine.Create(l.ctx, l.target.Name, s, nil, l)
 	return err
 }
@@ -210,11 +216,24 @@ func (l *loader) addMessage(item *archive.Item) error {
 	if ttl := header.Get(m.Header, wire.HeaderTTL); len(ttl) > 0 && config.AllowMsgTTL && !config.Sealed {
 		m.TTL, _ = wire.ParseTTL(ttl) // an invalid TTL had no effect in the original stream either
 	}
+	if l.state.LastSeq > 0 && item.Seq > l.state.LastSeq && config.AllowRollup {
+		m.Rollup = rollupOf(m.Header) // the archive may have messages that this one has removed during the backup
+	}
 	l.lastSeq = max(l.lastSeq, item.Seq)
 	if l.batchBytes += size; len(l.batch.Messages) >= pageMessages || l.batchBytes >= pageBytes {
 		return l.submit()
 	}
 	return nil
+}
+
+func rollupOf(block []byte) engine.Rollup {
+	switch strings.ToLower(string(header.Get(block, wire.HeaderRollup))) {
+	case wire.RollupSubject:
+		return engine.RollupOfSubject
+	case wire.RollupAll:
+		return engine.RollupOfAll
+	}
+	return engine.RollupNone
 }
 
 // submit hands the batch to the engine. It returns the rejection of an earlier message, if there was one.
@@ -249,7 +268,11 @@ func (l *loader) commit() error {
 func (l *loader) restoreGaps() error {
 	if l.Stream.State().Last < l.lastSeq { // the last message is gone: store a placeholder and remove it
 		l.batch, l.progress = intake.NewBatch(), nil
-		m := l.batch.Add([]byte(l.target.Config.Name), nil, nil, nil)
+		unused := []byte(l.target.Config.Name)
+		for l.Stream.LastOf(unused) != 0 { // the placeholder must not replace a message
+			unused = append(unused, '_')
+		}
+		m := l.batch.Add(unused, nil, nil, nil)
 		if m.Seq = l.lastSeq; !l.lastTime.IsZero() {
 			m.Time = l.lastTime.UnixNano()
 		}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/engine"
@@ -23,7 +24,10 @@ type bucket struct {
 	intake.Offline
 	t      *testing.T
 	stream *engine.Stream
+	engine *engine.Engine
 	config api.StreamConfig
+
+	archive []byte // of the last backup
 }
 
 func (*bucket) Admit(_, _ int64) error { return nil }
@@ -34,6 +38,7 @@ func newBucket(t *testing.T, history int64) *bucket {
 	e, err := engine.Open(t.Context(), engine.Options{Stores: stores})
 	b.check(err)
 	t.Cleanup(func() { b.check(errors.Join(e.Close(context.Background()), stores.Close())) })
+	b.engine = e
 	settings := engine.Settings{Store: "main", MaxPerSubject: history}
 	b.stream, err = e.Create(t.Context(), engine.Name{Kind: "js", Account: "A", Stream: "B"}, settings, nil, b)
 	b.check(err)
@@ -73,6 +78,7 @@ func (b *bucket) backUp(hasUpstreams bool, meanwhile func()) error {
 	if err := s.Write(b.t.Context(), &content, func(int) { meanwhile() }); err != nil {
 		return err
 	}
+	b.archive = bytes.Clone(content.Bytes())
 	for item, err := range archive.Read(&content) {
 		b.check(err)
 		if item.Kind == archive.Message && item.Seq >= lacking[item.Name] {
@@ -83,6 +89,67 @@ func (b *bucket) backUp(hasUpstreams bool, meanwhile func()) error {
 		b.t.Fatalf("%d keys are missing or outdated", len(lacking))
 	}
 	return nil
+}
+
+// load reads the last backup into a new stream, which may hold no more than some bytes at any time.
+func (b *bucket) load(room int64) (loaded *engine.Stream) {
+	b.t.Helper()
+	target := Target{
+		Engine: b.engine, Name: engine.Name{Kind: "js", Account: "A", Stream: "R"}, Settings: b.stream.Settings(),
+		Config: &b.config, MaxPayload: 1 << 20,
+		Admit: func(size, held int64) error {
+			if held+size > room {
+				return api.ErrInsufficientResources
+			}
+			return nil
+		},
+	}
+	b.check(Load(b.t.Context(), target, bytes.NewReader(b.archive), nil, func(l *Loaded) error {
+		loaded = l.Stream
+		return nil
+	}))
+	return loaded
+}
+
+func TestBackupOfABucketInUseFitsWhereTheBucketDid(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t, 1)
+	b.put(2*pageMessages, numbered("k."))
+	b.check(b.backUp(false, sync.OnceFunc(func() { b.put(2*pageMessages, numbered("k.")) })))
+	if state := b.load(int64(b.stream.State().Bytes) + 100).State(); state.Messages != 2*pageMessages {
+		t.Errorf("the restored bucket has %+v", state)
+	}
+}
+
+func TestKeyThatIsPurgedDuringABackupIsRestoredWithoutItsValues(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t, 5)
+	b.config.AllowRollup = true
+	b.put(2*pageMessages, numbered("k."))
+	b.check(b.backUp(false, sync.OnceFunc(func() {
+		batch := new(engine.Batch)
+		for _, key := range []string{"k.1", "k.500"} { // the archive has the first, and has not reached the second
+			m := batch.Add([]byte(key), []byte("NATS/1.0\r\nNats-Rollup: sub\r\n\r\n"), nil, nil)
+			m.Rollup = engine.RollupOfSubject
+		}
+		b.stream.Append(batch)
+		b.check(b.stream.Barrier(t.Context()))
+	})))
+	if state := b.load(1 << 30).State(); state.Messages != 2*pageMessages || state.First != 2 {
+		t.Errorf("the restored bucket has %+v", state)
+	}
+}
+
+func TestPlaceholderOfARemovedLastMessageReplacesNoKey(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t, 1)
+	b.config.Name = "k.1"
+	b.put(2, numbered("k."))
+	b.check(b.stream.Remove(t.Context(), 2, false))
+	b.check(b.backUp(false, func() {}))
+	if state := b.load(1 << 30).State(); state.Messages != 1 || state.Last != 2 {
+		t.Errorf("the restored bucket has %+v", state)
+	}
 }
 
 // numbered returns new keys with a prefix.
