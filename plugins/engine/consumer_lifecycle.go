@@ -308,7 +308,7 @@ func (c *Consumer) UpdateIfChanged(ctx context.Context, settings ConsumerSetting
 // refilterLocked applies new filters to the messages that the consumer has not passed. On an interest stream the
 // consumer gives up the unacknowledged messages that no longer match, unless the frontend is copying them. On a work
 // queue it keeps them: a worker has them, and its acknowledgement must remove them. Held messages that no client has
-// had are given up in any case.
+// had are given up with any retention, again unless the frontend is copying them.
 func (c *Consumer) refilterLocked() {
 	s, acks := c.stream, c.acks
 	c.filter.Release()

@@ -34,7 +34,7 @@ type ConsumerSettings struct {
 	Selective bool `json:",omitempty"`
 	// KeptUntil is stored for the frontend, which does not delete the consumer as inactive before. Internal use.
 	KeptUntil time.Time `json:",omitzero"`
-	// FormerFilters is stored for a frontend that forwards the pending messages, and needs the filters that have
+	// FormerFilters is stored for a frontend that forwards its unacknowledged messages, and needs the filters that have
 	// selected them. While there are any, an interest stream keeps those messages. Internal use.
 	FormerFilters []string `json:",omitempty"`
 }

@@ -32,10 +32,11 @@ func (c *Consumer) heldPatternsLocked() []string {
 	return c.settings.patterns()
 }
 
-// isBeingCopiedLocked reports whether the frontend is storing an unacknowledged message in another stream, as a dead
-// letter or a forward. No client has such a message, so the consumer holds it even if its filters no longer match.
+// isBeingCopiedLocked reports whether the frontend has taken an unacknowledged message for another stream, as a dead
+// letter or a forward. No client has such a message, so the consumer holds it even if its filters no longer match. That
+// includes a forward that waits for an earlier one with the same key, or that the frontend has given up.
 func (c *Consumer) isBeingCopiedLocked(d ackstate.Delivery) bool {
-	return d.DeadLetterPending() || d.Pending() && len(c.settings.FormerFilters) > 0
+	return d.DeadLetterPending() || len(c.settings.FormerFilters) > 0
 }
 
 // heldByRefilteredLocked reports whether a consumer of an interest stream holds a message under its former filters.

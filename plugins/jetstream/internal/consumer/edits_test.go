@@ -62,18 +62,41 @@ func TestPendingForwardsKeepTheMappingOfTheirFilter(t *testing.T) {
 	})
 }
 
-func TestPendingForwardsThatNothingMapsFreeTheirSlotsAndStayInTheQueue(t *testing.T) {
-	onStreamWith(t, setup{stream: api.StreamConfig{Retention: api.WorkQueueRetention}}, func(s *stream) {
-		s.create(forwardingFrom("s.a.>", "to.>"))
-		s.add("s.a.x 1", "s.a.y 2", "s.b.z 3")
-		target := s.listen("to.*")
-		s.create(forwardingFrom("s.b.*", "to.*"))
-		elapse(3 * time.Second)
-		s.answer(isStored, target.expect("3")...)
-		s.equal("pending", s.info().NumAckPending, 0)
-		s.expectMessages(2)
-		s.contains(s.log.take(), "stays in its stream", "removed the filter")
+func TestHeldForwardsOutlastANewFilter(t *testing.T) {
+	onStreamWith(t, interest, func(s *stream) {
+		s.create(forwardingFrom("s.a.>", "to.>", metakey.OrderBy, "subject"))
+		s.add("s.a.x 1", "s.a.x 2", "s.a.x 3")
+		s.create(forwardingFrom("s.b.>", "to.>", metakey.OrderBy, "subject"))
+		target := s.listen("to.x")
+		s.restart()
+		for _, body := range numbers(1, 3) {
+			s.answer(isStored, target.expect(body)...)
+		}
+		s.expectMessages(0)
 	})
+}
+
+func TestPendingForwardsThatNothingMapsFreeTheirSlotsAndStayInTheStream(t *testing.T) {
+	t.Parallel()
+	retentions := map[string]api.Retention{"interest": api.InterestRetention, "work queue": api.WorkQueueRetention}
+	for name, retention := range retentions {
+		t.Run(name, func(t *testing.T) {
+			onStreamWith(t, setup{stream: api.StreamConfig{Retention: retention}}, func(s *stream) {
+				s.create(forwardingFrom("s.a.>", "to.>"))
+				s.add("s.a.x 1", "s.a.y 2")
+				target := s.listen("to.*")
+				s.create(forwardingFrom("s.b.*", "to.*"))
+				s.add("s.b.z 3")
+				elapse(3 * time.Second)
+				s.answer(isStored, target.expect("3")...)
+				s.equal("pending", s.info().NumAckPending, 0)
+				s.contains(s.log.take(), "stays in its stream", "removed the filter")
+				s.create(forwardingFrom("s.b.*", "elsewhere.*"))
+				s.restart()
+				s.expectMessages(2)
+			})
+		})
+	}
 }
 
 // terminate leaves the consumer C with the dead letters 1 and 2, for which there is no stream.

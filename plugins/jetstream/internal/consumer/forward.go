@@ -96,10 +96,14 @@ func (c *Consumer) configureForward(config *api.ConsumerConfig) {
 // maxFormerFilters is how many filters a forward remembers from before its last change of them.
 const maxFormerFilters = 64
 
-// formerFilters returns the filters that an update to next leaves behind, for the messages that are pending. It runs
-// on the consumer's goroutine, so no more messages become pending meanwhile.
+// formerFilters returns the filters that an update to next leaves behind, for the messages that are pending, held
+// or given up. It runs on the consumer's goroutine, so the consumer takes no more messages meanwhile.
 func (c *Consumer) formerFilters(next *api.ConsumerConfig) []string {
-	if !forwards(next) || c.engine.State().Pending == 0 {
+	if !forwards(next) {
+		return nil
+	}
+	unacked := c.engine.Unacked(0, 1, func(engine.DeliveryStatus) bool { return true })
+	if len(unacked) == 0 && c.engine.State().Held == 0 {
 		return nil
 	}
 	earlier := c.engine.Settings().FormerFilters
