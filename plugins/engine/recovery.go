@@ -195,15 +195,15 @@ func (r *recovery) probe() {
 	}
 }
 
-// TestWrite makes a write that changes nothing, and returns its result. Internal use: only a frontend that looks for
-// the cause of failed writes needs it.
+// TestWrite stores a record that changes nothing, and returns the result. Internal use: only a frontend that waits for
+// its store needs it.
 func TestWrite(ctx context.Context, s *Stream) error {
 	s.mu.Lock()
 	if err := s.stopped; err != nil {
 		s.mu.Unlock()
 		return err
 	}
-	s.writer.batchLocked().addOps(s.noOp())
+	s.writer.batchLocked().addEmptyRecord()
 	return s.writer.flushAndUnlock(ctx)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/commit"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
@@ -96,6 +97,11 @@ func emptied[T any](s []T) []T {
 func (wb *writeBatch) onComplete(callback func(error)) { wb.callbacks = append(wb.callbacks, callback) }
 
 func (wb *writeBatch) addOps(ops ...storage.Op) { wb.extraOps = append(wb.extraOps, ops...) }
+
+// addEmptyRecord makes the batch append a record that changes nothing, since no consumer has ID 0.
+func (wb *writeBatch) addEmptyRecord() {
+	wb.consumerRecord = ackstate.AppendSection(wb.consumerRecord, 0, nil)
+}
 
 func (wb *writeBatch) appendMessage(r storage.Record) {
 	wb.records = append(wb.records, r)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
 	"github.com/trellismq/trellis/plugins/engine/internal/commit"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
@@ -299,8 +298,8 @@ func (w *writer) flushSoonLocked() {
 // confirmLocked calls done when all changes so far are durable.
 func (w *writer) confirmLocked(done func(error)) {
 	wb := w.batchLocked()
-	if w.unsynced { // only a non-empty batch makes the earlier ones durable, and no consumer has ID 0
-		wb.consumerRecord = ackstate.AppendSection(wb.consumerRecord, 0, nil)
+	if w.unsynced { // only a non-empty batch makes the earlier ones durable
+		wb.addEmptyRecord()
 	}
 	wb.confirmed = true
 	wb.onComplete(done)

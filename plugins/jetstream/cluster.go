@@ -191,6 +191,7 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
 		stream.Servers = a.Holders()
 		mentions := func(key string) bool { return bytes.Contains(a.Config, []byte(key)) } // cheaper than decoding
+		stream.NoAck = mentions(`"no_ack":true`)
 		stream.Dormant = mentions(metakey.Origin) || mentions(metakey.Awaits)
 	}
 	contract.Of(c.js.Broker).Streams().Set(stream)

@@ -16,6 +16,7 @@ const (
 	methodMirrorCurrent = "js.mirror_current"
 	methodMirrorStopped = "js.mirror_stopped"
 	methodStreamStopped = "js.stream_stopped"
+	methodStreamResumed = "js.stream_resumed"
 )
 
 // calls are the calls between the JetStream servers.
@@ -28,7 +29,6 @@ type calls struct {
 	shutdownNeeds *transport.Method[*struct{}, int32]
 	holdAtSpoke   *transport.Method[*hold.Request, struct{}]
 	holdAtHubs    *transport.Method[*hold.Request, struct{}]
-	streamResumed *transport.Method[*meta.ID, struct{}]
 	takeUnstored  *transport.Method[*string, unstoredPage]
 }
 
@@ -40,7 +40,6 @@ func (c *cluster) newCalls() calls {
 		shutdownNeeds: newCall(c, "js.shutdown_needs", c.reportNeeds),
 		holdAtSpoke:   newCall(c, "js.hold_at_spoke", c.holdAtSpoke),
 		holdAtHubs:    newCall(c, "js.hold_at_hubs", c.holdAtHubs),
-		streamResumed: newCall(c, "js.stream_resumed", c.receiveStreamResumed),
 		takeUnstored:  newCall(c, "js.take_unstored", c.giveUnstored),
 	}
 }
@@ -74,9 +73,9 @@ func (c *cluster) serveCalls() {
 	c.calls.shutdownNeeds.Serve()
 	c.calls.holdAtSpoke.Serve()
 	c.calls.holdAtHubs.Serve()
-	c.calls.streamResumed.Serve()
 	c.calls.takeUnstored.Serve()
 	c.Transport.OnNotify(methodStreamStopped, c.receiveStreamStopped)
+	c.Transport.OnNotify(methodStreamResumed, c.receiveStreamResumed)
 	c.Transport.OnNotify(methodPulls, c.receivePulls)
 	c.Transport.OnNotify(methodStepDown, c.receiveStepDown)
 	c.Transport.OnNotify(methodMirrorCurrent, c.mirrorReceiver(true))
@@ -92,9 +91,9 @@ func (c *cluster) stopCalls() {
 	c.calls.shutdownNeeds.Stop()
 	c.calls.holdAtSpoke.Stop()
 	c.calls.holdAtHubs.Stop()
-	c.calls.streamResumed.Stop()
 	c.calls.takeUnstored.Stop()
 	c.Transport.OnNotify(methodStreamStopped, nil)
+	c.Transport.OnNotify(methodStreamResumed, nil)
 	c.Transport.OnNotify(methodPulls, nil)
 	c.Transport.OnNotify(methodStepDown, nil)
 	c.Transport.OnNotify(methodMirrorCurrent, nil)

@@ -3,7 +3,6 @@ package jetstream
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -22,9 +21,9 @@ const (
 	// unstoredPageBytes is the size of the publishes at which a response is full.
 	unstoredPageBytes = 1 << 20
 	// resignationWait is how long a former owner delays its response while it still serves streams of the store.
-	resignationWait = time.Second
+	resignationWait = 2 * time.Second
 	// unstoredTimeout bounds one call for publishes, which includes resignationWait.
-	unstoredTimeout = 2 * time.Second
+	unstoredTimeout = 3 * time.Second
 )
 
 // leftPublishes has the publishes that wait for the next frontend of their stream. It is safe for concurrent use.
@@ -36,10 +35,15 @@ type leftPublishes struct {
 type leftList struct {
 	unstored.List
 	assignment *meta.Assignment // when the list was made
+	since      time.Time
 }
 
-// unstoredPage is the response to a call for the publishes of a store. The last one is empty.
-type unstoredPage map[meta.ID][]unstored.Publish
+// unstoredPage is the response to a call for the publishes of a store.
+type unstoredPage struct {
+	ByStream map[meta.ID][]unstored.Publish `json:"streams,omitempty"`
+	// IsResigning says that the server is still closing streams of the store, which may leave further publishes.
+	IsResigning bool `json:"resigning,omitempty"`
+}
 
 // leavePublishes keeps publishes for the next frontend of a stream.
 func (c *cluster) leavePublishes(a *meta.Assignment, publishes []unstored.Publish) {
@@ -55,7 +59,7 @@ func (c *cluster) leavePublishes(a *meta.Assignment, publishes []unstored.Publis
 	defer c.left.mu.Unlock()
 	list := c.left.byStream[a.ID]
 	if list == nil {
-		list = &leftList{assignment: a}
+		list = &leftList{assignment: a, since: c.js.Clock.Now()}
 		c.left.byStream[a.ID] = list
 		go c.dropIfPassedOver(list)
 	}
@@ -84,6 +88,18 @@ func (c *cluster) isLeft(list *leftList) bool {
 	c.left.mu.Lock()
 	defer c.left.mu.Unlock()
 	return c.left.byStream[list.assignment.ID] == list
+}
+
+// hasLeftWithin reports whether publishes wait for their next frontend for less than age.
+func (c *cluster) hasLeftWithin(age time.Duration) bool {
+	c.left.mu.Lock()
+	defer c.left.mu.Unlock()
+	for _, list := range c.left.byStream {
+		if c.js.Clock.Now().Sub(list.since) < age {
+			return true
+		}
+	}
+	return false
 }
 
 // dropIfPassedOver drops publishes whose stream is deleted, or is served without them. Its server has then not reached
@@ -137,10 +153,10 @@ func (c *cluster) fetchUnstoredFrom(ctx context.Context, server, store string) {
 		if err != nil { // that server counts what it still has as dropped
 			c.js.Log.Debug("Failed to ask a server for unstored messages", "server", server, "error", err)
 		}
-		if len(page) == 0 {
+		if len(page.ByStream) == 0 && !page.IsResigning {
 			return
 		}
-		for id, publishes := range page {
+		for id, publishes := range page.ByStream {
 			if a := c.Meta.Get(id); a != nil {
 				c.leavePublishes(a, publishes)
 			}
@@ -150,23 +166,26 @@ func (c *cluster) fetchUnstoredFrom(ctx context.Context, server, store string) {
 
 // giveUnstored handles the call of fetchUnstoredFrom.
 func (c *cluster) giveUnstored(ctx context.Context, store *string) unstoredPage {
-	servesStore := func(l *localCopy) bool { return l.served.Load() != nil && l.Assignment().SharedStore == *store }
 	waiting, cancel := context.WithTimeout(ctx, resignationWait)
 	defer cancel()
-	for slices.ContainsFunc(c.localCopies(""), servesStore) && wait.SleepOn(waiting, c.js.Clock, 10*drainPoll) {
+	before := len(c.servedIn(*store))
+	served := before
+	for served > 0 && wait.SleepOn(waiting, c.js.Clock, 10*drainPoll) {
+		served = len(c.servedIn(*store))
 	}
 	if ctx.Err() != nil { // the caller would not get the response
-		return nil
+		return unstoredPage{}
 	}
 	c.left.mu.Lock()
 	defer c.left.mu.Unlock()
-	page, room := make(unstoredPage), int64(unstoredPageBytes)
+	page := unstoredPage{ByStream: make(map[meta.ID][]unstored.Publish), IsResigning: served > 0 && served < before}
+	room := int64(unstoredPageBytes)
 	for id, list := range c.left.byStream {
 		if list.assignment.SharedStore != *store || room <= 0 {
 			continue
 		}
 		publishes, size := list.Take(room)
-		page[id] = publishes
+		page.ByStream[id] = publishes
 		room -= size
 		if list.Len() == 0 {
 			delete(c.left.byStream, id)

@@ -32,7 +32,8 @@ type sharedClaims struct {
 
 // storeRefusal is a reason not to serve a store that no finding about a stream explains.
 type storeRefusal struct {
-	storeFailure
+	at        time.Time
+	reason    string
 	kind      refusalKind
 	confirmed uint64 // that of the store's ownership at the time
 }
@@ -101,11 +102,11 @@ func (c *sharedClaims) noteOwner(grant meta.Ownership, err error) {
 	if c.lost[grant.Store] || errors.Is(err, claim.ErrTemporary) {
 		kind = refusedForNow
 	}
-	c.refusals.Store(grant.Store, storeRefusal{storeFailure{time.Now(), err.Error()}, kind, grant.Confirmed})
+	c.refusals.Store(grant.Store, storeRefusal{time.Now(), err.Error(), kind, grant.Confirmed})
 }
 
 func (c *sharedClaims) noteObstacle(store string, err error) {
-	c.refusals.Store(store, storeRefusal{storeFailure{time.Now(), err.Error()}, refusedForTransforms, 0})
+	c.refusals.Store(store, storeRefusal{time.Now(), err.Error(), refusedForTransforms, 0})
 }
 
 // findings reports the stores that are refused.

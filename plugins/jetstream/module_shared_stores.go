@@ -17,22 +17,23 @@ import (
 	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
-// A server is in one of these states for each shared store. They decide only who reaches the database: plain publishes
-// wait in every state, and follow the store to its next owner (outage.go).
+// A server is in one of these states for each shared store. They decide only who reaches the database. The plain
+// publishes that wait meanwhile follow the store to its next owner (outage.go).
 //
-//	state     entered                                          left for
-//	standby   at the start, and when the store is closed       opening, when the meta group grants the store
-//	opening   see acquire                                      serving; resting, if that fails
-//	serving   the streams are loaded, or the store answers     doubting, after cutoff.SuspectAfter of silence;
-//	          again                                            resting, after maxRejected; standby, when the grant
-//	                                                           ends, or another server has fenced the store
-//	doubting  the database does not answer, or refuses         serving, at its first answer; resting, when package
-//	          connections; the other servers probe it          cutoff finds that they reach it, or after maxOffline
-//	resting   this server cannot use the store, and has        standby, after unusableFor
-//	          closed it; the meta group grants it to another
+//	state     entered                                      left for
+//	standby   at the start, and when the store is closed   opening, when the meta group grants the store
+//	opening   see acquire                                  serving; resting, if that fails
+//	serving   the streams are loaded, or the store         doubting, after cutoff.SuspectAfter of silence; resting,
+//	          answers again                                after maxRejected; standby, when the grant ends, or another
+//	                                                       server has fenced the store
+//	doubting  the database does not answer, or refuses     serving, at its first answer; resting, when package cutoff
+//	          connections; the other servers probe it      finds that they reach it, or for a reload that edits it
+//	resting   this server cannot use the store, and has    standby, after unusableFor or retryOpenAfter
+//	          closed it; the meta group grants it to
+//	          another
 //
-// So an outage for all servers causes no handover. The store layer reopens the store meanwhile, and the driver replaces
-// its dead connections. The timers are those of package cutoff, and these:
+// So an outage for all servers causes no handover, however long it lasts. The store layer reopens the store meanwhile,
+// and the driver replaces its dead connections. The timers are those of package cutoff, and these:
 const (
 	// sharedStoreInterval is how often a server checks the shared stores, besides whenever the meta group changes.
 	sharedStoreInterval = 500 * time.Millisecond
@@ -41,10 +42,11 @@ const (
 	// maxRejected is how long a database may answer the owner, and yet not let it write. No probe shows whether another
 	// server could write, so that has to try.
 	maxRejected = 5 * time.Second
-	// maxOffline closes a store that no server reaches, so that a reload can point it to a restored database.
-	maxOffline = 30 * time.Second
 	// unusableFor is how long a server leaves a store to the others after failing to use it.
 	unusableFor = 5 * time.Second
+	// retryOpenAfter takes its place if the store could not be opened, and no other server offers to try. A former
+	// owner that is stopping waits only briefly for its publishes to be fetched.
+	retryOpenAfter = time.Second
 	// acquireTimeout bounds the opening of a store, and each request to the meta leader.
 	acquireTimeout = 20 * time.Second
 	// abandonTimeout bounds the closing of a store that does not answer.
@@ -69,8 +71,14 @@ type sharedStores struct {
 
 type storeFailure struct {
 	at     time.Time
-	reason string
+	cause  error
+	logged time.Time
 }
+
+// openError is the failure to open a store that no other server is known to have.
+type openError struct{ error }
+
+func (e openError) Unwrap() error { return e.error }
 
 func sharedStoresComponent(service *moduleService) module.Component {
 	s := &sharedStores{moduleService: service}
@@ -172,10 +180,26 @@ func (s *sharedStores) noteLeader() {
 	}
 }
 
+// isResting reports whether this server leaves a store to the others, because it has failed to use it.
+func (s *sharedStores) isResting(name string) bool {
+	failure := s.unusable[name]
+	rested := time.Since(failure.at)
+	switch {
+	case rested >= unusableFor:
+		return false
+	case rested < retryOpenAfter || !errors.As(failure.cause, new(openError)):
+		return true
+	}
+	return slices.ContainsFunc(s.meta.Servers(), func(other meta.Server) bool {
+		isAvailable := other.Name != s.meta.Name() && other.Online && !other.LameDuck
+		return isAvailable && slices.Contains(other.SharedStores, name)
+	})
+}
+
 // offer tells the meta group which stores this server can use, and returns them.
 func (s *sharedStores) offer() []string {
 	usable := slices.DeleteFunc(s.Stores().Shared(), func(name string) bool {
-		return time.Since(s.unusable[name].at) < unusableFor || s.claims.isForeign(name) || s.reach.isWaiting(name)
+		return s.isResting(name) || s.claims.isForeign(name) || s.reach.isWaiting(name)
 	})
 	if !slices.Equal(usable, s.offered) {
 		s.offered = usable
@@ -202,7 +226,7 @@ func (s *sharedStores) reconcile(ctx context.Context, usable []string) {
 	}
 	for _, name := range usable {
 		_, open := s.owned[name]
-		if open || granted(name).Owner == "" || !s.meta.Current() || time.Since(s.unusable[name].at) < unusableFor {
+		if open || granted(name).Owner == "" || !s.meta.Current() || s.isResting(name) {
 			continue
 		}
 		switch err := s.acquire(ctx, name); {
@@ -233,8 +257,8 @@ func (s *sharedStores) lost(name string) bool {
 	if hasFailed {
 		cause = status.Cause
 	}
-	staysOffline := hasFailed && (held.RejectedFor() > maxRejected || s.Clock.Now().Sub(status.Since) > maxOffline)
-	if !staysOffline && !s.reach.isCutOff(held) {
+	mustClose := hasFailed && (held.RejectedFor() > maxRejected || held.AwaitsEdit())
+	if !mustClose && !s.reach.isCutOff(held) {
 		return false
 	}
 	s.fail(name, cause)
@@ -242,11 +266,15 @@ func (s *sharedStores) lost(name string) bool {
 }
 
 func (s *sharedStores) fail(name string, err error) {
-	if s.unusable[name].reason != err.Error() {
+	last := s.unusable[name]
+	failure := storeFailure{at: time.Now(), cause: err, logged: last.logged}
+	isNews := last.cause == nil || last.cause.Error() != err.Error() && time.Since(last.logged) >= unusableFor
+	if isNews {
 		s.Logger.Errorf("Cannot use the shared store %q, and leaving it to other servers: %v", name, err)
+		failure.logged = failure.at
 	}
 	s.outages.note(s.meta, name, err)
-	s.unusable[name] = storeFailure{time.Now(), err.Error()}
+	s.unusable[name] = failure
 	s.offer() // the next owner need not wait until the store is closed here
 }
 
@@ -264,9 +292,10 @@ func (s *sharedStores) acquire(ctx context.Context, name string) error {
 	dataID, err := s.Stores().Acquire(claim.With(opening, s.claims.claimFor(s.meta, grant)), name)
 	if errors.Is(err, claim.ErrOwned) {
 		s.claims.noteOwner(grant, err)
+		return err
 	}
 	if err != nil {
-		return err
+		return openError{err}
 	}
 	s.owned[name] = grant.Revision
 	s.epochs[name] = s.Stores().Store(name).Status().Epoch
@@ -328,7 +357,11 @@ func (s *sharedStores) detach(ctx context.Context, name string) {
 		s.Stores().Release(brief, name)
 		cancel()
 	}
-	s.running.Load().DetachStore(ctx, name)
+	js := s.running.Load()
+	if hasFailed {
+		defer js.cluster.queuePublishesFor(ctx, name)()
+	}
+	js.DetachStore(ctx, name)
 }
 
 func (s *sharedStores) closeStore(ctx context.Context, name string) {

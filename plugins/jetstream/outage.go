@@ -139,7 +139,7 @@ func (k *outageKeeper) beginLocked() {
 	ctx, cancel := context.WithCancel(s.js.ctx)
 	o := &storeOutage{began: s.Clock.Now(), resumed: make(chan uint64, 1), cancel: cancel, done: make(chan struct{})}
 	k.current = o
-	go k.run(ctx, o)
+	go (&replayer{outageKeeper: k, outage: o}).run(ctx)
 }
 
 // addLocked charges a publish to the stream's leader queue. A stream without subjects has none.
@@ -210,7 +210,7 @@ func (k *outageKeeper) listLocked(subjects []string) {
 	s := k.stream
 	s.core().Streams().Set(leaderqueue.Stream{
 		ID: s.queueID(), Account: s.Account, Name: s.Name, Subjects: subjects,
-		Alone: true, MaxQueued: s.js.maxBuffered(), HasLeader: k.isReady,
+		Alone: true, NoAck: s.Config().NoAck, MaxQueued: s.js.maxBuffered(), HasLeader: k.isReady,
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -19,39 +20,90 @@ const (
 	stopRenewal = 500 * time.Millisecond
 	// stopLifetime is how long another server goes by that notice. The stream's server may have crashed since.
 	stopLifetime = 2 * time.Second
-	// resumedTimeout bounds the wait for a server to learn of the end.
-	resumedTimeout = time.Second
+	// noticeTimeout bounds the wait for a server to have its notices.
+	noticeTimeout = time.Second
 )
 
-func (s *stream) announceStopped() {
-	s.core().Streams().SetStopped(s.Account, s.queueID(), true)
+// announce tells all servers whether the stream's store has failed.
+func (s *stream) announce(isStopped bool) {
+	s.core().Streams().SetStopped(s.Account, s.queueID(), isStopped)
 	c := s.js.cluster
 	if c == nil {
 		return
 	}
+	method := methodStreamResumed
+	if isStopped {
+		method = methodStreamStopped
+	}
 	for _, server := range c.Transport.Peers() {
-		c.Transport.Notify(server, methodStreamStopped, wire.MustMarshal(s.local.ID()))
+		c.Transport.Notify(server, method, wire.MustMarshal(s.local.ID()))
+	}
+}
+
+// keepAnnouncingStop repeats the notice that the store has failed, until end is called.
+func (s *stream) keepAnnouncingStop() (end func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var renewals sync.WaitGroup
+	s.announce(true)
+	renewals.Go(func() {
+		for wait.SleepOn(ctx, s.Clock, stopRenewal) {
+			s.announce(true)
+		}
+	})
+	return func() {
+		cancel()
+		renewals.Wait()
 	}
 }
 
 // announceResumed returns when the requests have arrived that other servers have sent past their queues.
 func (s *stream) announceResumed(ctx context.Context) {
-	s.core().Streams().SetStopped(s.Account, s.queueID(), false)
-	c := s.js.cluster
-	if c == nil {
-		return
+	s.announce(false)
+	if c := s.js.cluster; c != nil {
+		c.awaitNotices(ctx)
 	}
+}
+
+// queuePublishesFor has all servers queue the plain publishes for the streams of a shared store that has failed, and
+// waits briefly for those that are under way. They would find no stream once the store is detached.
+func (c *cluster) queuePublishesFor(ctx context.Context, store string) (end func()) {
+	streams := c.servedIn(store)
+	for _, s := range streams {
+		s.announce(true)
+	}
+	ctx, cancel := context.WithTimeout(ctx, noticeTimeout) // the next owner is waiting
+	defer cancel()
+	c.awaitNotices(ctx)
+	return func() {
+		for _, s := range streams {
+			s.announce(false)
+		}
+	}
+}
+
+// servedIn returns the streams of a shared store that this server serves.
+func (c *cluster) servedIn(store string) (streams []*stream) {
+	for _, l := range c.localCopies("") {
+		if s := l.served.Load(); s != nil && l.Assignment().SharedStore == store {
+			streams = append(streams, s)
+		}
+	}
+	return streams
+}
+
+// awaitNotices waits until the other servers have the notices so far, and until what they had sent before has arrived.
+func (c *cluster) awaitNotices(ctx context.Context) {
 	peers := c.Transport.Peers()
-	calling, cancel := c.withTimeoutFor(ctx, peers, resumedTimeout)
+	calling, cancel := c.withTimeoutFor(ctx, peers, noticeTimeout)
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, server := range peers {
 		calls.Go(func() {
-			_, _ = c.calls.streamResumed.Call(calling, server, new(s.local.ID())) // otherwise the notice expires there
+			_, _ = c.calls.clock.Call(calling, server, new(struct{})) // any call follows the notifications
 		})
 	}
 	calls.Wait()
-	s.core().Peers().Flush(ctx)
+	contract.Of(c.js.Broker).Peers().Flush(ctx)
 }
 
 // stoppedStreams has the streams on other servers whose store has failed. It is safe for concurrent use.
@@ -84,12 +136,15 @@ func (c *cluster) receiveStreamStopped(_ string, body []byte) {
 	contract.Of(c.js.Broker).Streams().SetStopped(a.Account, id.String(), true)
 }
 
-// receiveStreamResumed handles the call of announceResumed.
-func (c *cluster) receiveStreamResumed(_ context.Context, id *meta.ID) (none struct{}) {
+// receiveStreamResumed handles methodStreamResumed.
+func (c *cluster) receiveStreamResumed(_ string, body []byte) {
+	var id meta.ID
+	if json.Unmarshal(body, &id) != nil {
+		return
+	}
 	c.stopped.mu.Lock()
 	defer c.stopped.mu.Unlock()
-	c.endStopNoticeLocked(*id)
-	return none
+	c.endStopNoticeLocked(id)
 }
 
 func (c *cluster) expireStopNotices() {

@@ -14,38 +14,38 @@ import (
 )
 
 const (
-	// maxFailedReplays is how often a replay may fail on a store that has just passed a test. The publishes in its last
-	// write are then taken for the cause, and dropped, or they would stop the stream for good.
-	maxFailedReplays = 3
-	// The first and the longest delay after a failed replay.
-	firstReplayDelay, maxReplayDelay = 100 * time.Millisecond, time.Second
+	// maxLoneFailures is how often the write of a single publish may fail, each time just after the store has passed a
+	// test. That publish is then the cause. It is dropped, or it would stop the stream for good.
+	maxLoneFailures = 2
+	// The first and the longest delay after a failed test of the store.
+	firstTestDelay, maxTestDelay = 100 * time.Millisecond, time.Second
 	// replayBatchBytes is the size at which a batch of a replay is appended.
 	replayBatchBytes = 1 << 20
 )
 
-// run takes an outage to its end, or until ctx ends.
-func (k *outageKeeper) run(ctx context.Context, o *storeOutage) {
-	hasEnded := k.replayUntilStored(ctx, o)
-	close(o.done)
-	o.cancel()
+// replayer takes one outage to its end.
+type replayer struct {
+	*outageKeeper
+	outage       *storeOutage
+	loneFailures int // of the oldest publish
+}
+
+// run returns when the kept publishes are stored, or ctx ends.
+func (r *replayer) run(ctx context.Context) {
+	hasEnded := r.replayUntilStored(ctx)
+	close(r.outage.done)
+	r.outage.cancel()
 	if !hasEnded {
-		k.stream.announceResumed(k.stream.js.ctx) // its successor takes requests in their order again
+		r.stream.announce(false) // its successor takes requests in their order again
 	}
 }
 
-func (k *outageKeeper) replayUntilStored(ctx context.Context, o *storeOutage) bool {
-	s := k.stream
-	backoff := wait.Backoff{First: firstReplayDelay, Limit: maxReplayDelay}
-	for failures := 0; ; {
-		last, hasResumed := k.awaitResumption(ctx, o)
+func (r *replayer) replayUntilStored(ctx context.Context) bool {
+	s := r.stream
+	for {
+		last, hasResumed := r.awaitStore(ctx)
 		if !hasResumed {
 			return false
-		}
-		if failures > 0 {
-			wait.SleepOn(ctx, s.Clock, backoff.Next())
-			if engine.TestWrite(ctx, s.engine) != nil { // the store opens, but takes no write at all
-				continue
-			}
 		}
 		// Requests have been sent past the queues. They must be refused before the stream takes messages again.
 		s.announceResumed(ctx)
@@ -54,55 +54,80 @@ func (k *outageKeeper) replayUntilStored(ctx context.Context, o *storeOutage) bo
 		inbox.await(ctx)
 
 		isStored := false
-		s.publisher.window.Exclusively(func() { isStored = k.replay(ctx, last, failures >= maxFailedReplays) })
+		s.publisher.window.Exclusively(func() { isStored = r.replay(last) })
 		if isStored {
 			return true
 		}
-		failures++
 	}
 }
 
-// awaitResumption returns the last sequence of the stream once the engine has resumed. It has all servers queue their
-// publishes meanwhile.
-func (k *outageKeeper) awaitResumption(ctx context.Context, o *storeOutage) (last uint64, hasResumed bool) {
-	for ctx.Err() == nil && !hasResumed {
-		k.stream.announceStopped()
-		renew, release := k.stream.Clock.After(stopRenewal)
+// awaitStore returns the last sequence of the stream once the engine has resumed, and the store has taken a record. It
+// has all servers queue their publishes meanwhile.
+func (r *replayer) awaitStore(ctx context.Context) (last uint64, hasResumed bool) {
+	s := r.stream
+	defer s.keepAnnouncingStop()()
+	backoff := wait.Backoff{First: firstTestDelay, Limit: maxTestDelay}
+	for {
 		select {
-		case last = <-o.resumed:
-			hasResumed = true
-		case <-renew:
+		case last = <-r.outage.resumed:
 		case <-ctx.Done():
+			return 0, false
 		}
-		release()
+		if engine.TestWrite(ctx, s.engine) == nil {
+			return last, true
+		}
+		wait.SleepOn(ctx, s.Clock, backoff.Next()) // the engine resumes at once if the store opens
 	}
-	return last, hasResumed
 }
 
 // replay appends the kept publishes, except those that the stream has up to its sequence last. It has the window to
 // itself. It ends the outage and reports true unless publishes are kept again.
-func (k *outageKeeper) replay(ctx context.Context, last uint64, dropsFailed bool) bool {
-	publishes := slices.DeleteFunc(k.beginReplay(), func(p unstored.Publish) bool { return p.IsStored(last) })
-	if dropsFailed {
-		before := len(publishes)
-		publishes = slices.DeleteFunc(publishes, func(p unstored.Publish) bool { return p.Sequence != 0 })
-		k.reportLost(before-len(publishes), "its store fails whenever they are written")
+func (r *replayer) replay(last uint64) bool {
+	publishes := r.beginReplay()
+	if len(publishes) > 0 && publishes[0].IsStored(last) {
+		r.loneFailures = 0
 	}
-	left := k.stream.publisher.appendKept(ctx, publishes)
-	k.stream.publisher.window.Wait()
+	publishes = slices.DeleteFunc(publishes, func(p unstored.Publish) bool { return p.IsStored(last) })
+	if r.loneFailures == maxLoneFailures && len(publishes) > 0 {
+		r.reportLost(1, "its store fails whenever this message is written")
+		publishes = publishes[1:]
+		r.loneFailures = 0
+	}
+	left := r.appendAll(publishes)
+	r.stream.publisher.window.Wait()
 	for i := range left {
-		left[i].Sequence = 0 // the stream lacks it, and the replay has used its sequence again
+		left[i].Sequence = 0 // the stream lacks it, and the replay may have used its sequence again
 	}
-	k.inherit(left)
+	r.inherit(left)
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if !k.is(replaying) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.is(replaying) {
 		return false
 	}
-	k.state.Store(int32(noOutage))
-	k.current = nil
+	r.state.Store(int32(noOutage))
+	r.current = nil
 	return true
+}
+
+// appendAll appends publishes until the store fails or the window closes, and returns the rest. It begins with a single
+// one, and doubles that number after each write. So a publish that the store cannot take soon fails alone.
+func (r *replayer) appendAll(publishes []unstored.Publish) (left []unstored.Publish) {
+	p := r.stream.publisher
+	for step := 1; len(publishes) > 0; step *= 2 {
+		n := p.appendKept(publishes[:min(step, len(publishes))])
+		publishes = publishes[n:]
+		p.window.Wait()
+		hasFailed := !r.is(replaying)
+		if hasFailed && step == 1 {
+			r.loneFailures++
+		}
+		if hasFailed || n == 0 {
+			break
+		}
+		r.loneFailures = 0
+	}
+	return publishes
 }
 
 func (k *outageKeeper) beginReplay() []unstored.Publish {
@@ -114,25 +139,23 @@ func (k *outageKeeper) beginReplay() []unstored.Publish {
 	return k.kept.TakeAll()
 }
 
-// appendKept validates publishes again, and appends them within Window.Exclusively. It returns those that are left when
-// the window closes.
-func (p *publisher) appendKept(ctx context.Context, publishes []unstored.Publish) (left []unstored.Publish) {
+// appendKept validates publishes again, and appends them within Window.Exclusively. It returns their number, which is
+// lower if the window has closed.
+func (p *publisher) appendKept(publishes []unstored.Publish) (appended int) {
 	s := p.stream
-	for len(publishes) > 0 {
-		b, n := s.batchOfKept(publishes)
-		if s.Config().AllowCounter {
-			s.totals.Prepare(ctx, b)
+	for appended < len(publishes) {
+		if s.mayCancelSchedule(publishes[appended]) {
+			p.window.Wait()
 		}
+		b, n := s.batchOfKept(publishes[appended:])
+		p.prepare(b)
 		if !p.window.AcquireExclusive(b) {
 			break
 		}
 		s.engine.Append(b)
-		publishes = publishes[n:]
-		if len(publishes) > 0 && s.mayCancelSchedule(publishes[0]) {
-			p.window.Wait()
-		}
+		appended += n
 	}
-	return publishes
+	return appended
 }
 
 // mayCancelSchedule reports whether the validation of a publish depends on the outcome of earlier ones.

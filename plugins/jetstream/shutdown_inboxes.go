@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -61,8 +62,7 @@ func (sh *shutdown) drainInboxes(ctx context.Context) {
 		sh.mark()
 		for !sh.poll() && wait.SleepOn(ctx, sh.js.env.Clock, drainPoll) {
 		}
-		for sh.awaitsStore() && wait.SleepOn(ctx, sh.js.env.Clock, drainPoll) {
-		}
+		sh.js.awaitFailedStores(ctx)
 		if ctx.Err() != nil || !sh.receivedMore() {
 			return
 		}
@@ -132,14 +132,15 @@ func (sh *shutdown) poll() bool {
 	return finished
 }
 
-// awaitsStore reports whether a stream keeps publishes for a store that has failed only just now.
-func (sh *shutdown) awaitsStore() bool {
-	for s := range sh.inboxes {
-		if s.publisher.outages.beganWithin(maxShutdownStall) {
-			return true
-		}
+// awaitFailedStores waits while plain publishes are kept for a store that has failed, or lost its owner, only just now.
+func (js *JetStream) awaitFailedStores(ctx context.Context) {
+	streams := js.servedStreams()
+	isRecent := func(s *stream) bool { return s.publisher.outages.beganWithin(maxShutdownStall) }
+	mayReturn := func() bool {
+		return slices.ContainsFunc(streams, isRecent) || js.cluster != nil && js.cluster.hasLeftWithin(maxShutdownStall)
 	}
-	return false
+	for mayReturn() && wait.SleepOn(ctx, js.env.Clock, 10*drainPoll) {
+	}
 }
 
 func (sh *shutdown) receivedMore() bool {

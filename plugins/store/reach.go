@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
@@ -27,6 +28,7 @@ type reachWatch struct {
 
 	// The first and the latest of the failed attempts in a row to reopen the store while it answered. See RejectedFor.
 	firstRejected, lastRejected time.Time
+	awaitsEdit                  bool // see AwaitsEdit
 }
 
 // silenceReporter is a driver's store that keeps testing its way to the data.
@@ -75,9 +77,31 @@ func (s *Store) RejectedFor() time.Duration {
 	return s.reach.lastRejected.Sub(s.reach.firstRejected)
 }
 
+// AwaitsEdit reports whether a reload has tried to change a shared store since it went offline. A closed store takes
+// any change, such as the address of a restored database. Internal use: only the store's owner in a cluster needs it.
+func (s *Store) AwaitsEdit() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.phase == offline && s.reach.awaitsEdit
+}
+
+// refuseEdit returns the error of a reload that cannot change an open store.
+func (m *managedStore) refuseEdit(next *Planned, cause error) error {
+	s := m.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !m.planned.shared || s.phase != offline || errors.Is(s.cause, storage.ErrFull) {
+		return fmt.Errorf("%v: store %q: %w", next.Pos, next.Name, cause)
+	}
+	s.reach.awaitsEdit = true
+	return fmt.Errorf("%v: store %q is down, so this server closes it now. Reload again to apply the change.\n"+
+		"  The open store has refused it: %w", next.Pos, next.Name, cause)
+}
+
 // noteFailedReopenLocked is called before the store goes offline, or stays so.
 func (s *Store) noteFailedReopenLocked() {
 	w := &s.reach
+	w.awaitsEdit = w.awaitsEdit && s.phase == offline
 	w.lastRejected = s.clock.Now()
 	isAnswering := w.reporter != nil && w.reporter.Silence() < probeInterval
 	if s.phase != offline || w.firstRejected.IsZero() || !isAnswering {

@@ -92,7 +92,7 @@ func (c *change) updateKept(ctx context.Context) error {
 			err = c.prepareCredentials(ctx, k)
 		}
 		if err != nil {
-			return fmt.Errorf("%v: store %q: %w", k.next.Pos, k.next.Name, err)
+			return k.refuseEdit(&k.next, err)
 		}
 	}
 	return nil

@@ -169,7 +169,7 @@ func (c *change) openNew(ctx context.Context) error {
 			}
 		default:
 			if err := c.checkKept(managed, &planned); err != nil {
-				return fmt.Errorf("%v: store %q: %w", planned.Pos, planned.Name, err)
+				return managed.refuseEdit(&planned, err)
 			}
 		}
 	}

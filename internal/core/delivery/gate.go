@@ -43,8 +43,8 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 		case admission.Enqueue:
 			inOutage := e.lacksLeader() && e.hold == nil // a planned change needs no confirmation of its leader
 			f.NoRoom = !e.stream.Queue.Add(m.queued(g.source.generation), inOutage)
-			if !f.NoRoom {
-				return nil, g.deliverWithoutStream(e, m)
+			if !f.NoRoom { // a requester must not hear of "no responders"
+				return nil, g.deliverWithoutStream(e, m) || len(m.Reply) > 0
 			}
 		case admission.Defer:
 			added, closed := e.hold.deferred.add(g.source, m)
@@ -80,7 +80,7 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 
 func (g *gate) facts(e *matchEntry, m *Message, held admission.Hold) admission.Facts {
 	f := admission.Facts{
-		Sender: g.sender(), Request: len(m.Reply) > 0, Split: g.source.split != nil, Hold: held,
+		Sender: g.sender(), Request: e.isRequest(m), Split: g.source.split != nil, Hold: held,
 		Leaderless: e.leaderless, Stopped: e.stopped, NoRoom: !e.separable,
 	}
 	if held != admission.NoHold && g.mayDefer(e, m) {
@@ -91,6 +91,13 @@ func (g *gate) facts(e *matchEntry, m *Message, held admission.Hold) admission.F
 		f.Queue = admission.Waiting
 	}
 	return f
+}
+
+// isRequest reports whether the publisher of m would learn that the stream has not stored it. A subscribed stream that
+// answers no publish tells it nothing.
+func (e *matchEntry) isRequest(m *Message) bool {
+	isUnanswered := e.stream != nil && e.stream.NoAck() && !e.leaderless && e.hold == nil
+	return len(m.Reply) > 0 && !isUnanswered
 }
 
 // sender never returns admission.Service, which also depends on the message.

@@ -48,6 +48,7 @@ func (x *Index) set(t *Table, c Stream) (changed []string) {
 			changed = append(changed, pattern)
 		}
 		s.alone.Store(c.Alone)
+		s.noAck.Store(c.NoAck)
 		s.servers.Store(&c.Servers)
 		next = append(next, s)
 	}

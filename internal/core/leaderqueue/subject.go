@@ -16,6 +16,7 @@ type Subject struct {
 	Queue                    *Queue // shared by the stream's subjects
 
 	dormant, alone  atomic.Bool
+	noAck           atomic.Bool
 	servers         atomic.Pointer[[]string] // that may lead the stream
 	leaderlessSince atomic.Int64             // when a client began to wait for a leader; 0 once one is found
 	resignedAt      atomic.Int64             // when the stream last unsubscribed on this server, or 0
@@ -23,6 +24,9 @@ type Subject struct {
 
 // Dormant reports whether the stream needs no leader; see [Stream.Dormant].
 func (p *Subject) Dormant() bool { return p.dormant.Load() }
+
+// NoAck reports whether the stream answers no publish.
+func (p *Subject) NoAck() bool { return p.noAck.Load() }
 
 // Stopped reports whether the stream's store has failed; see [Table.SetStopped].
 func (p *Subject) Stopped() bool { return p.Queue.stopped.Load() }

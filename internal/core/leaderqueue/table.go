@@ -20,6 +20,8 @@ type Stream struct {
 	Dormant bool
 	// Alone says that the stream has one replica and is not moving, so that no other server can take over.
 	Alone bool
+	// NoAck says that the stream stores a message with a reply subject like one without.
+	NoAck bool
 	// Servers are the names of the servers that may lead it.
 	Servers []string
 	// MaxQueued bounds the bytes that wait for its leader on this server.

@@ -161,10 +161,13 @@ func (s *Server) Kill() {
 // Reload applies the current Settings.
 func (s *Server) Reload() {
 	s.cluster.tb.Helper()
-	if err := s.node.Reload(context.Background()); err != nil {
+	if err := s.TryReload(); err != nil {
 		s.cluster.tb.Fatalf("reloading %s: %v", s.Name, err)
 	}
 }
+
+// TryReload is Reload for settings that the server may refuse.
+func (s *Server) TryReload() error { return s.node.Reload(context.Background()) }
 
 // Running reports whether the server is started.
 func (s *Server) Running() bool { return s.node != nil }

@@ -26,7 +26,7 @@ const (
 	noFault           storeFault = iota
 	refusesAll                   // as a database that is down
 	losesConfirmation            // the next write is applied, but reported as failed; then refusesAll
-	refusesWrites                // the store opens, and can be read
+	refusesRecords               // the store opens, can be read, and takes writes without records
 	isFull
 )
 
@@ -45,7 +45,7 @@ type fallibleData struct {
 }
 
 // fallibleOptions has the option by which a driver declares that it opens a store for reading without fencing it.
-var fallibleOptions = option.NewTable(option.Switch("take_over").Doc("Unused."))
+var fallibleOptions = option.NewTable(option.Switch("take_over").Doc("Unused."), option.Text("host").Doc("Unused."))
 
 // useFallibleStore gives the servers the store "db", and returns their drivers by name.
 func useFallibleStore(t *testing.T, c *cluster) map[string]*fallibleStore {
@@ -105,7 +105,9 @@ func (c fallibleConnection) Submit(b *storage.Batch, done func(error)) error {
 	case d.has(losesConfirmation):
 		d.set(refusesAll)
 		return c.Store.Submit(b, func(error) { done(down) })
-	case !d.has(noFault), slices.ContainsFunc(b.Ops, isFatal):
+	case d.has(refusesAll), slices.ContainsFunc(b.Ops, isFatal):
+		return down
+	case d.has(refusesRecords) && slices.ContainsFunc(b.Ops, func(op storage.Op) bool { return len(op.Records) > 0 }):
 		return down
 	}
 	return c.Store.Submit(b, done)

@@ -179,17 +179,13 @@ func runRandomOutages(t *testing.T, seed uint64) {
 			time.Sleep(time.Duration(r.Int64N(int64(length/10) + 1)))
 		}
 	}
-	lengths := []time.Duration{10 * time.Millisecond, 300 * time.Millisecond, 2 * time.Second, 14 * time.Second}
-	if hasHandovers {
-		lengths = append(lengths, 14*time.Second, 45*time.Second)
+	lengths := []time.Duration{
+		10 * time.Millisecond, 300 * time.Millisecond, 2 * time.Second, 14 * time.Second, 45 * time.Second,
 	}
 	for range 5 {
 		publishFor(lengths[r.IntN(3)])
-		fault := []storeFault{refusesAll, losesConfirmation, refusesWrites}[r.IntN(3)]
+		fault := []storeFault{refusesAll, losesConfirmation, refusesRecords}[r.IntN(3)]
 		length := lengths[r.IntN(len(lengths))]
-		if !hasHandovers && fault != refusesAll { // the other servers would still reach the store
-			length = min(length, 2*time.Second)
-		}
 		t.Logf("fault %d for %v", fault, length)
 		if hasHandovers && r.IntN(3) > 0 {
 			site.drivers[site.sharedOwner().Name].set(fault)
@@ -198,9 +194,6 @@ func runRandomOutages(t *testing.T, seed uint64) {
 		}
 		publishFor(length)
 		site.set(noFault)
-		if servers > 1 && !hasHandovers {
-			publishFor(2 * time.Second) // or the outages could add up to one after which the owner closes the store
-		}
 	}
 	publishFor(2 * time.Second)
 	site.expectStored(senders)
@@ -276,8 +269,10 @@ func TestAFullStoreKeepsNoPublishWaiting(t *testing.T) {
 
 func TestAMessageThatAlwaysStopsTheStoreDoesNotStopItsStreamForGood(t *testing.T) {
 	onOneServerAndThree(t, "", func(t *testing.T, site *outageSite) {
-		site.send("S.x", "1", fatalPayload, "2", "3")
-		site.app.awaitPayloads("S", "1", "2", "3")
+		site.set(refusesAll)
+		site.send("S.x", "1", "2", "3", "4", fatalPayload, "5", "6")
+		site.set(noFault)
+		site.app.awaitPayloads("S", "1", "2", "3", "4", "5", "6")
 		site.expectNothingWaits(1)
 	})
 }
@@ -320,24 +315,57 @@ func TestAStreamThatHasHadAnOutageCanChangeItsSubjectsAndBeDeleted(t *testing.T)
 	})
 }
 
+func TestAStreamWithoutAcknowledgementsKeepsTheOrderOfRequests(t *testing.T) {
+	onOneServerAndThree(t, `,"no_ack":true`, func(t *testing.T, site *outageSite) {
+		site.set(refusesAll)
+		site.send("S.x", "1", "2")
+		check(t, site.app.nc.PublishRequest("S.x", "unread", []byte("3")))
+		site.send("S.x", "4")
+		site.set(noFault)
+		site.app.awaitPayloads("S", "1", "2", "3", "4")
+	})
+}
+
 func TestAShutdownWaitsBrieflyForAStoreThatHasJustFailed(t *testing.T) {
 	for name, returns := range map[string]bool{"it returns": true, "it stays down": false} {
 		t.Run(name, func(t *testing.T) {
-			vnet.Test(t, func(t *testing.T) {
-				site := startOutageSite(t, 1, "")
+			onOneServerAndThree(t, "", func(t *testing.T, site *outageSite) {
 				s := site.Servers[0]
+				if len(site.Servers) > 1 {
+					s = site.sharedOwner()
+				}
+				site.app = connect(t, s, "app")
 				site.set(refusesAll)
-				site.send("S.x", "1")
+				site.send("S.x", "1", "2", "3")
 				if returns {
 					time.AfterFunc(2*time.Second, func() { site.set(noFault) })
 				}
-				promptly(t, 7*time.Second, "the shutdown", s.Stop)
+				promptly(t, 12*time.Second, "the shutdown", s.Stop)
 				site.set(noFault)
 				s.Start()
-				if stored := connect(t, s, "app").info("S").State.Messages; (stored == 1) != returns {
-					t.Errorf("%d messages are stored", stored)
+				var want []string
+				if returns {
+					want = []string{"1", "2", "3"}
 				}
+				connect(t, s, "app").awaitPayloads("S", want...)
 			})
 		})
 	}
+}
+
+func TestASecondReloadEditsASharedStoreThatIsDown(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		site := startOutageSite(t, 3, "")
+		owner := site.sharedOwner()
+		site.set(refusesAll)
+		site.send("S.x", "1", "2")
+		owner.Settings.Config = strings.Replace(owner.Settings.Config, "fallible", "fallible, host: restored", 1)
+		if err := owner.TryReload(); err == nil || !strings.Contains(err.Error(), "Reload again") {
+			t.Fatalf("the first reload: %v", err)
+		}
+		time.Sleep(2 * time.Second)
+		check(t, owner.TryReload())
+		site.set(noFault)
+		site.app.awaitPayloads("S", "1", "2")
+	})
 }
