@@ -73,7 +73,8 @@ func (p *Plugins) RetryKeepingDown(reload func() error) error {
 		return err
 	}
 	p.changeKeeping(func(k *keeping) { k.down = true })
-	if p.retryKeepingBroken(reload) != nil {
+	retryErr := p.retryKeepingBroken(reload)
+	if retryErr != nil {
 		return err
 	}
 	NewLog(p.log).Warn("The reload is applied, but a plugin stays down", "error", err)
@@ -145,7 +146,10 @@ func (p *Plugins) keptAfterLoad(fresh *Plugin, err error) *Plugin {
 // protectsWorking reports whether the failure of an optional plugin must fail the reload, because a placeholder would
 // take a working version out of service. If that version can stay, the next attempt keeps it.
 func (p *Plugins) protectsWorking(fresh *Plugin, failure error) bool {
-	works := func(used *Plugin) bool { return used.Name == fresh.Name && used.works() }
+	works := func(used *Plugin) bool {
+		isRenamed := used.Runtime == fresh.Runtime && used.Location == fresh.Location
+		return (used.Name == fresh.Name || isRenamed) && used.works()
+	}
 	switch {
 	case !slices.ContainsFunc(p.InUse(), works):
 		return false

@@ -133,7 +133,8 @@ func (l *login) enforceSubscriptionLimit() {
 	if g == nil || c.IsClosed() {
 		return
 	}
-	if limit := c.manager.settings.Load().subscriptionLimit(g.account.Limits(), g.identity); limit >= 0 && count > limit {
+	limit := c.manager.settings.Load().subscriptionLimit(g.account.Limits(), g.identity)
+	if limit >= 0 && count > limit {
 		c.Errorf("%s", ErrMaxSubscriptions)
 		c.Evict(ErrMaxSubscriptions, TooManySubscriptions)
 	}

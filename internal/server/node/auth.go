@@ -128,7 +128,8 @@ func (a authentication) prepare(ctx context.Context, old, next *config.Options) 
 		return nil, err
 	}
 	change := &authChange{
-		node: a.Node, accounts: accounts, templates: accountTemplates(next), chain: chain, anonymous: anonymousUser(next),
+		node: a.Node, accounts: accounts, templates: accountTemplates(next), chain: chain,
+		anonymous: anonymousUser(next),
 	}
 	resolves := a.auth.WillResolveAccounts(chain)
 	a.willResolveAccounts.Store(resolves)

@@ -33,7 +33,7 @@ func (n *Node) reloadAndReport(struct{}) (report wiring.ReloadReport, _ error) {
 			report.Changes = append(report.Changes, describe(d)...)
 		}
 		report.Changes = append(report.Changes, describeNewCode(oldDigests, pluginDigests(n.plugins))...)
-		for _, failure := range pluginFailures(n.plugins, oldDigests, oldAbsent) {
+		for _, failure := range pluginFailures(n.plugins, oldAbsent) {
 			report.Failures = append(report.Failures, redactChange(failure, old, next).Error())
 		}
 		if notes, found := module.Find[wiring.ReloadNotes](n.host); found {
@@ -85,15 +85,15 @@ func describeNewCode(old, next map[string]artefact.Sum) (lines []string) {
 	return lines
 }
 
-// pluginFailures returns an error for each optional plugin that worked before a reload, and whose new version does not.
-func pluginFailures(plugins *host.Plugins, old map[string]artefact.Sum, oldAbsent []string) (failures []error) {
+// pluginFailures returns an error for each optional plugin that a reload has added or changed, and that does not work.
+func pluginFailures(plugins *host.Plugins, oldAbsent []string) (failures []error) {
 	broken := plugins.Broken()
 	for _, name := range slices.Sorted(maps.Keys(broken)) {
 		failures = append(failures, fmt.Errorf("plugin %s keeps its old version: %w", name, broken[name]))
 	}
 	for _, name := range slices.Compact(plugins.Absent()) {
-		if _, wasUsed := old[name]; wasUsed && !slices.Contains(oldAbsent, name) {
-			failures = append(failures, fmt.Errorf("plugin %s is now down: `trellis plugin status` says why", name))
+		if !slices.Contains(oldAbsent, name) { // under a new name, it may still replace one that worked
+			failures = append(failures, fmt.Errorf("plugin %s is not running: `trellis plugin status` says why", name))
 		}
 	}
 	return failures

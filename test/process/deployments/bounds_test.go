@@ -3,7 +3,6 @@
 package deployments
 
 import (
-	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
@@ -22,7 +21,7 @@ func (p *process) reloadWith(old, next string) (output string, succeeded bool) {
 func TestReloadAndRestartGiveADeploymentTheSameLimits(t *testing.T) {
 	t.Parallel()
 	bounded := func(limits string) string {
-		return fmt.Sprintf("deployments { accounts: APP, rollback_window: 0s, max_limits { timeout: 300s, %s } }\n", limits)
+		return "deployments { accounts: APP, rollback_window: 0s, max_limits { timeout: 300s, " + limits + " } }\n"
 	}
 	const ample, usesMemory = "memory: 64MB", `new Uint8Array(20 << 20).fill(1); return { text: "done" }`
 	for name, c := range map[string]struct {

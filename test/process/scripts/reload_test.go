@@ -85,6 +85,10 @@ func TestReloadKeepsAWorkingOptionalScriptWhoseFileIsFaulty(t *testing.T) {
 			expectResult(t, s, "old", "mask", "masked")
 			expectResult(t, s, "old", "first", "first")
 
+			rewrite(strings.Replace(config("", "second"), "name: mask", "name: renamed", 1))
+			expectCommand(t, s, "config reload", false, "renamed")
+			expectResult(t, s, "old", "mask", "masked")
+
 			rewrite(config("", "second"))
 			expectCommand(t, s, "config reload", false, "transform/mask keeps its old version", "auth/door keeps")
 			expectResult(t, s, "old", "mask", "masked")
@@ -123,4 +127,12 @@ func TestPluginReloadLeavesOtherPluginsAndTheirFilesAlone(t *testing.T) {
 	s.Write("c.json", "{}")
 	expectCommand(t, s, "config reload", true, "transform/a: new code", "transform/b: new code")
 	expectResult(t, s, "new", "b", "b2")
+}
+
+func TestReloadNamesANewOptionalScriptThatDoesNotRun(t *testing.T) {
+	t.Parallel()
+	s := start(t, server.Options{Dir: folder(t, "mask.ts", "export default (m => {"), Config: adminSocket})
+	s.Write("server.conf", adminSocket+"transforms: ["+scriptOn("mask", "required: false")+"]")
+	expectCommand(t, s, "config reload", false, "transform/mask is not running")
+	expectCommand(t, s, "config reload", true) // it is no news any more
 }
