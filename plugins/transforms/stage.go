@@ -225,8 +225,15 @@ func (s *stage) IsEquivalent(other transform.Transformer) bool {
 // Audience says for which clients of an account the transform runs.
 func (s *stage) Audience(account string) pipeline.Audience {
 	covered := coversAccount(s.config, s.accounts, account)
-	return pipeline.Audience{Covered: covered, Kinds: s.config.Kinds, Reads: s.description.Reads}
+	reads := s.description.Reads
+	if script, ok := s.driver.(connectionInspector); ok && !script.NamesConnection() {
+		reads &^= transform.Connection
+	}
+	return pipeline.Audience{Covered: covered, Kinds: s.config.Kinds, Reads: reads}
 }
+
+// connectionInspector is a driver that is given the type of connection, and knows whether its code uses that.
+type connectionInspector interface{ NamesConnection() bool }
 
 // EditsHeaders reports whether the driver removes only the fields that its settings name.
 func (s *stage) EditsHeaders() bool { return s.Driver == "rule" }

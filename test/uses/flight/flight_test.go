@@ -42,6 +42,7 @@ func TestSmallCells(t *testing.T) {
 		"a reload meets a fetch":    {runtime: compiledIn, path: fetched, burst: 2, change: lowersGrant},
 		"a deployment moves":        {runtime: module, path: ingest, burst: 50, change: movesHook, deployed: true},
 		"a reload moves a mapping":  {runtime: compiledIn, path: live, burst: 300, change: movesMapping, late: true},
+		"a script is shared":        {runtime: script, path: deliver, burst: 2},
 		"a tenant reads users":      {runtime: compiledIn, path: deliver, burst: 50, neighbour: otherTenant},
 		"an account reads users":    {runtime: module, path: deliver, burst: 50, neighbour: otherAccount},
 		"a subject reads users":     {runtime: compiledIn, path: deliver, burst: 50, neighbour: otherSubject},
