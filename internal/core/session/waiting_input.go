@@ -23,11 +23,7 @@ func (c *Conn) finishInput() {
 	c.writeFailed.Store(true)
 	subs, closed := maps.Clone(c.subs.byID), c.mu.closed
 	c.mu.Unlock()
-	switch {
-	case closed:
-	case c.login.grant.Load() == nil: // it cannot have published
-		c.Close(WriteError)
-	default:
+	if !closed {
 		delivery.RemoveAll(subs) // or it would take the messages of its queue groups
 		c.closeWhenIdle()
 	}

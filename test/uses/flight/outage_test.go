@@ -3,6 +3,7 @@ package flight
 import (
 	"errors"
 	"fmt"
+	"net"
 	"testing"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/system/plugins/probe"
 )
 
 func TestTransformThatHangsFailsABurstAfterThreeTimeouts(t *testing.T) {
@@ -69,7 +72,39 @@ func TestClientThatHasLeftGetsNoMessagesWhileItsInputWaits(t *testing.T) {
 	publish(c.message(0, ""), end)
 	natsgo.Await(t, "the first request", first.asked)
 	leave()
-	nc := s.bystander("amy")
+	awaitNoTicks(t, s.bystander("amy"))
+	first.release()
+	if received := s.untilEnd(next); len(received) != 1 {
+		t.Errorf("got %q", received)
+	}
+}
+
+func TestClientWithoutConnectLosesNoWaitingMessage(t *testing.T) {
+	t.Parallel()
+	drivers := testcluster.Drivers()
+	drivers.Transform = append(drivers.Transform, probe.Driver{})
+	s := testcluster.Start(t, testcluster.Options{}).Reserve()
+	s.Drivers = &drivers
+	s.Settings = testcluster.Settings{Standalone: true, Config: `transforms: [
+		{ name: waits, driver: probe, on: publish, subjects: call.ask, timeout: "1m", grants { ask: "svc.>" } }]`}
+	s.Start()
+	nc := s.Connect()
+	first := serve(t, 0, nc).addGate()
+	defer first.release()
+	calls := natsgo.Subscribe(t, nc, "call.ask")
+	raw, err := net.Dial("tcp", s.Addr)
+	must(t, err)
+	_, err = raw.Write([]byte("SUB tick 1\r\nPUB call.ask 5\r\nsvc.0\r\n"))
+	must(t, err)
+	natsgo.Await(t, "the request", first.asked)
+	must(t, raw.Close())
+	awaitNoTicks(t, nc)
+	first.release()
+	natsgo.Expect(t, calls, "call.ask", "asked.0")
+}
+
+// awaitNoTicks sends to a client that has left, until the server has noticed that.
+func awaitNoTicks(t *testing.T, nc *nats.Conn) {
 	poll.Until(t, func() error {
 		_, err := nc.Request("tick", nil, 10*time.Millisecond)
 		if !errors.Is(err, nats.ErrNoResponders) {
@@ -77,8 +112,4 @@ func TestClientThatHasLeftGetsNoMessagesWhileItsInputWaits(t *testing.T) {
 		}
 		return nil
 	})
-	first.release()
-	if received := s.untilEnd(next); len(received) != 1 {
-		t.Errorf("got %q", received)
-	}
 }
