@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/netio"
 )
 
 // While a source waits for a transform, an authorizer or a receiver, its socket is not read. Its peer is then not
@@ -24,28 +25,31 @@ func (s *Source) BeginWait() {
 }
 
 func (s *Source) noteWait() {
-	if s.heldUntil.Load() != stillWaiting {
-		s.heldUntil.Store(stillWaiting)
+	if s.link.HeldUntil.Load() != stillWaiting {
+		s.link.HeldUntil.Store(stillWaiting)
 	}
 }
 
 func (s *Source) endWait() {
-	if s.heldUntil.Load() == stillWaiting {
-		s.heldUntil.Store(s.dispatcher.config.Clock.Now().UnixNano())
+	if s.link.HeldUntil.Load() == stillWaiting {
+		s.link.HeldUntil.Store(s.dispatcher.config.Clock.Now().UnixNano())
 	}
 }
 
 // HeldUntil returns the last time at which a wait kept the source's socket from being read, in Unix nanoseconds. While
 // one does, the time is in the future. Any goroutine may call it.
-func (s *Source) HeldUntil() int64 { return s.heldUntil.Load() }
+func (s *Source) HeldUntil() int64 { return s.link.HeldUntil.Load() }
 
 // HasWaitingInput reports whether the source waits, or has just done so. Any goroutine may call it.
-func (s *Source) HasWaitingInput() bool {
-	until := s.heldUntil.Load()
+func (s *Source) HasWaitingInput() bool { return s.dispatcher.HasWaitingInput(s.link) }
+
+// HasWaitingInput is [Source.HasWaitingInput] for all sources of a connection.
+func (d *Dispatcher) HasWaitingInput(link *netio.Link) bool {
+	until := link.HeldUntil.Load()
 	if until == 0 || until == stillWaiting {
 		return until == stillWaiting
 	}
-	return s.dispatcher.config.Clock.Now().Sub(time.Unix(0, until)).Abs() <= InputGap
+	return d.config.Clock.Now().Sub(time.Unix(0, until)).Abs() <= InputGap
 }
 
 // reportAbandoned counts messages that still waited for a transform when the server closed their connection.

@@ -80,8 +80,6 @@ type Source struct {
 	in       outbox.Traffic // not yet added to received
 	received outbox.Counter // as of the last Flush; any goroutine may read it
 
-	heldUntil atomic.Int64 // see HeldUntil
-
 	worker         *backlogWorker   // that owns the source, or nil
 	backlogEntries []*backlog.Entry // of the message being delivered
 	// tenantContext is set while the source is a connection that may run its own account's transforms.

@@ -1,6 +1,8 @@
 package netio
 
 import (
+	"sync/atomic"
+
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/outbox"
 )
@@ -45,6 +47,8 @@ type Link struct {
 	// Lookahead is set if the latest batch has worked ahead of a transform, for which larger reads pay too. The larger
 	// buffer is charged to it.
 	Lookahead *budget.Server
+	// HeldUntil is when a wait of the handler last kept the socket from being read. Any goroutine may read it.
+	HeldUntil atomic.Int64
 
 	batch     *PollBatch
 	peer      interface{ hasHungUp() bool } // nil if the socket cannot tell

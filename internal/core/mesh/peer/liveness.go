@@ -39,7 +39,7 @@ func (c *Conn) pingDue(time.Time) {
 		return
 	}
 	l := c.limits.Load()
-	if c.leaf != nil && c.leaf.publisher.Source().HasWaitingInput() { // the PONG is behind that input
+	if c.host.dispatcher.HasWaitingInput(&c.input.link) { // the PONG is behind that input
 		c.pinger.outstanding.Store(0)
 	}
 	if int(c.pinger.outstanding.Add(1)) > l.PingMax {
@@ -60,10 +60,10 @@ func (c *Conn) Ping() {
 	c.pingThen(nil)
 }
 
-// pinged follows a PING of the peer. A leaf node or hub that still sends those may have input that waits for its
-// transforms, with this server's PINGs behind it. If it hears nothing, it closes the connection itself.
+// pinged follows a PING of the peer. A server that still sends those may have input that waits for its transforms,
+// with this server's PINGs behind it. If it hears nothing, it closes the connection itself.
 func (c *Conn) pinged() {
-	if c.leaf != nil {
+	if c.remote.Load() != nil { // the handshake must end in time
 		c.pinger.outstanding.Store(0)
 	}
 }
