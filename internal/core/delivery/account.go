@@ -6,7 +6,6 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/internal/core/backlog"
 	"github.com/trellismq/trellis/internal/core/hold"
 	"github.com/trellismq/trellis/internal/core/interest"
@@ -23,12 +22,12 @@ type Account struct {
 	dispatcher *Dispatcher
 	name       string
 	interest   SubscriptionList
-	local      interest.Local                // announced to routes
-	leafs      interest.Leafs                // announced to leaf nodes
-	cluster    interest.Cluster              // announced to gateways
-	replies    replypath.Table               // to requesters in other clusters
-	recent     replypath.Recent              // the subscriptions of this server, once it is tracked for gateways
-	mappings   atomic.Pointer[mapping.Rules] // of the current generation
+	local      interest.Local               // announced to routes
+	leafs      interest.Leafs               // announced to leaf nodes
+	cluster    interest.Cluster             // announced to gateways
+	replies    replypath.Table              // to requesters in other clusters
+	recent     replypath.Recent             // the subscriptions of this server, once it is tracked for gateways
+	rules      atomic.Pointer[accountRules] // of the current generation
 	imports    atomic.Pointer[imports]
 	responses  responseTable    // owed by the account's services
 	measured   measuredRequests // made by the account's requesters

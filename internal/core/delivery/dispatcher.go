@@ -80,6 +80,7 @@ type Dispatcher struct {
 		accounts  map[string]*Account
 		globals   []*globalSubscription
 		suspended map[suspension]bool
+		relinked  map[*Account]bool // whose imports have changed since the last RefreshAccounts
 		watchers  []*func(a *Account, active bool)
 	}
 }
@@ -102,6 +103,7 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 	d.sweeper.clock = config.Clock
 	d.sweeper.sources = make(map[*Source]struct{})
 	d.mu.accounts = make(map[string]*Account)
+	d.mu.relinked = make(map[*Account]bool)
 	d.mu.suspended = make(map[suspension]bool)
 	d.leaderQueues.Init(ctx, leaderqueue.Config{
 		Host: queueHost{d}, Clock: config.Clock, Drops: d.drops, Pool: &d.budgets.Server().Leaderless,
@@ -171,7 +173,6 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 		replyToken: appendToken(nil),
 	}
 	a.dispatcher = d
-	a.mappings.Store(definition.Mappings())
 	a.replies.Init(d.config.Clock, &a.interest)
 	a.recent.Init(d.config.Clock)
 	a.transforms.Name = name
@@ -189,6 +190,7 @@ func (d *Dispatcher) activateLocked(a *Account) error {
 	if _, err := d.linkImportsLocked(a); err != nil {
 		return err
 	}
+	a.rules.Store(new(a.definedRules()))
 	for _, g := range d.mu.globals {
 		if err := g.subscribeLocked(a); err != nil {
 			return err

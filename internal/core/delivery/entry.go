@@ -233,6 +233,8 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	for _, sub := range found.Plain {
 		if sub.target.hold != nil {
 			e.addHold(s, sub)
+		} else if s.isShadowOfOtherGeneration(sub) {
+			e.addImportsOfGeneration(s, sub, found.Plain)
 		} else if e.reaches(s, sub) {
 			e.plain = append(e.plain, e.newDestination(s, sub))
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Generation is one configuration of the message path: the transforms, and the mappings of all accounts. A message
+// Generation is one configuration of the message path: the transforms, and the rules of all accounts. A message
 // passes the generation that is current when its batch begins, up to the stream that stores it; see [pins].
 type Generation struct {
 	number   uint32             // never 0
@@ -22,21 +22,36 @@ type Generation struct {
 
 // replacement says how a generation differs from the next one.
 type replacement struct {
-	next     *Generation
-	mappings map[*Account]*mapping.Rules // the earlier ones, of the accounts whose mappings have changed
+	next  *Generation
+	rules map[*Account]*accountRules // the earlier ones, of the accounts whose rules have changed
 	// sameUpToIngest is set if nothing has changed that a message passes before the ingest hook.
 	sameUpToIngest bool
 }
 
-// mappingsOf returns the mappings that an account has in the generation. Without one, it returns the current ones.
-func (g *Generation) mappingsOf(a *Account) *mapping.Rules {
-	current := a.mappings.Load() // first, because a replacement is recorded before its mappings are
+// accountRules decide under which subjects an account gets messages. They are immutable.
+type accountRules struct {
+	mappings *mapping.Rules
+	imports  *imports
+}
+
+// definedRules returns the rules of the account's latest definition.
+func (a *Account) definedRules() accountRules { return accountRules{a.Mappings(), a.imports.Load()} }
+
+// equal compares the contents, because each reload compiles them anew.
+func (r *accountRules) equal(other *accountRules) bool {
+	return reflect.DeepEqual(r.mappings, other.mappings) &&
+		reflect.DeepEqual(r.imports.definition, other.imports.definition)
+}
+
+// rulesOf returns the rules that an account has in the generation. Without one, it returns the current ones.
+func (g *Generation) rulesOf(a *Account) *accountRules {
+	current := a.rules.Load() // first, because a replacement is recorded before its rules are
 	for g != nil {
 		r := g.replaced.Load()
 		if r == nil {
 			break
 		}
-		if rules, changed := r.mappings[a]; changed {
+		if rules, changed := r.rules[a]; changed {
 			return rules
 		}
 		g = r.next
@@ -76,12 +91,12 @@ func (g *Generation) acquireForIngest() *Generation {
 	return g
 }
 
-// reloadPhase says which changes wait, so that the mappings and transforms of a reload take effect together.
+// reloadPhase says which changes wait, so that the rules and transforms of a reload take effect together.
 type reloadPhase uint8
 
 const (
 	notReloading reloadPhase = iota
-	mappingsWait             // the accounts may have the new definitions, but the transforms are the old ones
+	rulesWait                // the accounts may have the new definitions, but the transforms are the old ones
 	bothWait                 // the new transforms are being set
 )
 
@@ -119,15 +134,16 @@ func (d *Dispatcher) SetStages(stages []pipeline.Stage, released func()) {
 	d.changeGeneration(func(gs *generations) { gs.pending = append(gs.pending, stageList{stages, released}) })
 }
 
-// BeginReload keeps changed mappings from taking effect before FinishReload.
+// BeginReload keeps changed mappings and imports from taking effect before FinishReload.
 func (d *Dispatcher) BeginReload() {
-	d.changeGeneration(func(gs *generations) { gs.phase = mappingsWait })
+	d.changeGeneration(func(gs *generations) { gs.phase = rulesWait })
 }
 
-// FinishReload calls setStages, and lets the transforms that it sets take effect together with the current mappings.
+// FinishReload calls setStages, and lets the transforms that it sets take effect together with the accounts' rules.
 func (d *Dispatcher) FinishReload(setStages func()) {
 	d.changeGeneration(func(gs *generations) { gs.phase = bothWait })
 	setStages()
+	d.relinkAccounts()
 	d.changeGeneration(func(gs *generations) { gs.phase = notReloading })
 }
 
@@ -146,9 +162,9 @@ func (d *Dispatcher) changeGeneration(edit func(*generations)) {
 	gs.pending = nil
 	defer old.Release() // like the calls of released, without the lock
 	accounts := d.ActiveAccounts()
-	var mappings map[*Account]*mapping.Rules
+	var rules map[*Account]*accountRules
 	if gs.phase == notReloading {
-		mappings = changedMappings(accounts)
+		rules = changedRules(accounts)
 	}
 	for i, list := range lists {
 		if i == len(lists)-1 {
@@ -158,8 +174,8 @@ func (d *Dispatcher) changeGeneration(edit func(*generations)) {
 			defer list.released()
 		}
 	}
-	if len(lists) > 0 || len(mappings) > 0 {
-		gs.install(d.transforms.Current(), mappings)
+	if len(lists) > 0 || len(rules) > 0 {
+		gs.install(d.transforms.Current(), rules)
 	}
 	gs.mu.Unlock()
 
@@ -167,39 +183,39 @@ func (d *Dispatcher) changeGeneration(edit func(*generations)) {
 		d.sweeper.schedule()
 	}
 	for _, a := range accounts {
-		if _, remapped := mappings[a]; remapped || len(lists) > 0 {
+		if rules[a] != nil || len(lists) > 0 {
 			a.refreshImplied()
 		}
 	}
 }
 
-// changedMappings returns the new mappings of the accounts whose definitions differ from what is in effect.
-func changedMappings(accounts []*Account) map[*Account]*mapping.Rules {
-	changed := make(map[*Account]*mapping.Rules)
+// changedRules returns the new rules of the accounts whose definitions differ from what is in effect.
+func changedRules(accounts []*Account) map[*Account]*accountRules {
+	changed := make(map[*Account]*accountRules)
 	for _, a := range accounts {
-		if rules := a.Mappings(); rules != a.mappings.Load() {
-			changed[a] = rules
+		if rules := a.definedRules(); rules != *a.rules.Load() {
+			changed[a] = &rules
 		}
 	}
 	return changed
 }
 
 // install makes the next generation current. The caller holds mu.
-func (gs *generations) install(p *pipeline.Pipeline, mappings map[*Account]*mapping.Rules) {
+func (gs *generations) install(p *pipeline.Pipeline, changed map[*Account]*accountRules) {
 	old := gs.current.Load()
 	next := &Generation{number: max(old.number+1, 1), pipeline: p}
 	if p.HasStages(transform.OnIngest) {
 		next.ingest = next.number
 	}
-	r := &replacement{next: next, mappings: make(map[*Account]*mapping.Rules, len(mappings))}
+	r := &replacement{next: next, rules: make(map[*Account]*accountRules, len(changed))}
 	r.sameUpToIngest = p.SameBeforeIngest(old.pipeline)
-	for a, rules := range mappings {
-		r.mappings[a] = a.mappings.Load()
-		r.sameUpToIngest = r.sameUpToIngest && reflect.DeepEqual(r.mappings[a], rules) // each reload compiles them anew
+	for a, rules := range changed {
+		r.rules[a] = a.rules.Load()
+		r.sameUpToIngest = r.sameUpToIngest && r.rules[a].equal(rules)
 	}
 	old.replaced.Store(r)
-	for a, rules := range mappings {
-		a.mappings.Store(rules)
+	for a, rules := range changed {
+		a.rules.Store(rules)
 	}
 	gs.current.Store(next)
 }

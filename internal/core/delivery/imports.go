@@ -54,17 +54,24 @@ func (d *Dispatcher) linkImportsLocked(a *Account) (changed bool, err error) {
 // RefreshAccounts applies the current imports and mappings of all accounts. It returns the accounts whose imports
 // changed; the caller must call UpdateShadows on the subscriptions in them.
 func (d *Dispatcher) RefreshAccounts() map[*Account]bool {
-	relinked := make(map[*Account]bool)
-	defer d.changeGeneration(nil)
+	d.relinkAccounts()
+	d.changeGeneration(nil)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	relinked := d.mu.relinked
+	d.mu.relinked = make(map[*Account]bool)
+	return relinked
+}
+
+func (d *Dispatcher) relinkAccounts() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, a := range d.mu.accounts {
 		changed, _ := d.linkImportsLocked(a) // a removed exporter is also gone from the imports
 		if changed {
-			relinked[a] = true
+			d.mu.relinked[a] = true
 			a.interest.Invalidate()
 			a.refreshImplied()
 		}
 	}
-	return relinked
 }

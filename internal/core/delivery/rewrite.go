@@ -88,7 +88,7 @@ func (rw *cachedRewrite) flushCounts() {
 // findMapping caches the result of the account's mappings for the entry's subject.
 func (e *matchEntry) findMapping(s *Source, a *Account) {
 	e.mapping = nil
-	rules := s.generation.mappingsOf(a)
+	rules := s.generation.rulesOf(a).mappings
 	if rules == nil {
 		return
 	}

@@ -50,7 +50,7 @@ func (e *matchEntry) findServices(s *Source, a *Account) {
 	if e.routed(s) && s.leaf == nil || e.returned || e.share&leafshare.NoImports != 0 {
 		return
 	}
-	for _, service := range a.imports.Load().services {
+	for _, service := range s.generation.rulesOf(a).imports.services {
 		if !subject.Matches(service.Local, e.subject) {
 			continue
 		}

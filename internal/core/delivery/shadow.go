@@ -60,9 +60,12 @@ func (s *Subscription) wantedShadows() []*Subscription {
 
 // sameShadow reports whether two shadows of one parent are equivalent.
 func (s *Subscription) sameShadow(o *Subscription) bool {
-	a, b := s.shadowOf.stream, o.shadowOf.stream
-	sameImport := a.Remote == b.Remote && a.Local == b.Local && a.To == b.To && a.AllowTrace == b.AllowTrace
-	return s.account == o.account && s.subject == o.subject && sameImport
+	return s.subject == o.subject && s.shadowOf.stream.same(o.shadowOf.stream)
+}
+
+func (a streamImport) same(b streamImport) bool {
+	return a.exporter == b.exporter &&
+		a.Remote == b.Remote && a.Local == b.Local && a.To == b.To && a.AllowTrace == b.AllowTrace
 }
 
 func (s *Subscription) removeShadows() {

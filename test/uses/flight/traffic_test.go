@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"testing"
 	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
@@ -174,13 +175,7 @@ func (s *site) connectNATSPublisher(socket *cork) (publish func(...message), lea
 		for _, m := range messages {
 			must(s.t, nc.Publish(s.publishedAs(m), []byte(m.payload)))
 		}
-		poll.Until(s.t, func() error {
-			n, err := nc.Buffered()
-			if n > 0 {
-				return fmt.Errorf("%d bytes are not written", n)
-			}
-			return err
-		})
+		awaitWritten(s.t, nc)
 	}
 	return publish, func() {
 		switch {
@@ -216,4 +211,15 @@ func (s *site) tick() {
 		must(s.t, nc.Publish("tick", nil))
 		natsgo.Flush(s.t, nc)
 	}
+}
+
+// awaitWritten waits until the client has passed its messages to the socket. Flush would wait for the server too.
+func awaitWritten(t *testing.T, nc *nats.Conn) {
+	poll.Until(t, func() error {
+		n, err := nc.Buffered()
+		if n > 0 {
+			return fmt.Errorf("%d bytes are not written", n)
+		}
+		return err
+	})
 }

@@ -140,3 +140,46 @@ func TestSlowFetchDoesNotHoldUpItsStream(t *testing.T) {
 		t.Error("the publish has waited for the whole fetch")
 	}
 }
+
+func TestImportAndItsMaskChangeTogether(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	config := func(prefix string) string {
+		return fmt.Sprintf(`jetstream { store_dir: %q }, accounts {
+			A { users: [{ user: ann, password: pw }], exports: [{ stream: "call.>" }] }
+			B { users: [{ user: bob, password: pw }], jetstream: enabled
+				imports: [{ stream: { account: A, subject: "call.>" }, prefix: %s }] } }
+			transforms: [
+			{ name: waits, driver: probe, on: publish, subjects: call.ask, timeout: "1m", grants { ask: "svc.>" } }
+			{ name: mask, driver: mask, on: ingest, subjects: "%[2]s.>" }]`, dir, prefix)
+	}
+	s := testcluster.Start(t, testcluster.Options{}).Reserve()
+	s.Drivers = new(testcluster.Drivers())
+	s.Drivers.Transform = append(s.Drivers.Transform, probe.Driver{}, mask{})
+	s.Settings = testcluster.Settings{Standalone: true, Config: config("v1")}
+	s.Start()
+	defer s.Stop()
+	js, err := s.Connect(nats.UserInfo("bob", "pw")).JetStream(nats.MaxWait(testcluster.Patience))
+	must(t, err)
+	_, err = js.AddStream(&nats.StreamConfig{Name: "CALLS", Subjects: []string{"v1.>", "v2.>"}})
+	must(t, err)
+	stored, err := js.SubscribeSync("", nats.BindStream("CALLS"))
+	must(t, err)
+	first := serve(t, 0, s.Connect(nats.UserInfo("ann", "pw"))).addGate()
+	defer first.release()
+	socket := new(cork)
+	nc := s.Connect(nats.UserInfo("ann", "pw"), nats.SetCustomDialer(socket))
+	socket.join(t, func() {
+		must(t, nc.Publish("call.ask", []byte("svc.0")))
+		must(t, nc.Publish("call.plain", []byte("svc.1")))
+		awaitWritten(t, nc)
+	})
+	natsgo.Await(t, "the request", first.asked)
+	s.Settings.Config = config("v2")
+	s.Reload()
+	first.release()
+	natsgo.Expect(t, stored, "v1.call.ask", "asked.0")
+	natsgo.Expect(t, stored, "v1.call.plain", "masked.1")
+	natsgo.Publish(t, nc, "call.plain", "svc.2")
+	natsgo.Expect(t, stored, "v2.call.plain", "masked.2")
+}
