@@ -269,7 +269,11 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 		return err
 	}
 	lowest, oldPatterns := c.lowestHeldLocked(), c.heldPatternsLocked()
-	refilter := !slices.Equal(settings.Filters, c.settings.Filters)
+	// Messages outside of the filters may have stayed only because they were being copied.
+	_, wasRefiltered := cs.refiltered[c]
+	endsCopying := c.settings.DeadLetters && !settings.DeadLetters ||
+		len(c.settings.FormerFilters) > 0 && len(settings.FormerFilters) == 0
+	refilter := !slices.Equal(settings.Filters, c.settings.Filters) || wasRefiltered && endsCopying
 	if c.settings.DeadLetters && !settings.DeadLetters {
 		c.cancelDeadLettersLocked()
 	}

@@ -308,6 +308,9 @@ func (w *writer) confirmLocked(done func(error)) {
 
 // emitLocked reports an event to the frontend once the changes so far are committed.
 func (w *writer) emitLocked(e Event) {
+	if w.stream.frontend == nil { // the load of the stream has caused it
+		return
+	}
 	w.batchLocked().onComplete(func(err error) {
 		if err == nil {
 			w.stream.frontend.Happened(e)

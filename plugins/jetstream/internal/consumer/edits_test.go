@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/metakey"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -97,6 +98,40 @@ func TestPendingForwardsThatNothingMapsFreeTheirSlotsAndStayInTheStream(t *testi
 			})
 		})
 	}
+}
+
+func TestEndOfAForwardSettlesItsMessagesOutsideOfTheFilter(t *testing.T) {
+	onStreamWith(t, interest, func(s *stream) {
+		s.create(forwardingFrom("s.a.>", "to.>"))
+		s.add("s.a.x 1", "s.a.y 2")
+		s.create(forwardingFrom("s.b.>", "to.>"))
+		s.create(with(durable(), func(c *config) { c.FilterSubject = "s.b.>" }))
+		s.expectMessages(0)
+		s.equal("pending", s.info().NumAckPending, 0)
+		s.restart()
+		s.expectMessages(0)
+	})
+}
+
+// The stream has no frontend yet while its load removes messages.
+func TestStreamLoadsAlthoughItsSweepRemovesPendingMessages(t *testing.T) {
+	onStreamWith(t, interest, func(s *stream) {
+		s.create(with(durable(), func(c *config) { c.FilterSubject = "s.b" }))
+		keeper := must(s.stored.AddConsumer(s.t.Context(), "keeper", engine.ConsumerSettings{Volatile: true}, nil))
+		s.add("s.a 1")
+		pending := engine.ConsumerBackup{
+			Delivered: engine.Position{Consumer: 1, Stream: 1},
+			Unsettled: []engine.UnackedMessage{{Seq: 1, Position: 1, Attempts: 1, Given: time.Now()}},
+		}
+		settings := engine.ConsumerSettings{Filters: []string{"s.b"}}
+		must(s.stored.RestoreConsumer(s.t.Context(), "refiltered", settings, nil, pending))
+		s.equal("remaining", keeper.State().Remaining, 1)
+		s.Close()
+		s.reload()
+		elapse(time.Second)
+		s.serveStored()
+		s.expectMessages(0)
+	})
 }
 
 // terminate leaves the consumer C with the dead letters 1 and 2, for which there is no stream.
