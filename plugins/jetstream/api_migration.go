@@ -255,10 +255,18 @@ func (s *stream) storeMigratedConsumers(ctx context.Context, from *transfer.Prep
 		}
 		changes.Go(func() error { return consumer.About(c.Name, s.consumers.StoreMigrated(ctx, c, last)) })
 	}
-	for _, f := range from.Followers {
+	sources := make(map[streamKey][]*api.StreamSource) // by follower
+	for i := range from.Followers {
+		f := &from.Followers[i]
+		key := streamKey{f.Account, f.Stream}
+		sources[key] = append(sources[key], &f.Origin)
+	}
+	for i := range from.Followers {
+		f := &from.Followers[i]
 		changes.Go(func() error {
 			follower := s.js.env.ForStream(cmp.Or(f.Account, s.Account), f.Stream)
-			config, err := mirror.RequestedConsumer(follower, &f.Origin, f.Mirror)
+			siblings := sources[streamKey{f.Account, f.Stream}]
+			config, err := mirror.RequestedConsumer(follower, &f.Origin, f.Mirror, siblings)
 			if err != nil {
 				return err
 			}

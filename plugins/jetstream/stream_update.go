@@ -57,7 +57,8 @@ func (s *stream) followerRequests() (requests []*api.ConsumerConfig) {
 			if u.Name != s.Name || u.External != nil && u.External.APIPrefix != "" || u.Consumer != nil {
 				continue
 			}
-			request, err := mirror.RequestedConsumer(s.js.env.ForStream(s.Account, c.Name), u, u == c.Mirror)
+			follower := s.js.env.ForStream(s.Account, c.Name)
+			request, err := mirror.RequestedConsumer(follower, u, u == c.Mirror, c.Sources)
 			if err == nil { // otherwise the follower cannot make it either
 				requests = append(requests, request)
 			}

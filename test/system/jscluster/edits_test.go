@@ -41,6 +41,7 @@ var editCases = map[string]func(*editor){
 	"bucket overwritten during its backup":   backUpBucketInUse,
 	"dead letter of the largest size":        restoreLargestDeadLetter,
 	"limits lowered before a backup":         restoreWithLoweredLimits,
+	"two sources with one filter":            copyTwiceThroughAChangeToInterest,
 	"age limit and its markers in one edit":  addAgeLimitAndMarkers,
 	"source edited with its replicas":        editSourceAndScale,
 	"retention edited with replicas changed": editRetentionAndScale,
@@ -165,6 +166,20 @@ func changeUpstreamToInterest(e *editor) {
 	e.expectNumbers("D", 1, 30)
 	e.expectNumbers("M", 1, 30)
 	e.awaitMessages("U", 0)
+	e.awaitConsumers("U", 2)
+}
+
+func copyTwiceThroughAChangeToInterest(e *editor) {
+	e.add("U", "")
+	e.add("D", `,"sources":[{"name":"U","subject_transforms":[{"src":"U.a","dest":"x"}]},`+
+		`{"name":"U","subject_transforms":[{"src":"U.a","dest":"y"}]}]`)
+	e.send("U.a", 1, 10)
+	e.edit("U", byInterest)
+	e.send("U.a", 11, 20)
+	e.disturb("U")
+	e.send("U.a", 21, 30)
+	e.awaitMessages("U", 0)
+	e.awaitMessages("D", 60)
 	e.awaitConsumers("U", 2)
 }
 

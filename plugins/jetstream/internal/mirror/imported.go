@@ -49,7 +49,7 @@ func KeepConsumerNames(ctx context.Context, stream *engine.Stream, c *api.Stream
 		name := sourceLabel(u) + " " + sourceRules(filters) + importedSuffix
 		kept, err := stream.SourceOffset(ctx, name)
 		if err == nil && kept.Seq == 0 {
-			consumer := ownConsumerName(c.Name, stream.Name().Account, domain, u, u == c.Mirror)
+			consumer := ownConsumerName(c.Name, stream.Name().Account, domain, u, namingOf(u, u == c.Mirror, c.Sources))
 			err = stream.SetSourceOffsets(ctx, []engine.SourceOffset{{Name: name, Identity: consumer, Seq: 1}})
 		}
 		if err != nil {

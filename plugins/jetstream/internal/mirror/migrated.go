@@ -29,8 +29,14 @@ func MigratedOffsets(
 }
 
 // RequestedConsumer returns the consumer that a mirror or source of the stream e is going to ask its upstream for.
-func RequestedConsumer(e *env.Stream, upstream *api.StreamSource, isMirror bool) (*api.ConsumerConfig, error) {
-	w := &worker{env: e, upstream: upstream, isMirror: isMirror, label: sourceLabel(upstream)}
+// sources are those of e, at least of the same upstream.
+func RequestedConsumer(
+	e *env.Stream, upstream *api.StreamSource, isMirror bool, sources []*api.StreamSource,
+) (*api.ConsumerConfig, error) {
+	w := &worker{
+		env: e, upstream: upstream, isMirror: isMirror, label: sourceLabel(upstream),
+		naming: namingOf(upstream, isMirror, sources),
+	}
 	_, body := w.consumerRequest(&session{deliver: "$JS.S." + wire.RandomName()})
 	var request api.ConsumerCreateRequest
 	return &request.Config, json.Unmarshal(body, &request)

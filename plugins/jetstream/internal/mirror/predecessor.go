@@ -117,6 +117,10 @@ func (w *worker) loadPredecessors(ctx context.Context) error {
 			return err
 		}
 	}
+	if w.naming == byTransforms && w.ownsConsumer() { // under release 0.11 such sources have shared one consumer
+		shared := ownConsumerName(w.env.Name, w.env.Account, w.env.Domain, w.upstream, byFilters)
+		list = append(list, predecessor{Consumer: shared})
+	}
 	w.predecessors.Store(&list)
 	return nil
 }

@@ -28,6 +28,7 @@ func (s *Set) Replace(ctx context.Context, next *api.StreamConfig, commit func()
 type successor struct {
 	upstream   *api.StreamSource
 	offsetName string
+	naming     naming
 }
 
 func (n successor) continues(w *worker) bool { return !w.isMirror && w.offsetName == n.offsetName }
@@ -40,13 +41,15 @@ func (s *Set) handOver(ctx context.Context, next *api.StreamConfig) (stopped boo
 		if err != nil {
 			return false, err
 		}
-		successors = append(successors, successor{u, sourceLabel(u) + " " + sourceRules(filters)})
+		offsetName := sourceLabel(u) + " " + sourceRules(filters)
+		successors = append(successors, successor{u, offsetName, namingOf(u, false, next.Sources)})
 	}
 	groups := s.stopReplaced(successors)
 	if len(groups) == 0 {
 		return false, nil
 	}
 	var entries []engine.SourceOffset
+	inherited := make(map[string][]predecessor)
 	for _, group := range groups { // without s.mu, so that the stream's info does not wait for the store
 		left, err := predecessorsIn(ctx, group, successors)
 		if err != nil {
@@ -54,11 +57,18 @@ func (s *Set) handOver(ctx context.Context, next *api.StreamConfig) (stopped boo
 		}
 		for _, n := range successors {
 			if sameUpstream(n.upstream, group[0].upstream) {
-				entries = append(entries, predecessorsEntry(n.offsetName, n.inherit(left, group)))
+				inherited[n.offsetName] = n.inherit(left, group)
+				entries = append(entries, predecessorsEntry(n.offsetName, inherited[n.offsetName]))
 			}
 		}
 	}
-	return true, s.stream.Engine().SetSourceOffsets(ctx, entries)
+	if err := s.stream.Engine().SetSourceOffsets(ctx, entries); err != nil {
+		return true, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.inherited = inherited
+	return true, nil
 }
 
 func isContinued(w *worker, successors []successor) bool {
@@ -72,7 +82,9 @@ func (s *Set) stopReplaced(successors []successor) (groups [][]*worker) {
 	defer s.mu.Unlock()
 	for _, w := range s.workers {
 		sharesUpstream := func(n successor) bool { return sameUpstream(n.upstream, w.upstream) }
-		isUnchanged := func(n successor) bool { return n.continues(w) && startOf(n.upstream) == startOf(w.upstream) }
+		isUnchanged := func(n successor) bool {
+			return n.continues(w) && n.naming == w.naming && startOf(n.upstream) == startOf(w.upstream)
+		}
 		isReplaced := !slices.ContainsFunc(successors, isUnchanged) && slices.ContainsFunc(successors, sharesUpstream)
 		if w.replaced || !isReplaced {
 			continue
@@ -123,6 +135,9 @@ func (n successor) inherit(left []predecessor, group []*worker) []predecessor {
 	list := slices.DeleteFunc(slices.Clone(group[i].knownPredecessors()), isStart)
 	if former := group[i].latestStart(); former != startOf(n.upstream) {
 		list = append(list, predecessor{Start: &former})
+	}
+	if w := group[i]; w.ownsConsumer() && w.naming != n.naming { // its consumer gets another name
+		list = append(list, predecessor{Consumer: w.consumerName()})
 	}
 	for _, p := range left {
 		if p.Consumer != "" {

@@ -110,6 +110,42 @@ func TestStartOfASourceCountsAfterAnUpdateHasRemovedIt(t *testing.T) {
 	})
 }
 
+func TestStreamThatIsDeletedRightAfterAnEditLeavesNoConsumer(t *testing.T) {
+	withRig(t, true, func(r *rig) {
+		r.update(sourcing("U.a"))
+		r.store(sourcing("U.*"))
+		r.check(r.set.Configure(r.Config()))
+		r.set.StreamDeleted()
+		r.expectConsumers()
+	})
+}
+
+func TestSourcesWithOneFilterAndDifferentTransformsHaveAConsumerEach(t *testing.T) {
+	renaming := func(destinations ...string) *api.StreamConfig {
+		c := sourcing()
+		for _, to := range destinations {
+			transforms := []api.SubjectTransform{{Source: "U.a", Destination: to}}
+			c.Sources = append(c.Sources, &api.StreamSource{Name: "U", Transforms: transforms})
+		}
+		return c
+	}
+	withRig(t, true, func(r *rig) {
+		r.update(renaming("x"))
+		r.deliver("U.a", "U.a:1")
+		r.config.Store(renaming("x", "y")) // as release 0.11 has left it, with one consumer for both
+		r.restart()
+		r.expectConsumers("U.a", "U.a")
+		r.deliver("U.a", "U.a:2")
+		r.expectStored("1 2 2")
+		r.update(renaming("y"))
+		r.expectConsumers("U.a")
+		r.update(renaming("z", "y"))
+		r.expectConsumers("U.a", "U.a")
+		r.update(renaming())
+		r.expectConsumers()
+	})
+}
+
 func TestSourceThatStaysMakesItsOwnCopies(t *testing.T) {
 	withRig(t, true, func(r *rig) {
 		r.update(sourcing("U.a", "U.*"))

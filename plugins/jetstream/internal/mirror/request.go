@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -80,15 +81,45 @@ func (w *worker) consumerName() string {
 	if name := w.importedConsumer.Load(); name != nil && *name != "" {
 		return *name
 	}
-	return ownConsumerName(w.env.Name, w.env.Account, w.env.Domain, w.upstream, w.isMirror)
+	return ownConsumerName(w.env.Name, w.env.Account, w.env.Domain, w.upstream, w.naming)
 }
 
-func ownConsumerName(stream, account, domain string, upstream *api.StreamSource, isMirror bool) string {
+// naming says what the name of a worker's consumer is derived from.
+type naming uint8
+
+const (
+	byStream     naming = iota // a mirror: its stream alone
+	byFilters                  // a source: also its upstream and its filters
+	byTransforms               // a source that has the upstream and the filters of another: also its destinations
+)
+
+// namingOf returns the naming of a mirror or of one of a stream's sources.
+func namingOf(u *api.StreamSource, isMirror bool, sources []*api.StreamSource) naming {
+	collides := func(other *api.StreamSource) bool {
+		return other != u && other.Name == u.Name && sourceLabel(other) == sourceLabel(u) &&
+			slices.Equal(filterSubjects(other), filterSubjects(u))
+	}
+	switch {
+	case isMirror:
+		return byStream
+	case slices.ContainsFunc(sources, collides):
+		return byTransforms
+	}
+	return byFilters
+}
+
+func ownConsumerName(stream, account, domain string, upstream *api.StreamSource, n naming) string {
 	parts := []string{stream, account, domain}
-	if isMirror {
+	if n == byStream {
 		return "JS_MIRROR_" + wire.HashName(strings.Join(parts, " "))
 	}
 	parts = append(append(parts, sourceLabel(upstream)), filterSubjects(upstream)...)
+	if n == byTransforms {
+		parts = append(parts, "\n") // no filter has it
+		for _, t := range upstream.Transforms {
+			parts = append(parts, t.Destination)
+		}
+	}
 	return "JS_SRC_" + wire.HashName(strings.Join(parts, " "))
 }
 

@@ -32,6 +32,9 @@ type Set struct {
 
 	mu      sync.Mutex
 	workers []*worker
+	// inherited has the lists of predecessors that Replace has stored, by offset name, until the next Configure. So a
+	// source that is removed before its first session knows their consumers.
+	inherited map[string][]predecessor
 	// resuming is set until the first Configure of a stream that existed before. Its upstreams may still have durable
 	// consumers for it.
 	resuming bool
@@ -48,15 +51,16 @@ func (s *Set) Configure(c *api.StreamConfig) error {
 	defer s.mu.Unlock()
 	var next []*worker
 	for _, upstream := range c.Origins() {
+		n := namingOf(upstream, upstream == c.Mirror, c.Sources)
 		i := slices.IndexFunc(s.workers, func(w *worker) bool {
-			return !w.replaced && w.isMirror == (upstream == c.Mirror) && reflect.DeepEqual(w.upstream, upstream)
+			return !w.replaced && w.naming == n && reflect.DeepEqual(w.upstream, upstream)
 		})
 		if i >= 0 {
 			next = append(next, s.workers[i])
 			s.workers = slices.Delete(s.workers, i, i+1)
 			continue
 		}
-		w, err := s.startWorker(upstream, upstream == c.Mirror)
+		w, err := s.startWorker(upstream, n)
 		if err != nil {
 			s.workers = append(s.workers, next...)
 			return err
@@ -67,6 +71,7 @@ func (s *Set) Configure(c *api.StreamConfig) error {
 		w.remove(next)
 	}
 	s.workers, s.resuming = next, false
+	s.inherited = nil
 	s.configured.Store(new(slices.Clone(next)))
 	var offsets []string
 	for _, w := range next {

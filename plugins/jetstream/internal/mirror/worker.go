@@ -56,6 +56,7 @@ type worker struct {
 	stream   Stream
 	upstream *api.StreamSource
 	isMirror bool
+	naming   naming
 	service  *broker.Service
 	cancel   context.CancelCauseFunc
 	done     chan struct{} // closed when run returns
@@ -69,7 +70,8 @@ type worker struct {
 	// importedConsumer is the name that nats-server gave the consumer, or empty. It is nil until the first session.
 	importedConsumer atomic.Pointer[string]
 
-	// predecessors is nil until the first session. The list is replaced, never modified.
+	// predecessors is nil until the first session, unless an update has just stored it.
+	// The list is replaced, never modified.
 	predecessors atomic.Pointer[[]predecessor]
 	hasConsumer  atomic.Bool // the upstream has confirmed its consumer at least once
 
@@ -104,9 +106,10 @@ type worker struct {
 }
 
 // startWorker requires s.mu.
-func (s *Set) startWorker(upstream *api.StreamSource, isMirror bool) (*worker, error) {
+func (s *Set) startWorker(upstream *api.StreamSource, n naming) (*worker, error) {
 	w := &worker{
-		set: s, env: s.env, stream: s.stream, upstream: upstream, isMirror: isMirror, done: make(chan struct{}),
+		set: s, env: s.env, stream: s.stream, upstream: upstream, isMirror: n == byStream, naming: n,
+		done: make(chan struct{}),
 	}
 	var err error
 	if w.filters, err = compileFilters(upstream); err != nil {
@@ -114,6 +117,9 @@ func (s *Set) startWorker(upstream *api.StreamSource, isMirror bool) (*worker, e
 	}
 	w.label, w.rules = sourceLabel(upstream), sourceRules(w.filters)
 	w.offsetName = w.label + " " + w.rules
+	if list, found := s.inherited[w.offsetName]; found {
+		w.predecessors.Store(&list)
+	}
 	w.progress.init()
 	w.missed.worker = w
 	w.missed.resumed = s.resuming
