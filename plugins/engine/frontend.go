@@ -44,13 +44,18 @@ type contestedFrontend interface {
 type Event struct {
 	Kind     EventKind
 	Consumer *Consumer // nil for events of the stream
-	Seq      uint64    // stream sequence of the message; for Resumed, the last that the store had
+	Seq      uint64    // stream sequence of the message
 	Position uint64    // consumer sequence of its first delivery; for Terminated, of the one that the client named
 	Attempts int       // number of its deliveries
 	Reason   string    // Terminated: the client's reason
 	Err      error     // Stopped: the cause
 	Marker   *Message  // Marked: the stored marker
+
+	loadedUpTo uint64 // see LoadedUpTo
 }
+
+// LoadedUpTo returns, for the event Resumed, the last sequence that the store had. Internal use, as [FailedSequence].
+func LoadedUpTo(e Event) uint64 { return e.loadedUpTo }
 
 // EventKind is the type of an event.
 type EventKind uint8

@@ -47,7 +47,7 @@ type Message struct {
 }
 
 // FailedSequence returns the sequence that a message had in a write that has failed, or 0. The write may have been
-// applied all the same; see [Resumed]. Internal use: only a frontend that appends the message again needs it.
+// applied all the same; see [LoadedUpTo]. Internal use: only a frontend that appends the message again needs it.
 func FailedSequence(m *Message) uint64 { return m.failedSeq }
 
 // size returns the total length of subject, header and body.

@@ -165,7 +165,7 @@ func (r *recovery) reopen(ctx context.Context) error {
 	}
 	s.stopped = nil
 	if frontend := s.frontend; frontend != nil { // before any later write, which may fail again
-		resumed := Event{Kind: Resumed, Seq: s.state.Last}
+		resumed := Event{Kind: Resumed, loadedUpTo: s.state.Last}
 		s.writer.batchLocked().onComplete(func(error) { frontend.Happened(resumed) })
 		s.writer.submitLocked()
 	}

@@ -45,7 +45,6 @@ func (e *Engine) LoadCurrentCopies(
 		}
 	}
 	loads := newStreamLoads()
-	loads.shared[store] = true
 	for id, copies := range found.copies {
 		_, elsewhere := e.liveCopy(id)
 		moved := len(found.moving[id]) > 0

@@ -66,7 +66,7 @@ func (s *stream) Happened(e engine.Event) {
 		s.Log.Error("The stream cannot be written", "error", e.Err)
 	case e.Kind == engine.Resumed:
 		s.refreshUsage() // the stream was rebuilt from its store
-		s.publisher.outages.noteResumed(e.Seq)
+		s.publisher.outages.noteResumed(engine.LoadedUpTo(e))
 		s.Log.Info("The stream can be written again")
 	case e.Kind == engine.Marked:
 		s.refreshUsage() // a marker does not pass Admit
