@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/hmac"
 	"encoding/json"
 	"errors"
 	"strings"
@@ -174,13 +175,14 @@ func (r *request) serve(e *endpoint) {
 	}
 }
 
-// isOwnCheck reports whether a server, or one of its modules, has marked the request as its own check.
+// isOwnCheck reports whether this server, or one of its modules, has marked the request as its own check.
 func (r *request) isOwnCheck() bool {
-	if !header.Has(r.header, jsclient.CheckHeader) {
+	proof, isMarked := header.Lookup(r.header, jsclient.CheckHeader)
+	if !isMarked {
 		return false
 	}
-	if r.connection == 0 {
-		return true
+	if r.connection == 0 { // it comes from a service of this server, or over a route
+		return hmac.Equal(proof, []byte(jsclient.CheckProof(r.subject)))
 	}
 	client, found := r.js.Broker.Client(r.connection)
 	if !found {

@@ -85,9 +85,8 @@ func (w *watcher) run(ctx context.Context) {
 	w.client.Transport = func(_ jsclient.Operation, subject string, body []byte) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		return w.requests.Request(ctx, &host.Request{
-			Account: w.account, Subject: subject, Header: map[string]string{jsclient.CheckHeader: "true"}, Body: body,
-		})
+		check := map[string]string{jsclient.CheckHeader: jsclient.CheckProof(subject)}
+		return w.requests.Request(ctx, &host.Request{Account: w.account, Subject: subject, Header: check, Body: body})
 	}
 	for backoff := minPause; ctx.Err() == nil && !w.isUnused(); {
 		// Subscribing again follows an account that has been removed and added.

@@ -29,10 +29,6 @@ const (
 	ConsumerInfo   Operation = "CONSUMER.INFO"
 )
 
-// CheckHeader, with any value, marks a request with which the server checks on a stream or a consumer for itself. If
-// the request changes nothing, Trellis neither counts nor audits it. The header has no effect in a client's request.
-const CheckHeader = "Trellis-Check"
-
 // Transport sends a request and waits for the body of its response. Timeouts, retries and cancellation belong to it.
 type Transport func(op Operation, subject string, body []byte) ([]byte, error)
 

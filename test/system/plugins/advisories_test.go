@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/system/plugins/kitcheck"
 )
@@ -67,12 +68,28 @@ func TestConfirmationsOfAReplicatedBucketCauseNoAdvisories(t *testing.T) {
 
 func TestClientCannotHideARequestAsACheck(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		s := startSingle(t, kitcheck.Accounts+jetStream(t))
-		ann := kitcheck.Connect(t, s.URL(), "ann")
-		expectAdvisories(t, ann.Conn, 1, func() {
-			request := &nats.Msg{Subject: "$JS.API.STREAM.INFO.S", Header: nats.Header{"Trellis-Check": {"true"}}}
-			_, err := ann.RequestMsg(request, time.Minute)
-			must(t, err)
-		})
+		c := testcluster.Start(t, testcluster.Options{})
+		servers := []*testcluster.Server{c.Reserve(), c.Reserve(), c.Reserve(), c.Reserve()}
+		withoutJetStream := servers[3]
+		for _, s := range servers {
+			config := kitcheck.Accounts
+			if s != withoutJetStream {
+				config += jetStream(t)
+			}
+			for _, other := range servers[:3] {
+				s.Settings.Routes = append(s.Settings.Routes, other.RouteURL())
+			}
+			launch(t, s, config)
+		}
+		c.AwaitMesh()
+		time.Sleep(time.Minute) // for the advisories of the election
+		for _, s := range []*testcluster.Server{servers[0], withoutJetStream} {
+			ann := kitcheck.Connect(t, s.URL(), "ann")
+			expectAdvisories(t, ann.Conn, 1, func() {
+				request := &nats.Msg{Subject: "$JS.API.STREAM.INFO.S", Header: nats.Header{"Trellis-Check": {"true"}}}
+				_, err := ann.RequestMsg(request, time.Minute)
+				must(t, err)
+			})
+		}
 	})
 }

@@ -17,8 +17,10 @@ import (
 // requestTimeout bounds a request to JetStream.
 const requestTimeout = 5 * time.Second
 
-// checkHeader is the header block that keeps the polling of a stream out of its account's statistics and advisories.
-var checkHeader = []byte("NATS/1.0\r\n" + jsclient.CheckHeader + ": true\r\n\r\n")
+// checkHeader returns the header block that keeps the polling of a stream out of the account's advisories.
+func checkHeader(subject string) []byte {
+	return []byte("NATS/1.0\r\n" + jsclient.CheckHeader + ": " + jsclient.CheckProof(subject) + "\r\n\r\n")
+}
 
 var errNoJetStream = errors.New("JetStream does not answer; it must be enabled for the streaming server's account")
 
@@ -32,7 +34,7 @@ func isRejection(err error) bool {
 // jetStream returns a client whose requests end with the context.
 func (l *Log) jetStream(ctx context.Context) jsclient.Client {
 	return jsclient.Client{Transport: func(_ jsclient.Operation, subject string, body []byte) ([]byte, error) {
-		response, err := l.requester.RequestWithHeader(ctx, subject, checkHeader, body, requestTimeout)
+		response, err := l.requester.RequestWithHeader(ctx, subject, checkHeader(subject), body, requestTimeout)
 		if errors.Is(err, natsconn.ErrNoResponders) {
 			return nil, errNoJetStream
 		}
