@@ -83,12 +83,15 @@ func (s *stage) evaluateInPortions(ctx context.Context, batch *transform.Batch, 
 			failRemaining(answer, n, errors.Join(err, ctx.Err()))
 		case !timedOut:
 			timeouts.Reset(s.Name)
-		case timeouts.Add(s.Name) >= maxTimeouts:
-			failRemaining(answer, n, context.DeadlineExceeded)
 		default:
 			alone = true
+			inARow := timeouts.Add(s.Name)
+			if inARow >= maxTimeouts {
+				failRemaining(answer, n, context.DeadlineExceeded)
+			}
 		}
-		if answer.Answered() < n && (results.Yielded() || time.Since(began) >= stepTime || answer.Yield()) {
+		isFull := answer.Limit() > 0 && answer.Size() >= answer.Limit()
+		if answer.Answered() < n && (results.Yielded() || isFull || time.Since(began) >= stepTime) {
 			yield(answer)
 		}
 	}

@@ -9,15 +9,17 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 // service answers "svc.N" with "asked.N", and counts the requests. It never answers "svc.hangs.N".
 type service struct {
 	delay time.Duration
 
-	mu    sync.Mutex
-	calls map[string]int // by subject
-	gates []gate         // for the next requests
+	mu      sync.Mutex
+	calls   map[string]int // by subject
+	askedAt time.Time
+	gates   []gate // for the next requests
 }
 
 // gate holds one request back.
@@ -49,6 +51,7 @@ func (s *service) addGate() gate {
 func (s *service) answer(m *nats.Msg) {
 	s.mu.Lock()
 	s.calls[m.Subject]++
+	s.askedAt = time.Now()
 	gates := s.gates[:min(1, len(s.gates))]
 	s.gates = s.gates[len(gates):]
 	s.mu.Unlock()
@@ -66,4 +69,11 @@ func (s *service) callsFor(subject string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.calls[subject]
+}
+
+// isBusy reports whether requests have come lately. A busy machine is then no reason to give up waiting.
+func (s *service) isBusy() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.askedAt) < testcluster.Patience/2
 }

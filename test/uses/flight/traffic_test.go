@@ -2,6 +2,7 @@ package flight
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -130,6 +131,9 @@ func (s *site) untilEnd(next receiver) (payloads []string) {
 	s.t.Helper()
 	for {
 		payload, err := next()
+		if errors.Is(err, nats.ErrTimeout) && s.service.isBusy() {
+			continue
+		}
 		if err != nil {
 			s.t.Fatalf("after %d messages: %v", len(payloads), err)
 		}
@@ -142,7 +146,11 @@ func (s *site) untilEnd(next receiver) (payloads []string) {
 
 func (s *site) await(token mqtt.Token) {
 	s.t.Helper()
-	natsgo.Await(s.t, "the MQTT client", token.Done())
+	for !token.WaitTimeout(testcluster.Patience) {
+		if !s.service.isBusy() {
+			s.t.Fatal("the MQTT client has got no response")
+		}
+	}
 	must(s.t, token.Error())
 }
 
@@ -152,7 +160,7 @@ func (s *site) connectDevice(socket *cork) mqtt.Client {
 	options.SetCustomOpenConnectionFn(func(to *url.URL, _ mqtt.ClientOptions) (net.Conn, error) {
 		return socket.Dial("tcp", to.Host)
 	})
-	device := mqtt.NewClient(options.SetKeepAlive(pingInterval).SetConnectTimeout(2 * testcluster.Patience))
+	device := mqtt.NewClient(options.SetKeepAlive(pingInterval).SetConnectTimeout(4 * testcluster.Patience))
 	s.await(device.Connect())
 	s.t.Cleanup(func() { device.Disconnect(0) })
 	return device

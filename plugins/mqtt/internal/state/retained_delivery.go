@@ -106,6 +106,7 @@ func (subs *subscriptions) retainedFor(
 	if len(list) == 0 || !m.core.Transforms().HasDeliverStages() {
 		return list, nil
 	}
+	s.conn.Publisher().Source().BeginWait()
 	return s.transformRetained(list)
 }
 
