@@ -33,9 +33,9 @@ var excused = map[string]string{
 	"StreamSource.External": oneAccount,
 	"StreamSource.Consumer": "its user must create that consumer again after each restore of the upstream",
 
-	"ConsumerConfig.Replicas":        "a consumer with its own number of replicas would forbid the scaling of its stream",
+	"ConsumerConfig.Replicas":        "a consumer with its own replicas would forbid the scaling of its stream",
 	"ConsumerConfig.MemoryStorage":   "such a consumer is meant to end at a restart",
-	"ConsumerConfig.ReplayPolicy":    "the times of the messages, which differ between twins, would decide what a fetch gets",
+	"ConsumerConfig.ReplayPolicy":    "the times of the messages differ between twins, and would decide a fetch",
 	"ConsumerConfig.PriorityTimeout": "it is for pinned clients, and a pin is meant to end with its leader",
 	"ConsumerConfig.Direct":          byMirrors,
 	"ConsumerConfig.Sourcing":        byMirrors,

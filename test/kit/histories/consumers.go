@@ -57,7 +57,7 @@ func key(name string, values ...string) setting[consumerConfig] {
 var commonSettings = []setting[consumerConfig]{
 	func(g *generator, c *consumerConfig) { c.Description = pick(g, "", "one", "two") },
 	(*generator).chooseFilters,
-	func(g *generator, c *consumerConfig) { c.MaxAckPending = pick(g, 5, 40, 1000) },
+	func(g *generator, c *consumerConfig) { c.MaxAckPending = pick(g, 5, 40, 1000, 1000) },
 	func(g *generator, c *consumerConfig) { c.SampleFreq = pick(g, "", "50%") },
 	func(g *generator, c *consumerConfig) { c.HeadersOnly = g.oneIn(4) },
 	func(g *generator, c *consumerConfig) { c.InactiveThreshold = pick(g, Never, Never/2) },
@@ -113,6 +113,9 @@ func (g *generator) accepts(config *consumerConfig) bool {
 	case c.Complete(place, false) != nil || c.Check(place) != nil:
 		return false
 	case c.Metadata[metakey.OrderBy] != "" && c.AckPolicy != api.AckExplicit:
+		return false
+	case c.Metadata[metakey.OrderBy] != "" && !c.Push() && c.MaxAckPending < 1000:
+		// Keys have no order among each other, so it would be open which of them get the room.
 		return false
 	case !isQueue:
 		return true
@@ -184,14 +187,15 @@ func (g *generator) chooseStart(c *consumerConfig) {
 }
 
 func (g *generator) editConsumer(c *consumer) {
-	settings := settingsByRole[c.role()]
-	switch { // these are about the messages that are pending, and so get more edits
-	case g.oneIn(4):
-		settings = []setting[consumerConfig]{(*generator).chooseFilters}
-	case g.oneIn(3) && c.role() == puller:
-		settings = []setting[consumerConfig]{(*generator).chooseDeadLetters, (*generator).chooseMaxDeliver}
+	if g.oneIn(4) {
+		g.changeConsumer(c, []setting[consumerConfig]{(*generator).chooseFilters}, 1)
+	} else {
+		g.changeConsumer(c, settingsByRole[c.role()], pick(g, 2, 5, 10))
 	}
-	configs := edits(g, c.config, settings, pick(g, 2, 5, 10), g.canUpdateConsumer)
+}
+
+func (g *generator) changeConsumer(c *consumer, settings []setting[consumerConfig], n int) {
+	configs := edits(g, c.config, settings, n, g.canUpdateConsumer)
 	if len(configs) > 0 {
 		c.config = configs[len(configs)-1]
 		g.addDisturbed(Step{Action: EditConsumer{c.ConsumerName, configs}})
@@ -215,8 +219,8 @@ func (g *generator) resetConsumer(c *consumer) {
 }
 
 func (g *generator) answers() []string {
-	return pick(g, []string{Ack}, []string{Nak}, []string{Nak}, []string{Term, Ack}, []string{Ack, InProgress, Nak, Term},
-		[]string{InProgress, Ack, Ack})
+	return pick(g, []string{Ack}, []string{Nak}, []string{Nak}, []string{Term, Ack},
+		[]string{Ack, InProgress, Nak, Term}, []string{InProgress, Ack, Ack})
 }
 
 // consume fetches from a pull consumer, or starts or ends a worker.

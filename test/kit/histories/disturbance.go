@@ -73,15 +73,3 @@ func (g *generator) losesAtKill() bool {
 
 // disturbTraffic publishes during a disturbance.
 func (g *generator) disturbTraffic() { g.addDisturbed(Step{Traffic: g.traffic()}) }
-
-// backUpInUse overwrites the subjects of a bucket while it is backed up.
-func (g *generator) backUpInUse() {
-	c := g.streams[g.focus.name]
-	if c.MaxPerSubject == 0 || c.MaxMsgs != 0 || c.MaxBytes != 0 || c.Retention != api.LimitsRetention {
-		return
-	}
-	g.add(g.burst(Pipelined, 1000))
-	overwrites := g.burst(Pipelined, 1000)
-	slices.Reverse(overwrites.Messages) // these are read last
-	g.steps = append(g.steps, Step{Action: overwrites, Disturbance: &Disturbance{Kind: Backup, Stream: c.Name}})
-}

@@ -70,14 +70,18 @@ func (s shape) canBeCopied() bool { return s != bounded && s != jobs }
 
 // moves has each move as often as it is likely. A move that is impossible adds no step.
 var moves = slices.Concat(
-	times(14, (*generator).publishFew), times(3, (*generator).publishBurst), times(4, (*generator).publishBatch),
+	times(14, (*generator).publishFew), times(2, (*generator).publishBurst), times(4, (*generator).publishBatch),
 	times(5, (*generator).disturbTraffic), times(2, (*generator).directGet), times(2, (*generator).removeMessages),
-	times(7, (*generator).editOrigin), times(1, (*generator).replaceOrigin), times(1, (*generator).createMirror),
-	times(3, (*generator).backUpInUse),
+	times(5, (*generator).editOrigin), times(1, (*generator).replaceOrigin), times(1, (*generator).createMirror),
 	times(5, (*generator).editSources), times(5, (*generator).toggleOutage), times(3, (*generator).createConsumer),
 	times(12, ofConsumer((*generator).consume)), times(8, ofConsumer((*generator).editConsumer)),
 	times(2, ofConsumer((*generator).answerHeld)), times(2, ofConsumer((*generator).resetConsumer)),
 	times(1, ofConsumer((*generator).pauseConsumer)), times(1, ofConsumer((*generator).deleteConsumer)),
+	times(2, (*generator).editRetention),
+
+	times(4, (*generator).outageOfCopies), times(10, ofConsumer((*generator).outageOfForward)),
+	times(6, ofConsumer((*generator).failingJobs)), times(3, (*generator).coldBurst), times(2, (*generator).fullStream),
+	times(3, (*generator).backUpInUse),
 )
 
 func times(n int, move func(*generator)) []func(*generator) {

@@ -35,7 +35,8 @@ var originSettings = []setting[streamConfig]{
 	func(g *generator, c *streamConfig) { c.Window = pick(g, Never, Never/2) },
 	func(g *generator, c *streamConfig) { c.MaxConsumers = pick(g, 0, maxConsumers) },
 	func(g *generator, c *streamConfig) {
-		c.ConsumerLimits = pick(g, api.ConsumerLimits{}, api.ConsumerLimits{InactiveThreshold: Never, MaxAckPending: 1000})
+		limits := api.ConsumerLimits{InactiveThreshold: Never, MaxAckPending: 1000}
+		c.ConsumerLimits = pick(g, api.ConsumerLimits{}, limits)
 	},
 	func(g *generator, c *streamConfig) {
 		c.Placement = pick(g, nil, &api.Placement{Tags: []string{ServerTag}})
@@ -45,7 +46,8 @@ var originSettings = []setting[streamConfig]{
 		c.SubjectTransform = pick(g, nil, &api.SubjectTransform{Source: c.Name + ".c.>", Destination: c.Name + ".b.>"})
 	},
 	func(g *generator, c *streamConfig) {
-		to := &api.Republish{Source: c.Name + ".>", Destination: RepublishPrefix + c.Name + ".>", HeadersOnly: g.oneIn(2)}
+		to := &api.Republish{Source: c.Name + ".>", Destination: RepublishPrefix + c.Name + ".>"}
+		to.HeadersOnly = g.oneIn(2)
 		c.Republish = pick(g, nil, to)
 	},
 	func(g *generator, c *streamConfig) { c.AllowDirect = !g.oneIn(4) },
@@ -171,9 +173,14 @@ func (g *generator) editStream(configs ...*streamConfig) EditStream {
 	return EditStream{configs}
 }
 
-func (g *generator) editOrigin() {
-	settings := pick(g, originSettings, originSettings, []setting[streamConfig]{(*generator).chooseRetention})
-	configs := edits(g, g.streams[g.focus.name], settings, pick(g, 2, 6, 12), g.canUpdateStream)
+func (g *generator) editOrigin() { g.changeOrigin(originSettings, pick(g, 2, 6, 12)) }
+
+func (g *generator) editRetention() {
+	g.changeOrigin([]setting[streamConfig]{(*generator).chooseRetention}, 1)
+}
+
+func (g *generator) changeOrigin(settings []setting[streamConfig], n int) {
+	configs := edits(g, g.streams[g.focus.name], settings, n, g.canUpdateStream)
 	if len(configs) > 0 {
 		g.addDisturbed(Step{Action: g.editStream(configs...)})
 	}

@@ -3,6 +3,7 @@
 package twins
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/histories"
 	"github.com/trellismq/trellis/test/kit/natsgo"
@@ -179,6 +181,7 @@ type puller struct {
 	tw      *twin
 	name    histories.ConsumerName
 	pending map[uint64]answered // the messages that it holds or has given back
+	hadKeys bool                // it has fetched with order per key
 }
 
 // answered is a delivery with its answer.
@@ -206,6 +209,11 @@ func (p *puller) fetch(batch int, answers []string) []answered {
 	if room <= 0 && !p.hasGivenBack() {
 		return nil
 	}
+	isOrdered := p.config().Metadata[metakey.OrderBy] != ""
+	if isOrdered { // keys have no order among each other, so it takes the next message of all of them
+		batch = room
+		p.hadKeys = true
+	}
 	request := object{"batch": max(1, min(batch, room)), "no_wait": true}
 	if groups := p.config().PriorityGroups; len(groups) > 0 {
 		request["group"] = groups[0]
@@ -232,6 +240,9 @@ func (p *puller) fetch(batch int, answers []string) []answered {
 		got = append(got, answered{storedMessage: delivered, attempts: int(at.NumDelivered), reply: m.Reply})
 	}
 	tw.check(inbox.Unsubscribe())
+	if isOrdered {
+		slices.SortFunc(got, func(a, b answered) int { return cmp.Compare(a.seq, b.seq) })
+	}
 	return p.answer(got, answers)
 }
 

@@ -4,6 +4,7 @@ package twins
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -103,7 +104,7 @@ func (l *ledger) checkIdle(r *reader, v view) error {
 	c := v.streams[r.origin].consumers[r.name]
 	switch {
 	case c == nil:
-		return fmt.Errorf("it is missing")
+		return errors.New("it is missing")
 	case c.PushBound != r.subscribed:
 	case l.works(r) && (c.NumPending > 0 || c.NumAckPending > 0):
 	case r.kind == forwardReader && !r.paused && c.NumPending > 0 && c.NumAckPending < c.Config.MaxAckPending:
@@ -178,13 +179,15 @@ func (l *ledger) mayKeep(r *reader, m *storedMessage, v view) bool {
 // compare returns the first difference between the twins.
 func (l *ledger) compare(views [2]view) error {
 	for _, name := range slices.Sorted(maps.Keys(l.streams)) {
-		if err := difference("the states of "+name, views[0].streams[name].lines(), views[1].streams[name].lines()); err != nil {
+		err := difference("the states of "+name, views[0].streams[name].lines(), views[1].streams[name].lines())
+		if err != nil {
 			return err
 		}
 	}
 	for _, v := range views {
 		for name := range v.received {
-			if err := difference("the messages of "+name, l.lines(name, views[0]), l.lines(name, views[1])); err != nil {
+			err := difference("the messages of "+name, l.lines(name, views[0]), l.lines(name, views[1]))
+			if err != nil {
 				return err
 			}
 		}
@@ -215,7 +218,7 @@ func (l *ledger) settle(v view) {
 func (l *ledger) checkNothingOwed() error {
 	for name, r := range l.readers {
 		if len(r.owed) > 0 {
-			return fmt.Errorf("%s on %s has never got %d messages: %.300s", name, r.origin, len(r.owed), fmt.Sprint(r.owed))
+			return fmt.Errorf("%s has never got %d messages: %.300s", name, len(r.owed), fmt.Sprint(r.owed))
 		}
 	}
 	return nil

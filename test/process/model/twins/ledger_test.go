@@ -242,7 +242,8 @@ func (l *ledger) recordConsumer(action any, answers []answered, before view) {
 	switch a := action.(type) {
 	case histories.CreateConsumer:
 		l.configureConsumer(a.ConsumerName, a.Config)
-		if p := a.Config.DeliverPolicy; p == api.DeliverAll || p == api.DeliverByStartSequence || p == api.DeliverByStartTime {
+		switch a.Config.DeliverPolicy {
+		case api.DeliverAll, api.DeliverByStartSequence, api.DeliverByStartTime:
 			l.readers[a.Consumer].oweStored(before.streams[a.Stream])
 		}
 	case histories.EditConsumer:

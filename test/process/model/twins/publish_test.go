@@ -13,7 +13,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/test/kit/histories"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 )
@@ -55,11 +54,11 @@ func (r *twinRun) resolve(action any) any {
 			case histories.LastSeq:
 				value = fmt.Sprint(s.info.State.LastSeq)
 			case histories.LastSeqOfSubject:
-				value = fmt.Sprint(s.last(func(o *storedMessage) bool { return subject.Matches(m.Subject, o.subject) }).seq)
+				value = fmt.Sprint(s.last(func(o *storedMessage) bool { return o.subject == m.Subject }).seq)
 			case histories.LastMsgID:
-				value = s.last(func(o *storedMessage) bool { return o.seq == s.info.State.LastSeq }).header.Get(nats.MsgIdHdr)
+				value = s.last(func(o *storedMessage) bool { return o.seq == s.info.State.LastSeq }).msgID()
 			case histories.StoredMsgID:
-				value = s.last(func(o *storedMessage) bool { return o.header.Get(nats.MsgIdHdr) != "" }).header.Get(nats.MsgIdHdr)
+				value = s.last(func(o *storedMessage) bool { return o.msgID() != "" }).msgID()
 			}
 			m.Header[name] = value
 		}

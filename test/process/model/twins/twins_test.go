@@ -120,6 +120,14 @@ func difference(what string, calmLines, disturbedLines []string) error {
 	if slices.Equal(calmLines, disturbedLines) {
 		return nil
 	}
+	if slices.Equal(slices.Sorted(slices.Values(calmLines)), slices.Sorted(slices.Values(disturbedLines))) {
+		first := 0
+		for calmLines[first] == disturbedLines[first] {
+			first++
+		}
+		return fmt.Errorf("%s have another order\nnext on the calm twin: %s\nnext on the disturbed twin: %s",
+			what, calmLines[first], disturbedLines[first])
+	}
 	only := func(these, others []string) string {
 		counts := make(map[string]int)
 		for _, line := range others {
@@ -144,7 +152,8 @@ func describe(step histories.Step) string {
 	switch a := step.Action.(type) {
 	case nil:
 	case histories.Publish:
-		text = fmt.Sprintf("Publish %s, %s: %d messages from %s", a.Stream, a.Mode, len(a.Messages), idOf(a.Messages[0]))
+		text = fmt.Sprintf("Publish %s, %s: %d messages from %s",
+			a.Stream, a.Mode, len(a.Messages), idOf(a.Messages[0]))
 		for _, m := range a.Messages[:min(len(a.Messages), 13)] {
 			text += fmt.Sprint(" ", m.Subject)
 			if len(m.Header) > 2 && a.Mode != histories.AtomicBatch || m.Size == histories.Large {
@@ -154,7 +163,8 @@ func describe(step histories.Step) string {
 	case histories.EditStream:
 		text = fmt.Sprintf("EditStream, %d changes: %s", len(a.Configs), encode(a.Configs[len(a.Configs)-1]))
 	case histories.EditConsumer:
-		text = fmt.Sprintf("EditConsumer %s, %d changes: %s", a.Stream, len(a.Configs), encode(a.Configs[len(a.Configs)-1]))
+		text = fmt.Sprintf("EditConsumer %s, %d changes: %s",
+			a.Stream, len(a.Configs), encode(a.Configs[len(a.Configs)-1]))
 	default:
 		text = strings.TrimPrefix(fmt.Sprintf("%T %s", a, encode(a)), "histories.")
 	}

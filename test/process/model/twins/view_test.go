@@ -63,13 +63,16 @@ func newStoredMessage(seq uint64, subject string, header nats.Header, payload []
 		delete(shown, nats.MsgIdHdr)
 	}
 	m := &storedMessage{seq: seq, subject: subject, header: header}
-	m.content = fmt.Sprintf("%s %v %.20q, %d bytes, sum %x", subject, shown, payload, len(payload), crc32.ChecksumIEEE(payload))
+	m.content = fmt.Sprintf("%s %v %.20q, %d bytes, sum %x",
+		subject, shown, payload, len(payload), crc32.ChecksumIEEE(payload))
 	m.text = fmt.Sprint(seq, " ", m.content)
 	return m
 }
 
 // id is empty for a delete marker.
 func (m *storedMessage) id() string { return m.header.Get(histories.IDHeader) }
+
+func (m *storedMessage) msgID() string { return m.header.Get(nats.MsgIdHdr) }
 
 // look returns an error while the servers have not got over a disturbance.
 func (tw *twin) look() (view, error) {
@@ -115,6 +118,9 @@ func (tw *twin) lookAt(name string) (*streamView, error) {
 			return nil, err
 		}
 		for _, c := range list.Consumers {
+			if p := tw.pullers[c.Name]; p != nil && p.hadKeys {
+				c.AckFloor.Consumer = 0 // depends on the order among keys
+			}
 			s.consumers[c.Name] = c
 		}
 	}
