@@ -208,3 +208,18 @@ func TestStreamWithALimitOfPendingAcksCanBeCopied(t *testing.T) {
 	c.copied("M", 1)
 	c.copied("T", 1)
 }
+
+func TestEditedSourceHasNoLagAfterTheMessagesThatItLeavesOut(t *testing.T) {
+	t.Parallel()
+	c, _ := startStreamWithManualClock(t, `{"name":"S","subjects":["s.>"],"retention":"interest"}`)
+	c.consumer("C", `"durable_name":"C","ack_policy":"explicit"`) // keeps the messages
+	c.store("s.b", "s.a", "s.a")
+	c.create("T", `"sources":[{"name":"S","filter_subject":"s.a"}]`)
+	c.copied("T", 2)
+	var updated struct{ Error *api.Error }
+	c.call("STREAM.UPDATE.T", `{"name":"T","sources":[{"name":"S"}]}`, &updated)
+	if updated.Error != nil {
+		t.Fatal(updated.Error)
+	}
+	c.await("the end of the lag", 0, func() bool { return c.copied("T", 3).Sources[0].Lag == 0 })
+}

@@ -119,7 +119,8 @@ func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata
 	s.consumerSeq, s.streamSeq = at.ConsumerSeq, at.StreamSeq
 	isCopied := w.scanned.Load().covers(delivered.seq, delivered.time) || w.copiedByPredecessor(s, m.Subject, delivered)
 	if isCopied || !w.progress.begin(delivered) {
-		w.lag.Store(at.Pending)
+		pending := at.Pending
+		w.progress.afterCommit(func() { w.lag.Store(pending) }) // earlier messages carry an older lag
 		return
 	}
 	if w.isMirror && delivered.seq > s.from.seq {
