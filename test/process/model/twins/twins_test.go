@@ -23,9 +23,17 @@ func TestDisturbedServerGivesTheResultsOfItsCalmTwin(t *testing.T) { runHistorie
 
 func TestDisturbedClusterGivesTheResultsOfItsCalmTwin(t *testing.T) { runHistories(t, 3) }
 
+// seeds returns those of a search, or else two fixed ones.
+func seeds() []uint64 {
+	if os.Getenv("TRELLIS_SIMULATION_FIRST_SEED") != "" {
+		return simkit.Seeds(1)
+	}
+	return []uint64{123, 64230001}
+}
+
 func runHistories(t *testing.T, servers int) {
 	t.Parallel()
-	for _, seed := range simkit.Seeds(0) {
+	for _, seed := range seeds() {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			r := &twinRun{t: t, ledger: newLedger()}
