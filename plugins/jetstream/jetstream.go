@@ -115,6 +115,8 @@ type JetStream struct {
 	tasks  sync.WaitGroup // background tasks; added to only under mu and before cancel
 
 	shutdown *shutdown
+	// replayTurns maps the name of a store that has failed a replay to the *wait.Mutex of replayer.turn.
+	replayTurns sync.Map
 
 	dispatcher            dispatch.Dispatcher
 	writeQueue, readQueue dispatch.Queue

@@ -17,6 +17,9 @@ const (
 	// maxLoneFailures is how often the write of a single publish may fail, each time just after the store has passed a
 	// test. That publish is then the cause. It is dropped, or it would stop the stream for good.
 	maxLoneFailures = 2
+	// maxIsolated is how many such publishes one outage isolates. Each failure stops all streams of the store, so the
+	// next write that fails is dropped as a whole.
+	maxIsolated = 2
 	// The first and the longest delay after a failed test of the store.
 	firstTestDelay, maxTestDelay = 100 * time.Millisecond, time.Second
 	// replayBatchBytes is the size at which a batch of a replay is appended.
@@ -26,8 +29,13 @@ const (
 // replayer takes one outage to its end.
 type replayer struct {
 	*outageKeeper
-	outage       *storeOutage
-	loneFailures int // of the oldest publish
+	outage *storeOutage
+	// turn is nil until a replay has failed. The streams of a store then replay one at a time, because the write of one
+	// would otherwise fail with that of another, and take the blame.
+	turn         *wait.Mutex
+	loneFailures int  // of the oldest publish
+	isolated     int  // publishes that were dropped for that
+	wroteAll     bool // the last replay has had no cautious beginning
 }
 
 // run returns when the kept publishes are stored, or ctx ends.
@@ -55,14 +63,23 @@ func (r *replayer) replayUntilStored(ctx context.Context) bool {
 
 		isStored := false
 		s.publisher.window.Exclusively(func() { isStored = r.replay(last) })
+		r.endTurn()
 		if isStored {
 			return true
 		}
+		turn, _ := s.js.replayTurns.LoadOrStore(s.engine.Settings().Store, new(wait.Mutex))
+		r.turn = turn.(*wait.Mutex)
 	}
 }
 
-// awaitStore returns the last sequence of the stream once the engine has resumed, and the store has taken a record. It
-// has all servers queue their publishes meanwhile.
+func (r *replayer) endTurn() {
+	if r.turn != nil {
+		r.turn.Unlock()
+	}
+}
+
+// awaitStore returns the last sequence of the stream once the engine has resumed, it is the stream's turn, and the
+// store has taken a record. It has all servers queue their publishes meanwhile.
 func (r *replayer) awaitStore(ctx context.Context) (last uint64, hasResumed bool) {
 	s := r.stream
 	defer s.keepAnnouncingStop()()
@@ -73,9 +90,14 @@ func (r *replayer) awaitStore(ctx context.Context) (last uint64, hasResumed bool
 		case <-ctx.Done():
 			return 0, false
 		}
+		hasTurn := r.turn == nil || r.turn.LockContext(ctx)
+		if !hasTurn {
+			return 0, false
+		}
 		if engine.TestWrite(ctx, s.engine) == nil {
 			return last, true
 		}
+		r.endTurn()
 		wait.SleepOn(ctx, s.Clock, backoff.Next()) // the engine resumes at once if the store opens
 	}
 }
@@ -88,12 +110,7 @@ func (r *replayer) replay(last uint64) bool {
 		r.loneFailures = 0
 	}
 	publishes = slices.DeleteFunc(publishes, func(p unstored.Publish) bool { return p.IsStored(last) })
-	if r.loneFailures == maxLoneFailures && len(publishes) > 0 {
-		r.reportLost(1, "its store fails whenever this message is written")
-		publishes = publishes[1:]
-		r.loneFailures = 0
-	}
-	left := r.appendAll(publishes)
+	left := r.appendAll(r.withoutCauses(publishes))
 	r.stream.publisher.window.Wait()
 	for i := range left {
 		left[i].Sequence = 0 // the stream lacks it, and the replay may have used its sequence again
@@ -110,10 +127,30 @@ func (r *replayer) replay(last uint64) bool {
 	return true
 }
 
+// withoutCauses drops the publishes that have made the earlier replays fail.
+func (r *replayer) withoutCauses(publishes []unstored.Publish) []unstored.Publish {
+	switch {
+	case r.wroteAll:
+		before := len(publishes)
+		publishes = slices.DeleteFunc(publishes, func(p unstored.Publish) bool { return p.Sequence != 0 })
+		r.reportLost(before-len(publishes), "its store fails at several messages, and has failed at their write")
+	case r.loneFailures == maxLoneFailures && len(publishes) > 0:
+		r.reportLost(1, "its store fails whenever this message is written")
+		publishes = publishes[1:]
+		r.loneFailures = 0
+		r.isolated++
+	}
+	return publishes
+}
+
 // appendAll appends publishes until the store fails or the window closes, and returns the rest. It begins with a single
 // one, and doubles that number after each write. So a publish that the store cannot take soon fails alone.
 func (r *replayer) appendAll(publishes []unstored.Publish) (left []unstored.Publish) {
 	p := r.stream.publisher
+	r.wroteAll = r.isolated == maxIsolated
+	if r.wroteAll {
+		return publishes[p.appendKept(publishes):]
+	}
 	for step := 1; len(publishes) > 0; step *= 2 {
 		n := p.appendKept(publishes[:min(step, len(publishes))])
 		publishes = publishes[n:]

@@ -277,6 +277,20 @@ func TestAMessageThatAlwaysStopsTheStoreDoesNotStopItsStreamForGood(t *testing.T
 	})
 }
 
+func TestABurstOfSuchMessagesStopsTheStoreOnlyBriefly(t *testing.T) {
+	onOneServerAndThree(t, "", func(t *testing.T, site *outageSite) {
+		site.app.must("STREAM.CREATE.GOOD", streamConfig("GOOD", 1, ""), nil)
+		time.Sleep(time.Second)
+		for range 100 {
+			check(t, site.app.nc.Publish("S.x", []byte(fatalPayload)))
+		}
+		good := strings.Fields("1 2 3 4 5 6 7 8 9 10")
+		site.send("GOOD.x", good...)
+		promptly(t, 3*time.Second, "the recovery", func() { site.expectNothingWaits(100) })
+		site.app.awaitPayloads("GOOD", good...)
+	})
+}
+
 func TestKeptPublishesAreRenamedAndCountedOnce(t *testing.T) {
 	const stream = `,"allow_msg_counter":true,"subject_transform":{"src":"S.>","dest":"S.stored.>"}`
 	onOneServerAndThree(t, stream, func(t *testing.T, site *outageSite) {
