@@ -78,7 +78,9 @@ func isStoreFailure(err error) bool {
 
 // keepFailed keeps the plain publishes of a completed batch that have failed with the store. They count as handled.
 func (k *outageKeeper) keepFailed(b *engine.Batch) {
-	if k.stream.replicated || b.Whole {
+	s := k.stream
+	isRestoring := s.js.cluster != nil && s.local == nil // such a frontend has no assignment yet
+	if s.replicated || isRestoring || b.Whole {
 		return
 	}
 	for parts := range publishesOf(b) {

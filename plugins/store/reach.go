@@ -132,7 +132,7 @@ func (s *Stores) Probe(ctx context.Context, name string, mayTakeOver bool) (data
 			return "", err
 		}
 	}
-	ctx = storefault.WithProbe(readonly.Request(storage.RequireExisting(ctx)))
+	ctx = readonly.RequestProbe(storage.RequireExisting(ctx))
 	opened, err := planned.open(ctx, s.clock, slog.New(slog.DiscardHandler), nil)
 	if err != nil {
 		return "", err

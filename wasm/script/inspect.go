@@ -17,11 +17,12 @@ type inspectedDriver struct {
 
 func inspect(driver transform.Driver, code []byte) inspectedDriver {
 	namesSubject := bytes.Contains(code, []byte("subject")) && setsSubject(string(code))
+	randomTexts := bytes.Count(code, []byte("Math.random().toString("))
 	return inspectedDriver{
 		Driver:          driver,
 		namesConnection: bytes.Contains(code, []byte("connection")),
 		setsSubject:     namesSubject || !hasKnownResults(string(code)),
-		drawsRandom:     bytes.Count(code, []byte("Math.random")) > bytes.Count(code, []byte("Math.random().toString(")),
+		drawsRandom:     bytes.Count(code, []byte("Math.random")) > randomTexts,
 	}
 }
 

@@ -32,15 +32,6 @@ func ReplaceableFrom(ctx context.Context) Replaceable {
 // ErrMayTakeOver means that a store was not probed, because its driver might take it from its owner.
 var ErrMayTakeOver = errors.New("the driver is not known to leave a store to its owner")
 
-type probeKey struct{}
-
-// WithProbe returns a context for opening a store only to read some of its documents, and to close it again. A driver
-// may then leave out whatever that does not need.
-func WithProbe(ctx context.Context) context.Context { return context.WithValue(ctx, probeKey{}, true) }
-
-// IsProbe reports whether a context comes from WithProbe.
-func IsProbe(ctx context.Context) bool { return ctx.Value(probeKey{}) != nil }
-
 // OwnerWait says how the opening of a store waits for an owner that may be leaving. The zero value does not wait.
 type OwnerWait struct {
 	Limit time.Duration

@@ -15,3 +15,14 @@ func Request(ctx context.Context) context.Context { return context.WithValue(ctx
 
 // Requested reports whether a context comes from Request.
 func Requested(ctx context.Context) bool { return ctx.Value(contextKey{}) != nil }
+
+type probeKey struct{}
+
+// RequestProbe is Request for a caller that reads only some documents, to see whether it reaches the store. The driver
+// may then leave out whatever those do not need, such as its list of logs. A plugin gets a plain Request.
+func RequestProbe(ctx context.Context) context.Context {
+	return context.WithValue(Request(ctx), probeKey{}, true)
+}
+
+// ProbeRequested reports whether a context comes from RequestProbe.
+func ProbeRequested(ctx context.Context) bool { return ctx.Value(probeKey{}) != nil }

@@ -44,6 +44,7 @@ var safeguards = map[string]safeguard{
 
 	// Values in contexts.
 	"sdk/storage/readonly.contextKey": crosses("readonly.Request"),
+	"sdk/storage/readonly.probeKey":   {}, // it only saves time
 	"sdk/storage/claim.contextKey":    crosses("Claim"),
 	"sdk/storage.spaceKey":            crosses("StoreContext"),
 	"sdk/storage.existingKey":         crosses("Existing"),
@@ -62,6 +63,8 @@ var safeguards = map[string]safeguard{
 	"cmd/commands/internal/stopped.wrapper": told("lacksSetAside"),
 	"plugins/engine.durableFrontend":        {}, // not of a store
 	"plugins/engine.contestedFrontend":      {}, // not of a store
+	"plugins/engine.updatedFrontend":        {}, // not of a store
+	"plugins/engine.reopeningStore":         {}, // of the store layer, which is above every runtime
 	"plugins/engine.outageHandler":          {}, // not of a store
 
 	// Checks of a driver's name. The manifest carries it, so they hold for that driver in any runtime. The entry says

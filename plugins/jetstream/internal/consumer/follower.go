@@ -52,7 +52,9 @@ func (s *Set) createForSource(ctx context.Context, r *createRequest) (Created, e
 		return created, err
 	}
 	old := existing.Config()
-	c.DeliverPolicy, c.StartSequence, c.StartTime = old.DeliverPolicy, old.StartSequence, old.StartTime
+	c.DeliverPolicy = old.DeliverPolicy
+	c.StartSequence = old.StartSequence
+	c.StartTime = old.StartTime
 	result, err := s.createOrUpdate(ctx, r)
 	if err != nil {
 		return result, err
@@ -64,8 +66,12 @@ func (s *Set) createForSource(ctx context.Context, r *createRequest) (Created, e
 
 // makeDurable turns the consumer that a mirror or source requests into one that acknowledges by flow control.
 func makeDurable(c *api.ConsumerConfig) {
-	c.Direct, c.Durable, c.AckPolicy = false, c.Name, api.AckFlowControl
-	c.AckWait, c.MaxDeliver, c.InactiveThreshold = 0, 0, 0
+	c.Direct = false
+	c.Durable = c.Name
+	c.AckPolicy = api.AckFlowControl
+	c.AckWait = 0
+	c.MaxDeliver = 0
+	c.InactiveThreshold = 0
 }
 
 // deleteSuperseded deletes the consumer that a source had under nats-server, which a backup restores with the upstream.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
@@ -42,7 +41,7 @@ func (s *Store) openSnapshot(ctx context.Context) (storage.Opening, error) {
 	}
 	s.writer, s.halted = w, true
 	begin := s.beginSnapshot
-	if storefault.IsProbe(ctx) {
+	if readonly.ProbeRequested(ctx) {
 		begin = s.beginProbe
 	}
 	opening, err := begin(short, w.conn)
