@@ -220,6 +220,8 @@ func (s *sharedStores) reconcile(ctx context.Context, usable []string) {
 	for name, revision := range s.owned {
 		if granted(name).Revision != revision || s.lost(name) {
 			s.release(ctx, name)
+		} else if cause := s.reasonToGiveUp(name); cause != nil {
+			s.giveUp(ctx, name, cause)
 		} else {
 			s.reportEpoch(ctx, name)
 		}
@@ -240,29 +242,40 @@ func (s *sharedStores) reconcile(ctx context.Context, usable []string) {
 	}
 }
 
-// lost reports whether an open store was fenced, for example by a former owner that had been paused, or whether another
-// server should try it.
+// lost reports whether an open store was fenced, for example by a former owner that had been paused.
 func (s *sharedStores) lost(name string) bool {
 	held := s.Stores().Store(name)
 	if held == nil {
 		return true
 	}
-	status := held.Status()
-	if errors.Is(status.Cause, storage.ErrFenced) {
+	isFenced := errors.Is(held.Status().Cause, storage.ErrFenced)
+	if isFenced {
 		s.claims.noteTakenOver(name)
-		return true
 	}
+	return isFenced
+}
+
+// reasonToGiveUp returns why another server should try an open store, or nil.
+func (s *sharedStores) reasonToGiveUp(name string) error {
+	held := s.Stores().Store(name)
+	status := held.Status()
 	hasFailed := status.Phase == "offline" && !errors.Is(status.Cause, storage.ErrFull)
-	cause := errCutOff
-	if hasFailed {
-		cause = status.Cause
-	}
 	mustClose := hasFailed && (held.RejectedFor() > maxRejected || held.AwaitsEdit())
-	if !mustClose && !s.reach.isCutOff(held) {
-		return false
+	switch {
+	case !mustClose && !s.reach.isCutOff(held):
+		return nil
+	case hasFailed:
+		return status.Cause
 	}
+	return errCutOff
+}
+
+// giveUp leaves an open store to the other servers. Its streams resign as soon as one of those gets it, so their
+// publishes must be queued before that.
+func (s *sharedStores) giveUp(ctx context.Context, name string, cause error) {
+	defer s.running.Load().cluster.queuePublishesFor(ctx, name)()
 	s.fail(name, cause)
-	return true
+	s.release(ctx, name)
 }
 
 func (s *sharedStores) fail(name string, err error) {
@@ -357,11 +370,7 @@ func (s *sharedStores) detach(ctx context.Context, name string) {
 		s.Stores().Release(brief, name)
 		cancel()
 	}
-	js := s.running.Load()
-	if hasFailed {
-		defer js.cluster.queuePublishesFor(ctx, name)()
-	}
-	js.DetachStore(ctx, name)
+	s.running.Load().DetachStore(ctx, name)
 }
 
 func (s *sharedStores) closeStore(ctx context.Context, name string) {

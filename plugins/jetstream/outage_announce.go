@@ -71,7 +71,7 @@ func (c *cluster) queuePublishesFor(ctx context.Context, store string) (end func
 	for _, s := range streams {
 		s.announce(true)
 	}
-	ctx, cancel := context.WithTimeout(ctx, noticeTimeout) // the next owner is waiting
+	ctx, cancel := context.WithTimeout(ctx, noticeTimeout) // a frozen server must not delay the handover for long
 	defer cancel()
 	c.awaitNotices(ctx)
 	return func() {
