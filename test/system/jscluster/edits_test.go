@@ -42,6 +42,7 @@ var editCases = map[string]func(*editor){
 	"dead letter of the largest size":        restoreLargestDeadLetter,
 	"limits lowered before a backup":         restoreWithLoweredLimits,
 	"two sources with one filter":            copyTwiceThroughAChangeToInterest,
+	"a source widened and one added":         widenASourceAndAddOne,
 	"age limit and its markers in one edit":  addAgeLimitAndMarkers,
 	"source edited with its replicas":        editSourceAndScale,
 	"retention edited with replicas changed": editRetentionAndScale,
@@ -181,6 +182,20 @@ func copyTwiceThroughAChangeToInterest(e *editor) {
 	e.awaitMessages("U", 0)
 	e.awaitMessages("D", 60)
 	e.awaitConsumers("U", 2)
+}
+
+func widenASourceAndAddOne(e *editor) {
+	source := func(from, to string) string {
+		return fmt.Sprintf(`{"name":"U","subject_transforms":[{"src":%q,"dest":%q}]}`, from, to)
+	}
+	e.add("U", byInterest)
+	e.putConsumer("U", "holds", `"ack_policy":"explicit"`)
+	e.add("D", `,"sources":[`+source("U.a", "x.a")+`]`)
+	e.awaitConsumers("U", 2)
+	e.send("U.a", 1, 10)
+	e.awaitMessages("D", 10)
+	e.edit("D", `,"sources":[`+source("U.>", "x.>")+","+source("U.*", "y.{{wildcard(1)}}")+`]`)
+	e.awaitMessages("D", 30) // the widened source cannot know that the first ten are its own
 }
 
 func editRetentionAndScale(e *editor) {

@@ -161,6 +161,10 @@ func (w *worker) releasePredecessors(ctx context.Context, s *session) {
 	for _, p := range w.knownPredecessors() {
 		isOwned := hasConsumer(p) && !slices.Contains(inUse, p.Consumer) // a source with the same filters continues it
 		if isOwned && !w.deleteAndConfirm(ctx, s, p.Consumer) {
+			if w.releaseDelay == 0 && ctx.Err() == nil {
+				w.env.Log.Warn("The consumer of a former source could not be deleted yet, and retains messages",
+					"upstream", w.upstream.Name, "consumer", p.Consumer)
+			}
 			w.releaseDelay = min(max(2*w.releaseDelay, retryStep), maxReleaseDelay)
 			w.releaseAt = w.env.Now() + int64(w.releaseDelay)
 			return

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -29,6 +30,7 @@ type successor struct {
 	upstream   *api.StreamSource
 	offsetName string
 	naming     naming
+	filters    []filter
 }
 
 func (n successor) continues(w *worker) bool { return !w.isMirror && w.offsetName == n.offsetName }
@@ -42,7 +44,7 @@ func (s *Set) handOver(ctx context.Context, next *api.StreamConfig) (stopped boo
 			return false, err
 		}
 		offsetName := sourceLabel(u) + " " + sourceRules(filters)
-		successors = append(successors, successor{u, offsetName, namingOf(u, false, next.Sources)})
+		successors = append(successors, successor{u, offsetName, namingOf(u, false, next.Sources), filters})
 	}
 	groups := s.stopReplaced(successors)
 	if len(groups) == 0 {
@@ -54,6 +56,9 @@ func (s *Set) handOver(ctx context.Context, next *api.StreamConfig) (stopped boo
 		left, err := predecessorsIn(ctx, group, successors)
 		if err != nil {
 			return true, err
+		}
+		if isAmbiguous(group, successors) {
+			left = withoutCopied(left)
 		}
 		for _, n := range successors {
 			if sameUpstream(n.upstream, group[0].upstream) {
@@ -69,6 +74,47 @@ func (s *Set) handOver(ctx context.Context, next *api.StreamConfig) (stopped boo
 	defer s.mu.Unlock()
 	s.inherited = inherited
 	return true, nil
+}
+
+// isAmbiguous reports whether two sources that leave, or two new ones, select the same message. A new source could then
+// take the copy that was made for the other one for its own.
+func isAmbiguous(group []*worker, successors []successor) bool {
+	var leaving, arriving [][]filter
+	for _, w := range group {
+		if !isContinued(w, successors) {
+			leaving = append(leaving, w.filters)
+		}
+	}
+	for _, n := range successors {
+		if sameUpstream(n.upstream, group[0].upstream) && !slices.ContainsFunc(group, n.continues) {
+			arriving = append(arriving, n.filters)
+		}
+	}
+	return anyOverlap(leaving) || anyOverlap(arriving)
+}
+
+// anyOverlap reports whether two of some sources, given by their filters, select a common subject.
+func anyOverlap(sources [][]filter) bool {
+	for i, filters := range sources {
+		others := slices.Concat(sources[i+1:]...)
+		for _, f := range filters {
+			overlaps := func(other filter) bool { return subject.Intersects(f.source, other.source) }
+			if slices.ContainsFunc(others, overlaps) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// withoutCopied keeps only the consumers of some predecessors. Their successors may repeat messages, but skip none.
+func withoutCopied(all []predecessor) (consumers []predecessor) {
+	for _, p := range all {
+		if p.Consumer != "" {
+			consumers = append(consumers, predecessor{Consumer: p.Consumer})
+		}
+	}
+	return consumers
 }
 
 func isContinued(w *worker, successors []successor) bool {
@@ -139,12 +185,7 @@ func (n successor) inherit(left []predecessor, group []*worker) []predecessor {
 	if w := group[i]; w.ownsConsumer() && w.naming != n.naming { // its consumer gets another name
 		list = append(list, predecessor{Consumer: w.consumerName()})
 	}
-	for _, p := range left {
-		if p.Consumer != "" {
-			list = append(list, predecessor{Consumer: p.Consumer})
-		}
-	}
-	return list
+	return append(list, withoutCopied(left)...)
 }
 
 // copiedRange returns what a stopped worker has copied, or nil if that is nothing or unknown.
