@@ -31,6 +31,8 @@ type stage struct {
 	accounts   accountRules
 	timeout    time.Duration // limit for one call of the driver; see evaluateInPortions
 	markers    bool          // it gets only markers; see ForMarkers
+	// sharesTimeout says that one timeout holds for a whole batch; see planned.sharesTimeout.
+	sharesTimeout bool
 	// forConsumer is set if it runs for the consumers that name it.
 	forConsumer bool
 	renames     pipeline.Renames
@@ -58,14 +60,7 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 	if timeout == 0 && p.description.Capabilities&transform.Waits != 0 {
 		timeout = defaultTimeout
 	}
-	var limit time.Duration
-	if timeout > 0 {
-		limit = batchTimeout(timeout)
-	}
 	mayWait := g.preload(p, plan)
-	if mayWait && limit == 0 {
-		limit = loadingTimeout
-	}
 	counters := g.host.owner.stats.of(p.Name)
 	if g.host.shadow {
 		counters = new(stats)
@@ -79,6 +74,11 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 		s := &stage{
 			generation: g, config: p.Transform, stats: counters,
 			maxSubject: plan.maxSubject, accounts: plan.accounts, timeout: timeout,
+			sharesTimeout: p.sharesTimeout(hook),
+		}
+		limit := s.batchLimit()
+		if mayWait && limit == 0 {
+			limit = loadingTimeout
 		}
 		if hook == transform.OnPublish {
 			s.renames = s.findRenames()
@@ -145,7 +145,7 @@ func (s *stage) evaluate(ctx context.Context, batch *transform.Batch, answer *tr
 	if s.markers {
 		return s.evaluateMarkers(ctx, batch, answer)
 	}
-	if s.timeout > 0 {
+	if s.timeout > 0 && !s.sharesTimeout {
 		return s.evaluateInPortions(ctx, batch, answer)
 	}
 	began := s.beginCall()
@@ -185,7 +185,7 @@ func (s *stage) check(batch *transform.Batch, answer *transform.Answer, err erro
 }
 
 func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
-	if _, appliesTimeout := s.transformer.(restartable); s.timeout > 0 && !appliesTimeout {
+	if _, appliesTimeout := s.transformer.(restartable); s.timeout > 0 && !s.sharesTimeout && !appliesTimeout {
 		return s.callWithTimeout(ctx, batch, answer)
 	}
 	return s.callDriver(ctx, batch, answer)
@@ -225,15 +225,8 @@ func (s *stage) IsEquivalent(other transform.Transformer) bool {
 // Audience says for which clients of an account the transform runs.
 func (s *stage) Audience(account string) pipeline.Audience {
 	covered := coversAccount(s.config, s.accounts, account)
-	reads := s.description.Reads
-	if script, ok := s.driver.(connectionInspector); ok && !script.NamesConnection() {
-		reads &^= transform.Connection
-	}
-	return pipeline.Audience{Covered: covered, Kinds: s.config.Kinds, Reads: reads}
+	return pipeline.Audience{Covered: covered, Kinds: s.config.Kinds, Reads: s.description.Reads}
 }
-
-// connectionInspector is a driver that is given the type of connection, and knows whether its code uses that.
-type connectionInspector interface{ NamesConnection() bool }
 
 // EditsHeaders reports whether the driver removes only the fields that its settings name.
 func (s *stage) EditsHeaders() bool { return s.Driver == "rule" }

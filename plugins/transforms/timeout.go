@@ -18,7 +18,7 @@ import (
 //   - Any other driver gets the whole batch. If that times out, it gets the same messages one at a time, and then as
 //     many at once as take half of the timeout.
 //
-// After stepTime the stage yields, so that the results so far are delivered.
+// After stepTime the stage yields, so that the results so far are delivered. See sharesTimeout for the exceptions.
 
 // maxTimeouts is the number of timeouts in a row from which on the driver is taken to hang, and not a message. Each
 // timeout then fails the rest of its batch.
@@ -26,6 +26,25 @@ const maxTimeouts = 3
 
 // batchTimeout bounds one call of a stage, with all its portions, repeated calls and restarts of a plugin.
 func batchTimeout(timeout time.Duration) time.Duration { return 5*timeout + 30*time.Second }
+
+// sharesTimeout reports whether one timeout must hold for a whole batch on a hook.
+func (p *planned) sharesTimeout(hook transform.Hooks) bool {
+	if hook != transform.OnPublish && hook != transform.OnIngest {
+		return true // a stream or a route waits for the batch, with all its other clients
+	}
+	// Single calls would cost a process plugin a round trip for each message. One that asks a service pays that anyway.
+	asks := p.Grants != nil && len(p.Grants.Ask) > 0
+	return p.description.Effects && !asks
+}
+
+// batchLimit returns the time after which the pipeline gives up on one call of the stage, or 0.
+func (s *stage) batchLimit() time.Duration {
+	_, restarts := s.transformer.(restartable)
+	if s.timeout == 0 || s.sharesTimeout && !restarts {
+		return s.timeout
+	}
+	return batchTimeout(s.timeout)
+}
 
 // portionLimit is the largest number of messages for one call of a driver. It is 0, for no limit, until a timeout.
 type portionLimit struct{ messages atomic.Int64 }

@@ -114,33 +114,6 @@ func awaitNoTicks(t *testing.T, nc *nats.Conn) {
 	})
 }
 
-func TestSlowFetchDoesNotHoldUpItsStream(t *testing.T) {
-	t.Parallel()
-	c := cell{runtime: compiledIn, path: path{"deliver", fetch}, burst: 200, delay: slow}
-	v, _ := c.versions()
-	s := start(t, c, v)
-	js, err := s.bystander("ann").JetStream(nats.MaxWait(testcluster.Patience))
-	must(t, err)
-	_, err = js.AddStream(&nats.StreamConfig{Name: "CALLS", Subjects: []string{"call.>"}, Storage: nats.MemoryStorage})
-	must(t, err)
-	for n := range c.burst {
-		_, err = js.Publish("call.ask", []byte(c.message(n, "").payload))
-		must(t, err)
-	}
-	first := s.service.addGate()
-	first.release()
-	sub, err := js.PullSubscribe("call.ask", "reader")
-	must(t, err)
-	_, err = sub.FetchBatch(c.burst)
-	must(t, err)
-	natsgo.Await(t, "the first request", first.asked)
-	_, err = js.Publish(end.subject, nil)
-	must(t, err)
-	if last := c.message(c.burst-1, ""); s.service.callsFor(last.payload) > 0 {
-		t.Error("the publish has waited for the whole fetch")
-	}
-}
-
 func TestImportAndItsMaskChangeTogether(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

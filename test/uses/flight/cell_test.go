@@ -145,6 +145,14 @@ func (c cell) isValid() bool {
 	return true
 }
 
+// isKnownGap reports whether the manual says that the cell differs from its twin. On the way to a receiver, a batch
+// shares one timeout, and a script runs once for each type of connection.
+func (c cell) isKnownGap() bool {
+	isEgress := c.path.hook != "publish" && c.path.hook != "ingest"
+	runsForEachType := c.runtime == script && c.path == path{"deliver", subscribers}
+	return isEgress && !c.isPatient() || runsForEachType
+}
+
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
 func generate(seed uint64) cell {
@@ -164,7 +172,7 @@ func generate(seed uint64) cell {
 			deployed: r.IntN(3) == 0,
 		}
 		c.badAt = r.IntN(c.burst)
-		if c.isValid() {
+		if c.isValid() && !c.isKnownGap() {
 			return c
 		}
 	}

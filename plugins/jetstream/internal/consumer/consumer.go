@@ -71,12 +71,11 @@ type Consumer struct {
 	stalled      bool               // the log says that the selector does not work
 	deliveredAt  int64              // last delivery; 0 if none
 	commitTime   time.Duration      // how long the last page with deliveries took from its fetch to its commit
-	pageLimit    pageLimit
-	pausedUntil  int64  // a wall time; 0 unless paused
-	unserved     uint64 // connection of the latest pull request, until messages are next looked for; else 0
-	retryAt      int64  // earliest time to repeat a failed deletion for inactivity
-	unstarted    bool   // recovered or restored, and waiting for Set.Start; it takes no steps
-	stopped      bool   // deleted, being deleted or shut down
+	pausedUntil  int64              // a wall time; 0 unless paused
+	unserved     uint64             // connection of the latest pull request, until messages are next looked for; else 0
+	retryAt      int64              // earliest time to repeat a failed deletion for inactivity
+	unstarted    bool               // recovered or restored, and waiting for Set.Start; it takes no steps
+	stopped      bool               // deleted, being deleted or shut down
 	timer        clock.Timer
 	timerAt      int64 // when timer fires; nanotime.Never if it is not armed
 }

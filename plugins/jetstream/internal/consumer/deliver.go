@@ -3,7 +3,6 @@ package consumer
 import (
 	"errors"
 	"runtime"
-	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -128,15 +127,8 @@ func (c *Consumer) mayFetch(now int64) bool {
 	return true
 }
 
-func (c *Consumer) deliveriesMayWait() bool {
-	return contract.Of(c.env.Broker).Transforms().EgressMayWait()
-}
-
 // fetch fills a page, and reports whether that has succeeded.
 func (c *Consumer) fetch(limit int, page *engine.Page, now int64) bool {
-	if c.deliveriesMayWait() && c.activeForwarder() == nil {
-		limit = c.pageLimit.of(limit)
-	}
 	page.Tentative = true
 	err := c.engine.Fetch(c.fetchCtx, limit, page)
 	switch {
@@ -229,7 +221,7 @@ func (c *Consumer) sendOutbox() (missed []uint64) {
 	if len(c.out.Messages) == 0 {
 		return nil
 	}
-	c.sendTimed()
+	c.set.send(c.out.Messages)
 	for i, seq := range c.out.Seqs {
 		if m := &c.out.Messages[i]; seq != 0 && !m.Reached {
 			missed = append(missed, seq)
@@ -238,18 +230,6 @@ func (c *Consumer) sendOutbox() (missed []uint64) {
 	}
 	c.out.Reset()
 	return missed
-}
-
-// sendTimed sends the outbox, and sizes the next page by the time that its deliveries have taken.
-func (c *Consumer) sendTimed() {
-	isDelivery := func(seq uint64) bool { return seq != 0 }
-	if !c.deliveriesMayWait() || !slices.ContainsFunc(c.out.Seqs, isDelivery) {
-		c.set.send(c.out.Messages)
-		return
-	}
-	began := c.env.Now()
-	c.set.send(c.out.Messages)
-	c.pageLimit.record(len(c.out.Messages), time.Duration(c.env.Now()-began))
 }
 
 func (c *Consumer) returnMissed(seqs []uint64) {
