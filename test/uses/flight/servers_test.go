@@ -23,7 +23,7 @@ func TestLeafNodeStaysConnectedWhileItsMessagesWaitAtTheHub(t *testing.T) {
 	next := hub.soleReceiver()
 	leaf := testcluster.Start(t, testcluster.Options{Clock: hub.clock}).Add(testcluster.Settings{
 		Standalone: true,
-		Config:     fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://ann:pw@%s" }] }`, c.leafAddr),
+		Config:     noWriteDeadline + fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://ann:pw@%s" }] }`, c.leafAddr),
 	})
 	leaf.AwaitLeafInterest("call.>", 1)
 	publisher := leaf.Connect()
@@ -56,7 +56,7 @@ func TestRouteStaysConnectedWhileItsMessagesWaitForADeliverTransform(t *testing.
 	for _, s := range c.Servers {
 		s.Drivers = new(testcluster.Drivers())
 		s.Drivers.Transform = append(s.Drivers.Transform, probe.Driver{})
-		s.Settings.Config = `transforms: [
+		s.Settings.Config = noWriteDeadline + `transforms: [
 			{ name: waits, driver: probe, on: deliver, subjects: call.ask, timeout: "1h", grants { ask: "svc.>" } }]`
 		s.Start()
 	}

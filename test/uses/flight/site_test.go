@@ -40,6 +40,8 @@ func must(t *testing.T, err error) {
 const (
 	shortTimeout = 2 * time.Second
 	pingInterval = 2 * time.Minute
+	// noWriteDeadline is for a server on a manual clock, which may jump while a write is under way.
+	noWriteDeadline = "write_deadline: \"24h\"\n"
 )
 
 // mask replaces "svc" in payloads without asking anyone. It also reads the subscriber, so it serves as the neighbour.
@@ -149,6 +151,9 @@ accounts {
   }
 }
 `, pingInterval, s.dir, s.webSocket, v.mappedTo)
+	if s.hasManualClock() {
+		config += noWriteDeadline
+	}
 	if s.leafAddr != "" {
 		config += fmt.Sprintf("leafnodes { listen: %q }\n", s.leafAddr)
 	}
