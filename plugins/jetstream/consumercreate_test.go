@@ -199,13 +199,17 @@ func TestConsumerUpdate(t *testing.T) {
 		}
 	})
 	t.Run("spec 06 #42 new ack limits apply at once", func(t *testing.T) {
-		c, in := pulled(t, 3, `"ack_policy":"explicit","max_ack_pending":1`)
+		_, c := startManualStream(t)
+		c.store(subjects(3)...)
+		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","max_ack_pending":1`)
+		in := c.pull("C", "100")
 		in.expect("s.1")
 		in.nothing()
 		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","max_ack_pending":2`)
 		in.expect("s.2")
 		in.nothing()
 		c.consumer("C", `"durable_name":"C","ack_policy":"explicit","max_ack_pending":2,"ack_wait":100000000`)
+		c.clock.Advance(100 * time.Millisecond)
 		in.expect("s.1", "s.2")
 	})
 	t.Run("spec 06 #43 update may remove the durable name", func(t *testing.T) {
