@@ -132,6 +132,8 @@ type ConsumerBackup struct {
 	// these sequences. Internal use.
 	Selection    []uint64
 	SelectionEnd uint64
+	// Queue has the unsettled messages that are due for redelivery, in the order of their redeliveries. Internal use.
+	Queue []uint64
 }
 
 // UnackedMessage is a message that was delivered and is not acknowledged.
@@ -171,6 +173,11 @@ func (c *Consumer) Backup(last uint64) ConsumerBackup {
 			DeadLetter: d.DeadLetterPending(), Terminated: d.Phase == ackstate.DeadLetterTerminated,
 		})
 	}
+	for seq := range c.acks.Queue {
+		if seq <= last {
+			b.Queue = append(b.Queue, seq)
+		}
+	}
 	return b
 }
 
@@ -200,6 +207,7 @@ func (s *Stream) RestoreConsumer(
 		c.acks.Restore(ackstate.Position{
 			Consumer: min(b.Delivered.Consumer, math.MaxInt64), Stream: min(b.Delivered.Stream, math.MaxInt64-1),
 		}, unacked)
+		c.acks.RestoreQueue(b.Queue)
 		if settings.Ack != AckNone {
 			c.acks.SetClock(now)
 		}

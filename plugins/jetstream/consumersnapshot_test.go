@@ -82,6 +82,20 @@ func TestRestoredConsumerDoesNotRevisitWhatItsOldFilterPassed(t *testing.T) {
 	c.pull("C", "1").expect("s.c")
 }
 
+func TestRestoredConsumerRedeliversInTheOrderOfTheNaks(t *testing.T) {
+	t.Parallel()
+	js, c := startManualStream(t)
+	c.store(subjects(4)...)
+	c.consumer("C", `"durable_name":"C","ack_policy":"explicit"`)
+	in := c.pull("C", "3")
+	first, second, third := in.expect("s.1"), in.expect("s.2"), in.expect("s.3")
+	c.ack(third, "-NAK")
+	c.ack(first, "-NAK")
+	c.ack(second, "-NAK")
+	c.restoreConsumer(js, 4)
+	c.pull("C", "4").expect("s.3", "s.1", "s.2", "s.4")
+}
+
 func TestRestoreGivesNoInactiveThresholdToAConsumerThatHadNone(t *testing.T) {
 	t.Parallel()
 	js, c := startManualStream(t)

@@ -119,6 +119,16 @@ func (s *State) Restore(at Position, unacked []Delivery) {
 	}
 }
 
+// RestoreQueue queues restored messages for redelivery, in the given order. It leaves out those that await no
+// acknowledgement, and those at the delivery limit, which are exhausted when their ack wait ends.
+func (s *State) RestoreQueue(seqs []uint64) {
+	for _, seq := range seqs {
+		if at := s.find(seq); at != 0 && s.at(at).Phase == AwaitingAck && !s.atLimit(s.at(at)) {
+			s.Retry(seq)
+		}
+	}
+}
+
 // restore inserts an entry in AwaitingAck above all others. See opRestore for the arguments.
 func (m *machine) restore(distance, consumerBack, sinceNow, attempts uint64) bool {
 	highest := uint64(0)

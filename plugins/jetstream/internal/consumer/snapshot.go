@@ -49,6 +49,8 @@ type snapshotState struct {
 	// Selection has the only messages up to SelectionEnd that a last_per_subject consumer has yet to deliver.
 	Selection    []uint64 `json:"trellis_selection,omitempty"`
 	SelectionEnd uint64   `json:"trellis_selection_end,omitempty"`
+	// Queue has the pending messages that are due for redelivery, in the order of their redeliveries.
+	Queue []uint64 `json:"trellis_queue,omitempty"`
 }
 
 type snapshotDeadLetter struct {
@@ -169,7 +171,7 @@ func exportState(b engine.ConsumerBackup, settings engine.ConsumerSettings) snap
 		Delivered: snapshotPosition(b.Delivered), AckFloor: snapshotPosition(b.Floor),
 		Pending: make(map[uint64]snapshotPending), Redelivered: make(map[uint64]uint64),
 		Held: make(map[uint64]uint64), FormerFilters: settings.FormerFilters,
-		Selection: b.Selection, SelectionEnd: b.SelectionEnd,
+		Selection: b.Selection, SelectionEnd: b.SelectionEnd, Queue: b.Queue,
 	}
 	if settings.DeadLetters {
 		state.DeadLetters = make(map[uint64]snapshotDeadLetter)
@@ -200,7 +202,7 @@ func exportState(b engine.ConsumerBackup, settings engine.ConsumerSettings) snap
 func importState(state *snapshotState) engine.ConsumerBackup {
 	b := engine.ConsumerBackup{
 		Delivered: engine.Position(state.Delivered), Floor: engine.Position(state.AckFloor),
-		Passed: state.Passed, Selection: state.Selection, SelectionEnd: state.SelectionEnd,
+		Passed: state.Passed, Selection: state.Selection, SelectionEnd: state.SelectionEnd, Queue: state.Queue,
 	}
 	for seq, p := range state.Pending {
 		m := engine.UnackedMessage{
