@@ -14,7 +14,9 @@ import (
 func (p *process) reloadWith(old, next string) (output string, succeeded bool) {
 	p.options.Config = strings.Replace(p.options.Config, old, next, 1)
 	p.Write("server.conf", p.options.Config)
-	out, err := exec.Command(server.Binary(p.t), "config", "reload", "--socket", p.Path("admin")).CombinedOutput()
+	reload := exec.Command(server.Binary(p.t), "config", "reload", "--socket", "admin")
+	reload.Dir = p.Path(".") // the whole path may be too long for a socket
+	out, err := reload.CombinedOutput()
 	return string(out), err == nil
 }
 

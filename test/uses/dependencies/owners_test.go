@@ -228,7 +228,7 @@ func TestAnOwnerReplacesConnectionsThatHaveDiedSilently(t *testing.T) {
 
 func TestAWaitingCopyLetsAnOwnerOfAnEarlierReleaseRestart(t *testing.T) {
 	t.Parallel()
-	for _, variable := range []string{"TRELLIS_TEST_RELEASED", "TRELLIS_TEST_RELEASE_0_9"} {
+	for _, variable := range []string{"TRELLIS_TEST_RELEASE_0_10", "TRELLIS_TEST_RELEASE_0_9"} {
 		t.Run(variable, func(t *testing.T) { letsOwnerRestart(t, programIn(t, variable)) })
 	}
 }
