@@ -114,6 +114,9 @@ func (l *localCopy) stopLeadingLocked() {
 // take over.
 func (s *stream) resign() consumer.Pulls {
 	s.unsubscribeSubjects()
+	if s.local != nil && s.local.Assignment().SharedStore != "" {
+		s.applyQueuedAcks() // unlike a replica that follows, it can write until the next owner opens the store
+	}
 	pulls := s.consumers.Resign()
 	s.declineInbox()
 	s.publisher.window.Wait()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/store"
 )
 
@@ -125,7 +126,22 @@ func (js *JetStream) declineInboxes() {
 
 // declineInbox ends the stream's writes. The messages in the inbox go to publisher.decline.
 func (s *stream) declineInbox() {
+	s.endWrites()
+	s.awaitEmptyInbox(context.Background())
+}
+
+// applyQueuedAcks ends the stream's writes, and waits until the consumers have the acknowledgements that are now in the
+// inbox. It does not wait for an empty inbox, as more of them may keep arriving.
+func (s *stream) applyQueuedAcks() {
+	s.endWrites()
+	inbox := newInboxDrain(s, maxDrainStall)
+	inbox.mark()
+	for inbox.poll() == drainMoving && !inbox.submitted {
+		wait.SleepOn(context.Background(), s.Clock, drainPoll)
+	}
+}
+
+func (s *stream) endWrites() {
 	s.upstreams.Close()
 	s.publisher.window.Close()
-	s.awaitEmptyInbox(context.Background())
 }

@@ -264,6 +264,9 @@ func TestStopStoresAPlainAcknowledgementIfTheStoreReturnsLate(t *testing.T) {
 			m, err := nc.Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.hook", nil, recoveryLimit)
 			must(t, err)
 			d.Drop()
+			for range 50_000 { // so that the acknowledgement is still in the stream's inbox when the signal comes
+				must(t, m.InProgress())
+			}
 			must(t, errors.Join(m.Ack(), nc.Flush()))
 			c.signal(syscall.SIGTERM)
 			time.Sleep(beyondSilence)
