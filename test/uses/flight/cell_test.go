@@ -146,11 +146,12 @@ func (c cell) isValid() bool {
 }
 
 // isKnownGap reports whether the manual says that the cell differs from its twin. On the way to a receiver, a batch
-// shares one timeout, and a script runs once for each type of connection.
+// shares one timeout, a failure ends the batch of a driver with effects, and a script runs once for each type of
+// connection.
 func (c cell) isKnownGap() bool {
 	isEgress := c.path.hook != "publish" && c.path.hook != "ingest"
 	runsForEachType := c.runtime == script && c.path == path{"deliver", subscribers}
-	return isEgress && !c.isPatient() || runsForEachType
+	return isEgress && (!c.isPatient() || c.bad != "") || runsForEachType
 }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
