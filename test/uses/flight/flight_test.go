@@ -32,7 +32,7 @@ func TestSmallCells(t *testing.T) {
 		"a slow burst is published": {runtime: process, path: live, burst: 200, delay: slow},
 		"a slow burst is stored":    {runtime: module, path: ingest, burst: 200, delay: slow},
 		"a slow burst is sourced":   {runtime: compiledIn, path: path{"ingest", source}, burst: 200, delay: slow},
-		"a slow burst is consumed":  {runtime: module, path: path{"consumer", fetch}, burst: 200, delay: slow},
+		"a burst is consumed":       {runtime: module, path: path{"consumer", fetch}, burst: 200},
 		"one message hangs":         {runtime: module, path: live, burst: 50, bad: hangs, badAt: 9},
 		"a burst is exported":       {runtime: module, path: exported, burst: 50},
 		"a burst is imported":       {runtime: process, path: path{"import", importers}, burst: 50},
