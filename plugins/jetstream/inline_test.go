@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/plugins/jetstream/internal/counter"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/test/kit/natsgo"
@@ -87,9 +86,8 @@ func TestSlowCommitsSuspendInlineCommits(t *testing.T) {
 
 func TestInlineCommitReadsTheCountersThatAreNotCached(t *testing.T) {
 	t.Parallel()
-	const config = `{"name":"S","subjects":["s.>"],"allow_msg_counter":true}`
-	js, c := startStreamWithClock(t, manualClock(), config, memory.Driver{}, "{}", // no commit is slow
-		func(s storage.Store) storage.Store { return s })
+	server := startTestServer(t, manualClock(), memory.Driver{}, "{}", nil) // no commit is slow
+	c := server.createStream(`{"name":"S","subjects":["s.>"],"allow_msg_counter":true}`)
 	incrementAll := func(want string) {
 		for i := range 2 * publishOnlyRun {
 			m, err := c.RequestMsg(&nats.Msg{Subject: fmt.Sprint("s.", i), Header: nats.Header{"Nats-Incr": {"1"}}},
@@ -103,10 +101,6 @@ func TestInlineCommitReadsTheCountersThatAreNotCached(t *testing.T) {
 		}
 	}
 	incrementAll(`"val":"1"`)
-	s, err := js.account("$G").stream("S")
-	if err != nil {
-		t.Fatal(err)
-	}
-	*s.counters = *counter.NewCache(s.Stream, s) // as after a restart
+	server.restart()
 	incrementAll(`"val":"2"`)
 }

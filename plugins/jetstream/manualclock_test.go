@@ -34,9 +34,11 @@ func startManualStream(t testing.TB) (*JetStream, client) {
 }
 
 // runClock lets the clock run at about real speed until the test ends.
-func runClock(t testing.TB, manual *clocktest.Manual) {
+func runClock(t testing.TB, manual *clocktest.Manual) { runClockUntil(t.Context().Done(), manual) }
+
+func runClockUntil(ended <-chan struct{}, manual *clocktest.Manual) {
 	const step = 5 * time.Millisecond
-	ticks, ended := time.Tick(step), t.Context().Done()
+	ticks := time.Tick(step)
 	go func() {
 		for {
 			select {

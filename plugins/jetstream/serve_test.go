@@ -65,33 +65,82 @@ func startStreamWithClock(
 	wrap func(storage.Store) storage.Store,
 ) (*JetStream, client) {
 	t.Helper()
-	ctx := context.Background()
+	s := startTestServer(t, now, driver, settings, wrap)
+	return s.js, s.createStream(config)
+}
+
+// testServer is a JetStream with its broker and its store, which outlive a restart.
+type testServer struct {
+	t      testing.TB
+	clock  clock.Clock
+	log    *slog.Logger
+	stores testStores
+	broker *broker.Broker
+	js     *JetStream
+}
+
+func startTestServer(
+	t testing.TB, now clock.Clock, driver storage.Driver, settings string, wrap func(storage.Store) storage.Store,
+) *testServer {
+	t.Helper()
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
-	stores := testStores{enginetest.Shelf{"main": enginetest.OpenStore(t, driver, settings, log)}, wrap}
-	b := brokertest.Start(t, broker.Options{})
-	e, err := engine.Open(ctx, engine.Options{Stores: stores, Clock: now, Log: log})
-	if err != nil {
-		t.Fatal(err)
+	s := &testServer{
+		t: t, clock: now, log: log,
+		stores: testStores{enginetest.Shelf{"main": enginetest.OpenStore(t, driver, settings, log)}, wrap},
+		broker: brokertest.Start(t, broker.Options{}),
 	}
-	js, err := Start(Options{
-		Broker: b, Engine: e, Clock: now, Log: log,
-		Store: func(api.Storage) string { return "main" }, Settings: Settings{MaxMemory: -1, MaxFile: -1},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s.start()
 	t.Cleanup(func() {
-		js.Close()
-		if err := errors.Join(enginetest.Close(t, e, stores), stores.Close()); err != nil {
+		if err := errors.Join(s.stop(), s.stores.Close()); err != nil {
 			t.Error(err)
 		}
 	})
-	js.Enable("$G", AccountLimits{Limits: api.Unlimited()})
-	c := client{TB: t, Conn: natsgo.Connect(t, "nats://"+b.Addr().String())}
-	c.clock, _ = now.(*clocktest.Manual)
+	return s
+}
+
+func (s *testServer) start() {
+	s.t.Helper()
+	e, err := engine.Open(context.Background(), engine.Options{Stores: s.stores, Clock: s.clock, Log: s.log})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.js, err = Start(Options{
+		Broker: s.broker, Engine: e, Clock: s.clock, Log: s.log,
+		Store: func(api.Storage) string { return "main" }, Settings: Settings{MaxMemory: -1, MaxFile: -1},
+	})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.js.Enable("$G", AccountLimits{Limits: api.Unlimited()})
+}
+
+func (s *testServer) stop() error {
+	if manual, ok := s.clock.(*clocktest.Manual); ok { // a shutdown polls the inboxes by this clock
+		stopped := make(chan struct{})
+		defer close(stopped)
+		runClockUntil(stopped, manual)
+	}
+	s.js.Close()
+	return enginetest.Close(s.t, s.js.Engine, s.stores)
+}
+
+// restart loads all streams from the store again. Clients stay connected.
+func (s *testServer) restart() {
+	s.t.Helper()
+	if err := s.stop(); err != nil {
+		s.t.Fatal(err)
+	}
+	s.start()
+}
+
+// createStream creates the stream S, and returns a client of it.
+func (s *testServer) createStream(config string) client {
+	s.t.Helper()
+	c := client{TB: s.t, Conn: natsgo.Connect(s.t, "nats://"+s.broker.Addr().String())}
+	c.clock, _ = s.clock.(*clocktest.Manual)
 	var r api.StreamResponse
 	if c.call("STREAM.CREATE.S", config, &r); r.Error != nil {
-		t.Fatal(r.Error)
+		s.t.Fatal(r.Error)
 	}
-	return js, c
+	return c
 }
