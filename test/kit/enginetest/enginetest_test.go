@@ -67,3 +67,22 @@ func TestMissingCommandIsNoticed(t *testing.T) {
 		check(t, e.Close(t.Context()))
 	})
 }
+
+func TestStreamThatWasAReplicaIsReplayed(t *testing.T) {
+	stores := onFiles(t, t.TempDir())
+	e, err := engine.Open(t.Context(), engine.Options{Stores: stores})
+	check(t, err)
+	r, err := e.Attach(t.Context(), engine.ReplicaOptions{
+		ID: [15]byte{1}, Name: engine.Name{Stream: "S"}, Settings: engine.Settings{Store: "main"}, Founder: true,
+		Frontend: idle{}, Replicator: cutOff{},
+	})
+	check(t, err)
+	s, err := r.Localize(t.Context())
+	check(t, err)
+	s.Adopt(idle{})
+	check(t, s.Update(t.Context(), s.Settings(), []byte("changed")))
+	check(t, Close(t, e, stores))
+	if h := stores["main"].log.histories()[s.ID()]; h.unreplicated || len(h.steps) == 0 {
+		t.Errorf("no follower has checked the change: %+v", h)
+	}
+}

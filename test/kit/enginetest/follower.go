@@ -38,8 +38,8 @@ type streamID = [15]byte
 
 // history is the part of a command log that concerns one stream.
 type history struct {
-	initial      [][]storage.Op // create the stream, or restate what the store held when the log began
-	steps        [][]storage.Op // as a leader would replicate them
+	initial      [][]storage.Op // lead to the plain stream: its creation, what the store held, or its time as a replica
+	steps        [][]storage.Op // what the plain stream has written since
 	unreplicated bool           // it has an operation that no leader replicates
 }
 
@@ -59,7 +59,7 @@ func (c *commands) histories() map[streamID]*history {
 			if all[id] == nil {
 				all[id] = new(history)
 			}
-			all[id].add(id, batch.Epoch, ops)
+			all[id].add(batch.Epoch, ops)
 		}
 	}
 	return all
@@ -81,15 +81,17 @@ func streamOf(op storage.Op) (id streamID, ok bool) {
 }
 
 // add appends the stream's part of one batch.
-func (h *history) add(id streamID, epoch uint64, ops []storage.Op) {
+func (h *history) add(epoch uint64, ops []storage.Op) {
 	initial := epoch == 0 || len(h.initial) == 0
-	for k := range ops {
-		switch key := ops[k].Document.Key; {
-		case bytes.HasPrefix(key, []byte("m/")), !initial && ops[k].Kind == storage.Create,
-			ops[k].Kind == storage.TruncateAfter:
+	if slices.ContainsFunc(ops, endsReplication) {
+		// The batches so far are those of a replica, with its Raft log and its copies. No leader replicates them.
+		*h = history{initial: slices.Concat(h.initial, h.steps, [][]storage.Op{ops})}
+		return
+	}
+	for _, op := range ops {
+		isMove := bytes.HasPrefix(op.Document.Key, []byte("m/"))
+		if isMove || !initial && op.Kind == storage.Create || op.Kind == storage.TruncateAfter {
 			h.unreplicated = true
-		case !initial && bytes.HasPrefix(key, []byte("s/")):
-			ops[k].Document.Key = hex.AppendEncode([]byte("r/"), id[:])
 		}
 	}
 	if initial {
@@ -97,6 +99,22 @@ func (h *history) add(id streamID, epoch uint64, ops []storage.Op) {
 	} else {
 		h.steps = append(h.steps, ops)
 	}
+}
+
+// endsReplication reports whether an operation deletes the document of a replica, as when that becomes a plain stream.
+func endsReplication(op storage.Op) bool {
+	return op.Kind == storage.Delete && bytes.HasPrefix(op.Document.Key, []byte("r/"))
+}
+
+// asReplicated returns a step of a plain stream as a leader would replicate it.
+func asReplicated(id streamID, step []storage.Op) []storage.Op {
+	ops := slices.Clone(step)
+	for k := range ops {
+		if bytes.HasPrefix(ops[k].Document.Key, []byte("s/")) {
+			ops[k].Document.Key = hex.AppendEncode([]byte("r/"), id[:])
+		}
+	}
+	return ops
 }
 
 // follow applies the history to a follower, which must end with the digest of the stream that wrote it.
@@ -132,7 +150,7 @@ func (h *history) follow(lived *engine.Stream) (err error) {
 				return fmt.Errorf("before step %d: %w", i, err)
 			}
 		}
-		if err := w.Follow(r, ops); err != nil {
+		if err := w.Follow(r, asReplicated(id, ops)); err != nil {
 			return fmt.Errorf("step %d: %w", i, err)
 		}
 	}
