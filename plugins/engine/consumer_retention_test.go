@@ -2,10 +2,12 @@ package engine_test
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // In a work queue a message goes with its acknowledgement and stays otherwise, for another consumer too.
@@ -171,4 +173,30 @@ func TestDeadLetters(t *testing.T) {
 			t.Errorf("without dead letters: %+v", state)
 		}
 	})
+}
+
+// Release 0.11 reads RescuedTo, and then keeps the forward. This release still removes what nobody holds.
+func TestForwardOutsideOfItsFilterIsMarkedOnlyForEarlierReleases(t *testing.T) {
+	t.Parallel()
+	h := newFixture(t, "memory", engine.Settings{Retention: engine.Interest})
+	h.consumer("volatile", engine.ConsumerSettings{Volatile: true})
+	c := h.consumer("forward", engine.ConsumerSettings{Filters: []string{"a"}})
+	h.publish("other", "a")
+	h.expect(c, 1, 2)
+	edited := engine.ConsumerSettings{Filters: []string{"b"}, FormerFilters: []string{"a"}}
+	if err := c.Update(t.Context(), edited, nil); err != nil {
+		t.Fatal(err)
+	}
+	var stored struct{ RescuedTo uint64 }
+	session, _ := h.stores["main"].Session()
+	err := storage.EachDocument(t.Context(), session, func(d *storage.Document) error {
+		return json.Unmarshal(d.Value, &stored)
+	})
+	if _, closing := session.Close(t.Context()); err != nil || closing != nil || stored.RescuedTo != 2 {
+		t.Errorf("the mark is %d: %v, %v", stored.RescuedTo, err, closing)
+	}
+	h.restart()
+	if h.has(1) || !h.has(2) {
+		t.Errorf("after a restart: %+v", h.stream.State())
+	}
 }

@@ -147,7 +147,7 @@ func (c *contents) applyDocument(s *Stream, d *storage.Document) error {
 	c.settings.Store, c.destination = s.store.name, document.Destination
 	c.timeline = document.Timeline
 	c.epochs = document.Epochs
-	c.rescuedTo = document.RescuedTo
+	c.rescuedTo = document.rescuedTo()
 	c.pendingPurges = document.PendingPurges
 	c.undeclaredDrops = document.UndeclaredDrops
 	c.declaredLost = document.DeclaredLost

@@ -202,6 +202,7 @@ func (r *Replica) markRescued(ctx context.Context) error {
 		return err
 	}
 	document.RescuedTo = messages.Last
+	document.TrueRescuedTo = nil
 	value, err := json.Marshal(document)
 	if err != nil {
 		return err
