@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -46,10 +47,14 @@ func (r *request) snapshotStream(response *api.SnapshotResponse) error {
 func (s *stream) takeSnapshot(ctx context.Context, withConsumers bool) (taken *snapshot.Snapshot, err error) {
 	config := s.Config()
 	subjects := snapshot.CountSubjects(s.engine, config)
+	sources, err := mirror.BackUp(ctx, s.engine, config)
+	if err != nil {
+		return nil, err
+	}
 	if err := s.engine.Barrier(ctx); err != nil {
 		return nil, err
 	}
-	taken = &snapshot.Snapshot{Stream: s.engine, State: s.state(), Subjects: subjects, Config: config}
+	taken = &snapshot.Snapshot{Stream: s.engine, State: s.state(), Subjects: subjects, Config: config, Sources: sources}
 	if withConsumers {
 		if taken.Consumers, err = s.consumers.Snapshot(taken.State.LastSeq); err != nil {
 			return nil, err

@@ -2,9 +2,11 @@ package mirror
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -15,10 +17,10 @@ const scanPage = 1 << 12
 // has been none, or the upstream's timestamps have gone back.
 const mirrorOffset = "mirror"
 
-// lastCopy is the last message that a scan found to be copied from a source.
+// lastCopy is the last message that was copied from a source, as a scan or a backup tells.
 type lastCopy struct {
 	upstreamSeq uint64
-	storedAt    int64 // in this stream, Unix ns
+	storedAt    int64 // in this stream or, from a backup, in the upstream; Unix ns
 }
 
 // covers reports whether an upstream message was copied already, although the upstream has a new identity. That is so
@@ -39,13 +41,41 @@ func (w *worker) loadOffset(ctx context.Context) (position, error) {
 	}
 	stored, err := w.stream.Engine().SourceOffset(ctx, w.offsetName)
 	if err == nil && stored.Seq == 0 { // the stream was restored from a snapshot, or had this source before
-		stored.Seq, stored.Identity, err = w.scanOffset(ctx)
+		stored, err = w.findOffset(ctx)
 	}
 	offset := position{stored.Seq, stored.Time}
 	if err == nil {
 		w.progress.reset(offset, stored.Identity)
 	}
 	return offset, err
+}
+
+// findOffset returns the offset of a source for which the engine has none.
+func (w *worker) findOffset(ctx context.Context) (engine.SourceOffset, error) {
+	restored, err := readEntry[savedOffset](ctx, w.stream.Engine(), w.offsetName+restoredSuffix)
+	if err != nil {
+		return engine.SourceOffset{}, err
+	}
+	seq, identity, err := w.scanOffset(ctx, restored.AsOf+1) // a backup also has copies that were made while it ran
+	if err != nil || seq > 0 || restored.Seq == 0 {
+		return engine.SourceOffset{Identity: identity, Seq: seq}, err
+	}
+	w.scanned.Store(&lastCopy{restored.Seq, restored.Time})
+	return engine.SourceOffset{Identity: restored.Identity, Seq: restored.Seq, Time: restored.Time}, nil
+}
+
+// newEntry returns an additional source offset that stores a value as its identity.
+func newEntry(name string, value any) engine.SourceOffset {
+	return engine.SourceOffset{Name: name, Identity: string(wire.MustMarshal(value)), Seq: 1}
+}
+
+// readEntry returns the value of a [newEntry], or the zero value if the stream has no such entry.
+func readEntry[T any](ctx context.Context, stream *engine.Stream, name string) (value T, err error) {
+	entry, err := stream.SourceOffset(ctx, name)
+	if err == nil && entry.Seq > 0 {
+		err = json.Unmarshal([]byte(entry.Identity), &value)
+	}
+	return value, err
 }
 
 // skipTo advances a mirror over the sequences that its consumer does not deliver.
@@ -60,14 +90,15 @@ func (w *worker) skipTo(ctx context.Context, from position, seq uint64) error {
 	return stream.Skip(ctx, seq)
 }
 
-// scanOffset searches the stream backwards for the last message copied from this source. It returns that message's
-// upstream sequence and the upstream's identity, if recorded.
-func (w *worker) scanOffset(ctx context.Context) (offset uint64, identity string, err error) {
+// scanOffset searches the stream backwards, down to the sequence first, for the last message copied from this source.
+// It returns that message's upstream sequence and the upstream's identity, if recorded.
+func (w *worker) scanOffset(ctx context.Context, first uint64) (offset uint64, identity string, err error) {
 	stream := w.stream.Engine()
 	state := stream.State()
+	first = max(first, state.First)
 	var page storage.Frame
-	for end := state.Last; end >= state.First && end > 0 && offset == 0; {
-		start := max(state.First, end-min(end, scanPage)+1)
+	for end := state.Last; end >= first && end > 0 && offset == 0; {
+		start := max(first, end-min(end, scanPage)+1)
 		for next := start; next <= end; {
 			_, err := stream.Get(ctx, &engine.Lookup{Select: engine.From, Seq: next, Messages: scanPage}, &page)
 			if errors.Is(err, engine.ErrNotFound) {

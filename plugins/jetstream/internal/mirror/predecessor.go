@@ -10,7 +10,6 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 // A source with other filters is a new source. It gets a new consumer, and starts at the upstream's beginning, where
@@ -75,10 +74,18 @@ type copiedRange struct {
 	First    start    `json:"first"`
 	LastSeq  uint64   `json:"last_seq"`
 	LastTime int64    `json:"last_time"`
+	// Exact says that LastTime is the time of a message. Otherwise it is only an upper bound.
+	Exact bool `json:"exact,omitempty"`
 }
 
+// anyIdentity in a copiedRange matches each upstream, which only the sequences and times then tell apart.
+const anyIdentity = "*"
+
 func (r *copiedRange) contains(identity string, name []byte, at position) bool {
-	if r == nil || identity != r.Identity || at.seq < r.First.Seq || at.seq > r.LastSeq {
+	if r == nil || identity != r.Identity && r.Identity != anyIdentity {
+		return false
+	}
+	if at.seq < r.First.Seq || at.seq > r.LastSeq {
 		return false
 	}
 	if at.time < r.First.Time || at.time > r.LastTime { // before its start, or under a sequence that is used again
@@ -107,15 +114,9 @@ func (w *worker) loadPredecessors(ctx context.Context) error {
 	if w.predecessors.Load() != nil {
 		return nil
 	}
-	entry, err := w.stream.Engine().SourceOffset(ctx, w.offsetName+predecessorsSuffix)
+	list, err := readEntry[[]predecessor](ctx, w.stream.Engine(), w.offsetName+predecessorsSuffix)
 	if err != nil {
 		return err
-	}
-	var list []predecessor
-	if entry.Seq > 0 {
-		if err := json.Unmarshal([]byte(entry.Identity), &list); err != nil {
-			return err
-		}
 	}
 	if w.naming == byTransforms && w.ownsConsumer() { // under release 0.11 such sources have shared one consumer
 		shared := ownConsumerName(w.env.Name, w.env.Account, w.env.Domain, w.upstream, byFilters)
@@ -127,12 +128,10 @@ func (w *worker) loadPredecessors(ctx context.Context) error {
 
 // predecessorsEntry returns the source offset that stores a list, or deletes it if it is empty.
 func predecessorsEntry(offsetName string, list []predecessor) engine.SourceOffset {
-	entry := engine.SourceOffset{Name: offsetName + predecessorsSuffix}
-	if len(list) > 0 {
-		entry.Identity = string(wire.MustMarshal(list))
-		entry.Seq = 1
+	if len(list) == 0 {
+		return engine.SourceOffset{Name: offsetName + predecessorsSuffix}
 	}
-	return entry
+	return newEntry(offsetName+predecessorsSuffix, list)
 }
 
 // sameUpstream reports whether two mirrors or sources copy from the same stream.

@@ -212,6 +212,7 @@ func (w *worker) copiedRange(ctx context.Context) (*copiedRange, error) {
 		return nil, nil
 	}
 	r.LastSeq = last.seq
+	r.Exact = last.hasTime()
 	r.LastTime = cmp.Or(last.time, w.env.ToWall(w.env.Now()))
 	for _, f := range w.filters {
 		r.Filters = append(r.Filters, f.source)

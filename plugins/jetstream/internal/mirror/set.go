@@ -75,7 +75,8 @@ func (s *Set) Configure(c *api.StreamConfig) error {
 	s.configured.Store(new(slices.Clone(next)))
 	var offsets []string
 	for _, w := range next {
-		offsets = append(offsets, w.offsetName, w.offsetName+importedSuffix, w.offsetName+predecessorsSuffix)
+		offsets = append(offsets, w.offsetName, w.offsetName+importedSuffix, w.offsetName+predecessorsSuffix,
+			w.offsetName+restoredSuffix)
 		if w.isMirror {
 			offsets = append(offsets, mirrorOffset)
 		}

@@ -79,7 +79,7 @@ type worker struct {
 	progress progress
 	activity activity
 	missed   missedCount
-	scanned  atomic.Pointer[lastCopy] // nil unless the offset was found by a scan
+	scanned  atomic.Pointer[lastCopy] // nil unless findOffset has found the offset
 
 	activeAt  atomic.Int64              // last contact with the upstream, Unix ns; 0 if none
 	lag       atomic.Uint64             // messages on the upstream that are not stored yet

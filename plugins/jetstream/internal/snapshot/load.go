@@ -115,7 +115,10 @@ func (l *loader) load(from io.Reader) error {
 	if err := l.commit(); err != nil {
 		return err
 	}
-	return l.restoreGaps()
+	if err := l.restoreGaps(); err != nil {
+		return err
+	}
+	return l.state.Sources.Restore(l.ctx, l.Stream, l.target.Config)
 }
 
 func (l *loader) handle(item *archive.Item) error {

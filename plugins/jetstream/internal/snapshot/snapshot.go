@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/archive"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -37,6 +38,7 @@ type Snapshot struct {
 	// Subjects is the result of [CountSubjects] before State was read. Write consumes it.
 	Subjects map[string]uint64
 	Config   *api.StreamConfig
+	Sources  mirror.Backup // read before State
 }
 
 // stateDocument is the first entry of an archive.
@@ -46,12 +48,15 @@ type stateDocument struct {
 	// make its backup unusable. So a restore applies only a limit that is lower still.
 	MaxMsgSize   int32 `json:"trellis_max_msg_size,omitempty"`
 	MaxConsumers int   `json:"trellis_max_consumers,omitempty"`
+
+	Sources mirror.Backup `json:"trellis_sources,omitempty"`
 }
 
 // Write writes the archive.
 func (s *Snapshot) Write(ctx context.Context, to io.Writer, progress Progress) error {
 	state, err := json.Marshal(&stateDocument{
 		StreamState: s.State, MaxMsgSize: max(s.Config.MaxMsgSize, 0), MaxConsumers: max(s.Config.MaxConsumers, 0),
+		Sources: s.Sources,
 	})
 	if err != nil {
 		return err
