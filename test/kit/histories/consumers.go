@@ -80,11 +80,11 @@ var settingsByRole = map[role][]setting[consumerConfig]{
 		key(metakey.OrderBy, "", "", "subject"),
 		func(g *generator, c *consumerConfig) { c.RateLimit = pick[uint64](g, 0, 1<<30) },
 	}),
-	forwarder: slices.Concat(commonSettings, []setting[consumerConfig]{
-		func(g *generator, c *consumerConfig) {
-			key(metakey.Forward, forwardPrefix+c.Durable+".one", forwardPrefix+c.Durable+".two")(g, c)
-		},
-	}),
+	forwarder: slices.Concat(commonSettings, []setting[consumerConfig]{(*generator).chooseDestination}),
+}
+
+func (g *generator) chooseDestination(c *consumerConfig) {
+	key(metakey.Forward, forwardPrefix+c.Durable+".one", forwardPrefix+c.Durable+".two")(g, c)
 }
 
 func (g *generator) chooseFilters(c *consumerConfig) {

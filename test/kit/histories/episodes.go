@@ -23,6 +23,16 @@ func (g *generator) outageOfCopies() {
 	g.toggleOutageOf(name)
 }
 
+// restoreOfCopies restores the stream with the sources when its messages no longer tell what those have copied.
+func (g *generator) restoreOfCopies() {
+	if !g.isSourced(g.focus.name) || Refuses(g.streams[Sourced]) {
+		return
+	}
+	g.publishFew()
+	g.editSources()
+	g.steps = append(g.steps, Step{Disturbance: &Disturbance{Kind: Restore, Stream: Sourced}})
+}
+
 // outageOfForward has messages wait for the target of a forward, while its consumer changes.
 func (g *generator) outageOfForward(c *consumer) {
 	if c.role() != forwarder || Refuses(g.streams[Forwarded]) {
@@ -30,7 +40,11 @@ func (g *generator) outageOfForward(c *consumer) {
 	}
 	g.toggleOutageOf(Forwarded)
 	pick(g, (*generator).publishFew, (*generator).publishBurst)(g)
-	g.changeConsumer(c, []setting[consumerConfig]{(*generator).chooseFilters}, 1)
+	route := []setting[consumerConfig]{(*generator).chooseFilters, (*generator).chooseDestination}
+	if g.oneIn(2) {
+		slices.Reverse(route)
+	}
+	g.changeConsumer(c, route, len(route))
 	g.toggleOutageOf(Forwarded)
 }
 

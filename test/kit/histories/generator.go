@@ -81,7 +81,7 @@ var moves = slices.Concat(
 
 	times(4, (*generator).outageOfCopies), times(10, ofConsumer((*generator).outageOfForward)),
 	times(6, ofConsumer((*generator).failingJobs)), times(3, (*generator).coldBurst), times(2, (*generator).fullStream),
-	times(3, (*generator).backUpInUse),
+	times(3, (*generator).backUpInUse), times(3, (*generator).restoreOfCopies),
 )
 
 func times(n int, move func(*generator)) []func(*generator) {

@@ -163,6 +163,19 @@ func (e *editor) awaitConsumers(stream string, n int) {
 	e.awaitInfo(stream, fmt.Sprint(n, " consumers"), func(i *api.StreamInfo) bool { return i.State.Consumers == n })
 }
 
+// awaitPending waits until the consumer C has n unacknowledged messages.
+func (e *editor) awaitPending(stream string, n int) {
+	e.t.Helper()
+	poll.Until(e.t, func() error {
+		var info api.ConsumerInfo
+		e.must("CONSUMER.INFO."+stream+".C", "", &info)
+		if info.NumAckPending != n {
+			return fmt.Errorf("%d messages are pending", info.NumAckPending)
+		}
+		return nil
+	})
+}
+
 // streamBackup is the result of STREAM.SNAPSHOT.
 type streamBackup struct {
 	config  *api.StreamConfig

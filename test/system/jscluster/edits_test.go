@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -34,6 +35,12 @@ var editCases = map[string]func(*editor){
 	"filter of a forward with limits":        func(e *editor) { refilterForward(e, "", 20) },
 	"filter of a forward with interest":      func(e *editor) { refilterForward(e, byInterest, 0) },
 	"filter of a forward of a work queue":    func(e *editor) { refilterForward(e, asWorkQueue, 0) },
+	"filter of a forward, then a new leader": refilterForwardAndDisturb,
+	"filter and destination of a forward":    redirectForward,
+	"edited source restored":                 func(e *editor) { restoreEditedSource(e, false) },
+	"edited source and upstream restored":    func(e *editor) { restoreEditedSource(e, true) },
+	"source restored without its copies":     restorePurgedSource,
+	"source copies during its backup":        backUpSourceInUse,
 	"work queue restored with a forward":     restoreForwardedWorkQueue,
 	"dead letters restored":                  restoreWaitingDeadLetters,
 	"dead letters reset":                     resetWithWaitingDeadLetters,
@@ -242,14 +249,7 @@ func refilterForward(e *editor, retention string, left uint64) {
 	e.add("S", retention)
 	e.setConsumer("S", forward+`"S.a.>"`)
 	e.send("S.a.x", 1, 10)
-	poll.Until(e.t, func() error {
-		var info api.ConsumerInfo
-		e.must("CONSUMER.INFO.S.C", "", &info)
-		if info.NumAckPending != 10 {
-			return fmt.Errorf("%d messages are pending", info.NumAckPending)
-		}
-		return nil
-	})
+	e.awaitPending("S", 10)
 	e.setConsumer("S", forward+`"S.c.>"`)
 	e.setConsumer("S", forward+`"S.b.>"`)
 	e.send("S.b.x", 11, 20)
@@ -262,6 +262,104 @@ func refilterForward(e *editor, retention string, left uint64) {
 		}
 	}
 	e.awaitMessages("S", left)
+}
+
+func forwarding(filter, to string) string {
+	return fmt.Sprintf(`"filter_subject":%q,"metadata":{"trellis.forward":%q}`, filter, to)
+}
+
+func refilterForwardAndDisturb(e *editor) {
+	e.add("S", byInterest)
+	e.setConsumer("S", forwarding("S.a", "T.x"))
+	e.send("S.a", 1, 10)
+	e.awaitPending("S", 10)
+	e.setConsumer("S", forwarding("S.b", "T.x"))
+	e.disturb("S")
+	e.add("T", "")
+	e.expectNumbers("T", 1, 10)
+	e.awaitMessages("S", 0)
+}
+
+// A new destination alone applies to the pending messages, and a new filter alone keeps them. So both together must do
+// the same, in one edit and in either order.
+func redirectForward(e *editor) {
+	steps := map[string][]string{
+		"AT_ONCE":           nil,
+		"FILTER_FIRST":      {forwarding("FILTER_FIRST.b.>", "T.old.>")},
+		"DESTINATION_FIRST": {forwarding("DESTINATION_FIRST.a.>", "T.new.>")},
+	}
+	sent := 0
+	for name, between := range steps {
+		e.add(name, byInterest)
+		e.setConsumer(name, forwarding(name+".a.>", "T.old.>"))
+		sent++
+		e.send(name+".a.x", sent, sent)
+		e.awaitPending(name, 1)
+		for _, config := range append(between, forwarding(name+".b.>", "T.new.>")) {
+			e.setConsumer(name, config)
+		}
+	}
+	e.add("T", "")
+	e.expectNumbers("T", 1, sent)
+	for _, m := range e.stored("T") {
+		if m.Subject != "T.new.x" {
+			e.t.Errorf("%s was forwarded to %s", m.Data, m.Subject)
+		}
+	}
+}
+
+func restoreEditedSource(e *editor, withUpstream bool) {
+	e.add("U", byInterest)
+	e.putConsumer("U", "holds", `"ack_policy":"explicit"`)
+	e.add("D", sourcing("U.a"))
+	e.send("U.a", 1, 10)
+	e.awaitMessages("D", 10)
+	e.edit("D", sourcing("U.*"))
+	for range 2 { // a backup of a restored stream knows as much
+		e.replace(e.backUp("D", nil), func() {
+			if withUpstream {
+				e.replace(e.backUp("U", nil), nil)
+			}
+		})
+	}
+	e.send("U.a", 11, 20)
+	e.expectNumbers("D", 1, 20)
+}
+
+func restorePurgedSource(e *editor) {
+	e.add("U", "")
+	e.add("D", sourcing("U.*"))
+	e.send("U.a", 1, 10)
+	e.awaitMessages("D", 10)
+	e.must("STREAM.PURGE.D", "", nil)
+	e.replace(e.backUp("D", nil), nil)
+	e.replace(e.backUp("D", nil), func() { e.replace(e.backUp("U", nil), nil) })
+	e.send("U.a", 11, 20)
+	e.expectNumbers("D", 11, 20)
+}
+
+// The backup goes on beyond the source's offset at its start, because a copy replaces a message that it has not read.
+func backUpSourceInUse(e *editor) {
+	const keys = 120
+	e.add("U", "")
+	e.add("D", sourcing("U.*")+`,"max_msgs_per_subject":1`)
+	value := make([]byte, 32<<10)
+	sent := uint64(0)
+	put := func(key int) {
+		rand.Read(value)
+		_, err := e.Publish(e.ctx, fmt.Sprint("U.", key), value)
+		check(e.t, err)
+		sent++
+		e.awaitInfo("D", "the copy", func(i *api.StreamInfo) bool { return i.Sources[0].Seq >= sent })
+	}
+	for key := range keys {
+		put(key)
+	}
+	e.replace(e.backUp("D", sync.OnceFunc(func() { put(keys - 1) })), nil)
+	put(0)
+	if last := e.info("D").State.LastSeq; last != sent {
+		e.t.Fatalf("%d messages have made %d copies", sent, last)
+	}
 }
 
 func restoreForwardedWorkQueue(e *editor) {

@@ -9,11 +9,12 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/server"
 )
 
-// The current program makes each edit. Servers of the last release follow it, and lead the stream afterwards.
-func TestRollingUpgradeKeepsEveryMessageThroughEditsAndRestores(t *testing.T) {
-	t.Parallel()
+// releaseSince011 returns the program of the last release, and skips the test for one before 0.11.
+func releaseSince011(t *testing.T) string {
+	t.Helper()
 	released := os.Getenv(releasedVariable)
 	if released == "" {
 		t.Skipf("runs with the program of the last release in %s", releasedVariable)
@@ -23,7 +24,28 @@ func TestRollingUpgradeKeepsEveryMessageThroughEditsAndRestores(t *testing.T) {
 	if regexp.MustCompile(`trellis: v0\.(\d|10)\.`).Match(version) {
 		t.Skip("runs with release 0.11 or a later one")
 	}
-	all := startProgram(t, 3, released)
+	return released
+}
+
+func TestRollingUpgradeGoesBackWithForwardsOutsideOfTheFilter(t *testing.T) {
+	t.Parallel()
+	released := releaseSince011(t)
+	options := server.Options{Dir: t.TempDir(), Config: "jetstream { store_dir: js }\n" + accounts}
+	s := server.Start(t, options)
+	e := &editor{client: dial(t, s.URL(""), "app"), replicas: 1, prepare: func(string) {}}
+	e.disturb = func(...string) {
+		s.Stop()
+		options.Program = released
+		s = server.Start(t, options)
+		e.client = dial(t, s.URL(""), "app")
+	}
+	refilterForwardAndDisturb(e)
+}
+
+// The current program makes each edit. Servers of the last release follow it, and lead the stream afterwards.
+func TestRollingUpgradeKeepsEveryMessageThroughEditsAndRestores(t *testing.T) {
+	t.Parallel()
+	all := startProgram(t, 3, releaseSince011(t))
 	current, old := all[0], all[1]
 	current.Stop()
 	current.options.Program = ""
