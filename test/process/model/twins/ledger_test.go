@@ -149,10 +149,24 @@ func (l *ledger) record(step histories.Step, seen responses, before view) {
 		l.recordConsumer(step.Action, seen.answers, before)
 	}
 	if step.Disturbance != nil {
-		for _, r := range l.readers {
-			if r.kind == republisher { // it gets each message at most once
-				l.forgive(r, func(entry) bool { return true })
-			}
+		l.forgiveRepublished(step.Traffic)
+		if p, ok := step.Action.(histories.Publish); ok {
+			l.forgiveRepublished(&p)
+		}
+	}
+}
+
+// forgiveRepublished is for messages that are published during a disturbance, which may end the stream's server or the
+// subscriber's connection. A republished message comes at most once. p may be nil.
+func (l *ledger) forgiveRepublished(p *histories.Publish) {
+	if p == nil {
+		return
+	}
+	name := republishReader(p.Stream)
+	for _, m := range p.Messages {
+		l.optional[receipt{name, idOf(m)}] = true
+		if r := l.readers[name]; r != nil { // an interest stream has none, but the twins are still compared
+			delete(r.owed, idOf(m))
 		}
 	}
 }
