@@ -242,6 +242,17 @@ func (p *copier) take(seq uint64) {
 	delete(p.waiting, seq)
 }
 
+// dropFrom takes the messages from a sequence on.
+func (p *copier) dropFrom(first uint64) {
+	for _, messages := range []map[uint64]*pendingCopy{p.sent, p.waiting} {
+		for seq := range messages {
+			if seq >= first {
+				p.take(seq)
+			}
+		}
+	}
+}
+
 // handleResponse applies the response to one part. A success also counts after a timeout, or after the error of
 // another receiver.
 func (p *copier) handleResponse(seq, part uint64, err error) {

@@ -2,7 +2,9 @@ package consumer
 
 import (
 	"errors"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -124,6 +126,16 @@ func (d *deadLetters) queue(letter deadLetter) {
 		d.isQueued[letter.seq] = true
 		d.queued = append(d.queued, letter)
 	}
+}
+
+// dropFrom forgets the dead letters from a sequence on, as the engine does in a reset to it. d may be nil.
+func (d *deadLetters) dropFrom(first uint64) {
+	if d == nil {
+		return
+	}
+	d.queued = slices.DeleteFunc(d.queued, func(letter deadLetter) bool { return letter.seq >= first })
+	maps.DeleteFunc(d.isQueued, func(seq uint64, _ bool) bool { return seq >= first })
+	d.copier.dropFrom(first)
 }
 
 // tick publishes queued and overdue dead letters, and returns when to call it again. d may be nil.

@@ -186,6 +186,22 @@ func TestWaitingDeadLettersOutlastAChangeOfTheirConsumer(t *testing.T) {
 	}
 }
 
+func TestResetTakesBackTheDeadLettersThatItDeliversAgain(t *testing.T) {
+	onStreamWith(t, interest, func(s *stream) {
+		s.terminate()
+		elapse(0)
+		must(must(s.Get("C")).Reset(s.t.Context(), 2))
+		dead := s.listen("dead")
+		elapse(time.Second)
+		s.answer(isStored, dead.expect("1")...)
+		elapse(time.Minute)
+		dead.expect()
+		s.answer("+TERM", s.pull("1").expect("2")...)
+		s.answer(isStored, dead.expect("2")...)
+		s.expectMessages(0)
+	})
+}
+
 func TestDeletedConsumerReleasesDeadLettersOutsideOfItsFilter(t *testing.T) {
 	onStreamWith(t, interest, func(s *stream) {
 		s.terminate()

@@ -148,6 +148,7 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) (*api.ConsumerInfo, er
 		restart.Consumer = c.engine.State().Delivered.Consumer // 1 if dead letters still wait, and otherwise 0
 		c.ackedAt.Store(0)
 		c.deliveredAt = 0
+		c.deadLetters.Load().dropFrom(seq)
 		if f := c.activeForwarder(); f != nil {
 			f.restart()
 		}
