@@ -76,7 +76,7 @@ func describe(b *bundle.Bundle) transform.Description {
 		Name:      "script",
 		Summary:   "the script " + b.Entry(),
 		Hooks:     hooks,
-		Reads:     message | transform.Connection | transform.Publisher,
+		Reads:     message | transform.Publisher,
 		Writes:    message,
 		Expansion: transform.MaxExpansion,
 		Options:   option.NewTable().IgnoreUnknown(),
@@ -84,6 +84,9 @@ func describe(b *bundle.Bundle) transform.Description {
 	// A driver that reads the subscriber is called for each one, which the other scripts should not pay for.
 	if bytes.Contains(b.Code, []byte("subscriber")) {
 		d.Reads |= transform.Subscriber
+	}
+	if mayReadConnection(string(b.Code)) { // likewise, for each type
+		d.Reads |= transform.Connection
 	}
 	return d
 }
