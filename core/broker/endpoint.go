@@ -7,7 +7,6 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/drops"
-	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
 )
 
@@ -24,7 +23,7 @@ type endpoint struct {
 
 	reachesServices func(subject []byte) bool // see ServiceOptions; may be nil
 
-	// subs has its own lock, which follows mu, because a send holds mu while it waits for deliver transforms.
+	// subs has its own lock, which follows mu, because a send may hold mu while it waits for transforms.
 	subs struct {
 		sync.Mutex
 		byKey map[string]*delivery.Subscription // by subscriptionKey; nil once the endpoint is closed
@@ -33,11 +32,18 @@ type endpoint struct {
 	mu struct {
 		sync.Mutex
 		sources map[*delivery.Account]*delivery.Source
-		retired outbox.Traffic   // published in accounts that have been removed
-		message delivery.Message // scratch
-		memory  []byte           // scratch that backs the messages being sent
+		retired outbox.Traffic // published in accounts that have been removed
+		scratch sendScratch
 		closed  bool
 	}
+
+	lanes lanes
+}
+
+// sendScratch backs the messages that are being sent.
+type sendScratch struct {
+	message delivery.Message
+	memory  []byte
 }
 
 func (e *endpoint) init(b *Broker, config delivery.TargetConfig) {
@@ -107,6 +113,7 @@ func (e *endpoint) updateShadows(accounts map[*delivery.Account]bool) {
 
 // forget frees what the endpoint keeps for removed accounts.
 func (e *endpoint) forget(removed map[*account.Account]bool) {
+	e.lanes.closeIdle()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for a, source := range e.mu.sources {
@@ -149,24 +156,21 @@ func (e *endpoint) publish(m delivery.Message) error {
 		return err
 	}
 	source.Begin()
-	e.mu.message = m
-	source.Publish(&e.mu.message)
+	e.mu.scratch.message = m
+	source.Publish(&e.mu.scratch.message)
 	source.End()
-	e.mu.message = delivery.Message{}
+	e.mu.scratch.message = delivery.Message{}
 	return nil
 }
 
 // Send sends messages in an account, in order, with one write per receiver. It keeps none of the slices. A message
 // with white space in its destination, or without To in its reply, is logged and skipped.
 func (e *endpoint) Send(accountName string, batch []Outgoing) error {
-	return e.send(accountName, batch, nil, nil)
+	return e.send(accountName, batch, nil)
 }
 
-// send is Send. Small writes are deferred to the end of pollBatch, which must be nil or the calling goroutine's.
-// The messages pass the generation g, or the current one if that is nil.
-func (e *endpoint) send(
-	accountName string, batch []Outgoing, pollBatch *netio.PollBatch, g *delivery.Generation,
-) error {
+// send is Send. Unless prepare is nil, it is called when the source has begun its batch.
+func (e *endpoint) send(accountName string, batch []Outgoing, prepare func(*delivery.Source)) error {
 	a, err := e.broker.dispatcher.Account(accountName)
 	if err != nil {
 		return err
@@ -177,30 +181,36 @@ func (e *endpoint) send(
 	if err != nil {
 		return err
 	}
+	e.sendThrough(source, &e.mu.scratch, batch, prepare)
+	return nil
+}
+
+// sendThrough is send for a source and a scratch that the caller owns.
+func (e *endpoint) sendThrough(
+	source *delivery.Source, scratch *sendScratch, batch []Outgoing, prepare func(*delivery.Source),
+) {
 	source.Begin()
-	if g != nil {
-		source.ContinueIn(g)
+	if prepare != nil {
+		prepare(source)
 	}
-	source.DeferWrites(pollBatch)
 	for len(batch) > 0 {
 		size, n := 0, 0
 		for ; n < len(batch) && size < maxSendBytes; n++ {
 			size += batch[n].size()
 		}
-		e.sendLocked(source, batch[:n], size)
+		e.sendPart(source, scratch, batch[:n], size)
 		batch = batch[n:]
 	}
 	source.DeferWrites(nil)
 	source.End()
-	return nil
 }
 
-// sendLocked delivers and flushes messages that need size bytes in all.
-func (e *endpoint) sendLocked(source *delivery.Source, batch []Outgoing, size int) {
-	if cap(e.mu.memory) < size {
-		e.mu.memory = make([]byte, 0, size)
+// sendPart delivers and flushes messages that need size bytes in all.
+func (e *endpoint) sendPart(source *delivery.Source, scratch *sendScratch, batch []Outgoing, size int) {
+	if cap(scratch.memory) < size {
+		scratch.memory = make([]byte, 0, size)
 	}
-	mem, m, accountName := e.mu.memory[:0], &e.mu.message, source.Account().Name()
+	mem, m, accountName := scratch.memory[:0], &scratch.message, source.Account().Name()
 	for i := range batch {
 		o := &batch[i]
 		to, unchecked := o.To, []byte(nil) // the reply of a stored message is built from validated names
@@ -223,8 +233,8 @@ func (e *endpoint) sendLocked(source *delivery.Source, batch []Outgoing, size in
 	}
 	source.Flush()
 	*m = delivery.Message{}
-	if cap(e.mu.memory) > maxSendBytes {
-		e.mu.memory = nil
+	if cap(scratch.memory) > maxSendBytes {
+		scratch.memory = nil
 	}
 }
 
@@ -239,15 +249,20 @@ func (e *endpoint) sourceLocked(a *delivery.Account) (*delivery.Source, error) {
 	}
 	source := e.mu.sources[a]
 	if source == nil {
-		source = new(delivery.Source)
-		source.Init(e.broker.dispatcher, delivery.SourceConfig{
-			Kind: e.target.Kind(), Own: &e.target, Origin: e.origin, ReachesServices: e.reachesServices,
-		})
-		source.SetEcho(e.echo)
-		source.Bind(a, nil)
+		source = e.newSource(a)
 		e.mu.sources[a] = source
 	}
 	return source, nil
+}
+
+func (e *endpoint) newSource(a *delivery.Account) *delivery.Source {
+	source := new(delivery.Source)
+	source.Init(e.broker.dispatcher, delivery.SourceConfig{
+		Kind: e.target.Kind(), Own: &e.target, Origin: e.origin, ReachesServices: e.reachesServices, Shared: true,
+	})
+	source.SetEcho(e.echo)
+	source.Bind(a, nil)
+	return source
 }
 
 // traffic returns what the endpoint has published and received.
@@ -255,6 +270,7 @@ func (e *endpoint) traffic() (in, out outbox.Traffic) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	in = e.mu.retired
+	in.Add(e.lanes.published.Load())
 	for _, source := range e.mu.sources {
 		in.Add(source.Received())
 	}
@@ -279,6 +295,7 @@ func (e *endpoint) close() bool {
 		source.Close()
 	}
 	e.mu.Unlock()
+	e.lanes.closeIdle()
 	e.broker.dispatcher.UnsubscribeGlobal(&e.target)
 	e.target.Outbox().Close(false)
 	e.broker.endpoints.remove(e)

@@ -128,7 +128,7 @@ func (s *Service) SubscribeEverywhere(tag uint32, name string, except ...string)
 // Answer is Send for the responses that Try gives to m, in its account. If the goroutine also serves other clients,
 // small responses are written once all of them have been served.
 func (s *Service) Answer(m *Message, batch []Outgoing) error {
-	return s.send(m.Account, batch, m.pollBatch, nil)
+	return s.send(m.Account, batch, func(source *delivery.Source) { source.DeferWrites(m.pollBatch) })
 }
 
 // Close removes the service. Messages in its inbox are lost.
@@ -178,11 +178,6 @@ func (r *serviceReceiver) HandleInline(frame []byte, link *netio.Link) bool {
 	o.Now(m, r.release)
 	r.inbox.handled.Add(1)
 	return true
-}
-
-// SendIn is Send for messages that have passed the publish transforms of g. Package contract calls it.
-func (r *serviceReceiver) SendIn(g *delivery.Generation, accountName string, batch []Outgoing) error {
-	return r.send(accountName, batch, nil, g)
 }
 
 func (r *serviceReceiver) AllRequests(bufs [][]byte) bool {

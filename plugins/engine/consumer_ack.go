@@ -74,6 +74,23 @@ func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult
 	return AckResult{Ahead: r.Ahead, Effective: r.Effective, Given: c.wallTimeLocked(r.Time), Attempts: r.Attempts}
 }
 
+// RenewAckWaits restarts the ack waits that are running for some of a consumer's messages. Unlike Progress, it leaves
+// the delay of a nak as it is. Internal use: only a server whose transforms hold deliveries up needs it.
+func RenewAckWaits(c *Consumer, seqs []uint64) {
+	s := c.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.frozenLocked() {
+		return
+	}
+	for _, seq := range seqs {
+		if c.acks.AwaitsAck(seq) {
+			c.acks.Progress(seq, c.nowLocked())
+		}
+	}
+	c.propagateLocked()
+}
+
 // notePlainAckLocked records the batch that carries an acknowledgement whose sender waits for no confirmation.
 func (w *writer) notePlainAckLocked() {
 	serial := w.serial

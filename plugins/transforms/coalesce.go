@@ -86,7 +86,7 @@ func (s *stage) TransformBatches(ctx context.Context, batches []*transform.Batch
 			err = failure
 		}
 		sampled := s.beginCall()
-		if !s.sharesTimeout && s.needsSmallerPortions(batch, answers[i], err) {
+		if s.needsSmallerPortions(batch, answers[i], err) {
 			s.portion.messages.Store(1)
 			_ = s.evaluateInPortions(ctx, batch, answers[i]) // a message without a result shows the failure
 			s.recordResults(batch, answers[i])

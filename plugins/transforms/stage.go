@@ -31,8 +31,6 @@ type stage struct {
 	accounts   accountRules
 	timeout    time.Duration // limit for one call of the driver; see evaluateInPortions
 	markers    bool          // it gets only markers; see ForMarkers
-	// sharesTimeout says that one timeout holds for a whole batch; see planned.sharesTimeout.
-	sharesTimeout bool
 	// forConsumer is set if it runs for the consumers that name it.
 	forConsumer bool
 	renames     pipeline.Renames
@@ -60,7 +58,14 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 	if timeout == 0 && p.description.Capabilities&transform.Waits != 0 {
 		timeout = defaultTimeout
 	}
+	var limit time.Duration
+	if timeout > 0 {
+		limit = batchTimeout(timeout)
+	}
 	mayWait := g.preload(p, plan)
+	if mayWait && limit == 0 {
+		limit = loadingTimeout
+	}
 	counters := g.host.owner.stats.of(p.Name)
 	if g.host.shadow {
 		counters = new(stats)
@@ -74,11 +79,6 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 		s := &stage{
 			generation: g, config: p.Transform, stats: counters,
 			maxSubject: plan.maxSubject, accounts: plan.accounts, timeout: timeout,
-			sharesTimeout: p.sharesTimeout(hook),
-		}
-		limit := s.batchLimit()
-		if mayWait && limit == 0 {
-			limit = loadingTimeout
 		}
 		if hook == transform.OnPublish {
 			s.renames = s.findRenames()
@@ -145,7 +145,7 @@ func (s *stage) evaluate(ctx context.Context, batch *transform.Batch, answer *tr
 	if s.markers {
 		return s.evaluateMarkers(ctx, batch, answer)
 	}
-	if s.timeout > 0 && !s.sharesTimeout {
+	if s.timeout > 0 && !pipeline.IsHurried(ctx) {
 		return s.evaluateInPortions(ctx, batch, answer)
 	}
 	began := s.beginCall()
@@ -185,7 +185,7 @@ func (s *stage) check(batch *transform.Batch, answer *transform.Answer, err erro
 }
 
 func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
-	if _, appliesTimeout := s.transformer.(restartable); s.timeout > 0 && !s.sharesTimeout && !appliesTimeout {
+	if _, appliesTimeout := s.transformer.(restartable); s.timeout > 0 && !appliesTimeout {
 		return s.callWithTimeout(ctx, batch, answer)
 	}
 	return s.callDriver(ctx, batch, answer)

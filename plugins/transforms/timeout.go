@@ -13,12 +13,14 @@ import (
 // The server chooses the batches, so a transform's timeout must hold for each message. A batch therefore reaches a
 // driver with a timeout in portions, each of which has the whole timeout:
 //
-//   - A driver with effects gets one message at a time. It may not see a message twice, so a timeout of several
-//     messages could not be undone.
-//   - Any other driver gets the whole batch. If that times out, it gets the same messages one at a time, and then as
-//     many at once as take half of the timeout.
+//   - A driver with effects may not see a message twice, so a timeout of several messages cannot be undone. If it asks
+//     a service, it gets one message at a time. Otherwise it gets one at first, and then as many at once as take two
+//     thirds of the timeout.
+//   - Any other driver gets the whole batch. If that times out, it gets the same messages one at a time, and then
+//     portions of that size too.
 //
-// After stepTime the stage yields, so that the results so far are delivered. See sharesTimeout for the exceptions.
+// After stepTime the stage yields, so that the results so far are delivered. A sender that others wait for gets one
+// timeout for its whole batch; see pipeline.Patience.
 
 // maxTimeouts is the number of timeouts in a row from which on the driver is taken to hang, and not a message. Each
 // timeout then fails the rest of its batch.
@@ -27,24 +29,8 @@ const maxTimeouts = 3
 // batchTimeout bounds one call of a stage, with all its portions, repeated calls and restarts of a plugin.
 func batchTimeout(timeout time.Duration) time.Duration { return 5*timeout + 30*time.Second }
 
-// sharesTimeout reports whether one timeout must hold for a whole batch on a hook.
-func (p *planned) sharesTimeout(hook transform.Hooks) bool {
-	if hook != transform.OnPublish && hook != transform.OnIngest {
-		return true // a stream or a route waits for the batch, with all its other clients
-	}
-	// Single calls would cost a process plugin a round trip for each message. One that asks a service pays that anyway.
-	asks := p.Grants != nil && len(p.Grants.Ask) > 0
-	return p.description.Effects && !asks
-}
-
-// batchLimit returns the time after which the pipeline gives up on one call of the stage, or 0.
-func (s *stage) batchLimit() time.Duration {
-	_, restarts := s.transformer.(restartable)
-	if s.timeout == 0 || s.sharesTimeout && !restarts {
-		return s.timeout
-	}
-	return batchTimeout(s.timeout)
-}
+// maxGrowth is the factor by which a portion can exceed the previous one. A few messages say little about the others.
+const maxGrowth = 4
 
 // portionLimit is the largest number of messages for one call of a driver. It is 0, for no limit, until a timeout.
 type portionLimit struct{ messages atomic.Int64 }
@@ -57,16 +43,25 @@ func (p *portionLimit) of(n int) int {
 	return n
 }
 
+// startSmall makes the first portion a single message.
+func (p *portionLimit) startSmall() { p.messages.CompareAndSwap(0, 1) }
+
 // record adapts the limit to a call with n messages.
 func (p *portionLimit) record(n int, took, timeout time.Duration) {
-	limit := p.messages.Load()
+	limit, messages := p.messages.Load(), int64(n)
+	fitting := int64(float64(n) * float64(timeout) * 2 / 3 / float64(max(took, 1)))
 	switch {
 	case took >= timeout && n > 1:
 		p.messages.Store(1)
-	case int64(n) == limit:
-		fitting := limit * int64(timeout/2/max(took, 1))
-		p.messages.Store(min(max(limit, fitting), pipeline.MaxBatch))
+	case limit == 0:
+	case messages == limit || fitting < messages:
+		p.messages.Store(min(max(fitting, 1), maxGrowth*messages, pipeline.MaxBatch))
 	}
+}
+
+// takesSingleMessages reports whether the driver has effects, and pays a round trip for each message anyway.
+func (s *stage) takesSingleMessages() bool {
+	return s.description.Effects && s.Grants != nil && len(s.Grants.Ask) > 0
 }
 
 // evaluateInPortions is evaluate for a driver with a timeout.
@@ -74,7 +69,10 @@ func (s *stage) evaluateInPortions(ctx context.Context, batch *transform.Batch, 
 	var fault error
 	timeouts, began := pipeline.TimeoutsOf(ctx), time.Now()
 	var scratch *transform.Answer
-	alone := s.description.Effects
+	alone := s.takesSingleMessages()
+	if s.description.Effects {
+		s.portion.startSmall()
+	}
 	for n := len(batch.Messages); answer.Answered() < n && !answer.Yielded(); {
 		part := *batch
 		part.Messages = batch.Messages[answer.Answered():]
@@ -140,7 +138,7 @@ func (s *stage) evaluatePortion(
 // needsSmallerPortions reports whether a call has timed out for several messages, which may each pass alone. If so, it
 // prepares the answer for further results.
 func (s *stage) needsSmallerPortions(part *transform.Batch, answer *transform.Answer, err error) bool {
-	if !isTimeout(err) || len(part.Messages) == 1 || answer.Answered() > 0 {
+	if !isTimeout(err) || len(part.Messages) == 1 || answer.Answered() > 0 || s.description.Effects {
 		return false
 	}
 	s.host.log.Warn("Several messages have timed out together, and are repeated one at a time",

@@ -22,6 +22,9 @@ const (
 type Publishers struct{ Server, Subject string }
 
 func (b *Queue) needsPauseLocked() bool {
+	if b.isBounded() {
+		return b.bytes > b.boundedSize()/boundedPauseDivisor
+	}
 	limit := budget.Payer{Account: b.budget}.MaxMemory()
 	return b.bytes > min(cmp.Or(limit/pauseDivisor, largeBacklog), largeBacklog)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -56,6 +57,10 @@ type Queue struct {
 	batch     []*Entry
 	batchSize int
 
+	// These are for a bounded queue.
+	released *sync.Cond // is signalled when entries have been delivered; nil unless the queue is bounded
+	awaited  atomic.Bool
+
 	mu         sync.Mutex // guards the fields below
 	head, tail *Entry
 	bytes      int64 // of the entries, including those being delivered
@@ -84,6 +89,10 @@ func (b *Queue) Congested() bool {
 func (b *Queue) Add(e *Entry, from Publishers) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	return b.addLocked(e, from)
+}
+
+func (b *Queue) addLocked(e *Entry, from Publishers) error {
 	e.packed = b.tail != nil && b.tail.canPack(e)
 	err := b.chargeLocked(e.size())
 	if err != nil {
@@ -111,6 +120,8 @@ func (b *Queue) chargeLocked(size int64) error {
 	account, serverLimit := b.budget, b.server.Limit()/backlogPart
 	large := b.bytes+size > largeBacklog
 	switch {
+	case b.isBounded() && b.bytes > 0 && b.bytes+size > b.boundedSize():
+		return errFull
 	case b.bytes < minBacklog:
 		account.Force(size)
 	case large && account.Spare() == 0:
@@ -137,7 +148,7 @@ func (b *Queue) work() {
 		began := time.Now()
 		b.worker.Deliver(batch)
 		b.release(batch)
-		if time.Since(began) > batchTime {
+		if time.Since(began) > batchTime && !b.isBounded() {
 			b.batchSize = max(len(batch)/2, 1)
 		} else {
 			b.batchSize = min(max(2*len(batch), b.batchSize), pipeline.MaxBatch)
@@ -186,4 +197,7 @@ func (b *Queue) release(batch []*Entry) {
 	defer b.mu.Unlock()
 	b.bytes -= size
 	b.resumePublishersLocked()
+	if b.isBounded() {
+		b.released.Signal()
+	}
 }

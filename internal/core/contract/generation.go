@@ -3,6 +3,7 @@ package contract
 import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/runner"
 )
 
@@ -26,12 +27,7 @@ func (g Generation) Delegate(account string) runner.Delegate {
 	return g.dispatcher.Transforms().Delegate(account).In(g.held.Pipeline())
 }
 
-// generationSender is the receiver behind the target of a [broker.Service].
-type generationSender interface {
-	SendIn(g *delivery.Generation, account string, batch []broker.Outgoing) error
-}
-
-// Send is [broker.Service.Send] through the generation's later hooks.
-func (g Generation) Send(s *broker.Service, account string, batch []broker.Outgoing) error {
-	return ServiceOf(s).target.Service().(generationSender).SendIn(g.held, account, batch)
+// Send is [Service.SendPatiently] through the generation's later hooks.
+func (g Generation) Send(s *broker.Service, p *pipeline.Patience, account string, batch []broker.Outgoing) error {
+	return ServiceOf(s).patientSender().SendPatiently(p, g.held, account, batch)
 }

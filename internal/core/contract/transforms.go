@@ -20,6 +20,9 @@ func (t Transforms) Delegate(account string) runner.Delegate {
 // HasDeliverStages reports whether any account has deliver transforms.
 func (t Transforms) HasDeliverStages() bool { return t.pipeline().HasStages(transform.OnDeliver) }
 
+// EgressMayWait reports whether a transform on the way to receivers can block for each message.
+func (t Transforms) EgressMayWait() bool { return t.pipeline().EgressMayWait() }
+
 // DeliverReadsSubscriber reports whether the result of deliver transforms may depend on the subscriber's user.
 func (t Transforms) DeliverReadsSubscriber() bool { return t.pipeline().DeliverReadsSubscriber() }
 

@@ -14,7 +14,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	if m.audience == peerproto.StreamOnly {
 		return s.gate.deliverToStream(e, m)
 	}
-	if e.needsAdmission() && m.audience == peerproto.Everyone {
+	if e.needsAdmission() && m.audience == peerproto.Everyone && !m.leg.isLateLeg() {
 		next, accepted := s.gate.admit(e, m)
 		if next == nil {
 			return accepted
@@ -28,7 +28,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 		return s.deliverCopy(e, m)
 	}
 	needsChecks := len(m.Payload)+len(m.Reply) > e.safeSize || s.split != nil || m.audience != peerproto.Everyone
-	needsChecks = needsChecks || m.delegated && e.checksDelegated(m)
+	needsChecks = needsChecks || m.leg != nil || m.delegated && e.checksDelegated(m)
 	if needsChecks && e.shape != shapeHooked {
 		s.output.endRun()
 		return s.deliverEach(e, m).accepted
@@ -131,12 +131,12 @@ func (s *Source) offerAll(e *matchEntry, m *Message) offerResult {
 	}
 	result := offerResult{accepted: !crossing.Passes()}
 	for i := range e.plain {
-		if d := &e.plain[i]; crossing.Passes() || !d.isOneWay(m.Reply) {
+		if d := &e.plain[i]; m.leg.serves(d) && (crossing.Passes() || !d.isOneWay(m.Reply)) {
 			result = result.merge(s.offer(d, m))
 		}
 	}
 	for i := range e.queues {
-		if g := &e.queues[i]; !e.routed(s) || g.namedIn(m) {
+		if g := &e.queues[i]; m.leg.servesGroup(g) && (!e.routed(s) || g.namedIn(m)) {
 			result = result.merge(s.offerGroup(g, m))
 		}
 	}
@@ -161,7 +161,7 @@ func (s *Source) offerGroup(g *queueGroup, m *Message) offerResult {
 		}
 	}
 	if m.transformed != nil {
-		result.accepted = s.egress.sendToShortMember(g, m)
+		result.accepted = s.egress.sendToShortMember(g, m) || s.egress.offerToNewMembers(g, m).accepted
 		if result.accepted {
 			return result
 		}

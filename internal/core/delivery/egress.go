@@ -1,16 +1,12 @@
 package delivery
 
 import (
-	"context"
-	"time"
-
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/latency"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/renumber"
-	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -92,6 +88,10 @@ func (eg *egress) add(e *matchEntry, m *Message) offerResult { return eg.addItem
 
 // addItem is add for a message that may be the response to a get.
 func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) offerResult {
+	if m.leg.isPromptLeg() { // none of its receivers has a hook
+		eg.source.output.endRun()
+		return eg.source.deliverEach(e, m)
+	}
 	expected := eg.forecast(e, m)
 	out := &eg.source.output
 	if out.run.entry != &egressRun {
@@ -287,37 +287,4 @@ func (eg *egress) Report(stage string, err error) {
 		logf = sender.Errorf
 	}
 	logf("Transform %s: %v", stage, err)
-}
-
-// Wait implements [pipeline.Owner]. It writes the staged output first. The wait ends if the publisher is closed.
-func (eg *egress) Wait(bytes int64) (ctx context.Context, done func(), err error) {
-	s := eg.source
-	if !s.dispatcher.transforms.ReserveBlocked(&s.account.transforms, bytes) {
-		return nil, nil, runner.ErrBlockedBytes
-	}
-	s.output.writeStaged()
-	s.BeginWait()
-	ctx = s.dispatcher.ctx
-	if s.sender != nil {
-		ctx = connContext{ctx, s.sender.Done()}
-	}
-	return ctx, func() { s.dispatcher.transforms.ReleaseBlocked(&s.account.transforms, bytes) }, nil
-}
-
-// connContext is a context that ends when a connection closes.
-type connContext struct {
-	context.Context
-	closed <-chan struct{}
-}
-
-func (c connContext) Deadline() (time.Time, bool) { return time.Time{}, false }
-func (c connContext) Done() <-chan struct{}       { return c.closed }
-
-func (c connContext) Err() error {
-	select {
-	case <-c.closed:
-		return context.Canceled
-	default:
-		return nil
-	}
 }

@@ -38,6 +38,22 @@ type egressHook struct {
 // isFirst reports whether no hook before h changes the messages that are published on the entry's subject.
 func (h *egressHook) isFirst() bool { return h.previous == nil || h.previous.resolved }
 
+// runsForPublished reports whether h, or a hook before it, runs for each message that is published on the subject.
+func (h *egressHook) runsForPublished() bool {
+	return !h.resolved || h.previous != nil && h.previous.runsForPublished()
+}
+
+// equal reports whether two hooks of different entries for one subject have the same results. Both may be nil.
+func (h *egressHook) equal(other *egressHook) bool {
+	if h == nil || other == nil {
+		return h == other
+	}
+	sameSubjects := bytes.Equal(h.name, other.name) && bytes.Equal(h.local, other.local) &&
+		bytes.Equal(h.exported, other.exported) && h.boundary == other.boundary
+	sameStages := h.chain.class == other.chain.class && h.firstStage == other.firstStage && h.resolved == other.resolved
+	return sameSubjects && sameStages && h.previous.equal(other.previous) && h.shared.equal(other.shared)
+}
+
 // egressHookID identifies a hook within its entry.
 type egressHookID struct {
 	chain       chainID

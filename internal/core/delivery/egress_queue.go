@@ -33,6 +33,32 @@ func (s *Source) offerMember(g *queueGroup, i int, m *Message) offerResult {
 	return s.offer(d, m) // which tells a consumer that its delivery was withheld
 }
 
+// offerToNewMembers offers m to those who have joined its group while it was in the hooks, if these have run for them.
+func (eg *egress) offerToNewMembers(g *queueGroup, m *Message) (result offerResult) {
+	s, e := eg.source, m.transformed.entry
+	if e.stamp.Fresh() {
+		return result
+	}
+	current := e.rebuiltCopy(s)
+	i := slices.IndexFunc(current.queues, func(other queueGroup) bool {
+		return other.members[0].sub.queue == g.members[0].sub.queue
+	})
+	if i < 0 {
+		return result
+	}
+	members := current.queues[i].members
+	start := s.randomBelow(len(members))
+	for j := 0; j < len(members) && !result.accepted; j++ {
+		d := &members[(start+j)%len(members)]
+		same := slices.IndexFunc(e.hooks, d.hook.equal)
+		if same >= 0 && d.sub.target.subscriber != nil {
+			d.hook = e.hooks[same]
+			result = result.merge(s.offer(d, m))
+		}
+	}
+	return result
+}
+
 // leavesNothingFor reports whether the hooks of d have dropped or rejected the whole message. it may be nil.
 func (it *egressItem) leavesNothingFor(d *destination) bool {
 	outputs := it.outputsOf(d.hook)

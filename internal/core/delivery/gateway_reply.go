@@ -103,29 +103,41 @@ func (s *Source) publishReturned(g *Gateways, m *Message) {
 	if !s.peer.peer.mayReceive(name) {
 		return
 	}
-	s.output.endRun()
-	if s.returned == nil {
-		s.returned = new(matchEntry)
-	}
-	e := s.returned
 	server := replypath.ServerHash(m.Subject)
 	if s.kind == KindGateway && string(server) != string(replypath.ServerHash(g.ReplyPrefix)) {
 		if route := g.Route(server, s.account); route != nil {
 			if route.peer.maySend(name, "") {
+				e := s.scratchForReturned()
 				s.stageForPeer(e.directTo(s, route, s.account, m.Subject), m)
 			}
 			return
 		}
 	}
-	m.Subject, e.returned = name, true
-	e.build(s, m.Subject)
+	m.Subject = name
+	e := s.returnedEntry(name)
 	m.inferDelegated(e)
-	if e.mayJoinBatch() {
-		e = e.detached()
-	}
 	if s.mayTrace(m) {
 		s.deliverRoutedTraced(e, m)
 	} else {
-		s.deliverStored(e, m)
+		s.deliverInLegs(e, m)
 	}
+}
+
+// returnedEntry returns the entry for a response that has come with a prefix. It is valid until the next call.
+func (s *Source) returnedEntry(name []byte) *matchEntry {
+	e := s.scratchForReturned()
+	e.returned = true
+	e.build(s, name)
+	if e.mayJoinBatch() {
+		return e.detached()
+	}
+	return e
+}
+
+func (s *Source) scratchForReturned() *matchEntry {
+	s.output.endRun() // it may refer to the entry
+	if s.returned == nil {
+		s.returned = new(matchEntry)
+	}
+	return s.returned
 }

@@ -124,6 +124,8 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 	case e.gated:
 	case m.HeaderSize > 0 && s.mayRequestTrace(m.Header()):
 		s.deliverRoutedTraced(e, m)
+	case s.mayDetour(e):
+		s.deliverInLegs(e, m)
 	case e.shape == shapeQueue && !e.queues[0].namedIn(m) && m.audience != peerproto.StreamOnly:
 	case m.StoredSubject == nil && m.share == 0:
 		s.deliver(e, m)

@@ -36,6 +36,7 @@ type Source struct {
 	sender     Sender              // nil unless a Publisher owns the source
 	observer   Observer            // set during Publisher.PublishObserved
 	echo       bool                // own receives the source's messages
+	isShared   bool                // see SourceConfig
 	replays    bool                // it sends the messages of a leaderqueue.Queue, and waits as their clients would
 
 	account     *Account             // nil until Bind
@@ -85,6 +86,12 @@ type Source struct {
 	// tenantContext is set while the source is a connection that may run its own account's transforms.
 	tenantContext context.Context
 
+	// These say how the current batch waits for egress hooks.
+	waits          waitPolicy
+	patientContext context.Context // has a pipeline.Patience; may be nil
+	turns          Turns           // may be nil
+	detour         *detour         // nil until needed
+
 	reachesServices func(subject []byte) bool // says on which subjects services may get messages; nil: on all
 }
 
@@ -103,6 +110,9 @@ type SourceConfig struct {
 	Link *netio.Link
 	// ReachesServices, if set, says on which subjects the source's messages may go to services.
 	ReachesServices func(subject []byte) bool
+	// Shared says that the source sends for many clients, so that it must not wait for the egress hooks of one message.
+	// It may be bound only once.
+	Shared bool
 }
 
 // Init prepares the source, with echo on.
@@ -113,6 +123,8 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 	}
 	s.peer, s.echo = c.Peer, true
 	s.reachesServices = c.ReachesServices
+	s.isShared = c.Shared
+	s.resetWaitPolicy()
 	if c.Peer != nil && c.Peer.leafLink() != nil {
 		s.leaf = c.Peer.leafLink()
 		s.cluster = []byte(s.leaf.Cluster)
@@ -227,6 +239,9 @@ func (s *Source) transformContext() context.Context {
 	if s.tenantContext != nil {
 		return s.tenantContext
 	}
+	if s.patientContext != nil {
+		return s.patientContext
+	}
 	return s.dispatcher.ctx
 }
 
@@ -241,7 +256,7 @@ func (s *Source) Publish(m *Message) (accepted, storedDenied bool) {
 	if s.own != nil && s.own.sendsForOthers {
 		m.MarkDelegated()
 	}
-	result := s.deliverStored(s.matcher.lookup(m.Subject), m)
+	result := s.deliverInLegs(s.matcher.lookup(m.Subject), m)
 	return result.accepted, result.storedDenied
 }
 
@@ -325,6 +340,7 @@ func (s *Source) finishBatch() {
 	}
 	s.inBatch = false
 	s.generation = nil
+	s.resetWaitPolicy()
 }
 
 // Close ends any batch and releases the caches.
@@ -336,6 +352,7 @@ func (s *Source) Close() {
 	s.abortSplits()
 	s.finishBatch()
 	s.unlistPublisher()
+	s.detour.orphan()
 	s.dropCaches()
 }
 

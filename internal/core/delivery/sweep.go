@@ -133,6 +133,7 @@ func (s *Source) dropCaches() {
 	s.returned = nil
 	s.egress.forgetPipeline()
 	s.egress.scratch = nil
+	s.detour.forgetReceivers()
 	s.pipeline, s.tenantContext = nil, nil
 	o := &s.output
 	o.byTarget, o.view = nil, nil

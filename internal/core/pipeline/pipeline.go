@@ -14,6 +14,7 @@ type Pipeline struct {
 	reads    [8]transform.Parts         // by hook index
 	tenants  map[string]transform.Hooks // at which each has stages
 	blocks   bool
+	waits    transform.Hooks // at which a stage can block for each message
 	released func()
 	refs     atomic.Int64
 }
@@ -28,6 +29,9 @@ func New(stages []Stage, released func()) *Pipeline {
 		p.indexes[i].add(s)
 		p.reads[i] |= s.Reads
 		p.blocks = p.blocks || s.Timeout > 0
+		if s.waitsPerMessage() {
+			p.waits |= s.Hook
+		}
 		if tenant, _ := s.Tenant(); tenant != "" {
 			p.tenants[tenant] |= s.Hook
 		}

@@ -256,7 +256,9 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 		m := r.chain.presented(s, &r.items[j])
 		c.batch.Messages = append(c.batch.Messages, m.Only(s.Reads))
 	}
+	var patience *Patience
 	if s.Timeout > 0 {
+		patience = patienceOf(ctx)
 		waitCtx, done, err := r.owner.Wait(c.size())
 		if err != nil && len(items) > 1 { // there may be room for one message
 			clear(c.batch.Messages)
@@ -267,7 +269,7 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 			return &c.answer, len(items)
 		}
 		defer done()
-		ctx = r.chain.timeouts.Attach(waitCtx)
+		ctx = patience.callContext(waitCtx, &r.chain.timeouts)
 	}
 	if !s.invoke(ctx, c) {
 		r.calls[r.usedCalls] = new(call)
@@ -279,6 +281,9 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 		return timedOut, len(items)
 	}
 	n = Handled(&c.answer, len(items))
+	if patience != nil && n < len(items) {
+		patience.yields.Add(1)
+	}
 	err := s.ChargeOutput(&r.charges, r.items[items[n-1]].input+1, c.batch.Messages[:n], &c.answer)
 	if err != nil {
 		r.owner.Report(s.Name, err)

@@ -20,6 +20,7 @@ type cell struct {
 	change    string
 	late      bool   // the change comes while the second message waits, and not the first
 	leafAddr  string // on which the server accepts leaf nodes
+	routed    bool   // the publisher and the service are on another server of the cluster
 	deployed  bool   // the transform is deployed and upgraded, instead of configured and reloaded
 }
 
@@ -141,17 +142,12 @@ func (c cell) isValid() bool {
 		return false
 	case c.usesMQTT() && rejects: // a rejection ends the connection of such a device
 		return false
+	case c.routed && (!isLive || c.path.hook == "publish" || c.deployed || c.neighbour == otherTenant):
+		return false
+	case c.routed && c.publisher != "" && c.publisher != closes:
+		return false
 	}
 	return true
-}
-
-// isKnownGap reports whether the manual says that the cell differs from its twin. On the way to a receiver, a batch
-// shares one timeout, a failure ends the batch of a driver with effects, and a script runs once for each type of
-// connection.
-func (c cell) isKnownGap() bool {
-	isEgress := c.path.hook != "publish" && c.path.hook != "ingest"
-	runsForEachType := c.runtime == script && c.path == path{"deliver", subscribers}
-	return isEgress && (!c.isPatient() || c.bad != "") || runsForEachType
 }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
@@ -173,7 +169,8 @@ func generate(seed uint64) cell {
 			deployed: r.IntN(3) == 0,
 		}
 		c.badAt = r.IntN(c.burst)
-		if c.isValid() && !c.isKnownGap() {
+		c.routed = r.IntN(2) == 0
+		if c.isValid() {
 			return c
 		}
 	}

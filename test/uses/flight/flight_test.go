@@ -32,10 +32,13 @@ func TestSmallCells(t *testing.T) {
 		"a slow burst is published": {runtime: process, path: live, burst: 200, delay: slow},
 		"a slow burst is stored":    {runtime: module, path: ingest, burst: 200, delay: slow},
 		"a slow burst is sourced":   {runtime: compiledIn, path: path{"ingest", source}, burst: 200, delay: slow},
-		"a burst is consumed":       {runtime: module, path: path{"consumer", fetch}, burst: 200},
+		"a slow burst is fetched":   {runtime: compiledIn, path: fetched, burst: 200, delay: slow},
+		"a slow burst is consumed":  {runtime: module, path: path{"consumer", fetch}, burst: 200, delay: slow},
+		"a slow burst is routed":    {runtime: compiledIn, path: deliver, burst: 200, delay: slow, routed: true},
+		"a routed message hangs":    {runtime: module, path: exported, burst: 50, bad: hangs, badAt: 9, routed: true},
+		"a script is shared":        {runtime: script, path: deliver, burst: 2},
 		"one message hangs":         {runtime: module, path: live, burst: 50, bad: hangs, badAt: 9},
-		"a burst is exported":       {runtime: module, path: exported, burst: 50},
-		"a burst is imported":       {runtime: process, path: path{"import", importers}, burst: 50},
+		"an imported message fails": {runtime: process, path: path{"import", importers}, burst: 50, bad: fails},
 		"one message fails":         {runtime: process, path: live, burst: 50, bad: fails, badAt: 9},
 		"a reload moves to publish": {runtime: compiledIn, path: ingest, burst: 50, change: movesHook},
 		"a reload moves to ingest":  {runtime: compiledIn, path: stored, burst: 50, change: movesHook},
@@ -98,6 +101,7 @@ func (s *site) resultOf(m message, received []string) result {
 func (c cell) twin(t *testing.T, v version) map[string]result {
 	c.neighbour = ""
 	c.publisher = ""
+	c.routed = false
 	s := start(t, c, v)
 	defer s.Stop()
 	next := s.soleReceiver()
@@ -131,6 +135,7 @@ func (c cell) run(t *testing.T) {
 	receivers := s.receivers()
 	willReader := s.bystander("amy")
 	wills := natsgo.Subscribe(t, willReader, "will")
+	s.awaitInterest("call.>")
 	requests := 0
 	for _, bad := range badness {
 		requests += twins[0][bad].calls

@@ -73,7 +73,8 @@ type site struct {
 	*testcluster.Server
 	cell
 	t                   *testing.T
-	clock               *clocktest.Manual // nil unless the cell needs it
+	entry               *testcluster.Server // of the publisher and the service; it may be the site's own
+	clock               *clocktest.Manual   // nil unless the cell needs it
 	dir                 string
 	mqttAddr, webSocket string
 	service             *service
@@ -89,13 +90,19 @@ func start(t *testing.T, c cell, v version) *site {
 	}
 	drivers := testcluster.Drivers()
 	drivers.Transform = append(drivers.Transform, probe.Driver{}, mask{})
-	s.Server = testcluster.Start(t, options).Reserve()
+	cluster := testcluster.Start(t, options)
+	s.Server = cluster.Reserve()
 	s.Drivers = &drivers
-	s.Settings.Standalone = true
+	s.Settings.Standalone = !c.routed
 	s.Settings.Config = s.config(v)
 	s.Start()
 	t.Cleanup(s.Stop) // before the removal of its store
-	s.service = serve(t, c.delay, s.bystander("ann"), s.bystander("ivy"))
+	s.entry = s.Server
+	if c.routed {
+		s.entry = cluster.Add(testcluster.Settings{Routes: []string{s.RouteURL()}, Config: s.accounts(v)})
+		cluster.AwaitMesh()
+	}
+	s.service = serve(t, c.delay, s.bystanderAt(s.entry.URL(), "ann"), s.bystanderAt(s.entry.URL(), "ivy"))
 	if c.deployed {
 		s.deploy(v)
 	}
@@ -114,13 +121,29 @@ func (s *site) connect(url, user string, options ...nats.Option) *nats.Conn {
 }
 
 func (s *site) bystander(user string) *nats.Conn {
-	url := s.URL()
 	if user == "web" {
-		url = "ws://" + s.webSocket
+		return s.bystanderAt("ws://"+s.webSocket, user)
 	}
+	return s.bystanderAt(s.URL(), user)
+}
+
+func (s *site) bystanderAt(url, user string) *nats.Conn {
 	nc := s.connect(url, user)
 	s.bystanders = append(s.bystanders, nc)
 	return nc
+}
+
+// awaitInterest waits until both servers of a cluster know the subscriptions of the other. subjects are the
+// receivers'.
+func (s *site) awaitInterest(subjects ...string) {
+	if !s.routed {
+		return
+	}
+	s.AwaitInterest("A", "svc.>", 1)
+	s.AwaitInterest("I", "svc.>", 1)
+	for _, subject := range subjects {
+		s.entry.AwaitInterest("A", subject, 1)
+	}
 }
 
 // apply reloads or upgrades.
@@ -133,16 +156,17 @@ func (s *site) apply(v version) {
 	s.Reload()
 }
 
-func (s *site) config(v version) string {
-	config := fmt.Sprintf(`system_account: SYS, ping_interval: %q, authorization { timeout: 30 }
-jetstream { store_dir: %q, sync_interval: "1m" }
-websocket { listen: %q, no_tls: true, handshake_timeout: "30s" }
-deployments { accounts: [B] }
+func (s *site) accounts(v version) string {
+	jetStream := "enabled"
+	if s.routed {
+		jetStream = "disabled"
+	}
+	return fmt.Sprintf(`system_account: SYS, ping_interval: %q, authorization { timeout: 30 }
 accounts {
   SYS { users: [{ user: sys, password: pw }] }
   A {
     users: [{ user: ann, password: pw }, { user: amy, password: pw }, { user: web, password: pw }]
-    jetstream: enabled, exports: [{ stream: "call.>" }], mappings { "in.*": %q }
+    jetstream: %s, exports: [{ stream: "call.>" }], mappings { "in.*": %q }
   }
   B { users: [{ user: bob, password: pw }] }
   I {
@@ -150,7 +174,16 @@ accounts {
     imports: [{ stream: { account: A, subject: "call.>" } }]
   }
 }
-`, pingInterval, s.dir, s.webSocket, v.mappedTo)
+`, pingInterval, jetStream, v.mappedTo)
+}
+
+func (s *site) config(v version) string {
+	config := s.accounts(v)
+	config += fmt.Sprintf("websocket { listen: %q, no_tls: true, handshake_timeout: \"30s\" }\n", s.webSocket)
+	if !s.routed {
+		config += fmt.Sprintf("jetstream { store_dir: %q, sync_interval: \"1m\" }\n", s.dir)
+		config += "deployments { accounts: [B] }\n"
+	}
 	if s.hasManualClock() {
 		config += noWriteDeadline
 	}
@@ -160,7 +193,7 @@ accounts {
 	if s.usesMQTT() {
 		config += fmt.Sprintf("mqtt { listen: %q }\n", s.mqttAddr)
 	}
-	return config + "transforms: [\n" + s.neighbourEntry() + s.entry(v) + "]\n"
+	return config + "transforms: [\n" + s.neighbourEntry() + s.transformEntry(v) + "]\n"
 }
 
 func (s *site) neighbourEntry() string {
@@ -174,7 +207,7 @@ func (s *site) neighbourEntry() string {
 	return ""
 }
 
-func (s *site) entry(v version) string {
+func (s *site) transformEntry(v version) string {
 	if s.deployed {
 		return ""
 	}

@@ -177,7 +177,7 @@ func (s *site) connectPublisher() (publish func(...message), leave func()) {
 }
 
 func (s *site) connectNATSPublisher(socket *cork) (publish func(...message), leave func()) {
-	nc := s.connect(s.URL(), "ann", nats.SetCustomDialer(socket))
+	nc := s.connect(s.entry.URL(), "ann", nats.SetCustomDialer(socket))
 	natsgo.Subscribe(s.t, nc, "tick")
 	publish = func(messages ...message) {
 		for _, m := range messages {

@@ -246,7 +246,7 @@ func (in *input) begin(account []byte) *source {
 		s = &source{name: name}
 		// A route does not say how the publisher is connected.
 		s.Init(c.host.dispatcher, delivery.SourceConfig{
-			Kind: c.config.Kind, Origin: c.origin, Type: auth.Standard, Link: &in.link, Peer: &c.target,
+			Kind: c.config.Kind, Origin: c.origin, Type: auth.Standard, Link: &in.link, Peer: &c.target, Shared: true,
 		})
 		s.Bind(a, nil)
 		in.sources[name] = s

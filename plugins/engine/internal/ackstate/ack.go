@@ -86,6 +86,12 @@ func (s *State) NakUncounted(seq uint64, attempt int) Result {
 	return result
 }
 
+// AwaitsAck reports whether the ack wait of a message is running.
+func (s *State) AwaitsAck(seq uint64) bool {
+	at, result := s.lookup(seq)
+	return result.Effective && s.at(at).Phase == AwaitingAck
+}
+
 // Progress restarts the ack wait of a message at now, in Unix nanoseconds.
 func (s *State) Progress(seq uint64, now int64) Result {
 	at, result := s.lookup(seq)

@@ -51,7 +51,7 @@ type Consumer struct {
 
 	ctx      context.Context // canceled when the consumer stops
 	cancel   context.CancelFunc
-	fetchCtx context.Context // ctx with buffer and the hook awaitDownload
+	fetchCtx context.Context // ctx with the patience, buffer and the hook awaitDownload
 
 	// Each is nil unless the metadata asks for it. Other goroutines read only their progress.
 	forwarder   atomic.Pointer[forwarder]
@@ -71,11 +71,12 @@ type Consumer struct {
 	stalled      bool               // the log says that the selector does not work
 	deliveredAt  int64              // last delivery; 0 if none
 	commitTime   time.Duration      // how long the last page with deliveries took from its fetch to its commit
-	pausedUntil  int64              // a wall time; 0 unless paused
-	unserved     uint64             // connection of the latest pull request, until messages are next looked for; else 0
-	retryAt      int64              // earliest time to repeat a failed deletion for inactivity
-	unstarted    bool               // recovered or restored, and waiting for Set.Start; it takes no steps
-	stopped      bool               // deleted, being deleted or shut down
+	pace         pace
+	pausedUntil  int64  // a wall time; 0 unless paused
+	unserved     uint64 // connection of the latest pull request, until messages are next looked for; else 0
+	retryAt      int64  // earliest time to repeat a failed deletion for inactivity
+	unstarted    bool   // recovered or restored, and waiting for Set.Start; it takes no steps
+	stopped      bool   // deleted, being deleted or shut down
 	timer        clock.Timer
 	timerAt      int64 // when timer fires; nanotime.Never if it is not armed
 }
@@ -95,7 +96,7 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *sel
 	c.ackPrefix, c.flowPrefix = wire.AckPrefix+path, wire.FlowPrefix+path
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.buffer = s.env.Budget().NewBuffer(pageSize+s.stream.MaxMessageSize(), func() { c.wake(time.Time{}) })
-	c.fetchCtx = storage.WithDownloadHook(budget.With(c.ctx, c.buffer), c.awaitDownload)
+	c.fetchCtx = storage.WithDownloadHook(budget.With(c.pace.init(c.ctx), c.buffer), c.awaitDownload)
 	c.touch()
 	c.keptUntil.Store(c.env.FromWall(nanotime.From(e.Settings().KeptUntil)))
 	if stored.Config.AckPolicy == api.AckFlowControl {

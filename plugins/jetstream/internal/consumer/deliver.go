@@ -130,7 +130,7 @@ func (c *Consumer) mayFetch(now int64) bool {
 // fetch fills a page, and reports whether that has succeeded.
 func (c *Consumer) fetch(limit int, page *engine.Page, now int64) bool {
 	page.Tentative = true
-	err := c.engine.Fetch(c.fetchCtx, limit, page)
+	err := c.fetchAtPace(limit, page)
 	switch {
 	case err == nil:
 		return true
@@ -221,7 +221,7 @@ func (c *Consumer) sendOutbox() (missed []uint64) {
 	if len(c.out.Messages) == 0 {
 		return nil
 	}
-	c.set.send(c.out.Messages)
+	c.sendAtPace()
 	for i, seq := range c.out.Seqs {
 		if m := &c.out.Messages[i]; seq != 0 && !m.Reached {
 			missed = append(missed, seq)

@@ -53,7 +53,7 @@ var pendingPages = sync.Pool{New: func() any { return &pendingPage{Page: engine.
 // earlier tasks must have run.
 func (c *Consumer) assignPipelined(limit int, now int64) {
 	suitable := c.pull != nil && c.pull.AllowsFetchAhead() && c.selector == nil && c.takesAcks() && !c.stopped
-	if c.commitTime <= slowCommit || !suitable {
+	if c.commitTime <= slowCommit || !suitable || c.isPaced() {
 		c.assign(limit, now)
 		return
 	}

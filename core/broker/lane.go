@@ -1,0 +1,98 @@
+package broker
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+)
+
+// maxIdleLanes is the number of lanes that an endpoint keeps for later sends.
+const maxIdleLanes = 4
+
+// lane is a source for one sender that waits for egress hooks. The endpoint's other senders go on meanwhile.
+type lane struct {
+	source  *delivery.Source
+	scratch sendScratch
+}
+
+// lanes are those of one endpoint. They take turns at blocking calls, so that a stream with many consumers asks no
+// more of a transform at once than a stream with one.
+type lanes struct {
+	published outbox.Counter
+
+	mu    sync.Mutex
+	turns delivery.Turns // nil until needed
+	idle  []*lane
+}
+
+// SendPatiently is Send for a sender that waits for the egress hooks of its messages. They pass the generation g, or
+// the current one if that is nil. Package contract calls it.
+func (r *serviceReceiver) SendPatiently(
+	p *pipeline.Patience, g *delivery.Generation, accountName string, batch []Outgoing,
+) error {
+	e, transforms := &r.endpoint, r.broker.dispatcher.Transforms().Current()
+	if g != nil {
+		transforms = g.Pipeline()
+	}
+	var turns delivery.Turns
+	prepare := func(source *delivery.Source) {
+		if g != nil {
+			source.ContinueIn(g)
+		}
+		source.WaitWith(p, turns)
+	}
+	if !transforms.EgressMayWait() {
+		return e.send(accountName, batch, prepare)
+	}
+	a, err := e.broker.dispatcher.Account(accountName)
+	if err != nil {
+		return err
+	}
+	if e.target.Closed() {
+		return ErrClosed
+	}
+	l, turns := e.takeLane(a)
+	before := l.source.Received()
+	e.sendThrough(l.source, &l.scratch, batch, prepare)
+	after := l.source.Received()
+	e.returnLane(l, outbox.Traffic{Messages: after.Messages - before.Messages, Bytes: after.Bytes - before.Bytes})
+	return nil
+}
+
+func (e *endpoint) takeLane(a *delivery.Account) (*lane, delivery.Turns) {
+	e.lanes.mu.Lock()
+	defer e.lanes.mu.Unlock()
+	if e.lanes.turns == nil {
+		e.lanes.turns = delivery.NewTurns()
+	}
+	i := slices.IndexFunc(e.lanes.idle, func(l *lane) bool { return l.source.Account() == a })
+	if i < 0 {
+		return &lane{source: e.newSource(a)}, e.lanes.turns
+	}
+	l := e.lanes.idle[i]
+	e.lanes.idle = slices.Delete(e.lanes.idle, i, i+1)
+	return l, e.lanes.turns
+}
+
+func (e *endpoint) returnLane(l *lane, published outbox.Traffic) {
+	e.lanes.mu.Lock()
+	defer e.lanes.mu.Unlock()
+	e.lanes.published.Add(published)
+	if len(e.lanes.idle) == maxIdleLanes || e.target.Closed() {
+		l.source.Close()
+		return
+	}
+	e.lanes.idle = append(e.lanes.idle, l)
+}
+
+func (ls *lanes) closeIdle() {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for _, l := range ls.idle {
+		l.source.Close()
+	}
+	ls.idle = nil
+}

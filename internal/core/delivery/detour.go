@@ -1,0 +1,287 @@
+package delivery
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/trellismq/trellis/internal/core/backlog"
+	"github.com/trellismq/trellis/internal/core/leafshare"
+	"github.com/trellismq/trellis/internal/core/origin"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/replypath"
+	"github.com/trellismq/trellis/internal/core/verdict"
+)
+
+// A route, a gateway and a service send for many clients, so they must not wait for the egress hooks of one message.
+// Such a source delivers the message in two legs. The prompt leg serves, at once, the receivers that need no hook. The
+// late leg serves the others from the source's detour. Later messages for those receivers follow it there, so that
+// they keep their order.
+//
+// This file divides the receivers between the legs.
+
+// leg is one of the two deliveries of a message.
+type leg struct {
+	isLate bool
+	late   lateReceivers
+}
+
+// lateReceivers are the receivers of a late leg. Whoever subscribes afterwards is not among them, because a later
+// message may have reached that subscription already. The members of a group are chosen when the leg is delivered.
+type lateReceivers struct {
+	targets []*Target // sorted
+	groups  []string
+}
+
+func compareTargets(a, b *Target) int { return cmp.Compare(a.id, b.id) }
+
+func (r *lateReceivers) has(t *Target) bool {
+	_, found := slices.BinarySearchFunc(r.targets, t, compareTargets)
+	return found
+}
+
+func (r *lateReceivers) equal(other *lateReceivers) bool {
+	return slices.Equal(r.targets, other.targets) && slices.Equal(r.groups, other.groups)
+}
+
+// serves reports whether a plain destination belongs to the leg. l is nil for a message that has no legs.
+func (l *leg) serves(d *destination) bool {
+	return l == nil || l.isLate == (d.canBeLate() && l.late.has(d.sub.target))
+}
+
+// servesGroup is serves for a queue group.
+func (l *leg) servesGroup(g *queueGroup) bool {
+	return l == nil || l.isLate == slices.Contains(l.late.groups, g.members[0].sub.queue)
+}
+
+func (l *leg) isPromptLeg() bool { return l != nil && !l.isLate }
+
+func (l *leg) isLateLeg() bool { return l != nil && l.isLate }
+
+// canBeLate reports false for a service of the message's own account. No hook runs before it, and a stream that is
+// handed over relies on having all that the routes have brought.
+func (d *destination) canBeLate() bool { return d.sub.target.service == nil || d.shadow != nil }
+
+// detourRoute is the [backlog.Route] of a late leg. It has all that the content of an entry lacks of a [Message].
+type detourRoute struct {
+	leg
+	detouredState
+}
+
+type detouredState struct {
+	queues      string
+	cluster     string // see Source.cluster
+	replyPrefix [replypath.PrefixLen]byte
+	share       leafshare.Share
+	audience    peerproto.Audience
+	kind        verdict.Kind
+	delegated   bool
+	returned    bool // see matchEntry.returned
+}
+
+func (r *detourRoute) Receivers() int { return len(r.late.targets) }
+
+func (r *detourRoute) Equal(route backlog.Route) bool { return r == route }
+
+// mayDetour reports whether a message with the entry e could have a late leg. Every routed message asks.
+func (s *Source) mayDetour(e *matchEntry) bool {
+	return (e.mayJoinBatch() || s.detour != nil) && s.waits == takesDetour
+}
+
+// deliverInLegs is deliverStored for a message that may have a late leg. For that, the result is a forecast.
+func (s *Source) deliverInLegs(e *matchEntry, m *Message) offerResult {
+	if !s.mayDetour(e) {
+		return s.deliverStored(e, m)
+	}
+	e = e.forShare(s, m)
+	late := s.lateReceiversOf(e, m)
+	if late == nil {
+		return s.deliverStored(e, m)
+	}
+	if !s.canSendInLegs(e, late) {
+		s.awaitDetour(e)
+		return s.deliverStored(e, m)
+	}
+	s.output.endRun()
+	e.eachDestination(func(d *destination) {
+		if late.has(d.sub.target) { // its earlier messages come first
+			s.output.write(d.staged)
+		}
+	})
+	expected := s.egress.forecast(e, m)
+	m.leg = s.detour.add(s, e, m, late)
+	prompt := s.deliverStored(e, m)
+	m.leg = nil
+	return expected.merge(prompt)
+}
+
+// lateReceiversOf returns the receivers that cannot get m now, or nil. The result is valid until the next call.
+func (s *Source) lateReceiversOf(e *matchEntry, m *Message) *lateReceivers {
+	if m.audience == peerproto.StreamOnly || e.takesReplyPath(s, m) { // no hook applies
+		return nil
+	}
+	if !s.detour.leadsToAny(e) && !e.mayWaitFor(s, m) {
+		return nil
+	}
+	if s.detour == nil {
+		s.detour = newDetour(s)
+	}
+	late := s.detour.findLate(s, e, m)
+	if len(late.targets) == 0 {
+		return nil
+	}
+	return late
+}
+
+// canSendInLegs reports whether two deliveries of a message have the same effect as one.
+func (s *Source) canSendInLegs(e *matchEntry, late *lateReceivers) bool {
+	isNoClient := func(t *Target) bool { return t.subscriber == nil }
+	switch {
+	case e.response || len(e.services) > 0: // it goes on into other accounts
+		return false
+	case s.split != nil || e.needsAdmission(): // only the prompt leg knows what streams may get
+		return !slices.ContainsFunc(late.targets, isNoClient)
+	}
+	return true
+}
+
+// awaitDetour keeps a message that cannot take the detour from overtaking those that have.
+func (s *Source) awaitDetour(e *matchEntry) {
+	if s.detour.leadsToAny(e) {
+		s.detour.queue.AwaitEmpty(s.beginDetourWait)
+	}
+}
+
+func (s *Source) beginDetourWait() {
+	s.output.endRun()
+	s.output.writeStaged()
+	s.BeginWait()
+}
+
+// mayWaitFor reports whether a hook of the entry has a stage that selects m and can block.
+func (e *matchEntry) mayWaitFor(s *Source, m *Message) bool {
+	if !e.mayJoinBatch() || !s.pipeline.EgressMayWait() {
+		return false
+	}
+	stored, block := m.StoredSubject, m.Header()
+	if m.kind == verdict.GetResponse {
+		if get := m.parseGet(); get != nil {
+			stored = get.Stored.Subject
+			block = get.Stored.Header
+		}
+	}
+	for _, h := range e.hooks {
+		name := stored
+		if name == nil {
+			name = h.name
+		}
+		if h.chain.MayWaitFor(name, h.exported) || h.chain.MayWaitFor(origin.Of(name, block)...) {
+			return true
+		}
+	}
+	return false
+}
+
+// anyDestination reports whether test holds for a plain destination or a queue member.
+func (e *matchEntry) anyDestination(test func(*destination) bool) bool {
+	for i := range e.plain {
+		if test(&e.plain[i]) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(e.queues, func(g queueGroup) bool { return g.anyMember(test) })
+}
+
+func (e *matchEntry) eachDestination(do func(*destination)) {
+	e.anyDestination(func(d *destination) bool {
+		do(d)
+		return false
+	})
+}
+
+func (g *queueGroup) anyMember(test func(*destination) bool) bool {
+	for i := range g.members {
+		if test(&g.members[i]) {
+			return true
+		}
+	}
+	return false
+}
+
+// leadsToAny reports whether the detour has messages for a receiver of e. t may be nil.
+func (t *detour) leadsToAny(e *matchEntry) bool {
+	if t == nil || t.pending.Load() == 0 {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return e.anyDestination(t.leadsToLocked)
+}
+
+func (t *detour) leadsToLocked(d *destination) bool {
+	return d.canBeLate() && t.mu.byTarget[d.sub.target] > 0
+}
+
+// findLate returns the receivers of m that have hooks, or earlier messages in the detour.
+func (t *detour) findLate(s *Source, e *matchEntry, m *Message) *lateReceivers {
+	allHooksRun := m.kind == verdict.GetResponse || e.isCopy(m) ||
+		m.StoredSubject != nil && e.hooksApplyToStored(s, m.StoredSubject, m.Header())
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	late := &t.scratch
+	late.targets = emptied(late.targets)
+	late.groups = emptied(late.groups)
+	isLate := func(d *destination) bool {
+		hasHook := d.hook != nil && (allHooksRun || d.hook.runsForPublished())
+		// Another server gets one frame for its plain subscribers and its queue members, so they need the same leg.
+		return hasHook || d.frame != nil || t.leadsToLocked(d)
+	}
+	for i := range e.plain {
+		if d := &e.plain[i]; isLate(d) {
+			late.targets = append(late.targets, d.sub.target)
+		}
+	}
+	for i := range e.queues {
+		g := &e.queues[i]
+		if e.routed(s) && !g.namedIn(m) || !g.anyMember(isLate) {
+			continue
+		}
+		late.groups = append(late.groups, g.members[0].sub.queue)
+		for j := range g.members {
+			late.targets = append(late.targets, g.members[j].sub.target)
+		}
+	}
+	slices.SortFunc(late.targets, compareTargets)
+	late.targets = slices.Compact(late.targets)
+	return late
+}
+
+// routeOf returns the route for the late leg of m. Consecutive messages share an equal one, so that they are packed.
+func (t *detour) routeOf(s *Source, e *matchEntry, m *Message, late *lateReceivers) *detourRoute {
+	state := detouredState{
+		queues: string(m.queues), cluster: string(s.cluster), share: m.share, audience: m.audience, kind: m.kind,
+		delegated: m.delegated, returned: e.returned,
+	}
+	if m.replyPrefix != nil {
+		state.replyPrefix = *m.replyPrefix
+	}
+	if r := t.lastRoute; r != nil && r.detouredState == state && r.late.equal(late) {
+		return r
+	}
+	own := lateReceivers{targets: slices.Clone(late.targets), groups: slices.Clone(late.groups)}
+	t.lastRoute = &detourRoute{leg{isLate: true, late: own}, state}
+	return t.lastRoute
+}
+
+// messageOf returns the late leg that an entry holds.
+func (r *detourRoute) messageOf(account string, content backlog.Message) *Message {
+	m := &Message{
+		Account: account, Subject: content.Subject, Reply: content.Reply, HeaderSize: content.HeaderSize,
+		Payload: content.Payload, StoredSubject: content.Stored, Connection: content.Connection,
+		queues: []byte(r.queues), share: r.share, audience: r.audience, kind: r.kind, delegated: r.delegated,
+		leg: &r.leg,
+	}
+	if r.replyPrefix != [replypath.PrefixLen]byte{} {
+		m.replyPrefix = &r.replyPrefix
+	}
+	return m
+}

@@ -1,0 +1,71 @@
+package pipeline
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// Patience says how long one sender of messages can wait for transforms. Without one, each message has the whole
+// timeout of a transform.
+type Patience struct {
+	// Hurry reports whether other work is waiting for the sender. A batch then shares one timeout. It may be nil.
+	Hurry func() bool
+	// Timeouts, unless it is nil, replaces the counts of each chain. It is for a sender that does not keep its chains.
+	Timeouts *Timeouts
+
+	yields atomic.Int64
+}
+
+type patienceKey struct{}
+
+// Attach returns the context with which to execute the sender's runs.
+func (p *Patience) Attach(ctx context.Context) context.Context {
+	return context.WithValue(ctx, patienceKey{}, p)
+}
+
+// TakeYields returns how many blocking calls have left messages to a further call, and starts to count anew.
+func (p *Patience) TakeYields() int { return int(p.yields.Swap(0)) }
+
+// patienceOf returns the patience of a context, or nil.
+func patienceOf(ctx context.Context) *Patience {
+	p, _ := ctx.Value(patienceKey{}).(*Patience)
+	return p
+}
+
+// IsHurried reports whether the messages of a blocking call must share one timeout.
+func IsHurried(ctx context.Context) bool {
+	p := patienceOf(ctx)
+	return p != nil && p.Hurry != nil && p.Hurry()
+}
+
+// callContext returns the context for a blocking call of a chain with these counts. p may be nil.
+func (p *Patience) callContext(wait context.Context, timeouts *Timeouts) context.Context {
+	if p == nil {
+		return timeouts.Attach(wait)
+	}
+	if p.Timeouts != nil {
+		timeouts = p.Timeouts
+	}
+	return timeouts.Attach(p.Attach(wait))
+}
+
+// waitsPerMessage reports whether the stage can block for each message.
+func (s *Stage) waitsPerMessage() bool { return s.Timeout > 0 && s.Dependence == transform.OnMessage }
+
+// EgressMayWait reports whether a transform on the way to receivers can block for each message. p may be nil.
+func (p *Pipeline) EgressMayWait() bool { return p != nil && p.waits&EgressHooks != 0 }
+
+// MayWaitFor reports whether a stage that can block selects one of the subjects, each of which may be nil.
+func (c *Chain) MayWaitFor(subjects ...[]byte) bool {
+	for i := range c.stages {
+		s := &c.stages[i]
+		selects := func(name []byte) bool { return name != nil && s.Concerns(c.Account, c.Connection, name) }
+		if s.waitsPerMessage() && slices.ContainsFunc(subjects, selects) {
+			return true
+		}
+	}
+	return false
+}

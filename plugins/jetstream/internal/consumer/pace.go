@@ -1,0 +1,124 @@
+package consumer
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/core/contract"
+	transforms "github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
+)
+
+// A consumer waits for the transforms of its page. Meanwhile it answers no request, and the pull requests for which
+// the page is meant may expire. So it keeps its pages short.
+
+const (
+	// pageTime is how long the transforms should take for one page.
+	pageTime = 100 * time.Millisecond
+	// pageGrowth multiplies a slow page that the transforms have taken at once. Their time may not depend on its size.
+	pageGrowth = 4
+	// renewalsPerAckWait is how often in one ack wait the messages of a page get a new one while it is being sent.
+	renewalsPerAckWait = 4
+)
+
+// pace is what a consumer knows of the transforms that can block its deliveries.
+type pace struct {
+	patience transforms.Patience
+	timeouts transforms.Timeouts
+
+	limit    int           // messages of the next page; 0 before the first, which has one
+	selected time.Duration // the time that the selector has taken for the current page
+}
+
+// init returns the context for the transforms of a consumer whose context is ctx.
+func (p *pace) init(ctx context.Context) context.Context {
+	p.patience.Hurry = func() bool { return ctx.Err() != nil } // a deletion or a handover waits for the consumer
+	p.patience.Timeouts = &p.timeouts
+	return p.patience.Attach(ctx)
+}
+
+// endPage sizes the next page by the time that the current one has taken to send.
+func (p *pace) endPage(messages int, sent time.Duration) {
+	fitting := min(time.Duration(messages)*pageTime/max(p.selected+sent, 1), delivery.MaxBatch)
+	if yields := p.patience.TakeYields(); yields > 0 {
+		p.limit = max(int(fitting), 1)
+	} else {
+		p.limit = max(int(fitting), pageGrowth*messages, p.limit)
+	}
+	p.selected = 0
+}
+
+// mayWaitForTransforms reports whether the consumer has to keep its pace. A forward sizes its own pages.
+func (c *Consumer) mayWaitForTransforms() bool {
+	hasTransform := c.selector != nil && c.selector.Spec.Transform != ""
+	return (hasTransform || contract.Of(c.env.Broker).Transforms().EgressMayWait()) && c.activeForwarder() == nil
+}
+
+// isPaced reports whether transforms keep the consumer's pages small.
+func (c *Consumer) isPaced() bool {
+	return c.pace.limit < delivery.MaxBatch && c.mayWaitForTransforms()
+}
+
+// fetchAtPace fills a page with at most limit messages, or with fewer if they would take long.
+func (c *Consumer) fetchAtPace(limit int, page *engine.Page) error {
+	if !c.mayWaitForTransforms() {
+		return c.engine.Fetch(c.fetchCtx, limit, page)
+	}
+	began := c.env.Now()
+	err := c.engine.Fetch(c.fetchCtx, min(limit, max(c.pace.limit, 1)), page)
+	if c.selector != nil {
+		c.pace.selected = time.Duration(c.env.Now() - began)
+	}
+	return err
+}
+
+// sendAtPace sends the outbox, and waits for its transforms.
+func (c *Consumer) sendAtPace() {
+	if !c.mayWaitForTransforms() {
+		c.sendPatiently()
+		return
+	}
+	isStatus := func(seq uint64) bool { return seq == 0 }
+	seqs := slices.DeleteFunc(slices.Clone(c.out.Seqs), isStatus)
+	if len(seqs) == 0 {
+		c.sendPatiently()
+		return
+	}
+	if c.takesAcks() {
+		stop := c.renewAckWaits(seqs)
+		defer stop()
+	}
+	began := c.env.Now()
+	c.sendPatiently()
+	c.pace.endPage(len(seqs), time.Duration(c.env.Now()-began))
+}
+
+func (c *Consumer) sendPatiently() {
+	err := contract.ServiceOf(c.set.service).SendPatiently(&c.pace.patience, c.env.Account, c.out.Messages)
+	if err != nil {
+		c.env.Log.Debug("Failed to send messages", "error", err)
+	}
+}
+
+// renewAckWaits keeps the ack waits of some messages from ending, until stop is called. A message that has not left
+// the server must not use up its deliveries.
+func (c *Consumer) renewAckWaits(seqs []uint64) (stop func()) {
+	interval := c.Config().AckWait / renewalsPerAckWait
+	ctx, cancel := context.WithCancel(c.ctx)
+	timer := new(clock.Timer)
+	var renew func(time.Time)
+	renew = func(time.Time) {
+		if ctx.Err() == nil {
+			go engine.RenewAckWaits(c.engine, seqs) // the wheel must not wait for the stream
+			c.env.Wheel.Arm(timer, interval, renew)
+		}
+	}
+	c.env.Wheel.Arm(timer, interval, renew)
+	return func() {
+		cancel()
+		c.env.Wheel.Stop(timer)
+	}
+}

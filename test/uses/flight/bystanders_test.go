@@ -1,0 +1,263 @@
+package flight
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/testcluster"
+)
+
+// These tests hold one message in a transform, and check the work that shares its stream or its route.
+
+var fetchCell = cell{runtime: compiledIn, path: path{"deliver", fetch}}
+
+// startWithStream returns a site for a cell, and a stream that has its burst.
+func startWithStream(t *testing.T, c cell, config jetstream.StreamConfig) (*site, jetstream.JetStream) {
+	v, _ := c.versions()
+	s := start(t, c, v)
+	js, err := jetstream.New(s.bystander("ann"), jetstream.WithDefaultTimeout(testcluster.Patience))
+	must(t, err)
+	config.Name = "CALLS"
+	config.Storage = jetstream.MemoryStorage
+	if config.Subjects == nil {
+		config.Subjects = []string{"call.>"}
+	}
+	_, err = js.CreateStream(t.Context(), config)
+	must(t, err)
+	return s, js
+}
+
+func (s *site) store(js jetstream.JetStream, subject string, from, to int) {
+	for n := from; n < to; n++ {
+		_, err := js.Publish(s.t.Context(), subject, []byte(s.message(n, "").payload))
+		must(s.t, err)
+	}
+}
+
+// expectAsked checks that the next messages are the transform's results for the numbers from one up to another.
+func expectAsked(t *testing.T, next receiver, from, to int) {
+	t.Helper()
+	for n := from; n < to; n++ {
+		payload, err := next()
+		if want := fmt.Sprint("asked.", n); err != nil || payload != want {
+			t.Fatalf("got %q and %v, want %q", payload, err, want)
+		}
+	}
+}
+
+func payloadsOf(sub *nats.Subscription) receiver {
+	return func() (string, error) {
+		m, err := sub.NextMsg(testcluster.Patience)
+		if err != nil {
+			return "", err
+		}
+		return string(m.Data), nil
+	}
+}
+
+func (s *site) fetch(js jetstream.JetStream, config jetstream.ConsumerConfig, n int) <-chan jetstream.Msg {
+	consumer, err := js.CreateConsumer(s.t.Context(), "CALLS", config)
+	must(s.t, err)
+	batch, err := consumer.Fetch(n, jetstream.FetchMaxWait(4*testcluster.Patience))
+	must(s.t, err)
+	return batch.Messages()
+}
+
+func TestStreamServesOthersWhileAFetchWaitsForATransform(t *testing.T) {
+	t.Parallel()
+	s, js := startWithStream(t, fetchCell, jetstream.StreamConfig{})
+	s.store(js, "call.ask", 0, 1)
+	first := s.service.addGate()
+	defer first.release()
+	slow := s.fetch(js, jetstream.ConsumerConfig{FilterSubject: "call.ask"}, 1)
+	natsgo.Await(t, "the first request", first.asked)
+
+	s.store(js, "call.other", 1, 2)
+	if m := <-s.fetch(js, jetstream.ConsumerConfig{FilterSubject: "call.other"}, 1); m == nil {
+		t.Error("the other consumer has got nothing")
+	}
+	first.release()
+	if m := <-slow; m == nil || string(m.Data()) != "asked.0" {
+		t.Errorf("got %v", m)
+	}
+}
+
+func TestAckWaitDoesNotEndWhileAMessageIsInATransform(t *testing.T) {
+	t.Parallel()
+	c := fetchCell
+	c.publisher = pinged // for the manual clock
+	s, js := startWithStream(t, c, jetstream.StreamConfig{})
+	exhausted := natsgo.Subscribe(t, s.bystander("amy"), "$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.>")
+	s.store(js, "call.ask", 0, 1)
+	first := s.service.addGate()
+	defer first.release()
+	const ackWait = 8 * time.Second
+	consumer, err := js.CreateConsumer(t.Context(), "CALLS",
+		jetstream.ConsumerConfig{Durable: "reader", AckWait: ackWait, MaxDeliver: 1})
+	must(t, err)
+	batch, err := consumer.Fetch(1, jetstream.FetchMaxWait(time.Hour), jetstream.FetchHeartbeat(20*time.Minute))
+	must(t, err)
+	natsgo.Await(t, "the first request", first.asked)
+	for range 3 * 16 {
+		s.clock.Elapse(ackWait / 16)
+		s.store(js, "call.other", 0, 1) // so that the stream has seen the time
+	}
+	first.release()
+	must(t, (<-batch.Messages()).DoubleAck(t.Context()))
+	natsgo.Flush(t, s.bystanders[len(s.bystanders)-1])
+	if n, _, _ := exhausted.Pending(); n > 0 {
+		t.Error("the message has used up its deliveries")
+	}
+}
+
+func TestStreamTakesPublishesWhileItsRepublishedMessagesWait(t *testing.T) {
+	t.Parallel()
+	s, js := startWithStream(t, fetchCell, jetstream.StreamConfig{
+		Subjects: []string{"raw.>"}, RePublish: &jetstream.RePublish{Source: "raw.>", Destination: "call.>"},
+	})
+	next := s.subscribe("amy")
+	first := s.service.addGate()
+	defer first.release()
+	s.store(js, "raw.ask", 0, 300)
+	s.store(js, "raw.end", 300, 301)
+	first.release()
+	expectAsked(t, next, 0, 300)
+	if payload, err := next(); payload != "svc.300" {
+		t.Errorf("got %q and %v", payload, err)
+	}
+}
+
+func TestSlowBatchOfDirectGetsArrivesWhole(t *testing.T) {
+	t.Parallel()
+	c := fetchCell
+	c.burst = 200
+	c.delay = slow
+	s, js := startWithStream(t, c, jetstream.StreamConfig{AllowDirect: true})
+	s.store(js, "call.ask", 0, c.burst)
+	nc := s.bystander("amy")
+	responses := natsgo.Subscribe(t, nc, nats.NewInbox())
+	must(t, nc.PublishRequest("$JS.API.DIRECT.GET.CALLS", responses.Subject, []byte(`{"seq":1,"batch":200}`)))
+	expectAsked(t, payloadsOf(responses), 0, c.burst)
+}
+
+// startRouted returns a site whose transform waits for as long as a test likes, and a publisher behind its route.
+func startRouted(t *testing.T) (*site, *nats.Conn) {
+	c := cell{runtime: compiledIn, path: path{"deliver", subscribers}, routed: true}
+	v, _ := c.versions()
+	s := start(t, c, v)
+	return s, s.bystanderAt(s.entry.URL(), "ann")
+}
+
+func TestRouteServesOthersWhileAMessageWaitsForATransform(t *testing.T) {
+	t.Parallel()
+	s, publisher := startRouted(t)
+	reader := s.bystander("amy")
+	received := make(chan *nats.Msg, 10)
+	for _, subject := range []string{"call.>", "news"} {
+		_, err := reader.ChanSubscribe(subject, received)
+		must(t, err)
+	}
+	natsgo.Flush(t, reader)
+	news := natsgo.Subscribe(t, s.bystander("ann"), "news")
+	s.awaitInterest("call.>", "news")
+	first := s.service.addGate()
+	defer first.release()
+	natsgo.Publish(t, publisher, "call.ask", "svc.0")
+	natsgo.Publish(t, publisher, "news", "1")
+	natsgo.Await(t, "the first request", first.asked)
+	natsgo.Expect(t, news, "news", "1")
+
+	// A new subscriber gets the later message at once, and so must not get the earlier one after it.
+	newcomer := natsgo.Subscribe(t, s.bystander("ann"), "news")
+	natsgo.Publish(t, publisher, "news", "2")
+	natsgo.Expect(t, newcomer, "news", "2")
+	first.release()
+	for _, want := range []string{"asked.0", "1", "2"} {
+		if m := natsgo.Await(t, want, received); string(m.Data) != want {
+			t.Fatalf("got %q, want %q", m.Data, want)
+		}
+	}
+	natsgo.Publish(t, publisher, "news", "3")
+	natsgo.Expect(t, newcomer, "news", "3")
+	natsgo.Expect(t, news, "news", "2")
+}
+
+func TestJobsThatWaitBehindARouteGoToTheWorkersThatRemain(t *testing.T) {
+	t.Parallel()
+	s, publisher := startRouted(t)
+	leaving, staying := s.bystander("amy"), s.bystander("ann")
+	gone, err := leaving.QueueSubscribeSync("call.ask", "workers")
+	must(t, err)
+	natsgo.Flush(t, leaving)
+	ticks := natsgo.Subscribe(t, s.bystander("ann"), end.subject)
+	s.awaitInterest("call.ask", end.subject)
+	first := s.service.addGate()
+	defer first.release()
+	natsgo.Publish(t, publisher, "call.ask", "svc.0")
+	natsgo.Await(t, "the first request", first.asked)
+	for n := 1; n < 50; n++ {
+		natsgo.Publish(t, publisher, "call.ask", s.message(n, "").payload)
+	}
+	natsgo.Publish(t, publisher, end.subject, end.payload)
+	natsgo.Expect(t, ticks, end.subject, end.payload)
+	jobs, err := staying.QueueSubscribeSync("call.ask", "workers")
+	must(t, err)
+	natsgo.Flush(t, staying)
+	must(t, gone.Unsubscribe())
+	natsgo.Flush(t, leaving)
+	first.release()
+	expectAsked(t, payloadsOf(jobs), 0, 50)
+}
+
+func TestFloodBehindAWaitingMessageArrivesWhole(t *testing.T) {
+	t.Parallel()
+	s, publisher := startRouted(t)
+	reader := s.bystander("amy")
+	calls := natsgo.Subscribe(t, reader, "call.>")
+	must(t, calls.SetPendingLimits(-1, -1))
+	s.awaitInterest("call.>")
+	first := s.service.addGate()
+	defer first.release()
+	natsgo.Publish(t, publisher, "call.ask", "svc.0")
+	natsgo.Await(t, "the first request", first.asked)
+	const flood = 400 // 40 MB, which is more than may wait on the reader's server
+	padding := strings.Repeat(" ", 100_000)
+	published := make(chan error, 1)
+	go func() {
+		for n := range flood {
+			if err := publisher.Publish("call.other", fmt.Append(nil, n, padding)); err != nil {
+				published <- err
+				return
+			}
+		}
+		published <- nil
+	}()
+	poll.Until(t, func() error {
+		if a, _ := s.Node().Broker().InspectAccount("A"); a.Received.Bytes < 4<<20 {
+			return fmt.Errorf("%d bytes have arrived", a.Received.Bytes)
+		}
+		return nil
+	})
+	first.release()
+	next := payloadsOf(calls)
+	expectAsked(t, next, 0, 1)
+	var got, want []string
+	for n := range flood {
+		payload, err := next()
+		must(t, err)
+		got = append(got, strings.TrimSpace(payload))
+		want = append(want, fmt.Sprint(n))
+	}
+	must(t, <-published)
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v", got)
+	}
+}
