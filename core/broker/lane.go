@@ -18,14 +18,12 @@ type lane struct {
 	scratch sendScratch
 }
 
-// lanes are those of one endpoint. They take turns at blocking calls, so that a stream with many consumers asks no
-// more of a transform at once than a stream with one.
+// lanes are those of one endpoint.
 type lanes struct {
 	published outbox.Counter
 
-	mu    sync.Mutex
-	turns delivery.Turns // nil until needed
-	idle  []*lane
+	mu   sync.Mutex
+	idle []*lane
 }
 
 // SendPatiently is Send for a sender that waits for the egress hooks of its messages. They pass the generation g, or
@@ -37,12 +35,11 @@ func (r *serviceReceiver) SendPatiently(
 	if g != nil {
 		transforms = g.Pipeline()
 	}
-	var turns delivery.Turns
 	prepare := func(source *delivery.Source) {
 		if g != nil {
 			source.ContinueIn(g)
 		}
-		source.WaitWith(p, turns)
+		source.WaitWith(p)
 	}
 	if !transforms.EgressMayWait() {
 		return e.send(accountName, batch, prepare)
@@ -54,7 +51,7 @@ func (r *serviceReceiver) SendPatiently(
 	if e.target.Closed() {
 		return ErrClosed
 	}
-	l, turns := e.takeLane(a)
+	l := e.takeLane(a)
 	before := l.source.Received()
 	e.sendThrough(l.source, &l.scratch, batch, prepare)
 	after := l.source.Received()
@@ -62,19 +59,16 @@ func (r *serviceReceiver) SendPatiently(
 	return nil
 }
 
-func (e *endpoint) takeLane(a *delivery.Account) (*lane, delivery.Turns) {
+func (e *endpoint) takeLane(a *delivery.Account) *lane {
 	e.lanes.mu.Lock()
 	defer e.lanes.mu.Unlock()
-	if e.lanes.turns == nil {
-		e.lanes.turns = delivery.NewTurns()
-	}
 	i := slices.IndexFunc(e.lanes.idle, func(l *lane) bool { return l.source.Account() == a })
 	if i < 0 {
-		return &lane{source: e.newSource(a)}, e.lanes.turns
+		return &lane{source: e.newSource(a)}
 	}
 	l := e.lanes.idle[i]
 	e.lanes.idle = slices.Delete(e.lanes.idle, i, i+1)
-	return l, e.lanes.turns
+	return l
 }
 
 func (e *endpoint) returnLane(l *lane, published outbox.Traffic) {

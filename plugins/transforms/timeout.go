@@ -33,7 +33,10 @@ func batchTimeout(timeout time.Duration) time.Duration { return 5*timeout + 30*t
 const maxGrowth = 4
 
 // portionLimit is the largest number of messages for one call of a driver. It is 0, for no limit, until a timeout.
-type portionLimit struct{ messages atomic.Int64 }
+type portionLimit struct {
+	messages atomic.Int64
+	isSlow   atomic.Bool // at the pace of the last call, a full batch would not fit into the timeout
+}
 
 // of returns how many of n messages go into the next call.
 func (p *portionLimit) of(n int) int {
@@ -50,6 +53,7 @@ func (p *portionLimit) startSmall() { p.messages.CompareAndSwap(0, 1) }
 func (p *portionLimit) record(n int, took, timeout time.Duration) {
 	limit, messages := p.messages.Load(), int64(n)
 	fitting := int64(float64(n) * float64(timeout) * 2 / 3 / float64(max(took, 1)))
+	p.isSlow.Store(fitting < pipeline.MaxBatch)
 	switch {
 	case took >= timeout && n > 1:
 		p.messages.Store(1)
@@ -63,6 +67,14 @@ func (p *portionLimit) record(n int, took, timeout time.Duration) {
 func (s *stage) takesSingleMessages() bool {
 	return s.description.Effects && s.Grants != nil && len(s.Grants.Ask) > 0
 }
+
+// IsSlow reports whether a full batch may take longer than one timeout.
+func (s *stage) IsSlow() bool {
+	return s.timeout > 0 && (s.takesSingleMessages() || s.portion.isSlow.Load())
+}
+
+// IsSlow forwards to the transform's stage.
+func (r *recorder) IsSlow() bool { return stageOf(&r.inner).IsSlow() }
 
 // evaluateInPortions is evaluate for a driver with a timeout.
 func (s *stage) evaluateInPortions(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {

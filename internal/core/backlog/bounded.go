@@ -44,25 +44,15 @@ func (b *Queue) AddWhenRoom(e *Entry, from Publishers, beginWait func()) {
 	if b.Add(e, from) == nil {
 		return
 	}
-	b.await(beginWait, func() bool { return b.addLocked(e, from) == nil })
-}
-
-// AwaitEmpty calls beginWait, and waits until the entries of a bounded queue have been delivered.
-func (b *Queue) AwaitEmpty(beginWait func()) {
-	b.await(beginWait, func() bool { return b.bytes == 0 })
-}
-
-// await waits until try succeeds, which it calls under the lock.
-func (b *Queue) await(beginWait func(), try func() bool) {
 	beginWait()
 	b.awaited.Store(true)
 	defer b.awaited.Store(false)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for !try() {
+	for b.addLocked(e, from) != nil {
 		b.released.Wait()
 	}
 }
 
-// IsAwaited reports whether the sender is waiting for the queue.
+// IsAwaited reports whether the sender is waiting for room.
 func (b *Queue) IsAwaited() bool { return b.awaited.Load() }

@@ -7,5 +7,5 @@
 // The queue is charged to the tenant's memory budget. While it is long, it pauses the tenant's own publishers on other
 // servers. If it is full, it refuses the message, and the caller disconnects the subscribers.
 //
-// A route, a gateway or a service has a bounded queue for the operator's transforms that can block; see [NewBounded].
+// A route, a gateway or a service has a bounded queue for the operator's slow transforms; see [NewBounded].
 package backlog

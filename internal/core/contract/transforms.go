@@ -23,6 +23,18 @@ func (t Transforms) HasDeliverStages() bool { return t.pipeline().HasStages(tran
 // EgressMayWait reports whether a transform on the way to receivers can block for each message.
 func (t Transforms) EgressMayWait() bool { return t.pipeline().EgressMayWait() }
 
+// IsSlowAtEgress reports whether a slow transform of an account selects a subject on its way to receivers.
+func (t Transforms) IsSlowAtEgress(account string, subject []byte) bool {
+	return t.pipeline().IsSlowAtEgress(account, subject)
+}
+
+// NoteAsk must precede a transform's request, so that no route waits for the transform with the response unread.
+func (t Transforms) NoteAsk(account, subject string) {
+	if a := t.dispatcher.ActiveAccount(account); a != nil && t.EgressMayWait() {
+		a.NoteAsk(subject)
+	}
+}
+
 // DeliverReadsSubscriber reports whether the result of deliver transforms may depend on the subscriber's user.
 func (t Transforms) DeliverReadsSubscriber() bool { return t.pipeline().DeliverReadsSubscriber() }
 

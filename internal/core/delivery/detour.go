@@ -12,17 +12,19 @@ import (
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
-// A route, a gateway and a service send for many clients, so they must not wait for the egress hooks of one message.
-// Such a source delivers the message in two legs. The prompt leg serves, at once, the receivers that need no hook. The
-// late leg serves the others from the source's detour. Later messages for those receivers follow it there, so that
-// they keep their order.
+// A route, a gateway and a service send for many clients, so they must not wait long for a slow egress hook. Such a
+// source delivers the message in two legs. The prompt leg serves, at once, the receivers that need no hook. The late
+// leg serves the others from the source's detour. Later messages for those receivers follow it there, so that they
+// keep their order.
 //
 // This file divides the receivers between the legs.
 
 // leg is one of the two deliveries of a message.
 type leg struct {
-	isLate bool
-	late   lateReceivers
+	late lateReceivers
+	// These are zero for a prompt leg.
+	detour *detour
+	index  int // in the detour's batch
 }
 
 // lateReceivers are the receivers of a late leg. Whoever subscribes afterwards is not among them, because a later
@@ -45,17 +47,24 @@ func (r *lateReceivers) equal(other *lateReceivers) bool {
 
 // serves reports whether a plain destination belongs to the leg. l is nil for a message that has no legs.
 func (l *leg) serves(d *destination) bool {
-	return l == nil || l.isLate == (d.canBeLate() && l.late.has(d.sub.target))
+	return l == nil || l.isLateLeg() == (d.canBeLate() && l.late.has(d.sub.target))
 }
 
 // servesGroup is serves for a queue group.
 func (l *leg) servesGroup(g *queueGroup) bool {
-	return l == nil || l.isLate == slices.Contains(l.late.groups, g.members[0].sub.queue)
+	return l == nil || l.isLateLeg() == slices.Contains(l.late.groups, g.members[0].sub.queue)
 }
 
-func (l *leg) isPromptLeg() bool { return l != nil && !l.isLate }
+func (l *leg) isPromptLeg() bool { return l != nil && l.detour == nil }
 
-func (l *leg) isLateLeg() bool { return l != nil && l.isLate }
+func (l *leg) isLateLeg() bool { return l != nil && l.detour != nil }
+
+// noteDelivered says that a late leg, and all before it, have been written. l may be nil.
+func (l *leg) noteDelivered() {
+	if l.isLateLeg() {
+		l.detour.finish(l.index + 1)
+	}
+}
 
 // canBeLate reports false for a service of the message's own account. No hook runs before it, and a stream that is
 // handed over relies on having all that the routes have brought.
@@ -63,11 +72,15 @@ func (d *destination) canBeLate() bool { return d.sub.target.service == nil || d
 
 // detourRoute is the [backlog.Route] of a late leg. It has all that the content of an entry lacks of a [Message].
 type detourRoute struct {
-	leg
+	late lateReceivers
 	detouredState
 }
 
 type detouredState struct {
+	// generation is that in which a service's message has passed its earlier hooks. A routed message has passed none
+	// here, and takes the current one, so that removing a slow transform drains the detour.
+	generation *Generation
+
 	queues      string
 	cluster     string // see Source.cluster
 	replyPrefix [replypath.PrefixLen]byte
@@ -84,7 +97,7 @@ func (r *detourRoute) Equal(route backlog.Route) bool { return r == route }
 
 // mayDetour reports whether a message with the entry e could have a late leg. Every routed message asks.
 func (s *Source) mayDetour(e *matchEntry) bool {
-	return (e.mayJoinBatch() || s.detour != nil) && s.waits == takesDetour
+	return s.shared != nil && (e.mayJoinBatch() || s.shared.detour != nil) && !s.shared.waitsItself
 }
 
 // deliverInLegs is deliverStored for a message that may have a late leg. For that, the result is a forecast.
@@ -93,7 +106,7 @@ func (s *Source) deliverInLegs(e *matchEntry, m *Message) offerResult {
 		return s.deliverStored(e, m)
 	}
 	e = e.forShare(s, m)
-	late := s.lateReceiversOf(e, m)
+	late, isSlow := s.lateReceiversOf(e, m)
 	if late == nil {
 		return s.deliverStored(e, m)
 	}
@@ -108,28 +121,35 @@ func (s *Source) deliverInLegs(e *matchEntry, m *Message) offerResult {
 		}
 	})
 	expected := s.egress.forecast(e, m)
-	m.leg = s.detour.add(s, e, m, late)
+	m.leg = s.shared.detour.add(s, e, m, late, isSlow)
 	prompt := s.deliverStored(e, m)
 	m.leg = nil
 	return expected.merge(prompt)
 }
 
-// lateReceiversOf returns the receivers that cannot get m now, or nil. The result is valid until the next call.
-func (s *Source) lateReceiversOf(e *matchEntry, m *Message) *lateReceivers {
+// lateReceiversOf returns the receivers that cannot get m now, or nil. They are valid until the next call. isSlow is
+// false if m only has to follow earlier messages.
+func (s *Source) lateReceiversOf(e *matchEntry, m *Message) (late *lateReceivers, isSlow bool) {
 	if m.audience == peerproto.StreamOnly || e.takesReplyPath(s, m) { // no hook applies
-		return nil
+		return nil, false
 	}
-	if !s.detour.leadsToAny(e) && !e.mayWaitFor(s, m) {
-		return nil
+	isSlow = e.isSlowFor(s, m)
+	follows := s.shared.detour.leadsToAny(e)
+	if !follows && !isSlow {
+		return nil, false
 	}
-	if s.detour == nil {
-		s.detour = newDetour(s)
+	if !follows && s.mayOvertake() {
+		s.shared.overtakers++
+		return nil, false
 	}
-	late := s.detour.findLate(s, e, m)
+	if s.shared.detour == nil {
+		s.shared.detour = newDetour(s)
+	}
+	late = s.shared.detour.findLate(s, e, m)
 	if len(late.targets) == 0 {
-		return nil
+		return nil, false
 	}
-	return late
+	return late, isSlow
 }
 
 // canSendInLegs reports whether two deliveries of a message have the same effect as one.
@@ -144,21 +164,8 @@ func (s *Source) canSendInLegs(e *matchEntry, late *lateReceivers) bool {
 	return true
 }
 
-// awaitDetour keeps a message that cannot take the detour from overtaking those that have.
-func (s *Source) awaitDetour(e *matchEntry) {
-	if s.detour.leadsToAny(e) {
-		s.detour.queue.AwaitEmpty(s.beginDetourWait)
-	}
-}
-
-func (s *Source) beginDetourWait() {
-	s.output.endRun()
-	s.output.writeStaged()
-	s.BeginWait()
-}
-
-// mayWaitFor reports whether a hook of the entry has a stage that selects m and can block.
-func (e *matchEntry) mayWaitFor(s *Source, m *Message) bool {
+// isSlowFor reports whether a hook of the entry has a slow stage that selects m.
+func (e *matchEntry) isSlowFor(s *Source, m *Message) bool {
 	if !e.mayJoinBatch() || !s.pipeline.EgressMayWait() {
 		return false
 	}
@@ -174,7 +181,7 @@ func (e *matchEntry) mayWaitFor(s *Source, m *Message) bool {
 		if name == nil {
 			name = h.name
 		}
-		if h.chain.MayWaitFor(name, h.exported) || h.chain.MayWaitFor(origin.Of(name, block)...) {
+		if h.chain.IsSlowFor(name, h.exported) || h.chain.IsSlowFor(origin.Of(name, block)...) {
 			return true
 		}
 	}
@@ -209,7 +216,7 @@ func (g *queueGroup) anyMember(test func(*destination) bool) bool {
 
 // leadsToAny reports whether the detour has messages for a receiver of e. t may be nil.
 func (t *detour) leadsToAny(e *matchEntry) bool {
-	if t == nil || t.pending.Load() == 0 {
+	if t == nil || t.delivered.Load() == t.added {
 		return false
 	}
 	t.mu.Lock()
@@ -261,6 +268,9 @@ func (t *detour) routeOf(s *Source, e *matchEntry, m *Message, late *lateReceive
 		queues: string(m.queues), cluster: string(s.cluster), share: m.share, audience: m.audience, kind: m.kind,
 		delegated: m.delegated, returned: e.returned,
 	}
+	if s.peer == nil {
+		state.generation = s.generation
+	}
 	if m.replyPrefix != nil {
 		state.replyPrefix = *m.replyPrefix
 	}
@@ -268,17 +278,17 @@ func (t *detour) routeOf(s *Source, e *matchEntry, m *Message, late *lateReceive
 		return r
 	}
 	own := lateReceivers{targets: slices.Clone(late.targets), groups: slices.Clone(late.groups)}
-	t.lastRoute = &detourRoute{leg{isLate: true, late: own}, state}
+	t.lastRoute = &detourRoute{own, state}
 	return t.lastRoute
 }
 
 // messageOf returns the late leg that an entry holds.
-func (r *detourRoute) messageOf(account string, content backlog.Message) *Message {
+func (r *detourRoute) messageOf(account string, content backlog.Message, l *leg) *Message {
 	m := &Message{
 		Account: account, Subject: content.Subject, Reply: content.Reply, HeaderSize: content.HeaderSize,
 		Payload: content.Payload, StoredSubject: content.Stored, Connection: content.Connection,
 		queues: []byte(r.queues), share: r.share, audience: r.audience, kind: r.kind, delegated: r.delegated,
-		leg: &r.leg,
+		leg: l,
 	}
 	if r.replyPrefix != [replypath.PrefixLen]byte{} {
 		m.replyPrefix = &r.replyPrefix

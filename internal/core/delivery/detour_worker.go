@@ -1,36 +1,50 @@
 package delivery
 
 import (
+	"fmt"
 	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/core/backlog"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/pause"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
 // detour queues the late legs of one source's messages, and is the [backlog.Worker] that delivers them. It matches
 // each message again, as if that had arrived later.
 type detour struct {
-	queue    *backlog.Queue
+	queue      *backlog.Queue
+	delivered  atomic.Int64  // messages in all; changed under mu
+	progressed chan struct{} // is signalled when delivered grows
+
+	// These belong to the worker.
 	source   Source // like the detour's owner, but it waits for transforms
 	patience pipeline.Patience
-	pending  atomic.Int64 // messages; changed under mu
+	batch    []*backlog.Entry
+	finished int // entries of batch
 
 	// These belong to the owner.
+	added     int64 // messages in all
 	scratch   lateReceivers
 	lastRoute *detourRoute
 	promptLeg leg
+	// slowMessages counts those of the owner's batch that slow transforms select. The other two are added and delivered
+	// as they were before the first of those.
+	slowMessages, addedBefore, deliveredBefore int64
 
 	mu struct {
 		sync.Mutex
-		byTarget map[*Target]int // the pending messages, without zeros
+		byTarget map[*Target]int // the messages that are not delivered yet, without zeros
+		busy     int64           // messages whose batch has not ended
 		orphaned bool            // its owner is closed
 	}
 }
 
 func newDetour(owner *Source) *detour {
 	t, d := new(detour), owner.dispatcher
+	t.progressed = make(chan struct{}, 1)
 	t.mu.byTarget = make(map[*Target]int)
 	t.queue = backlog.NewBounded(owner.account.name, d.Budgets(), t)
 	t.patience.Hurry = t.queue.IsAwaited
@@ -44,9 +58,16 @@ func newDetour(owner *Source) *detour {
 }
 
 // add queues the late leg of m, and returns the prompt one. That is valid until the next call.
-func (t *detour) add(owner *Source, e *matchEntry, m *Message, late *lateReceivers) *leg {
+func (t *detour) add(owner *Source, e *matchEntry, m *Message, late *lateReceivers, isSlow bool) *leg {
+	if isSlow && t.slowMessages == 0 {
+		t.addedBefore = t.added
+		t.deliveredBefore = t.delivered.Load()
+	}
+	if isSlow {
+		t.slowMessages++
+	}
 	route := t.routeOf(owner, e, m, late)
-	t.count(route, 1)
+	t.begin(route)
 	content := backlog.Message{
 		Subject: m.Subject, Reply: m.Reply, Payload: m.Payload, HeaderSize: m.HeaderSize, Stored: m.StoredSubject,
 		Connection: m.Connection,
@@ -73,11 +94,33 @@ func (s *Source) publishersTo(e *matchEntry) (from backlog.Publishers) {
 	return from
 }
 
-// count changes the number of pending messages with a route.
-func (t *detour) count(r *detourRoute, messages int) {
+// begin counts a new message.
+func (t *detour) begin(r *detourRoute) {
+	t.added++
+	if r.generation != nil {
+		r.generation.Hold()
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.pending.Add(int64(messages))
+	t.mu.busy++
+	t.countLocked(r, 1)
+}
+
+// finish counts the entries of the batch before end as delivered.
+func (t *detour) finish(end int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for ; t.finished < end; t.finished++ {
+		t.countLocked(t.batch[t.finished].Route.(*detourRoute), -1)
+		t.delivered.Add(1)
+	}
+	select {
+	case t.progressed <- struct{}{}:
+	default:
+	}
+}
+
+func (t *detour) countLocked(r *detourRoute, messages int) {
 	for _, target := range r.late.targets {
 		target.detoured.Add(int32(messages))
 		t.mu.byTarget[target] += messages
@@ -85,7 +128,6 @@ func (t *detour) count(r *detourRoute, messages int) {
 			delete(t.mu.byTarget, target)
 		}
 	}
-	t.closeIfDoneLocked()
 }
 
 // forgetReceivers drops what the owner has kept of its last message. t may be nil.
@@ -109,7 +151,7 @@ func (t *detour) orphan() {
 }
 
 func (t *detour) closeIfDoneLocked() {
-	if t.mu.orphaned && t.pending.Load() == 0 {
+	if t.mu.orphaned && t.mu.busy == 0 {
 		t.source.Close()
 	}
 }
@@ -119,29 +161,60 @@ func (t *detour) PauseUntil(server string, r pause.Request, room <-chan struct{}
 }
 
 func (t *detour) Deliver(batch []*backlog.Entry) {
-	t.deliver(batch)
-	for _, e := range batch {
-		t.count(e.Route.(*detourRoute), -1)
+	t.batch = batch
+	t.finished = 0
+	t.source.Begin()
+	for i := 0; i < len(batch) && t.source.dispatcher.ctx.Err() == nil; i++ { // at shutdown the pipeline may be gone
+		t.deliver(i)
 	}
+	t.source.End()
+	t.finish(len(batch))
+	t.batch = nil
+	for _, e := range batch {
+		if g := e.Route.(*detourRoute).generation; g != nil {
+			g.Release()
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.busy -= int64(len(batch))
+	t.closeIfDoneLocked()
 }
 
-func (t *detour) deliver(batch []*backlog.Entry) {
-	s := &t.source
-	s.Begin()
-	defer s.End()
-	s.WaitWith(&t.patience, nil)
-	for _, entry := range batch {
-		if s.dispatcher.ctx.Err() != nil { // the pipeline may be gone
-			return
+// deliver delivers an entry of the batch.
+func (t *detour) deliver(index int) {
+	s, route := &t.source, t.batch[index].Route.(*detourRoute)
+	if route.generation != nil {
+		s.ContinueIn(route.generation)
+	}
+	s.WaitWith(&t.patience)
+	s.SetOrigin([]byte(route.cluster))
+	m := route.messageOf(s.account.name, t.batch[index].Message(), &leg{late: route.late, detour: t, index: index})
+	var e *matchEntry
+	if route.returned {
+		e = s.returnedEntry(m.Subject)
+	} else {
+		e = s.matcher.lookup(m.Subject).forShare(s, m)
+	}
+	t.reportMissedStreams(e, m)
+	if len(route.late.groups) == 0 && e.isUnreached(m) {
+		s.giveBack(m)
+		return
+	}
+	s.deliverStored(e, m)
+}
+
+// reportMissedStreams counts m as dropped for each stream that has left this server while m was on its way there.
+func (t *detour) reportMissedStreams(e *matchEntry, m *Message) {
+	for _, target := range m.leg.late.targets {
+		isTarget := func(d *destination) bool { return d.sub.target == target }
+		if !target.IsStream() || m.kind != verdict.Published || e.anyDestination(isTarget) {
+			continue
 		}
-		route := entry.Route.(*detourRoute)
-		m := route.messageOf(s.account.name, entry.Message())
-		s.SetOrigin([]byte(route.cluster))
-		if route.returned {
-			s.deliverStored(s.returnedEntry(m.Subject), m)
-		} else {
-			s.deliverStored(s.matcher.lookup(m.Subject), m)
-		}
+		t.source.dispatcher.drops.Report(drops.StreamClosed, 1, target.id, func() string {
+			return fmt.Sprintf("a stream that imports %.256q from account %q: it has ended on this server while "+
+				"the message waited for transforms", m.Subject, m.Account)
+		})
 	}
 }
 

@@ -53,7 +53,6 @@ type Limits struct {
 type Dispatcher struct {
 	config      Config
 	ctx         context.Context // ends at shutdown
-	hurried     context.Context // ctx with alwaysHurried
 	generations *sublist.Generations
 
 	limits        atomic.Pointer[Limits]
@@ -75,6 +74,7 @@ type Dispatcher struct {
 	pauses        pause.Asker
 	holds         holdTable
 	peers         roundtrip.Set
+	asked         askedServers
 
 	mu struct {
 		sync.Mutex
@@ -89,7 +89,6 @@ type Dispatcher struct {
 // NewDispatcher returns a dispatcher whose transform calls are cancelled when ctx ends.
 func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatcher {
 	d := &Dispatcher{config: config, ctx: ctx, generations: sublist.NewGenerations()}
-	d.hurried = alwaysHurried.Attach(ctx)
 	d.transforms.Init(ctx, runnerHost{d}, &d.budgets, config.Log)
 	d.configured.current.Store(&Generation{number: 1})
 	d.latency.Init(latency.Config{

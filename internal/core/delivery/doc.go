@@ -51,11 +51,11 @@
 //   - The stored subject of a delivery is checked where it enters from a leaf node, because servers behind routes and
 //     gateways do not know the leaf node's user.
 //   - Deliver transforms work on the read buffer, and block a client's goroutine if they wait. That needs no copy.
-//     Routes, gateways and services send for many clients, and leave a transform that can block to their detour.
+//     Routes, gateways and services send for many clients, and leave a slow transform to their detour.
 //   - A tenant's deliver transforms run on the publisher's goroutine only for its own connections. Other sources copy
-//     into its backlog, and never stall for it, so a full backlog disconnects the subscriber. A backlog and a detour
-//     use the pipeline that is current when a message leaves them: removing a slow transform then drains them, and
-//     they keep no old generation open.
+//     into its backlog, and never stall for it, so a full backlog disconnects the subscriber. The backlog uses the
+//     pipeline that is current when a message leaves it: removing a slow transform then drains it, and it keeps no old
+//     generation open.
 //   - A connection holds one [Generation] per read, and a stream's inbox one per write. Counting per message would cost
 //     two atomic operations, and no message may see parts of two generations.
 //   - The goroutine that reads a message also writes it, once per batch and without blocking. A standing writer

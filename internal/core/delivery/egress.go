@@ -99,7 +99,9 @@ func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) 
 		out.run.entry, eg.batch = &egressRun, egressBatches.Get().(*egressBatch)
 	}
 	b := eg.batch
-	b.items = append(b.items, egressItem{batch: b, entry: e, message: *m, get: get, isCopy: e.isCopy(m)})
+	b.items = append(b.items, egressItem{
+		batch: b, entry: e, message: *m, get: get, expected: expected.accepted, isCopy: e.isCopy(m),
+	})
 	b.bytes += len(m.Payload)
 	if len(b.items) == pipeline.MaxBatch || b.bytes >= pipeline.StepBytes {
 		out.endRun()
@@ -144,7 +146,7 @@ func (eg *egress) deliver() {
 	s, b := eg.source, eg.batch
 	eg.batch = nil
 	b.begin()
-	for rest := b.items; len(rest) > 0; {
+	for rest := b.items; len(rest) > 0 && !eg.giveBackAll(rest); {
 		step := b.execute(eg, rest)
 		if s.sender != nil && s.sender.IsClosed() {
 			s.reportAbandoned(len(rest))
@@ -159,6 +161,7 @@ func (eg *egress) deliver() {
 		if len(rest) > 0 {
 			s.output.writeStaged()
 			b.discard(step)
+			step[len(step)-1].message.leg.noteDelivered()
 		}
 	}
 	b.release()
@@ -172,7 +175,10 @@ func (eg *egress) deliverItem(it *egressItem) {
 	if it.splitsBetweenAccounts() || it.message.forStreamsOnly() && it.storedSubject() == nil {
 		s.deliverSplit(func() { s.deliverEach(it.entry, &it.message) })
 	} else {
-		s.deliverEach(it.entry, &it.message)
+		result := s.deliverEach(it.entry, &it.message)
+		if !result.accepted && it.isUnreached() {
+			s.giveBack(&it.message)
+		}
 	}
 	if rejected {
 		eg.reportRejection(it, first)

@@ -36,6 +36,7 @@ type egressItem struct {
 
 	get      *getresponse.Response // nil unless the message is the response to a get
 	withheld *withheld.Report      // why a receiver did not get a consumer's delivery, or nil
+	expected bool                  // it had a receiver when it joined the batch
 	reached  bool                  // a receiver on this server got the message
 	isCopy   bool                  // its header names origins
 }

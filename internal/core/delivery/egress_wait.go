@@ -2,80 +2,81 @@ package delivery
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/runner"
 )
 
-// waitPolicy says what a source does about an egress hook that can block.
-type waitPolicy uint8
+// maxSharedWait is how long a shared source waits for the transforms of one batch that are not known to be slow. The
+// remaining messages then share one timeout.
+const maxSharedWait = 5 * time.Second
 
-const (
-	// waitsItself gives each message the whole timeout, on the source's goroutine.
-	waitsItself waitPolicy = iota
-	// takesDetour leaves the hook to the source's detour. If a message cannot take that, its batch shares one timeout.
-	takesDetour
-)
+// sharedSender is the state of a source that sends for many clients; see SourceConfig.Shared.
+type sharedSender struct {
+	detour *detour // nil until needed
 
-// alwaysHurried is the patience of a source that others wait for.
-var alwaysHurried = pipeline.Patience{Hurry: func() bool { return true }}
+	patience pipeline.Patience
+	context  context.Context // has patience; nil until needed
 
-// Turns lets one blocking call of a transform run at a time, among the sources that share it.
-type Turns chan struct{}
+	// These are for the current batch.
+	waitsItself bool            // it takes no detour
+	overtakers  int             // see Source.mayOvertake
+	borrowed    context.Context // has the patience of WaitWith; may be nil
+	waitBegan   atomic.Pointer[time.Time]
+}
 
-// NewTurns returns turns of which none is taken.
-func NewTurns() Turns { return make(Turns, 1) }
-
-// resetWaitPolicy sets the policy with which each batch begins.
-func (s *Source) resetWaitPolicy() {
-	s.turns = nil
-	if s.isShared {
-		s.waits = takesDetour
-		s.patientContext = s.dispatcher.hurried
+func (h *sharedSender) endBatch() {
+	h.waitsItself = false
+	h.overtakers = 0
+	h.borrowed = nil
+	if h.waitBegan.Load() != nil {
+		h.waitBegan.Store(nil)
 	}
 }
 
-// WaitWith makes a shared source wait for the transforms of its current batch. turns may be nil.
-func (s *Source) WaitWith(p *pipeline.Patience, turns Turns) {
-	s.waits = waitsItself
-	s.turns = turns
-	if s.pipeline.EgressMayWait() {
-		s.patientContext = p.Attach(s.dispatcher.ctx)
+// transformContext returns the context for the runs of the current batch. ctx is the dispatcher's.
+func (h *sharedSender) transformContext(ctx context.Context) context.Context {
+	if h.borrowed != nil {
+		return h.borrowed
+	}
+	if h.context == nil {
+		h.patience.Hurry = h.hasWaitedLong
+		h.context = h.patience.Attach(ctx)
+	}
+	return h.context
+}
+
+func (h *sharedSender) hasWaitedLong() bool {
+	began := h.waitBegan.Load()
+	return began != nil && time.Since(*began) >= maxSharedWait
+}
+
+// WaitWith makes a shared source wait for all transforms of its current batch.
+func (s *Source) WaitWith(p *pipeline.Patience) {
+	s.shared.waitsItself = true
+	if s.shared.borrowed == nil && s.pipeline.EgressMayWait() {
+		s.shared.borrowed = p.Attach(s.dispatcher.ctx)
 	}
 }
 
 // Wait implements [pipeline.Owner]. It writes the staged output first. The wait ends if the publisher is closed.
 func (eg *egress) Wait(bytes int64) (ctx context.Context, done func(), err error) {
 	s := eg.source
+	if !s.dispatcher.transforms.ReserveBlocked(&s.account.transforms, bytes) {
+		return nil, nil, runner.ErrBlockedBytes
+	}
 	s.output.writeStaged()
 	s.BeginWait()
-	s.turns.take()
-	if !s.dispatcher.transforms.ReserveBlocked(&s.account.transforms, bytes) {
-		s.turns.end()
-		return nil, nil, runner.ErrBlockedBytes
+	if s.shared != nil {
+		s.shared.waitBegan.CompareAndSwap(nil, new(time.Now()))
 	}
 	ctx = s.dispatcher.ctx
 	if s.sender != nil {
 		ctx = connContext{ctx, s.sender.Done()}
 	}
-	done = func() {
-		s.dispatcher.transforms.ReleaseBlocked(&s.account.transforms, bytes)
-		s.turns.end()
-	}
-	return ctx, done, nil
-}
-
-func (t Turns) take() {
-	if t != nil {
-		t <- struct{}{}
-	}
-}
-
-func (t Turns) end() {
-	if t != nil {
-		<-t
-	}
+	return ctx, func() { s.dispatcher.transforms.ReleaseBlocked(&s.account.transforms, bytes) }, nil
 }
 
 // connContext is a context that ends when a connection closes.

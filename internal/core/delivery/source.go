@@ -36,7 +36,6 @@ type Source struct {
 	sender     Sender              // nil unless a Publisher owns the source
 	observer   Observer            // set during Publisher.PublishObserved
 	echo       bool                // own receives the source's messages
-	isShared   bool                // see SourceConfig
 	replays    bool                // it sends the messages of a leaderqueue.Queue, and waits as their clients would
 
 	account     *Account             // nil until Bind
@@ -86,11 +85,7 @@ type Source struct {
 	// tenantContext is set while the source is a connection that may run its own account's transforms.
 	tenantContext context.Context
 
-	// These say how the current batch waits for egress hooks.
-	waits          waitPolicy
-	patientContext context.Context // has a pipeline.Patience; may be nil
-	turns          Turns           // may be nil
-	detour         *detour         // nil until needed
+	shared *sharedSender // nil unless the source sends for many clients
 
 	reachesServices func(subject []byte) bool // says on which subjects services may get messages; nil: on all
 }
@@ -110,7 +105,7 @@ type SourceConfig struct {
 	Link *netio.Link
 	// ReachesServices, if set, says on which subjects the source's messages may go to services.
 	ReachesServices func(subject []byte) bool
-	// Shared says that the source sends for many clients, so that it must not wait for the egress hooks of one message.
+	// Shared says that the source sends for many clients, so that it must not wait long for the egress hooks of some.
 	// It may be bound only once.
 	Shared bool
 }
@@ -123,8 +118,9 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 	}
 	s.peer, s.echo = c.Peer, true
 	s.reachesServices = c.ReachesServices
-	s.isShared = c.Shared
-	s.resetWaitPolicy()
+	if c.Shared {
+		s.shared = new(sharedSender)
+	}
 	if c.Peer != nil && c.Peer.leafLink() != nil {
 		s.leaf = c.Peer.leafLink()
 		s.cluster = []byte(s.leaf.Cluster)
@@ -239,8 +235,8 @@ func (s *Source) transformContext() context.Context {
 	if s.tenantContext != nil {
 		return s.tenantContext
 	}
-	if s.patientContext != nil {
-		return s.patientContext
+	if s.shared != nil {
+		return s.shared.transformContext(s.dispatcher.ctx)
 	}
 	return s.dispatcher.ctx
 }
@@ -316,6 +312,9 @@ func (s *Source) End() {
 		s.finishBatch()
 		s.setSwept(s.swept || s.pipeline != nil || s.output.byTarget != nil || s.matcher.cache.entries != nil)
 		s.unlock()
+		if s.shared != nil {
+			s.keepPace()
+		}
 	} else {
 		s.link.LargePayloads = false
 		s.Flush()
@@ -340,7 +339,9 @@ func (s *Source) finishBatch() {
 	}
 	s.inBatch = false
 	s.generation = nil
-	s.resetWaitPolicy()
+	if s.shared != nil {
+		s.shared.endBatch()
+	}
 }
 
 // Close ends any batch and releases the caches.
@@ -352,7 +353,9 @@ func (s *Source) Close() {
 	s.abortSplits()
 	s.finishBatch()
 	s.unlistPublisher()
-	s.detour.orphan()
+	if s.shared != nil {
+		s.shared.detour.orphan()
+	}
 	s.dropCaches()
 }
 

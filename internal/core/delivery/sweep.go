@@ -133,7 +133,9 @@ func (s *Source) dropCaches() {
 	s.returned = nil
 	s.egress.forgetPipeline()
 	s.egress.scratch = nil
-	s.detour.forgetReceivers()
+	if s.shared != nil {
+		s.shared.detour.forgetReceivers()
+	}
 	s.pipeline, s.tenantContext = nil, nil
 	o := &s.output
 	o.byTarget, o.view = nil, nil

@@ -15,6 +15,8 @@ type Patience struct {
 	Hurry func() bool
 	// Timeouts, unless it is nil, replaces the counts of each chain. It is for a sender that does not keep its chains.
 	Timeouts *Timeouts
+	// Turns, unless it is nil, is shared with other senders. It needs Timeouts.
+	Turns *Turns
 
 	yields atomic.Int64
 }
@@ -52,20 +54,46 @@ func (p *Patience) callContext(wait context.Context, timeouts *Timeouts) context
 	return timeouts.Attach(p.Attach(wait))
 }
 
+// awaitTurn waits until the sender may call a transform, and returns the function that ends the turn. p may be nil.
+func (p *Patience) awaitTurn(name string) (end func()) {
+	if p == nil || p.Turns == nil {
+		return func() {}
+	}
+	return p.Turns.take(turnKey{transform: name, timedOut: p.Timeouts.has(name)})
+}
+
+// slowTeller is a transformer that knows its pace.
+type slowTeller interface {
+	// IsSlow reports whether a full batch may take longer than one timeout.
+	IsSlow() bool
+}
+
+// IsSlow reports whether a full batch may take the stage longer than the timeout of its transform.
+func (s *Stage) IsSlow() bool {
+	teller, ok := s.Transformer.(slowTeller)
+	return s.waitsPerMessage() && ok && teller.IsSlow()
+}
+
 // waitsPerMessage reports whether the stage can block for each message.
 func (s *Stage) waitsPerMessage() bool { return s.Timeout > 0 && s.Dependence == transform.OnMessage }
 
 // EgressMayWait reports whether a transform on the way to receivers can block for each message. p may be nil.
 func (p *Pipeline) EgressMayWait() bool { return p != nil && p.waits&EgressHooks != 0 }
 
-// MayWaitFor reports whether a stage that can block selects one of the subjects, each of which may be nil.
-func (c *Chain) MayWaitFor(subjects ...[]byte) bool {
+// IsSlowFor reports whether a slow stage selects one of the subjects, each of which may be nil.
+func (c *Chain) IsSlowFor(subjects ...[]byte) bool {
 	for i := range c.stages {
 		s := &c.stages[i]
 		selects := func(name []byte) bool { return name != nil && s.Concerns(c.Account, c.Connection, name) }
-		if s.waitsPerMessage() && slices.ContainsFunc(subjects, selects) {
+		if s.IsSlow() && slices.ContainsFunc(subjects, selects) {
 			return true
 		}
 	}
 	return false
+}
+
+// IsSlowAtEgress reports whether a slow stage of an account selects a subject on its way to receivers. p may be nil.
+func (p *Pipeline) IsSlowAtEgress(account string, name []byte) bool {
+	return p.EgressMayWait() &&
+		p.AnyStage(EgressHooks, account, func(s *Stage) bool { return s.IsSlow() && s.Selects(account, name) })
 }

@@ -259,7 +259,7 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 	var patience *Patience
 	if s.Timeout > 0 {
 		patience = patienceOf(ctx)
-		waitCtx, done, err := r.owner.Wait(c.size())
+		waitCtx, done, err := r.beginWait(patience, s.Name, c.size())
 		if err != nil && len(items) > 1 { // there may be room for one message
 			clear(c.batch.Messages)
 			return r.callStage(ctx, stage, items[:1])
@@ -291,6 +291,20 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 	clear(c.batch.Messages)
 	r.usedCalls++
 	return &c.answer, n
+}
+
+// beginWait is [Owner.Wait] in a turn of the sender. p may be nil.
+func (r *Run) beginWait(p *Patience, stage string, bytes int64) (ctx context.Context, done func(), err error) {
+	endTurn := p.awaitTurn(stage)
+	ctx, endWait, err := r.owner.Wait(bytes)
+	if err != nil {
+		endTurn()
+		return nil, nil, err
+	}
+	return ctx, func() {
+		endWait()
+		endTurn()
+	}, nil
 }
 
 // subjectResult picks one of the weighted results in a stage's answer for a subject.

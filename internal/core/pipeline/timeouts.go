@@ -38,6 +38,12 @@ func (t *Timeouts) Add(name string) int {
 	return t.byName[name]
 }
 
+func (t *Timeouts) has(name string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.byName[name] > 0
+}
+
 // Reset records that a transform has answered in time.
 func (t *Timeouts) Reset(name string) {
 	t.mu.Lock()

@@ -211,6 +211,7 @@ func (s *Services) Ask(ctx context.Context, r host.Request) ([]byte, error) {
 	if rq == nil {
 		return nil, host.ErrClosed
 	}
+	contract.Of(s.manager.broker()).Transforms().NoteAsk(account, r.Subject)
 	var body []byte
 	budget.Pause(ctx, func(ctx context.Context) { body, err = rq.Request(ctx, &r) })
 	if err != nil {

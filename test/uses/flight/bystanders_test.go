@@ -118,20 +118,112 @@ func TestAckWaitDoesNotEndWhileAMessageIsInATransform(t *testing.T) {
 	}
 }
 
-func TestStreamTakesPublishesWhileItsRepublishedMessagesWait(t *testing.T) {
+var republishing = jetstream.StreamConfig{
+	Subjects: []string{"raw.>"}, RePublish: &jetstream.RePublish{Source: "raw.>", Destination: "call.>"},
+}
+
+func TestPublisherKeepsThePaceOfItsRepublishedMessages(t *testing.T) {
 	t.Parallel()
-	s, js := startWithStream(t, fetchCell, jetstream.StreamConfig{
-		Subjects: []string{"raw.>"}, RePublish: &jetstream.RePublish{Source: "raw.>", Destination: "call.>"},
-	})
+	c := fetchCell
+	c.delay = slow
+	s, js := startWithStream(t, c, republishing)
+	next := s.subscribe("amy")
+	s.store(js, "raw.ask", 0, 50)
+	if s.service.callsFor(s.message(25, "").payload) == 0 {
+		t.Error("the publisher is far ahead of the transform")
+	}
+	expectAsked(t, next, 0, 50)
+}
+
+func TestRepublishedMessagesThatWaitFinishInTheirConfiguration(t *testing.T) {
+	t.Parallel()
+	s, js := startWithStream(t, fetchCell, republishing)
 	next := s.subscribe("amy")
 	first := s.service.addGate()
 	defer first.release()
-	s.store(js, "raw.ask", 0, 300)
-	s.store(js, "raw.end", 300, 301)
+	s.store(js, "raw.ask", 0, 2) // the stream does not wait for ever
+	s.store(js, "raw.end", 2, 3) // so that the second has been republished
+	moved, _ := s.versions()
+	moved.hook = "ingest"
+	s.apply(moved)
 	first.release()
-	expectAsked(t, next, 0, 300)
-	if payload, err := next(); payload != "svc.300" {
+	expectAsked(t, next, 0, 2)
+	if payload, err := next(); payload != "svc.2" {
 		t.Errorf("got %q and %v", payload, err)
+	}
+}
+
+func TestConsumerWhoseServiceHangsLeavesItsTurnsToOthers(t *testing.T) {
+	t.Parallel()
+	c := fetchCell
+	c.bad = hangs
+	s, js := startWithStream(t, c, jetstream.StreamConfig{})
+	for n := range 100 {
+		_, err := js.Publish(t.Context(), "call.ask", []byte(c.message(n, hangs).payload))
+		must(t, err)
+	}
+	s.store(js, "call.ask", 0, 100)
+	hung := s.service.addGate()
+	hung.release()
+	s.fetch(js, jetstream.ConsumerConfig{}, 100)
+	natsgo.Await(t, "the first request", hung.asked)
+	healthy := jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 101}
+	received := 0
+	for range s.fetch(js, healthy, 100) {
+		received++
+	}
+	// The pages of the hung consumer have one message, and then four. Its next page begins after three timeouts.
+	if timeouts := s.service.callsFor(c.message(5, hangs).payload); received != 100 || timeouts > 0 {
+		t.Errorf("got %d messages, after three timeouts of the other consumer: %t", received, timeouts > 0)
+	}
+}
+
+func TestDeliveryWhoseClientHasGivenUpDoesNotCount(t *testing.T) {
+	t.Parallel()
+	s, js := startWithStream(t, fetchCell, jetstream.StreamConfig{})
+	s.store(js, "call.ask", 0, 1)
+	config := jetstream.ConsumerConfig{Durable: "reader", MaxDeliver: 1, AckWait: time.Hour}
+	_, err := js.CreateConsumer(t.Context(), "CALLS", config)
+	must(t, err)
+	first := s.service.addGate()
+	defer first.release()
+	nc := s.bystander("amy")
+	inbox := natsgo.Subscribe(t, nc, nats.NewInbox())
+	must(t, nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.CALLS.reader", inbox.Subject, nil))
+	natsgo.Await(t, "the first request", first.asked)
+	must(t, inbox.Unsubscribe())
+	natsgo.Flush(t, nc)
+	first.release()
+	if m := <-s.fetch(js, config, 1); m == nil || string(m.Data()) != "asked.0" {
+		t.Errorf("got %v", m)
+	}
+}
+
+func TestPageIsShortAtTheStartOfASlowPartOfItsStream(t *testing.T) {
+	t.Parallel()
+	s, js := startWithStream(t, fetchCell, jetstream.StreamConfig{})
+	s.store(js, "call.other", 0, 50)
+	s.store(js, "call.ask", 0, 100)
+	first := s.service.addGate()
+	defer first.release()
+	messages := s.fetch(js, jetstream.ConsumerConfig{Durable: "reader"}, 150)
+	natsgo.Await(t, "the first request", first.asked)
+	stream, err := js.Stream(t.Context(), "CALLS")
+	must(t, err)
+	must(t, stream.Purge(t.Context())) // of all that the consumer has not read yet
+	s.store(js, end.subject, 0, 1)
+	first.release()
+	slowOnes := 0
+	for m := range messages {
+		if m.Subject() == end.subject {
+			break
+		}
+		if m.Subject() == "call.ask" {
+			slowOnes++
+		}
+	}
+	if slowOnes != 1 {
+		t.Errorf("the page had %d messages for the slow transform", slowOnes)
 	}
 }
 

@@ -96,7 +96,7 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *sel
 	c.ackPrefix, c.flowPrefix = wire.AckPrefix+path, wire.FlowPrefix+path
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.buffer = s.env.Budget().NewBuffer(pageSize+s.stream.MaxMessageSize(), func() { c.wake(time.Time{}) })
-	c.fetchCtx = storage.WithDownloadHook(budget.With(c.pace.init(c.ctx), c.buffer), c.awaitDownload)
+	c.fetchCtx = storage.WithDownloadHook(budget.With(c.pace.init(c.ctx, &s.turns), c.buffer), c.awaitDownload)
 	c.touch()
 	c.keptUntil.Store(c.env.FromWall(nanotime.From(e.Settings().KeptUntil)))
 	if stored.Config.AckPolicy == api.AckFlowControl {

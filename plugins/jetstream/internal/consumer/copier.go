@@ -215,7 +215,7 @@ func (p *copier) flush() {
 		return
 	}
 	c := p.consumer
-	err := p.generation.Send(c.set.service, &c.pace.patience, c.env.Account, p.out)
+	err := p.generation.Send(c.set.service, &c.pace.sending, c.env.Account, p.out)
 	if err != nil { // the stream or account is going away
 		c.env.Log.Debug("Failed to send copies", "error", err)
 	}

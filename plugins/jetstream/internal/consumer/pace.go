@@ -26,28 +26,41 @@ const (
 
 // pace is what a consumer knows of the transforms that can block its deliveries.
 type pace struct {
-	patience transforms.Patience
-	timeouts transforms.Timeouts
+	sending, selecting transforms.Patience
+	timeouts           transforms.Timeouts
 
-	limit    int           // messages of the next page; 0 before the first, which has one
-	selected time.Duration // the time that the selector has taken for the current page
+	// The next page may have limit messages, of which slowLimit pass a slow transform of the account. 0 stands for 1.
+	limit, slowLimit int
+
+	// These describe the current page.
+	slow     int           // messages that pass a slow transform of the account
+	selected time.Duration // the time that the selector has taken
 }
 
-// init returns the context for the transforms of a consumer whose context is ctx.
-func (p *pace) init(ctx context.Context) context.Context {
-	p.patience.Hurry = func() bool { return ctx.Err() != nil } // a deletion or a handover waits for the consumer
-	p.patience.Timeouts = &p.timeouts
-	return p.patience.Attach(ctx)
+// init returns the context for the selector of a consumer whose context is ctx. The consumers of a stream take turns
+// on the way to their clients, so that many of them ask no more of a transform at once than one does.
+func (p *pace) init(ctx context.Context, turns *transforms.Turns) context.Context {
+	hurry := func() bool { return ctx.Err() != nil } // a deletion or a handover waits for the consumer
+	p.sending = transforms.Patience{Hurry: hurry, Timeouts: &p.timeouts, Turns: turns}
+	p.selecting = transforms.Patience{Hurry: hurry, Timeouts: &p.timeouts}
+	return p.selecting.Attach(ctx)
 }
 
 // endPage sizes the next page by the time that the current one has taken to send.
 func (p *pace) endPage(messages int, sent time.Duration) {
-	fitting := min(time.Duration(messages)*pageTime/max(p.selected+sent, 1), delivery.MaxBatch)
-	if yields := p.patience.TakeYields(); yields > 0 {
-		p.limit = max(int(fitting), 1)
-	} else {
-		p.limit = max(int(fitting), pageGrowth*messages, p.limit)
+	took, yields := max(p.selected+sent, 1), p.sending.TakeYields()+p.selecting.TakeYields()
+	next := func(messages, limit int) int {
+		fitting := int(min(time.Duration(messages)*pageTime/took, delivery.MaxBatch))
+		if yields > 0 {
+			return fitting
+		}
+		return max(fitting, pageGrowth*messages, limit)
 	}
+	p.limit = next(messages, p.limit)
+	if p.slow > 0 {
+		p.slowLimit = next(p.slow, p.slowLimit)
+	}
+	p.slow = 0
 	p.selected = 0
 }
 
@@ -71,8 +84,29 @@ func (c *Consumer) fetchAtPace(limit int, page *engine.Page) error {
 	err := c.engine.Fetch(c.fetchCtx, min(limit, max(c.pace.limit, 1)), page)
 	if c.selector != nil {
 		c.pace.selected = time.Duration(c.env.Now() - began)
+	} else {
+		c.cutAtSlowLimit(page)
 	}
 	return err
+}
+
+// cutAtSlowLimit gives the engine back the end of a page that has too many messages for slow transforms. The pages
+// before it may have had none, and so say nothing of their pace.
+func (c *Consumer) cutAtSlowLimit(page *engine.Page) {
+	configured := contract.Of(c.env.Broker).Transforms()
+	c.pace.slow = 0
+	for i := range page.Deliveries {
+		if !configured.IsSlowAtEgress(c.env.Account, page.Deliveries[i].Subject) {
+			continue
+		}
+		if c.pace.slow == max(c.pace.slowLimit, 1) {
+			c.returnUnassigned(page.Deliveries[i:])
+			page.Deliveries = page.Deliveries[:i]
+			page.More = true
+			return
+		}
+		c.pace.slow++
+	}
 }
 
 // sendAtPace sends the outbox, and waits for its transforms.
@@ -97,7 +131,7 @@ func (c *Consumer) sendAtPace() {
 }
 
 func (c *Consumer) sendPatiently() {
-	err := contract.ServiceOf(c.set.service).SendPatiently(&c.pace.patience, c.env.Account, c.out.Messages)
+	err := contract.ServiceOf(c.set.service).SendPatiently(&c.pace.sending, c.env.Account, c.out.Messages)
 	if err != nil {
 		c.env.Log.Debug("Failed to send messages", "error", err)
 	}

@@ -96,7 +96,7 @@ func (p *pipeline) extend() {
 	now := c.env.Now()
 	mayExpire := time.Duration(now-p.pages[0].fetchedAt) >= c.Config().AckWait/2 // and be redelivered while unsent
 	stepIsDue := now >= min(p.dueAt, c.pull.Deadline())
-	if mayExpire || stepIsDue {
+	if mayExpire || stepIsDue || c.isPaced() {
 		p.closed = true
 	}
 	p.takeRequests()

@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/subjectindex"
 	"github.com/trellismq/trellis/internal/base/wait"
+	transforms "github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
@@ -70,6 +71,7 @@ type Set struct {
 
 	forwardAcks, deadLetterAcks copyInbox
 	readerStarts                readerStarts
+	turns                       transforms.Turns
 
 	withheldOnce sync.Once    // subscribes to the reports of withheld messages
 	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing

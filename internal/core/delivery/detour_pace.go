@@ -1,0 +1,132 @@
+package delivery
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/core/sublist"
+)
+
+// After each batch, a source waits until its detour has delivered as many messages as the batch has left to slow
+// transforms. Its publishers thus keep the pace of the transforms, and the detour is usually empty between batches, as
+// the handover of a stream expects. The wait is short, since the source has other work. And it is left out if it would
+// hold up the very response that a transform is waiting for.
+//
+// These times are real ones, like the timeouts of transforms.
+
+const (
+	// maxPaceWait limits the wait after one batch.
+	maxPaceWait = 2 * time.Second
+	// askMemory is how long after a transform's request another server is taken to bring such responses.
+	askMemory = 10 * time.Second
+	// askPoll is how often a waiting source looks for such a request.
+	askPoll = 5 * time.Millisecond
+	// maxOvertakers is the number of slow messages in one batch that may pass a long detour.
+	maxOvertakers = 2
+	// anyOrigin stands for all other servers.
+	anyOrigin = 0
+)
+
+// keepPace is the wait after a batch.
+func (s *Source) keepPace() {
+	t := s.shared.detour
+	if t == nil || t.slowMessages == 0 {
+		return
+	}
+	goal := t.deliveredBefore + t.slowMessages
+	t.slowMessages = 0
+	if t.deliveredBefore == t.addedBefore {
+		goal = t.added // the detour has only this batch, of which the quick messages cost nothing
+	}
+	s.BeginWait()
+	s.awaitDelivered(goal)
+}
+
+// mayOvertake reports whether the source itself waits for a slow message, because the detour is behind with messages
+// for others. A single get or request then need not wait for another client's burst.
+func (s *Source) mayOvertake() bool {
+	t := s.shared.detour
+	isBehind := t != nil && t.slowMessages == 0 && t.delivered.Load() < t.added
+	return isBehind && s.shared.overtakers < maxOvertakers && !s.mayBringResponses()
+}
+
+// awaitDetour keeps a message that cannot take the detour from overtaking those that have, unless they take long.
+func (s *Source) awaitDetour(e *matchEntry) {
+	if s.shared != nil && s.shared.detour.leadsToAny(e) {
+		s.beginDetourWait()
+		s.awaitDelivered(s.shared.detour.added)
+	}
+}
+
+func (s *Source) beginDetourWait() {
+	s.output.endRun()
+	s.output.writeStaged()
+	s.BeginWait()
+}
+
+// awaitDelivered waits until the detour has delivered so many messages in all, within the limits of a wait.
+func (s *Source) awaitDelivered(goal int64) {
+	t, began := s.shared.detour, time.Now()
+	poll := time.NewTicker(askPoll)
+	defer poll.Stop()
+	for t.delivered.Load() < goal && time.Since(began) < maxPaceWait && !s.mayBringResponses() {
+		select {
+		case <-t.progressed:
+		case <-poll.C:
+		}
+	}
+}
+
+func (s *Source) mayBringResponses() bool {
+	return s.peer != nil && s.dispatcher.asked.includes(s.origin)
+}
+
+// askedServers are the other servers to which transforms have lately sent requests.
+type askedServers struct {
+	mu sync.Mutex
+	at map[uint64]time.Time // by origin
+}
+
+func (a *askedServers) add(origin uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.at == nil {
+		a.at = make(map[uint64]time.Time)
+	}
+	if _, known := a.at[origin]; !known {
+		maps.DeleteFunc(a.at, func(_ uint64, at time.Time) bool { return time.Since(at) >= askMemory })
+	}
+	a.at[origin] = time.Now()
+}
+
+func (a *askedServers) includes(origin uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return time.Since(a.at[origin]) < askMemory || time.Since(a.at[anyOrigin]) < askMemory
+}
+
+// NoteAsk must precede a transform's request on a subject of the account.
+func (a *Account) NoteAsk(name string) {
+	var found sublist.Result[*Subscription]
+	a.interest.Match(subject.View([]byte(name)), &found)
+	asked := &a.dispatcher.asked
+	note := func(subs []*Subscription) {
+		for _, sub := range subs {
+			switch sub.target.kind {
+			case KindRouter:
+				asked.add(sub.origin)
+			case KindGateway: // the response takes another connection
+				asked.add(anyOrigin)
+			}
+		}
+	}
+	note(found.Plain)
+	for i := range found.Queues {
+		note(found.Queues[i].Members)
+	}
+	if len(found.Plain)+len(found.Queues) == 0 { // an import may lead anywhere
+		asked.add(anyOrigin)
+	}
+}
