@@ -3,6 +3,7 @@ package transforms
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -189,6 +190,15 @@ func emptyAnswer(reused *transform.Answer, limit int) *transform.Answer {
 	return reused
 }
 
+// detachedCall is the memory of a call that may outlive its timeout. It is reused only if the call has not.
+type detachedCall struct {
+	batch  transform.Batch
+	memory []byte // backs the messages
+	answer transform.Answer
+}
+
+var detachedCalls = sync.Pool{New: func() any { return new(detachedCall) }}
+
 // callWithTimeout is callDriver, and returns at the timeout even if the driver does not.
 func (s *stage) callWithTimeout(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
@@ -205,16 +215,20 @@ func (s *stage) callWithTimeout(ctx context.Context, batch *transform.Batch, ans
 	if !held {
 		return transform.ErrUnavailable
 	}
-	own, results := cloneBatch(batch), emptyAnswer(nil, answer.Limit())
+	c := detachedCalls.Get().(*detachedCall)
+	c.memory = copyBatch(&c.batch, batch, c.memory)
+	results := emptyAnswer(&c.answer, answer.Limit())
 	done := make(chan error, 1)
 	go func() {
 		defer s.Release()
-		done <- s.callDriver(ctx, &own, results)
+		done <- s.callDriver(ctx, &c.batch, results)
 	}()
 	select {
 	case err := <-done:
 		if ctx.Err() == nil { // otherwise the results may be those of interrupted requests
-			*answer = *results
+			*answer, *results = *results, *answer
+			pipeline.Recycle(results)
+			detachedCalls.Put(c)
 			return err
 		}
 	case <-ctx.Done():

@@ -202,13 +202,24 @@ func (probe) Close(context.Context) error { return nil }
 
 // cloneBatch returns a copy of b in its own memory.
 func cloneBatch(b *transform.Batch) transform.Batch {
-	clone := *b
-	clone.Messages = slices.Clone(b.Messages)
+	var clone transform.Batch
+	copyBatch(&clone, b, nil)
+	return clone
+}
+
+// copyBatch makes clone a copy of b. It reuses the slice of clone's messages, and memory, which it returns.
+func copyBatch(clone, b *transform.Batch, memory []byte) []byte {
+	messages := clone.Messages[:0]
+	*clone = *b
+	clone.Messages = append(messages, b.Messages...)
 	if b.Publisher != nil {
 		publisher := *b.Publisher
 		clone.Publisher = &publisher
 	}
-	memory := make([]byte, 0, batchSize(b))
+	if size := batchSize(b); memory == nil || cap(memory) < size {
+		memory = make([]byte, 0, size)
+	}
+	memory = memory[:0]
 	for i := range clone.Messages {
 		m := &clone.Messages[i]
 		for _, part := range [...]*[]byte{&m.Subject, &m.Reply, &m.Header, &m.Payload} {
@@ -219,7 +230,7 @@ func cloneBatch(b *transform.Batch) transform.Batch {
 			}
 		}
 	}
-	return clone
+	return memory
 }
 
 func batchSize(b *transform.Batch) (size int) {
