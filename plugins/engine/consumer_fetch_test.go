@@ -539,3 +539,20 @@ func TestPassedMessagesStayPassedAfterARestart(t *testing.T) {
 		s.expect(c, 9, 3)
 	})
 }
+
+// A paused consumer does not search again after the restart.
+func TestMessagesPassedBeforeAPauseStayPassedAfterARestart(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := serverWith(t, engine.Settings{}, "a", "b")
+		settings := engine.ConsumerSettings{Ack: engine.AckExplicit, Filters: []string{"a"}}
+		c := s.consumer("c", settings)
+		s.expect(c, 9, 1)
+		settings.Paused = time.Now().Add(time.Hour)
+		s.reconfigure(c, settings)
+		s.publish("b")
+		s.reboot()
+		c = s.stream.Consumer("c")
+		s.reconfigure(c, engine.ConsumerSettings{Ack: engine.AckExplicit, Filters: []string{"b"}})
+		s.expect(c, 9, 3)
+	})
+}

@@ -295,6 +295,8 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 		c.refilterLocked()
 		cs.sweepLocked(lowest, oldPatterns...)
 		s.writer.flushLaterLocked() // saving a volatile consumer submits nothing
+	} else if settings.Ack != AckNone {
+		c.skipPassedLocked() // as in Halt: after a pause, no search would pass those messages again
 	}
 	c.propagateLocked()
 	c.cursor.notifyLocked()
