@@ -49,6 +49,7 @@ type rig struct {
 	set     *mirror.Set
 	config  atomic.Pointer[api.StreamConfig]
 	full    atomic.Bool // D rejects every message
+	slow    atomic.Bool // each batch takes a second to reach the engine
 
 	mu        sync.Mutex
 	durable   bool                 // the upstream's consumers are
@@ -103,6 +104,9 @@ func (r *rig) Config() *api.StreamConfig { return r.config.Load() }
 func (r *rig) Engine() *engine.Stream    { return r.stored }
 
 func (r *rig) Append(b *engine.Batch, _ intake.Route, _ func(*engine.Message) bool) {
+	if r.slow.Load() {
+		time.Sleep(time.Second)
+	}
 	r.stored.Append(b)
 }
 

@@ -168,6 +168,11 @@ func (w *worker) submit() {
 		return
 	}
 	w.batch = nil
+	w.submitMu.Lock()
+	defer w.submitMu.Unlock()
+	if w.submitsNoMore { // the upstream has no confirmation of these messages, so the successor gets them
+		return
+	}
 	route := intake.Sourced
 	if w.isMirror {
 		route = intake.Mirrored

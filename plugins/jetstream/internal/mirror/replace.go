@@ -152,7 +152,7 @@ func (s *Set) stopReplaced(successors []successor) (groups [][]*worker) {
 // predecessorsIn returns the stopped workers that no successor continues, each after its own predecessors.
 func predecessorsIn(ctx context.Context, group []*worker, successors []successor) (all []predecessor, err error) {
 	for _, w := range group {
-		if err := cmp.Or(w.loadImportedConsumer(ctx), w.loadPredecessors(ctx)); err != nil {
+		if err := cmp.Or(w.endSubmissions(ctx), w.loadImportedConsumer(ctx), w.loadPredecessors(ctx)); err != nil {
 			return nil, err
 		}
 		if isContinued(w, successors) {
@@ -170,6 +170,17 @@ func predecessorsIn(ctx context.Context, group []*worker, successors []successor
 		all = append(all, p)
 	}
 	return all, nil
+}
+
+// endSubmissions waits for a batch that is on its way to the engine, and lets no other follow. Closing the service does
+// neither, so the offset could lack that batch.
+func (w *worker) endSubmissions(ctx context.Context) error {
+	if !w.submitMu.LockContext(ctx) {
+		return ctx.Err()
+	}
+	defer w.submitMu.Unlock()
+	w.submitsNoMore = true
+	return nil
 }
 
 // inherit returns the list of a successor, given the predecessors that leave a group of workers.

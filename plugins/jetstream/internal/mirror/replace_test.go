@@ -216,3 +216,16 @@ func TestFullStreamHasOneEphemeralConsumerAllTheTime(t *testing.T) {
 		r.expectConsumers()
 	})
 }
+
+func TestCopyOnItsWayDuringAnEditIsNotMadeAgain(t *testing.T) {
+	withRig(t, true, func(r *rig) {
+		r.update(sourcing("U.a"))
+		r.deliver("U.a", "U.a:1")
+		r.slow.Store(true)
+		r.deliver("U.a", "U.a:2")
+		r.slow.Store(false)
+		r.update(sourcing("U.*"))
+		r.deliver("U.*", "U.a:2", "U.b:3")
+		r.expectStored("1 2 3")
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -89,6 +90,9 @@ type worker struct {
 	rejection atomic.Pointer[api.Error] // why the stream rejects the next message
 	conflict  atomic.Pointer[api.Error] // the mirror's upstream has other messages under its sequences
 	durable   atomic.Bool               // the upstream may have a durable consumer that the worker must delete
+
+	submitMu      wait.Mutex // held while a batch is on its way to the engine
+	submitsNoMore bool       // see endSubmissions. Guarded by submitMu
 
 	// Owned by the service goroutine.
 	batch       *engine.Batch // received and not submitted
