@@ -108,10 +108,18 @@ func (a *account) prepareRestore(c *api.StreamConfig) error {
 	}
 	a.changeMu.Lock()
 	defer a.changeMu.Unlock()
-	if _, err := a.stream(c.Name); err != api.ErrStreamNotFound || a.streamConfig(c.Name) != nil {
+	if a.isNameTaken(c.Name) {
 		return api.ErrStreamNameExistRestoreFailed
 	}
 	return a.resolveConfig(c, true, false)
+}
+
+// isNameTaken reports whether the account has a stream of that name, served or offline. In a cluster it does not count
+// one that is deleted and has not stopped yet: its successor waits for that before it starts.
+func (a *account) isNameTaken(name string) bool {
+	_, err := a.stream(name)
+	isOffline := err != nil && err != api.ErrStreamNotFound
+	return isOffline || a.streamConfig(name) != nil
 }
 
 // restore creates and serves a stream from an archive. After a failure nothing of it remains.

@@ -276,6 +276,9 @@ func (c *cluster) execute(ctx context.Context, f *forwardedRequest) forwardedRes
 	if e.servedBy != placedServer && !c.Meta.IsLeader() {
 		return forwardedResponse{Declined: true}
 	}
+	if e.servedBy == placedServer && c.Meta.Barrier(ctx) != nil { // it must know of each deletion that was confirmed
+		return forwardedResponse{Declined: true}
+	}
 	if !e.systemOnly {
 		r.account = c.account(ctx, f.Account)
 	}
