@@ -75,6 +75,8 @@ type storeFailure struct {
 	logged time.Time
 }
 
+var errEdited = errors.New("a reload has changed its settings while it was down, so it must be opened again")
+
 // openError is the failure to open a store that no other server is known to have.
 type openError struct{ error }
 
@@ -260,9 +262,11 @@ func (s *sharedStores) reasonToGiveUp(name string) error {
 	held := s.Stores().Store(name)
 	status := held.Status()
 	hasFailed := status.Phase == "offline" && !errors.Is(status.Cause, storage.ErrFull)
-	mustClose := hasFailed && (held.RejectedFor() > maxRejected || held.AwaitsEdit())
+	isRejected := hasFailed && held.RejectedFor() > maxRejected
 	switch {
-	case !mustClose && !s.reach.isCutOff(held):
+	case held.AwaitsEdit():
+		return errEdited
+	case !isRejected && !s.reach.isCutOff(held):
 		return nil
 	case hasFailed:
 		return status.Cause

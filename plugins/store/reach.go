@@ -77,31 +77,33 @@ func (s *Store) RejectedFor() time.Duration {
 	return s.reach.lastRejected.Sub(s.reach.firstRejected)
 }
 
-// AwaitsEdit reports whether a reload has tried to change a shared store since it went offline. A closed store takes
-// any change, such as the address of a restored database. Internal use: only the store's owner in a cluster needs it.
+// AwaitsEdit reports whether a reload has changed a shared store while it was down, for example to the address of a
+// restored database. The change applies when the store is opened again, so its owner must close it. Internal use: only
+// the store's owner in a cluster needs it.
 func (s *Store) AwaitsEdit() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.phase == offline && s.reach.awaitsEdit
+	return s.reach.awaitsEdit
 }
 
-// refuseEdit returns the error of a reload that cannot change an open store.
-func (m *managedStore) refuseEdit(next *Planned, cause error) error {
+func (s *Store) noteEdit() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reach.awaitsEdit = true
+}
+
+// mayCloseForEdit reports whether a shared store is down, or is about to be closed anyway.
+func (m *managedStore) mayCloseForEdit() bool {
 	s := m.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !m.planned.shared || s.phase != offline || errors.Is(s.cause, storage.ErrFull) {
-		return fmt.Errorf("%v: store %q: %w", next.Pos, next.Name, cause)
-	}
-	s.reach.awaitsEdit = true
-	return fmt.Errorf("%v: store %q is down, so this server closes it now. Reload again to apply the change.\n"+
-		"  The open store has refused it: %w", next.Pos, next.Name, cause)
+	isDown := s.phase == offline && !errors.Is(s.cause, storage.ErrFull)
+	return m.planned.shared && (isDown || s.reach.awaitsEdit)
 }
 
 // noteFailedReopenLocked is called before the store goes offline, or stays so.
 func (s *Store) noteFailedReopenLocked() {
 	w := &s.reach
-	w.awaitsEdit = w.awaitsEdit && s.phase == offline
 	w.lastRejected = s.clock.Now()
 	isAnswering := w.reporter != nil && w.reporter.Silence() < probeInterval
 	if s.phase != offline || w.firstRejected.IsZero() || !isAnswering {

@@ -92,9 +92,27 @@ func (c *change) updateKept(ctx context.Context) error {
 			err = c.prepareCredentials(ctx, k)
 		}
 		if err != nil {
-			return k.refuseEdit(&k.next, err)
+			err = c.editByClosing(k.managedStore, &k.next, err)
+		}
+		if err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+// editByClosing handles a change that an open store has refused. A shared store that is down takes it like a closed
+// one, and is closed after the commit. For any other store, it returns the error of the reload.
+func (c *change) editByClosing(managed *managedStore, next *Planned, refusal error) error {
+	switch {
+	case !managed.mayCloseForEdit():
+		return fmt.Errorf("%v: store %q: %w", next.Pos, next.Name, refusal)
+	case !next.shared: // this reload would have to open it, which it cannot while the shared store has the name
+		managed.store.noteEdit()
+		return fmt.Errorf("%v: store %q is down, so this server closes it now. Reload again to apply the change.\n"+
+			"  The open store has refused it: %w", next.Pos, next.Name, refusal)
+	}
+	c.edited = append(c.edited, managed.store)
 	return nil
 }
 

@@ -120,6 +120,7 @@ type change struct {
 	logs        map[string][]labeledLog  // the logs in those stores
 	catalogue   *Catalogue               // set only if this change has opened the catalogue
 	kept        []keptStore              // the stores that stay open
+	edited      []*Store                 // the shared stores that must be closed to get their new settings
 	credentials []func()                 // each gives an open store its new credentials
 	committed   atomic.Bool
 }
@@ -168,8 +169,12 @@ func (c *change) openNew(ctx context.Context) error {
 				c.logs[planned.Name] = logs
 			}
 		default:
-			if err := c.checkKept(managed, &planned); err != nil {
-				return managed.refuseEdit(&planned, err)
+			err := c.checkKept(managed, &planned)
+			if err != nil {
+				err = c.editByClosing(managed, &planned, err)
+			}
+			if err != nil {
+				return err
 			}
 		}
 	}
@@ -293,6 +298,9 @@ func (c *change) Commit() {
 	s.mu.Unlock()
 	for _, commit := range c.credentials {
 		commit()
+	}
+	for _, store := range c.edited {
+		store.noteEdit()
 	}
 	for name, managed := range c.opened {
 		s.logOpened(managed)

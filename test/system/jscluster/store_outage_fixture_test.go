@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/host"
@@ -33,10 +34,14 @@ const (
 // fatalPayload makes each write fail that contains it.
 const fatalPayload = "fatal"
 
+// restoredHost is a value of the option host at which the store has no faults.
+const restoredHost = "restored"
+
 // fallibleStore is the driver with which one server reaches a store that others may share.
 type fallibleStore struct {
 	data  *fallibleData
 	fault atomic.Int32 // a storeFault
+	delay atomic.Int64 // a time.Duration that each opening and each listing of documents takes
 }
 
 type fallibleData struct {
@@ -45,7 +50,7 @@ type fallibleData struct {
 }
 
 // fallibleOptions has the option by which a driver declares that it opens a store for reading without fencing it.
-var fallibleOptions = option.NewTable(option.Switch("take_over").Doc("Unused."), option.Text("host").Doc("Unused."))
+var fallibleOptions = option.NewTable(option.Switch("take_over").Doc("Unused."), option.Text("host").Doc("A name."))
 
 // useFallibleStore gives the servers the store "db", and returns their drivers by name.
 func useFallibleStore(t *testing.T, c *cluster) map[string]*fallibleStore {
@@ -76,9 +81,13 @@ func (d *fallibleStore) Describe() storage.Description {
 }
 
 func (d *fallibleStore) Open(
-	ctx context.Context, _ *option.Settings, _ host.Host,
+	ctx context.Context, settings *option.Settings, _ host.Host,
 ) (storage.Store, storage.Opening, error) {
 	connection := fallibleConnection{d.data.store, d}
+	if settings.String("host") == restoredHost {
+		connection.driver = &fallibleStore{data: d.data}
+	}
+	time.Sleep(time.Duration(d.delay.Load()))
 	if readonly.Requested(ctx) {
 		return connection, storage.Opening{Unwritable: readonly.ErrRequested}, nil
 	}
@@ -123,6 +132,7 @@ func (c fallibleConnection) Reopen(ctx context.Context) (storage.Opening, error)
 }
 
 func (c fallibleConnection) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
+	time.Sleep(time.Duration(c.driver.delay.Load()))
 	if c.driver.has(refusesAll) {
 		return nil, errDatabaseDown
 	}

@@ -27,14 +27,16 @@ type outageSite struct {
 	app     *client
 }
 
-// startOutageSite lets configure change the servers before they start. The account OTHER exports S.imported to APP.
+// withImport makes the account OTHER export S.imported to APP.
+var withImport = strings.NewReplacer("APP { ", "APP { imports: [{stream: {account: OTHER, subject: S.imported}}], ",
+	"OTHER { ", "OTHER { exports: [{stream: S.imported}], ")
+
+// startOutageSite lets configure change the servers before they start.
 func startOutageSite(t *testing.T, servers int, stream string, configure ...func(*cluster)) *outageSite {
 	c := reserveCluster(t, servers)
-	sharing := strings.NewReplacer("APP { ", "APP { imports: [{stream: {account: OTHER, subject: S.imported}}], ",
-		"OTHER { ", "OTHER { exports: [{stream: S.imported}], ")
 	for _, s := range c.Servers {
 		s.Settings.Standalone = servers == 1
-		s.Settings.Config = sharing.Replace(s.Settings.Config)
+		s.Settings.Config = withImport.Replace(s.Settings.Config)
 	}
 	site := &outageSite{cluster: c, drivers: useFallibleStore(t, c)}
 	for _, change := range configure {
@@ -234,12 +236,13 @@ func TestAStreamWhoseStoreIsDownRefusesRequestsAtOnceAndServesSubscribers(t *tes
 	})
 }
 
-func TestAPublisherWaitsFiveSecondsForAFullQueue(t *testing.T) {
-	small := func(c *cluster) {
-		for _, s := range c.Servers {
-			s.Settings.Config = strings.Replace(s.Settings.Config, "store_dir", "max_buffered_size: 64KB, store_dir", 1)
-		}
+func withSmallQueues(c *cluster) {
+	for _, s := range c.Servers {
+		s.Settings.Config = strings.Replace(s.Settings.Config, "store_dir", "max_buffered_size: 64KB, store_dir", 1)
 	}
+}
+
+func TestAPublisherWaitsFiveSecondsForAFullQueue(t *testing.T) {
 	onOneServerAndThree(t, "", func(t *testing.T, site *outageSite) {
 		large := slices.Repeat([]string{strings.Repeat("x", 20<<10)}, 6)
 		site.set(refusesAll)
@@ -256,7 +259,7 @@ func TestAPublisherWaitsFiveSecondsForAFullQueue(t *testing.T) {
 		if dropped == 0 {
 			t.Error("the queue has no limit")
 		}
-	}, small)
+	}, withSmallQueues)
 }
 
 func TestAFullStoreKeepsNoPublishWaiting(t *testing.T) {
@@ -365,21 +368,4 @@ func TestAShutdownWaitsBrieflyForAStoreThatHasJustFailed(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestASecondReloadEditsASharedStoreThatIsDown(t *testing.T) {
-	vnet.Test(t, func(t *testing.T) {
-		site := startOutageSite(t, 3, "")
-		owner := site.sharedOwner()
-		site.set(refusesAll)
-		site.send("S.x", "1", "2")
-		owner.Settings.Config = strings.Replace(owner.Settings.Config, "fallible", "fallible, host: restored", 1)
-		if err := owner.TryReload(); err == nil || !strings.Contains(err.Error(), "Reload again") {
-			t.Fatalf("the first reload: %v", err)
-		}
-		time.Sleep(2 * time.Second)
-		check(t, owner.TryReload())
-		site.set(noFault)
-		site.app.awaitPayloads("S", "1", "2")
-	})
 }
