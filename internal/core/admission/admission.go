@@ -69,7 +69,7 @@ const (
 // Decide returns the action for a message. The first case that applies wins.
 func Decide(f Facts) Action {
 	held := f.Hold != NoHold
-	queueable := f.Sender == Client && !f.Request && !f.Split && !f.NoRoom
+	queueable := f.Sender == Client && !f.Request && !(f.Split && held) && !f.NoRoom
 	wouldBeLost := f.Leaderless && !f.Request // a requester learns of it by "no responders"
 	switch {
 	// A hold comes first: the old leader still has its subscription, but must get no new message.

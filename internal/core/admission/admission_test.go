@@ -54,8 +54,8 @@ var table = []struct {
 	{"client  none            plain,part           .    absent empty              new     .", Flush},
 	{"client  none            .                    .    .      waiting,confirming new     .", Flush},
 
-	{"client  none            plain                room absent empty              flushed .", Enqueue},
-	{"client  none            plain                room .      waiting,confirming flushed .", Enqueue},
+	{"client  none            plain,part           room absent empty              flushed .", Enqueue},
+	{"client  none            plain,part           room .      waiting,confirming flushed .", Enqueue},
 	{"client  none            plain                full .      confirming         flushed .", AwaitConfirmation},
 	{"client  none            plain                full absent empty              flushed patient", AwaitLeader},
 	{"client  none            plain                full .      waiting            flushed patient", AwaitLeader},
@@ -65,9 +65,9 @@ var table = []struct {
 	{"client  none            request,part-request .    .      confirming         flushed .", AwaitConfirmation},
 	{"client  none            request              .    .      waiting            flushed .", SkipStream},
 	{"client  none            part-request         .    .      waiting            flushed .", Send},
-	{"client  none            part                 .    .      confirming         flushed .", AwaitConfirmation},
-	{"client  none            part                 .    .      waiting            flushed .", Drop},
-	{"client  none            part                 .    absent empty              flushed .", Drop},
+	{"client  none            part                 full .      confirming         flushed .", AwaitConfirmation},
+	{"client  none            part                 full .      waiting            flushed .", Drop},
+	{"client  none            part                 full absent empty              flushed .", Drop},
 }
 
 // combinations yields all facts, each with its value for each column.
@@ -145,10 +145,10 @@ func TestAStoppedStreamGetsWhatItCanRefuseOrKeepInOrder(t *testing.T) {
 		want := Decide(f) // a hold comes first, and other senders have no queue
 		isClient := f.Sender == Client && f.Hold == NoHold
 		switch {
+		case isClient && !f.Request && !f.NoRoom:
+			want = Enqueue
 		case isClient && (f.Request || f.Split):
 			want = Send
-		case isClient && !f.NoRoom:
-			want = Enqueue
 		}
 		f.Stopped = true
 		if got := Decide(f); got != want {

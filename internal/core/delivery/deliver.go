@@ -14,7 +14,8 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	if m.audience == peerproto.StreamOnly {
 		return s.gate.deliverToStream(e, m)
 	}
-	if e.needsAdmission() && m.audience == peerproto.Everyone && !m.leg.isLateLeg() {
+	passesGate := e.needsAdmission() || s.split != nil && e.stream != nil // a part may have to follow earlier ones
+	if passesGate && m.audience == peerproto.Everyone && !m.leg.isLateLeg() {
 		next, accepted := s.gate.admit(e, m)
 		if next == nil {
 			return accepted

@@ -25,6 +25,14 @@ func (e *matchEntry) lacksLeader() bool { return e.leaderless || e.stopped }
 // admit returns the entry with which to deliver m to all receivers. If that is nil, m has been dealt with, and accepted
 // says whether anyone has taken it.
 func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool) {
+	if g.source.split != nil && e.stream != nil && g.source.canWait() {
+		return g.admitPart(e, m)
+	}
+	return g.decide(e, m)
+}
+
+// decide is admit for a message, or a part, that need not follow earlier parts.
+func (g *gate) decide(e *matchEntry, m *Message) (next *matchEntry, accepted bool) {
 	f := g.facts(e, m, g.holdOf(e))
 	for {
 		switch admission.Decide(f) {
@@ -42,6 +50,10 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 			return nil, false
 		case admission.Enqueue:
 			inOutage := e.lacksLeader() && e.hold == nil // a planned change needs no confirmation of its leader
+			if f.Split {
+				g.setAside(e, m, inOutage)
+				return nil, g.deliverWithoutStream(e, m)
+			}
 			f.NoRoom = !e.stream.Queue.Add(m.queued(g.source.generation), inOutage)
 			if !f.NoRoom { // a requester must not hear of "no responders"
 				return nil, g.deliverWithoutStream(e, m) || len(m.Reply) > 0
@@ -59,7 +71,7 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 			f.Stopped = e.stopped
 			f.NoRoom = true
 		case admission.Flush:
-			e = g.catchUp(e, &f)
+			e = g.catchUp(e, m, &f)
 		case admission.AwaitShortHold:
 			ended := g.source.dispatcher.config.Clock.Await(g.shortHoldLeft(e.hold), e.hold.ended, g.beginWait())
 			f.Hold = admission.LongHold
@@ -68,11 +80,11 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 			e = g.awaitRelease(e)
 			f = g.facts(e, m, admission.NoHold) // a client that has closed leaves e held, and must not wait again
 		case admission.AwaitConfirmation:
-			e = g.poll(e, &f)
+			e = g.poll(e, m, &f)
 		case admission.AwaitLeader:
 			f.TimedOut = g.source.sender.IsClosed() || !g.waited.Spend(e.stream, g.source.dispatcher.Clock().Now())
 			if !f.TimedOut {
-				e = g.poll(e, &f)
+				e = g.poll(e, m, &f)
 			}
 		}
 	}
@@ -81,7 +93,7 @@ func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool
 func (g *gate) facts(e *matchEntry, m *Message, held admission.Hold) admission.Facts {
 	f := admission.Facts{
 		Sender: g.sender(), Request: e.isRequest(m), Split: g.source.split != nil, Hold: held,
-		Leaderless: e.leaderless, Stopped: e.stopped, NoRoom: !e.separable,
+		Leaderless: e.leaderless, Stopped: e.stopped, NoRoom: !g.mayQueue(e, m),
 	}
 	if held != admission.NoHold && g.mayDefer(e, m) {
 		f.Sender = admission.Service
@@ -112,7 +124,7 @@ func (g *gate) sender() admission.Sender {
 }
 
 // catchUp sends the queue of a client's stream if that has a leader. It returns a current entry, and updates f for it.
-func (g *gate) catchUp(e *matchEntry, f *admission.Facts) *matchEntry {
+func (g *gate) catchUp(e *matchEntry, m *Message, f *admission.Facts) *matchEntry {
 	s := g.source
 	f.Queue = admission.Empty
 	for e.stream != nil {
@@ -136,15 +148,15 @@ func (g *gate) catchUp(e *matchEntry, f *admission.Facts) *matchEntry {
 	}
 	f.Leaderless = e.leaderless
 	f.Stopped = e.stopped
-	f.NoRoom = !e.separable
+	f.NoRoom = !g.mayQueue(e, m)
 	f.Flushed = true
 	return e
 }
 
 // poll holds a client for one polling interval, and then catches up.
-func (g *gate) poll(e *matchEntry, f *admission.Facts) *matchEntry {
+func (g *gate) poll(e *matchEntry, m *Message, f *admission.Facts) *matchEntry {
 	g.source.dispatcher.config.Clock.Await(leaderqueue.Poll, nil, g.beginWait())
-	return g.catchUp(e, f)
+	return g.catchUp(e, m, f)
 }
 
 // flush sends the messages of a queue if the source can wait for that, and reports whether the queue is then empty.

@@ -87,6 +87,14 @@ func (m *Message) queued(g *Generation) *leaderqueue.Message {
 	}
 }
 
+// streamCopy is the inverse of [Message.queued].
+func streamCopy(a *Account, m *leaderqueue.Message) Message {
+	return Message{
+		Account: a.name, Subject: m.Subject, HeaderSize: m.HeaderSize, Payload: m.Payload,
+		Connection: m.Connection, delegated: m.Delegated, audience: peerproto.StreamOnly,
+	}
+}
+
 // queueHost is a dispatcher as a [leaderqueue.Host].
 type queueHost struct{ *Dispatcher }
 
@@ -113,11 +121,27 @@ func (b *queueBatch) Find(name []byte) (stream *leaderqueue.Subject, leaderless 
 }
 
 func (b *queueBatch) Send(m *leaderqueue.Message) bool {
-	b.source.ContinueIn(m.Generation.(*Generation))
-	b.message = Message{
-		Account: b.source.account.name, Subject: m.Subject, HeaderSize: m.HeaderSize, Payload: m.Payload,
-		Connection: m.Connection, delegated: m.Delegated, audience: peerproto.StreamOnly,
+	s := b.source
+	s.ContinueIn(m.Generation.(*Generation))
+	if m.Next == nil {
+		return b.sendPart(m)
 	}
+	isSent := false
+	s.deliverSplit(func() {
+		isSent = b.sendPart(m)
+		for part := m.Next; part != nil && isSent; part = part.Next {
+			b.entry = s.matcher.lookup(part.Subject)
+			isSent = !b.entry.leaderless && b.sendPart(part)
+		}
+		if !isSent { // all parts are sent again
+			s.split.excluded = append(s.split.excluded, s.account)
+		}
+	})
+	return isSent
+}
+
+func (b *queueBatch) sendPart(m *leaderqueue.Message) bool {
+	b.message = streamCopy(b.source.account, m)
 	accepted := b.source.deliverEach(b.entry, &b.message).accepted
 	if !accepted && slices.ContainsFunc(b.entry.plain, isClosedWayToStream) {
 		return false

@@ -19,15 +19,16 @@ const maxHeldParts = 64 << 20
 // splitMessage tracks the parts of one message while a source delivers them; see package split.
 type splitMessage struct {
 	holders  []*partHolder
-	bytes    int           // counted in Source.heldParts
-	failure  string        // why no stream may store its parts, or ""
-	excluded []*Account    // whose streams get nothing, because a hook on the way there rejected a part
-	streams  int           // that are known to capture parts, and so must respond
-	received uint32        // parts that have come from the source's peer
-	subject  []byte        // of the first part that has a holder
-	batched  bool          // it belongs to an atomic batch
-	diverges bool          // the parts have several subjects, so a holder may have only some
-	dropped  *droppedParts // nil unless publish transforms have dropped parts that affect the response
+	bytes    int              // counted in Source.heldParts
+	failure  string           // why no stream may store its parts, or ""
+	excluded []*Account       // whose streams get nothing, because a hook on the way there rejected a part
+	streams  int              // that are known to capture parts, and so must respond
+	received uint32           // parts that have come from the source's peer
+	subject  []byte           // of the first part that has a holder
+	batched  bool             // it belongs to an atomic batch
+	diverges bool             // the parts have several subjects, so a holder may have only some
+	dropped  *droppedParts    // nil unless publish transforms have dropped parts that affect the response
+	admitted []*admittedParts // by stream
 }
 
 // partHolder is a stream that gets parts of a message, or another server that may have one.
@@ -185,6 +186,7 @@ func (s *Source) finishSplit(sm *splitMessage, outcomeTo []byte) {
 	if c != nil {
 		c.take(s, nil, 0)
 	}
+	s.gate.queueParts(sm)
 }
 
 // reportFailedSplit counts a message as dropped unless its publisher gets an answer, or a transform is the cause.

@@ -13,7 +13,7 @@ import (
 type Batch interface {
 	// Find returns the stream that captures a subject now, or nil, and whether that lacks a leader. It waits for holds.
 	Find(subject []byte) (stream *Subject, leaderless bool)
-	// Send sends a message on the subject of the last Find. It reports false if the leader has just left.
+	// Send sends all parts of a message on the subject of the last Find. It reports false if the leader has just left.
 	Send(m *Message) bool
 	// Full reports whether the batch should end.
 	Full() bool

@@ -18,6 +18,25 @@ type Message struct {
 	Delegated  bool
 	// Generation is the configuration that the message has passed so far, or nil. A queue holds a reference to it.
 	Generation Generation
+	// Next is the next part of a split message, or nil. All parts share the generation of the first.
+	Next *Message
+}
+
+// Clone returns a copy of m and of its further parts that has its own memory.
+func (m *Message) Clone() *Message {
+	first := m.clonePart()
+	for last := first; last.Next != nil; last = last.Next {
+		last.Next = last.Next.clonePart()
+	}
+	return first
+}
+
+func (m *Message) clonePart() *Message {
+	memory := slices.Concat(m.Subject, m.Payload, []byte("\r\n"))
+	part := *m
+	part.Subject = memory[:len(m.Subject)]
+	part.Payload = memory[len(m.Subject):][:len(m.Payload)]
+	return &part
 }
 
 // Generation is a reference-counted configuration.
@@ -71,7 +90,12 @@ type queuedMessage struct {
 	message Message
 }
 
-func queuedSize(m *Message) int64 { return int64(queuedMessageSize + len(m.Subject) + len(m.Payload)) }
+func queuedSize(m *Message) (size int64) {
+	for part := m; part != nil; part = part.Next {
+		size += int64(queuedMessageSize + len(part.Subject) + len(part.Payload))
+	}
+	return size
+}
 
 func newQueue(t *Table, accountBytes *atomic.Int64, c Stream) *Queue {
 	return &Queue{
@@ -97,10 +121,7 @@ func (q *Queue) Add(m *Message, inOutage bool) bool {
 	if m.Generation != nil {
 		m.Generation.Hold()
 	}
-	memory := slices.Concat(m.Subject, m.Payload, []byte("\r\n"))
-	added := &queuedMessage{message: *m}
-	added.message.Subject = memory[:len(m.Subject)]
-	added.message.Payload = memory[len(m.Subject):][:len(m.Payload)]
+	added := &queuedMessage{message: *m.Clone()}
 	if q.head == nil {
 		q.head = added
 		q.movedAt = q.table.config.Clock.Now()
