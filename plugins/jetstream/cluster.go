@@ -71,6 +71,8 @@ type cluster struct {
 	barrier    sharedBarrier
 	stopped    stoppedStreams
 	left       leftPublishes
+	standIns   standIns
+	loading    sync.Map // the name of a shared store to the revision of its grant, until its streams may be served
 
 	stopWatching []func()
 	leaving      atomic.Bool // the server is about to stop, and passes on every leadership
@@ -114,6 +116,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 	}
 	c.clocks.readings = make(map[string]clockReading)
 	c.left.byStream = make(map[meta.ID]*leftList)
+	c.standIns.byStream = make(map[*stream]standIn)
 	c.calls = c.newCalls()
 	c.storage.Store(new(meta.ServerInfo))
 	js.writeQueue.MaxWorkers = clusterWorkers

@@ -29,7 +29,8 @@ type calls struct {
 	shutdownNeeds *transport.Method[*struct{}, int32]
 	holdAtSpoke   *transport.Method[*hold.Request, struct{}]
 	holdAtHubs    *transport.Method[*hold.Request, struct{}]
-	takeUnstored  *transport.Method[*string, unstoredPage]
+	takeUnstored  *transport.Method[*unstoredRequest, unstoredPage]
+	isLoading     *transport.Method[*storeGrant, bool]
 }
 
 func (c *cluster) newCalls() calls {
@@ -41,6 +42,7 @@ func (c *cluster) newCalls() calls {
 		holdAtSpoke:   newCall(c, "js.hold_at_spoke", c.holdAtSpoke),
 		holdAtHubs:    newCall(c, "js.hold_at_hubs", c.holdAtHubs),
 		takeUnstored:  newCall(c, "js.take_unstored", c.giveUnstored),
+		isLoading:     newCall(c, "js.is_loading", c.isLoading),
 	}
 }
 
@@ -74,6 +76,7 @@ func (c *cluster) serveCalls() {
 	c.calls.holdAtSpoke.Serve()
 	c.calls.holdAtHubs.Serve()
 	c.calls.takeUnstored.Serve()
+	c.calls.isLoading.Serve()
 	c.Transport.OnNotify(methodStreamStopped, c.receiveStreamStopped)
 	c.Transport.OnNotify(methodStreamResumed, c.receiveStreamResumed)
 	c.Transport.OnNotify(methodPulls, c.receivePulls)
@@ -92,6 +95,7 @@ func (c *cluster) stopCalls() {
 	c.calls.holdAtSpoke.Stop()
 	c.calls.holdAtHubs.Stop()
 	c.calls.takeUnstored.Stop()
+	c.calls.isLoading.Stop()
 	c.Transport.OnNotify(methodStreamStopped, nil)
 	c.Transport.OnNotify(methodStreamResumed, nil)
 	c.Transport.OnNotify(methodPulls, nil)

@@ -113,6 +113,10 @@ func (l *localCopy) stopLeadingLocked() {
 // resign closes the frontend, and returns when the engine has completed all of its batches. Another frontend may then
 // take over.
 func (s *stream) resign() consumer.Pulls {
+	if s.isStandIn() && s.js.beginTask() {
+		return s.resignAsStandIn()
+	}
+	s.standsIn.Store(false)
 	s.unsubscribeSubjects()
 	if s.local != nil && s.local.Assignment().SharedStore != "" {
 		s.applyQueuedAcks() // unlike a replica that follows, it can write until the next owner opens the store
@@ -121,7 +125,7 @@ func (s *stream) resign() consumer.Pulls {
 	s.declineInbox()
 	s.publisher.window.Wait()
 	if s.local != nil { // the frontend that completes a restore has no assignment, and has taken no publishes
-		s.js.cluster.leavePublishes(s.local.Assignment(), s.publisher.outages.handOver())
+		s.publisher.outages.handOver()
 	}
 	s.close()
 	return pulls

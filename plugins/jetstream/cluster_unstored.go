@@ -3,6 +3,7 @@ package jetstream
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -38,11 +39,20 @@ type leftList struct {
 	since      time.Time
 }
 
-// unstoredPage is the response to a call for the publishes of a store.
+// unstoredRequest asks for the publishes that are left for the streams of a store.
+type unstoredRequest struct {
+	Store string `json:"store"`
+	// Relieves says that the caller is about to serve the streams, so that their stand-ins must end.
+	Relieves bool `json:"relieves,omitempty"`
+}
+
+// unstoredPage is the response to an unstoredRequest.
 type unstoredPage struct {
 	ByStream map[meta.ID][]unstored.Publish `json:"streams,omitempty"`
 	// IsResigning says that the server is still closing streams of the store, which may leave further publishes.
 	IsResigning bool `json:"resigning,omitempty"`
+	// HasStandIns says that the server keeps its publishes until a request relieves its stand-ins.
+	HasStandIns bool `json:"stand_ins,omitempty"`
 }
 
 // leavePublishes keeps publishes for the next frontend of a stream.
@@ -134,27 +144,49 @@ func (c *cluster) reportUnstored(a *meta.Assignment, publishes int, reason strin
 	}
 }
 
-// fetchUnstored takes over the publishes that other servers have left for the streams of a shared store.
-func (c *cluster) fetchUnstored(ctx context.Context, store string) {
+// fetchUnstored takes over the publishes that other servers have left for the streams of a shared store. It returns the
+// servers that have stand-ins, and so keep their publishes until fetchFromStandIns.
+func (c *cluster) fetchUnstored(ctx context.Context, store string) (standingIn []string) {
 	var fetches sync.WaitGroup
+	var mu sync.Mutex // guards standingIn
 	for _, server := range c.Meta.Servers() {
-		if server.Name != c.name && server.Online {
-			fetches.Go(func() { c.fetchUnstoredFrom(ctx, server.Name, store) })
+		if server.Name == c.name || !server.Online {
+			continue
 		}
+		fetches.Go(func() {
+			last := c.fetchUnstoredFrom(ctx, server.Name, &unstoredRequest{Store: store})
+			mu.Lock()
+			defer mu.Unlock()
+			if last.HasStandIns {
+				standingIn = append(standingIn, server.Name)
+			}
+		})
 	}
 	fetches.Wait()
+	return standingIn
 }
 
-func (c *cluster) fetchUnstoredFrom(ctx context.Context, server, store string) {
+// fetchFromStandIns ends the stand-ins of this server and of some others, and takes over their publishes.
+func (c *cluster) fetchFromStandIns(ctx context.Context, store string, servers []string) {
+	for isEnding := c.countStandIns(store) > 0; isEnding; {
+		isEnding = c.awaitResignations(ctx, store, true)
+	}
+	for _, server := range servers {
+		c.fetchUnstoredFrom(ctx, server, &unstoredRequest{Store: store, Relieves: true})
+	}
+}
+
+// fetchUnstoredFrom returns the last page, which has no publishes.
+func (c *cluster) fetchUnstoredFrom(ctx context.Context, server string, request *unstoredRequest) unstoredPage {
 	for {
 		calling, cancel := c.withTimeoutFor(ctx, []string{server}, unstoredTimeout)
-		page, err := c.calls.takeUnstored.Call(calling, server, &store)
+		page, err := c.calls.takeUnstored.Call(calling, server, request)
 		cancel()
 		if err != nil { // that server counts what it still has as dropped
 			c.js.Log.Debug("Failed to ask a server for unstored messages", "server", server, "error", err)
 		}
 		if len(page.ByStream) == 0 && !page.IsResigning {
-			return
+			return page
 		}
 		for id, publishes := range page.ByStream {
 			if a := c.Meta.Get(id); a != nil {
@@ -164,24 +196,44 @@ func (c *cluster) fetchUnstoredFrom(ctx context.Context, server, store string) {
 	}
 }
 
-// giveUnstored handles the call of fetchUnstoredFrom.
-func (c *cluster) giveUnstored(ctx context.Context, store *string) unstoredPage {
-	waiting, cancel := context.WithTimeout(ctx, resignationWait)
+// awaitResignations waits briefly until this server serves no stream of a store. With relieves, it also ends the
+// stand-ins. It reports whether some streams have ended, and others remain.
+func (c *cluster) awaitResignations(ctx context.Context, store string, relieves bool) (isResigning bool) {
+	ctx, cancel := context.WithTimeout(ctx, resignationWait)
 	defer cancel()
-	before := len(c.servedIn(*store))
-	served := before
-	for served > 0 && wait.SleepOn(waiting, c.js.Clock, 10*drainPoll) {
-		served = len(c.servedIn(*store))
+	remaining := func() int {
+		n := len(c.servedIn(store)) // first, since a stream becomes a stand-in before it is no longer served
+		if relieves {
+			c.relieveStandIns(store)
+			n += c.countStandIns(store)
+		}
+		return n
 	}
+	before := remaining()
+	n := before
+	for n > 0 && wait.SleepOn(ctx, c.js.Clock, 10*drainPoll) {
+		n = remaining()
+	}
+	return n > 0 && n < before
+}
+
+// giveUnstored handles the call of fetchUnstoredFrom.
+func (c *cluster) giveUnstored(ctx context.Context, request *unstoredRequest) unstoredPage {
+	store, relieves := request.Store, request.Relieves || c.leaving.Load()
+	isResigning := c.awaitResignations(ctx, store, relieves)
 	if ctx.Err() != nil { // the caller would not get the response
 		return unstoredPage{}
 	}
+	if !relieves && (slices.ContainsFunc(c.servedIn(store), (*stream).isStandIn) || c.countStandIns(store) > 0) {
+		// The publishes of a stream stay together, so that they keep their order if the caller fails to load it.
+		return unstoredPage{IsResigning: isResigning, HasStandIns: true}
+	}
 	c.left.mu.Lock()
 	defer c.left.mu.Unlock()
-	page := unstoredPage{ByStream: make(map[meta.ID][]unstored.Publish), IsResigning: served > 0 && served < before}
+	page := unstoredPage{ByStream: make(map[meta.ID][]unstored.Publish), IsResigning: isResigning}
 	room := int64(unstoredPageBytes)
 	for id, list := range c.left.byStream {
-		if list.assignment.SharedStore != *store || room <= 0 {
+		if list.assignment.SharedStore != store || room <= 0 {
 			continue
 		}
 		publishes, size := list.Take(room)

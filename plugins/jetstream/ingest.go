@@ -76,7 +76,7 @@ func (p *publisher) runIngest() {
 	if transforms != nil {
 		defer transforms.Release()
 	}
-	if !open || p.window.Closed() {
+	if !open || p.window.Closed() && !s.isStandIn() {
 		p.skipIngest()
 		return
 	}

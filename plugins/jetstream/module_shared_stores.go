@@ -319,6 +319,7 @@ func (s *sharedStores) acquire(ctx context.Context, name string) error {
 	opened := meta.Ownership{
 		Store: name, Owner: grant.Owner, Revision: grant.Revision, DataID: dataID, Epoch: s.epochs[name],
 	}
+	s.running.Load().cluster.loading.Store(name, grant.Revision)
 	err = s.meta.ConfirmStore(opening, opened)
 	if err == nil {
 		err = s.loadDeployments(ctx, name)

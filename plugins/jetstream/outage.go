@@ -24,8 +24,9 @@ import (
 //     publishes. The stream stays subscribed, so that a JetStream publish gets its error.
 //
 // The kept publishes are the older ones, so the stream appends them again before the queues are sent; see
-// outage_replay.go. If the store passes to another server, they follow it (cluster_unstored.go). No step depends on how
-// long the outage lasts, or on who owns the store. A replicated stream needs none of this, because its leader resigns.
+// outage_replay.go. If the store passes to another server, they follow it (cluster_unstored.go), and the stream stays
+// subscribed until then (outage_standin.go). No step depends on how long the outage lasts, or on who owns the store. A
+// replicated stream needs none of this, because its leader resigns.
 
 // outageState says whether a stream may append messages.
 type outageState int32
@@ -39,6 +40,8 @@ const (
 	// replaying means that the kept publishes are being appended, while the window holds all others back. It leads to
 	// noOutage, or back to awaitingStore if the store fails again.
 	replaying
+	// handedOver means that the frontend has resigned. It leaves further publishes with its server at once.
+	handedOver
 	// outageClosed means that the frontend is closed, and keeps nothing any more.
 	outageClosed
 )
@@ -116,7 +119,7 @@ func publishesOf(b *engine.Batch) iter.Seq[[]engine.Message] {
 func (k *outageKeeper) keep(p unstored.Publish) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.is(outageClosed) {
+	if k.is(handedOver) || k.is(outageClosed) {
 		return false
 	}
 	k.state.Store(int32(awaitingStore))
@@ -161,7 +164,14 @@ func (k *outageKeeper) keepDeclined(parts []engine.Message) bool {
 	p, isPlain := unstored.Copy(parts)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return isPlain && !k.is(outageClosed) && k.addLocked(&k.declined, p)
+	switch {
+	case !isPlain, k.is(outageClosed):
+		return false
+	case k.is(handedOver):
+		s.js.cluster.leavePublishes(s.local.Assignment(), []unstored.Publish{p}) // which counts a loss
+		return true
+	}
+	return k.addLocked(&k.declined, p)
 }
 
 // inherit keeps what an earlier frontend has left. It must precede the start of the stream, and noteResumed follow it.
@@ -225,8 +235,8 @@ func (k *outageKeeper) relist() {
 	}
 }
 
-// handOver closes the keeper of a stream whose window is closed and empty, and returns all that it has kept.
-func (k *outageKeeper) handOver() []unstored.Publish {
+// handOver leaves all kept publishes for the stream's next frontend. Its window must be closed and empty.
+func (k *outageKeeper) handOver() {
 	k.mu.Lock()
 	o := k.current
 	k.mu.Unlock()
@@ -234,18 +244,23 @@ func (k *outageKeeper) handOver() []unstored.Publish {
 		o.cancel()
 		<-o.done // a replay returns the publishes that it has not appended
 	}
-	return k.takeAndClose()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s := k.stream
+	s.js.cluster.leavePublishes(s.local.Assignment(), k.endLocked(handedOver))
 }
 
 // close counts all that is still kept as dropped. It does not wait for a replay, whose store may be silent.
 func (k *outageKeeper) close() {
-	k.reportLost(len(k.takeAndClose()), "it has ended on this server before its store returned")
+	k.mu.Lock()
+	lost := len(k.endLocked(outageClosed))
+	k.mu.Unlock()
+	k.reportLost(lost, "it has ended on this server before its store returned")
 }
 
-func (k *outageKeeper) takeAndClose() []unstored.Publish {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.state.Store(int32(outageClosed))
+// endLocked enters a state that keeps nothing, and returns all that was kept.
+func (k *outageKeeper) endLocked(state outageState) []unstored.Publish {
+	k.state.Store(int32(state))
 	if k.current != nil {
 		k.current.cancel()
 		k.current = nil

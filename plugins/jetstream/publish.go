@@ -185,7 +185,7 @@ func (p *publisher) append(b *engine.Batch) {
 
 // prepare makes a validated batch ready for the engine, on whichever path it is committed. It reads its counters.
 func (p *publisher) prepare(b *engine.Batch) {
-	if p.stream.Config().AllowCounter {
+	if p.stream.Config().AllowCounter && !p.window.Closed() {
 		p.stream.totals.Prepare(p.stream.js.ctx, b)
 	}
 }

@@ -79,6 +79,8 @@ func (g *refusalGate) allows() bool {
 		return g.confirmLeader(ctx)
 	case a.SharedStore == "" && !a.MovesShared():
 		return slices.Contains(a.Holders(), c.name)
+	case g.stream.isStandIn():
+		return c.barrier.pass(ctx, c.Meta) && c.hasNoSuccessor(ctx, a)
 	}
 	return c.barrier.pass(ctx, c.Meta) && g.hasNoOtherOwner()
 }

@@ -75,6 +75,7 @@ type stream struct {
 	recorder   *roster.Recorder
 	replicated bool          // engine belongs to a replica
 	ready      atomic.Bool   // it has started, and has not begun to close
+	standsIn   atomic.Bool   // see isStandIn
 	version    atomic.Uint64 // of the configuration; see document.Version
 	ledTier    int           // where accountedBytes count in account.cluster; guarded like unaccounted
 }
@@ -203,11 +204,21 @@ func (s *stream) handle(m *broker.Message) {
 func (s *stream) close() {
 	s.upstreams.Close()
 	s.consumers.Close()
+	s.closeIntake()
+	s.leaveEngine()
+}
+
+// closeIntake ends the subscriptions of the stream, and drops the messages that it has taken but not appended.
+func (s *stream) closeIntake() {
 	s.service.Close()
 	s.publisher.abandonIngest()
 	s.publisher.outages.close()
 	s.publisher.fast.DropAll()
 	s.publisher.atomic.DropAll()
+}
+
+// leaveEngine ends the last uses of the engine's stream. The consumers and upstreams must be closed.
+func (s *stream) leaveEngine() {
 	s.scheduler.Close()
 	s.releaseUsage()
 	s.stopDirectGets()

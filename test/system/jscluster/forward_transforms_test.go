@@ -23,7 +23,7 @@ type wordSplitter struct{}
 func (wordSplitter) Describe() transform.Description {
 	return transform.Description{
 		Name: "words", Summary: "splits", Reads: transform.Payload, Writes: transform.Payload,
-		Hooks: transform.OnPublish, Expansion: 8, Options: option.NewTable(),
+		Hooks: transform.OnPublish | transform.OnIngest, Expansion: 8, Options: option.NewTable(),
 	}
 }
 

@@ -166,14 +166,14 @@ func runRandomOutages(t *testing.T, seed uint64) {
 	senders = append(senders, &numberedSender{subject: "S.device", send: func(payload string, _ bool) {
 		device.Send(mqtt.Packet{Type: mqtt.PUBLISH, Topic: "S/device", Payload: payload})
 	}})
-	if !hasHandovers { // no queue takes these while the store has no owner
-		leaf := addLeaf(site.Cluster, "app:app@"+hub, "", "S.>")
-		nc, err := vnet.Connect(leaf.URL(), leaf.Dialer())
-		check(t, err)
-		t.Cleanup(nc.Close)
-		senders = append(senders, senderOn(t, nc, "S.leaf"),
-			senderOn(t, connect(t, site.Servers[0], "other").nc, "S.imported"))
-	}
+	leaf := addLeaf(site.Cluster, "app:app@"+hub, "", "S.>")
+	t.Cleanup(leaf.Stop)
+	site.Servers = site.Servers[:servers] // without the leaf node
+	nc, err := vnet.Connect(leaf.URL(), leaf.Dialer())
+	check(t, err)
+	t.Cleanup(nc.Close)
+	senders = append(senders, senderOn(t, nc, "S.leaf"),
+		senderOn(t, connect(t, site.Servers[0], "other").nc, "S.imported"))
 	publishFor := func(length time.Duration) {
 		for end := time.Now().Add(length); time.Now().Before(end); {
 			i := r.IntN(len(senders))
@@ -199,7 +199,6 @@ func runRandomOutages(t *testing.T, seed uint64) {
 	}
 	publishFor(2 * time.Second)
 	site.expectStored(senders)
-	site.Servers = site.Servers[:servers] // without the leaf node
 	site.expectNothingWaits(0)
 }
 

@@ -33,8 +33,9 @@ func (s *sharedStores) holding(e *engine.Stream) string {
 	return ""
 }
 
-// AttachStore loads and serves the streams of a shared store that this server has just taken over.
-func (f *Feed) AttachStore(ctx context.Context, store string) error {
+// AttachStore loads and serves the streams of a shared store that this server has just taken over. It calls
+// loaded between the two steps.
+func (f *Feed) AttachStore(ctx context.Context, store string, loaded func()) error {
 	c := f.controller
 	c.shared.mu.Lock()
 	defer c.shared.mu.Unlock()
@@ -50,6 +51,7 @@ func (f *Feed) AttachStore(ctx context.Context, store string) error {
 	if err := c.findUnservedCopies(ctx, store, stored); err != nil {
 		return errors.Join(err, c.options.Engine.UnloadStore(ctx, store))
 	}
+	loaded()
 	if c.shared.attached == nil {
 		c.shared.attached = make(map[string]bool)
 	}
