@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/panics"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -175,22 +176,30 @@ func (r *request) serve(e *endpoint) {
 	}
 }
 
-// isOwnCheck reports whether this server, or one of its modules, has marked the request as its own check.
+// isOwnCheck reports whether a server, or a module of this one, has marked the request as its own check.
 func (r *request) isOwnCheck() bool {
 	proof, isMarked := header.Lookup(r.header, jsclient.CheckHeader)
 	if !isMarked {
 		return false
 	}
 	if r.connection == 0 { // it comes from a service of this server, or over a route
-		return hmac.Equal(proof, []byte(jsclient.CheckProof(r.subject)))
+		return hmac.Equal(proof, []byte(jsclient.CheckProof(r.subject))) || r.isCheckOfBucket(string(proof))
 	}
 	client, found := r.js.Broker.Client(r.connection)
-	if !found {
-		return false
+	if !found { // it comes from a leaf node, or its client has left
+		return r.isCheckOfBucket(string(proof))
 	}
 	var c broker.Connection
 	client.Inspect(&c)
 	return c.Type == auth.Module && strings.HasPrefix(c.User, "module:") // and not a user whom a module serves
+}
+
+// isCheckOfBucket reports whether this server or a connected one has signed the request. A leaf node may belong to a
+// tenant, so a signature counts only for the buckets that plugins read.
+func (r *request) isCheckOfBucket(proof string) bool {
+	b := r.js.Broker
+	isKnown := func(id string) bool { return id == b.ID() || contract.Of(b).Peers().IsConnected(id) }
+	return strings.HasPrefix(r.arg(0), "KV_") && jsclient.IsSignedCheck(proof, r.subject, isKnown)
 }
 
 // execute runs the handler on this server.

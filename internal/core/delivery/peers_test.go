@@ -543,7 +543,7 @@ func TestFlushGivesUpOnASilentServerButDrainWaits(t *testing.T) {
 		s := n.server("s")
 		trips := []roundTrip{roundTrip(time.Minute), roundTrip(2 * time.Second), roundTrip(time.Second)}
 		for _, r := range trips {
-			s.Peers().Add(r, true)
+			s.Peers().Add(r, "peer", true)
 		}
 		for _, r := range trips {
 			expectEqual(t, "flush", timeOf(func() { s.FlushPeers(t.Context()) }), min(time.Duration(r), 3*time.Second))

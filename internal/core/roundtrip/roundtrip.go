@@ -25,18 +25,23 @@ type Conn interface {
 
 // Set holds a server's connections to other servers. The zero value is empty, and safe for concurrent use.
 type Set struct {
-	mu    sync.Mutex    // guards the field below
-	conns map[Conn]bool // whether Start includes each
+	mu    sync.Mutex // guards the field below
+	conns map[Conn]member
 }
 
-// Add includes a connection in Drain, and in Start if flushes is set.
-func (s *Set) Add(c Conn, flushes bool) {
+type member struct {
+	server  string // its ID
+	flushes bool   // Start includes it
+}
+
+// Add includes a connection to the server with an ID in Drain, and in Start if flushes is set.
+func (s *Set) Add(c Conn, server string, flushes bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conns == nil {
-		s.conns = make(map[Conn]bool)
+		s.conns = make(map[Conn]member)
 	}
-	s.conns[c] = flushes
+	s.conns[c] = member{server, flushes}
 }
 
 // Remove undoes Add, if that was called.
@@ -46,7 +51,19 @@ func (s *Set) Remove(c Conn) {
 	delete(s.conns, c)
 }
 
-func (s *Set) snapshot() map[Conn]bool {
+// Has reports whether some connection leads to the server with an ID.
+func (s *Set) Has(server string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.conns {
+		if m.server == server {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *Set) snapshot() map[Conn]member {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return maps.Clone(s.conns)
@@ -54,8 +71,8 @@ func (s *Set) snapshot() map[Conn]bool {
 
 // Start starts a round trip on every connection that flushes.
 func (s *Set) Start() (started Started) {
-	for c, flushes := range s.snapshot() {
-		if flushes {
+	for c, m := range s.snapshot() {
+		if m.flushes {
 			started = append(started, c.Flush())
 		}
 	}

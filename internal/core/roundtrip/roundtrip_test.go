@@ -46,11 +46,11 @@ func TestRoundTripsOverlapAndOnlyAFlushGivesUp(t *testing.T) {
 		}
 		check(0, 0)
 		slow, leaf := &peer{delay: time.Minute}, &peer{delay: 2 * time.Second}
-		set.Add(&peer{delay: time.Second}, true)
-		set.Add(&peer{delay: time.Second}, true)
-		set.Add(leaf, false)
+		set.Add(&peer{delay: time.Second}, "peer", true)
+		set.Add(&peer{delay: time.Second}, "peer", true)
+		set.Add(leaf, "leaf", false)
 		check(time.Second, 2*time.Second)
-		set.Add(slow, true)
+		set.Add(slow, "slow", true)
 		check(3*time.Second, time.Minute)
 		set.Remove(slow)
 		check(time.Second, 2*time.Second)

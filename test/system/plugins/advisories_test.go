@@ -4,11 +4,14 @@ package plugins
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -37,21 +40,7 @@ func TestChecksOfABucketCauseNoAdvisories(t *testing.T) {
 		s := startSingle(t, kitcheck.Accounts+jetStream(t)+probeWith("driver: probe", "kv: customers"))
 		ann := kitcheck.Connect(t, s.URL(), "ann")
 		expectAdvisories(t, ann.Conn, 0, func() {}) // the bucket is missing
-
-		kv := ann.Bucket(nats.KeyValueConfig{Storage: nats.MemoryStorage})
-		deletion := nats.Header{"KV-Operation": {"DEL"}}
-		for i := range 2000 {
-			must(t, ann.PublishMsg(&nats.Msg{Subject: fmt.Sprint("$KV.customers.gone", i), Header: deletion}))
-		}
-		for i := range 20 {
-			ann.Put(kv, fmt.Sprint("live", i), "gold")
-		}
-		ann.Await("lookup", "live19", "gold")
-		expectAdvisories(t, ann.Conn, 0, func() {
-			for i := range 3 {
-				ann.Put(kv, fmt.Sprint("gone", i), "back")
-			}
-		})
+		reviveDeletedKeys(t, ann, ann)
 	})
 }
 
@@ -92,4 +81,84 @@ func TestClientCannotHideARequestAsACheck(t *testing.T) {
 			})
 		}
 	})
+}
+
+// reviveDeletedKeys writes three deleted keys of a bucket with many markers again, and expects no advisory for that.
+// The plugin on the server of reader reads the bucket.
+func reviveDeletedKeys(t *testing.T, writer, reader *kitcheck.Client) {
+	kv := writer.Bucket(nats.KeyValueConfig{Storage: nats.MemoryStorage})
+	deletion := nats.Header{"KV-Operation": {"DEL"}}
+	for i := range 2000 {
+		must(t, writer.PublishMsg(&nats.Msg{Subject: fmt.Sprint("$KV.customers.gone", i), Header: deletion}))
+	}
+	for i := range 20 {
+		writer.Put(kv, fmt.Sprint("live", i), "gold")
+	}
+	reader.Await("lookup", "live19", "gold")
+	expectAdvisories(t, writer.Conn, 0, func() {
+		for i := range 3 {
+			writer.Put(kv, fmt.Sprint("gone", i), "back")
+		}
+	})
+}
+
+// startWithoutJetStream starts a server with the probe that uses the JetStream of another one over some connection.
+func startWithoutJetStream(t *testing.T, connection string) (with, without *testcluster.Server) {
+	c := testcluster.Start(t, testcluster.Options{})
+	config := kitcheck.Accounts + probeWith("driver: probe", "kv: customers")
+	if connection == "leaf node" {
+		with, without = c.Reserve(), c.Reserve()
+		with.Settings.Standalone = true
+		without.Settings.Standalone = true
+		addr := with.ReserveLeafAddr()
+		launch(t, with, kitcheck.Accounts+jetStream(t)+fmt.Sprintf("leafnodes { listen: %q }", addr))
+		config += fmt.Sprintf(`leafnodes { remotes: [{url: "nats://ann:pw@%s", account: A}] }`, addr)
+		config += "\ndefault_js_domain { A: \"\" }"
+	} else {
+		east := c.ReserveCluster("EAST", 4, testcluster.Settings{})
+		west := c.ReserveCluster("WEST", 1, testcluster.Settings{})
+		for _, s := range c.Servers {
+			s.Settings.Gateways = []string{testcluster.Remote(east[:3]...)}
+		}
+		for _, s := range east[:3] {
+			s.Settings.Routes = []string{east[0].RouteURL(), east[1].RouteURL(), east[2].RouteURL()}
+			launch(t, s, kitcheck.Accounts+jetStream(t))
+		}
+		with, without = east[0], map[string]*testcluster.Server{"route": east[3], "gateway": west[0]}[connection]
+	}
+	launch(t, without, config)
+	time.Sleep(time.Minute) // for the connections and the election
+	return with, without
+}
+
+func TestChecksOfAServerWithoutJetStreamCauseNoAdvisories(t *testing.T) {
+	for _, connection := range []string{"route", "gateway", "leaf node"} {
+		t.Run(connection, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				with, without := startWithoutJetStream(t, connection)
+				writer, reader := kitcheck.Connect(t, with.URL(), "ann"), kitcheck.Connect(t, without.URL(), "ann")
+				reviveDeletedKeys(t, writer, reader)
+				expectForgedChecksAudited(t, writer.Conn, reader.Conn, without)
+			})
+		})
+	}
+}
+
+// expectForgedChecksAudited has a client of a server without JetStream mark its requests as checks.
+func expectForgedChecksAudited(t *testing.T, watcher, client *nats.Conn, s *testcluster.Server) {
+	const ofBucket, ofStream = "$JS.API.STREAM.INFO.KV_customers", "$JS.API.STREAM.INFO.S"
+	stranger, err := broker.NewKeys()
+	must(t, err)
+	byStranger := jsclient.SignCheck(stranger, ofBucket)
+	for mark, subject := range map[string]string{
+		byStranger: ofBucket,
+		strings.Replace(byStranger, stranger.ID(), s.ID(), 1): ofBucket,
+		jsclient.SignCheck(s.Node().Broker(), ofStream):       ofStream,
+	} {
+		request := &nats.Msg{Subject: subject, Header: nats.Header{jsclient.CheckHeader: {mark}}}
+		expectAdvisories(t, watcher, 1, func() {
+			_, err := client.RequestMsg(request, time.Minute)
+			must(t, err)
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -88,7 +89,8 @@ func (h *Host) add(c *Conn) {
 	defer h.mu.Unlock()
 	if !c.Closed() {
 		h.mu.established[c] = struct{}{}
-		h.dispatcher.Peers().Add(c, c.config.Kind != delivery.KindLeaf)
+		server, _, _ := strings.Cut(c.target.Peer().ID, " ") // see EstablishLeaf
+		h.dispatcher.Peers().Add(c, server, c.config.Kind != delivery.KindLeaf)
 	}
 }
 
