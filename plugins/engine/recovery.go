@@ -197,13 +197,23 @@ func (r *recovery) probe() {
 
 // TestWrite stores a record that changes nothing, and returns the result. Internal use: only a frontend that waits for
 // its store needs it.
-func TestWrite(ctx context.Context, s *Stream) error {
+func TestWrite(ctx context.Context, s *Stream) error { return s.testWrite(ctx) }
+
+// TestDeletion is TestWrite that also deletes a document that never exists. A database may refuse only deletions, and
+// so only the messages that replace older ones. Internal use: only a frontend that waits for its store needs it.
+func TestDeletion(ctx context.Context, s *Stream) error {
+	return s.testWrite(ctx, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: []byte("trellis.probe")}})
+}
+
+func (s *Stream) testWrite(ctx context.Context, ops ...storage.Op) error {
 	s.mu.Lock()
 	if err := s.stopped; err != nil {
 		s.mu.Unlock()
 		return err
 	}
-	s.writer.batchLocked().addEmptyRecord()
+	batch := s.writer.batchLocked()
+	batch.addEmptyRecord()
+	batch.addOps(ops...)
 	return s.writer.flushAndUnlock(ctx)
 }
 

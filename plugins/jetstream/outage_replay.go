@@ -94,12 +94,21 @@ func (r *replayer) awaitStore(ctx context.Context) (last uint64, hasResumed bool
 		if !hasTurn {
 			return 0, false
 		}
-		if engine.TestWrite(ctx, s.engine) == nil {
+		if r.testStore(ctx) == nil {
 			return last, true
 		}
 		r.endTurn()
 		wait.SleepOn(ctx, s.Clock, backoff.Next()) // the engine resumes at once if the store opens
 	}
+}
+
+// testStore returns nil if the store takes writes. Once a publish is suspected, the store must also take a deletion:
+// the write of a publish may remove an older message, and the publish is not to blame if that fails.
+func (r *replayer) testStore(ctx context.Context) error {
+	if r.loneFailures > 0 || r.isolated > 0 {
+		return engine.TestDeletion(ctx, r.stream.engine)
+	}
+	return engine.TestWrite(ctx, r.stream.engine)
 }
 
 // replay appends the kept publishes, except those that the stream has up to its sequence last. It has the window to
