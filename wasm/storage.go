@@ -52,7 +52,7 @@ func (d *storageDriver) Open(
 	a := &applier{opened: o, driver: d, space: storage.SpaceFrom(ctx), config: settings}
 	o.storeContext = frame.StoreContext{
 		Existing: storage.ExistingRequired(ctx), MaxWaste: a.space.MaxWaste, ReadOnly: readonly.Requested(ctx),
-		Claim: claim.From(ctx),
+		Probe: readonly.ProbeRequested(ctx), Claim: claim.From(ctx),
 	}
 	opening, err := a.begin()
 	if err != nil {

@@ -37,6 +37,7 @@ type opening struct {
 	space    storage.Space // for a store
 	claim    claim.Claim   // for a store
 	readOnly bool          // a store must not be changed
+	probe    bool          // a store need only read some documents
 	existing atomic.Bool   // a store must not be created
 	resets   resetHistory  // of all sessions
 }

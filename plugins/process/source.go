@@ -65,6 +65,7 @@ func (p *source) open(
 	o.resets.log = p.log
 	o.claim = claim.From(ctx)
 	o.readOnly = readonly.Requested(ctx)
+	o.probe = readonly.ProbeRequested(ctx)
 	o.existing.Store(storage.ExistingRequired(ctx))
 	if !utf8.Valid(o.settings.Load().Text) {
 		return nil, errors.New("a setting is not valid UTF-8; save the configuration as UTF-8")

@@ -22,7 +22,7 @@ func (o *opening) withStoreContext(ctx context.Context) context.Context {
 	}
 	state := frame.StoreContext{
 		Existing: o.existing.Load(), Limit: o.space.Limit(), MaxWaste: o.space.MaxWaste, ReadOnly: o.readOnly,
-		Claim: o.claim,
+		Probe: o.probe, Claim: o.claim,
 	}
 	header := frame.AppendQuestion(nil, &frame.Question{Call: frame.Open, Context: state})
 	return metadata.AppendToOutgoingContext(ctx, frame.StoreContextHeader, string(header))

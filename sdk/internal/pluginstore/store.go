@@ -45,6 +45,9 @@ func Open(
 	if c.ReadOnly {
 		ctx = readonly.Request(ctx)
 	}
+	if c.Probe {
+		ctx = readonly.RequestProbe(ctx)
+	}
 	ctx = claim.With(ctx, c.Claim)
 	var err error
 	s.Store, r.Opening, err = d.Open(ctx, settings, h)

@@ -19,6 +19,7 @@ type StoreContext struct {
 	Uncached bool        // Read: see storage.UncachedPass
 	NewPass  bool        // Read: it is the first of its uncached pass
 	ReadOnly bool        // Open: see readonly.Requested
+	Probe    bool        // Open: see readonly.ProbeRequested
 	Claim    claim.Claim // Open: see claim.From
 }
 
@@ -55,6 +56,7 @@ func storeContext(r *fieldCodec, c *StoreContext) {
 	r.text(11, &c.Claim.Succeeds)
 	r.flag(12, &c.Claim.Polls)
 	r.flag(13, &c.Claim.AnnouncesShutdown)
+	r.flag(14, &c.Probe)
 }
 
 func storeFeatures(r *fieldCodec, f *StoreFeatures) {

@@ -19,7 +19,7 @@ func Requested(ctx context.Context) bool { return ctx.Value(contextKey{}) != nil
 type probeKey struct{}
 
 // RequestProbe is Request for a caller that reads only some documents, to see whether it reaches the store. The driver
-// may then leave out whatever those do not need, such as its list of logs. A plugin gets a plain Request.
+// may then leave out whatever those do not need, such as its list of logs.
 func RequestProbe(ctx context.Context) context.Context {
 	return context.WithValue(Request(ctx), probeKey{}, true)
 }

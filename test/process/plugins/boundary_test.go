@@ -47,6 +47,10 @@ func checkOptionalParts(t *testing.T, driver storage.Driver) {
 	if !errors.Is(err, readonly.ErrRequested) {
 		t.Fatalf("opening a store only for reading: %v", err)
 	}
+	_, _, err = driver.Open(readonly.RequestProbe(t.Context()), settings("ann"), new(conformance.Host))
+	if !errors.Is(err, storage.ErrLocked) {
+		t.Fatalf("opening a store only for a probe: %v", err)
+	}
 	var limit, backlog atomic.Int64
 	limit.Store(100)
 	ctx := storage.WithSpace(t.Context(), storage.Space{Limit: limit.Load, Backlog: backlog.Load, MaxWaste: 7})

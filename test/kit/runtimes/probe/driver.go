@@ -35,6 +35,9 @@ func (d Driver) Open(
 	if storage.ExistingRequired(ctx) {
 		return nil, storage.Opening{}, storage.ErrNoStore
 	}
+	if readonly.ProbeRequested(ctx) {
+		return nil, storage.Opening{}, storage.ErrLocked // any error that tells it from a plain request
+	}
 	if readonly.Requested(ctx) {
 		return nil, storage.Opening{}, readonly.ErrRequested
 	}
