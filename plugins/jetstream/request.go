@@ -187,15 +187,15 @@ func (r *request) isOwnCheck() bool {
 	}
 	client, found := r.js.Broker.Client(r.connection)
 	if !found { // it comes from a leaf node, or its client has left
-		return r.isCheckOfBucket(string(proof))
+		return false
 	}
 	var c broker.Connection
 	client.Inspect(&c)
 	return c.Type == auth.Module && strings.HasPrefix(c.User, "module:") // and not a user whom a module serves
 }
 
-// isCheckOfBucket reports whether this server or a connected one has signed the request. A leaf node may belong to a
-// tenant, so a signature counts only for the buckets that plugins read.
+// isCheckOfBucket reports whether this server, or one behind a route or a gateway, has signed the check of a bucket. A
+// leaf node may belong to a tenant, who must not be able to keep requests out of the audit.
 func (r *request) isCheckOfBucket(proof string) bool {
 	b := r.js.Broker
 	isKnown := func(id string) bool { return id == b.ID() || contract.Of(b).Peers().IsConnected(id) }

@@ -17,7 +17,7 @@ func (c Core) Peers() Peers { return Peers(c) }
 // interest that this one sent before the call, and this one has processed what they had sent until then.
 func (p Peers) Flush(ctx context.Context) { p.dispatcher.FlushPeers(ctx) }
 
-// IsConnected reports whether this server has a route, gateway or leaf node connection to the server with an ID.
+// IsConnected reports whether this server has a route or a gateway to the server with an ID.
 func (p Peers) IsConnected(id string) bool { return p.dispatcher.Peers().Has(id) }
 
 // Drain is Flush for a shutdown. It includes leaf nodes, and waits for as long as there is progress. hasStreams says

@@ -51,12 +51,12 @@ func (s *Set) Remove(c Conn) {
 	delete(s.conns, c)
 }
 
-// Has reports whether some connection leads to the server with an ID.
+// Has reports whether some connection that flushes leads to the server with an ID.
 func (s *Set) Has(server string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.conns {
-		if m.server == server {
+		if m.flushes && m.server == server {
 			return true
 		}
 	}

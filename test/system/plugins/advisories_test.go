@@ -132,7 +132,7 @@ func startWithoutJetStream(t *testing.T, connection string) (with, without *test
 }
 
 func TestChecksOfAServerWithoutJetStreamCauseNoAdvisories(t *testing.T) {
-	for _, connection := range []string{"route", "gateway", "leaf node"} {
+	for _, connection := range []string{"route", "gateway"} {
 		t.Run(connection, func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {
 				with, without := startWithoutJetStream(t, connection)
@@ -142,6 +142,26 @@ func TestChecksOfAServerWithoutJetStreamCauseNoAdvisories(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLeafNodeCannotHideARequestAsACheck(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		hub, leaf := startWithoutJetStream(t, "leaf node")
+		watcher, client := kitcheck.Connect(t, hub.URL(), "ann"), kitcheck.Connect(t, leaf.URL(), "ann")
+		const subject = "$JS.API.STREAM.INFO.KV_secrets"
+		advisories := natsgo.Subscribe(t, watcher.Conn, "$JS.EVENT.ADVISORY.API")
+		mark := nats.Header{jsclient.CheckHeader: {jsclient.SignCheck(leaf.Node().Broker(), subject)}}
+		_, err := client.RequestMsg(&nats.Msg{Subject: subject, Header: mark}, time.Minute)
+		must(t, err)
+		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
+			m, err := advisories.NextMsg(time.Minute)
+			must(t, err)
+			if strings.Contains(string(m.Data), subject) { // the leaf node's own checks have advisories too
+				return
+			}
+		}
+		t.Error("the request was not audited")
+	})
 }
 
 // expectForgedChecksAudited has a client of a server without JetStream mark its requests as checks.

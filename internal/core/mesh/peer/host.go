@@ -1,7 +1,6 @@
 package peer
 
 import (
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -89,8 +88,7 @@ func (h *Host) add(c *Conn) {
 	defer h.mu.Unlock()
 	if !c.Closed() {
 		h.mu.established[c] = struct{}{}
-		server, _, _ := strings.Cut(c.target.Peer().ID, " ") // see EstablishLeaf
-		h.dispatcher.Peers().Add(c, server, c.config.Kind != delivery.KindLeaf)
+		h.dispatcher.Peers().Add(c, c.target.Peer().ID, c.config.Kind != delivery.KindLeaf)
 	}
 }
 
