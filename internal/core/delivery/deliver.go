@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/forward"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
@@ -30,6 +31,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	}
 	needsChecks := len(m.Payload)+len(m.Reply) > e.safeSize || s.split != nil || m.audience != peerproto.Everyone
 	needsChecks = needsChecks || m.leg != nil || m.delegated && e.checksDelegated(m)
+	needsChecks = needsChecks || len(m.queues) > 0 && e.mayNeedRerouting(s, m)
 	if needsChecks && e.shape != shapeHooked {
 		s.output.endRun()
 		return s.deliverEach(e, m).accepted
@@ -130,23 +132,38 @@ func (s *Source) offerAll(e *matchEntry, m *Message) offerResult {
 		crossing = e.crossingOf(s, m)
 		e.reportCrossing(s, m, crossing)
 	}
+	if e.hasOwnMember {
+		m = s.withoutReturn(m)
+	}
 	result := offerResult{accepted: !crossing.Passes()}
 	for i := range e.plain {
 		if d := &e.plain[i]; m.leg.serves(d) && (crossing.Passes() || !d.isOneWay(m.Reply)) {
 			result = result.merge(s.offer(d, m))
 		}
 	}
+	served := 0
 	for i := range e.queues {
-		if g := &e.queues[i]; m.leg.servesGroup(g) && (!e.routed(s) || g.namedIn(m)) {
-			result = result.merge(s.offerGroup(g, m))
+		if g := &e.queues[i]; m.leg.servesGroup(g.name()) && (!e.routed(s) || g.namedIn(m)) {
+			offered := s.offerGroup(g, m)
+			result = result.merge(offered)
+			g.served = offered.accepted || offered.excess != "" // the sender hears of an excess
+			if g.served {
+				served++
+			}
 		}
 	}
 	s.sendFrames(e, m)
+	if len(m.queues) > 0 && e.routed(s) {
+		result = result.merge(s.reroute(e, m, served))
+	}
 	return result
 }
 
 // offerGroup delivers m to one member. It tries the preferred members from a random start, and then the others.
 func (s *Source) offerGroup(g *queueGroup, m *Message) offerResult {
+	if m.share&leafshare.Rerouting != 0 {
+		return s.offerToNextServer(g, m)
+	}
 	var result offerResult
 	start := s.pickMember(g)
 	for i := range g.preferred {
@@ -200,7 +217,9 @@ func (s *Source) reportCongested(d *destination) {
 func (s *Source) check(d *destination, m *Message) skipReason {
 	t := d.sub.target
 	switch {
-	case t == s.own && !s.echo, len(s.cluster) > 0 && s.fromCluster(d.sub) && d.shadow == nil:
+	case t == s.own && !s.echo:
+		return skipNoEcho
+	case len(s.cluster) > 0 && s.fromCluster(d.sub) && d.shadow == nil && m.share&leafshare.Rerouting == 0:
 		return skipNoEcho
 	case m.audience != peerproto.Everyone && !d.belongsTo(m.audience):
 		return skipAudience

@@ -51,8 +51,8 @@ func (l *leg) serves(d *destination) bool {
 }
 
 // servesGroup is serves for a queue group.
-func (l *leg) servesGroup(g *queueGroup) bool {
-	return l == nil || l.isLateLeg() == slices.Contains(l.late.groups, g.members[0].sub.queue)
+func (l *leg) servesGroup(name string) bool {
+	return l == nil || l.isLateLeg() == slices.Contains(l.late.groups, name)
 }
 
 func (l *leg) isPromptLeg() bool { return l != nil && l.detour == nil }

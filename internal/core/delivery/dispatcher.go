@@ -20,6 +20,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/leaderqueue"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/pause"
+	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/internal/core/roundtrip"
 	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/internal/core/timing"
@@ -52,6 +53,7 @@ type Limits struct {
 // Dispatcher is the state that all sources and targets of one server share. It is safe for concurrent use.
 type Dispatcher struct {
 	config      Config
+	hash        string          // of the server's name, in trails
 	ctx         context.Context // ends at shutdown
 	generations *sublist.Generations
 
@@ -89,6 +91,7 @@ type Dispatcher struct {
 // NewDispatcher returns a dispatcher whose transform calls are cancelled when ctx ends.
 func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatcher {
 	d := &Dispatcher{config: config, ctx: ctx, generations: sublist.NewGenerations()}
+	d.hash = replypath.Hash(config.ServerName)
 	d.transforms.Init(ctx, runnerHost{d}, &d.budgets, config.Log)
 	d.configured.current.Store(&Generation{number: 1})
 	d.latency.Init(latency.Config{

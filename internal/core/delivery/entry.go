@@ -60,6 +60,7 @@ type matchEntry struct {
 	command        bool // the subject is that of a command
 	reachesCommand bool // a destination gets the messages as commands
 	storesImported bool // a destination behind a stream import may store them
+	hasOwnMember   bool // the source is a queue member that has turned echo off, and peers are among the destinations
 	decidable      bool // it is denied unless an authorizer says yes
 
 	subject []byte
@@ -118,6 +119,7 @@ type destination struct {
 	deferred      bool // its deliver hook is left to the backlog of its account
 	marksCopies   bool // it is a stream that stores the messages under the subject of an import
 	leadsToStream bool // it is the stream that captures the subject, or a server on the way there
+	hasPlain      bool // its peer has plain subscribers too; set only for rerouting
 	otherCluster  bool // it is a gateway that does not lead to that stream, so any stream there is a subscriber
 }
 
@@ -130,6 +132,8 @@ type queueGroup struct {
 	preferred int         // number of members with the lowest rank
 	weights   []uint64    // cumulative, of the preferred members; empty unless a peer is among them
 	takesAll  func() bool // of the first member, or nil
+	announced bool        // this server announces a member; set only for rerouting
+	served    bool        // scratch: the current message needs no rerouting for the group
 }
 
 // build computes the entry for a subject in the source's own account. It reuses the entry's memory.
@@ -230,6 +234,7 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 		found.Reset()
 	}
 	e.hold = nil
+	e.hasOwnMember = false
 	for _, sub := range found.Plain {
 		if sub.target.hold != nil {
 			e.addHold(s, sub)
@@ -242,6 +247,7 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	for i := range found.Queues {
 		e.addQueueGroup(s, found.Queues[i].Members)
 	}
+	e.hasOwnMember = e.hasOwnMember && e.hasPeers
 	if e.hasPeers {
 		e.mergePeers()
 	}
@@ -344,6 +350,12 @@ func (e *matchEntry) addQueueGroup(s *Source, subs []*Subscription) {
 	}
 	if len(g.members) > 0 {
 		g.promoteTaker()
+		if e.share&leafshare.Rerouting != 0 {
+			g.prepareRerouting(s, subs)
+		}
+		if !s.echo && slices.ContainsFunc(g.members, func(d destination) bool { return d.sub.target == s.own }) {
+			e.hasOwnMember = true
+		}
 		if e.hasPeers {
 			g.weigh()
 		}

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/replypath"
 )
@@ -45,6 +46,9 @@ func (d *destination) replyPrefix(m *Message) []byte {
 	case p.Gateway != nil:
 		if d.sub.account.recent.Matches(m.Reply) {
 			return p.Gateway.ReplyPrefix
+		}
+		if m.share&leafshare.Rerouting != 0 && m.replyPrefix != nil && *m.replyPrefix != entryPrefix {
+			return m.replyPrefix[:] // a third cluster responds directly to the requester's
 		}
 	case m.replyPrefix != nil && (p.Leaf == nil || !p.Leaf.Spoke && *m.replyPrefix != entryPrefix):
 		return m.replyPrefix[:]

@@ -23,7 +23,7 @@ const (
 // that a later one does not divide the deferred messages between two queues.
 func (e *matchEntry) addHold(s *Source, sub *Subscription) {
 	h := sub.target.hold
-	if h.stops(s, sub, e.subject) && (e.hold == nil || h.number < e.hold.number) {
+	if !e.forRerouted() && h.stops(s, sub, e.subject) && (e.hold == nil || h.number < e.hold.number) {
 		e.hold = h
 	}
 }

@@ -16,6 +16,9 @@ func (e *matchEntry) findStream(s *Source, a *Account, matches []*Subscription) 
 	e.leaderless = false
 	e.stopped = false
 	e.separable = false
+	if e.forRerouted() {
+		return
+	}
 	if e.forwarded(s) && len(e.plain)+len(e.queues) > 0 { // it may have been sent here for those subscribers alone
 		var stream *leaderqueue.Subject
 		if e.hasPeers { // otherwise the stream's location does not matter

@@ -80,6 +80,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		return status
 	}
 	queues, m.delegated = s.peer.peer.cutDelegatedMark(queues)
+	m.trail, queues = s.peer.peer.cutTrail(queues)
 	s.takeReplyPrefix(m)
 	s.classify(m)
 	m.schedules = false
@@ -102,6 +103,9 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	m.inferDelegated(e)
 	m.queues, m.share = queues, 0
 	m.arrival = leafshare.Arrival{}
+	if m.repeatsTransforms(e) {
+		return netio.More
+	}
 	mayRename := e.mapping != nil || e.stage != nil
 	if mayRename || len(e.services) > 0 || len(queues) > 0 {
 		e = s.assignShare(e, m)
@@ -142,7 +146,7 @@ func (e *matchEntry) reachesLeaf(s *Source, sub *Subscription) bool {
 		name = shadow.stream.AppendLocal(nil, e.subject)
 		key = shadowKey(shadow.parent, name)
 	}
-	switch routed := e.routed(s); {
+	switch routed := e.routed(s) && e.share&leafshare.Rerouting == 0; {
 	case shadow != nil && (e.scope != nil || len(name) == 0): // a mapping function can leave nothing of a subject
 		return false
 	case routed && s.kind == KindRouter && link.Spoke && !s.relaysResponse(name):

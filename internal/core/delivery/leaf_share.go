@@ -18,7 +18,9 @@ import (
 // assignShare applies the mapping of e to a message from a leaf node connection, and sets the message's share and
 // queue groups. It returns the entry for the resulting subject, or nil if the message is left to another server.
 func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
-	if s.leaf.Spoke && s.peer.peer.forGroupsOnly(m.queues) {
+	if m.isRerouted() {
+		m.share = reroutedShare
+	} else if s.leaf.Spoke && s.peer.peer.forGroupsOnly(m.queues) {
 		m.share = leafshare.NoPlain
 	}
 	m.arrival = leafshare.Arrival{Entry: s.entryChoice(e, m)}
@@ -144,7 +146,7 @@ func (p *Peer) forGroupsOnly(queues []byte) bool {
 	return len(queues) > 0 && p.GroupsOnly && peerproto.IsGroupsOnly(queues)
 }
 
-// takesGroupsOnly reports whether the peer honours that mark. A hub does not take it from its leaf nodes.
+// takesGroupsOnly reports whether the peer honours that mark without a trail. A hub does not.
 func (p *Peer) takesGroupsOnly() bool { return p.GroupsOnly && (p.Leaf == nil || !p.Leaf.Spoke) }
 
 // forShare returns the entry that has the destinations of m's share, given that of the usual delivery.
@@ -170,6 +172,10 @@ func (mt *matcher) lookupShare(sh leafshare.Share, subject []byte) *matchEntry {
 func inShare(sh leafshare.Share, s *Source, sub *Subscription) bool {
 	p := sub.target.peer
 	switch {
+	case sh&leafshare.Rerouting != 0:
+		return p != nil && sub.queue != ""
+	case sh&leafshare.Rerouted != 0 && sh&leafshare.ClusterGroups == 0: // the next server is chosen by the trail
+		return p == nil && sub.queue != ""
 	case p != nil && (p.Gateway != nil || p.Leaf != nil && p.Leaf.Spoke): // every server has a connection there
 		return sh&leafshare.ClusterGroups != 0
 	case p != nil && p.Leaf == nil && s.leaf != nil:
@@ -182,6 +188,8 @@ func inShare(sh leafshare.Share, s *Source, sub *Subscription) bool {
 // excludesPlain reports whether the frames for a peer must be marked as being for queue groups only.
 func (p *Peer) excludesPlain(sh leafshare.Share) bool {
 	switch {
+	case sh&leafshare.Rerouting != 0:
+		return p.Reroutes || p.takesGroupsOnly()
 	case !p.takesGroupsOnly():
 		return false
 	case p.Leaf != nil:

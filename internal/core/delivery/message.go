@@ -32,6 +32,7 @@ type Message struct {
 	Ingest uint32
 
 	queues      []byte                     // the groups that a routed message is for
+	trail       peerproto.Trail            // the servers that have found no member of those groups
 	share       leafshare.Share            // of a routed message
 	audience    peerproto.Audience         // of a message that its stream gets later than its subscribers
 	kind        verdict.Kind               // set by Source.classify
@@ -86,6 +87,7 @@ func (m *Message) withHeader(name, value string) Message {
 	next.StoredSubject, next.queues = m.StoredSubject, m.queues
 	next.share, next.replyPrefix = m.share, m.replyPrefix
 	next.arrival = m.arrival
+	next.trail = m.trail
 	next.audience = m.audience
 	return next
 }

@@ -29,6 +29,7 @@ type Peer struct {
 	Splits         bool         // it keeps the parts of a split message together; see package split
 	Audiences      bool         // it exchanges stream marks, and frames that name a [peerproto.Audience]
 	Delegated      bool         // it exchanges frames with the mark of [peerproto.AppendDelegated]
+	Reroutes       bool         // it exchanges frames with a [peerproto.Trail]
 	JetStream      bool         // it may have streams that this server's stream directory does not list
 	Replicates     bool         // it may have streams of this server's cluster
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
@@ -44,6 +45,7 @@ type Peer struct {
 	// IsSystem reports whether an account is the system account.
 	IsSystem func(account string) bool
 
+	hash         string // of Name, in trails
 	limits       atomic.Pointer[peerproto.Limits]
 	excessLogged atomic.Int64  // Unix nanoseconds
 	noted        atomic.Uint32 // a MessageKinds; see NoteMessage
@@ -64,7 +66,10 @@ func (p *Peer) mayReceive(subject []byte) bool {
 }
 
 // SetPeer makes the target another server. It must precede the target's subscriptions.
-func (t *Target) SetPeer(p *Peer) { t.peer = p }
+func (t *Target) SetPeer(p *Peer) {
+	p.hash = replypath.Hash(p.Name)
+	t.peer = p
+}
 
 // Peer returns the server behind the target, or nil.
 func (t *Target) Peer() *Peer { return t.peer }
@@ -103,6 +108,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 		m.audience, queues = peerproto.CutAudience(queues)
 	}
 	queues, m.delegated = s.peer.peer.cutDelegatedMark(queues)
+	m.trail, queues = s.peer.peer.cutTrail(queues)
 	m.queues, m.share = queues, 0
 	s.takeReplyPrefix(m)
 	s.classify(m)
@@ -115,7 +121,9 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 			return
 		}
 	}
-	if s.peer.peer.forGroupsOnly(queues) {
+	if m.isRerouted() {
+		m.share = reroutedShare
+	} else if s.peer.peer.forGroupsOnly(queues) {
 		m.share = leafshare.NoPlain
 	}
 	e := s.matcher.lookup(m.Subject)
@@ -126,7 +134,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 		s.deliverRoutedTraced(e, m)
 	case s.mayDetour(e):
 		s.deliverInLegs(e, m)
-	case e.shape == shapeQueue && !e.queues[0].namedIn(m) && m.audience != peerproto.StreamOnly:
+	case e.shape == shapeQueue && len(queues) == 0 && m.audience != peerproto.StreamOnly:
 	case m.StoredSubject == nil && m.share == 0:
 		s.deliver(e, m)
 	default:
@@ -138,27 +146,25 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 // requester's account counts as published here.
 func (e *matchEntry) routed(s *Source) bool { return s.peer != nil && e.scope == nil && !e.returned }
 
+func (g *queueGroup) name() string { return g.members[0].sub.queue }
+
 func (g *queueGroup) namedIn(m *Message) bool {
-	return peerproto.HasQueue(m.queues, g.members[0].sub.queue) || string(m.queues) == string(everyQueue)
+	return peerproto.HasQueue(m.queues, g.name()) || string(m.queues) == string(everyQueue)
 }
 
-// reachesPeer is reaches for the subscription of a peer, given the plain subscriptions that match.
-//
-// A routed message goes on to a third server only for a queue group that has no member left here. That server would
-// also deliver it to its plain subscribers again, so it must have none.
+// reachesPeer is reaches for the subscription of a peer. A message from a route goes on to another route only if it is
+// rerouted.
 func (e *matchEntry) reachesPeer(s *Source, sub *Subscription) bool {
+	if e.share&leafshare.Rerouting != 0 {
+		return e.reachesForRerouting(s, sub)
+	}
 	if sub.target.peer.Leaf != nil {
 		return e.reachesLeaf(s, sub)
 	}
 	if s.leaf != nil && !e.leafReachesServer(s, sub) || sub.target.peer.Gateway != nil && !e.reachesGateways(s) {
 		return false
 	}
-	sameServer := func(other *Subscription) bool { return other.origin == sub.origin }
-	if e.fromRoute(s) && (sub.queue == "" || sub.origin == s.origin ||
-		slices.ContainsFunc(s.matcher.result.Plain, sameServer)) {
-		return false
-	}
-	if !sub.target.peer.maySend(e.subject, sub.queue) {
+	if e.fromRoute(s) || !sub.target.peer.maySend(e.subject, sub.queue) {
 		return false
 	}
 	if sub.queue != "" {
@@ -179,8 +185,6 @@ func (e *matchEntry) peerRank(s *Source, sub *Subscription) int {
 		return 1
 	case sub.target.peer.Gateway != nil:
 		return gatewayRank
-	case e.fromRoute(s):
-		return maxQueueRank
 	case sub.leaf:
 		return 1
 	}
@@ -325,6 +329,9 @@ func (d *destination) withQueues(queues []byte) *destination {
 
 // stageFrame stages a message that is within the peer's limits.
 func (s *Source) stageFrame(d *destination, m *Message) {
+	if len(m.trail) > 0 && d.sub.target.peer.Reroutes && len(d.queueList()) > 0 {
+		d = d.withQueues(m.trail.Append(bytes.Clone(d.queueList())))
+	}
 	if m.needsDelegatedMark() && d.sub.target.peer.Delegated {
 		d = d.withQueues(peerproto.AppendDelegated(bytes.Clone(d.queueList())))
 	}

@@ -56,7 +56,7 @@ func (e *matchEntry) findSafeSize() {
 
 // lineSize returns an upper bound for the control line of m with a list of queue groups.
 func (d *destination) lineSize(m *Message, queues []byte) int {
-	return len(d.prefix) + len(m.Reply) + len(m.StoredSubject) + len(queues) + lineOverhead
+	return len(d.prefix) + len(m.Reply) + len(m.StoredSubject) + len(queues) + m.trail.MarkSize() + lineOverhead
 }
 
 // mayExceed is a quick check whether m may be beyond the limits of d's peer.
@@ -165,7 +165,7 @@ func (s *Source) stageInParts(d *destination, m *Message) {
 		if n > 0 || d.sub.queue == "" {
 			s.stageFrame(d, m)
 		}
-		groups, marked = groups[n:], p.takesGroupsOnly()
+		groups, marked = groups[n:], f.groupsOnly || p.takesGroupsOnly()
 	}
 }
 

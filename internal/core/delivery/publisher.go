@@ -331,6 +331,7 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 		it.StoredSubject, it.queues = m.StoredSubject, m.queues
 		it.share, it.replyPrefix = m.share, m.replyPrefix
 		it.arrival = m.arrival
+		it.trail = m.trail
 	}
 	if string(e.subject) != string(published) { // mapped; e may be reused for another subject
 		it.Subject = q.arena.Copy(e.subject)

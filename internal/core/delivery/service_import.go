@@ -264,6 +264,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	*response = *m.WithoutStoredCopy()
 	response.Account, response.Subject, response.Tail = r.requester.name, e.subject, nil
 	response.share = 0
+	response.trail = nil
 	response.MarkDelegated() // the requester has chosen this subject
 	if !bytes.HasPrefix(response.Reply, []byte(ackPrefix)) {
 		response.Reply = nil

@@ -25,6 +25,8 @@ const (
 	NoImports                       // another server runs the service imports
 	ClusterGroups                   // the queue groups of the whole cluster are served from here
 	ClusterPlain                    // and so are its plain subscribers
+	Rerouted                        // another server has found no queue member, so those of this server come first
+	Rerouting                       // this server has found none, and only other servers get the message
 	NumShares
 )
 

@@ -85,6 +85,7 @@ type Extensions struct {
 	Splits     bool `json:"splits,omitempty"`       // see package split
 	Audiences  bool `json:"stream_marks,omitempty"` // see Audience and ToStreamMark
 	Delegated  bool `json:"delegated,omitempty"`    // see AppendDelegated
+	Reroutes   bool `json:"reroutes,omitempty"`     // see Trail
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
 	Holds  bool `json:"holds,omitempty"`  // see LeafHold

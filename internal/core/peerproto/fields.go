@@ -111,6 +111,15 @@ func IsGroupsOnly(list []byte) bool {
 	return len(first) > 0 && bytes.Equal(first, second)
 }
 
+// CountQueues returns the number of groups in a queue list that is not empty.
+func CountQueues(list []byte) int {
+	separators := bytes.Count(list, []byte{' '})
+	if separators > 0 && IsGroupsOnly(list) {
+		return separators
+	}
+	return separators + 1
+}
+
 // ackPrefix begins the reply subject of a JetStream delivery.
 const ackPrefix = "$JS.ACK."
 

@@ -182,7 +182,9 @@ func (m *Manager) infoLocked() *peerproto.Info {
 		Gateway: m.name, GatewayURL: m.address, GatewayURLs: m.addressesLocked(),
 		ReplyPrefixes: true, InterestOnly: true,
 		Trellis: true, Replicates: o.JetStream, Domain: o.Domain, Limits: o.Limits.Announced(),
-		Extensions: peerproto.Extensions{MarkedGets: true, Splits: true, Audiences: true, Delegated: true},
+		Extensions: peerproto.Extensions{
+			MarkedGets: true, Splits: true, Audiences: true, Delegated: true, Reroutes: true,
+		},
 	}
 }
 

@@ -176,7 +176,7 @@ func (c *Conn) Establish(r Remote) {
 		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly, MarkedGets: r.Extensions.MarkedGets,
 		Splits: r.Extensions.Splits, JetStream: r.JetStream, Replicates: r.Replicates, Dropped: c.reportDropped,
 		Audiences: r.Extensions.Audiences && r.leaf == nil, Delegated: r.Extensions.Delegated,
-		IsSystem: c.host.dispatcher.IsSystemName,
+		Reroutes: r.Extensions.Reroutes, IsSystem: c.host.dispatcher.IsSystemName,
 	}
 	p.SetLimits(r.Limits)
 	c.target.SetPeer(p)

@@ -145,7 +145,7 @@ func (r *Router) infoLocked() *peerproto.Info {
 	info.Missing = r.config.Missing
 	info.Deployed = r.deployed
 	info.Extensions = peerproto.Extensions{
-		GroupsOnly: true, MarkedGets: true, Splits: true, Audiences: true, Delegated: true,
+		GroupsOnly: true, MarkedGets: true, Splits: true, Audiences: true, Delegated: true, Reroutes: true,
 	}
 	info.Limits = s.Limits.Announced()
 	info.GatewayURL = r.gatewayURL
