@@ -45,7 +45,11 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	case shapeQueue:
 		s.output.endRun()
 		g := &e.queues[0]
-		s.output.stage(&g.members[s.pickMember(g)], m)
+		d := &g.members[s.pickMember(g)]
+		if d.count == 0 && !s.output.pin(d.sub) {
+			return s.deliverEach(e, m).accepted
+		}
+		s.output.stage(d, m)
 	case shapeFanout:
 		if m.replyPrefix != nil { // a run does not keep it
 			s.output.endRun()
@@ -244,6 +248,9 @@ func (s *Source) send(d *destination, m *Message) offerResult {
 	t := d.sub.target
 	if t.peer != nil {
 		return s.offerPeer(d, m)
+	}
+	if d.sub.queue != "" && d.count == 0 && !s.output.pin(d.sub) {
+		return offerResult{}
 	}
 	if it := m.transformed; it != nil {
 		if it.outputsOf(d.hook) != nil {

@@ -63,6 +63,7 @@ type Dispatcher struct {
 	traceHandler  atomic.Pointer[func(*msgtrace.Trace)]
 	gateways      atomic.Pointer[Gateways] // nil without gateways
 	cacheBudget   cacheBudget
+	unpinned      unpinWaiters
 	streams       atomic.Pointer[StreamDirectory]
 	ackingStreams atomic.Pointer[dropack.Directory]
 	leaderQueues  leaderqueue.Table // changed under mu

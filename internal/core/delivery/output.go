@@ -32,9 +32,10 @@ type output struct {
 	source   *Source
 	own      staged // for the source's own target
 	byTarget map[*Target]*staged
-	touched  []*staged      // those with output in this batch
-	counted  []*destination // those with a pending count
-	size     int            // bytes staged for all targets
+	touched  []*staged       // those with output in this batch
+	counted  []*destination  // those with a pending count
+	pinned   []*Subscription // the queue members with output in this batch
+	size     int             // bytes staged for all targets
 	run      fanoutRun
 
 	deferred outbox.Deferred
@@ -84,6 +85,7 @@ func (o *output) flushCounts() {
 func (o *output) flush() {
 	o.flushCounts()
 	o.writeAll()
+	o.unpinAll()
 	o.size = 0
 	o.pacing.EndFlush()
 }

@@ -31,6 +31,7 @@ type Subscription struct {
 	peerWeight atomic.Int32 // kept apart from weight, for which the list repeats an entry
 	streamMark atomic.Bool  // it may lead to a stream of its account; never set on a shadow
 
+	pins     atomic.Int32 // of sources that hold unwritten messages for a queue member
 	filtered atomic.Bool
 	closed   atomic.Bool
 	// delivered counts the messages of finished batches. It is exact at all times once limit is set.

@@ -116,8 +116,11 @@ func (c *codec) execute(op *protocol.Op) netio.Status {
 			c.conn.Report(err)
 		}
 	case protocol.Unsub:
-		c.conn.Unsubscribe(op.SID, int64(op.Max))
+		await := c.conn.Unsubscribe(op.SID, int64(op.Max))
 		c.Accepted()
+		if await != nil { // a client that drains reads the subscription only until its next PONG
+			return c.conn.Offload(await)
+		}
 	case protocol.Connect:
 		document := append([]byte(nil), op.Arg...)
 		return c.conn.Offload(func() { c.connect(document) })

@@ -58,7 +58,8 @@ func (c *Conn) Subscribe(name, queue string, id []byte) *Error {
 }
 
 // Unsubscribe removes a subscription once it has received limit messages in total, which may be at once.
-func (c *Conn) Unsubscribe(id []byte, limit int64) {
+// Unless await is nil, other connections still hold messages for the subscription, and await waits for those.
+func (c *Conn) Unsubscribe(id []byte, limit int64) (await func()) {
 	c.active = true
 	c.source().Sync()
 	c.mu.Lock()
@@ -71,7 +72,11 @@ func (c *Conn) Unsubscribe(id []byte, limit int64) {
 		sub.SetLimit(limit)
 	default:
 		c.subs.remove(sub)
+		if sub.HasUnwritten() {
+			return func() { c.manager.config.Dispatcher.AwaitWritten(sub) }
+		}
 	}
+	return nil
 }
 
 // Subscriptions returns the current subscriptions, or the last ones of a closed connection. Any goroutine may call it.
