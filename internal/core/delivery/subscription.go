@@ -110,8 +110,15 @@ func (s *Subscription) SetLimit(n int64) {
 // SetFiltered sets whether Subscriber.Denies is asked about each message. After Insert it needs Invalidate.
 func (s *Subscription) SetFiltered(on bool) { s.filtered.Store(on) }
 
-// Invalidate makes sources rebuild the cached matches that contain the subscription.
-func (s *Subscription) Invalidate() { s.account.interest.InvalidateSubject(s.subject) }
+// Invalidate makes sources rebuild the cached matches that contain the subscription, or one of its shadows.
+func (s *Subscription) Invalidate() {
+	s.account.interest.InvalidateSubject(s.subject)
+	if shadows := s.shadows.Load(); shadows != nil {
+		for _, shadow := range *shadows {
+			shadow.Invalidate()
+		}
+	}
+}
 
 // Insert activates the subscription. For clients, services and leaf nodes that includes the account's stream imports.
 func (s *Subscription) Insert() error {
