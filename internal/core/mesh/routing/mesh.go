@@ -21,6 +21,8 @@ type remote struct {
 	// requested holds the accounts for which the remote has asked for a dedicated route. The value is true until
 	// that route first exists.
 	requested map[string]bool
+	// asked holds the accounts for which this server has asked for a dedicated route that has not existed since.
+	asked map[string]bool
 	// refused holds the accounts for which the remote has refused a dedicated route. The pool carries them.
 	refused map[string]bool
 	// awaiting is set while the remote has time to open the missing dedicated routes.
@@ -82,6 +84,7 @@ func (r *Router) registerLocked(rt *route, info *peerproto.Info) {
 	if !known {
 		server = &remote{
 			dedicated: make(map[string]*route), requested: make(map[string]bool), refused: make(map[string]bool),
+			asked: make(map[string]bool),
 		}
 	}
 	if reason, text := r.checkSlotLocked(rt, server); text != "" {
@@ -204,6 +207,7 @@ func (r *Router) establishLocked(rt *route) {
 		Tracing: info.Proto >= peerproto.VersionTracing, LeafSupport: info.LeafSupport, Extensions: info.Extensions,
 		Limits: info.Limits, JetStream: info.JetStream, Replicates: info.Replicates,
 	})
+	delete(rt.remote.asked, rt.account)
 	if _, requested := rt.remote.requested[rt.account]; requested {
 		rt.remote.requested[rt.account] = false
 		r.applyPoliciesLocked(rt.remote)

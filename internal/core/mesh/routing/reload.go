@@ -67,8 +67,9 @@ func (r *Router) apply(next *settings) (rechecks []func()) {
 // needsHandshakeLocked reports whether a reload changes something that the route has negotiated.
 func (rt *route) needsHandshakeLocked(old, next *settings) bool {
 	was, is := old.Compression.Mode, next.Compression.Mode
+	staysDedicated := rt.remote != nil && rt.account != "" && next.PoolSize > 0
 	switch {
-	case old.PoolSize != next.PoolSize, was != is && (!was.Framed() || !is.Framed()):
+	case old.PoolSize != next.PoolSize && !staysDedicated, was != is && (!was.Framed() || !is.Framed()):
 		return true
 	case rt.remote == nil: // the peer may already hold an INFO with the old permissions
 		return old.permissions != next.permissions
@@ -111,10 +112,9 @@ func (r *Router) reloadAccountsLocked(server *remote, old, next *settings) {
 			delete(server.refused, name)
 			continue
 		}
-		// Without the route, the peer may still be waiting for it. A new handshake resets that.
-		dedicated := server.dedicated[name]
+		// A peer that still waits for the route keeps the account off its pool. Only a new handshake resets that.
 		for rt := range server.routes() {
-			if dedicated == nil || rt == dedicated {
+			if server.asked[name] || rt.account == name {
 				rt.conn.Close(peer.RouteRemoved)
 			}
 		}
@@ -127,6 +127,7 @@ func (r *Router) reloadAccountsLocked(server *remote, old, next *settings) {
 			}
 			request := peerproto.Info{PoolSize: next.PoolSize, Account: name, AccountRequest: requestID(name)}
 			rt.conn.Send(request.Line())
+			server.asked[name] = true
 		}
 	}
 }
