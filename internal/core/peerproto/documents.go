@@ -86,6 +86,8 @@ type Extensions struct {
 	Audiences  bool `json:"stream_marks,omitempty"` // see Audience and ToStreamMark
 	Delegated  bool `json:"delegated,omitempty"`    // see AppendDelegated
 	Reroutes   bool `json:"reroutes,omitempty"`     // see Trail
+	// LargerPool is set by a route that spreads accounts by the larger of the two pool sizes, if its peer does too.
+	LargerPool bool `json:"larger_pool,omitempty"`
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
 	Holds  bool `json:"holds,omitempty"`  // see LeafHold

@@ -243,11 +243,22 @@ func (r *Router) policyLocked(rt *route) peer.Policy {
 				dedicated = append(dedicated, name)
 			}
 		}
+		size := rt.agreedPoolSize()
 		p.Carries = func(name string) bool {
-			return PoolIndex(name, rt.poolSize) == rt.index && !slices.Contains(dedicated, name)
+			return PoolIndex(name, size) == rt.index && !slices.Contains(dedicated, name)
 		}
 	}
 	return p
+}
+
+// agreedPoolSize returns the size by which both servers spread the accounts over the pool. They must use the same
+// connection for an account, or a request could overtake the interest in its reply subject. A peer without LargerPool
+// goes by its own size, so this server follows it.
+func (rt *route) agreedPoolSize() int {
+	if rt.info.Extensions.LargerPool {
+		return max(rt.poolSize, rt.info.PoolSize)
+	}
+	return rt.info.PoolSize
 }
 
 func (r *Router) applyPoliciesLocked(server *remote) {

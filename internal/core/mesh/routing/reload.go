@@ -122,10 +122,11 @@ func (r *Router) reloadAccountsLocked(server *remote, old, next *settings) {
 	for _, name := range next.Accounts {
 		if !slices.Contains(old.Accounts, name) && server.dedicated[name] == nil {
 			rt := server.any()
-			if i := PoolIndex(name, next.PoolSize); i < len(server.pool) && server.pool[i] != nil {
+			size := rt.agreedPoolSize()
+			if i := PoolIndex(name, size); i < len(server.pool) && server.pool[i] != nil {
 				rt = server.pool[i] // follows the interest that was sent so far
 			}
-			request := peerproto.Info{PoolSize: next.PoolSize, Account: name, AccountRequest: requestID(name)}
+			request := peerproto.Info{PoolSize: size, Account: name, AccountRequest: requestID(name)}
 			rt.conn.Send(request.Line())
 			server.asked[name] = true
 		}
@@ -148,6 +149,11 @@ func (r *Router) accountRequestLocked(rt *route, info *peerproto.Info) {
 		if !slices.Contains(r.settings.Load().Accounts, name) {
 			return
 		}
+	}
+	if !answer && rt.agreedPoolSize() != rt.poolSize {
+		// A nats-server looks for the interest to forget by this server's own pool size, so that must be withdrawn.
+		server.requested[name] = server.dedicated[name] == nil
+		r.applyPoliciesLocked(server)
 	}
 	for _, pooled := range server.pool {
 		if pooled != nil && server.pooled {
