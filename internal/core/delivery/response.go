@@ -69,14 +69,21 @@ func (t *responseTable) remove(r *responseMapping) bool {
 func (im *importer) mapResponse(route *serviceRoute, m *Message, ms *latency.Measurement) *responseMapping {
 	d := im.source.dispatcher
 	r := &responseMapping{
-		dispatcher: d, exporter: route.service.exporter, requester: im.source.account, reply: string(m.Reply),
+		dispatcher: d, exporter: route.service.exporter, requester: route.from, reply: string(m.Reply),
 		export: route.service.Export, latency: ms,
-	}
-	if m.requester != nil {
-		r.requester, _ = d.Account(m.Account) // exists: the request has just passed it
 	}
 	r.register()
 	return r
+}
+
+// mapReply registers a mapping in the opposite direction, for the reply subject of a response. What comes back on it
+// is a response too, with the export's limits.
+func (r *responseMapping) mapReply(reply []byte) *responseMapping {
+	back := &responseMapping{
+		dispatcher: r.dispatcher, exporter: r.requester, requester: r.exporter, reply: string(reply), export: r.export,
+	}
+	back.register()
+	return back
 }
 
 // register gives the mapping a subject and starts its timer.
