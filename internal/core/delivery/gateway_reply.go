@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/replypath"
@@ -80,8 +81,34 @@ func (e *matchEntry) followReplyPath(s *Source, a *Account, path replypath.Path)
 	if target == nil || target.closed.Load() || !target.peer.maySend(e.subject, "") {
 		return nil
 	}
+	if (toLeaf || target.peer.Gateway != nil) && e.isSharedSubject(s, a, target) {
+		return nil
+	}
 	e.checked, e.hasPeers = true, true
 	return e.directTo(s, target, a, append(path.Prefix[:], e.subject...))
+}
+
+// isSharedSubject reports whether the entry's subject is no private inbox, and its messages reach the requester without
+// a path. The path would take every publisher's messages past the receivers on this side. A wildcard subscriber does
+// not count as one of those, because it also matches the inboxes that do need their path.
+func (e *matchEntry) isSharedSubject(s *Source, a *Account, way *Target) bool {
+	found := &s.matcher.result
+	a.interest.Match(subject.View(e.subject), found)
+	wantedThere, wantedElsewhere := false, false
+	note := func(subs []*Subscription) {
+		for _, sub := range subs {
+			if sub.target == way {
+				wantedThere = true
+			} else if sub.queue != "" || sub.subject == string(e.subject) {
+				wantedElsewhere = true
+			}
+		}
+	}
+	note(found.Plain)
+	for i := range found.Queues {
+		note(found.Queues[i].Members)
+	}
+	return wantedThere && wantedElsewhere
 }
 
 // directTo returns a destination for messages that a peer gets without having subscribed.
