@@ -99,6 +99,7 @@ type matchEntry struct {
 	watchesCopies      bool // egress transforms may select a message by its origins
 
 	hasEntryServer bool             // the hub chooses one server of this leaf cluster for each message
+	entryDenied    bool             // the hub's permissions keep it from choosing one
 	randomRename   leafshare.Random // how stage draws the subjects of a leaf node connection's messages
 
 	delegation delegation // the subjects in such a request need authorization

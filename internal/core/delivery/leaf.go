@@ -52,6 +52,8 @@ type LeafGate interface {
 	MayReceive(subject []byte) bool
 	// MayReceiveAll is MayReceive for every subject of a pattern.
 	MayReceiveAll(pattern string) bool
+	// MayJoin reports whether the other side sends a subject to a queue group on this side.
+	MayJoin(subject []byte, group string) bool
 	// UserRights returns the subjects on which the user of the other side may publish.
 	UserRights() rights.Set
 	// MayPresent reports whether the other side may name a subject as the stored subject of a consumer's delivery.

@@ -23,7 +23,11 @@ func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
 	} else if s.leaf.Spoke && s.peer.peer.forGroupsOnly(m.queues) {
 		m.share = leafshare.NoPlain
 	}
-	m.arrival = leafshare.Arrival{Entry: s.entryChoice(e, m)}
+	group := s.leaf.EntryGroup
+	if e.entryDenied { // each server serves its own copy, as if it were alone
+		group = ""
+	}
+	m.arrival = leafshare.Arrival{Entry: entryChoice(e, m, group), Alone: group == ""}
 	renamed := false
 	if e.mapping != nil {
 		if e.mapping.isRandom() {
@@ -56,9 +60,10 @@ func (p *Publisher) reassignShare(e *matchEntry, m *Message, published []byte) b
 	return p.source.routeRenamed(m, renamed)
 }
 
-// entryChoice returns what the other side has chosen for m. e is the entry for the subject as it was sent.
-func (s *Source) entryChoice(e *matchEntry, m *Message) leafshare.Entry {
-	switch group := s.leaf.EntryGroup; {
+// entryChoice returns what the other side has chosen for m. e is the entry for the subject as it was sent, and group
+// is its entry group, or "".
+func entryChoice(e *matchEntry, m *Message, group string) leafshare.Entry {
+	switch {
 	case group == "" && m.share&leafshare.NoPlain == 0, group != "" && peerproto.HasQueue(m.queues, group):
 		return leafshare.EntryHere
 	case group == "", e.hasEntryServer:
@@ -71,7 +76,7 @@ func (s *Source) entryChoice(e *matchEntry, m *Message) leafshare.Entry {
 // It reports false if the message is left to another server. Repeating it changes nothing.
 func (s *Source) routeRenamed(m *Message, renamed bool) bool {
 	route := leafshare.Decide(leafshare.Facts{
-		Arrival: m.arrival, Share: m.share, Renamed: renamed, Clustered: s.leaf.EntryGroup != "",
+		Arrival: m.arrival, Share: m.share, Renamed: renamed, Clustered: s.leaf.EntryGroup != "" && !m.arrival.Alone,
 	})
 	if route.Skip {
 		return false

@@ -44,6 +44,7 @@ const (
 type Arrival struct {
 	Entry  Entry
 	Random Random
+	Alone  bool // the subject has no entry group
 }
 
 // Random says what draws the subject of a message at random. A later value takes precedence.

@@ -88,6 +88,8 @@ type Extensions struct {
 	Reroutes   bool `json:"reroutes,omitempty"`     // see Trail
 	// LargerPool is set by a route that spreads accounts by the larger of the two pool sizes, if its peer does too.
 	LargerPool bool `json:"larger_pool,omitempty"`
+	// PlainEntry is set by a hub whose allow lists judge an entry group like a plain subscription.
+	PlainEntry bool `json:"plain_entry,omitempty"`
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
 	Holds  bool `json:"holds,omitempty"`  // see LeafHold

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/accounthash"
+	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -77,6 +78,9 @@ type filter struct {
 	lists    auth.Subjects
 	compiled *account.Permissions
 	except   *filter // if set, what it allows passes although the lists deny it
+	// plainEntry lets an entry group have the subjects of plain subscriptions, unless a deny entry names it. It only
+	// marks one of the copies that those get anyway.
+	plainEntry bool
 }
 
 func newFilter(lists auth.Subjects) (f filter, err error) {
@@ -89,6 +93,9 @@ func newFilter(lists auth.Subjects) (f filter, err error) {
 
 // allows reports whether a literal subject passes.
 func (f *filter) allows(name, queue string) bool {
+	if f.plainEntry && leafshare.IsEntryGroup(queue) && f.compiled.CanSubscribe(name, "") {
+		return !f.compiled.DeliveryDenied([]byte(name), queue)
+	}
 	return f.compiled.CanSubscribe(name, queue) || f.except != nil && f.except.allows(name, queue)
 }
 
@@ -138,6 +145,8 @@ type gateRules struct {
 	extended                  bool // the connection extends the JetStream domain
 	// offersAPI is set if the other side is a spoke that may use this side's JetStream API.
 	offersAPI bool
+	// plainEntry is set if the other side has announced that extension.
+	plainEntry bool
 }
 
 // denyAsIn sets the deny lists to those of a remote, which the other side has bound to remoteAccount.
@@ -193,6 +202,8 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 		f.lists = compiled.lists
 		f.compiled = compiled.compiled
 	}
+	g.userReceives.plainEntry = true
+	g.grantedReceive.plainEntry = r.plainEntry
 	g.initCopyRules(l)
 	return g, nil
 }
@@ -242,6 +253,11 @@ func (g *gate) MayReceive(wire []byte) bool {
 // MayReceiveAll implements [delivery.LeafGate].
 func (g *gate) MayReceiveAll(pattern string) bool {
 	return g.inbound.allowsAll(pattern) && g.userSends.allowsAll(pattern)
+}
+
+// MayJoin implements [delivery.LeafGate].
+func (g *gate) MayJoin(name []byte, group string) bool {
+	return g.grantedReceive.allows(subject.View(name), group)
 }
 
 // UserRights implements [delivery.LeafGate].

@@ -189,7 +189,7 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 	n.exports = info.Export
 	extended := n.extend && info.Extended
 	rules := gateRules{
-		imports: info.Import, exports: info.Export, extended: extended,
+		imports: info.Import, exports: info.Export, extended: extended, plainEntry: hub.Extensions.PlainEntry,
 		offersAPI: r.Hub && mayAskForAPI(hub.JetStream, hub.Trellis, info.SharesAPI),
 	}
 	if err := rules.denyAsIn(r, info.BoundAccount); err != nil {
