@@ -65,8 +65,10 @@ func (s *Source) reroute(e *matchEntry, m *Message, served int) offerResult {
 	switch {
 	case m.share&leafshare.Rerouting != 0, m.trail.Full():
 		return offerResult{}
-	case string(owed) == string(everyQueue): // it was renamed here, so no other server has chosen a group
+	case string(owed) == string(everyQueue) && len(e.ownGroups) == 0: // it was renamed here, and no group was chosen
 		return offerResult{}
+	case string(owed) == string(everyQueue):
+		owed = e.ownGroups
 	case served == peerproto.CountQueues(owed):
 		return offerResult{}
 	}
@@ -83,6 +85,22 @@ func (s *Source) reroute(e *matchEntry, m *Message, served int) offerResult {
 		s.addEntryPrefix(&next)
 	}
 	return offerResult{accepted: s.deliverTraceable(e, &next)}
+}
+
+// findOwnGroups lists the groups that the hub knows in this leaf cluster, if this is the entry server for them. It may
+// lack the route to their members, and then reroutes the message through the hub.
+func (e *matchEntry) findOwnGroups(s *Source) {
+	e.ownGroups = e.ownGroups[:0]
+	if e.share&leafshare.ClusterGroups == 0 {
+		return
+	}
+	for _, group := range s.matcher.result.Queues {
+		if slices.ContainsFunc(group.Members, func(sub *Subscription) bool { return sub.ownGroup }) {
+			e.ownGroups = append(append(e.ownGroups, group.Queue...), ' ')
+			e.checked = true
+		}
+	}
+	e.ownGroups = bytes.TrimSuffix(e.ownGroups, []byte{' '})
 }
 
 // unservedGroups returns the groups of a queue list that no member has taken the current message for.
