@@ -131,7 +131,7 @@ func (c *cluster) checkPlacement(config *api.StreamConfig, origin string) error 
 			tag, excluded := strings.CutPrefix(tag, "!")
 			return excluded == slices.ContainsFunc(s.Tags, func(has string) bool { return strings.EqualFold(has, tag) })
 		})
-		if !lacksTag && cmp.Or(want.Cluster, s.Cluster) == s.Cluster && !slices.Contains(s.Tags, "!jetstream") {
+		if !lacksTag && s.InCluster(cmp.Or(want.Cluster, s.Cluster)) && !slices.Contains(s.Tags, "!jetstream") {
 			suitable[s.Cluster]++
 		}
 	}

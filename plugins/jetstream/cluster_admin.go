@@ -204,7 +204,7 @@ func (r *request) moveStream(response *api.StreamResponse) error {
 	}
 	known := cmp.Or(body.Domain, r.js.Domain) == r.js.Domain &&
 		slices.ContainsFunc(c.Meta.Servers(), func(s meta.Server) bool {
-			return s.Name == body.Server && cmp.Or(body.Cluster, s.Cluster) == s.Cluster
+			return s.Name == body.Server && s.InCluster(cmp.Or(body.Cluster, s.Cluster))
 		})
 	if body.Server != "" && !known {
 		return api.ErrClusterServerNotMember

@@ -12,10 +12,18 @@ import (
 // This file decides whether a leaf node extends its hub's JetStream domain.
 
 // placementCluster returns the cluster name by which streams are placed on this server. A single leaf node uses its own
-// name.
+// name, which the streams of earlier releases refer to.
 func placementCluster(o *config.Options) string {
 	if !configured.Peers(o) {
 		return o.Identity.Name
+	}
+	return configured.ClusterName(o)
+}
+
+// placementAlias returns the name that the cluster block of a single leaf node gives it as well, or "".
+func placementAlias(o *config.Options) string {
+	if configured.Peers(o) {
+		return ""
 	}
 	return configured.ClusterName(o)
 }

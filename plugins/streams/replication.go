@@ -193,7 +193,7 @@ func (s *replicationService) describe(r *streamhost.Replication, o *config.Optio
 		return info
 	}
 	info := meta.ServerInfo{
-		Cluster: placementCluster(o), Tags: o.Identity.Tags, UniqueTag: o.JetStream.UniqueTag,
+		Cluster: placementCluster(o), Alias: placementAlias(o), Tags: o.Identity.Tags, UniqueTag: o.JetStream.UniqueTag,
 		File: describeStore(store.Default, maxFile), Memory: describeStore(store.Memory, maxMemory),
 	}
 	r.ListLocalStores()

@@ -190,7 +190,7 @@ func (u uniqueTags) claim(server *ServerInfo) bool {
 // chooseCluster is choose in the cluster of the placement. Without one, it tries the given cluster and then the others,
 // except those of observers.
 func (s *step) chooseCluster(q selection) (members []string, cluster string, err error) {
-	clusters := []string{cmp.Or(q.spec.Placement.Cluster, q.cluster, s.self.Cluster)}
+	clusters := s.clustersNamed(cmp.Or(q.spec.Placement.Cluster, q.cluster, s.self.Cluster), q.cluster)
 	if q.spec.Placement.Cluster == "" {
 		for _, name := range slices.Sorted(maps.Keys(s.servers)) {
 			record := s.member(name)
@@ -207,6 +207,25 @@ func (s *step) chooseCluster(q selection) (members []string, cluster string, err
 		err = cmp.Or(err, failure)
 	}
 	return nil, "", err
+}
+
+// clustersNamed returns the clusters that have a name or that alias, the preferred one first. Several single leaf nodes
+// can share an alias, but they have no routes, so each remains a cluster of its own.
+func (s *step) clustersNamed(name, preferred string) (clusters []string) {
+	for _, server := range slices.Sorted(maps.Keys(s.servers)) {
+		record := s.member(server)
+		switch {
+		case record == nil || !record.InCluster(name) || slices.Contains(clusters, record.Cluster):
+		case record.Cluster == preferred:
+			clusters = slices.Insert(clusters, 0, record.Cluster)
+		default:
+			clusters = append(clusters, record.Cluster)
+		}
+	}
+	if len(clusters) == 0 {
+		return []string{name} // choose explains that it has no servers
+	}
+	return clusters
 }
 
 // leaderFirst puts the online member that leads the fewest streams in front.
@@ -265,7 +284,7 @@ func (c *Cluster) Successors(leader string, candidates []string, preferred strin
 // allowsLeader reports whether a server matches the placement of a step-down. Unlike in matchesTags, excludeTag does
 // not count: it keeps only new streams away.
 func (p Placement) allowsLeader(server *ServerInfo) bool {
-	if p.Cluster != "" && p.Cluster != server.Cluster {
+	if p.Cluster != "" && !server.InCluster(p.Cluster) {
 		return false
 	}
 	for _, tag := range p.Tags {

@@ -18,9 +18,11 @@ const ForwardLevel = 5
 
 // ServerInfo is what a server says of itself.
 type ServerInfo struct {
-	Name    string   `json:"name"`
-	Cluster string   `json:"cluster"`
-	Tags    []string `json:"tags,omitempty"`
+	Name    string `json:"name"`
+	Cluster string `json:"cluster"`
+	// Alias is another name by which a placement can ask for Cluster. An older leader does not record it.
+	Alias string   `json:"alias,omitempty"`
+	Tags  []string `json:"tags,omitempty"`
 	// UniqueTag is a tag prefix in which the members of a stream must differ. The leader's setting applies.
 	UniqueTag string `json:"unique_tag,omitempty"`
 	// MaxGroups limits the replicated streams on the server; 0 is no limit.
@@ -74,6 +76,11 @@ func (s *ServerInfo) member(spec *Spec) consensus.Member {
 		return consensus.Member{Server: s.Name, Incarnation: named.Incarnation}
 	}
 	return consensus.Member{Server: s.Name, Incarnation: s.store(spec.Memory).Incarnation}
+}
+
+// InCluster reports whether a placement that names a cluster means that of the server.
+func (s *ServerInfo) InCluster(name string) bool {
+	return name == s.Cluster || name != "" && name == s.Alias
 }
 
 func (s *ServerInfo) hasTag(tag string) bool {

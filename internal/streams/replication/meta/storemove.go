@@ -277,5 +277,6 @@ func (s *state) records(info ServerInfo) bool {
 	if s.cluster.Level < StoreLevel {
 		info.Stores = record.Stores
 	}
+	info.Alias = record.Alias
 	return reflect.DeepEqual(record.ServerInfo, info)
 }
