@@ -28,7 +28,6 @@ const maxLearnedURLs = 256
 type dialer struct {
 	manager        *Manager
 	remote         atomic.Pointer[Remote]
-	configured     []*url.URL // in the order in which they are tried
 	ctx            context.Context
 	stop           context.CancelFunc
 	nameMismatches atomic.Int32 // TLS handshakes that failed on the server name
@@ -36,10 +35,11 @@ type dialer struct {
 	// failingSince is the time of the first failed attempt since the last connection, or nil.
 	failingSince atomic.Pointer[time.Time]
 
-	mu      sync.Mutex
-	learned []*url.URL
-	last    string // the host that was tried last
-	failure string // why there is no connection
+	mu         sync.Mutex
+	configured []*url.URL // in the order in which they are tried
+	learned    []*url.URL
+	last       string // the host that was tried last
+	failure    string // why there is no connection
 }
 
 // reloadDialersLocked starts the added remotes, and stops and closes the removed and changed ones.
@@ -54,7 +54,7 @@ func (m *Manager) reloadDialersLocked(remotes []Remote) {
 			delete(m.dialers, d)
 			continue
 		}
-		d.remote.Store(new(added[i]))
+		d.setRemote(added[i])
 		for l := range m.links {
 			if l.dialer == d {
 				l.changeCompression(old.Compression, added[i].Compression)
@@ -66,14 +66,25 @@ func (m *Manager) reloadDialersLocked(remotes []Remote) {
 		if m.closed {
 			return
 		}
-		d := &dialer{manager: m, configured: slices.Clone(r.URLs), failure: "not dialled yet"}
-		d.remote.Store(&r)
-		if r.Shuffle {
-			rand.Shuffle(len(d.configured), reflect.Swapper(d.configured))
-		}
+		d := &dialer{manager: m, failure: "not dialled yet"}
+		d.setRemote(r)
 		d.ctx, d.stop = context.WithCancel(m.ctx)
 		m.dialers[d] = struct{}{}
 		m.active.Go(d.run)
+	}
+}
+
+// setRemote applies the settings of a remote to the next attempts.
+func (d *dialer) setRemote(r Remote) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	old := d.remote.Swap(&r)
+	if old != nil && old.Shuffle == r.Shuffle {
+		return
+	}
+	d.configured = slices.Clone(r.URLs)
+	if r.Shuffle {
+		rand.Shuffle(len(d.configured), reflect.Swapper(d.configured))
 	}
 }
 
@@ -85,6 +96,7 @@ func sameRemote(a, b Remote) bool {
 		r.Compression = peerproto.Compression{}
 		r.DialTimeout = 0
 		r.InfoTimeout = 0
+		r.Shuffle = false
 		r.Migrate = false
 		r.MigrateDelay = 0
 	}
