@@ -189,11 +189,29 @@ func (s *Source) offerToNextServer(g *queueGroup, m *Message) offerResult {
 	slices.SortStableFunc(candidates, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.distance, b.distance))
 	})
+	if len(candidates) > 0 && s.returnsToSender(g, m) {
+		s.returnToSender(g, m)
+		return offerResult{accepted: true}
+	}
 	var result offerResult
 	for i := 0; i < len(candidates) && !result.accepted; i++ {
 		result = result.merge(s.offer(candidates[i].destination, m))
 	}
 	return result
+}
+
+// returnsToSender reports whether m is a request that the server which has sent it should reroute itself. Only that
+// server's connections are sure to carry the interest in the reply subject ahead of the request.
+func (s *Source) returnsToSender(g *queueGroup, m *Message) bool {
+	from := s.peer.peer
+	return len(m.Reply) > 0 && !peerproto.IsAck(m.Reply) && s.kind == KindRouter && from.Reroutes &&
+		!m.trail.Has(from.hash) && from.maySend(m.Subject, g.name())
+}
+
+func (s *Source) returnToSender(g *queueGroup, m *Message) {
+	d := new(matchEntry).directTo(s, s.peer, s.account, m.Subject)
+	d.frame = &peerFrame{groupsOnly: true, queues: []byte(g.name() + " " + g.name())}
+	s.stageForPeer(d, m)
 }
 
 func (s *Source) rankForRerouting(g *queueGroup, d *destination, trail peerproto.Trail) rerouteRank {
