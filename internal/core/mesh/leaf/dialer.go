@@ -224,7 +224,7 @@ func (d *dialer) learn(info *peerproto.LeafInfo, from *url.URL) {
 	for _, address := range addresses[:min(len(addresses), maxLearnedURLs)] {
 		same := func(u *url.URL) bool { return u.Host == address }
 		if _, _, err := net.SplitHostPort(address); err == nil &&
-			!slices.ContainsFunc(d.configured, same) && !slices.ContainsFunc(learned, same) {
+			!slices.ContainsFunc(d.remote.Load().URLs, same) && !slices.ContainsFunc(learned, same) {
 			learned = append(learned, &url.URL{Scheme: from.Scheme, User: from.User, Host: address})
 		}
 	}
@@ -241,7 +241,7 @@ func (d *dialer) connectTLS(socket *netio.Conn, r *Remote, u *url.URL) (*tls.Con
 		config = t.Config.Clone()
 		timeout = t.Timeout
 	}
-	config.ServerName = dial.ServerName(u.Hostname(), d.configured, d.nameMismatches.Load()%2 == 1)
+	config.ServerName = dial.ServerName(u.Hostname(), r.URLs, d.nameMismatches.Load()%2 == 1)
 	conn, err := socket.ConnectTLS(config, timeout)
 	if errors.As(err, new(x509.HostnameError)) {
 		d.nameMismatches.Add(1)
