@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/replypath"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
@@ -201,5 +202,27 @@ func testReplyMapping(t *testing.T) {
 			c.Send(wire.Pub(subject, ""))
 			c.ExpectErr(fmt.Sprintf("Permissions Violation for Publish to %q", subject))
 		}
+	})
+}
+
+func TestARequestDoesNotDivertTheJobsOnItsReplySubject(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := network(t, nil)
+		there := startCluster(c, "A", 1, settings{})[0]
+		here := startCluster(c, "B", 1, settings{}, there)[0]
+		c.AwaitSuperCluster()
+		var local, remote tally
+		local.subscribe(t, here.Connect(), "done", "q")
+		requests := natsgo.Subscribe(t, here.Connect(), "ask")
+		time.Sleep(settled)
+		requester := there.Connect()
+		remote.subscribe(t, requester, "done", "q")
+		if err := requester.PublishRequest("ask", "done", nil); err != nil {
+			t.Fatal(err)
+		}
+		natsgo.Expect(t, requests, "ask", "")
+		n := publishWhile(t, here.Connect(), "done", func() { time.Sleep(10 * time.Millisecond) })
+		local.expectEachOnce(t, "the local member", n)
+		remote.expectEachOnce(t, "the member in the other cluster", 0)
 	})
 }

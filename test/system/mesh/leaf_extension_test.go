@@ -449,3 +449,32 @@ func testSystemAccountLinkKeepsJetStreamApart(t *testing.T) {
 		})
 	}
 }
+
+func TestASingleLeafNodeTakesStreamsByItsClusterName(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := network(t, nil)
+		hubs, edge := startHubs(t, c, 2, "domain: d"), reserveDomain(t, c, "", 1)[0]
+		placed := func(cluster string) string { return fmt.Sprintf(`,"placement":{"cluster":%q}`, cluster) }
+		edge.configure("domain: d, extension_hint: will_extend", hubs[0].remotes("")...)
+		edge.Start()
+		edge.awaitObserver(2)
+		hubs[1].create("OLD", placed(edge.Name))
+		edge.store("OLD", 1)
+		edge.Stop()
+
+		edge.Settings.Config += "cluster { name: north }"
+		edge.Start()
+		edge.awaitObserver(2)
+		for stream, cluster := range map[string]string{"BY_CLUSTER": "north", "BY_SERVER": edge.Name} {
+			if leader := hubs[1].create(stream, placed(cluster)); leader != edge.Name {
+				t.Errorf("the stream %s is on %v", stream, leader)
+			}
+		}
+		if leader := edge.create("NEAR", ""); leader != edge.Name {
+			t.Errorf("the stream of the leaf node's client is on %v", leader)
+		}
+		hubs[1].store("OLD", 2)
+		hubs[1].await("$JS.API.STREAM.UPDATE.OLD", `{"name":"OLD"`+placed("north")+"}")
+		hubs[1].store("OLD", 3)
+	})
+}

@@ -1,0 +1,95 @@
+//go:build integration
+
+package mesh
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+const twoTenants = "accounts { A { users: [{user: A, password: p}] }, B { users: [{user: B, password: p}] } }\n"
+
+func TestAReloadKeepsTheRoutesOfOtherAccounts(t *testing.T) {
+	for name, change := range map[string]struct{ before, after string }{
+		"another account loses its route": {"accounts: [B]", ""},
+		"the pool gets another size":      {"accounts: [A]", "accounts: [A], pool_size: 5"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				c := testcluster.Start(t, testcluster.Options{
+					Servers: 2, Settings: settings{Config: twoTenants, Cluster: change.before},
+				})
+				var gotA, gotB tally
+				gotA.subscribe(t, c.Servers[1].Connect(as("A")), "news", "")
+				gotB.subscribe(t, c.Servers[1].Connect(as("B")), "news", "")
+				time.Sleep(5 * time.Second)
+				n := publishWhile(t, c.Servers[0].Connect(as("A")), "news", func() {
+					for _, s := range c.Servers {
+						s.Settings.Cluster = change.after
+						s.Reload()
+						time.Sleep(10 * time.Millisecond)
+					}
+				})
+				gotA.expectEachOnce(t, "account A", n)
+				time.Sleep(5 * time.Second)
+				n = publishWhile(t, c.Servers[0].Connect(as("B")), "news", func() { time.Sleep(time.Millisecond) })
+				gotB.expectEachOnce(t, "account B, afterwards", n)
+			})
+		})
+	}
+}
+
+// An account whose requests and interest took two connections would lose a response whenever the request was faster.
+func TestServersWithDifferentPoolSizesUseOneRouteForAnAccount(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const tenants = 10
+		config := quiet + "accounts {\n"
+		for i := range tenants {
+			config += fmt.Sprintf("T%d { users: [{user: T%[1]d, password: p}] }\n", i)
+		}
+		config += "}"
+		c := network(t, nil)
+		small := c.Add(settings{Config: config, Cluster: "pool_size: 3"})
+		large := c.Add(settings{Config: config, Cluster: "pool_size: 5", Routes: []string{small.RouteURL()}})
+		c.AwaitMesh()
+		for i := range tenants {
+			user := as(fmt.Sprint("T", i))
+			must(large.Connect(user).Subscribe("ask", func(m *nats.Msg) { _ = m.Respond(nil) }))(t)
+			time.Sleep(settled)
+			before := small.Router().Routes(false)
+			requester := small.Connect(user, nats.UseOldRequestStyle())
+			for range 20 {
+				must(requester.Request("ask", nil, time.Second))(t)
+			}
+			for j, route := range small.Router().Routes(false) {
+				requests := route.Sent.Messages - before[j].Sent.Messages
+				if responses := route.Received.Messages - before[j].Received.Messages; requests != responses {
+					t.Errorf("T%d: a route has carried %d requests and %d responses", i, requests, responses)
+				}
+			}
+		}
+	})
+}
+
+func TestReorderingTheURLsOfARemoteKeepsItsConnection(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := network(t, nil)
+		hub, address := addHub(c, "", "")
+		spoke := addSpoke(c, "", remote(address, ""))
+		var got tally
+		got.subscribe(t, spoke.Connect(), "news", "")
+		hub.AwaitLeafInterest("news", 1)
+		n := publishWhile(t, hub.Connect(), "news", func() {
+			spoke.Settings.Config = leafBlock("", "", remote(address, "no_randomize: true"))
+			spoke.Reload()
+			time.Sleep(settled)
+		})
+		got.expectEachOnce(t, "the subscriber", n)
+	})
+}
