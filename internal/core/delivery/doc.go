@@ -11,6 +11,8 @@
 // Another server is a target with a [Peer], and a source per account that calls [Source.PublishRouted]. It learns what
 // to send from each account's [interest.Local]. A gateway learns it from [Account.WatchForGateway].
 //
+// A message that no member of its queue group accepts is rerouted to another server; see reroute.go.
+//
 // Services read and publish for users through a [runner.Delegate]. A message gets its kind where it enters, and
 // package verdict decides by that kind which receivers may get it. What is sent on someone's behalf is marked
 // with [Message.MarkDelegated], and reaches no receiver as a command.
@@ -24,6 +26,26 @@
 // messages of services meanwhile. Package leaderqueue keeps the stream's copy of clients' messages while there is no
 // leader. Package admission decides which applies to a message, and the source's gate carries that out. A hold stops a
 // client for 250 ms before its messages are queued, and defers 8 MiB. Package hold has its other limits.
+//
+// # Caches
+//
+// A source's match entries are its only caches of routing. They include the entries after publish transforms, those for
+// the shares of a message, and those in exporting accounts. An entry is rebuilt when the stamp of its subject or the
+// policy of its source has changed. These events must change one of them:
+//
+//   - A subscription, shadow or hold comes or goes: the account's list changes the stamp itself.
+//   - A subscription gets a limit, a weight, a stream mark or renumbered deliveries, or its user gets other
+//     permissions: [Subscription.Invalidate], which covers the shadows in the exporting accounts.
+//   - A reply path comes or expires, or a stream's subject gains or loses its queue: InvalidateSubject on the list.
+//   - Imports, transforms, a peer's permissions or limits, a gateway's distance, or the subjects of an entry group
+//     change: Invalidate on the list of every account concerned.
+//   - The source gets another account, other permissions, another echo or an authorizer's answer:
+//     [Source.Invalidate].
+//   - A reload or a new JWT changes mappings, limits or logging: a new [Generation], which each source takes with its
+//     next batch.
+//
+// The gate of a leaf node connection never changes. The entries for a response through an import or with a reply
+// prefix, and for a message that leaves a backlog, are built anew each time.
 //
 // # Locks
 //

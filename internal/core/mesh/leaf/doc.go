@@ -16,7 +16,8 @@
 // imports, the hub also chooses one entry server, through the queue group _sys_leaf_<hash>:
 //
 //   - A service import, or a request to $JS.<domain>.API, runs once, on the entry server.
-//   - For a queue group behind a mapping, the entry server chooses one member in the whole cluster.
+//   - For a queue group behind a mapping, the entry server chooses one member in the whole cluster. It reaches those
+//     to which it has no route through the hub, which reports the cluster's groups back for that.
 //   - For a mapping with weights or random, it draws one outcome, and delivers it to the whole cluster.
 //   - A plain subscriber behind any other mapping is served by its own server.
 package leaf
