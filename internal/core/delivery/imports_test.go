@@ -41,14 +41,17 @@ func TestServiceMayRespondAsOftenAndAsLongAsItsExportSays(t *testing.T) {
 		expectEqual(t, "the requester can be reached", s.account("B").HasReceiver(requests[0].reply), true)
 		elapse(700 * time.Millisecond)
 		responder.send(requests[0].reply + " own.reply one")
+		first := requester.only()
+		expectEqual(t, "the first response", first.String(), "1 inbox "+first.reply+" one")
+		expectEqual(t, "its reply subject is mapped", strings.HasPrefix(first.reply, "_R_."), true)
 		elapse(700 * time.Millisecond)
 		responder.send(requests[0].reply+" two", requests[1].reply+" late")
 		responder.publish(message{subject: requests[0].reply},
 			message{subject: requests[0].reply, body: "after the end"})
 		if response == exchange.Single {
-			requester.expect("1 inbox one")
+			requester.expect()
 		} else {
-			requester.expect("1 inbox one", "1 inbox two", "1 inbox")
+			requester.expect("1 inbox two", "1 inbox")
 		}
 		expectEqual(t, "the requester can be reached", s.account("B").HasReceiver(requests[0].reply), false)
 	})

@@ -94,8 +94,12 @@ func (e *matchEntry) findOwnGroups(s *Source) {
 	if e.share&leafshare.ClusterGroups == 0 {
 		return
 	}
+	isReported := func(sub *Subscription) bool { return sub.ownGroup }
+	servesOwnCopy := func(sub *Subscription) bool { // as a nats-server in the leaf cluster does
+		return sub.target.kind == KindRouter && sub.target.peer != nil && !sub.target.peer.GroupsOnly
+	}
 	for _, group := range s.matcher.result.Queues {
-		if slices.ContainsFunc(group.Members, func(sub *Subscription) bool { return sub.ownGroup }) {
+		if slices.ContainsFunc(group.Members, isReported) && !slices.ContainsFunc(group.Members, servesOwnCopy) {
 			e.ownGroups = append(append(e.ownGroups, group.Queue...), ' ')
 			e.checked = true
 		}

@@ -266,12 +266,12 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	response.share = 0
 	response.trail = nil
 	response.MarkDelegated() // the requester has chosen this subject
-	response.replyPrefix = nil
 	var back *responseMapping
 	switch {
 	case m.expectsResponse() && m.kind != verdict.GetResponse:
 		back = r.mapReply(m.Reply)
 		response.Reply = []byte(back.subject)
+		response.replyPrefix = nil
 	case !bytes.HasPrefix(m.Reply, []byte(ackPrefix)): // the responder must not make the requester send a command
 		response.Reply = nil
 	}

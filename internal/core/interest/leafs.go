@@ -188,7 +188,7 @@ func (l *Leafs) ownMembersLocked(w *leafWatcher, key interestKey) int {
 	return l.held[heldKey{key, ClassOwnLeaf, w.holder}] + l.held[heldKey{key, ClassRemoteLeaf, w.holder}]
 }
 
-// reportOwnGroupLocked tells the watcher if a change by delta has added the first of those members, or removed the last.
+// reportOwnGroupLocked tells the watcher if delta has added the first of those members, or removed the last.
 func (l *Leafs) reportOwnGroupLocked(w *leafWatcher, key interestKey, delta int) {
 	n := l.ownMembersLocked(w, key)
 	if w.reportsOwn(key) && (n == 0 || n == delta) {

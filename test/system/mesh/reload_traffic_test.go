@@ -85,11 +85,15 @@ func TestReorderingTheURLsOfARemoteKeepsItsConnection(t *testing.T) {
 		var got tally
 		got.subscribe(t, spoke.Connect(), "news", "")
 		hub.AwaitLeafInterest("news", 1)
+		before := hub.AwaitLeafs(1)[0].ID
 		n := publishWhile(t, hub.Connect(), "news", func() {
 			spoke.Settings.Config = leafBlock("", "", remote(address, "no_randomize: true"))
 			spoke.Reload()
 			time.Sleep(settled)
 		})
 		got.expectEachOnce(t, "the subscriber", n)
+		if hub.AwaitLeafs(1)[0].ID != before {
+			t.Error("the leaf node has connected again")
+		}
 	})
 }

@@ -88,7 +88,7 @@ func (l *ledger) excuse(accounts []string, start, end time.Time) {
 
 // mayMissLocked reports whether a receiver need not get a message that was published at a time.
 func (l *ledger) mayMissLocked(r *receiver, at time.Time) bool {
-	nearDenial := func(p period) bool { return p.covers(at) || p.covers(at.Add(settle)) || p.start.Sub(at).Abs() < settle }
+	nearDenial := func(p period) bool { return period{p.start.Add(-settle), p.end}.covers(at) }
 	reconnecting := func(p period) bool { return p.covers(at) }
 	return slices.ContainsFunc(r.denials, nearDenial) || slices.ContainsFunc(l.excused[r.flow.account], reconnecting)
 }
