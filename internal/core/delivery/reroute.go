@@ -259,6 +259,10 @@ func (s *Source) olderPeerTakes(g *queueGroup, d *destination, trail peerproto.T
 	// choosing this server.
 	case s.kind == KindRouter && !g.announced && (p.GroupsOnly || !d.hasPlain && knowsAllPlain):
 		return true
+
+	// The same holds for a hub. The frame looks like that of an entry server, which a nats-server would not understand.
+	case s.leaf != nil && s.leaf.Spoke && !g.announced && p.GroupsOnly:
+		return true
 	}
 	// Such servers pass a message on to a third one under this condition themselves.
 	return !trail.Has(p.hash) && !d.hasPlain && !trail.Came(peerproto.ViaLeaf) && !trail.Came(peerproto.ViaGateway)
