@@ -14,9 +14,10 @@ import (
 // another server with members, for that group only. That may be the server which it came from.
 //
 // A rerouted frame has a [peerproto.Trail] of the servers that have tried. The next server offers it to its own
-// members, and otherwise reroutes it again. It goes to a server in the trail only to reach others behind that, takes
-// no hop twice, and ends when the trail is full. A server without Peer.Reroutes drops the trail, so it gets a message
-// only where that starts no loop; see olderPeerTakes.
+// members, and otherwise reroutes it again. It goes to a server in the trail only to reach others behind that, and
+// then to the one where it has not been for longest. It repeats a hop only if it has found a new server since, and
+// ends when the trail is full. A server without Peer.Reroutes drops the trail, so it gets a message only where that
+// starts no loop; see olderPeerTakes.
 
 // The shares of a message that arrives rerouted, and of one that this server reroutes.
 const (
@@ -175,14 +176,16 @@ const (
 func (s *Source) offerToNextServer(g *queueGroup, m *Message) offerResult {
 	type candidate struct {
 		*destination
-		rank     rerouteRank
-		distance int32
+		rank      rerouteRank
+		lastVisit int
+		distance  int32
 	}
 	var candidates []candidate
 	start := s.randomBelow(len(g.members))
 	for i := range g.members {
 		c := candidate{destination: &g.members[(start+i)%len(g.members)]}
 		c.rank = s.rankForRerouting(g, c.destination, m.trail)
+		c.lastVisit = m.trail.LastVisit(c.sub.target.peer.hash)
 		if gateway := c.sub.target.peer.Gateway; gateway != nil {
 			c.distance = gateway.Distance.Load()
 		}
@@ -191,7 +194,9 @@ func (s *Source) offerToNextServer(g *queueGroup, m *Message) offerResult {
 		}
 	}
 	slices.SortStableFunc(candidates, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.distance, b.distance))
+		return cmp.Or(
+			cmp.Compare(a.rank, b.rank), cmp.Compare(a.lastVisit, b.lastVisit), cmp.Compare(a.distance, b.distance),
+		)
 	})
 	if len(candidates) > 0 && s.returnsToSender(g, m) {
 		s.returnToSender(g, m)
@@ -225,7 +230,7 @@ func (s *Source) rankForRerouting(g *queueGroup, d *destination, trail peerproto
 	switch {
 	case !p.Reroutes && !s.olderPeerTakes(g, d, trail):
 		return rankNever
-	case tried && p.Reroutes && (!leadsFurther || trail.HasHop(s.dispatcher.hash, p.hash)):
+	case tried && p.Reroutes && (!leadsFurther || trail.HasIdleHop(s.dispatcher.hash, p.hash)):
 		return rankNever
 	case tried:
 		return rankTried

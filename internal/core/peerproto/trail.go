@@ -19,7 +19,7 @@ const (
 
 const (
 	// MaxTrail is the number of servers after which a message is not rerouted again.
-	MaxTrail = 32
+	MaxTrail = 64
 	// TrailHashSize is the length of a server's hash in a trail.
 	TrailHashSize  = 6
 	trailEntrySize = 1 + TrailHashSize
@@ -39,19 +39,22 @@ func (t Trail) Full() bool { return len(t) >= MaxTrail*trailEntrySize }
 
 func (t Trail) hashAt(offset int) []byte { return t[offset+1 : offset+trailEntrySize] }
 
-// Has reports whether a server is in the trail.
-func (t Trail) Has(hash string) bool {
-	for i := 0; i < len(t); i += trailEntrySize {
+// LastVisit returns the position of a server's latest entry, or -1.
+func (t Trail) LastVisit(hash string) int {
+	for i := len(t) - trailEntrySize; i >= 0; i -= trailEntrySize {
 		if string(t.hashAt(i)) == hash {
-			return true
+			return i / trailEntrySize
 		}
 	}
-	return false
+	return -1
 }
 
-// HasHop reports whether the message has gone directly from one server to another.
-func (t Trail) HasHop(from, to string) bool {
-	for i := trailEntrySize; i < len(t); i += trailEntrySize {
+// Has reports whether a server is in the trail.
+func (t Trail) Has(hash string) bool { return t.LastVisit(hash) >= 0 }
+
+// HasIdleHop reports whether the message has gone from one server to another, and has reached no new server since.
+func (t Trail) HasIdleHop(from, to string) bool {
+	for i := len(t) - trailEntrySize; i > 0 && t[:i].Has(string(t.hashAt(i))); i -= trailEntrySize {
 		if string(t.hashAt(i-trailEntrySize)) == from && string(t.hashAt(i)) == to {
 			return true
 		}

@@ -15,7 +15,7 @@ func TestATrailSurvivesItsQueueList(t *testing.T) {
 			t.Errorf("%q has the trail %q, and leaves %q", queues, trail, rest)
 		}
 		var trail Trail
-		for previous := ""; !trail.Full(); {
+		for visits := 0; !trail.Full(); visits++ {
 			hash := fmt.Sprintf("%06d", r.IntN(1_000_000))
 			trail = trail.With(ViaGateway, hash)
 			marked := trail.Append([]byte(queues))
@@ -23,11 +23,23 @@ func TestATrailSurvivesItsQueueList(t *testing.T) {
 			if !bytes.Equal(got, trail) || string(rest) != queues || len(marked) != len(queues)+trail.MarkSize() {
 				t.Fatalf("%q has the trail %q, and leaves %q", marked, got, rest)
 			}
-			hasHop := previous == "" || got.HasHop(previous, hash) && !got.HasHop(hash, previous)
-			if !got.Has(hash) || got.Has("absent") || !hasHop || !got.Came(ViaGateway) || got.Came(ViaLeaf) {
-				t.Fatalf("%q is misread after %q and %q", got, previous, hash)
+			if got.LastVisit(hash) != visits || got.Has("absent") || !got.Came(ViaGateway) || got.Came(ViaLeaf) {
+				t.Fatalf("%q is misread after %q", got, hash)
 			}
-			previous = hash
+		}
+	}
+}
+
+func TestAHopIsIdleUntilTheMessageReachesANewServer(t *testing.T) {
+	t.Parallel()
+	for trail, want := range map[string]bool{
+		"rAAAAAArBBBBBB":                             false,
+		"rBBBBBBrAAAAAArBBBBBBrAAAAAA":               true,
+		"rBBBBBBrAAAAAArBBBBBBrCCCCCCrAAAAAA":        false,
+		"rBBBBBBrCCCCCCrAAAAAArBBBBBBrCCCCCCrAAAAAA": true,
+	} {
+		if got := Trail(trail).HasIdleHop("AAAAAA", "BBBBBB"); got != want {
+			t.Errorf("%s: got %t", trail, got)
 		}
 	}
 }
@@ -37,7 +49,7 @@ func FuzzCutTrail(f *testing.F) {
 	f.Add([]byte("q ^r00 $ $"))
 	f.Fuzz(func(t *testing.T, queues []byte) {
 		trail, rest := CutTrail(queues)
-		trail.HasHop("000000", "111111") // must stay within the trail
+		trail.HasIdleHop("000000", "111111") // must stay within the trail
 		if trail != nil {
 			rest = trail.Append(bytes.Clone(rest))
 		}

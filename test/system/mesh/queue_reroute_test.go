@@ -306,3 +306,27 @@ func TestAnEntryServerWithoutRoutesServesTheGroupsOfItsCluster(t *testing.T) {
 		plain.expectEachOnce(t, "the subscriber", publishers)
 	})
 }
+
+func TestAJobFindsTheOnlyPermittedMemberBehindAnyHub(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := network(t, nil)
+		var servers []*member
+		for _, hub := range reserveDomain(t, c, "HUB", 4) {
+			address := hub.ReserveLeafAddr()
+			hub.Settings.Config = workerUsers + leafBlock(address, "no_advertise: true")
+			hub.Start()
+			servers = append(servers, hub.member)
+			for range 2 {
+				servers = append(servers, addSpoke(c, workerUsers, remote(address, "")))
+			}
+		}
+		for _, s := range servers {
+			new(tally).subscribe(t, s.Connect(as("blind")), "jobs.*", "q")
+		}
+		var group tally
+		group.subscribe(t, servers[len(servers)-1].Connect(), "jobs.open", "q")
+		time.Sleep(5 * time.Second)
+		n := publishWhile(t, servers[0].Connect(), "jobs.open", func() { time.Sleep(settled) })
+		group.expectEachOnce(t, "the group", n)
+	})
+}
