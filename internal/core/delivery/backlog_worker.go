@@ -83,7 +83,7 @@ func (w *backlogWorker) match(m *backlog.Message, from *backlogRoute) *matchEntr
 	w.exported = m.Exported
 	defer func() { w.exported = nil }()
 	for _, r := range from.receivers {
-		if r.sub.closed.Load() || r.sub.target.closed.Load() {
+		if r.sub.queue == "" && r.sub.hasEnded() {
 			continue
 		}
 		var members []destination
@@ -92,9 +92,12 @@ func (w *backlogWorker) match(m *backlog.Message, from *backlogRoute) *matchEntr
 			d.shadow = r.shadow
 			members = append(members, d)
 		}
-		if len(members) == 1 {
+		switch {
+		case len(members) == 1:
 			e.plain = append(e.plain, members[0])
-		} else {
+		case r.sub.hasEnded():
+			e.queues = append(e.queues, queueGroup{members: members[1:], preferred: len(members) - 1})
+		default:
 			e.queues = append(e.queues, queueGroup{members: members, preferred: 1})
 		}
 	}
@@ -103,10 +106,11 @@ func (w *backlogWorker) match(m *backlog.Message, from *backlogRoute) *matchEntr
 	return e
 }
 
-// substitutes returns the clients in the queue group of chosen for which the deliver hook may have another result.
+// substitutes returns the clients in the queue group of chosen for which the deliver hook may have another result. If
+// chosen has left, it returns them all.
 func (w *backlogWorker) substitutes(e *matchEntry, chosen *Subscription) (others []*Subscription) {
 	s := &w.source
-	if chosen.queue == "" || !s.egress.active() {
+	if chosen.queue == "" || !s.egress.active() && !chosen.hasEnded() {
 		return nil
 	}
 	first := chosen.target.subscriber
@@ -118,7 +122,7 @@ func (w *backlogWorker) substitutes(e *matchEntry, chosen *Subscription) (others
 	for i := range found.Queues {
 		for _, sub := range withoutHidden(found.Queues[i].Members) {
 			isMember := sub.queue == chosen.queue && sub.shadowOf == nil && sub.target.subscriber != nil
-			if isMember && differs(sub.target.subscriber) && e.reaches(s, sub) {
+			if isMember && (chosen.hasEnded() || differs(sub.target.subscriber)) && e.reaches(s, sub) {
 				others = append(others, sub)
 			}
 		}

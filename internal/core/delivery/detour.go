@@ -82,6 +82,7 @@ type detouredState struct {
 	generation *Generation
 
 	queues      string
+	trail       string
 	cluster     string // see Source.cluster
 	replyPrefix [replypath.PrefixLen]byte
 	share       leafshare.Share
@@ -252,7 +253,7 @@ func (t *detour) findLate(s *Source, e *matchEntry, m *Message) *lateReceivers {
 		if e.routed(s) && !g.namedIn(m) || !g.anyMember(isLate) {
 			continue
 		}
-		late.groups = append(late.groups, g.members[0].sub.queue)
+		late.groups = append(late.groups, g.name())
 		for j := range g.members {
 			late.targets = append(late.targets, g.members[j].sub.target)
 		}
@@ -266,7 +267,7 @@ func (t *detour) findLate(s *Source, e *matchEntry, m *Message) *lateReceivers {
 func (t *detour) routeOf(s *Source, e *matchEntry, m *Message, late *lateReceivers) *detourRoute {
 	state := detouredState{
 		queues: string(m.queues), cluster: string(s.cluster), share: m.share, audience: m.audience, kind: m.kind,
-		delegated: m.delegated, returned: e.returned,
+		trail: string(m.trail), delegated: m.delegated, returned: e.returned,
 	}
 	if s.peer == nil {
 		state.generation = s.generation
@@ -288,7 +289,7 @@ func (r *detourRoute) messageOf(account string, content backlog.Message, l *leg)
 		Account: account, Subject: content.Subject, Reply: content.Reply, HeaderSize: content.HeaderSize,
 		Payload: content.Payload, StoredSubject: content.Stored, Connection: content.Connection,
 		queues: []byte(r.queues), share: r.share, audience: r.audience, kind: r.kind, delegated: r.delegated,
-		leg: l,
+		trail: peerproto.Trail(r.trail), leg: l,
 	}
 	if r.replyPrefix != [replypath.PrefixLen]byte{} {
 		m.replyPrefix = &r.replyPrefix

@@ -159,7 +159,7 @@ func (eg *egress) deliver() {
 		eg.reportWithheld(step)
 		s.output.endRun() // a service import may have begun another run
 		if len(rest) > 0 {
-			s.output.writeStaged()
+			s.output.writeAndUnpin() // a worker that drains must not wait for the next step
 			b.discard(step)
 			step[len(step)-1].message.leg.noteDelivered()
 		}

@@ -36,13 +36,11 @@ func (s *Source) offerMember(g *queueGroup, i int, m *Message) offerResult {
 // offerToNewMembers offers m to those who have joined its group while it was in the hooks, if these have run for them.
 func (eg *egress) offerToNewMembers(g *queueGroup, m *Message) (result offerResult) {
 	s, e := eg.source, m.transformed.entry
-	if e.stamp.Fresh() {
+	if s.worker != nil || e.stamp.Fresh() { // a backlog's entries are not matched
 		return result
 	}
 	current := e.rebuiltCopy(s)
-	i := slices.IndexFunc(current.queues, func(other queueGroup) bool {
-		return other.members[0].sub.queue == g.members[0].sub.queue
-	})
+	i := slices.IndexFunc(current.queues, func(other queueGroup) bool { return other.name() == g.name() })
 	if i < 0 {
 		return result
 	}

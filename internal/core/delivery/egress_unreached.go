@@ -9,7 +9,7 @@ const uncountedNak = "-NAK uncounted"
 // isUnreached reports whether m is a consumer's delivery whose receivers have all unsubscribed.
 func (e *matchEntry) isUnreached(m *Message) bool {
 	isOpen := func(d *destination) bool {
-		return !d.sub.closed.Load() && !d.sub.target.closed.Load() && (d.sub.queue != "" || m.leg.serves(d))
+		return !d.sub.hasEnded() && (d.sub.queue != "" || m.leg.serves(d))
 	}
 	return m.expectsAck() && len(e.services) == 0 && e.replyPath == nil && !e.anyDestination(isOpen)
 }

@@ -29,6 +29,13 @@ func (o *output) pin(sub *Subscription) bool {
 	return true
 }
 
+// writeAndUnpin ends the pins in the middle of a batch.
+func (o *output) writeAndUnpin() {
+	o.flushCounts() // so that the next message pins its member again
+	o.writeStaged()
+	o.unpinAll()
+}
+
 func (o *output) unpinAll() {
 	for _, sub := range o.pinned {
 		o.unpin(sub)

@@ -73,7 +73,7 @@ func (s *Source) reroute(e *matchEntry, m *Message, served int) offerResult {
 	case served == peerproto.CountQueues(owed):
 		return offerResult{}
 	}
-	unserved := s.unservedGroups(e, owed)
+	unserved := s.unservedGroups(e, m, owed)
 	if len(unserved) == 0 {
 		return offerResult{}
 	}
@@ -81,6 +81,7 @@ func (s *Source) reroute(e *matchEntry, m *Message, served int) offerResult {
 	next.queues = unserved
 	next.share = reroutingShare
 	next.trail = s.extendedTrail(m)
+	next.leg = nil
 	next.transformed = nil // those are the results for the destinations of e
 	if s.leaf != nil && s.leaf.Spoke {
 		s.addEntryPrefix(&next)
@@ -108,12 +109,13 @@ func (e *matchEntry) findOwnGroups(s *Source) {
 	e.ownGroups = bytes.TrimSuffix(e.ownGroups, []byte{' '})
 }
 
-// unservedGroups returns the groups of a queue list that no member has taken the current message for.
-func (s *Source) unservedGroups(e *matchEntry, queues []byte) (unserved []byte) {
+// unservedGroups returns the groups of a queue list that no member has taken m for.
+func (s *Source) unservedGroups(e *matchEntry, m *Message, queues []byte) (unserved []byte) {
 	for name := range bytes.SplitSeq(queues, []byte{' '}) {
 		isServed := func(g queueGroup) bool { return g.served && g.name() == string(name) }
 		switch {
 		case s.leaf != nil && string(name) == s.leaf.EntryGroup: // this server itself is the member
+		case !m.leg.servesGroup(string(name)):
 		case slices.ContainsFunc(e.queues, isServed), peerproto.HasQueue(unserved, string(name)):
 		default:
 			unserved = append(append(unserved, name...), ' ')

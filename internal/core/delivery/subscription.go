@@ -176,3 +176,6 @@ func (s *Subscription) skips(name []byte) bool {
 	return s.except != nil &&
 		slices.ContainsFunc(*s.except, func(pattern string) bool { return subject.Matches(pattern, name) })
 }
+
+// hasEnded reports whether the subscription has been removed, or its connection closed.
+func (s *Subscription) hasEnded() bool { return s.closed.Load() || s.target.closed.Load() }

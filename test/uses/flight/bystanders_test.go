@@ -309,6 +309,33 @@ func TestJobsThatWaitBehindARouteGoToTheWorkersThatRemain(t *testing.T) {
 	expectAsked(t, payloadsOf(jobs), 0, 50)
 }
 
+func TestJobsThatWaitBehindARouteGoToAnotherServerIfTheLastWorkerLeaves(t *testing.T) {
+	t.Parallel()
+	s, publisher := startRouted(t)
+	leaving := s.bystander("amy")
+	gone, err := leaving.QueueSubscribeSync("call.ask", "workers")
+	must(t, err)
+	natsgo.Flush(t, leaving)
+	ticks := natsgo.Subscribe(t, s.bystander("ann"), end.subject)
+	s.awaitInterest("call.ask", end.subject)
+	first := s.service.addGate()
+	defer first.release()
+	for n := range 50 {
+		natsgo.Publish(t, publisher, "call.ask", s.message(n, "").payload)
+	}
+	natsgo.Publish(t, publisher, end.subject, end.payload)
+	natsgo.Expect(t, ticks, end.subject, end.payload)
+	jobs, err := publisher.QueueSubscribeSync("call.ask", "workers")
+	must(t, err)
+	s.AwaitInterest("A", "call.ask", 1)
+	must(t, gone.Unsubscribe())
+	natsgo.Flush(t, leaving)
+	first.release()
+	for n := range 50 { // the publisher's server has no transform
+		natsgo.Expect(t, jobs, "call.ask", s.message(n, "").payload)
+	}
+}
+
 func TestFloodBehindAWaitingMessageArrivesWhole(t *testing.T) {
 	t.Parallel()
 	s, publisher := startRouted(t)
