@@ -106,23 +106,19 @@ func (w *backlogWorker) match(m *backlog.Message, from *backlogRoute) *matchEntr
 	return e
 }
 
-// substitutes returns the clients in the queue group of chosen for which the deliver hook may have another result. If
-// chosen has left, it returns them all.
+// substitutes returns the other clients in the queue group of chosen. One of them gets the message if chosen leaves
+// before that has passed the deliver hook, or if the hook leaves nothing for chosen.
 func (w *backlogWorker) substitutes(e *matchEntry, chosen *Subscription) (others []*Subscription) {
 	s := &w.source
-	if chosen.queue == "" || !s.egress.active() && !chosen.hasEnded() {
+	if chosen.queue == "" {
 		return nil
-	}
-	first := chosen.target.subscriber
-	differs := func(other Subscriber) bool {
-		return other.Type() != first.Type() || s.pipeline.DeliverReadsSubscriber() && other.User() != first.User()
 	}
 	found := &s.matcher.result
 	chosen.account.interest.Match(subject.View(e.subject), found)
 	for i := range found.Queues {
 		for _, sub := range withoutHidden(found.Queues[i].Members) {
 			isMember := sub.queue == chosen.queue && sub.shadowOf == nil && sub.target.subscriber != nil
-			if isMember && (chosen.hasEnded() || differs(sub.target.subscriber)) && e.reaches(s, sub) {
+			if isMember && sub != chosen && e.reaches(s, sub) {
 				others = append(others, sub)
 			}
 		}
