@@ -136,7 +136,6 @@ func (s *Source) WatchForLeaf(w LeafAnnouncer) (cancel func()) {
 	})
 	return a.leafs.Watch(&leafWatcher{w, s}, interest.Link{
 		Holder: holderOf(s.peer), Spoke: s.leaf.Spoke, Isolated: s.leaf.Isolated, EntryGroup: s.leaf.EntryGroup,
-		OwnGroups: s.leaf.OwnGroups,
 	})
 }
 

@@ -88,8 +88,6 @@ type matchEntry struct {
 	hooks    []*egressHook
 	hookIDs  map[egressHookID]*egressHook // only while the entry is built
 
-	ownGroups []byte // the queue list of the groups that an entry server owes a renamed message to
-
 	names []byte // backs the names and prefixes of destinations
 	size  int    // approximate bytes of memory
 
@@ -250,7 +248,6 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	for i := range found.Queues {
 		e.addQueueGroup(s, found.Queues[i].Members)
 	}
-	e.findOwnGroups(s)
 	e.hasOwnMember = e.hasOwnMember && e.hasPeers
 	if e.hasPeers {
 		e.mergePeers()

@@ -36,9 +36,7 @@ type LeafLink struct {
 	Isolated bool
 	// EntryGroup is set if Spoke is and this server has a cluster; see [leafshare.EntryGroup].
 	EntryGroup string
-	// OwnGroups is set if the other side is a spoke that wants to learn of its own cluster's queue groups.
-	OwnGroups bool
-	Gate      LeafGate
+	Gate       LeafGate
 	// Hub is set if Spoke is and the other side takes requests to hold messages.
 	Hub Hub
 	// Pauser is set if the other side is the spoke, and takes requests to pause its clients.
@@ -152,8 +150,6 @@ func (e *matchEntry) reachesLeaf(s *Source, sub *Subscription) bool {
 	}
 	switch routed := e.routed(s) && e.share&leafshare.Rerouting == 0; {
 	case shadow != nil && (e.scope != nil || len(name) == 0): // a mapping function can leave nothing of a subject
-		return false
-	case sub.ownGroup && e.share&leafshare.Rerouting == 0:
 		return false
 	case routed && s.kind == KindRouter && link.Spoke && !s.relaysResponse(name):
 		return false // the entry server has its own connection to the hub

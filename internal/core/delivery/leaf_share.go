@@ -103,7 +103,7 @@ func (s *Source) routeRenamed(m *Message, renamed bool) bool {
 func (s *Source) groupsOfKeptSubject(m *Message) (queues []byte) {
 	found := &s.matcher.result
 	s.account.interest.Match(subject.View(m.Subject), found)
-	isBehindHub := func(sub *Subscription) bool { return sub.target.leafLink() == s.leaf && !sub.ownGroup }
+	isBehindHub := func(sub *Subscription) bool { return sub.target.leafLink() == s.leaf }
 	for _, group := range found.Queues {
 		name := group.Queue
 		served := m.arrival.Entry == leafshare.EntryHere

@@ -66,10 +66,8 @@ func (s *Source) reroute(e *matchEntry, m *Message, served int) offerResult {
 	switch {
 	case m.share&leafshare.Rerouting != 0, m.trail.Full():
 		return offerResult{}
-	case string(owed) == string(everyQueue) && len(e.ownGroups) == 0: // it was renamed here, and no group was chosen
+	case string(owed) == string(everyQueue): // it was renamed here, so no other server has chosen a group
 		return offerResult{}
-	case string(owed) == string(everyQueue):
-		owed = e.ownGroups
 	case served == peerproto.CountQueues(owed):
 		return offerResult{}
 	}
@@ -87,26 +85,6 @@ func (s *Source) reroute(e *matchEntry, m *Message, served int) offerResult {
 		s.addEntryPrefix(&next)
 	}
 	return offerResult{accepted: s.deliverTraceable(e, &next)}
-}
-
-// findOwnGroups lists the groups that the hub knows in this leaf cluster, if this is the entry server for them. It may
-// lack the route to their members, and then reroutes the message through the hub.
-func (e *matchEntry) findOwnGroups(s *Source) {
-	e.ownGroups = e.ownGroups[:0]
-	if e.share&leafshare.ClusterGroups == 0 {
-		return
-	}
-	isReported := func(sub *Subscription) bool { return sub.ownGroup }
-	servesOwnCopy := func(sub *Subscription) bool { // as a nats-server in the leaf cluster does
-		return sub.target.kind == KindRouter && sub.target.peer != nil && !sub.target.peer.GroupsOnly
-	}
-	for _, group := range s.matcher.result.Queues {
-		if slices.ContainsFunc(group.Members, isReported) && !slices.ContainsFunc(group.Members, servesOwnCopy) {
-			e.ownGroups = append(append(e.ownGroups, group.Queue...), ' ')
-			e.checked = true
-		}
-	}
-	e.ownGroups = bytes.TrimSuffix(e.ownGroups, []byte{' '})
 }
 
 // unservedGroups returns the groups of a queue list that no member has taken m for.

@@ -18,7 +18,7 @@ type shadowLink struct {
 // UpdateShadows adds and removes shadows to match the account's current imports. Calls for one subscription must not
 // overlap. It does nothing for the interest of routes and gateways, whose servers apply imports themselves.
 func (s *Subscription) UpdateShadows() {
-	if kind := s.target.kind; kind != KindClient && kind != KindService && s.target.leafLink() == nil || s.ownGroup {
+	if kind := s.target.kind; kind != KindClient && kind != KindService && s.target.leafLink() == nil {
 		return
 	}
 	var obsolete, current []*Subscription

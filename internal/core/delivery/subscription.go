@@ -7,7 +7,6 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/interest"
-	"github.com/trellismq/trellis/internal/core/leafshare"
 )
 
 // Subscription is one entry in an account's interest list.
@@ -27,7 +26,6 @@ type Subscription struct {
 	localOnly  bool
 	localFirst bool // hides the members of its queue group on other servers
 	leaf       bool
-	ownGroup   bool // the hub reports members in this leaf cluster, which only a rerouted message reaches that way
 	record     interest.Record
 	weight     int32
 	peerWeight atomic.Int32 // kept apart from weight, for which the list repeats an entry
@@ -67,11 +65,7 @@ func NewSubscription(t *Target, a *Account, c SubscriptionConfig) *Subscription 
 		s.localOnly = true
 	}
 	if t.peer != nil && c.Queue != "" {
-		if link := t.leafLink(); link != nil && link.Spoke {
-			s.queue, s.ownGroup = leafshare.CutOwnGroup(c.Queue)
-			s.localOnly = s.localOnly || s.ownGroup
-		}
-		s.key = []byte(s.queue)
+		s.key = []byte(c.Queue)
 		s.peerWeight.Store(int32(c.PeerWeight))
 	}
 	return s

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/trellismq/trellis/internal/core/leafshare"
 )
 
 // Class says where a subscription is, which decides the leaf nodes that learn of it.
@@ -50,7 +48,6 @@ type Link struct {
 	Spoke      bool   // the other side is the hub
 	Isolated   bool   // it does not learn the interest of other leaf nodes
 	EntryGroup string // the queue group in which the hub chooses an entry server, or ""
-	OwnGroups  bool   // it also learns which queue groups its own cluster has; see [leafshare.OwnGroup]
 }
 
 // LeafWatcher is a leaf node connection. Only one with an entry group learns of the subjects in that.
@@ -65,7 +62,6 @@ type LeafWatcher interface {
 type leafWatcher struct {
 	LeafWatcher
 	holder, entryGroup string
-	ownGroups          bool
 	sees               [numClasses]bool
 }
 
@@ -85,7 +81,7 @@ func (l *Leafs) Tracked() bool { return l.tracked.Load() }
 
 // Watch passes to w the interest that a connection is to learn of, and then every change. The table must be tracked.
 func (l *Leafs) Watch(w LeafWatcher, link Link) (cancel func()) {
-	watcher := &leafWatcher{w, link.Holder, link.EntryGroup, link.OwnGroups, [numClasses]bool{
+	watcher := &leafWatcher{w, link.Holder, link.EntryGroup, [numClasses]bool{
 		ClassLocal: true, ClassServer: !link.Spoke,
 		ClassOwnLeaf: !link.Isolated, ClassRemoteLeaf: !link.Spoke && !link.Isolated,
 	}}
@@ -95,9 +91,6 @@ func (l *Leafs) Watch(w LeafWatcher, link Link) (cancel func()) {
 	for key, totals := range l.totals {
 		if n := l.visibleLocked(watcher, key, &totals); n > 0 {
 			all = append(all, key.entry(n))
-		}
-		if l.ownMembersLocked(watcher, key) > 0 {
-			all = append(all, ownGroupEntry(key, 1))
 		}
 	}
 	w.InterestChanged(all)
@@ -153,9 +146,6 @@ func (l *Leafs) addLocked(at heldKey, delta int) {
 		return // every watcher knows of it
 	}
 	for _, w := range l.watchers {
-		if w.holder == at.holder {
-			l.reportOwnGroupLocked(w, key, delta)
-		}
 		if !w.sees[at.class] || w.holder == at.holder {
 			continue
 		}
@@ -178,29 +168,4 @@ func (l *Leafs) visibleLocked(w *leafWatcher, key interestKey, totals *[numClass
 		}
 	}
 	return n
-}
-
-// ownMembersLocked returns the members that a queue group has in the watcher's own cluster, if it learns of those.
-func (l *Leafs) ownMembersLocked(w *leafWatcher, key interestKey) int {
-	if !w.reportsOwn(key) {
-		return 0
-	}
-	return l.held[heldKey{key, ClassOwnLeaf, w.holder}] + l.held[heldKey{key, ClassRemoteLeaf, w.holder}]
-}
-
-// reportOwnGroupLocked tells the watcher if delta has added the first of those members, or removed the last.
-func (l *Leafs) reportOwnGroupLocked(w *leafWatcher, key interestKey, delta int) {
-	n := l.ownMembersLocked(w, key)
-	if w.reportsOwn(key) && (n == 0 || n == delta) {
-		l.change[0] = ownGroupEntry(key, min(n, 1))
-		w.InterestChanged(l.change[:])
-	}
-}
-
-func (w *leafWatcher) reportsOwn(key interestKey) bool {
-	return w.ownGroups && key.queue != "" && !leafshare.IsEntryGroup(key.queue)
-}
-
-func ownGroupEntry(key interestKey, count int) Entry {
-	return Entry{Subject: key.subject, Queue: leafshare.OwnGroup(key.queue), Count: count}
 }

@@ -16,21 +16,6 @@ func EntryGroup(cluster, localAccount, remoteAccount string) string {
 	return entryGroupPrefix + accounthash.Of(cluster+" "+localAccount+" "+remoteAccount)
 }
 
-// ownGroupPrefix marks the name of a queue group that the hub reports back to the leaf cluster which has the members.
-const ownGroupPrefix = entryGroupPrefix + "+"
-
-// OwnGroup returns the name under which the hub reports a queue group back.
-func OwnGroup(queue string) string { return ownGroupPrefix + queue }
-
-// CutOwnGroup reverses [OwnGroup], and reports whether the name is of that kind.
-func CutOwnGroup(name string) (queue string, found bool) {
-	queue, found = strings.CutPrefix(name, ownGroupPrefix)
-	if queue == "" {
-		return name, false
-	}
-	return queue, found
-}
-
 // Share is the part of a message's delivery that falls to this server. Zero is the usual delivery of its source.
 type Share uint8
 

@@ -90,8 +90,6 @@ type Extensions struct {
 	LargerPool bool `json:"larger_pool,omitempty"`
 	// PlainEntry is set by a hub whose allow lists judge an entry group like a plain subscription.
 	PlainEntry bool `json:"plain_entry,omitempty"`
-	// OwnGroups is set by a server of a leaf cluster. The hub then also tells it of that cluster's queue groups.
-	OwnGroups bool `json:"own_groups,omitempty"`
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
 	Holds  bool `json:"holds,omitempty"`  // see LeafHold

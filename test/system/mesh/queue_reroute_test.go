@@ -283,15 +283,14 @@ func TestAnAllowedQueueGroupLeavesTheEntryServerItsJobs(t *testing.T) {
 	})
 }
 
-func TestAnEntryServerWithoutRoutesServesTheGroupsOfItsCluster(t *testing.T) {
+func TestAnEntryServerWithoutRoutesServesItsOwnMembers(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := network(t, nil)
 		hub, address := addHub(c, "", "")
 		s := addLeafCluster(t, c, 2, mappedJobs, address)
 		time.Sleep(5 * time.Second)
 		c.Link(s[0], s[1]).Cut()
-		var remote, everywhere, plain tally
-		remote.subscribe(t, s[1].Connect(), "work", "remote")
+		var everywhere, plain tally
 		plain.subscribe(t, s[1].Connect(), "work", "")
 		for _, server := range s {
 			everywhere.subscribe(t, server.Connect(), "work", "everywhere")
@@ -301,9 +300,26 @@ func TestAnEntryServerWithoutRoutesServesTheGroupsOfItsCluster(t *testing.T) {
 		for i := range publishers {
 			natsgo.Publish(t, hub.Connect(), "jobs", strconv.Itoa(i))
 		}
-		remote.expectEachOnce(t, "the group on one server", publishers)
 		everywhere.expectEachOnce(t, "the group on both servers", publishers)
 		plain.expectEachOnce(t, "the subscriber", publishers)
+	})
+}
+
+func TestTheGroupsOfALeafClusterLeaveRoomForTheInterestOfItsHub(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := network(t, nil)
+		hub, address := addHub(c, "", "")
+		s := addLeafCluster(t, c, 2, "max_subscriptions: 20\n", address)
+		time.Sleep(5 * time.Second)
+		var got tally
+		for i := range 30 {
+			got.subscribe(t, s[i%2].Connect(), fmt.Sprint("jobs.", i), "q")
+		}
+		time.Sleep(settled)
+		got.subscribe(t, hub.Connect(), "up", "")
+		time.Sleep(settled)
+		n := publishWhile(t, s[0].Connect(), "up", func() { time.Sleep(5 * time.Millisecond) })
+		got.expectEachOnce(t, "the subscriber on the hub", n)
 	})
 }
 

@@ -143,7 +143,6 @@ func (l *link) establish(b *binding, accepted func()) {
 	if b.Spoke && o.Clustered {
 		b.EntryGroup = entryGroup(l.ownCluster, b)
 	}
-	b.OwnGroups = !b.Spoke && b.remote.Extensions.OwnGroups
 	if b.Spoke && b.remote.Extensions.Holds {
 		b.Hub = l
 	}

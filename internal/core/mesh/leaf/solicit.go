@@ -164,7 +164,6 @@ func (l *link) sendConnect() {
 		Compression: l.compression, Trellis: true, Extend: m.asksToExtend(n.greeting),
 		Extensions: extensions, SharesAPI: o.JetStream.shares(name),
 	}
-	connect.Extensions.OwnGroups = o.Clustered && !r.Hub
 	connect.System = connect.Extend && m.isSystem(n.account.Account)
 	n.extend = connect.Extend
 	if err := n.credentials.addTo(connect, n.greeting.Nonce); err != nil {
