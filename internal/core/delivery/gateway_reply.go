@@ -89,17 +89,18 @@ func (e *matchEntry) followReplyPath(s *Source, a *Account, path replypath.Path)
 }
 
 // isSharedSubject reports whether the entry's subject is no private inbox, and its messages reach the requester without
-// a path. The path would take every publisher's messages past the receivers on this side. A wildcard subscriber does
-// not count as one of those, because it also matches the inboxes that do need their path.
+// a path. The path would take every publisher's messages past the receivers on this side. A wildcard subscription
+// behind the path says nothing of the requester, because it also matches the inboxes that are not known here yet.
 func (e *matchEntry) isSharedSubject(s *Source, a *Account, way *Target) bool {
 	found := &s.matcher.result
 	a.interest.Match(subject.View(e.subject), found)
 	wantedThere, wantedElsewhere := false, false
 	note := func(subs []*Subscription) {
 		for _, sub := range subs {
-			if sub.target == way {
+			switch {
+			case sub.target == way && sub.subject == string(e.subject):
 				wantedThere = true
-			} else if sub.queue != "" || sub.subject == string(e.subject) {
+			case sub.target != way && (sub.queue != "" || sub.subject == string(e.subject)):
 				wantedElsewhere = true
 			}
 		}

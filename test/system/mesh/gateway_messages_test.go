@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/trellismq/trellis/internal/core/replypath"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -201,6 +203,26 @@ func testReplyMapping(t *testing.T) {
 		for _, subject := range []string{"_GR_.x", "$GR.x"} {
 			c.Send(wire.Pub(subject, ""))
 			c.ExpectErr(fmt.Sprintf("Permissions Violation for Publish to %q", subject))
+		}
+	})
+}
+
+func TestAWildcardGroupInBothClustersLeavesAResponseItsWay(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := network(t, nil)
+		there := startCluster(c, "A", 2, settings{})
+		here := startCluster(c, "B", 1, settings{}, there[0])[0]
+		c.AwaitSuperCluster()
+		c.Link(there[0], there[1]).SetLatency(20 * time.Millisecond) // so a new inbox is not known in time
+		var audit tally
+		audit.subscribe(t, here.Connect(), ">", "audit")
+		for _, s := range there {
+			audit.subscribe(t, s.Connect(), ">", "audit")
+		}
+		must(here.Connect().Subscribe("ask", func(m *nats.Msg) { _ = m.Respond(nil) }))(t)
+		time.Sleep(settled)
+		for _, s := range there {
+			must(s.Connect().Request("ask", nil, time.Second))(t)
 		}
 	})
 }

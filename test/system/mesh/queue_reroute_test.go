@@ -323,6 +323,21 @@ func TestTheGroupsOfALeafClusterLeaveRoomForTheInterestOfItsHub(t *testing.T) {
 	})
 }
 
+func TestARestrictedLeafNodeCannotKeepAJobFromPlainSubscribers(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		hub, address := addHub(network(t, nil), quiet+`no_auth_user: app, authorization { users: [{user: app, password: p}
+			{user: edge, password: p, permissions: {publish: "jobs.>"}}] }`, "")
+		var worker, audit tally
+		worker.subscribe(t, hub.Connect(), "jobs.a", "q")
+		audit.subscribe(t, hub.Connect(), "jobs.>", "")
+		time.Sleep(settled)
+		edge := offerLeaf(t, address, login("edge"), `"trellis_extensions":{"groups_only":true,"reroutes":true}`)
+		edge.Send("LMSG jobs.a | q q ^rAAAAAA $ $ 1\r\n0\r\n")
+		worker.expectEachOnce(t, "the worker", 1)
+		audit.expectEachOnce(t, "the subscriber", 1)
+	})
+}
+
 func TestAJobFindsTheOnlyPermittedMemberBehindAnyHub(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := network(t, nil)
