@@ -165,33 +165,32 @@ func TestFullBacklogRefusesUntilItIsDelivered(t *testing.T) {
 	})
 }
 
-func TestBoundedQueuePausesPublishersAndThenMakesItsSenderWait(t *testing.T) {
+func TestBoundedQueuePausesPublishersBeforeItIsFull(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := &worker{open: make(chan struct{})}
 		q := backlog.NewBounded("A", new(budget.Table), w)
-		add := func(megabytes int) {
+		added := 0
+		offer := func(megabytes int, add func(*backlog.Entry, backlog.Publishers) error) {
 			for range megabytes {
 				e := backlog.NewEntry(&backlog.Message{Payload: make([]byte, 1_000_000)}, route("r"))
-				q.AddWhenRoom(e, backlog.Publishers{Server: "S", Subject: "a"}, func() {})
+				if add(e, backlog.Publishers{Server: "S", Subject: "a"}) == nil {
+					added++
+				}
 			}
 		}
-		add(4)
+		offer(4, q.Add)
 		if paused := w.pauses(); len(paused) > 0 {
 			t.Errorf("4 MB have paused %q", paused)
 		}
-		add(12)
-		if paused := w.pauses(); len(paused) != 1 || q.IsAwaited() {
-			t.Errorf("16 MB have paused %q; the sender waits: %t", paused, q.IsAwaited())
+		offer(20, q.Add)
+		if paused := w.pauses(); len(paused) != 1 || added != 16 {
+			t.Errorf("the queue has taken %d MB, and paused %q", added, paused)
 		}
-		go add(2)
-		synctest.Wait()
-		if !q.IsAwaited() {
-			t.Error("the sender does not wait for a full queue")
-		}
+		offer(2, q.AddBeyondBound)
 		w.drain()
-		if paused := w.pauses(); len(w.got) != 18 || len(paused) > 0 || q.IsAwaited() {
-			t.Errorf("delivered %d, paused %q; the sender waits: %t", len(w.got), paused, q.IsAwaited())
+		if paused := w.pauses(); len(w.got) != 18 || len(paused) > 0 {
+			t.Errorf("delivered %d, paused %q", len(w.got), paused)
 		}
 	})
 }

@@ -3,14 +3,12 @@ package backlog
 import (
 	"cmp"
 	"errors"
-	"sync"
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 )
 
-// A bounded queue belongs to one sender, which waits when the queue is full. So it refuses no message, and can stay
-// small.
+// A bounded queue belongs to one sender, which waits and tries again when the queue is full. So it can stay small.
 
 const (
 	// maxBounded is the size of a bounded queue in bytes, unless the account has little memory.
@@ -21,38 +19,29 @@ const (
 
 var errFull = errors.New("the queue is full")
 
-// NewBounded returns an empty queue that takes entries through [Queue.AddWhenRoom].
+// NewBounded returns an empty bounded queue.
 //
 // Its batches do not shrink when they are slow. A transform that hangs fails a batch at a time, so single messages
 // would take far longer.
 func NewBounded(account string, budgets *budget.Table, w Worker) *Queue {
 	b := New(account, budgets, w)
 	b.batchSize = pipeline.MaxBatch
-	b.released = sync.NewCond(&b.mu)
+	b.isBounded = true
 	return b
 }
-
-func (b *Queue) isBounded() bool { return b.released != nil }
 
 func (b *Queue) boundedSize() int64 {
 	limit := budget.Payer{Account: b.budget}.MaxMemory()
 	return min(cmp.Or(limit/pauseDivisor, maxBounded), maxBounded)
 }
 
-// AddWhenRoom is Add for a bounded queue. It calls beginWait before it waits for room.
-func (b *Queue) AddWhenRoom(e *Entry, from Publishers, beginWait func()) {
-	if b.Add(e, from) == nil {
-		return
-	}
-	beginWait()
-	b.awaited.Store(true)
-	defer b.awaited.Store(false)
+// AddBeyondBound is Add for a sender that must not wait. The queue then grows as far as one without a bound.
+func (b *Queue) AddBeyondBound(e *Entry, from Publishers) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for b.addLocked(e, from) != nil {
-		b.released.Wait()
-	}
+	return b.addLocked(e, from)
 }
 
-// IsAwaited reports whether the sender is waiting for room.
-func (b *Queue) IsAwaited() bool { return b.awaited.Load() }
+func (b *Queue) exceedsBoundLocked(e *Entry) bool {
+	return b.isBounded && b.bytes > 0 && b.bytes+int64(e.contentSize()) > b.boundedSize()
+}

@@ -22,7 +22,7 @@ const (
 type Publishers struct{ Server, Subject string }
 
 func (b *Queue) needsPauseLocked() bool {
-	if b.isBounded() {
+	if b.isBounded {
 		return b.bytes > b.boundedSize()/boundedPauseDivisor
 	}
 	limit := budget.Payer{Account: b.budget}.MaxMemory()

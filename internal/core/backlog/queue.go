@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -53,13 +52,11 @@ type Queue struct {
 	server  *budget.Server
 	worker  Worker
 
+	isBounded bool // see NewBounded
+
 	// These belong to the goroutine that runs work.
 	batch     []*Entry
 	batchSize int
-
-	// These are for a bounded queue.
-	released *sync.Cond // is signalled when entries have been delivered; nil unless the queue is bounded
-	awaited  atomic.Bool
 
 	mu         sync.Mutex // guards the fields below
 	head, tail *Entry
@@ -89,6 +86,9 @@ func (b *Queue) Congested() bool {
 func (b *Queue) Add(e *Entry, from Publishers) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.exceedsBoundLocked(e) {
+		return errFull
+	}
 	return b.addLocked(e, from)
 }
 
@@ -120,8 +120,6 @@ func (b *Queue) chargeLocked(size int64) error {
 	account, serverLimit := b.budget, b.server.Limit()/backlogPart
 	large := b.bytes+size > largeBacklog
 	switch {
-	case b.isBounded() && b.bytes > 0 && b.bytes+size > b.boundedSize():
-		return errFull
 	case b.bytes < minBacklog:
 		account.Force(size)
 	case large && account.Spare() == 0:
@@ -148,7 +146,7 @@ func (b *Queue) work() {
 		began := time.Now()
 		b.worker.Deliver(batch)
 		b.release(batch)
-		if time.Since(began) > batchTime && !b.isBounded() {
+		if time.Since(began) > batchTime && !b.isBounded {
 			b.batchSize = max(len(batch)/2, 1)
 		} else {
 			b.batchSize = min(max(2*len(batch), b.batchSize), pipeline.MaxBatch)
@@ -197,7 +195,4 @@ func (b *Queue) release(batch []*Entry) {
 	defer b.mu.Unlock()
 	b.bytes -= size
 	b.resumePublishersLocked()
-	if b.isBounded() {
-		b.released.Signal()
-	}
 }

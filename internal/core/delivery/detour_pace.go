@@ -7,18 +7,22 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
+	"github.com/trellismq/trellis/internal/core/backlog"
 )
 
 // After each batch, a source waits until its detour has delivered as many messages as the batch has left to slow
 // transforms. Its publishers thus keep the pace of the transforms, and the detour is usually empty between batches, as
 // the handover of a stream expects. The wait is short, since the source has other work. And it is left out if it would
-// hold up the very response that a transform is waiting for.
+// hold up the very response that a transform is waiting for, or if the source is a peer whose detour is far behind
+// already.
 //
 // These times are real ones, like the timeouts of transforms.
 
 const (
 	// maxPaceWait limits the wait after one batch.
 	maxPaceWait = 2 * time.Second
+	// maxPaceStall ends a wait without progress. The asked service may itself need a response through the source.
+	maxPaceStall = time.Second
 	// askMemory is how long after a transform's request another server is taken to bring such responses.
 	askMemory = 10 * time.Second
 	// askPoll is how often a waiting source looks for such a request.
@@ -37,19 +41,55 @@ func (s *Source) keepPace() {
 	}
 	goal := t.deliveredBefore + t.slowMessages
 	t.slowMessages = 0
+	if s.peer != nil && t.isStillBehind() { // the queue pauses its publishers, and other accounts need the connection
+		return
+	}
 	if t.deliveredBefore == t.addedBefore {
 		goal = t.added // the detour has only this batch, of which the quick messages cost nothing
 	}
 	s.BeginWait()
 	s.awaitDelivered(goal)
+	t.isBehind = t.delivered.Load() < t.added
+}
+
+func (t *detour) isStillBehind() bool { return t.isBehind && t.delivered.Load() < t.added }
+
+// addWhenRoom queues an entry in the source's detour.
+func (s *Source) addWhenRoom(e *backlog.Entry, from backlog.Publishers) {
+	t := s.shared.detour
+	tryAdd := func() bool {
+		if s.mayBringResponses() {
+			return t.queue.AddBeyondBound(e, from) == nil
+		}
+		return t.queue.Add(e, from) == nil
+	}
+	if tryAdd() {
+		return
+	}
+	s.beginDetourWait()
+	t.isAwaited.Store(true)
+	defer t.isAwaited.Store(false)
+	poll := time.NewTicker(askPoll)
+	defer poll.Stop()
+	for !tryAdd() {
+		t.awaitProgress(poll)
+	}
+}
+
+func (t *detour) awaitProgress(poll *time.Ticker) (progressed bool) {
+	select {
+	case <-t.progressed:
+		return true
+	case <-poll.C:
+		return false
+	}
 }
 
 // mayOvertake reports whether the source itself waits for a slow message, because the detour is behind with messages
 // for others. A single get or request then need not wait for another client's burst.
 func (s *Source) mayOvertake() bool {
 	t := s.shared.detour
-	isBehind := t != nil && t.slowMessages == 0 && t.delivered.Load() < t.added
-	return isBehind && s.shared.overtakers < maxOvertakers && !s.mayBringResponses()
+	return t != nil && t.isStillBehind() && s.shared.overtakers < maxOvertakers && !s.mayBringResponses()
 }
 
 // awaitDetour keeps a message that cannot take the detour from overtaking those that have, unless they take long.
@@ -71,10 +111,13 @@ func (s *Source) awaitDelivered(goal int64) {
 	t, began := s.shared.detour, time.Now()
 	poll := time.NewTicker(askPoll)
 	defer poll.Stop()
-	for t.delivered.Load() < goal && time.Since(began) < maxPaceWait && !s.mayBringResponses() {
-		select {
-		case <-t.progressed:
-		case <-poll.C:
+	progressedAt := began
+	for t.delivered.Load() < goal && !s.mayBringResponses() {
+		if time.Since(began) >= maxPaceWait || time.Since(progressedAt) >= maxPaceStall {
+			return
+		}
+		if t.awaitProgress(poll) {
+			progressedAt = time.Now()
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 type detour struct {
 	queue      *backlog.Queue
 	delivered  atomic.Int64  // messages in all; changed under mu
+	isAwaited  atomic.Bool   // the owner waits for room
 	progressed chan struct{} // is signalled when delivered grows
 
 	// These belong to the worker.
@@ -27,6 +28,7 @@ type detour struct {
 
 	// These belong to the owner.
 	added     int64 // messages in all
+	isBehind  bool  // it has not been empty since a wait for it has ended in vain
 	scratch   lateReceivers
 	lastRoute *detourRoute
 	promptLeg leg
@@ -47,7 +49,7 @@ func newDetour(owner *Source) *detour {
 	t.progressed = make(chan struct{}, 1)
 	t.mu.byTarget = make(map[*Target]int)
 	t.queue = backlog.NewBounded(owner.account.name, d.Budgets(), t)
-	t.patience.Hurry = t.queue.IsAwaited
+	t.patience.Hurry = t.isAwaited.Load
 	t.source.Init(d, SourceConfig{
 		Kind: owner.kind, Own: owner.own, Origin: owner.origin, Peer: owner.peer, Type: owner.connType,
 		ReachesServices: owner.reachesServices, Shared: true,
@@ -59,6 +61,7 @@ func newDetour(owner *Source) *detour {
 
 // add queues the late leg of m, and returns the prompt one. That is valid until the next call.
 func (t *detour) add(owner *Source, e *matchEntry, m *Message, late *lateReceivers, isSlow bool) *leg {
+	t.isBehind = t.isStillBehind()
 	if isSlow && t.slowMessages == 0 {
 		t.addedBefore = t.added
 		t.deliveredBefore = t.delivered.Load()
@@ -72,7 +75,7 @@ func (t *detour) add(owner *Source, e *matchEntry, m *Message, late *lateReceive
 		Subject: m.Subject, Reply: m.Reply, Payload: m.Payload, HeaderSize: m.HeaderSize, Stored: m.StoredSubject,
 		Connection: m.Connection,
 	}
-	t.queue.AddWhenRoom(backlog.NewEntry(&content, route), owner.publishersTo(e), owner.beginDetourWait)
+	owner.addWhenRoom(backlog.NewEntry(&content, route), owner.publishersTo(e))
 	t.promptLeg.late = route.late
 	return &t.promptLeg
 }

@@ -1,5 +1,11 @@
 package delivery
 
+import (
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/core/drops"
+)
+
 // A client may give up its pull request while a delivery waits for transforms. That delivery goes back to its consumer
 // at once, and does not count towards max_deliver.
 
@@ -16,6 +22,12 @@ func (e *matchEntry) isUnreached(m *Message) bool {
 
 // giveBack returns a delivery to its consumer. Unlike the source of a route, a new one reaches the consumer's server.
 func (s *Source) giveBack(m *Message) {
+	if !s.account.takesAcks(m.Reply) { // a consumer without acknowledgements cannot deliver it again
+		s.dispatcher.drops.Report(drops.ConnectionClosed, 1, s.id(), func() string {
+			return fmt.Sprintf("a consumer without acknowledgements in account %q: its client has unsubscribed while "+
+				"its messages waited for transforms", s.account.name)
+		})
+	}
 	reporter := newServiceSource(s.dispatcher, s.account)
 	defer reporter.Close()
 	reporter.Publish(new(BuildMessage(nil, s.account.name, m.Reply, nil, nil, []byte(uncountedNak))))

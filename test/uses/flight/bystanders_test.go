@@ -199,6 +199,21 @@ func TestDeliveryWhoseClientHasGivenUpDoesNotCount(t *testing.T) {
 	}
 }
 
+func TestLaterAcknowledgementDoesNotCoverADeliveryThatWasGivenBack(t *testing.T) {
+	t.Parallel()
+	s, js := startWithStream(t, fetchCell, jetstream.StreamConfig{})
+	s.store(js, "call.other", 0, 2)
+	config := jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckAllPolicy, AckWait: time.Hour}
+	messages := s.fetch(js, config, 2)
+	first, second := <-messages, <-messages
+	_, err := js.Conn().Request(first.Reply(), []byte("-NAK uncounted"), testcluster.Patience) // as the client's server
+	must(t, err)
+	must(t, second.DoubleAck(t.Context()))
+	if m := <-s.fetch(js, config, 1); m == nil || string(m.Data()) != "svc.0" {
+		t.Errorf("got %v", m)
+	}
+}
+
 func TestPageIsShortAtTheStartOfASlowPartOfItsStream(t *testing.T) {
 	t.Parallel()
 	s, js := startWithStream(t, fetchCell, jetstream.StreamConfig{})
@@ -333,6 +348,36 @@ func TestJobsThatWaitBehindARouteGoToAnotherServerIfTheLastWorkerLeaves(t *testi
 	first.release()
 	for n := range 50 { // the publisher's server has no transform
 		natsgo.Expect(t, jobs, "call.ask", s.message(n, "").payload)
+	}
+}
+
+func TestRouteBringsTheResponsesForADetourThatIsFull(t *testing.T) {
+	t.Parallel()
+	s, publisher := startRouted(t)
+	calls := natsgo.Subscribe(t, s.bystander("amy"), "call.>")
+	must(t, calls.SetPendingLimits(-1, -1))
+	s.awaitInterest("call.>")
+	first := s.service.addGate()
+	defer first.release()
+	const burst = 30 // of 1 MB each, from as many clients, so that no pause can stop them
+	for n := range burst {
+		m := nats.NewMsg("call.ask")
+		m.Data = []byte(s.message(0, "").payload)
+		m.Header.Set("Padding", strings.Repeat("x", 1_000_000))
+		if n > 0 {
+			publisher = s.bystanderAt(s.entry.URL(), "ann")
+		}
+		must(t, publisher.PublishMsg(m))
+	}
+	poll.Until(t, func() error {
+		if a, _ := s.Node().Broker().InspectAccount("A"); a.Received.Messages < burst {
+			return fmt.Errorf("%d messages have arrived", a.Received.Messages)
+		}
+		return nil
+	})
+	first.release()
+	for range burst {
+		expectAsked(t, payloadsOf(calls), 0, 1)
 	}
 }
 

@@ -89,6 +89,14 @@ func (c *Consumer) probe(ack engine.Acknowledgement, onDurable func(error)) engi
 
 // acknowledge applies a client's acknowledgement. With AckAll it does not cover the messages that failed on their way.
 func (c *Consumer) acknowledge(ack engine.Acknowledgement, onDurable func(error)) engine.AckResult {
+	if ack.Uncounted && c.Config().AckPolicy == api.AckAll {
+		c.failed.add(ack.Seq) // before the nak, which may cause a redelivery at once
+		result := c.engine.Acknowledge(ack, onDurable)
+		if !result.Effective {
+			c.failed.remove([]uint64{ack.Seq})
+		}
+		return result
+	}
 	if ack.Kind != engine.Ack && ack.Kind != engine.Term || c.Config().AckPolicy != api.AckAll {
 		return c.engine.Acknowledge(ack, onDurable)
 	}
@@ -105,8 +113,8 @@ func (c *Consumer) acknowledge(ack engine.Acknowledgement, onDurable func(error)
 	return result
 }
 
-// failedDeliveries holds the pending messages of an AckAll consumer whose delivery failed in a transform, or of which
-// the client has acknowledged only some parts.
+// failedDeliveries holds the pending messages of an AckAll consumer whose delivery failed in a transform or was given
+// back, or of which the client has acknowledged only some parts.
 type failedDeliveries struct {
 	mu sync.Mutex
 	// retries has, by stream sequence, the consumer sequence of the redelivery, or notRetried.
