@@ -3,6 +3,7 @@ package jetstream
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -123,10 +124,11 @@ func (c *cluster) awaitRelief(ctx context.Context, a *meta.Assignment) {
 	}
 }
 
-// isStillShared reports whether a stream still exists in the shared store of an earlier assignment.
+// isStillShared reports whether a stream still exists in the shared store of an earlier assignment, and has its
+// subjects. Otherwise another stream may have taken them.
 func (c *cluster) isStillShared(earlier *meta.Assignment) bool {
 	a := c.Meta.Get(earlier.ID)
-	return a != nil && !a.Deleted && a.SharedStore == earlier.SharedStore
+	return a != nil && !a.Deleted && a.SharedStore == earlier.SharedStore && slices.Equal(a.Subjects, earlier.Subjects)
 }
 
 // hasNoSuccessor reports whether a stand-in's stream is certainly not served by another server.

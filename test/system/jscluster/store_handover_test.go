@@ -172,3 +172,23 @@ func TestAStreamThatIsDeletedWhileItsStoreHasNoOwnerLeavesNothingBehind(t *testi
 		site.expectNothingWaits(1)
 	})
 }
+
+func TestAFormerOwnerGivesUpTheSubjectsThatItsStreamHasLost(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		site := startOutageSite(t, 3, "")
+		owner := site.sharedOwner()
+		site.set(refusesAll)
+		site.send("S.x", "1")
+		owner.Settings.Config = strings.Replace(owner.Settings.Config, "fallible", "fallible, host: down", 1)
+		check(t, owner.TryReload())
+		time.Sleep(3 * time.Second)
+		// No server can confirm the edit, but it takes effect.
+		t.Log(site.app.call("STREAM.UPDATE.S", `{"name":"S","subjects":["old.>"]}`, nil))
+		poll.Until(t, func() error {
+			if owner.Node().Broker().Interested("APP", "S.x") {
+				return errors.New("the former owner is still subscribed")
+			}
+			return nil
+		})
+	})
+}
