@@ -90,6 +90,18 @@ func (s *Stream) SourceOffset(ctx context.Context, name string) (SourceOffset, e
 	return offset, s.writer.flushAndUnlock(ctx)
 }
 
+// SourceOffsets returns all offsets of a stream by their names, once they are committed. Internal use: only a backup
+// needs them all.
+func SourceOffsets(ctx context.Context, s *Stream) (map[string]SourceOffset, error) {
+	s.mu.Lock()
+	if s.stopped != nil {
+		defer s.mu.Unlock()
+		return nil, s.stopped
+	}
+	offsets := maps.Clone(s.sourceOffsets)
+	return offsets, s.writer.flushAndUnlock(ctx)
+}
+
 // SetSourceOffsets replaces the offsets of some sources, and returns when they are durable.
 func (s *Stream) SetSourceOffsets(ctx context.Context, offsets []SourceOffset) error {
 	s.mu.Lock()

@@ -42,6 +42,30 @@ type fallibleStore struct {
 	data  *fallibleData
 	fault atomic.Int32 // a storeFault
 	delay atomic.Int64 // a time.Duration that each opening and each listing of documents takes
+
+	commitTime time.Duration // of each write; set before the servers start
+	mu         sync.Mutex    // guards the field below
+	lastCommit chan struct{} // is closed when the latest write has been confirmed; nil before the first
+}
+
+// delayed returns a callback that confirms a write after commitTime, and after the earlier writes.
+func (d *fallibleStore) delayed(done func(error)) func(error) {
+	if d.commitTime == 0 {
+		return done
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	earlier, confirmed := d.lastCommit, make(chan struct{})
+	d.lastCommit = confirmed
+	return func(err error) {
+		time.AfterFunc(d.commitTime, func() {
+			if earlier != nil {
+				<-earlier
+			}
+			done(err)
+			close(confirmed)
+		})
+	}
 }
 
 type fallibleData struct {
@@ -119,7 +143,7 @@ func (c fallibleConnection) Submit(b *storage.Batch, done func(error)) error {
 	case d.has(refusesRecords) && slices.ContainsFunc(b.Ops, func(op storage.Op) bool { return len(op.Records) > 0 }):
 		return down
 	}
-	return c.Store.Submit(b, done)
+	return c.Store.Submit(b, d.delayed(done))
 }
 
 func (c fallibleConnection) Reopen(ctx context.Context) (storage.Opening, error) {

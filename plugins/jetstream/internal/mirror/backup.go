@@ -36,12 +36,20 @@ type savedOffset struct {
 // so that the result covers no copy beyond that.
 func BackUp(ctx context.Context, stream *engine.Stream, c *api.StreamConfig) (Backup, error) {
 	b := make(Backup)
+	if len(c.Sources) == 0 {
+		return b, nil
+	}
+	asOf := stream.State().Last
+	entries, err := engine.SourceOffsets(ctx, stream) // at once, since each read waits for the store
+	if err != nil {
+		return nil, err
+	}
 	for _, u := range c.Sources {
 		name, err := offsetNameOf(u)
 		if err != nil {
 			return nil, err
 		}
-		b[name], err = saveSource(ctx, stream, name)
+		b[name], err = saveSource(entries, name, asOf)
 		if err != nil {
 			return nil, err
 		}
@@ -49,12 +57,12 @@ func BackUp(ctx context.Context, stream *engine.Stream, c *api.StreamConfig) (Ba
 	return b, nil
 }
 
-func saveSource(ctx context.Context, stream *engine.Stream, name string) (saved savedSource, err error) {
-	saved.Offset, err = saveOffset(ctx, stream, name)
+func saveSource(entries map[string]engine.SourceOffset, name string, asOf uint64) (saved savedSource, err error) {
+	saved.Offset, err = saveOffset(entries, name, asOf)
 	if err != nil {
 		return saved, err
 	}
-	predecessors, err := readEntry[[]predecessor](ctx, stream, name+predecessorsSuffix)
+	predecessors, err := decodeEntry[[]predecessor](entries[name+predecessorsSuffix])
 	// Their consumers are left out: a restored stream must not delete what the original may still need.
 	for _, p := range predecessors {
 		if p.Copied != nil {
@@ -67,15 +75,12 @@ func saveSource(ctx context.Context, stream *engine.Stream, name string) (saved 
 	return saved, err
 }
 
-func saveOffset(ctx context.Context, stream *engine.Stream, name string) (savedOffset, error) {
-	asOf := stream.State().Last
-	offset, err := stream.SourceOffset(ctx, name)
+func saveOffset(entries map[string]engine.SourceOffset, name string, asOf uint64) (savedOffset, error) {
+	offset := entries[name]
 	switch {
-	case err != nil:
-		return savedOffset{}, err
 	case offset.Seq == 0:
 		// The source has copied nothing since the stream was created or restored.
-		return readEntry[savedOffset](ctx, stream, name+restoredSuffix)
+		return decodeEntry[savedOffset](entries[name+restoredSuffix])
 	case offset.Time == 0:
 		// The offset is from a migration. Only the time of a stored copy can tell a restored upstream from a new one.
 		return savedOffset{}, nil

@@ -72,7 +72,15 @@ func newEntry(name string, value any) engine.SourceOffset {
 // readEntry returns the value of a [newEntry], or the zero value if the stream has no such entry.
 func readEntry[T any](ctx context.Context, stream *engine.Stream, name string) (value T, err error) {
 	entry, err := stream.SourceOffset(ctx, name)
-	if err == nil && entry.Seq > 0 {
+	if err != nil {
+		return value, err
+	}
+	return decodeEntry[T](entry)
+}
+
+// decodeEntry returns the value of an entry, or the zero value for one that is absent.
+func decodeEntry[T any](entry engine.SourceOffset) (value T, err error) {
+	if entry.Seq > 0 {
 		err = json.Unmarshal([]byte(entry.Identity), &value)
 	}
 	return value, err
