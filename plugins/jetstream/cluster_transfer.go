@@ -264,7 +264,7 @@ func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
 	if account == nil { // it has been removed
 		return func() {}
 	}
-	core.Peers().Flush(ctx) // a server must have the hold before it loses the interest
+	core.Peers().Flush(ctx)                                                 // a server must have the hold before it loses the interest
 	s.awaitZero(ctx, contract.ServiceOf(s.service).Detoured, maxDrainStall) // they need the subscriptions
 	subjects := slices.Concat(s.Config().Subjects, s.consumers.PullSubjects())
 	restoreInterest = account.Withdraw(s.service, subjects)

@@ -199,7 +199,8 @@ func (r *request) isOwnCheck() bool {
 func (r *request) isCheckOfBucket(proof string) bool {
 	b := r.js.Broker
 	isKnown := func(id string) bool { return id == b.ID() || contract.Of(b).Peers().IsConnected(id) }
-	return strings.HasPrefix(r.arg(0), "KV_") && jsclient.IsSignedCheck(proof, r.subject, isKnown)
+	check := jsclient.Check{Account: r.accountName, Subject: r.subject, Body: r.body}
+	return strings.HasPrefix(r.arg(0), "KV_") && jsclient.IsSignedCheck(proof, check, isKnown)
 }
 
 // execute runs the handler on this server.

@@ -85,7 +85,8 @@ func (w *watcher) run(ctx context.Context) {
 	w.client.Transport = func(_ jsclient.Operation, subject string, body []byte) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		check := map[string]string{jsclient.CheckHeader: jsclient.SignCheck(w.set.manager.broker(), subject)}
+		signed := jsclient.Check{Account: w.account, Subject: subject, Body: body}
+		check := map[string]string{jsclient.CheckHeader: jsclient.SignCheck(w.set.manager.broker(), signed)}
 		return w.requests.Request(ctx, &host.Request{Account: w.account, Subject: subject, Header: check, Body: body})
 	}
 	for backoff := minPause; ctx.Err() == nil && !w.isUnused(); {

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"strings"
 
 	"github.com/nats-io/nkeys"
@@ -31,9 +32,15 @@ type Signer interface {
 	Sign(data []byte) ([]byte, error)
 }
 
+// Check is what a signature covers. A client that copies the signature can only repeat the request that it has seen.
+type Check struct {
+	Account, Subject string
+	Body             []byte
+}
+
 // SignCheck is CheckProof for a request that another server may answer. It returns "" if the server cannot sign.
-func SignCheck(server Signer, subject string) string {
-	signature, err := server.Sign(signedText(subject))
+func SignCheck(server Signer, c Check) string {
+	signature, err := server.Sign(c.signedText())
 	if err != nil {
 		return ""
 	}
@@ -41,7 +48,7 @@ func SignCheck(server Signer, subject string) string {
 }
 
 // IsSignedCheck reports whether a value comes from SignCheck, on a server whose ID isKnown accepts.
-func IsSignedCheck(value, subject string, isKnown func(id string) bool) bool {
+func IsSignedCheck(value string, c Check, isKnown func(id string) bool) bool {
 	id, encoded, _ := strings.Cut(value, " ")
 	if !isKnown(id) {
 		return false
@@ -51,8 +58,10 @@ func IsSignedCheck(value, subject string, isKnown func(id string) bool) bool {
 		return false
 	}
 	signature, err := hex.DecodeString(encoded)
-	return err == nil && key.Verify(signedText(subject), signature) == nil
+	return err == nil && key.Verify(c.signedText(), signature) == nil
 }
 
 // signedText differs from all else that a server signs.
-func signedText(subject string) []byte { return []byte(CheckHeader + " " + subject) }
+func (c Check) signedText() []byte {
+	return fmt.Appendf(nil, "%s %q %q %s", CheckHeader, c.Account, c.Subject, c.Body)
+}

@@ -150,7 +150,7 @@ func TestLeafNodeCannotHideARequestAsACheck(t *testing.T) {
 		watcher, client := kitcheck.Connect(t, hub.URL(), "ann"), kitcheck.Connect(t, leaf.URL(), "ann")
 		const subject = "$JS.API.STREAM.INFO.KV_secrets"
 		advisories := natsgo.Subscribe(t, watcher.Conn, "$JS.EVENT.ADVISORY.API")
-		mark := nats.Header{jsclient.CheckHeader: {jsclient.SignCheck(leaf.Node().Broker(), subject)}}
+		mark := nats.Header{jsclient.CheckHeader: {signCheck(leaf.Node().Broker(), "A", subject, "")}}
 		_, err := client.RequestMsg(&nats.Msg{Subject: subject, Header: mark}, time.Minute)
 		must(t, err)
 		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
@@ -169,11 +169,13 @@ func expectForgedChecksAudited(t *testing.T, watcher, client *nats.Conn, s *test
 	const ofBucket, ofStream = "$JS.API.STREAM.INFO.KV_customers", "$JS.API.STREAM.INFO.S"
 	stranger, err := broker.NewKeys()
 	must(t, err)
-	byStranger := jsclient.SignCheck(stranger, ofBucket)
+	byStranger := signCheck(stranger, "A", ofBucket, "")
 	for mark, subject := range map[string]string{
 		byStranger: ofBucket,
 		strings.Replace(byStranger, stranger.ID(), s.ID(), 1): ofBucket,
-		jsclient.SignCheck(s.Node().Broker(), ofStream):       ofStream,
+		signCheck(s.Node().Broker(), "B", ofBucket, ""):       ofBucket,
+		signCheck(s.Node().Broker(), "A", ofBucket, "{}"):     ofBucket, // the request has another body
+		signCheck(s.Node().Broker(), "A", ofStream, ""):       ofStream,
 	} {
 		request := &nats.Msg{Subject: subject, Header: nats.Header{jsclient.CheckHeader: {mark}}}
 		expectAdvisories(t, watcher, 1, func() {
@@ -181,4 +183,8 @@ func expectForgedChecksAudited(t *testing.T, watcher, client *nats.Conn, s *test
 			must(t, err)
 		})
 	}
+}
+
+func signCheck(server jsclient.Signer, account, subject, body string) string {
+	return jsclient.SignCheck(server, jsclient.Check{Account: account, Subject: subject, Body: []byte(body)})
 }
