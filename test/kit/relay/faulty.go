@@ -1,11 +1,16 @@
 package relay
 
 import (
+	"cmp"
 	"crypto/tls"
+	"errors"
+	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
@@ -25,6 +30,7 @@ type Faulty struct {
 	tls      *tls.Config
 	dropping bool
 	hangsUp  bool
+	discards bool // see DiscardAbandoned
 	links    map[*link]bool
 	accepted int
 }
@@ -33,6 +39,7 @@ type Faulty struct {
 type link struct {
 	client, server net.Conn
 	forgotten      bool
+	held           []byte // has been read from the client ahead of time; belongs to the goroutine that reads
 }
 
 // NewFaulty starts a relay that ends with the test. The target is HOST:PORT, or the absolute path of a Unix socket.
@@ -80,6 +87,14 @@ func (f *Faulty) Drop() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.dropping = true
+}
+
+// DiscardAbandoned makes Restore deliver nothing of a connection that its client has closed during a Drop. Otherwise
+// the server gets the data and the close at once, and chance decides how much of the data it acts on.
+func (f *Faulty) DiscardAbandoned() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.discards = true
 }
 
 // Forget lets nothing pass on the open connections ever again, and tells neither side. New connections work.
@@ -169,13 +184,16 @@ func (f *Faulty) forward(l *link, to, from net.Conn) {
 	f.closeLocked(l)
 }
 
-// awaitPassage waits while nothing may pass on an open link.
-func (f *Faulty) awaitPassage(l *link) {
+// awaitPassage waits while nothing may pass on an open link. It reports whether the link may have been abandoned
+// meanwhile, and must then be discarded.
+func (f *Faulty) awaitPassage(l *link) (needsCheck bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for f.links[l] && (f.dropping || l.forgotten) {
+		needsCheck = f.discards
 		f.changed.Wait()
 	}
+	return needsCheck
 }
 
 func (f *Faulty) closeLocked(l *link) {
@@ -193,9 +211,31 @@ type gated struct {
 }
 
 func (g gated) Read(p []byte) (int, error) {
+	if l := g.link; len(l.held) > 0 {
+		n := copy(p, l.held)
+		l.held = l.held[n:]
+		return n, nil
+	}
 	n, err := g.Conn.Read(p)
-	g.relay.awaitPassage(g.link)
-	return n, err
+	needsCheck := g.relay.awaitPassage(g.link)
+	if !needsCheck || err != nil {
+		return n, err
+	}
+	err = g.readAhead()
+	if err != nil {
+		return 0, err
+	}
+	return n, nil
+}
+
+// readAhead takes what the client has sent so far. It returns an error if the client has closed the connection.
+func (g gated) readAhead() (err error) {
+	_ = g.SetReadDeadline(time.Now().Add(50 * time.Millisecond)) // fails only if the connection is closed
+	g.link.held, err = io.ReadAll(g.Conn)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return g.SetReadDeadline(time.Time{})
+	}
+	return cmp.Or(err, io.EOF)
 }
 
 func (g gated) Write(p []byte) (int, error) {

@@ -33,9 +33,11 @@ func (o outcome) String() string {
 	return fmt.Sprintf("drops %v, and resumes after %v", o.dropped, o.resumed.Round(100*time.Millisecond))
 }
 
+// dropsMoreThan allows one more item of a kind that the other program drops too. The rounds of a pause are less than
+// sameTime apart, so chance decides about the round at which a program notices the outage.
 func (o outcome) dropsMoreThan(other outcome) bool {
 	for kind, n := range o.dropped {
-		if n > other.dropped[kind] {
+		if n > other.dropped[kind]+min(other.dropped[kind], 1) {
 			return true
 		}
 	}
@@ -126,6 +128,8 @@ func TestComparisonJudgesByMedians(t *testing.T) {
 	}{
 		"one good run":               {runs(0, 0, 5, 5), runs(0, 1, 1, 9), true},
 		"one bad run":                {runs(0, 1, 1, 9), runs(0, 0, 5, 5), false},
+		"one more round":             {runs(0, 12), runs(0, 11), false},
+		"two more rounds":            {runs(0, 12), runs(0, 10), true},
 		"later":                      {runs(time.Minute, 0), runs(time.Second, 0), true},
 		"later, but with more kept":  {runs(time.Minute, 0), runs(time.Second, 1), false},
 		"sooner, but with less kept": {runs(time.Second, 1), runs(time.Minute, 0), true},

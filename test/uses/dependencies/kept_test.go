@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/test/kit/relay"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
@@ -99,6 +100,9 @@ func (c loadedCell) measure(t *testing.T, release string) outcome {
 	d := c.kind.start(t)
 	d.release = release
 	d.load = new(workload)
+	if network, isRelayed := d.outages.(*relay.Faulty); isRelayed && c.kind.name == "remote store" {
+		network.DiscardAbandoned() // so that every program loses the same writes that were under way
+	}
 	d.outages = loadedOutages{d.outages, d.load}
 	upgrade := d.upgrade
 	d.upgrade = func(marks ...string) {
