@@ -325,8 +325,8 @@ func TestTheGroupsOfALeafClusterLeaveRoomForTheInterestOfItsHub(t *testing.T) {
 
 func TestARestrictedLeafNodeCannotKeepAJobFromPlainSubscribers(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		hub, address := addHub(network(t, nil), quiet+`no_auth_user: app, authorization { users: [{user: app, password: p}
-			{user: edge, password: p, permissions: {publish: "jobs.>"}}] }`, "")
+		hub, address := addHub(network(t, nil), quiet+`no_auth_user: app, authorization { users: [
+			{user: app, password: p}, {user: edge, password: p, permissions: {publish: "jobs.>"}}] }`, "")
 		var worker, audit tally
 		worker.subscribe(t, hub.Connect(), "jobs.a", "q")
 		audit.subscribe(t, hub.Connect(), "jobs.>", "")

@@ -54,8 +54,7 @@ func TestBurstPassesASlowDriverWithEffectsInBatchesThatFitItsTimeout(t *testing.
 			s.Drivers = new(testcluster.Drivers())
 			s.Drivers.Transform = append(s.Drivers.Transform, w)
 			s.Settings.Standalone = true
-			s.Settings.Config = fmt.Sprintf(`transforms: [{ name: w, driver: writer, on: %s, subjects: a, timeout: 4s }]`,
-				hook)
+			s.Settings.Config = `transforms: [{ name: w, driver: writer, subjects: a, timeout: 4s, on: ` + hook + ` }]`
 			s.Start()
 			sub, publisher := natsgo.Subscribe(t, s.Connect(), "a"), s.Connect()
 			for n := range burst {
