@@ -37,7 +37,7 @@ type endpoint struct {
 		closed  bool
 	}
 
-	lanes lanes
+	pool sourcePool
 }
 
 // sendScratch backs the messages that are being sent.
@@ -113,7 +113,7 @@ func (e *endpoint) updateShadows(accounts map[*delivery.Account]bool) {
 
 // forget frees what the endpoint keeps for removed accounts.
 func (e *endpoint) forget(removed map[*account.Account]bool) {
-	e.lanes.closeIdle()
+	e.pool.closeIdle()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for a, source := range e.mu.sources {
@@ -270,7 +270,7 @@ func (e *endpoint) traffic() (in, out outbox.Traffic) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	in = e.mu.retired
-	in.Add(e.lanes.published.Load())
+	in.Add(e.pool.published.Load())
 	for _, source := range e.mu.sources {
 		in.Add(source.Received())
 	}
@@ -295,7 +295,7 @@ func (e *endpoint) close() bool {
 		source.Close()
 	}
 	e.mu.Unlock()
-	e.lanes.closeIdle()
+	e.pool.closeIdle()
 	e.broker.dispatcher.UnsubscribeGlobal(&e.target)
 	e.target.Outbox().Close(false)
 	e.broker.endpoints.remove(e)

@@ -267,7 +267,7 @@ func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
 	core.Peers().Flush(ctx) // a server must have the hold before it loses the interest
 
 	// The messages that wait for export or import transforms still need the subscriptions.
-	s.awaitZero(ctx, contract.ServiceOf(s.service).Detoured, maxDrainStall)
+	s.awaitZero(ctx, contract.ServiceOf(s.service).Deferred, maxDrainStall)
 	subjects := slices.Concat(s.Config().Subjects, s.consumers.PullSubjects())
 	restoreInterest = account.Withdraw(s.service, subjects)
 	inbox := newInboxDrain(s, maxDrainStall)

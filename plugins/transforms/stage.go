@@ -145,7 +145,7 @@ func (s *stage) evaluate(ctx context.Context, batch *transform.Batch, answer *tr
 	if s.markers {
 		return s.evaluateMarkers(ctx, batch, answer)
 	}
-	if s.timeout > 0 && !pipeline.IsHurried(ctx) {
+	if s.timeout > 0 && !pipeline.SharesTimeout(ctx) {
 		return s.evaluateInPortions(ctx, batch, answer)
 	}
 	began := s.beginCall()

@@ -14,14 +14,14 @@ import (
 // The server chooses the batches, so a transform's timeout must hold for each message. A batch therefore reaches a
 // driver with a timeout in portions, each of which has the whole timeout:
 //
-//   - A driver with effects may not see a message twice, so a timeout of several messages cannot be undone. If it asks
-//     a service, it gets one message at a time. Otherwise it gets one at first, and then as many at once as take two
-//     thirds of the timeout.
-//   - Any other driver gets the whole batch. If that times out, it gets the same messages one at a time, and then
-//     portions of that size too.
+//   - A driver with effects may not see a message twice, so a portion that has timed out cannot be repeated. With the
+//     grant ask, each portion is one message. Without it, the size starts at one message, and adapts so that a portion
+//     takes two thirds of the timeout.
+//   - A driver without effects gets whole batches. The messages of a batch that times out are repeated one at a time,
+//     and the size of later portions adapts in the same way.
 //
 // After stepTime the stage yields, so that the results so far are delivered. A sender that others wait for gets one
-// timeout for its whole batch; see pipeline.Patience.
+// timeout for its whole batch; see pipeline.WaitPolicy.
 
 // maxTimeouts is the number of timeouts in a row from which on the driver is taken to hang, and not a message. Each
 // timeout then fails the rest of its batch.

@@ -27,7 +27,7 @@ func (g Generation) Delegate(account string) runner.Delegate {
 	return g.dispatcher.Transforms().Delegate(account).In(g.held.Pipeline())
 }
 
-// Send is [Service.SendPatiently] through the generation's later hooks.
-func (g Generation) Send(s *broker.Service, p *pipeline.Patience, account string, batch []broker.Outgoing) error {
-	return ServiceOf(s).patientSender().SendPatiently(p, g.held, account, batch)
+// Send is [Service.SendAndWait] through the generation's later hooks.
+func (g Generation) Send(s *broker.Service, p *pipeline.WaitPolicy, account string, batch []broker.Outgoing) error {
+	return ServiceOf(s).waitingSender().SendAndWait(p, g.held, account, batch)
 }

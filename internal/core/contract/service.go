@@ -40,21 +40,21 @@ func (s Service) NeedsIngest() bool { return s.target.NeedsIngest() }
 // is nil. It reports false if the stream has been closed.
 func (s Service) AcquireIngest() (p *pipeline.Pipeline, open bool) { return s.target.AcquireIngest() }
 
-// patientSender is the receiver behind the target of a [broker.Service].
-type patientSender interface {
-	SendPatiently(p *pipeline.Patience, g *delivery.Generation, account string, batch []broker.Outgoing) error
+// waitingSender is the receiver behind the target of a [broker.Service].
+type waitingSender interface {
+	SendAndWait(p *pipeline.WaitPolicy, g *delivery.Generation, account string, batch []broker.Outgoing) error
 }
 
-func (s Service) patientSender() patientSender { return s.target.Service().(patientSender) }
+func (s Service) waitingSender() waitingSender { return s.target.Service().(waitingSender) }
 
-// SendPatiently is [broker.Service.Send] for a goroutine that nobody else waits for. It returns when the messages have
+// SendAndWait is [broker.Service.Send] for a goroutine that nobody else waits for. It returns when the messages have
 // passed their egress hooks, and the service's other senders go on meanwhile.
-func (s Service) SendPatiently(p *pipeline.Patience, account string, batch []broker.Outgoing) error {
-	return s.patientSender().SendPatiently(p, nil, account, batch)
+func (s Service) SendAndWait(p *pipeline.WaitPolicy, account string, batch []broker.Outgoing) error {
+	return s.waitingSender().SendAndWait(p, nil, account, batch)
 }
 
-// Detoured returns the number of messages for the service that still wait for export or import transforms.
-func (s Service) Detoured() int64 { return s.target.Detoured() }
+// Deferred returns the number of messages for the service that still wait for export or import transforms.
+func (s Service) Deferred() int64 { return s.target.Deferred() }
 
 // RefuseOnlyIf sets the condition under which publishers may learn that the service has not taken their messages.
 func (s Service) RefuseOnlyIf(condition func() bool) { s.target.RefuseOnlyIf(condition) }

@@ -16,7 +16,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 		return s.gate.deliverToStream(e, m)
 	}
 	passesGate := e.needsAdmission() || s.split != nil && e.stream != nil // a part may have to follow earlier ones
-	if passesGate && m.audience == peerproto.Everyone && !m.leg.isLateLeg() {
+	if passesGate && m.audience == peerproto.Everyone && !m.phase.isDeferred() {
 		next, accepted := s.gate.admit(e, m)
 		if next == nil {
 			return accepted
@@ -30,7 +30,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 		return s.deliverCopy(e, m)
 	}
 	needsChecks := len(m.Payload)+len(m.Reply) > e.safeSize || s.split != nil || m.audience != peerproto.Everyone
-	needsChecks = needsChecks || m.leg != nil || m.delegated && e.checksDelegated(m)
+	needsChecks = needsChecks || m.phase != nil || m.delegated && e.checksDelegated(m)
 	needsChecks = needsChecks || len(m.queues) > 0 && e.mayNeedRerouting(s, m)
 	if needsChecks && e.shape != shapeHooked {
 		s.output.endRun()
@@ -141,13 +141,13 @@ func (s *Source) offerAll(e *matchEntry, m *Message) offerResult {
 	}
 	result := offerResult{accepted: !crossing.Passes()}
 	for i := range e.plain {
-		if d := &e.plain[i]; m.leg.serves(d) && (crossing.Passes() || !d.isOneWay(m.Reply)) {
+		if d := &e.plain[i]; m.phase.serves(d) && (crossing.Passes() || !d.isOneWay(m.Reply)) {
 			result = result.merge(s.offer(d, m))
 		}
 	}
 	served := 0
 	for i := range e.queues {
-		if g := &e.queues[i]; m.leg.servesGroup(g.name()) && (!e.routed(s) || g.namedIn(m)) {
+		if g := &e.queues[i]; m.phase.servesGroup(g.name()) && (!e.routed(s) || g.namedIn(m)) {
 			offered := s.offerGroup(g, m)
 			result = result.merge(offered)
 			g.served = offered.accepted || offered.excess != "" // the sender hears of an excess

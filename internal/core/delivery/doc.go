@@ -73,7 +73,7 @@
 //   - The stored subject of a delivery is checked where it enters from a leaf node, because servers behind routes and
 //     gateways do not know the leaf node's user.
 //   - Deliver transforms work on the read buffer, and block a client's goroutine if they wait. That needs no copy.
-//     Routes, gateways and services send for many clients, and leave a slow transform to their detour.
+//     Routes, gateways and services send for many clients, and leave a slow transform to their deferred queue.
 //   - A tenant's deliver transforms run on the publisher's goroutine only for its own connections. Other sources copy
 //     into its backlog, and never stall for it, so a full backlog disconnects the subscriber. The backlog uses the
 //     pipeline that is current when a message leaves it: removing a slow transform then drains it, and it keeps no old

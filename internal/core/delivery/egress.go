@@ -88,7 +88,7 @@ func (eg *egress) add(e *matchEntry, m *Message) offerResult { return eg.addItem
 
 // addItem is add for a message that may be the response to a get.
 func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) offerResult {
-	if m.leg.isPromptLeg() { // none of its receivers has a hook
+	if m.phase.isImmediate() { // none of its receivers has a hook
 		eg.source.output.endRun()
 		return eg.source.deliverEach(e, m)
 	}
@@ -146,7 +146,7 @@ func (eg *egress) deliver() {
 	s, b := eg.source, eg.batch
 	eg.batch = nil
 	b.begin()
-	for rest := b.items; len(rest) > 0 && !eg.giveBackAll(rest); {
+	for rest := b.items; len(rest) > 0 && !eg.returnAllToConsumer(rest); {
 		step := b.execute(eg, rest)
 		if s.sender != nil && s.sender.IsClosed() {
 			s.reportAbandoned(len(rest))
@@ -161,7 +161,7 @@ func (eg *egress) deliver() {
 		if len(rest) > 0 {
 			s.output.writeAndUnpin() // a worker that drains must not wait for the next step
 			b.discard(step)
-			step[len(step)-1].message.leg.noteDelivered()
+			step[len(step)-1].message.phase.noteDelivered()
 		}
 	}
 	b.release()
@@ -177,7 +177,7 @@ func (eg *egress) deliverItem(it *egressItem) {
 	} else {
 		result := s.deliverEach(it.entry, &it.message)
 		if !result.accepted && it.isUnreached() {
-			s.giveBack(&it.message)
+			s.returnToConsumer(&it.message)
 		}
 	}
 	if rejected {

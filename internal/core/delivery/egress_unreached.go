@@ -15,13 +15,14 @@ const uncountedNak = "-NAK uncounted"
 // isUnreached reports whether m is a consumer's delivery whose receivers have all unsubscribed.
 func (e *matchEntry) isUnreached(m *Message) bool {
 	isOpen := func(d *destination) bool {
-		return !d.sub.hasEnded() && (d.sub.queue != "" || m.leg.serves(d))
+		return !d.sub.hasEnded() && (d.sub.queue != "" || m.phase.serves(d))
 	}
 	return m.expectsAck() && len(e.services) == 0 && e.replyPath == nil && !e.anyDestination(isOpen)
 }
 
-// giveBack returns a delivery to its consumer. Unlike the source of a route, a new one reaches the consumer's server.
-func (s *Source) giveBack(m *Message) {
+// returnToConsumer returns a delivery to its consumer. Unlike the source of a route, a new one reaches the consumer's
+// server.
+func (s *Source) returnToConsumer(m *Message) {
 	if !s.account.takesAcks(m.Reply) { // a consumer without acknowledgements cannot deliver it again
 		s.dispatcher.drops.Report(drops.ConnectionClosed, 1, s.id(), func() string {
 			return fmt.Sprintf("a consumer without acknowledgements in account %q: its client has unsubscribed while "+
@@ -33,16 +34,16 @@ func (s *Source) giveBack(m *Message) {
 	reporter.Publish(new(BuildMessage(nil, s.account.name, m.Reply, nil, nil, []byte(uncountedNak))))
 }
 
-// giveBackAll returns the deliveries that remain of a batch if none of them has a receiver, so that no transform runs
-// for them. It reports whether it has.
-func (eg *egress) giveBackAll(items []egressItem) bool {
+// returnAllToConsumer returns the deliveries that remain of a batch if none of them has a receiver, so that no
+// transform runs for them. It reports whether it has.
+func (eg *egress) returnAllToConsumer(items []egressItem) bool {
 	for i := range items {
 		if it := &items[i]; len(it.entry.queues) > 0 || !it.isUnreached() { // a group may have new members
 			return false
 		}
 	}
 	for i := range items {
-		eg.source.giveBack(&items[i].message)
+		eg.source.returnToConsumer(&items[i].message)
 	}
 	return true
 }

@@ -15,15 +15,15 @@ const maxSharedWait = 5 * time.Second
 
 // sharedSender is the state of a source that sends for many clients; see SourceConfig.Shared.
 type sharedSender struct {
-	detour *detour // nil until needed
+	deferred *deferredQueue // nil until needed
 
-	patience pipeline.Patience
-	context  context.Context // has patience; nil until needed
+	waitPolicy pipeline.WaitPolicy
+	context    context.Context // has wait policy; nil until needed
 
 	// These are for the current batch.
-	waitsItself bool            // it takes no detour
+	waitsItself bool            // it defers nothing
 	overtakers  int             // see Source.mayOvertake
-	borrowed    context.Context // has the patience of WaitWith; may be nil
+	borrowed    context.Context // has the wait policy of WaitWith; may be nil
 	waitBegan   atomic.Pointer[time.Time]
 }
 
@@ -42,8 +42,8 @@ func (h *sharedSender) transformContext(ctx context.Context) context.Context {
 		return h.borrowed
 	}
 	if h.context == nil {
-		h.patience.Hurry = h.hasWaitedLong
-		h.context = h.patience.Attach(ctx)
+		h.waitPolicy.HasWaiters = h.hasWaitedLong
+		h.context = h.waitPolicy.Attach(ctx)
 	}
 	return h.context
 }
@@ -54,7 +54,7 @@ func (h *sharedSender) hasWaitedLong() bool {
 }
 
 // WaitWith makes a shared source wait for all transforms of its current batch.
-func (s *Source) WaitWith(p *pipeline.Patience) {
+func (s *Source) WaitWith(p *pipeline.WaitPolicy) {
 	s.shared.waitsItself = true
 	if s.shared.borrowed == nil && s.pipeline.EgressMayWait() {
 		s.shared.borrowed = p.Attach(s.dispatcher.ctx)

@@ -151,7 +151,7 @@ func (s *Source) publishReturned(g *Gateways, m *Message) {
 	if s.mayTrace(m) {
 		s.deliverRoutedTraced(e, m)
 	} else {
-		s.deliverInLegs(e, m)
+		s.deliverInPhases(e, m)
 	}
 }
 

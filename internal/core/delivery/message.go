@@ -40,7 +40,7 @@ type Message struct {
 	schedules   bool                       // it may define a schedule whose subjects need authorization
 	delegated   bool                       // it is sent on someone's behalf, and must not become a command
 	replyPrefix *[replypath.PrefixLen]byte // that Reply had when it came from a peer, or nil
-	leg         *leg                       // nil unless some of its receivers get it through a detour
+	phase       *phase                     // nil unless some of its receivers get it through a deferred queue
 	transformed *egressItem                // the results of its egress hooks, once they have run
 	requester   *requestinfo.Info          // of a request that came through a service import
 }

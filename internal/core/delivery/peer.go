@@ -132,8 +132,8 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 	case e.gated:
 	case m.HeaderSize > 0 && s.mayRequestTrace(m.Header()):
 		s.deliverRoutedTraced(e, m)
-	case s.mayDetour(e):
-		s.deliverInLegs(e, m)
+	case s.mayDefer(e):
+		s.deliverInPhases(e, m)
 	case e.shape == shapeQueue && len(queues) == 0 && m.audience != peerproto.StreamOnly:
 	case m.StoredSubject == nil && m.share == 0:
 		s.deliver(e, m)

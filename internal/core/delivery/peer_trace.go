@@ -24,13 +24,13 @@ func (s *Source) deliverRoutedTraced(e *matchEntry, m *Message) {
 	}
 	switch {
 	case t.Destination == msgtrace.Disabled:
-		s.deliverInLegs(e, m)
+		s.deliverInPhases(e, m)
 	case subject.ValidPublish(t.Destination) && h.Get(msgtrace.OriginHeader) == "":
-		s.awaitDetour(e) // each server reports one event, so the message cannot have two legs
+		s.awaitDeferred(e) // each server reports one event, so the message cannot have two phases
 		t.Ingress(s.peer.peerEndpoint(), m.Subject)
 		s.record(t, func() { s.deliverTraceable(e, m) })
 	case !t.Only:
-		s.deliverInLegs(e, m)
+		s.deliverInPhases(e, m)
 	}
 }
 

@@ -79,7 +79,7 @@ func (s *Source) reroute(e *matchEntry, m *Message, served int) offerResult {
 	next.queues = unserved
 	next.share = reroutingShare
 	next.trail = s.extendedTrail(m)
-	next.leg = nil
+	next.phase = nil
 	next.transformed = nil // those are the results for the destinations of e
 	if s.leaf != nil && s.leaf.Spoke {
 		s.addEntryPrefix(&next)
@@ -93,7 +93,7 @@ func (s *Source) unservedGroups(e *matchEntry, m *Message, queues []byte) (unser
 		isServed := func(g queueGroup) bool { return g.served && g.name() == string(name) }
 		switch {
 		case s.leaf != nil && string(name) == s.leaf.EntryGroup: // this server itself is the member
-		case !m.leg.servesGroup(string(name)):
+		case !m.phase.servesGroup(string(name)):
 		case slices.ContainsFunc(e.queues, isServed), peerproto.HasQueue(unserved, string(name)):
 		default:
 			unserved = append(append(unserved, name...), ' ')

@@ -197,7 +197,7 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	}
 	block = info.AddTo(block, &s.arena)
 	request := im.borrow()
-	defer im.giveBack(request)
+	defer im.returnToConsumer(request)
 	mem := s.arena.Alloc(MessageSize(e.subject, reply, block, m.Body()))
 	*request = BuildMessage(mem, r.service.exporter.name, e.subject, reply, block, m.Body())
 	request.requester, request.Connection = info, m.Connection
@@ -260,7 +260,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 		e = e.detached()
 	}
 	response := im.borrow()
-	defer im.giveBack(response)
+	defer im.returnToConsumer(response)
 	*response = *m.WithoutStoredCopy()
 	response.Account, response.Subject, response.Tail = r.requester.name, e.subject, nil
 	response.share = 0
@@ -285,7 +285,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	return result
 }
 
-// borrow returns an empty scratch message, which giveBack takes.
+// borrow returns an empty scratch message, which returnToConsumer takes.
 func (im *importer) borrow() *Message {
 	last := len(im.spare) - 1
 	if last < 0 {
@@ -296,7 +296,7 @@ func (im *importer) borrow() *Message {
 	return m
 }
 
-func (im *importer) giveBack(m *Message) {
+func (im *importer) returnToConsumer(m *Message) {
 	*m = Message{}
 	im.spare = append(im.spare, m)
 }

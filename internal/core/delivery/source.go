@@ -252,7 +252,7 @@ func (s *Source) Publish(m *Message) (accepted, storedDenied bool) {
 	if s.own != nil && s.own.sendsForOthers {
 		m.MarkDelegated()
 	}
-	result := s.deliverInLegs(s.matcher.lookup(m.Subject), m)
+	result := s.deliverInPhases(s.matcher.lookup(m.Subject), m)
 	return result.accepted, result.storedDenied
 }
 
@@ -313,7 +313,7 @@ func (s *Source) End() {
 		s.setSwept(s.swept || s.pipeline != nil || s.output.byTarget != nil || s.matcher.cache.entries != nil)
 		s.unlock()
 		if s.shared != nil {
-			s.keepPace()
+			s.applyBackpressure()
 		}
 	} else {
 		s.link.LargePayloads = false
@@ -354,7 +354,7 @@ func (s *Source) Close() {
 	s.finishBatch()
 	s.unlistPublisher()
 	if s.shared != nil {
-		s.shared.detour.orphan()
+		s.shared.deferred.orphan()
 	}
 	s.dropCaches()
 }

@@ -134,7 +134,7 @@ func (s *Source) dropCaches() {
 	s.egress.forgetPipeline()
 	s.egress.scratch = nil
 	if s.shared != nil {
-		s.shared.detour.forgetReceivers()
+		s.shared.deferred.forgetReceivers()
 	}
 	s.pipeline, s.tenantContext = nil, nil
 	o := &s.output

@@ -40,7 +40,7 @@ type Target struct {
 	lastDelivery atomic.Int64 // Unix nanoseconds
 	closed       atomic.Bool
 	backlogged   atomic.Int32                   // its messages in a backlog
-	detoured     atomic.Int32                   // its messages in detours
+	deferred     atomic.Int32                   // its messages in deferred queues
 	shifts       atomic.Pointer[renumber.Table] // nil until a hook drops or splits a consumer's delivery
 }
 

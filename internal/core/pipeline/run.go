@@ -256,10 +256,10 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 		m := r.chain.presented(s, &r.items[j])
 		c.batch.Messages = append(c.batch.Messages, m.Only(s.Reads))
 	}
-	var patience *Patience
+	var policy *WaitPolicy
 	if s.Timeout > 0 {
-		patience = patienceOf(ctx)
-		waitCtx, done, err := r.beginWait(patience, s.Name, c.size())
+		policy = waitPolicyOf(ctx)
+		waitCtx, done, err := r.beginWait(policy, s.Name, c.size())
 		if err != nil && len(items) > 1 { // there may be room for one message
 			clear(c.batch.Messages)
 			return r.callStage(ctx, stage, items[:1])
@@ -269,7 +269,7 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 			return &c.answer, len(items)
 		}
 		defer done()
-		ctx = patience.callContext(waitCtx, &r.chain.timeouts)
+		ctx = policy.callContext(waitCtx, &r.chain.timeouts)
 	}
 	if !s.invoke(ctx, c) {
 		r.calls[r.usedCalls] = new(call)
@@ -281,8 +281,8 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 		return timedOut, len(items)
 	}
 	n = Handled(&c.answer, len(items))
-	if patience != nil && n < len(items) {
-		patience.yields.Add(1)
+	if policy != nil && n < len(items) {
+		policy.yields.Add(1)
 	}
 	err := s.ChargeOutput(&r.charges, r.items[items[n-1]].input+1, c.batch.Messages[:n], &c.answer)
 	if err != nil {
@@ -294,7 +294,7 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 }
 
 // beginWait is [Owner.Wait] in a turn of the sender. p may be nil.
-func (r *Run) beginWait(p *Patience, stage string, bytes int64) (ctx context.Context, done func(), err error) {
+func (r *Run) beginWait(p *WaitPolicy, stage string, bytes int64) (ctx context.Context, done func(), err error) {
 	endTurn := p.awaitTurn(stage)
 	ctx, endWait, err := r.owner.Wait(bytes)
 	if err != nil {

@@ -351,7 +351,7 @@ func TestJobsThatWaitBehindARouteGoToAnotherServerIfTheLastWorkerLeaves(t *testi
 	}
 }
 
-func TestRouteBringsTheResponsesForADetourThatIsFull(t *testing.T) {
+func TestRouteBringsTheResponsesForAFullDeferredQueue(t *testing.T) {
 	t.Parallel()
 	s, publisher := startRouted(t)
 	calls := natsgo.Subscribe(t, s.bystander("amy"), "call.>")

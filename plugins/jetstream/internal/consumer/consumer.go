@@ -51,7 +51,7 @@ type Consumer struct {
 
 	ctx      context.Context // canceled when the consumer stops
 	cancel   context.CancelFunc
-	fetchCtx context.Context // ctx with the patience, buffer and the hook awaitDownload
+	fetchCtx context.Context // ctx with the wait policy, buffer and the hook awaitDownload
 
 	// Each is nil unless the metadata asks for it. Other goroutines read only their progress.
 	forwarder   atomic.Pointer[forwarder]
@@ -96,7 +96,7 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *sel
 	c.ackPrefix, c.flowPrefix = wire.AckPrefix+path, wire.FlowPrefix+path
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.buffer = s.env.Budget().NewBuffer(pageSize+s.stream.MaxMessageSize(), func() { c.wake(time.Time{}) })
-	c.fetchCtx = storage.WithDownloadHook(budget.With(c.pace.init(c.ctx, &s.turns), c.buffer), c.awaitDownload)
+	c.fetchCtx = storage.WithDownloadHook(budget.With(c.pace.init(c.ctx, &s.callLimiter), c.buffer), c.awaitDownload)
 	c.touch()
 	c.keptUntil.Store(c.env.FromWall(nanotime.From(e.Settings().KeptUntil)))
 	if stored.Config.AckPolicy == api.AckFlowControl {

@@ -26,7 +26,7 @@ const (
 
 // pace is what a consumer knows of the transforms that can block its deliveries.
 type pace struct {
-	sending, selecting transforms.Patience
+	sending, selecting transforms.WaitPolicy
 	timeouts           transforms.Timeouts
 
 	// The next page may have limit messages, of which slowLimit pass a slow transform of the account. 0 stands for 1.
@@ -39,10 +39,10 @@ type pace struct {
 
 // init returns the context for the selector of a consumer whose context is ctx. The consumers of a stream take turns
 // on the way to their clients, so that many of them ask no more of a transform at once than one does.
-func (p *pace) init(ctx context.Context, turns *transforms.Turns) context.Context {
-	hurry := func() bool { return ctx.Err() != nil } // a deletion or a handover waits for the consumer
-	p.sending = transforms.Patience{Hurry: hurry, Timeouts: &p.timeouts, Turns: turns}
-	p.selecting = transforms.Patience{Hurry: hurry, Timeouts: &p.timeouts}
+func (p *pace) init(ctx context.Context, limiter *transforms.CallLimiter) context.Context {
+	hasWaiters := func() bool { return ctx.Err() != nil } // a deletion or a handover waits for the consumer
+	p.sending = transforms.WaitPolicy{HasWaiters: hasWaiters, Timeouts: &p.timeouts, Limiter: limiter}
+	p.selecting = transforms.WaitPolicy{HasWaiters: hasWaiters, Timeouts: &p.timeouts}
 	return p.selecting.Attach(ctx)
 }
 
@@ -112,13 +112,13 @@ func (c *Consumer) cutAtSlowLimit(page *engine.Page) {
 // sendAtPace sends the outbox, and waits for its transforms.
 func (c *Consumer) sendAtPace() {
 	if !c.mayWaitForTransforms() {
-		c.sendPatiently()
+		c.sendAndWait()
 		return
 	}
 	isStatus := func(seq uint64) bool { return seq == 0 }
 	seqs := slices.DeleteFunc(slices.Clone(c.out.Seqs), isStatus)
 	if len(seqs) == 0 {
-		c.sendPatiently()
+		c.sendAndWait()
 		return
 	}
 	if c.takesAcks() {
@@ -126,12 +126,12 @@ func (c *Consumer) sendAtPace() {
 		defer stop()
 	}
 	began := c.env.Now()
-	c.sendPatiently()
+	c.sendAndWait()
 	c.pace.endPage(len(seqs), time.Duration(c.env.Now()-began))
 }
 
-func (c *Consumer) sendPatiently() {
-	err := contract.ServiceOf(c.set.service).SendPatiently(&c.pace.sending, c.env.Account, c.out.Messages)
+func (c *Consumer) sendAndWait() {
+	err := contract.ServiceOf(c.set.service).SendAndWait(&c.pace.sending, c.env.Account, c.out.Messages)
 	if err != nil {
 		c.env.Log.Debug("Failed to send messages", "error", err)
 	}

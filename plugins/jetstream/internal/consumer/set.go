@@ -71,7 +71,7 @@ type Set struct {
 
 	forwardAcks, deadLetterAcks copyInbox
 	readerStarts                readerStarts
-	turns                       transforms.Turns
+	callLimiter                 transforms.CallLimiter
 
 	withheldOnce sync.Once    // subscribes to the reports of withheld messages
 	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing

@@ -91,14 +91,14 @@ func (s *Scheduler) publish(ctx context.Context, g contract.Generation, m broker
 	defer service.Close()
 	contract.ServiceOf(service).SendForOthers()
 	if to == nil || to.NoAck {
-		return g.Send(service, new(pipeline.Patience), s.env.Account, []broker.Outgoing{m})
+		return g.Send(service, new(pipeline.WaitPolicy), s.env.Account, []broker.Outgoing{m})
 	}
 	m.Reply = []byte(wire.InboxPrefix + rand.Text())
 	if err := service.Subscribe(s.env.Account, string(m.Reply), ""); err != nil {
 		return err
 	}
 	request := []broker.Outgoing{m}
-	if err := g.Send(service, new(pipeline.Patience), s.env.Account, request); err != nil {
+	if err := g.Send(service, new(pipeline.WaitPolicy), s.env.Account, request); err != nil {
 		return err
 	}
 	if !request[0].Reached {

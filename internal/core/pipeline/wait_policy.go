@@ -8,43 +8,43 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Patience says how long one sender of messages can wait for transforms. Without one, each message has the whole
+// WaitPolicy says how long one sender of messages can wait for transforms. Without one, each message has the whole
 // timeout of a transform.
-type Patience struct {
-	// Hurry reports whether other work is waiting for the sender. A batch then shares one timeout. It may be nil.
-	Hurry func() bool
+type WaitPolicy struct {
+	// HasWaiters reports whether other work is waiting for the sender. A batch then shares one timeout. It may be nil.
+	HasWaiters func() bool
 	// Timeouts, unless it is nil, replaces the counts of each chain. It is for a sender that does not keep its chains.
 	Timeouts *Timeouts
-	// Turns, unless it is nil, is shared with other senders. It needs Timeouts.
-	Turns *Turns
+	// Limiter, unless it is nil, is shared with other senders. It needs Timeouts.
+	Limiter *CallLimiter
 
 	yields atomic.Int64
 }
 
-type patienceKey struct{}
+type waitPolicyKey struct{}
 
 // Attach returns the context with which to execute the sender's runs.
-func (p *Patience) Attach(ctx context.Context) context.Context {
-	return context.WithValue(ctx, patienceKey{}, p)
+func (p *WaitPolicy) Attach(ctx context.Context) context.Context {
+	return context.WithValue(ctx, waitPolicyKey{}, p)
 }
 
 // TakeYields returns how many blocking calls have left messages to a further call, and starts to count anew.
-func (p *Patience) TakeYields() int { return int(p.yields.Swap(0)) }
+func (p *WaitPolicy) TakeYields() int { return int(p.yields.Swap(0)) }
 
-// patienceOf returns the patience of a context, or nil.
-func patienceOf(ctx context.Context) *Patience {
-	p, _ := ctx.Value(patienceKey{}).(*Patience)
+// waitPolicyOf returns the wait policy of a context, or nil.
+func waitPolicyOf(ctx context.Context) *WaitPolicy {
+	p, _ := ctx.Value(waitPolicyKey{}).(*WaitPolicy)
 	return p
 }
 
-// IsHurried reports whether the messages of a blocking call must share one timeout.
-func IsHurried(ctx context.Context) bool {
-	p := patienceOf(ctx)
-	return p != nil && p.Hurry != nil && p.Hurry()
+// SharesTimeout reports whether the messages of a blocking call must share one timeout.
+func SharesTimeout(ctx context.Context) bool {
+	p := waitPolicyOf(ctx)
+	return p != nil && p.HasWaiters != nil && p.HasWaiters()
 }
 
 // callContext returns the context for a blocking call of a chain with these counts. p may be nil.
-func (p *Patience) callContext(wait context.Context, timeouts *Timeouts) context.Context {
+func (p *WaitPolicy) callContext(wait context.Context, timeouts *Timeouts) context.Context {
 	if p == nil {
 		return timeouts.Attach(wait)
 	}
@@ -55,23 +55,23 @@ func (p *Patience) callContext(wait context.Context, timeouts *Timeouts) context
 }
 
 // awaitTurn waits until the sender may call a transform, and returns the function that ends the turn. p may be nil.
-func (p *Patience) awaitTurn(name string) (end func()) {
-	if p == nil || p.Turns == nil {
+func (p *WaitPolicy) awaitTurn(name string) (end func()) {
+	if p == nil || p.Limiter == nil {
 		return func() {}
 	}
-	return p.Turns.take(turnKey{transform: name, timedOut: p.Timeouts.has(name)})
+	return p.Limiter.take(turnKey{transform: name, timedOut: p.Timeouts.has(name)})
 }
 
-// slowTeller is a transformer that knows its pace.
-type slowTeller interface {
+// speedReporter is a transformer that knows its pace.
+type speedReporter interface {
 	// IsSlow reports whether a full batch may take longer than one timeout.
 	IsSlow() bool
 }
 
 // IsSlow reports whether a full batch may take the stage longer than the timeout of its transform.
 func (s *Stage) IsSlow() bool {
-	teller, ok := s.Transformer.(slowTeller)
-	return s.waitsPerMessage() && ok && teller.IsSlow()
+	reporter, ok := s.Transformer.(speedReporter)
+	return s.waitsPerMessage() && ok && reporter.IsSlow()
 }
 
 // waitsPerMessage reports whether the stage can block for each message.

@@ -12,26 +12,26 @@ import (
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
-// detour queues the late legs of one source's messages, and is the [backlog.Worker] that delivers them. It matches
-// each message again, as if that had arrived later.
-type detour struct {
+// deferredQueue holds the deferred phases of one source's messages, and is the [backlog.Worker] that delivers them. It
+// matches each message again, as if that had arrived later.
+type deferredQueue struct {
 	queue      *backlog.Queue
 	delivered  atomic.Int64  // messages in all; changed under mu
 	isAwaited  atomic.Bool   // the owner waits for room
 	progressed chan struct{} // is signalled when delivered grows
 
 	// These belong to the worker.
-	source   Source // like the detour's owner, but it waits for transforms
-	patience pipeline.Patience
-	batch    []*backlog.Entry
-	finished int // entries of batch
+	source     Source // like the deferred queue's owner, but it waits for transforms
+	waitPolicy pipeline.WaitPolicy
+	batch      []*backlog.Entry
+	finished   int // entries of batch
 
 	// These belong to the owner.
-	added     int64 // messages in all
-	isBehind  bool  // it has not been empty since a wait for it has ended in vain
-	scratch   lateReceivers
-	lastRoute *detourRoute
-	promptLeg leg
+	added          int64 // messages in all
+	isBehind       bool  // it has not been empty since a wait for it has ended in vain
+	scratch        deferredReceivers
+	lastRoute      *deferredRoute
+	immediatePhase phase
 	// slowMessages counts those of the owner's batch that slow transforms select. The other two are added and delivered
 	// as they were before the first of those.
 	slowMessages, addedBefore, deliveredBefore int64
@@ -44,12 +44,12 @@ type detour struct {
 	}
 }
 
-func newDetour(owner *Source) *detour {
-	t, d := new(detour), owner.dispatcher
+func newDeferredQueue(owner *Source) *deferredQueue {
+	t, d := new(deferredQueue), owner.dispatcher
 	t.progressed = make(chan struct{}, 1)
 	t.mu.byTarget = make(map[*Target]int)
 	t.queue = backlog.NewBounded(owner.account.name, d.Budgets(), t)
-	t.patience.Hurry = t.isAwaited.Load
+	t.waitPolicy.HasWaiters = t.isAwaited.Load
 	t.source.Init(d, SourceConfig{
 		Kind: owner.kind, Own: owner.own, Origin: owner.origin, Peer: owner.peer, Type: owner.connType,
 		ReachesServices: owner.reachesServices, Shared: true,
@@ -59,8 +59,10 @@ func newDetour(owner *Source) *detour {
 	return t
 }
 
-// add queues the late leg of m, and returns the prompt one. That is valid until the next call.
-func (t *detour) add(owner *Source, e *matchEntry, m *Message, late *lateReceivers, isSlow bool) *leg {
+// add queues the deferred phase of m, and returns the immediate one. That is valid until the next call.
+func (t *deferredQueue) add(
+	owner *Source, e *matchEntry, m *Message, receivers *deferredReceivers, isSlow bool,
+) *phase {
 	t.isBehind = t.isStillBehind()
 	if isSlow && t.slowMessages == 0 {
 		t.addedBefore = t.added
@@ -69,15 +71,15 @@ func (t *detour) add(owner *Source, e *matchEntry, m *Message, late *lateReceive
 	if isSlow {
 		t.slowMessages++
 	}
-	route := t.routeOf(owner, e, m, late)
+	route := t.routeOf(owner, e, m, receivers)
 	t.begin(route)
 	content := backlog.Message{
 		Subject: m.Subject, Reply: m.Reply, Payload: m.Payload, HeaderSize: m.HeaderSize, Stored: m.StoredSubject,
 		Connection: m.Connection,
 	}
 	owner.addWhenRoom(backlog.NewEntry(&content, route), owner.publishersTo(e))
-	t.promptLeg.late = route.late
-	return &t.promptLeg
+	t.immediatePhase.receivers = route.receivers
+	return &t.immediatePhase
 }
 
 // publishersTo returns the clients of the source's peer that send to the hooks of e. It is zero without a peer.
@@ -98,7 +100,7 @@ func (s *Source) publishersTo(e *matchEntry) (from backlog.Publishers) {
 }
 
 // begin counts a new message.
-func (t *detour) begin(r *detourRoute) {
+func (t *deferredQueue) begin(r *deferredRoute) {
 	t.added++
 	if r.generation != nil {
 		r.generation.Hold()
@@ -110,11 +112,11 @@ func (t *detour) begin(r *detourRoute) {
 }
 
 // finish counts the entries of the batch before end as delivered.
-func (t *detour) finish(end int) {
+func (t *deferredQueue) finish(end int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for ; t.finished < end; t.finished++ {
-		t.countLocked(t.batch[t.finished].Route.(*detourRoute), -1)
+		t.countLocked(t.batch[t.finished].Route.(*deferredRoute), -1)
 		t.delivered.Add(1)
 	}
 	select {
@@ -123,9 +125,9 @@ func (t *detour) finish(end int) {
 	}
 }
 
-func (t *detour) countLocked(r *detourRoute, messages int) {
-	for _, target := range r.late.targets {
-		target.detoured.Add(int32(messages))
+func (t *deferredQueue) countLocked(r *deferredRoute, messages int) {
+	for _, target := range r.receivers.targets {
+		target.deferred.Add(int32(messages))
 		t.mu.byTarget[target] += messages
 		if t.mu.byTarget[target] == 0 {
 			delete(t.mu.byTarget, target)
@@ -134,16 +136,16 @@ func (t *detour) countLocked(r *detourRoute, messages int) {
 }
 
 // forgetReceivers drops what the owner has kept of its last message. t may be nil.
-func (t *detour) forgetReceivers() {
+func (t *deferredQueue) forgetReceivers() {
 	if t != nil {
-		t.scratch = lateReceivers{}
+		t.scratch = deferredReceivers{}
 		t.lastRoute = nil
-		t.promptLeg = leg{}
+		t.immediatePhase = phase{}
 	}
 }
 
-// orphan tells the detour that its owner is closed. It still delivers its messages. t may be nil.
-func (t *detour) orphan() {
+// orphan tells the deferred queue that its owner is closed. It still delivers its messages. t may be nil.
+func (t *deferredQueue) orphan() {
 	if t == nil {
 		return
 	}
@@ -153,17 +155,17 @@ func (t *detour) orphan() {
 	t.closeIfDoneLocked()
 }
 
-func (t *detour) closeIfDoneLocked() {
+func (t *deferredQueue) closeIfDoneLocked() {
 	if t.mu.orphaned && t.mu.busy == 0 {
 		t.source.Close()
 	}
 }
 
-func (t *detour) PauseUntil(server string, r pause.Request, room <-chan struct{}) {
+func (t *deferredQueue) PauseUntil(server string, r pause.Request, room <-chan struct{}) {
 	t.source.dispatcher.pauses.PauseUntil(server, r, room)
 }
 
-func (t *detour) Deliver(batch []*backlog.Entry) {
+func (t *deferredQueue) Deliver(batch []*backlog.Entry) {
 	t.batch = batch
 	t.finished = 0
 	t.source.Begin()
@@ -174,7 +176,7 @@ func (t *detour) Deliver(batch []*backlog.Entry) {
 	t.finish(len(batch))
 	t.batch = nil
 	for _, e := range batch {
-		if g := e.Route.(*detourRoute).generation; g != nil {
+		if g := e.Route.(*deferredRoute).generation; g != nil {
 			g.Release()
 		}
 	}
@@ -185,14 +187,15 @@ func (t *detour) Deliver(batch []*backlog.Entry) {
 }
 
 // deliver delivers an entry of the batch.
-func (t *detour) deliver(index int) {
-	s, route := &t.source, t.batch[index].Route.(*detourRoute)
+func (t *deferredQueue) deliver(index int) {
+	s, route := &t.source, t.batch[index].Route.(*deferredRoute)
 	if route.generation != nil {
 		s.ContinueIn(route.generation)
 	}
-	s.WaitWith(&t.patience)
+	s.WaitWith(&t.waitPolicy)
 	s.SetOrigin([]byte(route.cluster))
-	m := route.messageOf(s.account.name, t.batch[index].Message(), &leg{late: route.late, detour: t, index: index})
+	deferred := &phase{receivers: route.receivers, queue: t, index: index}
+	m := route.messageOf(s.account.name, t.batch[index].Message(), deferred)
 	var e *matchEntry
 	if route.returned {
 		e = s.returnedEntry(m.Subject)
@@ -200,16 +203,16 @@ func (t *detour) deliver(index int) {
 		e = s.matcher.lookup(m.Subject).forShare(s, m)
 	}
 	t.reportMissedStreams(e, m)
-	if len(route.late.groups) == 0 && e.isUnreached(m) {
-		s.giveBack(m)
+	if len(route.receivers.groups) == 0 && e.isUnreached(m) {
+		s.returnToConsumer(m)
 		return
 	}
 	s.deliverStored(e, m)
 }
 
 // reportMissedStreams counts m as dropped for each stream that has left this server while m was on its way there.
-func (t *detour) reportMissedStreams(e *matchEntry, m *Message) {
-	for _, target := range m.leg.late.targets {
+func (t *deferredQueue) reportMissedStreams(e *matchEntry, m *Message) {
+	for _, target := range m.phase.receivers.targets {
 		isTarget := func(d *destination) bool { return d.sub.target == target }
 		if !target.IsStream() || m.kind != verdict.Published || e.anyDestination(isTarget) {
 			continue
@@ -221,5 +224,5 @@ func (t *detour) reportMissedStreams(e *matchEntry, m *Message) {
 	}
 }
 
-// Detoured returns the number of messages that wait in detours on their way to the target.
-func (t *Target) Detoured() int64 { return int64(t.detoured.Load()) }
+// Deferred returns the number of messages that wait in deferred queues on their way to the target.
+func (t *Target) Deferred() int64 { return int64(t.deferred.Load()) }

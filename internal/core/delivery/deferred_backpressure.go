@@ -10,32 +10,33 @@ import (
 	"github.com/trellismq/trellis/internal/core/backlog"
 )
 
-// After each batch, a source waits until its detour has delivered as many messages as the batch has left to slow
-// transforms. Its publishers thus keep the pace of the transforms, and the detour is usually empty between batches, as
-// the handover of a stream expects. The wait is short, since the source has other work. And it is left out if it would
-// hold up the very response that a transform is waiting for, or if the source is a peer whose detour is far behind
-// already.
+// After each batch, a source waits until its deferred queue has delivered as many messages as the batch has left to
+// slow transforms. Its publishers thus keep the pace of the transforms, and the deferred queue is usually empty between
+// batches, as the handover of a stream expects. The wait is short, since the source has other work. And it is left out
+// if it would hold up the very response that a transform is waiting for, or if the source is a peer whose deferred
+// queue is far behind already.
 //
 // These times are real ones, like the timeouts of transforms.
 
 const (
-	// maxPaceWait limits the wait after one batch.
-	maxPaceWait = 2 * time.Second
-	// maxPaceStall ends a wait without progress. The asked service may itself need a response through the source.
-	maxPaceStall = time.Second
+	// maxBackpressureWait limits the wait after one batch.
+	maxBackpressureWait = 2 * time.Second
+	// maxBackpressureStall ends a wait without progress. The asked service may itself need a response through the
+	// source.
+	maxBackpressureStall = time.Second
 	// askMemory is how long after a transform's request another server is taken to bring such responses.
 	askMemory = 10 * time.Second
 	// askPoll is how often a waiting source looks for such a request.
 	askPoll = 5 * time.Millisecond
-	// maxOvertakers is the number of slow messages in one batch that may pass a long detour.
+	// maxOvertakers is the number of slow messages in one batch that may pass a long deferred queue.
 	maxOvertakers = 2
 	// anyOrigin stands for all other servers.
 	anyOrigin = 0
 )
 
-// keepPace is the wait after a batch.
-func (s *Source) keepPace() {
-	t := s.shared.detour
+// applyBackpressure is the wait after a batch.
+func (s *Source) applyBackpressure() {
+	t := s.shared.deferred
 	if t == nil || t.slowMessages == 0 {
 		return
 	}
@@ -45,18 +46,18 @@ func (s *Source) keepPace() {
 		return
 	}
 	if t.deliveredBefore == t.addedBefore {
-		goal = t.added // the detour has only this batch, of which the quick messages cost nothing
+		goal = t.added // the deferred queue has only this batch, of which the quick messages cost nothing
 	}
 	s.BeginWait()
 	s.awaitDelivered(goal)
 	t.isBehind = t.delivered.Load() < t.added
 }
 
-func (t *detour) isStillBehind() bool { return t.isBehind && t.delivered.Load() < t.added }
+func (t *deferredQueue) isStillBehind() bool { return t.isBehind && t.delivered.Load() < t.added }
 
-// addWhenRoom queues an entry in the source's detour.
+// addWhenRoom queues an entry in the source's deferred queue.
 func (s *Source) addWhenRoom(e *backlog.Entry, from backlog.Publishers) {
-	t := s.shared.detour
+	t := s.shared.deferred
 	tryAdd := func() bool {
 		if s.mayBringResponses() {
 			return t.queue.AddBeyondBound(e, from) == nil
@@ -66,7 +67,7 @@ func (s *Source) addWhenRoom(e *backlog.Entry, from backlog.Publishers) {
 	if tryAdd() {
 		return
 	}
-	s.beginDetourWait()
+	s.beginDeferredWait()
 	t.isAwaited.Store(true)
 	defer t.isAwaited.Store(false)
 	poll := time.NewTicker(askPoll)
@@ -76,7 +77,7 @@ func (s *Source) addWhenRoom(e *backlog.Entry, from backlog.Publishers) {
 	}
 }
 
-func (t *detour) awaitProgress(poll *time.Ticker) (progressed bool) {
+func (t *deferredQueue) awaitProgress(poll *time.Ticker) (progressed bool) {
 	select {
 	case <-t.progressed:
 		return true
@@ -85,35 +86,35 @@ func (t *detour) awaitProgress(poll *time.Ticker) (progressed bool) {
 	}
 }
 
-// mayOvertake reports whether the source itself waits for a slow message, because the detour is behind with messages
-// for others. A single get or request then need not wait for another client's burst.
+// mayOvertake reports whether the source itself waits for a slow message, because the deferred queue is behind with
+// messages for others. A single get or request then need not wait for another client's burst.
 func (s *Source) mayOvertake() bool {
-	t := s.shared.detour
+	t := s.shared.deferred
 	return t != nil && t.isStillBehind() && s.shared.overtakers < maxOvertakers && !s.mayBringResponses()
 }
 
-// awaitDetour keeps a message that cannot take the detour from overtaking those that have, unless they take long.
-func (s *Source) awaitDetour(e *matchEntry) {
-	if s.shared != nil && s.shared.detour.leadsToAny(e) {
-		s.beginDetourWait()
-		s.awaitDelivered(s.shared.detour.added)
+// awaitDeferred keeps a message that cannot be deferred from overtaking those that have, unless they take long.
+func (s *Source) awaitDeferred(e *matchEntry) {
+	if s.shared != nil && s.shared.deferred.leadsToAny(e) {
+		s.beginDeferredWait()
+		s.awaitDelivered(s.shared.deferred.added)
 	}
 }
 
-func (s *Source) beginDetourWait() {
+func (s *Source) beginDeferredWait() {
 	s.output.endRun()
 	s.output.writeStaged()
 	s.BeginWait()
 }
 
-// awaitDelivered waits until the detour has delivered so many messages in all, within the limits of a wait.
+// awaitDelivered waits until the deferred queue has delivered so many messages in all, within the limits of a wait.
 func (s *Source) awaitDelivered(goal int64) {
-	t, began := s.shared.detour, time.Now()
+	t, began := s.shared.deferred, time.Now()
 	poll := time.NewTicker(askPoll)
 	defer poll.Stop()
 	progressedAt := began
 	for t.delivered.Load() < goal && !s.mayBringResponses() {
-		if time.Since(began) >= maxPaceWait || time.Since(progressedAt) >= maxPaceStall {
+		if time.Since(began) >= maxBackpressureWait || time.Since(progressedAt) >= maxBackpressureStall {
 			return
 		}
 		if t.awaitProgress(poll) {

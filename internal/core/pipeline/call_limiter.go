@@ -2,10 +2,10 @@ package pipeline
 
 import "sync"
 
-// Turns lets the senders that share it make one blocking call of a transform at a time. Senders whose last call has
-// timed out take turns apart, so that a service which hangs for them does not hold up the others. The zero value is
+// CallLimiter lets the senders that share it make one blocking call of a transform at a time. Senders whose last call
+// has timed out take turns apart, so that a service which hangs for them does not hold up the others. The zero value is
 // ready for use.
-type Turns struct {
+type CallLimiter struct {
 	mu     sync.Mutex
 	queues map[turnKey]*turnQueue // only those in use
 }
@@ -21,7 +21,7 @@ type turnQueue struct {
 }
 
 // take waits for a turn, and returns the function that ends it.
-func (t *Turns) take(key turnKey) (end func()) {
+func (t *CallLimiter) take(key turnKey) (end func()) {
 	q := t.join(key)
 	q.taken <- struct{}{}
 	return func() {
@@ -30,7 +30,7 @@ func (t *Turns) take(key turnKey) (end func()) {
 	}
 }
 
-func (t *Turns) join(key turnKey) *turnQueue {
+func (t *CallLimiter) join(key turnKey) *turnQueue {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.queues == nil {
@@ -45,7 +45,7 @@ func (t *Turns) join(key turnKey) *turnQueue {
 	return q
 }
 
-func (t *Turns) leave(key turnKey, q *turnQueue) {
+func (t *CallLimiter) leave(key turnKey, q *turnQueue) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	q.senders--
