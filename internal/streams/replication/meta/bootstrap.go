@@ -135,6 +135,12 @@ func (b *bootstrap) helpToFound(
 	if err != nil {
 		return err
 	}
+	for _, founder := range founders {
+		if voters[founder.Server].ClusterID != (ID{}) {
+			// Only the status that it sends after leaving says whether it brings streams.
+			return fmt.Errorf("server %q has not left its old cluster yet", founder.Server)
+		}
+	}
 	return b.propose(ctx, proposal{randomID(b.random), founders, offeringServers(voters)})
 }
 
@@ -199,7 +205,7 @@ func existingCluster(statuses map[string]status, promised ID) (best ID) {
 }
 
 // chooseFounders returns the servers that can found a cluster, in the order of their names, or says what is missing.
-// None of the servers has metadata. One that still has a cluster ID refuses the proposal.
+// None of the servers has metadata, but some may still have a cluster ID.
 func chooseFounders(statuses map[string]status, linked []string, majorityWillDo bool) ([]consensus.Member, error) {
 	names := slices.Sorted(maps.Keys(statuses))
 	clusters := make(map[string]bool)

@@ -378,6 +378,28 @@ func TestServersWithOnlyTheIDOfAClusterFoundANewOneWhenAllArePresent(t *testing.
 	}
 }
 
+func TestProposalNamesTheStreamsOfAFounderThatHadToLeaveItsCluster(t *testing.T) {
+	inCluster(t, "ab", func(t *testing.T, c *testCluster) {
+		b := c.puppet("b")
+		proposals := make(chan proposal, 1)
+		b.Handle(promiseMethod, func(_ context.Context, _ string, body []byte) ([]byte, error) {
+			var p proposal
+			err := json.Unmarshal(body, &p)
+			proposals <- p
+			return nil, err // as a server that has left, and whose new status is still on its way
+		})
+		c.start("a")
+		c.within(2*time.Second, "the link", func() bool { return b.Up("a") })
+		leaving := status{Info: ServerInfo{Name: "b"}, Topology: new(Topology), ClusterID: ID{1}}
+		b.Notify("a", statusMethod, encoded(leaving))
+		pass(time.Second)
+		b.Notify("a", statusMethod, encoded(status{Info: leaving.Info, Topology: leaving.Topology, Offering: true}))
+		if p := <-proposals; !slices.Equal(p.Bringing, []string{"b"}) {
+			t.Errorf("the cluster waits for the streams of %q", p.Bringing)
+		}
+	})
+}
+
 func TestServerWithUnreadableMetadataFoundsNoNewCluster(t *testing.T) {
 	inCluster(t, "ab", func(t *testing.T, c *testCluster) {
 		c.edit("b", identityOp(identity{Server: "b", Cluster: ID{1}}), put(clusterKey, []byte("{}")))
