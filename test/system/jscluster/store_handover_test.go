@@ -153,42 +153,42 @@ func TestPublishesPassTheIngestTransformsOnceDuringAHandover(t *testing.T) {
 	})
 }
 
+// startWithoutOwner returns a site whose store no server can open, and whose former owner keeps a publish on "S.x".
+func startWithoutOwner(t *testing.T) (site *outageSite, formerOwner *testcluster.Server) {
+	site = startOutageSite(t, 3, "")
+	owner := site.sharedOwner()
+	site.set(refusesAll)
+	site.send("S.x", "1")
+	owner.Settings.Config = strings.Replace(owner.Settings.Config, "fallible", "fallible, host: down", 1)
+	check(t, owner.TryReload())
+	time.Sleep(3 * time.Second)
+	return site, owner
+}
+
+func awaitUnsubscribed(t *testing.T, formerOwner *testcluster.Server) {
+	t.Helper()
+	poll.Until(t, func() error {
+		if formerOwner.Node().Broker().Interested("APP", "S.x") {
+			return errors.New("the former owner is still subscribed")
+		}
+		return nil
+	})
+}
+
 func TestAStreamThatIsDeletedWhileItsStoreHasNoOwnerLeavesNothingBehind(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		site := startOutageSite(t, 3, "")
-		owner := site.sharedOwner()
-		site.set(refusesAll)
-		site.send("S.x", "1")
-		owner.Settings.Config = strings.Replace(owner.Settings.Config, "fallible", "fallible, host: down", 1)
-		check(t, owner.TryReload())
-		time.Sleep(3 * time.Second)
+		site, formerOwner := startWithoutOwner(t)
 		site.app.must("STREAM.DELETE.S", "", nil)
-		poll.Until(t, func() error {
-			if owner.Node().Broker().Interested("APP", "S.x") {
-				return errors.New("the former owner is still subscribed")
-			}
-			return nil
-		})
+		awaitUnsubscribed(t, formerOwner)
 		site.expectNothingWaits(1)
 	})
 }
 
 func TestAFormerOwnerGivesUpTheSubjectsThatItsStreamHasLost(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		site := startOutageSite(t, 3, "")
-		owner := site.sharedOwner()
-		site.set(refusesAll)
-		site.send("S.x", "1")
-		owner.Settings.Config = strings.Replace(owner.Settings.Config, "fallible", "fallible, host: down", 1)
-		check(t, owner.TryReload())
-		time.Sleep(3 * time.Second)
+		site, formerOwner := startWithoutOwner(t)
 		// No server can confirm the edit, but it takes effect.
 		t.Log(site.app.call("STREAM.UPDATE.S", `{"name":"S","subjects":["old.>"]}`, nil))
-		poll.Until(t, func() error {
-			if owner.Node().Broker().Interested("APP", "S.x") {
-				return errors.New("the former owner is still subscribed")
-			}
-			return nil
-		})
+		awaitUnsubscribed(t, formerOwner)
 	})
 }
