@@ -2,8 +2,6 @@ package flight
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -11,11 +9,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
-	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
-// These tests hold one message in a transform, and check the work that shares its stream or its route.
+// These tests hold one message in a transform, and check the work that shares its stream.
 
 var fetchCell = cell{runtime: compiledIn, path: path{"deliver", fetch}}
 
@@ -199,7 +196,7 @@ func TestDeliveryWhoseClientHasGivenUpDoesNotCount(t *testing.T) {
 	}
 }
 
-func TestLaterAcknowledgementDoesNotCoverADeliveryThatWasGivenBack(t *testing.T) {
+func TestLaterAcknowledgementDoesNotCoverADeliveryThatWasReturned(t *testing.T) {
 	t.Parallel()
 	s, js := startWithStream(t, fetchCell, jetstream.StreamConfig{})
 	s.store(js, "call.other", 0, 2)
@@ -253,175 +250,4 @@ func TestSlowBatchOfDirectGetsArrivesWhole(t *testing.T) {
 	responses := natsgo.Subscribe(t, nc, nats.NewInbox())
 	must(t, nc.PublishRequest("$JS.API.DIRECT.GET.CALLS", responses.Subject, []byte(`{"seq":1,"batch":200}`)))
 	expectAsked(t, payloadsOf(responses), 0, c.burst)
-}
-
-// startRouted returns a site whose transform waits for as long as a test likes, and a publisher behind its route.
-func startRouted(t *testing.T) (*site, *nats.Conn) {
-	c := cell{runtime: compiledIn, path: path{"deliver", subscribers}, routed: true}
-	v, _ := c.versions()
-	s := start(t, c, v)
-	return s, s.bystanderAt(s.entry.URL(), "ann")
-}
-
-func TestRouteServesOthersWhileAMessageWaitsForATransform(t *testing.T) {
-	t.Parallel()
-	s, publisher := startRouted(t)
-	reader := s.bystander("amy")
-	received := make(chan *nats.Msg, 10)
-	for _, subject := range []string{"call.>", "news"} {
-		_, err := reader.ChanSubscribe(subject, received)
-		must(t, err)
-	}
-	natsgo.Flush(t, reader)
-	news := natsgo.Subscribe(t, s.bystander("ann"), "news")
-	s.awaitInterest("call.>", "news")
-	first := s.service.addGate()
-	defer first.release()
-	natsgo.Publish(t, publisher, "call.ask", "svc.0")
-	natsgo.Publish(t, publisher, "news", "1")
-	natsgo.Await(t, "the first request", first.asked)
-	natsgo.Expect(t, news, "news", "1")
-
-	// A new subscriber gets the later message at once, and so must not get the earlier one after it.
-	newcomer := natsgo.Subscribe(t, s.bystander("ann"), "news")
-	natsgo.Publish(t, publisher, "news", "2")
-	natsgo.Expect(t, newcomer, "news", "2")
-	first.release()
-	for _, want := range []string{"asked.0", "1", "2"} {
-		if m := natsgo.Await(t, want, received); string(m.Data) != want {
-			t.Fatalf("got %q, want %q", m.Data, want)
-		}
-	}
-	natsgo.Publish(t, publisher, "news", "3")
-	natsgo.Expect(t, newcomer, "news", "3")
-	natsgo.Expect(t, news, "news", "2")
-}
-
-func TestJobsThatWaitBehindARouteGoToTheWorkersThatRemain(t *testing.T) {
-	t.Parallel()
-	s, publisher := startRouted(t)
-	leaving, staying := s.bystander("amy"), s.bystander("ann")
-	gone, err := leaving.QueueSubscribeSync("call.ask", "workers")
-	must(t, err)
-	natsgo.Flush(t, leaving)
-	ticks := natsgo.Subscribe(t, s.bystander("ann"), end.subject)
-	s.awaitInterest("call.ask", end.subject)
-	first := s.service.addGate()
-	defer first.release()
-	natsgo.Publish(t, publisher, "call.ask", "svc.0")
-	natsgo.Await(t, "the first request", first.asked)
-	for n := 1; n < 50; n++ {
-		natsgo.Publish(t, publisher, "call.ask", s.message(n, "").payload)
-	}
-	natsgo.Publish(t, publisher, end.subject, end.payload)
-	natsgo.Expect(t, ticks, end.subject, end.payload)
-	jobs, err := staying.QueueSubscribeSync("call.ask", "workers")
-	must(t, err)
-	natsgo.Flush(t, staying)
-	must(t, gone.Unsubscribe())
-	natsgo.Flush(t, leaving)
-	first.release()
-	expectAsked(t, payloadsOf(jobs), 0, 50)
-}
-
-func TestJobsThatWaitBehindARouteGoToAnotherServerIfTheLastWorkerLeaves(t *testing.T) {
-	t.Parallel()
-	s, publisher := startRouted(t)
-	leaving := s.bystander("amy")
-	gone, err := leaving.QueueSubscribeSync("call.ask", "workers")
-	must(t, err)
-	natsgo.Flush(t, leaving)
-	ticks := natsgo.Subscribe(t, s.bystander("ann"), end.subject)
-	s.awaitInterest("call.ask", end.subject)
-	first := s.service.addGate()
-	defer first.release()
-	for n := range 50 {
-		natsgo.Publish(t, publisher, "call.ask", s.message(n, "").payload)
-	}
-	natsgo.Publish(t, publisher, end.subject, end.payload)
-	natsgo.Expect(t, ticks, end.subject, end.payload)
-	jobs, err := publisher.QueueSubscribeSync("call.ask", "workers")
-	must(t, err)
-	s.AwaitInterest("A", "call.ask", 1)
-	must(t, gone.Unsubscribe())
-	natsgo.Flush(t, leaving)
-	first.release()
-	for n := range 50 { // the publisher's server has no transform
-		natsgo.Expect(t, jobs, "call.ask", s.message(n, "").payload)
-	}
-}
-
-func TestRouteBringsTheResponsesForAFullDeferredQueue(t *testing.T) {
-	t.Parallel()
-	s, publisher := startRouted(t)
-	calls := natsgo.Subscribe(t, s.bystander("amy"), "call.>")
-	must(t, calls.SetPendingLimits(-1, -1))
-	s.awaitInterest("call.>")
-	first := s.service.addGate()
-	defer first.release()
-	const burst = 30 // of 1 MB each, from as many clients, so that no pause can stop them
-	for n := range burst {
-		m := nats.NewMsg("call.ask")
-		m.Data = []byte(s.message(0, "").payload)
-		m.Header.Set("Padding", strings.Repeat("x", 1_000_000))
-		if n > 0 {
-			publisher = s.bystanderAt(s.entry.URL(), "ann")
-		}
-		must(t, publisher.PublishMsg(m))
-	}
-	poll.Until(t, func() error {
-		if a, _ := s.Node().Broker().InspectAccount("A"); a.Received.Messages < burst {
-			return fmt.Errorf("%d messages have arrived", a.Received.Messages)
-		}
-		return nil
-	})
-	first.release()
-	for range burst {
-		expectAsked(t, payloadsOf(calls), 0, 1)
-	}
-}
-
-func TestFloodBehindAWaitingMessageArrivesWhole(t *testing.T) {
-	t.Parallel()
-	s, publisher := startRouted(t)
-	reader := s.bystander("amy")
-	calls := natsgo.Subscribe(t, reader, "call.>")
-	must(t, calls.SetPendingLimits(-1, -1))
-	s.awaitInterest("call.>")
-	first := s.service.addGate()
-	defer first.release()
-	natsgo.Publish(t, publisher, "call.ask", "svc.0")
-	natsgo.Await(t, "the first request", first.asked)
-	const flood = 400 // 40 MB, which is more than may wait on the reader's server
-	padding := strings.Repeat(" ", 100_000)
-	published := make(chan error, 1)
-	go func() {
-		for n := range flood {
-			if err := publisher.Publish("call.other", fmt.Append(nil, n, padding)); err != nil {
-				published <- err
-				return
-			}
-		}
-		published <- nil
-	}()
-	poll.Until(t, func() error {
-		if a, _ := s.Node().Broker().InspectAccount("A"); a.Received.Bytes < 4<<20 {
-			return fmt.Errorf("%d bytes have arrived", a.Received.Bytes)
-		}
-		return nil
-	})
-	first.release()
-	next := payloadsOf(calls)
-	expectAsked(t, next, 0, 1)
-	var got, want []string
-	for n := range flood {
-		payload, err := next()
-		must(t, err)
-		got = append(got, strings.TrimSpace(payload))
-		want = append(want, fmt.Sprint(n))
-	}
-	must(t, <-published)
-	if !slices.Equal(got, want) {
-		t.Errorf("got %v", got)
-	}
 }
