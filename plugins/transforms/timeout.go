@@ -16,7 +16,7 @@ import (
 //
 //   - A driver with effects may not see a message twice, so a portion that has timed out cannot be repeated. With the
 //     grant ask, each portion is one message. Without it, the size starts at one message, and adapts so that a portion
-//     takes two thirds of the timeout.
+//     takes two thirds of the timeout. A driver that asks Answer.Yield leaves the rest of a portion after stepTime.
 //   - A driver without effects gets whole batches. The messages of a batch that times out are repeated one at a time,
 //     and the size of later portions adapts in the same way.
 //
@@ -136,7 +136,11 @@ func (s *stage) evaluatePortion(
 	sampled, began := s.beginCall(), time.Now()
 	err = s.callAndCheck(ctx, part, answer)
 	took := time.Since(began)
-	if !errors.Is(err, transform.ErrUnavailable) {
+	switch {
+	case errors.Is(err, transform.ErrUnavailable): // says nothing about the driver's speed
+	case answer.Yielded():
+		s.portion.record(answer.Answered(), took, s.timeout)
+	default:
 		s.portion.record(len(part.Messages), took, s.timeout)
 	}
 	// A driver may have turned the timeout into a result. A runtime that restarts its plugin takes long without one.
@@ -218,6 +222,10 @@ func (s *stage) callWithTimeout(ctx context.Context, batch *transform.Batch, ans
 	c := detachedCalls.Get().(*detachedCall)
 	c.memory = copyBatch(&c.batch, batch, c.memory)
 	results := emptyAnswer(&c.answer, answer.Limit())
+	if s.description.Effects && !pipeline.SharesTimeout(ctx) {
+		// Its portion cannot be repeated, so it may end the call if it has become slower.
+		results.SetLimit(answer.Limit(), time.Now().Add(stepTime))
+	}
 	done := make(chan error, 1)
 	go func() {
 		defer s.Release()
