@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 )
@@ -78,39 +79,53 @@ type series struct {
 	runs          []outcome
 }
 
-// medianOfFirst runs the cell until it has n results.
-func (s *series) medianOfFirst(t *testing.T, n int) outcome {
-	for len(s.runs) < n {
-		isComplete := t.Run(s.name, func(t *testing.T) {
-			o := s.measure(t, s.program)
-			t.Log(o)
-			s.runs = append(s.runs, o)
-		})
-		if !isComplete {
-			t.FailNow()
+// extend runs a cell until each series has n results. The runs are simultaneous, so all programs meet the same load.
+func extend(t *testing.T, n int, all ...*series) {
+	var running sync.WaitGroup
+	for _, s := range all {
+		done := len(s.runs)
+		s.runs = append(s.runs, make([]outcome, n-done)...)
+		for i := done; i < n; i++ {
+			running.Go(func() {
+				t.Run(s.name, func(t *testing.T) {
+					s.runs[i] = s.measure(t, s.program)
+					t.Log(s.runs[i])
+				})
+			})
 		}
 	}
-	return median(s.runs[:n])
+	running.Wait()
+	if t.Failed() {
+		t.FailNow()
+	}
 }
 
 // compareWithReleases fails the test if this build resumes later than a limit, or does worse than a release.
 func compareWithReleases(t *testing.T, limit time.Duration, measure func(t *testing.T, program string) outcome) {
-	build := &series{name: "this build", measure: measure}
-	for n := 1; build.medianOfFirst(t, n).resumed > limit; n += 2 {
+	build, n := &series{name: "this build", measure: measure}, 1
+	extend(t, n, build)
+	for median(build.runs).resumed > limit {
 		if n == maxRuns {
 			t.Fatalf("this build %v, and the limit is %v", median(build.runs), limit)
 		}
+		n += 2
+		extend(t, n, build)
 	}
 	if !median(build.runs).isWorseThan(outcome{}) { // no release could do better
 		return
 	}
+	var better []*series // the releases that have done better so far
 	for name, variable := range comparedReleases {
-		release := &series{name: name, program: programIn(t, variable), measure: measure}
-		for n := len(build.runs); build.medianOfFirst(t, n).isWorseThan(release.medianOfFirst(t, n)); n += 2 {
-			if n == maxRuns {
-				t.Fatalf("this build %v, but %s %v", median(build.runs), name, median(release.runs))
-			}
+		better = append(better, &series{name: name, program: programIn(t, variable), measure: measure})
+	}
+	for ; len(better) > 0; n += 2 {
+		if n > maxRuns {
+			t.Fatalf("this build %v, but %s %v", median(build.runs), better[0].name, median(better[0].runs))
 		}
+		extend(t, n, append(better, build)...)
+		better = slices.DeleteFunc(better, func(s *series) bool {
+			return !median(build.runs).isWorseThan(median(s.runs))
+		})
 	}
 }
 
