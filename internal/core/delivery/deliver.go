@@ -227,7 +227,8 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 		return skipNoEcho
 	case m.audience != peerproto.Everyone && !d.belongsTo(m.audience):
 		return skipAudience
-	case d.sub.closed.Load():
+	// The same server may have announced a plain subscription on another route, to which the account has moved.
+	case d.sub.closed.Load() && (t.peer == nil || t.peer.Routes == nil || d.sub.queue != ""):
 		return skipUnsubscribed
 	case m.delegated && d.command:
 		return skipCommand

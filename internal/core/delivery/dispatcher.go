@@ -74,6 +74,8 @@ type Dispatcher struct {
 	budgets       budget.Table
 	drops         *drops.Log
 	sweeper       sweeper
+	routeEpoch    atomic.Uint64 // counts the calls of SetRoutes
+	routeEpochMu  sync.Mutex    // orders its changes
 	pauses        pause.Asker
 	holds         holdTable
 	peers         roundtrip.Set

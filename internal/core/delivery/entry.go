@@ -292,7 +292,7 @@ func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
 }
 
 func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
-	d := destination{sub: sub, staged: s.output.stagedFor(sub.target)}
+	d := destination{sub: sub, staged: s.output.stagedFor(s.targetFor(sub))}
 	name := e.subject
 	if link := sub.shadowOf; link != nil {
 		name = e.keepName(link.stream.AppendLocal(e.names, e.subject))
@@ -310,7 +310,7 @@ func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
 	}
 	e.reachesCommand = e.reachesCommand || d.command
 	if sub.target.peer != nil {
-		d.prefix, e.hasPeers = e.keepName(e.appendPeerPrefix(e.names, s, sub, name)), true
+		d.prefix, e.hasPeers = e.keepName(e.appendPeerPrefix(e.names, s, &d, name)), true
 	} else if sub.target.framer == nil {
 		d.prefix = e.keepName(protocol.AppendPrefix(e.names, name, sub.key))
 	}

@@ -115,9 +115,9 @@ func (e *matchEntry) isSharedSubject(s *Source, a *Account, way *Target) bool {
 // directTo returns a destination for messages that a peer gets without having subscribed.
 func (e *matchEntry) directTo(s *Source, target *Target, a *Account, name []byte) *destination {
 	sub := &Subscription{target: target, account: a}
-	return &destination{
-		sub: sub, staged: s.output.stagedFor(target), prefix: e.appendPeerPrefix(nil, s, sub, name), command: e.command,
-	}
+	d := &destination{sub: sub, staged: s.output.stagedFor(s.targetFor(sub)), command: e.command}
+	d.prefix = e.appendPeerPrefix(nil, s, d, name)
+	return d
 }
 
 // takesReplyPath reports whether m goes only to e.replyPath. A leaf node's message does if it came with a prefix;

@@ -199,8 +199,8 @@ func (d *destination) frameKey() uint64 {
 
 // appendPeerPrefix appends the start of the frames for a peer's subscription. On a route, a message from a leaf node
 // names its cluster, so that no server sends it back there.
-func (e *matchEntry) appendPeerPrefix(dst []byte, s *Source, sub *Subscription, name []byte) []byte {
-	p, account := sub.target.peer, sub.account.name
+func (e *matchEntry) appendPeerPrefix(dst []byte, s *Source, d *destination, name []byte) []byte {
+	p, account := d.staged.target.peer, d.sub.account.name
 	if p.ImpliedAccount {
 		account = ""
 	}

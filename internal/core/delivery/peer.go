@@ -34,6 +34,8 @@ type Peer struct {
 	Replicates     bool         // it may have streams of this server's cluster
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
 	Gateway        *GatewayLink // nil unless it is an outbound gateway connection
+	// Routes is shared by the routes to a server that can move accounts between them, and otherwise nil.
+	Routes *RouteSelector
 	// Permissions limit the messages from the peer with their publish rules, and those to it with their subscribe
 	// rules. Imports has the publish rules that the peer applies to this server's messages. A change of either needs an
 	// Invalidate of the accounts' interest.

@@ -48,6 +48,8 @@ type Source struct {
 	// generation is nil outside a batch, because it refers to all later ones.
 	generation       *Generation
 	generationNumber uint32 // of the current or the last batch
+	// routeEpoch is Dispatcher.routeEpoch at the start of the current or the last batch. Any goroutine may read it.
+	routeEpoch atomic.Uint64
 
 	// inUse keeps a sweep, which runs on another goroutine, from the pipeline and the caches. It also guards swept. The
 	// owner holds it during a batch, Bind and Close.
@@ -179,6 +181,7 @@ func (s *Source) Begin() {
 		s.inBatch = true
 		s.output.pacing.BeginRead(s.link.Lookahead != nil, s.link.Encrypted())
 		s.link.Lookahead = nil
+		s.followRouteEpoch()
 		s.useGeneration(s.dispatcher.configured.acquire())
 	}
 	s.link.BatchTime = s.dispatcher.config.Clock.Now().UnixNano()

@@ -61,11 +61,12 @@ type Info struct {
 	Export *Subjects `json:"export,omitempty"`
 	LeafSupport
 
-	PoolSize       int        `json:"route_pool_size,omitempty"`
-	PoolIndex      int        `json:"route_pool_idx,omitempty"`
-	Account        string     `json:"route_account,omitempty"`
-	AccountRequest string     `json:"route_acc_add_reqid,omitempty"`
-	GossipMode     GossipMode `json:"gossip_mode,omitempty"`
+	PoolSize       int          `json:"route_pool_size,omitempty"`
+	PoolIndex      int          `json:"route_pool_idx,omitempty"`
+	Account        string       `json:"route_account,omitempty"`
+	AccountRequest string       `json:"route_acc_add_reqid,omitempty"`
+	GossipMode     GossipMode   `json:"gossip_mode,omitempty"`
+	RouteChange    *RouteChange `json:"trellis_route_change,omitempty"`
 
 	Gateway        string         `json:"gateway,omitempty"`
 	GatewayURL     string         `json:"gateway_url,omitempty"`
@@ -88,12 +89,26 @@ type Extensions struct {
 	Reroutes   bool `json:"reroutes,omitempty"`     // see Trail
 	// LargerPool is set by a route that spreads accounts by the larger of the two pool sizes, if its peer does too.
 	LargerPool bool `json:"larger_pool,omitempty"`
+	// ReplacesRoutes is set by a route that exchanges a [RouteChange].
+	ReplacesRoutes bool `json:"replaces_routes,omitempty"`
 	// PlainEntry is set by a hub whose allow lists judge an entry group like a plain subscription.
 	PlainEntry bool `json:"plain_entry,omitempty"`
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
 	Holds  bool `json:"holds,omitempty"`  // see LeafHold
 	Pauses bool `json:"pauses,omitempty"` // see LeafPause
+}
+
+// RouteChange makes an INFO a step in replacing a route, or in moving accounts between routes; see package routing.
+type RouteChange struct {
+	// Retire says that the sender has freed the slot of this route, and asks the receiver to do so too.
+	Retire bool `json:"retire,omitempty"`
+	// Drained says that the sender has sent its last interest and message on this retiring route.
+	Drained bool `json:"drained,omitempty"`
+	// Marker numbers a move. Without Await, it follows the last message that the moved accounts have on this route.
+	Marker uint64 `json:"marker,omitempty"`
+	// Await lists routes by the sender's nonce. What follows on this route comes after their Marker.
+	Await []string `json:"await,omitempty"`
 }
 
 // Deployed says that a server runs deployed transforms.

@@ -4,6 +4,7 @@ package mesh
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -42,6 +43,57 @@ func TestAReloadKeepsTheRoutesOfOtherAccounts(t *testing.T) {
 				gotB.expectEachOnce(t, "account B, afterwards", n)
 			})
 		})
+	}
+}
+
+// The race between publishers and the switch to a new route needs real time.
+func TestReplacingRoutesKeepsTheOrderOfAFlood(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{Servers: 2, Settings: settings{Config: twoTenants}})
+	stop := make(chan struct{})
+	var floods sync.WaitGroup
+	for _, account := range []string{"A", "B"} {
+		for i, from := range c.Servers {
+			prefix := fmt.Sprint("from", i)
+			sub := must(c.Servers[1-i].Connect(as(account)).SubscribeSync(prefix + ".*"))(t)
+			from.AwaitInterest(account, prefix+".*", 1)
+			publisher := from.Connect(as(account))
+			floods.Go(func() { floodInOrder(t, publisher, prefix, sub, stop) })
+		}
+	}
+	for _, options := range []string{
+		"pool_size: 5", "accounts: [A]", "accounts: [B], compression: on", "pool_size: -1", "pool_size: 1", "",
+	} {
+		for _, s := range c.Servers {
+			s.Settings.Cluster = options
+			s.Reload()
+		}
+		c.AwaitMesh()
+	}
+	close(stop)
+	floods.Wait()
+}
+
+// floodInOrder sends bursts of numbered messages on several subjects until stop closes, and expects them in order.
+func floodInOrder(t *testing.T, nc *nats.Conn, prefix string, sub *nats.Subscription, stop <-chan struct{}) {
+	const burst = 2000
+	for first := 0; ; first += burst {
+		for n := first; n < first+burst; n++ {
+			if err := nc.Publish(fmt.Sprint(prefix, ".", n%7), fmt.Append(nil, n)); err != nil {
+				t.Error(err)
+			}
+		}
+		for n := first; n < first+burst; n++ {
+			if m, err := sub.NextMsg(time.Minute); err != nil || string(m.Data) != fmt.Sprint(n) {
+				t.Errorf("%s: message %d is missing or late: %v, %v", prefix, n, m, err)
+				return
+			}
+		}
+		select {
+		case <-stop:
+			return
+		default:
+		}
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,7 +38,6 @@ type world struct {
 	groups  []*group
 	guards  []*guard
 	ledger  *ledger
-	pause   atomic.Int64 // between two messages of a flow
 	began   time.Time
 	history []string
 }
@@ -83,13 +81,15 @@ func (w *world) expectSilence() {
 }
 
 func (w *world) step() {
-	switch n := w.random.IntN(10); {
+	switch n := w.random.IntN(12); {
 	case n < 4:
 		w.replaceWorker(oneOf(w.random, w.groups...))
 	case n < 5:
 		w.addPassingWorker(oneOf(w.random, w.groups...))
 	case n < 6:
 		w.toggleDenial(oneOf(w.random, w.guards...))
+	case n < 8:
+		w.reloadRoutes(oneOf(w.random, w.sites...))
 	default:
 		w.reloadOption(oneOf(w.random, w.sites...), oneOf(w.random, options...))
 	}

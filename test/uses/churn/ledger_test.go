@@ -21,6 +21,10 @@ type receiver struct {
 	flow    *flow
 	denials []period // in which it may not get the messages
 	copies  map[int]int
+
+	ordered   bool            // it is a single subscriber, which gets the messages in their order
+	highest   int             // of the numbers so far
+	overtaken []time.Duration // when the messages were published that came after a later one
 }
 
 // ledger records what was published, and who has got it.
@@ -30,12 +34,11 @@ type ledger struct {
 	mu        sync.Mutex // guards the fields below, and those of the receivers
 	published map[*flow][]time.Time
 	receivers []*receiver
-	excused   map[string][]period // by account: a connection is being replaced
 	leaks     []string
 }
 
 func newLedger(began time.Time) *ledger {
-	return &ledger{began: began, published: make(map[*flow][]time.Time), excused: make(map[string][]period)}
+	return &ledger{began: began, published: make(map[*flow][]time.Time)}
 }
 
 func (l *ledger) addReceiver(f *flow, name string) *receiver {
@@ -59,6 +62,10 @@ func (l *ledger) receive(r *receiver, n int) {
 	defer l.mu.Unlock()
 	r.copies[n]++
 	at := l.published[r.flow][n]
+	if r.ordered && n < r.highest {
+		r.overtaken = append(r.overtaken, at.Sub(l.began))
+	}
+	r.highest = max(r.highest, n)
 	if slices.ContainsFunc(r.denials, func(p period) bool { return p.end.IsZero() && p.covers(at) }) {
 		l.leaks = append(l.leaks, fmt.Sprintf("%s of %v got message %d of %v", r.name, r.flow, n, at.Sub(l.began)))
 	}
@@ -78,19 +85,10 @@ func (l *ledger) permit(r *receiver) {
 	r.denials[len(r.denials)-1].end = time.Now()
 }
 
-func (l *ledger) excuse(accounts []string, start, end time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, account := range accounts {
-		l.excused[account] = append(l.excused[account], period{start, end})
-	}
-}
-
 // mayMissLocked reports whether a receiver need not get a message that was published at a time.
 func (l *ledger) mayMissLocked(r *receiver, at time.Time) bool {
 	nearDenial := func(p period) bool { return period{p.start.Add(-settle), p.end}.covers(at) }
-	reconnecting := func(p period) bool { return p.covers(at) }
-	return slices.ContainsFunc(r.denials, nearDenial) || slices.ContainsFunc(l.excused[r.flow.account], reconnecting)
+	return slices.ContainsFunc(r.denials, nearDenial)
 }
 
 func (l *ledger) check(t *testing.T) {
@@ -117,5 +115,6 @@ func (l *ledger) check(t *testing.T) {
 		}
 		report("lost", lost)
 		report("repeated", repeated)
+		report("overtaken", r.overtaken)
 	}
 }

@@ -1,7 +1,6 @@
 package churn
 
 import (
-	"slices"
 	"strings"
 	"time"
 )
@@ -23,86 +22,73 @@ type option struct {
 	block  block
 	name   string
 	values string // separated by "|"; an empty one leaves the option out
-	// reconnects lists the accounts whose connections between servers need a new handshake after a change.
-	reconnects string
 }
 
 func (o option) choices() []string { return strings.Split(o.values, "|") }
 
 func (o option) String() string { return o.name }
 
-const (
-	allAccounts = importer + tenant + exporter
-)
-
 var (
-	poolSize          = option{inCluster, "pool_size", "|1|2|5", allAccounts}
-	dedicatedAccounts = option{inCluster, "accounts", "|[B]", tenant}
+	poolSize          = option{inCluster, "pool_size", "|1|2|5|-1"}
+	dedicatedAccounts = option{inCluster, "accounts", "|[B]|[A]|[B, X]"}
+	routeCompression  = option{inCluster, "compression", "|off|s2_fast|s2_better"}
 )
 
 var options = []option{
 	poolSize,
 	dedicatedAccounts,
-	{inCluster, "compression", "|s2_fast|s2_better", allAccounts},
-	{inCluster, "permissions", "|{import: {deny: other}}|{export: {deny: other}}", ""},
-	{inCluster, "no_advertise", "|true", ""},
-	{inCluster, "connect_retries", "|5", ""},
-	{inCluster, "connect_backoff", "|true", ""},
-	{inCluster, "ping_interval", `|"1s"`, ""},
-	{inCluster, "ping_max", "|5", ""},
-	{inCluster, "write_deadline", `|"5s"`, ""},
-	{inCluster, "write_timeout", "|close", ""},
-	{inLeafnodes, "compression", "|s2_fast|s2_better", ""},
-	{inRemote, "compression", "|s2_fast|s2_better", ""},
-	{inRemote, "first_info_timeout", `|"5s"`, ""},
-	{inRemote, "no_randomize", "|true", ""},
-	{inAccounts, "Y", "|{}|{imports: [{stream: {account: X, subject: \"feed.*\"}}]}", ""},
-	{inTenant, "imports", `|[{stream: {account: X, subject: "feed.*"}, prefix: other}]`, ""},
-	{inTenant, "exports", "|[{stream: other}]", ""},
-	{inTenant, "mappings", "|{other: another}", ""},
-	{inTenant, "limits", "|{max_connections: 1000}|{max_subscriptions: 10000}|{max_payload: 4096}", ""},
-	{inTenant, "msg_trace", "|{dest: traces}", ""},
-	{atTop, "server_tags", "|[a]", ""},
-	{atTop, "server_metadata", "|{a: b}", ""},
-	{atTop, "client_advertise", `|"example.com:4222"`, ""},
-	{atTop, "max_connections", "|1000", ""},
-	{atTop, "max_control_line", "|8192", ""},
-	{atTop, "max_payload", "|64KB|2MB", ""},
-	{atTop, "ping_interval", `|"1s"`, ""},
-	{atTop, "ping_max", "|5", ""},
-	{atTop, "write_deadline", `|"5s"`, ""},
-	{atTop, "no_fast_producer_stall", "|true", ""},
-	{atTop, "authorization", `|{timeout: "5s"}`, ""},
-	{atTop, "debug", "|true", ""},
-	{atTop, "trace", "|true", ""},
+	routeCompression,
+	{inCluster, "permissions", "|{import: {deny: other}}|{export: {deny: other}}"},
+	{inCluster, "no_advertise", "|true"},
+	{inCluster, "connect_retries", "|5"},
+	{inCluster, "connect_backoff", "|true"},
+	{inCluster, "ping_interval", `|"1s"`},
+	{inCluster, "ping_max", "|5"},
+	{inCluster, "write_deadline", `|"5s"`},
+	{inCluster, "write_timeout", "|close"},
+	{inLeafnodes, "compression", "|s2_fast|s2_better"},
+	{inRemote, "compression", "|s2_fast|s2_better"},
+	{inRemote, "first_info_timeout", `|"5s"`},
+	{inRemote, "no_randomize", "|true"},
+	{inAccounts, "Y", "|{}|{imports: [{stream: {account: X, subject: \"feed.*\"}}]}"},
+	{inTenant, "imports", `|[{stream: {account: X, subject: "feed.*"}, prefix: other}]`},
+	{inTenant, "exports", "|[{stream: other}]"},
+	{inTenant, "mappings", "|{other: another}"},
+	{inTenant, "limits", "|{max_connections: 1000}|{max_subscriptions: 10000}|{max_payload: 4096}"},
+	{inTenant, "msg_trace", "|{dest: traces}"},
+	{atTop, "server_tags", "|[a]"},
+	{atTop, "server_metadata", "|{a: b}"},
+	{atTop, "client_advertise", `|"example.com:4222"`},
+	{atTop, "max_connections", "|1000"},
+	{atTop, "max_control_line", "|8192"},
+	{atTop, "max_payload", "|64KB|2MB"},
+	{atTop, "ping_interval", `|"1s"`},
+	{atTop, "ping_max", "|5"},
+	{atTop, "write_deadline", `|"5s"`},
+	{atTop, "no_fast_producer_stall", "|true"},
+	{atTop, "authorization", `|{timeout: "5s"}`},
+	{atTop, "debug", "|true"},
+	{atTop, "trace", "|true"},
 }
 
 // reloadOption gives the servers of a site the same value: all at once, or one after another as in a rollout.
 func (w *world) reloadOption(st *site, o option) {
 	value := oneOf(w.random, o.choices()...)
 	pause := oneOf(w.random, 0, 0, time.Millisecond, 20*time.Millisecond)
-	began := time.Now()
-	reconnects := false
 	for _, s := range st.servers {
 		if s.values[o] == value || o.block == inCluster && s.Settings.Standalone {
 			continue
 		}
 		w.note("%s reloads %s: %s", s.Name, o.name, value)
-		reconnects = o.reconnects != ""
 		s.values[o] = value
 		s.configure()
 		s.Reload()
 		time.Sleep(pause)
 	}
-	if !reconnects {
-		return
-	}
-	accounts := strings.Split(o.reconnects, "")
-	isDedicated := func(s *server) bool { return s.values[dedicatedAccounts] != "" }
-	if o == poolSize && !slices.ContainsFunc(st.servers, func(s *server) bool { return !isDedicated(s) }) {
-		accounts = []string{importer, exporter}
-	}
-	w.ledger.excuse(accounts, began.Add(-settle), time.Now().Add(recovery))
-	time.Sleep(settle)
-	w.slowTraffic(recovery)
+}
+
+// reloadRoutes changes an option that makes the servers replace their routes. The next step may interrupt that.
+func (w *world) reloadRoutes(st *site) {
+	w.reloadOption(st, oneOf(w.random, poolSize, dedicatedAccounts, routeCompression))
+	time.Sleep(oneOf(w.random, 0, settle, 4*settle))
 }

@@ -134,6 +134,9 @@ func (s *server) describeHub() string {
 func (s *server) block(name block) string {
 	var lines []string
 	for _, o := range options {
+		if o == dedicatedAccounts && s.values[poolSize] == "-1" { // they need a pool
+			continue
+		}
 		if value := s.values[o]; o.block == name && value != "" {
 			lines = append(lines, o.name+": "+value)
 		}

@@ -9,11 +9,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// The pauses between two messages of a flow.
-const (
-	busy = 2 * time.Millisecond
-	calm = 250 * time.Millisecond // while the test waits for a connection
-)
+// interval is the time between two messages of a flow.
+const interval = 2 * time.Millisecond
 
 // flow is the numbered messages of one publisher on one subject.
 type flow struct {
@@ -112,6 +109,9 @@ func (w *world) addSubscribers(account, subject string, among []*server, flows [
 		if w.random.IntN(3) == 0 {
 			w.note("%s has a subscriber to %q in %s", s.Name, subject, account)
 			a := w.newAudience("the subscriber on "+s.Name, flows)
+			for _, r := range a {
+				r.ordered = true
+			}
 			w.subscribe(s.connect(account), subject, "", func(m *nats.Msg) { w.record(a, m) })
 		}
 	}
@@ -131,21 +131,17 @@ func (w *world) addService(account, subject string, among []*server, flows []*fl
 }
 
 func (w *world) startTraffic() (stop func()) {
-	w.pause.Store(int64(busy))
 	done, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
-		for last := time.Now(); ; {
+		for {
 			select {
 			case <-done:
 				return
-			case <-time.After(busy):
+			case <-time.After(interval):
 			}
-			if time.Since(last) >= time.Duration(w.pause.Load()) {
-				last = time.Now()
-				for _, f := range w.flows {
-					w.publish(f)
-				}
+			for _, f := range w.flows {
+				w.publish(f)
 			}
 		}
 	}()
@@ -153,13 +149,6 @@ func (w *world) startTraffic() (stop func()) {
 		close(done)
 		<-stopped
 	}
-}
-
-// slowTraffic lets some time pass with few messages.
-func (w *world) slowTraffic(d time.Duration) {
-	w.pause.Store(int64(calm))
-	time.Sleep(d)
-	w.pause.Store(int64(busy))
 }
 
 func (w *world) publish(f *flow) {

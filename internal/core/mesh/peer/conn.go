@@ -78,6 +78,8 @@ type Remote struct {
 	JetStream, Replicates bool
 	// Limits are what the other side accepts. Unless they are valid, it is taken to have the limits of this side.
 	Limits peerproto.Limits
+	// Routes is as in [delivery.Peer].
+	Routes *delivery.RouteSelector
 
 	leaf    *delivery.LeafLink
 	gateway *delivery.GatewayLink
@@ -176,7 +178,7 @@ func (c *Conn) Establish(r Remote) {
 		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly, MarkedGets: r.Extensions.MarkedGets,
 		Splits: r.Extensions.Splits, JetStream: r.JetStream, Replicates: r.Replicates, Dropped: c.reportDropped,
 		Audiences: r.Extensions.Audiences && r.leaf == nil, Delegated: r.Extensions.Delegated,
-		Reroutes: r.Extensions.Reroutes, IsSystem: c.host.dispatcher.IsSystemName,
+		Reroutes: r.Extensions.Reroutes, IsSystem: c.host.dispatcher.IsSystemName, Routes: r.Routes,
 	}
 	p.SetLimits(r.Limits)
 	c.target.SetPeer(p)
@@ -196,6 +198,12 @@ func (c *Conn) SetLimits(l Limits) {
 
 // ID returns the connection ID.
 func (c *Conn) ID() uint64 { return c.target.ID() }
+
+// Target returns the connection as a receiver of messages.
+func (c *Conn) Target() *delivery.Target { return &c.target }
+
+// Detach must precede a wait in a method of the role, whose goroutine may serve other connections too.
+func (c *Conn) Detach() { c.input.link.Detach() }
 
 // Addr returns the peer's address, which is invalid for a pipe.
 func (c *Conn) Addr() netip.AddrPort { return c.socket.RemoteAddr() }

@@ -78,6 +78,17 @@ func (c *Conn) Flush() (await func(context.Context)) {
 	}
 }
 
+// RoundTrip returns when the other server has processed the output so far, or the connection or ctx has ended.
+func (c *Conn) RoundTrip(ctx context.Context) {
+	answered := make(chan struct{})
+	c.pingThen(func() { close(answered) })
+	select {
+	case <-answered:
+	case <-c.released:
+	case <-ctx.Done():
+	}
+}
+
 func (c *Conn) flushTimeLeft(oldestPing int64) time.Duration {
 	return maxSilence + 2*c.RTT() - c.silence(oldestPing)
 }

@@ -158,6 +158,9 @@ func (in *input) control(op *peerproto.Op) {
 			c.role.Connect(op.Arg)
 		}
 	case peerproto.OpInfo:
+		if c.config.Kind == delivery.KindRouter {
+			in.endSources() // so that a marker confirms the delivery of earlier messages
+		}
 		c.role.Info(op.Arg)
 	case peerproto.OpPing:
 		in.endSources() // so that PONG confirms the delivery of earlier messages

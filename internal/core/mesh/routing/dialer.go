@@ -95,6 +95,14 @@ func (r *Router) missingLocked(server *remote) (missing []string) {
 	return missing
 }
 
+// toOpenLocked is missingLocked without the connections that the server would still refuse as duplicates.
+func (r *Router) toOpenLocked(server *remote) []string {
+	if server != nil && server.awaitsFreeSlot() {
+		return nil
+	}
+	return r.missingLocked(server)
+}
+
 func (d *dialer) run() {
 	r := d.router
 	dial.Loop{
@@ -141,7 +149,7 @@ func (d *dialer) awaitLoss() (urgent bool) {
 	r := d.router
 	for {
 		r.mu.Lock()
-		missing := len(r.missingLocked(r.remotes[d.remoteID])) > 0
+		missing := len(r.toOpenLocked(r.remotes[d.remoteID])) > 0
 		urgent = d.urgent
 		d.urgent = false
 		d.gossip = peerproto.GossipDefault
@@ -165,7 +173,7 @@ func (d *dialer) fill() (complete, raced bool, err error) {
 	for raced = true; ; {
 		r.mu.Lock()
 		server := r.remotes[d.remoteID]
-		missing := r.missingLocked(server)
+		missing := r.toOpenLocked(server)
 		r.mu.Unlock()
 		next := slices.IndexFunc(missing, func(name string) bool { return !slices.Contains(failed, name) })
 		if next < 0 {

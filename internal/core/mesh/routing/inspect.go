@@ -69,9 +69,9 @@ func (r *Router) Servers() []Server {
 
 func (r *Router) describeLocked(server *remote) Server {
 	i := server.info
-	complete := len(r.missingLocked(server)) == 0
+	complete := len(r.missingLocked(server)) == 0 && len(server.retiring) == 0 && server.move == nil
 	for rt := range server.routes() {
-		complete = complete && !rt.conn.Closed() && (rt.confirmed || rt.dialer == nil)
+		complete = complete && rt.isReadyLocked()
 	}
 	return Server{
 		ID: i.ID, Name: i.Name, Version: i.Version, JetStream: i.JetStream, Domain: i.Domain, LameDuck: i.LameDuck,

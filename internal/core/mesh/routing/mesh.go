@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mesh/peer"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -25,6 +26,13 @@ type remote struct {
 	asked map[string]bool
 	// refused holds the accounts for which the remote has refused a dedicated route. The pool carries them.
 	refused map[string]bool
+	// retiring holds the routes that have given up their slots, and are still open.
+	retiring []*route
+	// layout, move, selector and markerArrived are used only if the server replaces routes; see replace.go.
+	layout        layout
+	move          *move // from layout, or nil
+	selector      delivery.RouteSelector
+	markerArrived chan struct{} // closed when a route brings a marker or closes; nil while none is awaited
 	// awaiting is set while the remote has time to open the missing dedicated routes.
 	awaiting bool
 	// gatewayReported is set once the log says that the remote has gateways and this server has none.
@@ -33,7 +41,7 @@ type remote struct {
 	bypassReported bool
 }
 
-// routes yields the registered routes, the pool first.
+// routes yields the registered routes, the pool first and the retiring ones last.
 func (server *remote) routes() iter.Seq[*route] {
 	return func(yield func(*route) bool) {
 		for _, rt := range server.pool {
@@ -42,6 +50,11 @@ func (server *remote) routes() iter.Seq[*route] {
 			}
 		}
 		for _, rt := range server.dedicated {
+			if !yield(rt) {
+				return
+			}
+		}
+		for _, rt := range server.retiring {
 			if !yield(rt) {
 				return
 			}
@@ -153,8 +166,11 @@ func (r *Router) takeSlotLocked(rt *route, server *remote) bool {
 		size = max(rt.poolSize, rt.info.PoolSize)
 	}
 	for _, old := range server.pool {
-		if old != nil && (len(server.pool) != size || old.poolSize != rt.poolSize) { // a pool size was reloaded
-			old.conn.Close(peer.RouteRemoved)
+		if old == nil || len(server.pool) == size && old.poolSize == rt.poolSize {
+			continue
+		}
+		r.removeLocked(old) // a pool size was reloaded
+		if old.ownSide == inService {
 			old.remote = nil
 			server.pool[old.index] = nil
 		}
@@ -186,6 +202,7 @@ func (r *Router) displaceLocked(old, rt *route) bool {
 		return false
 	}
 	old.conn.Close(peer.DuplicateRoute)
+	old.remote.signalMarker()
 	old.remote = nil
 	return true
 }
@@ -202,10 +219,14 @@ func (r *Router) establishLocked(rt *route) {
 	} else {
 		rt.conn.Debugf("Registering remote route %q for account %q", info.ID, rt.account)
 	}
+	var selector *delivery.RouteSelector
+	if rt.replacesRoutes() {
+		selector = &rt.remote.selector
+	}
 	rt.conn.Establish(peer.Remote{
 		ID: info.ID, Name: info.Name, Account: rt.account, Headers: info.Headers && r.settings.Load().Headers,
 		Tracing: info.Proto >= peerproto.VersionTracing, LeafSupport: info.LeafSupport, Extensions: info.Extensions,
-		Limits: info.Limits, JetStream: info.JetStream, Replicates: info.Replicates,
+		Limits: info.Limits, JetStream: info.JetStream, Replicates: info.Replicates, Routes: selector,
 	})
 	delete(rt.remote.asked, rt.account)
 	if _, requested := rt.remote.requested[rt.account]; requested {
@@ -216,6 +237,7 @@ func (r *Router) establishLocked(rt *route) {
 		r.applyPoliciesLocked(rt.remote)
 	} else {
 		rt.conn.SetPolicy(r.policyLocked(rt))
+		r.updateLayoutLocked(rt.remote)
 	}
 	rt.conn.Debugf("Sent local subscriptions to route")
 	if rt.dialer != nil {
@@ -231,6 +253,12 @@ func (r *Router) policyLocked(rt *route) peer.Policy {
 		p.Permissions = s.foreignPermissions
 	}
 	switch {
+	case rt.replacesRoutes():
+		current, next := rt.remote.layout, rt.remote.layout
+		if m := rt.remote.move; m != nil {
+			next = m.to
+		}
+		p.Carries = func(name string) bool { return current.routeFor(name) == rt || next.routeFor(name) == rt }
 	case rt.account != "":
 		p.Carries = func(name string) bool { return name == rt.account }
 	case rt.poolSize == 0:
@@ -262,8 +290,23 @@ func (rt *route) agreedPoolSize() int {
 }
 
 func (r *Router) applyPoliciesLocked(server *remote) {
-	for rt := range server.routes() {
-		rt.conn.SetPolicy(r.policyLocked(rt))
+	r.setPoliciesLocked(slices.Collect(server.routes()))
+	r.updateLayoutLocked(server)
+}
+
+func (r *Router) setPoliciesLocked(routes []*route) {
+	for _, rt := range routes {
+		if rt != nil && rt.remote != nil {
+			rt.conn.SetPolicy(r.policyLocked(rt))
+		}
+	}
+}
+
+func (rt *route) freeSlotLocked() {
+	if rt.account != "" {
+		delete(rt.remote.dedicated, rt.account)
+	} else {
+		rt.remote.pool[rt.index] = nil
 	}
 }
 
@@ -273,17 +316,21 @@ func (r *Router) unregisterLocked(rt *route) {
 	if server == nil {
 		return
 	}
-	rt.remote = nil
-	if rt.account != "" {
-		delete(server.dedicated, rt.account)
+	if rt.ownSide == inService {
+		rt.freeSlotLocked()
 	} else {
-		server.pool[rt.index] = nil
+		server.retiring = slices.DeleteFunc(server.retiring, func(other *route) bool { return other == rt })
+	}
+	rt.remote = nil
+	if rt.account == "" {
 		r.notePoolLossLocked(server)
 	}
+	server.signalMarker()
 	r.wakeDialersLocked(server, false)
 	if _, requested := server.requested[rt.account]; requested {
-		r.applyPoliciesLocked(server) // the pool carries the account until the route is back
+		r.setPoliciesLocked(server.pool) // the pool carries the account until the route is back
 	}
+	r.updateLayoutLocked(server)
 	if server.any() != nil {
 		r.awaitDedicatedLocked(server)
 		return

@@ -42,7 +42,14 @@ func (r *Router) apply(next *settings) (rechecks []func()) {
 		}
 	}
 	r.reloadDialersLocked(next.Routes)
-	r.closeRoutesLocked(peer.RouteRemoved, func(rt *route) bool { return rt.needsHandshakeLocked(old, next) })
+	for rt := range r.routes {
+		switch {
+		case rt.remote != nil && next.TLS != nil && !next.TLS.Trusts(rt.tlsState):
+			rt.conn.Close(peer.RouteRemoved)
+		case rt.needsHandshakeLocked(old, next):
+			r.removeLocked(rt)
+		}
+	}
 	update := r.infoLocked().Line()
 	for _, server := range r.remotes {
 		r.reloadAccountsLocked(server, old, next)
@@ -74,7 +81,7 @@ func (rt *route) needsHandshakeLocked(old, next *settings) bool {
 	case rt.remote == nil: // the peer may already hold an INFO with the old permissions
 		return old.permissions != next.permissions
 	}
-	return next.TLS != nil && !next.TLS.Trusts(rt.tlsState)
+	return false
 }
 
 // reloadDialersLocked starts the added routes, and stops and closes the removed ones.
@@ -112,10 +119,10 @@ func (r *Router) reloadAccountsLocked(server *remote, old, next *settings) {
 			delete(server.refused, name)
 			continue
 		}
-		// A peer that still waits for the route keeps the account off its pool. Only a new handshake resets that.
-		for rt := range server.routes() {
-			if server.asked[name] || rt.account == name {
-				rt.conn.Close(peer.RouteRemoved)
+		// An older peer that still waits for the route keeps the account off its pool. Only a new handshake resets that.
+		for _, rt := range slices.Collect(server.routes()) {
+			if server.asked[name] && !rt.replacesRoutes() || rt.account == name {
+				r.removeLocked(rt)
 			}
 		}
 	}
@@ -139,8 +146,8 @@ func requestID(account string) string { return nuid.Next() + account }
 // nuidLength is the length of the unique part of a request ID.
 const nuidLength = 22
 
-// accountRequestLocked handles a peer's request for a dedicated route, or its answer to one. Either way, both sides
-// forget what they exchanged about the account over the pool.
+// accountRequestLocked handles a peer's request for a dedicated route, or its answer to one. Unless they replace
+// routes, both sides then forget what they exchanged about the account over the pool.
 func (r *Router) accountRequestLocked(rt *route, info *peerproto.Info) {
 	server, name := rt.remote, info.Account
 	answer := name == ""
@@ -156,7 +163,7 @@ func (r *Router) accountRequestLocked(rt *route, info *peerproto.Info) {
 		r.applyPoliciesLocked(server)
 	}
 	for _, pooled := range server.pool {
-		if pooled != nil && server.pooled {
+		if pooled != nil && server.pooled && !rt.replacesRoutes() {
 			pooled.conn.ForgetAccount(name)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
-// nonceLength is the length of the nonce in INFO, which routes do not use.
+// nonceLength is the length of the nonce in INFO.
 const nonceLength = 15
 
 // route is one connection to another server. It implements the handshake as a [peer.Role].
@@ -24,6 +24,7 @@ type route struct {
 	conn   *peer.Conn
 	dialer *dialer       // nil if the connection was accepted
 	done   chan struct{} // closed when the route is confirmed or closed
+	nonce  string        // of this server's INFO, which names the route in a [peerproto.RouteChange]
 
 	// The remaining fields are guarded by Router.mu.
 	account     string // of a dedicated connection
@@ -39,6 +40,9 @@ type route struct {
 	announced   peerproto.Deployed   // in the last INFO of the handshake
 	renamed     bool                 // the cluster name changed during its life
 	reason      peer.Reason
+
+	ownSide, peerSide retirement
+	marker            uint64 // the latest that the peer has sent on this route
 }
 
 // startRoute serves a new connection. It returns nil if the router is closed.
@@ -55,6 +59,7 @@ func (r *Router) startRoute(socket *netio.Conn, d *dialer, account string) *rout
 		config.AuthTimeout = s.AuthTimeout
 	}
 	rt := &route{router: r, dialer: d, account: account, done: make(chan struct{})}
+	rt.nonce = rand.Text()[:nonceLength]
 	rt.conn = r.host.NewConn(socket, rt, config)
 	r.routes[rt] = struct{}{}
 	r.active.Add(1)
@@ -127,7 +132,7 @@ func (rt *route) greet() {
 // sendInfoLocked sends an INFO of the handshake.
 func (rt *route) sendInfoLocked(compression peerproto.Mode) {
 	info := rt.router.infoLocked()
-	info.Nonce = rand.Text()[:nonceLength]
+	info.Nonce = rt.nonce
 	info.Compression = compression
 	info.Account = rt.account
 	if rt.dialer != nil {
@@ -200,6 +205,8 @@ func (rt *route) Info(document []byte) {
 		if rt.checkIdentityLocked(info) && rt.negotiateLocked(info) && rt.checkDeployedLocked(info) {
 			r.registerLocked(rt, info)
 		}
+	case info.RouteChange != nil:
+		r.routeChangeLocked(rt, info.RouteChange)
 	case info.AccountRequest != "":
 		r.accountRequestLocked(rt, info)
 	case info.Gateway != "":
@@ -270,6 +277,7 @@ func (rt *route) Pong() {
 	if !rt.confirmed && rt.remote != nil {
 		rt.confirmed = true
 		close(rt.done)
+		rt.router.updateLayoutLocked(rt.remote) // accounts may have waited for this route
 	}
 }
 

@@ -47,6 +47,8 @@ type Router struct {
 	pending   []func() // notifications, of which the first is running
 	deployed  peerproto.Deployed
 
+	lastMarker uint64 // of the latest move of accounts between routes
+
 	gatewayURL     string // empty without gateways
 	gatewayLearned func(*peerproto.Info)
 }
@@ -146,7 +148,7 @@ func (r *Router) infoLocked() *peerproto.Info {
 	info.Deployed = r.deployed
 	info.Extensions = peerproto.Extensions{
 		GroupsOnly: true, MarkedGets: true, Splits: true, Audiences: true, Delegated: true, Reroutes: true,
-		LargerPool: true,
+		LargerPool: true, ReplacesRoutes: true,
 	}
 	info.Limits = s.Limits.Announced()
 	info.GatewayURL = r.gatewayURL
