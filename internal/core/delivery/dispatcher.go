@@ -57,29 +57,30 @@ type Dispatcher struct {
 	ctx         context.Context // ends at shutdown
 	generations *sublist.Generations
 
-	limits        atomic.Pointer[Limits]
-	transforms    runner.Runner
-	configured    generations
-	traceHandler  atomic.Pointer[func(*msgtrace.Trace)]
-	gateways      atomic.Pointer[Gateways] // nil without gateways
-	cacheBudget   cacheBudget
-	unpinned      unpinWaiters
-	streams       atomic.Pointer[StreamDirectory]
-	ackingStreams atomic.Pointer[dropack.Directory]
-	leaderQueues  leaderqueue.Table // changed under mu
-	lastID        atomic.Uint64
-	stalls        atomic.Int64
-	clusterName   atomic.Value // string
-	latency       latency.Tracker
-	budgets       budget.Table
-	drops         *drops.Log
-	sweeper       sweeper
-	routeEpoch    atomic.Uint64 // counts the calls of SetRoutes
-	routeEpochMu  sync.Mutex    // orders its changes
-	pauses        pause.Asker
-	holds         holdTable
-	peers         roundtrip.Set
-	asked         askedServers
+	limits            atomic.Pointer[Limits]
+	transforms        runner.Runner
+	configured        generations
+	traceHandler      atomic.Pointer[func(*msgtrace.Trace)]
+	gateways          atomic.Pointer[Gateways] // nil without gateways
+	cacheBudget       cacheBudget
+	unpinned          unpinWaiters
+	streams           atomic.Pointer[StreamDirectory]
+	ackingStreams     atomic.Pointer[dropack.Directory]
+	leaderQueues      leaderqueue.Table // changed under mu
+	lastID            atomic.Uint64
+	stalls            atomic.Int64
+	clusterName       atomic.Value // string
+	latency           latency.Tracker
+	budgets           budget.Table
+	drops             *drops.Log
+	sweeper           sweeper
+	routeEpoch        atomic.Uint64 // counts the calls of SetRoutes
+	routeEpochMu      sync.Mutex    // orders its changes
+	routeMissingUntil atomic.Int64  // Unix milliseconds; see SetRouteMissing
+	pauses            pause.Asker
+	holds             holdTable
+	peers             roundtrip.Set
+	asked             askedServers
 
 	mu struct {
 		sync.Mutex

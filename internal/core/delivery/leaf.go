@@ -52,6 +52,8 @@ type LeafGate interface {
 	MayReceive(subject []byte) bool
 	// MayReceiveAll is MayReceive for every subject of a pattern.
 	MayReceiveAll(pattern string) bool
+	// MayPublishEverything reports whether the user of the other side has no publish permissions.
+	MayPublishEverything() bool
 	// MayJoin reports whether the other side sends a subject to a queue group on this side.
 	MayJoin(subject []byte, group string) bool
 	// UserRights returns the subjects on which the user of the other side may publish.
@@ -105,7 +107,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	m.inferDelegated(e)
 	m.queues, m.share = queues, 0
 	m.arrival = leafshare.Arrival{}
-	if m.repeatsTransforms(e) {
+	if m.repeatsTransforms(e) || m.isRerouted() && s.isHub() && !s.admitRerouted(e, m) {
 		return netio.More
 	}
 	mayRename := e.mapping != nil || e.stage != nil

@@ -29,7 +29,7 @@ func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
 	}
 	m.arrival = leafshare.Arrival{Entry: entryChoice(e, m, group), Alone: group == ""}
 	renamed := false
-	if e.mapping != nil {
+	if e.mapping != nil && !s.hasPassedMappings(m) {
 		if e.mapping.isRandom() {
 			m.arrival.Random = leafshare.RandomMapping
 		}

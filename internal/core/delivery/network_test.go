@@ -291,6 +291,7 @@ func (g *leafGate) MaySend(name []byte, queue string) bool {
 func (g *leafGate) MayReceive(name []byte) bool         { return g.permissions.CanPublish(name) }
 func (g *leafGate) MayReceiveAll(pattern string) bool   { return g.permissions.CanPublishAll(pattern) }
 func (g *leafGate) UserRights() rights.Set              { return rights.Of(g.permissions.PublishLists()) }
+func (g *leafGate) MayPublishEverything() bool          { return true }
 func (g *leafGate) MayJoin([]byte, string) bool         { return true }
 func (g *leafGate) MayPresent(name []byte) bool         { return g.MayReceive(name) }
 func (g *leafGate) MaySendOriginal(name []byte) bool    { return g.MaySend(name, "") }

@@ -42,8 +42,7 @@ func (m *Message) isRerouted() bool { return len(m.trail) > 0 && peerproto.IsGro
 // repeatsTransforms reports whether the publish transforms of e might run on m for a second time. They cannot be
 // skipped, because a leaf node could then bypass them by claiming that it reroutes a message.
 func (m *Message) repeatsTransforms(e *matchEntry) bool {
-	return e.stage != nil && m.isRerouted() &&
-		(m.trail.Came(peerproto.ViaLeaf) || m.trail.Came(peerproto.ViaRouteFromLeaf))
+	return e.stage != nil && m.isRerouted() && (m.trail.CrossedLeaf() || m.trail.Came(peerproto.ViaRouteFromLeaf))
 }
 
 // withoutReturn returns m with this server in its trail. Otherwise a publisher that has turned echo off could get its
@@ -57,7 +56,7 @@ func (s *Source) withoutReturn(m *Message) *Message {
 // mayNeedRerouting reports whether m names a group that the quick delivery for the shape of e would not serve.
 func (e *matchEntry) mayNeedRerouting(s *Source, m *Message) bool {
 	isServed := e.shape == shapeQueue && string(m.queues) == e.queues[0].name()
-	return !isServed && e.routed(s) && string(m.queues) != string(everyQueue)
+	return !isServed && e.routed(s) && (string(m.queues) != string(everyQueue) || e.mayMissGroups(s))
 }
 
 // reroute sends m on for the groups that were left to this server, and that offerAll has not served.
@@ -66,6 +65,8 @@ func (s *Source) reroute(e *matchEntry, m *Message, served int) offerResult {
 	switch {
 	case m.share&leafshare.Rerouting != 0, m.trail.Full():
 		return offerResult{}
+	case string(owed) == string(everyQueue) && e.mayMissGroups(s):
+		return s.leaveOtherGroupsToHub(e, m)
 	case string(owed) == string(everyQueue): // it was renamed here, so no other server has chosen a group
 		return offerResult{}
 	case served == peerproto.CountQueues(owed):
@@ -75,16 +76,22 @@ func (s *Source) reroute(e *matchEntry, m *Message, served int) offerResult {
 	if len(unserved) == 0 {
 		return offerResult{}
 	}
+	next := s.rerouted(m, unserved)
+	return offerResult{accepted: s.deliverTraceable(e, &next)}
+}
+
+// rerouted returns m as this server sends it on for some groups.
+func (s *Source) rerouted(m *Message, queues []byte) Message {
 	next := *m
-	next.queues = unserved
+	next.queues = queues
 	next.share = reroutingShare
 	next.trail = s.extendedTrail(m)
 	next.phase = nil
-	next.transformed = nil // those are the results for the destinations of e
+	next.transformed = nil // those are the results for the destinations of its entry
 	if s.leaf != nil && s.leaf.Spoke {
 		s.addEntryPrefix(&next)
 	}
-	return offerResult{accepted: s.deliverTraceable(e, &next)}
+	return next
 }
 
 // unservedGroups returns the groups of a queue list that no member has taken m for.
@@ -110,6 +117,8 @@ func (s *Source) extendedTrail(m *Message) peerproto.Trail {
 	}
 	via := peerproto.ViaRoute
 	switch {
+	case s.leaf != nil && s.leaf.Spoke:
+		via = peerproto.ViaHub
 	case s.kind == KindLeaf:
 		via = peerproto.ViaLeaf
 	case s.kind == KindGateway:
@@ -238,7 +247,7 @@ func (s *Source) olderPeerTakes(g *queueGroup, d *destination, trail peerproto.T
 
 	// A leaf node sends nothing back to its hub, but it would run its publish transforms again.
 	case p.Leaf != nil:
-		return !trail.Has(p.hash) && !trail.Came(peerproto.ViaLeaf) && (p.GroupsOnly || !d.hasPlain)
+		return !trail.Has(p.hash) && !trail.CrossedLeaf() && (p.GroupsOnly || !d.hasPlain)
 
 	// The last member here has left. That starts no loop, because the other servers learn of it, and then stop
 	// choosing this server.
@@ -250,5 +259,5 @@ func (s *Source) olderPeerTakes(g *queueGroup, d *destination, trail peerproto.T
 		return true
 	}
 	// Such servers pass a message on to a third one under this condition themselves.
-	return !trail.Has(p.hash) && !d.hasPlain && !trail.Came(peerproto.ViaLeaf) && !trail.Came(peerproto.ViaGateway)
+	return !trail.Has(p.hash) && !d.hasPlain && !trail.CrossedLeaf() && !trail.Came(peerproto.ViaGateway)
 }

@@ -8,6 +8,10 @@ import (
 
 const entryGroupPrefix = "_sys_leaf_"
 
+// OtherGroups begins the queue list of a renamed message that an entry server reroutes to its hub, because it lacks a
+// route. It stands for the groups on the other servers of the leaf cluster, except for those that follow in the list.
+const OtherGroups = entryGroupPrefix + "others"
+
 // IsEntryGroup reports whether a queue group has the name of an entry group, which no client may join.
 func IsEntryGroup(queue string) bool { return strings.HasPrefix(queue, entryGroupPrefix) }
 

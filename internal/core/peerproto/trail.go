@@ -14,7 +14,8 @@ const (
 	ViaRoute         Via = 'r'
 	ViaRouteFromLeaf Via = 'o' // over a route, from the server at which it has left a leaf node connection
 	ViaGateway       Via = 'g'
-	ViaLeaf          Via = 'l'
+	ViaLeaf          Via = 'l' // from a leaf node to its hub
+	ViaHub           Via = 'h' // from a hub to its leaf node
 )
 
 const (
@@ -70,6 +71,23 @@ func (t Trail) Came(via Via) bool {
 		}
 	}
 	return false
+}
+
+// CrossedLeaf reports whether the message has crossed a leaf node connection, in either direction.
+func (t Trail) CrossedLeaf() bool { return t.Came(ViaLeaf) || t.Came(ViaHub) }
+
+// ReturnsToHub reports whether the message has been on the side of the hub that the last server is a leaf node of.
+func (t Trail) ReturnsToHub() bool {
+	depth := 0 // in leaf node connections, below the topmost side so far
+	for i := 0; i < len(t); i += trailEntrySize {
+		switch Via(t[i]) {
+		case ViaHub:
+			depth++
+		case ViaLeaf:
+			depth = max(depth-1, 0)
+		}
+	}
+	return depth > 0
 }
 
 // MarkSize returns the number of bytes that [Trail.Append] adds.

@@ -283,14 +283,15 @@ func TestAnAllowedQueueGroupLeavesTheEntryServerItsJobs(t *testing.T) {
 	})
 }
 
-func TestAnEntryServerWithoutRoutesServesItsOwnMembers(t *testing.T) {
+func TestAnEntryServerWithoutRoutesServesTheGroupsOfItsCluster(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := network(t, nil)
 		hub, address := addHub(c, "", "")
 		s := addLeafCluster(t, c, 2, mappedJobs, address)
 		time.Sleep(5 * time.Second)
 		c.Link(s[0], s[1]).Cut()
-		var everywhere, plain tally
+		var remote, everywhere, plain tally
+		remote.subscribe(t, s[1].Connect(), "work", "remote")
 		plain.subscribe(t, s[1].Connect(), "work", "")
 		for _, server := range s {
 			everywhere.subscribe(t, server.Connect(), "work", "everywhere")
@@ -300,8 +301,34 @@ func TestAnEntryServerWithoutRoutesServesItsOwnMembers(t *testing.T) {
 		for i := range publishers {
 			natsgo.Publish(t, hub.Connect(), "jobs", strconv.Itoa(i))
 		}
+		remote.expectEachOnce(t, "the group on one server", publishers)
 		everywhere.expectEachOnce(t, "the group on both servers", publishers)
 		plain.expectEachOnce(t, "the subscriber", publishers)
+	})
+}
+
+func TestAnEntryServerWithAllItsRoutesSendsNothingBack(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := network(t, nil)
+		hub, address := addHub(c, quiet, "")
+		s := addLeafCluster(t, c, 3, quiet+mappedJobs, address)
+		var group tally
+		group.subscribe(t, s[1].Connect(), "work", "q")
+		time.Sleep(5 * time.Second)
+		c.Link(s[0], s[1]).Cut()
+		time.Sleep(time.Second)
+		c.Link(s[0], s[1]).Heal()
+		time.Sleep(10 * time.Second)
+		const publishers = 30
+		for i := range publishers {
+			natsgo.Publish(t, hub.Connect(), "jobs", strconv.Itoa(i))
+		}
+		group.expectEachOnce(t, "the group", publishers)
+		for _, link := range hub.AwaitLeafs(3) {
+			if link.Received.Messages > 0 {
+				t.Errorf("a leaf node has sent %d messages to the hub", link.Received.Messages)
+			}
+		}
 	})
 }
 
@@ -323,19 +350,86 @@ func TestTheGroupsOfALeafClusterLeaveRoomForTheInterestOfItsHub(t *testing.T) {
 	})
 }
 
+const reroutingLeaf = `"trellis_extensions":{"groups_only":true,"reroutes":true}`
+
 func TestARestrictedLeafNodeCannotKeepAJobFromPlainSubscribers(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		hub, address := addHub(network(t, nil), quiet+`no_auth_user: app, authorization { users: [
-			{user: app, password: p}, {user: edge, password: p, permissions: {publish: "jobs.>"}}] }`, "")
+		hub, address := addHub(network(t, nil), quiet+restrictedEdge, "")
 		var worker, audit tally
 		worker.subscribe(t, hub.Connect(), "jobs.a", "q")
 		audit.subscribe(t, hub.Connect(), "jobs.>", "")
 		time.Sleep(settled)
-		edge := offerLeaf(t, address, login("edge"), `"trellis_extensions":{"groups_only":true,"reroutes":true}`)
+		edge := offerLeaf(t, address, login("edge"), reroutingLeaf)
 		edge.Send("LMSG jobs.a | q q ^rAAAAAA $ $ 1\r\n0\r\n")
+		worker.expectEachOnce(t, "the worker", 0)
+		audit.expectEachOnce(t, "the subscriber", 0)
+		edge.Send("LMSG jobs.a | q 1\r\n0\r\n")
 		worker.expectEachOnce(t, "the worker", 1)
 		audit.expectEachOnce(t, "the subscriber", 1)
 	})
+}
+
+// drainBehindHub publishes on the hub, while a worker on one leaf node drains and one on another leaf node stays.
+func drainBehindHub(t *testing.T, hubConfig, user, published, delivered string) {
+	c := network(t, nil)
+	hub, address := addHub(c, hubConfig, "")
+	first, other := addSpoke(c, "", remote(user+address, "")), addSpoke(c, "", remote(user+address, ""))
+	var group tally
+	group.subscribe(t, other.Connect(), delivered, "q")
+	worker := first.Connect()
+	time.Sleep(5 * time.Second)
+	n := publishWhile(t, hub.Connect(), published, func() {
+		for range 10 {
+			sub := group.subscribe(t, worker, delivered, "q")
+			time.Sleep(10 * time.Millisecond)
+			if err := sub.Drain(); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * time.Millisecond)
+		}
+	})
+	group.expectEachOnce(t, "the group", n)
+}
+
+func TestAJobThatReturnsToItsHubIsNotMappedAgain(t *testing.T) {
+	for name, test := range map[string]struct{ mappings, published, delivered string }{
+		"a chain":   {"jobs: work, work: other", "jobs", "work"},
+		"wildcards": {`"jobs.*": "work.{{wildcard(1)}}", "work.*": "other.$1"`, "jobs.a", "work.a"},
+		"weights":   {"jobs.a: [{destination: jobs.b, weight: 50}]", "jobs.a", "jobs.*"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				drainBehindHub(t, "mappings {"+test.mappings+"}\n", "", test.published, test.delivered)
+			})
+		})
+	}
+}
+
+const restrictedEdge = `no_auth_user: app, authorization { users: [
+	{user: app, password: p}, {user: edge, password: p, permissions: {publish: "jobs.>"}}] }
+`
+
+func TestARestrictedLeafNodeReturnsTheJobsThatItMayPublish(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) { drainBehindHub(t, restrictedEdge, "edge:p@", "jobs.a", "jobs.a") })
+}
+
+func TestALeafNodeCannotBypassAMappingByReturningAJob(t *testing.T) {
+	for name, mappings := range map[string]string{
+		"no mapping leads to the subject":       "jobs.a: sink",
+		"the user may not publish what does so": "jobs.a: sink, approved: jobs.a",
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				hub, address := addHub(network(t, nil), quiet+restrictedEdge+"mappings {"+mappings+"}\n", "")
+				var worker tally
+				worker.subscribe(t, hub.Connect(), "jobs.a", "q")
+				time.Sleep(settled)
+				edge := offerLeaf(t, address, login("edge"), reroutingLeaf)
+				edge.Send("LMSG jobs.a | q q ^hAAAAAA $ $ 1\r\n0\r\n")
+				worker.expectEachOnce(t, "the worker", 0)
+			})
+		})
+	}
 }
 
 func TestAJobFindsTheOnlyPermittedMemberBehindAnyHub(t *testing.T) {

@@ -149,7 +149,6 @@ func (l *link) Connect(document []byte) {
 	l.establish(b, func() {
 		info, user := m.infoLocked(l), effectivePermissions(g.rules)
 		info.Accepted = true
-		info.Extensions.Reroutes = g.mayReroute()
 		info.BoundAccount = b.Account.Name()
 		info.BoundToSystem = m.sessions.Dispatcher().IsSystem(b.Account.Account)
 		info.Extended = b.extended
@@ -295,7 +294,6 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
 		return nil
 	}
-	c.Extensions.Reroutes = c.Extensions.Reroutes && g.mayReroute()
 	return &binding{
 		LeafLink: delivery.LeafLink{
 			Account: a, RemoteAccount: c.Account, Cluster: c.Cluster, Spoke: c.Hub,
@@ -307,13 +305,6 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 		},
 		version: c.Version, domain: c.Domain, trellis: c.Trellis, extended: extended, gate: gate, login: g,
 	}
-}
-
-// mayReroute reports whether the user may publish everything. A rerouted job passes the hub's streams and plain
-// subscribers, which is taken on trust. So a restricted user could use one to get past a stream that audits its jobs.
-func (g *login) mayReroute() bool {
-	publish := effectivePermissions(g.rules).Publish
-	return publish.Allow == nil && len(publish.Deny) == 0
 }
 
 // evictDuplicate closes an earlier connection of the same server and accounts, which has probably lost its network.

@@ -255,6 +255,9 @@ func (g *gate) MayReceiveAll(pattern string) bool {
 	return g.inbound.allowsAll(pattern) && g.userSends.allowsAll(pattern)
 }
 
+// MayPublishEverything implements [delivery.LeafGate].
+func (g *gate) MayPublishEverything() bool { return g.userSends.compiled == nil }
+
 // MayJoin implements [delivery.LeafGate].
 func (g *gate) MayJoin(name []byte, group string) bool {
 	return g.grantedReceive.allows(subject.View(name), group)

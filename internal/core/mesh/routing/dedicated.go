@@ -45,4 +45,5 @@ func (r *Router) dedicatedRefusedLocked(server *remote, account string) {
 		"give all servers the same cluster.accounts", server.info.Name, account)
 	server.refused[account] = true
 	r.applyPoliciesLocked(server)
+	r.reportMissingRoutesLocked()
 }

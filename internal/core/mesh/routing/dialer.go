@@ -59,12 +59,14 @@ func (r *Router) startDialerLocked(d *dialer) {
 	d.wake = make(chan struct{}, 1)
 	d.ctx, d.stop = context.WithCancel(r.ctx)
 	r.dialers[d] = struct{}{}
+	r.reportMissingRoutesLocked()
 	r.active.Go(func() {
 		d.run()
 		d.stop()
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		delete(r.dialers, d)
+		r.reportMissingRoutesLocked()
 	})
 }
 

@@ -333,6 +333,7 @@ func (r *Router) unregisterLocked(rt *route) {
 	r.updateLayoutLocked(server)
 	if server.any() != nil {
 		r.awaitDedicatedLocked(server)
+		r.reportMissingRoutesLocked()
 		return
 	}
 	delete(r.remotes, server.info.ID)

@@ -45,8 +45,9 @@ func (r *Router) notifyObserverLocked(o *observer, server Server, joined bool) {
 	})
 }
 
-// updateTopologyLocked reports the topology if it has changed.
+// updateTopologyLocked reports the topology if it has changed, and whether routes are missing.
 func (r *Router) updateTopologyLocked() {
+	r.reportMissingRoutesLocked()
 	t := Topology{Name: r.name}
 	for _, server := range r.remotes {
 		if !server.info.LameDuck && !r.settings.Load().NoAdvertise {

@@ -34,6 +34,32 @@ func (r *Router) forgetLostLocked(info *peerproto.Info) {
 	})
 }
 
+// interestDelay is the time that a new route is given to bring the other server's interest.
+const interestDelay = time.Second
+
+// reportMissingRoutesLocked tells the dispatcher for how long there may be a server whose interest it lacks. A closed
+// connection does not show whether the server at its end has stopped, so every lost server counts.
+func (r *Router) reportMissingRoutesLocked() {
+	now := r.clock.Now()
+	isMissing := false
+	for d := range r.dialers {
+		isMissing = isMissing || r.remoteAtLocked(d) == nil
+	}
+	for _, server := range r.remotes {
+		isMissing = isMissing || len(r.missingLocked(server)) > 0
+	}
+	until := now.Add(interestDelay)
+	if isMissing {
+		until = now.AddDate(100, 0, 0) // the next change ends it
+	}
+	for _, s := range r.lost {
+		if expiry := s.since.Add(lostServerMemory); expiry.After(until) {
+			until = expiry
+		}
+	}
+	r.config.Dispatcher.SetRouteMissing(until)
+}
+
 // Unreached returns the servers that may be running but are not connected: the targets of configured routes, and
 // servers that stopped responding. A server whose name is unknown is identified by its configured address.
 func (r *Router) Unreached() (servers []string) {
