@@ -43,7 +43,8 @@ type LeafLink struct {
 	Pauser Pauser
 }
 
-// LeafGate holds the permissions of a leaf node connection. Its answers must not change.
+// LeafGate holds the permissions of a leaf node connection. A change of its answers needs an Invalidate of
+// the accounts' interest.
 type LeafGate interface {
 	CopyGate
 	// MaySend reports whether a message may go to a subscription of the other side.

@@ -93,6 +93,8 @@ type Extensions struct {
 	ReplacesRoutes bool `json:"replaces_routes,omitempty"`
 	// PlainEntry is set by a hub whose allow lists judge an entry group like a plain subscription.
 	PlainEntry bool `json:"plain_entry,omitempty"`
+	// UpdatesPermissions is set by a leaf node that takes LeafInfo.NewPermissions.
+	UpdatesPermissions bool `json:"updates_permissions,omitempty"`
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
 	Holds  bool `json:"holds,omitempty"`  // see LeafHold

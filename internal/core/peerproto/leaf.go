@@ -17,6 +17,8 @@ type LeafInfo struct {
 	Extended bool `json:"trellis_extended,omitempty"`
 	// SharesAPI is as in LeafConnect, for BoundAccount.
 	SharesAPI bool `json:"trellis_shares_api,omitempty"`
+	// NewPermissions says that Import and Export replace those of the handshake. The INFO has no other content.
+	NewPermissions bool `json:"trellis_new_permissions,omitempty"`
 	// Hold is the only content of an INFO that has it.
 	Hold *LeafHold `json:"trellis_hold,omitempty"`
 	// Pause is the only content of an INFO that has it.

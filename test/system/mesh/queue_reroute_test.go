@@ -43,6 +43,12 @@ func (c *tally) subscribe(t *testing.T, nc *nats.Conn, subject, queue string) *n
 	}))(t)
 }
 
+func (c *tally) reset() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.copies)
+}
+
 // expectEachOnce checks that exactly the first n messages have arrived, each once.
 func (c *tally) expectEachOnce(t *testing.T, who string, n int) {
 	t.Helper()

@@ -4,12 +4,14 @@ package mesh
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -125,6 +127,51 @@ func TestServersWithDifferentPoolSizesUseOneRouteForAnAccount(t *testing.T) {
 					t.Errorf("T%d: a route has carried %d requests and %d responses", i, requests, responses)
 				}
 			}
+		}
+	})
+}
+
+func TestNewPermissionsOfALeafNodeInterruptOnlyWhatTheyDeny(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		denying := func(subject string) string {
+			return fmt.Sprintf(`{user: edge, password: p, permissions: {publish: {deny: %q}, subscribe: {deny: %[1]q}}}`,
+				subject)
+		}
+		c := network(t, nil)
+		hub, address := addHub(c,
+			"no_auth_user: app, authorization { users: [{user: app, password: p}, "+denying("*.old")+"] }\n", "")
+		spoke := addSpoke(c, "", remote("edge:p@"+address, ""))
+		time.Sleep(5 * time.Second)
+		directions := map[string][2]*member{"up": {spoke, hub}, "down": {hub, spoke}}
+		got := make(map[string]*tally)
+		for direction, ends := range directions {
+			for _, name := range []string{".always", ".old", ".new", ".*"} {
+				got[direction+name] = new(tally)
+				got[direction+name].subscribe(t, ends[1].Connect(), direction+name, "")
+			}
+		}
+		time.Sleep(settled)
+		var up int
+		down := publishWhile(t, hub.Connect(), "down.always", func() {
+			up = publishWhile(t, spoke.Connect(), "up.always", func() {
+				publishWhile(t, spoke.Connect(), "up.new", func() { // some are under way when they are denied
+					time.Sleep(10 * time.Millisecond)
+					hub.Settings.Config = strings.Replace(hub.Settings.Config, denying("*.old"), denying("*.new"), 1)
+					hub.Reload()
+					time.Sleep(settled)
+				})
+			})
+		})
+		got["down.always"].expectEachOnce(t, "the spoke", down)
+		got["up.always"].expectEachOnce(t, "the hub", up)
+		for direction, ends := range directions {
+			got[direction+".new"].reset()
+			got[direction+".*"].reset()
+			natsgo.Publish(t, ends[0].Connect(), direction+".old", "0")
+			natsgo.Publish(t, ends[0].Connect(), direction+".new", "1")
+			got[direction+".old"].expectEachOnce(t, direction+", now allowed", 1)
+			got[direction+".new"].expectEachOnce(t, direction+", now denied", 0)
+			got[direction+".*"].expectEachOnce(t, direction+", with a wildcard", 1)
 		}
 	})
 }

@@ -37,6 +37,7 @@ type world struct {
 	flows   []*flow
 	groups  []*group
 	guards  []*guard
+	options []option // that this seed reloads: few, so that each changes several times
 	ledger  *ledger
 	began   time.Time
 	history []string
@@ -52,6 +53,9 @@ func run(t *testing.T, seed uint64) {
 			t.Logf("history of seed %d:\n%s", seed, strings.Join(w.history, "\n"))
 		}
 	})
+	for range 4 {
+		w.options = append(w.options, oneOf(w.random, options...), oneOf(w.random, subsystemOptions...))
+	}
 	w.startServers()
 	w.addFlows()
 	time.Sleep(settle)
@@ -81,7 +85,7 @@ func (w *world) expectSilence() {
 }
 
 func (w *world) step() {
-	switch n := w.random.IntN(12); {
+	switch n := w.random.IntN(14); {
 	case n < 4:
 		w.replaceWorker(oneOf(w.random, w.groups...))
 	case n < 5:
@@ -91,7 +95,7 @@ func (w *world) step() {
 	case n < 8:
 		w.reloadRoutes(oneOf(w.random, w.sites...))
 	default:
-		w.reloadOption(oneOf(w.random, w.sites...), oneOf(w.random, options...))
+		w.reloadOption(oneOf(w.random, w.sites...), oneOf(w.random, w.options...))
 	}
 }
 

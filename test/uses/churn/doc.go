@@ -5,12 +5,10 @@
 // Meanwhile workers come and drain, subscriptions end at their maximum, and reloads change options. Three things must
 // hold:
 //
-//   - A subscriber or queue group that exists throughout gets each permitted message once.
+//   - A subscriber or queue group that exists throughout gets each permitted message once. A subscriber gets them in
+//     order.
 //   - Nobody gets a message that was published after its denial had taken effect.
 //   - The connections between the servers fall silent at the end.
-//
-// A few options take a new handshake, such as pool_size. Until the connection is back, the accounts that it carries
-// may lose messages, but get none twice. The table in options_test.go marks those options.
 //
 // A seed fixes the servers and the steps, but not the scheduling, so a failure prints its history. This searches:
 //

@@ -1,6 +1,7 @@
 package churn
 
 import (
+	"slices"
 	"strings"
 	"time"
 )
@@ -11,10 +12,12 @@ type block uint8
 const (
 	atTop block = iota
 	inCluster
+	inGateway
 	inLeafnodes
 	inRemote
 	inAccounts
 	inTenant
+	inLeafUser // the tenant's
 )
 
 // option is an option that a reload can change, without an effect on the subjects of the flows.
@@ -34,7 +37,30 @@ var (
 	routeCompression  = option{inCluster, "compression", "|off|s2_fast|s2_better"}
 )
 
-var options = []option{
+// The server fills in $DIR, and the certificates $FIRST and $SECOND.
+const certificates = "{$FIRST}|{$SECOND}"
+
+// fixedTLS are the blocks of which a seed has all or none. A reload that adds one to the cluster must close its routes,
+// which are not encrypted.
+var fixedTLS = []option{
+	{inCluster, "tls", certificates},
+	{inGateway, "tls", certificates},
+	{inLeafnodes, "tls", certificates},
+	{inRemote, "tls", certificates},
+}
+
+// subsystemOptions start, stop or replace a part of the server.
+var subsystemOptions = append([]option{
+	{atTop, "tls", "|" + certificates},
+	{atTop, "jetstream", `|{store_dir: "$DIR", max_mem: 1MB}|{store_dir: "$DIR", max_mem: 2MB}`},
+	{inTenant, "jetstream", "|enabled|{max_streams: 5}"},
+	{atTop, "transforms", `|[{name: a, driver: identity, on: publish, subjects: [other, "news.*"]}]` +
+		`|[{name: a, driver: identity, on: deliver, subjects: ["jobs.*", "work.*", ask]}]` +
+		`|[{name: b, driver: identity, on: [import, export], subjects: ["feed.*", service]}]`},
+	{inLeafUser, "permissions", `|{subscribe: {deny: other}}|{subscribe: ["jobs.>", "other"]}`},
+}, fixedTLS...)
+
+var options = append([]option{
 	poolSize,
 	dedicatedAccounts,
 	routeCompression,
@@ -69,12 +95,15 @@ var options = []option{
 	{atTop, "authorization", `|{timeout: "5s"}`},
 	{atTop, "debug", "|true"},
 	{atTop, "trace", "|true"},
-}
+}, subsystemOptions...)
 
 // reloadOption gives the servers of a site the same value: all at once, or one after another as in a rollout.
 func (w *world) reloadOption(st *site, o option) {
 	value := oneOf(w.random, o.choices()...)
 	pause := oneOf(w.random, 0, 0, time.Millisecond, 20*time.Millisecond)
+	if slices.Contains(fixedTLS, o) && st.servers[0].values[o] == "" {
+		return
+	}
 	for _, s := range st.servers {
 		if s.values[o] == value || o.block == inCluster && s.Settings.Standalone {
 			continue

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
@@ -32,6 +33,7 @@ type server struct {
 	leafAddr    string            // of its listener
 	hub         *server           // nil in the hub
 	values      map[option]string // of the options that are set
+	fillIn      *strings.Replacer // for the placeholders in values
 	denies      bool              // the user "guard" may not get secrets
 }
 
@@ -42,7 +44,19 @@ func (w *world) startServers() {
 		w.sites = append(w.sites, w.reserveLeafCluster(fmt.Sprint("leaf", i), hub))
 	}
 	all := w.servers()
+	authority := certstest.NewAuthority(w.t, "churn")
+	issue := func() string {
+		return fmt.Sprintf("%s, ca_file: %q", authority.Issue(w.t, certstest.Localhost()).Fields(), authority.Pair().CertFile)
+	}
+	first, second, hasTLS := issue(), issue(), w.random.IntN(2) == 0
 	for i, s := range all {
+		s.fillIn = strings.NewReplacer("$FIRST", first, "$SECOND", second, "$DIR", w.t.TempDir())
+		w.t.Cleanup(s.Stop) // before its directory is removed
+		for _, o := range fixedTLS {
+			if hasTLS {
+				s.values[o] = o.choices()[0]
+			}
+		}
 		for _, other := range all[:i] {
 			w.cluster.Link(s.Server, other.Server).SetLatency(w.latency(s, other))
 		}
@@ -141,7 +155,7 @@ func (s *server) block(name block) string {
 			lines = append(lines, o.name+": "+value)
 		}
 	}
-	return strings.Join(lines, "\n") + "\n"
+	return s.fillIn.Replace(strings.Join(lines, "\n")) + "\n"
 }
 
 // configure writes the server's settings for its next start or reload.
@@ -160,7 +174,9 @@ func (s *server) configure() {
 		denied = `permissions: {subscribe: {deny: "*.secret"}}`
 	}
 	s.Settings.Cluster = "name: " + s.clusterName + "\n" + s.block(inCluster)
+	s.Settings.Gateway = s.block(inGateway)
 	s.Settings.Config = s.block(atTop) + fmt.Sprintf(`system_account: SYS
+allow_non_tls: true
 leafnodes { listen: %q, reconnect: "100ms", remotes: [%s]
 %s}
 accounts {
@@ -175,10 +191,11 @@ accounts {
     imports: [%s]
     mappings {%s}
   }
-  B { users: [{user: B, password: p}, {user: leafB, password: p}]
+  B { users: [{user: B, password: p}, {user: leafB, password: p, %s}]
 %s}
   X { users: [{user: X, password: p}], exports: [{stream: "feed.*"}, {service: service}] }
-%s}`, s.leafAddr, remotes, s.block(inLeafnodes), denied, imports, mappings, s.block(inTenant), s.block(inAccounts))
+%s}`, s.leafAddr, remotes, s.block(inLeafnodes), denied, imports, mappings, s.block(inLeafUser), s.block(inTenant),
+		s.block(inAccounts))
 }
 
 func (s *server) connect(user string) *nats.Conn { return s.Connect(nats.UserInfo(user, "p")) }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/rand"
 	"fmt"
-	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -27,13 +26,7 @@ type login struct {
 	attempt        auth.Attempt
 	proxySignature string
 	identity       atomic.Pointer[auth.Identity] // the latest, whose issuer may differ from that of the login
-	rules          *auth.Permissions             // of the identity, or the account's default
-}
-
-// stillGrants reports whether an identity has the permissions with which the connection was established.
-func (g *login) stillGrants(id *auth.Identity, a *account.Account) bool {
-	rules, err := session.RulesOf(&g.attempt, id, a)
-	return err == nil && reflect.DeepEqual(g.rules, rules)
+	rules          *auth.Permissions             // of the identity, or the account's default; see permissionsMu
 }
 
 func (m *Manager) accept(socket *netio.Conn) {
@@ -146,8 +139,9 @@ func (l *link) Connect(document []byte) {
 		}
 	}
 	l.evictDuplicate(b)
+	user := effectivePermissions(g.rules)
 	l.establish(b, func() {
-		info, user := m.infoLocked(l), effectivePermissions(g.rules)
+		info := m.infoLocked(l)
 		info.Accepted = true
 		info.BoundAccount = b.Account.Name()
 		info.BoundToSystem = m.sessions.Dispatcher().IsSystem(b.Account.Account)
@@ -294,7 +288,7 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
 		return nil
 	}
-	return &binding{
+	b := &binding{
 		LeafLink: delivery.LeafLink{
 			Account: a, RemoteAccount: c.Account, Cluster: c.Cluster, Spoke: c.Hub,
 			Isolated: c.Isolate || m.options.Load().Isolate,
@@ -303,8 +297,10 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 			ID: c.ID, Name: c.Name, Headers: c.Headers, Tracing: c.Proto >= peerproto.VersionTracing,
 			Extensions: c.Extensions, Limits: l.assumedLimits(0), JetStream: c.JetStream,
 		},
-		version: c.Version, domain: c.Domain, trellis: c.Trellis, extended: extended, gate: gate, login: g,
+		version: c.Version, domain: c.Domain, trellis: c.Trellis, extended: extended, login: g,
 	}
+	b.gate.Store(gate)
+	return b
 }
 
 // evictDuplicate closes an earlier connection of the same server and accounts, which has probably lost its network.
@@ -360,7 +356,7 @@ func (l *link) Recheck(check *lease.Check) error {
 	id, err := l.identify(check, &attempt, b.login.proxySignature)
 	switch {
 	case id == nil:
-	case id.Account != b.Account.Name() || id.Limits != before.Limits || !b.login.stillGrants(id, b.Account.Account):
+	case id.Account != b.Account.Name() || id.Limits != before.Limits:
 		l.reconnectForPermissions()
 	default:
 		replaced := b.login.identity.CompareAndSwap(before, id)
@@ -368,6 +364,7 @@ func (l *link) Recheck(check *lease.Check) error {
 			return l.Recheck(check)
 		}
 		l.armExpiry(id)
+		l.reviewPermissions(b)
 	}
 	return err
 }

@@ -122,7 +122,7 @@ func (f *filter) allowsSome(name, queue string) bool {
 		!slices.ContainsFunc(f.lists.Deny, covers)
 }
 
-// gate decides which subjects cross a connection. It implements [delivery.LeafGate].
+// gate decides which subjects cross a connection. It is immutable once it is in use.
 type gate struct {
 	// userSends and userReceives are the permissions of the other side, if it has logged in here.
 	userSends, userReceives filter
@@ -135,6 +135,8 @@ type gate struct {
 	copies            copyRules
 	// offersAPI is set if API requests may come in although the account does not share the API on this side.
 	offersAPI bool
+	// isUpdate is set if the connection has had other permissions, by which the other side may still have acted.
+	isUpdate bool
 }
 
 // gateRules are the lists from which a gate is made.
@@ -194,18 +196,23 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 			Allow: []string{jetStreamAPI}, Deny: slices.Concat(reserved, r.denyInbound),
 		}
 	}
+	g.userReceives.plainEntry = true
+	g.grantedReceive.plainEntry = r.plainEntry
+	return g, g.setLists(l, filters)
+}
+
+// setLists compiles the lists of some filters of a gate that is not in use yet.
+func (g *gate) setLists(l *link, filters map[*filter]auth.Subjects) error {
 	for f, lists := range filters {
 		compiled, err := newFilter(lists)
 		if err != nil {
-			return nil, fmt.Errorf("invalid leafnode permissions: %w", err)
+			return fmt.Errorf("invalid leafnode permissions: %w", err)
 		}
 		f.lists = compiled.lists
 		f.compiled = compiled.compiled
 	}
-	g.userReceives.plainEntry = true
-	g.grantedReceive.plainEntry = r.plainEntry
 	g.initCopyRules(l)
-	return g, nil
+	return nil
 }
 
 // effectivePermissions returns p, which may be nil, with the empty allow list that allow_responses implies.

@@ -31,7 +31,7 @@ func holdLine(h peerproto.LeafHold) []byte { return (&peerproto.LeafInfo{Hold: &
 
 // Hold implements [delivery.Hub].
 func (l *link) Hold(id string, subjects []string) (await func(context.Context) error) {
-	gate := l.state.Load().gate
+	gate := l.state.Load().gate.Load()
 	subjects = slices.DeleteFunc(slices.Clone(subjects), func(name string) bool {
 		return !gate.mayReceiveSome(name, "")
 	})
@@ -91,7 +91,7 @@ func (l *link) receiveHold(h *peerproto.LeafHold) {
 
 // startHold holds those of the subjects that the leaf node may receive, and confirms that later.
 func (l *link) startHold(b *binding, id string, requested []string) error {
-	subjects, except, err := b.gate.sendable(requested)
+	subjects, except, err := b.gate.Load().sendable(requested)
 	if err != nil {
 		return err
 	}

@@ -67,6 +67,8 @@ type link struct {
 
 	holds holdState
 
+	permissionsMu sync.Mutex // orders the changes of the user's permissions, and guards login.rules
+
 	limitsMu  sync.Mutex       // keeps the announcements of limits in the order of their changes
 	announced peerproto.Limits // guarded by limitsMu
 }
@@ -81,7 +83,7 @@ type ending struct {
 	reason peer.Reason
 }
 
-// binding is the result of a handshake. It is immutable.
+// binding is the result of a handshake. Only its gate changes.
 type binding struct {
 	delivery.LeafLink
 	remote       peer.Remote
@@ -91,7 +93,7 @@ type binding struct {
 	extended     bool // the connection extends the JetStream domain
 	compression  peerproto.Mode
 	loopSubject  string
-	gate         *gate
+	gate         currentGate
 	login        *login // nil for a solicited connection
 	hasJetStream bool   // the account had it on this server at the handshake
 }
@@ -137,11 +139,11 @@ func (l *link) establish(b *binding, accepted func()) {
 	b.hasJetStream = l.manager.config.HasJetStream(b.Account.Name())
 	m, name := l.manager, b.Account.Name()
 	o := m.options.Load()
-	b.Gate = b.gate
+	b.Gate = &b.gate
 	b.compression = l.compression
 	b.remote.Headers = b.remote.Headers && o.Headers
 	if b.Spoke && o.Clustered {
-		b.EntryGroup = entryGroup(l.ownCluster, b)
+		b.EntryGroup = entryGroup(l.ownCluster, b, b.gate.Load())
 	}
 	if b.Spoke && b.remote.Extensions.Holds {
 		b.Hub = l
@@ -169,7 +171,7 @@ func (l *link) establish(b *binding, accepted func()) {
 	if o.Gateways {
 		subjects = append(subjects, gatewayReplies)
 	}
-	if (o.JetStream.shares(name) || b.gate.offersAPI) && b.hasJetStream {
+	if (o.JetStream.shares(name) || b.gate.Load().offersAPI) && b.hasJetStream {
 		subjects = append(subjects, jetStreamAPI)
 	}
 	l.conn.EstablishLeaf(b.remote, &b.LeafLink, subjects)
@@ -180,9 +182,9 @@ func (l *link) establish(b *binding, accepted func()) {
 
 // entryGroup returns the entry group of a connection to the hub. It returns "" if the permissions deny that group a
 // subject that they leave to plain subscriptions, as the hub would then never choose an entry server.
-func entryGroup(cluster string, b *binding) string {
+func entryGroup(cluster string, b *binding, g *gate) string {
 	group := leafshare.EntryGroup(cluster, b.Account.Name(), b.RemoteAccount)
-	for _, entry := range b.gate.grantedReceive.lists.Deny {
+	for _, entry := range g.grantedReceive.lists.Deny {
 		if _, queues, scoped := strings.Cut(entry, " "); scoped && subject.Matches(strings.TrimSpace(queues), group) {
 			return ""
 		}
@@ -201,9 +203,10 @@ func (l *link) Review() {
 		l.conn.Close(peer.TLSHandshake)
 	case b.login != nil && !l.manager.sessions.Settings().TrustedProxies.Trusts(b.login.attempt.Proxy):
 		l.refuseProxy(&b.login.attempt)
-	case b.login != nil && !b.login.stillGrants(b.login.identity.Load(), b.Account.Account):
-		l.reconnectForPermissions()
 	default:
+		if b.login != nil {
+			l.reviewPermissions(b)
+		}
 		l.applyLimits(b)
 		l.conn.RefreshImports()
 	}
@@ -301,11 +304,14 @@ func (l *link) failLoop(account string) {
 // Accepts implements [peer.LeafRole].
 func (l *link) Accepts(name, queue string, entries int) bool {
 	b, limit := l.state.Load(), l.maxSubs.Load()
+	g := b.gate.Load()
 	switch {
 	case name == b.loopSubject:
 		l.failLoop(b.Account.Name())
-	case !isControlSubject(name) && !subject.HasWildcard(name) && !b.gate.userReceives.allows(name, queue):
-		l.conn.Fail(peer.ProtocolViolation, fmt.Sprintf("Permissions Violation for Subscription to %q", name))
+	case !isControlSubject(name) && !subject.HasWildcard(name) && !g.userReceives.allows(name, queue):
+		if !g.isUpdate {
+			l.conn.Fail(peer.ProtocolViolation, fmt.Sprintf("Permissions Violation for Subscription to %q", name))
+		}
 	case limit >= 0 && int64(entries) >= limit:
 		if !l.limitLogged {
 			l.limitLogged = true
@@ -314,31 +320,31 @@ func (l *link) Accepts(name, queue string, entries int) bool {
 		}
 	default:
 		l.warnOfSecondHub(b, name)
-		return isControlSubject(name) || b.gate.maySendSome(name, queue)
+		return isControlSubject(name) || g.maySendSome(name, queue)
 	}
 	return false
 }
 
 // Announces implements [peer.LeafRole].
 func (l *link) Announces(name, queue string) bool {
-	return isControlSubject(name) || l.state.Load().gate.mayReceiveSome(name, queue)
+	return isControlSubject(name) || l.state.Load().gate.Load().mayReceiveSome(name, queue)
 }
 
 // UseResponse implements [peer.LeafRole].
 func (l *link) UseResponse(name []byte) bool {
-	r := l.state.Load().gate.responses
+	r := l.state.Load().gate.Load().responses
 	return r != nil && r.use(string(name))
 }
 
 // Denied implements [peer.LeafRole]. A deny list drops the message, because a wildcard subscription may have asked for
 // it. The other side knows its user's permissions, so a message outside them ends the connection. With
 // allow_responses it does not know them, and a late response is no fault of the connection. Neither is
-// a denied acknowledgement, which every leaf node forwards.
+// a denied acknowledgement, which every leaf node forwards, nor a message that may predate new permissions.
 func (l *link) Denied(name []byte) {
-	switch g := l.state.Load().gate; {
+	switch g := l.state.Load().gate.Load(); {
 	case g.userSends.allows(string(name), ""):
 	case g.userSends.allows(withoutGatewayPrefix(string(name)), ""): // as the other side has judged it
-	case g.responses != nil || isServerReply(string(name)):
+	case g.responses != nil || g.isUpdate || isServerReply(string(name)):
 		if !l.deniedLogged {
 			l.deniedLogged = true
 			l.conn.Errorf("Permissions Violation for Publish to %.256q; such messages are dropped", name)
@@ -362,7 +368,7 @@ func (l *link) Closed(reason peer.Reason) {
 	m.mu.Unlock()
 	m.sessions.RemoveLeaf(l)
 	if b := l.state.Load(); b != nil {
-		b.gate.responses.close()
+		b.gate.Load().responses.close()
 		l.conn.Noticef("Leafnode connection closed: %s - Remote: %s - Account: %s",
 			reason, peer.Printable(b.remote.Name), b.Account.Name())
 	} else {

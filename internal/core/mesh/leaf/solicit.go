@@ -141,6 +141,8 @@ func (l *link) hubInfo(info *peerproto.LeafInfo) {
 		l.sendConnect()
 	case !established && info.Accepted:
 		l.finishConnect(info)
+	case established && info.NewPermissions:
+		l.receivePermissions(info)
 	case established && (info.Import != nil || info.Export != nil) &&
 		!(reflect.DeepEqual(info.Import, n.imports) && reflect.DeepEqual(info.Export, n.exports)):
 		l.reconnectForPermissions()
@@ -206,7 +208,7 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 		return
 	}
 	l.dialer.learn(info, n.url)
-	l.establish(&binding{
+	b := &binding{
 		LeafLink: delivery.LeafLink{
 			Account: n.account, RemoteAccount: info.BoundAccount, Cluster: hub.Cluster, Spoke: !r.Hub,
 			Isolated: r.Isolate || m.options.Load().Isolate,
@@ -215,8 +217,10 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 			ID: hub.ID, Name: hub.Name, Headers: hub.Headers, Tracing: hub.Proto >= peerproto.VersionTracing,
 			Extensions: info.Extensions, Limits: l.assumedLimits(hub.MaxPayload), JetStream: hub.JetStream,
 		},
-		version: hub.Version, domain: hub.Domain, trellis: hub.Trellis, extended: extended, gate: gate,
-	}, func() {
+		version: hub.Version, domain: hub.Domain, trellis: hub.Trellis, extended: extended,
+	}
+	b.gate.Store(gate)
+	l.establish(b, func() {
 		l.dialer.failingSince.Store(nil)
 		l.dialer.separate.Store(!extended)
 	})

@@ -53,6 +53,7 @@ type leafState struct {
 	closed    chan struct{}
 	publisher delivery.Publisher // belongs to the goroutine that reads, like inBatch
 	inBatch   bool
+	fixed     []interest.Entry // announced besides the interest of the account
 
 	mu      sync.Mutex
 	unwatch func() // nil unless interest is being announced
@@ -79,18 +80,49 @@ func (c *Conn) EstablishLeaf(r Remote, link *delivery.LeafLink, subjects []strin
 		Link: &c.input.link,
 	}, (*leafSender)(c))
 	l.publisher.Source().Bind(link.Account, nil)
-
-	w := &leafAnnouncer{announcer{conn: c, account: link.Account}}
-	fixed := make([]interest.Entry, len(subjects))
-	for i, name := range subjects {
-		fixed[i] = interest.Entry{Subject: name, Count: 1}
+	for _, name := range subjects {
+		l.fixed = append(l.fixed, interest.Entry{Subject: name, Count: 1})
 	}
-	w.InterestChanged(fixed)
+	c.announceToLeaf()
+}
+
+// announceToLeaf sends all interest that the role allows, and from then on its changes.
+func (c *Conn) announceToLeaf() {
+	l := c.leaf
+	w := &leafAnnouncer{announcer{conn: c, account: c.target.Peer().Leaf.Account}}
+	w.InterestChanged(l.fixed)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !c.Closed() {
-		l.unwatch = l.publisher.Source().WatchForLeaf(w)
+	if c.Closed() {
+		return
 	}
+	endPrevious := l.unwatch
+	l.unwatch = l.publisher.Source().WatchForLeaf(w)
+	if endPrevious != nil { // only now, so that no withdrawal is missed
+		endPrevious()
+	}
+}
+
+// AnnouncesLeafInterest reports whether EstablishLeaf has announced the interest.
+func (c *Conn) AnnouncesLeafInterest() bool {
+	c.leaf.mu.Lock()
+	defer c.leaf.mu.Unlock()
+	return c.leaf.unwatch != nil
+}
+
+// RefreshLeafInterest follows a change of the permissions. It drops the other side's interest that is not allowed any
+// more, and announces this side's again. With an entry group, only the goroutine that reads may call it.
+func (c *Conn) RefreshLeafInterest(isAllowed func(subject, queue string) bool) {
+	x := &c.interest
+	x.mu.Lock()
+	for _, r := range x.remote {
+		x.dropLocked(r, func(subject, queue string) bool { return !isAllowed(subject, queue) })
+	}
+	x.mu.Unlock()
+	for _, a := range c.host.accounts.Range { // stream imports bring the messages of other accounts
+		a.(*delivery.Account).Interest().Invalidate()
+	}
+	c.announceToLeaf()
 }
 
 // leafAnnouncer sends the interest that the role allows.
