@@ -163,6 +163,7 @@ func (s *server) configure() {
 	var imports, mappings, remotes, denied string
 	if s.hub == nil {
 		imports = `{stream: {account: X, subject: "feed.*"}}, {service: {account: X, subject: service}}`
+		mappings = "first: second, second: third"
 	} else {
 		mappings = fmt.Sprintf("raw.%s: work.%[1]s", s.site.name)
 		for _, account := range []string{importer, tenant} {

@@ -44,6 +44,8 @@ func (w *world) addFlows() {
 	w.addSubscribers(tenant, "jobs.*", all, tenantJobs)
 	w.addGroup(tenant, "jobs.open", all, tenantJobs)
 
+	w.addGroup(importer, "second", all, w.addPublishers(importer, "first", hub, 1)) // the hub must map these only once
+
 	w.addPublishers(importer, "void.open", all, 1) // no member may get these
 	w.addDeniedMembers("void.*", all)
 

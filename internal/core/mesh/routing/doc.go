@@ -8,6 +8,8 @@
 // One dialer goroutine per URL opens the missing connections to its server, one after another, and then sleeps until
 // one is lost. If both sides fill the same slot at once, the connection of the server with the lower ID stays.
 //
+// A reload replaces a route by opening the new one before it drains the old one; see replace.go.
+//
 // Router.mu guards the whole mesh. It is not held for messages or interest, nor while observers run.
 //
 // On routes to a nats-server with JetStream, and on gateways to any nats-server, no interest in $JS.API.> and $JS.ACK.>
