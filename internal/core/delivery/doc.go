@@ -12,6 +12,7 @@
 // to send from each account's [interest.Local]. A gateway learns it from [Account.WatchForGateway].
 //
 // A message that no member of its queue group accepts is rerouted to another server; see reroute.go.
+// While an account moves between two routes to a server, a [RouteSelector] chooses the one for its messages.
 //
 // Services read and publish for users through a [runner.Delegate]. A message gets its kind where it enters, and
 // package verdict decides by that kind which receivers may get it. What is sent on someone's behalf is marked

@@ -17,7 +17,7 @@ import (
 // for which it was chosen. Publish transforms, mappings and service imports run on the server where a message enters;
 // stream imports and their transforms, and deliver transforms, run on the subscriber's server.
 
-// Peer describes the server behind a target. Only Permissions and Imports may change after [Target.SetPeer].
+// Peer describes the server behind a target. Only its atomic fields may change after [Target.SetPeer].
 type Peer struct {
 	Dialect        peerproto.Dialect
 	ID, Name       string
@@ -31,7 +31,7 @@ type Peer struct {
 	Delegated      bool         // it exchanges frames with the mark of [peerproto.AppendDelegated]
 	Reroutes       bool         // it exchanges frames with a [peerproto.Trail]
 	JetStream      bool         // it may have streams that this server's stream directory does not list
-	Replicates     bool         // it may have streams of this server's cluster
+	Replicates     atomic.Bool  // it may have streams of this server's cluster
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
 	Gateway        *GatewayLink // nil unless it is an outbound gateway connection
 	// Routes is shared by the routes to a server that can move accounts between them, and otherwise nil.

@@ -47,8 +47,8 @@ func (s *Source) mayAckSingly(d *destination, m *Message) bool {
 		return false
 	}
 	directory := s.dispatcher.streams.Load()
-	if !peer.Replicates || directory == nil || *directory == nil {
-		return peer.JetStream || peer.Replicates
+	if !peer.Replicates.Load() || directory == nil || *directory == nil {
+		return peer.JetStream || peer.Replicates.Load()
 	}
 	return (*directory)(a.name, name) != "" && !slices.ContainsFunc(found.Plain, (*Subscription).takesBundles)
 }

@@ -6,7 +6,7 @@ package delivery
 
 // hidesStreams reports whether any plain interest of the peer may be that of a stream of this JetStream cluster. A
 // gateway also speaks for the other servers of its cluster.
-func (p *Peer) hidesStreams() bool { return !p.Audiences && (p.Replicates || p.Gateway != nil) }
+func (p *Peer) hidesStreams() bool { return !p.Audiences && (p.Replicates.Load() || p.Gateway != nil) }
 
 // startsMarked reports whether a new subscription may lead to a stream although no peer has said so.
 func (s *Subscription) startsMarked() bool {

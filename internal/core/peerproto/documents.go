@@ -91,6 +91,8 @@ type Extensions struct {
 	LargerPool bool `json:"larger_pool,omitempty"`
 	// ReplacesRoutes is set by a route that exchanges a [RouteChange].
 	ReplacesRoutes bool `json:"replaces_routes,omitempty"`
+	// UpdatesJetStream is set by a gateway that takes Info.Replicates and Info.Domain from a later INFO too.
+	UpdatesJetStream bool `json:"updates_jetstream,omitempty"`
 	// PlainEntry is set by a hub whose allow lists judge an entry group like a plain subscription.
 	PlainEntry bool `json:"plain_entry,omitempty"`
 	// UpdatesPermissions is set by a leaf node that takes LeafInfo.NewPermissions.

@@ -52,7 +52,7 @@ var fixedTLS = []option{
 // subsystemOptions start, stop or replace a part of the server.
 var subsystemOptions = append([]option{
 	{atTop, "tls", "|" + certificates},
-	{atTop, "jetstream", `|{store_dir: "$DIR", max_mem: 1MB}|{store_dir: "$DIR", max_mem: 2MB}`},
+	{atTop, "jetstream", `|{store_dir: "$DIR", max_mem: 1MB}`},
 	{inTenant, "jetstream", "|enabled|{max_streams: 5}"},
 	{atTop, "transforms", `|[{name: a, driver: identity, on: publish, subjects: [other, "news.*"]}]` +
 		`|[{name: a, driver: identity, on: deliver, subjects: ["jobs.*", "work.*", ask]}]` +

@@ -158,7 +158,8 @@ func (l *link) Info(document []byte) {
 		if l.checkIdentityLocked(info) {
 			l.registerLocked(info)
 		}
-	case l.attempt == nil: // a solicitor has nothing more to say
+	case l.attempt == nil: // a solicitor has nothing else to say
+		l.updateJetStreamLocked(info)
 	case info.GatewayCommand == peerproto.GatewayGossip:
 		m.learnLocked(info.Gateway, info.GatewayURLs)
 	case info.GatewayCommand == peerproto.GatewayInterestStart:
@@ -169,6 +170,31 @@ func (l *link) Info(document []byte) {
 		l.conn.Errorf("Ignoring the unknown gateway command %d", info.GatewayCommand)
 	default:
 		l.attempt.remote.replaceAddressesLocked(info.GatewayURLs)
+		l.updateJetStreamLocked(info)
+	}
+}
+
+// announceJetStreamLocked tells the other server that a reload has turned JetStream on or off. Without the extension,
+// that takes a new handshake.
+func (l *link) announceJetStreamLocked() {
+	if l.info == nil || !l.info.Extensions.UpdatesJetStream {
+		l.conn.Close(peer.RouteRemoved)
+		return
+	}
+	l.conn.Send(l.manager.infoLocked().Line())
+}
+
+// updateJetStreamLocked applies a later INFO, if the other server describes itself in it.
+func (l *link) updateJetStreamLocked(info *peerproto.Info) {
+	isSame := info.Replicates == l.info.Replicates && info.Domain == l.info.Domain
+	if isSame || info.ID != l.info.ID || !info.Extensions.UpdatesJetStream {
+		return
+	}
+	l.info.Replicates = info.Replicates
+	l.info.Domain = info.Domain
+	l.conn.Target().Peer().Replicates.Store(info.Replicates)
+	if observer := l.manager.observer; observer != nil {
+		observer(info.ID)
 	}
 }
 

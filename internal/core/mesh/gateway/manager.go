@@ -142,9 +142,10 @@ func (m *Manager) Reload(o Options) {
 	old := m.options.Swap(&o)
 	for l := range m.links {
 		l.conn.SetLimits(o.Limits)
-		if old.JetStream != o.JetStream { // which the handshake tells
-			l.conn.Close(peer.RouteRemoved)
-		} else if t := l.tls(&o); t != nil && l.tlsState != nil && !t.Trusts(l.tlsState) {
+		if old.JetStream != o.JetStream {
+			l.announceJetStreamLocked()
+		}
+		if t := l.tls(&o); t != nil && l.tlsState != nil && !t.Trusts(l.tlsState) {
 			l.conn.Errorf("Closing the gateway connection, whose certificate is no longer pinned")
 			l.conn.Close(peer.TLSHandshake)
 		} else if l.info != nil {
@@ -183,7 +184,7 @@ func (m *Manager) infoLocked() *peerproto.Info {
 		ReplyPrefixes: true, InterestOnly: true,
 		Trellis: true, Replicates: o.JetStream, Domain: o.Domain, Limits: o.Limits.Announced(),
 		Extensions: peerproto.Extensions{
-			MarkedGets: true, Splits: true, Audiences: true, Delegated: true, Reroutes: true,
+			MarkedGets: true, Splits: true, Audiences: true, Delegated: true, Reroutes: true, UpdatesJetStream: true,
 		},
 	}
 }

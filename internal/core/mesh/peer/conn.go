@@ -176,10 +176,11 @@ func (c *Conn) Establish(r Remote) {
 		Dialect: c.input.parser.Dialect, ID: r.ID, Name: r.Name, ImpliedAccount: r.Account != "", Tracing: r.Tracing,
 		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
 		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly, MarkedGets: r.Extensions.MarkedGets,
-		Splits: r.Extensions.Splits, JetStream: r.JetStream, Replicates: r.Replicates, Dropped: c.reportDropped,
+		Splits: r.Extensions.Splits, JetStream: r.JetStream, Dropped: c.reportDropped,
 		Audiences: r.Extensions.Audiences && r.leaf == nil, Delegated: r.Extensions.Delegated,
 		Reroutes: r.Extensions.Reroutes, IsSystem: c.host.dispatcher.IsSystemName, Routes: r.Routes,
 	}
+	p.Replicates.Store(r.Replicates)
 	p.SetLimits(r.Limits)
 	c.target.SetPeer(p)
 	r.hash = replypath.Hash(r.ID)

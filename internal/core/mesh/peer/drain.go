@@ -90,5 +90,5 @@ func (c *Conn) mayHoldStreamMessages() bool {
 // mayLeadToStreams reports whether the output is worth more of a shutdown's time than that for a slow subscriber.
 func (c *Conn) mayLeadToStreams() bool {
 	p := c.target.Peer()
-	return p.JetStream || p.Replicates || p.Gateway != nil || c.config.ToHub
+	return p.JetStream || p.Replicates.Load() || p.Gateway != nil || c.config.ToHub
 }
