@@ -44,9 +44,10 @@
 //     [Source.Invalidate].
 //   - A reload or a new JWT changes mappings, limits or logging: a new [Generation], which each source takes with its
 //     next batch.
+//   - An account gets another route to a server: [Dispatcher.SetRoutes], which each source follows with its next batch.
 //
-// The gate of a leaf node connection never changes. The entries for a response through an import or with a reply
-// prefix, and for a message that leaves a backlog, are built anew each time.
+// The entries for a response through an import or with a reply prefix, and for a message that leaves a backlog, are
+// built anew each time.
 //
 // # Locks
 //
