@@ -17,7 +17,7 @@ import (
 // SetRouteMissing says until when this server may lack a route to a server of its cluster.
 func (d *Dispatcher) SetRouteMissing(until time.Time) { d.routeMissingUntil.Store(until.UnixMilli()) }
 
-// mayMissGroups reports whether this is the entry server for the groups of a renamed message, and may not know them all.
+// mayMissGroups reports whether this is the entry server of a renamed message, and may not know all its groups.
 func (e *matchEntry) mayMissGroups(s *Source) bool {
 	return e.share&leafshare.ClusterGroups != 0 && s.leaf != nil && s.leaf.Spoke && s.peer.peer.Reroutes &&
 		time.Duration(s.link.BatchTime).Milliseconds() < s.dispatcher.routeMissingUntil.Load()
@@ -107,7 +107,8 @@ func (s *Source) hasPassedMappings(m *Message) bool {
 			subject.Matches(resultsOf(c.Transform), m.Subject)
 	}
 	leadsToSubject := func(source string) bool { return slices.ContainsFunc(rules.Find([]byte(source)), yieldsSubject) }
-	return slices.ContainsFunc(rules.Find(m.Subject), keepsSubject) || slices.ContainsFunc(rules.Sources(), leadsToSubject)
+	return slices.ContainsFunc(rules.Find(m.Subject), keepsSubject) ||
+		slices.ContainsFunc(rules.Sources(), leadsToSubject)
 }
 
 // resultsOf returns a pattern that matches every result of a mapping's destination.

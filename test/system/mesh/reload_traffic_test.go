@@ -134,8 +134,8 @@ func TestServersWithDifferentPoolSizesUseOneRouteForAnAccount(t *testing.T) {
 func TestNewPermissionsOfALeafNodeInterruptOnlyWhatTheyDeny(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		denying := func(subject string) string {
-			return fmt.Sprintf(`{user: edge, password: p, permissions: {publish: {deny: %q}, subscribe: {deny: %[1]q}}}`,
-				subject)
+			return fmt.Sprintf(`{user: edge, password: p,
+				permissions: {publish: {deny: %q}, subscribe: {deny: %[1]q}}}`, subject)
 		}
 		c := network(t, nil)
 		hub, address := addHub(c,

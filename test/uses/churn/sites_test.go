@@ -46,7 +46,8 @@ func (w *world) startServers() {
 	all := w.servers()
 	authority := certstest.NewAuthority(w.t, "churn")
 	issue := func() string {
-		return fmt.Sprintf("%s, ca_file: %q", authority.Issue(w.t, certstest.Localhost()).Fields(), authority.Pair().CertFile)
+		pair := authority.Issue(w.t, certstest.Localhost())
+		return fmt.Sprintf("%s, ca_file: %q", pair.Fields(), authority.Pair().CertFile)
 	}
 	first, second, hasTLS := issue(), issue(), w.random.IntN(2) == 0
 	for i, s := range all {

@@ -119,7 +119,7 @@ func (r *Router) reloadAccountsLocked(server *remote, old, next *settings) {
 			delete(server.refused, name)
 			continue
 		}
-		// An older peer that still waits for the route keeps the account off its pool. Only a new handshake resets that.
+		// An older peer that waits for the route keeps the account off its pool. Only a new handshake resets that.
 		for _, rt := range slices.Collect(server.routes()) {
 			if server.asked[name] && !rt.replacesRoutes() || rt.account == name {
 				r.removeLocked(rt)
