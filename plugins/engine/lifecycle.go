@@ -201,6 +201,9 @@ func (s *Stream) Delete(ctx context.Context) error {
 	}
 	result := make(chan error, 1)
 	wb.onComplete(func(err error) { s.finishDelete(err, result) })
+	if s.frontend != nil {
+		s.frontend.Shrunk(0) // before a tiered store forgets its uploaded messages, which would then count as local
+	}
 	s.writer.submitLocked()
 	s.stopped = ErrDeleted
 	s.mu.Unlock()

@@ -151,6 +151,7 @@ type move struct {
 	source   storeio.Session // the stream's former session, after the switch
 	copied   uint64          // the target has the messages up to this sequence
 	compress bool
+	download download
 	shared   bool // it belongs to a SharedMove, and not to the stream's destination
 
 	drainSource func() // waits for the reads that began before the switch
@@ -167,6 +168,7 @@ func newMove(ctx context.Context, s *Stream, to string) (*move, error) {
 
 // discardTarget ends a move that has failed.
 func (m *move) discardTarget(ctx context.Context) error {
+	m.download.release()
 	return errors.Join(m.target.DiscardAll(ctx, m.stream.id), storeio.Close(ctx, m.opened))
 }
 
@@ -178,6 +180,7 @@ func (m *move) discardSource(ctx context.Context) {
 	if err := errors.Join(m.source.DiscardAll(ctx, s.id), storeio.Close(ctx, m.source.Store)); err != nil {
 		s.logger().Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
 	}
+	m.download.release()
 	s.catchUpCheckpoints(ctx)
 }
 
@@ -204,6 +207,7 @@ func (m *move) copyMost(ctx context.Context) error {
 	if err := cmp.Or(m.opened.Opening.Unwritable, m.checkTarget()); err != nil {
 		return err
 	}
+	m.download = s.downloadInto(&m.opened)
 	if err := m.begin(ctx); err != nil {
 		return err
 	}
@@ -254,6 +258,9 @@ func (m *move) begin(ctx context.Context) error {
 
 // copyMessages copies the messages up to last, and verifies the copies.
 func (m *move) copyMessages(ctx context.Context, source storage.Reader, last uint64) error {
+	if err := m.download.reserve(); err != nil { // publishers may have taken the room since the last pass
+		return err
+	}
 	if last <= m.copied {
 		return nil
 	}

@@ -102,6 +102,7 @@ func (sm *SharedMove) Close(ctx context.Context) error {
 	s.mover.stopTracking()
 	switch {
 	case sm.closed:
+		m.download.release()
 		return errors.Join(s.unload(ctx), storeio.Close(ctx, m.opened))
 	case !sm.switched:
 		return m.discardTarget(ctx)

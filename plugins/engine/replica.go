@@ -68,6 +68,8 @@ type ReplicaOptions struct {
 // Incomplete, Repair, Repairs, RequestCheck, Scrub and Start are safe for concurrent use; the other methods must be
 // called one at a time. Internal use: only the server's replication needs it.
 type Replica struct {
+	overhead int // Settings.Overhead, which the stream lacks until it is loaded
+
 	stream     *Stream
 	replicator Replicator
 	local      *storeio.Local         // writes that bypass replication
@@ -125,7 +127,7 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	s := newStream(e, o.ID, o.Name, o.Created)
 	r := &Replica{
 		stream: s, replicator: o.Replicator, others: o.Others, confirm: o.Confirm, leased: o.Leased,
-		obsolete: o.Obsolete, divergence: contentsAhead,
+		obsolete: o.Obsolete, divergence: contentsAhead, overhead: o.Settings.Overhead,
 	}
 	r.checker.stream = s
 	r.checker.interval = cmp.Or(o.CheckInterval, defaultCheckInterval)

@@ -38,13 +38,18 @@ func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
 	if !source.Diverged() {
 		_ = r.Repair(ctx) // the copy replaces or removes what remains damaged
 	}
+	meter := r.beginMetering()
+	c.BeforeMessages = meter.beforeWrite
 	if err := r.beginCopy(ctx, source.Diverged()); err != nil {
+		meter.report(s.engine.ctx)
 		return err
 	}
 	r.source.Store(&c.Fetch) // a new member has no others to repair its copy from
 	defer r.source.Store(nil)
 	_ = r.announceLimits(ctx, source.Fetch) // the source may not be the leader
-	if err := c.Copy(ctx, source.Cut); err != nil {
+	err := c.Copy(ctx, source.Cut)
+	meter.report(s.engine.ctx) // what a cancelled copy has written stays
+	if err != nil {
 		return err
 	}
 	s.store.Losses.ForgetCut()

@@ -98,6 +98,7 @@ func (m *ReplicaMove) begin(ctx context.Context) (err error) {
 	if m.opened.Opening.Gauge.Crowded() {
 		return errTargetFull
 	}
+	m.download = s.downloadInto(&m.opened)
 	m.begun = true
 	if err := m.target.DiscardAll(ctx, s.id); err != nil {
 		return err
@@ -293,6 +294,7 @@ func (m *ReplicaMove) commit(ctx context.Context) error {
 // Close deletes the copy that is stale: the old one if Finish has succeeded, and otherwise the new one. After an error
 // the next start does that. It must precede the deletion of the replica.
 func (m *ReplicaMove) Close(ctx context.Context) error {
+	defer m.download.release()
 	m.replica.move.Store(nil)
 	if m.opened.Store != nil {
 		_ = storeio.Close(ctx, m.opened) // what counts was synced by Finish

@@ -96,10 +96,14 @@ func (s *Stream) Config() []byte {
 }
 
 // Held calls use with the stream's size in bytes, including uncommitted messages. The stream is locked meanwhile, so
-// use never runs concurrently with Frontend.Admit.
+// use never runs concurrently with Frontend.Admit. The size is 0 from the beginning of a deletion.
 func (s *Stream) Held(use func(bytes int64)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.stopped == ErrDeleted {
+		use(0)
+		return
+	}
 	use(int64(s.state.Bytes))
 }
 

@@ -48,7 +48,7 @@ func newAccount(js *JetStream, name string, l *AccountLimits) *account {
 	a := &account{js: js, name: name, offline: make(map[string]offlineStream)}
 	a.limits.Store(l)
 	if js.cluster != nil {
-		a.cluster = new(clusterUsage)
+		a.cluster = &clusterUsage{elsewhere: js.cluster.Meta.UsageElsewhere(name)}
 	}
 	for _, s := range js.withoutStore(name) {
 		a.offline[s.Name.Stream] = offlineStream{reason: storeNotConfigured(s.Store)}
@@ -165,10 +165,12 @@ func (a *account) recoverStream(e *engine.Stream) error {
 	if err != nil {
 		return err
 	}
+	s.refreshUsage()
 	return a.serve(s)
 }
 
-// wrapStored builds the frontend of a stored stream and its consumers, without attaching it to the engine.
+// wrapStored builds the frontend of a stored stream and its consumers, without attaching it to the engine or counting
+// its bytes.
 func (a *account) wrapStored(e *engine.Stream, config *api.StreamConfig) (*stream, error) {
 	s, err := a.newStream(config, e)
 	if err != nil {
@@ -177,7 +179,6 @@ func (a *account) wrapStored(e *engine.Stream, config *api.StreamConfig) (*strea
 	if !s.migration.closed.Load() {
 		s.recoverConsumers()
 	}
-	s.refreshUsage()
 	return s, nil
 }
 

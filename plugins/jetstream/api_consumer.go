@@ -50,6 +50,9 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	if err := s.resolveConsumerMetadata(&body.Config); err != nil {
 		return err
 	}
+	if body.Config.Sourcing {
+		r.recordOwner(s, &body.Config)
+	}
 	created, err := s.consumers.Create(r, &body, consumer.Requester{
 		Client: r.clientInfo, Rights: rights.Read(r.header), Imports: header.Has(r.header, wire.HeaderRequestInfo),
 	})
@@ -58,6 +61,9 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 		return wire.ClientError(err, api.ErrConsumerCreate)
 	}
 	r.unchanged = created.Unchanged
+	if s.local != nil && body.Config.Metadata[metakey.SourceOwner] != "" {
+		r.js.cluster.suspectOrphans() // the owner may have ended while its request was under way
+	}
 	if c, err := s.consumers.Get(created.Info.Name); err == nil {
 		r.reportMissedBySource(c)
 	}

@@ -119,7 +119,7 @@ func (js *JetStream) roomFor(account string, c *api.StreamConfig) (all []transfe
 	if limit < 0 || js.isTiered(c) {
 		return nil
 	}
-	reserved, used := js.reserved[c.Storage].Load(), js.localUsage(c.Storage)
+	reserved, used := js.reserved[c.Storage].Load(), js.localBytes(c.Storage)
 	return []transfer.Room{{Unreserved: limit - reserved, Unused: limit - used}}
 }
 

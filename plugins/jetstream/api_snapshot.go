@@ -135,16 +135,23 @@ func (a *account) restore(
 
 func (a *account) restoreTarget(c *api.StreamConfig) snapshot.Target {
 	js := a.js
-	return snapshot.Target{
+	target := snapshot.Target{
 		Engine: js.Engine, Name: a.engineName(c.Name), Settings: js.engineSettings(c), Config: c,
 		MaxPayload: js.Broker.MaxPayload(),
 		Admit: func(size, held int64) error {
-			if js.storageFull(c.Storage, held) {
+			if js.storageFull(c.Storage, held) { // the new stream counts nowhere yet
 				return api.ErrInsufficientResources
 			}
 			return a.checkUsage(c, held+size)
 		},
 	}
+	if store := js.uploaderOf(target.Settings.Store); store != nil && c.Storage == api.FileStorage {
+		r := &tieredRestore{account: a, config: c}
+		target.Admit = r.admit
+		target.Release = r.release
+		target.Pace = (&uploadPacer{js: js, store: store}).wait
+	}
+	return target
 }
 
 // serveRestored completes a loaded stream and serves it.

@@ -184,6 +184,7 @@ func (a *account) deleteStream(ctx context.Context, name string) error {
 	}
 	s.consumers.StreamDeleted()
 	s.upstreams.StreamDeleted()
+	a.js.releaseExternalConsumers(a.name, s.Config(), nil)
 	s.close()
 	a.remove(s)
 	adviseStreamAction(s.Stream, "DELETED", "delete")

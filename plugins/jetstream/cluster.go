@@ -88,7 +88,7 @@ type cluster struct {
 	// sharedPulls maps a meta.ID to the last *pullReport of a stream in a shared store that another server owns.
 	sharedPulls sync.Map
 
-	remoteUsage remoteUsage
+	orphansSuspected chan struct{} // has a token if deleteOrphans must look again
 
 	followers sync.Map     // account name to *followerTotals
 	groups    atomic.Int64 // the open replicas
@@ -118,6 +118,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 	c.left.byStream = make(map[meta.ID]*leftList)
 	c.standIns.byStream = make(map[*stream]standIn)
 	c.calls = c.newCalls()
+	c.orphansSuspected = make(chan struct{}, 1)
 	c.storage.Store(new(meta.ServerInfo))
 	js.writeQueue.MaxWorkers = clusterWorkers
 	js.readQueue.MaxWorkers = clusterWorkers
@@ -128,7 +129,7 @@ func (c *cluster) start() {
 	c.serveCalls()
 	c.js.Broker.Sessions().SetFallbackResponder(c.refuseObjectWrite)
 	contract.Of(c.js.Broker).Streams().SetDirectory(c.Meta.Capturing)
-	c.Meta.ReportUsage(c.localUsage, c.setRemoteUsage)
+	c.Meta.ReportLocalBytes(c.localBytes)
 	c.stopWatching = []func(){
 		c.Meta.Watch(c.assigned), c.Meta.Observe(c.metaChanged), c.Meta.Observe(c.announceServers),
 	}
@@ -136,6 +137,7 @@ func (c *cluster) start() {
 	c.feed.Start()
 	c.js.background(c.run)
 	c.js.background(c.watchClocks)
+	c.js.background(c.deleteOrphans)
 	c.startIngestWatch()
 }
 
@@ -177,6 +179,7 @@ func (c *cluster) assigned(a *meta.Assignment) {
 	}
 	c.mirrors.set(a, config)
 	c.announceSubjects(a)
+	c.suspectOrphans()
 	if c.lacksReplicas(a) {
 		c.unscaled.LoadOrStore(a.ID, false)
 	} else {
@@ -256,7 +259,6 @@ func (c *cluster) metaChanged() {
 
 // accountEnabled starts serving the streams of an account. The caller must not hold js.mu.
 func (c *cluster) accountEnabled(account string) {
-	c.restoreRemoteUsage(account)
 	for _, l := range c.localCopies(account) {
 		l.Wake()
 	}
@@ -322,7 +324,7 @@ func (c *cluster) close(ctx context.Context) {
 	c.js.Broker.Sessions().SetFallbackResponder(nil)
 	contract.Of(c.js.Broker).Streams().SetDirectory(nil)
 	contract.Of(c.js.Broker).Streams().Clear()
-	c.Meta.ReportUsage(nil, nil)
+	c.Meta.ReportLocalBytes(nil)
 	c.stopCalls()
 	c.controller.Close(ctx)
 	c.dropLeftPublishes()

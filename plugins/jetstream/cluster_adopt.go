@@ -85,7 +85,8 @@ func (c *cluster) scale(ctx context.Context, a *meta.Assignment) error {
 	return err
 }
 
-// toPlacedServer sends STREAM.RESTORE to a server that satisfies the stream's placement, by preference this one.
+// toPlacedServer sends STREAM.RESTORE to a server that satisfies the stream's placement. It prefers those with room,
+// and among them this one.
 func (c *cluster) toPlacedServer(ctx context.Context, f *forwardedRequest, e *endpoint) (outcome, error) {
 	var body api.RestoreRequest
 	_ = json.Unmarshal(f.Body, &body) // the handler reports invalid JSON
@@ -97,12 +98,14 @@ func (c *cluster) toPlacedServer(ctx context.Context, f *forwardedRequest, e *en
 	placement := placementOf(body.Config.Placement)
 	placement.Cluster = cmp.Or(placement.Cluster, f.Cluster)
 	var all []string
+	hasRoom := make(map[string]bool)
 	spec, why := specOf("", &body.Config, nil), new(meta.PlacementError)
 	for _, s := range c.Meta.Servers() {
 		owner := c.Meta.SharedOwner(spec, &s.ServerInfo)
 		if !slices.Contains(s.Tags, "!jetstream") && (owner == "" || owner == s.Name) &&
 			c.Meta.HasStore(&spec, &s.ServerInfo, why) {
 			all = append(all, s.Name)
+			hasRoom[s.Name] = c.Meta.HasRoomFor(&s.ServerInfo, &spec, int64(min(body.State.Bytes, maxBytes)))
 		}
 	}
 	const nobody = "." // in place of a leader, which would be excluded
@@ -110,6 +113,7 @@ func (c *cluster) toPlacedServer(ctx context.Context, f *forwardedRequest, e *en
 	if err != nil {
 		return outcome{}, api.ErrClusterNoPeers.With(why)
 	}
+	suitable = prefer(suitable, func(server string) bool { return hasRoom[server] })
 	response, err := c.send(ctx, suitable[max(slices.Index(suitable, c.name), 0)], f, e)
 	if response.Declined {
 		err = api.ErrClusterNotAvailable
@@ -124,6 +128,7 @@ func (c *cluster) restore(
 	config := target.Config
 	var assignment *meta.Assignment
 	var unknown error
+	var size int64
 	err = snapshot.Load(ctx, target, from, nil, func(loaded *snapshot.Loaded) (err error) {
 		text := document.WithVersion(wire.MustMarshal(config), 1)
 		s, err := a.completeRestored(ctx, config, text, loaded)
@@ -131,6 +136,7 @@ func (c *cluster) restore(
 			return err
 		}
 		s.resign()
+		size = int64(loaded.Stream.State().Bytes)
 		assignment, err = c.adoptRestored(ctx, a, config, loaded.Stream)
 		if errors.Is(err, meta.ErrUnknown) { // the data must stay, since the stream may exist now
 			unknown = err
@@ -144,6 +150,7 @@ func (c *cluster) restore(
 	case err != nil || unknown != nil:
 		return nil, metaError(errors.Join(err, unknown), api.ErrStreamRestore)
 	}
+	c.Meta.AnnounceStreamBytes(assignment.ID, size) // the other replicas need servers with that much room
 	if config.Replicas > 1 {
 		if _, err := c.Meta.Update(ctx, assignment.ID, specOf(a.name, config, assignment.Config), c.name); err != nil {
 			return nil, c.undoCreate(ctx, assignment, metaError(err, api.ErrStreamRestore))

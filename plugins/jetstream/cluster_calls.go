@@ -31,6 +31,7 @@ type calls struct {
 	holdAtHubs    *transport.Method[*hold.Request, struct{}]
 	takeUnstored  *transport.Method[*unstoredRequest, unstoredPage]
 	isLoading     *transport.Method[*storeGrant, bool]
+	checkMove     *transport.Method[*moveCheck, string]
 }
 
 func (c *cluster) newCalls() calls {
@@ -43,6 +44,7 @@ func (c *cluster) newCalls() calls {
 		holdAtHubs:    newCall(c, "js.hold_at_hubs", c.holdAtHubs),
 		takeUnstored:  newCall(c, "js.take_unstored", c.giveUnstored),
 		isLoading:     newCall(c, "js.is_loading", c.isLoading),
+		checkMove:     newCall(c, "js.check_move", c.checkMove),
 	}
 }
 
@@ -77,6 +79,7 @@ func (c *cluster) serveCalls() {
 	c.calls.holdAtHubs.Serve()
 	c.calls.takeUnstored.Serve()
 	c.calls.isLoading.Serve()
+	c.calls.checkMove.Serve()
 	c.Transport.OnNotify(methodStreamStopped, c.receiveStreamStopped)
 	c.Transport.OnNotify(methodStreamResumed, c.receiveStreamResumed)
 	c.Transport.OnNotify(methodPulls, c.receivePulls)
@@ -96,6 +99,7 @@ func (c *cluster) stopCalls() {
 	c.calls.holdAtHubs.Stop()
 	c.calls.takeUnstored.Stop()
 	c.calls.isLoading.Stop()
+	c.calls.checkMove.Stop()
 	c.Transport.OnNotify(methodStreamStopped, nil)
 	c.Transport.OnNotify(methodStreamResumed, nil)
 	c.Transport.OnNotify(methodPulls, nil)

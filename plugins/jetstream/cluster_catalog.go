@@ -189,6 +189,9 @@ func (r *request) checkUpdate(*api.Response) error {
 		if err := r.js.checkDurability(r, &next, from, to); err != nil {
 			return err
 		}
+		if err := r.js.cluster.checkRoomOnMembers(r, s.local.Assignment(), &next); err != nil {
+			return err
+		}
 	}
 	return s.checkConsumers(&next)
 }
@@ -350,8 +353,12 @@ func (r *request) unassignStream(response *api.SuccessResponse) error {
 
 // delete deletes a stream, and gives its online servers time to do so. The others delete their copies when they return.
 func (c *cluster) delete(ctx context.Context, a *meta.Assignment) error {
+	config, _ := c.configOf(a) // nil if it is unreadable
 	if _, err := c.Meta.Delete(ctx, a.ID); err != nil {
 		return metaError(err, api.ErrStreamDelete)
+	}
+	if config != nil {
+		c.js.releaseExternalConsumers(a.Account, config, nil)
 	}
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
@@ -375,6 +382,7 @@ func (c *cluster) awaitStopped(ctx context.Context, id *meta.ID) bool {
 			return false
 		}
 	}
+	c.Meta.RefreshLocalBytes() // a stream that replaces it must find the room
 	return true
 }
 

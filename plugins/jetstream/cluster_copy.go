@@ -29,13 +29,13 @@ type localCopy struct {
 	hadLeader    bool   // since the last loss of the quorum
 
 	served        atomic.Pointer[stream] // the frontend, while this server leads
-	followerBytes atomic.Int64           // the copy's part of JetStream.usage while it is not served
 	mirrorCurrent atomic.Bool            // the stream is a mirror that has caught up with its upstream
 	refused       atomic.Pointer[refusedConfig]
 	pulls         pullHandover
 	transfers     transferState
 	drained       drainedServer
 	share         copyShare
+	follower      followerUsage
 
 	serviceMu    wait.Mutex // held while the service starts, stops or is reconfigured
 	directGets   *directget.Service

@@ -65,7 +65,7 @@ func (js *JetStream) PlaceImported(ctx context.Context, s ImportedStream, skipOf
 	case a.Deleted:
 		return true, nil
 	case a.Role(c.name) == meta.Unrelated:
-		c.Meta.RefreshUsage() // placement must not take this server for full
+		c.Meta.RefreshLocalBytes() // placement must not take this server for full
 		return true, nil
 	case document.Version(a.Config) != 0:
 		return skipOffline || slices.Contains(a.Members, c.name), nil

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 
-	"github.com/trellismq/trellis/internal/streams/replication/consensus"
 	"github.com/trellismq/trellis/internal/streams/replication/controller"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/internal/streams/replication/replica"
@@ -66,7 +64,10 @@ func (l *localCopy) startLeadingLocked(account *account) error {
 		parked.Return(s.publisher.atomic, s.publisher.fast)
 	}
 	l.served.Store(s)
+	// The frontend counts the stream only when nothing else does, or other streams would be refused for a moment.
 	l.countAsFollower()
+	s.endReports = l.cluster.Meta.ReportStreamBytes(l.ID(), int64(e.State().Bytes), s.accountedBytes.Load)
+	s.refreshUsage()
 	loadedUpTo := e.State().Last // the start of the stream may add messages
 	s.publisher.outages.inherit(l.cluster.takePublishes(l.ID()))
 	if err := account.serve(s); err != nil {
@@ -76,6 +77,7 @@ func (l *localCopy) startLeadingLocked(account *account) error {
 	s.publisher.outages.noteResumed(loadedUpTo)
 	s.ready.Store(true)
 	l.answerInheritedPulls()
+	l.cluster.suspectOrphans()
 	return nil
 }
 
@@ -150,6 +152,7 @@ func (l *localCopy) applyConfigLocked(a *meta.Assignment) error {
 	}
 	s.refreshUsage() // its tier may have changed
 	s.version.Store(version)
+	l.cluster.suspectOrphans() // it may have another retention
 	return nil
 }
 
@@ -210,43 +213,6 @@ func (l *localCopy) leader() *stream {
 	return nil
 }
 
-// countAsFollower counts a replica in the server's usage unless its frontend does. The caller holds serviceMu.
-func (l *localCopy) countAsFollower() {
-	l.updateShareLocked()
-	r := l.Replica()
-	if r == nil {
-		l.setFollowerBytes(0)
-		return
-	}
-	r.Stream().Held(func(bytes int64) {
-		if l.served.Load() != nil {
-			bytes = 0
-		}
-		l.setFollowerBytes(bytes)
-	})
-}
-
-func (l *localCopy) setFollowerBytes(bytes int64) {
-	l.cluster.js.usage[l.storage].Add(bytes - l.followerBytes.Swap(bytes))
-}
-
-// minOverdraft is the least by which a follower may exceed its server's limit to keep its group's majority.
-const minOverdraft = 16 << 20
-
-// Quota implements controller.Limited.
-func (l *localCopy) Quota() consensus.Quota {
-	js := l.cluster.js
-	q := consensus.Quota{Size: l.followerBytes.Load(), Free: math.MaxInt64}
-	if s := l.served.Load(); s != nil {
-		q.Size = s.accountedBytes.Load()
-	}
-	if limit := js.storageLimit(l.storage); limit >= 0 {
-		q.Free = limit - js.localUsage(l.storage)
-		q.Overdraft = max(limit/8, minOverdraft)
-	}
-	return q
-}
-
 // The copy is the engine's frontend for the whole life of a replica. It forwards to that of the current term.
 
 func (l *localCopy) Admit(size, held int64) error {
@@ -263,6 +229,7 @@ func (l *localCopy) Shrunk(held int64) {
 	if s := l.served.Load(); s != nil {
 		s.Shrunk(held)
 	} else {
+		l.follower.copied.Store(nil)
 		l.setFollowerBytes(held)
 		l.setShareBytes(held)
 	}

@@ -3,7 +3,6 @@ package jetstream
 import (
 	"context"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -11,32 +10,24 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// Each stream counts once towards its account's usage, on its leader. A tier's limit applies to the bytes of one
-// replica. A limit without tiers applies to those of all replicas.
+// Each stream counts once towards its account's usage: by its frontend if this server leads it, and otherwise by the
+// reports that the meta package keeps. A tier's limit applies to the bytes of one replica. A limit without tiers
+// applies to those of all replicas.
 
-const maxReplicas = 5
+const maxReplicas = meta.MaxReplicas
 
 // tieredBytes counts the bytes of single replicas, indexed by their streams' number of replicas.
 type tieredBytes [maxReplicas + 1]storageBytes
 
 // clusterUsage is an account's usage in a cluster.
 type clusterUsage struct {
-	led    tieredBytes // by the streams that this server leads
-	remote tieredBytes // as the other servers last reported it
+	led       tieredBytes        // by the streams that this server leads
+	elsewhere *meta.AccountUsage // by all others
 }
 
 func tierName(replicas int) string { return "R" + strconv.Itoa(replicas) }
 
 func tierIndex(replicas int) int { return min(max(replicas, 1), maxReplicas) }
-
-// replicasOfTier returns the number in a tier's name, or 0.
-func replicasOfTier(tier string) int {
-	replicas, err := strconv.Atoi(strings.TrimPrefix(tier, "R"))
-	if err != nil || replicas < 1 || replicas > maxReplicas {
-		return 0
-	}
-	return replicas
-}
 
 // setLed moves a stream's part of the usage from old bytes in its last tier to the given bytes in its current one.
 func (s *stream) setLed(old, bytes int64) {
@@ -52,7 +43,7 @@ func (s *stream) setLed(old, bytes int64) {
 // against returns the bytes that count against the limit for a stream, with extra bytes in each of its replicas.
 func (u *clusterUsage) against(c *api.StreamConfig, tiered bool, extra int64) (bytes int64) {
 	inTier := func(replicas int) int64 {
-		return u.led[replicas][c.Storage].Load() + u.remote[replicas][c.Storage].Load()
+		return u.led[replicas][c.Storage].Load() + u.elsewhere.Bytes(replicas, c.Storage == api.MemoryStorage)
 	}
 	if tiered {
 		return inTier(tierIndex(c.Replicas)) + extra
@@ -91,75 +82,17 @@ func chargedBytes(bytes int64, replicas int, tiered bool) int64 {
 
 func addSaturating(a, b int64) int64 { return min(a, maxBytes-b) + b }
 
-// localUsage returns this server's periodic report.
-func (c *cluster) localUsage() (all []meta.Usage) {
-	for _, a := range c.js.enabledAccounts() {
-		for replicas := 1; replicas <= maxReplicas; replicas++ {
-			if u := a.ledUsage(replicas); u.Memory != 0 || u.File != 0 {
-				all = append(all, u)
-			}
-		}
-	}
-	return all
-}
-
-func (a *account) ledUsage(replicas int) meta.Usage {
-	led := &a.cluster.led[replicas]
-	return meta.Usage{
-		Account: a.name, Tier: tierName(replicas),
-		Memory: led[api.MemoryStorage].Load(), File: led[api.FileStorage].Load(),
-	}
-}
-
-// remoteUsage keeps the sums of the other servers' reports, for accounts that are enabled later.
-type remoteUsage struct {
-	mu        sync.Mutex // also held while the sums are passed to an account
-	byAccount map[string][]meta.Usage
-}
-
-// setRemoteUsage receives the sums of the other servers' reports for an account.
-func (c *cluster) setRemoteUsage(name string, tiers []meta.Usage) {
-	u := &c.remoteUsage
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.byAccount == nil {
-		u.byAccount = make(map[string][]meta.Usage)
-	}
-	u.byAccount[name] = tiers
-	if len(tiers) == 0 {
-		delete(u.byAccount, name)
-	}
-	c.js.account(name).setRemoteUsage(tiers)
-}
-
-// restoreRemoteUsage gives a newly enabled account the sums that have arrived before.
-func (c *cluster) restoreRemoteUsage(name string) {
-	u := &c.remoteUsage
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	c.js.account(name).setRemoteUsage(u.byAccount[name])
-}
-
-// setRemoteUsage does nothing for a nil account.
-func (a *account) setRemoteUsage(tiers []meta.Usage) {
-	if a == nil {
-		return
-	}
-	var sums [maxReplicas + 1]meta.Usage
-	for _, u := range tiers {
-		sums[replicasOfTier(u.Tier)].Memory += u.Memory
-		sums[replicasOfTier(u.Tier)].File += u.File
-	}
-	for replicas, sum := range sums {
-		a.cluster.remote[replicas][api.MemoryStorage].Store(sum.Memory)
-		a.cluster.remote[replicas][api.FileStorage].Store(sum.File)
-	}
+// tierUsage is about the streams with one number of replicas that a server leads. Its bytes are of single replicas.
+type tierUsage struct {
+	Memory    int64 `json:"memory,omitempty"`
+	File      int64 `json:"file,omitempty"`
+	Consumers int64 `json:"consumers,omitempty"`
 }
 
 // serverUsage is one server's exact part of an account's info.
 type serverUsage struct {
-	Tiers [maxReplicas + 1]meta.Usage `json:"tiers"` // by number of replicas
-	Calls api.Calls                   `json:"calls"`
+	Tiers [maxReplicas + 1]tierUsage `json:"tiers"` // by number of replicas
+	Calls api.Calls                  `json:"calls"`
 }
 
 func (c *cluster) accountUsage(_ context.Context, name *string) (u serverUsage) {
@@ -169,7 +102,8 @@ func (c *cluster) accountUsage(_ context.Context, name *string) (u serverUsage) 
 	}
 	u.Calls = api.Calls{Total: a.calls.total.Load(), Errors: a.calls.errors.Load()}
 	for replicas := 1; replicas <= maxReplicas; replicas++ {
-		u.Tiers[replicas] = a.ledUsage(replicas)
+		led := &a.cluster.led[replicas]
+		u.Tiers[replicas] = tierUsage{Memory: led[api.MemoryStorage].Load(), File: led[api.FileStorage].Load()}
 	}
 	for _, s := range a.sortedStreams() {
 		for _, consumer := range s.consumers.Visible() {

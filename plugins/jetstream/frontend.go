@@ -33,6 +33,11 @@ func (s *stream) Admit(size, held int64) error {
 // Shrunk makes the bytes of removed messages available to other streams.
 func (s *stream) Shrunk(held int64) { s.setUsage(held) }
 
+// ReserveDownload checks that the server has room for the uploaded bytes that a move makes local.
+func (s *stream) ReserveDownload(e *engine.Stream, uploaded int64) error {
+	return s.js.reserveDownload(e, s.Config().Storage, uploaded)
+}
+
 // Settled receives committed batches, in the order in which they were submitted.
 func (s *stream) Settled(batches []*engine.Batch) {
 	s.refreshUsage() // before the acks, so that a publisher then sees its message in the account's usage

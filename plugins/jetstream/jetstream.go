@@ -122,10 +122,11 @@ type JetStream struct {
 	writeQueue, readQueue dispatch.Queue
 
 	// Totals of all accounts.
-	calls      callCounts
-	usage      storageBytes
-	reserved   storageBytes // by max_bytes
-	batchUsage batch.Usage
+	calls       callCounts
+	streamBytes storageBytes // of all copies on this server, including their uploaded messages
+	reserved    storageBytes // by max_bytes
+	batchUsage  batch.Usage
+	downloads   downloads
 
 	fullLoggedAt    [storageTypes]atomic.Int64 // the minute of the last warning about full storage, in Unix seconds
 	outOfStorageDue atomic.Int64               // when the next OUT_OF_STORAGE advisory may be sent, in Unix ns

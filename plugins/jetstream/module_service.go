@@ -92,6 +92,9 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	module.Provide[streamhost.LoneReplicas](s.Contract(), loneReplicaService{lone, s})
 	module.Provide(s.Contract(), js)
 	module.Provide[streamhost.JetStream](s.Contract(), js)
+	module.Provide[streamhost.DownloadCheck](s.Contract(), func(uploaded int64) error {
+		return js.checkDownload(uploaded, 0) // the caller asks for all streams of a move, also those under way
+	})
 	module.Provide[streamhost.StoreFollower](s.Contract(), storeFollower{js})
 	module.Provide[wiring.MessageCounter](s.Contract(), js.CountMessages)
 	module.Provide[wiring.StreamTransfers](s.Contract(), js.transfers)

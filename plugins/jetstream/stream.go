@@ -59,7 +59,7 @@ type stream struct {
 	// subjects are those that start has subscribed to, sorted. They are guarded like directGets.
 	subjects []string
 
-	accountedBytes atomic.Int64 // the stream's part of account.usage and JetStream.usage
+	accountedBytes atomic.Int64 // the stream's part of account.usage and JetStream.streamBytes
 	unaccounted    bool         // set for good by close; guarded by the lock of the engine's stream
 
 	warnedOfMask atomic.Bool // the log says that subject_transform renames what a mask selects
@@ -73,11 +73,12 @@ type stream struct {
 	// These are used only in a cluster.
 	local      *localCopy
 	recorder   *roster.Recorder
-	replicated bool          // engine belongs to a replica
-	ready      atomic.Bool   // it has started, and has not begun to close
-	standsIn   atomic.Bool   // see isStandIn
-	version    atomic.Uint64 // of the configuration; see document.Version
-	ledTier    int           // where accountedBytes count in account.cluster; guarded like unaccounted
+	replicated bool             // engine belongs to a replica
+	ready      atomic.Bool      // it has started, and has not begun to close
+	standsIn   atomic.Bool      // see isStandIn
+	version    atomic.Uint64    // of the configuration; see document.Version
+	ledTier    int              // where accountedBytes count in account.cluster; guarded like unaccounted
+	endReports func(last int64) // see meta.Cluster.ReportStreamBytes; nil unless it is a leader's frontend
 }
 
 // newStream builds the frontend of a stream, which has no subscriptions yet. existing is the engine's stream if it

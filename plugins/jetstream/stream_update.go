@@ -31,6 +31,8 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 		settings.Store = "" // it stays, also after a migration; a changed default applies only to new streams
 	} else if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {
 		return err
+	} else if err := s.js.checkRoomForMove(s.engine, c); err != nil {
+		return api.ErrStreamUpdate.With(err)
 	}
 	err = s.upstreams.Replace(ctx, c, func() error {
 		commit := func() error { return s.commitConfig(ctx, &nextConfig{compiled, document}, settings) }
@@ -47,6 +49,7 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 	}
 	s.account.reindex(s, old)
 	s.recallHeaders(old, c)
+	s.js.releaseExternalConsumers(s.Account, old, c)
 	return s.start()
 }
 

@@ -42,6 +42,7 @@ func (a *account) addUnserved(e *engine.Stream) error {
 	}
 	s, err := a.wrapStored(e, config)
 	if err == nil {
+		s.refreshUsage()
 		a.add(s)
 	}
 	return err

@@ -1,65 +1,19 @@
 package jetstream
 
 import (
-	"fmt"
 	"sync/atomic"
-	"time"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
+
+// Three numbers are limited. A stream's bytes are the engine's, and count uploaded messages too. An account's bytes are
+// the sum over its streams; see also cluster_usage.go. The server's local bytes are in local_bytes.go.
 
 // storageTypes is the number of values of [api.Storage].
 const storageTypes = 2
 
 // storageBytes counts bytes by storage type.
 type storageBytes [storageTypes]atomic.Int64
-
-// storageLimit returns the server's limit for a storage type, which is negative if there is none.
-func (js *JetStream) storageLimit(storage api.Storage) int64 {
-	if storage == api.MemoryStorage {
-		return js.settings.Load().MaxMemory
-	}
-	return js.settings.Load().MaxFile
-}
-
-// storageOption returns the name of the configuration option that sets storageLimit.
-func storageOption(storage api.Storage) string {
-	if storage == api.MemoryStorage {
-		return "max_mem"
-	}
-	return "max_file"
-}
-
-// storageFull reports whether the streams of a storage type, plus extra bytes, exceed the server's limit.
-func (js *JetStream) storageFull(storage api.Storage, extra int64) bool {
-	limit := js.storageLimit(storage)
-	return limit >= 0 && js.usage[storage].Load()+extra > limit && js.localUsage(storage)+extra > limit
-}
-
-// localUsage returns the bytes that count against the server's limit for a storage type.
-func (js *JetStream) localUsage(storage api.Storage) int64 {
-	return max(js.usage[storage].Load()-js.remoteUsage(storage), 0)
-}
-
-// remoteUsage returns the bytes of a storage type that are in object stores.
-func (js *JetStream) remoteUsage(storage api.Storage) int64 {
-	if storage != api.FileStorage || js.Remote == nil {
-		return 0
-	}
-	messages, size := js.Remote()
-	return int64(size + messages*fileOverhead)
-}
-
-func (js *JetStream) describeFull(storage api.Storage) string {
-	return fmt.Sprintf("streams hold %d bytes, more than %s allows", js.localUsage(storage), storageOption(storage))
-}
-
-// logStorageFull logs a warning, at most once a minute.
-func (js *JetStream) logStorageFull(storage api.Storage) {
-	if minute := js.Clock.Now().Truncate(time.Minute).Unix(); js.fullLoggedAt[storage].Swap(minute) != minute {
-		js.Log.Warn("JetStream refuses messages", "reason", js.describeFull(storage))
-	}
-}
 
 // checkUsage returns an error if the account's streams, plus extra bytes, exceed its limit for a stream with this
 // configuration.
@@ -94,7 +48,7 @@ func (s *stream) setUsage(bytes int64) {
 	storage := s.Config().Storage
 	delta := bytes - s.accountedBytes.Swap(bytes)
 	s.account.usage[storage].Add(delta)
-	s.js.usage[storage].Add(delta)
+	s.js.streamBytes[storage].Add(delta)
 	if s.account.cluster != nil {
 		s.setLed(bytes-delta, bytes)
 	}
@@ -105,10 +59,15 @@ func (s *stream) releaseUsage() {
 	if s.engine == nil { // creating it failed
 		return
 	}
+	var last int64
 	s.engine.Held(func(int64) {
+		last = s.accountedBytes.Load()
 		s.setUsage(0)
 		s.unaccounted = true
 	})
+	if s.endReports != nil {
+		s.endReports(last)
+	}
 }
 
 // totals returns what the account's streams use and reserve, with the given limits. Its bytes are those that the limits

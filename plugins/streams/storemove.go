@@ -93,7 +93,8 @@ func (s *storeMoveService) describe(r *storemove.Report) (*storemove.Server, err
 	}
 	server := &storemove.Server{
 		Stores: s.Stores(), Engine: s.Engine(), Roles: s.rolesInUse(o), FreeSpace: machine.FreeSpace,
-		Deployments: wiring.Get[*rollout.Manager](s.Contract()),
+		Deployments:   wiring.Get[*rollout.Manager](s.Contract()),
+		CheckDownload: wiring.Get[streamhost.DownloadCheck](s.Contract()),
 	}
 	if js, found := module.Find[streamhost.JetStream](s.Contract()); found && js.Controller() != nil {
 		server.Controllers = append(server.Controllers, js.Controller())

@@ -213,6 +213,12 @@ func (b *bucket) readsFail() bool {
 	return b.failures[getRequest] != nil || b.mismatch != nil
 }
 
+func (b *bucket) fails() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.failureLocked() != nil
+}
+
 func (b *bucket) status() storage.RemoteStatus {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -116,7 +116,9 @@ func (w *worker) sizeBudget(keep, excess int64) int64 {
 	if budget > w.objectSize {
 		return min(budget/w.objectSize, maxUploads) * w.objectSize
 	}
-	if budget < min(smallUpload, w.objectSize) && time.Since(w.overSince) < w.grace {
+	limit := w.maxFile()
+	isUrgent := limit > 0 && excess >= limit/8 // more records could fill the server
+	if budget < min(smallUpload, w.objectSize) && !isUrgent && time.Since(w.overSince) < w.grace {
 		return 0
 	}
 	return budget

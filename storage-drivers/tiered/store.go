@@ -205,6 +205,24 @@ func (s *store) Held() (records, bytes uint64) {
 	return s.inventory.live.Count, s.inventory.live.Bytes
 }
 
+// HeldIn is Held for one log.
+func (s *store) HeldIn(log storage.LogID) (records, bytes uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := s.inventory.logs[log]; l != nil {
+		return l.live.Count, l.live.Bytes
+	}
+	return 0, 0
+}
+
+// Uploading reports whether local records are due for upload, and nothing is known to prevent that.
+func (s *store) Uploading() bool {
+	s.mu.Lock()
+	isDue := s.backlog > 0 && s.blocked == nil
+	s.mu.Unlock()
+	return isDue && !s.bucket.fails()
+}
+
 // Status implements [storage.Remote].
 func (s *store) Status() storage.RemoteStatus {
 	status := s.bucket.status()

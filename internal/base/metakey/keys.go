@@ -44,6 +44,9 @@ const (
 	Awaits = Prefix + "awaits"
 )
 
+// SourceOwner is set by a cluster on the durable consumer of a mirror or source. Its value has the IDs of both streams.
+const SourceOwner = Prefix + "source_owner"
+
 // ReportPrefix starts the keys with which a response describes a state. They are never stored.
 const ReportPrefix = "_" + Prefix
 
@@ -81,6 +84,7 @@ var table = []Key{
 	{Name: Forward, Owner: Consumer, OnNATS: "forwards nothing"},
 	{Name: Declared, Owner: Stream, Internal: true, Harmless: true},
 	{Name: Applied, Owner: Stream, Internal: true, Harmless: true},
+	{Name: SourceOwner, Owner: Consumer, Internal: true, Harmless: true},
 	{Name: Awaits, Owner: Stream, Internal: true, OnNATS: "takes messages before those consumers exist"},
 	{Name: Origin, Owner: Stream, Internal: true, OnNATS: "serves the unfinished copy"},
 	{Name: Closed, Owner: Stream, Internal: true, OnNATS: "keeps the stream closed"},

@@ -1,6 +1,7 @@
 package storemove
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -53,6 +54,7 @@ func (s *Server) contents(ctx context.Context, q Selection) (*Contents, error) {
 	if source == nil || target == nil {
 		return c, nil
 	}
+	c.Refusal = cmp.Or(c.Refusal, s.downloadRefusal(inv, q))
 	c.Room = s.room(target)
 	c.Notes = append(c.Notes, notesOn(inv, source, target)...)
 	return c, nil

@@ -28,6 +28,8 @@ type Server struct {
 	Roles []store.Role
 	// FreeSpace returns the bytes available in the file system of a path, or 0 if that is unknown.
 	FreeSpace func(path string) int64
+	// CheckDownload returns an error if the server's limit has no room for uploaded bytes of JetStream's streams.
+	CheckDownload func(uploaded int64) error
 }
 
 // MetaReplica is the server's replica of the meta group.
@@ -54,6 +56,27 @@ func (s *Server) refusal(q Selection) string {
 		return fmt.Sprintf("store %q loses its data at a restart", q.To)
 	case target.Unwritable():
 		return fmt.Sprintf("store %q is full, or has failed", q.To)
+	}
+	return ""
+}
+
+// downloadRefusal returns why the selected streams cannot leave a tiered store for one that is not, or "".
+func (s *Server) downloadRefusal(inv *inventory, q Selection) string {
+	if s.CheckDownload == nil || !s.Stores.Tiered(q.From) || s.Stores.Tiered(q.To) {
+		return ""
+	}
+	var uploaded int64
+	for _, held := range inv.held {
+		data := held.plain
+		if local := s.copyOf(held.id); local != nil {
+			data = local.Stream()
+		}
+		if data != nil && held.name.Kind == jetStreamKind && s.moves(held, q) {
+			uploaded += data.Uploaded()
+		}
+	}
+	if err := s.CheckDownload(uploaded); err != nil {
+		return err.Error()
 	}
 	return ""
 }

@@ -42,6 +42,10 @@ type JetStream interface {
 	Controller() *controller.Controller
 }
 
+// DownloadCheck returns an error if max_file has no room for uploaded bytes that a move would make local. It is
+// provided while JetStream runs.
+type DownloadCheck func(uploaded int64) error
+
 // StoreFollower is notified of the local stores that a reload closes and opens. It is provided while JetStream runs.
 type StoreFollower interface {
 	// StoreClosed stops serving the store's unreplicated streams, which are given, and its replicas.

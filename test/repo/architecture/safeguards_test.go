@@ -61,6 +61,9 @@ var safeguards = map[string]safeguard{
 	"plugins/store.supervised":              {"plugins/process/*.go": ") AwaitHealthy("}, // a module is never down
 	"plugins/store.wrapped":                 told("lacksSetAside"),
 	"cmd/commands/internal/stopped.wrapper": told("lacksSetAside"),
+	"plugins/engine.logUploads":             told("lacksRemote"),
+	"plugins/engine.copyingFrontend":        {}, // not of a store
+	"plugins/engine.downloadingFrontend":    {}, // not of a store
 	"plugins/engine.durableFrontend":        {}, // not of a store
 	"plugins/engine.contestedFrontend":      {}, // not of a store
 	"plugins/engine.updatedFrontend":        {}, // not of a store

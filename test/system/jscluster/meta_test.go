@@ -323,40 +323,6 @@ func testRescueAfterLosingAMajority(t *testing.T) {
 	c.awaitStreams(c.Servers, "A", "B")
 }
 
-func TestUsageIsSummedOverTheOtherServers(t *testing.T) {
-	vnet.Test(t, testUsageIsSummedOverTheOtherServers)
-}
-
-func testUsageIsSummedOverTheOtherServers(t *testing.T) {
-	c := startMeta(t, "", "", "")
-	var mu sync.Mutex
-	var remote []meta.Usage
-	for i, s := range c.Servers {
-		metaOf(s).ReportUsage(func() []meta.Usage {
-			return []meta.Usage{{Account: unservedAccount, Tier: "R3", File: 1 << i}}
-		}, func(_ string, usage []meta.Usage) {
-			mu.Lock()
-			defer mu.Unlock()
-			if i == 0 {
-				remote = usage
-			}
-		})
-	}
-	sums := func(want int64) func() bool {
-		return func() bool {
-			mu.Lock()
-			defer mu.Unlock()
-			return slices.Equal(remote, []meta.Usage{{Account: unservedAccount, Tier: "R3", File: want}})
-		}
-	}
-	c.await("both are counted", sums(2+4))
-	c.Servers[2].Stop()
-	if err := metaOf(c.settle(c.Servers[:2]...)).RemoveServer(c.context(), "n3"); err != nil {
-		t.Fatal(err)
-	}
-	c.await("the removed server no longer counts", sums(2))
-}
-
 func TestWatchersSeeChangesInOrderUntilTheTombstoneIsReleased(t *testing.T) {
 	vnet.Test(t, testWatchersSeeChangesInOrderUntilTheTombstoneIsReleased)
 }

@@ -18,8 +18,11 @@ var ErrNoRoom = errors.New("replica has reached its server's storage limit, or i
 // that steps which free space can still be committed.
 type Quota struct {
 	Size      int64 // of the machine's state; on a leader, including what is not committed
-	Free      int64 // by how much it may grow; negative if the server is over its limit
+	Free      int64 // of the server's limit; negative if the server is over it
 	Overdraft int64
+	// MaxLocalGrowth, unless it is 0, is the most of any growth that must fit into Free. It is for a state whose older
+	// parts leave the server, and which may therefore be larger than the limit.
+	MaxLocalGrowth int64
 }
 
 // noRoomLogInterval is the shortest time between two log lines about a full replica.
@@ -78,6 +81,9 @@ func (in *instance) hasRoomFor(r request, f *frame) bool {
 	}
 	quota := g.options.Quota()
 	growth := int64(f.stateSize) - quota.Size
+	if quota.MaxLocalGrowth > 0 {
+		growth = min(growth, quota.MaxLocalGrowth)
+	}
 	in.full.Store(growth > quota.Free)
 	if f.full {
 		growth -= max(quota.Overdraft, 0)

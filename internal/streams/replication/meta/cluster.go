@@ -81,18 +81,19 @@ type Cluster struct {
 
 	// mu guards the fields below. It is taken after the other locks.
 	mu           sync.Mutex
-	state        *state                // the metadata as this replica has applied it; never nil
-	identity     identity              // as last stored
-	peers        map[string]*peer      // by name, this server included
-	leading      bool                  // this server is the meta leader
-	leadingSince time.Time             // meaningful only while leading
-	leader       string                // the meta leader's name, or empty if none is known
-	current      bool                  // there is a leader, and state is current and records this server
-	removed      bool                  // the cluster has removed this server; never reset
-	joinedAt     uint64                // the revision at which this process was first known to be a member
-	offering     bool                  // the server may be awaited, and has not offered its streams since its start
-	released     map[ID]uint64         // not yet reported to the leader
-	usage        usageReports          // what the servers have told each other of their accounts' usage
+	state        *state           // the metadata as this replica has applied it; never nil
+	identity     identity         // as last stored
+	peers        map[string]*peer // by name, this server included
+	leading      bool             // this server is the meta leader
+	leadingSince time.Time        // meaningful only while leading
+	leader       string           // the meta leader's name, or empty if none is known
+	current      bool             // there is a leader, and state is current and records this server
+	removed      bool             // the cluster has removed this server; never reset
+	joinedAt     uint64           // the revision at which this process was first known to be a member
+	offering     bool             // the server may be awaited, and has not offered its streams since its start
+	released     map[ID]uint64    // not yet reported to the leader
+	usage        usageTable
+	exchange     usageExchange
 	watchers     map[*watcher]struct{} // the running ones
 	changed      chan struct{}         // closed and replaced when the state changes
 
@@ -144,6 +145,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	c.network.Observe(c.linkChanged)
 	c.network.OnNotify(statusMethod, c.receiveStatus)
 	c.network.OnNotify(usageMethod, c.receiveUsage)
+	c.network.OnNotify(sumsMethod, c.receiveSums)
 	c.tasks.Go(c.publishStatus)
 	c.tasks.Go(c.maintain)
 	c.tasks.Go(c.sendConsumers)

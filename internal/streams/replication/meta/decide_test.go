@@ -137,8 +137,11 @@ func TestPlacement(t *testing.T) {
 		{"reservations count", []string{"", "", ""}, func(l *leader) {
 			l.do(request{Op: opCreate, Spec: Spec{Account: "A", Name: "T", Replicas: 2, MaxBytes: 600}})
 		}, large, none + ", insufficient storage"},
-		{"usage counts", []string{"", "", ""}, func(l *leader) { l.peers["n1"].setUsage([]Usage{{File: 500}}) },
-			large, "n2 n3"},
+		{"usage counts", []string{"", "", ""}, func(l *leader) { l.peers["n1"].local.File = 500 }, large, "n2 n3"},
+		{"a nearly full server comes last", []string{"", "", ""}, func(l *leader) {
+			l.do(request{Op: opCreate, Spec: stream("T", 2)})
+			l.peers["n3"].local.File = 950
+		}, stream("S", 2), "n1 n2"},
 		{"limit of groups", []string{"", ""}, func(l *leader) {
 			l.change("n2", func(s *ServerInfo) { s.MaxGroups = 1 })
 			l.do(request{Op: opCreate, Spec: stream("T", 2)})

@@ -10,7 +10,7 @@
 // locally.
 //
 // Servers also send each other their status and usage whenever these change, outside the log. The status drives the
-// bootstrap and joining.
+// bootstrap and joining. usage.go describes the numbers in the usage.
 //
 // A server that joins over a leaf node connection is an observer: it replicates the group and holds streams, but does
 // not vote.
@@ -30,5 +30,6 @@
 // would grow without a limit; only adopted streams, whose IDs are random, leave one.
 //
 // Lock order: Cluster.moving, then Cluster.deciding or bootstrap.mu, then Cluster.mu. Callbacks run without any of
-// them, except that a [Precondition] runs under Cluster.deciding.
+// them, except that a [Precondition] runs under Cluster.deciding, and the size of a led stream is read under
+// Cluster.mu.
 package meta

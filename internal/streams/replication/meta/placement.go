@@ -29,7 +29,17 @@ type candidate struct {
 	load
 	holds, online, writable bool
 	free                    int64
+	fullness                fullness
 }
+
+// fullness is how a server would stand with its limit if it had a replica of a stream. Less is better.
+type fullness int
+
+const (
+	hasRoom    fullness = iota
+	nearlyFull          // less than a tenth would be left
+	overfull            // the replica could not catch up
+)
 
 // choose returns spec.Replicas servers, beginning with those to keep.
 func (s *step) choose(q selection) ([]string, error) {
@@ -50,6 +60,7 @@ func (s *step) choose(q selection) ([]string, error) {
 		}
 		c.writable = record.CanWrite(q.spec.Store)
 		c.free = s.free(&c, q.spec)
+		c.fullness = s.fullnessOf(&c, q.spec)
 		info := &record.ServerInfo
 		if matchesTags(info, tags, why) && s.hasStore(q.spec, info, why) && s.fits(&c, &q, why) {
 			candidates = append(candidates, c)
@@ -105,11 +116,24 @@ func (s *step) free(c *candidate, spec *Spec) int64 {
 	if capacity < 0 {
 		return math.MaxInt64
 	}
-	taken := s.reservedOn(&c.ServerInfo, spec.Memory)
-	if p := s.peers[c.Name]; p != nil && (spec.Memory || !c.hasTieredStore()) { // usage includes uploaded messages
-		taken = max(taken, p.used[storageIndex(spec.Memory)])
-	}
+	taken := max(s.reservedOn(&c.ServerInfo, spec.Memory), s.peers[c.Name].localBytes(spec.Memory))
 	return max(capacity-taken, 0)
+}
+
+func (s *step) fullnessOf(c *candidate, spec *Spec) fullness {
+	limit := c.store(spec.Memory).Capacity // it also stops a stream in a tiered store
+	left := limit - s.peers[c.Name].localBytes(spec.Memory)
+	staysLocal := c.capacityFor(spec) >= 0
+	if existing := s.accounts[spec.Account][spec.Name]; existing != nil && staysLocal && !c.holds {
+		left -= s.usage.bytesOf(existing.ID)
+	}
+	switch {
+	case limit < 0 || left >= limit/10:
+		return hasRoom
+	case left > 0:
+		return nearlyFull
+	}
+	return overfull
 }
 
 func (s *step) fits(c *candidate, q *selection, why *PlacementError) bool {
@@ -147,7 +171,7 @@ func compareCandidates(a, b *candidate, replicated bool) int {
 	}
 	return cmp.Or(
 		first(a.online, b.online), first(!a.LameDuck, !b.LameDuck), first(a.holds, b.holds),
-		first(a.writable, b.writable), groups,
+		first(a.writable, b.writable), cmp.Compare(a.fullness, b.fullness), groups,
 		cmp.Compare(bits.Len64(uint64(b.free)), bits.Len64(uint64(a.free))), cmp.Compare(a.streams, b.streams),
 	)
 }
@@ -309,11 +333,21 @@ func (c *Cluster) Room(spec *Spec) (all []Room) {
 		if capacity < 0 {
 			return nil
 		}
-		room := Room{Unreserved: capacity - c.state.reservedOn(&server.ServerInfo, spec.Memory), Unused: capacity}
-		if p := c.peers[server.Name]; p != nil && (spec.Memory || !server.hasTieredStore()) {
-			room.Unused -= p.used[storageIndex(spec.Memory)]
-		}
-		all = append(all, room)
+		all = append(all, Room{
+			Unreserved: capacity - c.state.reservedOn(&server.ServerInfo, spec.Memory),
+			Unused:     capacity - c.peers[server.Name].localBytes(spec.Memory),
+		})
 	}
 	return all
+}
+
+// HasRoomFor reports whether a server's limit has room for a further stream of some size, as far as this one knows.
+func (c *Cluster) HasRoomFor(server *ServerInfo, spec *Spec, bytes int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	limit := server.store(spec.Memory).Capacity
+	if server.capacityFor(spec) < 0 {
+		bytes = 0 // they are uploaded
+	}
+	return limit < 0 || bytes < limit-c.peers[server.Name].localBytes(spec.Memory)
 }

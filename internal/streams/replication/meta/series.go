@@ -75,6 +75,17 @@ func (c *Cluster) Disowns(id ID) bool {
 	return c.state.disowns(c.name, id, generation)
 }
 
+// IsDeleted reports whether a committed change has deleted a stream. That is false for one that the cluster has never
+// had, or that it has yet to adopt.
+func (c *Cluster) IsDeleted(id ID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if a := c.state.streams[id]; a != nil {
+		return a.Deleted
+	}
+	return c.state.cluster.issued(id)
+}
+
 func (s *state) disowns(server string, id ID, generation uint64) bool {
 	a := s.streams[id]
 	switch {

@@ -105,16 +105,3 @@ type Server struct {
 	// started.
 	LastSeen time.Time
 }
-
-// Usage is what one server holds for one account in one tier.
-type Usage struct {
-	Account string `json:"account"`
-	Tier    string `json:"tier,omitempty"`
-	// Memory and File are bytes in the server's own replicas.
-	Memory int64 `json:"memory,omitempty"`
-	File   int64 `json:"file,omitempty"`
-	// Consumers counts those of the streams that the server leads.
-	Consumers int64 `json:"consumers,omitempty"`
-	APITotal  int64 `json:"api_total,omitempty"`
-	APIErrors int64 `json:"api_errors,omitempty"`
-}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/streams/replication/consensus"
@@ -29,6 +30,9 @@ type status struct {
 	// Disconnected lists the accounts whose leaf node remotes the server cannot reach; see [Cluster.Disconnected].
 	Disconnected []string `json:"disconnected,omitempty"`
 
+	// StreamUsage says that the server exchanges the usage of single streams. Release 0.11 and earlier do not.
+	StreamUsage bool `json:"stream_usage,omitempty"`
+
 	// Key is empty in release 0.9 and earlier; see keys.go.
 	Key string `json:"key,omitempty"`
 	// Start identifies the server's process until that has joined the cluster, and is 0 afterwards.
@@ -51,9 +55,21 @@ type peer struct {
 	warned   ID        // the foreign cluster ID that was logged
 	keys     []string  // those that it has had as a member, the latest last
 
-	sentStatus, sentUsage []byte
-	usage                 []Usage
-	used                  [2]int64 // sums of usage; see storageIndex
+	sentStatus   []byte
+	hasFullUsage bool       // it has had a full report on the current link, and all changes since
+	local        LocalBytes // as it has last reported them
+
+	// These are only for a server without StreamUsage.
+	sentSums []byte
+	sums     []usageSum
+	charged  map[*atomic.Int64]int64 // what its sums have added to the counters of accounts
+}
+
+// forgetSent has everything sent to the peer again.
+func (p *peer) forgetSent() {
+	p.sentStatus = nil
+	p.hasFullUsage = false
+	p.sentSums = nil
 }
 
 func (c *Cluster) peerLocked(name string) *peer {
@@ -68,8 +84,7 @@ func (c *Cluster) linkChanged(server string, _ bool) {
 	defer c.mu.Unlock()
 	p := c.peerLocked(server)
 	p.known = false
-	p.sentStatus = nil
-	p.sentUsage = nil
+	p.forgetSent()
 	c.classifyPeersLocked()
 }
 
@@ -85,8 +100,7 @@ func (c *Cluster) receiveStatus(from string, body []byte) {
 	p.status = s
 	p.known = true
 	if s.Greeting {
-		p.sentStatus = nil
-		p.sentUsage = nil
+		p.forgetSent()
 	}
 	c.classifyPeersLocked()
 }
@@ -95,6 +109,7 @@ func (c *Cluster) receiveStatus(from string, body []byte) {
 func (c *Cluster) classifyPeersLocked() {
 	id, self := c.identity.Cluster, c.peers[c.name]
 	self.ClusterID = id
+	self.StreamUsage = true
 	self.Promised = c.identity.Promise.Cluster
 	self.Info.Observer = c.identity.Observer
 	self.Offering = c.offering && (id == ID{} || len(c.identity.Founders) > 0)
@@ -106,6 +121,7 @@ func (c *Cluster) classifyPeersLocked() {
 		} else if p.member {
 			p.lastSeen = time.Now()
 		}
+		c.usage.isStale = c.usage.isStale || p.member != member
 		p.member = member
 		foreign := p.ClusterID
 		if p.known && id != (ID{}) && foreign != (ID{}) && foreign != id && foreign != p.warned {

@@ -3,7 +3,6 @@ package meta
 import (
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -88,107 +87,6 @@ func TestServersRememberTheLatestKeysOfTheOthers(t *testing.T) {
 		if heard := sorted(a.HeardKeys()); heard != "2 3 4 5" || b.Key() != "5" {
 			t.Errorf("a has heard %q, and b has %q", heard, b.Key())
 		}
-	})
-}
-
-// accountant reports the usage of one server, and keeps the sums that it is told.
-type accountant struct {
-	mu      sync.Mutex
-	own     []Usage
-	remote  map[string][]Usage
-	updates int
-}
-
-func newAccountant(s *testServer, own ...Usage) *accountant {
-	a := &accountant{own: own, remote: make(map[string][]Usage)}
-	s.ReportUsage(a.collect, a.receive)
-	return a
-}
-
-func (a *accountant) set(own ...Usage) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.own = own
-}
-
-// collect changes the order each time, as the iteration of a map does.
-func (a *accountant) collect() []Usage {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	slices.Reverse(a.own)
-	return slices.Clone(a.own)
-}
-
-func (a *accountant) receive(account string, usage []Usage) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.updates++
-	a.remote[account] = usage
-	if usage == nil {
-		delete(a.remote, account)
-	}
-}
-
-func (a *accountant) count() int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.updates
-}
-
-// knows returns a condition: the other servers hold exactly this.
-func (a *accountant) knows(want ...Usage) func() bool {
-	return func() bool {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		got := slices.Concat(slices.Collect(maps.Values(a.remote))...)
-		slices.SortFunc(got, func(a, b Usage) int { return strings.Compare(a.Account+a.Tier, b.Account+b.Tier) })
-		return slices.Equal(got, want)
-	}
-}
-
-func TestEachServerKnowsTheSumsOfTheOthersUsage(t *testing.T) {
-	inFoundedCluster(t, "abc", func(t *testing.T, c *testCluster) {
-		times := func(n int64, account, tier string) Usage {
-			return Usage{account, tier, n, 2 * n, 3 * n, 4 * n, 5 * n}
-		}
-		a := newAccountant(c.servers["a"], times(100, "A", "R1"))
-		b := newAccountant(c.servers["b"], times(1, "A", "R1"), times(2, "A", "R3"), times(3, "B", ""))
-		third := newAccountant(c.servers["c"], times(10, "A", "R1"))
-		c.within(2*statusInterval, "the sums", a.knows(times(11, "A", "R1"), times(2, "A", "R3"), times(3, "B", "")))
-		c.soon("the sums", b.knows(times(110, "A", "R1")))
-		before := a.count()
-		pass(3 * statusInterval)
-		if n := a.count() - before; n > 0 {
-			t.Errorf("%d updates while nothing has changed", n)
-		}
-
-		b.set(times(5, "A", "R1"), times(1, "C", ""))
-		c.servers["b"].RefreshUsage()
-		c.soon("the refreshed sums", a.knows(times(15, "A", "R1"), times(1, "C", "")))
-		before = a.count()
-		third.set(times(10, "A", "R1"), Usage{Account: "A", Tier: "R9"})
-		pass(2 * statusInterval)
-		third.set(times(10, "A", "R1"))
-		pass(2 * statusInterval)
-		if n := a.count() - before; n != 2 {
-			t.Errorf("%d updates for two changes of one account", n)
-		}
-		want := []Room{{1000, 800}, {1000, 988}, {1000, 980}}
-		if got := c.servers["a"].Room(new(Spec)); !reflect.DeepEqual(got, want) {
-			t.Errorf("the servers have room for %v, want %v", got, want)
-		}
-		a = newAccountant(c.servers["a"])
-		c.soon("the sums for a new receiver", a.knows(times(15, "A", "R1"), times(1, "C", "")))
-
-		c.restart("a")
-		a = newAccountant(c.servers["a"])
-		c.awaitMembers()
-		c.soon("the sums after a restart", a.knows(times(15, "A", "R1"), times(1, "C", "")))
-		c.stop("c")
-		c.awaitMembers()
-		c.soon("the sums with an offline server", a.knows(times(15, "A", "R1"), times(1, "C", "")))
-		c.check(c.servers["a"].RemoveServer(t.Context(), "c"))
-		c.soon("the sums without a removed server", a.knows(times(5, "A", "R1"), times(1, "C", "")))
 	})
 }
 

@@ -27,6 +27,7 @@ type step struct {
 	*state
 	self     *ServerInfo
 	peers    map[string]*peer
+	usage    *usageTable
 	now      time.Time
 	revision uint64
 	level    int
@@ -156,7 +157,7 @@ func (c *Cluster) decide(decide func(*step) error) (*step, error) {
 		return nil, ErrNoLeader
 	}
 	s := &step{
-		state: c.state, self: &c.peers[c.name].Info, peers: c.peers, now: time.Now(),
+		state: c.state, self: &c.peers[c.name].Info, peers: c.peers, usage: &c.usage, now: time.Now(),
 		revision: c.state.cluster.Revision + 1, level: max(c.state.cluster.Level, 1), series: c.state.cluster.Series,
 		awaited: c.awaitedLocked(), generation: generation, ownSeries: c.ownSeries, random: c.random,
 	}

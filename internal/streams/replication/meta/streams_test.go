@@ -480,7 +480,7 @@ func TestRoomLeavesOutWhatATieredStoreHolds(t *testing.T) {
 		spec.Account, spec.Replicas = "A", 1
 		l.do(request{Op: opCreate, Spec: spec})
 	}
-	l.peers["n1"].setUsage([]Usage{{File: 4000, Memory: 400}})
+	l.applySumsLocked(l.peers["n1"], []usageSum{{File: 4000, Memory: 400}})
 	for _, test := range []struct {
 		spec Spec
 		want []Room

@@ -2,151 +2,216 @@ package meta
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
-	"slices"
 )
 
-const usageMethod = "meta.usage"
+// Servers exchange two kinds of numbers, and derive a third:
+//
+//   - A stream's bytes are those of one replica, wherever they are stored. Its leader reports them.
+//   - A server's local bytes are what its max_file and max_mem limit: all its copies, without uploaded messages. That
+//     server reports them, and placement uses them.
+//   - An account's bytes are the sum over its streams, each counted once. See account_usage.go.
+//
+// Servers up to release 0.11 exchange only sums; see usage_sums.go.
 
-// usageReports is the exchange of usage. It is guarded by Cluster.mu.
-type usageReports struct {
-	collect func() []Usage
-	remote  func(account string, usage []Usage)
-	encoded []byte          // this server's latest report
-	stale   map[string]bool // accounts whose sums have changed
-	counted map[string]bool // the servers in those sums
-	due     bool            // a collection was asked for before its time
+const usageMethod = "meta.stream_usage"
+
+// LocalBytes is what counts against a server's limits.
+type LocalBytes struct {
+	File   int64 `json:"file,omitempty"`
+	Memory int64 `json:"memory,omitempty"`
 }
 
-// ReportUsage has collect called every second for this server's usage. remote gets the sums, by tier, of the other
-// servers for an account whenever they change; none means that they hold nothing. A server that is offline counts with
-// its last report. Both functions are called on one goroutine and must not block. Nil functions end the calls.
-func (c *Cluster) ReportUsage(collect func() []Usage, remote func(account string, usage []Usage)) {
+// usageReport is what a server tells another. The first one on a link is full, and the others have the changes.
+type usageReport struct {
+	Full  bool       `json:"full,omitempty"`
+	Local LocalBytes `json:"local,omitzero"`
+	// Led has the bytes of streams that the sender leads.
+	Led map[ID]int64 `json:"led,omitempty"`
+	// Resigned has the last bytes of streams that it no longer leads.
+	Resigned map[ID]int64 `json:"resigned,omitempty"`
+	// Heard has, in a full report, the bytes of all other streams. A server that has just started cannot learn
+	// otherwise of those whose servers are down.
+	Heard map[ID]int64 `json:"heard,omitempty"`
+}
+
+// usageExchange is this server's part in the exchange. It is guarded by Cluster.mu.
+type usageExchange struct {
+	local      func() LocalBytes // may be nil
+	localIsDue bool              // a reading was asked for before its time
+	unsent     *usageReport      // the changes since the last report; nil if there are none
+	sums       []byte            // the last report for older servers; nil if it is out of date
+}
+
+// changes returns the next report, which is then due.
+func (e *usageExchange) changes() *usageReport {
+	if e.unsent == nil {
+		e.unsent = &usageReport{Led: make(map[ID]int64), Resigned: make(map[ID]int64)}
+	}
+	return e.unsent
+}
+
+// ReportLocalBytes has read called every second. It must not block. nil ends the calls.
+func (c *Cluster) ReportLocalBytes(read func() LocalBytes) {
+	c.mu.Lock()
+	c.exchange.local = read
+	c.mu.Unlock()
+	c.RefreshLocalBytes()
+}
+
+// RefreshLocalBytes has this server's local bytes reported without waiting for the next second. It does not block.
+func (c *Cluster) RefreshLocalBytes() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.usage.collect = collect
-	c.usage.remote = remote
-	c.usage.counted = nil
+	c.exchange.localIsDue = true
 	signal(c.wake)
 }
 
+// ReportStreamBytes begins the reports about a stream that this server leads, and takes the stream out of
+// [Cluster.UsageElsewhere]. first is its size now. size is called every second, and must take no lock. resign ends the
+// reports, and puts the stream back with its last size. Further calls of it do nothing.
+func (c *Cluster) ReportStreamBytes(id ID, first int64, size func() int64) (resign func(last int64)) {
+	term := &ledTerm{size}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.usage.stream(id)
+	s.led = term
+	c.noteLedLocked(id, s, first)
+	c.recountLocked(id)
+	return func(last int64) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if s.led != term {
+			return
+		}
+		s.led = nil
+		changes := c.exchange.changes()
+		delete(changes.Led, id)
+		changes.Resigned[id] = last
+		c.exchange.sums = nil
+		c.noteResignedLocked(id, last)
+		signal(c.wake) // an older server counts the stream twice until it has the new sums
+	}
+}
+
+// AnnounceStreamBytes sends the size of a stream that this server has just brought into the cluster, so that the leader
+// knows it before the next request of this server.
+func (c *Cluster) AnnounceStreamBytes(id ID, size int64) {
+	c.mu.Lock()
+	if c.usage.stream(id).led == nil { // otherwise ReportStreamBytes has noted the size
+		c.exchange.changes().Resigned[id] = size
+		c.noteResignedLocked(id, size)
+	}
+	c.mu.Unlock()
+	c.exchangeUsage(false)
+}
+
+func (c *Cluster) noteLedLocked(id ID, s *streamUsage, size int64) {
+	s.bytes = size
+	changes := c.exchange.changes()
+	delete(changes.Resigned, id)
+	changes.Led[id] = size
+	c.exchange.sums = nil
+}
+
 func (c *Cluster) receiveUsage(from string, body []byte) {
-	var usage []Usage
-	if err := json.Unmarshal(body, &usage); err != nil {
+	var report usageReport
+	if err := json.Unmarshal(body, &report); err != nil {
 		c.log.Warn("Ignoring a malformed usage report", "server", from)
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p := c.peerLocked(from)
-	c.usage.invalidate(p.usage)
-	c.usage.invalidate(usage)
-	p.setUsage(usage)
-	signal(c.wake)
+	c.applyUsageLocked(c.peerLocked(from), &report)
 }
 
-func (r *usageReports) invalidate(usage []Usage) {
-	if r.stale == nil {
-		r.stale = make(map[string]bool)
-	}
-	for i := range usage {
-		r.stale[usage[i].Account] = true
-	}
-}
-
-func (p *peer) setUsage(usage []Usage) {
-	p.usage = usage
-	p.used = [2]int64{}
-	for i := range usage {
-		p.used[storageIndex(false)] += usage[i].File
-		p.used[storageIndex(true)] += usage[i].Memory
-	}
-}
-
-// RefreshUsage has this server's usage reported without waiting for the next second. It does not block.
-func (c *Cluster) RefreshUsage() {
+// exchangeUsage sends this server's usage where it is missing. isTick is set once in each statusInterval.
+func (c *Cluster) exchangeUsage(isTick bool) {
+	c.readLocalBytes(isTick)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.usage.due = true
-	signal(c.wake)
-}
-
-// exchangeUsage sends this server's usage where it is missing, and passes on the sums that have changed.
-func (c *Cluster) exchangeUsage(collectNow bool) {
-	c.mu.Lock()
-	collect := c.usage.collect
-	collectNow = collectNow || c.usage.due
-	c.usage.due = false
-	c.mu.Unlock()
-	if collectNow && collect != nil {
-		usage := collect()
-		slices.SortFunc(usage, func(a, b Usage) int {
-			return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Tier, b.Tier))
-		})
-		encoded, _ := json.Marshal(usage) // numbers and strings always encode
-		c.mu.Lock()
-		c.usage.encoded = encoded
-		c.peers[c.name].setUsage(usage)
-		c.mu.Unlock()
+	if isTick {
+		c.readLedStreamsLocked()
 	}
-	c.mu.Lock()
-	for name, p := range c.peers {
-		report := c.usage.encoded
-		if p.member && name != c.name && !bytes.Equal(p.sentUsage, report) &&
-			c.network.Notify(name, usageMethod, report) {
-			p.sentUsage = report
-		}
+	if isTick || c.usage.isStale {
+		c.recountAllLocked()
 	}
-	remote, sums := c.usage.remote, c.staleSumsLocked()
-	c.mu.Unlock()
-	for account, usage := range sums {
-		if remote != nil {
-			remote(account, usage)
-		}
-	}
-}
-
-// staleSumsLocked returns the usage of the other members for the accounts in which it has changed.
-func (c *Cluster) staleSumsLocked() map[string][]Usage {
-	r := &c.usage
-	if r.counted == nil {
-		r.counted = make(map[string]bool)
+	var changes []byte
+	if report := c.exchange.unsent; report != nil {
+		report.Local = c.peers[c.name].local
+		changes, _ = json.Marshal(report) // IDs and numbers always encode
+		c.exchange.unsent = nil
 	}
 	for name, p := range c.peers {
-		if counts := name != c.name && c.state.member(name) != nil; counts != r.counted[name] {
-			r.counted[name] = counts
-			r.invalidate(p.usage)
-		}
-	}
-	if len(r.stale) == 0 {
-		return nil
-	}
-	sums := make(map[string][]Usage, len(r.stale))
-	for account := range r.stale {
-		sums[account] = nil
-	}
-	for name, p := range c.peers {
-		for _, u := range p.usage {
-			if r.counted[name] && r.stale[u.Account] {
-				sums[u.Account] = addUsage(sums[u.Account], u)
+		switch {
+		case name == c.name:
+		case !p.member:
+			p.hasFullUsage = false // it misses these changes
+		case !p.StreamUsage:
+			sums := c.ledSumsLocked()
+			if !bytes.Equal(p.sentSums, sums) && c.network.Notify(name, sumsMethod, sums) {
+				p.sentSums = sums
 			}
+		case !p.hasFullUsage:
+			p.hasFullUsage = c.network.Notify(name, usageMethod, c.fullReportLocked())
+		case changes != nil:
+			p.hasFullUsage = c.network.Notify(name, usageMethod, changes)
 		}
 	}
-	clear(r.stale)
-	return sums
 }
 
-func addUsage(tiers []Usage, u Usage) []Usage {
-	i := slices.IndexFunc(tiers, func(t Usage) bool { return t.Tier == u.Tier })
-	if i < 0 {
-		return append(tiers, u)
+func (c *Cluster) readLocalBytes(isTick bool) {
+	c.mu.Lock()
+	read, isDue := c.exchange.local, isTick || c.exchange.localIsDue
+	c.exchange.localIsDue = false
+	c.mu.Unlock()
+	if read == nil || !isDue {
+		return
 	}
-	t := &tiers[i]
-	t.Memory += u.Memory
-	t.File += u.File
-	t.Consumers += u.Consumers
-	t.APITotal += u.APITotal
-	t.APIErrors += u.APIErrors
-	return tiers
+	local := read()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if self := c.peers[c.name]; self.local != local {
+		self.local = local
+		c.exchange.changes()
+	}
+}
+
+func (c *Cluster) readLedStreamsLocked() {
+	for id, s := range c.usage.streams {
+		if s.led == nil {
+			continue
+		}
+		if size := s.led.size(); size != s.bytes {
+			c.noteLedLocked(id, s, size)
+		}
+	}
+	c.exchange.sums = nil // a stream may have another number of replicas
+}
+
+func (c *Cluster) fullReportLocked() []byte {
+	report := usageReport{Full: true, Local: c.peers[c.name].local, Led: make(map[ID]int64), Heard: make(map[ID]int64)}
+	for id, s := range c.usage.streams {
+		if s.led != nil {
+			report.Led[id] = s.bytes
+		} else {
+			report.Heard[id] = s.bytes
+		}
+	}
+	encoded, _ := json.Marshal(report) // IDs and numbers always encode
+	return encoded
+}
+
+// localBytes returns what counts against a limit of the peer, as far as that is known.
+func (p *peer) localBytes(memory bool) int64 {
+	switch {
+	case p == nil:
+		return 0
+	case memory:
+		return p.local.Memory
+	case !p.StreamUsage && p.Info.hasTieredStore():
+		// The sums of an older server include its uploaded messages.
+		return 0
+	}
+	return p.local.File
 }

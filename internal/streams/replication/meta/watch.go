@@ -80,6 +80,7 @@ func (c *Cluster) runWatcher(w *watcher, deliver func(context.Context)) (cancel 
 }
 
 func (c *Cluster) publishLocked(a *Assignment) {
+	c.recountLocked(a.ID)
 	for w := range c.watchers {
 		if w.pending != nil {
 			w.pending[a.ID] = a

@@ -32,6 +32,8 @@ type Copier struct {
 	Repairing  storage.Reader // reads Store, and repairs the messages that it cannot read
 	BatchBytes int            // bounds the records and documents in one write
 	Fetch      Call
+	// BeforeMessages, if set, is called before each write of copied messages, and may wait.
+	BeforeMessages func(context.Context)
 
 	source   *Status     // of the latest response
 	erasures uint64      // that the local store has had before the copy
@@ -249,6 +251,9 @@ func (c *Copier) writeRecords(ctx context.Context, op storage.Op) error {
 			size += rest[n].Size()
 		}
 		op.Records, rest = rest[:n], rest[n:]
+		if c.BeforeMessages != nil && op.Log == c.log() {
+			c.BeforeMessages(ctx)
+		}
 		if err := c.Store.Write(ctx, storage.Deferred, op); err != nil {
 			return err
 		}

@@ -16,6 +16,18 @@ func (s *Set) Delete(ctx context.Context, name string) error {
 	})
 }
 
+// DeleteUnlessUpdated deletes the named consumer if it still has the very configuration that its Config has returned.
+func (s *Set) DeleteUnlessUpdated(ctx context.Context, name string, config *api.ConsumerConfig) error {
+	return s.change(ctx, name, func() (bool, error) {
+		c, _ := s.Get(name) // nil if it is gone
+		if c == nil || c.Config() != config {
+			return false, nil
+		}
+		err := c.delete(ctx)
+		return err == nil, err
+	})
+}
+
 // deleteNamed requires the lock of the name.
 func (s *Set) deleteNamed(ctx context.Context, name string) error {
 	s.mu.RLock()

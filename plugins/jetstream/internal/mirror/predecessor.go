@@ -2,8 +2,6 @@ package mirror
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"slices"
 	"time"
 
@@ -212,9 +210,5 @@ func (w *worker) deleteAndConfirm(ctx context.Context, s *session, name string) 
 		return false
 	}
 	r, err := w.awaitOutcome(ctx, s, createTimeout)
-	var result api.SuccessResponse
-	if err != nil || json.Unmarshal(r.body, &result) != nil {
-		return false
-	}
-	return result.Error == nil || errors.Is(result.Error, api.ErrConsumerNotFound)
+	return err == nil && confirmsDeletion(r.body)
 }

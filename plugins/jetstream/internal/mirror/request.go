@@ -1,11 +1,13 @@
 package mirror
 
 import (
+	"encoding/hex"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -32,9 +34,11 @@ func (w *worker) deleteConsumer(name string) {
 
 // requestDeletion reports whether the request has reached a subscriber.
 func (w *worker) requestDeletion(name, reply string) bool {
-	return w.send(broker.Outgoing{
-		Subject: w.apiSubject("CONSUMER.DELETE." + w.upstream.Name + "." + name), Reply: []byte(reply),
-	})
+	return w.send(broker.Outgoing{Subject: w.deletionSubject(name), Reply: []byte(reply)})
+}
+
+func (w *worker) deletionSubject(consumer string) []byte {
+	return w.apiSubject("CONSUMER.DELETE." + w.upstream.Name + "." + consumer)
 }
 
 // consumerRequest returns the API request that creates the worker's consumer, or resets the configured one. Delivery
@@ -73,6 +77,15 @@ func (w *worker) consumerRequest(s *session) (endpoint string, body []byte) {
 		config.FilterSubjects = filters
 	}
 	return endpoint, wire.MustMarshal(&api.ConsumerCreateRequest{Stream: u.Name, Config: config})
+}
+
+// withOwner adds the stream's ID to the header of a request for a consumer, so that an upstream in the same cluster can
+// delete the consumer if the worker cannot.
+func (w *worker) withOwner(block []byte) []byte {
+	id := w.stream.Engine().ID()
+	extended := header.Extend(nil, block)
+	extended.Add(wire.HeaderConsumerOwner, hex.EncodeToString(id[:]))
+	return extended.End()
 }
 
 // consumerName returns the name that the worker requests. It is the same after a restart, so that a durable consumer is

@@ -166,7 +166,7 @@ func (w *worker) requestConsumer(ctx context.Context, s *session) (*api.Consumer
 	wasDurable := w.durable.Swap(w.ownsConsumer()) // assume that the request creates one, until the response is in
 	request := broker.Outgoing{
 		Subject: w.apiSubject(endpoint), Reply: []byte(s.reply), Body: body,
-		Header: w.missed.ask(s, w.progress.identityHeader()),
+		Header: w.withOwner(w.missed.ask(s, w.progress.identityHeader())),
 	}
 	if !w.send(request) {
 		w.durable.Store(wasDurable)

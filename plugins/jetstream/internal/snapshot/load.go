@@ -32,8 +32,12 @@ type Target struct {
 	// exceed a max_msg_size that was lowered since, and max_payload by their headers.
 	FromOperator bool
 	// Admit checks the storage limits of the account and the server for a message of size bytes. held is what the new
-	// stream holds already, which counts nowhere yet.
+	// stream holds already.
 	Admit func(size, held int64) error
+	// Pace, if set, is called before each batch of messages, and may wait. An error ends the restore.
+	Pace func(context.Context) error
+	// Release, if set, is called when the loading has ended, and before the stream is served or deleted.
+	Release func()
 }
 
 // Loaded is a stream that has its messages, but neither its limits, its consumers nor a stored configuration. The
@@ -51,6 +55,9 @@ func Load(ctx context.Context, t Target, from io.Reader, progress Progress, fini
 		ctx: ctx, target: t, progress: progress, window: intake.NewWindow(nil, nil), rejected: make(chan error, 1),
 	}
 	err := l.load(from)
+	if t.Release != nil {
+		t.Release()
+	}
 	if err == nil {
 		err = finish(&l.Loaded)
 	}
@@ -242,6 +249,11 @@ func rollupOf(block []byte) engine.Rollup {
 // submit hands the batch to the engine. It returns the rejection of an earlier message, if there was one.
 func (l *loader) submit() error {
 	if b := l.batch; b != nil {
+		if l.target.Pace != nil {
+			if err := l.target.Pace(l.ctx); err != nil {
+				return err
+			}
+		}
 		l.batch, l.batchBytes = nil, 0
 		l.progress.report(len(b.Messages))
 		l.window.Acquire(b)

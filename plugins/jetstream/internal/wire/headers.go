@@ -84,6 +84,8 @@ const (
 	HeaderRequestInfo = "Nats-Request-Info"
 	// HeaderStreamIdentity lets a mirror or source detect that its upstream was deleted and created again.
 	HeaderStreamIdentity = "Nats-Stream-Identity"
+	// HeaderConsumerOwner has the ID of the stream whose mirror or source asks for a consumer.
+	HeaderConsumerOwner = "Trellis-Consumer-Owner"
 )
 
 // NeedsNewerAPI reports whether a header block requires an API level that this server does not have. An unreadable
