@@ -52,11 +52,13 @@ func (b *balancer) Dial(network, _ string) (net.Conn, error) {
 }
 
 // connect returns a client that begins at a random server, and reconnects for ever.
-func (w *world) connect(d dice) jetstream.JetStream {
+func (w *world) connect(d dice) jetstream.JetStream { return w.connectAs(d, "app") }
+
+func (w *world) connectAs(d dice, user string) jetstream.JetStream {
 	b := &balancer{w: w, dice: d}
 	b.choose(0)
 	conn, err := nats.Connect("balancer", nats.SetCustomDialer(b), nats.CustomReconnectDelay(b.choose),
-		nats.UserInfo("app", "app"), nats.SkipHostLookup(), nats.IgnoreDiscoveredServers(), nats.MaxReconnects(-1),
+		nats.UserInfo(user, user), nats.SkipHostLookup(), nats.IgnoreDiscoveredServers(), nats.MaxReconnects(-1),
 		nats.ReconnectBufSize(-1), nats.PingInterval(time.Second),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	must(err)
@@ -67,7 +69,11 @@ func (w *world) connect(d dice) jetstream.JetStream {
 
 // request calls the JetStream API where nats.go has no method, or drops a field of the response.
 func (w *world) request(subject, body string, response any) error {
-	reply, err := w.admin.Conn().Request("$JS.API."+subject, []byte(body), requestTimeout)
+	return request(w.admin, subject, body, response)
+}
+
+func request(js jetstream.JetStream, subject, body string, response any) error {
+	reply, err := js.Conn().Request("$JS.API."+subject, []byte(body), requestTimeout)
 	if err != nil {
 		return err
 	}

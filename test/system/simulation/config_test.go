@@ -33,14 +33,22 @@ func fileStore(name string) string {
 	return `{ driver: file, dir: "DIR/` + name + `", journal_size: 256KB, segment_size: 32KB, reserve: 64KB }`
 }
 
-// writeConfig writes the server's configuration with some further lines, and returns its path.
-func (s *server) writeConfig(lines ...string) string {
-	w, other := s.w, fileStore(otherStore)
+// storageConfig returns the base of the configuration, and the stores.
+func (w *world) storageConfig() string {
+	if w.limits != nil {
+		return w.limits.config()
+	}
+	other := fileStore(otherStore)
 	if w.tiered() {
 		other = tieredStore(other)
 	}
-	lines = append(lines, baseConfig, fmt.Sprintf("storage { default: main, main %s, other %s }",
-		fileStore(mainStore), other))
+	return baseConfig + fmt.Sprintf("storage { default: main, main %s, other %s }", fileStore(mainStore), other)
+}
+
+// writeConfig writes the server's configuration with some further lines, and returns its path.
+func (s *server) writeConfig(lines ...string) string {
+	w := s.w
+	lines = append(lines, w.storageConfig())
 	cluster, siteOptions := "c", ""
 	if w.site != nil {
 		cluster = w.site.name

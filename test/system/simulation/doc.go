@@ -59,6 +59,19 @@
 //     reports.
 //   - A run with intact folders leaves no stray.
 //
+// # A run near the limits
+//
+// In TestNearLimits, three to five servers and two accounts have limits for files and memory, of which 60 to 90 % are
+// used. Some seeds also have a tiered stream of four times max_file. An operator makes one change after another: it
+// steps leaders down, stops and starts servers, scales, replaces peers, moves, restores and deletes streams, and fills
+// a stream until that is refused.
+//
+//   - A publish that fits is never refused, also in the middle of a change.
+//   - No account and no server passes its limit by more than the manual allows, also while a server is down.
+//   - Every replica on a running server becomes current.
+//   - A new stream avoids a server that has much less room than another. A move that does not fit is refused.
+//   - The consumer of a mirror or source ends with it, whichever server is down.
+//
 // # Seeds
 //
 // Each seed runs in a child process, so a search goes on after a panic or a hang. A failure prints the seed and its
@@ -68,7 +81,7 @@
 //	TRELLIS_SIMULATION_FIRST_SEED=5000 TRELLIS_SIMULATION_SEEDS=1000 TRELLIS_SIMULATION_HISTORIES=/tmp/histories \
 //	  go test -tags simulation ./test/system/simulation -run 'TestSimulation$' -parallel 1 -timeout 0 -v
 //
-// For planned changes, use -run 'TestPlannedChanges$'.
+// For planned changes, use -run 'TestPlannedChanges$', and for runs near the limits -run 'TestNearLimits$'.
 //
 // A seed fixes the features and the kinds of operations and faults, but neither Go's scheduling nor the servers' own
 // random numbers. So repeat a failure with -count or through test/repo/replay, and give its fix a small test.
@@ -92,6 +105,6 @@
 // The catalogue is a real file, so it survives a power loss whole and never finds its disk full.
 // The object service replaces the S3 driver. Runs are too short for index pages, or to outgrow a Raft log. There are no
 // gateways, SQL stores, plugin runtimes, NATS Streaming or servers of earlier versions. Streams do not move between
-// slow disks, and no server reaches max_file. Leaf nodes meet no faults, and extend no domain. In planned changes, no
-// service publishes, and no message is split.
+// slow disks, and a server near its limits meets no fault but a kill. Leaf nodes meet no faults, and extend no domain.
+// In planned changes, no service publishes, and no message is split.
 package simulation

@@ -32,6 +32,8 @@ const (
 	notLinearizable violation = "not linearizable"
 	exited          violation = "exited"
 	falseHealth     violation = "false health"
+	limitPassed     violation = "limit passed"
+	misplaced       violation = "misplaced"
 	stuck           violation = "stuck"
 )
 

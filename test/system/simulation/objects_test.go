@@ -8,6 +8,7 @@ import (
 	"errors"
 	"path"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/host"
@@ -29,7 +30,8 @@ const (
 
 // objectService is the object store that all servers share.
 type objectService struct {
-	dice dice
+	dice        dice
+	uploadDelay atomic.Int64 // a time.Duration that each Put takes longer
 
 	mu            sync.Mutex
 	bucket, other map[string][]byte
@@ -109,6 +111,7 @@ func (c objectClient) write(ctx context.Context, change func(map[string][]byte))
 }
 
 func (c objectClient) Put(ctx context.Context, key string, data []byte) error {
+	time.Sleep(time.Duration(c.uploadDelay.Load()))
 	return c.write(ctx, func(objects map[string][]byte) { objects[key] = bytes.Clone(data) })
 }
 

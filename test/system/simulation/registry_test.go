@@ -38,7 +38,7 @@ func register[T any](list *[]T, items ...T) bool {
 
 // uses reports whether the seed has a feature.
 func (w *world) uses(name string) bool {
-	if w.site != nil && !slices.Contains(w.site.features, name) {
+	if w.limits != nil || w.site != nil && !slices.Contains(w.site.features, name) {
 		return false
 	}
 	i := slices.IndexFunc(features, func(f feature) bool { return f.name == name })

@@ -54,6 +54,7 @@ type scenario struct {
 var (
 	underFaults         = scenario{"TestSimulation", simulate}
 	underPlannedChanges = scenario{"TestPlannedChanges", simulatePlannedChanges}
+	nearLimits          = scenario{"TestNearLimits", simulateNearLimits}
 )
 
 // runIfChild runs the seed that a parent has asked for, if any, and then ends the process.

@@ -32,12 +32,16 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-func TestPlannedChanges(t *testing.T) {
-	underPlannedChanges.runIfChild(t)
-	for _, seed := range simkit.Seeds(testsize.Pick(5, 500)) {
+func TestPlannedChanges(t *testing.T) { underPlannedChanges.runSeeds(t, testsize.Pick(5, 500)) }
+
+func TestNearLimits(t *testing.T) { nearLimits.runSeeds(t, testsize.Pick(5, 500)) }
+
+func (s scenario) runSeeds(t *testing.T, count int) {
+	s.runIfChild(t)
+	for _, seed := range simkit.Seeds(count) {
 		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
 			t.Parallel()
-			r := underPlannedChanges.runSeed(t, seed)
+			r := s.runSeed(t, seed)
 			if r.failure != "" {
 				r.report(t, seed)
 				return

@@ -29,7 +29,8 @@ type world struct {
 	history
 	t       *testing.T
 	seed    uint64
-	site    *site // nil unless the run is one of planned changes
+	site    *site   // nil unless the run is one of planned changes
+	limits  *limits // nil unless the run is one near the limits
 	network *vnet.Network
 	objects *objectService
 	servers []*server
