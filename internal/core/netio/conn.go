@@ -137,6 +137,8 @@ func (c *Conn) EndNegotiation() error { return c.setDeadline(c.conn.SetDeadline,
 // goroutine, but returns early if the poller takes over.
 func (c *Conn) Serve(h Handler) {
 	h = c.wrap(h)
+	h.Link().socket = c.socket
+	h.Link().handling.Store(true) // until the first read, since some bytes may have been peeked
 	var in input = &Reader{blocking: c.socket.blocking()}
 	end := func(err error) { c.finish(h, err) }
 	peeked, status := c.peeked, More

@@ -51,7 +51,8 @@ type Link struct {
 	HeldUntil atomic.Int64
 
 	batch     *PollBatch
-	peer      interface{ hasHungUp() bool } // nil if the socket cannot tell
+	socket    socket      // nil until the connection is served
+	handling  atomic.Bool // bytes may have left the socket, and their batch has not ended
 	encrypted bool
 }
 
@@ -60,7 +61,29 @@ func (l *Link) Encrypted() bool { return l.encrypted }
 
 // HasHungUp reports whether the peer is known to have closed its side, even if input is still unread. Other
 // goroutines may call it once the connection is served, but the answer means nothing after its end.
-func (l *Link) HasHungUp() bool { return l.peer != nil && l.peer.hasHungUp() }
+func (l *Link) HasHungUp() bool { return l.socket != nil && l.socket.hasHungUp() }
+
+// InputState says whether the handler has finished with all input that has arrived.
+type InputState uint8
+
+// The states.
+const (
+	InputUnknown InputState = iota // the handler is idle, but the socket cannot tell whether it has more
+	InputHandled
+	InputPending
+)
+
+// InputState may be called like HasHungUp.
+func (l *Link) InputState() InputState {
+	state := InputUnknown
+	if l.socket != nil {
+		state = l.socket.unreadInput()
+	}
+	if l.handling.Load() { // this comes second, since input moves from the socket to the handler
+		return InputPending
+	}
+	return state
+}
 
 // PollBatch returns the batch in which the poller serves the connection, or nil if it has its own goroutine.
 func (l *Link) PollBatch() *PollBatch { return l.batch }

@@ -43,6 +43,7 @@ type pipeBuffer struct {
 	offset  int // of the first unread byte
 
 	reader, writer pipeSide
+	readerWaits    bool
 	discardable    int // how many more bytes may be written after the reader has closed
 }
 
@@ -99,7 +100,9 @@ func (b *pipeBuffer) read(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for b.reader.err() == nil && len(b.data) == 0 && !b.writer.closed {
+		b.readerWaits = true
 		b.changed.Wait()
+		b.readerWaits = false
 	}
 	if err := b.reader.err(); err != nil {
 		return 0, err
@@ -188,6 +191,13 @@ func (e *pipeEnd) TryWrite(bufs [][]byte) (total int, _ error) {
 		}
 	}
 	return total, nil
+}
+
+// ReaderIsIdle implements idleReporter.
+func (e *pipeEnd) ReaderIsIdle() bool {
+	e.in.mu.Lock()
+	defer e.in.mu.Unlock()
+	return e.in.readerWaits && len(e.in.data) == 0 && !e.in.writer.closed
 }
 
 func (e *pipeEnd) Close() error {

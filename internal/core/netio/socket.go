@@ -18,6 +18,10 @@ type socket interface {
 	serve(h Handler, in input, end func(err error))
 	// blocking reports whether reads hold their buffer while they wait.
 	blocking() bool
+	// hasHungUp reports whether the peer is known to have closed its side. Any goroutine may call it.
+	hasHungUp() bool
+	// unreadInput returns InputPending if bytes or the end of the input wait in the socket. Any goroutine may call it.
+	unreadInput() InputState
 	// closeWrite sends FIN and returns the read side, or nil if no more input can arrive or the socket is not TCP.
 	// Nothing may be reading or writing.
 	closeWrite() halfClosed
@@ -44,6 +48,11 @@ type tryWriter interface {
 	TryWrite(bufs [][]byte) (int, error)
 }
 
+// idleReporter is a connection in memory that knows whether a Read waits, with nothing on its way.
+type idleReporter interface {
+	ReaderIsIdle() bool
+}
+
 func newPortableSocket(conn net.Conn) *portableSocket {
 	if injected, ok := conn.(tryWriter); ok {
 		return &portableSocket{conn: conn, tryWrite: injected.TryWrite}
@@ -58,8 +67,11 @@ func (s *portableSocket) serve(h Handler, in input, end func(err error)) {
 }
 
 func (s *portableSocket) readLoop(h Handler, in input) error {
+	link := h.Link()
 	for {
+		link.handling.Store(false)
 		n, err := s.conn.Read(in.Space())
+		link.handling.Store(true)
 		if n > 0 && in.Feed(h, n) == Closed {
 			return nil
 		}
@@ -72,6 +84,18 @@ func (s *portableSocket) readLoop(h Handler, in input) error {
 }
 
 func (s *portableSocket) blocking() bool { return true }
+
+func (s *portableSocket) hasHungUp() bool { return false }
+
+func (s *portableSocket) unreadInput() InputState {
+	switch conn, canTell := s.conn.(idleReporter); {
+	case !canTell:
+		return InputUnknown
+	case conn.ReaderIsIdle():
+		return InputHandled
+	}
+	return InputPending
+}
 
 func (s *portableSocket) closeWrite() halfClosed {
 	if tcp, ok := s.conn.(tcpConn); ok && !s.eof && tcp.CloseWrite() == nil {

@@ -25,16 +25,23 @@ func scheduledRead(fd int, p []byte) (int, syscall.Errno) {
 }
 
 // peerClosed reports whether the peer will send nothing more.
-func peerClosed(fd int) bool {
-	const pollRDHUP, pollERR, pollHUP = 0x2000, 0x8, 0x10
+func peerClosed(fd int) bool { return hasEvent(fd, pollRDHUP) }
+
+// isReadable reports whether a read would return bytes, the end of the input or an error.
+func isReadable(fd int) bool { return hasEvent(fd, pollIN) }
+
+const pollIN, pollERR, pollHUP, pollRDHUP = 0x1, 0x8, 0x10, 0x2000
+
+// hasEvent reports whether a socket has an event, or has failed. It does not wait.
+func hasEvent(fd int, event int16) bool {
 	poll := struct {
 		fd              int32
 		events, revents int16
-	}{fd: int32(fd), events: pollRDHUP}
+	}{fd: int32(fd), events: event}
 	var timeout syscall.Timespec
 	n, _, errno := syscall.RawSyscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&poll)), 1,
 		uintptr(unsafe.Pointer(&timeout)), 0, 0, 0)
-	return errno == 0 && n > 0 && poll.revents&(pollRDHUP|pollERR|pollHUP) != 0
+	return errno == 0 && n > 0 && poll.revents&(event|pollERR|pollHUP) != 0
 }
 
 // rawWrite writes up to maxIovecs slices with one call. It returns the bytes written and the bytes offered.

@@ -48,11 +48,17 @@ func newTCPSocket(conn *net.TCPConn, p *poller) (socket, error) {
 
 func (s *rawSocket) serve(h Handler, in input, end func(err error)) {
 	s.handler, s.link, s.in, s.end = h, h.Link(), in, end
-	s.link.peer = s
 	s.run()
 }
 
 func (s *rawSocket) hasHungUp() bool { return peerClosed(s.fd) }
+
+func (s *rawSocket) unreadInput() InputState {
+	if isReadable(s.fd) {
+		return InputPending
+	}
+	return InputHandled
+}
 
 func (s *rawSocket) blocking() bool { return false }
 
@@ -123,6 +129,15 @@ const (
 
 // readOnce reads and feeds the handler.
 func (s *rawSocket) readOnce(read func(int, []byte) (int, syscall.Errno)) (int, readResult) {
+	s.link.handling.Store(true)
+	n, result := s.readAndFeed(read)
+	if result != readEnd { // otherwise the end is still to be handled
+		s.link.handling.Store(false)
+	}
+	return n, result
+}
+
+func (s *rawSocket) readAndFeed(read func(int, []byte) (int, syscall.Errno)) (int, readResult) {
 	for {
 		space := s.in.Space()
 		n, errno := read(s.fd, space)

@@ -5,13 +5,18 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/netio"
 )
 
 // A client may publish and leave while its input waits, for a transform, an authorizer or a full receiver. Neither a
 // failed write nor the client's next connection may then end the old one; see [delivery.Source.HasWaitingInput].
 
-// maxTakeoverWait bounds the time for which a client that has left keeps its next connection waiting.
-const maxTakeoverWait = time.Minute
+const (
+	// MaxTakeoverWait bounds the time for which a client that has left keeps its next connection waiting.
+	MaxTakeoverWait = time.Minute
+	// maxFloodWait bounds that time for a client that goes on sending.
+	maxFloodWait = 500 * time.Millisecond
+)
 
 // hasLeft reports whether the client is known to be gone, even if some of its input is unread.
 func (c *Conn) hasLeft() bool { return c.writeFailed.Load() || c.link.HasHungUp() }
@@ -45,11 +50,17 @@ func (c *Conn) closeWhenIdle() {
 	})
 }
 
-// AwaitInput lets the connection finish the input that waits, before another connection replaces it. Any other
+// AwaitInput lets the connection finish the input that has arrived, before another connection replaces it. Any other
 // goroutine may call it.
 func (c *Conn) AwaitInput() {
-	for waited := time.Duration(0); !c.IsClosed() && c.mayFinishInput(waited); waited += delivery.InputGap {
-		c.manager.clock.Await(delivery.InputGap, nil, (*sender)(c).Done())
+	clock := c.manager.clock
+	began := clock.Now()
+	for pause := time.Millisecond; !c.IsClosed() && c.mayFinishInput(clock.Now().Sub(began)); {
+		select {
+		case <-(*sender)(c).Done():
+		case <-time.After(pause): // reading takes real time, whatever the server's clock
+		}
+		pause = min(2*pause, delivery.InputGap)
 	}
 	if c.IsClosed() {
 		c.closing.Wait()
@@ -57,11 +68,16 @@ func (c *Conn) AwaitInput() {
 }
 
 func (c *Conn) mayFinishInput(waited time.Duration) bool {
-	switch {
-	case waited == 0 && c.login.current().decisions != nil: // its last operations may not have been read yet
-		return true
+	switch input := c.link.InputState(); {
 	case c.hasLeft(): // so its input has an end
-		return waited < maxTakeoverWait
+		return waited < MaxTakeoverWait
+	case c.source().HasWaitingInput() && waited < c.EffectiveLogin().Timeout:
+		return true
+	case input == netio.InputPending:
+		return waited < maxFloodWait
+	case input == netio.InputUnknown: // its last operations may not have been read yet
+		return waited < delivery.InputGap
+	default: // it is silent
+		return false
 	}
-	return c.source().HasWaitingInput() && waited < c.EffectiveLogin().Timeout
 }

@@ -38,6 +38,7 @@ type conn struct {
 	buffered int       // bytes in input
 	nextRead time.Time // when a narrow link has room again
 	writes   int
+	reading  bool // a Read waits
 	writing  bool // a Write is in progress, and others must not interleave with it
 
 	readDeadline, writeDeadline time.Time
@@ -75,8 +76,17 @@ func (c *conn) Read(p []byte) (int, error) {
 		case due.IsZero() || !c.readDeadline.IsZero() && c.readDeadline.Before(due):
 			due = c.readDeadline
 		}
+		c.reading = true
 		waitUntil(&c.changed, due)
+		c.reading = false
 	}
+}
+
+// ReaderIsIdle reports whether a Read waits, with nothing on its way.
+func (c *conn) ReaderIsIdle() bool {
+	c.changed.L.Lock()
+	defer c.changed.L.Unlock()
+	return c.reading && c.nextArrival().IsZero()
 }
 
 // nextArrival returns when the first segment can be read, or zero if that is unknown.

@@ -23,6 +23,7 @@ const (
 	tagResponse uint32 = iota + 1
 	tagSessionStored
 	tagShareChanged
+	tagRelease
 	tagIgnored
 	firstDeliveryTag
 )
@@ -126,6 +127,7 @@ func (a *account) prepare() error {
 		a.service.SubscribeTagged(tagResponse, a.name, a.requester.replyPrefix+">", ""),
 		a.service.SubscribeTagged(tagSessionStored, a.name, responsePrefix+"*.SP.*.*", ""),
 		a.service.SubscribeTagged(tagShareChanged, a.name, shareChangedSubject, ""),
+		a.service.SubscribeTagged(tagRelease, a.name, releasePrefix+a.manager.node, ""),
 	); err != nil {
 		return err
 	}
@@ -154,6 +156,8 @@ func (a *account) handle(m *broker.Message) {
 		if g := a.shareGroup(string(m.Body())); g != nil {
 			go g.refresh()
 		}
+	case tagRelease:
+		go a.handleRelease(string(m.Reply), string(m.Body()))
 	case tagIgnored:
 	default:
 		a.mu.Lock()
@@ -190,31 +194,6 @@ func (a *account) fromOtherDomain(response []byte) bool {
 		return err == nil && ack.Domain != *own
 	}
 	return string(domain) != *own
-}
-
-// noteRemoteRecord closes the connection of a session of which another server has stored a newer record.
-func (a *account) noteRemoteRecord(hash string, seq uint64) {
-	s := a.liveSession(hash)
-	if s == nil {
-		return
-	}
-	s.remoteSeq.Store(max(seq, s.remoteSeq.Load()))
-	if s.superseded() && !s.closed.Load() {
-		go a.yieldToRemote(s)
-	}
-}
-
-// yieldToRemote closes a connection whose session another server has taken over. If its client has left in good order
-// behind operations that wait, that is no takeover.
-func (a *account) yieldToRemote(s *Session) {
-	s.conn.AwaitInput()
-	if s.closed.Load() {
-		return
-	}
-	a.noteTakeover(s.hash)
-	a.manager.config.Log.Warnf("%s - Closing because a remote connection has started with the same client ID: %q",
-		s.conn, s.id)
-	s.evict()
 }
 
 // listen subscribes to a delivery subject, and returns the tag for unlisten.

@@ -3,18 +3,13 @@ package state
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-const (
-	// flapWindow is the time after a takeover in which a further one is refused, and the delay of that refusal.
-	flapWindow = time.Second
-	// maxConnectAttempts bounds the retries when another server writes the record at the same time.
-	maxConnectAttempts = 4
-)
+// maxConnectAttempts bounds the retries when another server writes the record at the same time.
+const maxConnectAttempts = 4
 
 // Connect binds a connection to its session, and takes that over from any other connection. present reports whether a
 // stored session was resumed. It blocks. The caller must close the session, even if the connection has closed
@@ -87,33 +82,10 @@ func (s *Session) collisionError() error {
 	return fmt.Errorf("%w for account %q, session %q", ErrClientIDCollision, s.account.name, s.id)
 }
 
-// replaceLocal closes an earlier connection on this server, and waits until it has stored its state.
-func (s *Session) replaceLocal() error {
-	a := s.account
-	old := a.liveSession(s.hash)
-	if old == nil {
-		return nil
-	}
-	old.conn.AwaitInput()
-	if !old.closed.Load() {
-		if old.id != s.id {
-			return s.collisionError()
-		}
-		a.noteTakeover(s.hash)
-		a.manager.config.Log.Warnf("%s - Replacing old client %q since both have the same client ID %q",
-			s.conn, old.conn.String(), s.id)
-		old.evict()
-	}
-	if !a.manager.wait(old.finished, 2*a.requester.timeout()) {
-		return s.busyError()
-	}
-	return nil
-}
-
 // bind loads the stored record and replaces it. It returns the old record if the session continues.
 func (s *Session) bind(req *ConnectRequest) (previous *record, err error) {
 	a := s.account
-	stored, seq, err := a.loadRecord(s.hash)
+	stored, seq, err := s.loadReleasedRecord()
 	if err != nil {
 		return nil, fmt.Errorf("loading session %q: %w", s.id, err)
 	}
@@ -123,7 +95,7 @@ func (s *Session) bind(req *ConnectRequest) (previous *record, err error) {
 	case stored.ID != s.id && !stored.expired(now):
 		return nil, s.collisionError()
 	case req.CleanStart || stored.Clean || stored.expired(now):
-		if err := a.discard(stored, true); err != nil {
+		if err := a.discard(stored, seq, true); err != nil {
 			return nil, fmt.Errorf("discarding session %q: %w", s.id, err)
 		}
 	default:
@@ -139,45 +111,16 @@ func (s *Session) bind(req *ConnectRequest) (previous *record, err error) {
 	if err != nil {
 		return nil, err
 	}
+	s.firstSeq.Store(seq)
 	s.seq.Store(seq)
 	s.mu.Lock()
 	s.record = next
 	s.mu.Unlock()
 	a.sweeper.cancel(s.hash)
 	if stored != nil && stored.Will != nil && (previous == nil || !now.Before(stored.Will.Due)) {
-		a.publishWill(stored.Will)
+		a.publishWill(stored.Will, s.hash, seq)
 	}
 	return previous, nil
-}
-
-func (a *account) noteTakeover(hash string) {
-	now := a.manager.now()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.mu.takeovers[hash] = now
-}
-
-func (a *account) recentlyTakenOver(hash string) bool {
-	now := a.manager.now()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	at, ok := a.mu.takeovers[hash]
-	return ok && now.Sub(at) < flapWindow
-}
-
-func (a *account) forgetOldTakeovers() {
-	now := a.manager.now()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	maps.DeleteFunc(a.mu.takeovers, func(_ string, at time.Time) bool { return now.Sub(at) >= flapWindow })
-}
-
-// evict closes the connection because another one has taken the session over.
-func (s *Session) evict() {
-	if !s.evicted.Swap(true) {
-		s.client.Disconnect(ErrTakenOver)
-		s.Close(Disconnection{})
-	}
 }
 
 // Close ends the connection's use of the session, and stores its state in the background. Any goroutine may call it.
@@ -237,11 +180,15 @@ func (s *Session) finish(d Disconnection) error {
 	}
 	next.Disconnected = a.manager.time.Wall().UTC()
 	if will != nil && (will.delay == 0 || next.Clean) {
-		a.publishWill(will)
+		a.publishWill(will, s.hash, s.seq.Load())
 		will = nil
 	}
 	if next.Clean {
-		return errors.Join(a.discard(next, held), a.js.DeleteMessage(sessionStream, s.seq.Load()))
+		err := a.discard(next, s.seq.Load(), held)
+		if conflict(err) { // the next connection has discarded it
+			return nil
+		}
+		return errors.Join(err, a.js.DeleteMessage(sessionStream, s.seq.Load()))
 	}
 	if will != nil {
 		next.Will = will
@@ -258,7 +205,7 @@ func (s *Session) finish(d Disconnection) error {
 	}
 	if err != nil {
 		if will != nil {
-			a.publishWill(will) // early rather than never
+			a.publishWill(will, s.hash, s.seq.Load()) // early rather than never
 		}
 		return err
 	}
@@ -277,6 +224,6 @@ func (s *Session) finishSuperseded(will *storedWill) error {
 			return err
 		}
 	}
-	s.account.publishWill(will)
+	s.account.publishWill(will, s.hash, s.seq.Load())
 	return nil
 }

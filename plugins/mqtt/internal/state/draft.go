@@ -144,7 +144,7 @@ func (d *draft) addShare(key string, options filterOptions) error {
 	if options.QoS > 0 {
 		if err := s.subs.registerShare(key); err != nil {
 			if old.QoS == 0 {
-				_ = s.account.leaveShare(key, s.hash) // the first error is the one to report
+				_ = s.leaveShare(key) // the first error is the one to report
 			}
 			return err
 		}
@@ -320,7 +320,7 @@ func (subs *subscriptions) change(edit func(d *draft)) error {
 	s := subs.session
 	s.changing.acquire()
 	defer s.changing.release()
-	if s.closed.Load() {
+	if s.closed.Load() || s.superseded() {
 		return ErrTakenOver
 	}
 	d := subs.newDraft()
@@ -360,7 +360,7 @@ func (d *draft) commit(listen bool) (err error) {
 			s.ensureOutbound().leaveGroup(key)
 		}
 		if options.QoS > 0 && next.Shares[key].QoS == 0 {
-			err = cmp.Or(err, a.leaveShare(key, s.hash))
+			err = cmp.Or(err, s.leaveShare(key))
 		}
 	}
 	if next.PubRel != old.PubRel {

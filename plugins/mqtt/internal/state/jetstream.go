@@ -41,9 +41,10 @@ func temporary(err error) bool {
 	return errors.Is(err, errNoResponders) || errors.Is(err, api.ErrClusterNotAvailable)
 }
 
-// conflict reports whether a conditional store found another message on its subject.
+// conflict reports whether a conditional store, or a fence, found another message on its subject.
 func conflict(err error) bool {
-	return errors.Is(err, api.ErrStreamWrongLastSequence) || errors.Is(err, api.ErrStreamWrongLastSequenceConstant)
+	return errors.Is(err, api.ErrStreamWrongLastSequence) || errors.Is(err, api.ErrStreamWrongLastSequenceConstant) ||
+		errors.Is(err, errRecordReplaced)
 }
 
 // storedSequence returns the sequence in the arguments of a function that Session.trackLocked has wrapped.

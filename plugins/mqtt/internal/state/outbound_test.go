@@ -388,6 +388,7 @@ func TestJournalRecordIsWithdrawnIfAnotherServerHasTakenTheSessionMeanwhile(t *t
 		s.delayCommits("$MQTT.out.")
 		s.publish(message("t", "1", 2))
 		s.answer("STREAM.MSG.GET."+journal, `{"error":{"code":404,"err_code":10037,"description":"no message found"}}`)
+		defer s.respond("$MQTT.JSA.release.*", "done").Close() // so the new connection does not wait for the old one
 		c := other.open(5, persistent("c"))
 		s.repair()
 		c.receive("t=1 q2")

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
@@ -264,31 +263,7 @@ func (a *account) storeRecord(r *record, previous uint64) (uint64, error) {
 
 // expectSequence returns the header block of a message that replaces the one with a sequence, or 0 for none.
 func expectSequence(previous uint64) []byte {
-	block := appendField([]byte(header.VersionLine), fieldExpected, strconv.FormatUint(previous, 10))
-	return append(block, crlf...)
-}
-
-// discard deletes the consumers, the pages and the held messages of a session, but not its record.
-func (a *account) discard(r *record, purgeHeld bool) error {
-	var errs []error
-	for _, c := range r.Consumers {
-		errs = append(errs, a.js.DeleteConsumer(messageStream, c.Durable))
-	}
-	if r.PubRel != nil {
-		errs = append(errs, a.js.DeleteConsumer(outStream, r.PubRel.Durable))
-	}
-	for key, o := range r.Shares {
-		if o.QoS > 0 {
-			errs = append(errs, a.leaveShare(key, Hash(r.ID)))
-		}
-	}
-	if r.hasPages() {
-		errs = append(errs, a.js.Purge(sessionStream, a.pagePrefix(Hash(r.ID))+"*"))
-	}
-	if purgeHeld {
-		errs = append(errs, a.js.Purge(heldStream, a.heldSubjectPrefix(r.ID)+"*"))
-	}
-	return errors.Join(errs...)
+	return withExpectedSequence([]byte(header.VersionLine+crlf), previous)
 }
 
 // put sets a key of a map that may be nil.

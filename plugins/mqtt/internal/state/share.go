@@ -166,10 +166,19 @@ func (subs *subscriptions) registerShare(key string) error {
 	return err
 }
 
+// leaveShare ends the session's membership, unless another connection has the session by now.
+func (s *Session) leaveShare(key string) error {
+	f, err := s.account.newFence(s.hash, s.seq.Load(), sessionStream)
+	if err != nil {
+		return err
+	}
+	return s.account.leaveShare(key, s.hash, f)
+}
+
 // leaveShare deletes the record of a member, and the consumer after the last one.
-func (a *account) leaveShare(key, member string) error {
+func (a *account) leaveShare(key, member string, f fence) error {
 	prefix, config := a.memberPrefix(key), a.shareConfig(key)
-	if err := a.js.Purge(sessionStream, prefix+member); err != nil {
+	if err := a.purge(f, sessionStream, prefix+member); err != nil {
 		return err
 	}
 	anyMember := api.MsgGetRequest{Seq: 1, NextFor: prefix + "*"}

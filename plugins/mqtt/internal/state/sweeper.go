@@ -159,13 +159,13 @@ func (w *sweeper) expire(hash string) error {
 		}
 	}
 	if will != nil {
-		a.publishWill(will)
+		a.publishWill(will, hash, seq)
 	}
 	if !ended {
 		w.schedule(r, seq)
 		return nil
 	}
-	if err := a.discard(r, true); err != nil {
+	if err := a.discard(r, seq, true); err != nil {
 		return err
 	}
 	return a.js.DeleteMessage(sessionStream, seq)

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"strconv"
 	"time"
@@ -146,8 +147,9 @@ func (s *Session) mayPublishWill() bool {
 	return !slices.ContainsFunc(s.will.Messages, tooLarge)
 }
 
-// publishWill publishes a will, and waits until its copies are stored.
-func (a *account) publishWill(w *storedWill) {
+// publishWill publishes a will, and waits until its copies are stored. seq is that of the session's record as the
+// caller knows it. A retained will is dropped once a later connection has the session.
+func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 	if a.withdrawn(w) {
 		a.warnf("Discarding the will of user %q in account %q, who was removed or may no longer publish on %q",
 			w.User, a.name, w.Listed.Subject)
@@ -167,7 +169,11 @@ func (a *account) publishWill(w *storedWill) {
 		var err error
 		if w.Retain {
 			record := a.appendRetainedBlock(nil, m.Subject, block, min(w.QoS, 2), len(m.Payload) == 0, w.User)
-			err = a.store(retainedPrefix+m.Subject, record, m.Payload)
+			_, err = a.retainFenced(m.Subject, record, m.Payload, hash, seq)
+		}
+		if errors.Is(err, errRecordReplaced) {
+			a.warnf("Discarding the retained will on %q in account %q, whose client has connected again", name, a.name)
+			return
 		}
 		errs := []error{err, a.service.Publish(a.name, m.Subject, m.Reply, block, m.Payload)}
 		if w.QoS > 0 {

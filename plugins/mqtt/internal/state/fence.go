@@ -1,0 +1,163 @@
+package state
+
+import (
+	"bytes"
+	"errors"
+	"strconv"
+
+	"github.com/trellismq/trellis/internal/plugin/jsclient"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// A server may stall at any moment while it ends a session, and its requests may arrive after the client has
+// connected elsewhere. Both connections use the same subjects. So the server first reads the sequences that it is about
+// to delete or replace, then checks that the session's record is still the one that it knows, and then limits its
+// requests to those sequences. The next connection writes the record before anything else.
+
+var errRecordReplaced = errors.New("another connection has replaced the session's record")
+
+// fence has, by stream, a sequence below which no later connection of a session has stored anything. It is nil on a
+// standalone server, where a connection always waits for the one before it.
+type fence map[string]uint64
+
+// newFence fails with errRecordReplaced unless the session's record still has the sequence seq.
+func (a *account) newFence(hash string, seq uint64, streams ...string) (fence, error) {
+	if a.manager.config.Standalone || len(streams) == 0 {
+		return nil, nil
+	}
+	f := make(fence)
+	for _, stream := range streams {
+		info, err := a.js.StreamInfo(stream)
+		if err != nil {
+			return nil, err
+		}
+		f[stream] = info.State.LastSeq + 1
+	}
+	return f, a.checkRecord(hash, seq)
+}
+
+// checkRecord fails with errRecordReplaced if a later connection has had the session of the record with a sequence.
+func (a *account) checkRecord(hash string, seq uint64) error {
+	current, currentSeq, err := a.loadRecord(hash)
+	s := a.liveSession(hash)
+	isLive := s != nil && s.seq.Load() == seq
+	switch {
+	case isLive && s.superseded(): // a later session may have ended, and left no record
+		return errRecordReplaced
+	case current == nil, currentSeq == seq:
+		return err
+	case isLive && a.manager.stored(current): // the connection has stored it, and missed the response
+		return nil
+	}
+	return errRecordReplaced
+}
+
+// purge deletes the messages of a filter that precede a fence.
+func (a *account) purge(f fence, stream, filter string) error {
+	if f[stream] == 1 { // the stream has never had a message
+		return nil
+	}
+	return a.js.Call(jsclient.StreamPurge, stream, api.PurgeRequest{Subject: filter, Seq: f[stream]}, nil)
+}
+
+// discard deletes the consumers, the pages and the held messages of a session, but not its record, which has the
+// sequence seq.
+func (a *account) discard(r *record, seq uint64, purgeHeld bool) error {
+	hash := Hash(r.ID)
+	var streams []string
+	if r.PubRel != nil || len(r.Shares) > 0 || r.hasPages() {
+		streams = append(streams, sessionStream)
+	}
+	if purgeHeld {
+		streams = append(streams, heldStream)
+	}
+	f, err := a.newFence(hash, seq, streams...)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, c := range r.Consumers {
+		errs = append(errs, a.js.DeleteConsumer(messageStream, c.Durable))
+	}
+	if r.PubRel != nil {
+		errs = append(errs, a.deleteJournal(r.PubRel, hash, seq))
+	}
+	for key, o := range r.Shares {
+		if o.QoS > 0 {
+			errs = append(errs, a.leaveShare(key, hash, f))
+		}
+	}
+	if r.hasPages() {
+		errs = append(errs, a.purge(f, sessionStream, a.pagePrefix(hash)+"*"))
+	}
+	if purgeHeld {
+		errs = append(errs, a.purge(f, heldStream, a.heldSubjectPrefix(r.ID)+"*"))
+	}
+	return errors.Join(errs...)
+}
+
+// deleteJournal deletes a session's PUBREL consumer. All sessions of a client ID use one name for that, and a deletion
+// can have no condition, so it creates the consumer again if a later session has it by then.
+func (a *account) deleteJournal(config *api.ConsumerConfig, hash string, seq uint64) error {
+	err := a.js.DeleteConsumer(outStream, config.Durable)
+	if err != nil || a.manager.config.Standalone {
+		return err
+	}
+	later, laterSeq, err := a.loadRecord(hash)
+	if later != nil && laterSeq != seq && later.PubRel != nil {
+		_, err = a.js.EnsureConsumer(outStream, later.PubRel)
+	}
+	return err
+}
+
+// retainFenced stores a retained record for the session whose record has the sequence seq, and returns the sequence of
+// the retained record. It fails with errRecordReplaced once a later connection has the session.
+func (a *account) retainFenced(subject string, block, payload []byte, hash string, seq uint64) (_ uint64, err error) {
+	name := retainedPrefix + subject
+	if a.manager.config.Standalone {
+		return storedSequence(a.requester.roundTrip("MS", name, block, payload))
+	}
+	const maxTimeouts, maxConflicts = 2, 20 // so that neither a stall nor a busy topic costs the will
+	for timeouts, conflicts := 0, 0; timeouts < maxTimeouts; {
+		var stored uint64
+		stored, err = a.replaceRetained(name, block, payload, hash, seq)
+		switch {
+		case errors.Is(err, errRecordReplaced):
+			return 0, err
+		case errors.Is(err, errTimeout):
+			timeouts++
+		case !conflict(err):
+			return stored, err
+		case conflicts < maxConflicts: // another client has published there, and the will follows it
+			conflicts++
+		case errors.Is(a.checkRecord(hash, seq), errRecordReplaced):
+			return 0, errRecordReplaced
+		default:
+			return storedSequence(a.requester.roundTrip("MS", name, block, payload))
+		}
+	}
+	return 0, err
+}
+
+func (a *account) replaceRetained(name string, block, payload []byte, hash string, seq uint64) (uint64, error) {
+	current, err := a.js.Message(retainedStream, api.MsgGetRequest{LastFor: name})
+	if errors.Is(a.checkRecord(hash, seq), errRecordReplaced) {
+		return 0, errRecordReplaced
+	}
+	switch {
+	case errors.Is(err, errTimeout):
+		return 0, err
+	case err != nil: // for example, the message is too large to be read from another server; the record was checked
+	case current == nil:
+		block = withExpectedSequence(block, 0)
+	default:
+		block = withExpectedSequence(block, current.Seq)
+	}
+	return storedSequence(a.requester.roundTrip("MS", name, block, payload))
+}
+
+// withExpectedSequence returns a copy of a header block for a message that replaces the one with a sequence.
+func withExpectedSequence(block []byte, previous uint64) []byte {
+	fields := bytes.Clone(bytes.TrimSuffix(block, []byte(crlf)))
+	return append(appendField(fields, fieldExpected, strconv.FormatUint(previous, 10)), crlf...)
+}

@@ -1,0 +1,173 @@
+package state
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/session"
+)
+
+// A connection finishes before the next one with its client ID begins: it processes the input that has arrived,
+// publishes its will and stores its state. If it is on another server, the new connection asks that server to release
+// the session. It goes on without that if the server does not answer, or does not know the request. The old server
+// then learns of the takeover from the new record, and a [fence] keeps it from undoing anything.
+
+const (
+	// flapWindow is the time after a takeover in which a further one is refused, and the delay of that refusal.
+	flapWindow = time.Second
+
+	// releasePrefix and the hash of a server's name form the subject of the request. Its body is the hash of the client
+	// ID, a blank, and the sequence of the record that the sender has read.
+	releasePrefix = responsePrefix + "release."
+	// The server answers within releaseProgress. After releaseBusy, the request is repeated.
+	releaseDone, releaseBusy = "done", "busy"
+	releaseProgress          = 100 * time.Millisecond
+	// releaseTimeout is how long a server that is silent delays a CONNECT.
+	releaseTimeout = time.Second
+)
+
+// replaceLocal closes an earlier connection on this server, and waits until it has stored its state.
+func (s *Session) replaceLocal() error {
+	a := s.account
+	old := a.liveSession(s.hash)
+	if old == nil {
+		return nil
+	}
+	if old.id != s.id && !old.closed.Load() {
+		return s.collisionError()
+	}
+	old.yield(func() {
+		a.manager.config.Log.Warnf("%s - Replacing old client %q since both have the same client ID %q",
+			s.conn, old.conn.String(), s.id)
+	})
+	if !a.manager.wait(old.finished, 2*a.requester.timeout()) {
+		return s.busyError()
+	}
+	return nil
+}
+
+// yield closes the connection for another one, after its input. If its client has left in good order behind that
+// input, that is no takeover, and announce is not called.
+func (s *Session) yield(announce func()) {
+	s.conn.AwaitInput()
+	if s.closed.Load() {
+		return
+	}
+	s.account.noteTakeover(s.hash)
+	announce()
+	s.evict()
+}
+
+// yieldToRemote is yield, in the background, for a connection on another server. Only the first call counts.
+func (s *Session) yieldToRemote() {
+	s.yielding.Do(func() {
+		go s.yield(func() {
+			s.account.manager.config.Log.Warnf(
+				"%s - Closing because a remote connection has started with the same client ID: %q", s.conn, s.id)
+		})
+	})
+}
+
+// evict closes the connection because another one has taken the session over.
+func (s *Session) evict() {
+	if !s.evicted.Swap(true) {
+		s.client.Disconnect(ErrTakenOver)
+		s.Close(Disconnection{})
+	}
+}
+
+// loadReleasedRecord is loadRecord, once another server that still uses the session has released it.
+func (s *Session) loadReleasedRecord() (*record, uint64, error) {
+	a := s.account
+	stored, seq, err := a.loadRecord(s.hash)
+	if stored == nil || stored.ID != s.id || a.manager.stored(stored) || !stored.Disconnected.IsZero() {
+		return stored, seq, err
+	}
+	deadline := a.manager.now().Add(session.MaxTakeoverWait + 2*a.requester.timeout())
+	for a.requestRelease(stored.Origin, s.hash, seq) == releaseBusy {
+		if a.manager.now().After(deadline) {
+			return nil, 0, s.busyError()
+		}
+	}
+	return a.loadRecord(s.hash)
+}
+
+// requestRelease returns the answer of a server, or "" if there is none.
+func (a *account) requestRelease(node, hash string, seq uint64) string {
+	if !validLiteral(node) {
+		return ""
+	}
+	var answer string
+	answered, b := make(chan struct{}), newBatch()
+	request := fmt.Appendf(nil, "%s %d", hash, seq)
+	a.requester.request(b, "RL", releasePrefix+node, nil, nil, request, func(body []byte, _ error) {
+		answer = string(body)
+		close(answered)
+	})
+	a.requester.send(b)
+	if !a.manager.wait(answered, releaseTimeout) {
+		return ""
+	}
+	return answer
+}
+
+// handleRelease answers requestRelease. It blocks.
+func (a *account) handleRelease(reply, request string) {
+	var hash string
+	var seq uint64
+	_, err := fmt.Sscanf(request, "%s %d", &hash, &seq)
+	if err != nil || !strings.HasPrefix(reply, responsePrefix) { // a client may name other reply subjects
+		return
+	}
+	answer := releaseDone
+	if s := a.liveSession(hash); s != nil && s.hasBegunBy(seq) {
+		s.yieldToRemote()
+		if !a.manager.wait(s.finished, releaseProgress) {
+			answer = releaseBusy
+		}
+	}
+	a.acknowledge(reply, []byte(answer))
+}
+
+// hasBegunBy reports whether the connection had the session when the record with a sequence was stored. Otherwise a
+// request about that record is late, and the client has come back since.
+func (s *Session) hasBegunBy(seq uint64) bool {
+	first := s.firstSeq.Load()
+	return first != 0 && first <= seq
+}
+
+// noteRemoteRecord closes the connection of a session of which another server has stored a newer record.
+func (a *account) noteRemoteRecord(hash string, seq uint64) {
+	s := a.liveSession(hash)
+	if s == nil {
+		return
+	}
+	s.remoteSeq.Store(max(seq, s.remoteSeq.Load()))
+	if s.superseded() {
+		s.yieldToRemote()
+	}
+}
+
+func (a *account) noteTakeover(hash string) {
+	now := a.manager.now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mu.takeovers[hash] = now
+}
+
+func (a *account) recentlyTakenOver(hash string) bool {
+	now := a.manager.now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	at, ok := a.mu.takeovers[hash]
+	return ok && now.Sub(at) < flapWindow
+}
+
+func (a *account) forgetOldTakeovers() {
+	now := a.manager.now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.mu.takeovers, func(_ string, at time.Time) bool { return now.Sub(at) >= flapWindow })
+}

@@ -1,0 +1,125 @@
+//go:build integration
+
+package mqtt
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+// startOne returns a server on the time of the test, and its MQTT address.
+func startOne(t *testing.T, mqttOptions, options string) (*testcluster.Server, string) {
+	config, addr := mqttConfig(t, "", mqttOptions)
+	c := testcluster.Start(t, testcluster.Options{})
+	return c.Add(testcluster.Settings{Standalone: true, Config: config + options}), addr
+}
+
+// withOldServer runs a test with the MQTT addresses of two servers. The old one has no JetStream, so that the cluster
+// goes on while it is stalled.
+func withOldServer(t *testing.T, test func(t *testing.T, stallOld func(time.Duration), from, to string)) {
+	vnet.Test(t, func(t *testing.T) {
+		c, addrs := startCluster(t)
+		config, from := mqttConfig(t, "none", "")
+		old := c.Add(testcluster.Settings{Config: config, Routes: c.Servers[0].Settings.Routes})
+		c.AwaitMesh()
+		stallOld := func(d time.Duration) {
+			for _, other := range c.Servers[:len(addrs)] {
+				link := c.Link(old, other)
+				link.Stall()
+				time.AfterFunc(d, link.Heal)
+			}
+		}
+		test(t, stallOld, from, addrs[0])
+	})
+}
+
+func TestInputOfAConnectionIsProcessedBeforeItsSuccessorBegins(t *testing.T) {
+	for name, servers := range map[string]int{"one server": 1, "three servers": 3} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				_, addrs := startCluster(t)
+				watcher := Open(t, addrs[0], 5, Connect{})
+				watcher.Subscribe("+", 0)
+				for i := range 12 {
+					c := Open(t, addrs[i%servers], 5, Connect{ID: "script", Will: new(at(0, "will", "fired"))})
+					c.Send(Packet{Type: SUBSCRIBE, ID: 1, Filters: []Filter{{Topic: "slow/to/add", QoS: 1}}})
+					c.Send(retainedAt(0, "t", fmt.Sprint(i)), Packet{Type: DISCONNECT})
+					c.Conn.Close()
+				}
+				for i := range 12 {
+					watcher.Receive("t", fmt.Sprint(i))
+				}
+				time.Sleep(time.Second)
+				watcher.Subscribe("+", 0)
+				watcher.Receive("t", "11")
+			})
+		})
+	}
+}
+
+func TestTakeoverFromASilentOrFloodingConnectionIsPrompt(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		_, addrs := startCluster(t)
+		for i, to := range addrs[:2] {
+			for flooding, limit := range map[bool]time.Duration{false: 100 * time.Millisecond, true: time.Second} {
+				request := Connect{ID: fmt.Sprint(i, flooding)}
+				old := Open(t, addrs[0], 4, request)
+				go func() {
+					for err := error(nil); flooding && err == nil; time.Sleep(100 * time.Microsecond) {
+						_, err = old.Conn.Write(at(0, "t", strings.Repeat("x", 100)).Encode(4))
+					}
+				}()
+				began := time.Now()
+				Open(t, to, 4, request)
+				if took := time.Since(began); took > limit {
+					t.Errorf("the takeover of %q has taken %v", request.ID, took)
+				}
+			}
+		}
+	})
+}
+
+func TestStalledServerLeavesTheMembershipOfTheNextConnection(t *testing.T) {
+	withOldServer(t, func(t *testing.T, stallOld func(time.Duration), from, to string) {
+		for _, d := range []time.Duration{800 * time.Millisecond, 3 * time.Second, 8 * time.Second} {
+			old := Open(t, from, 5, Connect{ID: "worker"})
+			old.Subscribe("$share/g/jobs", 1)
+			stallOld(d)
+			old.Conn.Close()
+			next, _ := openWhenReady(t, func() string { return to }, 5, Connect{ID: "worker"})
+			next.Subscribe("$share/g/jobs", 1)
+			time.Sleep(d + time.Second)
+			Open(t, to, 5, Connect{}).Publish(at(1, "jobs", "job"))
+			next.Acknowledge(next.Receive("jobs", "job"))
+			next.Disconnect()
+		}
+	})
+}
+
+func TestWillOfATakenOverConnectionDoesNotReplaceALaterRetainedMessage(t *testing.T) {
+	withOldServer(t, func(t *testing.T, stallOld func(time.Duration), from, to string) {
+		request := persistent("device")
+		request.Will = new(retainedAt(1, "status", "offline"))
+		for _, d := range []time.Duration{0, 800 * time.Millisecond, 3 * time.Second, 8 * time.Second} {
+			for _, closes := range []bool{false, true} {
+				old := Open(t, from, 5, request)
+				stallOld(d)
+				if closes {
+					old.Conn.Close()
+				}
+				next, _ := openWhenReady(t, func() string { return to }, 5, request)
+				next.Publish(retainedAt(1, "status", "online"))
+				time.Sleep(d + 2*time.Second)
+				next.Subscribe("status", 0)
+				next.Receive("status", "online")
+				next.Unsubscribe("status")
+				next.Disconnect()
+			}
+		}
+	})
+}
