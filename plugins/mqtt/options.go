@@ -123,13 +123,22 @@ func mqttReplicas(network hostnet.Network, o *config.Options) int {
 }
 
 // mayStillRetain returns a function that reports whether a user's retained message survives a reload. It does unless
-// the reload removes that user from the configuration, or the user may not publish on its subject.
+// the reload removes that user from the configuration, or takes away the permission for the subject. If that is "",
+// the subject is unknown.
 func mayStillRetain(old, next *config.Options) func(accountName, user, subject string) bool {
 	before, after := listedUsers(old), listedUsers(next)
 	return func(accountName, user, subject string) bool {
-		_, was := before[userKey{accountName, user}]
-		p, is := after[userKey{accountName, user}]
-		return (is || !was) && (p == nil || p.CanPublish([]byte(subject)))
+		previous, was := before[userKey{accountName, user}]
+		current, is := after[userKey{accountName, user}]
+		switch {
+		case !is:
+			return !was
+		case subject == "", current == nil, current.CanPublish([]byte(subject)):
+			return true
+		}
+		// If the user lacked the permission before too, something else has let the message in: for example, it was a
+		// response, or an earlier release has not marked it as renamed.
+		return previous != nil && !previous.CanPublish([]byte(subject))
 	}
 }
 

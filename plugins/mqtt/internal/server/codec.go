@@ -45,6 +45,7 @@ type codec struct {
 	message     contract.Message
 	enhanced    *enhancedAuth     // nil without an authentication method
 	aliasTopics map[uint16][]byte // of the client's topic aliases
+	overLimit   map[string]bool   // the keys of resumed filters for which max_subscriptions has left no room
 	afterQoS0   bool              // the latest PUBLISH had QoS 0; maintained only if aliases is set
 	published   [3]uint32         // by QoS, since flushCounts
 

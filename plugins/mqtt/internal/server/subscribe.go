@@ -125,11 +125,11 @@ func (c *codec) parseFilter(filter string) (sub state.Subscription, err error) {
 // filter that begins with $share as an ordinary one, unless the client has subscribed to it again since.
 func (c *codec) parseSubscribedFilter(filter string) (state.Subscription, error) {
 	sub, err := c.parseFilter(filter)
-	if err == nil && c.filters.has(sub) {
+	if err == nil && c.hasFilter(sub) {
 		return sub, nil
 	}
 	subject, invalid := topic.FilterSubject(filter)
-	if ordinary := (state.Subscription{Subject: subject}); invalid == nil && c.filters.has(ordinary) {
+	if ordinary := (state.Subscription{Subject: subject}); invalid == nil && c.hasFilter(ordinary) {
 		return ordinary, nil
 	}
 	return sub, err
@@ -194,15 +194,30 @@ func (c *codec) restoreFilters() {
 		if c.version != packet.V5 {
 			sub = state.Subscription{Subject: sub.Subject, Share: sub.Share, QoS: sub.QoS}
 		}
-		if c.subscribeCore(sub) == packet.Success {
+		switch c.subscribeCore(sub) {
+		case packet.Success:
 			c.filters.confirm(sub)
-		} else {
+		case packet.QuotaExceeded: // the limit may be raised again
+			if c.overLimit == nil {
+				c.overLimit = make(map[string]bool)
+			}
+			c.overLimit[keyOf(sub)] = true
+		default:
 			refused = append(refused, sub)
 		}
+	}
+	if len(c.overLimit) > 0 {
+		c.conn.Errorf("%d filters of the session exceed the limit of subscriptions, and get only stored messages. "+
+			"Raise max_subscriptions, and let the client connect again", len(c.overLimit))
 	}
 	if len(refused) > 0 && !c.conn.IsClosed() { // an authorizer's outage closes it, and is no refusal
 		c.session.Unsubscribe(refused)
 	}
+}
+
+// hasFilter reports whether the session has a filter, with or without its core subscriptions.
+func (c *codec) hasFilter(sub state.Subscription) bool {
+	return c.filters.has(sub) || c.overLimit[keyOf(sub)]
 }
 
 // unsubscribe handles UNSUBSCRIBE.
@@ -224,10 +239,11 @@ func (c *codec) unsubscribe(body []byte) netio.Status {
 			switch sub, err := c.parseSubscribedFilter(filter); {
 			case err != nil:
 				codes[i] = byte(packet.InvalidFilter)
-			case !c.filters.has(sub):
+			case !c.hasFilter(sub):
 				codes[i] = byte(packet.NoSubscriptionExisted)
 			default:
 				c.unsubscribeCore(sub)
+				delete(c.overLimit, keyOf(sub))
 				removed = append(removed, sub)
 			}
 		}

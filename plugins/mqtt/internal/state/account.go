@@ -43,6 +43,7 @@ type account struct {
 	preparing semaphore
 	ready     atomic.Bool // prepare has succeeded once
 	verified  atomic.Bool // no CONNECT has since missed a stream or a response
+	checking  atomic.Bool // checkStreams is running
 	// The streams accept Nats-TTL.
 	messageTTL, retainedTTL atomic.Bool
 	receiptsChecked         atomic.Bool // keepReceipts has run since the last sweep

@@ -162,6 +162,9 @@ func (s *Session) finish(d Disconnection) error {
 	s.mu.Lock()
 	s.awaitLocked(func() bool { return false })
 	next, held := s.record.clone(), s.in.mayHold
+	if s.resumable { // otherwise the held messages may not have been loaded
+		next.Repeats = s.in.repetitionsLocked()
+	}
 	if s.out != nil {
 		s.out.copies.Release()
 		s.out.suspendLocked(next)

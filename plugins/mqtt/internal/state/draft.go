@@ -76,27 +76,13 @@ func (d *draft) lastSequence() (uint64, error) {
 // add adds or replaces subscriptions, which must differ from each other, and creates the consumers that they need. It
 // returns an error or nil for each.
 func (d *draft) add(subs []Subscription) []error {
-	errs := make([]error, len(subs))
+	a, errs := d.session.account, make([]error, len(subs))
 	for i, sub := range subs {
-		options := filterOptions{
-			NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished, RetainHandling: sub.RetainHandling,
-			ID: sub.ID,
-		}
-		if sub.QoS == 2 {
-			errs[i] = d.addJournal()
-		}
-		switch {
-		case errs[i] != nil:
-		case sub.Share != "":
-			options.QoS = sub.QoS
-			errs[i] = d.addShare(shareKey(sub.Share, sub.Subject), options)
-		default:
-			errs[i] = d.addFilter(newFilterEntry(sub.Subject, sub.QoS, options, ""))
-		}
+		errs[i] = a.withStreams(func() error { return d.addSubscription(sub) })
 	}
 	failed := make(map[string]error) // by page
 	for key, p := range d.pages {
-		failed[key] = d.applyPage(p)
+		failed[key] = a.withStreams(func() error { return d.applyPage(p) })
 	}
 	for i, sub := range subs {
 		if f := d.filters[sub.Subject]; f != nil && sub.Share == "" {
@@ -104,6 +90,22 @@ func (d *draft) add(subs []Subscription) []error {
 		}
 	}
 	return errs
+}
+
+func (d *draft) addSubscription(sub Subscription) error {
+	options := filterOptions{
+		NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished, RetainHandling: sub.RetainHandling, ID: sub.ID,
+	}
+	if sub.QoS == 2 {
+		if err := d.addJournal(); err != nil {
+			return err
+		}
+	}
+	if sub.Share != "" {
+		options.QoS = sub.QoS
+		return d.addShare(shareKey(sub.Share, sub.Subject), options)
+	}
+	return d.addFilter(newFilterEntry(sub.Subject, sub.QoS, options, ""))
 }
 
 // settle removes a filter from its old place, or from its new one if the consumer of that page could not be changed.

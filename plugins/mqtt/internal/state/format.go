@@ -29,6 +29,8 @@ const (
 	fieldFlags   = "Nmqtt-RFlags"
 	fieldNode    = "Nmqtt-ROrigin"
 	fieldUser    = "Nmqtt-RSource"
+	// fieldRenamed marks a retained message that its client has sent on another subject.
+	fieldRenamed = "Nmqtt-RRenamed"
 	// fieldResponse marks a held message that its user may publish only as a response.
 	fieldResponse = "Nmqtt-Response-Only"
 	fieldID       = "Nats-Msg-Id"
@@ -57,7 +59,7 @@ func appendProperties(dst, block []byte) []byte {
 	for name, value := range header.Fields(block) {
 		switch string(name) {
 		case property.Pub, fieldSubject, fieldMapped, fieldReply, fieldPubRel, fieldSent, fieldAck, fieldRetain,
-			fieldSubIDs, fieldTopic, fieldFlags, fieldNode, fieldUser, fieldReceipt, fieldResponse,
+			fieldSubIDs, fieldTopic, fieldFlags, fieldNode, fieldUser, fieldReceipt, fieldResponse, fieldRenamed,
 			mqttcopy.ShareField, mqttcopy.DomainField:
 		default:
 			if !header.HasPrefix(name, "Nats-") {

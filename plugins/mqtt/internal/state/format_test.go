@@ -84,7 +84,8 @@ func TestStoredMessagesRoundTrip(t *testing.T) {
 		}
 
 		qos, cleared := uint8(r.IntN(3)), r.IntN(4) == 0
-		block := a.appendRetainedBlock(nil, string(m.Subject), m.Header, qos, cleared, "user\r\nNats-Rollup: all")
+		from := retainedSource{subject: string(m.Subject), user: "user\r\nNats-Rollup: all"}
+		block := a.appendRetainedBlock(nil, from, m.Header, qos, cleared)
 		kept, ok := decodeRetained(string(m.Subject), block, m.Payload)
 		if !ok || !header.Valid(block) || header.Has(block, "Nats-Rollup") || kept.cleared != cleared ||
 			!cleared && (kept.qos != qos || userProperties(kept.header) != userProperties(m.Header)) {

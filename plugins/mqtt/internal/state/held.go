@@ -25,6 +25,42 @@ type heldMessage struct {
 	storing         bool
 	releasing       bool
 	foreign         bool // another user has published it
+
+	repeats repetition // as earlier connections have left it
+	release *operation // of this connection, once it has delivered the message
+}
+
+// repetition is what a PUBREL still has to do for a held message. If a stream refuses the message, its connection ends
+// and the client sends the PUBREL again, but subscribers that need no stream have got the message by then.
+type repetition uint8
+
+const (
+	repeatAll    repetition = iota
+	repeatStores            // the retained message and the copy in the message stream
+	repeatCopy              // only that copy, which has a message ID and a receipt
+)
+
+// nextRepetition is for a message that is still held when all requests of its connection have ended.
+func (h *heldMessage) nextRepetition() repetition {
+	switch {
+	case h.release == nil:
+		return h.repeats
+	case h.release.importFailed: // only a delivery reaches the stream of another account
+		return repeatAll
+	case h.release.retainFailed:
+		return repeatStores
+	}
+	return repeatCopy
+}
+
+// repetitionsLocked returns record.Repeats.
+func (in *inbound) repetitionsLocked() (repeats map[uint64]repetition) {
+	for _, h := range in.held {
+		if next := h.nextRepetition(); next != repeatAll {
+			put(&repeats, h.seq, next)
+		}
+	}
+	return repeats
 }
 
 // hold stores a QoS 2 message until its PUBREL. It checks the permission now too, since a session may be resumed by
@@ -148,7 +184,8 @@ func (in *inbound) loadHeld() error {
 		if id := parseID([]byte(strings.TrimPrefix(m.Subject, prefix))); id != 0 {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			in.addHeldLocked(id, &heldMessage{seq: m.Seq, foreign: !in.hasPublished(m.Header)}, m.Header, m.Data)
+			h := &heldMessage{seq: m.Seq, foreign: !in.hasPublished(m.Header), repeats: s.record.Repeats[m.Seq]}
+			in.addHeldLocked(id, h, m.Header, m.Data)
 		}
 		return true
 	})
@@ -172,6 +209,7 @@ func (in *inbound) release(id uint16) netio.Status {
 	case !h.releasing && s.activeLocked():
 		h.releasing = true
 		op.final = true
+		op.repeats = h.repeats
 		held = api.StoredMsg{Seq: h.seq, Header: h.header, Data: h.payload}
 	}
 	s.mu.Unlock()
@@ -216,6 +254,10 @@ func (in *inbound) publishHeld(held *api.StoredMsg, op *operation) (err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if h := in.held[op.id]; h != nil {
+		h.seq = held.Seq
+		h.release = op
+	}
 	op.reason = Success // PUBCOMP cannot report a refusal
 	op.stored = func() {
 		op.waiting++

@@ -42,8 +42,12 @@ type operation struct {
 	bytes   int
 	err     error
 	// stored, if not nil, is called once when all requests have succeeded, and may add more.
-	stored   func()
-	receipts []receipt // of a released QoS 2 message
+	stored func()
+
+	// These concern a released QoS 2 message.
+	receipts                   []receipt
+	repeats                    repetition
+	retainFailed, importFailed bool
 }
 
 // publishStored publishes and stores a message with QoS 0 or 1.

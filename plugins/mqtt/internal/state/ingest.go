@@ -16,6 +16,7 @@ import (
 type ingest struct {
 	session *Session
 	op      *operation
+	sent    []byte // the subject to which permissions apply
 	heldSeq uint64 // of a QoS 2 message
 	copies  int
 	qos     uint8
@@ -27,12 +28,12 @@ type ingest struct {
 // ingest publishes a message through the connection, and adds the requests that store it to op.
 func (in *inbound) ingest(m *Message, op *operation, heldSeq uint64) netio.Status {
 	s := in.session
-	in.observer = ingest{session: s, op: op, heldSeq: heldSeq, qos: m.QoS, retain: m.Retain}
+	in.observer = ingest{session: s, op: op, sent: in.observer.sent, heldSeq: heldSeq, qos: m.QoS, retain: m.Retain}
 	status := s.conn.PublishObserved(m.Subject, m.Reply, m.Header, m.Payload, &in.observer)
 	for i := range in.observer.certificates {
 		s.conn.Publisher().Source().Publish(&in.observer.certificates[i])
 	}
-	in.observer = ingest{}
+	in.observer = ingest{sent: in.observer.sent[:0]}
 	return status
 }
 
@@ -51,17 +52,31 @@ func (ing *ingest) Publishing(m *contract.Message) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ing.retain {
-		s.in.retainLocked(ing.op, m.Subject, m.Header(), m.Body(), ing.qos)
-	} else if name := s.client.Certificate(m.Subject); name != nil && len(m.Body()) > 0 {
-		s.in.retainLocked(ing.op, name, nil, m.Body(), 0)
-		certificate := contract.NewMessage(s.account.name, name, m.Body())
-		ing.certificates = append(ing.certificates, certificate)
+	isNew := ing.op.repeats == repeatAll
+	if ing.op.repeats != repeatCopy {
+		ing.retainLocked(m, isNew)
 	}
 	if ing.qos > 0 {
 		ing.storeLocked(s.account, s.batchLocked(), m)
 	}
-	return true
+	return isNew
+}
+
+// retainLocked stores a message that is retained, or its Sparkplug certificate, which is also published if it is new.
+func (ing *ingest) retainLocked(m *contract.Message, isNew bool) {
+	s := ing.session
+	if ing.retain {
+		ing.storeRetainedLocked(m.Subject, m.Header(), m.Body(), ing.qos)
+		return
+	}
+	name := s.client.Certificate(m.Subject)
+	if name == nil || len(m.Body()) == 0 {
+		return
+	}
+	ing.storeRetainedLocked(name, nil, m.Body(), 0)
+	if isNew {
+		ing.certificates = append(ing.certificates, contract.NewMessage(s.account.name, name, m.Body()))
+	}
 }
 
 // Importing stores a message in the account that exports a service, if MQTT clients use that account.
@@ -76,6 +91,7 @@ func (ing *ingest) Importing(m *contract.Message) bool {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			ing.op.err = cmp.Or(ing.op.err, err)
+			ing.op.importFailed = true
 			return false
 		}
 	}
@@ -87,7 +103,7 @@ func (ing *ingest) Importing(m *contract.Message) bool {
 	return true
 }
 
-func (*ingest) Mapped([]byte) {}
+func (ing *ingest) Mapped(subject []byte) { ing.sent = append(ing.sent[:0], subject...) }
 
 func (ing *ingest) Refused() {
 	ing.session.mu.Lock()
@@ -104,17 +120,21 @@ func (ing *ingest) storeLocked(a *account, b *batch, m *contract.Message) {
 	if s.level >= 5 && a == own && !header.Has(m.Header(), property.Origin) {
 		block = appendField(block, property.Origin, s.hash)
 	}
-	completed := func(_ []byte, err error) { s.in.completeLocked(op, err) }
+	completed := func(_ []byte, err error) {
+		op.importFailed = op.importFailed || err != nil && a != own
+		s.in.completeLocked(op, err)
+	}
 	if ing.heldSeq != 0 {
 		block = appendField(block, fieldID, a.messageID(s, ing.heldSeq, ing.copies))
 		if s.resumable {
 			r := receipt{a, a.receiptSubject(s, ing.heldSeq, ing.copies)}
 			block = appendField(block, fieldReceipt, r.subject)
+			complete := completed
 			completed = func(body []byte, err error) {
 				if hasReceipt(body) {
 					op.receipts = append(op.receipts, r)
 				}
-				s.in.completeLocked(op, err)
+				complete(body, err)
 			}
 		}
 		ing.copies++
@@ -155,12 +175,13 @@ func (a *account) endMessageBlock(fields, name []byte) []byte {
 }
 
 // appendRetainedBlock appends the header block of a retained record.
-func (a *account) appendRetainedBlock(
-	dst []byte, name string, block []byte, qos uint8, cleared bool, user string,
-) []byte {
+func (a *account) appendRetainedBlock(dst []byte, from retainedSource, block []byte, qos uint8, cleared bool) []byte {
 	m := a.manager
-	dst = appendRetainedHeader(dst, m.config.Topic(name), qos, cleared, m.node, user)
+	dst = appendRetainedHeader(dst, m.config.Topic(from.subject), qos, cleared, m.node, from.user)
 	if !cleared {
+		if from.isRenamed() {
+			dst = appendField(dst, fieldRenamed, "1")
+		}
 		dst = appendProperties(dst, block)
 		if a.retainedTTL.Load() {
 			dst = appendTTL(dst, block, m.time.Wall())
@@ -169,19 +190,28 @@ func (a *account) appendRetainedBlock(
 	return append(dst, crlf...)
 }
 
-// retainLocked adds the request that stores or clears a retained message to op.
-func (in *inbound) retainLocked(op *operation, subject, block, payload []byte, qos uint8) {
-	s := in.session
-	a, name := s.account, string(subject)
-	block = a.appendRetainedBlock(nil, name, block, qos, len(payload) == 0, s.user())
+// storeRetainedLocked adds the request that stores or clears a retained message to the operation.
+func (ing *ingest) storeRetainedLocked(subject, block, payload []byte, qos uint8) {
+	s, op := ing.session, ing.op
+	a, cleared := s.account, len(payload) == 0
+	from := retainedSource{user: s.user(), subject: string(subject)}
+	if !cleared && !bytes.Equal(ing.sent, subject) {
+		from.sent = string(ing.sent)
+	}
+	block = a.appendRetainedBlock(nil, from, block, qos, cleared)
 	op.waiting++
 	a.retained.beginWrite()
-	s.requestLocked("MS", retainedPrefix, subject, block, payload, func(_ []byte, err error) {
+	s.requestLocked("MS", retainedPrefix, subject, block, payload, func(body []byte, err error) {
+		if err == nil && from.isRenamed() {
+			seq, _ := storedSequence(body, nil) // without it, the message is not judged
+			a.retained.noteRenamed(from, seq)
+		}
 		a.retained.endWrite()
 		if err != nil {
+			op.retainFailed = true
 			s.conn.Errorf("unable to store retained message for account %q, subject %q: %s",
-				a.name, name, redact.Rejection(err))
+				a.name, from.subject, redact.Rejection(err))
 		}
-		in.completeLocked(op, err)
+		s.in.completeLocked(op, err)
 	})
 }

@@ -70,7 +70,7 @@ func (m *Manager) Reload(s Settings) {
 }
 
 // PruneRetained clears, in the background, the retained messages that this server stored for a user whom allowed no
-// longer permits to publish their subject.
+// longer permits to publish them. allowed gets the subject that the client has sent, or "" if that is unknown.
 func (m *Manager) PruneRetained(allowed func(account, user, subject string) bool) {
 	for _, a := range m.accounts() {
 		if a.ready.Load() && !a.isOutdated() {

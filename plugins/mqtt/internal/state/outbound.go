@@ -51,6 +51,12 @@ type outgoing struct {
 	order    uint64 // of its first transmission
 	sentAt   time.Time
 	charged  int64 // bytes of outbound.copies
+
+	content content
+	size    int         // of the consumer's message, in bytes
+	held    int         // bytes of outbound.heldBytes
+	inUse   int         // bytes of outbound.admittedBytes
+	load    *memberLoad // that counts it, for a shared subscription
 	// withheldFrom has the members of a shared subscription for which deliver transforms have left nothing of it.
 	withheldFrom []runner.Recipient
 }
@@ -81,6 +87,7 @@ type outbound struct {
 
 	consumers map[string]*consumer // by key in record.Consumers
 	shares    map[string]*shareGroup
+	loads     map[*shareGroup]*memberLoad
 	pubRel    string // the delivery subject of the PUBREL consumer, while subscribed
 
 	untransformed []*outgoing // wait for deliver transforms
@@ -94,6 +101,9 @@ type outbound struct {
 	byID          map[uint16]*outgoing
 	byOrigin      map[origin]*outgoing
 	admitted      int
+	admittedBytes int
+	heldBytes     int // of the consumers' messages that are in memory
+	reloadTimer   clock.Timer
 	lastID        uint16
 	lastOrder     uint64
 	recovery      *recovery // nil once the unacknowledged messages of the previous connection are queued
@@ -113,6 +123,12 @@ func (out *outbound) window() int {
 	s := out.session
 	limit := s.account.manager.settings.Load().MaxAckPending
 	return min(limit, cmp.Or(int(s.receiveMaximum), limit))
+}
+
+// windowBytes returns the size of the admitted messages at which no further one is admitted. They must fit into the
+// connection's output together with their repeats and with live messages.
+func (out *outbound) windowBytes() int {
+	return int(min(maxWindowBytes, out.session.conn.Target().Outbox().Limits().MaxPending/4))
 }
 
 // nextID returns a free packet identifier, or 0.
@@ -136,7 +152,8 @@ func (out *outbound) pumpLocked() {
 	if s.paused || out.recovery != nil || len(out.queue)+len(out.sending) == 0 {
 		return
 	}
-	now, window := s.account.manager.now(), out.window()
+	now := s.account.manager.now()
+	window, windowBytes := out.window(), out.windowBytes()
 	for {
 		switch {
 		case len(out.sending) > 0 && out.sending[0].phase != storing:
@@ -145,7 +162,10 @@ func (out *outbound) pumpLocked() {
 			return
 		case out.queue[0].phase == finished:
 			shift(&out.queue)
-		case out.admitted >= window || !out.admitLocked(out.queue[0], now):
+		case out.queue[0].content != inMemory:
+			out.reloadLocked()
+			return
+		case out.admitted >= window || out.admittedBytes > windowBytes || !out.admitLocked(out.queue[0], now):
 			return
 		default:
 			shift(&out.queue)
@@ -182,7 +202,9 @@ func (out *outbound) admitLocked(o *outgoing, now time.Time) bool {
 		out.byID[o.ID] = o
 	}
 	o.admitted = true
+	o.inUse = len(o.Header) + len(o.Payload)
 	out.admitted++
+	out.admittedBytes += o.inUse
 	out.sending = append(out.sending, o)
 	o.phase = ready
 	switch {
@@ -225,7 +247,7 @@ func (out *outbound) journalLocked(o *outgoing) {
 		}
 	}
 	block := appendSentHeader(nil, o, s.user())
-	s.requestLocked("MS", s.journalSubject(), nil, block, o.Payload, func(body []byte, err error) {
+	s.storeInJournalLocked(block, o.Payload, func(body []byte, err error) {
 		o.journal, err = storedSequence(body, err)
 		switch {
 		case err == nil && s.superseded(): // the other server may not have seen it, and gets the consumer's message
@@ -250,6 +272,7 @@ func (out *outbound) finishLocked(o *outgoing) {
 	if o.admitted {
 		out.admitted--
 	}
+	out.uncountLocked(o)
 	if out.byOrigin[o.origin] == o {
 		delete(out.byOrigin, o.origin)
 	}
@@ -306,7 +329,7 @@ func (out *outbound) releaseOutgoingLocked(o *outgoing) {
 		out.writeReleasesLocked()
 	}
 	block := append(appendField([]byte(header.VersionLine), fieldPubRel, strconv.Itoa(int(o.ID))), crlf...)
-	s.requestLocked("MS", s.journalSubject(), nil, block, nil, func(body []byte, err error) {
+	s.storeInJournalLocked(block, nil, func(body []byte, err error) {
 		message := o.journal
 		o.journal, err = storedSequence(body, err)
 		if err != nil || message == 0 {
@@ -358,7 +381,8 @@ func (out *outbound) tick() {
 		}
 	}
 	next := ackWait / 3
-	if s.level < 5 && !s.paused && out.recovery == nil {
+	_, unwritten := s.conn.Target().Outbox().Stats() // a repeat would only queue up behind that
+	if s.level < 5 && !s.paused && out.recovery == nil && unwritten == 0 {
 		for _, o := range out.inOrder() {
 			if wait := o.sentAt.Add(ackWait).Sub(now); o.phase != sent && o.phase != released {
 				continue

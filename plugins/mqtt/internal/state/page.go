@@ -127,9 +127,8 @@ func withFilters(c *api.ConsumerConfig, subjects []string) *api.ConsumerConfig {
 // pagePrefix returns the subject of a session's pages, without the last token.
 func (a *account) pagePrefix(hash string) string { return a.sessions + "page." + hash + "." }
 
-func (subs *subscriptions) pageSubject(key string) string {
-	s := subs.session
-	return s.account.pagePrefix(s.hash) + strings.TrimPrefix(key, pageKeyPrefix)
+func (a *account) pageSubject(hash, key string) string {
+	return a.pagePrefix(hash) + strings.TrimPrefix(key, pageKeyPrefix)
 }
 
 // storePage replaces the record of a page, or deletes it if the page is empty. A session that ends with its connection
@@ -151,7 +150,7 @@ func (subs *subscriptions) storePage(p *page, clean bool) error {
 	if err != nil {
 		return err
 	}
-	seq, err := storedSequence(a.requester.roundTrip("MS", subs.pageSubject(p.key), expectSequence(p.seq), data))
+	seq, err := storedSequence(a.requester.roundTrip("MS", a.pageSubject(s.hash, p.key), expectSequence(p.seq), data))
 	if err != nil {
 		return fmt.Errorf("unable to persist filters of session %q: %w", s.id, err)
 	}
@@ -160,9 +159,9 @@ func (subs *subscriptions) storePage(p *page, clean bool) error {
 }
 
 // loadPage returns a stored page, which is empty if its record is missing.
-func (subs *subscriptions) loadPage(key string) (*page, error) {
+func (a *account) loadPage(hash, key string) (*page, error) {
 	p := &page{key: key, filters: make(map[string]*filterEntry)}
-	m, err := subs.session.account.js.Message(sessionStream, api.MsgGetRequest{LastFor: subs.pageSubject(key)})
+	m, err := a.js.Message(sessionStream, api.MsgGetRequest{LastFor: a.pageSubject(hash, key)})
 	if m == nil {
 		return p, err
 	}
@@ -198,7 +197,7 @@ func (subs *subscriptions) loadFilters(previous *record) error {
 		return err
 	}
 	for _, key := range keys {
-		p, err := subs.loadPage(key)
+		p, err := subs.session.account.loadPage(subs.session.hash, key)
 		if err != nil {
 			return err
 		}

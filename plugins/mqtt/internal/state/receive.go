@@ -41,7 +41,7 @@ func newOutgoing(consumer string, m *broker.Message) (*outgoing, jsclient.Delive
 		return nil, info
 	}
 	data := append(append(make([]byte, 0, len(name)+len(m.Payload)), name...), m.Payload...)
-	o := &outgoing{origin: origin{consumer: consumer, seq: info.StreamSeq}, ack: string(m.Reply)}
+	o := &outgoing{origin: origin{consumer: consumer, seq: info.StreamSeq}, ack: string(m.Reply), size: len(m.Payload)}
 	o.Subject = data[:len(name)]
 	o.Header = data[len(name):][:m.HeaderSize]
 	o.Payload = data[len(name)+m.HeaderSize:]
@@ -63,6 +63,9 @@ func (c *consumer) receive(m *broker.Message) {
 	if known := out.byOrigin[o.origin]; known != nil {
 		if known.ack != "" {
 			known.ack = o.ack
+		}
+		if known.content == requested {
+			out.refillLocked(known, o)
 		}
 		return
 	}
@@ -113,6 +116,7 @@ func (out *outbound) unlisten(key string) {
 	if c == nil {
 		return
 	}
+	out.reloadWanted(c.config.Durable)
 	s.account.unlisten(c.tag, c.config.DeliverSubject, "")
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +125,8 @@ func (out *outbound) unlisten(key string) {
 			continue
 		}
 		o.ack = ""
-		if o.QoS == 1 && o.phase == sent || o.phase == queued && !s.subs.stillWantedLocked(o) {
+		isWanted := !o.isMissing() && s.subs.stillWantedLocked(o)
+		if o.QoS == 1 && o.phase == sent || o.phase == queued && !isWanted {
 			out.finishLocked(o)
 		}
 	}
@@ -149,10 +154,23 @@ func (out *outbound) stopListening() {
 // acceptLocked queues a consumer's message, behind the deliver transforms if there are any.
 func (out *outbound) acceptLocked(o *outgoing) {
 	out.byOrigin[o.origin] = o
-	if !out.transforming && !out.session.account.manager.core.Transforms().HasDeliverStages() {
-		out.queue = append(out.queue, o)
-		return
+	if !o.shared && out.heldBytes > maxHeldBytes { // a group gives a member no more than its window takes
+		o.evict()
+	} else {
+		out.holdLocked(o)
 	}
+	if out.mustTransformLocked() {
+		out.transformLaterLocked(o)
+	} else {
+		out.queue = append(out.queue, o)
+	}
+}
+
+func (out *outbound) mustTransformLocked() bool {
+	return out.transforming || out.session.account.manager.core.Transforms().HasDeliverStages()
+}
+
+func (out *outbound) transformLaterLocked(o *outgoing) {
 	out.untransformed = append(out.untransformed, o)
 	if !out.transforming {
 		out.transforming = true
@@ -167,8 +185,16 @@ func (out *outbound) transformQueued() {
 	defer s.mu.Unlock()
 	copies := out.copiesLocked()
 	for len(out.untransformed) > 0 && s.activeLocked() {
-		list := out.untransformed
-		out.untransformed = nil
+		count := slices.IndexFunc(out.untransformed, func(o *outgoing) bool { return o.content == evicted })
+		if count == 0 { // it is transformed when it is back
+			out.queue = append(out.queue, shift(&out.untransformed))
+			continue
+		}
+		if count < 0 {
+			count = len(out.untransformed)
+		}
+		list := out.untransformed[:count]
+		out.untransformed = slices.Clone(out.untransformed[count:])
 		s.mu.Unlock()
 		results, err := s.transform(list, copies)
 		s.mu.Lock()
@@ -213,6 +239,9 @@ func (out *outbound) queueTransformedLocked(o *outgoing, r pipeline.Result) {
 		out.finishLocked(o)
 	case len(r.Outputs) == 0:
 		out.finishLocked(o)
+	case o.content == reloaded:
+		o.charged = r.Charged
+		out.replaceReloadedLocked(o, o.split(r.Outputs))
 	default:
 		o.charged = r.Charged
 		out.queue = append(out.queue, o.split(r.Outputs)...)

@@ -32,6 +32,8 @@ type record struct {
 	Shares  map[string]filterOptions `json:"shares,omitempty"` // by shareKey
 	Expiry  uint32                   `json:"expiry,omitempty"` // seconds; 0 for never, unless Clean
 	Resumed bool                     `json:"resumed,omitempty"`
+	// Repeats has the held messages that a PUBREL has delivered already, by their sequences in the held stream.
+	Repeats map[uint64]repetition `json:"repeats,omitempty"`
 
 	// These are set while no client is connected.
 	Disconnected time.Time       `json:"disc,omitzero"`

@@ -167,6 +167,9 @@ func (c *requester) complete(id uint64, body []byte, err error) {
 	call, ok := c.mu.calls[id]
 	delete(c.mu.calls, id)
 	c.mu.Unlock()
+	if errors.Is(err, errNoResponders) {
+		c.account.checkStreams()
+	}
 	if ok {
 		call.done(body, err)
 	}

@@ -35,10 +35,10 @@ type recovery struct {
 
 // resume restores the exchanges and the consumers of a stored session.
 func (s *Session) resume(previous *record) error {
-	if err := s.in.loadHeld(); err != nil {
+	if err := s.account.withStreams(s.in.loadHeld); err != nil {
 		return fmt.Errorf("loading held messages of session %q: %w", s.id, err)
 	}
-	if err := s.subs.loadFilters(previous); err != nil {
+	if err := s.account.withStreams(func() error { return s.subs.loadFilters(previous) }); err != nil {
 		return fmt.Errorf("loading filters of session %q: %w", s.id, err)
 	}
 	if err := s.prepareFilters(); err != nil {
@@ -90,7 +90,7 @@ func (out *outbound) resumeConsumers(previous *record, r *recovery) error {
 	s := out.session
 	a := s.account
 	if previous.PubRel != nil {
-		if _, err := a.js.EnsureConsumer(outStream, previous.PubRel); err != nil {
+		if _, err := a.ensureConsumer(outStream, previous.PubRel); err != nil {
 			return err
 		}
 		if err := cmp.Or(out.listenPubRel(previous.PubRel), out.loadJournal()); err != nil {
@@ -101,7 +101,7 @@ func (out *outbound) resumeConsumers(previous *record, r *recovery) error {
 		return err
 	}
 	for key, config := range s.record.Consumers {
-		info, err := a.js.EnsureConsumer(messageStream, config)
+		info, err := a.ensureConsumer(messageStream, config)
 		if err != nil {
 			return err
 		}
@@ -388,6 +388,7 @@ func (out *outbound) startLocked() {
 func (out *outbound) suspendLocked(next *record) {
 	s := out.session
 	s.account.manager.wheel.Stop(&out.timer)
+	s.account.manager.wheel.Stop(&out.reloadTimer)
 	next.LastID = out.lastID
 	note := func(u unackedRecord) {
 		if len(next.Unacked) < maxUnackedRecords {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -40,6 +39,7 @@ type retainedStore struct {
 	ended   uint64        // likewise
 	changed chan struct{} // closed at the next progress, if a goroutine waits for that
 	audited time.Time
+	renamed map[string]renamedRecord // by the subject of the record; forgotten when a feed brings a later record
 }
 
 // retainedFeed is an index that one ephemeral consumer fills.
@@ -147,8 +147,11 @@ func (r *retainedStore) current() (*retainedFeed, error) {
 		if feed.catchUp() && !feed.hasDeleted() {
 			return feed, nil
 		}
-		var err error
-		feed, err = r.restart(feed)
+		old := feed
+		err := a.withStreams(func() (err error) {
+			feed, err = r.restart(old)
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -206,6 +209,7 @@ func (f *retainedFeed) hasDeleted() bool {
 	for _, m := range f.index.appendMatches(nil, ">") {
 		if expired(m.header, r.account.manager.time.WallAt(now)) {
 			f.setLocked(m.subject, nil)
+			r.forgetRenamedLocked(m.subject, m.seq)
 		}
 	}
 	return info.State.Messages < f.messages
@@ -238,6 +242,7 @@ func (f *retainedFeed) receive(m *broker.Message) {
 	defer r.mu.Unlock()
 	f.broken = f.broken || info.ConsumerSeq != f.received+1
 	f.received = info.ConsumerSeq
+	r.forgetRenamedLocked(name, info.StreamSeq-1)
 	if valid && !record.cleared {
 		f.setLocked(name, &record)
 	} else {
@@ -290,28 +295,4 @@ func (f *retainedFeed) match(filter string, skip func(*retainedMessage) bool) ([
 		loaded = append(loaded, m)
 	}
 	return loaded, nil
-}
-
-// prune clears the messages that this server stored for a user who is no longer allowed to publish them.
-func (r *retainedStore) prune(allowed func(user, subject string) bool) {
-	a := r.account
-	feed, err := r.current()
-	if err != nil {
-		a.warnf("Unable to check the retained messages of account %q: %v", a.name, err)
-		return
-	}
-	r.mu.Lock()
-	list := feed.index.appendMatches(nil, ">")
-	r.mu.Unlock()
-	for _, m := range list {
-		user := string(field(m.header, fieldUser))
-		if user == "" || string(field(m.header, fieldNode)) != a.manager.node || allowed(user, m.subject) {
-			continue
-		}
-		block := appendRetainedHeader(nil, a.manager.config.Topic(m.subject), 0, true, a.manager.node, "")
-		block = append(appendField(block, fieldExpected, strconv.FormatUint(m.seq, 10)), crlf...)
-		if err := a.store(retainedPrefix+m.subject, block, nil); err != nil && !conflict(err) {
-			a.warnf("Unable to clear the retained message on %q in account %q: %v", m.subject, a.name, err)
-		}
-	}
 }

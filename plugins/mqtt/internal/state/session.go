@@ -102,6 +102,7 @@ func (s *Session) FlushEarlier() {
 func (s *Session) flushLocked() {
 	if s.out != nil {
 		s.out.pumpLocked()
+		s.out.wakeSharesLocked()
 	}
 	s.writeLocked()
 	if b := s.batch; b != nil {

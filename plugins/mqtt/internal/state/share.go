@@ -9,20 +9,14 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-const (
-	// shareChangedSubject announces the key of a shared subscription whose consumer was created or deleted.
-	shareChangedSubject = "$MQTT.share.changed"
-	// maxQoS0Backlog is the queued output, in bytes, above which a member with QoS 0 gets no stored messages.
-	maxQoS0Backlog = 1 << 20
-)
+// shareChangedSubject announces the key of a shared subscription whose consumer was created, changed or deleted.
+const shareChangedSubject = "$MQTT.share.changed"
 
 // shareGroup is the members of a shared subscription that are connected to this server. The servers form a queue group
 // on the delivery subject of one consumer. Each session that has the filter with QoS above 0, connected or not, has a
@@ -36,9 +30,15 @@ type shareGroup struct {
 	config  *api.ConsumerConfig
 	tag     uint32
 	members []*Session    // guarded by account.mu; replaced, never changed
+	size    atomic.Int64  // len(members)
 	next    atomic.Uint64 // the turn of the member that took the last message
 
+	queue shareQueue
+
+	// These are derived from the consumer. Its announcements and each sweep renew them.
 	hasConsumer atomic.Bool
+	window      atomic.Int64 // its max_ack_pending
+	ackWait     atomic.Int64
 	refreshing  semaphore // orders the lookups of hasConsumer
 
 	mu struct {
@@ -69,6 +69,10 @@ func (g *shareGroup) lookUpConsumer() (*api.ConsumerInfo, error) {
 	g.refreshing.acquire()
 	defer g.refreshing.release()
 	info, err := g.account.js.ConsumerInfo(messageStream, g.config.Durable)
+	if info != nil {
+		g.window.Store(int64(info.Config.MaxAckPending))
+		g.ackWait.Store(int64(info.Config.AckWait))
+	}
 	if err == nil {
 		g.hasConsumer.Store(info != nil)
 		g.advertise(info != nil)
@@ -106,22 +110,27 @@ func (g *shareGroup) close() {
 	g.mu.Unlock()
 	g.advertise(false)
 	g.account.unlisten(g.tag, g.config.DeliverSubject, g.config.DeliverGroup)
+	g.closeQueue()
 }
 
 // refresh is lookUpConsumer for callers that leave a failure to the next sweep.
-func (g *shareGroup) refresh() {
-	if _, err := g.lookUpConsumer(); err != nil {
+func (g *shareGroup) refresh() *api.ConsumerInfo {
+	info, err := g.lookUpConsumer()
+	if err != nil {
 		g.account.manager.config.Log.Debugf("Unable to look up MQTT consumer %q: %v", g.config.Durable, err)
 	}
+	return info
 }
 
-// refreshShares makes up for lost announcements. It blocks.
+// refreshShares makes up for lost announcements, and for windows that have not grown with their groups. It blocks.
 func (a *account) refreshShares() {
 	a.mu.Lock()
 	groups := slices.Collect(maps.Values(a.mu.shares))
 	a.mu.Unlock()
 	for _, g := range groups {
-		g.refresh()
+		if info := g.refresh(); info != nil {
+			_ = a.widenShare(g.key, info.Config) // the next sweep tries again
+		}
 	}
 }
 
@@ -205,6 +214,9 @@ func (out *outbound) joinShare(key string, qos uint8) (err error) {
 			return err
 		}
 		config = info.Config
+		if err := a.widenShare(key, config); err != nil {
+			return err
+		}
 	}
 	g, created, err := out.enterGroup(key, config)
 	if created && err == nil {
@@ -229,6 +241,9 @@ func (out *outbound) enterGroup(key string, config *api.ConsumerConfig) (g *shar
 	s.mu.Lock()
 	isMember := out.shares[key] == g
 	put(&out.shares, key, g)
+	if !isMember {
+		put(&out.loads, g, new(memberLoad))
+	}
 	out.noteAckWait(config)
 	s.mu.Unlock()
 	if isMember {
@@ -236,8 +251,10 @@ func (out *outbound) enterGroup(key string, config *api.ConsumerConfig) (g *shar
 	}
 	a.mu.Lock()
 	g.members = append(slices.Clone(g.members), s)
+	g.size.Add(1)
 	a.mu.Unlock()
 	if !existed {
+		g.announceRoom(true)
 		g.tag, err = a.listen(g.config.DeliverSubject, g.config.DeliverGroup, g)
 	}
 	return g, !existed, err
@@ -252,12 +269,14 @@ func (out *outbound) leaveGroup(key string) {
 	s.mu.Lock()
 	g := out.shares[key]
 	delete(out.shares, key)
+	delete(out.loads, g)
 	s.mu.Unlock()
 	if g == nil {
 		return
 	}
 	a.mu.Lock()
 	g.members = slices.DeleteFunc(slices.Clone(g.members), func(member *Session) bool { return member == s })
+	g.size.Add(-1)
 	empty := len(g.members) == 0
 	if empty {
 		delete(a.mu.shares, key)
@@ -296,53 +315,6 @@ func (out *outbound) returnLocked(o *outgoing) {
 	out.finishLocked(o)
 }
 
-// receive gives a message of the consumer to a member.
-func (g *shareGroup) receive(m *broker.Message) {
-	o, info := newOutgoing(g.config.Durable, m)
-	if o == nil {
-		return
-	}
-	o.origin.storedAt = info.StoredAt
-	_, filter, _ := strings.Cut(g.key, "/")
-	if !topic.Matches(filter, subject.View(o.Subject)) || mqttcopy.ServedElsewhere(o.Header, g.config.Durable) {
-		g.account.acknowledge(o.ack, ackDone)
-		return
-	}
-	permitted := g.offer(o, (*Session).markDirtyLocked)
-	if !permitted {
-		g.noteDenied(deniedMessage{bytes.Clone(o.Subject), o.ack, info.Deliveries})
-	}
-}
-
-// offer gives a message to the next member with room in its window, or else to the next member, and calls flushLocked
-// for that member. It reports false, and does nothing, if no member on this server may receive the message.
-func (g *shareGroup) offer(o *outgoing, flushLocked func(*Session)) (permitted bool) {
-	name, filter, _ := strings.Cut(g.key, "/")
-	a := g.account
-	a.mu.Lock()
-	members := g.members
-	a.mu.Unlock()
-	permitted = len(members) == 0
-	last := g.next.Load()
-	for i := range 2 * len(members) {
-		turn := last + 1 + uint64(i)
-		s := members[turn%uint64(len(members))]
-		if !s.conn.MayReceive(filter, name, o.Subject) || o.isWithheldFrom(s) {
-			continue
-		}
-		permitted = true
-		taken := s.out.offerShared(g, o, i >= len(members), flushLocked)
-		if taken {
-			g.next.Store(turn)
-			return true
-		}
-	}
-	if permitted { // the members are leaving or slow
-		a.acknowledge(o.ack, retryLater(1))
-	}
-	return permitted
-}
-
 // acknowledge responds to a consumer's delivery without waiting for a confirmation.
 func (a *account) acknowledge(subject string, body []byte) {
 	b := newBatch()
@@ -358,31 +330,4 @@ func (a *account) mayBeOfOtherDomain(info jsclient.Delivery) (bool, error) {
 	}
 	m, err := a.js.Message(messageStream, api.MsgGetRequest{Seq: info.StreamSeq})
 	return m == nil || uint64(m.Time.UnixNano()) != info.StoredAt, err
-}
-
-// offerShared reports whether the session takes a message. Unless force is set, it needs room in its window.
-func (out *outbound) offerShared(g *shareGroup, o *outgoing, force bool, flushLocked func(*Session)) bool {
-	s := out.session
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	options, subscribed := s.record.Shares[g.key]
-	if out.byOrigin[o.origin] != nil {
-		return true
-	}
-	if !s.activeLocked() || !subscribed || out.shares[g.key] != g ||
-		!force && out.admitted+len(out.queue) >= out.window() {
-		return false
-	}
-	if _, backlog := s.conn.Target().Outbox().Stats(); options.QoS == 0 && backlog > maxQoS0Backlog {
-		return false // no acknowledgements pace this member
-	}
-	o.shared = true
-	o.QoS = min(o.QoS, options.QoS)
-	o.Retain = o.Retain && options.RetainAsPublished && s.level >= 5
-	if options.ID != 0 && s.level >= 5 {
-		o.SubscriptionIDs = []uint32{options.ID}
-	}
-	out.acceptLocked(o)
-	flushLocked(s)
-	return true
 }

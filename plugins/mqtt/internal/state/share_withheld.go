@@ -38,7 +38,8 @@ func (out *outbound) takeWithheldLocked(list []withheldMessage, o *outgoing) []w
 		if g.config.Durable != o.origin.consumer {
 			continue
 		}
-		next := &outgoing{origin: o.origin, ack: o.ack, withheldFrom: append(o.withheldFrom, out.session.recipient())}
+		next := &outgoing{origin: o.origin, ack: o.ack, size: o.size}
+		next.withheldFrom = append(o.withheldFrom, out.session.recipient())
 		next.Subject = o.Subject
 		next.Header = o.Header
 		next.Payload = o.Payload
@@ -53,9 +54,7 @@ func (out *outbound) takeWithheldLocked(list []withheldMessage, o *outgoing) []w
 // offerToSubstitutes gives each message to another member, or drops it if none is left.
 func offerToSubstitutes(list []withheldMessage) {
 	for _, w := range list {
-		permitted := w.group.offer(w.message, (*Session).flushLocked)
-		if !permitted {
-			w.group.account.acknowledge(w.message.ack, ackDone)
-		}
+		w.group.place(job{outgoing: w.message})
+		w.group.account.flushDirty()
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
@@ -100,10 +101,11 @@ func (a *account) createStreams() error {
 		{"QoS2 outgoing PUBREL", outStream, outPrefix, interest, nil},
 		{"retained messages", retainedStream, retainedPrefix, latest + ttl, &a.retainedTTL},
 	}
+	wereUsed := sync.OnceValues(a.streamsWereUsed)
 	for _, s := range streams {
 		config, err := a.callStream(jsclient.StreamInfo, s.name, nil)
 		if errors.Is(err, api.ErrStreamNotFound) {
-			config, err = a.createStream(s.name, s.prefix, replicas, s.options)
+			config, err = a.createStream(s.name, s.prefix, replicas, s.options, wereUsed)
 			if err != nil {
 				return fmt.Errorf("create %s stream for account %q: %w", s.what, a.name, err)
 			}
@@ -118,6 +120,8 @@ func (a *account) createStreams() error {
 		switch s.name {
 		case sessionStream:
 			err = a.joinSessionStream(config)
+		case messageStream, outStream:
+			config, err = a.finishRecreation(s.name, s.prefix, config)
 		case retainedStream:
 			config, err = a.upgradeRetained(config)
 		}
@@ -143,20 +147,22 @@ func (a *account) createStreams() error {
 }
 
 // createStream creates one stream. options are further members of its configuration.
-func (a *account) createStream(name, prefix string, replicas int, options string) (streamConfig, error) {
-	if name == heldStream {
-		messages, err := a.js.StreamInfo(messageStream)
-		if err != nil {
-			return nil, err
-		}
-		// Message IDs and receipts contain held sequences, so those of a deleted stream must not be used again.
-		if messages.State.LastSeq > 0 {
-			options += fmt.Sprintf(`,"first_seq":%d`, a.manager.time.Wall().UnixMicro())
-		}
+func (a *account) createStream(
+	name, prefix string, replicas int, options string, wereUsed func() (bool, error),
+) (streamConfig, error) {
+	isRecreated, err := wereUsed()
+	if err != nil {
+		return nil, err
+	}
+	if isRecreated { // sessions, message IDs and receipts have sequences of the deleted stream, which must not recur
+		options += fmt.Sprintf(`,"first_seq":%d`, a.manager.time.Wall().UnixMicro())
 	}
 	subjects := []string{prefix + ">"}
-	if name == sessionStream {
+	switch {
+	case name == sessionStream:
 		subjects = a.newSessionSubjects()
+	case isRecreated && (name == messageStream || name == outStream):
+		subjects = []string{placeholderSubject(name)}
 	}
 	request := fmt.Appendf(nil, `{"name":%q,"subjects":%s,"storage":"file","num_replicas":%d,%s}`,
 		name, jsonList(subjects), replicas, options)

@@ -53,6 +53,9 @@ func (w *sweeper) sweep() {
 	if errors.Is(err, api.ErrStreamNotFound) {
 		a.manager.releaseIfUnused(a)
 	}
+	if err == nil {
+		err = a.checkConsumers()
+	}
 	a.refreshShares()
 	if err = cmp.Or(err, a.sweepReceipts()); err != nil {
 		a.manager.config.Log.Debugf("Unable to read the MQTT sessions of account %q: %v", a.name, err)

@@ -168,8 +168,7 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 		}
 		var err error
 		if w.Retain {
-			record := a.appendRetainedBlock(nil, m.Subject, block, min(w.QoS, 2), len(m.Payload) == 0, w.User)
-			_, err = a.retainFenced(m.Subject, record, m.Payload, hash, seq)
+			err = a.retainWill(w, m, block, hash, seq)
 		}
 		if errors.Is(err, errRecordReplaced) {
 			a.warnf("Discarding the retained will on %q in account %q, whose client has connected again", name, a.name)
@@ -184,4 +183,22 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 			a.warnf("Unable to publish the will on %q in account %q: %s", name, a.name, redact.Rejection(errs[i]))
 		}
 	}
+}
+
+// retainWill stores one message of a will, which has the header block, as a retained message.
+func (a *account) retainWill(w *storedWill, m willMessage, block []byte, hash string, seq uint64) error {
+	from, cleared := retainedSource{user: w.User, subject: m.Subject}, len(m.Payload) == 0
+	sent := string(w.subject)
+	if w.Listed != nil { // a will that was stored has only this one
+		sent = w.Listed.Subject
+	}
+	if !cleared && sent != m.Subject {
+		from.sent = sent
+	}
+	block = a.appendRetainedBlock(nil, from, block, min(w.QoS, 2), cleared)
+	stored, err := a.retainFenced(m.Subject, block, m.Payload, hash, seq)
+	if err == nil && from.isRenamed() {
+		a.retained.noteRenamed(from, stored)
+	}
+	return err
 }
