@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/trellismq/trellis/internal/base/printable"
@@ -30,6 +31,9 @@ import (
 
 // undoBatchSize is how many operations an undo writes at a time.
 const undoBatchSize = 256
+
+// consumerKeyPrefix begins the keys of consumers' documents; see the engine's package layout.
+const consumerKeyPrefix = "c/"
 
 // storeUndo holds what a store had before a write.
 type storeUndo struct {
@@ -255,7 +259,9 @@ func (u *storeUndo) documentChanges(
 
 func (u *storeUndo) wantedDocuments(complete, lost streamSet) (map[string]storage.Document, error) {
 	wanted := maps.Clone(u.documents)
-	maps.DeleteFunc(wanted, func(_ string, d storage.Document) bool { return lost.hasDocument(d.Key) })
+	maps.DeleteFunc(wanted, func(key string, d storage.Document) bool {
+		return lost.hasDocument(d.Key) || complete.hasDocument(d.Key) && strings.HasPrefix(key, consumerKeyPrefix)
+	})
 	if len(complete) == 0 {
 		return wanted, nil
 	}

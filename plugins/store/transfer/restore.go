@@ -1,19 +1,25 @@
 package transfer
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
+	"slices"
 
+	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // Restore writes a backup into a store. It reads the backup twice, so that a damaged one is refused before anything is
-// written. Unless replace is set, it fails with [ErrExists] if the store already has one of the logs. An interrupted
-// restore leaves the store marked as unfinished until it is repeated.
+// written. Unless replace is set, it fails with [ErrExists] if the store already has one of the logs. A stream that it
+// replaces keeps only the consumers of the backup. An interrupted restore leaves the store marked as unfinished until
+// it is repeated.
 func Restore(
 	ctx context.Context, from io.ReadSeeker, to Target, replace bool, progress func(Progress),
 ) (*Report, error) {
-	r := &restore{loader: newLoader(to.Store, to.Opening), replace: replace}
+	r := &restore{loader: newLoader(to.Store, to.Opening), replace: replace, consumers: make(map[string]bool)}
 	found, err := r.precheck(ctx, from)
 	if err != nil {
 		return nil, err
@@ -22,7 +28,12 @@ func Restore(
 		return nil, err
 	}
 	writing := &scan{sink: r, onProgress: progress, total: found.Records}
-	return found, r.loader.writeVerified(ctx, found.Logs, func() error { return writing.run(ctx, from) })
+	return found, r.loader.writeVerified(ctx, found.Logs, func() error {
+		if err := writing.run(ctx, from); err != nil || !replace {
+			return err
+		}
+		return r.deleteOtherConsumers(ctx, found.Logs)
+	})
 }
 
 // Inspect verifies a backup, and fails with [ErrDamagedBackup] if it is damaged. progress may be nil; its Of field is
@@ -238,8 +249,47 @@ func (s *scan) end(r *chunkReader) error {
 
 // restore is a sink that writes to a store.
 type restore struct {
-	loader  *loader
-	replace bool
+	loader    *loader
+	replace   bool
+	consumers map[string]bool // the keys of those in the backup, from precheck
+}
+
+// The keys of consumers' documents lie between these; see the engine's package layout.
+const consumersFrom, consumersTo = "c/", "c0"
+
+// deleteOtherConsumers deletes the consumers that the restored streams have got since the backup. What they had
+// acknowledged was in a log that the backup has replaced, so they would begin again.
+func (r *restore) deleteOtherConsumers(ctx context.Context, logs []LogReport) error {
+	const page = 1024
+	restored := make(map[store.StreamID]bool)
+	for _, l := range logs {
+		restored[store.StreamOfLog(l.ID)] = true
+	}
+	if err := r.loader.flush(ctx); err != nil {
+		return err
+	}
+	for from := []byte(consumersFrom); ; {
+		list, err := r.loader.store.Documents(ctx, from, []byte(consumersTo), page)
+		if _, damaged := errors.AsType[*storage.DamageError](err); damaged {
+			return nil // the backup has nothing to repair that document with, and the next start reports it
+		}
+		if err != nil {
+			return fmt.Errorf("listing the consumers that the backup lacks: %w", err)
+		}
+		for _, d := range list {
+			from = append(slices.Clone(d.Key), 0)
+			if id, ok := store.StreamOfDocument(d.Key); !ok || !restored[id] || r.consumers[string(d.Key)] {
+				continue
+			}
+			deletion := storage.Op{Kind: storage.Delete, Document: storage.Document{Key: slices.Clone(d.Key)}}
+			if err := r.loader.write(deletion); err != nil {
+				return err
+			}
+		}
+		if len(list) < page {
+			return nil
+		}
+	}
 }
 
 func (r *restore) begin(ctx context.Context, l *storage.LogInfo) error {
@@ -271,6 +321,9 @@ func (r *restore) replaces(*storage.Document) bool { return r.replace }
 func (r *restore) precheck(ctx context.Context, from io.Reader) (*Report, error) {
 	var refused error
 	s := &scan{sink: funcSink{func(storage.LogID, *storage.Record) {}, func(d *storage.Document) {
+		if bytes.HasPrefix(d.Key, []byte(consumersFrom)) {
+			r.consumers[string(d.Key)] = true
+		}
 		if refused == nil {
 			_, refused = r.loader.needsPut(ctx, d, r.replaces)
 		}

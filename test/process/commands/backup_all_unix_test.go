@@ -5,6 +5,7 @@ package commands
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -178,4 +179,25 @@ func TestRestoreReportsLostLogsThatAreNewerThanTheBackup(t *testing.T) {
 	s.Stop()
 	s.check(os.RemoveAll(s.path("main")))
 	s.store(t, "restore", "--from", "all", "--replace").expect(t, fails, `store "main" still lacks 3 logs`)
+}
+
+func TestRestoreWithReplaceDeletesConsumersThatAreNewerThanTheBackup(t *testing.T) {
+	t.Parallel()
+	s := backedUpSwap(t)
+	for _, flags := range [][]string{nil, {"--store", "main"}} {
+		for _, stream := range []string{"OLD", "SECOND"} {
+			_, err := s.js.CreateOrUpdateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "newer"})
+			s.check(err)
+		}
+		s.Stop()
+		s.store(t, "restore", append([]string{"--from", "all", "--replace"}, flags...)...).expect(t, succeeds)
+		s.start(twoStores)
+		for stream, isRestored := range map[string]bool{"OLD": true, "SECOND": flags == nil} {
+			_, err := s.js.Consumer(t.Context(), stream, "newer")
+			if errors.Is(err, jetstream.ErrConsumerNotFound) != isRestored {
+				t.Errorf("with %q, the newer consumer of %s gives %v", flags, stream, err)
+			}
+		}
+	}
+	s.expect("OLD", "SECOND")
 }
