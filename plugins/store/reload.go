@@ -36,6 +36,9 @@ func (c *change) checkKept(managed *managedStore, next *Planned) error {
 		// A role can bring a key. The data would stay plain, and the next start would refuse the store.
 		return fmt.Errorf("%w: it is not encrypted, but a key applies to it now. Use a new store, "+
 			"or restart the server if this one has never held data", errStoreChanges)
+	case !managed.store.wouldOpenWith(next.Master): // the settings are the same, but a key_file may have other content
+		return fmt.Errorf("%w: its new key does not open it, so the next start would fail. Put the old key back.\n"+
+			"  To change the key, add the old one to `previous`, and restart the server", errStoreChanges)
 	case old.origin == next.origin:
 	case !managed.store.persistent():
 		return fmt.Errorf("%w: the store is volatile, replacing its plugin would lose all data", errStoreChanges)

@@ -53,11 +53,22 @@ func (s *Store) initSealer(ctx context.Context, master *seal.Master) error {
 		return err
 	}
 	s.sealer = sealer
+	s.envelope = envelope
 	s.description.Limits = sealedLimits(s.description.Limits)
 	if rewritten == nil || errors.Is(s.opening.Unwritable, readonly.ErrRequested) {
 		return nil
 	}
+	s.envelope = rewritten
 	return s.writeEnvelope(ctx, storage.Document{Key: envelopeKey, Value: rewritten, Revision: revision})
+}
+
+// wouldOpenWith reports whether a key, which may be nil, is no obstacle to opening the store again.
+func (s *Store) wouldOpenWith(master *seal.Master) bool {
+	if master == nil || s.envelope == nil || !s.persistent() {
+		return true
+	}
+	_, _, err := master.Open(s.envelope)
+	return err == nil
 }
 
 // writeEnvelope durably writes the envelope, as the first batch of the epoch.

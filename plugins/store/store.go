@@ -53,6 +53,7 @@ type Store struct {
 	name        string
 	description storage.Description
 	sealer      *seal.Sealer // nil unless the store is sealed
+	envelope    []byte       // of a sealed store, as the next start will find it
 	budget      int          // the usual limit of pendingBytes
 	clock       clock.Clock
 	log         *slog.Logger
