@@ -36,14 +36,6 @@ type trial struct {
 
 func (t *trial) isUntried() bool { return t.failedAt == 0 }
 
-// mayBlockOthers reports whether the event itself may be what keeps the receiver down.
-func (t *trial) mayBlockOthers(latest outcome) bool {
-	if latest == unavailable {
-		return t.isProbe || t.relapses > 0
-	}
-	return latest == ambiguous && t.isProbe
-}
-
 // streak describes the failures since the last success.
 type streak struct {
 	failures int

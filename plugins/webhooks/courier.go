@@ -14,6 +14,9 @@ import (
 const (
 	// pauseYears stands for "until an operator resumes it", since a pause needs an end.
 	pauseYears = 100
+	// maxUnchecked is how long a message may wait on a server before the consumer is asked whether it still has it.
+	// It outlasts the wait of one that was fetched ahead.
+	maxUnchecked = 2 * surplusTime
 	// failureLogInterval is the least time between two log lines about failed deliveries.
 	failureLogInterval = time.Minute
 )
@@ -37,10 +40,12 @@ type delivery struct {
 	fetchedAhead bool
 
 	// These belong to the worker while the delivery has a slot, and otherwise to the puller.
-	next   int           // the first part that is not accepted yet
-	trial  trial         // of that part
-	answer string        // the body of the acknowledgement; empty while it is undecided
-	took   time.Duration // in its latest slot
+	// knownAt is when the consumer was last known to have the message, or when the part before next was accepted.
+	knownAt time.Time
+	next    int           // the first part that is not accepted yet
+	trial   trial         // of that part
+	answer  string        // the body of the acknowledgement; empty while it is undecided
+	took    time.Duration // in its latest slot
 }
 
 // courier posts the deliveries of one connection, and decides their acknowledgements. It is safe for concurrent use.
@@ -68,18 +73,17 @@ func (c *courier) deliver(d *delivery, finished chan<- *delivery) {
 func (c *courier) postParts(d *delivery) string {
 	for {
 		e := event{Msg: d.parts[d.next], id: eventID(c.source, d.stored, d.next), sequence: d.stored.Sequence.Stream}
-		r, sent := c.post(e, &d.trial)
+		r, sent := c.post(e, d)
 		switch {
 		case !sent:
-			return giveBack // for another server, or the next start
+			return giveBack // which loses nothing if the consumer still has it
 		case r.outcome == refused, r.outcome == failed:
 			return c.answerFailure(d.stored, r)
-		case d.trial.mayBlockOthers(r.outcome) && c.isWithdrawn(d.stored):
-			return giveBack // which loses nothing if the consumer has it after all
 		case r.outcome.isUndecided():
 			return ""
 		}
 		d.next++
+		d.knownAt = time.Now()
 		d.trial = trial{}
 		if d.next == len(d.parts) {
 			return ack
@@ -96,28 +100,39 @@ func (c *courier) isWithdrawn(stored *nats.MsgMetadata) bool {
 	defer cancel()
 	info, err := c.watcher.requestInfo(ctx, c.js.Conn())
 	if err != nil {
-		return false
+		return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrConsumerNotFound)
 	}
 	if info.NumAckPending == 0 || info.AckFloor.Stream >= stored.Sequence.Stream {
 		return true
 	}
 	// An earlier message that waits for its retry holds the ack floor back.
 	stream, err := c.js.Stream(ctx, c.stream)
-	if err == nil {
-		_, err = stream.GetMsg(ctx, stored.Sequence.Stream)
+	if err != nil {
+		return false
 	}
-	return errors.Is(err, jetstream.ErrMsgNotFound)
+	m, err := stream.GetMsg(ctx, stored.Sequence.Stream)
+	if err != nil {
+		return errors.Is(err, jetstream.ErrMsgNotFound)
+	}
+	return !m.Time.Equal(stored.Timestamp) // the stream was created again
 }
 
-// post sends a request, and repeats it after the pause that a 410 causes. It reports false if the courier ends first.
-func (c *courier) post(e event, t *trial) (r result, sent bool) {
+// post sends a request, and repeats it after the pause that a 410 causes. It reports false if the courier ends first,
+// or if the message is withdrawn.
+func (c *courier) post(e event, d *delivery) (r result, sent bool) {
 	for c.ctx.Err() == nil {
 		for c.watcher.current().paused {
 			if !sleep(c.ctx, retryInterval) {
 				return r, false
 			}
 		}
-		r = c.breaker.call(e, t, func() result { return c.target.Load().post(c.requests, e) })
+		if time.Since(d.knownAt) > maxUnchecked {
+			if c.isWithdrawn(d.stored) {
+				return r, false
+			}
+			d.knownAt = time.Now()
+		}
+		r = c.breaker.call(e, &d.trial, func() result { return c.target.Load().post(c.requests, e) })
 		c.counts.noteRequest(r)
 		if r.outcome != gone {
 			return r, true

@@ -307,6 +307,46 @@ func TestWithdrawnMessageIsNotRepeatedAndBlocksNoOthers(t *testing.T) {
 	}
 }
 
+func TestMessagesThatLeaveDuringAnOutageAreNotPostedAfterIt(t *testing.T) {
+	withdrawals := map[string]func(*site){
+		"purge": func(s *site) {
+			stream, err := s.js.Stream(s.t.Context(), "ORDERS")
+			check(s.t, err)
+			check(s.t, stream.Purge(s.t.Context()))
+		},
+		"deleted consumer": func(s *site) { check(s.t, s.js.DeleteConsumer(s.t.Context(), "ORDERS", "billing")) },
+		"recreated stream": func(s *site) {
+			check(s.t, s.js.DeleteStream(s.t.Context(), "ORDERS"))
+			s.createStream("ORDERS")
+			s.createConsumer("billing", 3)
+			s.publish("new", "newer", "newest")
+		},
+	}
+	for name, withdraw := range withdrawals {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				r := newReceiver(t)
+				s := startSite(t, 1, endpoints(r.endpoint("billing", "")))
+				s.createConsumer("billing", 3)
+				s.publish("old1", "old2", "old3")
+				time.Sleep(time.Minute)
+				withdraw(s)
+				time.Sleep(time.Minute)
+				r.start(accept)
+				time.Sleep(time.Minute)
+				for _, got := range r.all() {
+					if strings.HasPrefix(got.body, "old") {
+						t.Errorf("%q was posted", got.body)
+					}
+				}
+				s.createConsumer("billing", 3)
+				s.publish("later")
+				s.awaitDone("billing")
+			})
+		})
+	}
+}
+
 // trickleUntil publishes a message that the receiver takes every few seconds.
 func (s *site) trickleUntil(isDone func() bool) {
 	s.t.Helper()

@@ -210,6 +210,7 @@ func (p *puller) receive(m *nats.Msg) {
 	d := p.partial
 	if d == nil || d.stored.Sequence != stored.Sequence { // an incomplete one is delivered again
 		d = &delivery{stored: stored, receivedAt: time.Now(), fetchedAhead: p.pullsAhead}
+		d.knownAt = d.receivedAt
 	}
 	d.parts = append(d.parts, m)
 	d.size += m.Size()
