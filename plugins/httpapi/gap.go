@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"math"
 	"strconv"
 
 	"github.com/nats-io/nats.go"
@@ -34,7 +35,7 @@ func (r *streamReader) announceGap(events *eventStream, oldest uint64) {
 // advanceTo is called before the reader goes on at a sequence, after which so many messages are pending. It announces
 // a gap if the stream's limits or a purge have overtaken the consumer.
 func (r *streamReader) advanceTo(events *eventStream, next, pending uint64) error {
-	// A reader with a filter skips sequences all the time, and misses nothing while it keeps up.
+	// A reader with a filter skips sequences all the time, and misses nothing while it keeps up within a pull request.
 	keepsUp := r.filter != "" && r.pending == 0 && pending == 0
 	r.pending = pending
 	if keepsUp || !r.skipsTo(next) {
@@ -47,6 +48,20 @@ func (r *streamReader) advanceTo(events *eventStream, next, pending uint64) erro
 		r.announceGap(events, min(r.info.State.FirstSeq, next))
 	}
 	return nil
+}
+
+// pullAfterBreak is pull for a reader whose last request has ended, perhaps long ago if the caller is slow. Nothing may
+// have been pending at its last delivery, and yet the stream may have stored and removed messages for it since.
+func (r *streamReader) pullAfterBreak(events *eventStream, messages, bytes int) error {
+	if r.filter != "" && r.pending == 0 && r.split == 0 { // otherwise advanceTo looks for a gap
+		if err := r.refreshInfo(events.ctx, math.MaxUint64); err != nil {
+			return err
+		}
+		if r.info != nil {
+			r.announceGap(events, r.info.State.FirstSeq)
+		}
+	}
+	return r.pull(events.ctx, messages, bytes)
 }
 
 // handleHeartbeat notes how far an idle consumer has searched the stream, if all its deliveries have arrived.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -284,5 +285,45 @@ func TestReaderThatKeepsUpGetsNoGapFromOtherSubjects(t *testing.T) {
 		s.store(js, "orders.b", numbers(1, 10)...)
 		s.store(js, "orders.a", id)
 		reader.expect(id, id)
+	}
+}
+
+func TestFilteredReaderThatFallsBehindBetweenSingleMessagesGetsAGap(t *testing.T) {
+	t.Parallel()
+	s := start(t, `write_deadline: "60s"`+"\n"+app(""))
+	js, stream := s.createStream(jetstream.StreamConfig{})
+	reader := s.events("app", ordersPath+"?subject=orders.a")
+	const last = 48 // more megabytes than a reader that pauses can have buffered
+	for range last {
+		s.store(js, "orders.a", strings.Repeat("x", 1<<20-100))
+		time.Sleep(20 * time.Millisecond) // so that no message is pending when one is delivered
+	}
+	s.check(stream.Purge(t.Context(), jetstream.WithPurgeKeep(1)))
+	for seen := uint64(0); seen < last; {
+		switch e := reader.next(); {
+		case e.name == "gap" && e.After == seen:
+			seen = e.Next - 1
+		case e.Sequence == seen+1:
+			seen++
+		default:
+			t.Fatalf("got %q with the sequence %d after %d", e.name, e.Sequence, seen)
+		}
+	}
+}
+
+func TestEventsOfAReplicatedInterestStream(t *testing.T) {
+	t.Parallel()
+	sites, _ := startCluster(t, app(puller))
+	s, js := sites[0], sites[0].jetStream()
+	poll.Until(t, func() error {
+		_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{
+			Name: "ORDERS", Subjects: []string{"orders.>"}, Retention: jetstream.InterestPolicy, Replicas: 3,
+		})
+		return err
+	})
+	readers := []*events{s.events("app", ordersPath), sites[1].events("puller", ordersPath)}
+	s.store(js, "orders.a", "1")
+	for _, reader := range readers {
+		reader.expect("1", "1")
 	}
 }

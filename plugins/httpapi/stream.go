@@ -20,6 +20,8 @@ const (
 	pullBytes    = 1 << 20
 	pullExpiry   = 30 * time.Second
 	heartbeat    = 2 * time.Second
+	// maxRenewalTime is how soon an expired pull request must be renewed to count as one without a break.
+	maxRenewalTime = 100 * time.Millisecond
 	// consumerInactivity removes a consumer that its reader could not delete.
 	consumerInactivity = time.Minute
 	reopenDelay        = time.Second
@@ -69,6 +71,7 @@ type streamReader struct {
 	delivered uint64 // the consumer sequence of the latest delivery
 	split     uint64 // the stream sequence of the message whose further parts are due, or 0
 	pulls     uint64
+	pulledAt  time.Time
 	requested int // messages, by the latest pull
 	received  int // of those
 }
@@ -113,9 +116,14 @@ func (r *streamReader) open(ctx context.Context) error {
 		return err
 	}
 	config := r.consumerConfig()
-	body := map[string]any{"stream_name": r.stream, "config": config}
+	body := map[string]any{"stream_name": r.stream, "config": &config}
 	created := new(nats.ConsumerInfo)
-	if err := r.client.callAPI(ctx, r.createOperation(config.Name), body, created); err != nil {
+	err := r.client.callAPI(ctx, r.createOperation(config.Name), body, created)
+	if err != nil && problemOf(err).ErrCode == api.ErrConsumerReplicasShouldMatchStream.Code {
+		config.Replicas = 0 // as many as the stream, whose info the user may have no right to read
+		err = r.client.callAPI(ctx, r.createOperation(config.Name), body, created)
+	}
+	if err != nil {
 		return err
 	}
 	r.consumer = created
@@ -217,6 +225,7 @@ func (r *streamReader) pull(ctx context.Context, messages, bytes int) error {
 		messages = min(messages, limit)
 	}
 	r.pulls++
+	r.pulledAt = time.Now()
 	r.requested = messages
 	r.received = 0
 	body := map[string]any{"batch": messages, "max_bytes": bytes, "expires": pullExpiry, "idle_heartbeat": heartbeat}
@@ -295,7 +304,7 @@ func (r *streamReader) handle(events *eventStream, m *nats.Msg) error {
 	if r.received < r.requested {
 		return nil
 	}
-	return r.pull(events.ctx, pullMessages, pullBytes)
+	return r.pullAfterBreak(events, pullMessages, pullBytes)
 }
 
 // sendParts sends the events of a delivery. Only a message's last part has an ID, so that a caller who resumes after an
@@ -345,9 +354,11 @@ func (r *streamReader) handleStatus(events *eventStream, m *nats.Msg) error {
 		}
 		return r.handleHeartbeat(events, m)
 	case exceedsBytes && r.received == 0:
-		return r.pull(ctx, 1, 0)
-	case exceedsBytes, code == "404", code == "408", strings.Contains(text, "batch completed"):
+		return r.pullAfterBreak(events, 1, 0)
+	case code == "408" && time.Since(r.pulledAt) < pullExpiry+maxRenewalTime:
 		return r.pull(ctx, pullMessages, pullBytes)
+	case exceedsBytes, code == "404", code == "408", strings.Contains(text, "batch completed"):
+		return r.pullAfterBreak(events, pullMessages, pullBytes)
 	case code == "403", strings.Contains(text, "exceeded maxrequest"):
 		return failure(http.StatusForbidden, "the pull request was refused: %s", text)
 	}
