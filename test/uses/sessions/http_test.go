@@ -1,0 +1,123 @@
+package sessions
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+// reader reads the events on events.a like a browser, which resumes after the last ID.
+type reader struct {
+	paused atomic.Bool
+
+	mu      sync.Mutex
+	got     map[uint64]int
+	gaps    [][2]uint64 // the sequences before and after each
+	lastID  string
+	problem error
+}
+
+func (r *reader) run(ctx context.Context, addr string) {
+	client := vnet.HTTPClient()
+	defer client.CloseIdleConnections()
+	for ctx.Err() == nil {
+		err := r.read(ctx, client, addr)
+		r.mu.Lock()
+		r.problem = err
+		r.mu.Unlock()
+		time.Sleep(time.Second)
+	}
+}
+
+func (r *reader) read(ctx context.Context, client *http.Client, addr string) error {
+	url := "http://app:pw@" + addr + "/v1/streams/EVENTS/events?subject=events.a&after=" + r.lastID
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		body, _ := io.ReadAll(response.Body)
+		return fmt.Errorf("%s: %s", response.Status, body)
+	}
+	for lines := bufio.NewReader(response.Body); ; {
+		for r.paused.Load() && ctx.Err() == nil {
+			time.Sleep(100 * time.Millisecond)
+		}
+		line, err := lines.ReadString('\n')
+		if err != nil {
+			return err
+		}
+		if data, isData := strings.CutPrefix(line, "data: "); isData {
+			r.take(data)
+		}
+	}
+}
+
+func (r *reader) take(data string) {
+	var e struct{ Sequence, After, Next uint64 }
+	err := json.Unmarshal([]byte(data), &e)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case err != nil:
+		r.problem = err
+	case e.Sequence != 0:
+		r.got[e.Sequence]++
+		r.lastID = fmt.Sprint(e.Sequence)
+	case e.Next != 0:
+		r.gaps = append(r.gaps, [2]uint64{e.After, e.Next})
+		r.lastID = fmt.Sprint(e.Next - 1)
+	}
+}
+
+// check returns nil if the reader has got an event once. If the event may be gone, a gap will do.
+func (r *reader) check(seq uint64, mayBeGone bool) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, gap := range r.gaps {
+		if mayBeGone && gap[0] < seq && seq < gap[1] {
+			return nil
+		}
+	}
+	if r.got[seq] != 1 {
+		return fmt.Errorf("the HTTP reader has got event %d %d times; gaps %v, latest problem: %v",
+			seq, r.got[seq], r.gaps, r.problem)
+	}
+	return nil
+}
+
+// receiver is that of the webhook.
+type receiver struct {
+	addr     string
+	down     atomic.Bool
+	accepted sync.Map // has the first word of each body
+}
+
+func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
+	body, err := io.ReadAll(request.Body)
+	if err != nil || r.down.Load() {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	name, _, _ := strings.Cut(string(body), " ")
+	r.accepted.Store(name, true)
+}
+
+func (r *receiver) has(name string) bool {
+	_, found := r.accepted.Load(name)
+	return found
+}

@@ -1,0 +1,69 @@
+package sessions
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/test/kit/histories"
+	"github.com/trellismq/trellis/test/kit/simkit"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+func TestClientsThatStaySeeWhatNewOnesSee(t *testing.T) {
+	seeds, steps, changes := []uint64{1, 2}, 15, 5 // these options need no restart
+	if os.Getenv("TRELLIS_SIMULATION_FIRST_SEED") != "" {
+		seeds, steps, changes = simkit.Seeds(1), 50, len(options)
+	}
+	for _, seed := range seeds {
+		history := histories.GenerateForClients(histories.Options{Seed: seed, Steps: steps, Clustered: true}, changes)
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) { runHistory(t, history) })
+		})
+	}
+}
+
+func runHistory(t *testing.T, history []histories.Step) {
+	var told []string
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the history:\n%s", strings.Join(told, "\n"))
+		}
+	})
+	events := *history[0].Action.(histories.CreateStream).Config
+	old := startSite(t, 3, make(map[int]bool), events)
+	told = append(told, fmt.Sprint("retention: ", events.Retention))
+	for _, step := range history[1:] {
+		text, err := json.Marshal(step)
+		old.must(err)
+		told = append(told, fmt.Sprintf("%s %T %.150s", time.Now().Format(time.TimeOnly), step.Action, text))
+		old.take(step)
+	}
+	told = append(told, "the comparison with a new server")
+	fresh := startSite(t, 1, old.changed, events)
+	fresh.serial = old.serial
+	if got, want := old.finalView(), fresh.finalView(); !maps.Equal(got, want) {
+		t.Errorf("the clients that have stayed got %v, and new ones %v", got, want)
+	}
+}
+
+// finalView publishes some messages, and returns how often each client has got each of them.
+func (s *site) finalView() map[string]int {
+	first := len(s.messages)
+	s.take(histories.Step{Action: histories.PublishMQTT{Count: 3, QoS: 1}})
+	time.Sleep(40 * time.Second) // for repeats
+	s.awaitRest()
+	view := make(map[string]int)
+	for _, m := range s.messages[first:] {
+		for name, c := range s.clients {
+			if copies := c.count(m.name); copies > 0 && name != healthy && name != hung { // either may get a job
+				view[name+" "+m.name] = copies
+			}
+		}
+	}
+	return view
+}
