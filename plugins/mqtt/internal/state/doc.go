@@ -8,9 +8,9 @@
 //
 // # Additions to the formats of nats-server
 //
-// Session records have the further keys opts, shares, expiry, resumed, disc, will, last_pi and unacked. The record of a
-// session that ends with its connection is written again only when its consumers change, so it may lack QoS 0 filters,
-// and subscribing to those needs no write.
+// Session records have the further keys opts, shares, expiry, resumed, repeats, disc, will, last_pi and unacked. The
+// record of a session that ends with its connection is written again only when its consumers change, so it may lack
+// QoS 0 filters, and subscribing to those needs no write. A retained record may have the header Nmqtt-RRenamed.
 //
 // A page is a set of filters with one record and one consumer. The session's record lists it like a filter on
 // $MQTT.page.ID. Filters that overlap go to different pages. On a server with routes, gateways or leaf nodes, QoS 0
@@ -45,9 +45,18 @@
 //
 // A session has no goroutine. Each account has one service, whose goroutine handles responses and deliveries. The lock
 // order is Session.mu, then the locks of the account, its requester and its retained index, which are never nested.
-// The lock of a share group is taken without any of these.
+// The lock of a share group is taken without any of these, and that of its queue before Session.mu.
 //
-// # Design
+// # What is derived, and what renews it
 //
-//   - A consumer that is missing at resume is created again.
+//   - That the streams exist: a request that misses one (recreate.go).
+//   - That a session's consumers exist: its resumption, each sweep, and the recreation of their stream.
+//   - That a connection still has its session: a request to release it, the announcement of a later record, each sweep,
+//     and each conditional store (takeover.go). What it deletes at its end is limited by a fence (fence.go).
+//   - The consumer of a shared subscription, and its window: an announcement, a joining member, and each sweep.
+//   - The deny list in a member's record: the resumption and the end of its connection, and a message that no member
+//     on the server may receive.
+//   - The index of retained messages: its consumer, and a check of the stream at most every five seconds.
+//   - A will's permission: the end of its connection, and its publication.
+//   - Nothing renews the settings of an existing consumer, which are those of its creation.
 package state
