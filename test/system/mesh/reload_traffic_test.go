@@ -176,6 +176,29 @@ func TestNewPermissionsOfALeafNodeInterruptOnlyWhatTheyDeny(t *testing.T) {
 	})
 }
 
+func TestNewPermissionsOfALeafNodeApplyToItsAcknowledgements(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const open, closed = `{allow: jobs}`, `{allow: jobs, deny: "$JS.ACK.>"}`
+		c := network(t, nil)
+		hub, address := addHub(c, `no_auth_user: app, authorization { users: [
+			{user: app, password: p}, {user: edge, password: p, permissions: {publish: `+open+"}}] }\n", "")
+		var acks tally
+		acks.subscribe(t, hub.Connect(), ack, "")
+		edge := offerLeaf(t, address, login("edge"), `"trellis_extensions":{"updates_permissions":true}`)
+		for _, step := range []struct {
+			from, to string
+			arrive   int
+		}{{open, closed, 0}, {closed, open, 1}} {
+			time.Sleep(5 * time.Second)
+			hub.Settings.Config = strings.Replace(hub.Settings.Config, step.from, step.to, 1)
+			hub.Reload()
+			time.Sleep(settled)
+			edge.Send("LMSG " + ack + " 1\r\n0\r\n")
+			acks.expectEachOnce(t, "with "+step.to+", the consumer", step.arrive)
+		}
+	})
+}
+
 func TestReorderingTheURLsOfARemoteKeepsItsConnection(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := network(t, nil)

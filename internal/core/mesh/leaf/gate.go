@@ -174,13 +174,11 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 		outbound = slices.Concat(outbound, m.config.LocalSubjects(a.Name()))
 	}
 	reserved := a.Permits(new(auth.Permissions)).Publish.Deny
-	filters := map[*filter]auth.Subjects{
-		&g.userSends: user.Publish, &g.userReceives: user.Subscribe,
-		&g.grantedSend: listsOf(r.exports), &g.grantedReceive: listsOf(r.imports),
-		&g.userAcks: {Deny: deniedAcks(user.Publish.Deny)},
-		&g.outbound: {Deny: slices.Concat(outbound, r.denyOutbound)},
-		&g.inbound:  {Deny: slices.Concat(inbound, reserved, r.denyInbound)},
-	}
+	filters := g.userLists(user)
+	filters[&g.grantedSend] = listsOf(r.exports)
+	filters[&g.grantedReceive] = listsOf(r.imports)
+	filters[&g.outbound] = auth.Subjects{Deny: slices.Concat(outbound, r.denyOutbound)}
+	filters[&g.inbound] = auth.Subjects{Deny: slices.Concat(inbound, reserved, r.denyInbound)}
 	filters[&g.copies.outbound] = auth.Subjects{Deny: r.denyOutbound}
 	filters[&g.copies.inbound] = auth.Subjects{Deny: r.denyInbound}
 	if r.extended {
@@ -199,6 +197,14 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 	g.userReceives.plainEntry = true
 	g.grantedReceive.plainEntry = r.plainEntry
 	return g, g.setLists(l, filters)
+}
+
+// userLists returns the lists of all filters that follow from the permissions of the other side's user.
+func (g *gate) userLists(user auth.Permissions) map[*filter]auth.Subjects {
+	return map[*filter]auth.Subjects{
+		&g.userSends: user.Publish, &g.userReceives: user.Subscribe,
+		&g.userAcks: {Deny: deniedAcks(user.Publish.Deny)},
+	}
 }
 
 // setLists compiles the lists of some filters of a gate that is not in use yet.

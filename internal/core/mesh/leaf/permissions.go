@@ -31,7 +31,7 @@ func (l *link) reviewPermissions(b *binding) {
 		return
 	}
 	next := old.clone()
-	err = next.setLists(l, map[*filter]auth.Subjects{&next.userSends: user.Publish, &next.userReceives: user.Subscribe})
+	err = next.setLists(l, next.userLists(user))
 	if err != nil {
 		l.reconnectForPermissions()
 		return
