@@ -227,6 +227,8 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 		return skipNoEcho
 	case m.audience != peerproto.Everyone && !d.belongsTo(m.audience):
 		return skipAudience
+	case len(m.trail) > 0 && s.isForOriginCluster(m) && !s.fromCluster(d.sub):
+		return skipAudience
 	// The same server may have announced a plain subscription on another route, to which the account has moved.
 	case d.sub.closed.Load() && (t.peer == nil || t.peer.Routes == nil || d.sub.queue != ""):
 		return skipUnsubscribed

@@ -45,6 +45,7 @@ func (s *Source) leaveOtherGroupsToHub(e *matchEntry, m *Message) offerResult {
 		}
 	}
 	next := s.rerouted(m, queues)
+	next.trail = slices.Clone(m.trail).With(peerproto.ViaEntry, s.dispatcher.hash)
 	d := new(matchEntry).directTo(s, s.peer, s.account, e.subject)
 	d.frame = &peerFrame{groupsOnly: true, queues: queues}
 	d.command = e.command
@@ -90,6 +91,18 @@ func (s *Source) otherGroupsOfLeafCluster(m *Message) (queues []byte) {
 		queues = append(append(queues, ' '), group.Queue...)
 	}
 	return queues
+}
+
+// isForOriginCluster reports whether m is on the hub's side, and may go only to the leaf cluster that has returned it.
+// Groups of the same name elsewhere would not get it if that cluster had all its routes.
+func (s *Source) isForOriginCluster(m *Message) bool {
+	switch {
+	case !m.trail.Came(peerproto.ViaEntry):
+		return false
+	case s.leaf != nil:
+		return !s.leaf.Spoke
+	}
+	return !m.trail.ReturnsToHub() // it has come over a route, and the last server is on the hub's side
 }
 
 // hasPassedMappings reports whether m returns to this hub with the subject that the hub's mappings have given it. A

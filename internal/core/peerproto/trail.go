@@ -16,6 +16,8 @@ const (
 	ViaGateway       Via = 'g'
 	ViaLeaf          Via = 'l' // from a leaf node to its hub
 	ViaHub           Via = 'h' // from a hub to its leaf node
+	// ViaEntry is ViaHub for an entry server that returns the message, for the groups of its own cluster only.
+	ViaEntry Via = 'e'
 )
 
 const (
@@ -74,14 +76,14 @@ func (t Trail) Came(via Via) bool {
 }
 
 // CrossedLeaf reports whether the message has crossed a leaf node connection, in either direction.
-func (t Trail) CrossedLeaf() bool { return t.Came(ViaLeaf) || t.Came(ViaHub) }
+func (t Trail) CrossedLeaf() bool { return t.Came(ViaLeaf) || t.Came(ViaHub) || t.Came(ViaEntry) }
 
 // ReturnsToHub reports whether the message has been on the side of the hub that the last server is a leaf node of.
 func (t Trail) ReturnsToHub() bool {
 	depth := 0 // in leaf node connections, below the topmost side so far
 	for i := 0; i < len(t); i += trailEntrySize {
 		switch Via(t[i]) {
-		case ViaHub:
+		case ViaHub, ViaEntry:
 			depth++
 		case ViaLeaf:
 			depth = max(depth-1, 0)

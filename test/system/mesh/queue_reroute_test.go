@@ -313,6 +313,50 @@ func TestAnEntryServerWithoutRoutesServesTheGroupsOfItsCluster(t *testing.T) {
 	})
 }
 
+func TestWhatAnEntryServerLeavesToItsHubStaysInItsCluster(t *testing.T) {
+	const sharedWork = `no_auth_user: a, accounts {
+		A { users: [{user: a, password: p}], exports: [{stream: work}] }
+		B { users: [{user: b, password: p}], imports: [{stream: {account: A, subject: work}}] } }
+	`
+	for name, secondHub := range map[string]int{"one hub": 0, "two hubs": 1} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				c := network(t, nil)
+				var own, others tally
+				var hubs []*member
+				var addresses []string
+				for _, hub := range reserveDomain(t, c, "HUB", 2) {
+					address := hub.ReserveLeafAddr()
+					hub.Settings.Config = sharedWork + leafBlock(address, "no_advertise: true")
+					hub.Start()
+					hubs = append(hubs, hub.member)
+					addresses = append(addresses, "a:p@"+address)
+					for _, nc := range []*nats.Conn{
+						hub.Connect(), hub.Connect(as("b")), addSpoke(c, "", remote("a:p@"+address, "")).Connect(),
+					} {
+						others.subscribe(t, nc, "work", "q")
+					}
+				}
+				edge := reserveDomain(t, c, "EDGE", 2)
+				for i, s := range edge {
+					s.Settings.Config = mappedJobs + leafBlock("", "", remote(addresses[i*secondHub], ""))
+					s.Start()
+				}
+				time.Sleep(5 * time.Second)
+				c.Link(edge[0].member, edge[1].member).Cut()
+				own.subscribe(t, edge[1].Connect(), "work", "q")
+				time.Sleep(5 * time.Second)
+				const publishers = 30 // each chooses its own entry server
+				for i := range publishers {
+					natsgo.Publish(t, hubs[0].Connect(), "jobs", strconv.Itoa(i))
+				}
+				own.expectEachOnce(t, "the group in the leaf cluster", publishers)
+				others.expectEachOnce(t, "the groups of that name elsewhere", 0)
+			})
+		})
+	}
+}
+
 func TestAnEntryServerWithAllItsRoutesSendsNothingBack(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := network(t, nil)

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -37,6 +38,9 @@ func (r *Router) forgetLostLocked(info *peerproto.Info) {
 // interestDelay is the time that a new route is given to bring the other server's interest.
 const interestDelay = time.Second
 
+// untilNextChange is the end of a state that only a change of the routes can end.
+var untilNextChange = time.UnixMilli(math.MaxInt64)
+
 // reportMissingRoutesLocked tells the dispatcher for how long there may be a server whose interest it lacks. A closed
 // connection does not show whether the server at its end has stopped, so every lost server counts.
 func (r *Router) reportMissingRoutesLocked() {
@@ -50,7 +54,7 @@ func (r *Router) reportMissingRoutesLocked() {
 	}
 	until := now.Add(interestDelay)
 	if isMissing {
-		until = now.AddDate(100, 0, 0) // the next change ends it
+		until = untilNextChange
 	}
 	for _, s := range r.lost {
 		if expiry := s.since.Add(lostServerMemory); expiry.After(until) {
