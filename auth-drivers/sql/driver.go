@@ -73,6 +73,9 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 			return nil, fmt.Errorf("dsn: %w", err)
 		}
 	}
+	if d.needsKill {
+		connector = namingConnector{connector}
+	}
 	db, connections := sql.OpenDB(timedConnector{connector}), int(maxConnectionsOption.Get(settings))
 	db.SetMaxOpenConns(connections)
 	db.SetMaxIdleConns(connections)

@@ -27,7 +27,7 @@ const (
 //
 // A query holds one of max_connections slots until it has ended or the killer has looked for it, and starts with a
 // unique comment. Unlike a connection ID, that cannot select a stranger's query on another server behind the same
-// address.
+// address. Nor can the lock of its connection, which finds it inside a stored routine; see namingConnector.
 type killer struct {
 	db      *sql.DB
 	log     *slog.Logger
@@ -64,13 +64,14 @@ func (k *killer) run(ctx context.Context, read func(querier) error) error {
 		return ctx.Err()
 	}
 	comment := fmt.Sprintf("/* trellis %s %d */ ", k.id, k.queries.Add(1))
-	err := read(commented{k.db, comment})
+	query := &commented{db: k.db, comment: comment}
+	err := read(query)
 	if ctx.Err() == nil {
 		<-k.slots
 		return err
 	}
 	k.pending.Go(func() {
-		if err := k.abandon(comment); err != nil {
+		if err := k.abandon(query); err != nil {
 			k.log.Warn("The query of a login that has timed out may still be running", "error", err)
 		}
 	})
@@ -78,8 +79,8 @@ func (k *killer) run(ctx context.Context, read func(querier) error) error {
 }
 
 // abandon kills a query, and frees its slot.
-func (k *killer) abandon(comment string) error {
-	found, err := k.kill(comment)
+func (k *killer) abandon(query *commented) error {
+	found, err := k.kill(query)
 	<-k.slots
 	if found || err != nil {
 		return err
@@ -91,14 +92,14 @@ func (k *killer) abandon(comment string) error {
 	case <-k.closing.Done():
 	}
 	k.slots <- struct{}{}
-	_, err = k.kill(comment)
+	_, err = k.kill(query)
 	<-k.slots
 	return err
 }
 
-// kill ends the connection whose query starts with comment, if there is one. A user needs no privilege to see and kill
-// its own connections.
-func (k *killer) kill(comment string) (found bool, err error) {
+// kill ends the connection of a query, if there still is one. A user needs no privilege to see and kill its own
+// connections.
+func (k *killer) kill(query *commented) (found bool, err error) {
 	const unknownThread = 1094
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
@@ -108,7 +109,10 @@ func (k *killer) kill(comment string) (found bool, err error) {
 	}
 	defer conn.Close()
 	var id uint64
-	find := "SELECT id FROM information_schema.processlist WHERE info LIKE '" + comment + "%'"
+	find := "SELECT id FROM information_schema.processlist WHERE info LIKE '" + query.comment + "%'"
+	if used := query.conn.Load(); used != nil && used.isClosed.Load() { // an open one may be serving another query
+		find += " OR id = IS_USED_LOCK('" + used.lock + "')"
+	}
 	err = conn.QueryRowContext(ctx, find).Scan(&id)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
@@ -123,12 +127,13 @@ func (k *killer) kill(comment string) (found bool, err error) {
 	return true, err
 }
 
-// commented is a pool that puts a comment before each query.
+// commented is a pool that puts a comment before a query, and notes its connection.
 type commented struct {
 	db      *sql.DB
 	comment string
+	conn    atomic.Pointer[namedConn] // nil until the query has one
 }
 
-func (c commented) QueryContext(ctx context.Context, query string, arguments ...any) (*sql.Rows, error) {
-	return c.db.QueryContext(ctx, c.comment+query, arguments...)
+func (c *commented) QueryContext(ctx context.Context, query string, arguments ...any) (*sql.Rows, error) {
+	return c.db.QueryContext(context.WithValue(ctx, usedConn{}, &c.conn), c.comment+query, arguments...)
 }

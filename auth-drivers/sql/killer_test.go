@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/kit/poll"
@@ -61,6 +62,39 @@ func TestTheQueryOfALoginThatGivesUpEnds(t *testing.T) {
 				expect(t, a, login("o'hara"), "accept")
 			}
 		})
+	}
+}
+
+// The process list shows the statement inside a routine, and not the query with its comment.
+func TestAStoredRoutineOfAQuestionThatGivesUpEnds(t *testing.T) {
+	t.Parallel()
+	s := testdb.Start(t, dbserver.MariaDB)
+	const endless = "SELECT BENCHMARK(1000000000000, MD5(room))"
+	err := s.Execute(t.Context(),
+		"CREATE FUNCTION may(room TEXT) RETURNS INT NO SQL BEGIN DECLARE n INT; "+endless+" INTO n; RETURN n; END",
+		"CREATE PROCEDURE decide(room TEXT) "+endless)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const routines = "information_schema.processlist WHERE id != CONNECTION_ID() AND info LIKE '%BENCHMARK%'"
+	for _, query := range []string{"SELECT may(:subject)", "CALL decide(:subject)"} {
+		a, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"database": "mysql", "dsn": %q, "authorize_query": %q}`,
+			s.DSN, query))
+		authorizer, err := auth.AuthorizerOf(a)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, giveUp := context.WithCancel(t.Context())
+		var question sync.WaitGroup
+		question.Go(func() {
+			if decision, err := authorizer.Authorize(ctx, &auth.Request{Subject: "room.1"}); err == nil {
+				t.Errorf("got %+v", decision)
+			}
+		})
+		awaitQueries(t, s, routines, 1)
+		giveUp()
+		question.Wait()
+		awaitQueries(t, s, routines, 0)
 	}
 }
 
