@@ -59,6 +59,7 @@ func (set *bucketSet) copyFor(account string) *bucketCopy {
 	c.err = fmt.Errorf("%w: the bucket %q is still being loaded", host.ErrNotReady, set.bucket)
 	if log := set.manager.changes; log != nil {
 		c.reporter = &reporter{log: log, account: account, bucket: set.bucket}
+		c.catchUp = newCatchUp()
 	}
 	other, exists := set.copies.LoadOrStore(account, c)
 	if exists {
@@ -84,6 +85,7 @@ func (set *bucketSet) close() {
 type bucketCopy struct {
 	now      func() time.Time
 	reporter *reporter // nil unless the copy is for authenticators
+	catchUp  *catchUp  // likewise
 	// settled is closed when the first load has ended, or look-ups have waited for it for long enough.
 	settled   chan struct{}
 	isSettled atomic.Bool
@@ -105,6 +107,18 @@ func (c *bucketCopy) lookup(ctx context.Context, key string) (value []byte, foun
 			}
 		})
 	}
+	value, found, err = c.read(key)
+	if found || err != nil || c.catchUp == nil {
+		return value, found, err
+	}
+	err = c.catchUp.await(ctx)
+	if err != nil {
+		return nil, false, fmt.Errorf("%w: %w", host.ErrNotReady, err)
+	}
+	return c.read(key)
+}
+
+func (c *bucketCopy) read(key string) (value []byte, found bool, err error) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	if c.table == nil {

@@ -101,6 +101,7 @@ type checkpoint struct {
 	asOf       time.Time
 	deliveries uint64
 	lastSeq    uint64 // of the stream at that time
+	lookups    uint64 // the latest one that had begun by then; see catchUp
 }
 
 // confirm asks the stream's leader how far the feed must get. Heartbeats would prove too little: they also come from
@@ -109,7 +110,7 @@ func (f *feed) confirm() error {
 	if !f.live {
 		return nil
 	}
-	asked := time.Now()
+	asked, lookups := time.Now(), f.copy.catchUp.latest()
 	info, err := f.client.StreamInfo(f.stream)
 	if err == nil {
 		err = f.compareWith(info)
@@ -120,7 +121,7 @@ func (f *feed) confirm() error {
 	if hasOrigin(info) {
 		return errChanged
 	}
-	next := &checkpoint{asOf: asked, lastSeq: info.State.LastSeq}
+	next := &checkpoint{asOf: asked, lastSeq: info.State.LastSeq, lookups: lookups}
 	replicated := info.Cluster != nil && info.Cluster.Group != nil
 	if replicated || next.lastSeq > f.complete { // the rest is on its way, or has been removed
 		next.deliveries, err = f.dueDeliveries()
@@ -153,6 +154,7 @@ func (f *feed) passCheckpoint() {
 		f.awaited = nil
 		f.complete = max(f.complete, c.lastSeq)
 		f.copy.confirm(c.asOf)
+		f.copy.catchUp.update(c.lookups, false)
 	}
 }
 
@@ -160,4 +162,12 @@ func (f *feed) passCheckpoint() {
 // origin has lost by a purge, by expiry or by being created again.
 func hasOrigin(info *api.StreamInfo) bool {
 	return info.Config.Mirror != nil || len(info.Config.Sources) > 0
+}
+
+// wantedConfirmations returns the channel on which look-ups ask for a confirmation, or nil if none can begin now.
+func (f *feed) wantedConfirmations() <-chan struct{} {
+	if f.copy.catchUp == nil || !f.live || f.awaited != nil {
+		return nil
+	}
+	return f.copy.catchUp.wanted
 }

@@ -218,6 +218,8 @@ func (f *feed) run() (err error) {
 			err = f.compare()
 		case <-checks.C:
 			err = f.check()
+		case <-f.wantedConfirmations():
+			err = f.confirm()
 		case <-confirmations:
 			err = f.confirm()
 		case <-f.ctx.Done():
