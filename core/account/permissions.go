@@ -20,7 +20,7 @@ type Permissions struct {
 }
 
 // lists is the source of one [sides].
-type lists struct{ allow, deny []string }
+type lists struct{ allow, deny, topicWildcards []string }
 
 // onDemand has the lists authorize in the place of allow lists.
 type onDemand struct{ publish, subscribe sides }
@@ -28,6 +28,25 @@ type onDemand struct{ publish, subscribe sides }
 // sides holds the allow and deny lists of one direction. A nil allow list allows everything, and an empty one nothing.
 type sides struct {
 	allow, deny ruleList
+	// allowDollar replaces allow for the subjects that begin with $, unless it is nil. It lacks the topic wildcards.
+	allowDollar ruleList
+}
+
+// allowFor returns the allow list for a subject.
+func (s *sides) allowFor(name string) ruleList {
+	if s.allowDollar != nil && strings.HasPrefix(name, "$") {
+		return s.allowDollar
+	}
+	return s.allow
+}
+
+// lacksDollar reports whether a pattern matches subjects that begin with $, and only a topic wildcard covers it.
+func (s *sides) lacksDollar(pattern, queue string) bool {
+	if s.allowDollar == nil {
+		return false
+	}
+	first, _, _ := strings.Cut(pattern, ".")
+	return (first == "*" || first == ">") && s.allows(pattern, queue) && !covers(s.allowDollar, pattern, queue)
 }
 
 // ruleList is nil, or holds a *rules. With a field of that generic type, every package that can reach Permissions
@@ -64,7 +83,7 @@ func Compile(p *auth.Permissions) (*Permissions, error) {
 		publish:   compileSides(p.Publish, undivided),
 		subscribe: compileSides(p.Subscribe, strings.Fields),
 	}
-	c.publishLists = &lists{allow: p.Publish.Allow, deny: p.Publish.Deny}
+	c.publishLists = &lists{allow: p.Publish.Allow, deny: p.Publish.Deny, topicWildcards: p.Publish.TopicWildcards}
 	if len(p.Publish.Authorize) > 0 || len(p.Subscribe.Authorize) > 0 {
 		c.onDemand = &onDemand{
 			publish:   sides{allow: compileRules(p.Publish.Authorize, undivided)},
@@ -89,6 +108,10 @@ func compileSides(s auth.Subjects, split func(entry string) []string) sides {
 	var c sides
 	if s.Allow != nil {
 		c.allow = compileRules(s.Allow, split)
+	}
+	if s.Allow != nil && len(s.TopicWildcards) > 0 {
+		isTopicWildcard := func(entry string) bool { return slices.Contains(s.TopicWildcards, entry) }
+		c.allowDollar = compileRules(slices.DeleteFunc(slices.Clone(s.Allow), isTopicWildcard), split)
 	}
 	if len(s.Deny) > 0 {
 		c.deny = compileRules(s.Deny, split)
@@ -131,7 +154,7 @@ func (p *Permissions) CanPublish(name []byte) bool {
 	}
 	literal := subject.View(name)
 	found := func(rule) bool { return false } // stops at the first
-	if p.publish.allow != nil && rulesOf(p.publish.allow).Match(literal, found) {
+	if p.publish.allow != nil && rulesOf(p.publish.allowFor(literal)).Match(literal, found) {
 		return false
 	}
 	return p.publish.deny == nil || rulesOf(p.publish.deny).Match(literal, found)
@@ -144,7 +167,7 @@ func (p *Permissions) CanPublishAll(pattern string) bool {
 	}
 	found := func(rule) bool { return false } // stops at the first
 	denied := p.publish.deny != nil && !rulesOf(p.publish.deny).Intersecting(pattern, found)
-	return !denied && p.publish.allows(pattern, "")
+	return !denied && p.publish.allows(pattern, "") && !p.publish.lacksDollar(pattern, "")
 }
 
 // PublishLists returns the lists by which publishes are judged. The caller must not modify them.
@@ -152,7 +175,8 @@ func (p *Permissions) PublishLists() auth.Subjects {
 	if p == nil || p.publishLists == nil {
 		return auth.Subjects{}
 	}
-	return auth.Subjects{Allow: p.publishLists.allow, Deny: p.publishLists.deny}
+	l := p.publishLists
+	return auth.Subjects{Allow: l.allow, Deny: l.deny, TopicWildcards: l.topicWildcards}
 }
 
 // PublishDenied reports whether the deny list matches a literal subject, regardless of the allow list.
@@ -183,16 +207,19 @@ func (p *Permissions) NeedsDecision(action auth.Action, name, queue string) bool
 	}
 	// A published subject is literal text.
 	matches := func(list ruleList) bool { return !rulesOf(list).Match(name, func(rule) bool { return false }) }
-	return matches(p.onDemand.publish.allow) && !matches(p.publish.allow) && !p.publish.denies(name, "")
+	return matches(p.onDemand.publish.allow) && !matches(p.publish.allowFor(name)) && !p.publish.denies(name, "")
 }
 
-func (s *sides) allows(name, queue string) bool {
-	if s.allow == nil {
+func (s *sides) allows(name, queue string) bool { return covers(s.allowFor(name), name, queue) }
+
+// covers reports whether an allow list, which may be nil, has every subject of a subscription.
+func covers(allow ruleList, name, queue string) bool {
+	if allow == nil {
 		return true
 	}
 	if queue != "" {
 		var qualified, named bool
-		rulesOf(s.allow).Match(name, func(r rule) bool {
+		rulesOf(allow).Match(name, func(r rule) bool {
 			qualified, named = qualified || len(r.queues) > 0, r.names(queue)
 			return !named
 		})
@@ -200,7 +227,7 @@ func (s *sides) allows(name, queue string) bool {
 			return false
 		}
 	}
-	return !rulesOf(s.allow).Covering(name, func(r rule) bool { return !r.holds(queue) })
+	return !rulesOf(allow).Covering(name, func(r rule) bool { return !r.holds(queue) })
 }
 
 func (s *sides) denies(name, queue string) bool {
@@ -214,6 +241,12 @@ func (p *Permissions) NeedsDeliveryFilter(name, queue string) bool {
 		return false
 	}
 	return !rulesOf(p.subscribe.deny).Intersecting(name, func(r rule) bool { return !r.holds(queue) })
+}
+
+// HidesDollarSubjects reports whether a subscription is allowed only by a topic filter that begins with a wildcard. It
+// must then get a message whose subject begins with $ only if CanSubscribe allows that subject.
+func (p *Permissions) HidesDollarSubjects(name, queue string) bool {
+	return p != nil && p.subscribe.lacksDollar(name, queue)
 }
 
 // EnablesStreamFilter reports whether a subscription makes the deny list apply to the stored subjects of all messages

@@ -188,6 +188,9 @@ func widestRights(u *config.User) *auth.Permissions {
 				levels[i] = "+"
 			}
 		}
+		if levels[0] == "+" && filter[0] == '$' { // a leading wildcard would not cover what the placeholder gives
+			widest.Publish.Allow = append(widest.Publish.Allow, ">")
+		}
 		widest.Publish.AllowTopics = append(widest.Publish.AllowTopics, strings.Join(levels, "/"))
 	}
 	resolved, err := widest.ResolveTopics(u.Name, "")

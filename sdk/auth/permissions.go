@@ -26,6 +26,9 @@ type Subjects struct {
 	DenyTopics  []string `json:",omitempty"`
 	// Authorize lists the subjects that an [Authorizer] decides, unless they are allowed or denied.
 	Authorize []string `json:",omitempty"`
+	// TopicWildcards is set by [Permissions.ResolveTopics]. It repeats the entries of Allow that stand for a topic
+	// filter with a leading wildcard. As in MQTT, they cover no subject that begins with $.
+	TopicWildcards []string `json:",omitempty"`
 }
 
 // Restricts reports whether only listed subjects are allowed.

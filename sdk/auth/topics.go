@@ -99,7 +99,14 @@ func (p *Permissions) ResolveTopics(user, clientID string) (*Permissions, error)
 		if err != nil {
 			return nil, err
 		}
-		*s = Subjects{Allow: allow, Deny: deny, Authorize: s.Authorize}
+		wildcards := slices.Clip(s.TopicWildcards)
+		for _, entry := range allow[len(s.Allow):] {
+			first, _, _ := strings.Cut(entry, ".")
+			if (first == "*" || first == ">") && !slices.Contains(s.Allow, entry) {
+				wildcards = append(wildcards, entry)
+			}
+		}
+		*s = Subjects{Allow: allow, Deny: deny, Authorize: s.Authorize, TopicWildcards: wildcards}
 	}
 	return &resolved, nil
 }

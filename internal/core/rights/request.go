@@ -50,15 +50,16 @@ func ConsumerDestinations(body []byte) (deliveries, deadLetters []byte, forwards
 	return []byte(c.DeliverSubject), []byte(c.Metadata[metakey.DeadLetter]), forwards
 }
 
-// AddTo returns a copy of a request's header block with the rights. If they do not fit, it keeps only those that the
-// request itself calls for. maxPayload is the limit for header and body, negative for none.
+// AddTo returns a copy of a request's header block with the rights. If they do not fit or have no written form, it
+// keeps only those that the request itself calls for. maxPayload is the limit for header and body, negative for
+// none.
 func (s Set) AddTo(name, block, body []byte, maxPayload int64) []byte {
 	room := MaxSize
 	if maxPayload >= 0 {
 		room = min(room, int(maxPayload)-len(block)-len(body)-len(Field)-header.SetOverhead)
 	}
 	value := s.String()
-	if len(value) > room {
+	if len(value) > room || len(s.topics) > 0 {
 		deliveries, deadLetters, forwards := ConsumerDestinations(body)
 		needed := append(RepublishRequests(name), string(deliveries), string(deadLetters), forwards)
 		value = s.Only(needed...).String()

@@ -21,7 +21,12 @@ const (
 )
 
 // Set is an immutable set of subjects. The zero value is empty.
-type Set struct{ allow, deny []string }
+type Set struct {
+	allow, deny []string
+	// topics is like allow, but covers no subject that begins with $; see auth.Subjects.TopicWildcards. The header
+	// field has no form for it.
+	topics []string
+}
 
 // All returns the set of all subjects.
 func All() Set { return Set{allow: []string{">"}} }
@@ -29,9 +34,13 @@ func All() Set { return Set{allow: []string{">"}} }
 // Of returns the subjects that permissions allow.
 func Of(lists auth.Subjects) Set {
 	if lists.Allow == nil {
-		return Set{All().allow, lists.Deny}
+		return Set{allow: All().allow, deny: lists.Deny}
 	}
-	return Set{lists.Allow, lists.Deny}
+	if len(lists.TopicWildcards) == 0 {
+		return Set{allow: lists.Allow, deny: lists.Deny}
+	}
+	isTopic := func(entry string) bool { return slices.Contains(lists.TopicWildcards, entry) }
+	return Set{slices.DeleteFunc(slices.Clone(lists.Allow), isTopic), lists.Deny, lists.TopicWildcards}
 }
 
 // Read returns the set in a header block. A malformed value allows nothing.
@@ -75,7 +84,14 @@ func (s Set) String() string {
 func (s Set) Covers(pattern string) bool {
 	allows := func(entry string) bool { return subject.SubsetOf(pattern, entry) }
 	denies := func(entry string) bool { return subject.Intersects(pattern, entry) }
-	return slices.ContainsFunc(s.allow, allows) && !slices.ContainsFunc(s.deny, denies)
+	isTopic := !mayHaveDollar(pattern) && slices.ContainsFunc(s.topics, allows)
+	return (isTopic || slices.ContainsFunc(s.allow, allows)) && !slices.ContainsFunc(s.deny, denies)
+}
+
+// mayHaveDollar reports whether a pattern matches a subject that begins with $.
+func mayHaveDollar(pattern string) bool {
+	first, _, _ := strings.Cut(pattern, ".")
+	return first == "*" || first == ">" || strings.HasPrefix(first, "$")
 }
 
 // Only returns those of the patterns that are valid, and that the set covers.
@@ -92,15 +108,20 @@ func (s Set) Only(patterns ...string) (kept Set) {
 // Intersect returns the subjects that are in both sets, or none if the sets are too large to compare.
 func (s Set) Intersect(other Set) Set {
 	both := Set{deny: slices.Concat(s.deny, other.deny)}
-	if slices.Equal(s.allow, other.allow) { // an import meets the rights that its own server has just added
+	if slices.Equal(s.allow, other.allow) && len(s.topics)+len(other.topics) == 0 {
+		// An import meets the rights that its own server has just added.
 		both.allow = s.allow
 		return both
 	}
-	if len(s.allow)*len(other.allow) > maxComparisons {
+	if (len(s.allow)+len(s.topics))*(len(other.allow)+len(other.topics)) > maxComparisons {
 		return Set{}
 	}
 	for _, pattern := range other.allow {
 		both.allow = append(both.allow, within(s.allow, pattern)...)
+		both.topics = append(both.topics, within(s.topics, pattern)...)
+	}
+	for _, pattern := range other.topics {
+		both.topics = slices.Concat(both.topics, within(s.allow, pattern), within(s.topics, pattern))
 	}
 	return both
 }
@@ -108,11 +129,12 @@ func (s Set) Intersect(other Set) Set {
 // Across returns the exporter's subjects that the set reaches through service imports, or none if there are too many
 // to compare.
 func (s Set) Across(imports []*exchange.Service) (reached Set) {
-	if (len(s.allow)+len(s.deny))*len(imports) > maxComparisons {
+	if (len(s.allow)+len(s.topics)+len(s.deny))*len(imports) > maxComparisons {
 		return Set{}
 	}
 	for _, service := range imports {
-		for _, local := range within(s.allow, service.Local) {
+		topics := slices.DeleteFunc(within(s.topics, service.Local), mayHaveDollar)
+		for _, local := range append(within(s.allow, service.Local), topics...) {
 			reached.allow = append(reached.allow, string(service.AppendRemote(nil, []byte(local))))
 		}
 		for _, local := range within(s.deny, service.Local) {

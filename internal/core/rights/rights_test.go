@@ -22,7 +22,7 @@ func TestIntersectionSurvivesTheHeader(t *testing.T) {
 		return some
 	}
 	for range 2000 {
-		a, b := Set{list(), list()}, Set{list(), list()}
+		a, b := Set{allow: list(), deny: list()}, Set{allow: list(), deny: list()}
 		both := parse(a.Intersect(b).String())
 		for _, pattern := range patterns {
 			if both.Covers(pattern) != (a.Covers(pattern) && b.Covers(pattern)) {

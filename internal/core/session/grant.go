@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -133,7 +134,16 @@ func (c *Conn) DeliveryDenied(subject []byte) bool {
 func (c *Conn) MayReceive(filter, queue string, subject []byte) bool {
 	g := c.login.current()
 	p := g.permissions
-	return p == nil || g.allows(subscribeKey(filter, queue)) && !DeliveryDenied(p, subject, queue)
+	return p == nil || g.allows(subscribeKey(filter, queue)) && !withholds(p, filter, queue, subject)
+}
+
+// withholds reports whether permissions keep a message from an allowed subscription.
+func withholds(p *account.Permissions, filter, queue string, name []byte) bool {
+	hasDollar := len(name) > 0 && name[0] == '$'
+	if hasDollar && p.HidesDollarSubjects(filter, queue) && !p.CanSubscribe(subject.View(name), queue) {
+		return true
+	}
+	return DeliveryDenied(p, name, queue)
 }
 
 // DeliveryDenied reports whether permissions, which may be nil, keep a message from a client's subscription. A deny
@@ -149,7 +159,10 @@ func DeliveryDenied(p *account.Permissions, subject []byte, queue string) bool {
 	return mqttcopy.IsSessionTraffic(subject) && p.NeedsDeliveryFilter(">", queue)
 }
 
-// needsDeliveryFilter reports whether DeliveryDenied may be true for a message of an allowed subscription.
+// needsDeliveryFilter reports whether withholds may be true for a message of an allowed subscription.
 func needsDeliveryFilter(p *account.Permissions, name, queue string) bool {
+	if p.HidesDollarSubjects(name, queue) {
+		return true
+	}
 	return p.NeedsDeliveryFilter(name, queue) || mqttcopy.MayMatch(name) && p.NeedsDeliveryFilter(">", queue)
 }

@@ -23,7 +23,7 @@ func (r *receiver) TracksReplies() bool               { return r.login.current()
 func (r *receiver) Expire(sub *delivery.Subscription) { r.subs.remove(sub) }
 
 func (r *receiver) Denies(sub *delivery.Subscription, subject []byte) bool {
-	return DeliveryDenied(r.login.current().permissions, subject, sub.Queue())
+	return withholds(r.login.current().permissions, sub.Subject(), sub.Queue(), subject)
 }
 
 func (r *receiver) DeniesStored(sub *delivery.Subscription, subject []byte) bool {

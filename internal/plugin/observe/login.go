@@ -125,6 +125,11 @@ func (t *LoginTrace) Print(w io.Writer) error {
 
 func describeSubjects(s auth.Subjects) string {
 	entries := slices.Clone(s.Allow)
+	for i, entry := range entries {
+		if slices.Contains(s.TopicWildcards, entry) {
+			entries[i] += " (unless it begins with $)"
+		}
+	}
 	for _, entry := range s.Authorize {
 		entries = append(entries, entry+" (if authorized)")
 	}

@@ -99,9 +99,17 @@ func (f *filter) allows(name, queue string) bool {
 	return f.compiled.CanSubscribe(name, queue) || f.except != nil && f.except.allows(name, queue)
 }
 
+// seemsAllowed reports whether a literal subject begins with $ and matches a topic wildcard. INFO can announce such an
+// entry only as a plain subject, so the other side cannot know that it does not pass.
+func (f *filter) seemsAllowed(name string) bool {
+	matches := func(entry string) bool { return subject.SubsetOf(name, entry) }
+	return strings.HasPrefix(name, "$") && slices.ContainsFunc(f.lists.TopicWildcards, matches)
+}
+
 // allowsAll reports whether every subject of a pattern passes.
 func (f *filter) allowsAll(pattern string) bool {
-	passes := f.compiled.CanSubscribe(pattern, "") && !f.compiled.NeedsDeliveryFilter(pattern, "")
+	passes := f.compiled.CanSubscribe(pattern, "") && !f.compiled.NeedsDeliveryFilter(pattern, "") &&
+		!f.compiled.HidesDollarSubjects(pattern, "")
 	return passes || f.except != nil && f.except.allowsAll(pattern)
 }
 
@@ -111,6 +119,9 @@ func (f *filter) allowsSome(name, queue string) bool {
 		return f.allows(name, queue)
 	}
 	overlaps := func(entry string) bool {
+		if name[0] == '$' && slices.Contains(f.lists.TopicWildcards, entry) {
+			return false
+		}
 		pattern, _, _ := strings.Cut(entry, " ") // a queue group may follow
 		return subject.Intersects(pattern, name)
 	}

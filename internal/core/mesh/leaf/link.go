@@ -309,7 +309,7 @@ func (l *link) Accepts(name, queue string, entries int) bool {
 	case name == b.loopSubject:
 		l.failLoop(b.Account.Name())
 	case !isControlSubject(name) && !subject.HasWildcard(name) && !g.userReceives.allows(name, queue):
-		if !g.isUpdate {
+		if !g.isUpdate && !g.userReceives.seemsAllowed(name) {
 			l.conn.Fail(peer.ProtocolViolation, fmt.Sprintf("Permissions Violation for Subscription to %q", name))
 		}
 	case limit >= 0 && int64(entries) >= limit:
@@ -344,7 +344,7 @@ func (l *link) Denied(name []byte) {
 	switch g := l.state.Load().gate.Load(); {
 	case g.userSends.allows(string(name), ""):
 	case g.userSends.allows(withoutGatewayPrefix(string(name)), ""): // as the other side has judged it
-	case g.responses != nil || g.isUpdate || isServerReply(string(name)):
+	case g.responses != nil || g.isUpdate || isServerReply(string(name)) || g.userSends.seemsAllowed(string(name)):
 		if !l.deniedLogged {
 			l.deniedLogged = true
 			l.conn.Errorf("Permissions Violation for Publish to %.256q; such messages are dropped", name)
