@@ -14,6 +14,12 @@ import (
 // questionSlots returns the semaphore that leaves half of an authenticator's instances to logins.
 func questionSlots(instances int) chan struct{} { return make(chan struct{}, max(instances/2, 1)) }
 
+// QuestionLimit returns the number of questions that run at once, so that the server queues the others.
+func (a *authenticator) QuestionLimit() int { return cap(a.questions) }
+
+// QuestionLimit is that of a script.
+func (a *scriptAuthenticator) QuestionLimit() int { return cap(a.questions) }
+
 // Authorize implements auth.Authorizer.
 func (a *authenticator) Authorize(ctx context.Context, request *auth.Request) (decision auth.Decision, err error) {
 	if err := wait.Take(ctx, a.questions); err != nil {

@@ -55,6 +55,9 @@ func parseAuthorizeQuery(text string, d *dialect) (*query, error) {
 	return q, err
 }
 
+// QuestionLimit returns the number of questions that run at once, so that the server queues the others.
+func (a *authenticator) QuestionLimit() int { return cap(a.questions) }
+
 // Authorize runs authorize_query.
 func (a *authenticator) Authorize(ctx context.Context, request *auth.Request) (auth.Decision, error) {
 	if a.authorizeQuery == nil {

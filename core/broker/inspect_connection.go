@@ -48,6 +48,9 @@ type Connection struct {
 	AccountLabel string
 	// Proxy is the public key of the trusted proxy that it came through, or "".
 	Proxy string
+	// AuthorizeSubject is the subject for which it waits for an authorizer, or "". AuthorizeWait is the time so far.
+	AuthorizeSubject string
+	AuthorizeWait    time.Duration
 
 	// TLSVersion is 0 without TLS. PeerCertificates is nil for a closed connection.
 	TLSVersion, TLSCipher uint16
@@ -128,6 +131,7 @@ func (c *Client) Inspect(to *Connection) {
 		Account: st.Account, AccountLabel: st.AccountLabel, User: st.User, NKey: st.NKey,
 		JWT: st.JWT, Issuer: st.Issuer, Bearer: st.Bearer, UserName: st.UserName, Tags: st.Tags,
 		Proxy: st.Proxy, TLSFirst: st.TLSFirst, client: c,
+		AuthorizeSubject: st.DecisionWait.Subject, AuthorizeWait: st.DecisionWait.Duration,
 	}
 	if state := c.ConnectionState(); state != nil {
 		to.TLSVersion, to.TLSCipher, to.PeerCertificates = state.Version, state.CipherSuite, state.PeerCertificates

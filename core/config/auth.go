@@ -28,6 +28,8 @@ type Authenticator struct {
 	Grace time.Duration
 	// MaxCalls limits the concurrent calls of the driver; 0 means no limit.
 	MaxCalls int64
+	// MaxAnswers limits the yes answers on subjects that a connection remembers; 0 means 4,096.
+	MaxAnswers int64
 	// Grants are the host services that the driver may use; nil for none. Buckets and subjects begin with "ACCOUNT/".
 	Grants *Grants
 	// Config holds the driver's settings as written, nil for none: the driver's
@@ -67,6 +69,9 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 	option.Into(option.Number("max_calls").
 		Doc("Maximum concurrent calls of the driver; default: unlimited."),
 		func(a *Authenticator) *int64 { return &a.MaxCalls }),
+	option.Into(option.Number("max_answers").
+		Doc("Yes answers on subjects that a connection remembers, beside those of its subscriptions; default: 4096."),
+		func(a *Authenticator) *int64 { return &a.MaxAnswers }),
 	option.Into(option.Raw("config", "settings of the driver", option.Map).
 		Doc("Driver settings; see the driver's documentation."),
 		func(a *Authenticator) **option.Value { return &a.Config }),
@@ -89,6 +94,9 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 		}
 		if a.Written.Has("max_calls") && (a.MaxCalls < 1 || a.MaxCalls > math.MaxInt32) {
 			n.Errorf("max_calls of an authenticator must be between 1 and %d; leave it out for no limit", math.MaxInt32)
+		}
+		if a.Written.Has("max_answers") && (a.MaxAnswers < 1 || a.MaxAnswers > math.MaxInt32) {
+			n.Errorf("max_answers of an authenticator must be between 1 and %d", math.MaxInt32)
 		}
 		if a.Serves != "" && (a.Driver != "" || a.Config != nil) {
 			n.Errorf("serves requires process, wasm or address, and no config")

@@ -5,22 +5,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/trellismq/trellis/internal/base/outage"
-	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/decision"
 	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-const (
-	// maxQuestions limits the concurrent questions to a link without max_calls.
-	maxQuestions = 32
-	// maxQuestionQueueing is how long a question waits for its turn before that counts as an outage.
-	maxQuestionQueueing = 10 * time.Second
-)
+// maxQuestions limits the concurrent questions to a link without max_calls.
+const maxQuestions = 32
+
+// errReloaded means that a reload has replaced the chain while a question waited for its turn.
+var errReloaded = fmt.Errorf("the configuration has changed: %w", decision.ErrCancelled)
+
+// questionLimiter is a compiled-in authorizer that answers only so many questions at once. Any more would wait inside
+// it, in the order of arrival and at the expense of their timeout.
+type questionLimiter interface{ QuestionLimit() int }
 
 // answerReads is the keys on which the answer to a question rests. Its type tells it from those of a login.
 type answerReads struct{ hostservice.Reads }
@@ -35,11 +36,15 @@ func (l *planned) authorizes() bool {
 func (l *planned) authorizesIn(account string) bool { return l.authorizes() && l.scope.allows(account) }
 
 // questionLimit returns the number of concurrent questions, which leaves half of max_calls to logins.
-func (l *planned) questionLimit() int64 {
-	if l.maxCalls == 0 {
-		return maxQuestions
+func (g *generation) questionLimit() int {
+	limit := maxQuestions
+	if g.maxCalls > 0 {
+		limit = max(int(g.maxCalls/2), 1)
 	}
-	return max(l.maxCalls/2, 1)
+	if driver, isLimited := g.authenticator.(questionLimiter); isLimited {
+		return min(limit, driver.QuestionLimit())
+	}
+	return limit
 }
 
 // authorizers is the current chain in the role of decision.Chain.
@@ -52,6 +57,15 @@ func (a *Authentication) Authorizers() any { return authorizers{a} }
 
 // Authorize asks the links that authorize in the user's account, in order, until one decides or fails.
 func (a authorizers) Authorize(ctx context.Context, q decision.Question) (decision.Answer, error) {
+	for {
+		answer, err := a.askCurrentChain(ctx, q)
+		if !errors.Is(err, errReloaded) {
+			return answer, err
+		}
+	}
+}
+
+func (a authorizers) askCurrentChain(ctx context.Context, q decision.Question) (decision.Answer, error) {
 	c := a.hold()
 	if c == nil {
 		return decision.Answer{}, ErrNotServing
@@ -63,15 +77,18 @@ func (a authorizers) Authorize(ctx context.Context, q decision.Question) (decisi
 	}
 	ctx = hostservice.WithLogin(ctx, &reads.Reads)
 	answer := decision.Answer{Lookups: reads, Detail: "no entry of auth has decided"}
+	// A question may wait for as long as a crowd takes, and must not be answered by the rules of before a reload.
+	isOutdated := func() bool { return q.Batch != nil && a.current.Load() != c }
 	for _, g := range c.links {
 		if !g.authorizesIn(q.Account) {
 			continue
 		}
 		answer.Entries = append(answer.Entries, g.name)
+		answer.MaxAnswers = max(answer.MaxAnswers, int(g.maxAnswers))
 		if answer.By != "" {
 			continue
 		}
-		switch verdict, err := g.authorize(ctx, q); {
+		switch verdict, err := g.authorize(ctx, q, isOutdated); {
 		case isRenewal && endsIdentities(err):
 			return decision.Answer{}, fmt.Errorf("authenticator %s: %v", g.name, err) // without the mark of an outage
 		case err != nil:
@@ -86,30 +103,34 @@ func (a authorizers) Authorize(ctx context.Context, q decision.Question) (decisi
 }
 
 // authorize gets the driver's decision, as a verdict without an identity. A renewal may get lease.ErrQueued.
-func (g *generation) authorize(ctx context.Context, q decision.Question) (auth.Verdict, error) {
+func (g *generation) authorize(ctx context.Context, q decision.Question, isOutdated func() bool) (auth.Verdict, error) {
 	var res result
 	backend := lease.Backend{
 		Name: decision.Backend(g.name), Grace: g.grace, MaxCalls: int(g.maxCalls), Authorizes: true,
+		IsSuspect: g.questions.IsSuspect(q),
 	}
 	err := lease.Call(ctx, backend, func() lease.Result {
-		res = g.askOnce(ctx, q)
-		if outage.IsInvalidVerdict(res.err) { // as an outage, it would keep the rights that it was meant to take
-			res = result{verdict: auth.Verdict{Outcome: auth.Reject, Detail: res.err.Error()}}
+		res = result{}
+		res.err = g.questions.Do(ctx, q, func() error {
+			if isOutdated() {
+				return errReloaded
+			}
+			res = g.askOnce(ctx, q)
+			g.stats.recordQuestion(res.err)
+			return res.err
+		})
+		if errors.Is(res.err, errReloaded) {
+			return lease.Result{}
 		}
 		g.questionHealth.record(q.Request, &res, g.environment.Now)
-		return lease.Result{Err: res.err, Outage: res.err != nil, Accepted: res.verdict.Outcome == auth.Accept}
+		isOutage := res.err != nil && !errors.Is(res.err, decision.ErrCancelled)
+		return lease.Result{Err: res.err, Outage: isOutage, Accepted: res.verdict.Outcome == auth.Accept}
 	})
 	return res.verdict, cmp.Or(err, res.err)
 }
 
-// askOnce waits for the question's turn, and then calls the driver within the timeout.
+// askOnce calls the driver within the timeout.
 func (g *generation) askOnce(ctx context.Context, q decision.Question) result {
-	queueing, cancelQueueing := context.WithTimeoutCause(ctx, maxQuestionQueueing, wait.ErrQueueTimeout)
-	defer cancelQueueing()
-	if err := wait.Take(queueing, g.questionSlots); err != nil {
-		return result{err: context.Cause(queueing)}
-	}
-	defer func() { <-g.questionSlots }()
 	ctx, cancel := context.WithTimeout(ctx, min(q.Timeout, cmp.Or(g.timeout, q.Timeout)))
 	defer cancel()
 	ask := func(ctx context.Context) (auth.Verdict, error) {
@@ -119,7 +140,11 @@ func (g *generation) askOnce(ctx context.Context, q decision.Question) result {
 		}
 		return auth.Verdict{Outcome: d.Outcome, Detail: d.Detail}, err
 	}
-	return g.start(func() result { return g.callTracked(ctx, ask) }, func(result) {}).wait(ctx)
+	res := g.start(func() result { return g.callTracked(ctx, ask) }, func(result) {}).wait(ctx)
+	if outage.IsInvalidVerdict(res.err) { // as an outage, it would keep the rights that it was meant to take
+		return result{verdict: auth.Verdict{Outcome: auth.Reject, Detail: res.err.Error()}}
+	}
+	return res
 }
 
 // openAuthorizer prepares an opened link for questions. If it fails, it closes the authenticator.
@@ -129,6 +154,6 @@ func (g *generation) openAuthorizer(ctx context.Context) error {
 		return errors.Join(err, g.authenticator.Close(ctx))
 	}
 	g.authorizer = authorizer
-	g.questionSlots = make(chan struct{}, g.questionLimit())
+	g.questions = decision.NewQueue(g.questionLimit())
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/internal/core/decision"
 	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -36,7 +37,7 @@ type generation struct {
 	warnedOfTopic atomic.Bool
 
 	authorizer     auth.Authorizer // nil unless the link authorizes
-	questionSlots  chan struct{}   // one element per question in progress
+	questions      *decision.Queue // nil unless the link authorizes
 	questionHealth questionHealth
 }
 

@@ -42,6 +42,7 @@ type linkOptions struct {
 	recheck        time.Duration  // how often live connections are re-authenticated; 0 means never
 	grace          time.Duration  // how long live connections outlast a failure; 0 means the default
 	maxCalls       int64          // limits concurrent calls; 0 means no limit
+	maxAnswers     int64          // limits the answers that a connection remembers; 0 means the default
 	locals         []string       // see localUsers; set only for the compiled-in driver that serves them
 	servesUsers    bool           // the settings are the configured users
 	allowsFallback bool           // if the link fails, a later one may still accept local users
@@ -88,6 +89,7 @@ func (p *planner) explicit(o *config.Options) {
 			timeout: entry.Timeout, cache: entry.Cache, recheck: entry.Recheck, maxCalls: entry.MaxCalls,
 		}
 		l.grants = entry.Grants
+		l.maxAnswers = entry.MaxAnswers
 		l.grace = entry.Grace
 		l.allowsFallback = entry.Serves == "" && len(entry.Users) == 0
 		if settings == nil {
@@ -115,6 +117,10 @@ func (p *planner) explicit(o *config.Options) {
 		case l.cache > 0 && len(added.description.CacheKey) == 0:
 			p.report.Errorf(entry.Written.PosOf("cache"),
 				"results of the authenticator %q cannot be cached: it declares no cache key", added.name)
+		}
+		if added != nil && l.maxAnswers > 0 && !added.authorizes() {
+			p.report.Errorf(entry.Written.PosOf("max_answers"),
+				`"max_answers" applies to decisions on subjects, which the entry %q does not make`, added.name)
 		}
 		p.countEveryAttempt(added, entry.Written)
 	}
@@ -173,6 +179,6 @@ func (l *planned) same(m *planned) bool {
 	return l.name == m.name && l.origin == m.origin && l.description.Name == m.description.Name &&
 		l.timeout == m.timeout && l.cache == m.cache && l.recheck == m.recheck && l.maxCalls == m.maxCalls &&
 		l.allowsFallback == m.allowsFallback && slices.Equal(l.locals, m.locals) && slices.Equal(l.users, m.users) &&
-		reflect.DeepEqual(l.grants, m.grants) && l.grace == m.grace &&
+		reflect.DeepEqual(l.grants, m.grants) && l.grace == m.grace && l.maxAnswers == m.maxAnswers &&
 		l.scope.equal(m.scope) && l.grant == m.grant && sameSettings(l.raw, m.raw)
 }

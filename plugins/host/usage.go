@@ -21,7 +21,17 @@ type Usage struct {
 }
 
 // linkStats holds the counters of one link. time is the total in nanoseconds.
-type linkStats struct{ asked, accepted, rejected, failures, time atomic.Uint64 }
+type linkStats struct {
+	asked, accepted, rejected, failures, time atomic.Uint64
+	questions, failedQuestions                atomic.Uint64
+}
+
+func (l *linkStats) recordQuestion(err error) {
+	l.questions.Add(1)
+	if err != nil {
+		l.failedQuestions.Add(1)
+	}
+}
 
 // record counts an attempt that started at began.
 func (l *linkStats) record(began time.Time, verdict *auth.Verdict, err error) {
@@ -88,4 +98,18 @@ func (a *Authentication) Usage() []Usage {
 		all = append(all, u)
 	}
 	return all
+}
+
+// QuestionCounts reports the questions about subjects of each entry that authorizes. Internal use: only the server
+// needs it.
+func (a *Authentication) QuestionCounts(report func(entry string, asked, failed uint64)) {
+	c := a.current.Load()
+	if c == nil {
+		return
+	}
+	for _, g := range c.links {
+		if g.authorizes() {
+			report(g.name, g.stats.questions.Load(), g.stats.failedQuestions.Load())
+		}
+	}
 }

@@ -54,6 +54,10 @@ type ConnInfo struct {
 	Tags           []string      `json:"tags,omitempty"`       // auth
 	MQTTClient     string        `json:"mqtt_client,omitempty"`
 	Proxy          *ProxyVarz    `json:"proxy,omitempty"`
+
+	// AuthorizeSubject and AuthorizeWait are set while it has waited for a decision on a subject for a second or more.
+	AuthorizeSubject string `json:"authorize_subject,omitempty"`
+	AuthorizeWait    Uptime `json:"authorize_wait,omitempty"`
 }
 
 // TLSPeerCert is a certificate that a client presented.
@@ -96,6 +100,10 @@ func (i *ConnInfo) describe(c *broker.Connection, o *ConnzOptions, now time.Time
 	}
 	if c.Proxy != "" {
 		i.Proxy = &ProxyVarz{Key: c.Proxy}
+	}
+	if c.AuthorizeWait >= time.Second && c.IsOpen() {
+		i.AuthorizeSubject = c.AuthorizeSubject
+		i.AuthorizeWait = Uptime(c.AuthorizeWait)
 	}
 	if o.Username {
 		i.identify(c)

@@ -228,6 +228,10 @@ func (i *ConnInfo) writeDetails(w *objectWriter) {
 	if i.Proxy != nil {
 		w.value("proxy", i.Proxy)
 	}
+	if i.AuthorizeWait != 0 {
+		w.value("authorize_subject", i.AuthorizeSubject)
+		w.value("authorize_wait", i.AuthorizeWait)
+	}
 }
 
 func (d *SubDetail) write(w *objectWriter) {

@@ -20,6 +20,8 @@ type Question struct {
 	Timeout time.Duration
 	// Lookups is that of the answer which is being renewed, or nil.
 	Lookups any
+	// Batch is nil for a question that must not wait long: a renewal, a will, or that of an HTTP request.
+	Batch *Batch
 }
 
 // Answer is the result of a [Question]. It is immutable.
@@ -31,6 +33,8 @@ type Answer struct {
 	Entries []string
 	// Lookups is the chain's record of the keys that were read, as in auth.Identity.
 	Lookups any
+	// MaxAnswers is the highest max_answers of Entries, or 0 if none has that option.
+	MaxAnswers int
 }
 
 // IsSelected reports whether a re-check of some logins concerns the answer. It does if it would concern the user id,

@@ -3,6 +3,7 @@ package decision
 import (
 	"cmp"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,12 +14,16 @@ import (
 
 // The limits of one connection. An answer counts once for each bytesPerAnswer of its subject and queue group.
 const (
-	// maxIdle limits the positive answers beside those that subscriptions need.
-	maxIdle        = 4096
-	maxDenials     = 256
-	bytesPerAnswer = 256
-	denialLifetime = time.Second
+	// defaultMaxAnswers limits the positive answers beside those that subscriptions need.
+	defaultMaxAnswers = 4096
+	maxDenials        = 256
+	bytesPerAnswer    = 256
+	// spared is the number of newest permits that an eviction takes last.
+	spared = 128
 )
+
+// DenialLifetime is how long a no applies to later operations.
+const DenialLifetime = time.Second
 
 // Key identifies an operation.
 type Key struct {
@@ -35,15 +40,12 @@ type Permit struct {
 	Answer  atomic.Pointer[Answer] // the latest; never nil
 	// Pinned is set for a will, and for a subscription that is about to be made. Such a permit is never evicted.
 	Pinned atomic.Bool
-
-	lastUse uint64 // guarded by Table.mu
 }
 
 // Table holds the answers for one login of a connection. The zero value is empty. It is safe for concurrent use.
 type Table struct {
 	mu      sync.Mutex // guards all below
 	permits map[Key]*Permit
-	uses    uint64
 	size    int // of permits
 	needed  int // the part of size that the last eviction had to keep
 
@@ -53,16 +55,11 @@ type Table struct {
 	denialsSince time.Time
 }
 
-// Permit returns the permit for an operation, or nil, and counts that as a use.
+// Permit returns the permit for an operation, or nil.
 func (t *Table) Permit(k Key) *Permit {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p := t.permits[k]
-	if p != nil {
-		t.uses++
-		p.lastUse = t.uses
-	}
-	return p
+	return t.permits[k]
 }
 
 // Permits returns all permits.
@@ -89,8 +86,7 @@ func (t *Table) Allow(k Key, answer *Answer, leaseID uint64) *Permit {
 	if t.permits[k] == nil {
 		t.size += k.size()
 	}
-	t.uses++
-	p := &Permit{Key: k, LeaseID: leaseID, lastUse: t.uses}
+	p := &Permit{Key: k, LeaseID: leaseID}
 	p.Answer.Store(answer)
 	t.permits[k] = p
 	return p
@@ -106,12 +102,16 @@ func (t *Table) Remove(p *Permit) {
 	}
 }
 
-// Evict makes room in a full table, and returns the permits that it has removed: the least recently used quarter of
-// those that no subscription needs. It calls subscribed only if the table is full.
-func (t *Table) Evict(subscribed func() map[Key]bool) (evicted []*Permit) {
+// Evict makes room in a full table, and returns the permits that it has removed: a sixteenth of those that no
+// subscription needs. maxAnswers may be 0 for the default. It calls subscribed only if the table is full.
+//
+// It chooses at random. For a client that uses more subjects in turn than fit, the least recently used is always the
+// next one needed. It spares the newest, whose operations may still be waiting for their turn.
+func (t *Table) Evict(maxAnswers int, subscribed func() map[Key]bool) (evicted []*Permit) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.size-t.needed < maxIdle {
+	limit := cmp.Or(maxAnswers, defaultMaxAnswers)
+	if t.size-t.needed < limit {
 		return nil
 	}
 	var idle []*Permit
@@ -124,9 +124,11 @@ func (t *Table) Evict(subscribed func() map[Key]bool) (evicted []*Permit) {
 			idle = append(idle, p)
 		}
 	}
-	slices.SortFunc(idle, func(a, b *Permit) int { return cmp.Compare(a.lastUse, b.lastUse) })
+	slices.SortFunc(idle, func(a, b *Permit) int { return cmp.Compare(a.LeaseID, b.LeaseID) })
+	older := len(idle) - min(spared, len(idle)/2)
+	rand.Shuffle(older, func(i, j int) { idle[i], idle[j] = idle[j], idle[i] })
 	for _, p := range idle {
-		if t.size-t.needed <= maxIdle*3/4 {
+		if t.size-t.needed < limit-limit/16 {
 			break
 		}
 		delete(t.permits, p.Key)
@@ -160,5 +162,5 @@ func (t *Table) Denial(k Key, now time.Time) State {
 }
 
 func (t *Table) denialsExpiredLocked(now time.Time) bool {
-	return t.denials == nil || now.Sub(t.denialsSince).Abs() >= denialLifetime // the clock may have been set back
+	return t.denials == nil || now.Sub(t.denialsSince).Abs() >= DenialLifetime // the clock may have been set back
 }

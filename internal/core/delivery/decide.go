@@ -72,3 +72,12 @@ func (p *Publisher) Suspend() {
 	p.End()
 	p.source.BeginWait()
 }
+
+// IsMapped reports whether the account's mappings change a subject, so that a decision would be about another one.
+func (p *Publisher) IsMapped(name []byte) bool {
+	s := &p.source
+	g := s.dispatcher.configured.acquire() // the source has none while its batch is suspended
+	defer g.Release()
+	rules := g.rulesOf(s.account).mappings
+	return rules != nil && isMapping(s.matcher.callMappings(rules, s.account.name, name))
+}

@@ -85,6 +85,12 @@ func (rw *cachedRewrite) flushCounts() {
 	}
 }
 
+// isMapping reports whether the answer of an account's mappings changes the subject.
+func isMapping(answer *transform.Answer) bool {
+	n := answer.Alternatives(0)
+	return n > 1 || n == 1 && answer.Result(0, 0).Verdict != transform.Unchanged
+}
+
 // findMapping caches the result of the account's mappings for the entry's subject.
 func (e *matchEntry) findMapping(s *Source, a *Account) {
 	e.mapping = nil
@@ -93,7 +99,7 @@ func (e *matchEntry) findMapping(s *Source, a *Account) {
 		return
 	}
 	answer := s.matcher.callMappings(rules, a.name, e.subject)
-	if n := answer.Alternatives(0); n == 0 || n == 1 && answer.Result(0, 0).Verdict == transform.Unchanged {
+	if !isMapping(answer) {
 		return
 	}
 	e.mapping = newCachedRewrite(s, e, answer, 0)

@@ -24,6 +24,17 @@ type Backend struct {
 	MaxCalls int
 	// Authorizes is set if its leases are decisions on subjects, and not logins.
 	Authorizes bool
+	// IsSuspect is set for a call about a subject or user for which the backend has lately failed or been slow. Such
+	// calls have a queue and a pace of their own.
+	IsSuspect bool
+}
+
+// key returns the name of the queue and the pace for a call.
+func (b Backend) key() string {
+	if b.IsSuspect {
+		return b.Name + ", suspects"
+	}
+	return b.Name
 }
 
 // backend holds the queue and the pace of a Backend.

@@ -94,18 +94,18 @@ func SkipQueue(ctx context.Context) bool {
 
 func (c *Check) callForLogin(ctx context.Context, to Backend, call func() Result) {
 	s, result := c.scheduler, call()
-	for retries := 0; result.Outage && retries < loginRetries; retries++ {
+	for retries := 0; result.Outage && !to.IsSuspect && retries < loginRetries; retries++ {
 		pause := max(retryAfter(result.Err), loginPause)
 		deadline, limited := ctx.Deadline()
 		outOfTime := limited && time.Until(deadline) < pause+loginPause
-		if outOfTime || !s.yield(to.Name, pause+loginPause) || !wait.SleepOn(ctx, clock.System(), pause) {
+		if outOfTime || !s.yield(to.key(), pause+loginPause) || !wait.SleepOn(ctx, clock.System(), pause) {
 			break
 		}
 		result = call()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := s.backendLocked(to.Name)
+	b := s.backendLocked(to.key())
 	b.Backend = to
 	if result.Err != nil {
 		c.missLocked(b, result.Err)
@@ -133,8 +133,15 @@ func (c *Check) admit(to Backend) (*backend, uint64) {
 	s := c.scheduler
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b, now := s.backendLocked(to.Name), s.clock.Now()
+	if c.turn != nil && c.turn.IsSuspect && c.turn.Name == to.Name {
+		to.IsSuspect = true // even if the suspicion has ended, because only answers speed that queue up
+	}
+	b, now := s.backendLocked(to.key()), s.clock.Now()
 	b.Backend = to
+	if to.IsSuspect && c.turn != b {
+		c.divertLocked(b)
+		return nil, 0
+	}
 	if b.isUserPaused(c.lease.User, now) {
 		c.missLocked(b, ErrQueued)
 		return nil, 0
@@ -155,6 +162,14 @@ func (c *Check) admit(to Backend) (*backend, uint64) {
 	}
 	b.calls++
 	return b, b.epoch
+}
+
+// divertLocked sends a renewal to the queue of the suspects, so that its call holds up no other renewal.
+func (c *Check) divertLocked(suspects *backend) {
+	if c.turn != nil && c.turn.Name == suspects.Name {
+		c.turn.started = time.Time{} // the turn was not used, so the next lease may have it at once
+	}
+	c.missLocked(suspects, ErrQueued)
 }
 
 // recordRenewal ends an admitted call.

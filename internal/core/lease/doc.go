@@ -31,6 +31,9 @@
 // If a login fails while renewals keep a backend at its limit, they pause, and the login is tried up to ten more times
 // within the authentication timeout. Other servers do not pause.
 //
+// Decisions on subjects have a second queue and pace at each backend, for the subjects and users that package decision
+// suspects. So the failures of one room slow down neither the re-checks of others nor their end of the grace period.
+//
 // # Grace
 //
 // A lease without a verdict for the grace period ends in two cases:

@@ -19,6 +19,8 @@ type codec struct {
 
 	// These belong to the goroutine that serves the connection.
 	parser    protocol.Parser
+	input     []byte           // of the call of Decode in progress, or nil
+	parsed    int              // the bytes of input up to the end of the current operation
 	message   delivery.Message // scratch
 	options   connectOptions
 	connected bool // CONNECT was accepted
@@ -47,6 +49,7 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 		c.explainTLS(p)
 		return 0, c.loginWithoutConnect()
 	}
+	c.input = p
 	var op protocol.Op
 	alive := false // the client sent something other than PONG
 	for n < len(p) && status == netio.More {
@@ -62,6 +65,7 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 		if size == 0 {
 			break
 		}
+		c.parsed = n + size
 		if op.Kind == protocol.Pub || op.Kind == protocol.HPub {
 			c.published = true
 			m := &c.message
@@ -76,6 +80,7 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 		n += size
 	}
 	c.message = delivery.Message{} // an idle connection must not keep the read buffer alive
+	c.input = nil
 	if alive {
 		c.ping.lastInput.Store(c.conn.Link().BatchTime)
 	}

@@ -53,6 +53,11 @@ type idleReporter interface {
 	ReaderIsIdle() bool
 }
 
+// hangUpReporter is a connection in memory that knows whether its peer has closed, even if input is still unread.
+type hangUpReporter interface {
+	HasHungUp() bool
+}
+
 func newPortableSocket(conn net.Conn) *portableSocket {
 	if injected, ok := conn.(tryWriter); ok {
 		return &portableSocket{conn: conn, tryWrite: injected.TryWrite}
@@ -85,7 +90,10 @@ func (s *portableSocket) readLoop(h Handler, in input) error {
 
 func (s *portableSocket) blocking() bool { return true }
 
-func (s *portableSocket) hasHungUp() bool { return false }
+func (s *portableSocket) hasHungUp() bool {
+	conn, canTell := s.conn.(hangUpReporter)
+	return canTell && conn.HasHungUp()
+}
 
 func (s *portableSocket) unreadInput() InputState {
 	switch conn, canTell := s.conn.(idleReporter); {

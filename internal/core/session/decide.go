@@ -2,8 +2,8 @@ package session
 
 import (
 	"context"
+	"errors"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/decision"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/lease"
@@ -22,9 +23,12 @@ import (
 type decisions struct {
 	decision.Table // its permits are added and removed under Conn.mu
 
-	asking  sync.Mutex // is held during a new question, and guards rate and stalled
-	rate    decision.Rate
-	stalled time.Time // when a question under RefuseOperation last failed slowly
+	asked questions
+	// askingAlone is held during a question under RefuseOperation, and guards stalled.
+	askingAlone wait.Mutex
+	stalled     time.Time // when such a question last failed slowly
+	// clientHasLeft is set once the client has hung up during a long wait. No subscription is decided after that.
+	clientHasLeft atomic.Bool
 
 	// matchesStale is set when a permit is removed, until the source has dropped its cached matches.
 	matchesStale atomic.Bool
@@ -99,20 +103,25 @@ func (c *Conn) Authorize(action auth.Action, name, queue string) (bool, error) {
 // and the connection may close meanwhile.
 func (c *Conn) PrepareSubscription(name, queue string) bool {
 	k := subscribeKey(name, queue)
-	if g := c.login.current(); g.decisions != nil && c.stateOf(g, k) == decision.Undecided {
-		c.awaitDecision(k)
+	for {
+		state := c.stateOf(c.login.current(), k)
+		if state != decision.Undecided || !c.awaitDecision(k) {
+			return state == decision.Allowed
+		}
 	}
-	return c.login.current().allows(k)
 }
 
 // PinPermit makes the yes for a prepared subscription or a will count like that of a subscription: it is not evicted,
-// and the connection closes if it cannot be renewed.
-func (c *Conn) PinPermit(action auth.Action, name, queue string) {
-	if d := c.login.current().decisions; d != nil {
-		if p := d.Permit(decision.Key{Action: action, Subject: name, Queue: queue}); p != nil {
-			p.Pinned.Store(true)
-		}
+// and the connection closes if it cannot be renewed. It reports false if the yes has been evicted or revoked meanwhile.
+func (c *Conn) PinPermit(action auth.Action, name, queue string) bool {
+	g, k := c.login.current(), decision.Key{Action: action, Subject: name, Queue: queue}
+	if g.decisions == nil {
+		return true
 	}
+	if p := g.decisions.Permit(k); p != nil {
+		p.Pinned.Store(true)
+	}
+	return g.allows(k)
 }
 
 // CanPublishAfterClose is CanPublish for a will. The leases of a closed connection are no longer renewed, so it asks
@@ -124,7 +133,7 @@ func (c *Conn) CanPublishAfterClose(name []byte) bool {
 	}
 	ctx, cancel := context.WithTimeout(c.manager.ctx, c.EffectiveLogin().Timeout)
 	defer cancel()
-	answer, err := c.askChain(ctx, g, k, nil)
+	answer, err := c.askChain(ctx, g, k, decision.Question{})
 	if err != nil {
 		c.Errorf("The will on %.256q cannot be decided again: %v", name, err)
 		return g.allows(k)
@@ -167,75 +176,93 @@ func (c *Conn) awaitDecision(k decision.Key) bool {
 	return !closed
 }
 
-// decide returns when an undecided operation has got an answer, or the connection has closed.
+// decide returns when the question about an undecided operation has ended, or the connection has closed. The caller
+// must check the operation's state again.
 func (c *Conn) decide(k decision.Key, policy OutagePolicy) {
 	m, d := c.manager, c.login.current().decisions
 	if d == nil { // another login has begun
 		return
 	}
-	d.asking.Lock()
-	defer d.asking.Unlock()
-	if delay := d.rate.Take(m.clock.Now()); delay > 0 {
-		m.clock.Sleep(m.ctx, delay)
+	k = ownKey(k)
+	if policy == RefuseOperation { // the concurrent requests of an HTTP caller must not take all calls
+		d.askingAlone.Lock()
+		defer d.askingAlone.Unlock()
 	}
-	k.Subject = strings.Clone(k.Subject)
 	began := m.clock.Now()
-	if policy == RefuseOperation && began.Sub(d.stalled).Abs() < stallPause {
+	switch hasLeft := d.clientHasLeft.Load(); {
+	case hasLeft && policy == CloseConnection:
+		c.Close(ClientClosed)
+		return
+	case hasLeft && k.Action == auth.Subscribe: // the connection goes on, since the rest of its input may have messages
+		d.Deny(k, decision.Unavailable, began)
+		return
+	case policy == RefuseOperation && began.Sub(d.stalled).Abs() < stallPause:
 		d.Deny(k, decision.Unavailable, began)
 		return
 	}
-	check := m.leases.Login()
-	switch err := c.askAndRemember(check, k); {
-	case err == nil:
+	defer m.waits.begin(c, k)()
+	q := c.questionFor(d, k, policy)
+	c.awaitQuestion(d, q)
+	switch {
 	case m.ctx.Err() != nil:
 		c.Close(ServerShutdown)
-	case policy == WaitForGrace && outage.Is(err):
-		c.Errorf("The request to %s %.256q waits for a decision: %v", k.Action, k.Subject, err)
-		c.retryUntilAnswered(check, k)
+	case c.IsClosed(): // q may still be in progress
+	case q.err == nil && q.isRefused:
+		d.Deny(k, decision.Denied, m.clock.Now())
+	case q.err == nil:
+	case errors.Is(q.err, decision.ErrCancelled):
+		// The client has left, or another question of the batch has failed. The caller's next call deals with it.
+	case policy == WaitForGrace && outage.Is(q.err):
+		c.Errorf("The request to %s %.256q waits for a decision: %v", k.Action, k.Subject, q.err)
+		c.retryUntilAnswered(q.check, d, k)
+		d.asked.forget(func(q *question) bool { return q.err != nil }) // those may work now too
 	case policy == RefuseOperation:
-		c.Errorf("The request to %s %.256q cannot be decided: %v", k.Action, k.Subject, err)
+		c.Errorf("The request to %s %.256q cannot be decided: %v", k.Action, k.Subject, q.err)
 		d.Deny(k, decision.Unavailable, m.clock.Now())
 		if now := m.clock.Now(); now.Sub(began) >= slowFailure {
 			d.stalled = now
 		}
 	default:
-		c.Errorf("The request to %s %.256q cannot be decided: %v", k.Action, k.Subject, err)
+		c.Errorf("The request to %s %.256q cannot be decided: %v", k.Action, k.Subject, q.err)
 		c.Close(AuthUnavailable)
 	}
 }
 
-// askAndRemember asks about an operation, unless that has become unnecessary.
-func (c *Conn) askAndRemember(check *lease.Check, k decision.Key) error {
+// askAndRemember asks about an operation, unless that has become unnecessary, and remembers a yes. together may be nil.
+func (c *Conn) askAndRemember(
+	check *lease.Check, d *decisions, k decision.Key, together *decision.Batch,
+) (isRefused bool, err error) {
 	m := c.manager
 	began, g := m.authChanges.latest(), c.login.current()
-	if c.IsClosed() || c.stateOf(g, k) != decision.Undecided {
-		return nil
+	if c.IsClosed() || g.decisions != d || c.stateOf(g, k) != decision.Undecided {
+		return false, nil
 	}
-	answer, err := c.askChain(check.Context(m.ctx), g, k, nil)
-	if err != nil {
-		return err
+	answer, err := c.askChain(check.Context(m.ctx), g, k, decision.Question{Batch: together})
+	switch {
+	case err != nil:
+		return false, err
+	case !sameRequester(g.identity, c.login.current().identity): // the answer is about the user's earlier tags
+		return false, nil
+	case !answer.Allowed:
+		return true, nil
 	}
-	if !answer.Allowed {
-		g.decisions.Deny(k, decision.Denied, m.clock.Now())
-		return nil
-	}
-	p := c.addPermit(g.decisions, k, answer)
+	p := c.addPermit(d, k, answer)
 	// A re-check that began during the question could not find the permit.
 	isOutdated := began.laterOneSelects(g.identity) || answer.IsSelected(new(*g.identity), began.laterOneSelects)
 	if isOutdated || !sameRequester(g.identity, c.login.current().identity) {
 		m.leases.Renew(c.permitHolder(g, p))
 	}
-	return nil
+	return false, nil
 }
 
-// askChain passes one question through the chain, and logs the reason for a no.
-func (c *Conn) askChain(ctx context.Context, g *grant, k decision.Key, lookups any) (*decision.Answer, error) {
+// askChain completes q and passes it through the chain, and logs the reason for a no.
+func (c *Conn) askChain(ctx context.Context, g *grant, k decision.Key, q decision.Question) (*decision.Answer, error) {
 	chain, canAsk := c.manager.config.Authenticator.(decision.Chain)
 	if !canAsk {
 		return new(decision.Answer), nil
 	}
-	request := NewRequest(g.attempt, g.identity, k)
-	q := decision.Question{Request: request, Timeout: c.EffectiveLogin().Timeout, Lookups: lookups}
+	q.Request = NewRequest(g.attempt, g.identity, k)
+	q.Timeout = c.EffectiveLogin().Timeout
 	answer, err := chain.Authorize(ctx, q)
 	if err == nil && !answer.Allowed && answer.Detail != "" {
 		c.Noticef("The request to %s %.256q is refused: %.*q", k.Action, k.Subject, maxDetail, answer.Detail)

@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/decision"
@@ -23,23 +24,41 @@ const (
 var ErrUndecided = errors.New("authorization is unavailable")
 
 const (
-	// hangUpInterval is how often a connection that waits out an outage checks that its client is still there.
+	// hangUpInterval is how often a connection that waits for a decision checks that its client is still there.
 	hangUpInterval = time.Second
 	// After a failure that has taken slowFailure, RefuseOperation asks nothing for stallPause. Otherwise each queued
 	// operation would wait for a timeout of its own, ahead of those that need no decision.
 	slowFailure, stallPause = 200 * time.Millisecond, 2 * time.Second
 )
 
+// awaitQuestion returns when a question has finished, or the connection has closed. It cancels the question's batch if
+// that is no longer needed.
+func (c *Conn) awaitQuestion(d *decisions, q *question) {
+	for !c.manager.clock.Await(hangUpInterval, q.done, (*sender)(c).Done()) {
+		d.asked.mu.Lock()
+		if q.batch != nil {
+			c.cancelIfUselessLocked(d, q.batch)
+		}
+		d.asked.mu.Unlock()
+		if c.IsClosed() {
+			return
+		}
+	}
+}
+
 // retryUntilAnswered repeats a failed question at the pace of its backend. At the end of the grace period it closes the
 // connection without an error, so that the client reconnects and subscribes again.
-func (c *Conn) retryUntilAnswered(failed *lease.Check, k decision.Key) {
+func (c *Conn) retryUntilAnswered(failed *lease.Check, d *decisions, k decision.Key) {
 	leases := c.manager.leases
 	answered, markAnswered := context.WithCancel(context.Background())
 	defer markAnswered()
 	h := c.holder(c.login.current().identity)
 	h.ID = leases.NewID()
 	h.Renew = func(check *lease.Check) error {
-		err := c.askAndRemember(check, k)
+		isRefused, err := c.askAndRemember(check, d, k, nil)
+		if isRefused {
+			d.Deny(k, decision.Denied, c.manager.clock.Now())
+		}
 		if err == nil {
 			markAnswered()
 		}
@@ -64,4 +83,46 @@ func (c *Conn) closeIfAbandoned() {
 	if c.hasLeft() {
 		c.Close(ClientClosed)
 	}
+}
+
+// DecisionWait describes a connection that waits for an authorizer.
+type DecisionWait struct {
+	decision.Key
+	Account  string
+	Duration time.Duration
+}
+
+// decisionWaits holds the operations that wait for an authorizer. It is safe for concurrent use.
+type decisionWaits struct{ byConn sync.Map } // *Conn to *decisionWait
+
+type decisionWait struct {
+	key   decision.Key
+	since time.Time
+}
+
+// begin records a wait until end is called. Of the concurrent waits of a module's connection, it records the first.
+func (all *decisionWaits) begin(c *Conn, k decision.Key) (end func()) {
+	w := &decisionWait{k, c.manager.clock.Now()}
+	all.byConn.LoadOrStore(c, w)
+	return func() { all.byConn.CompareAndDelete(c, w) }
+}
+
+// decisionWait returns the operation that waits for an authorizer. Its subject is empty if there is none.
+func (c *Conn) decisionWait() DecisionWait {
+	found, waits := c.manager.waits.byConn.Load(c)
+	if !waits {
+		return DecisionWait{}
+	}
+	w := found.(*decisionWait)
+	return DecisionWait{Key: w.key, Account: c.Account().Name(), Duration: c.manager.clock.Now().Sub(w.since)}
+}
+
+// DecisionWaits returns the connections that wait for an authorizer, in no order.
+func (m *Manager) DecisionWaits() (all []DecisionWait) {
+	for c := range m.waits.byConn.Range {
+		if w := c.(*Conn).decisionWait(); w.Subject != "" {
+			all = append(all, w)
+		}
+	}
+	return all
 }

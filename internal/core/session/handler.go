@@ -8,6 +8,9 @@ func (c *Conn) Ingest(p []byte) (n int, status netio.Status) {
 		return 0, netio.Closed
 	}
 	c.beginBatch()
+	if g := c.login.applied; g != nil && g.decisions != nil {
+		c.forgetOldRefusals(g.decisions)
+	}
 	if n, status = c.codec.Decode(p); status == netio.More {
 		status = c.publisher.Drain()
 	}

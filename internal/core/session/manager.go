@@ -56,6 +56,7 @@ type Manager struct {
 	clock          *timing.Clock
 	defaultAccount *delivery.Account
 	leases         *lease.Scheduler
+	waits          decisionWaits
 	compiler       account.Compiler
 
 	settings      atomic.Pointer[Settings]

@@ -14,7 +14,7 @@ import (
 func (c *Conn) addPermit(d *decisions, k decision.Key, answer *decision.Answer) *decision.Permit {
 	leases := c.manager.leases
 	c.mu.Lock()
-	evicted := d.Evict(c.subs.keysLocked)
+	evicted := d.Evict(answer.MaxAnswers, c.subs.keysLocked)
 	p := d.Allow(k, answer, leases.NewID())
 	c.mu.Unlock()
 	for _, old := range evicted {
@@ -99,7 +99,7 @@ func (c *Conn) renewPermit(check *lease.Check, d *decisions, p *decision.Permit)
 		return nil
 	}
 	before := p.Answer.Load()
-	answer, err := c.askChain(check.Context(m.ctx), g, p.Key, before.Lookups)
+	answer, err := c.askChain(check.Context(m.ctx), g, p.Key, decision.Question{Lookups: before.Lookups})
 	switch {
 	case m.ctx.Err() != nil: // shutting down
 	case outage.Is(err):

@@ -28,6 +28,8 @@ type Stats struct {
 	Proxy                 string
 
 	TLSFirst bool
+
+	DecisionWait DecisionWait
 }
 
 // Inspect fills in a snapshot of the connection. Any goroutine may call it.
@@ -48,6 +50,9 @@ func (c *Conn) Inspect(to *Stats) {
 		id := g.identity
 		to.Issuer, to.UserName, to.Tags, to.AccountLabel = id.Issuer, id.Name, id.Tags, g.account.Label()
 		to.Proxy = g.attempt.Proxy
+		if g.decisions != nil {
+			to.DecisionWait = c.decisionWait()
+		}
 		if id.Issuer != "" && !id.Delegated {
 			to.JWT, to.Bearer = g.attempt.JWT, id.Bearer
 		}

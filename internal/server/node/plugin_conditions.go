@@ -19,7 +19,7 @@ import (
 
 // conditions implements [wiring.PluginConditions].
 func (p pluginControl) conditions(ctx context.Context) []wiring.PluginCondition {
-	return slices.Concat(p.dependencies(ctx), p.proxyConditions(), p.grantNotes(), p.notes())
+	return slices.Concat(p.dependencies(ctx), p.proxyConditions(), p.waitConditions(), p.grantNotes(), p.notes())
 }
 
 // proxyError is the reason in the status of a remote plugin whose streams a proxy keeps ending.

@@ -17,17 +17,23 @@ var dependencyUp = prometheus.NewDesc("gnatsd_dependency_up",
 	"0 while trellis doctor fails for an authenticator, transform, store or webhook; 1 otherwise.",
 	[]string{"server_id", "dependency"}, nil)
 
-// dependencyMetric is the prometheus.Collector of the conditions of dependencies.
+// dependencyMetric is the prometheus.Collector of the conditions of dependencies, and of the questions to them.
 type dependencyMetric struct{ plugins pluginControl }
 
 // Describe implements prometheus.Collector.
-func (dependencyMetric) Describe(to chan<- *prometheus.Desc) { to <- dependencyUp }
+func (dependencyMetric) Describe(to chan<- *prometheus.Desc) {
+	to <- dependencyUp
+	to <- questionsAsked
+	to <- questionsFailed
+	to <- connectionsWaiting
+}
 
 // Collect implements prometheus.Collector.
 func (m dependencyMetric) Collect(to chan<- prometheus.Metric) {
 	if !m.plugins.serving.Load() {
 		return
 	}
+	m.plugins.collectQuestions(to)
 	ctx, cancel := context.WithTimeout(m.plugins.ctx, probeTimeout)
 	defer cancel()
 	for _, d := range m.plugins.dependencies(ctx) {

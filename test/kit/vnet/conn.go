@@ -225,6 +225,14 @@ func (c *conn) abort() {
 	c.brokenAt = c.opened
 }
 
+// HasHungUp reports whether the end of the peer's stream has arrived, as a socket of Linux can.
+func (c *conn) HasHungUp() bool {
+	c.changed.L.Lock()
+	defer c.changed.L.Unlock()
+	last := len(c.input) - 1
+	return last >= 0 && len(c.input[last].data) == 0 && passed(c.input[last].due) && !c.silent()
+}
+
 // SetLinger does nothing: Close always delivers what was written.
 func (c *conn) SetLinger(int) error { return nil }
 

@@ -43,6 +43,8 @@ type codec struct {
 	unflushed   bool           // the session was given a packet since its last Flush
 	temporary   bool           // the session expiry interval of CONNECT was 0
 	message     contract.Message
+	input       []byte            // of the call of Decode in progress, or nil
+	parsed      int               // the bytes of input up to the end of the current packet
 	enhanced    *enhancedAuth     // nil without an authentication method
 	aliasTopics map[uint16][]byte // of the client's topic aliases
 	overLimit   map[string]bool   // the keys of resumed filters for which max_subscriptions has left no room
@@ -67,6 +69,7 @@ func (s *Server) newCodec(conn *session.Conn) session.Codec { return &codec{serv
 func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 	c.lastInput.Store(c.server.time.Steady())
 	limit := c.packetLimit()
+	c.input = p
 	for n < len(p) && status == netio.More {
 		h, err := packet.ReadHeader(p[n:])
 		if err != nil || h.Type != packet.TypePublish || c.session == nil {
@@ -80,6 +83,7 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 		if h.Start == 0 || h.Size > len(p)-n {
 			break
 		}
+		c.parsed = n + h.Size
 		if body := p[n+h.Start : n+h.Size]; h.Type == packet.TypePublish {
 			status = c.publish(h.Flags, body)
 		} else {
@@ -92,6 +96,9 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 		n += h.Size
 	}
 	c.message = contract.Message{} // an idle connection must not keep the arena's buffer alive
+	if c.input != nil {            // or else offloaded work may be reading the field
+		c.input = nil
+	}
 	c.flushSession()
 	return n, status
 }
@@ -122,6 +129,7 @@ func (c *codec) OnOutage() session.OutagePolicy {
 // offload runs work that may block, after the output of the earlier packets.
 func (c *codec) offload(work func()) netio.Status {
 	c.flushSession()
+	c.input = nil
 	return c.conn.Offload(work)
 }
 

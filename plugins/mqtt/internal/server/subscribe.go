@@ -31,6 +31,7 @@ func (c *codec) subscribe(body []byte) netio.Status {
 			return c.fail(err)
 		}
 	}
+	c.expectFilters(p)
 	return c.offload(func() {
 		c.prepareFilters(p)
 		codes := c.addFilters(p)

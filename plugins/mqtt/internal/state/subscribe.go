@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -23,20 +24,39 @@ func (s *Session) prepareFilters() error {
 	if _, _, rules, _ := s.conn.Grant(); rules == nil || len(rules.Subscribe.Authorize) == 0 {
 		return nil
 	}
-	for _, sub := range s.listFilters() {
+	filters := s.listFilters()
+	s.conn.ExpectOperations(func(yield func(session.Step) bool) {
+		for _, sub := range filters {
+			parent, _ := topic.Parent(sub.Subject)
+			if !yield(session.SubscribeStep(sub.Subject, parent, sub.Share)) {
+				return
+			}
+		}
+	})
+	for _, sub := range filters {
 		parent, _ := topic.Parent(sub.Subject) // the same subject if there is none
 		for _, name := range []string{sub.Subject, parent} {
-			allowed := s.conn.PrepareSubscription(name, sub.Share)
+			allowed := s.preparePinned(name, sub.Share)
 			if !allowed {
 				break
 			}
-			s.conn.PinPermit(auth.Subscribe, name, sub.Share)
 		}
 		if s.conn.IsClosed() {
 			return errors.New("the connection has closed before the filters of its session were authorized")
 		}
 	}
 	return nil
+}
+
+// preparePinned reports whether a subscription is allowed, with a yes that no later answer can evict.
+func (s *Session) preparePinned(name, share string) bool {
+	for s.conn.PrepareSubscription(name, share) {
+		isPinned := s.conn.PinPermit(auth.Subscribe, name, share)
+		if isPinned {
+			return true
+		}
+	}
+	return false
 }
 
 // listFilters is Subscriptions for a caller that holds s.changing.

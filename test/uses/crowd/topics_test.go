@@ -1,0 +1,110 @@
+package crowd
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
+	"github.com/trellismq/trellis/test/system/mqtt"
+)
+
+// topicSite is a server with the stream ORDERS, and a leaf node that logs in as the user wide.
+type topicSite struct {
+	*testcluster.Server
+	leaf  *testcluster.Server
+	admin *nats.Conn
+	js    nats.JetStreamContext
+}
+
+func withTopics(t *testing.T, test func(*testing.T, *topicSite)) {
+	vnet.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{})
+		s := &topicSite{Server: c.Reserve()}
+		leafs := s.ReserveLeafAddr()
+		s.Settings.Standalone = true
+		s.Settings.Config = fmt.Sprintf(`jetstream { store_dir: %q }, mqtt { listen: %q }, leafnodes { listen: %q }
+			accounts { APP { jetstream: enabled, users: [{ user: admin, password: pw }
+				{ user: device, password: pw, permissions { publish { allow_topics: "+/{{client_id()}}/#" } } }
+				{ user: subjects, password: pw, permissions { publish: ">", subscribe: ">" } }
+				{ user: wide, password: pw, permissions {
+					publish { allow_topics: ["#", "$named/#", "$JS/API/CONSUMER/#"] }
+					subscribe { allow_topics: ["#", "$named/#"] } } }] } }`, t.TempDir(), mqttAddr, leafs)
+		s.Start()
+		t.Cleanup(s.Stop)
+		remote := fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://wide:pw@%s" }] }`, leafs)
+		s.leaf = c.Add(testcluster.Settings{Standalone: true, Config: remote})
+		s.AwaitLeafs(1)
+		s.admin = s.as("admin")
+		var err error
+		s.js, err = s.admin.JetStream()
+		must(t, err)
+		_, err = s.js.AddStream(&nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders"}})
+		must(t, err)
+		test(t, s)
+	})
+}
+
+func (s *topicSite) as(user string) *nats.Conn {
+	return s.Connect(nats.UserInfo(user, "pw"), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+}
+
+func TestADeviceNamedAPICannotDeleteAStream(t *testing.T) {
+	withTopics(t, func(t *testing.T, s *topicSite) {
+		for _, user := range []string{"device", "wide"} {
+			d := mqtt.Open(t, mqttAddr, 4, mqtt.Connect{ID: "API", User: user, Password: "pw"})
+			d.Send(mqtt.Packet{Topic: "$JS/API/STREAM/DELETE/ORDERS"})
+			time.Sleep(2 * time.Second)
+			_, err := s.js.StreamInfo("ORDERS")
+			must(t, err)
+		}
+	})
+}
+
+func TestALeadingWildcardOfAllowTopicsCoversNoDollarSubject(t *testing.T) {
+	withTopics(t, func(t *testing.T, s *topicSite) {
+		for name, c := range map[string]struct {
+			conn *nats.Conn
+			want string
+		}{
+			"client":        {s.as("wide"), "[$named.x a.x]"},
+			"leaf node":     {s.leaf.Connect(), "[$named.x a.x]"},
+			"list of allow": {s.as("subjects"), "[$other.x $named.x a.x]"},
+		} {
+			for from, to := range map[*nats.Conn]*nats.Conn{c.conn: s.admin, s.admin: c.conn} {
+				sub := natsgo.Subscribe(t, to, "*.x")
+				time.Sleep(time.Second)
+				for _, subject := range []string{"$other.x", "$named.x", "a.x"} {
+					natsgo.Publish(t, from, subject, "")
+				}
+				var got []string
+				for m, err := sub.NextMsg(time.Second); err == nil; m, err = sub.NextMsg(time.Second) {
+					got = append(got, m.Subject)
+				}
+				if fmt.Sprint(got) != c.want {
+					t.Errorf("%s, receiving: %t: got %v", name, to == c.conn, got)
+				}
+				must(t, sub.Unsubscribe())
+			}
+		}
+	})
+}
+
+func TestADeviceWithAllTopicsGetsMessagesOfEachQoS(t *testing.T) {
+	withTopics(t, func(t *testing.T, s *topicSite) {
+		for _, filter := range []string{"#", "+/x", "$share/g/#"} {
+			for qos := range byte(3) {
+				d := mqtt.Open(t, mqttAddr, 5, mqtt.Connect{User: "wide", Password: "pw"})
+				d.Subscribe(filter, qos)
+				from := mqtt.Open(t, mqttAddr, 5, mqtt.Connect{User: "wide", Password: "pw"})
+				from.Publish(mqtt.Packet{Topic: "a/x", Payload: filter, QoS: qos})
+				d.Acknowledge(d.Receive("a/x", filter))
+				d.Disconnect()
+			}
+		}
+	})
+}
