@@ -20,6 +20,8 @@ const (
 	chatClients, roomsPerClient = 1000, 20 // at full size
 	floodedRooms                = 1000
 
+	unlistedRow = "user without the list, against the baseline"
+
 	// chatScript gives a user whose name begins with "static" all rooms. For any other, each room needs a key.
 	chatScript = `export default ({ user }) => {
   const rooms = user.startsWith("static") ? ["room.>"] : { authorize: ["room.>"] };
@@ -40,43 +42,107 @@ func (o options) authorizeRows() []authorizeRow {
 		{"remembered publish, 1 subject", "messages/s", "floor: ratio 0.9", o.floodRooms(1)},
 		{"remembered publish, 1,000 subjects", "messages/s", "floor: ratio 0.9", o.floodRooms(floodedRooms)},
 		{"clients back after a restart", "s", "aim: 5 s", o.restartChat},
-	}, func(r authorizeRow) bool { return !o.run.MatchString(r.name) || o.skip.MatchString(r.name) })
+	}, func(r authorizeRow) bool { return !o.selectsRow(r.name) })
 }
 
-// benchAuthorize runs the authorization suite.
-func benchAuthorize(ctx context.Context, o options, p program, dir string, out io.Writer) error {
-	script := filepath.Join(dir, "chat.js")
-	if err := os.WriteFile(script, []byte(chatScript), 0o600); err != nil {
-		return err
+func (o options) selectsRow(name string) bool {
+	return o.run.MatchString(name) && !o.skip.MatchString(name)
+}
+
+// authorizeRowNames returns the names of all rows of the suite that were asked for.
+func (o options) authorizeRowNames() (names []string) {
+	for _, r := range o.authorizeRows() {
+		names = append(names, r.name)
 	}
-	p.streams = interval.of(p.name)
-	p.more = fmt.Appendf(nil, `auth: [{ driver: userpass }, { script: %q, grants: { kv: "STREAMS/rooms" } }]`, script)
-	s, err := startServer(ctx, p, dir)
+	names = append(names, returnRow, questionsRow, joinRow)
+	if o.hasBaseline() {
+		names = append(names, unlistedRow)
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return !o.selectsRow(name) })
+}
+
+// benchAuthorize runs the authorization suite. The last program is the one that is measured.
+func benchAuthorize(ctx context.Context, o options, programs []program, dir string, out io.Writer) error {
+	p := programs[len(programs)-1]
+	twins, err := o.twinCells(ctx, p, dir)
 	if err != nil {
 		return err
 	}
-	defer s.stop()
-	if err := createRooms(s.addr); err != nil {
+	crowds, err := o.crowdCells(ctx, p, dir)
+	if err != nil {
 		return err
 	}
-	cells := [][]string{{"row", "unit", "authorize", "static", "ratio", "bound"}}
+	head := []string{"row", "unit", "measured", "compared with", "ratio", "bound"}
+	cells := slices.Concat([][]string{head}, twins, crowds)
+	if o.hasBaseline() && o.selectsRow(unlistedRow) {
+		cell, err := o.unlistedCell(ctx, programs, dir)
+		if err != nil {
+			return err
+		}
+		cells = append(cells, cell)
+	}
+	r := report{out: out, markdown: o.markdown}
+	r.facts(programs, fmt.Sprintf("medians of %d rounds", o.rounds))
+	r.printf("\n%s", formatCells(cells, o.markdown))
+	return r.err
+}
+
+// startChat starts a server with chatScript.
+func startChat(ctx context.Context, p program, dir string) (*server, error) {
+	script := filepath.Join(dir, "chat.js")
+	if err := os.WriteFile(script, []byte(chatScript), 0o600); err != nil {
+		return nil, err
+	}
+	p.streams = interval.of(p.name)
+	p.more = fmt.Appendf(nil, `auth: [{ driver: userpass }, { script: %q, grants: { kv: "STREAMS/rooms" } }]`, script)
+	return startServer(ctx, p, dir)
+}
+
+// twinCells measures the rows that compare with static permissions.
+func (o options) twinCells(ctx context.Context, p program, dir string) (cells [][]string, err error) {
+	s, err := startChat(ctx, p, dir)
+	if err != nil {
+		return nil, err
+	}
+	defer s.stop()
+	if err := createRooms(s.addr); err != nil {
+		return nil, err
+	}
 	for _, row := range o.authorizeRows() {
 		figures := make(map[string][]float64)
 		for _, user := range slices.Repeat([]string{"static", "member"}, o.rounds) {
 			figure, err := row.measure(ctx, s, user)
 			if err != nil {
-				return fmt.Errorf("%s: %w\n%s", row.name, err, s.logTail())
+				return nil, fmt.Errorf("%s: %w\n%s", row.name, err, s.logTail())
 			}
 			figures[user] = append(figures[user], figure)
 		}
-		member, static := figures["member"], figures["static"]
-		cells = append(cells, []string{row.name, row.unit, formatDigits(median(member)), formatDigits(median(static)),
-			formatDigits(median(ratios(static, member))), row.bound})
+		cells = append(cells, roundsCell(row.name, row.unit, figures["member"], figures["static"], row.bound))
 	}
-	r := report{out: out, markdown: o.markdown}
-	r.facts([]program{p}, fmt.Sprintf("medians of %d rounds", o.rounds))
-	r.printf("\n%s", formatCells(cells, o.markdown))
-	return r.err
+	return cells, nil
+}
+
+func roundsCell(name, unit string, measured, reference []float64, bound string) []string {
+	return []string{name, unit, formatDigits(median(measured)), formatDigits(median(reference)),
+		formatDigits(median(ratios(reference, measured))), bound}
+}
+
+// unlistedCell compares the rate of a user with static permissions on the baseline and on the measured program.
+func (o options) unlistedCell(ctx context.Context, programs []program, dir string) ([]string, error) {
+	var rates [2][]float64
+	for i, p := range slices.Repeat(programs, o.rounds) {
+		s, err := startChat(ctx, p, dir)
+		if err != nil {
+			return nil, err
+		}
+		rate, err := o.floodRooms(floodedRooms)(ctx, s, "static")
+		s.stop()
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w\n%s", unlistedRow, err, s.logTail())
+		}
+		rates[i%2] = append(rates[i%2], rate)
+	}
+	return roundsCell(unlistedRow, "messages/s", rates[1], rates[0], "floor: ratio 0.95; aim: 1"), nil
 }
 
 func createRooms(addr address) error {

@@ -126,7 +126,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 		return options{}, err
 	}
 	o.open = o.open || o.mosquitto != ""
-	if o.deploy || o.console || o.memory || o.tenants || o.authorize {
+	if o.deploy || o.console || o.memory || o.tenants || o.authorize && !o.hasBaseline() {
 		o.server = "trellis"
 	}
 	if (o.cluster || o.burst) && !isSet(flags, "rounds") {
@@ -179,8 +179,8 @@ func (o options) check() error {
 		return errors.New("-deploy cannot be used with another suite, -futex, -open or -store")
 	case o.memory && (o.scale || o.futex || o.cluster || o.deploy || o.console || o.open || o.storage != ""):
 		return errors.New("-memory cannot be used with another suite, -futex, -open or -store")
-	case o.authorize && (o.tenants || o.stock || o.streaming || o.excludesTenants() || o.hasBaseline()):
-		return errors.New("-authorize cannot be used with another suite, -futex, -open, -store or -baseline")
+	case o.authorize && (o.tenants || o.stock || o.streaming || o.excludesTenants()):
+		return errors.New("-authorize cannot be used with another suite, -futex, -open or -store")
 	case o.tenants && o.excludesTenants():
 		return errors.New("-tenants cannot be used with another suite, -futex, -open or -store")
 	case o.index && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.deploy || o.storage != ""):
@@ -332,10 +332,7 @@ func (o options) names() (names []string) {
 		return names
 	}
 	if o.authorize {
-		for _, r := range o.authorizeRows() {
-			names = append(names, r.name)
-		}
-		return names
+		return o.authorizeRowNames()
 	}
 	if o.tenants {
 		for _, r := range o.tenantRows() {
@@ -426,7 +423,7 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 		return benchMemory(ctx, o, programs[0], dir, out, log)
 	}
 	if o.authorize {
-		return benchAuthorize(ctx, o, programs[0], dir, out)
+		return benchAuthorize(ctx, o, programs, dir, out)
 	}
 	if o.tenants {
 		return benchTenants(ctx, o, programs[0], dir, out, log)

@@ -32,7 +32,7 @@ const mqttTimeout = 30 * time.Second
 // mqttClients numbers the client identifiers, so that no connection takes over the session of an earlier one.
 var mqttClients atomic.Int64
 
-// An mqttConn is a minimal MQTT 3.1.1 client with a clean session and no keep-alive.
+// An mqttConn is a minimal MQTT 3.1.1 client without a keep-alive.
 type mqttConn struct {
 	conn net.Conn
 	in   *bufio.Reader
@@ -41,17 +41,30 @@ type mqttConn struct {
 
 // dialMQTT connects and waits for the CONNACK. buffer is the size of the read buffer.
 func dialMQTT(addr address, name string, buffer int) (*mqttConn, error) {
-	clientID := fmt.Sprintf("%s-%d", name, mqttClients.Add(1))
+	login := mqttLogin{clientID: fmt.Sprintf("%s-%d", name, mqttClients.Add(1)), user: streamUser}
+	return connectMQTT(addr, login, buffer)
+}
+
+// An mqttLogin is the content of a CONNECT.
+type mqttLogin struct {
+	clientID, user string
+	resumes        bool // its session is stored
+}
+
+func connectMQTT(addr address, login mqttLogin, buffer int) (*mqttConn, error) {
 	conn, err := net.DialTCP("tcp", nil, net.TCPAddrFromAddrPort(addr.mqtt))
 	if err != nil {
 		return nil, err
 	}
 	c := &mqttConn{conn: conn, in: bufio.NewReaderSize(conn, buffer)}
 	const cleanSession, credentials = 0x02, 0xc0
-	flags, payload := byte(cleanSession), appendMQTTString(nil, clientID)
+	flags, payload := byte(cleanSession), appendMQTTString(nil, login.clientID)
+	if login.resumes {
+		flags = 0
+	}
 	if !addr.open {
 		flags |= credentials
-		payload = appendMQTTString(appendMQTTString(payload, streamUser), benchPassword)
+		payload = appendMQTTString(appendMQTTString(payload, login.user), benchPassword)
 	}
 	body := append(append(appendMQTTString(nil, "MQTT"), 4, flags, 0, 0), payload...)
 	// Closing resets the connection, so that no port stays in TIME_WAIT.
@@ -63,7 +76,7 @@ func dialMQTT(addr address, name string, buffer int) (*mqttConn, error) {
 	}
 	if err != nil {
 		c.close()
-		return nil, fmt.Errorf("MQTT client %s: %w", clientID, err)
+		return nil, fmt.Errorf("MQTT client %s: %w", login.clientID, err)
 	}
 	return c, nil
 }
