@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/internal/streams/replication/consensus"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
@@ -21,8 +22,9 @@ type followerUsage struct {
 	bytes atomic.Int64
 	// copied is what the store has of a replica that catches up, which the engine has not loaded yet. Otherwise it is
 	// nil.
-	copied atomic.Pointer[int64]
-	store  atomic.Pointer[uploader] // nil unless the replica is in a tiered store; renewed by Sync
+	copied  atomic.Pointer[int64]
+	store   atomic.Pointer[uploader] // nil unless the replica is in a tiered store; renewed by Sync
+	waiting atomic.Pointer[sizeAt]   // when it last began to wait for uploads; nil before that
 }
 
 func (c *cluster) localBytes() meta.LocalBytes {
@@ -105,13 +107,39 @@ func (l *localCopy) Quota() consensus.Quota {
 	switch store := l.follower.store.Load(); {
 	case store == nil:
 		// All that the replica lacks must fit.
-	case l.follower.copied.Load() == nil && q.Free < js.roomForPublishers() && (*store).Uploading():
-		// A follower that is far behind waits for the uploads, as a copy does by itself.
+	case l.follower.copied.Load() != nil || q.Free >= js.roomForPublishers() || !(*store).Uploading():
+		// There is nothing to wait for, or the replica is being copied, which waits for the uploads by itself.
+		q.MaxLocalGrowth = 1
+	case l.follower.unchangedFor(q.Size, js.Clock.Now()) < followerPatience:
+		// A follower that is far behind waits for the uploads.
 		q.MaxLocalGrowth = js.roomForPublishers()
 	default:
+		// The uploads may be waiting for the follower: its messages leave only once a checkpoint covers them, and it
+		// can write that only with the leader's next batch.
 		q.MaxLocalGrowth = 1
+		q.Free += q.Overdraft
+		q.Overdraft = 0
 	}
 	return q
+}
+
+// followerPatience is how long a follower waits for uploads before it takes further batches.
+const followerPatience = 5 * time.Second
+
+// sizeAt is a size, and when it was first seen.
+type sizeAt struct {
+	size int64
+	time time.Time
+}
+
+// unchangedFor returns for how long the calls have had this size.
+func (u *followerUsage) unchangedFor(size int64, now time.Time) time.Duration {
+	seen := u.waiting.Load()
+	if seen == nil || seen.size != size {
+		u.waiting.Store(&sizeAt{size, now})
+		return 0
+	}
+	return now.Sub(seen.time)
 }
 
 // moveCheck asks a server whether its copy of a stream fits into the store of a configuration.

@@ -36,6 +36,14 @@ func TestPlannedChanges(t *testing.T) { underPlannedChanges.runSeeds(t, testsize
 
 func TestNearLimits(t *testing.T) { nearLimits.runSeeds(t, testsize.Pick(5, 500)) }
 
+// In this seed, a follower that returns fills its server with messages that no checkpoint covers yet.
+func TestTieredFollowerAtItsLimitGoesOnUploading(t *testing.T) {
+	const seed = 49971
+	if r := nearLimits.runSeed(t, seed); r.failure != "" {
+		r.report(t, seed)
+	}
+}
+
 func (s scenario) runSeeds(t *testing.T, count int) {
 	s.runIfChild(t)
 	for _, seed := range simkit.Seeds(count) {
