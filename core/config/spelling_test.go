@@ -423,6 +423,7 @@ var spelled = []struct {
 		recheck = "5m"
 		grace = "10m"
 		max_calls = 32
+		max_answers = 8192
 		config = { any: thing }`},
 	{"transforms: [ { name: n, driver: d, on: publish, subjects: s, %s } ]", `
 		accounts = A
