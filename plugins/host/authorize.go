@@ -110,15 +110,7 @@ func (g *generation) authorize(ctx context.Context, q decision.Question, isOutda
 		IsSuspect: g.questions.IsSuspect(q),
 	}
 	err := lease.Call(ctx, backend, func() lease.Result {
-		res = result{}
-		res.err = g.questions.Do(ctx, q, func() error {
-			if isOutdated() {
-				return errReloaded
-			}
-			res = g.askOnce(ctx, q)
-			g.stats.recordQuestion(res.err)
-			return res.err
-		})
+		res = askWithCurrentKeys(ctx, func() result { return g.askInTurn(ctx, q, isOutdated) })
 		if errors.Is(res.err, errReloaded) {
 			return lease.Result{}
 		}
@@ -127,6 +119,20 @@ func (g *generation) authorize(ctx context.Context, q decision.Question, isOutda
 		return lease.Result{Err: res.err, Outage: isOutage, Accepted: res.verdict.Outcome == auth.Accept}
 	})
 	return res.verdict, cmp.Or(err, res.err)
+}
+
+// askInTurn is askOnce when the queue admits the question.
+func (g *generation) askInTurn(ctx context.Context, q decision.Question, isOutdated func() bool) (res result) {
+	err := g.questions.Do(ctx, q, func() error {
+		if isOutdated() {
+			return errReloaded
+		}
+		res = g.askOnce(ctx, q)
+		g.stats.recordQuestion(res.err)
+		return res.err
+	})
+	res.err = err
+	return res
 }
 
 // askOnce calls the driver within the timeout.

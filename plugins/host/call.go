@@ -21,6 +21,7 @@ type result struct {
 	verdict auth.Verdict
 	err     error
 	reads   *hostservice.Reads // the keys that the driver has looked up, or nil
+	lookups *hostservice.Call  // the record of those look-ups, or nil
 	cached  bool
 }
 
@@ -36,7 +37,8 @@ func (g *generation) startCall(ctx context.Context, attempt *auth.Attempt, onRes
 		return g.authenticator.Authenticate(ctx, attempt)
 	}
 	return g.start(func() result {
-		res := g.callTracked(ctx, authenticate)
+		res := askWithCurrentKeys(ctx, func() result { return g.callTracked(ctx, authenticate) })
+		res.lookups = nil // the result may be cached for long
 		if res.err != nil {
 			res.verdict = auth.Verdict{Account: res.verdict.Account}
 			return res

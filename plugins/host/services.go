@@ -94,7 +94,23 @@ func (g *generation) callTracked(ctx context.Context, method driverCall) result 
 	case failure != nil:
 		err = failure
 	}
-	return result{verdict: verdict, err: err, reads: &call.Reads}
+	return result{verdict: verdict, err: err, reads: &call.Reads, lookups: call}
+}
+
+// askWithCurrentKeys repeats a call that has not accepted, if it has missed a key that was on its way to this server.
+func askWithCurrentKeys(ctx context.Context, ask func() result) result {
+	res := ask()
+	if res.err != nil || res.lookups == nil || res.verdict.Outcome == auth.Accept {
+		return res
+	}
+	hasMissed, err := res.lookups.HasMissedNewKey(ctx)
+	switch {
+	case err != nil:
+		return result{verdict: auth.Verdict{Account: res.verdict.Account}, err: err, reads: res.reads}
+	case hasMissed:
+		return ask()
+	}
+	return res
 }
 
 // authenticateTracked asks the chain about a connection, whose identity records the keys that any link has read: one

@@ -108,14 +108,11 @@ func (c *bucketCopy) lookup(ctx context.Context, key string) (value []byte, foun
 		})
 	}
 	value, found, err = c.read(key)
-	if found || err != nil || c.catchUp == nil {
-		return value, found, err
+	call, isLogin := ctx.Value(callKey{}).(*Call)
+	if isLogin && !found && err == nil && c.catchUp != nil {
+		call.missing.add(c, key)
 	}
-	err = c.catchUp.await(ctx)
-	if err != nil {
-		return nil, false, fmt.Errorf("%w: %w", host.ErrNotReady, err)
-	}
-	return c.read(key)
+	return value, found, err
 }
 
 func (c *bucketCopy) read(key string) (value []byte, found bool, err error) {

@@ -10,8 +10,8 @@
 //
 // Authenticators have their own manager and [LoginServices]. For them a missing key is a verdict, so their copies fail
 // unless they were recently confirmed to be current, and a bucket that does not exist is an error. A login records
-// its [Reads], and the manager reports [Changes]. A copy that begins or ceases to fail reports all its keys. A key
-// counts as missing only after one more confirmation, unless that is overdue.
+// its [Reads], and the manager reports [Changes]. A copy that begins or ceases to fail reports all its keys. A
+// refusal that rests on a missing key waits for one more confirmation, unless that is overdue.
 //
 // Lock order: Services.mu, Manager.mu, bucketSet.mu, bucketCopy.mu, changeLog.mu. None is held while the broker sends.
 package hostservice

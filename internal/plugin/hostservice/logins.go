@@ -165,6 +165,7 @@ type Call struct {
 	Reads   Reads
 	login   *Reads // or nil
 	failure atomic.Pointer[error]
+	missing missingKeys
 }
 
 // BeginCall returns the context for a call of an authenticator, and its record.

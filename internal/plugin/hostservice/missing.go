@@ -2,14 +2,52 @@ package hostservice
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
-
-	"github.com/trellismq/trellis/internal/base/budget"
 )
 
-// maxCatchUp is how long an authenticator's look-up of a missing key waits for the copy to be confirmed.
+// maxCatchUp is how long a refusal that rests on a missing key waits for the copy to be confirmed.
 const maxCatchUp = 500 * time.Millisecond
+
+// missingKeys are the keys that one call has not found, by their copies. It is safe for concurrent use.
+type missingKeys struct {
+	mu   sync.Mutex // guards keys
+	keys map[*bucketCopy][]string
+}
+
+func (m *missingKeys) add(c *bucketCopy, key string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.keys == nil {
+		m.keys = make(map[*bucketCopy][]string)
+	}
+	m.keys[c] = append(m.keys[c], key)
+}
+
+// HasMissedNewKey waits until the copies in which the call has not found a key are current, and reports whether one of
+// those keys has arrived. The look-up itself does not wait, because it would hold an instance of the driver meanwhile.
+// It fails only with ctx.
+func (c *Call) HasMissedNewKey(ctx context.Context) (bool, error) {
+	c.missing.mu.Lock()
+	missing := maps.Clone(c.missing.keys)
+	c.missing.mu.Unlock()
+	for bucket, keys := range missing {
+		err := bucket.catchUp.await(ctx)
+		if err != nil {
+			return false, err
+		}
+		hasArrived := func(key string) bool {
+			_, found, _ := bucket.read(key) // a copy that has begun to fail has no new key
+			return found
+		}
+		if slices.ContainsFunc(keys, hasArrived) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
 
 // catchUp lets look-ups wait until a copy has all that its bucket had when they began. A key may just have been
 // acknowledged to its writer, and a client library takes a refusal as final. All look-ups that wait share the next
@@ -30,7 +68,7 @@ func newCatchUp() *catchUp {
 }
 
 // await returns when a confirmation that begins after the call has ended, or is overdue. It fails only with ctx.
-func (c *catchUp) await(ctx context.Context) (err error) {
+func (c *catchUp) await(ctx context.Context) error {
 	c.mu.Lock()
 	c.requested++
 	number := c.requested
@@ -41,19 +79,17 @@ func (c *catchUp) await(ctx context.Context) (err error) {
 	}
 	limit := time.NewTimer(maxCatchUp)
 	defer limit.Stop()
-	budget.Pause(ctx, func(ctx context.Context) {
-		for next := c.pending(number); next != nil && err == nil; next = c.pending(number) {
-			select {
-			case <-next:
-			case <-limit.C:
-				c.update(0, true)
-				return
-			case <-ctx.Done():
-				err = ctx.Err()
-			}
+	for next := c.pending(number); next != nil; next = c.pending(number) {
+		select {
+		case <-next:
+		case <-limit.C:
+			c.update(0, true)
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
 		}
-	})
-	return err
+	}
+	return nil
 }
 
 // pending returns a channel that is closed at the next update, or nil if a look-up need not wait any longer.

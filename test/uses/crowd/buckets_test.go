@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 type keyReader struct {
 	backend
 	services host.Services
+	waited   atomic.Int64 // by the look-ups of Authorize, in virtual time
 }
 
 func (k *keyReader) Open(_ context.Context, _ *option.Settings, h host.Host) (auth.Authenticator, error) {
@@ -38,6 +40,8 @@ func (k *keyReader) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Ver
 }
 
 func (k *keyReader) Authorize(ctx context.Context, r *auth.Request) (auth.Decision, error) {
+	began := time.Now()
+	defer func() { k.waited.Add(int64(time.Since(began))) }()
 	if _, found, err := k.services.Lookup(ctx, "APP/members", r.Subject); !found {
 		return auth.Decision{Outcome: auth.Reject}, err
 	}
@@ -124,6 +128,16 @@ func TestAFloodOfRefusalsSharesTheChecksOfACopy(t *testing.T) {
 		clients.Wait()
 		if n, _, _ := checks.Pending(); n > 25 {
 			t.Errorf("100 refusals have caused %d checks", n)
+		}
+	})
+}
+
+func TestALookUpOfAMissingKeyDoesNotHoldItsDriver(t *testing.T) {
+	withBucket(t, 3, func(t *testing.T, b *bucketSite) {
+		refuse(wire.Ready(t, b.servers[0].Addr, `"user":"ann"`), "room.none")
+		drivers := b.servers[0].Drivers.Auth
+		if waited := drivers[len(drivers)-1].(*keyReader).waited.Load(); waited > 0 {
+			t.Errorf("the look-up has taken %v", time.Duration(waited))
 		}
 	})
 }
