@@ -111,7 +111,8 @@ func (k *killer) kill(query *commented) (found bool, err error) {
 	var id uint64
 	find := "SELECT id FROM information_schema.processlist WHERE info LIKE '" + query.comment + "%'"
 	if used := query.conn.Load(); used != nil && used.isClosed.Load() { // an open one may be serving another query
-		find += " OR id = IS_USED_LOCK('" + used.lock + "')"
+		// The list hides a connection that is in another user's routine. KILL then fails, and the log says so.
+		find += " UNION SELECT id FROM (SELECT IS_USED_LOCK('" + used.lock + "') AS id) holder WHERE id IS NOT NULL"
 	}
 	err = conn.QueryRowContext(ctx, find).Scan(&id)
 	if errors.Is(err, sql.ErrNoRows) {
