@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -129,5 +131,24 @@ func TestSessionKeepsTheFiltersThatExceedALoweredLimit(t *testing.T) {
 		pub.Publish(at(1, "c", "unsubscribed"))
 		pub.Publish(at(0, "b", "live"))
 		c.Receive("b", "live")
+	})
+}
+
+func TestReloadLeavesDeletedStreamsDeleted(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s, addr := startOne(t, "", "authorization { users: [{ user: dev, password: pw }] }")
+		c := Open(t, addr, 4, Connect{User: "dev", Password: "pw"})
+		c.Publish(retainedAt(1, "t", "x"))
+		c.Disconnect()
+		time.Sleep(time.Second)
+		js := streamsOf(t, s.Connect(nats.UserInfo("dev", "pw")))
+		for _, name := range []string{"sess", "msgs", "qos2in", "out", "rmsgs"} {
+			must(t, js.DeleteStream("$MQTT_"+name))
+		}
+		s.Reload()
+		time.Sleep(10 * time.Second)
+		for name := range js.StreamNames() {
+			t.Errorf("stream %q is back", name)
+		}
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -121,5 +123,84 @@ func TestWillOfATakenOverConnectionDoesNotReplaceALaterRetainedMessage(t *testin
 				next.Disconnect()
 			}
 		}
+	})
+}
+
+func TestWillsOnOneRetainedTopicAreEachWrittenOnce(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const devices = 60
+		c, addrs := startCluster(t)
+		watcher, nc := Open(t, addrs[1], 5, Connect{}), c.Servers[0].Connect()
+		watcher.Subscribe("status", 0)
+		writes, err := nc.SubscribeSync("$MQTT.rmsgs.status")
+		must(t, err)
+		var clients []*Client
+		for range devices {
+			clients = append(clients, Open(t, addrs[0], 4, Connect{Will: new(retainedAt(1, "status", "offline"))}))
+		}
+		for _, client := range clients {
+			client.Conn.Close()
+		}
+		for range devices {
+			watcher.Receive("status", "offline")
+		}
+		must(t, nc.Flush())
+		count, _, err := writes.Pending()
+		must(t, err)
+		equal(t, "writes", count, devices)
+	})
+}
+
+func TestRetainedWillOfALateServerReachesSubscribers(t *testing.T) {
+	withOldServer(t, func(t *testing.T, stallOld func(time.Duration), from, to string) {
+		live, stored := Open(t, to, 5, Connect{}), Open(t, to, 5, Connect{})
+		live.Subscribe("status", 0)
+		stored.Subscribe("status", 1)
+		Open(t, from, 5, Connect{ID: "device", Will: new(retainedAt(1, "status", "offline"))})
+		stallOld(3 * time.Second)
+		openWhenReady(t, func() string { return to }, 5, Connect{ID: "device"})
+		live.Receive("status", "offline")
+		stored.Receive("status", "offline")
+	})
+}
+
+func TestWildcardSubscriberDoesNotDelayATakeoverFromADeadServer(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, addrs := startCluster(t)
+		config, from := mqttConfig(t, "none", "")
+		old := c.Add(testcluster.Settings{Config: config, Routes: c.Servers[0].Settings.Routes})
+		c.AwaitMesh()
+		_, err := c.Servers[0].Connect().Subscribe(">", func(*nats.Msg) {})
+		must(t, err)
+		Open(t, from, 4, Connect{ID: "device"})
+		old.Kill()
+		time.Sleep(time.Second)
+		began := time.Now()
+		Open(t, addrs[0], 4, Connect{ID: "device"})
+		if took := time.Since(began); took > 500*time.Millisecond {
+			t.Errorf("the takeover has taken %v", took)
+		}
+	})
+}
+
+func TestNATSClientCannotReleaseASession(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, addrs := startCluster(t)
+		nc := c.Servers[0].Connect()
+		announcements, err := nc.SubscribeSync("$MQTT.JSA.*.SP.*.*")
+		must(t, err)
+		time.Sleep(time.Second)
+		client := Open(t, addrs[0], 4, Connect{ID: "device"})
+		m, err := announcements.NextMsg(time.Second)
+		must(t, err)
+		tokens := strings.Split(m.Subject, ".")
+		for _, s := range c.Servers {
+			sender := s.Connect()
+			for _, proof := range []string{" 999999", " ", ""} {
+				must(t, sender.PublishRequest("$MQTT.JSA.release."+tokens[2], "$MQTT.JSA.x", []byte(tokens[4]+proof)))
+			}
+		}
+		time.Sleep(time.Second)
+		client.Ping()
 	})
 }

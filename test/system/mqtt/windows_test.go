@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -183,5 +184,67 @@ func TestRepeatedPubrelPublishesOnceWhileTheMessageStreamIsFull(t *testing.T) {
 		live.Receive("t", "newer")
 		live.Subscribe("t", 0)
 		live.Receive("t", "newer")
+	})
+}
+
+func TestClientMayReadALargeBacklogBeforeItAcknowledges(t *testing.T) {
+	for _, filter := range []string{"t", "$share/g/t"} {
+		t.Run(filter, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				const count = 300
+				_, addr := startOne(t, "", "")
+				sub := Open(t, addr, 5, Connect{})
+				sub.Subscribe(filter, 1)
+				publishNumbered(Open(t, addr, 4, Connect{}), "t", count, 100_000)
+				for i := range count {
+					number, _, _ := strings.Cut(sub.Expect(PUBLISH).Payload, " ")
+					equal(t, "message", number, fmt.Sprint(i))
+				}
+			})
+		})
+	}
+}
+
+func TestMemberThatMakesProgressKeepsTheJobsOfItsServer(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const jobs = 100
+		c, addrs := startCluster(t)
+		slow := Open(t, addrs[0], 5, Connect{Props: Properties{ReceiveMaximum: new(uint16(1))}})
+		slow.Subscribe("$share/g/jobs", 1)
+		publishNumbered(Open(t, addrs[2], 4, Connect{}), "jobs", jobs, 0)
+		Open(t, addrs[1], 5, Connect{}).Subscribe("$share/g/jobs", 1)
+		for i := range jobs {
+			p := slow.Receive("jobs", fmt.Sprint(i, " "))
+			time.Sleep(100 * time.Millisecond)
+			slow.Acknowledge(p)
+		}
+		equal(t, "deliveries", (<-streamsOf(t, c.Servers[0].Connect()).Consumers("$MQTT_msgs")).Delivered.Consumer, jobs)
+	})
+}
+
+func TestServerBacksOffWhenTheJobsThatItReturnsComeBack(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const jobs = 500
+		c := testcluster.Start(t, testcluster.Options{})
+		hub := c.Reserve()
+		leafAddr := hub.ReserveLeafAddr()
+		config, hubMQTT := mqttConfig(t, "domain: hub", "")
+		hub.Settings = testcluster.Settings{
+			Standalone: true, Config: config + fmt.Sprintf("leafnodes { listen: %q }", leafAddr),
+		}
+		hub.Start()
+		config, leafMQTT := mqttConfig(t, "none", "js_domain: hub")
+		c.Add(testcluster.Settings{
+			Standalone: true, Config: config + fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://%s" }] }`, leafAddr),
+		})
+		hub.AwaitLeafs(1)
+		Open(t, hubMQTT, 5, Connect{Props: Properties{ReceiveMaximum: new(uint16(1))}}).Subscribe("$share/g/jobs", 1)
+		healthy, _ := openWhenReady(t, func() string { return leafMQTT }, 5, Connect{})
+		healthy.Subscribe("$share/g/jobs", 1)
+		publishNumbered(Open(t, hubMQTT, 4, Connect{}), "jobs", jobs, 0)
+		time.Sleep(15 * time.Second)
+		if n := (<-streamsOf(t, hub.Connect()).Consumers("$MQTT_msgs")).Delivered.Consumer; n > 2*jobs {
+			t.Errorf("%d deliveries for %d jobs", n, jobs)
+		}
 	})
 }

@@ -158,7 +158,9 @@ func (a *account) handle(m *broker.Message) {
 			go g.refresh()
 		}
 	case tagRelease:
-		go a.handleRelease(string(m.Reply), string(m.Body()))
+		if m.Connection == 0 { // only servers ask
+			go a.handleRelease(string(m.Reply), string(m.Body()))
+		}
 	case tagIgnored:
 	default:
 		a.mu.Lock()

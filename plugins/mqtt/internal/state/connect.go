@@ -1,6 +1,7 @@
 package state
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"time"
@@ -107,11 +108,13 @@ func (s *Session) bind(req *ConnectRequest) (previous *record, err error) {
 		next.Unacked = nil
 	}
 	next.setExpiry(req.Expiry)
+	if !a.manager.config.Standalone {
+		next.ReleaseToken = rand.Text()
+	}
 	seq, err = a.storeRecord(next, seq)
 	if err != nil {
 		return nil, err
 	}
-	s.firstSeq.Store(seq)
 	s.seq.Store(seq)
 	s.mu.Lock()
 	s.record = next
@@ -182,6 +185,7 @@ func (s *Session) finish(d Disconnection) error {
 		next.setExpiry(*d.Expiry)
 	}
 	next.Disconnected = a.manager.time.Wall().UTC()
+	next.ReleaseToken = ""
 	if will != nil && (will.delay == 0 || next.Clean) {
 		a.publishWill(will, s.hash, s.seq.Load())
 		will = nil

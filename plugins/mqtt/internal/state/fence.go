@@ -111,49 +111,19 @@ func (a *account) deleteJournal(config *api.ConsumerConfig, hash string, seq uin
 }
 
 // retainFenced stores a retained record for the session whose record has the sequence seq, and returns the sequence of
-// the retained record. It fails with errRecordReplaced once a later connection has the session.
-func (a *account) retainFenced(subject string, block, payload []byte, hash string, seq uint64) (_ uint64, err error) {
-	name := retainedPrefix + subject
-	if a.manager.config.Standalone {
-		return storedSequence(a.requester.roundTrip("MS", name, block, payload))
-	}
-	const maxTimeouts, maxConflicts = 2, 20 // so that neither a stall nor a busy topic costs the will
-	for timeouts, conflicts := 0, 0; timeouts < maxTimeouts; {
-		var stored uint64
-		stored, err = a.replaceRetained(name, block, payload, hash, seq)
-		switch {
-		case errors.Is(err, errRecordReplaced):
+// the retained record. It fails with errRecordReplaced if a later connection has the session. The write has no
+// condition, because any number of other sessions may write the same subject.
+func (a *account) retainFenced(subject string, block, payload []byte, hash string, seq uint64) (uint64, error) {
+	if !a.manager.config.Standalone {
+		err := a.checkRecord(hash, seq)
+		if errors.Is(err, errTimeout) { // this server may be stalled, which is when its clients connect elsewhere
+			err = a.checkRecord(hash, seq)
+		}
+		if errors.Is(err, errRecordReplaced) { // no other failure may cost the will
 			return 0, err
-		case errors.Is(err, errTimeout):
-			timeouts++
-		case !conflict(err):
-			return stored, err
-		case conflicts < maxConflicts: // another client has published there, and the will follows it
-			conflicts++
-		case errors.Is(a.checkRecord(hash, seq), errRecordReplaced):
-			return 0, errRecordReplaced
-		default:
-			return storedSequence(a.requester.roundTrip("MS", name, block, payload))
 		}
 	}
-	return 0, err
-}
-
-func (a *account) replaceRetained(name string, block, payload []byte, hash string, seq uint64) (uint64, error) {
-	current, err := a.js.Message(retainedStream, api.MsgGetRequest{LastFor: name})
-	if errors.Is(a.checkRecord(hash, seq), errRecordReplaced) {
-		return 0, errRecordReplaced
-	}
-	switch {
-	case errors.Is(err, errTimeout):
-		return 0, err
-	case err != nil: // for example, the message is too large to be read from another server; the record was checked
-	case current == nil:
-		block = withExpectedSequence(block, 0)
-	default:
-		block = withExpectedSequence(block, current.Seq)
-	}
-	return storedSequence(a.requester.roundTrip("MS", name, block, payload))
+	return storedSequence(a.requester.roundTrip("MS", retainedPrefix+subject, block, payload))
 }
 
 // withExpectedSequence returns a copy of a header block for a message that replaces the one with a sequence.

@@ -53,7 +53,7 @@ type outgoing struct {
 	charged  int64 // bytes of outbound.copies
 
 	content content
-	size    int         // of the consumer's message, in bytes
+	size    int         // of the consumer's message, in bytes; 0 once it has left the connection's output
 	held    int         // bytes of outbound.heldBytes
 	inUse   int         // bytes of outbound.admittedBytes
 	load    *memberLoad // that counts it, for a shared subscription
@@ -104,6 +104,8 @@ type outbound struct {
 	admittedBytes int
 	heldBytes     int // of the consumers' messages that are in memory
 	reloadTimer   clock.Timer
+	drainTimer    clock.Timer
+	awaitsDrain   bool // drainTimer is running
 	lastID        uint16
 	lastOrder     uint64
 	recovery      *recovery // nil once the unacknowledged messages of the previous connection are queued
@@ -125,8 +127,8 @@ func (out *outbound) window() int {
 	return min(limit, cmp.Or(int(s.receiveMaximum), limit))
 }
 
-// windowBytes returns the size of the admitted messages at which no further one is admitted. They must fit into the
-// connection's output together with their repeats and with live messages.
+// windowBytes returns the size of the admitted messages at which no further one is admitted, until they are
+// acknowledged or have left the connection's output. They must fit into that together with repeats and live messages.
 func (out *outbound) windowBytes() int {
 	return int(min(maxWindowBytes, out.session.conn.Target().Outbox().Limits().MaxPending/4))
 }
@@ -154,6 +156,7 @@ func (out *outbound) pumpLocked() {
 	}
 	now := s.account.manager.now()
 	window, windowBytes := out.window(), out.windowBytes()
+	defer out.awaitDrainLocked(windowBytes)
 	for {
 		switch {
 		case len(out.sending) > 0 && out.sending[0].phase != storing:
@@ -383,13 +386,18 @@ func (out *outbound) tick() {
 	next := ackWait / 3
 	_, unwritten := s.conn.Target().Outbox().Stats() // a repeat would only queue up behind that
 	if s.level < 5 && !s.paused && out.recovery == nil && unwritten == 0 {
+		room := out.windowBytes()
 		for _, o := range out.inOrder() {
+			if room < 0 { // the others are repeated at a later tick
+				break
+			}
 			if wait := o.sentAt.Add(ackWait).Sub(now); o.phase != sent && o.phase != released {
 				continue
 			} else if wait > 0 {
 				next = min(next, wait)
 				continue
 			}
+			room -= len(o.Header) + len(o.Payload)
 			o.sentAt = now
 			o.Dup = true
 			if o.phase == released {

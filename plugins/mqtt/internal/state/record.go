@@ -32,6 +32,8 @@ type record struct {
 	Shares  map[string]filterOptions `json:"shares,omitempty"` // by shareKey
 	Expiry  uint32                   `json:"expiry,omitempty"` // seconds; 0 for never, unless Clean
 	Resumed bool                     `json:"resumed,omitempty"`
+	// ReleaseToken is random, and set while a client is connected to a server that takes requests to release it.
+	ReleaseToken string `json:"release,omitempty"`
 	// Repeats has the held messages that a PUBREL has delivered already, by their sequences in the held stream.
 	Repeats map[uint64]repetition `json:"repeats,omitempty"`
 

@@ -74,7 +74,11 @@ func (s *Session) storeInJournalLocked(block, payload []byte, done responseFunc)
 
 // checkStreams creates any missing stream in the background. It follows a request that nothing has listened to.
 func (a *account) checkStreams() {
-	if !a.ready.Load() || !a.checking.CompareAndSwap(false, true) {
+	if !a.ready.Load() {
+		return
+	}
+	wasChecking := a.checking.Swap(true)
+	if wasChecking {
 		return
 	}
 	go func() {

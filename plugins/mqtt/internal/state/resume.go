@@ -241,7 +241,7 @@ func (out *outbound) restoreRetained(unacked []unackedRecord) error {
 	if len(unacked) == 0 {
 		return nil
 	}
-	feed, err := s.account.retained.current()
+	feed, err := s.account.retained.currentForClient()
 	if err != nil {
 		return err
 	}

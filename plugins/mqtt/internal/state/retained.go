@@ -136,6 +136,15 @@ func (r *retainedStore) restart(old *retainedFeed) (feed *retainedFeed, err erro
 	return feed, nil
 }
 
+// currentForClient is current, and creates the stream again if it is missing.
+func (r *retainedStore) currentForClient() (feed *retainedFeed, err error) {
+	err = r.account.withStreams(func() error {
+		feed, err = r.current()
+		return err
+	})
+	return feed, err
+}
+
 // current returns a feed that has every record which was stored, or was being stored by this server, before the call.
 func (r *retainedStore) current() (*retainedFeed, error) {
 	a := r.account
@@ -147,11 +156,8 @@ func (r *retainedStore) current() (*retainedFeed, error) {
 		if feed.catchUp() && !feed.hasDeleted() {
 			return feed, nil
 		}
-		old := feed
-		err := a.withStreams(func() (err error) {
-			feed, err = r.restart(old)
-			return err
-		})
+		var err error
+		feed, err = r.restart(feed)
 		if err != nil {
 			return nil, err
 		}

@@ -37,7 +37,7 @@ func (b *retainedBacklog) covers(m *retainedMessage, qos uint8) bool {
 // collectRetained keeps the retained messages of filters for Start.
 func (subs *subscriptions) collectRetained(filters []Subscription) error {
 	s := subs.session
-	feed, err := s.account.retained.current()
+	feed, err := s.account.retained.currentForClient()
 	if err != nil {
 		return fmt.Errorf("unable to load retained messages: %w", err)
 	}

@@ -1,6 +1,11 @@
 package state
 
-import "github.com/trellismq/trellis/internal/base/header"
+import (
+	"errors"
+
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
 
 // Permissions apply to the subject that a client has sent. A transform may retain the message under another one, and so
 // does a Sparkplug certificate. The record then says only that it was renamed, because the transform may be a mask,
@@ -51,6 +56,9 @@ func (r *retainedStore) sentSubject(m *retainedMessage) string {
 func (r *retainedStore) prune(allowed func(user, subject string) bool) {
 	a := r.account
 	feed, err := r.current()
+	if errors.Is(err, api.ErrStreamNotFound) { // an operator has deleted it, with all that could be cleared
+		return
+	}
 	if err != nil {
 		a.warnf("Unable to check the retained messages of account %q: %v", a.name, err)
 		return

@@ -33,7 +33,6 @@ type Session struct {
 	closed    atomic.Bool
 	evicted   atomic.Bool   // by another connection with the same client ID
 	seq       atomic.Uint64 // of the stored record; 0 until it is stored
-	firstSeq  atomic.Uint64 // of the record that this connection began with
 	remoteSeq atomic.Uint64 // of the latest record that another server stored
 	yielding  sync.Once     // see yieldToRemote
 	finished  chan struct{} // closed once the state after the connection is stored

@@ -12,15 +12,21 @@ import (
 
 // A message for which no member on this server has room waits for the first one that gets some. The consumer knows
 // nothing of that, and goes on delivering to each server that has members. So a server whose members have room
-// subscribes to the group's roomSubject, and while one does, the others give their waiting messages back to the
-// consumer. If all members are busy, the messages stay where they are.
+// subscribes to the group's roomSubject, and while one does, a server whose members have stalled gives its waiting
+// messages back to the consumer. They then arrive behind later ones, so they stay while the members make progress.
 
 const (
 	// shareTick is the time between two looks at the waiting messages.
 	shareTick = 50 * time.Millisecond
-	// promptReturns is how often a message is given back at once. After that it stays longer each time, since the
-	// consumer may prefer this server to the one with room, as it does across a gateway.
+	// shareStall is how long the members on a server take no message before the waiting ones are given back.
+	shareStall = time.Second
+	// promptReturns is how often a message is given back without a stay. After that it stays longer each time, since
+	// the members with room may lack the permission for it.
 	promptReturns = 32
+	// If all messages that were given back arrive here again, the consumer prefers this server to the one with room, as
+	// it does across a leaf node connection. Then only probeReturns are given back, after a pause that doubles.
+	probeReturns     = 8
+	maxReturnBackoff = 2 * time.Second
 )
 
 // job is a message of a shared subscription that no member has yet.
@@ -43,6 +49,16 @@ type shareQueue struct {
 	closed    bool
 	timer     clock.Timer
 	renewedAt time.Time
+
+	progressAt time.Time // when a member has last taken a message, or busy was set
+	returns    returnRound
+}
+
+// returnRound is the jobs that one tick has given back.
+type returnRound struct {
+	at      time.Time
+	away    map[origin]struct{} // those that have not arrived here again; nil before the first round
+	backoff time.Duration       // 0 unless all jobs of the round before have come back
 }
 
 func (g *shareGroup) roomSubject() string { return g.config.DeliverSubject + ".room" }
@@ -64,6 +80,14 @@ func (g *shareGroup) othersHaveRoom() bool {
 	return !config.Standalone && config.Broker.Listens(g.account.name, g.roomSubject(), "")
 }
 
+// isStalledLocked is for a queue that is busy.
+func (q *shareQueue) isStalledLocked(now time.Time) bool { return now.Sub(q.progressAt) >= shareStall }
+
+// passesOnLocked reports whether a job that has just arrived need not wait for a tick to be given back.
+func (q *shareQueue) passesOnLocked(j job) bool {
+	return j.deliveries == 1 && q.isStalledLocked(j.since) && q.returns.backoff == 0 && j.mayReturn(j.since)
+}
+
 // mayReturn reports whether a job may go back to the consumer, which would forget from whom it was withheld.
 func (j job) mayReturn(now time.Time) bool {
 	stay := time.Duration(max(j.deliveries, promptReturns)-promptReturns) * shareTick
@@ -79,8 +103,13 @@ func (g *shareGroup) place(j job) {
 		g.account.acknowledge(j.ack, retryLater(1))
 		return
 	}
-	if len(q.jobs) == 0 && g.offer(j) {
-		return
+	delete(q.returns.away, j.origin)
+	if len(q.jobs) == 0 {
+		taken := g.offer(j)
+		if taken {
+			g.noteProgressLocked()
+			return
+		}
 	}
 	j.since = g.account.manager.now()
 	g.becomeBusyLocked(j.since)
@@ -92,7 +121,7 @@ func (g *shareGroup) place(j job) {
 		q.jobs[at] = j
 		q.bytes += j.size
 	case isKnown: // its ack wait has ended
-	case j.mayReturn(j.since) && g.othersHaveRoom():
+	case q.passesOnLocked(j) && g.othersHaveRoom():
 		g.account.acknowledge(j.ack, ackRetry)
 	case q.bytes > maxHeldBytes && j.withheldFrom == nil:
 		j.evict()
@@ -111,8 +140,16 @@ func (g *shareGroup) becomeBusyLocked(now time.Time) {
 	}
 	q.busy.Store(true)
 	q.renewedAt = now
+	g.noteProgressLocked()
 	g.announceRoom(false)
 	g.armLocked()
+}
+
+func (g *shareGroup) noteProgressLocked() {
+	if q := &g.queue; q.busy.Load() {
+		q.progressAt = g.account.manager.now()
+		q.returns = returnRound{}
+	}
 }
 
 func (g *shareGroup) armLocked() {
@@ -122,7 +159,8 @@ func (g *shareGroup) armLocked() {
 // wake offers the waiting messages in the background. The caller may hold Session.mu.
 func (g *shareGroup) wake() {
 	q := &g.queue
-	if q.woken.Swap(true) {
+	wasWoken := q.woken.Swap(true)
+	if wasWoken {
 		return
 	}
 	go func() {
@@ -156,6 +194,7 @@ func (g *shareGroup) dispatchLocked() {
 		taken := g.offer(q.jobs[at])
 		if taken {
 			q.removeLocked(at)
+			g.noteProgressLocked()
 		} else { // it is not for the members that have room
 			at++
 		}
@@ -198,7 +237,7 @@ func (g *shareGroup) tick() {
 		return
 	}
 	b := newBatch()
-	if g.othersHaveRoom() {
+	if q.isStalledLocked(now) && now.Sub(q.returns.at) >= q.returns.backoff && g.othersHaveRoom() {
 		q.returnLocked(b, now)
 	}
 	ackWait := cmp.Or(time.Duration(g.ackWait.Load()), g.config.AckWait)
@@ -227,6 +266,11 @@ func (g *shareGroup) forgetRequestedLocked(now time.Time) {
 // equally fast would hand the same jobs back and forth.
 func (q *shareQueue) returnLocked(b *batch, now time.Time) {
 	surplus := (len(q.jobs) + 1) / 2
+	round := returnRound{at: now, away: make(map[origin]struct{})}
+	if q.returns.away != nil && len(q.returns.away) == 0 {
+		round.backoff = min(max(2*q.returns.backoff, shareTick), maxReturnBackoff)
+		surplus = min(surplus, probeReturns)
+	}
 	for i := len(q.jobs) - 1; i >= 0 && surplus > 0; i-- {
 		j := &q.jobs[i]
 		if !j.mayReturn(now) {
@@ -236,8 +280,12 @@ func (q *shareQueue) returnLocked(b *batch, now time.Time) {
 		if j.content == inMemory {
 			q.bytes -= j.size
 		}
+		round.away[j.origin] = struct{}{}
 		j.outgoing = nil
 		surplus--
+	}
+	if len(round.away) > 0 {
+		q.returns = round
 	}
 	q.jobs = slices.DeleteFunc(q.jobs, func(j job) bool { return j.outgoing == nil })
 }

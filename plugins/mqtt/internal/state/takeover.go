@@ -19,7 +19,7 @@ const (
 	flapWindow = time.Second
 
 	// releasePrefix and the hash of a server's name form the subject of the request. Its body is the hash of the client
-	// ID, a blank, and the sequence of the record that the sender has read.
+	// ID, a blank, and the release token of the record that the sender has read.
 	releasePrefix = responsePrefix + "release."
 	// The server answers within releaseProgress. After releaseBusy, the request is repeated.
 	releaseDone, releaseBusy = "done", "busy"
@@ -85,8 +85,11 @@ func (s *Session) loadReleasedRecord() (*record, uint64, error) {
 	if stored == nil || stored.ID != s.id || a.manager.stored(stored) || !stored.Disconnected.IsZero() {
 		return stored, seq, err
 	}
+	if !a.takesRelease(stored) {
+		return stored, seq, nil
+	}
 	deadline := a.manager.now().Add(session.MaxTakeoverWait + 2*a.requester.timeout())
-	for a.requestRelease(stored.Origin, s.hash, seq) == releaseBusy {
+	for a.requestRelease(stored) == releaseBusy {
 		if a.manager.now().After(deadline) {
 			return nil, 0, s.busyError()
 		}
@@ -94,15 +97,19 @@ func (s *Session) loadReleasedRecord() (*record, uint64, error) {
 	return a.loadRecord(s.hash)
 }
 
-// requestRelease returns the answer of a server, or "" if there is none.
-func (a *account) requestRelease(node, hash string, seq uint64) string {
-	if !validLiteral(node) {
-		return ""
-	}
+// takesRelease reports whether the server that has stored a record is there, and knows the request. A request cannot
+// tell, because any subscriber with a wildcard counts as a responder.
+func (a *account) takesRelease(r *record) bool {
+	return r.ReleaseToken != "" && validLiteral(r.Origin) &&
+		a.manager.config.Broker.Listens(a.name, releasePrefix+r.Origin, "")
+}
+
+// requestRelease returns the answer of the server that has stored a record, or "" if there is none.
+func (a *account) requestRelease(r *record) string {
 	var answer string
 	answered, b := make(chan struct{}), newBatch()
-	request := fmt.Appendf(nil, "%s %d", hash, seq)
-	a.requester.request(b, "RL", releasePrefix+node, nil, nil, request, func(body []byte, _ error) {
+	request := fmt.Appendf(nil, "%s %s", Hash(r.ID), r.ReleaseToken)
+	a.requester.request(b, "RL", releasePrefix+r.Origin, nil, nil, request, func(body []byte, _ error) {
 		answer = string(body)
 		close(answered)
 	})
@@ -115,14 +122,12 @@ func (a *account) requestRelease(node, hash string, seq uint64) string {
 
 // handleRelease answers requestRelease. It blocks.
 func (a *account) handleRelease(reply, request string) {
-	var hash string
-	var seq uint64
-	_, err := fmt.Sscanf(request, "%s %d", &hash, &seq)
-	if err != nil || !strings.HasPrefix(reply, responsePrefix) { // a client may name other reply subjects
+	hash, token, isValid := strings.Cut(request, " ")
+	if !isValid || !strings.HasPrefix(reply, responsePrefix) { // a client may name other reply subjects
 		return
 	}
 	answer := releaseDone
-	if s := a.liveSession(hash); s != nil && s.hasBegunBy(seq) {
+	if s := a.liveSession(hash); s != nil && s.hasStoredToken(token) {
 		s.yieldToRemote()
 		if !a.manager.wait(s.finished, releaseProgress) {
 			answer = releaseBusy
@@ -131,11 +136,12 @@ func (a *account) handleRelease(reply, request string) {
 	a.acknowledge(reply, []byte(answer))
 }
 
-// hasBegunBy reports whether the connection had the session when the record with a sequence was stored. Otherwise a
-// request about that record is late, and the client has come back since.
-func (s *Session) hasBegunBy(seq uint64) bool {
-	first := s.firstSeq.Load()
-	return first != 0 && first <= seq
+// hasStoredToken reports whether the connection's record has a release token. Otherwise the sender of the token has
+// not read the record, or its request is late and the client has come back since.
+func (s *Session) hasStoredToken(token string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return token != "" && s.record != nil && s.record.ReleaseToken == token
 }
 
 // noteRemoteRecord closes the connection of a session of which another server has stored a newer record.

@@ -148,7 +148,7 @@ func (s *Session) mayPublishWill() bool {
 }
 
 // publishWill publishes a will, and waits until its copies are stored. seq is that of the session's record as the
-// caller knows it. A retained will is dropped once a later connection has the session.
+// caller knows it. Once a later connection has the session, the will is published but not retained.
 func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 	if a.withdrawn(w) {
 		a.warnf("Discarding the will of user %q in account %q, who was removed or may no longer publish on %q",
@@ -171,8 +171,8 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 			err = a.retainWill(w, m, block, hash, seq)
 		}
 		if errors.Is(err, errRecordReplaced) {
-			a.warnf("Discarding the retained will on %q in account %q, whose client has connected again", name, a.name)
-			return
+			a.warnf("Not retaining the will on %q in account %q, whose client has connected again", name, a.name)
+			err = nil
 		}
 		errs := []error{err, a.service.Publish(a.name, m.Subject, m.Reply, block, m.Payload)}
 		if w.QoS > 0 {
