@@ -108,3 +108,46 @@ func TestADeviceWithAllTopicsGetsMessagesOfEachQoS(t *testing.T) {
 		}
 	})
 }
+
+func TestALeafNodeWithAllTopicsPassesMessagesOfEachQoS(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const leafMQTTAddr = "127.0.0.1:1884"
+		c := testcluster.Start(t, testcluster.Options{})
+		hub := c.Reserve()
+		leafs := hub.ReserveLeafAddr()
+		hub.Settings.Standalone = true
+		hub.Settings.Config = fmt.Sprintf(`jetstream { domain: hub, store_dir: %q }, mqtt { listen: %q }
+			leafnodes { listen: %q }
+			accounts { APP { jetstream: enabled, users: [{ user: admin, password: pw }
+				{ user: wide, password: pw, permissions {
+					publish { allow_topics: "#" }, subscribe { allow_topics: "#" } } }] } }`,
+			t.TempDir(), mqttAddr, leafs)
+		hub.Start()
+		t.Cleanup(hub.Stop)
+		c.Add(testcluster.Settings{Standalone: true, Config: fmt.Sprintf(`
+			jetstream { domain: leaf, store_dir: %q }, mqtt { listen: %q }
+			leafnodes { remotes: [{ url: "nats://wide:pw@%s", account: APP }] }
+			accounts { APP { jetstream: enabled, users: [{ user: admin, password: pw }] } }`,
+			t.TempDir(), leafMQTTAddr, leafs)})
+		hub.AwaitLeafs(1)
+		admin := mqtt.Connect{User: "admin", Password: "pw"}
+		for from, to := range map[string]string{mqttAddr: leafMQTTAddr, leafMQTTAddr: mqttAddr} {
+			sender, receiver := mqtt.Open(t, from, 5, admin), mqtt.Open(t, to, 5, admin)
+			receiver.Subscribe("a/#", 1)
+			receiver.Subscribe("$other/#", 1)
+			time.Sleep(time.Second)
+			for qos := range byte(3) {
+				sender.Publish(mqtt.Packet{Topic: "$other/x", Payload: "must not cross", QoS: qos})
+				time.Sleep(time.Second)
+				sender.Publish(mqtt.Packet{Topic: "a/x", Payload: "crosses", QoS: qos})
+				got := receiver.Receive("a/x", "crosses")
+				if got.QoS != min(qos, 1) {
+					t.Errorf("from %s: QoS %d arrives as %d", from, qos, got.QoS)
+				}
+				receiver.Acknowledge(got)
+			}
+			sender.Disconnect()
+			receiver.Disconnect()
+		}
+	})
+}

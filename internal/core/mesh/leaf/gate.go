@@ -138,6 +138,7 @@ type gate struct {
 	// userSends and userReceives are the permissions of the other side, if it has logged in here.
 	userSends, userReceives filter
 	userAcks                filter
+	userRights              rights.Set // those of userSends, without what withCopies adds
 	responses               *responses // nil without allow_responses
 	// grantedSend and grantedReceive are the permissions of this side, if it has logged in there.
 	grantedSend, grantedReceive filter
@@ -185,6 +186,7 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 		outbound = slices.Concat(outbound, m.config.LocalSubjects(a.Name()))
 	}
 	reserved := a.Permits(new(auth.Permissions)).Publish.Deny
+	g.userRights = rights.Of(user.Publish)
 	filters := g.userLists(user)
 	filters[&g.grantedSend] = listsOf(r.exports)
 	filters[&g.grantedReceive] = listsOf(r.imports)
@@ -213,7 +215,7 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 // userLists returns the lists of all filters that follow from the permissions of the other side's user.
 func (g *gate) userLists(user auth.Permissions) map[*filter]auth.Subjects {
 	return map[*filter]auth.Subjects{
-		&g.userSends: user.Publish, &g.userReceives: user.Subscribe,
+		&g.userSends: withCopies(user.Publish), &g.userReceives: withCopies(user.Subscribe),
 		&g.userAcks: {Deny: deniedAcks(user.Publish.Deny)},
 	}
 }
@@ -288,7 +290,7 @@ func (g *gate) MayJoin(name []byte, group string) bool {
 }
 
 // UserRights implements [delivery.LeafGate].
-func (g *gate) UserRights() rights.Set { return rights.Of(g.userSends.lists) }
+func (g *gate) UserRights() rights.Set { return g.userRights }
 
 // MayPresent implements [delivery.LeafGate]. The deny lists do not apply: they keep buckets and subjects from being
 // published across the connection, so that they can be watched or mirrored instead.

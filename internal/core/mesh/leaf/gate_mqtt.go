@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // copyRules are a gate's rules for the copies that MQTT makes of messages. A copy crosses only if its original may.
@@ -29,6 +30,14 @@ func (d *direction) allows(original []byte) bool {
 // denies is the opposite of allows for the deny lists alone.
 func (d *direction) denies(original []byte) bool {
 	return slices.ContainsFunc(d[:], func(f *filter) bool { return f.compiled.DeliveryDenied(original, "") })
+}
+
+// withCopies returns a user's lists with the subjects of copies and offers that its topic wildcards match. Those begin
+// with $, but stand for other topics, which originalsPass and offerPasses check.
+func withCopies(lists auth.Subjects) auth.Subjects {
+	copies := []string{mqttcopy.Messages + ">", mqttcopy.Retained + ">", mqttcopy.Shares + ">"}
+	lists.Allow = append(slices.Clip(lists.Allow), intersections(copies, lists.TopicWildcards)...)
+	return lists
 }
 
 // initCopyRules completes the rules once the filters are compiled.

@@ -31,6 +31,7 @@ func (l *link) reviewPermissions(b *binding) {
 		return
 	}
 	next := old.clone()
+	next.userRights = rights.Of(user.Publish)
 	err = next.setLists(l, next.userLists(user))
 	if err != nil {
 		l.reconnectForPermissions()
