@@ -8,6 +8,10 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
+// minAnswers is the lowest max_answers. With fewer, a connection could forget the answers that it has asked for ahead,
+// before it uses them.
+const minAnswers = 1024
+
 // Authenticator is one link of the explicit chain of authenticators.
 type Authenticator struct {
 	Place
@@ -70,7 +74,8 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 		Doc("Maximum concurrent calls of the driver; default: unlimited."),
 		func(a *Authenticator) *int64 { return &a.MaxCalls }),
 	option.Into(option.Number("max_answers").
-		Doc("Yes answers on subjects that a connection remembers, beside those of its subscriptions; default: 4096."),
+		Doc("Yes answers on subjects that a connection remembers, beside those of its subscriptions; "+
+			"at least 1024, default: 4096."),
 		func(a *Authenticator) *int64 { return &a.MaxAnswers }),
 	option.Into(option.Raw("config", "settings of the driver", option.Map).
 		Doc("Driver settings; see the driver's documentation."),
@@ -95,8 +100,8 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 		if a.Written.Has("max_calls") && (a.MaxCalls < 1 || a.MaxCalls > math.MaxInt32) {
 			n.Errorf("max_calls of an authenticator must be between 1 and %d; leave it out for no limit", math.MaxInt32)
 		}
-		if a.Written.Has("max_answers") && (a.MaxAnswers < 1 || a.MaxAnswers > math.MaxInt32) {
-			n.Errorf("max_answers of an authenticator must be between 1 and %d", math.MaxInt32)
+		if a.Written.Has("max_answers") && (a.MaxAnswers < minAnswers || a.MaxAnswers > math.MaxInt32) {
+			n.Errorf("max_answers of an authenticator must be between %d and %d", minAnswers, math.MaxInt32)
 		}
 		if a.Serves != "" && (a.Driver != "" || a.Config != nil) {
 			n.Errorf("serves requires process, wasm or address, and no config")

@@ -212,6 +212,8 @@ var refusals = []struct {
 		[]string{`1:8: recheck of an authenticator must be at least one second`}},
 	{"", "auth: [ {driver: a, max_calls: 0} ]", []string{`1:8: max_calls of an authenticator must be between 1 and ` +
 		`2147483647; leave it out for no limit`}},
+	{"", "auth: [ {driver: a, max_answers: 1023} ]",
+		[]string{`1:8: max_answers of an authenticator must be between 1024 and 2147483647`}},
 	{"", "auth: [ {driver: a, serves: b} ]", []string{`1:8: serves requires process, wasm or address, and no config`}},
 	{"", "auth: [ {driver: a, wasm: b} ]",
 		[]string{`1:8: an authenticator needs exactly one of driver, process, wasm and address, or a script`}},
