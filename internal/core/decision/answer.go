@@ -22,6 +22,8 @@ type Question struct {
 	Lookups any
 	// Batch is nil for a question that must not wait long: a renewal, a will, or that of an HTTP request.
 	Batch *Batch
+	// OnQueued, unless it is nil, is called each time the question has got its place in a queue. It must not block.
+	OnQueued func()
 }
 
 // Answer is the result of a [Question]. It is immutable.

@@ -16,7 +16,8 @@
 // # Suspects
 //
 // A call cannot be interrupted, so a subject that hangs must never get all of them. A subject or user has half of the
-// calls until one of them was quick. A call that fails or is slow makes that question suspect. If that happens to two
+// calls until one of them was good. A call that fails or is slow makes that question suspect. If that happens to two
 // users in a row, all questions about the subject are suspect, and the same holds for a user with two subjects. One
 // good call ends the suspicion. All suspects together get half of the calls, and package lease paces them apart.
+// While every call succeeds slowly, the suspects get all calls but one.
 package decision

@@ -28,9 +28,10 @@ type record struct {
 	key       recordKey
 	questions int  // that wait or run
 	calls     int  // that run, and were not suspect at their start
-	isQuick   bool // its latest call was
+	isGood    bool // its latest call was
 
 	// These describe the bad calls since the latest good one.
+	badCalls  int
 	lastBad   time.Time // zero if there is none
 	hasFailed bool      // the latest was a failure
 	witnesses []*record // of a subject the users, and of a user the subjects
@@ -62,7 +63,9 @@ func (o origin) countCall(change int) {
 
 // isSuspect reports whether the question is likely to be slow or to fail.
 func (o origin) isSuspect() bool {
-	return !o.pair.lastBad.IsZero() || o.subject.isToBlame() || o.user.isToBlame()
+	// A single bad call may have met a short outage, which is over once the subject has had a good one.
+	pairIsBad := o.pair.badCalls > 1 || o.pair.badCalls == 1 && o.subject.badCalls > 0
+	return pairIsBad || o.subject.isToBlame() || o.user.isToBlame()
 }
 
 // isFailing reports whether the question is likely to fail.
@@ -92,7 +95,9 @@ func (r *record) addWitness(w *record) {
 type origins struct {
 	records  map[recordKey]*record
 	quickest time.Duration // of all answers; 0 before the first
-	swept    time.Time
+	// slowSince is the end of the first slow answer since the latest good or failed call, or zero.
+	slowSince time.Time
+	swept     time.Time
 }
 
 // acquire returns the records for a question, which the caller must release.
@@ -133,12 +138,20 @@ func (all *origins) record(o origin, took time.Duration, err error) {
 		all.quickest = max(took, 1)
 	}
 	isBad := err != nil || took > quickAnswer && took > slowFactor*all.quickest
+	switch {
+	case err != nil, !isBad:
+		all.slowSince = time.Time{}
+	case all.slowSince.IsZero():
+		all.slowSince = time.Now()
+	}
 	for _, r := range o.records() {
-		r.isQuick = !isBad && took <= quickAnswer
+		r.isGood = !isBad
 		r.hasFailed = err != nil
 		if isBad {
+			r.badCalls++
 			r.lastBad = time.Now()
 		} else {
+			r.badCalls = 0
 			r.lastBad = time.Time{}
 			r.witnesses = nil
 		}
@@ -147,6 +160,11 @@ func (all *origins) record(o origin, took time.Duration, err error) {
 		o.subject.addWitness(o.user)
 		o.user.addWitness(o.subject)
 	}
+}
+
+// areAllSlow reports whether every call has lately succeeded, but slowly. The backend as a whole may have slowed down.
+func (all *origins) areAllSlow() bool {
+	return !all.slowSince.IsZero() && time.Since(all.slowSince) >= quickAnswer
 }
 
 // sweep forgets old bad calls, at most once a second.

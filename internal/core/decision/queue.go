@@ -81,7 +81,7 @@ type ticket struct {
 // NewQueue returns a queue that allows a number of concurrent calls.
 func NewQueue(limit int) *Queue { return &Queue{limit: limit, turns: make(map[*Batch]*turn)} }
 
-// share is the number of calls for one batch, for one origin that is not known to be quick, and for all suspects.
+// share is the number of calls for one batch, for one origin that has had no good call, and for all suspects.
 func (q *Queue) share() int { return max(q.limit/2, 1) }
 
 // IsSuspect reports whether the authorizer has lately failed or been slow for the subject or the user of a question.
@@ -97,6 +97,9 @@ func (q *Queue) IsSuspect(question Question) bool {
 // ErrCancelled or that of ctx. A call that returns ErrCancelled counts as not made.
 func (q *Queue) Do(ctx context.Context, question Question, call func() error) error {
 	t := q.enter(question)
+	if question.OnQueued != nil {
+		question.OnQueued()
+	}
 	err := q.await(ctx, t, question.Batch)
 	if err != nil {
 		q.leave(t, ErrCancelled)
@@ -291,7 +294,8 @@ func (q *Queue) findLocked(start *list.Element, step func(*list.Element) *list.E
 // hasRoomLocked reports whether the shares of a subject and a user allow another call.
 func (q *Queue) hasRoomLocked(o origin) bool {
 	if o.isSuspect() {
-		return q.suspectCalls < q.share()
+		hasIdleCall := q.origins.areAllSlow() && q.running+1 < q.limit // the last is kept for other questions
+		return q.suspectCalls < q.share() || hasIdleCall
 	}
 	limit := q.share()
 	// Until the first timeout, nothing tells whether the subject or the user is what hangs. So a question that has
@@ -299,5 +303,5 @@ func (q *Queue) hasRoomLocked(o origin) bool {
 	if o.pair.calls == 0 && limit+1 < q.limit {
 		limit++
 	}
-	return (o.subject.isQuick || o.subject.calls < limit) && (o.user.isQuick || o.user.calls < limit)
+	return (o.subject.isGood || o.subject.calls < limit) && (o.user.isGood || o.user.calls < limit)
 }

@@ -120,3 +120,37 @@ func TestANewQuestionPassesABacklogOfUnrelatedQuestionsThatHang(t *testing.T) {
 		calls.Wait()
 	})
 }
+
+func TestADistantBackendThatAnswersGetsTheIdleCalls(t *testing.T) {
+	const calls, questions, distance = 32, 640, 600 * time.Millisecond
+	for _, first := range []time.Duration{distance, time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			q := NewQueue(calls)
+			_ = ask(q, about("ann", "lobby", nil), first, nil)
+			var all sync.WaitGroup
+			began := time.Now()
+			for i := range questions {
+				single := newBatch()
+				single.Single = true
+				all.Go(func() { _ = ask(q, about("fleet", fmt.Sprint(i), single), distance, nil) })
+			}
+			all.Wait()
+			if took := time.Since(began); took > (questions/calls+2)*distance {
+				t.Errorf("after a first answer in %v, the questions take %v", first, took)
+			}
+		})
+	}
+}
+
+func TestAnAnswerAboutASubjectExcusesOneFailureButNotTwo(t *testing.T) {
+	for failures, want := range map[int]bool{1: false, 2: true} {
+		q := NewQueue(4)
+		for range failures {
+			_ = ask(q, about("ann", "lobby", nil), 0, errHangs)
+		}
+		_ = ask(q, about("bob", "lobby", nil), 0, nil)
+		if got := q.IsSuspect(about("ann", "lobby", nil)); got != want {
+			t.Errorf("suspect after %d failures: %t", failures, got)
+		}
+	}
+}

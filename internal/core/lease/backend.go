@@ -102,6 +102,24 @@ func (b *backend) enqueue(l *lease, lane *list.List, notBefore time.Time) {
 	l.place = lane.PushFront(l)
 }
 
+// postpone moves the leases that have the subject or the user of a failed one behind all others, and holds them back
+// until a time. So suspects take turns, and one that has recovered does not wait for each member of a hanging room.
+func (b *backend) postpone(failed *lease, until time.Time) {
+	var related []*lease
+	for _, lane := range []*list.List{&b.untried, &b.failed} {
+		for e := lane.Front(); e != nil; e = e.Next() {
+			l := e.Value.(*lease)
+			isRelated := l.Subject == failed.Subject || l.User == failed.User
+			if isRelated && l.notBefore.Before(until) {
+				related = append(related, l)
+			}
+		}
+	}
+	for _, l := range related {
+		b.enqueue(l, &b.failed, until)
+	}
+}
+
 // next returns the lease that has the next turn, or nil.
 func (b *backend) next(now time.Time) *lease {
 	untried, failed := first(&b.untried), first(&b.failed)

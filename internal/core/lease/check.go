@@ -63,7 +63,8 @@ func Call(ctx context.Context, to Backend, call func() Result) error {
 		if b == nil {
 			return ErrQueued
 		}
-		c.recordRenewal(b, epoch, call())
+		began := c.scheduler.clock.Now()
+		c.recordRenewal(b, epoch, began, call())
 	}
 	return nil
 }
@@ -173,7 +174,7 @@ func (c *Check) divertLocked(suspects *backend) {
 }
 
 // recordRenewal ends an admitted call.
-func (c *Check) recordRenewal(b *backend, epoch uint64, result Result) {
+func (c *Check) recordRenewal(b *backend, epoch uint64, began time.Time, result Result) {
 	s, l := c.scheduler, c.lease
 	err := result.Err
 	s.mu.Lock()
@@ -190,6 +191,9 @@ func (c *Check) recordRenewal(b *backend, epoch uint64, result Result) {
 		b.noteAnswerFor(l.User, now)
 		b.speedUp()
 		return
+	}
+	if b.IsSuspect { // the others get as much time as this call has taken from them
+		b.postpone(l, now.Add(min(now.Sub(began), retryPause)))
 	}
 	pause := retryAfter(err)
 	if pause > 0 {

@@ -33,6 +33,7 @@
 //
 // Decisions on subjects have a second queue and pace at each backend, for the subjects and users that package decision
 // suspects. So the failures of one room slow down neither the re-checks of others nor their end of the grace period.
+// In that queue, a failure sends all leases of its subject and its user to the back.
 //
 // # Grace
 //

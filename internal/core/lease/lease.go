@@ -12,6 +12,8 @@ type Holder struct {
 	Issuer string
 	// User is the same for all connections of one user.
 	User string
+	// Subject is that of a decision, qualified by its account. It is empty for a login.
+	Subject string
 	// Renew authenticates it again with the check in the context, and applies the verdict. It fails only for an outage.
 	Renew func(*Check) error
 	// Expire closes it at the end of the grace period.

@@ -228,16 +228,16 @@ func (c *Conn) decide(k decision.Key, policy OutagePolicy) {
 	}
 }
 
-// askAndRemember asks about an operation, unless that has become unnecessary, and remembers a yes. together may be nil.
+// askAndRemember asks about an operation, unless that has become unnecessary, and remembers a yes. It completes q.
 func (c *Conn) askAndRemember(
-	check *lease.Check, d *decisions, k decision.Key, together *decision.Batch,
+	check *lease.Check, d *decisions, k decision.Key, q decision.Question,
 ) (isRefused bool, err error) {
 	m := c.manager
 	began, g := m.authChanges.latest(), c.login.current()
 	if c.IsClosed() || g.decisions != d || c.stateOf(g, k) != decision.Undecided {
 		return false, nil
 	}
-	answer, err := c.askChain(check.Context(m.ctx), g, k, decision.Question{Batch: together})
+	answer, err := c.askChain(check.Context(m.ctx), g, k, q)
 	switch {
 	case err != nil:
 		return false, err

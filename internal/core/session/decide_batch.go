@@ -78,6 +78,10 @@ type batch struct {
 	started     int    // questions that have not finished
 	// publishes is set if it has the question of a message, which counts even if its client has left.
 	publishes bool
+	// hasAnswer is set once a question has succeeded. Until then, the backend may be failing for everything.
+	hasAnswer bool
+	// latestQueued is closed when the latest question has its place in the queue, or has finished. It may be nil.
+	latestQueued <-chan struct{}
 }
 
 func (b *batch) isActive() bool {
@@ -176,8 +180,10 @@ func (c *Conn) beginQuestionsLocked(d *decisions, steps []Step, isSingle bool) *
 		if b.isCancelled() {
 			return false
 		}
-		// A batch has one question in the queue until its turn comes, so a crowd needs few goroutines.
-		c.startStepsLocked(d, b, 2)
+		// A batch has one question in the queue until that is answered, so a crowd needs few goroutines.
+		if b.hasAnswer {
+			c.startStepsLocked(d, b, 2)
+		}
 		return true
 	}
 	d.asked.batch = b
@@ -220,10 +226,14 @@ func (c *Conn) startLocked(d *decisions, b *batch, step Step) *question {
 	if d.asked.byKey == nil {
 		d.asked.byKey = make(map[decision.Key]*question)
 	}
-	var together *decision.Batch
+	queued := make(chan struct{})
+	request := decision.Question{OnQueued: sync.OnceFunc(func() { close(queued) })}
+	var previousQueued <-chan struct{}
 	if b != nil {
 		d.asked.byKey[step.Key] = q
-		together = &b.Batch
+		request.Batch = &b.Batch
+		previousQueued = b.latestQueued
+		b.latestQueued = queued
 		b.started++
 		b.publishes = b.publishes || step.Key.Action == auth.Publish
 	}
@@ -232,7 +242,11 @@ func (c *Conn) startLocked(d *decisions, b *batch, step Step) *question {
 		if delay > 0 {
 			m.clock.Sleep(m.ctx, delay)
 		}
-		q.isRefused, q.err = c.askAndRemember(q.check, d, step.Key, together)
+		if previousQueued != nil { // a later question that hangs must not take the call of an earlier one
+			<-previousQueued
+		}
+		q.isRefused, q.err = c.askAndRemember(q.check, d, step.Key, request)
+		request.OnQueued() // it may have needed no call
 		c.finishQuestion(d, q, step)
 	}()
 	return q
@@ -256,6 +270,7 @@ func (c *Conn) finishQuestion(d *decisions, q *question, step Step) {
 		b.cancel()
 		return
 	}
+	b.hasAnswer = true
 	if !q.isRefused && !b.isCancelled() && c.needsQuestionLocked(d, step.Then) {
 		c.startLocked(d, b, Step{Key: step.Then})
 	}

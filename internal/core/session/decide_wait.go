@@ -54,8 +54,9 @@ func (c *Conn) retryUntilAnswered(failed *lease.Check, d *decisions, k decision.
 	defer markAnswered()
 	h := c.holder(c.login.current().identity)
 	h.ID = leases.NewID()
+	h.Subject = c.leaseSubject(k)
 	h.Renew = func(check *lease.Check) error {
-		isRefused, err := c.askAndRemember(check, d, k, nil)
+		isRefused, err := c.askAndRemember(check, d, k, decision.Question{})
 		if isRefused {
 			d.Deny(k, decision.Denied, c.manager.clock.Now())
 		}
@@ -77,6 +78,9 @@ func (c *Conn) retryUntilAnswered(failed *lease.Check, d *decisions, k decision.
 		stop()
 	}
 }
+
+// leaseSubject returns the lease.Holder.Subject of an operation.
+func (c *Conn) leaseSubject(k decision.Key) string { return c.Account().Name() + " " + k.Subject }
 
 // closeIfAbandoned keeps clients that give up and retry from using up the server's connections.
 func (c *Conn) closeIfAbandoned() {

@@ -85,6 +85,7 @@ func (c *Conn) endPermitLeases() {
 func (c *Conn) permitHolder(g *grant, p *decision.Permit) lease.Holder {
 	h := c.holder(g.identity)
 	h.ID = p.LeaseID
+	h.Subject = c.leaseSubject(p.Key)
 	h.Issuer = decision.Backend(p.Answer.Load().By)
 	h.Renew = func(check *lease.Check) error { return c.renewPermit(check, g.decisions, p) }
 	h.Expire = func() { c.expirePermit(g.decisions, p) }

@@ -91,7 +91,11 @@ func TestABackendThatFailsForEverythingIsAskedGently(t *testing.T) {
 			conns = append(conns, s.client(fmt.Sprint("user", i)))
 			conns[i].Send(publishes(fmt.Sprintf("room.bad.%d.", i%10), rooms))
 		}
-		time.Sleep(30 * time.Second)
+		time.Sleep(1900 * time.Millisecond)
+		if asked := s.questions(""); asked > clients {
+			t.Errorf("%d questions before the first retry", asked)
+		}
+		time.Sleep(28 * time.Second)
 		if asked := s.questions(""); asked > clients*allowedCalls {
 			t.Errorf("%d questions in the first 30 s", asked)
 		}
@@ -107,6 +111,33 @@ func TestABackendThatFailsForEverythingIsAskedGently(t *testing.T) {
 		}
 		if took := time.Since(began); took > 25*time.Second {
 			t.Errorf("the clients go on %v after the recovery", took)
+		}
+	})
+}
+
+func TestJoinsThatMeetAShortOutageDoNotWaitForTheRetriesOfABadRoom(t *testing.T) {
+	forEachFault(t, func(t *testing.T, s *site, f fault, fill func()) {
+		s.set(distance, f)
+		fill()
+		time.Sleep(time.Minute)
+		s.change(func() { s.isDown = true })
+		var conns []*wire.Conn
+		for i := range 5 {
+			conns = append(conns, s.client(fmt.Sprint("guest", i)))
+			conns[i].Send("SUB room.ok 1\r\n")
+		}
+		began := time.Now()
+		time.Sleep(time.Second)
+		s.change(func() { s.isDown = false })
+		for _, c := range conns {
+			c.Sync()
+		}
+		limit := 7 * time.Second
+		if strings.Contains(t.Name(), "three_rooms") { // another room's timeout may precede each of the five retries
+			limit = 14 * time.Second
+		}
+		if took := time.Since(began); took > limit {
+			t.Errorf("the joins take %v", took)
 		}
 	})
 }

@@ -135,3 +135,24 @@ func TestQuestionsThatWaitAreAnsweredAfterAReload(t *testing.T) {
 		}
 	})
 }
+
+func TestAPublishDoesNotWaitForALaterOneThatHangs(t *testing.T) {
+	withSite(t, "", func(t *testing.T, s *site) {
+		s.set(distance, hanging)
+		watcher := s.client("static")
+		watcher.Send("SUB room.ok.> 1\r\n")
+		watcher.Sync()
+		for i := range 40 {
+			c, began, count := s.client(fmt.Sprint("user", i)), time.Now(), 2+i%6
+			c.Send(publishes("room.ok.", count) + publishes(fmt.Sprintf("room.bad.%d.", i), 4))
+			for range count {
+				watcher.Next()
+			}
+			if took := time.Since(began); took > time.Second {
+				t.Fatalf("%d publishes take %v", count, took)
+			}
+			c.Close()
+			time.Sleep(2500 * time.Millisecond)
+		}
+	})
+}

@@ -45,6 +45,7 @@ type backend struct {
 	mu            sync.Mutex
 	distance      time.Duration
 	fault         fault
+	isDown        bool // every question fails
 	banned        string
 	asked         []string
 	running, peak int
@@ -78,10 +79,13 @@ func (b *backend) Authorize(ctx context.Context, r *auth.Request) (auth.Decision
 	b.asked = append(b.asked, r.Subject)
 	b.running++
 	b.peak = max(b.peak, b.running)
-	distance, fault, banned := b.distance, b.fault, b.banned
+	distance, fault, banned, isDown := b.distance, b.fault, b.banned, b.isDown
 	b.mu.Unlock()
 	defer b.change(func() { b.running-- })
 	time.Sleep(distance)
+	if isDown {
+		return auth.Decision{}, errors.New("the backend is down")
+	}
 	if strings.Contains(r.Subject+r.User, faulty) {
 		switch fault {
 		case slow:
