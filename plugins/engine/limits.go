@@ -15,8 +15,10 @@ type copyingFrontend interface {
 	// Copied reports the size of what the store has, in bytes. It holds until the next Shrunk, and is called with the
 	// stream locked.
 	Copied(held int64)
-	// PaceCopy returns the function to call before each write of one copy.
-	PaceCopy() func(context.Context)
+	// PaceCopy returns the function to call before each write of one copy. An error ends the copy.
+	PaceCopy() func(ctx context.Context, bytes int64) error
+	// ShortOfRoom reports whether the replica may soon have to wait for uploads. It is called with the stream locked.
+	ShortOfRoom() bool
 }
 
 // downloadingFrontend is a Frontend with a limit that does not count uploaded messages.
@@ -84,7 +86,7 @@ func (d download) release() {
 type copyMeter struct {
 	replica  *Replica
 	frontend copyingFrontend
-	pace     func(context.Context)
+	pace     func(ctx context.Context, bytes int64) error
 }
 
 // beginMetering counts the replica as empty until the first report, because the copy may discard its messages.
@@ -112,9 +114,24 @@ func (m copyMeter) report(ctx context.Context) {
 	m.frontend.Copied(int64(stored.Bytes + stored.Count*uint64(m.replica.overhead)))
 }
 
-func (m copyMeter) beforeWrite(ctx context.Context) {
-	if m.frontend != nil {
-		m.report(ctx)
-		m.pace(ctx)
+func (m copyMeter) beforeWrite(ctx context.Context, bytes int64) error {
+	if m.frontend == nil {
+		return nil
+	}
+	m.report(ctx)
+	return m.pace(ctx, bytes)
+}
+
+// earlyCheckpointBytes is the growth after which a follower that is short of room writes a checkpoint.
+const earlyCheckpointBytes = 64 << 10
+
+// coverEarlyLocked has a follower's batch write a checkpoint before the upload gate asks for one. By then the follower
+// may be refusing batches for lack of room, and could neither write the checkpoint nor upload.
+func (s *Stream) coverEarlyLocked() {
+	if !s.store.remote || s.state.Bytes/earlyCheckpointBytes <= s.writer.submitted.Bytes/earlyCheckpointBytes {
+		return
+	}
+	if frontend, ok := s.frontend.(copyingFrontend); ok && frontend.ShortOfRoom() {
+		s.checkpoints.log.RequestChunk()
 	}
 }

@@ -28,6 +28,7 @@ func (r *Replica) Follow(ops []storage.Op) (private []storage.Op, written func(e
 		return nil, nil, r.failLocked(cmp.Or(s.index.Err(), err))
 	}
 	wb.sortRemoved(s.state.First)
+	s.coverEarlyLocked()
 	s.checkpoints.extendLocked(wb)
 	if err := s.index.Err(); err != nil {
 		return nil, nil, r.failLocked(err)

@@ -77,7 +77,7 @@ func (r *request) restoreStream(response *api.RestoreResponse) error {
 	if err := a.prepareRestore(c); err != nil {
 		return err
 	}
-	client, target := r.clientInfo(), a.restoreTarget(c)
+	client, target := r.clientInfo(), a.restoreTarget(c, body.State.Bytes)
 	target.FromOperator = isAdminSocket(client)
 	receiver, err := snapshot.Listen(r.js.env.ForStream(a.name, c.Name), client)
 	if err != nil {
@@ -133,7 +133,8 @@ func (a *account) restore(
 	return s, err
 }
 
-func (a *account) restoreTarget(c *api.StreamConfig) snapshot.Target {
+// restoreTarget returns where a backup goes. bytes is the size that the backup states for its stream.
+func (a *account) restoreTarget(c *api.StreamConfig, bytes uint64) snapshot.Target {
 	js := a.js
 	target := snapshot.Target{
 		Engine: js.Engine, Name: a.engineName(c.Name), Settings: js.engineSettings(c), Config: c,
@@ -149,7 +150,8 @@ func (a *account) restoreTarget(c *api.StreamConfig) snapshot.Target {
 		r := &tieredRestore{account: a, config: c}
 		target.Admit = r.admit
 		target.Release = r.release
-		target.Pace = (&uploadPacer{js: js, store: store}).wait
+		fits := bytes <= uint64(max(js.localRoom(api.FileStorage), 0))
+		target.Pace = (&uploadPacer{js: js, store: store, fits: func() bool { return fits }}).wait
 	}
 	return target
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/trellismq/trellis/internal/streams/replication/consensus"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
@@ -22,9 +21,8 @@ type followerUsage struct {
 	bytes atomic.Int64
 	// copied is what the store has of a replica that catches up, which the engine has not loaded yet. Otherwise it is
 	// nil.
-	copied  atomic.Pointer[int64]
-	store   atomic.Pointer[uploader] // nil unless the replica is in a tiered store; renewed by Sync
-	waiting atomic.Pointer[sizeAt]   // when it last began to wait for uploads; nil before that
+	copied atomic.Pointer[int64]
+	store  atomic.Pointer[uploader] // nil unless the replica is in a tiered store; renewed by Sync
 }
 
 func (c *cluster) localBytes() meta.LocalBytes {
@@ -72,15 +70,22 @@ func (l *localCopy) Copied(held int64) {
 }
 
 // PaceCopy returns the function that a replica which catches up calls before each write.
-func (l *localCopy) PaceCopy() func(context.Context) {
+func (l *localCopy) PaceCopy() func(context.Context, int64) error {
 	store := l.follower.store.Load()
 	if store == nil {
-		return func(context.Context) {}
+		return func(context.Context, int64) error { return nil }
 	}
-	pacer := uploadPacer{js: l.cluster.js, store: *store}
-	return func(ctx context.Context) {
-		_ = pacer.wait(ctx) // on a full server, the quota ends the copy unless its group needs the overdraft
+	fits := func() bool {
+		r := l.Replica()
+		return r == nil || !r.ExceedsQuota()
 	}
+	return (&uploadPacer{js: l.cluster.js, store: *store, fits: fits}).wait
+}
+
+// ShortOfRoom reports whether a few more batches would reach the room that is left to publishers.
+func (l *localCopy) ShortOfRoom() bool {
+	js := l.cluster.js
+	return js.localRoom(l.storage) < js.roomForPublishers()+4*catchUpBatch
 }
 
 // ReserveDownload is that of the stream.
@@ -104,42 +109,25 @@ func (l *localCopy) Quota() consensus.Quota {
 	}
 	q.Free = js.localRoom(l.storage)
 	q.Overdraft = max(limit/8, minOverdraft)
-	switch store := l.follower.store.Load(); {
-	case store == nil:
-		// All that the replica lacks must fit.
-	case l.follower.copied.Load() != nil || q.Free >= js.roomForPublishers() || !(*store).Uploading():
-		// There is nothing to wait for, or the replica is being copied, which waits for the uploads by itself.
-		q.MaxLocalGrowth = 1
-	case l.follower.unchangedFor(q.Size, js.Clock.Now()) < followerPatience:
-		// A follower that is far behind waits for the uploads.
-		q.MaxLocalGrowth = js.roomForPublishers()
-	default:
-		// The uploads may be waiting for the follower: its messages leave only once a checkpoint covers them, and it
-		// can write that only with the leader's next batch.
-		q.MaxLocalGrowth = 1
-		q.Free += q.Overdraft
-		q.Overdraft = 0
-	}
+	q.Reserve = l.reserve()
 	return q
 }
 
-// followerPatience is how long a follower waits for uploads before it takes further batches.
-const followerPatience = 5 * time.Second
+// catchUpBatch is about the most that a replica which catches up writes at once, in bytes.
+const catchUpBatch = 1 << 20
 
-// sizeAt is a size, and when it was first seen.
-type sizeAt struct {
-	size int64
-	time time.Time
-}
-
-// unchangedFor returns for how long the calls have had this size.
-func (u *followerUsage) unchangedFor(size int64, now time.Time) time.Duration {
-	seen := u.waiting.Load()
-	if seen == nil || seen.size != size {
-		u.waiting.Store(&sizeAt{size, now})
-		return 0
+// reserve returns the consensus.Quota.Reserve.
+func (l *localCopy) reserve() int64 {
+	store := l.follower.store.Load()
+	if store == nil {
+		return 0 // all that the replica lacks must fit
 	}
-	return now.Sub(seen.time)
+	staysLocal, canUpload := (*store).UploadsAfter()
+	if !canUpload {
+		return 0 // the same holds during an outage
+	}
+	// A replica that would reach the room of the publishers before its store uploads anything does not begin.
+	return l.cluster.js.roomForPublishers() + staysLocal
 }
 
 // moveCheck asks a server whether its copy of a stream fits into the store of a configuration.

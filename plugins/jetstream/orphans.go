@@ -24,26 +24,45 @@ import (
 // ID of its owner, which only the cluster that has deleted it takes for deleted. It also has the ID of the upstream,
 // which a restore changes. A restored consumer therefore stays until its owner asks for it again.
 
+// localMark ends the metadata of a consumer whose mirror or source has no external API prefix.
+const localMark = " local"
+
+// consumerOwner is the stream that has asked for a consumer.
+type consumerOwner struct {
+	id meta.ID
+	// isLocal means that it has asked without an external API prefix. Its external upstreams then have other consumers,
+	// even if they have the same name.
+	isLocal bool
+}
+
 // recordOwner adds the IDs to the consumer that a mirror or source requests.
 func (r *request) recordOwner(upstream *stream, c *api.ConsumerConfig) {
-	var owner meta.ID
-	if upstream.local == nil || upstream.Config().Retention == api.LimitsRetention ||
-		owner.UnmarshalText(header.Get(r.header, wire.HeaderConsumerOwner)) != nil {
+	if upstream.local == nil || upstream.Config().Retention == api.LimitsRetention {
 		return
+	}
+	var owner meta.ID
+	err := owner.UnmarshalText(header.Get(r.header, wire.HeaderConsumerOwner))
+	if err != nil {
+		return // the request names no owner
 	}
 	metadata := make(map[string]string)
 	maps.Copy(metadata, c.Metadata)
 	metadata[metakey.SourceOwner] = owner.String() + " " + upstream.local.ID().String()
+	if len(header.Get(r.header, wire.HeaderOwnerLocal)) > 0 {
+		metadata[metakey.SourceOwner] += localMark
+	}
 	c.Metadata = metadata
 }
 
 // ownerOf returns the stream that has asked this very upstream for a consumer.
-func (l *localCopy) ownerOf(c *api.ConsumerConfig) (owner meta.ID, ok bool) {
-	first, second, found := strings.Cut(c.Metadata[metakey.SourceOwner], " ")
+func (l *localCopy) ownerOf(c *api.ConsumerConfig) (owner consumerOwner, ok bool) {
+	ids, isLocal := strings.CutSuffix(c.Metadata[metakey.SourceOwner], localMark)
+	first, second, found := strings.Cut(ids, " ")
 	if !found || !c.Sourcing || second != l.ID().String() {
 		return owner, false
 	}
-	err := owner.UnmarshalText([]byte(first))
+	owner.isLocal = isLocal
+	err := owner.id.UnmarshalText([]byte(first))
 	return owner, err == nil
 }
 
@@ -93,33 +112,34 @@ func (l *localCopy) deleteOrphans(ctx context.Context) (failures error) {
 }
 
 // seemsToHaveEnded reports whether a stream is deleted or no longer copies an upstream, as far as this server knows.
-func (c *cluster) seemsToHaveEnded(owner meta.ID, upstream string) bool {
-	a := c.Meta.Get(owner)
+func (c *cluster) seemsToHaveEnded(owner consumerOwner, upstream string) bool {
+	a := c.Meta.Get(owner.id)
 	if a == nil || a.Deleted {
-		return c.Meta.IsDeleted(owner)
+		return c.Meta.IsDeleted(owner.id)
 	}
-	return c.lacksOrigin(a, upstream)
+	return c.lacksOrigin(a, owner, upstream)
 }
 
-func (c *cluster) lacksOrigin(a *meta.Assignment, upstream string) bool {
+func (c *cluster) lacksOrigin(a *meta.Assignment, owner consumerOwner, upstream string) bool {
 	config, err := c.configOf(a)
 	return err == nil && !slices.ContainsFunc(config.Origins(), func(u *api.StreamSource) bool {
-		return u.Name == upstream
+		isExternal := u.External != nil && u.External.APIPrefix != ""
+		return u.Name == upstream && (!isExternal || !owner.isLocal)
 	})
 }
 
 // confirmEnded is seemsToHaveEnded with the latest metadata.
-func (c *cluster) confirmEnded(ctx context.Context, owner meta.ID, upstream string) (bool, error) {
+func (c *cluster) confirmEnded(ctx context.Context, owner consumerOwner, upstream string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	if err := c.Meta.Barrier(ctx); err != nil {
 		return false, err
 	}
-	a := c.Meta.Get(owner)
+	a := c.Meta.Get(owner.id)
 	switch {
 	case a == nil || a.Deleted:
-		return c.Meta.IsDeleted(owner), nil
-	case !c.lacksOrigin(a, upstream):
+		return c.Meta.IsDeleted(owner.id), nil
+	case !c.lacksOrigin(a, owner, upstream):
 		return false, nil
 	}
 	_, _, err := c.awaitStream(ctx, a) // an update that its leader refuses is undone

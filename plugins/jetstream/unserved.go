@@ -90,7 +90,7 @@ func (u *UnservedAccount) Import(
 	if err := u.account.prepareRestore(&restore.Config); err != nil {
 		return api.StreamState{}, err
 	}
-	target := u.account.restoreTarget(&restore.Config)
+	target := u.account.restoreTarget(&restore.Config, restore.State.Bytes)
 	target.FromOperator = true
 	s, err := u.account.restore(ctx, target, from, progress.accumulate(restore))
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 // A restore or a replica that catches up may write more than max_file into a tiered store, and faster than that
 // uploads. So it waits for the uploads, and leaves the last quarter of max_file to the publishers of other streams.
+// Only a writer that fits without any upload may use that quarter, as it may in any other store.
 
 const (
 	uploadPoll = 10 * time.Millisecond
@@ -23,6 +24,9 @@ const (
 type uploader interface {
 	// Uploading reports whether local records are due for upload, and nothing is known to prevent that.
 	Uploading() bool
+	// UploadsAfter returns how many more bytes the store takes before it uploads any. ok is false if uploads are known
+	// to fail.
+	UploadsAfter() (bytes int64, ok bool)
 }
 
 // uploaderOf returns nil unless a store is open and tiered.
@@ -44,21 +48,22 @@ func (js *JetStream) roomForPublishers() int64 { return js.storageLimit(api.File
 type uploadPacer struct {
 	js      *JetStream
 	store   uploader
-	stalled bool // its patience has run out once, so it waits no more
+	fits    func() bool // reports whether all that is left to write fits without uploads
+	stalled bool        // its patience has run out once, so it waits no more
 }
 
-// wait returns when the next batch may be written. It fails if the server is full, and uploads do not change that.
-func (p *uploadPacer) wait(ctx context.Context) error {
+// wait returns when a batch of some bytes may be written. It fails if there is no room, and uploads do not change that.
+func (p *uploadPacer) wait(ctx context.Context, bytes int64) error {
 	js := p.js
 	most, progressAt := int64(math.MinInt64), js.Clock.Now()
 	// The store notices a moment after a write that uploads are due, so the first answer does not count.
 	for isFirst := true; ; isFirst = false {
 		room := js.localRoom(api.FileStorage)
 		switch {
-		case room > 0 && room >= js.roomForPublishers():
+		case room-bytes >= max(js.roomForPublishers(), 0):
 			return nil
-		case room > 0 && (p.stalled || !isFirst && !p.store.Uploading()):
-			// Waiting would make no more room.
+		case p.fits() && (p.stalled || !isFirst && !p.store.Uploading()):
+			// Waiting would make no more room, and none is needed.
 			return nil
 		case p.stalled:
 			return api.ErrInsufficientResources
@@ -84,8 +89,11 @@ type tieredRestore struct {
 	released bool // a batch may still be under way after a failure
 }
 
-// admit leaves the server's limit to the pacer.
+// admit checks the limits, of which the pacer has usually kept that of the server.
 func (r *tieredRestore) admit(size, held int64) error {
+	if r.account.js.storageFull(api.FileStorage, 0) {
+		return api.ErrInsufficientResources
+	}
 	if err := r.account.checkUsage(r.config, held+size); err != nil {
 		return err
 	}

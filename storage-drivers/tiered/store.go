@@ -223,6 +223,12 @@ func (s *store) Uploading() bool {
 	return isDue && !s.bucket.fails()
 }
 
+// UploadsAfter returns how many more bytes the store takes before it uploads any. ok is false if uploads are known to
+// fail.
+func (s *store) UploadsAfter() (bytes int64, ok bool) {
+	return max(s.allowance.Load(), 0), !s.bucket.fails()
+}
+
 // Status implements [storage.Remote].
 func (s *store) Status() storage.RemoteStatus {
 	status := s.bucket.status()

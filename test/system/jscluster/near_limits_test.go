@@ -205,6 +205,8 @@ func TestConsumerOfASourceGoesWithItWhileAServerIsDown(t *testing.T) {
 		"deletion without the upstream": {"n1", "STREAM.DELETE.DOWN", ""},
 		"deletion without its server":   {"n2", "STREAM.DELETE.DOWN", ""},
 		"update without the upstream":   {"n1", "STREAM.UPDATE.DOWN", streamConfig("DOWN", 1, on("n2"))},
+		"update to an external upstream of the same name": {"n1", "STREAM.UPDATE.DOWN", streamConfig("DOWN", 1,
+			on("n2")+`,"sources":[{"name":"UP","external":{"api":"$JS.elsewhere.API"}}]`)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {

@@ -22,14 +22,20 @@ const (
 // startSmallTiered starts servers with a small max_file, the file store main, and the tiered store cold.
 func startSmallTiered(t *testing.T, size int) (*swapCluster, *client) {
 	t.Helper()
-	fake, dir := s3test.NewFake(t), t.TempDir()
+	return startTieredOn(t, s3test.NewFake(t), size, smallMaxFile, "1MB")
+}
+
+// startTieredOn is startSmallTiered with a given object store, max_file and keep_local.
+func startTieredOn(t *testing.T, fake *s3test.Fake, size, maxFile int, keepLocal string) (*swapCluster, *client) {
+	t.Helper()
+	dir := t.TempDir()
 	c := &swapCluster{reserveCluster(t, size), dir, make(map[string]string)}
 	for _, s := range c.Servers {
 		s.Settings.Standalone = size == 1
-		c.base[s.Name] = withMaxFile(s.Settings.Config, smallMaxFile)
-		c.configure(s, fmt.Sprintf(`default: main, %s cold { driver: tiered, keep_local: 1MB, object_size: 256KB,
+		c.base[s.Name] = withMaxFile(s.Settings.Config, maxFile)
+		c.configure(s, fmt.Sprintf(`default: main, %s cold { driver: tiered, keep_local: %s, object_size: 256KB,
 			local { driver: file, dir: "DIR/cold" }, objects { driver: s3, timeout: "10m", prefix: %s, %s } }`,
-			mainBlock, s.Name, s3test.Settings(fake.URL)))
+			mainBlock, keepLocal, s.Name, s3test.Settings(fake.URL)))
 	}
 	return c, connect(t, c.start().Servers[0], "app")
 }

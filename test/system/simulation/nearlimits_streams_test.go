@@ -111,7 +111,7 @@ func (c *crowdedCluster) fill(st *sizedStream) {
 	for missing := st.size - st.bytes.Load(); missing >= size; missing -= size {
 		c.publishFitting(st, size)
 		if st.isTiered() {
-			time.Sleep(3 * poll) // the uploads of a follower lag by up to three seconds
+			time.Sleep(poll)
 		}
 	}
 	c.settle(st)

@@ -47,6 +47,7 @@ type instance struct {
 	votesAsked  atomic.Int32 // requests on the wire
 	// See Quota. A follower is full, or refuses entries; a leader has no majority without full followers.
 	full, refusing, majorityFull atomic.Bool
+	exceedsQuota                 atomic.Bool // see Group.ExceedsQuota
 
 	mu        sync.Mutex
 	unread    []request            // passed to the library and not answered yet

@@ -71,6 +71,13 @@ func (l *raftLog) bytesFromLocked(index uint64) int64 {
 	return l.offsetLocked(l.lastLocked()+1) - l.offsetLocked(index)
 }
 
+// bytesAfter returns the size of the entries after index.
+func (l *raftLog) bytesAfter(index uint64) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.bytesFromLocked(min(index, l.lastLocked()) + 1)
+}
+
 // extent returns the range and size of the log. If it is empty, last is the applied index and first is one more.
 func (l *raftLog) extent() (first, last uint64, bytes int64) {
 	l.mu.Lock()

@@ -20,9 +20,10 @@ type Quota struct {
 	Size      int64 // of the machine's state; on a leader, including what is not committed
 	Free      int64 // of the server's limit; negative if the server is over it
 	Overdraft int64
-	// MaxLocalGrowth, unless it is 0, is the most of any growth that must fit into Free. It is for a state whose older
-	// parts leave the server, and which may therefore be larger than the limit.
-	MaxLocalGrowth int64
+	// Reserve, unless it is 0, is for a state whose older parts leave the server, and which may therefore be larger
+	// than the limit. If the leader's state does not fit, the follower still takes entries that leave this much of
+	// Free.
+	Reserve int64
 }
 
 // noRoomLogInterval is the shortest time between two log lines about a full replica.
@@ -81,21 +82,45 @@ func (in *instance) hasRoomFor(r request, f *frame) bool {
 	}
 	quota := g.options.Quota()
 	growth := int64(f.stateSize) - quota.Size
-	if quota.MaxLocalGrowth > 0 {
-		growth = min(growth, quota.MaxLocalGrowth)
-	}
-	in.full.Store(growth > quota.Free)
+	keepsReserve := quota.Reserve > 0 && quota.Reserve <= quota.Free
+	in.full.Store(growth > quota.Free && !keepsReserve)
 	if f.full {
 		growth -= max(quota.Overdraft, 0)
 	}
-	refuse := int64(f.stateSize) > quota.Size && growth > quota.Free
+	exceeds := int64(f.stateSize) > quota.Size && growth > quota.Free
+	in.exceedsQuota.Store(exceeds)
+	refuse := exceeds && !keepsReserve
 	if in.refusing.Swap(refuse) != refuse {
 		g.poke()
+	}
+	if exceeds && keepsReserve && len(f.entries) > 0 {
+		// The entries wait until older parts have left. A copy that is under way goes on.
+		refuse = in.unappliedBytes()+int64(f.size()) > quota.Free-quota.Reserve
 	}
 	if refuse {
 		in.answer(r, &frame{outcome: noRoom})
 	}
 	return !refuse
+}
+
+// unappliedBytes returns the size of the entries that a follower has accepted, and that its quota does not count yet.
+func (in *instance) unappliedBytes() (bytes int64) {
+	in.mu.Lock()
+	for _, r := range in.unread {
+		bytes += r.size
+	}
+	in.mu.Unlock()
+	at := in.group.currentPosition()
+	if at.incomplete() {
+		return bytes // the copy brings what the log has, and is counted
+	}
+	return bytes + in.disk.log.bytesAfter(at.index)
+}
+
+// ExceedsQuota reports whether the leader's state fits only if older parts of it leave this follower's server.
+func (g *Group) ExceedsQuota() bool {
+	in := g.instance.Load()
+	return in != nil && in.exceedsQuota.Load()
 }
 
 // outOfRoom reports whether the replica is a follower that refuses entries.

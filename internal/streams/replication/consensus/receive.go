@@ -11,6 +11,7 @@ type request struct {
 	server string
 	call   uint64
 	end    uint64 // of an append
+	size   int64  // of an append
 }
 
 // receive handles a request of another replica. It does not block.
@@ -170,6 +171,7 @@ func (in *instance) handleAppend(from Member, r request, header raft.RPCHeader, 
 		in.learnConfirmations(f.confirmed)
 	}
 	r.end = f.end()
+	r.size = int64(f.size())
 	if in.hasRoomFor(r, f) {
 		in.pass(r, in.appendRequest(header, f))
 	} else if f.isHeartbeat() {

@@ -145,7 +145,7 @@ func withDiskReserve(quota func() consensus.Quota, gauge storage.Gauge) func() c
 		if gauge.Crowded() {
 			q.Free = min(q.Free, -1)
 			q.Overdraft = reserveOverdraft
-			q.MaxLocalGrowth = 0 // Free no longer falls with what the replica takes
+			q.Reserve = 0 // Free no longer falls with what the replica takes
 		}
 		return q
 	}
@@ -160,6 +160,9 @@ func (r *Replica) Start() {
 // Stream returns the stream, which is the same for the life of the replica. Changes fail with engine.ErrFollowing
 // unless the replica leads.
 func (r *Replica) Stream() *engine.Stream { return r.engine.Stream() }
+
+// ExceedsQuota is that of the group.
+func (r *Replica) ExceedsQuota() bool { return r.group.ExceedsQuota() }
 
 // Store returns the name of the store that holds the replica, also while the stream is not loaded.
 func (r *Replica) Store() string { return r.options.Settings.Store }

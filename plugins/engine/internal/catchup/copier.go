@@ -32,8 +32,9 @@ type Copier struct {
 	Repairing  storage.Reader // reads Store, and repairs the messages that it cannot read
 	BatchBytes int            // bounds the records and documents in one write
 	Fetch      Call
-	// BeforeMessages, if set, is called before each write of copied messages, and may wait.
-	BeforeMessages func(context.Context)
+	// BeforeMessages, if set, is called before each write of copied messages, and may wait. An error ends the
+	// copy.
+	BeforeMessages func(ctx context.Context, bytes int64) error
 
 	source   *Status     // of the latest response
 	erasures uint64      // that the local store has had before the copy
@@ -252,7 +253,9 @@ func (c *Copier) writeRecords(ctx context.Context, op storage.Op) error {
 		}
 		op.Records, rest = rest[:n], rest[n:]
 		if c.BeforeMessages != nil && op.Log == c.log() {
-			c.BeforeMessages(ctx)
+			if err := c.BeforeMessages(ctx, int64(size)); err != nil {
+				return err
+			}
 		}
 		if err := c.Store.Write(ctx, storage.Deferred, op); err != nil {
 			return err

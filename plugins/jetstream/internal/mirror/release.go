@@ -63,10 +63,17 @@ func (r Release) Run(ctx context.Context, current func(context.Context) (*api.St
 			continue
 		}
 		config, err := current(ctx)
-		if err == nil && (copiesFrom(config, r.worker.upstream) || r.deleteAndConfirm(ctx)) {
+		delay = pause.Next()
+		if err != nil {
+			continue
+		}
+		if copiesFrom(config, r.worker.upstream) {
 			return
 		}
-		delay = pause.Next()
+		confirmed := r.deleteAndConfirm(ctx)
+		if confirmed {
+			return
+		}
 	}
 }
 

@@ -85,6 +85,9 @@ func (w *worker) withOwner(block []byte) []byte {
 	id := w.stream.Engine().ID()
 	extended := header.Extend(nil, block)
 	extended.Add(wire.HeaderConsumerOwner, hex.EncodeToString(id[:]))
+	if !w.isExternal() {
+		extended.Add(wire.HeaderOwnerLocal, "true")
+	}
 	return extended.End()
 }
 

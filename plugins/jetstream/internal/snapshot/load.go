@@ -35,7 +35,7 @@ type Target struct {
 	// stream holds already.
 	Admit func(size, held int64) error
 	// Pace, if set, is called before each batch of messages, and may wait. An error ends the restore.
-	Pace func(context.Context) error
+	Pace func(ctx context.Context, bytes int64) error
 	// Release, if set, is called when the loading has ended, and before the stream is served or deleted.
 	Release func()
 }
@@ -250,7 +250,7 @@ func rollupOf(block []byte) engine.Rollup {
 func (l *loader) submit() error {
 	if b := l.batch; b != nil {
 		if l.target.Pace != nil {
-			if err := l.target.Pace(l.ctx); err != nil {
+			if err := l.target.Pace(l.ctx, int64(l.batchBytes)); err != nil {
 				return err
 			}
 		}

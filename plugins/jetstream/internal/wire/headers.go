@@ -86,6 +86,8 @@ const (
 	HeaderStreamIdentity = "Nats-Stream-Identity"
 	// HeaderConsumerOwner has the ID of the stream whose mirror or source asks for a consumer.
 	HeaderConsumerOwner = "Trellis-Consumer-Owner"
+	// HeaderOwnerLocal is set beside HeaderConsumerOwner if the mirror or source has no external API prefix.
+	HeaderOwnerLocal = "Trellis-Owner-Local"
 )
 
 // NeedsNewerAPI reports whether a header block requires an API level that this server does not have. An unreadable
