@@ -71,7 +71,7 @@ func (f *filler) fill(v reflect.Value) {
 		f.fill(v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if v.Type().Field(i).Name != "Lookups" { // it stays in the broker
+			if name := v.Type().Field(i).Name; name != "Lookups" && name != "TopicWildcards" { // the broker sets them
 				f.fill(v.Field(i))
 			}
 		}

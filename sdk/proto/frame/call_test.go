@@ -53,7 +53,8 @@ func (f *filler) fill(t *testing.T, v reflect.Value) {
 		f.fill(t, v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if name := v.Type().Field(i).Name; name != "TimesOnly" && name != "Lookups" { // they stay in the broker
+			// These stay in the broker.
+			if name := v.Type().Field(i).Name; name != "TimesOnly" && name != "Lookups" && name != "TopicWildcards" {
 				f.fill(t, v.Field(i))
 			}
 		}
