@@ -64,6 +64,7 @@ func (w *worker) planOffload(ctx context.Context) (sources []source, budget int6
 	}
 	keep := cmp.Or(w.keepSize(), math.MaxInt64/2)
 	w.allowance.Add(max(keep-total, 1) - counted)
+	w.hasCounted.Store(true)
 	backlog := max(total-keep, 0)
 	budget = w.sizeBudget(keep, backlog)
 	if budget > 0 || ageDue {

@@ -50,6 +50,15 @@ func TestTieredFollowerThatWouldUploadNothingTakesNoRoom(t *testing.T) {
 	app.publishSized("OTHER", 6*perMiB, largeMessage)
 }
 
+func TestNewTieredReplicaThatWouldUploadNothingTakesNoRoom(t *testing.T) {
+	t.Parallel()
+	c, app := startCrowdedFollower(t, s3test.NewFake(t), "16GB", 1)
+	app.storeTiered("S", 8*perMiB)
+	app.must("STREAM.UPDATE.S", streamConfig("S", 3, inStore("cold")), nil)
+	c.named("n3").Log.Await(followerStopped)
+	app.publishSized("OTHER", 6*perMiB, largeMessage)
+}
+
 func TestNewTieredReplicaLeavesAQuarterDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	fake := s3test.NewFake(t)
