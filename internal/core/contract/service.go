@@ -47,8 +47,8 @@ type waitingSender interface {
 
 func (s Service) waitingSender() waitingSender { return s.target.Service().(waitingSender) }
 
-// SendAndWait is [broker.Service.Send] for a goroutine that nobody else waits for. It returns when the messages have
-// passed their egress hooks, and the service's other senders go on meanwhile.
+// SendAndWait is [broker.Service.Send] for a goroutine that may block. It returns when the messages have passed their
+// egress hooks, and the service's other senders go on meanwhile.
 func (s Service) SendAndWait(p *pipeline.WaitPolicy, account string, batch []broker.Outgoing) error {
 	return s.waitingSender().SendAndWait(p, nil, account, batch)
 }

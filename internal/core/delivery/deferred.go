@@ -27,9 +27,8 @@ type phase struct {
 	index int // in the deferred queue's batch
 }
 
-// deferredReceivers are the receivers of a deferred phase. Whoever subscribes afterwards is not among them, because a
-// later message may have reached that subscription already. The members of a group are chosen when the phase is
-// delivered.
+// deferredReceivers are the receivers of a deferred phase. A later subscription is not among them, because a later
+// message may have reached it already. The members of a group are chosen when the phase is delivered.
 type deferredReceivers struct {
 	targets []*Target // sorted
 	groups  []string
