@@ -54,6 +54,15 @@ func (c cell) members() (crowd, inBadRoom []member) {
 	return crowd, inBadRoom
 }
 
+// timeFor returns the time in which a number of questions must be answered.
+func (c cell) timeFor(questions int) time.Duration {
+	ideal := time.Duration(questions) * c.distance / allowedCalls
+	if c.fault != healthy { // the room may have half of the calls, and more until its first timeouts
+		return ideal*25/10 + 5*time.Second
+	}
+	return ideal*13/10 + time.Second
+}
+
 func TestGeneratedCrowdsComeBackAfterARestart(t *testing.T) {
 	for _, c := range cells() {
 		t.Run(fmt.Sprintf("%s/%d rooms/%v/%s", c.name, c.rooms, c.distance, c.fault), func(t *testing.T) {
@@ -77,43 +86,46 @@ func (c cell) run(t *testing.T, s *site) {
 	s.Start()
 
 	needed := c.size * c.rooms
-	ideal := time.Duration(needed) * c.distance / allowedCalls
-	limit := ideal*13/10 + time.Second
-	if c.fault != healthy { // the room may have half of the calls, and more until its first timeouts
-		limit = ideal*25/10 + 5*time.Second
-	}
+	limit := c.timeFor(needed * 3 / 2)
 	ctx, cancel := context.WithTimeout(t.Context(), limit+10*time.Minute)
 	defer cancel()
 	var others sync.WaitGroup
 	defer others.Wait()
 	for _, m := range inBadRoom {
 		others.Go(func() {
-			if err := c.comeBack(ctx, s, m); err != nil {
+			if _, err := c.comeBack(ctx, s, m); err != nil {
 				t.Errorf("%s is not back after the room's recovery: %v", m.id, err)
 			}
 		})
 	}
 
 	var members sync.WaitGroup
-	var back atomic.Int64
+	var back, retries atomic.Int64
 	began := time.Now()
 	inTime, stop := context.WithTimeout(ctx, limit)
 	defer stop()
 	for _, m := range crowd {
 		members.Go(func() {
-			if c.comeBack(inTime, s, m) == nil {
+			failed, err := c.comeBack(inTime, s, m)
+			retries.Add(failed)
+			if err == nil {
 				back.Add(1)
 			}
 		})
 	}
 	members.Wait()
 	took, asked := time.Since(began), s.questions("room.ok")
+	maxAsked := needed
+	// A client that gives up loses its answers. How many those are depends on where its timeout falls in its turn.
+	if retries.Load() > 0 {
+		maxAsked = needed * 3 / 2
+	}
 	report := t.Logf
-	if int(back.Load()) < c.size || took > limit || asked > needed*13/10 {
+	if int(back.Load()) < c.size || took > c.timeFor(asked) || asked > maxAsked {
 		report = t.Errorf
 	}
-	report("%d of %d are back after %v (ideal: %v), with %d questions for %d", back.Load(), c.size, took, ideal,
-		asked, needed)
+	report("%d of %d are back after %v (limit: %v) and %d retries, with %d questions for %d", back.Load(), c.size,
+		took, c.timeFor(asked), retries.Load(), asked, needed)
 	s.change(func() {
 		if s.peak > allowedCalls {
 			t.Errorf("%d questions ran at once", s.peak)

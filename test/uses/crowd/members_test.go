@@ -43,16 +43,17 @@ var protocols = []protocol{
 	{"MQTT publishers", false, device(4, 10*time.Minute, publishEach)},
 }
 
-// comeBack repeats its attempts as a stock client does, until one succeeds or ctx ends.
-func (p protocol) comeBack(ctx context.Context, s *site, m member) (err error) {
+// comeBack repeats its attempts as a stock client does, until one succeeds or ctx ends. It counts those that fail.
+func (p protocol) comeBack(ctx context.Context, s *site, m member) (failed int64, err error) {
 	for ctx.Err() == nil {
 		err = p.attempt(s, m)
 		if err == nil {
-			return nil
+			return failed, nil
 		}
+		failed++
 		time.Sleep(time.Second)
 	}
-	return errors.Join(err, ctx.Err())
+	return failed, errors.Join(err, ctx.Err())
 }
 
 func natsClient(use func(nc *nats.Conn, room string) error) func(*site, member) error {
