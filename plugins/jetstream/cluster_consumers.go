@@ -30,6 +30,10 @@ func (l *localCopy) restoreConsumersLocked() error {
 		l.env.Log.Warn("Keeping a consumer of an older copy of the stream; delete or update it again if needed",
 			"consumer", name)
 	}
+	for name := range roster.Discarded(c.Meta, e) {
+		l.env.Log.Warn("Deleting a consumer that the restored backup of the stream lacks", "consumer", name)
+		keep[name] = true
+	}
 	maps.Copy(keep, l.unrecorded)
 	count, err := roster.Restore(c.js.ctx, c.Meta, e, keep)
 	if err != nil {

@@ -173,7 +173,8 @@ func (x *markExchange) prune() {
 		return
 	}
 	x.prunedAt = time.Now()
-	for _, note := range x.cluster.Stores.Catalogue().In(setaside.RestoredStore) {
+	catalogue := x.cluster.Stores.Catalogue()
+	for _, note := range slices.Concat(catalogue.In(setaside.RestoredStore), catalogue.In(setaside.RewoundStore)) {
 		if id := meta.ID(store.StreamOfLog(note)); !mayServe(group.Name(), group.Get(id)) {
 			group.Restored().Forget(id)
 		}

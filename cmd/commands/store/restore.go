@@ -142,13 +142,13 @@ func (s *storeSet) restoreStore(ctx context.Context, cmd *cli.Command, in *dataf
 	}
 	write := func(guard func(target) transfer.Target) error {
 		defer progress.end()
-		_, err := transfer.Restore(ctx, backup.content(), guard(to), cmd.Bool("replace"), progress.show)
-		return err
+		return s.restorePart(ctx, backup, guard(to), cmd.Bool("replace"), progress)
 	}
 	report := func() { printReport(cmd, "restored", backup.Report) }
 	if err := s.writeParts(ctx, cmd.Root().Writer, parts, space.spaceNeed, write, report); err != nil {
 		return err
 	}
+	s.reportDeletedConsumers(cmd.Root().Writer, parts)
 	s.reportDeletedStreams(cmd, parts)
 	return clearRestoreMark(ctx, to.store) // an operator may finish the restore of a server store by store
 }

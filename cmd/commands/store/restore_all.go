@@ -268,6 +268,7 @@ func (r *serverRestore) write(ctx context.Context) error {
 			return err
 		}
 	}
+	r.reportDeletedConsumers(r.out, r.parts)
 	printLeftOut(r.out, r.archive)
 	return nil
 }
@@ -298,7 +299,7 @@ func (r *serverRestore) writeStores(ctx context.Context, guard func(target) tran
 	for _, part := range r.parts {
 		to, err := newTarget(r.Store(part.into.Name))
 		if err == nil {
-			_, err = transfer.Restore(ctx, part.content(), guard(to), true, r.progress.show)
+			err = r.restorePart(ctx, part.storeBackup, guard(to), true, r.progress)
 		}
 		if err != nil {
 			return fmt.Errorf("%v: %w", part.Part, err)

@@ -136,7 +136,10 @@ func (r *serverRestore) deleteStreams(ctx context.Context, in *store.Store, stre
 	if err := cmp.Or(documentsErr, logsErr); err != nil {
 		return err
 	}
-	for _, batch := range ops {
+	for id, batch := range ops {
+		if err := r.noteMovedStream(ctx, id, batch); err != nil {
+			return err
+		}
 		if err := apply(ctx, in, batch...); err != nil {
 			return err
 		}

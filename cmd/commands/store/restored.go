@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/base/setaside"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
@@ -55,10 +54,7 @@ func (s *storeSet) finishRestore(
 		if mark := marks.Get(id).Last; after[id].Last < mark {
 			fmt.Fprintln(out, "the backup", after[id].describeGap(mark, after.title(id)))
 		}
-		if !configured.Replicated(s.options) {
-			continue
-		}
-		if err := s.catalogue.Place(setaside.RestoreNote(id), setaside.RestoredStore, ""); err != nil {
+		if err := s.noteRestore(id, held && !setAside[id]); err != nil {
 			return err
 		}
 	}

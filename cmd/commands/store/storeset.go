@@ -62,6 +62,8 @@ type storeSet struct {
 	lost map[storage.LogID]bool
 	// stillLost is the result of a restore that is complete, but has not brought all of those back.
 	stillLost error
+	// deletedConsumers has the document keys of the consumers that a restore has deleted.
+	deletedConsumers [][]byte
 }
 
 // step is a command's work on a stopped server.

@@ -32,9 +32,6 @@ import (
 // undoBatchSize is how many operations an undo writes at a time.
 const undoBatchSize = 256
 
-// consumerKeyPrefix begins the keys of consumers' documents; see the engine's package layout.
-const consumerKeyPrefix = "c/"
-
 // storeUndo holds what a store had before a write.
 type storeUndo struct {
 	set       *storeSet

@@ -1,8 +1,13 @@
 package setaside
 
-// RestoredStore is the store under which the catalogue lists each [RestoreNote]. Earlier releases ignore it, because of
-// its prefix.
-const RestoredStore = StorePrefix + "(restored)"
+// The catalogue lists each [RestoreNote] under one of these stores. Earlier releases ignore them, because of their
+// prefix.
+const (
+	// RestoredStore is for a stream that the server had lost.
+	RestoredStore = StorePrefix + "(restored)"
+	// RewoundStore is for a stream that the server still had, and that the operator has taken back to an earlier state.
+	RewoundStore = StorePrefix + "(rewound)"
+)
 
 // restoredLogNumber is the number of no log in a store.
 const restoredLogNumber = 0xf0

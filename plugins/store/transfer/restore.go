@@ -32,7 +32,7 @@ func Restore(
 		if err := writing.run(ctx, from); err != nil || !replace {
 			return err
 		}
-		return r.deleteOtherConsumers(ctx, found.Logs)
+		return r.deleteOtherConsumers(ctx, found)
 	})
 }
 
@@ -257,38 +257,49 @@ type restore struct {
 // The keys of consumers' documents lie between these; see the engine's package layout.
 const consumersFrom, consumersTo = "c/", "c0"
 
-// deleteOtherConsumers deletes the consumers that the restored streams have got since the backup. What they had
-// acknowledged was in a log that the backup has replaced, so they would begin again.
-func (r *restore) deleteOtherConsumers(ctx context.Context, logs []LogReport) error {
-	const page = 1024
-	restored := make(map[store.StreamID]bool)
-	for _, l := range logs {
+// deleteOtherConsumers deletes the consumers that the restored streams have got since the backup, and adds them to the
+// report. What they had acknowledged was in a log that the backup has replaced, so they would begin again.
+func (r *restore) deleteOtherConsumers(ctx context.Context, report *Report) error {
+	restored := make(streamSet)
+	for _, l := range report.Logs {
 		restored[store.StreamOfLog(l.ID)] = true
 	}
 	if err := r.loader.flush(ctx); err != nil {
 		return err
 	}
+	keys, err := consumerKeys(ctx, r.loader.store)
+	if err != nil {
+		return fmt.Errorf("listing the consumers that the backup lacks: %w", err)
+	}
+	for _, key := range keys {
+		if !restored.hasDocument(key) || r.consumers[string(key)] {
+			continue
+		}
+		if err := r.loader.write(storage.Op{Kind: storage.Delete, Document: storage.Document{Key: key}}); err != nil {
+			return err
+		}
+		report.DeletedConsumers = append(report.DeletedConsumers, key)
+	}
+	return nil
+}
+
+// consumerKeys returns the keys of all consumers' documents, also of damaged ones.
+func consumerKeys(ctx context.Context, in storage.Reader) (keys [][]byte, _ error) {
+	const page = 1024
 	for from := []byte(consumersFrom); ; {
-		list, err := r.loader.store.Documents(ctx, from, []byte(consumersTo), page)
-		if _, damaged := errors.AsType[*storage.DamageError](err); damaged {
-			return nil // the backup has nothing to repair that document with, and the next start reports it
-		}
-		if err != nil {
-			return fmt.Errorf("listing the consumers that the backup lacks: %w", err)
-		}
+		list, err := in.Documents(ctx, from, []byte(consumersTo), page)
 		for _, d := range list {
-			from = append(slices.Clone(d.Key), 0)
-			if id, ok := store.StreamOfDocument(d.Key); !ok || !restored[id] || r.consumers[string(d.Key)] {
-				continue
-			}
-			deletion := storage.Op{Kind: storage.Delete, Document: storage.Document{Key: slices.Clone(d.Key)}}
-			if err := r.loader.write(deletion); err != nil {
-				return err
-			}
+			keys = append(keys, slices.Clone(d.Key))
 		}
-		if len(list) < page {
-			return nil
+		switch damage, isDamage := errors.AsType[*storage.DamageError](err); {
+		case isDamage && bytes.Compare(damage.Key, from) >= 0:
+			keys = append(keys, slices.Clone(damage.Key))
+		case err != nil:
+			return nil, err
+		case len(list) < page:
+			return keys, nil
 		}
+		from = append(slices.Clone(keys[len(keys)-1]), 0)
 	}
 }
 

@@ -51,6 +51,8 @@ type Report struct {
 	Bytes     uint64
 	Documents uint64
 	Digest    Digest // of the documents
+	// DeletedConsumers has the keys of the consumers' documents that [Restore] has deleted.
+	DeletedConsumers [][]byte
 }
 
 // LogReport summarizes the transfer of one log.

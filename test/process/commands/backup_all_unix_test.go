@@ -91,10 +91,12 @@ func TestRestoreOfAServerReplacesMovedAndRecreatedStreamsOnRequest(t *testing.T)
 	_, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "OLD"})
 	s.check(err)
 	s.create("LATER")
+	_, err = s.js.CreateOrUpdateConsumer(t.Context(), "SECOND", jetstream.ConsumerConfig{Durable: "newer"})
+	s.check(err)
 	s.Stop()
 	s.store(t, "restore", "--from", "all").expect(t, fails, "use --replace")
 	s.store(t, "inspect", "--store", "lite").expect(t, succeeds, "logs: 0")
-	s.store(t, "restore", "--from", "all", "--replace").expect(t, succeeds, "deleted 2 streams")
+	s.store(t, "restore", "--from", "all", "--replace").expect(t, succeeds, "deleted 2 streams", `consumer "newer"`)
 	s.store(t, "restore", "--from", "all", "--replace", "--store", "lite").expect(t, succeeds, "restored 3 logs")
 	s.start(twoStores)
 	s.expect("OLD", "SECOND", "LATER")
@@ -190,7 +192,8 @@ func TestRestoreWithReplaceDeletesConsumersThatAreNewerThanTheBackup(t *testing.
 			s.check(err)
 		}
 		s.Stop()
-		s.store(t, "restore", append([]string{"--from", "all", "--replace"}, flags...)...).expect(t, succeeds)
+		s.store(t, "restore", append([]string{"--from", "all", "--replace"}, flags...)...).
+			expect(t, succeeds, `deleted consumer "newer" of stream`)
 		s.start(twoStores)
 		for stream, isRestored := range map[string]bool{"OLD": true, "SECOND": flags == nil} {
 			_, err := s.js.Consumer(t.Context(), stream, "newer")

@@ -18,6 +18,15 @@ func (n RestoreNotes) Has(id ID) bool {
 	return noted
 }
 
+// IsRewound reports whether a stream has a note, and was not lost before its restore.
+func (n RestoreNotes) IsRewound(id ID) bool {
+	if n.Catalogue == nil {
+		return false
+	}
+	kind, _ := n.Catalogue.Where(setaside.RestoreNote(id))
+	return kind == setaside.RewoundStore
+}
+
 // Forget removes a stream's note.
 func (n RestoreNotes) Forget(id ID) {
 	if n.Has(id) {

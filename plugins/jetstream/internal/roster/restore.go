@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -61,7 +63,58 @@ func Protected(m *meta.Cluster, stream *engine.Stream) Names {
 			protected[e.Name()] = true
 		}
 	}
+	if stream.Settings().Retention == engine.WorkQueue && !m.Restored().IsRewound(stream.ID()) {
+		releaseCompetitors(m, stream, protected)
+	}
 	return protected
+}
+
+// releaseCompetitors takes those consumers out of protected that would share the jobs of a work queue with one that
+// [Restore] takes from the record. The record proves that they were deleted or given other filters, and applying that
+// removes no job.
+func releaseCompetitors(m *meta.Cluster, stream *engine.Stream, protected Names) {
+	definitions, _ := m.Consumers(stream.ID())
+	var applied []*api.ConsumerConfig
+	for name, definition := range definitions {
+		if !protected[name] {
+			applied = append(applied, configOf(definition))
+		}
+	}
+	for released := true; released; { // the recorded filters of a released consumer may compete with further ones
+		released = false
+		for name := range protected {
+			old := configOf(definitionOf(stream.Consumer(name)))
+			if old.Direct || old.Sourcing || old.CheckUnique(slices.Values(applied)) == nil {
+				continue
+			}
+			delete(protected, name)
+			if definition := definitions[name]; definition != nil {
+				applied = append(applied, configOf(definition))
+				released = true
+			}
+		}
+	}
+}
+
+func configOf(definition []byte) *api.ConsumerConfig {
+	config, _ := consumer.DecodeDefinition(definition)
+	return config
+}
+
+// Discarded returns the recorded consumers that [Restore] must not create, because an operator has taken the stream
+// back to a backup that lacks them.
+func Discarded(m *meta.Cluster, stream *engine.Stream) Names {
+	if !m.Restored().IsRewound(stream.ID()) {
+		return nil
+	}
+	discarded := make(Names)
+	definitions, _ := m.Consumers(stream.ID())
+	for name := range definitions {
+		if stream.Consumer(name) == nil {
+			discarded[name] = true
+		}
+	}
+	return discarded
 }
 
 // Restore gives a stream that is behind, and not served, its recorded consumers, and returns their number. It leaves
