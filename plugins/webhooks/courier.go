@@ -17,6 +17,9 @@ const (
 	// maxUnchecked is how long a message may wait on a server before the consumer is asked whether it still has it.
 	// It outlasts the wait of one that was fetched ahead.
 	maxUnchecked = 2 * surplusTime
+	// maxCheckTime is how long a message waits for the answer. It outlasts an election. After that the message is
+	// posted, because it may be in its last delivery.
+	maxCheckTime = time.Minute
 	// failureLogInterval is the least time between two log lines about failed deliveries.
 	failureLogInterval = time.Minute
 )
@@ -96,16 +99,16 @@ func (c *courier) postParts(d *delivery) string {
 
 // isWithdrawn reports whether a message is known to have left its consumer or its stream.
 func (c *courier) isWithdrawn(stored *nats.MsgMetadata) bool {
-	ctx, cancel := context.WithTimeout(c.ctx, retryInterval)
-	defer cancel()
-	info, err := c.watcher.requestInfo(ctx, c.js.Conn())
+	info, err := c.awaitInfo()
 	if err != nil {
-		return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrConsumerNotFound)
+		return isMissing(err)
 	}
 	if info.NumAckPending == 0 || info.AckFloor.Stream >= stored.Sequence.Stream {
 		return true
 	}
 	// An earlier message that waits for its retry holds the ack floor back.
+	ctx, cancel := context.WithTimeout(c.ctx, retryInterval)
+	defer cancel()
 	stream, err := c.js.Stream(ctx, c.stream)
 	if err != nil {
 		return false
@@ -115,6 +118,19 @@ func (c *courier) isWithdrawn(stored *nats.MsgMetadata) bool {
 		return errors.Is(err, jetstream.ErrMsgNotFound)
 	}
 	return !m.Time.Equal(stored.Timestamp) // the stream was created again
+}
+
+// awaitInfo reads the consumer's info, and repeats that for up to maxCheckTime while JetStream is unavailable.
+func (c *courier) awaitInfo() (*consumerInfo, error) {
+	for start := time.Now(); ; {
+		ctx, cancel := context.WithTimeout(c.ctx, apiTimeout)
+		info, err := c.watcher.requestInfo(ctx, c.js.Conn())
+		cancel()
+		isAnswer := err == nil || isMissing(err) || errors.Is(err, jetstream.ErrNotPullConsumer)
+		if isAnswer || time.Since(start) >= maxCheckTime || !sleep(c.ctx, retryInterval) {
+			return info, err
+		}
+	}
 }
 
 // post sends a request, and repeats it after the pause that a 410 causes. It reports false if the courier ends first,
@@ -127,7 +143,7 @@ func (c *courier) post(e event, d *delivery) (r result, sent bool) {
 			}
 		}
 		if time.Since(d.knownAt) > maxUnchecked {
-			if c.isWithdrawn(d.stored) {
+			if c.isWithdrawn(d.stored) || c.ctx.Err() != nil {
 				return r, false
 			}
 			d.knownAt = time.Now()

@@ -347,6 +347,54 @@ func TestMessagesThatLeaveDuringAnOutageAreNotPostedAfterIt(t *testing.T) {
 	}
 }
 
+// holdDuringOutage returns three servers that hold messages for a receiver that is down.
+func holdDuringOutage(t *testing.T) (*site, *receiver) {
+	r := newReceiver(t)
+	s := startSite(t, 3, endpoints(r.endpoint("billing", "")))
+	s.createConsumer("billing", 3)
+	s.publish("old1", "old2", "old3")
+	time.Sleep(time.Minute)
+	return s, r
+}
+
+func (s *site) eachLink(change func(*vnet.Link)) {
+	for i, server := range s.Servers {
+		for _, other := range s.Servers[:i] {
+			change(s.Link(server, other))
+		}
+	}
+}
+
+func TestPurgedMessagesAreNotPostedWhileTheClusterStalls(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s, r := holdDuringOutage(t)
+		stream, err := s.js.Stream(t.Context(), "ORDERS")
+		check(t, err)
+		check(t, stream.Purge(t.Context()))
+		s.eachLink((*vnet.Link).Stall)
+		r.start(accept)
+		time.Sleep(30 * time.Second) // outlasts the back-off
+		s.eachLink((*vnet.Link).Heal)
+		time.Sleep(2 * time.Minute)
+		for _, got := range r.all() {
+			t.Errorf("%q was posted", got.body)
+		}
+		s.publish("later")
+		s.awaitDone("billing")
+	})
+}
+
+func TestHeldMessagesArePostedInTheEndIfTheConsumerStaysSilent(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s, r := holdDuringOutage(t)
+		s.eachLink((*vnet.Link).Stall)
+		r.start(accept)
+		time.Sleep(5 * time.Minute)
+		r.await(3)
+		s.eachLink((*vnet.Link).Heal)
+	})
+}
+
 // trickleUntil publishes a message that the receiver takes every few seconds.
 func (s *site) trickleUntil(isDone func() bool) {
 	s.t.Helper()

@@ -175,6 +175,11 @@ func checkConsumer(c *jetstream.ConsumerConfig, timeout time.Duration) error {
 	return nil
 }
 
+// isMissing reports whether an error says that the consumer or its stream does not exist.
+func isMissing(err error) bool {
+	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrConsumerNotFound)
+}
+
 // fail records why the consumer cannot be used or read.
 func (w *watcher) fail(problem error) {
 	w.mu.Lock()
@@ -185,8 +190,7 @@ func (w *watcher) fail(problem error) {
 	if w.state.problem == nil {
 		w.state.problemSince = time.Now()
 	}
-	isMissing := errors.Is(problem, jetstream.ErrStreamNotFound) || errors.Is(problem, jetstream.ErrConsumerNotFound)
-	if isMissing || errors.Is(problem, errUnsuitable) {
+	if isMissing(problem) || errors.Is(problem, errUnsuitable) {
 		w.state = consumerState{problemSince: w.state.problemSince}
 	}
 	w.state.problem = problem
