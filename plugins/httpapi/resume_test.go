@@ -2,12 +2,12 @@ package httpapi_test
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -290,14 +290,23 @@ func TestReaderThatKeepsUpGetsNoGapFromOtherSubjects(t *testing.T) {
 
 func TestFilteredReaderThatFallsBehindBetweenSingleMessagesGetsAGap(t *testing.T) {
 	t.Parallel()
-	s := start(t, `write_deadline: "60s"`+"\n"+app(""))
+	s := start(t, `write_deadline: "60s", max_payload: 32MB`+"\n"+app(""))
 	js, stream := s.createStream(jetstream.StreamConfig{})
 	reader := s.events("app", ordersPath+"?subject=orders.a")
-	const last = 48 // more megabytes than a reader that pauses can have buffered
-	for range last {
-		s.store(js, "orders.a", strings.Repeat("x", 1<<20-100))
-		time.Sleep(20 * time.Millisecond) // so that no message is pending when one is delivered
-	}
+	s.store(js, "orders.a", strings.Repeat("x", 24<<20)) // more than a reader that pauses can have buffered
+	poll.Until(t, func() error {
+		delivered := uint64(0)
+		for info := range stream.ListConsumers(t.Context()).Info() {
+			delivered = info.Delivered.Stream
+		}
+		if delivered == 0 {
+			return errors.New("the first message is not delivered yet, with nothing pending")
+		}
+		return nil
+	})
+	s.store(js, "orders.a", "purged")
+	s.store(js, "orders.a", "kept")
+	const last = 3
 	s.check(stream.Purge(t.Context(), jetstream.WithPurgeKeep(1)))
 	for seen := uint64(0); seen < last; {
 		switch e := reader.next(); {
