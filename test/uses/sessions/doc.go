@@ -9,6 +9,9 @@
 //   - At the end, the clients get the same for some further messages as new clients of a single new server with the
 //     final configuration.
 //
+// A search changes each option of the three modules, and the certificates and passwords too. The clients follow to new
+// addresses and logins. A new option fails a test until it has a change, or a reason why it has none.
+//
 // The servers run on virtual time. A seed fixes the steps, but not the scheduling, so a failure prints its history.
 // This searches:
 //

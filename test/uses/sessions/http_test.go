@@ -11,12 +11,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // reader reads the events on events.a like a browser, which resumes after the last ID.
 type reader struct {
+	access atomic.Pointer[httpAccess]
 	paused atomic.Bool
 
 	mu      sync.Mutex
@@ -26,11 +25,9 @@ type reader struct {
 	problem error
 }
 
-func (r *reader) run(ctx context.Context, addr string) {
-	client := vnet.HTTPClient()
-	defer client.CloseIdleConnections()
+func (r *reader) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		err := r.read(ctx, client, addr)
+		err := r.read(ctx, r.access.Load())
 		r.mu.Lock()
 		r.problem = err
 		r.mu.Unlock()
@@ -38,13 +35,14 @@ func (r *reader) run(ctx context.Context, addr string) {
 	}
 }
 
-func (r *reader) read(ctx context.Context, client *http.Client, addr string) error {
-	url := "http://app:pw@" + addr + "/v1/streams/EVENTS/events?subject=events.a&after=" + r.lastID
+func (r *reader) read(ctx context.Context, access *httpAccess) error {
+	url := access.url + "/v1/streams/EVENTS/events?subject=events.a&after=" + r.lastID
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
 	}
-	response, err := client.Do(request)
+	request.Header = access.header
+	response, err := access.client.Do(request)
 	if err != nil {
 		return err
 	}
@@ -98,26 +96,4 @@ func (r *reader) check(seq uint64, mayBeGone bool) error {
 			seq, r.got[seq], r.gaps, r.problem)
 	}
 	return nil
-}
-
-// receiver is that of the webhook.
-type receiver struct {
-	addr     string
-	down     atomic.Bool
-	accepted sync.Map // has the first word of each body
-}
-
-func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
-	body, err := io.ReadAll(request.Body)
-	if err != nil || r.down.Load() {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		return
-	}
-	name, _, _ := strings.Cut(string(body), " ")
-	r.accepted.Store(name, true)
-}
-
-func (r *receiver) has(name string) bool {
-	_, found := r.accepted.Load(name)
-	return found
 }

@@ -45,9 +45,11 @@ func (l *ledger) newPayload(size int) string {
 
 // publish has the publisher send a message, and notes who must get it.
 func (s *site) publish(topic string, qos byte, size int) {
+	qos = min(qos, choose[byte](s.setup, rejectQoS2, 2, 1))
+	keepsQoS2 := qos == 2 && !s.changed[downgradeQoS2]
 	p := mqtt.Packet{Topic: topic, Payload: s.newPayload(size), QoS: qos}
 	expect := func(exactlyOnce bool, to ...string) {
-		s.messages = append(s.messages, message{nameOf(p.Topic, p.Payload), to, exactlyOnce && qos == 2})
+		s.messages = append(s.messages, message{nameOf(p.Topic, p.Payload), to, exactlyOnce && keepsQoS2})
 	}
 	switch level, _, _ := strings.Cut(topic, "/"); level {
 	case "data":
@@ -135,7 +137,8 @@ func (s *site) checkMessages() error {
 func (s *site) checkEvents() error {
 	for _, e := range s.events {
 		if posted := s.receiver.has(e.name); posted == e.withdrawn {
-			return fmt.Errorf("event %d: posted %t, purged before that %t", e.seq, posted, e.withdrawn)
+			return fmt.Errorf("event %d: posted %t, purged before that %t; latest refusal: %v",
+				e.seq, posted, e.withdrawn, *s.receiver.refusal.Load())
 		}
 		if err := s.reader.check(e.seq, e.mayBeGone); err != nil && e.subject == "events.a" {
 			return err

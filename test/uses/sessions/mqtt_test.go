@@ -1,7 +1,6 @@
 package sessions
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -43,10 +42,8 @@ func filter(topic string, qos byte) []mqtt.Filter { return []mqtt.Filter{{Topic:
 
 // dial returns a connection whose CONNECT was accepted.
 func (s *site) dial(server int, level byte, request mqtt.Connect) (_ *mqtt.Client, present bool, _ error) {
-	request.User = cmp.Or(request.User, "app")
-	request.Password = "pw"
-	conn := mqtt.Dial(s.t, s.mqttAddrs[server], level)
-	conn.Write(request.Encode(level))
+	conn := s.dialMQTT(server, level)
+	conn.Write(s.withLogin(server, request).Encode(level))
 	ack, err := conn.Read()
 	if err != nil || ack.Code != 0 {
 		conn.Conn.Close()

@@ -15,19 +15,25 @@ import (
 )
 
 func TestClientsThatStaySeeWhatNewOnesSee(t *testing.T) {
-	seeds, steps, changes := []uint64{1, 2}, 15, 5 // these options need no restart
+	seeds, steps, options := []uint64{1, 2}, 15, 5 // these options need no restart
 	if os.Getenv("TRELLIS_SIMULATION_FIRST_SEED") != "" {
-		seeds, steps, changes = simkit.Seeds(1), 50, len(options)
+		seeds, steps, options = simkit.Seeds(1), 50, len(changes)
 	}
 	for _, seed := range seeds {
-		history := histories.GenerateForClients(histories.Options{Seed: seed, Steps: steps, Clustered: true}, changes)
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			vnet.Test(t, func(t *testing.T) { runHistory(t, history) })
-		})
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runSeed(t, seed, steps, options) })
 	}
 }
 
-func runHistory(t *testing.T, history []histories.Step) {
+func TestClientsStayThroughAChangeOfEachOption(t *testing.T) { runSeed(t, 1, 0, len(changes)) }
+
+// runSeed runs a history with so many of the changes. For an odd seed, the servers have a JetStream domain.
+func runSeed(t *testing.T, seed uint64, steps, options int) {
+	history := histories.GenerateForClients(histories.Options{Seed: seed, Steps: steps, Clustered: true}, options)
+	first := setup{hasDomain: seed%2 == 1, changed: make(map[*change]bool)}
+	vnet.Test(t, func(t *testing.T) { runHistory(t, first, history) })
+}
+
+func runHistory(t *testing.T, first setup, history []histories.Step) {
 	var told []string
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -35,16 +41,19 @@ func runHistory(t *testing.T, history []histories.Step) {
 		}
 	})
 	events := *history[0].Action.(histories.CreateStream).Config
-	old := startSite(t, 3, make(map[int]bool), events)
+	old := startSite(t, 3, first, events)
 	told = append(told, fmt.Sprint("retention: ", events.Retention))
 	for _, step := range history[1:] {
 		text, err := json.Marshal(step)
 		old.must(err)
 		told = append(told, fmt.Sprintf("%s %T %.150s", time.Now().Format(time.TimeOnly), step.Action, text))
+		if a, isChange := step.Action.(histories.ChangeOption); isChange && a.Option >= 0 {
+			told = append(told, fmt.Sprintf("\t%v", *changes[a.Option]))
+		}
 		old.take(step)
 	}
 	told = append(told, "the comparison with a new server")
-	fresh := startSite(t, 1, old.changed, events)
+	fresh := startSite(t, 1, old.setup, events)
 	fresh.serial = old.serial
 	if got, want := old.finalView(), fresh.finalView(); !maps.Equal(got, want) {
 		t.Errorf("the clients that have stayed got %v, and new ones %v", got, want)

@@ -5,22 +5,21 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/histories"
 	"github.com/trellismq/trellis/test/kit/testcluster"
-	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/system/mqtt"
 )
 
-// patience outlasts two ack waits, and the back-off of the webhook.
-const patience = 90 * time.Second
+// timeout outlasts two ack waits, and the back-off of the webhook.
+const timeout = 90 * time.Second
 
 // The MQTT clients besides those of package histories.
 const (
@@ -35,32 +34,39 @@ const (
 // site is the servers with their clients.
 type site struct {
 	*testcluster.Cluster
-	t                    *testing.T
-	dir                  string
-	changed              map[int]bool // by the index in options
-	mqttAddrs, httpAddrs []string
-	admin                *nats.Conn
-	clients              map[string]*client
-	reader               *reader
-	receiver             *receiver
+	t           *testing.T
+	dir         string
+	listeners   []listeners // by server
+	authorities [2]certificates
+	admin       *nats.Conn
+	clients     map[string]*client
+	reader      *reader
+	receiver    *receiver
+	setup
 	ledger
 }
 
-func startSite(t *testing.T, servers int, changed map[int]bool, events api.StreamConfig) *site {
+func startSite(t *testing.T, servers int, u setup, events api.StreamConfig) *site {
 	s := &site{
-		Cluster: testcluster.Start(t, testcluster.Options{}), t: t, dir: t.TempDir(), changed: changed,
-		reader: &reader{got: make(map[uint64]int), lastID: "0"}, receiver: &receiver{addr: freeport.Addr(t)},
+		Cluster: testcluster.Start(t, testcluster.Options{}), t: t, dir: t.TempDir(), setup: u,
+		reader: &reader{got: make(map[uint64]int), lastID: "0"},
 	}
 	s.retained = make(map[string]string)
+	for i := range s.authorities {
+		a := certstest.NewAuthority(t, fmt.Sprint("authority ", i))
+		s.authorities[i] = certificates{a, a.Issue(t, certstest.Localhost())}
+	}
 	s.startReceiver()
 	var routes []string
 	for range servers {
 		routes = append(routes, s.Reserve().RouteURL())
-		s.mqttAddrs = append(s.mqttAddrs, freeport.Addr(t))
-		s.httpAddrs = append(s.httpAddrs, freeport.Addr(t))
+		s.listeners = append(s.listeners, listeners{
+			mqtt: freeport.Addr(t), secondMQTT: freeport.Addr(t), http: freeport.Addr(t), secondHTTP: freeport.Addr(t),
+		})
 	}
 	for i, server := range s.Servers {
-		server.Settings = testcluster.Settings{Standalone: servers == 1, Routes: routes, Config: s.config(i)}
+		server.Settings = testcluster.Settings{Standalone: servers == 1, Routes: routes}
+		s.configure(i)
 		server.Start()
 	}
 	if servers > 1 {
@@ -69,24 +75,22 @@ func startSite(t *testing.T, servers int, changed map[int]bool, events api.Strea
 	s.connectAdmin()
 	events.Replicas = servers
 	s.mustCall("STREAM.CREATE.EVENTS", events, nil)
-	s.mustCall("CONSUMER.CREATE.EVENTS.hook",
-		json.RawMessage(`{"stream_name":"EVENTS","config":{"durable_name":"hook","ack_policy":"explicit"}}`), nil)
+	s.createHookConsumer()
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel)
-	go s.reader.run(ctx, s.httpAddrs[servers-1])
+	go s.reader.run(ctx)
 	s.addClients()
 	s.awaitRest()
 	return s
 }
 
-func (s *site) connectAdmin() { s.admin = s.Servers[0].Connect(nats.UserInfo("app", "pw")) }
-
-func (s *site) startReceiver() {
-	listener, err := vnet.Current().Host("receiver").Listen(s.t.Context(), "tcp", s.receiver.addr)
-	s.must(err)
-	server := &http.Server{Handler: s.receiver}
-	go server.Serve(listener)
-	s.t.Cleanup(func() { server.Close() })
+// configure gives a server the current setup for its next start or reload, and points the clients to it.
+func (s *site) configure(server int) {
+	s.Servers[server].Settings.Config = s.config(server)
+	s.listeners[server].setup = s.setup
+	if server == len(s.Servers)-1 {
+		s.reader.access.Store(s.httpAccess(server))
+	}
 }
 
 func (s *site) addClients() {
@@ -124,7 +128,7 @@ func (s *site) await(check func() error) {
 	s.t.Helper()
 	start := time.Now()
 	for err := check(); err != nil; err = check() {
-		if time.Since(start) > patience {
+		if time.Since(start) > timeout {
 			s.t.Fatal(err)
 		}
 		time.Sleep(20*time.Millisecond + time.Since(start)/4)

@@ -110,13 +110,19 @@ func (s *site) reconnect(a histories.Reconnect) {
 	time.Sleep(flapTime) // for what the old server does late
 }
 
-func (s *site) changeOption(option int) {
-	if option >= 0 {
-		s.changed[option] = true
+func (s *site) changeOption(number int) {
+	c := new(change)
+	if number >= 0 {
+		c = changes[number]
+		s.setup = s.with(c)
+	}
+	s.receiver.setup.Store(new(s.setup))
+	if c == hookConsumer {
+		s.createHookConsumer()
 	}
 	for i, server := range s.Servers {
-		server.Settings.Config = s.config(i)
-		if option < 0 || !options[option].needsRestart {
+		s.configure(i)
+		if !c.needsRestart {
 			server.Reload()
 			continue
 		}
@@ -127,6 +133,12 @@ func (s *site) changeOption(option int) {
 		s.awaitRest()
 	}
 	time.Sleep(3 * time.Second) // for what a reload does in the background, and for the HTTP reader to be back
+	switch c {
+	case hookConsumer:
+		s.mustCall("CONSUMER.DELETE.EVENTS."+firstHook, nil, nil)
+	case password:
+		s.connectAdmin()
+	}
 }
 
 func (s *site) editMessageStream(maxBytes int64, discard string) {
@@ -211,7 +223,7 @@ func (s *site) backUpAndRestore(stream string) {
 	s.mustCall("STREAM.SNAPSHOT."+stream, map[string]string{"deliver_subject": chunks.Subject}, &backup)
 	var archive []byte
 	for {
-		m, err := chunks.NextMsg(patience)
+		m, err := chunks.NextMsg(timeout)
 		s.must(err)
 		if len(m.Data) == 0 {
 			break
