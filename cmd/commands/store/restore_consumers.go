@@ -39,11 +39,14 @@ func (s *storeSet) noteRestore(id store.StreamID, hadStream bool) error {
 	if !configured.Replicated(s.options) {
 		return nil
 	}
-	kind := setaside.RestoredStore
-	if hadStream {
-		kind = setaside.RewoundStore
+	note, kind := setaside.RestoreNote(id), setaside.RewoundStore
+	switch earlier, _ := s.catalogue.Where(note); {
+	case !hadStream:
+		kind = setaside.RestoredStore
+	case earlier == setaside.RestoredStore && !slices.ContainsFunc(s.deletedConsumers, streamSet{id: true}.hasDocument):
+		kind = earlier // the restore of a lost stream is repeated, and has only found its own result
 	}
-	return s.catalogue.Place(setaside.RestoreNote(id), kind, "")
+	return s.catalogue.Place(note, kind, "")
 }
 
 // noteMovedStream is called before the deletions of a stream's copy that the backup may have replaced in another store.

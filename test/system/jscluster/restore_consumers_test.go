@@ -4,6 +4,7 @@ package jscluster
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -90,25 +91,43 @@ func TestRestoreOfOneReplicaDeletesNoConsumer(t *testing.T) {
 	})
 }
 
-func TestRestoreAfterALostVolumeKeepsNewerConsumersAndGivesEachJobToOne(t *testing.T) {
-	for filter, want := range map[string][]string{"S.x": {"newer"}, "S.y": {"newer", "worker"}} {
-		t.Run("the newer one takes "+filter, func(t *testing.T) {
-			vnet.Test(t, func(t *testing.T) {
-				c, dir := startSwapCluster(t, 3, mainBlock), t.TempDir()
-				s := c.named("n3")
-				holders := []*testcluster.Server{s}
-				app := connect(t, c.Servers[0], "app")
-				app.create("S", 1, workQueueRetention+on(s.Name))
-				app.putDurable("worker", `,"filter_subject":"S.x"`)
-				app.publish("S", 1, 5)
-				runOnStopped(t, holders, dir, "backup", "--out")
-				c.restartTogether(s).must("CONSUMER.DELETE.S.worker", "", nil)
-				app.putDurable("newer", fmt.Sprintf(`,"filter_subject":%q`, filter))
-				c.startUnmounted(s)
-				runOnStopped(t, holders, dir, "restore", "--replace", "--from")
-				c.restartTogether(s).expectConsumerNames(want...)
-				app.acknowledge("S", want[len(want)-1], 0, 5)
-			})
-		})
+func TestRestoreOfALostStreamKeepsNewerConsumersAndGivesEachJobToOne(t *testing.T) {
+	losses := map[string]func(*swapCluster, *testcluster.Server){
+		"a start without the volume": func(c *swapCluster, s *testcluster.Server) { c.startUnmounted(s) },
+		"a deleted store": func(c *swapCluster, s *testcluster.Server) {
+			s.Stop()
+			check(c.t, os.RemoveAll(filepath.Join(c.dir, s.Name, "main")))
+		},
 	}
+	for loss, lose := range losses {
+		for filter, want := range map[string][]string{"S.x": {"newer"}, "S.y": {"newer", "worker"}} {
+			t.Run(loss+", the newer one takes "+filter, func(t *testing.T) {
+				vnet.Test(t, func(t *testing.T) { expectConsumersAfterLoss(t, lose, filter, want) })
+			})
+		}
+	}
+}
+
+func expectConsumersAfterLoss(
+	t *testing.T, lose func(*swapCluster, *testcluster.Server), newerFilter string, want []string,
+) {
+	c, dir := startSwapCluster(t, 3, mainBlock), t.TempDir()
+	s := c.named("n3")
+	holders := []*testcluster.Server{s}
+	app := connect(t, c.Servers[0], "app")
+	app.create("S", 1, workQueueRetention+on(s.Name))
+	app.putDurable("worker", `,"filter_subject":"S.x"`)
+	app.publish("S", 1, 5)
+	runOnStopped(t, holders, dir, "backup", "--out")
+	c.restartTogether(s).must("CONSUMER.DELETE.S.worker", "", nil)
+	app.putDurable("newer", fmt.Sprintf(`,"filter_subject":%q`, newerFilter))
+	lose(c, s)
+	for range 2 { // the second run finds the stream, which says nothing about its consumers
+		output := runOnStopped(t, holders, dir, "restore", "--replace", "--from")
+		if strings.Contains(output, "deleted consumer") {
+			t.Errorf("the restore names a consumer:\n%s", output)
+		}
+	}
+	c.restartTogether(s).expectConsumerNames(want...)
+	app.acknowledge("S", want[len(want)-1], 0, 5)
 }
