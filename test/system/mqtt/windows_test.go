@@ -11,7 +11,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -219,32 +218,5 @@ func TestMemberThatMakesProgressKeepsTheJobsOfItsServer(t *testing.T) {
 			slow.Acknowledge(p)
 		}
 		equal(t, "deliveries", (<-streamsOf(t, c.Servers[0].Connect()).Consumers("$MQTT_msgs")).Delivered.Consumer, jobs)
-	})
-}
-
-func TestServerBacksOffWhenTheJobsThatItReturnsComeBack(t *testing.T) {
-	vnet.Test(t, func(t *testing.T) {
-		const jobs = 500
-		c := testcluster.Start(t, testcluster.Options{})
-		hub := c.Reserve()
-		leafAddr := hub.ReserveLeafAddr()
-		config, hubMQTT := mqttConfig(t, "domain: hub", "")
-		hub.Settings = testcluster.Settings{
-			Standalone: true, Config: config + fmt.Sprintf("leafnodes { listen: %q }", leafAddr),
-		}
-		hub.Start()
-		config, leafMQTT := mqttConfig(t, "none", "js_domain: hub")
-		c.Add(testcluster.Settings{
-			Standalone: true, Config: config + fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://%s" }] }`, leafAddr),
-		})
-		hub.AwaitLeafs(1)
-		Open(t, hubMQTT, 5, Connect{Props: Properties{ReceiveMaximum: new(uint16(1))}}).Subscribe("$share/g/jobs", 1)
-		healthy, _ := openWhenReady(t, func() string { return leafMQTT }, 5, Connect{})
-		healthy.Subscribe("$share/g/jobs", 1)
-		publishNumbered(Open(t, hubMQTT, 4, Connect{}), "jobs", jobs, 0)
-		time.Sleep(15 * time.Second)
-		if n := (<-streamsOf(t, hub.Connect()).Consumers("$MQTT_msgs")).Delivered.Consumer; n > 2*jobs {
-			t.Errorf("%d deliveries for %d jobs", n, jobs)
-		}
 	})
 }

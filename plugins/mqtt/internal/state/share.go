@@ -28,7 +28,7 @@ type shareGroup struct {
 	account *account
 	key     string
 	config  *api.ConsumerConfig
-	tag     uint32
+	tag     uint32        // guarded by queue.mu
 	members []*Session    // guarded by account.mu; replaced, never changed
 	size    atomic.Int64  // len(members)
 	next    atomic.Uint64 // the turn of the member that took the last message
@@ -109,7 +109,6 @@ func (g *shareGroup) close() {
 	g.mu.closed = true
 	g.mu.Unlock()
 	g.advertise(false)
-	g.account.unlisten(g.tag, g.config.DeliverSubject, g.config.DeliverGroup)
 	g.closeQueue()
 }
 
@@ -254,8 +253,8 @@ func (out *outbound) enterGroup(key string, config *api.ConsumerConfig) (g *shar
 	g.size.Add(1)
 	a.mu.Unlock()
 	if !existed {
-		g.announceRoom(true)
-		g.tag, err = a.listen(g.config.DeliverSubject, g.config.DeliverGroup, g)
+		g.window.Store(int64(config.MaxAckPending))
+		err = g.openQueue()
 	}
 	return g, !existed, err
 }

@@ -14,7 +14,8 @@ import (
 )
 
 // No member may hold the whole window of a shared subscription's consumer, or one that hangs would stop the others. So
-// that window has max_ack_pending for each member, and a member takes no more than its own part.
+// that window has max_ack_pending for each member and once more, and a member takes no more than its own part. The
+// spare part is for the members that a server cannot count: those with QoS 0, and those that join later or elsewhere.
 
 const (
 	// maxShareWindow bounds the window of the consumer, and so the messages that wait on a server.
@@ -26,8 +27,8 @@ const (
 // memberLoad is the unfinished messages that a session has of one shared subscription. Session.mu guards it.
 type memberLoad struct{ messages, bytes int }
 
-// widenShare raises the window of a shared subscription's consumer to what its members need. It blocks. If JetStream
-// refuses that, for example at a limit of the account, the members on each server divide the window that there is.
+// widenShare raises the window of a shared subscription's consumer to what its members need, also in config. It blocks.
+// If JetStream refuses that, for example at a limit of the account, the members divide the window that there is.
 func (a *account) widenShare(key string, config *api.ConsumerConfig) error {
 	if config.MaxAckPending <= 0 || config.MaxAckPending >= maxShareWindow {
 		return nil
@@ -38,7 +39,8 @@ func (a *account) widenShare(key string, config *api.ConsumerConfig) error {
 		return err
 	}
 	wider := *config
-	wider.MaxAckPending = min(len(members.State.Subjects)*a.manager.settings.Load().MaxAckPending, maxShareWindow)
+	parts := len(members.State.Subjects) + 1
+	wider.MaxAckPending = min(parts*a.manager.settings.Load().MaxAckPending, maxShareWindow)
 	if wider.MaxAckPending <= config.MaxAckPending {
 		return nil
 	}
@@ -46,6 +48,7 @@ func (a *account) widenShare(key string, config *api.ConsumerConfig) error {
 		a.manager.config.Log.Debugf("Unable to raise max_ack_pending of MQTT consumer %q: %v", config.Durable, err)
 		return nil
 	}
+	*config = wider
 	a.announceShare(key)
 	return nil
 }
@@ -126,7 +129,7 @@ func (out *outbound) takesFromLocked(g *shareGroup) bool {
 	}
 	part := out.window()
 	if window := g.window.Load(); window > 0 {
-		part = min(part, int(max(window/max(g.size.Load(), 1), 1)))
+		part = min(part, int(max(window/(g.size.Load()+1), 1)))
 	}
 	if load.messages >= part || load.bytes > out.windowBytes() {
 		return false

@@ -10,24 +10,11 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 )
 
-// A message for which no member on this server has room waits for the first one that gets some. The consumer knows
-// nothing of that, and goes on delivering to each server that has members. So a server whose members have room
-// subscribes to the group's roomSubject, and while one does, a server whose members have stalled gives its waiting
-// messages back to the consumer. They then arrive behind later ones, so they stay while the members make progress.
+// A message for which no member on this server has room waits for the first one that gets some. share_balance.go keeps
+// such messages from filling the consumer's window while members on other servers are idle.
 
-const (
-	// shareTick is the time between two looks at the waiting messages.
-	shareTick = 50 * time.Millisecond
-	// shareStall is how long the members on a server take no message before the waiting ones are given back.
-	shareStall = time.Second
-	// promptReturns is how often a message is given back without a stay. After that it stays longer each time, since
-	// the members with room may lack the permission for it.
-	promptReturns = 32
-	// If all messages that were given back arrive here again, the consumer prefers this server to the one with room, as
-	// it does across a leaf node connection. Then only probeReturns are given back, after a pause that doubles.
-	probeReturns     = 8
-	maxReturnBackoff = 2 * time.Second
-)
+// shareTick is the time between two looks at the waiting messages.
+const shareTick = 50 * time.Millisecond
 
 // job is a message of a shared subscription that no member has yet.
 type job struct {
@@ -50,48 +37,9 @@ type shareQueue struct {
 	timer     clock.Timer
 	renewedAt time.Time
 
+	busyAt     time.Time // when busy was set
 	progressAt time.Time // when a member has last taken a message, or busy was set
-	returns    returnRound
-}
-
-// returnRound is the jobs that one tick has given back.
-type returnRound struct {
-	at      time.Time
-	away    map[origin]struct{} // those that have not arrived here again; nil before the first round
-	backoff time.Duration       // 0 unless all jobs of the round before have come back
-}
-
-func (g *shareGroup) roomSubject() string { return g.config.DeliverSubject + ".room" }
-
-func (g *shareGroup) announceRoom(hasRoom bool) {
-	a := g.account
-	switch { // these fail only if the account or the service is gone
-	case a.manager.config.Standalone:
-	case hasRoom:
-		_ = a.service.SubscribeTagged(tagIgnored, a.name, g.roomSubject(), "")
-	default:
-		_ = a.service.Unsubscribe(a.name, g.roomSubject(), "")
-	}
-}
-
-// othersHaveRoom is for a group that is busy.
-func (g *shareGroup) othersHaveRoom() bool {
-	config := &g.account.manager.config
-	return !config.Standalone && config.Broker.Listens(g.account.name, g.roomSubject(), "")
-}
-
-// isStalledLocked is for a queue that is busy.
-func (q *shareQueue) isStalledLocked(now time.Time) bool { return now.Sub(q.progressAt) >= shareStall }
-
-// passesOnLocked reports whether a job that has just arrived need not wait for a tick to be given back.
-func (q *shareQueue) passesOnLocked(j job) bool {
-	return j.deliveries == 1 && q.isStalledLocked(j.since) && q.returns.backoff == 0 && j.mayReturn(j.since)
-}
-
-// mayReturn reports whether a job may go back to the consumer, which would forget from whom it was withheld.
-func (j job) mayReturn(now time.Time) bool {
-	stay := time.Duration(max(j.deliveries, promptReturns)-promptReturns) * shareTick
-	return j.withheldFrom == nil && j.content != requested && now.Sub(j.since) >= stay
+	paused     bool      // this server has left the consumer's queue group
 }
 
 // place gives a message to a member or back to the consumer, or lets it wait. account.flushDirty must follow.
@@ -103,7 +51,6 @@ func (g *shareGroup) place(j job) {
 		g.account.acknowledge(j.ack, retryLater(1))
 		return
 	}
-	delete(q.returns.away, j.origin)
 	if len(q.jobs) == 0 {
 		taken := g.offer(j)
 		if taken {
@@ -121,8 +68,6 @@ func (g *shareGroup) place(j job) {
 		q.jobs[at] = j
 		q.bytes += j.size
 	case isKnown: // its ack wait has ended
-	case q.passesOnLocked(j) && g.othersHaveRoom():
-		g.account.acknowledge(j.ack, ackRetry)
 	case q.bytes > maxHeldBytes && j.withheldFrom == nil:
 		j.evict()
 		q.jobs = slices.Insert(q.jobs, at, j)
@@ -139,6 +84,7 @@ func (g *shareGroup) becomeBusyLocked(now time.Time) {
 		return
 	}
 	q.busy.Store(true)
+	q.busyAt = now
 	q.renewedAt = now
 	g.noteProgressLocked()
 	g.announceRoom(false)
@@ -148,7 +94,6 @@ func (g *shareGroup) becomeBusyLocked(now time.Time) {
 func (g *shareGroup) noteProgressLocked() {
 	if q := &g.queue; q.busy.Load() {
 		q.progressAt = g.account.manager.now()
-		q.returns = returnRound{}
 	}
 }
 
@@ -183,6 +128,7 @@ func (g *shareGroup) dispatchLocked() {
 		case len(q.jobs) == 0:
 			q.jobs = nil
 			q.busy.Store(false)
+			g.resumeLocked()
 			g.announceRoom(true)
 			return
 		case at == len(q.jobs), q.jobs[at].content == requested:
@@ -237,9 +183,7 @@ func (g *shareGroup) tick() {
 		return
 	}
 	b := newBatch()
-	if q.isStalledLocked(now) && now.Sub(q.returns.at) >= q.returns.backoff && g.othersHaveRoom() {
-		q.returnLocked(b, now)
-	}
+	g.balanceLocked(b, now)
 	ackWait := cmp.Or(time.Duration(g.ackWait.Load()), g.config.AckWait)
 	if now.Sub(q.renewedAt) >= ackWait/3 {
 		q.renewedAt = now
@@ -262,40 +206,22 @@ func (g *shareGroup) forgetRequestedLocked(now time.Time) {
 	q.jobs = slices.DeleteFunc(q.jobs, isOverdue)
 }
 
-// returnLocked gives the later half of the jobs back to the consumer. With all of them, two servers whose members are
-// equally fast would hand the same jobs back and forth.
-func (q *shareQueue) returnLocked(b *batch, now time.Time) {
-	surplus := (len(q.jobs) + 1) / 2
-	round := returnRound{at: now, away: make(map[origin]struct{})}
-	if q.returns.away != nil && len(q.returns.away) == 0 {
-		round.backoff = min(max(2*q.returns.backoff, shareTick), maxReturnBackoff)
-		surplus = min(surplus, probeReturns)
-	}
-	for i := len(q.jobs) - 1; i >= 0 && surplus > 0; i-- {
-		j := &q.jobs[i]
-		if !j.mayReturn(now) {
-			continue
-		}
-		b.publish(j.ack, ackRetry)
-		if j.content == inMemory {
-			q.bytes -= j.size
-		}
-		round.away[j.origin] = struct{}{}
-		j.outgoing = nil
-		surplus--
-	}
-	if len(round.away) > 0 {
-		q.returns = round
-	}
-	q.jobs = slices.DeleteFunc(q.jobs, func(j job) bool { return j.outgoing == nil })
+// openQueue starts the deliveries of a new group.
+func (g *shareGroup) openQueue() (err error) {
+	g.queue.mu.Lock()
+	defer g.queue.mu.Unlock()
+	g.tag, err = g.account.listen(g.config.DeliverSubject, g.config.DeliverGroup, g)
+	g.announceRoom(true)
+	return err
 }
 
-// closeQueue returns the waiting messages of a group whose last member has left.
+// closeQueue ends the deliveries of a group whose last member has left, and returns its waiting messages.
 func (g *shareGroup) closeQueue() {
 	q := &g.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
+	g.account.unlisten(g.tag, g.config.DeliverSubject, g.config.DeliverGroup)
 	g.announceRoom(false)
 	g.account.manager.wheel.Stop(&q.timer)
 	b := newBatch()

@@ -1,0 +1,95 @@
+package state
+
+import (
+	"slices"
+	"time"
+)
+
+// The consumer of a shared subscription delivers to each server in its queue group, and prefers the near ones, whether
+// or not their members have room. So a server whose members have room subscribes to the group's roomSubject. While one
+// does, a server that is behind pauses: it leaves the queue group until its members have caught up. That works across
+// routes, gateways and leaf nodes alike, and the core reroutes the messages that are under way.
+//
+// The waiting messages stay while the members make progress, which keeps their order. Otherwise they go back to the
+// consumer, which cannot deliver them to a paused server again.
+
+// shareStall is how long a server is busy before it pauses, and how long its members take no message before the waiting
+// ones go back.
+const shareStall = time.Second
+
+func (g *shareGroup) roomSubject() string { return g.config.DeliverSubject + ".room" }
+
+func (g *shareGroup) announceRoom(hasRoom bool) {
+	a := g.account
+	switch { // these fail only if the account or the service is gone
+	case a.manager.config.Standalone:
+	case hasRoom:
+		_ = a.service.SubscribeTagged(tagIgnored, a.name, g.roomSubject(), "")
+	default:
+		_ = a.service.Unsubscribe(a.name, g.roomSubject(), "")
+	}
+}
+
+// balanceLocked is the step of a busy queue at each tick. It adds the messages that go back to b.
+func (g *shareGroup) balanceLocked(b *batch, now time.Time) {
+	q, a := &g.queue, g.account
+	config := &a.manager.config
+	if config.Standalone || now.Sub(q.busyAt) < shareStall {
+		return
+	}
+	othersHaveRoom := config.Broker.Listens(a.name, g.roomSubject(), "")
+	switch {
+	case g.hasRoom(): // that member may not receive the waiting messages, or needs them from the consumer again
+		g.resumeLocked()
+	case q.paused && !config.Broker.Listens(a.name, g.config.DeliverSubject, g.config.DeliverGroup):
+		g.resumeLocked() // a consumer without subscribers is inactive, and may be deleted
+		return
+	case !q.paused && othersHaveRoom:
+		g.pauseLocked()
+		return // the consumer's server has to learn of it first
+	}
+	if othersHaveRoom && now.Sub(q.progressAt) >= shareStall {
+		q.returnLocked(b, now)
+	}
+}
+
+func (g *shareGroup) pauseLocked() {
+	a := g.account
+	g.queue.paused = true
+	_ = a.service.Unsubscribe(a.name, g.config.DeliverSubject, g.config.DeliverGroup) // as in announceRoom
+}
+
+func (g *shareGroup) resumeLocked() {
+	a := g.account
+	if g.queue.paused {
+		g.queue.paused = false
+		_ = a.service.SubscribeTagged(g.tag, a.name, g.config.DeliverSubject, g.config.DeliverGroup) // likewise
+	}
+}
+
+// mayReturn reports whether a job may go back to the consumer, which would forget from whom it was withheld. A job
+// stays longer after each delivery, since the members with room may lack the permission for it.
+func (j job) mayReturn(now time.Time) bool {
+	const maxStay = 30 * shareStall
+	stay := min(time.Duration(max(j.deliveries, 1)-1)*shareStall, maxStay)
+	return j.withheldFrom == nil && j.content != requested && now.Sub(j.since) >= stay
+}
+
+// returnLocked gives the later half of the jobs back to the consumer. With all of them, two servers whose members are
+// equally slow would hand the same jobs back and forth.
+func (q *shareQueue) returnLocked(b *batch, now time.Time) {
+	surplus := (len(q.jobs) + 1) / 2
+	for i := len(q.jobs) - 1; i >= 0 && surplus > 0; i-- {
+		j := &q.jobs[i]
+		if !j.mayReturn(now) {
+			continue
+		}
+		b.publish(j.ack, ackRetry)
+		if j.content == inMemory {
+			q.bytes -= j.size
+		}
+		j.outgoing = nil
+		surplus--
+	}
+	q.jobs = slices.DeleteFunc(q.jobs, func(j job) bool { return j.outgoing == nil })
+}
