@@ -220,3 +220,57 @@ func TestMemberThatMakesProgressKeepsTheJobsOfItsServer(t *testing.T) {
 		equal(t, "deliveries", (<-streamsOf(t, c.Servers[0].Connect()).Consumers("$MQTT_msgs")).Delivered.Consumer, jobs)
 	})
 }
+
+func TestMessagesThatAClientHasReadLeaveTheMemoryAndAreStillRepeated(t *testing.T) {
+	const count, size = 900, 100_000
+	bothLevels(t, func(t *testing.T, level byte) {
+		vnet.Test(t, func(t *testing.T) {
+			_, addr := startOne(t, `ack_wait: "60s"`, "")
+			sub := device(t, addr, level, false)
+			sub.Subscribe("t", 1)
+			sub.Disconnect()
+			publishNumbered(Open(t, addr, 4, Connect{}), "t", count, size)
+			time.Sleep(10 * time.Second)
+			before := heapInUse()
+			sub = device(t, addr, level, true)
+			var ids []uint16
+			for range count {
+				ids = append(ids, sub.Expect(PUBLISH).ID)
+			}
+			time.Sleep(10 * time.Second)
+			if grown := heapInUse() - before; grown > count*size*2/3 {
+				t.Errorf("the unacknowledged messages take %d MiB", grown>>20)
+			}
+			if level == 5 {
+				sub.Disconnect()
+				sub = device(t, addr, level, true)
+			} else {
+				time.Sleep(45 * time.Second)
+			}
+			for i := range count {
+				p := sub.Expect(PUBLISH)
+				equal(t, "message", p.Payload, fmt.Sprint(i, " ", strings.Repeat("x", size)))
+				equal(t, "identifier and DUP", []any{p.ID, p.Dup}, []any{ids[i], true})
+				sub.Acknowledge(p)
+			}
+		})
+	})
+}
+
+func TestRetainedMessagesBeyondMaxPendingReachASlowClientBeforeLiveOnes(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const count = 200
+		_, addr := startOne(t, "", "max_pending: 2MB")
+		pub, sub, payload := Open(t, addr, 4, Connect{}), Open(t, addr, 4, Connect{}), strings.Repeat("x", 100_000)
+		for i := range count {
+			pub.Publish(retainedAt(1, fmt.Sprint("t/", i), payload))
+		}
+		sub.Subscribe("t/+", 0)
+		pub.Publish(at(0, "t/0", "live"))
+		for i := range count {
+			time.Sleep(10 * time.Millisecond)
+			sub.Receive(fmt.Sprint("t/", i), payload)
+		}
+		sub.Receive("t/0", "live")
+	})
+}

@@ -29,6 +29,7 @@ const (
 	evicted           // only in the stream
 	requested         // on their way from the consumer
 	reloaded          // back in memory, and waiting for deliver transforms while the delivery keeps its place
+	written           // sent and not acknowledged, and only in its stream; see drain.go
 )
 
 func (o *outgoing) evict() {

@@ -1,9 +1,13 @@
 package state
 
-import "time"
+import (
+	"bytes"
+	"time"
+)
 
 // A client may read any number of bytes before it acknowledges the first message. So a message counts against
 // windowBytes only until the connection has written it. Nothing announces that, so a session at the limit polls.
+// It then also drops the content of those messages, unless nothing could bring that back for a repeat.
 
 const drainInterval = 50 * time.Millisecond
 
@@ -32,6 +36,7 @@ func (out *outbound) checkDrain() {
 	if _, unwritten := s.conn.Target().Outbox().Stats(); int(unwritten) <= windowBytes/8 {
 		for _, o := range out.byID {
 			if o.phase >= sent {
+				out.dropContentLocked(o)
 				out.uncountWrittenLocked(o)
 			}
 		}
@@ -47,4 +52,33 @@ func (out *outbound) uncountWrittenLocked(o *outgoing) {
 	}
 	o.inUse = 0
 	o.size = 0
+}
+
+// dropContentLocked frees the memory of a message that the connection has written.
+func (out *outbound) dropContentLocked(o *outgoing) {
+	// A live connection repeats only at level 4. The consumer would give a shared message to any member.
+	consumerRepeats := o.ack != "" && !o.shared && !o.transformed
+	if o.content != inMemory || out.session.level < 5 && !consumerRepeats {
+		return
+	}
+	o.writtenSize = len(o.Header) + len(o.Payload)
+	o.evict()
+	o.content = written
+	out.heldBytes -= o.held
+	o.held = 0
+}
+
+// repeatWrittenLocked repeats a message without content from a new delivery of its consumer.
+func (out *outbound) repeatWrittenLocked(o, delivered *outgoing) {
+	s := out.session
+	if s.level >= 5 || s.paused {
+		return
+	}
+	repeat := o.Delivery
+	repeat.Header = delivered.Header
+	repeat.Payload = delivered.Payload
+	isWithheld := !bytes.Equal(o.Subject, delivered.Subject) // a leaf node may no longer receive it
+	if isWithheld || !s.writePublishLocked(&repeat) {
+		out.finishLocked(o)
+	}
 }

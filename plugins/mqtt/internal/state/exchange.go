@@ -47,11 +47,14 @@ func (s *Session) statusLocked() netio.Status {
 }
 
 // Start sends what was held back for a CONNACK or SUBACK, which the caller has just written: the packets that a resumed
-// session repeats, or the retained messages of new filters. Later messages follow.
+// session repeats, or the retained messages of new filters. Later messages follow. It may block.
 func (s *Session) Start() {
 	s.conn.Flush()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.out != nil {
+		s.out.writeRetainedLocked()
+	}
 	s.paused = false
 	if s.out != nil && s.activeLocked() {
 		s.out.startLocked()

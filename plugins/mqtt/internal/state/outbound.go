@@ -52,11 +52,13 @@ type outgoing struct {
 	sentAt   time.Time
 	charged  int64 // bytes of outbound.copies
 
-	content content
-	size    int         // of the consumer's message, in bytes; 0 once it has left the connection's output
-	held    int         // bytes of outbound.heldBytes
-	inUse   int         // bytes of outbound.admittedBytes
-	load    *memberLoad // that counts it, for a shared subscription
+	content     content
+	size        int         // of the consumer's message, in bytes; 0 once it has left the connection's output
+	held        int         // bytes of outbound.heldBytes
+	inUse       int         // bytes of outbound.admittedBytes
+	load        *memberLoad // that counts it, for a shared subscription
+	writtenSize int         // of its header and payload, once its content is written
+	transformed bool        // it is an output of deliver transforms
 	// withheldFrom has the members of a shared subscription for which deliver transforms have left nothing of it.
 	withheldFrom []runner.Recipient
 }
@@ -397,12 +399,15 @@ func (out *outbound) tick() {
 				next = min(next, wait)
 				continue
 			}
-			room -= len(o.Header) + len(o.Payload)
+			room -= len(o.Header) + len(o.Payload) + o.writtenSize
 			o.sentAt = now
 			o.Dup = true
-			if o.phase == released {
+			switch {
+			case o.phase == released:
 				s.writeAckLocked(PubRel, o.ID, Success)
-			} else if !s.writePublishLocked(&o.Delivery) {
+			case o.content == written:
+				s.batchLocked().publish(o.ack, ackRetry)
+			case !s.writePublishLocked(&o.Delivery):
 				out.finishLocked(o)
 			}
 		}

@@ -64,8 +64,11 @@ func (c *consumer) receive(m *broker.Message) {
 		if known.ack != "" {
 			known.ack = o.ack
 		}
-		if known.content == requested {
+		switch known.content {
+		case requested:
 			out.refillLocked(known, o)
+		case written:
+			out.repeatWrittenLocked(known, o)
 		}
 		return
 	}
@@ -284,6 +287,7 @@ func (o *outgoing) split(outputs []transform.Message) []*outgoing {
 		if !bytes.Equal(output.Subject, original) {
 			part.original = original
 		}
+		part.transformed = true
 		part.Subject = output.Subject
 		part.Header = output.Header
 		part.Payload = output.Payload

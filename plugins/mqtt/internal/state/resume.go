@@ -360,7 +360,8 @@ func (out *outbound) endRecoveryLocked() {
 	out.pausedAt = len(out.queue)
 }
 
-// startLocked repeats the open PUBRELs, and puts the retained messages before those that came during the pause.
+// startLocked repeats the open PUBRELs, and puts the retained messages with QoS above 0 before those that came
+// during the pause.
 func (out *outbound) startLocked() {
 	s := out.session
 	now := s.account.manager.now()
@@ -372,12 +373,7 @@ func (out *outbound) startLocked() {
 			}
 		}
 	}
-	acknowledged := slices.DeleteFunc(out.retained, func(o *outgoing) bool {
-		if o.QoS == 0 {
-			s.writePublishLocked(&o.Delivery)
-		}
-		return o.QoS == 0
-	})
+	acknowledged := slices.DeleteFunc(out.retained, func(o *outgoing) bool { return o.QoS == 0 })
 	out.queue = slices.Insert(out.queue, min(out.pausedAt, len(out.queue)), acknowledged...)
 	out.retained = nil
 	s.flushLocked()

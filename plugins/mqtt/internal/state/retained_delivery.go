@@ -76,6 +76,35 @@ func (subs *subscriptions) collectRetained(filters []Subscription) error {
 	return nil
 }
 
+// writeRetainedLocked writes the retained messages with QoS 0, which no acknowledgements pace. While the connection has
+// half of max_pending to write, it releases the lock and waits. write_deadline closes a client that does not read.
+func (out *outbound) writeRetainedLocked() {
+	s := out.session
+	m, outbox := s.account.manager, s.conn.Target().Outbox()
+	isFull := func() bool {
+		_, unwritten := outbox.Stats()
+		return unwritten > outbox.Limits().MaxPending/2
+	}
+	for _, o := range out.retained {
+		if o.QoS > 0 {
+			continue
+		}
+		for s.activeLocked() && isFull() && !m.closing.Load() {
+			s.mu.Unlock()
+			s.conn.Publisher().Source().BeginWait() // the client's keep alive is not read meanwhile
+			m.sleep(drainInterval)
+			s.mu.Lock()
+		}
+		if !s.activeLocked() {
+			return
+		}
+		s.writePublishLocked(&o.Delivery)
+		if len(s.output.packets) >= maxOutput { // isFull sees only what is written
+			s.writeLocked()
+		}
+	}
+}
+
 // retainedFor returns the deliveries of the retained messages that match a filter, except those that skip selects.
 func (subs *subscriptions) retainedFor(
 	feed *retainedFeed, sub Subscription, skip func(*retainedMessage) bool,
