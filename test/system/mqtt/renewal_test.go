@@ -110,27 +110,33 @@ func TestDeletedConsumerOfAConnectedClientIsCreatedAgain(t *testing.T) {
 }
 
 func TestSessionKeepsTheFiltersThatExceedALoweredLimit(t *testing.T) {
+	for _, option := range []string{"max_subs", "max_sub_tokens"} {
+		t.Run(option, func(t *testing.T) { testLoweredLimit(t, option+": 10", option+": 1") })
+	}
+}
+
+func testLoweredLimit(t *testing.T, high, low string) {
 	vnet.Test(t, func(t *testing.T) {
-		s, addr := startOne(t, "", "max_subs: 10")
+		s, addr := startOne(t, "", high)
 		restart := func(old, next string) {
 			s.Stop()
 			s.Settings.Config = strings.Replace(s.Settings.Config, old, next, 1)
 			s.Start()
 		}
 		c := device(t, addr, 5, false)
-		c.SubscribeAll(Filter{Topic: "a", QoS: 1}, Filter{Topic: "b", QoS: 1}, Filter{Topic: "c", QoS: 1})
+		c.SubscribeAll(Filter{Topic: "a", QoS: 1}, Filter{Topic: "b/1", QoS: 1}, Filter{Topic: "c/1", QoS: 1})
 		c.Disconnect()
-		Open(t, addr, 5, Connect{}).Publish(at(1, "b", "waiting"))
-		restart("max_subs: 10", "max_subs: 1")
+		Open(t, addr, 5, Connect{}).Publish(at(1, "b/1", "waiting"))
+		restart(high, low)
 		c = device(t, addr, 5, true)
-		c.Acknowledge(c.Receive("b", "waiting"))
-		equal(t, "UNSUBACK", c.Unsubscribe("c"), []byte{0})
+		c.Acknowledge(c.Receive("b/1", "waiting"))
+		equal(t, "UNSUBACK", c.Unsubscribe("c/1"), []byte{0})
 		c.Disconnect()
-		restart("max_subs: 1", "max_subs: 10")
+		restart(low, high)
 		c, pub := device(t, addr, 5, true), Open(t, addr, 5, Connect{})
-		pub.Publish(at(1, "c", "unsubscribed"))
-		pub.Publish(at(0, "b", "live"))
-		c.Receive("b", "live")
+		pub.Publish(at(1, "c/1", "unsubscribed"))
+		pub.Publish(at(0, "b/1", "live"))
+		c.Receive("b/1", "live")
 	})
 }
 

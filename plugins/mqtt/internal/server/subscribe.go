@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
@@ -195,10 +196,11 @@ func (c *codec) restoreFilters() {
 		if c.version != packet.V5 {
 			sub = state.Subscription{Subject: sub.Subject, Share: sub.Share, QoS: sub.QoS}
 		}
-		switch c.subscribeCore(sub) {
-		case packet.Success:
+		switch code := c.subscribeCore(sub); {
+		case code == packet.Success:
 			c.filters.confirm(sub)
-		case packet.QuotaExceeded: // the limit may be raised again
+		case code == packet.QuotaExceeded, code == packet.NotAuthorized && c.failsOnlyTokenLimit(sub):
+			// The limit may be raised again.
 			if c.overLimit == nil {
 				c.overLimit = make(map[string]bool)
 			}
@@ -208,12 +210,27 @@ func (c *codec) restoreFilters() {
 		}
 	}
 	if len(c.overLimit) > 0 {
-		c.conn.Errorf("%d filters of the session exceed the limit of subscriptions, and get only stored messages. "+
-			"Raise max_subscriptions, and let the client connect again", len(c.overLimit))
+		c.conn.Errorf("%d filters of the session exceed a limit of subscriptions, and get only stored messages. "+
+			"Raise max_subscriptions or max_subscription_tokens, and let the client connect again", len(c.overLimit))
 	}
 	if len(refused) > 0 && !c.conn.IsClosed() { // an authorizer's outage closes it, and is no refusal
 		c.session.Unsubscribe(refused)
 	}
+}
+
+// failsOnlyTokenLimit reports whether the user may have a filter that has too many tokens. It may block.
+func (c *codec) failsOnlyTokenLimit(sub state.Subscription) bool {
+	limit := c.server.sessions.Settings().MaxSubscriptionTokens
+	if limit <= 0 || subject.TokenCount(sub.Subject) <= limit {
+		return false
+	}
+	for name := range coreSubscriptions(sub) {
+		allowed := c.conn.PrepareSubscription(name, sub.Share)
+		if !allowed {
+			return false
+		}
+	}
+	return true
 }
 
 // hasFilter reports whether the session has a filter, with or without its core subscriptions.
