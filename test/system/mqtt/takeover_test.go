@@ -204,3 +204,123 @@ func TestNATSClientCannotReleaseASession(t *testing.T) {
 		client.Ping()
 	})
 }
+
+func TestTakeoverStopsWaitingForAServerThatLeavesTheCluster(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, addrs := startCluster(t)
+		config, from := mqttConfig(t, "none", "")
+		old := c.Add(testcluster.Settings{Config: config, Routes: c.Servers[0].Settings.Routes})
+		c.AwaitMesh()
+		Open(t, from, 4, Connect{ID: "device"})
+		link, next := c.Link(old, c.Servers[0]), Dial(t, addrs[0], 4)
+		link.Stall()
+		next.Write(Connect{ID: "device"}.Encode(4))
+		time.Sleep(100 * time.Millisecond)
+		link.Cut()
+		began := time.Now()
+		equal(t, "code", next.Expect(CONNACK).Code, 0)
+		if took := time.Since(began); took > 300*time.Millisecond {
+			t.Errorf("the takeover has taken %v", took)
+		}
+	})
+}
+
+func TestOnlyTheFirstTakeoverWaitsForASilentServer(t *testing.T) {
+	withOldServer(t, func(t *testing.T, stallOld func(time.Duration), from, to string) {
+		const devices = 3
+		for i := range devices + 1 {
+			Open(t, from, 4, Connect{ID: fmt.Sprint(i)})
+		}
+		takeOver := func(i int) time.Duration {
+			began := time.Now()
+			Open(t, to, 4, Connect{ID: fmt.Sprint(i)})
+			return time.Since(began)
+		}
+		stallOld(4 * time.Second)
+		takeOver(0)
+		for i := 1; i < devices; i++ {
+			if took := takeOver(i); took > 300*time.Millisecond {
+				t.Errorf("takeover %d has taken %v", i, took)
+			}
+		}
+		time.Sleep(4 * time.Second)
+		stallOld(500 * time.Millisecond)
+		if took := takeOver(devices); took < 500*time.Millisecond {
+			t.Errorf("a server that had answered again has got only %v", took)
+		}
+	})
+}
+
+func TestSessionOfACrashedServerNeedsTwoGetsAndOneWrite(t *testing.T) {
+	for name, c := range map[string]struct {
+		request  Connect
+		restarts bool
+	}{"clean": {Connect{ID: "device"}, false}, "the server is back": {persistent("device"), true}} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				cluster, addrs := startCluster(t)
+				config, from := mqttConfig(t, "none", "")
+				old := cluster.Add(testcluster.Settings{Config: config, Routes: cluster.Servers[0].Settings.Routes})
+				cluster.AwaitMesh()
+				Open(t, from, 4, c.request)
+				old.Kill()
+				if c.restarts {
+					old.Start()
+					cluster.AwaitMesh()
+					Open(t, from, 4, Connect{}) // its next process takes requests to release a session
+				}
+				time.Sleep(time.Second)
+				responses := subscribe(t, cluster.Servers[0].Connect(), "$MQTT.JSA.>")
+				time.Sleep(time.Second)
+				Open(t, addrs[0], 4, c.request)
+				kinds := make(map[string]int)
+				for m, err := responses.NextMsg(time.Second); err == nil; m, err = responses.NextMsg(time.Second) {
+					kinds[strings.Split(m.Subject, ".")[3]]++
+				}
+				equal(t, "requests", kinds, map[string]int{"ML": 2, "SP": 1})
+			})
+		})
+	}
+}
+
+func TestWillThatWasUnderWayInAStallDoesNotReplaceALaterRetainedMessage(t *testing.T) {
+	withOldServer(t, func(t *testing.T, stallOld func(time.Duration), from, to string) {
+		const stall = 13 * time.Second // the old server gives up its check of the session, and writes
+		request := persistent("device")
+		request.Will = new(retainedAt(1, "status", "offline"))
+		old := Open(t, from, 5, request)
+		stallOld(stall)
+		old.Conn.Close()
+		next := Open(t, to, 5, request)
+		next.Publish(retainedAt(1, "status", "online"))
+		time.Sleep(stall + 2*time.Second)
+		next.Subscribe("#", 0)
+		next.Receive("status", "online")
+		next.Subscribe("+/+", 0)
+		next.Ping()
+	})
+}
+
+func TestWillOfAServerThatWasCutOffDoesNotReplaceALaterRetainedMessage(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, addrs := startCluster(t)
+		config, from := mqttConfig(t, "none", "")
+		old := c.Add(testcluster.Settings{Config: config, Routes: c.Servers[0].Settings.Routes})
+		c.AwaitMesh()
+		request := persistent("device")
+		request.Will = new(retainedAt(1, "status", "offline"))
+		first := Open(t, from, 5, request)
+		for _, other := range c.Servers[:len(addrs)] {
+			link := c.Link(old, other)
+			link.Cut()
+			time.AfterFunc(6*time.Second, link.Heal) // after the check of the session has failed
+		}
+		time.Sleep(100 * time.Millisecond)
+		first.Conn.Close()
+		next := Open(t, addrs[0], 5, request)
+		next.Publish(retainedAt(1, "status", "online"))
+		time.Sleep(20 * time.Second)
+		next.Subscribe("status", 0)
+		next.Receive("status", "online")
+	})
+}

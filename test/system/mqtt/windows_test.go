@@ -274,3 +274,48 @@ func TestRetainedMessagesBeyondMaxPendingReachASlowClientBeforeLiveOnes(t *testi
 		sub.Receive("t/0", "live")
 	})
 }
+
+func TestRepeatedPubrelPublishesOnceWhileTheStreamOfAnExporterIsFull(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s, addr := startOne(t, "", `accounts {
+			A { jetstream: enabled, users: [{ user: a, password: pw }]
+				imports: [{ service: { account: B, subject: "in.t" }, to: t }] }
+			B { jetstream: enabled, users: [{ user: b, password: pw }], exports: [{ service: "in.t" }] }
+		}`)
+		subscriber := func(user, topic string, qos byte) *Client {
+			c := Open(t, addr, 5, Connect{User: user, Password: "pw"})
+			c.Subscribe(topic, qos)
+			return c
+		}
+		own, exporter := []*Client{subscriber("a", "t", 0), subscriber("a", "t", 1)}, subscriber("b", "in/t", 0)
+		stored := subscriber("b", "in/t", 1)
+		js := streamsOf(t, s.Connect(nats.UserInfo("b", "pw")))
+		limit := func(bytes int64) {
+			config := js.info("$MQTT_msgs").Config
+			config.MaxBytes = bytes
+			config.Discard = nats.DiscardNew
+			_, err := js.UpdateStream(&config)
+			must(t, err)
+		}
+		limit(1)
+		request := persistent("device")
+		request.User = "a"
+		request.Password = "pw"
+		pub := Open(t, addr, 4, request)
+		hold(pub, 1, "t", "once")
+		for range 3 {
+			pub.Send(Packet{Type: PUBREL, ID: 1})
+			pub.ExpectClosed()
+			pub = Open(t, addr, 4, request)
+		}
+		limit(-1)
+		release(pub, 1)
+		pub.Publish(at(1, "t", "next"))
+		for topic, clients := range map[string][]*Client{"t": own, "in/t": {exporter, stored}} {
+			for _, c := range clients {
+				c.Receive(topic, "once")
+				c.Receive(topic, "next")
+			}
+		}
+	})
+}

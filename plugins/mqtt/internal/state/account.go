@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"cmp"
+	"crypto/rand"
 	"maps"
 	"slices"
 	"sync"
@@ -40,10 +41,11 @@ type account struct {
 	retained  retainedStore
 	sweeper   sweeper
 
+	releaseQueue string // see releasePrefix
+
 	preparing semaphore
-	ready     atomic.Bool // prepare has succeeded once
-	verified  atomic.Bool // no CONNECT has since missed a stream or a response
-	checking  atomic.Bool // checkStreams is running
+	streams   atomic.Uint32 // a streamState
+	checks    semaphore     // held while checkStreams is running
 	// The streams accept Nats-TTL.
 	messageTTL, retainedTTL atomic.Bool
 	receiptsChecked         atomic.Bool // keepReceipts has run since the last sweep
@@ -54,15 +56,31 @@ type account struct {
 
 	mu struct {
 		sync.Mutex
-		live      map[string]*Session  // by hash, until their state is stored
-		claimed   map[string]semaphore // hashes that a CONNECT or the sweeper works on; closed at the end
-		takeovers map[string]time.Time // by hash
-		receivers map[uint32]receiver  // by tag
+		live      map[string]*Session        // by hash, until their state is stored
+		claimed   map[string]semaphore       // hashes that a CONNECT or the sweeper works on; closed at the end
+		takeovers map[string]time.Time       // by hash
+		silent    map[string]<-chan struct{} // by server; see noteSilent
+		receivers map[uint32]receiver        // by tag
 		shares    map[string]*shareGroup
 		lastTag   uint32
 		dirty     []*Session // to be flushed
 	}
 }
+
+// streamState is what an account knows of its streams.
+type streamState = uint32
+
+const (
+	streamsUnprepared streamState = iota // prepare has never succeeded
+	streamsVerified
+	streamsInDoubt // a request has since missed a stream or a response
+)
+
+// isReady reports whether prepare has succeeded once.
+func (a *account) isReady() bool { return a.streams.Load() != streamsUnprepared }
+
+// doubtStreams makes the next prepare look at the streams again.
+func (a *account) doubtStreams() { a.streams.CompareAndSwap(streamsVerified, streamsInDoubt) }
 
 // receiver handles the deliveries of one consumer, on the account's goroutine.
 type receiver interface{ receive(m *broker.Message) }
@@ -73,10 +91,21 @@ type semaphore chan struct{}
 func (s semaphore) acquire() { s <- struct{}{} }
 func (s semaphore) release() { <-s }
 
+func (s semaphore) tryAcquire() bool {
+	select {
+	case s <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
 func newAccount(m *Manager, name string) (*account, error) {
 	a := &account{
 		manager: m, name: name, sessions: sessionPrefix, preparing: make(semaphore, 1), shareChange: make(semaphore, 1),
 	}
+	a.checks = make(semaphore, 1)
+	a.releaseQueue = rand.Text()[:8]
 	a.routing = m.core.ActiveAccount(name)
 	a.js.Transport = a.transport
 	if m.config.Domain != nil {
@@ -112,13 +141,13 @@ func (a *account) delegate() runner.Delegate { return a.manager.core.Transforms(
 
 // prepare subscribes to responses and creates or upgrades the streams, unless they are known to be in place.
 func (a *account) prepare() error {
-	if a.verified.Load() {
+	if a.streams.Load() == streamsVerified {
 		return nil
 	}
 	deadline := a.manager.now().Add(a.requester.timeout())
 	a.preparing.acquire()
 	defer a.preparing.release()
-	if a.verified.Load() {
+	if a.streams.Load() == streamsVerified {
 		return nil
 	}
 	if a.manager.now().After(deadline) { // the previous attempt has just failed
@@ -128,7 +157,7 @@ func (a *account) prepare() error {
 		a.service.SubscribeTagged(tagResponse, a.name, a.requester.replyPrefix+">", ""),
 		a.service.SubscribeTagged(tagSessionStored, a.name, responsePrefix+"*.SP.*.*", ""),
 		a.service.SubscribeTagged(tagShareChanged, a.name, shareChangedSubject, ""),
-		a.service.SubscribeTagged(tagRelease, a.name, releasePrefix+a.manager.node, ""),
+		a.service.SubscribeTagged(tagRelease, a.name, releasePrefix+a.manager.node, a.releaseQueue),
 	); err != nil {
 		return err
 	}
@@ -139,9 +168,9 @@ func (a *account) prepare() error {
 		return err
 	}
 	a.receiptsChecked.Store(false)
-	a.verified.Store(true)
 	a.sweeper.next.Store(0)
-	if !a.ready.Swap(true) {
+	previous := a.streams.Swap(streamsVerified)
+	if previous == streamsUnprepared {
 		go a.sweeper.sweep()
 	}
 	return nil

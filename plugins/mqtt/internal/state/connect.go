@@ -51,7 +51,7 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 	for range maxConnectAttempts {
 		previous, err = s.bind(&req)
 		if errors.Is(err, api.ErrStreamNotFound) || errors.Is(err, errTimeout) || errors.Is(err, errNoResponders) {
-			a.verified.Store(false)
+			a.doubtStreams()
 		}
 		if !conflict(err) && (!errors.Is(err, api.ErrStreamNotFound) || a.prepare() != nil) {
 			break
@@ -110,6 +110,7 @@ func (s *Session) bind(req *ConnectRequest) (previous *record, err error) {
 	next.setExpiry(req.Expiry)
 	if !a.manager.config.Standalone {
 		next.ReleaseToken = rand.Text()
+		next.ReleaseQueue = a.releaseQueue
 	}
 	seq, err = a.storeRecord(next, seq)
 	if err != nil {
@@ -166,7 +167,7 @@ func (s *Session) finish(d Disconnection) error {
 	s.awaitLocked(func() bool { return false })
 	next, held := s.record.clone(), s.in.mayHold
 	if s.resumable { // otherwise the held messages may not have been loaded
-		next.Repeats = s.in.repetitionsLocked()
+		s.in.noteRepetitionsLocked(next)
 	}
 	if s.out != nil {
 		s.out.copies.Release()
@@ -186,6 +187,7 @@ func (s *Session) finish(d Disconnection) error {
 	}
 	next.Disconnected = a.manager.time.Wall().UTC()
 	next.ReleaseToken = ""
+	next.ReleaseQueue = ""
 	if will != nil && (will.delay == 0 || next.Clean) {
 		a.publishWill(will, s.hash, s.seq.Load())
 		will = nil

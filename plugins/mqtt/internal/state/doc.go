@@ -8,10 +8,10 @@
 //
 // # Additions to the formats of nats-server
 //
-// Session records have the further keys opts, shares, expiry, resumed, release, repeats, disc, will, last_pi and
-// unacked. The record of a session that ends with its connection is written again only when its consumers change, so it
-// may lack QoS 0 filters, and subscribing to those needs no write. A retained record may have the header
-// Nmqtt-RRenamed.
+// Session records have the further keys opts, shares, expiry, resumed, release, release_queue, repeats, imports, disc,
+// will, last_pi and unacked. The record of a session that ends with its connection is written again only when its
+// consumers change, so it may lack QoS 0 filters, and subscribing to those needs no write. A retained record may have
+// the header Nmqtt-RRenamed. That of a will may have a message ID, which a cleared record on $MQTT.fence can use up.
 //
 // A page is a set of filters with one record and one consumer. The session's record lists it like a filter on
 // $MQTT.page.ID. Filters that overlap go to different pages. On a server with routes, gateways or leaf nodes, QoS 0

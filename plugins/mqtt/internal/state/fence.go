@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"strconv"
+	"time"
 
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -68,6 +69,10 @@ func (a *account) discard(r *record, seq uint64, purgeHeld bool) error {
 	if r.PubRel != nil || len(r.Shares) > 0 || r.hasPages() {
 		streams = append(streams, sessionStream)
 	}
+	if purgeHeld && !a.manager.config.Standalone { // hardly any session has one, and a get is cheaper than a fence
+		held, err := a.js.Message(heldStream, api.MsgGetRequest{Seq: 1, NextFor: a.heldSubjectPrefix(r.ID) + "*"})
+		purgeHeld = held != nil || err != nil
+	}
 	if purgeHeld {
 		streams = append(streams, heldStream)
 	}
@@ -111,10 +116,15 @@ func (a *account) deleteJournal(config *api.ConsumerConfig, hash string, seq uin
 }
 
 // retainFenced stores a retained record for the session whose record has the sequence seq, and returns the sequence of
-// the retained record. It fails with errRecordReplaced if a later connection has the session. The write has no
-// condition, because any number of other sessions may write the same subject.
+// the retained record. It fails with errRecordReplaced if a later connection has the session. The write expects no
+// sequence, because any number of other sessions may write the same subject, and other domains store it too.
 func (a *account) retainFenced(subject string, block, payload []byte, hash string, seq uint64) (uint64, error) {
-	if !a.manager.config.Standalone {
+	m := a.manager
+	if m.config.Standalone {
+		return storedSequence(a.requester.roundTrip("MS", retainedPrefix+subject, block, payload))
+	}
+	var deadline time.Time
+	for {
 		err := a.checkRecord(hash, seq)
 		if errors.Is(err, errTimeout) { // this server may be stalled, which is when its clients connect elsewhere
 			err = a.checkRecord(hash, seq)
@@ -122,12 +132,51 @@ func (a *account) retainFenced(subject string, block, payload []byte, hash strin
 		if errors.Is(err, errRecordReplaced) { // no other failure may cost the will
 			return 0, err
 		}
+		if deadline.IsZero() {
+			deadline = m.now().Add(a.requester.timeout())
+		}
+		response, err := a.requester.attempt("MS", retainedPrefix+subject, block, payload)
+		if !a.requester.mayRepeat(err, deadline) {
+			return retainedSequence(response, err)
+		}
+		m.sleep(retryInterval) // the client may connect elsewhere meanwhile, so each attempt has its own check
 	}
-	return storedSequence(a.requester.roundTrip("MS", retainedPrefix+subject, block, payload))
+}
+
+// retainedSequence is storedSequence for a will, which fenceWill may have made a duplicate.
+func retainedSequence(response []byte, err error) (uint64, error) {
+	if err == nil && bytes.Contains(response, []byte(`"duplicate":true`)) {
+		return 0, errRecordReplaced
+	}
+	return storedSequence(response, err)
+}
+
+// willID returns the message ID of the retained will of the connection with a release token.
+func willID(token string) string { return "will-" + hash(token, 16) }
+
+// fenceWill makes the retained stream drop the will of a connection whose server has not released the session, in case
+// that is under way already. It uses the will's message ID up, for a record that clears a reserved subject. It does not
+// wait, because the stream's leader may be that server. The record still precedes the new connection's messages.
+func (a *account) fenceWill(token string) {
+	const reserved = "$MQTT.fence"
+	block := a.appendRetainedBlock(nil, retainedSource{subject: reserved}, nil, 0, true)
+	block = withField(block, fieldID, willID(token))
+	b := newBatch()
+	a.requester.request(b, "MS", retainedPrefix+reserved, nil, block, nil, func(_ []byte, err error) {
+		if err != nil {
+			go a.store(retainedPrefix+reserved, block, nil) // after a failure, the old server's own check remains
+		}
+	})
+	a.requester.send(b)
 }
 
 // withExpectedSequence returns a copy of a header block for a message that replaces the one with a sequence.
 func withExpectedSequence(block []byte, previous uint64) []byte {
+	return withField(block, fieldExpected, strconv.FormatUint(previous, 10))
+}
+
+// withField returns a copy of a header block with one more field.
+func withField(block []byte, name, value string) []byte {
 	fields := bytes.Clone(bytes.TrimSuffix(block, []byte(crlf)))
-	return append(appendField(fields, fieldExpected, strconv.FormatUint(previous, 10)), crlf...)
+	return append(appendField(fields, name, value), crlf...)
 }

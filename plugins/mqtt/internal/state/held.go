@@ -22,13 +22,22 @@ const (
 type heldMessage struct {
 	seq             uint64 // 0 if unknown
 	header, payload []byte // nil if not cached
-	storing         bool
-	releasing       bool
+	phase           heldPhase
 	foreign         bool // another user has published it
 
-	repeats repetition // as earlier connections have left it
-	release *operation // of this connection, once it has delivered the message
+	repeats repetition     // as earlier connections have left it
+	imports []importedCopy // of its delivery
+	release *operation     // of this connection, once it has delivered the message
 }
+
+// heldPhase is what the connection is doing with a held message.
+type heldPhase uint8
+
+const (
+	heldWaiting   heldPhase = iota // for its PUBREL
+	heldStoring                    // its PUBREC follows
+	heldReleasing                  // its PUBCOMP follows
+)
 
 // repetition is what a PUBREL still has to do for a held message. If a stream refuses the message, its connection ends
 // and the client sends the PUBREL again, but subscribers that need no stream have got the message by then.
@@ -36,8 +45,8 @@ type repetition uint8
 
 const (
 	repeatAll    repetition = iota
-	repeatStores            // the retained message and the copy in the message stream
-	repeatCopy              // only that copy, which has a message ID and a receipt
+	repeatStores            // the retained message and the copies in message streams
+	repeatCopy              // only those copies, which have message IDs and receipts
 )
 
 // nextRepetition is for a message that is still held when all requests of its connection have ended.
@@ -45,22 +54,24 @@ func (h *heldMessage) nextRepetition() repetition {
 	switch {
 	case h.release == nil:
 		return h.repeats
-	case h.release.importFailed: // only a delivery reaches the stream of another account
-		return repeatAll
 	case h.release.retainFailed:
 		return repeatStores
 	}
 	return repeatCopy
 }
 
-// repetitionsLocked returns record.Repeats.
-func (in *inbound) repetitionsLocked() (repeats map[uint64]repetition) {
+// noteRepetitionsLocked sets Repeats and Imports of a record.
+func (in *inbound) noteRepetitionsLocked(r *record) {
+	r.Repeats = nil
+	r.Imports = nil
 	for _, h := range in.held {
 		if next := h.nextRepetition(); next != repeatAll {
-			put(&repeats, h.seq, next)
+			put(&r.Repeats, h.seq, next)
+		}
+		if len(h.imports) > 0 {
+			put(&r.Imports, h.seq, h.imports)
 		}
 	}
-	return repeats
 }
 
 // hold stores a QoS 2 message until its PUBREL. It checks the permission now too, since a session may be resumed by
@@ -79,8 +90,8 @@ func (in *inbound) hold(m *Message) netio.Status {
 	storable := s.account.mayStoreExchange(anyHeldSubject, m.Subject)
 	s.mu.Lock()
 	in.awaitRoomLocked()
-	if h := in.held[m.ID]; h != nil && (h.releasing || h.storing) { // its outcome decides what this packet is
-		in.blockLocked(func() bool { return in.held[m.ID] != h || !h.releasing && !h.storing })
+	if h := in.held[m.ID]; h != nil && h.phase != heldWaiting { // its outcome decides what this packet is
+		in.blockLocked(func() bool { return in.held[m.ID] != h || h.phase == heldWaiting })
 	}
 	in.enqueueLocked(op)
 	_, used := in.open[m.ID]
@@ -110,13 +121,13 @@ func (in *inbound) hasPublished(block []byte) bool {
 // one was never released, or else the client would not be sending a PUBLISH.
 func (in *inbound) storeHeldLocked(block, payload []byte, op *operation) {
 	s := in.session
-	h, name := &heldMessage{storing: true}, in.heldSubject(op.id)
+	h, name := &heldMessage{phase: heldStoring}, in.heldSubject(op.id)
 	in.removeHeldLocked(op.id)
 	in.addHeldLocked(op.id, h, block, payload)
 	op.waiting++
 	stored := func(body []byte, err error) {
 		h.seq, err = storedSequence(body, err)
-		h.storing = false
+		h.phase = heldWaiting
 		if subjectInUse(err) { // the stream of another domain has responded first
 			in.uncacheLocked(h)
 			err = nil
@@ -185,6 +196,7 @@ func (in *inbound) loadHeld() error {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			h := &heldMessage{seq: m.Seq, foreign: !in.hasPublished(m.Header), repeats: s.record.Repeats[m.Seq]}
+			h.imports = s.record.Imports[m.Seq]
 			in.addHeldLocked(id, h, m.Header, m.Data)
 		}
 		return true
@@ -204,12 +216,13 @@ func (in *inbound) release(id uint16) netio.Status {
 	switch {
 	case h == nil:
 		op.reason = IdentifierNotFound
-	case h.storing:
+	case h.phase == heldStoring:
 		s.failLocked(fmt.Errorf("%w: QoS2 PUBREL (pi=%d) received before its PUBREC was sent", ErrProtocol, id))
-	case !h.releasing && s.activeLocked():
-		h.releasing = true
+	case h.phase == heldWaiting && s.activeLocked():
+		h.phase = heldReleasing
 		op.final = true
 		op.repeats = h.repeats
+		op.imports = h.imports
 		held = api.StoredMsg{Seq: h.seq, Header: h.header, Data: h.payload}
 	}
 	s.mu.Unlock()
@@ -257,6 +270,7 @@ func (in *inbound) publishHeld(held *api.StoredMsg, op *operation) (err error) {
 	if h := in.held[op.id]; h != nil {
 		h.seq = held.Seq
 		h.release = op
+		h.imports = op.imports
 	}
 	op.reason = Success // PUBCOMP cannot report a refusal
 	op.stored = func() {

@@ -45,9 +45,10 @@ type operation struct {
 	stored func()
 
 	// These concern a released QoS 2 message.
-	receipts                   []receipt
-	repeats                    repetition
-	retainFailed, importFailed bool
+	receipts     []receipt
+	repeats      repetition
+	imports      []importedCopy
+	retainFailed bool
 }
 
 // publishStored publishes and stores a message with QoS 0 or 1.

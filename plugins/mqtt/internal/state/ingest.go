@@ -2,7 +2,6 @@ package state
 
 import (
 	"bytes"
-	"cmp"
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
@@ -18,6 +17,7 @@ type ingest struct {
 	op      *operation
 	sent    []byte // the subject to which permissions apply
 	heldSeq uint64 // of a QoS 2 message
+	outputs int    // the messages that Publishing has accepted
 	copies  int
 	qos     uint8
 	retain  bool
@@ -50,14 +50,18 @@ func (ing *ingest) Publishing(m *contract.Message) bool {
 		ing.Refused()
 		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	ing.outputs++
 	isNew := ing.op.repeats == repeatAll
+	s.mu.Lock()
 	if ing.op.repeats != repeatCopy {
 		ing.retainLocked(m, isNew)
 	}
 	if ing.qos > 0 {
 		ing.storeLocked(s.account, s.batchLocked(), m)
+	}
+	s.mu.Unlock()
+	if !isNew {
+		ing.repeatImports(m)
 	}
 	return isNew
 }
@@ -79,30 +83,6 @@ func (ing *ingest) retainLocked(m *contract.Message, isNew bool) {
 	}
 }
 
-// Importing stores a message in the account that exports a service, if MQTT clients use that account.
-func (ing *ingest) Importing(m *contract.Message) bool {
-	s := ing.session
-	a := s.account.manager.readyAccount(m.Account)
-	if a == nil || ing.qos == 0 {
-		return false
-	}
-	if ing.heldSeq != 0 && s.resumable {
-		if err := a.keepReceipts(s.conn.Link().Detach); err != nil {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			ing.op.err = cmp.Or(ing.op.err, err)
-			ing.op.importFailed = true
-			return false
-		}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	b := newBatch()
-	ing.storeLocked(a, b, m)
-	a.requester.send(b)
-	return true
-}
-
 func (ing *ingest) Mapped(subject []byte) { ing.sent = append(ing.sent[:0], subject...) }
 
 func (ing *ingest) Refused() {
@@ -120,10 +100,7 @@ func (ing *ingest) storeLocked(a *account, b *batch, m *contract.Message) {
 	if s.level >= 5 && a == own && !header.Has(m.Header(), property.Origin) {
 		block = appendField(block, property.Origin, s.hash)
 	}
-	completed := func(_ []byte, err error) {
-		op.importFailed = op.importFailed || err != nil && a != own
-		s.in.completeLocked(op, err)
-	}
+	completed := func(_ []byte, err error) { s.in.completeLocked(op, err) }
 	if ing.heldSeq != 0 {
 		block = appendField(block, fieldID, a.messageID(s, ing.heldSeq, ing.copies))
 		if s.resumable {

@@ -73,7 +73,7 @@ func (m *Manager) Reload(s Settings) {
 // longer permits to publish them. allowed gets the subject that the client has sent, or "" if that is unknown.
 func (m *Manager) PruneRetained(allowed func(account, user, subject string) bool) {
 	for _, a := range m.accounts() {
-		if a.ready.Load() && !a.isOutdated() {
+		if a.isReady() && !a.isOutdated() {
 			go a.retained.prune(func(user, subject string) bool { return allowed(a.name, user, subject) })
 		}
 	}
@@ -141,7 +141,7 @@ func (m *Manager) account(name string) (*account, error) {
 func (m *Manager) readyAccount(name string) *account {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if a := m.mu.accounts[name]; a != nil && a.ready.Load() {
+	if a := m.mu.accounts[name]; a != nil && a.isReady() {
 		return a
 	}
 	return nil

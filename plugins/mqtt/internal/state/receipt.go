@@ -120,7 +120,7 @@ func (a *account) receiptIsObsolete(subject string) (bool, error) {
 		return true, nil
 	}
 	for _, owner := range a.manager.accounts() {
-		if Hash(owner.name) == tokens[0] && owner.ready.Load() {
+		if Hash(owner.name) == tokens[0] && owner.isReady() {
 			held, err := owner.js.Message(heldStream, api.MsgGetRequest{Seq: heldSeq})
 			return held == nil && err == nil, err
 		}

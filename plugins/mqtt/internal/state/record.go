@@ -34,8 +34,12 @@ type record struct {
 	Resumed bool                     `json:"resumed,omitempty"`
 	// ReleaseToken is random, and set while a client is connected to a server that takes requests to release it.
 	ReleaseToken string `json:"release,omitempty"`
+	// ReleaseQueue is set with it, to the queue group in which that server takes the requests.
+	ReleaseQueue string `json:"release_queue,omitempty"`
 	// Repeats has the held messages that a PUBREL has delivered already, by their sequences in the held stream.
 	Repeats map[uint64]repetition `json:"repeats,omitempty"`
+	// Imports has the other accounts that those deliveries have reached.
+	Imports map[uint64][]importedCopy `json:"imports,omitempty"`
 
 	// These are set while no client is connected.
 	Disconnected time.Time       `json:"disc,omitzero"`

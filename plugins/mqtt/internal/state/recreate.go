@@ -27,7 +27,7 @@ func (a *account) withStreams(do func() error) error {
 	if !errors.Is(err, api.ErrStreamNotFound) {
 		return err
 	}
-	a.verified.Store(false)
+	a.doubtStreams()
 	if err := a.prepare(); err != nil {
 		return err
 	}
@@ -74,15 +74,15 @@ func (s *Session) storeInJournalLocked(block, payload []byte, done responseFunc)
 
 // checkStreams creates any missing stream in the background. It follows a request that nothing has listened to.
 func (a *account) checkStreams() {
-	if !a.ready.Load() {
+	if !a.isReady() {
 		return
 	}
-	wasChecking := a.checking.Swap(true)
-	if wasChecking {
+	acquired := a.checks.tryAcquire()
+	if !acquired {
 		return
 	}
 	go func() {
-		defer a.checking.Store(false)
+		defer a.checks.release()
 		for _, name := range streamNames {
 			if err := a.ensureStream(name); err != nil { // JetStream is down, or the next failed request tries again
 				a.manager.config.Log.Debugf("Unable to check stream %q of account %q: %v", name, a.name, err)
@@ -95,7 +95,7 @@ func (a *account) checkStreams() {
 
 // streamsWereUsed reports whether a stream that is missing has probably existed before.
 func (a *account) streamsWereUsed() (bool, error) {
-	if a.ready.Load() {
+	if a.isReady() {
 		return true, nil
 	}
 	for _, name := range []string{sessionStream, messageStream} {

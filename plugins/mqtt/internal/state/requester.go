@@ -193,26 +193,36 @@ func (c *requester) roundTrip(kind, subject string, block, body []byte) ([]byte,
 	m := c.account.manager
 	deadline := m.now().Add(c.timeout())
 	for {
-		var response []byte
-		done := make(chan error, 1)
-		b := newBatch()
-		c.request(b, kind, subject, nil, block, body, func(body []byte, err error) {
-			response = bytes.Clone(body)
-			done <- err
-		})
-		c.send(b)
-		var err error
-		select {
-		case err = <-done:
-		case <-m.ctx.Done():
-			return nil, errShutdown
-		}
-		if err == nil {
-			err = responseError(response)
-		}
-		if !temporary(err) || m.closing.Load() || !m.now().Before(deadline) {
+		response, err := c.attempt(kind, subject, block, body)
+		if !c.mayRepeat(err, deadline) {
 			return response, err
 		}
 		m.sleep(retryInterval)
+	}
+}
+
+func (c *requester) mayRepeat(err error, deadline time.Time) bool {
+	m := c.account.manager
+	return temporary(err) && !m.closing.Load() && m.now().Before(deadline)
+}
+
+// attempt is roundTrip without repeats.
+func (c *requester) attempt(kind, subject string, block, body []byte) ([]byte, error) {
+	var response []byte
+	done := make(chan error, 1)
+	b := newBatch()
+	c.request(b, kind, subject, nil, block, body, func(body []byte, err error) {
+		response = bytes.Clone(body)
+		done <- err
+	})
+	c.send(b)
+	select {
+	case err := <-done:
+		if err != nil {
+			return response, err
+		}
+		return response, responseError(response)
+	case <-c.account.manager.ctx.Done():
+		return nil, errShutdown
 	}
 }

@@ -37,7 +37,7 @@ func (w *sweeper) sweep() {
 		return
 	}
 	defer w.repeat()
-	if !a.ready.Load() || a.isOutdated() || a.manager.core.IsWithdrawn(a.name) {
+	if !a.isReady() || a.isOutdated() || a.manager.core.IsWithdrawn(a.name) {
 		a.manager.releaseIfUnused(a)
 		return
 	}

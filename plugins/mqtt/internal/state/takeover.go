@@ -1,7 +1,6 @@
 package state
 
 import (
-	"fmt"
 	"maps"
 	"strings"
 	"time"
@@ -19,13 +18,16 @@ const (
 	flapWindow = time.Second
 
 	// releasePrefix and the hash of a server's name form the subject of the request. Its body is the hash of the client
-	// ID, a blank, and the release token of the record that the sender has read.
+	// ID, a blank, and the release token of the record that the sender has read. The server subscribes in a queue group
+	// with a random name, which its records have, so its next process is not asked for the sessions of this one.
 	releasePrefix = responsePrefix + "release."
 	// The server answers within releaseProgress. After releaseBusy, the request is repeated.
 	releaseDone, releaseBusy = "done", "busy"
 	releaseProgress          = 100 * time.Millisecond
 	// releaseTimeout is how long a server that is silent delays a CONNECT.
 	releaseTimeout = time.Second
+	// releasePoll is the time between two checks whether that server is gone, or has been silent to others for so long.
+	releasePoll = 2 * releaseProgress
 )
 
 // replaceLocal closes an earlier connection on this server, and waits until it has stored its state.
@@ -89,10 +91,15 @@ func (s *Session) loadReleasedRecord() (*record, uint64, error) {
 		return stored, seq, nil
 	}
 	deadline := a.manager.now().Add(session.MaxTakeoverWait + 2*a.requester.timeout())
-	for a.requestRelease(stored) == releaseBusy {
+	answer := a.requestRelease(stored)
+	for answer == releaseBusy {
 		if a.manager.now().After(deadline) {
 			return nil, 0, s.busyError()
 		}
+		answer = a.requestRelease(stored)
+	}
+	if answer != releaseDone {
+		a.fenceWill(stored.ReleaseToken)
 	}
 	return a.loadRecord(s.hash)
 }
@@ -101,33 +108,73 @@ func (s *Session) loadReleasedRecord() (*record, uint64, error) {
 // tell, because any subscriber with a wildcard counts as a responder.
 func (a *account) takesRelease(r *record) bool {
 	return r.ReleaseToken != "" && validLiteral(r.Origin) &&
-		a.manager.config.Broker.Listens(a.name, releasePrefix+r.Origin, "")
+		a.manager.config.Broker.Listens(a.name, releasePrefix+r.Origin, r.ReleaseQueue)
 }
 
 // requestRelease returns the answer of the server that has stored a record, or "" if there is none.
 func (a *account) requestRelease(r *record) string {
 	var answer string
 	answered, b := make(chan struct{}), newBatch()
-	request := fmt.Appendf(nil, "%s %s", Hash(r.ID), r.ReleaseToken)
+	request := releaseRequest{Hash(r.ID), r.ReleaseToken}.encode()
 	a.requester.request(b, "RL", releasePrefix+r.Origin, nil, nil, request, func(body []byte, _ error) {
 		answer = string(body)
 		close(answered)
 	})
 	a.requester.send(b)
-	if !a.manager.wait(answered, releaseTimeout) {
-		return ""
+	deadline := a.manager.now().Add(releaseTimeout)
+	for !a.manager.wait(answered, releasePoll) {
+		if !a.takesRelease(r) || a.isSilent(r.Origin) || a.manager.closing.Load() {
+			return ""
+		}
+		if !a.manager.now().Before(deadline) {
+			a.noteSilent(r.Origin, answered)
+			return ""
+		}
 	}
 	return answer
 }
 
+// noteSilent notes that a server has left a request unanswered for releaseTimeout. ended is closed with that request.
+func (a *account) noteSilent(server string, ended <-chan struct{}) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	put(&a.mu.silent, server, ended)
+}
+
+func (a *account) isSilent(server string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ended := a.mu.silent[server]
+	return ended != nil && !isClosed(ended)
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// releaseRequest asks for the session with the hash of a client ID, if its record has the token.
+type releaseRequest struct{ hash, token string }
+
+func (r releaseRequest) encode() []byte { return []byte(r.hash + " " + r.token) }
+
+func parseReleaseRequest(body string) (r releaseRequest, isValid bool) {
+	hash, token, _ := strings.Cut(body, " ")
+	return releaseRequest{hash, token}, hash != "" && token != ""
+}
+
 // handleRelease answers requestRelease. It blocks.
-func (a *account) handleRelease(reply, request string) {
-	hash, token, isValid := strings.Cut(request, " ")
+func (a *account) handleRelease(reply, body string) {
+	request, isValid := parseReleaseRequest(body)
 	if !isValid || !strings.HasPrefix(reply, responsePrefix) { // a client may name other reply subjects
 		return
 	}
 	answer := releaseDone
-	if s := a.liveSession(hash); s != nil && s.hasStoredToken(token) {
+	if s := a.liveSession(request.hash); s != nil && s.hasStoredToken(request.token) {
 		s.yieldToRemote()
 		if !a.manager.wait(s.finished, releaseProgress) {
 			answer = releaseBusy
@@ -141,7 +188,7 @@ func (a *account) handleRelease(reply, request string) {
 func (s *Session) hasStoredToken(token string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return token != "" && s.record != nil && s.record.ReleaseToken == token
+	return s.record != nil && s.record.ReleaseToken == token
 }
 
 // noteRemoteRecord closes the connection of a session of which another server has stored a newer record.
@@ -176,4 +223,5 @@ func (a *account) forgetOldTakeovers() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.mu.takeovers, func(_ string, at time.Time) bool { return now.Sub(at) >= flapWindow })
+	maps.DeleteFunc(a.mu.silent, func(_ string, ended <-chan struct{}) bool { return isClosed(ended) })
 }

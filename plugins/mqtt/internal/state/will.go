@@ -29,6 +29,7 @@ type storedWill struct {
 
 	delay   time.Duration
 	subject []byte // after mappings and before transforms; see mayPublishWill
+	token   string // the release token of its connection, or ""
 }
 
 // listing says whose configuration has allowed a will.
@@ -77,6 +78,7 @@ func (s *Session) prepareWill(w *Will) *storedWill {
 	will := &storedWill{
 		QoS: w.QoS, Retain: w.Retain, Expiry: w.Expiry, User: s.user(), delay: time.Duration(w.Delay) * time.Second,
 	}
+	will.token = s.record.ReleaseToken
 	s.conn.PublishObserved(w.Subject, w.Reply, w.Header, w.Payload, will)
 	if len(will.Messages) == 0 {
 		return nil
@@ -160,18 +162,20 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 			w.User, a.name, w.Decided.Request.Subject)
 		return
 	}
-	for _, m := range w.Messages {
+	retains := w.Retain
+	for i, m := range w.Messages {
 		block, name := m.Header, []byte(m.Subject)
 		if w.Expiry > 0 {
 			at := strconv.AppendInt(nil, a.manager.time.Wall().Unix()+int64(w.Expiry), 10)
 			block = header.AppendSet(nil, block, property.Expires, at)
 		}
 		var err error
-		if w.Retain {
-			err = a.retainWill(w, m, block, hash, seq)
+		if retains {
+			err = a.retainWill(w, i, block, hash, seq)
 		}
 		if errors.Is(err, errRecordReplaced) {
 			a.warnf("Not retaining the will on %q in account %q, whose client has connected again", name, a.name)
+			retains = false
 			err = nil
 		}
 		errs := []error{err, a.service.Publish(a.name, m.Subject, m.Reply, block, m.Payload)}
@@ -185,8 +189,9 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 	}
 }
 
-// retainWill stores one message of a will, which has the header block, as a retained message.
-func (a *account) retainWill(w *storedWill, m willMessage, block []byte, hash string, seq uint64) error {
+// retainWill stores the message of a will with an index, which has the header block, as a retained message.
+func (a *account) retainWill(w *storedWill, index int, block []byte, hash string, seq uint64) error {
+	m := w.Messages[index]
 	from, cleared := retainedSource{user: w.User, subject: m.Subject}, len(m.Payload) == 0
 	sent := string(w.subject)
 	if w.Listed != nil { // a will that was stored has only this one
@@ -196,6 +201,9 @@ func (a *account) retainWill(w *storedWill, m willMessage, block []byte, hash st
 		from.sent = sent
 	}
 	block = a.appendRetainedBlock(nil, from, block, min(w.QoS, 2), cleared)
+	if index == 0 && w.token != "" {
+		block = withField(block, fieldID, willID(w.token))
+	}
 	stored, err := a.retainFenced(m.Subject, block, m.Payload, hash, seq)
 	if err == nil && from.isRenamed() {
 		a.retained.noteRenamed(from, stored)
