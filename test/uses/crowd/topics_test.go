@@ -109,27 +109,38 @@ func TestADeviceWithAllTopicsGetsMessagesOfEachQoS(t *testing.T) {
 	})
 }
 
+const leafMQTTAddr = "127.0.0.1:1884"
+
+// startMQTTLeaf starts a hub, and a leaf node whose user has a list of topics. Without its own JetStream, the leaf node
+// keeps its MQTT state on the hub.
+func startMQTTLeaf(t *testing.T, topics string, hasJetStream bool) {
+	c := testcluster.Start(t, testcluster.Options{})
+	hub := c.Reserve()
+	leafs := hub.ReserveLeafAddr()
+	hub.Settings.Standalone = true
+	hub.Settings.Config = fmt.Sprintf(`jetstream { domain: hub, store_dir: %q }, mqtt { listen: %q }
+		leafnodes { listen: %q }
+		accounts { APP { jetstream: enabled, users: [{ user: admin, password: pw }
+			{ user: wide, password: pw, permissions {
+				publish { allow_topics: %s }, subscribe { allow_topics: %[4]s } } }] } }`,
+		t.TempDir(), mqttAddr, leafs, topics)
+	hub.Start()
+	t.Cleanup(hub.Stop)
+	state := `default_js_domain { APP: hub }, accounts { APP { users: [{ user: admin, password: pw }] } }`
+	if hasJetStream {
+		state = fmt.Sprintf(`jetstream { domain: leaf, store_dir: %q }
+			accounts { APP { jetstream: enabled, users: [{ user: admin, password: pw }] } }`, t.TempDir())
+	}
+	c.Add(testcluster.Settings{Standalone: true, Config: fmt.Sprintf(`mqtt { listen: %q }
+		leafnodes { remotes: [{ url: "nats://wide:pw@%s", account: APP }] }
+		%s`, leafMQTTAddr, leafs, state)})
+	hub.AwaitLeafs(1)
+	time.Sleep(time.Second)
+}
+
 func TestALeafNodeWithAllTopicsPassesMessagesOfEachQoS(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		const leafMQTTAddr = "127.0.0.1:1884"
-		c := testcluster.Start(t, testcluster.Options{})
-		hub := c.Reserve()
-		leafs := hub.ReserveLeafAddr()
-		hub.Settings.Standalone = true
-		hub.Settings.Config = fmt.Sprintf(`jetstream { domain: hub, store_dir: %q }, mqtt { listen: %q }
-			leafnodes { listen: %q }
-			accounts { APP { jetstream: enabled, users: [{ user: admin, password: pw }
-				{ user: wide, password: pw, permissions {
-					publish { allow_topics: "#" }, subscribe { allow_topics: "#" } } }] } }`,
-			t.TempDir(), mqttAddr, leafs)
-		hub.Start()
-		t.Cleanup(hub.Stop)
-		c.Add(testcluster.Settings{Standalone: true, Config: fmt.Sprintf(`
-			jetstream { domain: leaf, store_dir: %q }, mqtt { listen: %q }
-			leafnodes { remotes: [{ url: "nats://wide:pw@%s", account: APP }] }
-			accounts { APP { jetstream: enabled, users: [{ user: admin, password: pw }] } }`,
-			t.TempDir(), leafMQTTAddr, leafs)})
-		hub.AwaitLeafs(1)
+		startMQTTLeaf(t, `"#"`, true)
 		admin := mqtt.Connect{User: "admin", Password: "pw"}
 		for from, to := range map[string]string{mqttAddr: leafMQTTAddr, leafMQTTAddr: mqttAddr} {
 			sender, receiver := mqtt.Open(t, from, 5, admin), mqtt.Open(t, to, 5, admin)
@@ -150,4 +161,24 @@ func TestALeafNodeWithAllTopicsPassesMessagesOfEachQoS(t *testing.T) {
 			receiver.Disconnect()
 		}
 	})
+}
+
+// The device publishes no topic that begins with $. Its server makes the certificate.
+func TestALeafNodeWithAllTopicsPassesSparkplugCertificates(t *testing.T) {
+	for topics, hasJetStream := range map[string]bool{`"#"`: true, `["#", "$JS/#", "$MQTT/#"]`: false} {
+		vnet.Test(t, func(t *testing.T) {
+			startMQTTLeaf(t, topics, hasJetStream)
+			admin := mqtt.Connect{User: "admin", Password: "pw"}
+			for from, to := range map[string]string{mqttAddr: leafMQTTAddr, leafMQTTAddr: mqttAddr} {
+				device, receiver := mqtt.Open(t, from, 5, admin), mqtt.Open(t, to, 5, admin)
+				birth := "spBv1.0/plant/NBIRTH/" + from
+				receiver.Subscribe("$sparkplug/certificates/"+birth, 0)
+				time.Sleep(time.Second)
+				device.Publish(mqtt.Packet{Topic: birth, Payload: "born", QoS: 1})
+				receiver.Receive("$sparkplug/certificates/"+birth, "born")
+				device.Disconnect()
+				receiver.Disconnect()
+			}
+		})
+	}
 }

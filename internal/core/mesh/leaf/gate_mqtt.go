@@ -9,6 +9,9 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
+// sparkplugTopics is the subject of the filter spBv1.0/#, which has the birth messages.
+const sparkplugTopics = "spBv1//0.>"
+
 // copyRules are a gate's rules for the copies that MQTT makes of messages. A copy crosses only if its original may.
 type copyRules struct {
 	link *link
@@ -36,6 +39,10 @@ func (d *direction) denies(original []byte) bool {
 // with $, but stand for other topics, which originalsPass and offerPasses check.
 func withCopies(lists auth.Subjects) auth.Subjects {
 	copies := []string{mqttcopy.Messages + ">", mqttcopy.Retained + ">", mqttcopy.Shares + ">"}
+	// originalsPass applies no allow list to the birth message of a certificate, so the pattern itself must.
+	for _, births := range intersections([]string{sparkplugTopics}, lists.TopicWildcards) {
+		copies = append(copies, mqttcopy.Certificates+births)
+	}
 	lists.Allow = append(slices.Clip(lists.Allow), intersections(copies, lists.TopicWildcards)...)
 	return lists
 }
