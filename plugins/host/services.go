@@ -97,18 +97,24 @@ func (g *generation) callTracked(ctx context.Context, method driverCall) result 
 	return result{verdict: verdict, err: err, reads: &call.Reads, lookups: call}
 }
 
+// maxKeyRepeats bounds the repetitions of a call for new keys. Each key may lead the driver to one in another bucket.
+const maxKeyRepeats = 4
+
 // askWithCurrentKeys repeats a call that has not accepted, if it has missed a key that was on its way to this server.
 func askWithCurrentKeys(ctx context.Context, ask func() result) result {
 	res := ask()
-	if res.err != nil || res.lookups == nil || res.verdict.Outcome == auth.Accept {
-		return res
-	}
-	hasMissed, err := res.lookups.HasMissedNewKey(ctx)
-	switch {
-	case err != nil:
-		return result{verdict: auth.Verdict{Account: res.verdict.Account}, err: err, reads: res.reads}
-	case hasMissed:
-		return ask()
+	for range maxKeyRepeats {
+		if res.err != nil || res.lookups == nil || res.verdict.Outcome == auth.Accept {
+			return res
+		}
+		hasMissed, err := res.lookups.HasMissedNewKey(ctx)
+		if err != nil {
+			return result{verdict: auth.Verdict{Account: res.verdict.Account}, err: err, reads: res.reads}
+		}
+		if !hasMissed {
+			return res
+		}
+		res = ask()
 	}
 	return res
 }

@@ -3,6 +3,7 @@ package crowd
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,7 +19,8 @@ import (
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
-// keyReader accepts the users and allows the subjects that have a key in a bucket, as the manual's script does.
+// keyReader accepts the users and allows the subjects that have a key in a bucket, as the manual's script does. A
+// guest also needs a key in a second bucket.
 type keyReader struct {
 	backend
 	services host.Services
@@ -33,6 +35,11 @@ func (k *keyReader) Open(_ context.Context, _ *option.Settings, h host.Host) (au
 func (k *keyReader) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Verdict, error) {
 	if _, found, err := k.services.Lookup(ctx, "APP/members", a.User); !found {
 		return auth.Verdict{Outcome: auth.Reject}, err
+	}
+	if strings.HasPrefix(a.User, "guest") {
+		if _, found, err := k.services.Lookup(ctx, "APP/passes", a.User); !found {
+			return auth.Verdict{Outcome: auth.Reject}, err
+		}
 	}
 	verdict, err := k.backend.Authenticate(ctx, a)
 	verdict.Identity.Account = "APP"
@@ -63,9 +70,10 @@ func withBucket(t *testing.T, replicas int, test func(*testing.T, *bucketSite)) 
 			s.Drivers = new(testcluster.Drivers())
 			s.Drivers.Auth = append(s.Drivers.Auth, new(keyReader))
 			s.Settings.Routes = []string{b.servers[(i+1)%3].RouteURL(), b.servers[(i+2)%3].RouteURL()}
-			s.Settings.Config = fmt.Sprintf(`jetstream { store_dir: %q }
+			s.Settings.Config = fmt.Sprintf(`jetstream { store_dir: %q }, server_tags: "site%d"
 				accounts { APP { jetstream: enabled, users: [{ user: admin, password: pw }] } }
-				auth: [{ driver: userpass }, { driver: rooms, grants { kv: "APP/members" } }]`, t.TempDir())
+				auth: [{ driver: userpass }, { driver: rooms, grants { kv: ["APP/members", "APP/passes"] } }]`,
+				t.TempDir(), i)
 			s.Start()
 			t.Cleanup(s.Stop)
 		}
@@ -104,6 +112,32 @@ func TestAKeyCountsOnEveryServerOnceItIsAcknowledged(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAKeyThatIsReadOnlyAfterAnotherNewKeyCountsToo(t *testing.T) {
+	withBucket(t, 3, func(t *testing.T, b *bucketSite) {
+		// Each writer is beside its bucket. For the first server, the passes are much farther away than the members.
+		var buckets []nats.KeyValue
+		for i, name := range []string{"members", "passes"} {
+			js, err := b.servers[i+1].Connect(nats.UserInfo("admin", "pw")).JetStream()
+			must(t, err)
+			if name == "members" {
+				must(t, js.DeleteKeyValue(name))
+			}
+			place := &nats.Placement{Tags: []string{fmt.Sprint("site", i+1)}}
+			kv, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: name, Placement: place})
+			must(t, err)
+			buckets = append(buckets, kv)
+		}
+		for _, guest := range []string{"guest1", "guest2"} { // the first loads the copies
+			time.Sleep(10 * time.Second)
+			for _, kv := range buckets {
+				_, err := kv.PutString(guest, "yes")
+				must(t, err)
+			}
+			wire.Ready(t, b.servers[0].Addr, fmt.Sprintf(`"user":%q`, guest))
+		}
+	})
 }
 
 // refuse returns how long the refusal of a room without a key takes.
