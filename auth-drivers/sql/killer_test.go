@@ -98,6 +98,45 @@ func TestAStoredRoutineOfAQuestionThatGivesUpEnds(t *testing.T) {
 	}
 }
 
+// MariaDB lets no user see or kill its own connection while that runs with the rights of another user.
+func TestAStoredRoutineThatCannotBeKilledCausesAWarning(t *testing.T) {
+	t.Parallel()
+	s := testdb.Start(t, dbserver.MariaDB)
+	if s.Elsewhere() {
+		t.Skip("the test creates a user")
+	}
+	// Unlike SLEEP, this does not end when its client leaves.
+	const endless = "SELECT BENCHMARK(1000000000000, MD5(room))"
+	err := s.Execute(t.Context(), "CREATE PROCEDURE decide(room TEXT) "+endless,
+		"CREATE USER reader@localhost", "GRANT EXECUTE ON * TO reader@localhost")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dsn := regexp.MustCompile(`^[^@]*`).ReplaceAllString(s.DSN, "reader")
+	a, host := authtest.Open(t, Driver{},
+		fmt.Sprintf(`{"database": "mysql", "dsn": %q, "authorize_query": "CALL decide(:subject)"}`, dsn))
+	authorizer, err := auth.AuthorizerOf(a)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, giveUp := context.WithCancel(t.Context())
+	var question sync.WaitGroup
+	question.Go(func() {
+		if decision, err := authorizer.Authorize(ctx, &auth.Request{Subject: "room.1"}); err == nil {
+			t.Errorf("got %+v", decision)
+		}
+	})
+	awaitQueries(t, s, "information_schema.processlist WHERE info LIKE 'SELECT BENCHMARK%'", 1)
+	giveUp()
+	question.Wait()
+	poll.Until(t, func() error {
+		if log := host.Logged(); !strings.Contains(log, "may still be running") {
+			return fmt.Errorf("the log has no warning: %q", log)
+		}
+		return nil
+	})
+}
+
 // A busy database can start a query after the killer has looked for it.
 func TestAQueryThatStartsAfterItsLoginHasGivenUpEnds(t *testing.T) {
 	t.Parallel()
