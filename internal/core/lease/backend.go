@@ -109,14 +109,15 @@ func (b *backend) postpone(failed *lease, until time.Time) {
 	for _, lane := range []*list.List{&b.untried, &b.failed} {
 		for e := lane.Front(); e != nil; e = e.Next() {
 			l := e.Value.(*lease)
-			isRelated := l.Subject == failed.Subject || l.User == failed.User
-			if isRelated && l.notBefore.Before(until) {
+			if l.postponement(failed) != unrelated && l.notBefore.Before(until) {
 				related = append(related, l)
 			}
 		}
 	}
 	for _, l := range related {
+		cause := l.postponement(failed)
 		b.enqueue(l, &b.failed, until)
+		l.postponedFor = cause
 	}
 }
 

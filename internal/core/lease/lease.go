@@ -31,11 +31,34 @@ type lease struct {
 	lane      *list.List
 	place     *list.Element
 	notBefore time.Time
+	// postponedFor is what it shares with the failed leases that have sent it to that place.
+	postponedFor relation
 
 	// unconfirmed is the start of its grace period. It is zero while the chain accepts it without the failed backend.
 	unconfirmed time.Time
 
 	streak // of its own calls
+}
+
+// relation is what two leases have in common.
+type relation uint8
+
+const (
+	unrelated relation = iota
+	sameSubject
+	sameUser
+)
+
+// postponement returns the relation for which the failure of another lease postpones l. Between two turns it is always
+// the same one. Otherwise a bad subject and a bad user could each send l behind the other for ever.
+func (l *lease) postponement(failed *lease) relation {
+	switch {
+	case l.Subject == failed.Subject && l.postponedFor != sameUser:
+		return sameSubject
+	case l.User == failed.User && l.postponedFor != sameSubject:
+		return sameUser
+	}
+	return unrelated
 }
 
 // streak counts failures in a row.
@@ -48,6 +71,7 @@ func (l *lease) dequeue() {
 	if l.queue != nil {
 		l.lane.Remove(l.place)
 		l.queue = nil
+		l.postponedFor = unrelated
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 // group is leases for which one backend behaves alike.
 type group struct {
 	isSuspect, fails        atomic.Bool
+	user, subject           string
 	takes                   time.Duration
 	calls, renewed, expired atomic.Int64
 }
@@ -36,7 +37,10 @@ func (g *group) makeDue(s *Scheduler, count int) {
 		return errors.Join(err, result.Err)
 	}
 	for range count {
-		s.Renew(Holder{ID: s.NewID(), Issuer: "rooms", Renew: renew, Expire: func() { g.expired.Add(1) }})
+		s.Renew(Holder{
+			ID: s.NewID(), Issuer: "rooms", User: g.user, Subject: g.subject,
+			Renew: renew, Expire: func() { g.expired.Add(1) },
+		})
 	}
 }
 
@@ -65,6 +69,25 @@ func TestSuspectsThatHangDelayNoOtherRenewal(t *testing.T) {
 		time.Sleep(defaultGrace)
 		if bad.expired.Load() != 300 || good.expired.Load() != 0 {
 			t.Errorf("%d suspects and %d others have expired", bad.expired.Load(), good.expired.Load())
+		}
+	})
+}
+
+func TestASuspectGetsItsTurnBetweenFaultsOfItsUserAndItsSubject(t *testing.T) {
+	withScheduler(t, func(t *testing.T, s *Scheduler) {
+		for _, bad := range []*group{{user: "ann", subject: "bad"}, {user: "bad", subject: "lobby"}} {
+			bad.takes = 2 * time.Second
+			bad.isSuspect.Store(true)
+			bad.fails.Store(true)
+			bad.makeDue(s, 4)
+		}
+		time.Sleep(30 * time.Second)
+		between := &group{user: "ann", subject: "lobby", takes: 20 * time.Millisecond}
+		between.isSuspect.Store(true)
+		between.makeDue(s, 20)
+		time.Sleep(time.Minute)
+		if n := between.renewed.Load(); n != 20 {
+			t.Errorf("%d of 20 are renewed after a minute", n)
 		}
 	})
 }
