@@ -1,15 +1,18 @@
 package jetstream
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/requestinfo"
+	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
@@ -35,23 +38,59 @@ type consumerOwner struct {
 	isLocal bool
 }
 
-// recordOwner adds the IDs to the consumer that a mirror or source requests.
+// recordOwner sets the owner in the metadata of a requested consumer. What the request itself has there never counts,
+// but is no error, since clients send back the configurations that they have read.
 func (r *request) recordOwner(upstream *stream, c *api.ConsumerConfig) {
-	if upstream.local == nil || upstream.Config().Retention == api.LimitsRetention {
+	name := cmp.Or(c.Name, c.Durable)
+	var owner string
+	switch existing, _ := upstream.consumers.Get(name); {
+	case c.Direct && c.Sourcing:
+		// A mirror or source asks for its consumer, and takes it over from any earlier owner.
+		owner = r.claimedOwner(upstream, name)
+	case existing != nil:
+		owner = existing.Config().Metadata[metakey.SourceOwner]
+	}
+	if owner == "" {
+		delete(c.Metadata, metakey.SourceOwner)
 		return
+	}
+	if c.Metadata == nil {
+		c.Metadata = make(map[string]string)
+	}
+	c.Metadata[metakey.SourceOwner] = owner
+}
+
+// claimedOwner returns the metadata for the owner that the request's header names, or "" if that does not count.
+func (r *request) claimedOwner(upstream *stream, consumer string) string {
+	if upstream.local == nil || upstream.Config().Retention == api.LimitsRetention {
+		return ""
 	}
 	var owner meta.ID
 	err := owner.UnmarshalText(header.Get(r.header, wire.HeaderConsumerOwner))
 	if err != nil {
-		return // the request names no owner
+		return "" // the request names no owner
 	}
-	metadata := make(map[string]string)
-	maps.Copy(metadata, c.Metadata)
-	metadata[metakey.SourceOwner] = owner.String() + " " + upstream.local.ID().String()
+	if !rights.Read(r.header).Covers(wire.APIPrefix + "CONSUMER.DELETE." + upstream.Name + "." + consumer) {
+		return "" // the server would delete what the requester may not
+	}
+	if a := r.js.cluster.Meta.Get(owner); a != nil && a.Account != r.requesterAccount() {
+		return "" // the consumer's fate would tell of another account's stream
+	}
+	ids := owner.String() + " " + upstream.local.ID().String()
 	if len(header.Get(r.header, wire.HeaderOwnerLocal)) > 0 {
-		metadata[metakey.SourceOwner] += localMark
+		return ids + localMark
 	}
-	c.Metadata = metadata
+	return ids
+}
+
+// requesterAccount returns the account from which the request has come, maybe through an import.
+func (r *request) requesterAccount() string {
+	var info requestinfo.Info
+	err := json.Unmarshal(header.Get(r.header, wire.HeaderRequestInfo), &info)
+	if err != nil {
+		return r.accountName
+	}
+	return info.Account
 }
 
 // ownerOf returns the stream that has asked this very upstream for a consumer.
