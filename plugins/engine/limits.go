@@ -131,7 +131,25 @@ func (s *Stream) coverEarlyLocked() {
 	if !s.store.remote || s.state.Bytes/earlyCheckpointBytes <= s.writer.submitted.Bytes/earlyCheckpointBytes {
 		return
 	}
-	if frontend, ok := s.frontend.(copyingFrontend); ok && frontend.ShortOfRoom() {
+	if s.isShortOfRoomLocked() {
 		s.checkpoints.log.RequestChunk()
 	}
+}
+
+// placeCheckpointsEarly lets the very first batch of such a follower write a checkpoint. It may have no room for a
+// second batch until the first one is uploaded.
+func (s *Stream) placeCheckpointsEarly() {
+	s.mu.Lock()
+	if !s.store.remote || s.checkpoints.phase != checkpointsNone || !s.isShortOfRoomLocked() {
+		s.mu.Unlock()
+		return
+	}
+	s.checkpoints.phase = checkpointsPlacing
+	s.mu.Unlock()
+	s.placeCheckpoints()
+}
+
+func (s *Stream) isShortOfRoomLocked() bool {
+	frontend, ok := s.frontend.(copyingFrontend)
+	return ok && frontend.ShortOfRoom()
 }

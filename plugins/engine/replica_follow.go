@@ -18,6 +18,7 @@ import (
 // not fit the replica's state, Follow fails with ErrIncomplete.
 func (r *Replica) Follow(ops []storage.Op) (private []storage.Op, written func(error), err error) {
 	s, w := r.stream, &r.stream.writer
+	s.placeCheckpointsEarly()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := r.followableLocked(); err != nil {

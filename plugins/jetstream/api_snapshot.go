@@ -146,7 +146,7 @@ func (a *account) restoreTarget(c *api.StreamConfig, bytes uint64) snapshot.Targ
 			return a.checkUsage(c, held+size)
 		},
 	}
-	if store := js.uploaderOf(target.Settings.Store); store != nil && c.Storage == api.FileStorage {
+	if store := js.shareRoomWith(target.Settings.Store); store != nil && c.Storage == api.FileStorage {
 		r := &tieredRestore{account: a, config: c}
 		target.Admit = r.admit
 		target.Release = r.release

@@ -23,6 +23,8 @@ type followerUsage struct {
 	// nil.
 	copied atomic.Pointer[int64]
 	store  atomic.Pointer[uploader] // nil unless the replica is in a tiered store; renewed by Sync
+	// checked is the result of uploader.CheckUploads while the replica exceeds its quota. Otherwise it is nil.
+	checked atomic.Pointer[func() bool]
 }
 
 func (c *cluster) localBytes() meta.LocalBytes {
@@ -52,7 +54,7 @@ func (l *localCopy) countAsFollower() {
 }
 
 func (l *localCopy) noteStore(name string) {
-	if store := l.cluster.js.uploaderOf(name); store != nil && l.storage == api.FileStorage {
+	if store := l.cluster.js.shareRoomWith(name); store != nil && l.storage == api.FileStorage {
 		l.follower.store.Store(&store)
 	} else {
 		l.follower.store.Store(nil)
@@ -75,17 +77,20 @@ func (l *localCopy) PaceCopy() func(context.Context, int64) error {
 	if store == nil {
 		return func(context.Context, int64) error { return nil }
 	}
-	fits := func() bool {
-		r := l.Replica()
-		return r == nil || !r.ExceedsQuota()
-	}
+	fits := func() bool { return !l.exceedsQuota() }
 	return (&uploadPacer{js: l.cluster.js, store: *store, fits: fits}).wait
 }
 
-// ShortOfRoom reports whether a few more batches would reach the room that is left to publishers.
+// exceedsQuota reports whether what the replica lacks fits only with the help of uploads.
+func (l *localCopy) exceedsQuota() bool {
+	r := l.Replica()
+	return r != nil && r.ExceedsQuota()
+}
+
+// ShortOfRoom reports whether a few more batches could reach the room that is left to publishers.
 func (l *localCopy) ShortOfRoom() bool {
 	js := l.cluster.js
-	return js.localRoom(l.storage) < js.roomForPublishers()+4*catchUpBatch
+	return js.localRoom(l.storage) < js.storageLimit(l.storage)/4+4*pacedBatch
 }
 
 // ReserveDownload is that of the stream.
@@ -109,25 +114,52 @@ func (l *localCopy) Quota() consensus.Quota {
 	}
 	q.Free = js.localRoom(l.storage)
 	q.Overdraft = max(limit/8, minOverdraft)
-	q.Reserve = l.reserve()
+	q.Reserve = l.reserve(q.Free)
+	q.Pacer = (*entryPacer)(l)
+	if !l.exceedsQuota() {
+		l.follower.checked.Store(nil)
+	}
 	return q
 }
 
-// catchUpBatch is about the most that a replica which catches up writes at once, in bytes.
-const catchUpBatch = 1 << 20
-
 // reserve returns the consensus.Quota.Reserve.
-func (l *localCopy) reserve() int64 {
+func (l *localCopy) reserve(free int64) int64 {
 	store := l.follower.store.Load()
 	if store == nil {
 		return 0 // all that the replica lacks must fit
 	}
-	staysLocal, canUpload := (*store).UploadsAfter()
-	if !canUpload {
-		return 0 // the same holds during an outage
+	room := roomOf(*store, free)
+	if !room.canMakeRoom(pacedBatch) {
+		return 0 // the same holds during an outage, and without the room for one batch
 	}
-	// A replica that would reach the room of the publishers before its store uploads anything does not begin.
-	return l.cluster.js.roomForPublishers() + staysLocal
+	return room.reserve()
+}
+
+// entryPacer is the consensus.Pacer of a follower in a tiered store.
+type entryPacer localCopy
+
+// Admit lets the backlog of uploads grow up to the reserve, unlike an uploadPacer. A follower may upload only what a
+// checkpoint covers, and writes that with the leader's next batch unless it is ShortOfRoom.
+func (p *entryPacer) Admit(bytes int64) bool {
+	store := p.follower.store.Load()
+	if store == nil {
+		return false // the replica has just moved
+	}
+	checked := p.follower.checked.Load()
+	if checked == nil {
+		checked = new((*store).CheckUploads())
+		p.follower.checked.Store(checked)
+	}
+	if !(*checked)() {
+		return false
+	}
+	room := roomOf(*store, p.cluster.js.localRoom(p.storage))
+	needed := room.reserve() + bytes
+	if room.free < needed {
+		(*store).MakeRoom(needed)
+		return false
+	}
+	return true
 }
 
 // moveCheck asks a server whether its copy of a stream fits into the store of a configuration.

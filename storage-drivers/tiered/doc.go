@@ -34,8 +34,9 @@
 //
 // A store changes only objects under its own random prefix. It takes a new one if its local store is a copy (see
 // placeOf), or if the prefix's owner object holds a token that the manifest does not know. Tokens change at each start,
-// and at most once a minute while objects do. A store with a new prefix copies its objects there, by rewriting them.
-// Meanwhile it holds a lease on the old prefix, which the owner reads before each deletion; see lease.go.
+// at most once a minute while objects do, and when the host has the uploads checked. A store with a new prefix copies
+// its objects there, by rewriting them. Meanwhile it holds a lease on the old prefix, which the owner reads before each
+// deletion; see lease.go.
 //
 // A fresh block-level clone knows the current token, and is indistinguishable from the original after a reboot. Taking
 // each reboot for a copy would copy all objects each time. So a store whose mount has changed keeps the prefix, writes

@@ -23,9 +23,10 @@ const (
 
 // planner is the worker's state for choosing the records to upload.
 type planner struct {
-	overSince time.Time                   // since when the size is exceeded by too little for an upload
-	ageDue    time.Time                   // when to look for old records again
-	skipUntil map[storage.LogID]time.Time // logs whose first record cannot be read, or may not leave yet
+	overSince   time.Time                   // since when the size is exceeded by too little for an upload
+	countedFree int64                       // the server's free bytes at the last count of the local records
+	ageDue      time.Time                   // when to look for old records again
+	skipUntil   map[storage.LogID]time.Time // logs whose first record cannot be read, or may not leave yet
 }
 
 // source is a range of records to copy into objects.
@@ -54,19 +55,19 @@ func (c *candidate) source(before, quota int64) source {
 // planOffload chooses local records for the next round of uploads, which may take budget bytes of them.
 func (w *worker) planOffload(ctx context.Context) (sources []source, budget int64, err error) {
 	ageDue := w.keep.age > 0 && !time.Now().Before(w.ageDue)
-	if w.allowance.Load() > 0 && w.overSince.IsZero() && !ageDue && len(w.skipUntil) == 0 {
+	if w.allowance.Load() > 0 && w.overSince.IsZero() && !ageDue && len(w.skipUntil) == 0 && !w.roomNeedsCount() {
 		return nil, 0, nil
 	}
 	counted := w.allowance.Load()
+	free, maxFile := w.readRoom() // first, or what is written during the count would seem to belong to other streams
 	candidates, total, err := w.candidates(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
-	keep := cmp.Or(w.keepSize(), math.MaxInt64/2)
-	w.allowance.Add(max(keep-total, 1) - counted)
-	w.hasCounted.Store(true)
-	backlog := max(total-keep, 0)
-	budget = w.sizeBudget(keep, backlog)
+	limit := w.limitSize(total, free, maxFile)
+	w.allowance.Add(max(limit.keep-total, 1) - counted)
+	backlog := max(total-limit.keep, 0)
+	budget = w.sizeBudget(limit, backlog)
 	if budget > 0 || ageDue {
 		candidates, err = w.byAge(ctx, candidates)
 	}
@@ -103,9 +104,9 @@ func (w *worker) candidates(ctx context.Context) (candidates []candidate, total 
 	return candidates, total, err
 }
 
-// sizeBudget returns how many bytes to upload now, given by how much the local records exceed keep. It is more than
-// that excess, so that objects are large.
-func (w *worker) sizeBudget(keep, excess int64) int64 {
+// sizeBudget returns how many bytes to upload now, given by how much the local records exceed the limit. It is more
+// than that excess, so that objects are large.
+func (w *worker) sizeBudget(limit sizeLimit, excess int64) int64 {
 	if excess == 0 {
 		w.overSince = time.Time{}
 		return 0
@@ -113,13 +114,11 @@ func (w *worker) sizeBudget(keep, excess int64) int64 {
 	if w.overSince.IsZero() {
 		w.overSince = time.Now()
 	}
-	budget := max(excess, min(keep/2, w.objectSize))
+	budget := max(excess, min(limit.keep/2, w.objectSize))
 	if budget > w.objectSize {
 		return min(budget/w.objectSize, maxUploads) * w.objectSize
 	}
-	limit := w.maxFile()
-	isUrgent := limit > 0 && excess >= limit/8 // more records could fill the server
-	if budget < min(smallUpload, w.objectSize) && !isUrgent && time.Since(w.overSince) < w.grace {
+	if budget < min(smallUpload, w.objectSize) && excess < limit.urgent && time.Since(w.overSince) < w.grace {
 		return 0
 	}
 	return budget

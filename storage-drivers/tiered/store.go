@@ -44,7 +44,7 @@ type store struct {
 	wake       chan struct{}
 	stopWorker func()       // nil while no worker runs
 	allowance  atomic.Int64 // bytes that may be written before the worker looks for records to upload
-	hasCounted atomic.Bool  // the worker has set the allowance since it started
+	room       serverRoom
 
 	onStop atomic.Pointer[func(error)] // see OnStop; may be nil
 
@@ -90,7 +90,6 @@ func (s *store) resume(ctx context.Context, opening *storage.Opening) {
 	}
 	running, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
-	s.hasCounted.Store(false)
 	s.allowance.Store(0)
 	s.stopWorker = func() {
 		cancel()
@@ -215,24 +214,6 @@ func (s *store) HeldIn(log storage.LogID) (records, bytes uint64) {
 		return l.live.Count, l.live.Bytes
 	}
 	return 0, 0
-}
-
-// Uploading reports whether local records are due for upload, and nothing is known to prevent that.
-func (s *store) Uploading() bool {
-	s.mu.Lock()
-	isDue := s.backlog > 0 && s.blocked == nil
-	s.mu.Unlock()
-	return isDue && !s.bucket.fails()
-}
-
-// UploadsAfter returns how many more bytes the store takes before it uploads any. ok is false if uploads are known to
-// fail.
-func (s *store) UploadsAfter() (bytes int64, ok bool) {
-	if !s.hasCounted.Load() { // the worker counts the local records only when it is needed
-		s.wakeWorker()
-		return s.keepSize(), !s.bucket.fails()
-	}
-	return max(s.allowance.Load(), 0), !s.bucket.fails()
 }
 
 // Status implements [storage.Remote].

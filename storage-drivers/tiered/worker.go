@@ -86,8 +86,12 @@ func (w *worker) pass(ctx context.Context) (busy bool, err error) {
 	if err := w.settle(ctx); err != nil {
 		return false, err
 	}
+	checks := w.room.checksAsked.Load() // before the count, so that a writer whose check has passed can rely on that
 	sources, budget, err := w.planOffload(ctx)
 	if err != nil {
+		return false, err
+	}
+	if err := w.checkUploads(ctx, checks); err != nil {
 		return false, err
 	}
 	garbage, rewrites := w.reviewObjects()

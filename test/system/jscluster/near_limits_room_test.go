@@ -4,8 +4,10 @@ package jscluster
 
 import (
 	"encoding/json"
+	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,36 +40,108 @@ func startCrowdedFollower(t *testing.T, fake *s3test.Fake, keepLocal string, rep
 	return c, app
 }
 
-func TestTieredFollowerThatWouldUploadNothingTakesNoRoom(t *testing.T) {
+// awaitReplicaOnN3 waits until n3 has all messages of S, which it needs to lead.
+func (c *client) awaitReplicaOnN3() {
+	c.t.Helper()
+	c.awaitInfo("S", "three replicas", func(info *api.StreamInfo) bool { return len(servers(info.Cluster)) == 3 })
+	c.leadWhenReady("S", "n3")
+}
+
+func TestTieredFollowerKeepsLessThanKeepLocalToCatchUp(t *testing.T) {
 	t.Parallel()
 	c, app := startCrowdedFollower(t, s3test.NewFake(t), "16GB", 3)
 	crowded := c.named("n3")
+	app.publishSized("OTHER", 5*perMiB, largeMessage)
 	crowded.Stop()
 	app.storeTiered("S", 8*perMiB)
 	crowded.Start()
-	crowded.Log.Await(followerStopped)
+	app.awaitReplicaOnN3()
 	app.settled("OTHER")
-	app.publishSized("OTHER", 6*perMiB, largeMessage)
+	app.storeTiered("OTHER", perMiB)
 }
 
-func TestNewTieredReplicaThatWouldUploadNothingTakesNoRoom(t *testing.T) {
+func TestNewTieredReplicaKeepsLessThanKeepLocalOnACrowdedServer(t *testing.T) {
 	t.Parallel()
-	c, app := startCrowdedFollower(t, s3test.NewFake(t), "16GB", 1)
+	_, app := startCrowdedFollower(t, s3test.NewFake(t), "16GB", 1)
+	app.publishSized("OTHER", 5*perMiB, largeMessage)
 	app.storeTiered("S", 8*perMiB)
 	app.must("STREAM.UPDATE.S", streamConfig("S", 3, inStore("cold")), nil)
-	c.named("n3").Log.Await(followerStopped)
-	app.publishSized("OTHER", 6*perMiB, largeMessage)
+	app.awaitReplicaOnN3()
+	app.storeTiered("OTHER", perMiB)
 }
 
-func TestNewTieredReplicaLeavesAQuarterDuringAnOutage(t *testing.T) {
+func TestTieredStreamIsRestoredOnACrowdedServer(t *testing.T) {
+	t.Parallel()
+	_, app := startTieredOn(t, s3test.NewFake(t), 1, 16<<20, "16GB")
+	app.create("S", 1, inStore("cold"))
+	app.storeTiered("S", 8*perMiB)
+	saved, archive := app.backUp("S")
+	app.must("STREAM.DELETE.S", "", nil)
+	app.create("OTHER", 1, "")
+	app.storeTiered("OTHER", 14*perMiB)
+	app.restore(saved, archive)
+	app.awaitMessages("S", 8*perMiB)
+}
+
+func TestTieredStoreGivesItsRoomToOtherStreams(t *testing.T) {
+	t.Parallel()
+	_, app := startTieredOn(t, s3test.NewFake(t), 1, 16<<20, "16GB")
+	app.create("S", 1, inStore("cold"))
+	app.publishSized("S", 7*perMiB, largeMessage)
+	app.create("OTHER", 1, "")
+	app.storeTiered("OTHER", 14*perMiB)
+}
+
+// throttleUploadsOfN3 lets so many uploads of n3 succeed, and all other requests.
+func throttleUploadsOfN3(after int64) s3test.Fault {
+	var uploads atomic.Int64
+	return func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if r.Method == http.MethodPut && strings.Contains(r.URL.Path, "/n3/") && uploads.Add(1) > after {
+			s3test.Throttle(w, r, next)
+			return
+		}
+		next.ServeHTTP(w, r)
+	}
+}
+
+func TestTieredReplicaThatDoesNotFitTakesNoRoomDuringAnOutage(t *testing.T) {
+	t.Parallel()
+	for name, replicas := range map[string]int{"new": 1, "returning": 3} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			fake := s3test.NewFake(t)
+			c, app := startCrowdedFollower(t, fake, "1MB", replicas)
+			crowded := c.named("n3")
+			fake.Fail(throttleUploadsOfN3(0))
+			if replicas == 1 {
+				app.storeTiered("S", 10*perMiB)
+				app.must("STREAM.UPDATE.S", streamConfig("S", 3, inStore("cold")), nil)
+			} else {
+				crowded.Stop()
+				app.storeTiered("S", 10*perMiB)
+				crowded.Start()
+			}
+			crowded.Log.Await(followerStopped)
+			app.settled("OTHER")
+			app.publishSized("OTHER", 7*perMiB-1, largeMessage)
+
+			app.must("STREAM.PURGE.OTHER", `{"keep":72}`, nil)
+			fake.Fail(nil)
+			app.awaitReplicaOnN3()
+		})
+	}
+}
+
+func TestTieredReplicaTakesLittleRoomIfAnOutageBeginsDuringItsCopy(t *testing.T) {
 	t.Parallel()
 	fake := s3test.NewFake(t)
 	c, app := startCrowdedFollower(t, fake, "1MB", 1)
-	fake.Fail(s3test.Throttle)
-	app.storeTiered("S", 10*perMiB)
+	app.must("STREAM.PURGE.OTHER", `{"keep":32}`, nil) // 4 MiB
+	app.storeTiered("S", 16*perMiB)
+	fake.Fail(throttleUploadsOfN3(3))
 	app.must("STREAM.UPDATE.S", streamConfig("S", 3, inStore("cold")), nil)
 	c.named("n3").Log.Await(followerStopped)
-	app.publishSized("OTHER", 4*perMiB-2, largeMessage)
+	app.publishSized("OTHER", 7*perMiB, largeMessage) // less keep_local, eight objects, a batch and the last message
 }
 
 func TestTieredFollowerStopsAtMaxFileWhileItsBucketHangs(t *testing.T) {

@@ -50,16 +50,14 @@ type crowdedCluster struct {
 // planLimits returns limits, and streams that use the same share of each. All streams together fit on one server.
 func planLimits(d dice) (*limits, []*sizedStream) {
 	l := &limits{share: 0.6 + 0.3*d.Float64(), tiered: d.chance(0.3), maxFile: 2 << 20, maxMemory: 1 << 20}
-	var forCatchUp int64
 	if l.tiered {
 		l.maxFile = 8 << 20
 		l.keepLocal = l.maxFile / 16
-		forCatchUp = l.maxFile/4 + 1<<20 // the manual asks for a quarter and a batch
 	}
 	first, second := &tenant{name: "app"}, &tenant{name: "shop"}
 	l.tenants = []*tenant{first, second}
 	// A tiered store keeps more than keep_local while it uploads.
-	file, memory := l.share*float64(l.maxFile-3*l.keepLocal-forCatchUp), l.share*float64(l.maxMemory)
+	file, memory := l.share*float64(l.maxFile-3*l.keepLocal), l.share*float64(l.maxMemory)
 	streams := []*sizedStream{
 		{tenant: first, name: "BIG", replicas: 3, size: int64(0.55 * file)},
 		{tenant: first, name: "ONE", replicas: 1, size: int64(0.1 * file)},

@@ -24,6 +24,14 @@ type Quota struct {
 	// than the limit. If the leader's state does not fit, the follower still takes entries that leave this much of
 	// Free.
 	Reserve int64
+	// Pacer must be set with Reserve.
+	Pacer Pacer
+}
+
+// Pacer lets a follower take entries as fast as older parts of its state leave the server.
+type Pacer interface {
+	// Admit reports whether so many more bytes may be taken now. If not, it has room made for them. It must not block.
+	Admit(bytes int64) bool
 }
 
 // noRoomLogInterval is the shortest time between two log lines about a full replica.
@@ -71,7 +79,11 @@ func (in *instance) updateMajorityFull() {
 		anyFull = anyFull || p.full
 		return !p.full && p.failingSince.IsZero()
 	})
-	in.majorityFull.Store(anyFull && !hasRoom && in.raft().State() == raft.Leader)
+	isFull := anyFull && !hasRoom && in.raft().State() == raft.Leader
+	wasFull := in.majorityFull.Swap(isFull)
+	if isFull && !wasFull {
+		in.group.poke() // for askFullFollowers
+	}
 }
 
 // hasRoomFor checks a leader's request against the quota. If there is no room, it answers the request.
@@ -95,7 +107,7 @@ func (in *instance) hasRoomFor(r request, f *frame) bool {
 	}
 	if exceeds && keepsReserve && len(f.entries) > 0 {
 		// The entries wait until older parts have left. A copy that is under way goes on.
-		refuse = in.unappliedBytes()+int64(f.size()) > quota.Free-quota.Reserve
+		refuse = !quota.Pacer.Admit(in.unappliedBytes() + int64(f.size()))
 	}
 	if refuse {
 		in.answer(r, &frame{outcome: noRoom})
@@ -136,4 +148,22 @@ func (s *supervisor) superviseQuota() {
 		s.noRoomLogged = time.Now()
 		s.logger.Error("Replica has stopped and will resume when there is room", "error", ErrNoRoom)
 	}
+}
+
+// askFullFollowers has a leader that refuses messages for its followers ask them at each tick whether they have room
+// again. Otherwise it would learn that only with the next heartbeat, seconds later.
+func (s *supervisor) askFullFollowers(in *instance) (needsTick bool) {
+	if !in.majorityFull.Load() || in.raft().State() != raft.Leader {
+		return false
+	}
+	if time.Since(s.roomAsked) < tickInterval { // each answer wakes the supervisor
+		return true
+	}
+	s.roomAsked = time.Now()
+	for _, m := range in.disk.log.latest().list {
+		if m.Member != in.self && in.progressOf(m.Member).full {
+			in.nudge(m.Server)
+		}
+	}
+	return true
 }

@@ -35,8 +35,9 @@ type supervisor struct {
 	announced  time.Time
 
 	noRoomLogged   time.Time
-	awaitedWitness bool // at the last inspection; see probation
-	awaitedStores  bool // and has logged that; see probation.awaitedStores
+	roomAsked      time.Time // see askFullFollowers
+	awaitedWitness bool      // at the last inspection; see probation
+	awaitedStores  bool      // and has logged that; see probation.awaitedStores
 
 	resumption resumption
 	catchUp    catchUp
@@ -110,7 +111,8 @@ func (s *supervisor) inspect() (needsTick bool) {
 	s.superviseScrub(in)
 	probationNeedsTick := s.superviseProbation(in)
 	roleNeedsTick := s.superviseRole(in)
-	return catchUpNeedsTick || probationNeedsTick || roleNeedsTick
+	quotaNeedsTick := s.askFullFollowers(in)
+	return catchUpNeedsTick || probationNeedsTick || roleNeedsTick || quotaNeedsTick
 }
 
 // resignIfDeposed ends the leader epoch if the library no longer leads in its term. Otherwise the machine would learn
