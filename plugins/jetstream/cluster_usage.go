@@ -4,7 +4,6 @@ import (
 	"context"
 	"strconv"
 	"sync"
-	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -114,31 +113,37 @@ func (c *cluster) accountUsage(_ context.Context, name *string) (u serverUsage) 
 	return u
 }
 
-// gatherUsage asks all online servers.
-func (c *cluster) gatherUsage(ctx context.Context, account string) []serverUsage {
+// gatherUsage asks all online servers. Its last element has the streams whose leaders have not answered, with the sizes
+// that count against the account's limits.
+func (c *cluster) gatherUsage(ctx context.Context, account string) (all []serverUsage) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	servers := c.Meta.Servers()
-	all := make([]serverUsage, len(servers))
 	var calls sync.WaitGroup
-	var failed atomic.Int64
-	for i, server := range servers {
+	var mu sync.Mutex
+	var answered []string
+	for _, server := range c.Meta.Servers() {
 		if !c.online(server.Name) {
 			continue
 		}
 		calls.Go(func() {
-			var err error
-			all[i], err = c.calls.usage.Call(ctx, server.Name, &account)
+			u, err := c.calls.usage.Call(ctx, server.Name, &account)
 			if err != nil {
-				failed.Add(1)
+				c.js.Log.Debug("A server has not reported its usage", "account", account, "server", server.Name)
+				return
 			}
+			mu.Lock()
+			defer mu.Unlock()
+			all = append(all, u)
+			answered = append(answered, server.Name)
 		})
 	}
 	calls.Wait()
-	if failed.Load() > 0 {
-		c.js.Log.Debug("Some servers have not reported their usage", "account", account, "servers", failed.Load())
+	var rest serverUsage
+	reported := c.Meta.UsageWithout(account, answered)
+	for replicas := 1; replicas <= maxReplicas; replicas++ {
+		rest.Tiers[replicas] = tierUsage{Memory: reported.Bytes(replicas, true), File: reported.Bytes(replicas, false)}
 	}
-	return all
+	return append(all, rest)
 }
 
 // clusterAccountInfo handles INFO on the meta leader. Used bytes are those of all replicas.

@@ -98,6 +98,61 @@ func testAccountCountsAStreamWhoseServerIsDownUntilItIsDeleted(t *testing.T) {
 	small.publishSized("S", 1, 15_000)
 }
 
+func TestAccountInfoCountsAStreamWhoseServerIsDown(t *testing.T) {
+	vnet.Test(t, testAccountInfoCountsAStreamWhoseServerIsDown)
+}
+
+func testAccountInfoCountsAStreamWhoseServerIsDown(t *testing.T) {
+	c := startCluster(t, 3)
+	app := connect(t, c.named("n3"), "app")
+	app.create("AWAY", 1, on("n1"))
+	app.create("S", 3, "")
+	app.leadWhenReady("S", "n1")
+	app.publishSized("AWAY", 1, 20_000)
+	app.publishSized("S", 1, 1000)
+	want := app.info("AWAY").State.Bytes + 3*app.info("S").State.Bytes
+	time.Sleep(usageReported)
+	c.named("n1").Stop()
+	for range 20 { // during the elections, and after them
+		var info api.AccountInfo
+		app.must("INFO", "", &info)
+		if info.Storage != want {
+			t.Fatalf("the account shows %d bytes, and %d count against its limit", info.Storage, want)
+		}
+		time.Sleep(usageReported / 4)
+	}
+}
+
+func TestStreamTakesMessagesAsSoonAsItsFullFollowerHasRoom(t *testing.T) {
+	vnet.Test(t, testStreamTakesMessagesAsSoonAsItsFullFollowerHasRoom)
+}
+
+func testStreamTakesMessagesAsSoonAsItsFullFollowerHasRoom(t *testing.T) {
+	c := reserveCluster(t, 3)
+	for _, s := range c.Servers {
+		s.Settings.Config = withMaxFile(s.Settings.Config, 1_000_000)
+	}
+	app := connect(t, c.start().named("n1"), "app")
+	app.create("S", 3, "")
+	app.leadWhenReady("S", "n1")
+	app.create("FILL", 1, on("n2"))
+	c.named("n3").Stop()
+	time.Sleep(time.Minute) // for the election of a meta leader
+	for range 5 {
+		app.publishSized("FILL", 2, 500_000)
+		poll.Until(t, func() error {
+			if response := app.request("S.x", "x"); !strings.Contains(response, "10023") {
+				return errors.New(response)
+			}
+			return nil
+		})
+		time.Sleep(time.Second) // the group falls idle
+		app.must("STREAM.PURGE.FILL", "", nil)
+		time.Sleep(time.Second)
+		app.publishSized("S", 1, 1)
+	}
+}
+
 func TestPlacementAvoidsServersThatAreFullOfFollowers(t *testing.T) {
 	vnet.Test(t, testPlacementAvoidsServersThatAreFullOfFollowers)
 }

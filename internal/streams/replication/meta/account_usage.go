@@ -5,8 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// Each stream counts once towards its account, whoever reports it. Its size is the one in the latest report, and
-// stays while the stream has no leader. Its account, storage type and number of replicas are those of its assignment.
+// Each stream counts once towards its account, even if several servers report it. Its size is the one in the latest
+// report, and stays while the stream has no leader. Its account, storage type and number of replicas are those of its
+// assignment.
 
 // MaxReplicas is the highest number of replicas that usage tells apart.
 const MaxReplicas = 5
@@ -30,6 +31,31 @@ func (c *Cluster) UsageElsewhere(account string) *AccountUsage {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.usage.account(account)
+}
+
+// UsageWithout returns the usage of an account's streams that neither this server nor one of the given servers leads.
+// Unlike UsageElsewhere, it does not stay current.
+func (c *Cluster) UsageWithout(account string, servers []string) *AccountUsage {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	usage := new(AccountUsage)
+	isGiven := func(r leaderReport) bool { return slices.Contains(servers, r.from.Info.Name) }
+	for _, a := range c.state.accounts[account] {
+		if s := c.usage.streams[a.ID]; s != nil && !slices.ContainsFunc(s.leaders, isGiven) {
+			usage.counter(a.Replicas, a.Memory).Add(s.charge.bytes)
+		}
+	}
+	counted := c.usage.account(account)
+	for name, p := range c.peers {
+		if slices.Contains(servers, name) {
+			continue
+		}
+		for replicas := 1; replicas <= MaxReplicas; replicas++ { // the sums of an older server
+			usage.counter(replicas, false).Add(p.charged[counted.counter(replicas, false)])
+			usage.counter(replicas, true).Add(p.charged[counted.counter(replicas, true)])
+		}
+	}
+	return usage
 }
 
 // usageTable is what this server knows of the sizes of streams. It is guarded by Cluster.mu.

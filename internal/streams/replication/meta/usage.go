@@ -78,6 +78,7 @@ func (c *Cluster) ReportStreamBytes(id ID, first int64, size func() int64) (resi
 	s.led = term
 	c.noteLedLocked(id, s, first)
 	c.recountLocked(id)
+	signal(c.wake) // UsageWithout on other servers must know its leader
 	return func(last int64) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
