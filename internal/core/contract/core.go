@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/drops"
@@ -67,6 +68,20 @@ func (a *Account) routing() *delivery.Account { return (*delivery.Account)(a) }
 // HasSpecificReceiver reports whether a message on a subject would reach a subscription. The interest of other servers
 // in all subjects does not count.
 func (a *Account) HasSpecificReceiver(name string) bool { return a.routing().HasSpecificReceiver(name) }
+
+// QueueSize returns how many members of a queue group, on any server, have subscribed to exactly this subject.
+func (a *Account) QueueSize(name, queue string) (size int) {
+	var found sublist.Result[*delivery.Subscription]
+	a.routing().Interest().Match(name, &found)
+	for _, group := range found.Queues {
+		for _, sub := range group.Members {
+			if sub.Subject() == name && sub.Queue() == queue {
+				size++
+			}
+		}
+	}
+	return size
+}
 
 // PeerTraffic returns the part of the account's traffic that has crossed one kind of connection to other servers.
 func (a *Account) PeerTraffic(kind broker.Kind) (sent, received outbox.Traffic) {

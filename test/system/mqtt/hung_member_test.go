@@ -18,9 +18,13 @@ const (
 
 // twoPlaces is the MQTT addresses of a server near the streams and of one further away.
 type twoPlaces struct {
+	cluster   *testcluster.Cluster
 	server    *testcluster.Server // the near one
 	near, far string
 }
+
+// link returns the link between the first two servers.
+func (p twoPlaces) link() *vnet.Link { return p.cluster.Link(p.server, p.cluster.Servers[1]) }
 
 func inOneCluster(t *testing.T, jetstream string) twoPlaces {
 	c := testcluster.Start(t, testcluster.Options{})
@@ -35,7 +39,7 @@ func inOneCluster(t *testing.T, jetstream string) twoPlaces {
 		s.Start()
 	}
 	c.AwaitMesh()
-	return twoPlaces{c.Servers[0], addrs[0], addrs[1]}
+	return twoPlaces{c, c.Servers[0], addrs[0], addrs[1]}
 }
 
 func acrossALeafNode(t *testing.T) twoPlaces {
@@ -51,7 +55,7 @@ func acrossALeafNode(t *testing.T) twoPlaces {
 		Standalone: true, Config: config + fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://%s" }] }`, listen),
 	})
 	hub.AwaitLeafs(1)
-	return twoPlaces{hub, near, far}
+	return twoPlaces{c, hub, near, far}
 }
 
 func acrossAGateway(t *testing.T) twoPlaces {
@@ -67,7 +71,7 @@ func acrossAGateway(t *testing.T) twoPlaces {
 		s.Start()
 	}
 	c.AwaitSuperCluster()
-	return twoPlaces{east[0], addrs[0], addrs[2]}
+	return twoPlaces{c, east[0], addrs[0], addrs[2]}
 }
 
 var placesOfMembers = map[string]func(*testing.T) twoPlaces{
@@ -161,6 +165,71 @@ func TestServerOfAHungMemberTakesJobsAgainWhenItIsTheLast(t *testing.T) {
 		pub.Publish(at(1, "jobs", "later"))
 		hung.Acknowledge(hung.Receive("jobs", "0 "))
 		hung.Receive("jobs", "later")
+	})
+}
+
+// startSites starts a hub and a leaf node, whose users are "worker" by default. The leaf node logs in as "site".
+func startSites(t *testing.T, sitePermissions, leafDomain, leafOptions string) (hubAddr, leafAddr string) {
+	c := testcluster.Start(t, testcluster.Options{})
+	hub := c.Reserve()
+	listen := hub.ReserveLeafAddr()
+	config, hubAddr := mqttConfig(t, "domain: hub", memberWindowSet)
+	config += fmt.Sprintf(`leafnodes { listen: %q }
+		authorization { users: [{ user: worker, password: p }, { user: site, password: p, %s }] }
+		no_auth_user: worker`, listen, sitePermissions)
+	hub.Settings = testcluster.Settings{Standalone: true, Config: config}
+	hub.Start()
+	if leafDomain == "" {
+		config, leafAddr = mqttConfig(t, "none", "js_domain: hub\n"+memberWindowSet)
+	} else {
+		config, leafAddr = mqttConfig(t, "domain: "+leafDomain, memberWindowSet)
+	}
+	config += fmt.Sprintf("leafnodes { remotes: [{ url: \"nats://site:p@%s\" }] }\n%s", listen, leafOptions)
+	startScripted(c.Reserve(), config)
+	hub.AwaitLeafs(1)
+	return hubAddr, leafAddr
+}
+
+func TestJobsOfABusyMemberAreNotLostToAServerThatMayNotHaveThem(t *testing.T) {
+	const jobs = 4 * memberWindow
+	const denies = `permissions { subscribe { deny: ["jobs.secret"] } }`
+	const limitedUser = `authorization { users: [{ user: limited, password: p, ` + denies + ` }] }
+		no_auth_user: limited`
+	const transform = `transforms: [{ name: hide, driver: scripted, on: deliver, subjects: "jobs.secret" }]`
+	for name, c := range map[string]struct{ site, domain, options string }{
+		"leaf user":                 {denies, "", ""},
+		"leaf user, own domain":     {denies, "leaf", ""},
+		"member's user":             {"", "", limitedUser},
+		"member's user, own domain": {"", "leaf", limitedUser},
+		"transform":                 {"", "", transform},
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				hub, leaf := startSites(t, c.site, c.domain, c.options)
+				busy, idle := Open(t, hub, 5, Connect{}), Open(t, leaf, 5, Connect{})
+				busy.Subscribe("$share/g/jobs/+", 1)
+				idle.Subscribe("$share/g/jobs/+", 1)
+				pub := Open(t, hub, 4, Connect{})
+				for range jobs {
+					pub.Publish(at(1, "jobs/secret", "drop"))
+				}
+				time.Sleep(20 * time.Second)
+				for range jobs {
+					busy.Acknowledge(busy.Receive("jobs/secret", "drop"))
+				}
+			})
+		})
+	}
+}
+
+func TestJobsThatTheOnlyLeafNodeMayNotHaveDoNotStopItsMember(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		hub, leaf := startSites(t, `permissions { subscribe { deny: ["jobs.secret"] } }`, "", "")
+		member, pub := Open(t, leaf, 5, Connect{}), Open(t, hub, 4, Connect{})
+		member.Subscribe("$share/g/jobs/+", 1)
+		publishNumbered(pub, "jobs/secret", 10*memberWindow, 0)
+		pub.Publish(at(1, "jobs/open", "last"))
+		member.Receive("jobs/open", "last")
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
@@ -47,6 +48,8 @@ type shareGroup struct {
 		closed   bool   // the last member has left
 		denied   []deniedMessage
 		settling bool // settleDenied is running
+
+		selectiveAt time.Time // when announceSelective has subscribed, or zero
 	}
 }
 
@@ -103,13 +106,14 @@ func (g *shareGroup) advertise(serves bool) {
 	g.mu.offer = offer
 }
 
-// close ends the subscriptions of a group whose last member has left.
-func (g *shareGroup) close() {
+// close ends the subscriptions of a group whose last member has left, and returns the result of closeQueue.
+func (g *shareGroup) close() (waiting []job) {
 	g.mu.Lock()
 	g.mu.closed = true
 	g.mu.Unlock()
 	g.advertise(false)
-	g.closeQueue()
+	_ = g.account.service.Unsubscribe(g.account.name, g.selectiveSubject(), "") // there may be no such subscription
+	return g.closeQueue()
 }
 
 // refresh is lookUpConsumer for callers that leave a failure to the next sweep.
@@ -259,7 +263,9 @@ func (out *outbound) enterGroup(key string, config *api.ConsumerConfig) (g *shar
 	return g, !existed, err
 }
 
-// leaveGroup stops the session's deliveries of a shared subscription, and returns the unsent ones to the group.
+// leaveGroup stops the session's deliveries of a shared subscription, and returns the unsent ones to the group. The
+// last member on a server also returns the waiting messages. The consumer repeats messages in the order of their
+// return, so a session that ends leaves all of that to suspendLocked, which returns the sent ones too.
 func (out *outbound) leaveGroup(key string) {
 	s := out.session
 	a := s.account
@@ -281,11 +287,21 @@ func (out *outbound) leaveGroup(key string) {
 		delete(a.mu.shares, key)
 	}
 	a.mu.Unlock()
+	var waiting []job
 	if empty {
-		g.close()
+		waiting = g.close()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, j := range waiting {
+		if out.byOrigin[j.origin] == nil {
+			j.shared = true
+			out.byOrigin[j.origin] = j.outgoing
+		}
+	}
+	if s.closed.Load() {
+		return
+	}
 	out.returnSharedLocked(func(o *outgoing) bool { return o.origin.consumer == g.config.Durable && o.phase == queued })
 	s.flushLocked()
 }

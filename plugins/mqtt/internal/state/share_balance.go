@@ -12,12 +12,57 @@ import (
 //
 // The waiting messages stay while the members make progress, which keeps their order. Otherwise they go back to the
 // consumer, which cannot deliver them to a paused server again.
+//
+// A server drops a message that it, or each of its members, may not have. A pause would send it the messages of the
+// members that may have them. So it first subscribes to the group's selectiveSubject, and then no server pauses.
 
 // shareStall is how long a server is busy before it pauses, and how long its members take no message before the waiting
 // ones go back.
 const shareStall = time.Second
 
-func (g *shareGroup) roomSubject() string { return g.config.DeliverSubject + ".room" }
+// selectiveNotice is how long a server returns the messages that it would drop, so that paused servers can resume.
+const selectiveNotice = 2 * shareStall
+
+func (g *shareGroup) roomSubject() string      { return g.config.DeliverSubject + ".room" }
+func (g *shareGroup) selectiveSubject() string { return g.config.DeliverSubject + ".selective" }
+
+// drop ends the delivery of a message that this server may not have, or adds its return to b if another server may
+// still be paused.
+func (g *shareGroup) drop(b *batch, ack string, deliveries uint64) {
+	mayDrop := g.announceSelective()
+	if mayDrop {
+		b.publish(ack, ackDone)
+	} else {
+		b.publish(ack, retryLater(deliveries))
+	}
+}
+
+// dropJob is drop for one job.
+func (g *shareGroup) dropJob(j job) {
+	b := newBatch()
+	g.drop(b, j.ack, max(j.deliveries, 1))
+	g.account.requester.send(b)
+}
+
+// announceSelective tells the other servers not to pause until the group closes here. It reports whether they have had
+// the time to learn of that.
+func (g *shareGroup) announceSelective() (isKnown bool) {
+	a := g.account
+	if a.manager.config.Standalone {
+		return true
+	}
+	now := a.manager.now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.mu.closed {
+		return false
+	}
+	if g.mu.selectiveAt.IsZero() {
+		g.mu.selectiveAt = now
+		_ = a.service.SubscribeTagged(tagIgnored, a.name, g.selectiveSubject(), "") // as in announceRoom
+	}
+	return now.Sub(g.mu.selectiveAt) >= selectiveNotice
+}
 
 func (g *shareGroup) announceRoom(hasRoom bool) {
 	a := g.account
@@ -35,6 +80,10 @@ func (g *shareGroup) balanceLocked(b *batch, now time.Time) {
 	q, a := &g.queue, g.account
 	config := &a.manager.config
 	if config.Standalone || now.Sub(q.busyAt) < shareStall {
+		return
+	}
+	if config.Broker.Listens(a.name, g.selectiveSubject(), "") {
+		g.resumeLocked()
 		return
 	}
 	othersHaveRoom := config.Broker.Listens(a.name, g.roomSubject(), "")

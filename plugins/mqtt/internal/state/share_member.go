@@ -116,11 +116,14 @@ func (g *shareGroup) settleDenied() {
 		b := newBatch()
 		for _, m := range list {
 			permits := func(p *permissions.Permissions) bool { return !session.DeliveryDenied(p, m.subject, queue) }
-			if err != nil || slices.ContainsFunc(members, permits) ||
-				!a.manager.config.Standalone && m.deliveries < minShareAttempts {
+			switch {
+			case err != nil || slices.ContainsFunc(members, permits):
 				b.publish(m.ack, retryLater(m.deliveries))
-			} else {
-				b.publish(m.ack, ackDone)
+			case !a.manager.config.Standalone && m.deliveries < minShareAttempts:
+				g.announceSelective() // the attempts outlast its notice
+				b.publish(m.ack, retryLater(m.deliveries))
+			default:
+				g.drop(b, m.ack, m.deliveries)
 			}
 		}
 		a.requester.send(b)

@@ -61,11 +61,15 @@ func (g *shareGroup) receive(m *broker.Message) {
 	}
 	o.origin.storedAt = info.StoredAt
 	_, filter, _ := strings.Cut(g.key, "/")
-	if !topic.Matches(filter, subject.View(o.Subject)) || mqttcopy.ServedElsewhere(o.Header, g.config.Durable) {
+	j := job{outgoing: o, deliveries: info.Deliveries}
+	switch name := subject.View(o.Subject); {
+	case name == mqttcopy.Withheld: // a leaf node connection may not carry it
+		g.dropJob(j)
+	case !topic.Matches(filter, name) || mqttcopy.ServedElsewhere(o.Header, g.config.Durable):
 		g.account.acknowledge(o.ack, ackDone)
-		return
+	default:
+		g.place(j)
 	}
-	g.place(job{outgoing: o, deliveries: info.Deliveries})
 }
 
 // offer gives a message to the next member with room in its window, or else to the next one that has less than its
@@ -92,7 +96,9 @@ func (g *shareGroup) offer(j job) bool {
 	switch {
 	case permitted: // the members are leaving or busy
 		return false
-	case j.withheldFrom != nil:
+	case j.withheldFrom != nil && g.account.manager.core.Transforms().DeliverReadsSubscriber():
+		g.dropJob(j)
+	case j.withheldFrom != nil: // the transforms withhold it from the members on other servers too
 		g.account.acknowledge(j.ack, ackDone)
 	default:
 		g.noteDenied(deniedMessage{bytes.Clone(j.Subject), j.ack, j.deliveries})

@@ -37,6 +37,8 @@ type shareQueue struct {
 	timer     clock.Timer
 	renewedAt time.Time
 
+	reloadedAt time.Time // when a requested message has last come back
+
 	busyAt     time.Time // when busy was set
 	progressAt time.Time // when a member has last taken a message, or busy was set
 	paused     bool      // this server has left the consumer's queue group
@@ -67,6 +69,7 @@ func (g *shareGroup) place(j job) {
 	case isKnown && q.jobs[at].content == requested:
 		q.jobs[at] = j
 		q.bytes += j.size
+		q.reloadedAt = j.since
 	case isKnown: // its ack wait has ended
 	case q.bytes > maxHeldBytes && j.withheldFrom == nil:
 		j.evict()
@@ -198,12 +201,34 @@ func (g *shareGroup) tick() {
 // forgetRequestedLocked gives up the places of the messages that have not come back, because they have left the stream
 // or gone to another server. One that is only late loses nothing but its turn.
 func (g *shareGroup) forgetRequestedLocked(now time.Time) {
-	q, timeout := &g.queue, shareTick
-	if g.account.manager.config.Standalone {
-		timeout = reloadTimeout
+	q, timeout := &g.queue, reloadTimeout
+	if g.deliversElsewhereLocked() {
+		timeout = shareTick
+	}
+	if now.Sub(q.reloadedAt) < timeout { // the others may follow on a slow connection
+		return
 	}
 	isOverdue := func(j job) bool { return j.content == requested && now.Sub(j.since) >= timeout }
+	if at := slices.IndexFunc(q.jobs, isOverdue); at >= 0 && timeout == reloadTimeout {
+		go g.forgetSettled(q.jobs[at].origin)
+	}
 	q.jobs = slices.DeleteFunc(q.jobs, isOverdue)
+}
+
+// forgetSettled gives up the places of the messages without content that the consumer no longer has. After a purge,
+// each request for those would cost a reloadTimeout. It blocks.
+func (g *shareGroup) forgetSettled(overdue origin) {
+	floor, _ := g.account.whereabouts(overdue)
+	q := &g.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.jobs = slices.DeleteFunc(q.jobs, func(j job) bool { return j.content != inMemory && j.origin.seq <= floor })
+}
+
+// deliversElsewhereLocked reports whether the consumer may give a message to another server.
+func (g *shareGroup) deliversElsewhereLocked() bool {
+	routing := g.account.routing
+	return g.queue.paused || routing != nil && routing.QueueSize(g.config.DeliverSubject, g.config.DeliverGroup) > 1
 }
 
 // openQueue starts the deliveries of a new group.
@@ -215,8 +240,9 @@ func (g *shareGroup) openQueue() (err error) {
 	return err
 }
 
-// closeQueue ends the deliveries of a group whose last member has left, and returns its waiting messages.
-func (g *shareGroup) closeQueue() {
+// closeQueue ends the deliveries of a group whose last member has left. The caller gives the waiting messages back to
+// the consumer.
+func (g *shareGroup) closeQueue() (waiting []job) {
 	q := &g.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -224,10 +250,7 @@ func (g *shareGroup) closeQueue() {
 	g.account.unlisten(g.tag, g.config.DeliverSubject, g.config.DeliverGroup)
 	g.announceRoom(false)
 	g.account.manager.wheel.Stop(&q.timer)
-	b := newBatch()
-	for _, j := range q.jobs {
-		b.publish(j.ack, ackRetry)
-	}
+	waiting = q.jobs
 	q.jobs = nil
-	g.account.requester.send(b)
+	return waiting
 }
