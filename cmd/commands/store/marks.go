@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/highwater"
@@ -60,16 +61,19 @@ type messageLog struct {
 	storage.LogInfo
 	replicated bool
 	hasLosses  bool
+	// unfinished is set if a restore of the store was interrupted, so that the log may be from there.
+	unfinished bool
 }
 
 func messageLogsOf(ctx context.Context, in *store.Store) (messageLogs, error) {
 	logs, withLosses := make(messageLogs), streamsWithLosses(ctx, in)
+	unfinished := errors.Is(in.Finished(ctx), store.ErrUnfinished)
 	session, _ := in.Session()
 	err := storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
 		id := store.StreamOfLog(l.ID)
 		messages, found := logs[id] // it is listed before the Raft log
 		if l.ID == id.MessageLog() {
-			logs[id] = messageLog{LogInfo: *l, hasLosses: withLosses[id]}
+			logs[id] = messageLog{LogInfo: *l, hasLosses: withLosses[id], unfinished: unfinished}
 		} else if found && l.ID == raftLog(id) {
 			messages.replicated = true
 			logs[id] = messages

@@ -43,10 +43,15 @@ func (s *storeSet) noteRestore(id store.StreamID, hadStream bool) error {
 	switch earlier, _ := s.catalogue.Where(note); {
 	case !hadStream:
 		kind = setaside.RestoredStore
-	case earlier == setaside.RestoredStore && !slices.ContainsFunc(s.deletedConsumers, streamSet{id: true}.hasDocument):
+	case earlier == setaside.RestoredStore && !s.hasDeletedConsumer(id):
 		kind = earlier // the restore of a lost stream is repeated, and has only found its own result
 	}
 	return s.catalogue.Place(note, kind, "")
+}
+
+// hasDeletedConsumer reports whether the restore has deleted a consumer of a stream.
+func (s *storeSet) hasDeletedConsumer(id store.StreamID) bool {
+	return slices.ContainsFunc(s.deletedConsumers, streamSet{id: true}.hasDocument)
 }
 
 // noteMovedStream is called before the deletions of a stream's copy that the backup may have replaced in another store.

@@ -54,7 +54,9 @@ func (s *storeSet) finishRestore(
 		if mark := marks.Get(id).Last; after[id].Last < mark {
 			fmt.Fprintln(out, "the backup", after[id].describeGap(mark, after.title(id)))
 		}
-		if err := s.noteRestore(id, held && !setAside[id]); err != nil {
+		// A consumer that the backup lacks shows that a log is older than an interrupted restore.
+		hadStream := held && !setAside[id] && (!previous.unfinished || s.hasDeletedConsumer(id))
+		if err := s.noteRestore(id, hadStream); err != nil {
 			return err
 		}
 	}

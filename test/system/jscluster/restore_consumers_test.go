@@ -4,12 +4,18 @@ package jscluster
 
 import (
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/file"
+	"github.com/trellismq/trellis/test/kit/enginetest"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -106,6 +112,42 @@ func TestRestoreOfALostStreamKeepsNewerConsumersAndGivesEachJobToOne(t *testing.
 			})
 		}
 	}
+}
+
+func TestInterruptedRestoreOfALostStreamKeepsNewerConsumers(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, dir := startSwapCluster(t, 3, mainBlock), t.TempDir()
+		s := c.named("n3")
+		holders, storeDir := []*testcluster.Server{s}, filepath.Join(c.dir, s.Name, "main")
+		connect(t, c.Servers[0], "app").create("S", 1, on(s.Name))
+		runOnStopped(t, holders, dir, "backup", "--all", "--out")
+		c.restartTogether(s).putDurable("newer", "")
+		time.Sleep(3 * time.Second) // for the record of the consumers
+		s.Stop()
+		check(t, os.RemoveAll(storeDir))
+
+		// A restore that is killed has written logs and its mark, but has not changed the catalogue.
+		catalogue := filepath.Join(directoryOf(s), "trellis.catalogue")
+		before, err := os.ReadFile(catalogue)
+		check(t, err)
+		runOnStopped(t, holders, dir, "restore", "--replace", "--from")
+		check(t, os.WriteFile(catalogue, before, 0o600))
+		markUnfinished(t, storeDir)
+
+		runOnStopped(t, holders, dir, "restore", "--replace", "--from")
+		c.restartTogether(s).expectConsumerNames("newer")
+	})
+}
+
+func markUnfinished(t *testing.T, storeDir string) {
+	t.Helper()
+	opened := enginetest.OpenStore(t, file.Driver{}, fmt.Sprintf(`{"dir":%q}`, storeDir), slog.New(slog.DiscardHandler))
+	session, opening := opened.Session()
+	mark := storage.Document{Key: store.UnfinishedKey(storage.LogID{15: 0xff}), Revision: 1}
+	to := transfer.Target{Store: session, Opening: opening}
+	check(t, to.Write(t.Context(), storage.Op{Kind: storage.Put, Document: mark}))
+	_, err := opened.Close(t.Context())
+	check(t, err)
 }
 
 func expectConsumersAfterLoss(
