@@ -37,6 +37,8 @@
 //     woken publishers run before the next group closes nearly doubles their rate. One sync is in flight, because
 //     parallel ones shrink the groups and double the CPU.
 //   - Runs of one-page groups use O_DIRECT on ext4 and XFS, followed by fdatasync. Larger groups are slower that way.
+//   - The writeback of segments starts after every 256 KiB. Otherwise each sync of a segment writes 16 MiB, and the
+//     journal's sync waits behind it.
 //   - Unsynced groups are packed by rewriting the last header, and not by dropping the padding. That costs a second
 //     small write, but every release can replay the journal.
 //   - The header of the next journal file holds the number of its first group. To sync it ahead, the ring chooses that

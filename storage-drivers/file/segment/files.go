@@ -28,34 +28,31 @@ type Files struct {
 	dir  string
 	max  int // the most idle files that stay open
 
-	mu            sync.Mutex
-	keep          int64 // the most bytes of spare files
-	size          int64 // bytes of a full segment, which is what a spare counts for
-	open          map[uint64]*File
-	idle          list.List        // of *File: open and unused, most recently used first
-	spares        []spare          // the newest last
-	discard       map[uint64]bool  // to be removed instead of reused when they are recycled
-	removed       map[uint64]bool  // closed, and still to be unlinked
-	sizes         map[uint64]int64 // length of each file
-	bytes         int64            // their sum
-	next          uint64
-	ahead         ahead
-	linked        map[uint64]bool // the files that exist; true if the directory entry is durable
-	unlinked      []uint64        // those that the next sync of the directory links
-	linkWanted    chan struct{}   // wakes SyncBehind
-	trial         []uint64        // taken since Try; nil outside of Try
-	dirDirty      bool            // files were created since the directory was synced
-	syncErr       error           // a sync failed, so it is unknown what is durable
-	syncWanted    chan struct{}   // wakes SyncBehind
-	unsyncedBytes int             // bytes written since SyncBehind was last woken
+	mu         sync.Mutex
+	keep       int64 // the most bytes of spare files
+	size       int64 // bytes of a full segment, which is what a spare counts for
+	open       map[uint64]*File
+	idle       list.List        // of *File: open and unused, most recently used first
+	spares     []spare          // the newest last
+	discard    map[uint64]bool  // to be removed instead of reused when they are recycled
+	removed    map[uint64]bool  // closed, and still to be unlinked
+	sizes      map[uint64]int64 // length of each file
+	bytes      int64            // their sum
+	next       uint64
+	ahead      ahead
+	linked     map[uint64]bool // the files that exist; true if the directory entry is durable
+	unlinked   []uint64        // those that the next sync of the directory links
+	linkWanted chan struct{}   // wakes SyncBehind
+	trial      []uint64        // taken since Try; nil outside of Try
+	dirDirty   bool            // files were created since the directory was synced
+	syncErr    error           // a sync failed, so it is unknown what is durable
+
+	syncDue, writebackDue byteTrigger // wake SyncBehind
 
 	syncing   sync.Mutex // held by Sync
 	listing   sync.Mutex // held while the directory is synced
 	unlinking sync.Mutex // held by unlink and Retain; taken before mu
 }
-
-// syncBehindBytes is how many bytes are written before SyncBehind syncs them.
-const syncBehindBytes = 16 << 20
 
 // minIdleFiles is how many idle files may stay open although the process is short of descriptors.
 const minIdleFiles = 8
@@ -72,6 +69,8 @@ type File struct {
 	dirty    bool // written since the last sync
 	retired  bool // to be released when its last user is done
 	element  *list.Element
+	// pending is the number of bytes that were written since its last writeback or sync began.
+	pending int
 
 	syncing sync.Mutex // guards failed
 	failed  error
@@ -92,7 +91,8 @@ func (file *File) syncOnce() error {
 func OpenFiles(d disk.Disk, dir string, maxOpen int, keep, size int64) (*Files, error) {
 	maxOpen = min(maxOpen, descriptors.Limit()/2) // the other half is for connections
 	f := &Files{
-		disk: d, dir: dir, max: maxOpen, keep: keep, size: size, next: 1, syncWanted: make(chan struct{}, 1),
+		disk: d, dir: dir, max: maxOpen, keep: keep, size: size, next: 1,
+		syncDue: newByteTrigger(syncBehindBytes), writebackDue: newByteTrigger(writebackBytes),
 		open: make(map[uint64]*File), discard: make(map[uint64]bool), removed: make(map[uint64]bool),
 		sizes: make(map[uint64]int64), linked: make(map[uint64]bool), linkWanted: make(chan struct{}, 1),
 	}
@@ -145,12 +145,17 @@ func (f *Files) Use(id uint64, mode disk.Mode) (*File, error) {
 		}
 		f.open[id] = file
 	}
+	f.useLocked(file)
+	return file, nil
+}
+
+// useLocked keeps an open file open until Done.
+func (f *Files) useLocked(file *File) {
 	if file.element != nil {
 		f.idle.Remove(file.element)
 		file.element = nil
 	}
 	file.users++
-	return file, nil
 }
 
 // makeRoom closes idle files until the process can spare a descriptor. The caller holds mu.
@@ -250,42 +255,6 @@ func (f *Files) evictionWouldSync() bool {
 	return f.idle.Len() >= max(f.max, manyFiles) && f.idle.Back().Value.(*File).dirty
 }
 
-// Wrote records that bytes were written to a file, which must therefore be synced.
-func (f *Files) Wrote(file *File, bytes int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	file.dirty = true
-	f.unsyncedBytes += bytes
-	if f.unsyncedBytes >= syncBehindBytes {
-		f.unsyncedBytes = 0
-		select {
-		case f.syncWanted <- struct{}{}:
-		default: // a sync is already requested, and covers these bytes
-		}
-	}
-}
-
-// SyncBehind syncs the files whenever enough has been written, until stop is closed or a sync fails. It passes the
-// error to failed. This leaves little for a Sync that a caller waits for, and never keeps the disk busy for long.
-// It also serves the requests of Linkable.
-func (f *Files) SyncBehind(stop <-chan struct{}, failed func(error)) {
-	for {
-		var err error
-		select {
-		case <-stop:
-			return
-		case <-f.syncWanted:
-			err = f.sync(false)
-		case <-f.linkWanted:
-			err = f.syncDirAhead()
-		}
-		if err != nil {
-			failed(err)
-			return
-		}
-	}
-}
-
 // SkipSync declares that Sync need not make what was written to these files so far durable, because no future
 // checkpoint lists them.
 func (f *Files) SkipSync(ids []uint64) {
@@ -381,13 +350,8 @@ func (f *Files) sync(all bool) error {
 		if file.dirty && (all || !f.discard[file.ID]) {
 			dirty = append(dirty, file)
 			file.dirty = false
-			file.users++
-		}
-	}
-	for _, file := range dirty {
-		if file.element != nil {
-			f.idle.Remove(file.element)
-			file.element = nil
+			file.pending = 0
+			f.useLocked(file)
 		}
 	}
 	f.mu.Unlock()
