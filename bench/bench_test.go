@@ -46,6 +46,8 @@ func TestSmoke(t *testing.T) {
 		{name: "store and wait", counts: replied, streams: always, start: storing{clients: 2, size: 16, waits: true}.in(always)},
 		{name: "fetch", counts: delivered, streams: durable, start: replaying(fetch, 16, pulled)},
 		{name: "consume", counts: delivered, streams: durable, start: replaying(ongoing, 16, pulled)},
+		{name: "consume large", counts: delivered, streams: interval, start: replaying(ongoing, 512<<10, 32)},
+		{name: "steady", counts: delivered, streams: interval, rawOnly: true, start: steady(1_000)},
 		{name: "push", counts: delivered, streams: durable, start: replaying(push, 16, pulled)},
 		{name: "ordered", counts: delivered, streams: durable, start: replaying(ordered, 16, pulled)},
 		{name: "consumers", counts: delivered, streams: durable, rawOnly: true, start: spreading(3)},
@@ -73,7 +75,7 @@ func TestSmoke(t *testing.T) {
 						t.Errorf("%s, %s: %v", r.scenario, got.servers[i], samples)
 					}
 				}
-				timed := r.counts == replied || r.scenario == "light"
+				timed := r.counts == replied || r.scenario == "light" || r.scenario == "steady"
 				if measured := r.samples[0][0].p99 > 0; measured != timed {
 					t.Errorf("%s has a latency: %v, want %v", r.scenario, measured, timed)
 				}
@@ -199,7 +201,10 @@ func TestLatencyKeepsWhatFallsIntoTheWindow(t *testing.T) {
 	r.record(3 * time.Millisecond)
 	l.end()
 	r.record(time.Second)
-	p50, p99 := l.quantiles()
+	p50, p99, p999 := l.quantiles()
+	if longest := float64(longestLatency.Microseconds()); p999 < longest || p999 > 1.01*longest {
+		t.Errorf("p99.9 %v µs, want %v", p999, longest)
+	}
 	if p50 < 99 || p50 > 101 || p99 < 2990 || p99 > 3010 {
 		t.Errorf("p50 %v µs and p99 %v µs, want 100 and 3000", p50, p99)
 	}

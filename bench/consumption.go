@@ -19,7 +19,13 @@ type consumption struct {
 	last     bool   // only the last message of each subject
 	shared   string // name of a pull consumer that there is, whose messages never end
 	refill   string // where each message is published again once it was taken; or empty
+
+	size   int       // of the payloads; may be 0 if they are small
+	stamps *recorder // for the age of stamped messages, or nil; only with raw sockets
 }
+
+// ahead returns how many messages the receiver asks for in advance.
+func (c consumption) ahead() int { return messagesAhead(c.size, pulled) }
 
 // A way is how messages get from a stream to a receiver. All but ordered
 // acknowledge each message.

@@ -43,9 +43,9 @@ func (l *latency) recorder() *recorder {
 func (l *latency) begin() { l.open.Store(true) }
 func (l *latency) end()   { l.open.Store(false) }
 
-// quantiles returns the 50th and 99th percentile in microseconds, not-a-number
+// quantiles returns the 50th, 99th and 99.9th percentile in microseconds, not-a-number
 // when nothing was recorded. The agents must have stopped.
-func (l *latency) quantiles() (p50, p99 float64) {
+func (l *latency) quantiles() (p50, p99, p999 float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := hdrhistogram.New(int64(shortestLatency), int64(longestLatency), 3)
@@ -53,10 +53,12 @@ func (l *latency) quantiles() (p50, p99 float64) {
 		all.Merge(r.histogram)
 	}
 	if all.TotalCount() == 0 {
-		return math.NaN(), math.NaN()
+		return math.NaN(), math.NaN(), math.NaN()
 	}
-	const micro = float64(time.Microsecond)
-	return float64(all.ValueAtQuantile(50)) / micro, float64(all.ValueAtQuantile(99)) / micro
+	at := func(percent float64) float64 {
+		return float64(all.ValueAtQuantile(percent)) / float64(time.Microsecond)
+	}
+	return at(50), at(99), at(99.9)
 }
 
 // record keeps one latency; one out of range counts as the nearest in range.

@@ -14,6 +14,7 @@ type sample struct {
 	rate     float64 // messages per second
 	cpu      float64 // of the server per message, in microseconds (or seconds per million)
 	p50, p99 float64 // latency in microseconds
+	p999     float64 // likewise
 	gap      float64 // longest time without a message, in milliseconds
 	restart  float64 // time from a start to the answer about all messages, in milliseconds
 	resident float64 // memory of the server in bytes: per connection in an idle scenario, else all of it
@@ -24,7 +25,7 @@ type sample struct {
 // noSample stands for a measurement that failed.
 func noSample() sample {
 	nan := math.NaN()
-	return sample{nan, nan, nan, nan, nan, nan, nan, nan, nan}
+	return sample{nan, nan, nan, nan, nan, nan, nan, nan, nan, nan}
 }
 
 // A timing says how long a load runs.
@@ -157,7 +158,7 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 		return noSample(), errSilent
 	}
 	got := between(from, to)
-	got.p50, got.p99 = l.latency.quantiles()
+	got.p50, got.p99, got.p999 = l.latency.quantiles()
 	got.gap = l.gaps.milliseconds()
 	got.resident = resident
 	got.private = private

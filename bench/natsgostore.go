@@ -82,7 +82,7 @@ func (a *natsAgent) take(ctx context.Context, js jetstream.JetStream, c consumpt
 		return a.fetchAll(ctx, c, consumer)
 	}
 	return a.handle(ctx, c, func(h jetstream.MessageHandler) (jetstream.ConsumeContext, error) {
-		return consumer.Consume(h, jetstream.PullMaxMessages(pulled))
+		return consumer.Consume(h, jetstream.PullMaxMessages(c.ahead()))
 	})
 }
 
@@ -111,7 +111,7 @@ func (a *natsAgent) handle(ctx context.Context, c consumption, begin func(jetstr
 // fetchAll takes messages batch by batch.
 func (a *natsAgent) fetchAll(ctx context.Context, c consumption, consumer jetstream.Consumer) error {
 	for left := c.length(); left > 0; {
-		batch, err := consumer.Fetch(min(pulled, left), jetstream.FetchContext(ctx))
+		batch, err := consumer.Fetch(min(c.ahead(), left), jetstream.FetchContext(ctx))
 		if err != nil {
 			return err
 		}

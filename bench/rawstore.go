@@ -74,6 +74,7 @@ func (rawSockets) consume(addr address, c consumption) (agent, error) {
 // take receives all of the stream's messages, over and over.
 func (a *rawAgent) take(js jetstream.JetStream, c consumption) error {
 	t := taking{consumption: c, agent: a, frames: newFrameReader(a.conn)}
+	t.frames.buf = make([]byte, readSize+2*c.size)
 	t.frames.beforeRead = t.answer
 	for {
 		end, err := t.begin(js)
@@ -119,13 +120,13 @@ func (t *taking) begin(js jetstream.JetStream) (end func() error, err error) {
 	case push, ordered:
 		return end, nil
 	case fetch:
-		t.batch = pulled
+		t.batch = t.ahead()
 	case ongoing:
-		t.batch = pulled / 2
+		t.batch = t.ahead() / 2
 	}
 	question := fmt.Appendf(nil, `{"batch":%d,"expires":60000000000}`, t.batch)
 	t.pull = appendPub(nil, "$JS.API.CONSUMER.MSG.NEXT."+t.stream+"."+name, t.inbox, question)
-	for range pulled / t.batch {
+	for range t.ahead() / t.batch {
 		t.out = append(t.out, t.pull...)
 	}
 	return end, nil
@@ -150,6 +151,9 @@ func (t *taking) next() error {
 				t.say(f.reply, "")
 			}
 			continue
+		}
+		if t.stamps != nil {
+			t.stamps.record(sinceStamp(f.payload))
 		}
 		if t.way != ordered {
 			t.say(f.reply, "+ACK")

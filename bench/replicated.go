@@ -40,6 +40,8 @@ func replicatedScenarios() []scenario {
 			all = append(all, scenario{name: name, counts: stored, streams: r, start: row.load.in(r)})
 		}
 	}
+	all = append(all, largeScenarios("", 64<<10)...)
+	all = append(all, steadyScenarios("")...)
 	all = append(all,
 		scenario{
 			name: "consume 128 B", counts: delivered, streams: durable, start: replaying(ongoing, small, replayed),

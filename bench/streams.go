@@ -49,6 +49,8 @@ func streamScenarios() []scenario {
 			all = append(all, scenario{name: row.load.name() + r.name, counts: stored, streams: r, start: row.load.in(r)})
 		}
 	}
+	all = append(all, largeScenarios("stream: ", 64<<10, 512<<10)...)
+	all = append(all, steadyScenarios("stream: ")...)
 	for _, r := range []*regime{durable, always, interval} {
 		all = append(all,
 			scenario{name: "stream: key-value put, 1 client" + r.name, counts: replied, streams: r, start: puttingKeys(1)},
@@ -115,7 +117,7 @@ func (l *load) makeStream(c jetstream.StreamConfig) error {
 
 // fill stores as many messages, or a few more.
 func (l *load) fill(p publication, messages int) error {
-	d := deposit{publication: p, inbox: "_INBOX.fill", ahead: aheadOfAcks}
+	d := deposit{publication: p, inbox: "_INBOX.fill", ahead: int64(messagesAhead(p.size, aheadOfAcks))}
 	a, err := listen(l.addr.as(streamUser), subscription{subjects: []string{d.inbox}, sid: 1})
 	if err != nil {
 		return err
@@ -173,8 +175,9 @@ func (s storing) in(r *regime) func(*load, generator) error {
 
 // storeAhead adds publishers that do not wait for each acknowledgement.
 func (l *load) storeAhead(g generator, clients int, p publication) error {
+	ahead := messagesAhead(p.size, aheadOfAcks) / clients
 	for i := range clients {
-		d := deposit{publication: p, inbox: fmt.Sprintf("_INBOX.%02d", i), ahead: int64(aheadOfAcks / clients)}
+		d := deposit{publication: p, inbox: fmt.Sprintf("_INBOX.%02d", i), ahead: int64(ahead)}
 		if err := l.addCounted(g.store(l.addr.as(streamUser), d)); err != nil {
 			return err
 		}
@@ -223,7 +226,7 @@ func replaying(w way, size, messages int) func(*load, generator) error {
 		if err := l.fill(publication{subjects: []string{streamSubject}, size: size}, messages); err != nil {
 			return err
 		}
-		c := consumption{stream: streamName, way: w, inbox: "_INBOX.00", messages: messages}
+		c := consumption{stream: streamName, way: w, inbox: "_INBOX.00", messages: messages, size: size}
 		return l.addCounted(g.consume(l.addr.as(streamUser), c))
 	}
 }

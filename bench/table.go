@@ -35,6 +35,7 @@ var columns = []column{
 	{"CPU s per million", func(s sample) float64 { return s.cpu }, formatDigits},
 	{"p50 µs", func(s sample) float64 { return s.p50 }, formatDigits},
 	{"p99 µs", func(s sample) float64 { return s.p99 }, formatDigits},
+	{"p99.9 µs", func(s sample) float64 { return s.p999 }, formatDigits},
 	{"longest gap ms", func(s sample) float64 { return s.gap }, formatDigits},
 	{"restart ms", func(s sample) float64 { return s.restart }, formatDigits},
 	{"resident", func(s sample) float64 { return s.resident }, formatBytes},

@@ -72,9 +72,9 @@ func TestRatioIsTakenPerRound(t *testing.T) {
 
 func exampleTable() table {
 	full := sample{rate: 1_234_567, cpu: 0.5678, p50: 12.34, p99: 987.6, gap: nan, restart: nan, resident: 20 << 20,
-		private: 8 << 20, others: 4}
+		p999: nan, private: 8 << 20, others: 4}
 	half := sample{rate: 2_469_134, cpu: 0.2839, p50: nan, p99: nan, gap: nan, restart: nan, resident: 6900,
-		private: 4 << 20, others: 12}
+		p999: nan, private: 4 << 20, others: 12}
 	return table{
 		servers: []string{natsName, trellisName},
 		rows: []row{

@@ -125,7 +125,7 @@ func (w *stopwatch) run(c *clusterSite, rate int, send func(i int, payload []byt
 		w.recorder.record(lateLimit)
 	}
 	w.end()
-	p50, p99 := w.quantiles()
+	p50, p99, _ := w.quantiles()
 	return []float64{p50 / 1000, p99 / 1000}, nil
 }
 
