@@ -14,6 +14,8 @@ type stockRow struct {
 	messages int
 	// The arguments of nats bench. prepare runs first, and beside meanwhile; both may be empty.
 	prepare, beside, measure string
+	// transfer, if set, replaces those commands.
+	transfer transfer
 	// countsBeside takes the rate from the command beside.
 	countsBeside bool
 	// stream is the one whose leader the command connects to, in a cluster.
@@ -53,6 +55,7 @@ func stockRows() []stockRow {
 		rows = append(rows, publishRows(replicas, ", 3 replicas", r.regime, r.sync/2, r.async/2)...)
 	}
 	rows = append(rows, waitingRows()...)
+	rows = append(rows, objectRows()...)
 	return append(rows,
 		stockRow{
 			name: "js consume", servers: 1, regime: interval, messages: 300_000, prepare: createOne,

@@ -175,6 +175,8 @@ func (r stockRow) runInCluster(c *clusterSite, messages int) (float64, error) {
 // prepareAt creates the row's stream or bucket, and fills it for a row that reads.
 func (r stockRow) prepareAt(ctx context.Context, s *server, messages int) (err error) {
 	switch {
+	case r.transfer != "":
+		err = natsObject(ctx, s, "add", "--replicas", strconv.Itoa(r.servers), objectBucket)
 	case r.prepare != "":
 		_, err = rateOf(natsBench(ctx, s, r.prepare, messages).CombinedOutput())
 	case r.regime != nil && r.servers == 1:
@@ -184,6 +186,9 @@ func (r stockRow) prepareAt(ctx context.Context, s *server, messages int) (err e
 }
 
 func (r stockRow) measureAt(ctx context.Context, s *server, messages int) (float64, error) {
+	if r.transfer != "" {
+		return r.transfer.rateAt(ctx, s, messages)
+	}
 	if r.beside == "" {
 		return rateOf(natsBench(ctx, s, r.measure, messages).CombinedOutput())
 	}
