@@ -21,6 +21,8 @@ type twoPlaces struct {
 	cluster   *testcluster.Cluster
 	server    *testcluster.Server // the near one
 	near, far string
+
+	leafSettings testcluster.Settings // for a further leaf node, if the near server is a hub
 }
 
 // link returns the link between the first two servers.
@@ -39,7 +41,7 @@ func inOneCluster(t *testing.T, jetstream string) twoPlaces {
 		s.Start()
 	}
 	c.AwaitMesh()
-	return twoPlaces{c, c.Servers[0], addrs[0], addrs[1]}
+	return twoPlaces{cluster: c, server: c.Servers[0], near: addrs[0], far: addrs[1]}
 }
 
 func acrossALeafNode(t *testing.T) twoPlaces {
@@ -51,11 +53,10 @@ func acrossALeafNode(t *testing.T) twoPlaces {
 	hub.Settings = testcluster.Settings{Standalone: true, Config: config}
 	hub.Start()
 	config, far := mqttConfig(t, "none", "js_domain: hub\n"+memberWindowSet)
-	c.Add(testcluster.Settings{
-		Standalone: true, Config: config + fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://%s" }] }`, listen),
-	})
+	remote := fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://%s" }] }`, listen)
+	c.Add(testcluster.Settings{Standalone: true, Config: config + remote})
 	hub.AwaitLeafs(1)
-	return twoPlaces{c, hub, near, far}
+	return twoPlaces{c, hub, near, far, testcluster.Settings{Standalone: true, Config: remote}}
 }
 
 func acrossAGateway(t *testing.T) twoPlaces {
@@ -71,7 +72,7 @@ func acrossAGateway(t *testing.T) twoPlaces {
 		s.Start()
 	}
 	c.AwaitSuperCluster()
-	return twoPlaces{c, east[0], addrs[0], addrs[2]}
+	return twoPlaces{cluster: c, server: east[0], near: addrs[0], far: addrs[2]}
 }
 
 var placesOfMembers = map[string]func(*testing.T) twoPlaces{
@@ -247,4 +248,27 @@ func (g *group) work(member *Client, pause time.Duration) {
 			g.received <- p
 		}
 	}()
+}
+
+// A server of 0.11 shows only its subscription to the consumer, and drops the jobs that it may not have.
+func TestNoJobsMoveWhileAnOlderServerHasAMember(t *testing.T) {
+	const jobs = 2 * memberWindow
+	vnet.Test(t, func(t *testing.T) {
+		places := acrossALeafNode(t)
+		busy := joinJobs(t, places.near, 1, Connect{})
+		joinJobs(t, places.far, 1, Connect{})
+		consumer := (<-streamsOf(t, places.server.Connect()).Consumers("$MQTT_msgs")).Config
+		older := places.cluster.Add(places.leafSettings).Connect()
+		if _, err := older.QueueSubscribeSync(consumer.DeliverSubject, consumer.DeliverGroup); err != nil {
+			t.Fatal(err)
+		}
+		places.server.AwaitLeafs(2)
+		time.Sleep(time.Second)
+		publishNumbered(Open(t, places.near, 4, Connect{}), "jobs", jobs, 0)
+		time.Sleep(10 * time.Second)
+		equal(t, "deliveries", places.deliveries(t), jobs)
+		for i := range jobs {
+			busy.Acknowledge(busy.Receive("jobs", fmt.Sprint(i, " ")))
+		}
+	})
 }

@@ -15,6 +15,8 @@ import (
 //
 // A server drops a message that it, or each of its members, may not have. A pause would send it the messages of the
 // members that may have them. So it first subscribes to the group's selectiveSubject, and then no server pauses.
+// A server of 0.11 drops without that notice, so no server pauses beside it. Each newer server in the queue group also
+// joins that group on balancingSubject, which shows whether there is an older one.
 
 // shareStall is how long a server is busy before it pauses, and how long its members take no message before the waiting
 // ones go back.
@@ -25,6 +27,27 @@ const selectiveNotice = 2 * shareStall
 
 func (g *shareGroup) roomSubject() string      { return g.config.DeliverSubject + ".room" }
 func (g *shareGroup) selectiveSubject() string { return g.config.DeliverSubject + ".selective" }
+func (g *shareGroup) balancingSubject() string { return g.config.DeliverSubject + ".balancing" }
+
+// announceBalancing must cover the time in which this server is in the consumer's queue group.
+func (g *shareGroup) announceBalancing(isInGroup bool) {
+	a := g.account
+	switch { // as in announceRoom
+	case a.manager.config.Standalone:
+	case isInGroup:
+		_ = a.service.SubscribeTagged(tagIgnored, a.name, g.balancingSubject(), g.config.DeliverGroup)
+	default:
+		_ = a.service.Unsubscribe(a.name, g.balancingSubject(), g.config.DeliverGroup)
+	}
+}
+
+// mayLoseMovedJobs reports whether another server might drop the messages that a pause sends to it.
+func (g *shareGroup) mayLoseMovedJobs() bool {
+	a, queue := g.account, g.config.DeliverGroup
+	hasOlderServer := a.routing != nil &&
+		a.routing.QueueSize(g.config.DeliverSubject, queue) > a.routing.QueueSize(g.balancingSubject(), queue)
+	return hasOlderServer || a.manager.config.Broker.Listens(a.name, g.selectiveSubject(), "")
+}
 
 // drop ends the delivery of a message that this server may not have, or adds its return to b if another server may
 // still be paused.
@@ -82,7 +105,7 @@ func (g *shareGroup) balanceLocked(b *batch, now time.Time) {
 	if config.Standalone || now.Sub(q.busyAt) < shareStall {
 		return
 	}
-	if config.Broker.Listens(a.name, g.selectiveSubject(), "") {
+	if g.mayLoseMovedJobs() {
 		g.resumeLocked()
 		return
 	}
@@ -106,12 +129,14 @@ func (g *shareGroup) pauseLocked() {
 	a := g.account
 	g.queue.paused = true
 	_ = a.service.Unsubscribe(a.name, g.config.DeliverSubject, g.config.DeliverGroup) // as in announceRoom
+	g.announceBalancing(false)
 }
 
 func (g *shareGroup) resumeLocked() {
 	a := g.account
 	if g.queue.paused {
 		g.queue.paused = false
+		g.announceBalancing(true)
 		_ = a.service.SubscribeTagged(g.tag, a.name, g.config.DeliverSubject, g.config.DeliverGroup) // likewise
 	}
 }

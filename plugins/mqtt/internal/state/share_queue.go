@@ -235,6 +235,7 @@ func (g *shareGroup) deliversElsewhereLocked() bool {
 func (g *shareGroup) openQueue() (err error) {
 	g.queue.mu.Lock()
 	defer g.queue.mu.Unlock()
+	g.announceBalancing(true)
 	g.tag, err = g.account.listen(g.config.DeliverSubject, g.config.DeliverGroup, g)
 	g.announceRoom(true)
 	return err
@@ -248,6 +249,7 @@ func (g *shareGroup) closeQueue() (waiting []job) {
 	defer q.mu.Unlock()
 	q.closed = true
 	g.account.unlisten(g.tag, g.config.DeliverSubject, g.config.DeliverGroup)
+	g.announceBalancing(false)
 	g.announceRoom(false)
 	g.account.manager.wheel.Stop(&q.timer)
 	waiting = q.jobs
