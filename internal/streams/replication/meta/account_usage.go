@@ -153,6 +153,7 @@ func (c *Cluster) applyUsageLocked(from *peer, report *usageReport) {
 			s.forgetLeader(from)
 		}
 		from.sums = nil // it may have been upgraded
+		from.hasOldSums = false
 		c.recountSumsLocked(from)
 	}
 	for id, size := range report.Led {

@@ -60,9 +60,10 @@ type peer struct {
 	local        LocalBytes // as it has last reported them
 
 	// These are only for a server without StreamUsage.
-	sentSums []byte
-	sums     []usageSum
-	charged  map[*atomic.Int64]int64 // what its sums have added to the counters of accounts
+	sentSums   []byte
+	sums       []usageSum
+	hasOldSums bool                    // it has been down since it sent them, so others may lead those streams
+	charged    map[*atomic.Int64]int64 // what its sums have added to the counters of accounts
 }
 
 // forgetSent has everything sent to the peer again.
@@ -121,8 +122,7 @@ func (c *Cluster) classifyPeersLocked() {
 		} else if p.member {
 			p.lastSeen = time.Now()
 		}
-		c.usage.isStale = c.usage.isStale || p.member != member
-		p.member = member
+		c.setMemberLocked(p, member)
 		foreign := p.ClusterID
 		if p.known && id != (ID{}) && foreign != (ID{}) && foreign != id && foreign != p.warned {
 			p.warned = foreign
@@ -132,6 +132,17 @@ func (c *Cluster) classifyPeersLocked() {
 		}
 	}
 	signal(c.wake)
+}
+
+func (c *Cluster) setMemberLocked(p *peer, member bool) {
+	if p.member == member {
+		return
+	}
+	p.member = member
+	c.usage.isStale = true
+	if !member {
+		p.hasOldSums = len(p.sums) > 0
+	}
 }
 
 // view is what observers are told of.

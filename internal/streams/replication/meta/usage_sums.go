@@ -63,6 +63,7 @@ func (c *Cluster) receiveSums(from string, body []byte) {
 
 func (c *Cluster) applySumsLocked(from *peer, sums []usageSum) {
 	from.sums = sums
+	from.hasOldSums = false
 	from.local = LocalBytes{}
 	for _, sum := range sums {
 		from.local.File += sum.File
@@ -102,7 +103,7 @@ func (c *Cluster) sumCountsLocked(p *peer, account string, replicas int) bool {
 	switch {
 	case c.state.member(p.Info.Name) == nil:
 		return false
-	case p.member:
+	case p.isCountedOnline():
 		return true
 	}
 	for _, a := range c.state.accounts[account] {
@@ -112,6 +113,9 @@ func (c *Cluster) sumCountsLocked(p *peer, account string, replicas int) bool {
 	}
 	return false
 }
+
+// isCountedOnline is false for an older server from its return until its first report, as if it were still down.
+func (p *peer) isCountedOnline() bool { return p.member && !p.hasOldSums }
 
 // olderServerMayLeadLocked reports whether a stream that no other server reports may be in the sums of an older one.
 func (c *Cluster) olderServerMayLeadLocked(a *Assignment) bool {
@@ -125,7 +129,7 @@ func (c *Cluster) olderServerMayLeadLocked(a *Assignment) bool {
 func (c *Cluster) hasOnlineMajorityLocked(a *Assignment) bool {
 	online := 0
 	for _, server := range a.Members {
-		if p := c.peers[server]; p != nil && p.member {
+		if p := c.peers[server]; p != nil && p.isCountedOnline() {
 			online++
 		}
 	}

@@ -95,6 +95,31 @@ func TestStreamsOfAnOlderServerCountOnce(t *testing.T) {
 	expect("after its upgrade", 0, 6)
 }
 
+func TestOlderServerThatReturnsDoesNotCountItsFormerStreams(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "", "", "old")
+	other, older := l.peers["n2"], l.peers["n3"]
+	other.StreamUsage = true
+	l.do(request{Op: opCreate, Spec: stream("S", 3)})
+	l.do(request{Op: opCreate, Spec: stream("ONE", 1, "old")})
+	expect := func(when string, replicated, single int64) {
+		t.Helper()
+		l.recountAllLocked()
+		if usage := l.UsageElsewhere("A"); usage.Bytes(3, false) != replicated || usage.Bytes(1, false) != single {
+			t.Errorf("%s: R3 has %d bytes, and R1 has %d", when, usage.Bytes(3, false), usage.Bytes(1, false))
+		}
+	}
+	l.applySumsLocked(older, []usageSum{{Account: "A", Tier: "R3", File: 11}, {Account: "A", Tier: "R1", File: 5}})
+	l.setMemberLocked(older, false)
+	l.applyUsageLocked(other, &usageReport{Led: map[ID]int64{l.Lookup("A", "S").ID: 12}})
+	l.setMemberLocked(older, true)
+	expect("before its first report", 12, 5)
+
+	l.applyUsageLocked(other, &usageReport{Resigned: map[ID]int64{l.Lookup("A", "S").ID: 12}})
+	l.applySumsLocked(older, []usageSum{{Account: "A", Tier: "R3", File: 13}, {Account: "A", Tier: "R1", File: 6}})
+	expect("when it leads again", 13, 6)
+}
+
 func TestStreamOnARemovedServerNoLongerCounts(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "", "", "last")
