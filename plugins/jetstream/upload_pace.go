@@ -18,6 +18,9 @@ const (
 	uploadPoll = 10 * time.Millisecond
 	// uploadTimeout is how long a writer waits for uploads that make no room.
 	uploadTimeout = 10 * time.Second
+	// optionalUploadTimeout is that time for a writer that fits without uploads. The client of a restore waits only a
+	// few seconds for each chunk.
+	optionalUploadTimeout = time.Second
 	// pacedBatch is about the most that a restore or a replica writes at once, in bytes.
 	pacedBatch = 1 << 20
 )
@@ -86,9 +89,9 @@ func (r tieredRoom) canMakeRoom(batch int64) bool {
 type uploadPacer struct {
 	js      *JetStream
 	store   uploader
-	fits    func() bool // reports whether all that is left to write fits without uploads
-	checked func() bool // see uploader.CheckUploads; nil until the writer depends on uploads
-	stalled bool        // it has timed out once, so it waits no more
+	fits    func() bool   // reports whether all that is left to write fits without uploads
+	checked func() bool   // see uploader.CheckUploads; nil until the writer depends on uploads
+	stall   time.Duration // its longest wait without progress; after one timeout it waits no more
 }
 
 // wait returns when a batch of some bytes may be written. It fails if there is no room, and uploads do not change that.
@@ -106,16 +109,16 @@ func (p *uploadPacer) wait(ctx context.Context, bytes int64) error {
 		switch {
 		case mayWrite && room.free >= needed:
 			return nil
-		case fits && (p.stalled || !room.canMakeRoom(bytes)):
+		case fits && (p.stall > optionalUploadTimeout || !room.canMakeRoom(bytes)):
 			// Waiting would make no more room, and none is needed.
 			return nil
-		case p.stalled:
+		case p.stall > uploadTimeout:
 			return api.ErrInsufficientResources
 		case room.free > mostFree:
 			mostFree = room.free
 			progressAt = js.Clock.Now()
-		case js.Clock.Now().Sub(progressAt) > uploadTimeout:
-			p.stalled = true
+		default:
+			p.stall = max(p.stall, js.Clock.Now().Sub(progressAt))
 		}
 		if mayWrite && room.canMakeRoom(bytes) {
 			p.store.MakeRoom(needed)

@@ -201,3 +201,39 @@ func TestTieredRestoreThatDoesNotFitLeavesTheRoomToPublishers(t *testing.T) {
 		}
 	}
 }
+
+func TestTieredRestoreThatFitsGoesOnWhileItsBucketHangs(t *testing.T) {
+	t.Parallel()
+	fake := s3test.NewFake(t)
+	_, app := startTieredOn(t, fake, 1, 16<<20, "16GB")
+	app.create("S", 1, inStore("cold"))
+	app.publishSized("S", 7*perMiB, largeMessage)
+	saved, archive := app.backUp("S")
+	app.must("STREAM.DELETE.S", "", nil)
+	app.create("OTHER", 1, "")
+	app.storeTiered("OTHER", 8*perMiB)
+
+	// The writer would like the store to upload, and its client gives up after five seconds.
+	fake.Fail(s3test.Hang)
+	defer fake.Fail(nil)
+	began := time.Now()
+	app.restore(saved, archive)
+	if took := time.Since(began); took >= 10*time.Second {
+		t.Fatalf("the restore took %v", took)
+	}
+	app.awaitMessages("S", 7*perMiB)
+}
+
+func TestTieredFollowersTakeAMessageForWhichNoUploadMakesRoom(t *testing.T) {
+	t.Parallel()
+	_, app := startTieredOn(t, s3test.NewFake(t), 3, 16<<20, "16GB", "max_payload: 4MB\n")
+	app.create("S", 3, inStore("cold"))
+	app.leadWhenReady("S", "n1")
+	for stream, server := range map[string]string{"TWO": "n2", "THREE": "n3"} {
+		app.create(stream, 1, on(server))
+		app.publishSized(stream, 13*perMiB, largeMessage)
+	}
+	app.publishSized("S", 1, 7<<19) // 3.5 MiB
+	app.must("STREAM.PURGE.S", "", nil)
+	app.storeTiered("S", 1)
+}

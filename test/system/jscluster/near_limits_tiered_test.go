@@ -25,11 +25,13 @@ func startSmallTiered(t *testing.T, size int) (*swapCluster, *client) {
 	return startTieredOn(t, s3test.NewFake(t), size, smallMaxFile, "1MB")
 }
 
-// startTieredOn is startSmallTiered with a given object store, max_file and keep_local.
-func startTieredOn(t *testing.T, fake *s3test.Fake, size, maxFile int, keepLocal string) (*swapCluster, *client) {
+// startTieredOn is startSmallTiered with a given object store, max_file, keep_local and further options.
+func startTieredOn(
+	t *testing.T, fake *s3test.Fake, size, maxFile int, keepLocal string, options ...string,
+) (*swapCluster, *client) {
 	t.Helper()
 	dir := t.TempDir()
-	c := &swapCluster{reserveCluster(t, size), dir, make(map[string]string)}
+	c := &swapCluster{reserveCluster(t, size, options...), dir, make(map[string]string)}
 	for _, s := range c.Servers {
 		s.Settings.Standalone = size == 1
 		c.base[s.Name] = withMaxFile(s.Settings.Config, maxFile)

@@ -48,6 +48,8 @@ type instance struct {
 	// See Quota. A follower is full, or refuses entries; a leader has no majority without full followers.
 	full, refusing, majorityFull atomic.Bool
 	exceedsQuota                 atomic.Bool // see Group.ExceedsQuota
+	// pacedSince is when the Pacer began to hold back entries. It is nil while the Pacer holds back none.
+	pacedSince atomic.Pointer[time.Time]
 
 	mu        sync.Mutex
 	unread    []request            // passed to the library and not answered yet

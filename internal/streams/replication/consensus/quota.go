@@ -37,6 +37,10 @@ type Pacer interface {
 // noRoomLogInterval is the shortest time between two log lines about a full replica.
 const noRoomLogInterval = time.Minute
 
+// pacingTimeout is how long a follower waits for its Pacer before it counts as full. The room may never come, and
+// without the overdraft its group could then commit nothing, not even a step that frees space.
+const pacingTimeout = time.Second
+
 // Full reports whether this replica leads, and has no majority without followers that are full.
 func (g *Group) Full() bool {
 	in := g.instance.Load()
@@ -95,7 +99,7 @@ func (in *instance) hasRoomFor(r request, f *frame) bool {
 	quota := g.options.Quota()
 	growth := int64(f.stateSize) - quota.Size
 	keepsReserve := quota.Reserve > 0 && quota.Reserve <= quota.Free
-	in.full.Store(growth > quota.Free && !keepsReserve)
+	in.full.Store(growth > quota.Free && (!keepsReserve || in.pacingTimedOut()))
 	if f.full {
 		growth -= max(quota.Overdraft, 0)
 	}
@@ -109,10 +113,26 @@ func (in *instance) hasRoomFor(r request, f *frame) bool {
 		// The entries wait until older parts have left. A copy that is under way goes on.
 		refuse = !quota.Pacer.Admit(in.unappliedBytes() + int64(f.size()))
 	}
+	if len(f.entries) > 0 {
+		in.notePacing(refuse && keepsReserve)
+	}
 	if refuse {
 		in.answer(r, &frame{outcome: noRoom})
 	}
 	return !refuse
+}
+
+func (in *instance) notePacing(isHeldBack bool) {
+	if isHeldBack {
+		in.pacedSince.CompareAndSwap(nil, new(time.Now()))
+	} else {
+		in.pacedSince.Store(nil)
+	}
+}
+
+func (in *instance) pacingTimedOut() bool {
+	since := in.pacedSince.Load()
+	return since != nil && time.Since(*since) > pacingTimeout
 }
 
 // unappliedBytes returns the size of the entries that a follower has accepted, and that its quota does not count yet.
