@@ -237,3 +237,18 @@ func TestTieredFollowersTakeAMessageForWhichNoUploadMakesRoom(t *testing.T) {
 	app.must("STREAM.PURGE.S", "", nil)
 	app.storeTiered("S", 1)
 }
+
+func TestTieredFollowerCatchesUpWithALeaderThatNeedsItToCommit(t *testing.T) {
+	t.Parallel()
+	c, app := startCrowdedFollower(t, s3test.NewFake(t), "16GB", 3)
+	c.named("n3").Stop()
+	app.storeTiered("S", 28*perMiB) // more than the room and the overdraft, and less than the Raft log keeps
+	c.named("n2").Stop()
+	c.named("n1").Stop()
+	c.named("n2").Start()
+	c.named("n3").Start()
+	app = connect(t, c.named("n2"), "app")
+	app.awaitLeaderOtherThan("S", c.named("n1"))
+	app.storeTiered("S", 1)
+	app.awaitMessages("S", 28*perMiB+1)
+}

@@ -148,8 +148,10 @@ func (in *instance) appendFrame(to Member, req *raft.AppendEntriesRequest) (*fra
 		kind: kindAppend, term: req.Term, index: req.PrevLogEntry, logTerm: req.PrevLogTerm, entries: req.Entries,
 		turn: share,
 	}
-	f.commit = in.commitFor(req.LeaderCommitIndex, f.end())
 	f.applied = in.group.stored.Load()
+	// A new instance of the library knows of no commit until an entry of its own term has a majority. A follower with a
+	// Pacer would never reach that entry, because only what it has applied can leave its server.
+	f.commit = in.commitFor(max(req.LeaderCommitIndex, f.applied), f.end())
 	in.assertCapped(f)
 	_, f.replicated = in.retained()
 	if f.isHeartbeat() {
