@@ -55,3 +55,8 @@ func (ev *events) LeafDisconnected(l session.Leaf, account string) (removed func
 	ev.emit(Event{Kind: Disconnected, Account: account, Connection: last}, nil)
 	return func() { ev.closed.add(last) }
 }
+
+func (ev *events) LeafAborted(l session.Leaf) (removed func()) {
+	last := leafSnapshot(l)
+	return func() { ev.closed.add(last) }
+}

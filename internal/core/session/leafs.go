@@ -45,6 +45,8 @@ type LeafObserver interface {
 	LeafConnected(l Leaf, account string)
 	LeafAuthFailed(l Leaf, account string, reason Reason, text string)
 	LeafDisconnected(l Leaf, account string) (removed func())
+	// LeafAborted is LeafDisconnected for a connection that has closed before it was registered.
+	LeafAborted(l Leaf) (removed func())
 }
 
 // AuthenticateLeaf checks credentials with the authenticators of clients, or with own if that is not nil. It completes
@@ -130,12 +132,16 @@ func (m *Manager) AddLeaf(l Leaf, a *account.Account) bool {
 	return admitted
 }
 
-// RemoveLeaf ends the registration of a closed connection, if it has one.
+// RemoveLeaf records a closed connection, and ends its registration if it has one.
 func (m *Manager) RemoveLeaf(l Leaf) {
 	m.mu.Lock()
 	name, registered := m.mu.leafs[l]
 	m.mu.Unlock()
 	if !registered {
+		removed := m.config.Observer.LeafAborted(l)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		removed()
 		return
 	}
 	m.leases.End(l.ID())

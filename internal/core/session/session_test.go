@@ -119,6 +119,7 @@ func (silent) Disconnected(*Conn) func()                   { return func() {} }
 func (silent) ConnectionCountChanged(string)               {}
 func (silent) LeafConnected(Leaf, string)                  {}
 func (silent) LeafAuthFailed(Leaf, string, Reason, string) {}
+func (silent) LeafAborted(Leaf) func()                     { return func() {} }
 func (silent) LeafDisconnected(Leaf, string) func()        { return func() {} }
 
 // client is a connection with its codec and its socket.

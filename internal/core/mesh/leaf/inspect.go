@@ -98,6 +98,10 @@ func (l *link) Inspect() session.LeafStats {
 		st.Stop = end.at
 		st.Reason = session.Reason(end.reason)
 	}
+	if caller := l.caller.Load(); caller != nil {
+		st.Name = caller.name
+		st.Version = caller.version
+	}
 	if b := l.state.Load(); b != nil {
 		st.Account = b.Account.Name()
 		st.AccountLabel = b.Account.Label()

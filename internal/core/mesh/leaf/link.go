@@ -58,6 +58,7 @@ type link struct {
 	secondHubLogged bool
 
 	tls     atomic.Pointer[tlsSession]
+	caller  atomic.Pointer[caller]  // nil until an accepted connection has sent CONNECT
 	state   atomic.Pointer[binding] // nil during the handshake
 	maxSubs atomic.Int64            // negative for no limit
 	pause   atomic.Int64            // nanoseconds to add before the next dial
@@ -77,6 +78,9 @@ type tlsSession struct {
 	state tls.ConnectionState
 	first bool
 }
+
+// caller is what the other side says of itself. It identifies a connection that is refused.
+type caller struct{ name, version string }
 
 type ending struct {
 	at     time.Time
