@@ -153,8 +153,17 @@ func (c *cluster) record(subject string, body []byte) {
 		c.system.Log.Warnf("Ignoring a malformed server report on %q: %v", subject, err)
 		return
 	}
-	if c.table.record(r, c.system.Clock.Now()) {
-		c.requestAnnouncement()
+	discovered := c.table.record(r, c.system.Clock.Now())
+	if !discovered {
+		return
+	}
+	c.requestAnnouncement()
+	for _, id := range c.table.doubtEarlierRuns(r.Server.ID) {
+		c.system.background(func() {
+			if !c.probe(id) {
+				c.table.replace(id)
+			}
+		})
 	}
 }
 
@@ -172,21 +181,25 @@ func (c *cluster) routeChanged(id string, joined bool) {
 		return
 	}
 	c.table.readmit(id)
-	c.system.background(func() { c.probe(id) })
+	c.system.background(func() {
+		// The reply proves that interest has crossed the route in both directions, so an announcement will arrive.
+		if c.probe(id) {
+			c.requestAnnouncement()
+		}
+	})
 }
 
-// probe asks a server for its statistics. The reply proves that interest has crossed the route in both directions, so
-// an announcement will reach the server.
-func (c *cluster) probe(id string) {
+// probe asks a server for its statistics for about ten seconds, and reports whether it has answered.
+func (c *cluster) probe(id string) bool {
 	subject := "$SYS.REQ.SERVER." + id + "." + statszSubject
 	timeouts := wait.Backoff{First: firstProbeTimeout, Limit: lastProbeTimeout}
 	for timeout := timeouts.Next(); timeout < lastProbeTimeout && c.system.ctx.Err() == nil; timeout = timeouts.Next() {
 		if replies := c.request(subject, nil, 1, timeout); len(replies) > 0 {
 			c.record(subject, replies[0])
-			c.requestAnnouncement()
-			return
+			return true
 		}
 	}
+	return false
 }
 
 // request returns the replies that arrive until there are as many as expected, or the timeout passes.

@@ -35,8 +35,29 @@ type peerTable struct {
 
 type peerEntry struct {
 	Peer
+	state    peerState
 	lastSeen time.Time
 	counts   map[string]connectionCount // by account; never zero
+}
+
+// peerState says whether a peer is believed to run. A killed server sends no farewell, and behind a gateway or a leaf
+// node no closed route shows its end. It returns with a new ID, so its old ID must be told from a second server.
+type peerState int
+
+const (
+	// peerActive is entered with every report.
+	peerActive peerState = iota
+	// peerDoubted is entered when a server appears that may be the peer's next run. The peer is probed, and counts.
+	peerDoubted
+	// peerReplaced is entered when the probe gets no answer. The peer does not count, but its entry stays until it
+	// expires, so that a late report does not pass for yet another server.
+	peerReplaced
+)
+
+// mayBeRunOf reports whether two peers may be runs of one server. A server without a name has its ID as its name.
+func (p *Peer) mayBeRunOf(other *Peer) bool {
+	bothUnnamed := p.Name == p.ID && other.Name == other.ID
+	return p.Cluster == other.Cluster && (p.Name == other.Name || bothUnnamed && p.Cluster != "")
 }
 
 type connectionCount struct {
@@ -63,6 +84,7 @@ func (t *peerTable) record(r *peerReport, now time.Time) (discovered bool) {
 	}
 	e.Name = r.Server.Name
 	e.Cluster = r.Server.Cluster
+	e.state = peerActive
 	e.lastSeen = now
 	if r.Statistics != nil {
 		e.Statistics = r.Statistics
@@ -75,6 +97,38 @@ func (t *peerTable) record(r *peerReport, now time.Time) (discovered bool) {
 		t.applyLocked(r.Account)
 	}
 	return !known
+}
+
+// doubtEarlierRuns returns the IDs of the active peers that a newly discovered one may have replaced.
+func (t *peerTable) doubtEarlierRuns(id string) (doubted []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	newcomer := t.peers[id]
+	if newcomer == nil {
+		return nil
+	}
+	for _, e := range t.peers {
+		if e != newcomer && e.state == peerActive && e.mayBeRunOf(&newcomer.Peer) {
+			e.state = peerDoubted
+			doubted = append(doubted, e.ID)
+		}
+	}
+	return doubted
+}
+
+// replace stops counting a doubted peer and its connections, unless it has reported in the meantime.
+func (t *peerTable) replace(id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.peers[id]
+	if e == nil || e.state != peerDoubted {
+		return
+	}
+	e.state = peerReplaced
+	for account := range e.counts {
+		delete(e.counts, account)
+		t.applyLocked(account)
+	}
 }
 
 // depart removes a server, and ignores its reports until readmit is called.
@@ -142,7 +196,9 @@ func (t *peerTable) list() []Peer {
 	defer t.mu.Unlock()
 	peers := make([]Peer, 0, len(t.peers))
 	for _, e := range t.peers {
-		peers = append(peers, e.Peer)
+		if e.state != peerReplaced {
+			peers = append(peers, e.Peer)
+		}
 	}
 	slices.SortFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
 	return peers

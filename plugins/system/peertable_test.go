@@ -58,6 +58,41 @@ func TestRemoteCountsFollowRandomReports(t *testing.T) {
 	}
 }
 
+func TestPeerWithTheNameOfANewOneCountsWhileItReports(t *testing.T) {
+	t.Parallel()
+	var connections int64
+	table := newPeerTable("own", func(_ string, r session.RemoteConnections) { connections = r.Total })
+	report := func(id, cluster string) (discovered bool) {
+		r := &peerReport{Account: "APP", Connections: 1}
+		r.Server.ID = id
+		r.Server.Name = "twin"
+		r.Server.Cluster = cluster
+		return table.record(r, time.Unix(0, 0))
+	}
+	expect := func(when string, n int) {
+		t.Helper()
+		if len(table.list()) != n || connections != int64(n) {
+			t.Errorf("%s: %d connections on %+v, want %d", when, connections, table.list(), n)
+		}
+	}
+	report("old", "A")
+	report("elsewhere", "B")
+	report("new", "A")
+	if doubted := table.doubtEarlierRuns("new"); len(doubted) != 1 || doubted[0] != "old" {
+		t.Fatalf("doubted %q", doubted)
+	}
+	report("old", "A")
+	table.replace("old")
+	expect("after a report during the probe", 3)
+	table.doubtEarlierRuns("new")
+	table.replace("old")
+	expect("after a probe without an answer", 2)
+	if report("old", "A") {
+		t.Error("a late report passes for a new server")
+	}
+	expect("after a late report", 3)
+}
+
 func FuzzPeerReport(f *testing.F) {
 	f.Add(connsReport("A", "APP", 2))
 	f.Add(connsReport("A", "APP", -1))
