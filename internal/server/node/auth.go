@@ -71,6 +71,7 @@ func (a authentication) start(ctx context.Context, o *config.Options) error {
 	if err := wiring.ApplyInitial(ctx, a.auth, o); err != nil {
 		return fmt.Errorf("cannot open the authenticators: %w", err)
 	}
+	a.warnOfUnusedBudgets(o)
 	if err := checkAccountNames(o, a.auth.ResolvesAccounts()); err != nil {
 		return err
 	}

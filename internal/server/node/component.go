@@ -32,8 +32,8 @@ func (n *Node) newComponents() []*component {
 		}
 	}
 	return slices.Concat(
-		ofCore(loggingComponent(n), certificatesComponent(n), identityComponent(n), authComponent(n)),
-		ofCore(descriptorsComponent(n)),
+		ofCore(loggingComponent(n), identityComponent(n), configWarningsComponent(n)),
+		ofCore(certificatesComponent(n), authComponent(n), descriptorsComponent(n)),
 		stages[module.BeforeStores],
 		stages[module.BeforeBroker],
 		ofCore(brokerComponent(n), budgetsComponent(n), transformsComponent(n), pluginsComponent(n)),

@@ -207,7 +207,8 @@ func TestBuiltInComponentsKeepTheirOrder(t *testing.T) {
 		console.Module(), mqtt.Module(), streaming.Module(), migration.Module(), deployments.Module(),
 		jetstream.Module(), streams.Module(),
 	}
-	const want = "logging, certificates, identity, auth, descriptors, import check, changeover check, stores, " +
+	const want = "logging, identity, configuration warnings, certificates, auth, descriptors, " +
+		"import check, changeover check, stores, " +
 		"broker, budgets, transforms, plugins, resolver, configuration, missing modules, monitor, changeover, " +
 		"admin, clients, leafnodes, websocket, cluster, gateway, system, replication, stored deployments, " +
 		"cluster deployments, deployment policy, deployed transforms, deployed transforms, deployment service, " +

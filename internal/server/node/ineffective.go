@@ -15,9 +15,8 @@ import (
 )
 
 // ineffectiveSettings returns a line for each setting that the rest of the configuration leaves without effect.
-// resolves says whether an authenticator defines accounts.
-func ineffectiveSettings(o *config.Options, resolves bool) []string {
-	lines := append(unusedBudgets(o, resolves), unusedTemplates(o)...)
+func ineffectiveSettings(o *config.Options) []string {
+	lines := unusedTemplates(o)
 	if d := o.Deployments; d != nil && d.MaxCPU != 0 && len(d.Accounts) == 0 {
 		lines = append(lines, fmt.Sprintf("%s: deployments: max_cpu has no effect, because accounts lists no tenant",
 			o.Pos("deployments")))
@@ -91,6 +90,8 @@ func unusedTemplates(o *config.Options) (lines []string) {
 	return lines
 }
 
+// unusedBudgets returns a line for each budget of an account that does not exist. resolves says whether an
+// authenticator defines accounts.
 func unusedBudgets(o *config.Options, resolves bool) (lines []string) {
 	if o.Budgets == nil {
 		return nil
@@ -111,10 +112,4 @@ func unusedListenerLogin(o *config.Options, block string, a *config.FrontAuthori
 	return []string{fmt.Sprintf(
 		"%s: %s: authorization: its user or token has no effect in operator mode or with an auth callout",
 		o.Pos(block), block)}
-}
-
-func (n *Node) warnOfIneffectiveSettings(o *config.Options) {
-	for _, line := range ineffectiveSettings(o, n.auth.ResolvesAccounts()) {
-		n.log.Warnf("%s", line)
-	}
 }

@@ -86,7 +86,7 @@ func flagState(byDefault, configured bool) string {
 // largePayload is the max_payload, in bytes, above which the server warns.
 const largePayload = 8 << 20
 
-// configurationComponent logs which file is in use, and remarks on its contents.
+// configurationComponent logs which file is in use, and remarks on its contents as nats-server does.
 func configurationComponent(n *Node) module.Component {
 	return module.Component{
 		Name: "configuration",
@@ -94,8 +94,6 @@ func configurationComponent(n *Node) module.Component {
 			if n.config.File != "" {
 				n.log.Noticef("Using configuration file: %s (%s)", n.config.File, o.Digest)
 			}
-			n.warnOfReplacedSecrets(o)
-			n.warnOfIneffectiveSettings(o)
 			if o.Limits.MaxPayload > largePayload {
 				n.log.Warnf("Maximum payloads over 8.00 MB are generally discouraged " +
 					"and could lead to poor performance")
@@ -105,19 +103,8 @@ func configurationComponent(n *Node) module.Component {
 			}
 			return nil
 		},
-		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
-			n.warnOfReplacedSecrets(next)
-			n.warnOfIneffectiveSettings(next)
-			return nil, nil
-		},
 		Endpoints: func() []system.Endpoint {
 			return []system.Endpoint{system.About(wiring.Reload.Serve(n.reloadAndReport)).Slowly()}
 		},
-	}
-}
-
-func (n *Node) warnOfReplacedSecrets(o *config.Options) {
-	for _, warning := range o.ReplacedSecrets {
-		n.log.Warnf("%s", warning)
 	}
 }

@@ -104,7 +104,7 @@ func (ms Modules) CheckDriversIn(o *config.Options, plugins *host.Plugins) (unch
 		}
 	}
 	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o, pipeline.WritesPayloads),
-		transformcheck.Warnings(o), ineffectiveSettings(o, resolves), warnings)
+		transformcheck.Warnings(o), unusedBudgets(o, resolves), ineffectiveSettings(o), warnings)
 	for _, warning := range slices.Concat(o.ReplacedSecrets, settings.Warnings) {
 		unchecked = append(unchecked, warning.String())
 	}
