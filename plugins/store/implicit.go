@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/shellword"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -158,6 +159,20 @@ func (c *change) keepImplicit(catalogue *Catalogue) error {
 		c.plan = c.plan.WithImplicit(catalogue)
 	}
 	return nil
+}
+
+// reportImpliedDefault logs that a store has become the default store, although the configuration does not say so.
+func (s *Stores) reportImpliedDefault(before *Plan) {
+	name := s.plan.Of(Default)
+	if !s.plan.impliesDefault || name == before.Of(Default) {
+		return
+	}
+	note := fmt.Sprintf("Store %q is also the default store, so new streams that name no store go there", name)
+	if s.plan.implicit != nil && s.plan.dir != "" && s.plan.moveTarget(Implicit) == "" {
+		note += ". To put them in store_dir, add " + s.plan.syntax().Format(snippet.Set("default", Implicit)) +
+			" to storage"
+	}
+	s.log.Info(note)
 }
 
 // reportImplicit logs how to move the streams that remain in the implicit store.

@@ -68,6 +68,7 @@ type Plan struct {
 	clustered       bool // JetStream is replicated between servers
 	streaming       bool // NATS Streaming runs beside clustered JetStream
 	namesReplicated bool // the configuration names a store for the Replicated role
+	impliesDefault  bool // a configured store has the Default role only because there is no other
 
 	// implicit is the implicit store of a configuration that defines others. It is nil if one of those, the adopter,
 	// has the store directory as its dir.
@@ -465,6 +466,7 @@ func (p *planner) assignRoles() {
 			return
 		}
 		p.plan.roles[Default] = remaining[0].Name
+		p.plan.impliesDefault = !remaining[0].Pos.IsZero()
 	}
 	if p.named[Memory] == nil {
 		p.builtIn(memoryDriver, memoryDriver)

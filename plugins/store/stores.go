@@ -331,6 +331,7 @@ func (c *change) Commit() {
 	c.reportMissing()
 	c.logs = nil // the stores keep c for its limit
 	c.reportLeftBehind(before)
+	s.reportImpliedDefault(before)
 	s.reportImplicit()
 	s.reportReplicaStore()
 }
