@@ -109,6 +109,7 @@ func (s *doctorService) planRescues(ctx context.Context, e *doctor.Evidence) err
 	var jetStreamErr, streamingErr error
 	if r := s.Replication(); r != nil && r.Meta.ID() != (meta.ID{}) && !r.Meta.Removed() {
 		e.Assignments = r.Meta.All()
+		e.Servers = r.Meta.Servers()
 		e.Retired = r.Meta.RemovedServers()
 		e.RemovedWithStreams = r.Meta.RemovedWithStreams()
 		e.Rescues, jetStreamErr = r.Meta.Rescue(ctx, false)

@@ -38,9 +38,7 @@ func (s *doctorService) report(ctx context.Context) doctor.Report {
 	s.addHealthChecks(&r)
 	s.addModules(ctx, &r)
 	s.addTransfers(&r)
-	if router := s.Router(); router != nil && r.Node == "" {
-		_, r.UnansweredRoutes = router.Configured()
-	}
+	s.addRoutes(&r)
 	return r
 }
 

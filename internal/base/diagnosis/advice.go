@@ -11,6 +11,11 @@ func Wait(on, summary, advice string) Condition {
 	return Condition{State: Waiting, On: on, Summary: summary, Advice: advice}
 }
 
+// Warn returns the condition of something that serves, but needs attention.
+func Warn(summary, advice string) Condition {
+	return Condition{State: Serving, Warning: true, Summary: summary, Advice: advice}
+}
+
 // Unavailable returns the condition of a stream whose store fails to read messages. Only if the store says which ones
 // it lacks can they be given up.
 func Unavailable(cause error, saysWhich bool) Condition {

@@ -25,6 +25,8 @@ type Condition struct {
 	Loss string `json:"loss,omitempty"`
 	// MayPass is set with Loss if the wait can end without an operator, as when the awaited server is only restarting.
 	MayPass bool `json:"may_pass,omitempty"`
+	// Warning is set with Serving if something is about to fail, or fails for some clients. It fails no check.
+	Warning bool `json:"warning,omitempty"`
 	// Cause is the underlying error, if there is one.
 	Cause error `json:"-"`
 }

@@ -16,7 +16,8 @@ type Evidence struct {
 	// supplies the other fields.
 	Reports     []Report
 	Assignments []*meta.Assignment
-	Retired     int // servers that were removed from the cluster, and whose routes may remain
+	Servers     []meta.Server // the members, including those that are offline
+	Retired     int           // servers that were removed from the cluster, and whose routes may remain
 	// RemovedWithStreams are those of them whose only copies of streams were not given up.
 	RemovedWithStreams []string
 	// Rescues and StreamingRescues are the groups that cannot elect a leader.
@@ -27,7 +28,7 @@ type Evidence struct {
 func Diagnose(e Evidence) Result {
 	findings := e.splitClusters()
 	if len(findings) == 0 { // otherwise neither side's view of members and streams can be trusted
-		findings = slices.Concat(e.metadata(), e.absentServers(), e.streams())
+		findings = slices.Concat(e.metadata(), e.absentServers(), e.streams(), e.stalePlacements())
 	}
 	findings = append(findings, e.streaming()...)
 	explained := make(map[string]bool)
@@ -49,6 +50,8 @@ func Diagnose(e Evidence) Result {
 			}
 		}
 	}
+	findings = append(findings, e.routeRefusals()...)
+	e.putRefusalsFirst(findings)
 	shareReplicasRemedy(findings)
 	for i := range findings {
 		f := &findings[i]
@@ -103,8 +106,7 @@ func (e *Evidence) absentServers() (findings []Finding) {
 		members = e.Reports[0].Cluster.Members
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(e.absent(members)))) {
-		f := Finding{Name: ServerName(name), Condition: diagnosis.Wait("server "+name, "does not answer",
-			fmt.Sprintf("Start %s, with an empty directory if its data is lost, or repair its routes.", name))}
+		f := Finding{Name: ServerName(name), Condition: e.absence(name)}
 		if e.hasMetaLeader() {
 			f.Loss = e.removalLoss(name)
 			f.MayPass = true
@@ -113,10 +115,12 @@ func (e *Evidence) absentServers() (findings []Finding) {
 		findings = append(findings, f)
 	}
 	findings = append(findings, e.removedServers()...)
-	if own := e.Reports[0]; len(findings) == 0 && own.UnansweredRoutes > e.Retired {
+	own := e.Reports[0]
+	silent := own.UnansweredRoutes - own.refusedRoutes()
+	if len(findings) == 0 && own.UnansweredRoutes > e.Retired && silent > 0 {
 		// Such a server may have the data of an earlier cluster.
 		findings = append(findings, Finding{Name: ServerName(own.Server), Condition: diagnosis.Wait("its routes",
-			fmt.Sprintf("gets no answer on %d of its routes", own.UnansweredRoutes),
+			fmt.Sprintf("gets no answer on %d of its routes", silent),
 			"Start those servers, or take them out of the routes.")})
 	}
 	return findings

@@ -26,6 +26,7 @@ var (
 const (
 	Metadata  = "metadata"  // the meta group
 	Streaming = "streaming" // NATS Streaming as a whole
+	Placement = "placement" // of streams that no server suits
 )
 
 // GivenUpPrefix begins the name of a folder with files that were given up. No server reads it.
@@ -110,6 +111,8 @@ type Report struct {
 	Findings []Finding            `json:"findings,omitempty"` // about everything else
 	// UnansweredRoutes counts the configured routes that lead nowhere.
 	UnansweredRoutes int `json:"unanswered_routes,omitempty"`
+	// Refusals are the routes whose handshake keeps failing.
+	Refusals []RouteRefusal `json:"refusals,omitempty"`
 }
 
 // Cluster is one server's view of its JetStream cluster.

@@ -116,8 +116,9 @@ type Conn struct {
 	sendMu sync.Mutex // orders control lines with the start of compression
 	queued int64      // bytes of control lines
 
-	reason   atomic.Pointer[Reason]
-	released chan struct{} // closed after Role.Closed
+	reason    atomic.Pointer[Reason]
+	complaint atomic.Pointer[string]
+	released  chan struct{} // closed after Role.Closed
 }
 
 // NewConn wraps a socket. The caller may run a TLS handshake on it, and must then call Serve or Abort.
@@ -246,7 +247,23 @@ func (c *Conn) Fail(reason Reason, text string) {
 // refuse sends an error to the peer and closes the connection.
 func (c *Conn) refuse(reason Reason, text string) {
 	c.Send(peerproto.ErrLine(text))
+	c.CloseFor(reason, text)
+}
+
+// CloseFor is Close with a text for [Conn.Complaint]. The text must have no credentials.
+func (c *Conn) CloseFor(reason Reason, text string) {
+	if !c.Closed() {
+		c.complaint.CompareAndSwap(nil, &text)
+	}
 	c.Close(reason)
+}
+
+// Complaint returns the error with which either side has closed the connection, or "".
+func (c *Conn) Complaint() string {
+	if text := c.complaint.Load(); text != nil {
+		return *text
+	}
+	return ""
 }
 
 // Closed reports whether Close was called.

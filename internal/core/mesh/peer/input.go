@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -171,7 +172,7 @@ func (in *input) control(op *peerproto.Op) {
 	case peerproto.OpErr:
 		c.Errorf("%s Error %s", kindNames[c.config.Kind].title, Printable(string(op.Arg)))
 		if c.config.Kind != delivery.KindLeaf {
-			c.Close(ParseError)
+			c.CloseFor(ParseError, Printable(strings.Trim(string(op.Arg), "'")))
 		} else {
 			c.leaf.role.Refused(string(op.Arg))
 		}

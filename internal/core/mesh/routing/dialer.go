@@ -41,8 +41,9 @@ type dialer struct {
 	// Guarded by Router.mu.
 	remoteID string // of the server last seen there
 	gossip   peerproto.GossipMode
-	urgent   bool // the next wake is not a lost connection, and needs no delay
-	poolLost bool // the server's whole pool was lost, so other servers may have joined without hearing of it
+	urgent   bool           // the next wake is not a lost connection, and needs no delay
+	poolLost bool           // the server's whole pool was lost, so other servers may have joined without hearing of it
+	refusal  *recentRefusal // of the latest handshake that failed, until one succeeds or nothing listens; may be nil
 
 	// Owned by run.
 	address   string   // last dialled with success
@@ -128,6 +129,7 @@ func (d *dialer) attempt() dial.Result {
 		d.router.log.Debugf("Detected route to self, ignoring %q", redact.URL(d.url.String()))
 		return dial.Result{Stop: true}
 	case err != nil:
+		d.forgetRefusal()
 		return dial.Result{Err: err, Delay: dial.RetryDelay}
 	case complete:
 		d.refusals = 0

@@ -31,6 +31,7 @@ type route struct {
 	connect     *peerproto.Connect
 	tlsState    *tls.ConnectionState
 	compression peerproto.Mode // empty until negotiated
+	offered     offer          // in CONNECT or INFO, even if that was refused
 	info        *peerproto.Info
 	imports     *account.Permissions // compiled from info, at registration and when it changes
 	remote      *remote              // non-nil while registered
@@ -71,6 +72,9 @@ func (rt *route) serve(socket *netio.Conn, t *TLS) {
 	if t != nil {
 		if err := rt.handshakeTLS(socket, t); err != nil {
 			rt.conn.LogHandshakeError("route", err)
+			if isTLSRefusal(err) {
+				rt.conn.CloseFor(peer.TLSHandshake, "TLS handshake error: "+err.Error())
+			}
 			rt.conn.Abort(peer.TLSHandshake)
 			return
 		}
@@ -161,6 +165,7 @@ func (rt *route) Connect(document []byte) {
 	r := rt.router
 	r.mu.Lock()
 	rt.connect = connect // from now on, a reload checks it too
+	rt.offered.id = connect.ID
 	s, state := r.settings.Load(), rt.tlsState
 	r.mu.Unlock()
 	if !rt.authenticate(s, connect, state) {
@@ -184,8 +189,7 @@ func (rt *route) authenticate(s *settings, connect *peerproto.Connect, state *tl
 		return true
 	}
 	rt.conn.Errorf("authentication error - User %q", connect.User)
-	rt.conn.Send(peerproto.ErrLine(peer.AuthViolation))
-	rt.conn.Close(peer.AuthFailure)
+	rt.conn.Refuse(peer.AuthFailure, peer.AuthViolation)
 	return false
 }
 
@@ -202,6 +206,7 @@ func (rt *route) Info(document []byte) {
 	switch {
 	case rt.conn.Closed():
 	case rt.remote == nil:
+		rt.offered = offer{info.ID, info.Name}
 		if rt.checkIdentityLocked(info) && rt.negotiateLocked(info) && rt.checkDeployedLocked(info) {
 			r.registerLocked(rt, info)
 		}
@@ -230,18 +235,22 @@ func (rt *route) checkIdentityLocked(info *peerproto.Info) bool {
 		rt.info = info
 		rt.conn.Close(peer.DuplicateRoute)
 	case info.Cluster == peerproto.NoOrigin:
-		rt.conn.Errorf("Remote server has the reserved cluster name %q", info.Cluster)
-		rt.conn.Close(peer.ClusterNameConflict)
+		rt.reject(peer.ClusterNameConflict, "Remote server has the reserved cluster name %q", info.Cluster)
 	case info.Cluster != "" && !willYield && !r.adoptNameLocked(rt, info.Cluster, info.Dynamic):
-		rt.conn.Errorf("Remote server's cluster name %q does not match %q", info.Cluster, r.name)
-		rt.conn.Close(peer.ClusterNameConflict)
+		rt.reject(peer.ClusterNameConflict, "Remote server's cluster name %q does not match %q", info.Cluster, r.name)
 	case info.Name == r.config.ServerName:
-		rt.conn.Errorf("Remote server has a duplicate name: %q", info.Name)
-		rt.conn.Close(peer.DuplicateServerName)
+		rt.reject(peer.DuplicateServerName, "Remote server has a duplicate name: %q", info.Name)
 	default:
 		return true
 	}
 	return false
+}
+
+// reject logs an error and closes the route. Unlike peer.Conn.Fail, it sends nothing.
+func (rt *route) reject(reason peer.Reason, format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	rt.conn.Errorf("%s", text)
+	rt.conn.CloseFor(reason, text)
 }
 
 // negotiateLocked settles compression on the first INFO. It reports false if a compressed INFO is to follow.
@@ -276,6 +285,9 @@ func (rt *route) Pong() {
 	defer rt.router.mu.Unlock()
 	if !rt.confirmed && rt.remote != nil {
 		rt.confirmed = true
+		if rt.dialer != nil {
+			rt.dialer.refusal = nil
+		}
 		close(rt.done)
 		rt.router.updateLayoutLocked(rt.remote) // accounts may have waited for this route
 	}
@@ -299,6 +311,7 @@ func (rt *route) Closed(reason peer.Reason) {
 	rt.reason = reason
 	r.unregisterLocked(rt)
 	if !rt.confirmed {
+		r.noteRefusalLocked(rt)
 		close(rt.done)
 	}
 }

@@ -42,6 +42,7 @@ type Router struct {
 	remotes   map[string]*remote    // by server ID
 	lost      map[string]lostServer // by server ID
 	dialers   map[*dialer]struct{}
+	refused   map[incomingKey]recentRefusal
 	topology  Topology // as last reported
 	observers []*observer
 	pending   []func() // notifications, of which the first is running
@@ -62,7 +63,7 @@ func New(c Config, o Options) (*Router, error) {
 	r := &Router{
 		config: c, log: c.Log, clock: c.Dispatcher.Clock(), host: peer.NewHost(c.Dispatcher, c.Log), name: o.Name,
 		routes: make(map[*route]struct{}), remotes: make(map[string]*remote), dialers: make(map[*dialer]struct{}),
-		lost: make(map[string]lostServer),
+		lost: make(map[string]lostServer), refused: make(map[incomingKey]recentRefusal),
 	}
 	r.settings.Store(s)
 	r.untrack = c.Dispatcher.WatchAccounts(func(a *delivery.Account, _ bool) { a.TrackForRoutes() })

@@ -58,6 +58,9 @@ type PlacementError struct {
 	Store    string   `json:"store,omitempty"`
 	NoStore  []string `json:"no_store,omitempty"`
 	Volatile []string `json:"volatile,omitempty"`
+	// OldCluster is what the placement names, if no server is there and the stream's servers are now in NewCluster.
+	OldCluster string `json:"old_cluster,omitempty"`
+	NewCluster string `json:"new_cluster,omitempty"`
 }
 
 func (e *PlacementError) Error() string {
@@ -73,6 +76,8 @@ func (e *PlacementError) Error() string {
 		{e.NotUnique, "server tag not unique"},
 		{e.TooMany, "miscellaneous issue"},
 		{e.NoServers, "jetstream not enabled in cluster"},
+		{e.NewCluster != "", fmt.Sprintf("no server is in cluster '%s'; change the stream's placement to '%s'",
+			e.OldCluster, e.NewCluster)},
 		{e.NoVolume, "a store waits for its volume"},
 		{e.Abandoned, "a server keeps the copy from before its removal; run `trellis doctor`"},
 		{e.Shared, "a shared store takes no replicas"},

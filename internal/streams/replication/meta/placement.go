@@ -84,6 +84,7 @@ func (s *step) choose(q selection) ([]string, error) {
 	online := len(slices.DeleteFunc(slices.Clone(chosen), func(name string) bool { return !s.online(name) }))
 	why.Offline = online < len(chosen)
 	if len(chosen) < q.spec.Replicas || online <= len(chosen)/2 {
+		s.explainRename(&q, why)
 		return nil, why
 	}
 	return chosen, nil
@@ -295,7 +296,7 @@ func (c *Cluster) Successors(leader string, candidates []string, preferred strin
 			suitable = slices.Insert(suitable, 0, s.Name)
 		case s.LameDuck:
 			// It is about to stop, and would have to hand over again.
-		case p.allowsLeader(&s.ServerInfo):
+		case p.Matches(&s.ServerInfo):
 			suitable = append(suitable, s.Name)
 		}
 	}
@@ -305,9 +306,9 @@ func (c *Cluster) Successors(leader string, candidates []string, preferred strin
 	return suitable, nil
 }
 
-// allowsLeader reports whether a server matches the placement of a step-down. Unlike in matchesTags, excludeTag does
-// not count: it keeps only new streams away.
-func (p Placement) allowsLeader(server *ServerInfo) bool {
+// Matches reports whether a server has the cluster and the tags of the placement. Unlike in matchesTags, excludeTag
+// does not count: it keeps only new streams away.
+func (p Placement) Matches(server *ServerInfo) bool {
 	if p.Cluster != "" && !server.InCluster(p.Cluster) {
 		return false
 	}

@@ -98,13 +98,15 @@ func (s *step) updatedMembers(old *Assignment, spec *Spec, u memberUpdate) (_ []
 	case len(u.lackingStore) > 0:
 		// The members without the new store are replaced. The others stay, as far as the number of replicas allows.
 		keep := s.survivors(without(old.Members, u.lackingStore...), u.leader, spec.Replicas)
-		members, err := s.choose(selection{spec: spec, cluster: old.Cluster, keep: keep})
-		return members, old.Cluster, err
+		cluster = s.currentCluster(old, spec)
+		members, err := s.choose(selection{spec: spec, cluster: cluster, keep: keep})
+		return members, cluster, err
 	case spec.Replicas > len(old.Members):
 		// The stream needs more members. Servers that an unfinished change has dropped are preferred, since they still
 		// have a copy.
-		members, err := s.choose(selection{spec: spec, cluster: old.Cluster, keep: old.Members, prefer: old.Leaving})
-		return members, old.Cluster, err
+		cluster = s.currentCluster(old, spec)
+		members, err := s.choose(selection{spec: spec, cluster: cluster, keep: old.Members, prefer: old.Leaving})
+		return members, cluster, err
 	default:
 		// The stream has enough members, as in a scale-down. It needs no new server, so this cannot fail.
 		return s.survivors(old.Members, u.leader, spec.Replicas), old.Cluster, nil
