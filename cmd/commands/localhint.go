@@ -48,7 +48,8 @@ func lacksAccess(err error) bool {
 // couldUseFile reports whether a command has connected to this machine as a client, and can use an admin socket too.
 func couldUseFile(cmd *cli.Command) bool {
 	hasSocketFlags := remedy.FlagNamed(cmd.Flags, "c") != nil && remedy.FlagNamed(cmd.Flags, "socket") != nil
-	return hasSocketFlags && !cmd.IsSet("c") && !cmd.IsSet("socket") && isLoopback(cmd.String("server"))
+	namesServer := slices.ContainsFunc([]string{"c", "socket", "context"}, cmd.IsSet)
+	return hasSocketFlags && !namesServer && isLoopback(cmd.String("server"))
 }
 
 func isLoopback(server string) bool {

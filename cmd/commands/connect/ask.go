@@ -15,13 +15,14 @@ import (
 
 // ServerFlags returns the flags that select a running server.
 func ServerFlags() []cli.Flag {
+	choice := &contextChoice{excludes: []string{"c", "socket"}}
 	return append([]cli.Flag{
-		&cli.StringFlag{Name: "socket", Sources: cli.EnvVars("TRELLIS_ADMIN_SOCKET"), TakesFile: true,
+		&cli.StringFlag{Name: "socket", Sources: choice.unlessChosen("TRELLIS_ADMIN_SOCKET"), TakesFile: true,
 			Usage: "admin `SOCKET` of a server on this machine"},
 		&cli.StringFlag{
 			Name: "c", TakesFile: true, Usage: "configuration `FILE` of a server on this machine",
 		},
-	}, Flags()...)
+	}, clientFlags(choice)...)
 }
 
 // ServerHelp describes [ServerFlags] in the help of a command.

@@ -2,10 +2,8 @@ package connect
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -13,40 +11,72 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
-	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/base/clientfiles"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // connectTimeout limits a connection attempt.
 const connectTimeout = 5 * time.Second
 
-// errHalfCertificate means that only one of a certificate and its key was given.
-var errHalfCertificate = usage.Errorf("-tlscert and -tlskey must be used together")
-
 // Dialer connects with the flags of one command.
 type Dialer struct {
-	servers string
-	options []nats.Option
+	servers           string
+	options           []nats.Option
+	domain, apiPrefix string // of JetStream
 }
 
-// NewDialer reads the flags. On a terminal, it prompts for a missing password.
+// NewDialer reads the flags, and the context that they name. On a terminal, it prompts for a missing password.
 func NewDialer(ctx context.Context, cmd *cli.Command) (*Dialer, error) {
-	d := &Dialer{servers: cmd.String("server"), options: []nats.Option{nats.Timeout(connectTimeout)}}
-	if network := hostnet.From(ctx); !hostnet.IsSystem(network) {
+	s, err := chooseSettings(cmd)
+	if err != nil {
+		return nil, err
+	}
+	secrets := terminal.NewSecrets(cmd.Root().Reader, cmd.Root().ErrWriter)
+	if s.user != "" && s.password == "" && secrets.Typed() {
+		s.password, err = secrets.Read(ctx, fmt.Sprintf("Password of %s: ", printable.Line(s.user)))
+		if err != nil {
+			return nil, fmt.Errorf("reading the password: %w", err)
+		}
+	}
+	d, err := newDialer(&s)
+	if network := hostnet.From(ctx); err == nil && s.proxy == nil && !hostnet.IsSystem(network) {
 		d.options = append(d.options, nats.SetCustomDialer(hostnet.Dialer{Network: network}), nats.SkipHostLookup())
 	}
-	readers := []func(context.Context, *cli.Command) ([]nats.Option, error){inboxOptions, credentialOptions, tlsOptions}
-	for _, read := range readers {
-		options, err := read(ctx, cmd)
-		if err != nil {
-			return nil, err
-		}
-		d.options = append(d.options, options...)
+	return d, err
+}
+
+// NewContextDialer returns the dialer of a context alone, for a command that uses only the JetStream of the server
+// itself. Internal use: only the command migrate needs it.
+func NewContextDialer(name string) (*Dialer, error) {
+	s, err := loadContext(name, func(*contextFile) {})
+	if err != nil {
+		return nil, err
 	}
-	return d, nil
+	if s.domain != "" || s.apiPrefix != "" {
+		return nil, fmt.Errorf("context %q: this command cannot use jetstream_domain or jetstream_api_prefix. "+
+			"Use a context without them, whose url names a server that has the streams", name)
+	}
+	return newDialer(&s)
+}
+
+func newDialer(s *settings) (*Dialer, error) {
+	options, err := s.options()
+	if err != nil {
+		return nil, err
+	}
+	options = append(options, nats.Timeout(connectTimeout))
+	return &Dialer{servers: s.servers, options: options, domain: s.domain, apiPrefix: s.apiPrefix}, nil
+}
+
+// JetStreamSubject returns the subject of an operation such as "STREAM.INFO.ORDERS", in the domain or below the prefix
+// that the context names. Internal use: only the commands need it.
+func (d *Dialer) JetStreamSubject(operation string) string {
+	if d.apiPrefix != "" {
+		return d.apiPrefix + "." + operation
+	}
+	return api.Subject(d.domain, operation)
 }
 
 // Dial connects. name identifies the connection in the server's monitoring.
@@ -75,64 +105,3 @@ func (e *Error) Error() string {
 
 // Unwrap returns the reason.
 func (e *Error) Unwrap() error { return e.Err }
-
-// inboxOptions returns the option for the prefix of reply subjects, if there is one.
-func inboxOptions(_ context.Context, cmd *cli.Command) ([]nats.Option, error) {
-	if !cmd.IsSet("inbox-prefix") {
-		return nil, nil
-	}
-	prefix := cmd.String("inbox-prefix")
-	hasEmptyToken := slices.Contains(strings.Split(prefix, "."), "")
-	if hasEmptyToken || strings.ContainsAny(prefix, "*> ") || strings.ContainsFunc(prefix, printable.IsControl) {
-		return nil, usage.Errorf("-inbox-prefix %q: want a subject without wildcards, such as _INBOX.ann", prefix)
-	}
-	return []nats.Option{nats.CustomInboxPrefix(prefix)}, nil
-}
-
-// credentialOptions returns the options that authenticate the client.
-func credentialOptions(ctx context.Context, cmd *cli.Command) ([]nats.Option, error) {
-	var options []nats.Option
-	if file := cmd.String("creds"); file != "" {
-		options = append(options, clientfiles.Credentials(file))
-	}
-	if file := cmd.String("nkey"); file != "" {
-		option, err := clientfiles.Nkey(file)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
-		options = append(options, option)
-	}
-	if token := cmd.String("token"); token != "" {
-		options = append(options, nats.Token(token))
-	}
-	if user := cmd.String("user"); user != "" {
-		password := cmd.String("password")
-		if secrets := terminal.NewSecrets(cmd.Root().Reader, cmd.Root().ErrWriter); password == "" && secrets.Typed() {
-			var err error
-			password, err = secrets.Read(ctx, fmt.Sprintf("Password of %s: ", user))
-			if err != nil {
-				return nil, fmt.Errorf("reading the password: %w", err)
-			}
-		}
-		options = append(options, nats.UserInfo(user, password))
-	}
-	return options, nil
-}
-
-// tlsOptions returns the options for TLS.
-func tlsOptions(_ context.Context, cmd *cli.Command) ([]nats.Option, error) {
-	var options []nats.Option
-	certificate, key := cmd.String("tlscert"), cmd.String("tlskey")
-	if (certificate == "") != (key == "") {
-		return nil, errHalfCertificate
-	}
-	if cmd.Bool("insecure") {
-		// This option comes first, because it replaces the configuration that the others modify.
-		options = append(options, nats.Secure(&tls.Config{InsecureSkipVerify: true}))
-	}
-	options = append(options, clientfiles.TLS(certificate, key, cmd.String("tlscacert")))
-	if cmd.Bool("tlsfirst") {
-		options = append(options, nats.TLSHandshakeFirst())
-	}
-	return options, nil
-}

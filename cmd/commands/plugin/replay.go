@@ -81,7 +81,7 @@ func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	defer conn.Close()
-	stream, err := openStream(ctx, conn, cmd.String("replay"), cmd.Uint64("from"))
+	stream, err := openStream(ctx, conn, dialer.JetStreamSubject, cmd.String("replay"), cmd.Uint64("from"))
 	if err != nil {
 		return err
 	}

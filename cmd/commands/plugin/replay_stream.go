@@ -36,6 +36,7 @@ type storedMessage struct {
 // consumer is refused on a work queue, and counts as interest.
 type streamReader struct {
 	conn       *nats.Conn
+	subjectOf  func(operation string) string
 	watchers   refusal.Watchers
 	stream     string
 	next, last uint64
@@ -44,11 +45,13 @@ type streamReader struct {
 
 // openStream returns a reader that begins at a sequence, or at the first message after it. It takes over the
 // connection's error handler.
-func openStream(ctx context.Context, conn *nats.Conn, stream string, from uint64) (*streamReader, error) {
+func openStream(
+	ctx context.Context, conn *nats.Conn, subjectOf func(operation string) string, stream string, from uint64,
+) (*streamReader, error) {
 	if stream == "" || strings.ContainsAny(stream, ".*> \t\r\n") {
 		return nil, usage.Errorf("%q is not a valid stream name", stream)
 	}
-	r := &streamReader{conn: conn, stream: stream, readAhead: 1}
+	r := &streamReader{conn: conn, subjectOf: subjectOf, stream: stream, readAhead: 1}
 	conn.SetErrorHandler(r.watchers.Report)
 	var info struct {
 		State struct {
@@ -103,7 +106,7 @@ func (r *streamReader) get(ctx context.Context, sequence uint64) (storedMessage,
 func (r *streamReader) request(ctx context.Context, verb string, body []byte, response any) error {
 	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
-	request := &nats.Msg{Subject: api.Subject("", "STREAM."+verb+"."+r.stream), Data: body}
+	request := &nats.Msg{Subject: r.subjectOf("STREAM." + verb + "." + r.stream), Data: body}
 	m, err := r.watchers.Request(ctx, r.conn, request, func(err error) error {
 		if errors.Is(err, nats.ErrPermissionViolation) {
 			return err

@@ -75,7 +75,7 @@ func declareLost(ctx context.Context, cmd *cli.Command) error {
 	}
 	defer conn.Close()
 	return declareInParts(out, d, func(d engine.Declaration) (engine.DeclarationResult, error) {
-		return declareInStream(ctx, conn, stream, d)
+		return declareInStream(ctx, conn, dialer.JetStreamSubject, stream, d)
 	})
 }
 
@@ -108,7 +108,7 @@ func declareInParts(
 }
 
 func declareInStream(
-	ctx context.Context, conn *nats.Conn, stream string, d engine.Declaration,
+	ctx context.Context, conn *nats.Conn, subjectOf func(operation string) string, stream string, d engine.Declaration,
 ) (none engine.DeclarationResult, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -119,7 +119,7 @@ func declareInStream(
 	if err != nil {
 		return none, err
 	}
-	m, err := conn.RequestWithContext(limited, api.Subject("", "STREAM.PURGE."+stream+".LOST"), body)
+	m, err := conn.RequestWithContext(limited, subjectOf("STREAM.PURGE."+stream+".LOST"), body)
 	if err != nil {
 		return none, fmt.Errorf("stream %s: %w", stream, cmp.Or(context.Cause(ctx), err))
 	}

@@ -47,7 +47,12 @@ func targetFlags(cmd *cli.Command) (words []string) {
 	if socket := cmd.String("socket"); socket != "" && socket != os.Getenv("TRELLIS_ADMIN_SOCKET") {
 		words = append(words, "--socket", socket)
 	}
-	if urls := cmd.String("server"); cmd.IsSet("server") && urls != os.Getenv("NATS_URL") {
+	if cmd.IsSet("context") {
+		words = append(words, "--context", cmd.String("context"))
+	}
+	urls := cmd.String("server")
+	isFromVariable := urls == os.Getenv("NATS_URL") && !cmd.IsSet("context")
+	if cmd.IsSet("server") && !isFromVariable {
 		words = append(words, "--server", redact.Servers(urls))
 	}
 	return words

@@ -40,6 +40,10 @@ func connectionFlags(from, to string) (flags []cli.Flag) {
 			Sources: cli.EnvVars("TRELLIS_MIGRATE_" + strings.ToUpper(name)),
 			Usage:   "server `URL`, or a comma-separated list, with user and password or token",
 		})
+		flags = append(flags, &cli.StringSliceFlag{
+			Name: name + "-context", Category: category,
+			Usage: "connect as the nats command does with its context `NAME`, instead of the other flags of this side",
+		})
 		for _, f := range fileFlags() {
 			flags = append(flags,
 				&cli.StringSliceFlag{Name: name + "-" + f[0], Category: category, TakesFile: true, Usage: f[1]})
@@ -55,7 +59,7 @@ func connectionFlags(from, to string) (flags []cli.Flag) {
 func countPairs(cmd *cli.Command) (int, error) {
 	var names []string
 	for _, side := range []string{"from", "to"} {
-		names = append(names, side)
+		names = append(names, side, side+"-context")
 		for _, f := range fileFlags() {
 			names = append(names, side+"-"+f[0])
 		}
@@ -86,14 +90,17 @@ func valueOf(cmd *cli.Command, name string, pair int) string {
 
 // connectAll connects to both sides. A rollback goes on without the new one.
 func connectAll(cmd *cli.Command, warn func(string)) (pairs []online.Pair, err error) {
+	if err := checkContexts(cmd); err != nil {
+		return nil, err
+	}
 	n, err := countPairs(cmd)
 	if err != nil {
 		return nil, err
 	}
 	needsTo := cmd.Name != "rollback"
 	for i := range max(n, 1) {
-		hasTo := valueOf(cmd, "to", i) != ""
-		if valueOf(cmd, "from", i) == "" || needsTo && !hasTo {
+		hasTo := hasSide(cmd, "to", i)
+		if !hasSide(cmd, "from", i) || needsTo && !hasTo {
 			return pairs, usage.Errorf("--from and --to are required")
 		}
 		from, err := dial(cmd, "from", i)
@@ -116,17 +123,52 @@ func connectAll(cmd *cli.Command, warn func(string)) (pairs []online.Pair, err e
 	return pairs, nil
 }
 
+func hasSide(cmd *cli.Command, side string, pair int) bool {
+	return valueOf(cmd, side, pair) != "" || valueOf(cmd, side+"-context", pair) != ""
+}
+
+// reconnecting returns the options with which a connection outlasts a restart of its server.
+func reconnecting() []nats.Option {
+	return []nats.Option{
+		nats.MaxReconnects(-1), nats.ReconnectWait(reconnectWait), nats.PingInterval(connectTimeout),
+		nats.ReconnectBufSize(-1), // a request that was given up must not be sent later
+	}
+}
+
+// checkContexts refuses the flags that would have no effect beside a side's context.
+func checkContexts(cmd *cli.Command) error {
+	for _, flag := range connectionFlags("", "") {
+		name := flag.Names()[0]
+		side, _, _ := strings.Cut(name, "-")
+		if context := side + "-context"; name != context && cmd.IsSet(name) && cmd.IsSet(context) {
+			return usage.Errorf("--%s cannot be combined with --%s, or with its variable", context, name)
+		}
+	}
+	return nil
+}
+
+func dialContext(cmd *cli.Command, side, name string) (*nats.Conn, error) {
+	dialer, err := connect.NewContextDialer(name)
+	if err != nil {
+		return nil, fmt.Errorf("--%s-context: %w", side, err)
+	}
+	conn, err := dialer.Dial(cmd.FullName(), reconnecting()...)
+	if err != nil {
+		return nil, fmt.Errorf("--%s-context: %w", side, err)
+	}
+	return conn, nil
+}
+
 func dial(cmd *cli.Command, side string, pair int) (*nats.Conn, error) {
+	if name := valueOf(cmd, side+"-context", pair); name != "" {
+		return dialContext(cmd, side, name)
+	}
 	file := func(name string) string { return valueOf(cmd, side+"-"+name, pair) }
 	if (file("tlscert") == "") != (file("tlskey") == "") {
 		return nil, usage.Errorf("--%s-tlscert and --%[1]s-tlskey must be used together", side)
 	}
-	options := []nats.Option{
-		nats.Name(cmd.FullName()), nats.Timeout(connectTimeout),
-		nats.MaxReconnects(-1), nats.ReconnectWait(reconnectWait), nats.PingInterval(connectTimeout),
-		nats.ReconnectBufSize(-1), // a request that was given up must not be sent later
-		clientfiles.TLS(file("tlscert"), file("tlskey"), file("tlscacert")),
-	}
+	options := append(reconnecting(), nats.Name(cmd.FullName()), nats.Timeout(connectTimeout),
+		clientfiles.TLS(file("tlscert"), file("tlskey"), file("tlscacert")))
 	if path := file("creds"); path != "" {
 		options = append(options, clientfiles.Credentials(path))
 	}
