@@ -51,6 +51,12 @@ type Connection struct {
 	// AuthorizeSubject is the subject for which it waits for an authorizer, or "". AuthorizeWait is the time so far.
 	AuthorizeSubject string
 	AuthorizeWait    time.Duration
+	// Denied counts the client's publishes and subscriptions that permissions have denied. The other fields describe
+	// the latest, whose subject is cut to 256 bytes.
+	Denied        int64
+	DeniedAction  auth.Action
+	DeniedSubject string
+	DeniedTime    time.Time
 
 	// TLSVersion is 0 without TLS. PeerCertificates is nil for a closed connection.
 	TLSVersion, TLSCipher uint16
@@ -132,6 +138,8 @@ func (c *Client) Inspect(to *Connection) {
 		JWT: st.JWT, Issuer: st.Issuer, Bearer: st.Bearer, UserName: st.UserName, Tags: st.Tags,
 		Proxy: st.Proxy, TLSFirst: st.TLSFirst, client: c,
 		AuthorizeSubject: st.DecisionWait.Subject, AuthorizeWait: st.DecisionWait.Duration,
+		Denied: st.Denials.Count, DeniedAction: st.Denials.Action, DeniedSubject: st.Denials.Subject,
+		DeniedTime: st.Denials.Time,
 	}
 	if state := c.ConnectionState(); state != nil {
 		to.TLSVersion, to.TLSCipher, to.PeerCertificates = state.Version, state.CipherSuite, state.PeerCertificates

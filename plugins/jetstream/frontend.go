@@ -19,7 +19,7 @@ func (s *stream) Admit(size, held int64) error {
 	c := s.Config()
 	if s.js.storageFull(c.Storage, held-s.accountedBytes.Load()) {
 		s.setUsage(held)
-		s.js.logStorageFull(c.Storage)
+		s.js.noteStorageFull(c)
 		return api.ErrInsufficientResources
 	}
 	s.setUsage(held + size)

@@ -18,6 +18,7 @@ type HealthIssue struct {
 	Missing                   bool   // the caller asked about something that does not exist
 	Warning                   bool   // the issue does not make the check fail
 	Text                      string // in the words of nats-server, where it has the same issue
+	Advice                    string // the next step, for doctor; it may be empty
 }
 
 // Health checks all accounts, or the named account, stream or consumer. An empty name selects all.
@@ -98,7 +99,8 @@ func (js *JetStream) notEnabled(account string) error {
 func (js *JetStream) storageIssues() (issues []HealthIssue) {
 	for _, storage := range []api.Storage{api.FileStorage, api.MemoryStorage} {
 		if js.storageFull(storage, 0) {
-			issues = append(issues, HealthIssue{Warning: true, Text: js.describeFull(storage)})
+			advice := "Its streams refuse messages. " + storageAdvice(storage)
+			issues = append(issues, HealthIssue{Warning: true, Text: js.describeFull(storage), Advice: advice})
 		}
 	}
 	return issues

@@ -128,6 +128,7 @@ type JetStream struct {
 	batchUsage  batch.Usage
 	downloads   downloads
 
+	refusals        refusalCounts
 	fullLoggedAt    [storageTypes]atomic.Int64 // the minute of the last warning about full storage, in Unix seconds
 	outOfStorageDue atomic.Int64               // when the next OUT_OF_STORAGE advisory may be sent, in Unix ns
 

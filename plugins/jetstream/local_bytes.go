@@ -31,6 +31,20 @@ func storageOption(storage api.Storage) string {
 	return "max_file"
 }
 
+// storageLongOption is storageOption in the spelling that the manual uses.
+func storageLongOption(storage api.Storage) string {
+	if storage == api.MemoryStorage {
+		return "max_memory_store"
+	}
+	return "max_file_store"
+}
+
+// storageAdvice says how to make room.
+func storageAdvice(storage api.Storage) string {
+	return "Purge or delete streams, give them a `max_bytes` or `max_age`, move some to another server, or raise `" +
+		storageLongOption(storage) + "`."
+}
+
 // storageFull reports whether the local bytes of a storage type, plus extra bytes, exceed the server's limit.
 func (js *JetStream) storageFull(storage api.Storage, extra int64) bool {
 	limit := js.storageLimit(storage)
@@ -63,8 +77,10 @@ func (js *JetStream) describeFull(storage api.Storage) string {
 	return fmt.Sprintf("streams hold %d bytes, more than %s allows", js.localBytes(storage), storageOption(storage))
 }
 
-// logStorageFull logs a warning, at most once a minute.
-func (js *JetStream) logStorageFull(storage api.Storage) {
+// noteStorageFull counts a message that a stream refuses, and logs a warning at most once a minute.
+func (js *JetStream) noteStorageFull(c *api.StreamConfig) {
+	js.refusals.add(c)
+	storage := c.Storage
 	if minute := js.Clock.Now().Truncate(time.Minute).Unix(); js.fullLoggedAt[storage].Swap(minute) != minute {
 		js.Log.Warn("JetStream refuses messages", "reason", js.describeFull(storage))
 	}

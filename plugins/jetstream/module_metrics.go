@@ -3,6 +3,7 @@ package jetstream
 import (
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
@@ -48,8 +49,13 @@ func streamStatsOf(server, account string, r *StreamReport) monitor.StreamStats 
 			AckFloorConsumerSeq: c.AckFloor.Consumer, AckFloorStreamSeq: c.AckFloor.Stream,
 			AckPending: c.NumAckPending, Redelivered: c.NumRedelivered, Waiting: c.NumWaiting, Pending: c.NumPending,
 			LastDelivery: c.Delivered.LastActive, LastAck: c.AckFloor.LastActive,
-			Selection: selectionStatsOf(c.Selection),
+			Selection:  selectionStatsOf(c.Selection),
+			MaxDeliver: c.Config.MaxDeliver, MaxAckPending: c.Config.MaxAckPending, AckWait: c.Config.AckWait,
+			DeadLetter: c.Config.Metadata[metakey.DeadLetter],
 		})
+		if c.Paused {
+			stats.Consumers[len(stats.Consumers)-1].PausedUntil = c.Config.PauseUntil
+		}
 	}
 	return stats
 }

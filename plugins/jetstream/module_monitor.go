@@ -169,7 +169,7 @@ func (s *moduleService) health(o monitor.HealthzOptions) ([]monitor.HealthError,
 		}
 		all = append(all, monitor.HealthError{
 			Type: kind, Account: c.Account, Stream: c.Stream, Consumer: c.Consumer,
-			Error: c.Text, Missing: c.Missing, Warning: c.Warning,
+			Error: c.Text, Missing: c.Missing, Warning: c.Warning, Advice: c.Advice,
 		})
 	}
 	return all, true

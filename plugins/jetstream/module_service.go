@@ -98,6 +98,8 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	module.Provide[streamhost.StoreFollower](s.Contract(), storeFollower{js})
 	module.Provide[wiring.MessageCounter](s.Contract(), js.CountMessages)
 	module.Provide[wiring.StreamTransfers](s.Contract(), js.transfers)
+	module.Provide[wiring.StreamWarnings](s.Contract(), (&warnings{js: js, server: s.Broker().Name()}).list)
+	module.Provide[wiring.RefusedMessages](s.Contract(), js.refusedMessages)
 	js.shutdown.stores = s.Stores()
 	module.Provide[wiring.StreamShutdown](s.Contract(), js.shutdown)
 	s.applyAccounts(js, o)

@@ -72,7 +72,7 @@ func (s *stream) validate(c *api.StreamConfig, m *engine.Message, h *wire.Publis
 	// Admit checks this too, but is not called for a message that no consumer has interest in.
 	if c.Retention == api.InterestRetention && s.js.storageFull(c.Storage, 0) {
 		m.Refusals[engine.AfterDuplicates] = api.ErrInsufficientResources
-		s.js.logStorageFull(c.Storage)
+		s.js.noteStorageFull(c)
 	}
 	if len(m.Header) > 0 {
 		applyHeaders(c, m, h)

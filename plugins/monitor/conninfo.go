@@ -58,6 +58,12 @@ type ConnInfo struct {
 	// AuthorizeSubject and AuthorizeWait are set while it has waited for a decision on a subject for a second or more.
 	AuthorizeSubject string `json:"authorize_subject,omitempty"`
 	AuthorizeWait    Uptime `json:"authorize_wait,omitempty"`
+
+	// Denied counts the publishes and subscriptions that permissions have denied. The other fields describe the latest.
+	Denied          int64     `json:"denied,omitempty"`
+	DeniedOperation string    `json:"denied_operation,omitempty"` // publish or subscribe
+	DeniedSubject   string    `json:"denied_subject,omitempty"`
+	DeniedTime      time.Time `json:"denied_time,omitzero"`
 }
 
 // TLSPeerCert is a certificate that a client presented.
@@ -104,6 +110,12 @@ func (i *ConnInfo) describe(c *broker.Connection, o *ConnzOptions, now time.Time
 	if c.AuthorizeWait >= time.Second && c.IsOpen() {
 		i.AuthorizeSubject = c.AuthorizeSubject
 		i.AuthorizeWait = Uptime(c.AuthorizeWait)
+	}
+	if c.Denied > 0 {
+		i.Denied = c.Denied
+		i.DeniedOperation = string(c.DeniedAction)
+		i.DeniedSubject = c.DeniedSubject
+		i.DeniedTime = c.DeniedTime.UTC()
 	}
 	if o.Username {
 		i.identify(c)

@@ -59,6 +59,7 @@ func (c *collector) collectClients(to chan<- prometheus.Metric, limit int64, id 
 		collect(to, c.clients, conn, id, strconv.FormatUint(conn.ID, 10), conn.Kind, conn.Type, string(ip),
 			strconv.Itoa(conn.Port), conn.Name, conn.NameTag, conn.Account, conn.Account, conn.Lang, conn.Version,
 			conn.TLSVersion, conn.TLSCipher)
+		c.denials.collectConn(to, conn, id)
 	}
 }
 

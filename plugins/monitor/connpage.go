@@ -232,6 +232,12 @@ func (i *ConnInfo) writeDetails(w *objectWriter) {
 		w.value("authorize_subject", i.AuthorizeSubject)
 		w.value("authorize_wait", i.AuthorizeWait)
 	}
+	if i.Denied != 0 {
+		w.numberIfAny("denied", i.Denied)
+		w.textIfAny("denied_operation", i.DeniedOperation)
+		w.textIfAny("denied_subject", i.DeniedSubject)
+		w.value("denied_time", i.DeniedTime)
+	}
 }
 
 func (d *SubDetail) write(w *objectWriter) {

@@ -28,6 +28,12 @@ type consumerRow struct {
 	AckFloor     uint64    `json:"ack_floor"` // stream sequence
 	LastDelivery time.Time `json:"last_delivery,omitzero"`
 
+	MaxDeliver    int           `json:"max_deliver"`
+	MaxAckPending int           `json:"max_ack_pending,omitempty"`
+	AckWait       time.Duration `json:"ack_wait,omitempty"`
+	DeadLetter    string        `json:"dead_letter,omitempty"`
+	PausedUntil   time.Time     `json:"paused_until,omitzero"`
+
 	onFollower bool
 }
 
@@ -55,7 +61,9 @@ func consumerRows(streams []StreamStats) (rows []consumerRow) {
 				Account: s.Account, Stream: s.Name, Name: c.Name, Durable: c.Durable, Push: c.Push, Filter: c.Filter,
 				Pending: c.Pending, AckPending: c.AckPending, Redelivered: c.Redelivered, Waiting: c.Waiting,
 				Deliveries: c.DeliveredConsumerSeq, AckFloor: c.AckFloorStreamSeq, LastDelivery: c.LastDelivery.UTC(),
-				onFollower: s.Follower && s.Leader != "",
+				MaxDeliver: c.MaxDeliver, MaxAckPending: c.MaxAckPending, AckWait: c.AckWait, DeadLetter: c.DeadLetter,
+				PausedUntil: c.PausedUntil.UTC(),
+				onFollower:  s.Follower && s.Leader != "",
 			})
 		}
 	}
@@ -72,11 +80,15 @@ type ConsumerzOptions struct {
 	Limit   int    `json:"limit"`
 	// StreamLeaderOnly leaves out the streams that another server leads.
 	StreamLeaderOnly bool `json:"stream_leader_only"`
+	// Consumer selects the consumers with exactly this name. It applies only to /consumerz.
+	Consumer string `json:"consumer"`
 }
 
 // Consumerz returns the document of /consumerz, for encoding as JSON. Internal use: only the server needs it.
 func (m *Monitor) Consumerz(o ConsumerzOptions) (any, error) {
-	return answerConsumerz(m, o.query())
+	q := o.query()
+	q.values.Set("consumer", o.Consumer)
+	return answerConsumerz(m, q)
 }
 
 func (o ConsumerzOptions) query() *query {
@@ -89,6 +101,9 @@ func (o ConsumerzOptions) query() *query {
 
 func answerConsumerz(m *Monitor, q *query) (any, error) {
 	l := parseListing(q, consumerOrders)
+	if name := q.text("consumer"); name != "" {
+		l.selects = func(c *consumerRow) bool { return c.Name == name }
+	}
 	if q.err != nil {
 		return nil, q.err
 	}

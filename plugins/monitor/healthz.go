@@ -60,6 +60,7 @@ type HealthError struct {
 	Error    string          `json:"error,omitempty"`
 	Missing  bool            `json:"-"` // the requested item does not exist
 	Warning  bool            `json:"-"` // not a failure
+	Advice   string          `json:"-"` // the next step, for doctor; it may be empty
 }
 
 // HealthErrorType is the category of a HealthError.

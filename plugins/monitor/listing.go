@@ -15,7 +15,8 @@ import (
 type listing[R any] struct {
 	account, stream string // exact names; empty for all
 	search          string
-	led             bool // it leaves out the streams that another server leads
+	selects         func(*R) bool // a further condition, or nil
+	led             bool          // it leaves out the streams that another server leads
 	order           string
 	compare         func(a, b *R) int // of that order; nil keeps the order by name
 	offset, limit   int
@@ -82,7 +83,7 @@ func (t *rowTable[R, P]) covered(l *listing[R]) *nameindex.Index[P] {
 	if l.account != "" && l.stream != "" {
 		return t.index(t.rowsOf(l.account, l.stream), l)
 	}
-	if l.account != "" || l.stream != "" {
+	if l.account != "" || l.stream != "" || l.selects != nil {
 		return t.index(t.rows, l)
 	}
 	t.mu.Lock()
@@ -112,7 +113,7 @@ func (*rowTable[R, P]) index(rows []R, l *listing[R]) *nameindex.Index[P] {
 	pacer := newPacer(perGlance)
 	for i := range rows {
 		pacer.step()
-		if l.led && P(&rows[i]).ledElsewhere() {
+		if l.led && P(&rows[i]).ledElsewhere() || l.selects != nil && !l.selects(&rows[i]) {
 			continue
 		}
 		account, stream := P(&rows[i]).owner()

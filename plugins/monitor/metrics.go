@@ -93,6 +93,7 @@ type collector struct {
 	transfers transferCollector
 	leafConns leafCollector
 	protocols protocolCollector
+	denials   denialCollector
 }
 
 func newCollector(m *Monitor) *collector {
@@ -128,6 +129,7 @@ func newCollector(m *Monitor) *collector {
 		inbound:   describe("gatewayz_inbound_gateway", gatewayConnMetrics, gatewayConnLabels...),
 		leafConns: newLeafCollector(),
 		protocols: newProtocolCollector(),
+		denials:   newDenialCollector(),
 		verdicts: prometheus.NewDesc(prometheus.BuildFQName(namespace, "transformz", "verdicts"),
 			"Messages by the transform's verdict.", []string{"server_id", "transform", "driver", "verdict"}, nil),
 		figure: prometheus.NewDesc(prometheus.BuildFQName(namespace, "pluginz", "figure"),
@@ -153,6 +155,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	c.collectBudgets(to, options.Monitoring.MetricsLimit, id)
 	c.collectMemory(to, id)
 	c.collectDrops(to, id)
+	c.denials.total.collect(to, uint64(c.monitor.source.Broker.Sessions().Denied()), id)
 	collect(to, c.panics, panics.Total(), id)
 	c.collectClients(to, options.Monitoring.MetricsConnections, id)
 	c.collectGatewayConns(to)

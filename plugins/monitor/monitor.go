@@ -86,6 +86,7 @@ type Monitor struct {
 
 	transfers func() []Transfer        // nil until SetTransfers
 	operators atomic.Pointer[[]string] // see SetOperators
+	omitted   atomic.Pointer[omission] // nil before the first scrape
 }
 
 // New makes a monitor.

@@ -116,8 +116,13 @@ func (c *streamCollector) collect(to chan<- prometheus.Metric, id, serverName st
 	} else {
 		s.dropped["stream"], s.dropped["consumer"] = totals.Streams, totals.Consumers
 	}
+	omitted := &omission{at: c.monitor.source.Now()}
 	for _, kind := range []string{"account", "stream", "consumer", "source"} {
 		collect(to, c.omitted, s.dropped[kind], id, kind)
+		omitted.count += s.dropped[kind]
+	}
+	if s.limit > 0 { // otherwise the operator wants none of them
+		c.monitor.omitted.Store(omitted)
 	}
 }
 

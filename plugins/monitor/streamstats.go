@@ -57,6 +57,11 @@ type ConsumerStats struct {
 	Pending                                  uint64
 	LastDelivery, LastAck                    time.Time       // zero: none yet
 	Selection                                *SelectionStats // nil without a filter, a transform or order per key
+
+	MaxDeliver, MaxAckPending int // not above 0: no limit
+	AckWait                   time.Duration
+	DeadLetter                string    // the subject, or ""
+	PausedUntil               time.Time // zero unless it is paused
 }
 
 // SelectionStats is what monitoring shows of a consumer's filter, transform and order per key.

@@ -33,16 +33,23 @@ const (
 type doctorService struct {
 	streamhost.Host
 	health atomic.Pointer[monitor.Source] // what /healthz is made from; complete once the server serves
+
+	trends         sync.Mutex // held during a call of wiring.ServerWarnings, and guards transferTrends
+	transferTrends doctor.TransferTrends
+	readingStreams chan struct{} // holds a token during a call of wiring.StreamWarnings
 }
 
 func doctorComponent(h streamhost.Host) module.Component {
-	s := &doctorService{Host: h}
+	s := &doctorService{Host: h, readingStreams: make(chan struct{}, 1)}
 	module.Provide[streamhost.DoctorInquiry](h.Contract(), s.answerPeer)
 	module.Provide[wiring.StoreConditions](h.Contract(), s.storeConditions)
 	return module.Component{
-		Name:    "doctor",
-		Stage:   module.AfterServices,
-		Start:   func(context.Context, *config.Options) error { return nil },
+		Name:  "doctor",
+		Stage: module.AfterServices,
+		Start: func(context.Context, *config.Options) error {
+			s.Go(s.watch)
+			return nil
+		},
 		Monitor: s.health.Store,
 		Endpoints: func() []system.Endpoint {
 			report := func(struct{}) (doctor.Report, error) { return s.report(s.Context), nil }

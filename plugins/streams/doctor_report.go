@@ -37,8 +37,9 @@ func (s *doctorService) report(ctx context.Context) doctor.Report {
 	s.addCopies(ctx, &r)
 	s.addHealthChecks(&r)
 	s.addModules(ctx, &r)
-	s.addTransfers(&r)
+	s.addWarnings(ctx, &r)
 	s.addRoutes(&r)
+	s.addMesh(&r)
 	return r
 }
 
@@ -198,11 +199,6 @@ func (s *doctorService) addModules(ctx context.Context, r *doctor.Report) {
 	}
 }
 
-func (s *doctorService) addTransfers(r *doctor.Report) {
-	transfers := wiring.Get[wiring.Transfers](s.Contract())
-	r.AddTransfers(transfers(), s.Clock.Now())
-}
-
 // addHealthChecks adds what /healthz finds and the report does not explain yet, so that the two never disagree.
 func (s *doctorService) addHealthChecks(r *doctor.Report) {
 	source := s.health.Load()
@@ -222,12 +218,12 @@ func (s *doctorService) addHealthChecks(r *doctor.Report) {
 		copies[f.Name] = i
 	}
 	for _, complaint := range complaints {
-		c := diagnosis.Wait("", "reports: "+complaint.Error, "")
+		c := diagnosis.Wait("", "reports: "+complaint.Error, complaint.Advice)
 		name := diagnosis.StreamName(complaint.Account, complaint.Stream)
 		i, listed := copies[name]
 		lacksMetadata := r.Cluster != nil && !r.Cluster.Current
 		switch {
-		case complaint.Stream == "" && lacksMetadata, complaint.Warning && hasStray(r, name):
+		case complaint.Stream == "" && lacksMetadata && complaint.Advice == "", complaint.Warning && hasStray(r, name):
 		case complaint.Stream == "":
 			r.Findings = append(r.Findings, s.aboutServer(c))
 		case !listed:

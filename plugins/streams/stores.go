@@ -161,6 +161,9 @@ func (m *storeManager) stats() []monitor.Store {
 			Verified: s.Scrub.Bytes, Damaged: s.Counts.Damaged + s.Scrub.Damaged + uint64(len(s.Damage)),
 			Objects: objectStats(s.Remote),
 		}
+		if refused, found := module.Find[wiring.RefusedMessages](m.Contract()); found {
+			stats.RefusedMessages = refused(s.Name)
+		}
 		if s.Cause != nil {
 			stats.Reason = s.Cause.Error()
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // mayTrace is a quick check whether m may be traced. startTrace decides.
@@ -89,13 +90,24 @@ func (p *Publisher) startTrace(m *Message, published []byte) (t *msgtrace.Trace,
 		s.sender.Errorf("Destination %q is not valid, won't be able to trace events", dest)
 		return nil, !h.TraceOnly()
 	case !s.role().MayPublish([]byte(dest)) || s.permissions != nil && !s.permissions.CanPublish([]byte(dest)):
-		s.sender.DeniedSubject([]byte(dest))
+		s.sender.DeniedSubject(s.deniedOfTrace(m.Subject, dest))
 		return nil, false
 	default:
 		t.Only = h.TraceOnly()
 	}
 	t.Ingress(msgtrace.Endpoint{ID: s.own.id, Name: s.sender.Name()}, published)
 	return t, true
+}
+
+// deniedOfTrace returns the subject to report for a traced message whose destination is denied. If the message itself
+// is certain to be denied too, that matters more.
+func (s *Source) deniedOfTrace(name []byte, dest string) []byte {
+	p := s.permissions
+	mayBeAllowed := p == nil || CanPublish(p, name) || p.NeedsDecision(auth.Publish, subject.View(name), "")
+	if mayBeAllowed {
+		return []byte(dest)
+	}
+	return name
 }
 
 func (m *Message) withTraceDisabled() Message {

@@ -41,6 +41,7 @@ type Conn struct {
 	remote       atomic.Pointer[netip.AddrPort]
 	tls          atomic.Pointer[tlsInfo]     // nil without TLS
 	description  atomic.Pointer[description] // nil before the first login attempt
+	denials      atomic.Pointer[Denials]     // nil before the first; replaced under the lock of the manager's denialLog
 	maxPayload   atomic.Int64
 	rtt          atomic.Int64   // nanoseconds
 	lastActivity atomic.Int64   // Unix nanoseconds

@@ -57,6 +57,7 @@ type Manager struct {
 	defaultAccount *delivery.Account
 	leases         *lease.Scheduler
 	waits          decisionWaits
+	denials        denialLog
 	compiler       account.Compiler
 
 	settings      atomic.Pointer[Settings]

@@ -120,7 +120,7 @@ func (s *sender) DeniedSubject(subject []byte) string {
 		s.conn().Report(err)
 		return err.Text
 	}
-	s.Errorf("Publish Violation - Subject %q", subject)
+	s.conn().DenyPublish(subject)
 	err := violation(CodePublishDenied, "Publish to %q", subject)
 	s.conn().Report(err)
 	return err.Text
@@ -128,6 +128,7 @@ func (s *sender) DeniedSubject(subject []byte) string {
 
 func (s *sender) DeniedReply(reply []byte) string {
 	s.Errorf("Publish Violation - Reply %q", reply)
+	s.conn().countDenial(publishKey(reply))
 	err := violation(CodePublishDenied, "Publish with Reply of %q", reply)
 	s.conn().Report(err)
 	return err.Text

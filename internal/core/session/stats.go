@@ -30,6 +30,7 @@ type Stats struct {
 	TLSFirst bool
 
 	DecisionWait DecisionWait
+	Denials      Denials
 }
 
 // Inspect fills in a snapshot of the connection. Any goroutine may call it.
@@ -42,6 +43,9 @@ func (c *Conn) Inspect(to *Stats) {
 	to.Out, to.Pending = c.target.Outbox().Stats()
 	if last := max(c.lastActivity.Load(), c.target.LastDelivery()); last > c.started.UnixNano() {
 		to.LastActivity = time.Unix(0, last)
+	}
+	if denials := c.denials.Load(); denials != nil {
+		to.Denials = *denials
 	}
 	if info := c.tls.Load(); info != nil {
 		to.TLSFirst = info.first

@@ -97,9 +97,11 @@ func (s *subscriptions) authorize(
 		return violation(CodeAuthUnavailable, "Subscription to %q: %v", name, ErrUndecided)
 	case !allowed && queue == "":
 		c.Errorf("Subscription Violation - Subject %q, SID %s", name, sub.Key())
+		c.countDenial(subscribeKey(name, queue))
 		return violation(CodeSubscribeDenied, "Subscription to %q", name)
 	case !allowed:
 		c.Errorf("Subscription Violation - Subject %q, Queue: %q, SID %s", name, queue, sub.Key())
+		c.countDenial(subscribeKey(name, queue))
 		return violation(CodeSubscribeDenied, "Subscription to %q using queue %q", name, queue)
 	case maxTokens > 0 && subject.TokenCount(name) > maxTokens:
 		c.Errorf("Subscription Violation - Subject %q, SID %s: too many tokens", name, sub.Key())

@@ -35,6 +35,7 @@ func monitorComponent(n *Node) module.Component {
 			n.monitor.AddCollector(grantMetric{pluginControl{n}})
 			n.monitor.AddHealthCheck(n.moduleHealth)
 			n.monitor.SetTransfers(n.monitoredTransfers)
+			module.Provide[wiring.ServerWarnings](n.host, (&warnings{Node: n, source: &source}).list)
 			operators, err := ReadOperators(o)
 			if err != nil {
 				return err

@@ -55,7 +55,7 @@ func (p pluginControl) dependencies(ctx context.Context) (all []wiring.PluginCon
 		}
 	}
 	for _, plugin := range p.plugins.InUse() { // a plugin that is down is the cause of what else is known
-		name := findingName(plugin)
+		name := findingName(plugin.Name)
 		c := p.conditionOf(plugin)
 		_, isListed := byName[name]
 		canBeDown := plugin.Optional || plugin.Runtime == "process" || plugin.Runtime == "address"
@@ -108,8 +108,8 @@ func (p pluginControl) authenticatorConditions() map[string]diagnosis.Condition 
 }
 
 // findingName returns the name by which doctor knows a plugin.
-func findingName(plugin *host.Plugin) string {
-	contract, name, _ := strings.Cut(plugin.Name, "/")
+func findingName(plugin string) string {
+	contract, name, _ := strings.Cut(plugin, "/")
 	if contract == "storage" {
 		return "store:" + name
 	}

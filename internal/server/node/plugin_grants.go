@@ -9,7 +9,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/sdk/artefact"
 )
@@ -40,7 +39,7 @@ func (p pluginControl) grantUsage() (fullest []sizedGrant, usage map[sizedGrant]
 	isState := func(g artefact.Grant) bool { return g.Name == "state" }
 	for _, plugin := range p.plugins.InUse() {
 		if slices.ContainsFunc(plugin.Grants, isState) {
-			add("state", findingName(plugin), plugin.Status().StateUsage)
+			add("state", findingName(plugin.Name), plugin.Status().StateUsage)
 		}
 	}
 	fullest = slices.SortedFunc(maps.Keys(usage), func(a, b sizedGrant) int {
@@ -57,8 +56,7 @@ func (p pluginControl) grantNotes() (all []wiring.PluginCondition) {
 			break
 		}
 		summary := fmt.Sprintf("fills %d%% of the grant %s", int(100*usage[g]), g.grant)
-		note := diagnosis.Condition{State: diagnosis.Serving, Summary: summary, Advice: grantAdvice[g.grant]}
-		all = append(all, wiring.PluginCondition{Name: g.holder, Condition: note})
+		all = append(all, warning(g.holder, summary, grantAdvice[g.grant]))
 	}
 	return all
 }

@@ -113,6 +113,9 @@ type Report struct {
 	UnansweredRoutes int `json:"unanswered_routes,omitempty"`
 	// Refusals are the routes whose handshake keeps failing.
 	Refusals []RouteRefusal `json:"refusals,omitempty"`
+	// Mesh is nil without a cluster block. Releases up to 0.11 set neither it nor ChecksWarnings.
+	Mesh           *Mesh `json:"mesh,omitempty"`
+	ChecksWarnings bool  `json:"checks_warnings,omitempty"`
 }
 
 // Cluster is one server's view of its JetStream cluster.
@@ -149,10 +152,11 @@ func depth(name string) int {
 	return len(causes)
 }
 
-// NewResult returns the result that has some findings, with causes before their effects.
+// NewResult returns the result that has some findings, with causes before their effects, and warnings last.
 func NewResult(findings []Finding) Result {
 	slices.SortStableFunc(findings, func(a, b Finding) int {
-		return cmp.Or(cmp.Compare(depth(a.Name), depth(b.Name)), strings.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(warningRank(a), warningRank(b)), cmp.Compare(depth(a.Name), depth(b.Name)),
+			strings.Compare(a.Name, b.Name))
 	})
 	unwell := func(f Finding) bool { return f.State != diagnosis.Serving }
 	return Result{OK: !slices.ContainsFunc(findings, unwell), Findings: append([]Finding{}, findings...)}
@@ -168,7 +172,10 @@ func (r Result) Brief() Result {
 
 // Acceptable returns the finding of a name whose loss can be accepted, or says why there is none.
 func (r Result) Acceptable(name string) (Finding, error) {
-	named := slices.DeleteFunc(slices.Clone(r.Findings), func(f Finding) bool { return f.Name != name })
+	named := slices.DeleteFunc(slices.Clone(r.Findings), func(f Finding) bool {
+		isRemark := f.Warning || f.State == diagnosis.Serving && strings.HasPrefix(f.Name, ServerName(""))
+		return f.Name != name || isRemark
+	})
 	if len(named) == 0 {
 		return Finding{}, fmt.Errorf("nothing named %q waits: use a name that `trellis doctor` prints", name)
 	}

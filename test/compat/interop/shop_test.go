@@ -99,7 +99,8 @@ func auditShop(t *testing.T, shop *clusteredShop, acknowledged []string) {
 		t.Errorf("%d orders have become dead letters", dead)
 	}
 	for name := range shop.running {
-		if output := shop.repeat(name, "doctor"); !strings.Contains(output, "All is well") {
+		// The messages that were on their way to a killed server leave a warning for some minutes.
+		if output := shop.repeat(name, "doctor"); !strings.Contains(output, "Copies that serve") {
 			t.Errorf("doctor says on %s: %s", name, output)
 		}
 	}

@@ -34,6 +34,7 @@ func TestTraceDeliversNothingAndIsAudited(t *testing.T) {
 		clerk.act("trace", message("orders.us")).ok(`"type":"in"`, "Permissions Violation")
 	}
 	s.login("mute").act("trace", message("orders.eu")).is(http.StatusForbidden, "publish to _INBOX.")
+	s.login("mute").act("trace", message("refunds.eu")).is(http.StatusForbidden, "Violation for Publish to", "refunds.eu")
 	s.login("other").act("trace", message("orders.eu")).ok(`"acc":"OTHER"`)
 
 	equal(t, "the first stored message", request(t, nc, "orders.eu", "real"), `{"stream":"S","seq":1}`)

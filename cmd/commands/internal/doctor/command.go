@@ -24,8 +24,9 @@ func Command(drivers host.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "doctor",
 		Usage: "say what does not serve, and what to do about it",
-		Description: "Lists each stream, store and server that heals or waits, with the next step. It needs no " +
-			"majority, changes nothing without --yes, and exits with 0 only if all is well. " + connect.ServerHelp +
+		Description: "Lists each stream, store and server that heals or waits, and warns of what is about to " +
+			"fail, with the next step. It needs no majority, changes nothing without --yes, and exits with 0 only " +
+			"if everything serves. " + connect.ServerHelp +
 			` With -c it reads the stores of a server that is stopped.
 
    trellis doctor -c server.conf`,

@@ -18,7 +18,7 @@ import (
 	"github.com/trellismq/trellis/internal/streams/doctor"
 )
 
-// printResult fails unless all is well.
+// printResult fails unless everything serves.
 func printResult(cmd *cli.Command, r doctor.Result) (err error) {
 	for i := range r.Findings {
 		f := &r.Findings[i]
@@ -62,8 +62,11 @@ func printTable(out io.Writer, r doctor.Result) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, f := range r.Findings {
 		summary := cmp.Or(f.Summary, string(f.State))
-		if f.Server != "" && r.Servers > 1 {
+		if f.Server != "" && r.Servers > 1 && f.Name != doctor.ServerName(f.Server) {
 			summary = "on " + f.Server + ": " + summary
+		}
+		if f.Warning {
+			summary = "warning: " + summary
 		}
 		fmt.Fprintf(table, "%s\t%s\n", printable.Line(f.Name), printable.Line(summary))
 		if f.Advice != "" {
@@ -79,6 +82,9 @@ func printTable(out io.Writer, r doctor.Result) error {
 	switch {
 	case r.OK && r.Servers == 0:
 		fmt.Fprintln(table, "The server is stopped, and its stores are intact. Ask again when it runs.")
+	case r.OK && r.Warnings() > 0:
+		fmt.Fprintf(table, "Everything serves on %s, with %s. Copies that serve: %d.\n",
+			terminal.Counted(r.Servers, "server"), terminal.Counted(r.Warnings(), "warning"), r.Serving)
 	case r.OK:
 		fmt.Fprintf(table, "All is well on %s. Copies that serve: %d.\n",
 			terminal.Counted(r.Servers, "server"), r.Serving)

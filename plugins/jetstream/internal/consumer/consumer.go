@@ -48,6 +48,8 @@ type Consumer struct {
 	confirmedTo atomic.Uint64
 	// awaitsAcks is set while ack waits may be all that keeps the consumer from being deleted as inactive.
 	awaitsAcks atomic.Bool
+	// withoutLoop is set when RedeliveryLoop has found nothing. A delivery that it would find clears it.
+	withoutLoop atomic.Bool
 
 	ctx      context.Context // canceled when the consumer stops
 	cancel   context.CancelFunc

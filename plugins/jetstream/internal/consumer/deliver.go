@@ -190,6 +190,9 @@ func (c *Consumer) assignOne(d *engine.Delivery, now int64) bool {
 	if d.Attempts > 1 {
 		c.failed.redelivered(d.Seq, d.Position)
 	}
+	if d.Attempts >= loopDeliveries {
+		c.withoutLoop.Store(false)
+	}
 	return true
 }
 

@@ -20,7 +20,7 @@ const (
 
 // Transfers returns the state of the forwards and dead letters that this server works. It waits for no consumer.
 func (s *Set) Transfers() (all []transfer.Status) {
-	for _, c := range s.All() {
+	for _, c := range s.copying() {
 		if f := c.forwarder.Load(); f != nil {
 			state := c.engine.State()
 			status := f.copier.progress.status(c, transfer.Forward, state.Remaining+uint64(state.Pending))
@@ -37,6 +37,18 @@ func (s *Set) Transfers() (all []transfer.Status) {
 		}
 	}
 	return all
+}
+
+// copying returns the consumers that forward messages or have dead letters, in no order.
+func (s *Set) copying() (found []*Consumer) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, c := range s.byName {
+		if c.forwarder.Load() != nil || c.deadLetters.Load() != nil {
+			found = append(found, c)
+		}
+	}
+	return found
 }
 
 // copyProgress is what a copier reports. The consumer's goroutine changes it, and any goroutine may call status.

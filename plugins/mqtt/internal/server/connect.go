@@ -79,7 +79,7 @@ func (c *codec) checkConnect(r *connectRequest) *packet.Error {
 		return err
 	}
 	if isInternal(subject) {
-		c.conn.Errorf("Publish Violation - Subject %q", subject)
+		c.conn.DenyPublish(subject)
 		return nil
 	}
 	r.will = &state.Will{Delay: r.WillDelay, Expiry: w.Properties.Expiry}

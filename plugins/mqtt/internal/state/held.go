@@ -84,7 +84,7 @@ func (in *inbound) hold(m *Message) netio.Status {
 		return netio.Closed
 	}
 	if denied && s.conn.Permissions().Responses() == nil {
-		s.conn.Errorf("Publish Violation - Subject %q", m.Subject)
+		s.conn.DenyPublish(m.Subject)
 		op.reason = NotAuthorized
 	}
 	storable := s.account.mayStoreExchange(anyHeldSubject, m.Subject)

@@ -46,7 +46,7 @@ func internalSubject(name []byte) bool {
 func (ing *ingest) Publishing(m *contract.Message) bool {
 	s := ing.session
 	if internalSubject(m.Subject) {
-		s.conn.Errorf("Publish Violation - Subject %q", m.Subject)
+		s.conn.DenyPublish(m.Subject)
 		ing.Refused()
 		return false
 	}

@@ -142,7 +142,7 @@ func (s *Session) mayPublishWill() bool {
 		return false
 	}
 	if !s.conn.CanPublishAfterClose(s.will.subject) {
-		s.conn.Errorf("Publish Violation - Subject %q", s.will.subject)
+		s.conn.DenyPublish(s.will.subject)
 		return false
 	}
 	tooLarge := func(m willMessage) bool { return !s.conn.CheckPayload(len(m.Header) + len(m.Payload)) }

@@ -1,0 +1,4 @@
+package reserved
+
+// ConsoleName is the name of the connections of the console's sessions.
+const ConsoleName = "Trellis console"

@@ -1,0 +1,126 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+const (
+	clientWindow = 5 * time.Minute
+	// toleratedRefusals is one handshake a second.
+	toleratedRefusals = uint64(clientWindow / time.Second)
+	// toleratedDenials is how often a user may be denied on connections that have closed, as when a person tries a
+	// command.
+	toleratedDenials = 4
+)
+
+// clientRules are about slow consumers, dropped messages and refused handshakes.
+func (w *warnings) clientRules() []counterRule {
+	rules := []counterRule{{
+		counterName: counterName{kind: "slow"}, reading: uint64(w.slowConsumers()), window: clientWindow,
+		name: w.ownName(),
+		summary: func(n uint64, when string) string {
+			return fmt.Sprintf("has detected %s %s, which may have lost messages", counted(n, "slow consumer"), when)
+		},
+		advice: "The console's page Slow consumers and the log name them. Let them read faster, share their work " +
+			"in a queue group, or let them read from a stream.",
+	}}
+	for cause := range drops.NumCauses {
+		rules = append(rules, counterRule{
+			counterName: counterName{"dropped", cause.String()}, window: clientWindow, name: w.ownName(),
+			reading: uint64(contract.Of(w.broker).Drops().Total(cause)),
+			summary: func(n uint64, when string) string {
+				return fmt.Sprintf("has dropped %s %s, with the cause %s", counted(n, "message"), when, cause)
+			},
+			advice: cause.Advice(),
+		})
+	}
+	if w.source.MQTTStats != nil {
+		if stats := w.source.MQTTStats(); stats != nil {
+			rules = append(rules, w.refusalRules("MQTT", stats.Refused)...)
+		}
+	}
+	if w.source.WebSocketStats != nil {
+		if stats := w.source.WebSocketStats(); stats != nil {
+			rules = append(rules, w.refusalRules("WebSocket", stats.Refused)...)
+		}
+	}
+	return rules
+}
+
+func (w *warnings) slowConsumers() int64 {
+	n := w.broker.SlowConsumers()
+	if routes := w.Router(); routes != nil {
+		n += routes.Totals().SlowConsumers
+	}
+	if gateways := w.Gateways(); gateways != nil {
+		n += gateways.Totals().SlowConsumers
+	}
+	if leafs := w.Leafs(); leafs != nil {
+		n += leafs.Totals().SlowConsumers
+	}
+	return n
+}
+
+var refusalAdvice = map[string]string{
+	"auth":        "Correct the credentials of those clients. The log names them.",
+	"limit":       "Raise `max_connections` of the server or the account, or the limit of open files.",
+	"origin":      "Add the origin of the web page to `allowed_origins`.",
+	"path":        "Correct the path in the URL of those clients, or in the proxy.",
+	"protocol":    "Check that those clients, and a proxy before the server, speak the protocol of this port.",
+	"timeout":     "Those clients connect, but send no handshake in time. Check them and the network.",
+	"tls":         "Check that those clients use TLS, trust the server's certificate, and have a valid one if needed.",
+	"unavailable": "Resolve what doctor lists for the authenticators, the stores and the streams.",
+}
+
+func (w *warnings) refusalRules(protocol string, byReason map[string]uint64) (rules []counterRule) {
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		rules = append(rules, counterRule{
+			counterName: counterName{protocol, reason}, reading: byReason[reason],
+			window: clientWindow, tolerated: toleratedRefusals, name: w.ownName(), advice: refusalAdvice[reason],
+			summary: func(n uint64, when string) string {
+				return fmt.Sprintf("has refused %d %s clients %s, with the reason %s", n, protocol, when, reason)
+			},
+		})
+	}
+	return rules
+}
+
+// deniedUsers reports the users whose publishes or subscriptions are denied, those with the most denials first.
+func (w *warnings) deniedUsers() (all []wiring.PluginCondition) {
+	users := w.broker.Sessions().RecentDenials()
+	slices.SortFunc(users, func(a, b session.UserDenials) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Conn, b.Conn))
+	})
+	for _, d := range users {
+		if !d.Open && d.Count <= toleratedDenials {
+			continue
+		}
+		operation := "a publish to"
+		if d.Action == auth.Subscribe {
+			operation = "a subscription to"
+		}
+		summary := fmt.Sprintf("was denied %s, last %s %q", counted(d.Count, "time"), operation, d.Subject)
+		if d.User != "" {
+			summary += fmt.Sprintf(" as user %.100q in account %.100q", d.User, d.Account)
+		} else {
+			summary += fmt.Sprintf(" in account %.100q", d.Account)
+		}
+		if d.Name != "" {
+			summary += fmt.Sprintf(", from the client %.100q", d.Name)
+		}
+		advice := fmt.Sprintf("Allow that subject in the user's `%s` permissions, or correct the client. "+
+			"Otherwise this warning ends %.0f minutes after the last denial.", d.Action, session.DenialMemory.Minutes())
+		all = append(all, warning(fmt.Sprint("connection:", d.Conn), summary, advice))
+	}
+	return all
+}

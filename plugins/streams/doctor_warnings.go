@@ -1,0 +1,89 @@
+package streams
+
+import (
+	"context"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/plugins/module"
+)
+
+// watchInterval is the time between two readings of the counters and levels behind warnings.
+const watchInterval = time.Minute
+
+// watch keeps the trends up to date while nobody asks, until the server stops.
+func (s *doctorService) watch() {
+	for {
+		due, release := s.Clock.After(watchInterval)
+		select {
+		case <-due:
+		case <-s.Context.Done():
+			release()
+			return
+		}
+		if s.Serving() {
+			s.addWarnings(s.Context, new(doctor.Report))
+		}
+	}
+}
+
+// addWarnings adds the warnings and the transfers.
+func (s *doctorService) addWarnings(ctx context.Context, r *doctor.Report) {
+	r.ChecksWarnings = true
+	s.trends.Lock()
+	s.addLimited(r, wiring.Get[wiring.ServerWarnings](s.Contract())())
+	transfers := wiring.Get[wiring.Transfers](s.Contract())
+	r.AddTransfers(transfers(), &s.transferTrends, s.Clock.Now())
+	s.trends.Unlock()
+	s.addLimited(r, s.streamWarnings(ctx))
+}
+
+func (s *doctorService) addLimited(r *doctor.Report, conditions []wiring.PluginCondition) {
+	var findings []doctor.Finding
+	for _, c := range conditions {
+		findings = append(findings, s.finding(c.Name, c.Condition))
+	}
+	r.AddWarnings(findings)
+}
+
+// streamWarnings gives up when ctx ends, since a stalled store can hold up the count of a consumer's lag.
+func (s *doctorService) streamWarnings(ctx context.Context) []wiring.PluginCondition {
+	list, found := module.Find[wiring.StreamWarnings](s.Contract())
+	if !found {
+		return nil
+	}
+	unchecked := []wiring.PluginCondition{{Name: "consumers", Condition: diagnosis.Warn(
+		"were not checked in time, and neither were the storage limits",
+		"Resolve what is listed for the server's stores, and ask again.")}}
+	select {
+	case s.readingStreams <- struct{}{}:
+	case <-ctx.Done():
+		return unchecked
+	}
+	result := make(chan []wiring.PluginCondition, 1)
+	go func() {
+		result <- list()
+		<-s.readingStreams
+	}()
+	select {
+	case warnings := <-result:
+		return warnings
+	case <-ctx.Done():
+		return unchecked
+	}
+}
+
+// addMesh lets the server that was asked find the routes that are missing between the others.
+func (s *doctorService) addMesh(r *doctor.Report) {
+	router := s.Router()
+	if router == nil {
+		return
+	}
+	r.Mesh = new(doctor.Mesh)
+	r.Mesh.Cluster, _ = router.Name()
+	for _, name := range s.RoutedServers() {
+		r.Mesh.Routes = append(r.Mesh.Routes, name)
+	}
+}
