@@ -40,6 +40,11 @@ type connection struct {
 	Pending       int64     `json:"pending_bytes"`
 	Subscriptions int64     `json:"subscriptions"`
 	history.Traffic
+
+	Denied          int64     `json:"denied,omitempty"`
+	DeniedOperation string    `json:"denied_operation,omitempty"`
+	DeniedSubject   string    `json:"denied_subject,omitempty"`
+	DeniedTime      time.Time `json:"denied_time,omitzero"`
 }
 
 // locate says where and when a row was made.

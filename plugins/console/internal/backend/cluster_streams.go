@@ -84,6 +84,8 @@ type listOptions struct {
 	Limit   int    `json:"limit"`
 	// Led leaves out the streams that another server leads. Releases up to 0.10 ignore it.
 	Led bool `json:"stream_leader_only"`
+	// Consumer is an exact name. Releases up to 0.11 ignore it.
+	Consumer string `json:"consumer,omitempty"`
 }
 
 // row is a stream or a consumer, as in /streamz and /consumerz.
@@ -149,7 +151,7 @@ func (l rowList) read(r *request) (any, error) {
 	limit := int(min(cmp.Or(r.number("limit"), rowsPerPage), rowsPerPage))
 	options := listOptions{
 		Account: r.text("account"), Stream: r.text("stream"), Search: r.text("search"), Sort: r.text("sort"),
-		Offset: r.offset(), Limit: limit,
+		Offset: r.offset(), Limit: limit, Consumer: r.text("consumer"),
 	}
 	if options.Sort != "" && options.Sort != "name" && l.figures[options.Sort] == nil {
 		r.note(invalid("invalid sorting option: %.40s", options.Sort))

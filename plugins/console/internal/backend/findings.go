@@ -73,10 +73,13 @@ func listFindings(r *request) (any, error) {
 	return page, nil
 }
 
-// noteRank puts the notes about things that serve after all other findings.
+// noteRank puts the notes about things that serve after all other findings, and warnings before those notes.
 func noteRank(f finding) int {
-	if f.State == diagnosis.Serving {
+	if f.Warning {
 		return 1
+	}
+	if f.State == diagnosis.Serving {
+		return 2
 	}
 	return 0
 }

@@ -139,6 +139,8 @@ export interface Finding {
   summary?: string;
   advice?: string;
   may_pass?: boolean;
+  /** It serves, but is about to fail, or fails for some clients. */
+  warning?: boolean;
   offer?: string;
 }
 

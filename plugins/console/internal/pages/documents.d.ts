@@ -110,6 +110,10 @@ export interface Connection extends Traffic {
   idle: string;
   pending_bytes: number;
   subscriptions: number;
+  denied?: number;
+  denied_operation?: string;
+  denied_subject?: string;
+  denied_time?: string;
   lang?: string;
   version?: string;
   tls_version?: string;
@@ -211,8 +215,15 @@ export interface Consumer {
   num_pending: number;
   num_ack_pending: number;
   num_redelivered: number;
+  num_waiting: number;
   deliveries: number;
   ack_floor: number;
+  last_delivery?: string;
+  max_deliver?: number;
+  max_ack_pending?: number;
+  ack_wait?: number;
+  dead_letter?: string;
+  paused_until?: string;
 }
 
 export interface Store {
@@ -230,6 +241,7 @@ export interface Store {
   records: number;
   bytes: number;
   refused: number;
+  refused_messages?: number;
   reopened: number;
   damaged: number;
 }

@@ -10,13 +10,14 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/plugin/jsclient/refusal"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
 	// Name is the name of these connections in monitoring.
-	Name = "Trellis console"
+	Name = reserved.ConsoleName
 	// timeout bounds the login, and the wait for a response.
 	timeout = 20 * time.Second
 )

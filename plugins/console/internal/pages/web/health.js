@@ -4,7 +4,7 @@ import { read } from "./backend.js";
 import { redraw } from "./page.js";
 import { messageOf } from "./session.js";
 
-/** @import {Paths} from "../backend.js" */
+/** @import {Finding, Paths} from "../backend.js" */
 /** @import {Query} from "./api.js" */
 
 /**
@@ -69,6 +69,11 @@ export const transformCheck = new Check(
   (reason) => ({ total: 0, rows: [], warnings: [reason] }),
   { all: "true" },
 );
+
+/** @param {Finding} f */
+export function needsAttention(f) {
+  return f.state !== "serving" || Boolean(f.warning);
+}
 
 /**
  * Returns what doctor says of one thing, such as "store:main", unless that serves.

@@ -3,7 +3,7 @@
 import { h } from "./dom.js";
 import { clock, count, plural, sentence, uptime } from "./format.js";
 import { button } from "./forms.js";
-import { clusterCheck, doctor } from "./health.js";
+import { clusterCheck, doctor, needsAttention } from "./health.js";
 import { login } from "./login.js";
 import { showToast, toast } from "./page.js";
 import { currentRoute, linkTo, linkWith } from "./route.js";
@@ -179,7 +179,9 @@ function status(session, paused) {
 function clusterStatus() {
   const health = clusterCheck.current;
   if (!health) return badge("Checking");
-  if (health.status !== "unhealthy" && hasTrouble()) return badge("Needs attention", "warn");
+  if (health.status !== "unhealthy" && doctor.current?.rows.some(needsAttention)) {
+    return badge("Needs attention", "warn");
+  }
   if (health.status === "healthy") return badge(health.online > 1 ? "Cluster healthy" : "Healthy", "ok");
   if (health.status === "responding") return badge(`${plural(health.online, "server")} up`);
   return health.status === "unhealthy" ? badge("Unhealthy", "bad") : badge("Health unknown", "warn");

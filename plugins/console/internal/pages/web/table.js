@@ -16,6 +16,8 @@ import { currentRoute, linkWith, setParams } from "./route.js";
  * @property {string} [sort] the endpoint's name for the order; numeric columns sort the highest first
  */
 
+/** A table with more columns than these does not fit on a narrow screen, so each of its rows becomes a block there. */
+const narrowColumns = 3;
 const pageSize = 50;
 const searchDelayMilliseconds = 250;
 
@@ -37,13 +39,15 @@ export function table({ label, columns, rows, key, sort, otherwise }) {
     const link = sort && column.sort && h("a", { href: linkWith({ sort: column.sort }) }, column.title);
     return h("th", { scope: "col", class: classes(column), "aria-sort": direction }, link || column.title);
   });
-  const lines = rows.map((row) =>
-    h("tr", { key: key(row) }, columns.map((column) => h("td", { class: classes(column) }, column.cell(row)))),
-  );
+  /** @type {(row: R, column: Column<R>) => Child} */
+  const cell = (row, column) => h("td", { class: classes(column), "data-label": column.title }, column.cell(row));
+  const lines = rows.map((row) => h("tr", { key: key(row) }, columns.map((column) => cell(row, column))));
+  const wide = columns.filter((column) => !column.optional).length > narrowColumns;
+  const content = h("table", { class: wide && "wide" }, h("thead", {}, h("tr", {}, heads)), h("tbody", {}, lines));
   return h(
     "div.scroll",
     { key: label, role: "region", "aria-label": label, tabindex: 0 },
-    rows.length === 0 ? otherwise : h("table", {}, h("thead", {}, h("tr", {}, heads)), h("tbody", {}, lines)),
+    rows.length === 0 ? otherwise : content,
   );
 }
 

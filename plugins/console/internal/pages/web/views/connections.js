@@ -6,6 +6,7 @@ import { login } from "../login.js";
 import { linkTo } from "../route.js";
 import { choice, paged, pageOf, searchBox, table, toolbar } from "../table.js";
 import { badge, card, empty, facts, meter, name, stack, tiles } from "../widgets.js";
+import { findingsAbout } from "./findings.js";
 import { serverColumn } from "./servers.js";
 
 /** @import {Client} from "../source.js" */
@@ -49,7 +50,10 @@ function linkOf(c, subs) {
  */
 function identity({ source }) {
   /** @param {Connection} c */
-  const client = (c) => stack(name(nameOf(c), linkOf(c)), `#${c.cid} · ${address(c.ip, c.port)}`);
+  const client = (c) => [
+    stack(name(nameOf(c), linkOf(c)), `#${c.cid} · ${address(c.ip, c.port)}`),
+    c.denied ? badge(`${count(c.denied)} denied`, "warn") : null,
+  ];
   return [
     { title: "Client", sort: "cid", cell: client },
     ...serverColumn(source),
@@ -185,17 +189,25 @@ export async function connection(context) {
     ["Connected", date(c.start)],
     ["Closed", c.stop && date(c.stop)],
     ["Idle", !c.stop && uptime(c.idle)],
+    ["Last denied", c.denied_time && [`${c.denied_operation} `, h("code", {}, c.denied_subject)]],
   ]);
   /** @type {(messages: number, size: number) => string} */
   const totals = (messages, size) => `${count(messages)}, ${bytes(size)}`;
   const close = login.identity?.system && button("Close connection…", () => closeConnection(c, nameOf(c)), true);
   return [
+    findingsAbout(`connection:${c.cid}`, c.server),
     card("Client", c.stop ? reasonOf(c) : h("div.buttons", {}, badge("open", "ok"), close), about),
     tiles([
       { label: "Messages in", value: flow(context, c, "in_msgs"), note: totals(c.in_msgs, c.in_bytes) },
       { label: "Messages out", value: flow(context, c, "out_msgs"), note: totals(c.out_msgs, c.out_bytes) },
       { label: "Pending", value: bytes(c.pending_bytes), note: "unsent output" },
       { label: "Round trip", value: roundTrip(c.rtt), note: "of the latest ping" },
+      {
+        label: "Denied",
+        value: count(c.denied ?? 0),
+        note: c.denied_time ? `last at ${clock(c.denied_time)}` : "by its permissions",
+        tone: c.denied ? "warn" : undefined,
+      },
     ]),
     await subscriptions(context, c),
   ];

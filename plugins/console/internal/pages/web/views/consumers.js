@@ -32,6 +32,16 @@ function key(c) {
 }
 
 /** @param {Consumer} c */
+export function kindOf(c) {
+  return `${c.durable ? "durable" : "ephemeral"}, ${c.push ? "push" : "pull"}`;
+}
+
+/** @param {Consumer} c */
+function consumerLink(c) {
+  return name(c.name, linkTo("consumer-state", { acc: c.account, stream: c.stream, consumer: c.name }));
+}
+
+/** @param {Consumer} c */
 function streamLink(c) {
   return name(c.stream, linkTo("stream", { acc: c.account, stream: c.stream }));
 }
@@ -55,7 +65,7 @@ const unacknowledged = { title: "Unacked", numeric: true, sort: "ack_pending", c
 export function lagSummary(rows) {
   /** @type {Column<Consumer>[]} */
   const columns = [
-    { title: "Consumer", cell: (c) => name(c.name) },
+    { title: "Consumer", cell: consumerLink },
     { title: "Stream", cell: streamLink },
     lagColumn(rows),
     { ...unacknowledged, optional: true },
@@ -71,15 +81,13 @@ export function lagSummary(rows) {
 export async function consumerList({ params, source, rates }, only) {
   const { search, sort = "pending" } = params;
   const { rows, pager } = await paged((range) => source.consumers({ ...range, sort, search }, only));
-  /** @param {Consumer} c */
-  const kind = (c) => `${c.durable ? "durable" : "ephemeral"}, ${c.push ? "push" : "pull"}`;
   /** @param {(typeof rows)[number]} c */
   const deliveries = (c) => stack(compact(c.deliveries), rate(rates.of(key(c), c.deliveries, c.now)));
   /** @type {Column<Consumer>[]} */
   const stream = [{ title: "Stream", cell: (c) => stack(streamLink(c), name(c.account)) }];
   /** @type {Column<(typeof rows)[number]>[]} */
   const columns = [
-    { title: "Consumer", sort: "name", cell: (c) => stack(name(c.name), kind(c)) },
+    { title: "Consumer", sort: "name", cell: (c) => stack(consumerLink(c), kindOf(c)) },
     ...(only ? [] : stream),
     { title: "Filter", optional: true, cell: (c) => h("code", {}, name(c.filter ?? ">")) },
     lagColumn(rows),

@@ -2,7 +2,7 @@
 
 import { h } from "../dom.js";
 import { count, plural, sentence } from "../format.js";
-import { clusterCheck, doctor } from "../health.js";
+import { clusterCheck, doctor, needsAttention } from "../health.js";
 import { linkTo, linkWith } from "../route.js";
 import { badge, card, warnings } from "../widgets.js";
 
@@ -24,8 +24,18 @@ export function withCommands(text) {
   return text.split(/`([^`]+)`/).map((part, i) => (i % 2 ? h("code", {}, part) : part));
 }
 
-/** @param {string} name such as "store:main", or "APP/ORDERS" for a stream */
-function linkOf(name) {
+/** @param {string} summary of a finding about a server */
+export function isAboutStorageLimit(summary) {
+  return /\bmax_(file|mem)/.test(summary);
+}
+
+/** @param {Finding} f its name is like "store:main", or "APP/ORDERS" for a stream */
+function linkOf({ name, server, summary = "" }) {
+  const consumer = /^consumer:(.+)\/([^/]+)\/([^/]+)$/.exec(name);
+  if (consumer) return linkTo("consumer-state", { acc: consumer[1], stream: consumer[2], consumer: consumer[3] });
+  if (name.startsWith("connection:")) return linkTo("connection", { at: server, cid: name.split(":")[1] });
+  if (/^(gateway|leafnode):/.test(name)) return linkTo("topology");
+  if (name.startsWith("server:") && isAboutStorageLimit(summary)) return linkTo("stores");
   if (name.startsWith("server:")) return linkTo("servers");
   if (name.startsWith("store:")) return linkTo("stores");
   if (/^(auth|transform|proxy):/.test(name)) return linkTo("plugins");
@@ -41,7 +51,8 @@ function joined(findings) {
   /** @type {Map<string, Finding & {servers: string[]}>} */
   const byText = new Map();
   for (const f of findings) {
-    const key = JSON.stringify([f.name, f.state, f.summary, f.advice, f.offer]);
+    const own = f.name.startsWith("connection:") && f.server; // each server numbers its own
+    const key = JSON.stringify([f.name, own, f.state, f.summary, f.advice, f.offer]);
     byText.set(key, { ...f, servers: [...(byText.get(key)?.servers ?? []), ...(f.server ? [f.server] : [])] });
   }
   return [...byText.values()];
@@ -49,8 +60,9 @@ function joined(findings) {
 
 /** @param {Finding & {servers: string[]}} f */
 function finding(f) {
-  const href = linkOf(f.name);
-  const where = f.servers.length > 0 && h("span.second", {}, ` on ${f.servers.join(", ")}`);
+  const href = linkOf(f);
+  const namesServer = f.name === `server:${f.server}`;
+  const where = f.servers.length > 0 && !namesServer && h("span.second", {}, ` on ${f.servers.join(", ")}`);
   const steps = [
     f.advice ?? (f.state === "healing" ? "Wait: it heals by itself." : "Read the server's log."),
     f.may_pass && "If a server is only restarting, wait for it and give up nothing.",
@@ -60,7 +72,7 @@ function finding(f) {
   return h(
     "li",
     {},
-    h("div", {}, states[f.state]),
+    h("div", {}, f.warning ? badge("warning", "warn") : states[f.state]),
     h(
       "div",
       {},
@@ -71,8 +83,25 @@ function finding(f) {
   );
 }
 
-/** @param {string[]} unchecked */
-function withoutProblems(unchecked) {
+/**
+ * Shows what doctor says of one thing, on that thing's page.
+ * @param {string} name
+ * @param {string} [server] if the name is unique only there
+ */
+export function findingsAbout(name, server) {
+  const own = joined(doctor.current?.rows.filter((f) => f.name === name && (!server || f.server === server)) ?? []);
+  return own.length > 0 && card("Doctor's findings", null, h("ul.findings", {}, own.map(finding)));
+}
+
+/**
+ * @param {Finding[]} findings
+ * @param {string[]} unchecked
+ */
+function verdict(findings, unchecked) {
+  const problems = findings.filter((f) => f.state !== "serving").length;
+  const warned = findings.filter(needsAttention).length - problems;
+  const counts = [problems > 0 && plural(problems, "problem"), warned > 0 && plural(warned, "warning")];
+  if (problems + warned > 0) return badge(counts.filter(Boolean).join(", "), problems > 0 ? "bad" : "warn");
   if (unchecked.length > 0) return badge("incomplete", "warn");
   // Doctor waits longer than the health check for a server that hangs, so its result may be from before that.
   if (clusterCheck.current?.status === "unhealthy") return badge("none so far");
@@ -89,12 +118,11 @@ export function findingsCard({ params }) {
   if (result.total > result.rows.length) {
     unchecked.push(`These are the first ${count(result.rows.length)} of ${count(result.total)} findings.`);
   }
-  const troubles = all.filter((f) => f.state !== "serving").length;
   const shown = params.findings ? all : all.slice(0, shownAtFirst);
   const more = h("a", { href: linkWith({ findings: "all" }) }, `Show all ${count(all.length)}`);
   return card(
     title,
-    troubles > 0 ? badge(plural(troubles, "problem"), "bad") : withoutProblems(unchecked),
+    verdict(all, unchecked),
     shown.length > 0 && h("ul.findings", {}, shown.map(finding)),
     shown.length < all.length && h("p.padded", { key: "more" }, more),
     h("div.padded", {}, warnings(unchecked)),

@@ -2,6 +2,7 @@ import { browse, message } from "./browse.js";
 import { connection, connections, slowConsumers } from "./connections.js";
 import { consumer } from "./consumer.js";
 import { consumers } from "./consumers.js";
+import { consumerState } from "./consumerstate.js";
 import { accountStreams, keyBuckets, objectBuckets } from "./data.js";
 import { bucket, keyHistory } from "./keys.js";
 import { live } from "./live.js";
@@ -54,6 +55,7 @@ export const views = new Map([
   ["streams", { title: "Streams", load: streams, offline: true }],
   ["stream", { title: "Stream", load: stream, parent: "streams", offline: true }],
   ["consumers", { title: "Consumers", load: consumers }],
+  ["consumer-state", { title: "Consumer", load: consumerState, parent: "consumers" }],
   ["stores", { title: "Stores", load: stores }],
   ["plugins", { title: "Plugins", load: plugins, withoutVarz: true }],
 ]);

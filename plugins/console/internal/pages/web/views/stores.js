@@ -1,10 +1,10 @@
 import { chart } from "../chart.js";
 import { h } from "../dom.js";
 import { byteRate, bytes, compact, count, rate, sum, unknown } from "../format.js";
-import { troubleOf } from "../health.js";
+import { doctor, needsAttention } from "../health.js";
 import { pageOf, table } from "../table.js";
 import { badge, empty, faults, meter, name, noJetStream, stack, tiles } from "../widgets.js";
-import { withCommands } from "./findings.js";
+import { isAboutStorageLimit, withCommands } from "./findings.js";
 import { historyNote } from "./overview.js";
 import { serverLink } from "./servers.js";
 
@@ -18,13 +18,30 @@ const streamData = { title: "Stream data", lines: [["Stored", "stored"]], format
 
 const durability = new Map([["none", "nothing"], ["process", "a crash"], ["power", "power loss"]]);
 
+/** @typedef {{server: string, used: number, limit: number}} Usage */
+
+/** @param {Usage} u */
+function shareOf({ used, limit }) {
+  return limit > 0 ? used / limit : 0;
+}
+
 /**
+ * Each server has its own limit, so the bar is that of the fullest one.
  * @param {string} label
- * @param {number} used
- * @param {number} limit
+ * @param {Usage[]} all
  */
-function usage(label, used, limit) {
-  return { label, value: bytes(used), note: limit > 0 ? [`of ${bytes(limit)}`, meter(used, limit)] : null };
+function usage(label, all) {
+  const fullest = all.reduce((a, b) => (shareOf(b) > shareOf(a) ? b : a));
+  const { server, used, limit } = fullest;
+  const share = `${Math.floor(100 * shareOf(fullest))}% of ${bytes(limit)}`;
+  const note = all.length > 1 ? ["fullest: ", h("bdi", {}, server), `, ${share}`] : `of ${bytes(limit)}`;
+  return { label, value: bytes(sum(all, (u) => u.used)), note: limit > 0 ? [note, meter(used, limit)] : null };
+}
+
+/** @param {Store} s its batches were refused by the driver, and its messages at the server's limit */
+function refused(s) {
+  const messages = s.refused_messages ?? 0;
+  return messages > 0 ? stack(faults(s.refused + messages), "at the limit") : faults(s.refused);
 }
 
 /** @param {Store} s */
@@ -55,7 +72,7 @@ function storeTable(label, rows, rateOf) {
     { title: "Records", numeric: true, cell: records },
     { title: "Written", numeric: true, cell: written },
     { title: "Queued", numeric: true, cell: (s) => bytes(s.waiting_bytes) },
-    { title: "Refused", numeric: true, cell: (s) => faults(s.refused) },
+    { title: "Refused", numeric: true, cell: refused },
     { title: "Reopened", numeric: true, cell: (s) => faults(s.reopened) },
     { title: "Damaged", numeric: true, cell: (s) => faults(s.damaged) },
   ];
@@ -65,9 +82,13 @@ function storeTable(label, rows, rateOf) {
 /** @param {Varz | undefined} varz undefined for a server that is offline */
 function serverUsage(varz) {
   if (!varz) return badge("offline", "bad");
-  const { stats, waiting } = varz.jetstream;
+  const { stats, config, waiting } = varz.jetstream;
   const off = waiting ? "JetStream waits for the cluster" : "JetStream is off";
-  return h("span.second", {}, stats ? `${bytes(stats.storage)} in files · ${bytes(stats.memory)} in memory` : off);
+  if (!stats) return h("span.second", {}, off);
+  /** @type {(used: number, limit?: number) => string} */
+  const part = (used, limit = 0) => (limit > 0 ? `${bytes(used)} of ${bytes(limit)}` : bytes(used));
+  const files = part(stats.storage, config?.max_storage);
+  return h("span.second", {}, `${files} in files · ${part(stats.memory, config?.max_memory)} in memory`);
 }
 
 /**
@@ -75,10 +96,11 @@ function serverUsage(varz) {
  * @param {{server: string, varz?: Varz, storez?: Endpoints["storez"]}} row
  */
 function serverStores({ source, rates }, { server, varz, storez }) {
-  const notices = (storez?.stores ?? []).flatMap(({ name: store }) => {
-    const trouble = troubleOf(`store:${store}`, server);
-    const cause = trouble?.summary?.replace(/\.$/, ""); // a driver's error may end in a full stop
-    return trouble ? `Store ${store} ${cause}. ${trouble.advice ?? ""}` : [];
+  const notices = (doctor.current?.rows ?? []).filter(needsAttention).flatMap((f) => {
+    const cause = f.summary?.replace(/\.$/, "") ?? ""; // a driver's error may end in a full stop
+    const store = storez?.stores.find((s) => f.name === `store:${s.name}` && f.server === server);
+    if (store) return `Store ${store.name} ${cause}. ${f.advice ?? ""}`;
+    return f.name === `server:${server}` && isAboutStorageLimit(cause) ? `This server ${cause}. ${f.advice ?? ""}` : [];
   });
   if (varz && !storez) notices.push("The stores are unknown, because the server has not responded.");
   const id = varz?.server_id ?? server;
@@ -103,16 +125,14 @@ export async function stores(context) {
   const listed = [...online, ...source.offline.map((server) => ({ server }))]; // only JetStream knows of those
   if (listed.length === 0) return noJetStream(servers);
   const page = await pageOf(listed);
-  const running = online.flatMap(({ varz }) => {
+  const running = online.flatMap(({ server, varz }) => {
     const { stats, config } = varz.jetstream;
-    return stats && config ? { stats, config } : [];
+    return stats && config ? { server, stats, config } : [];
   });
-  const totals = [
-    usage("File storage", sum(running, (js) => js.stats.storage), sum(running, (js) => js.config.max_storage)),
-    usage("Memory storage", sum(running, (js) => js.stats.memory), sum(running, (js) => js.config.max_memory)),
-  ];
+  const files = running.map((js) => ({ server: js.server, used: js.stats.storage, limit: js.config.max_storage }));
+  const memory = running.map((js) => ({ server: js.server, used: js.stats.memory, limit: js.config.max_memory }));
   return [
-    running.length > 0 && tiles(totals),
+    running.length > 0 && tiles([usage("File storage", files), usage("Memory storage", memory)]),
     page.pager,
     page.rows.map((row) => serverStores(context, row)),
     h("p.second", {}, "Counts are since each server's start."),
