@@ -48,6 +48,7 @@ func (o options) footprintRows() []footprintRow {
 	}
 	if o.baseline != "" {
 		rows = append(rows, footprintRow{"idle, with a console: CPU, µs/s", 1.1, 1, (*suite).full, (*suite).idleCPU})
+		rows = append(rows, footprintRow{"doctor, in a crowd: CPU, ms", 1.5, 1, (*suite).full, (*suite).doctorCPU})
 	}
 	return slices.DeleteFunc(rows, func(r footprintRow) bool {
 		return !o.run.MatchString(r.name) || o.skip.MatchString(r.name)

@@ -10,7 +10,7 @@ import (
 func TestFootprintSuiteMeasuresItsRows(t *testing.T) {
 	nats, trellis := reference(t), builtTrellis(t)
 	t.Parallel()
-	o, err := parseOptions(strings.Fields("-footprint -rounds 1 -time 50ms -warmup 0s"), io.Discard)
+	o, err := parseOptions(strings.Fields("-footprint -rounds 1 -time 50ms -warmup 0s -size 0.002"), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,7 +20,7 @@ func TestFootprintSuiteMeasuresItsRows(t *testing.T) {
 	built := map[string]program{"trellis-core": trellis, "trellis-clustered": trellis}
 	s := &footprintSuite{options: o, dir: t.TempDir(), built: built}
 	rows := o.footprintRows()
-	if len(rows) != 7 {
+	if len(rows) != 8 {
 		t.Errorf("the rows are %q", o.names())
 	}
 	for _, row := range rows {
