@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -64,8 +65,13 @@ func (s *singleServer) run(args ...string) result {
 // follow runs the command that doctor offers, first without --yes.
 func (s *singleServer) follow(loss string) {
 	s.t.Helper()
-	var printed struct{ Findings []struct{ Accept []string } }
+	type finding struct {
+		Accept  []string
+		Warning bool
+	}
+	var printed struct{ Findings []finding }
 	s.check(json.Unmarshal([]byte(s.run("doctor", "--json").expect(s.t, fails).stdout), &printed))
+	printed.Findings = slices.DeleteFunc(printed.Findings, func(f finding) bool { return f.Warning })
 	if len(printed.Findings) != 1 || printed.Findings[0].Accept == nil {
 		s.t.Fatalf("doctor says: %s", s.run("doctor").stdout)
 	}
