@@ -62,6 +62,7 @@ func TestBackTwin(t *testing.T) {
 			for _, user := range []string{"sys", "shop", "bank"} {
 				flags = append(flags, "--from", moving[0].URL(user+":p"), "--to", returned[servers-1].URL(user+":p"))
 			}
+			h.awaitSourceAcks()
 			before := takeInventory(t, moving[0])
 			migrate(t, "back", flags, 0, "Verified", `"SHOP"`, `"BANK"`)
 			before.require(t, takeInventory(t, moving[0]))
@@ -281,6 +282,19 @@ func (h *journey) acknowledge(m heldMessage) {
 
 // identityField matches the normalized identity in a source header, which the way back erases.
 var identityField = regexp.MustCompile(` (<|\\u003c)identity(>|\\u003e)`)
+
+// awaitSourceAcks waits until the sources have acknowledged what they have copied. They do so with a later heartbeat,
+// and that removes messages from the interest stream.
+func (h *journey) awaitSourceAcks() {
+	awaitsAck := func(info any) bool {
+		return field(info, "config", "sourcing") == true && number(info, "num_ack_pending") > 0
+	}
+	for _, account := range h.accounts {
+		account[1].await("CONSUMER.LIST.NEWS", "", func(response any) bool {
+			return !slices.ContainsFunc(list(response, "consumers"), awaitsAck)
+		})
+	}
+}
 
 // visible returns what clients can see of the streams and consumers, without times.
 func (h *journey) visible(side int) inventory {
