@@ -31,6 +31,9 @@ func (a *Writer) Consumer(name string, document []byte) error {
 // Message adds a message; their sequences rise.
 func (a *Writer) Message(m *Item) error { return a.add(m) }
 
+// Flush ends the current frame, so that a reader can decode all that has been added.
+func (a *Writer) Flush() error { return a.frames.Flush() }
+
 // Close ends the archive. What it was written to stays open.
 func (a *Writer) Close() error {
 	if err := a.add(new(Item)); err != nil {

@@ -401,16 +401,7 @@ func TestBackKeepsMQTTSessionsAndRefusesThoseOfMQTT5(t *testing.T) {
 	t.Parallel()
 	m := newReturn(t, "server_name: one\n"+strings.Replace(mqttForShop, "{", `{ ack_wait: "2s",`, 1), "")
 	leaveMQTTState(t, m.old)
-	awaitQuiet := func() {
-		eventually(t, func() error {
-			connections := tenantOf(t, m.old, "sys").try("$SYS.REQ.SERVER.PING.CONNZ", "")
-			if strings.Contains(encode(connections), `"mqtt"`) {
-				return fmt.Errorf("an MQTT client is connected: %s", encode(connections))
-			}
-			return nil
-		})
-	}
-	awaitQuiet()
+	m.awaitNoDevices()
 	migrate(t, "back", m.as("shop"), 0)
 	resumed := mqtt.Dial(t, mqtt.Addr(m.new), 4)
 	if ack := resumed.Connect(movedSession); ack.Code != 0 || !ack.Present {
@@ -427,7 +418,7 @@ func TestBackKeepsMQTTSessionsAndRefusesThoseOfMQTT5(t *testing.T) {
 	expiry := mqtt.Properties{SessionExpiryInterval: new(uint32(3600))}
 	device := mqtt.Open(t, mqtt.Addr(m.old), 5, mqtt.Connect{ID: "modern", Resume: true, Props: expiry})
 	device.Disconnect()
-	awaitQuiet()
+	m.awaitNoDevices()
 	migrate(t, "back --dry-run", m.as("shop"), 1, "have state of MQTT 5", `--ignore '$MQTT_sess'`)
 }
 

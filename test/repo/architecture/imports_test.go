@@ -109,6 +109,7 @@ var importRules = []importRule{
 	{folder: "internal/streams/migrate/online", ours: []string{
 		"core", "plugins/jetstream/api", "internal/base", "internal/plugin/jsclient",
 		"internal/streams/migrate/transfer", "plugins/jetstream/archive", "internal/streams/mqtt/streamname",
+		"internal/streams/mqtt/topic", "internal/core/mqttcopy",
 	}},
 	{folder: "internal/streams/migrate", ours: []string{
 		"core", "plugins/engine", "plugins/jetstream", "plugins/store", "sdk", "internal/base",

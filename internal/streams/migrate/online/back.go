@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/trellismq/trellis/internal/base/bytesize"
 	"github.com/trellismq/trellis/internal/streams/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -18,7 +20,9 @@ type Back struct {
 	migration *Migration
 	streams   []*backStream // of all accounts
 	isDryRun  bool
-	examined  counter // the messages that the plan has read; see examineMessages
+	limits    map[*account]targetLimits // on nats-server, as the plan has read them
+	examined  counter                   // the messages that the plan has read; see examineMessages
+	slowTurn  *semaphore.Weighted       // lets one stream at a time use a slow side; see inBulk
 
 	mu      sync.Mutex
 	ignored map[string]bool // the arguments of --ignore that have accepted something; guarded by mu
@@ -34,7 +38,7 @@ func NewBack(ctx context.Context, pairs []Pair, o Options) (*Back, error) {
 		return nil, errors.New("a user of the system account cannot read streams: add --from and --to with a user " +
 			"of each account that has some")
 	}
-	return &Back{migration: m, ignored: make(map[string]bool)}, nil
+	return &Back{migration: m, slowTurn: semaphore.NewWeighted(1), ignored: make(map[string]bool)}, nil
 }
 
 // backStream is one stream on its way back.
@@ -124,6 +128,14 @@ func (s *backStream) inBulk(ctx context.Context, work func() error) error {
 		return context.Cause(ctx)
 	}
 	defer turns.Release(1)
+	if !s.account.from.isSlow() && !s.account.to.isSlow() {
+		return work()
+	}
+	if err := s.back.slowTurn.Acquire(ctx, 1); err != nil {
+		return context.Cause(ctx)
+	}
+	defer s.back.slowTurn.Release(1)
+	s.back.migration.warn("a server or the network is slow: continuing with one stream at a time")
 	return work()
 }
 
@@ -145,7 +157,9 @@ func (b *Back) copyAll(ctx context.Context) error {
 		if !s.needsCopy() {
 			return nil
 		}
-		err := s.inBulk(ctx, func() error { return s.persist(ctx, s.copy) })
+		err := s.persist(ctx, func(ctx context.Context) error {
+			return s.inBulk(ctx, func() error { return s.copy(ctx) })
+		})
 		if err != nil {
 			return err
 		}

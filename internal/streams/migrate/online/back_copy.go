@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -101,7 +100,7 @@ func (s *backStream) copy(ctx context.Context) error {
 	if request.State.LastSeq == 0 && !request.Config.Sealed {
 		err = s.create(ctx, &request.Config)
 	} else {
-		err = s.account.to.restore(ctx, &request, func(w io.Writer) error { return s.writeArchive(ctx, w) })
+		err = s.account.to.restore(ctx, &request, func(w *restoreWriter) error { return s.writeArchive(ctx, w) })
 	}
 	switch {
 	case errors.Is(err, api.ErrStreamNameExistRestoreFailed):
@@ -110,6 +109,8 @@ func (s *backStream) copy(ctx context.Context) error {
 		return fmt.Errorf("%w; see --replicas and --drop-placement", err)
 	case err != nil && strings.Contains(err.Error(), "maximum payload size"): // all failed restores have one code
 		return fmt.Errorf("%w: raise max_payload on nats-server", err)
+	case err != nil && strings.Contains(err.Error(), "maximum consumers limit"): // the plan has checked the account's
+		return fmt.Errorf("%w: %s", err, raiseMaxConsumers)
 	case err != nil:
 		return err
 	}
@@ -169,13 +170,13 @@ func (s *backStream) reclaim(ctx context.Context, config *api.StreamConfig) erro
 }
 
 // writeArchive writes the original's archive as nats-server needs it.
-func (s *backStream) writeArchive(ctx context.Context, to io.Writer) error {
-	w := &archiveWriter{stream: s, placeholders: s.sources.placeholders}
+func (s *backStream) writeArchive(ctx context.Context, to *restoreWriter) error {
+	w := &archiveWriter{stream: s, to: to, placeholders: s.sources.placeholders}
 	for item, err := range s.account.from.snapshot(ctx, s.name, true) {
 		switch {
 		case err != nil:
 		case item.Kind == archive.State:
-			err = w.begin(to, item.Document)
+			err = w.begin(item.Document)
 		case item.Kind == archive.Consumer:
 			err = w.addConsumer(item)
 		default:
@@ -192,14 +193,14 @@ func (s *backStream) writeArchive(ctx context.Context, to io.Writer) error {
 // archiveWriter rewrites one archive.
 type archiveWriter struct {
 	stream       *backStream
-	to           *archive.Writer
+	to           *restoreWriter
 	first        uint64         // the sequence below which the stream has no messages
 	consumers    int            // that are still to come
 	placeholders []archive.Item // that are still to come
 	checksum     transfer.Checksum
 }
 
-func (w *archiveWriter) begin(to io.Writer, document []byte) (err error) {
+func (w *archiveWriter) begin(document []byte) error {
 	var now streamInfo
 	if err := json.Unmarshal(document, &now.State); err != nil {
 		return err
@@ -216,12 +217,11 @@ func (w *archiveWriter) begin(to io.Writer, document []byte) (err error) {
 	if len(w.placeholders) > 0 {
 		state.FirstSeq = min(state.FirstSeq, w.placeholders[0].Seq)
 	}
-	document, err = json.Marshal(state)
+	document, err := json.Marshal(state)
 	if err != nil {
 		return err
 	}
-	w.to, err = archive.NewWriter(to, document)
-	return err
+	return w.to.begin(document)
 }
 
 // archivedConsumer is the document of a consumer in an archive.
@@ -253,19 +253,30 @@ func (w *archiveWriter) addConsumer(item *archive.Item) error {
 	// nats-server starts a consumer before the stream's first message, and silently drops a state that is behind that.
 	c.State.Delivered.Stream = max(c.State.Delivered.Stream, w.first-1)
 	c.State.AckFloor.Stream = max(c.State.AckFloor.Stream, w.first-1)
+	// A snapshot of Trellis 0.11 moves a consumer back to the stream's end if it waits for a later start. A cluster of
+	// nats-server would deliver from there on.
+	if planned.Delivered.Stream > w.stream.original.stream.State.LastSeq && c.State.Delivered.Consumer == 0 {
+		c.State.Delivered.Stream = planned.Delivered.Stream
+		c.State.AckFloor.Stream = planned.Delivered.Stream
+	}
 	maps.DeleteFunc(c.State.Pending, func(seq uint64, _ json.RawMessage) bool { return seq < w.first })
 	document, err := json.Marshal(&c)
 	if err != nil {
 		return err
 	}
 	w.consumers--
-	return w.to.Consumer(item.Name, document)
+	return w.to.addConsumer(item.Name, document)
 }
 
 // consumerConfig returns the configuration that a consumer gets on nats-server.
 func (s *backStream) consumerConfig(c api.ConsumerConfig) api.ConsumerConfig {
 	c.Metadata = userMetadata(c.Metadata)
-	if s.config.Replicas != s.original.stream.config.Replicas { // after --replicas, it has those of its stream
+	switch replicas := s.config.Replicas; { // with 0, a consumer has those of its stream
+	case replicas != s.original.stream.config.Replicas: // --replicas applies to it too
+		c.Replicas = 0
+	case c.Replicas > replicas: // the stream was scaled down, and nats-server refuses the difference
+		c.Replicas = 0
+	case c.Replicas < replicas && s.config.Retention != api.LimitsRetention: // likewise, after it was scaled up
 		c.Replicas = 0
 	}
 	return c
@@ -278,7 +289,7 @@ func (w *archiveWriter) addMessage(item *archive.Item) error {
 	m := w.stream.restored(item)
 	w.checksum.Add(m)
 	w.stream.back.migration.copied.add(m)
-	return w.to.Message(item)
+	return w.to.addMessage(item)
 }
 
 // restored turns a message of the original into that of the copy, in place.
@@ -298,7 +309,7 @@ func (w *archiveWriter) catchUp(seq uint64) error {
 		return changed(differentf("a consumer is gone"))
 	}
 	for len(w.placeholders) > 0 && w.placeholders[0].Seq < seq {
-		if err := w.to.Message(&w.placeholders[0]); err != nil {
+		if err := w.to.addMessage(&w.placeholders[0]); err != nil {
 			return err
 		}
 		w.placeholders = w.placeholders[1:]
@@ -310,7 +321,7 @@ func (w *archiveWriter) end() error {
 	if err := w.catchUp(w.stream.original.stream.State.LastSeq + 1); err != nil {
 		return err
 	}
-	return w.to.Close()
+	return w.to.close()
 }
 
 // open gives a verified copy its subjects and limits, and removes its mark.

@@ -31,15 +31,21 @@ func (s *backStream) examineMQTT(ctx context.Context) error {
 		return nil
 	}
 	count := 0
+	var names mqttNames
 	err := s.scan(ctx, func(m *archive.Item) {
 		if isForeign(m) {
 			count++
 		}
+		names.add(s.name, m)
 	})
-	if err == nil && count > 0 {
+	if err != nil {
+		return err
+	}
+	if count > 0 {
 		s.differs(s.name, difference, count)
 	}
-	return err
+	s.examineMQTTNames(&names)
+	return nil
 }
 
 // isForeignSession reports whether a record of the session stream needs Trellis. So does one that cannot be read.

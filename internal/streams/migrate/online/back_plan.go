@@ -46,12 +46,20 @@ func (s *backStream) differs(name, format string, args ...any) {
 		", or leave the stream out with --exclude "+shellword.Quote(s.name))
 }
 
+// refuses adds a problem that no --ignore accepts.
+func (s *backStream) refuses(format string, args ...any) {
+	s.problems = append(s.problems, fmt.Sprintf(format, args...))
+}
+
 // Plan examines both sides and changes nothing. It waits up to timeout for streams and consumers without a leader, and
 // for mirrors and sources that are behind. In a dry run, it also reads all messages.
 func (b *Back) Plan(ctx context.Context, timeout time.Duration, isDryRun bool) (*Plan, error) {
 	m := b.migration
 	b.isDryRun = isDryRun
 	if err := m.checkTargets(ctx, (*account).checkIsNATSServer); err != nil {
+		return nil, err
+	}
+	if err := b.readLimits(ctx); err != nil {
 		return nil, err
 	}
 	var general findings
@@ -87,7 +95,7 @@ func (b *Back) Plan(ctx context.Context, timeout time.Duration, isDryRun bool) (
 		return nil, err
 	}
 	b.examineServers(&general)
-	return b.assemble(ctx, existing, general)
+	return b.assemble(existing, general), nil
 }
 
 // checkIsNATSServer fails unless the account's new side is a nats-server that can restore the archives of Trellis.
@@ -99,6 +107,9 @@ func (a *account) checkIsNATSServer(ctx context.Context, info *api.AccountInfo) 
 	if info.API.Level < restoreLevel {
 		return fmt.Errorf("--to names nats-server %s, which cannot read the snapshots of Trellis: upgrade it to 2.15 "+
 			"or later", a.to.conn.ConnectedServerVersion())
+	}
+	if roundTrip, err := a.to.conn.RTT(); err == nil { // otherwise restores only use smaller batches than they could
+		a.to.roundTrip = roundTrip
 	}
 	return nil
 }
@@ -142,6 +153,7 @@ func (b *Back) examineStreams(
 		for _, s := range stage {
 			s.followUpstreams()
 			s.examineBacklogs()
+			s.examineUpstreams()
 		}
 	}
 	return nil
@@ -156,7 +168,7 @@ func (b *Back) describeExamination() string {
 func (s *backStream) examine(ctx context.Context, existing *listing[*streamInfo]) (err error) {
 	a := s.account
 	s.findings = findings{}
-	s.original, err = s.look(ctx, a.from)
+	s.original, err = s.lookAtRest(ctx)
 	if err != nil {
 		return err
 	}
@@ -166,8 +178,9 @@ func (s *backStream) examine(ctx context.Context, existing *listing[*streamInfo]
 		return err
 	}
 	for _, examine := range []func(context.Context) error{
-		s.checkSubjects, s.checkPermissions, s.examineFeatures, s.examineSelections, s.examineGivenUp,
-		s.examineSkipped, s.examineMQTT, s.examineLinks, s.examineMessages,
+		s.checkSubjects, s.checkPermissions, s.examineFeatures, s.examineLimits, s.examineSealed,
+		s.examineSelections, s.examineGivenUp, s.examineSkipped, s.examineMQTT, s.examineLinkSettings, s.examineLinks,
+		s.examineMessages,
 	} {
 		if err := examine(ctx); err != nil {
 			return err
@@ -296,16 +309,10 @@ func (s *backStream) followUpstreams() {
 }
 
 // assemble joins the findings of all streams, and adds those of the accounts.
-func (b *Back) assemble(
-	ctx context.Context, existing map[*account]*listing[*streamInfo], general findings,
-) (*Plan, error) {
+func (b *Back) assemble(existing map[*account]*listing[*streamInfo], general findings) *Plan {
 	m := b.migration
 	p := new(Plan)
 	for _, a := range m.accounts {
-		room, err := m.accountInfo(ctx, a.to)
-		if err != nil {
-			return nil, err
-		}
 		account := &AccountPlan{Name: a.name}
 		for _, s := range b.streams {
 			if s.account == a {
@@ -313,7 +320,7 @@ func (b *Back) assemble(
 			}
 		}
 		b.examineOthers(a, existing[a], account)
-		a.planAccount(account, room)
+		a.planAccount(account, b.limits[a].account)
 		p.Accounts = append(p.Accounts, account)
 		p.Problems = append(p.Problems, account.problems...)
 		p.Notes = append(p.Notes, account.notes...)
@@ -325,7 +332,7 @@ func (b *Back) assemble(
 	}
 	p.Problems = append(p.Problems, general.problems...)
 	p.Notes = append(slices.Concat(p.Notes, general.notes), b.coverage())
-	return p, nil
+	return p
 }
 
 // addTo adds the stream to the plan of its account. copied is the stream of its name on nats-server, or nil.

@@ -109,6 +109,10 @@ func (s *backStream) examineLinks(ctx context.Context) error {
 			s.notes = append(s.notes, fmt.Sprintf("nats-server needs the same import or link to its external "+
 				"upstream %q, and that stream must be at rest too", o.Name))
 		}
+		if isExternal(o) && o.Consumer != nil {
+			s.notes = append(s.notes, fmt.Sprintf("nats-server copies from %q only if the consumer %q has ack_policy "+
+				"flow_control", o.Name, o.Consumer.Name))
+		}
 	}
 	if len(s.config.Sources) == 0 {
 		return nil

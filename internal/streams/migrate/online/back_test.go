@@ -5,9 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/internal/streams/mqtt/streamname"
+	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/archive"
 )
 
@@ -88,6 +92,18 @@ func FuzzMessagesOnTheWayBack(f *testing.F) {
 		if !isForeignSession(&archive.Item{Payload: text}) && !json.Valid(text) {
 			t.Errorf("%q passes as a session", text)
 		}
+		var names mqttNames
+		for _, stream := range []string{streamname.Sessions, streamname.Messages, streamname.Held} {
+			names.add(stream, &archive.Item{Name: string(text), Header: text, Payload: text})
+		}
+		for _, name := range names.refusedTopics.names {
+			if !strings.Contains(name, " ") {
+				t.Errorf("%q is listed for %q", name, text)
+			}
+		}
+		if hasOverflowingSchedule(text) && !bytes.Contains(text, []byte("@at ")) {
+			t.Errorf("%q passes as a schedule", text)
+		}
 		disarmed := bytes.Clone(text)
 		disarmTTL(disarmed)
 		if !bytes.Equal(bytes.ReplaceAll(disarmed, []byte(inertTTLHeader), []byte(ttlHeader)),
@@ -102,4 +118,54 @@ func FuzzMessagesOnTheWayBack(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestThePlanNamesAMissingTier(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		stream, consumer int // their replicas
+		want             string
+	}{
+		{3, 0, ""}, {3, 3, ""}, {3, 1, `consumer "c" needs the tier R1`}, {1, 0, "has no tier R1"},
+	} {
+		config := api.StreamConfig{Replicas: c.stream, MaxConsumers: 5}
+		consumer := &consumerInfo{Name: "c", config: api.ConsumerConfig{Replicas: c.consumer}}
+		limits := targetLimits{account: &api.AccountInfo{Tiers: map[string]api.Usage{"R3": {Limits: api.Unlimited()}}}}
+		s := &backStream{
+			back: &Back{limits: map[*account]targetLimits{nil: limits}}, config: &config,
+			original: view{&streamInfo{config: config}, []*consumerInfo{consumer}},
+		}
+		err := s.examineLimits(t.Context())
+		got := strings.Join(s.problems, "\n")
+		if err != nil || !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%+v: got %q, %v", c, got, err)
+		}
+	}
+}
+
+func TestExactlyTheFiltersWithASpaceAreListed(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(13, 14))
+	pieces := []string{"a", " ", ".", "%20", "/", "é", " fwc"}
+	for range 1000 {
+		filter := "x"
+		for range random.IntN(6) {
+			filter += pieces[random.IntN(len(pieces))]
+		}
+		filter += []string{"", "/+", "/#"}[random.IntN(3)]
+		stored, err := topic.FilterSubject(filter)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var names mqttNames
+		record := fmt.Appendf(nil, `{"id":"a","subs":{%q:1}}`, stored)
+		names.add(streamname.Sessions, &archive.Item{Name: sessionPrefix + "hash", Payload: record})
+		var want []string
+		if strings.Contains(filter, " ") {
+			want = []string{filter}
+		}
+		if got := names.refusedTopics.names; !slices.Equal(got, want) {
+			t.Fatalf("the filter %q is listed as %q", filter, got)
+		}
+	}
 }

@@ -25,6 +25,8 @@ const (
 	settleTime = 12 * time.Second
 	// expirySlack is how much earlier than on this machine's clock a message may expire on a server.
 	expirySlack = 2 * clockSkew
+	// highestSequence is the last one that Trellis gives a message. It reports a consumer with a later start there.
+	highestSequence = 1<<63 - 1<<32 - 1
 )
 
 // view is a stream with the consumers that move, as one side has described it.
@@ -223,6 +225,8 @@ func comparePending(original, copied view) error {
 			continue
 		case metadata[metakey.Filter] != "", metadata[metakey.Transform] != "": // Trellis reports an upper bound
 			continue
+		case w.servesLink(): // a reset makes its unacknowledged messages pending
+			continue
 		}
 		want := w.NumPending - min(w.NumPending, uint64(w.heldBack()))
 		if got := copied.consumer(w.Name).NumPending; got != want {
@@ -263,6 +267,9 @@ func (s *backStream) compareConsumers(want, got view) error {
 		if lostPending { // messages may have expired on one side while they were unacknowledged
 			a.floor, a.unacknowledged = b.floor, b.unacknowledged
 		}
+		if w.servesLink() && a.overlaps(b) {
+			continue
+		}
 		if a != b {
 			return differentf("consumer %q has %s, not %s", w.Name, b, a)
 		}
@@ -279,11 +286,26 @@ type position struct {
 // positionOf returns that of a consumer whose stream begins at a sequence. Servers step over removed messages at
 // different moments.
 func positionOf(i *consumerInfo, first uint64) position {
-	p := position{deliveries: i.Delivered.Consumer, delivered: max(i.Delivered.Stream, first-1)}
+	p := position{deliveries: i.Delivered.Consumer, delivered: min(max(i.Delivered.Stream, first-1), highestSequence)}
 	if unacknowledged := i.NumAckPending + i.heldBack(); unacknowledged > 0 {
 		p.floor, p.unacknowledged = max(i.AckFloor.Stream, first-1), unacknowledged
 	}
 	return p
+}
+
+// overlaps reports whether neither of two consumers has acknowledged a message that the other has not delivered. That
+// is all that two states of a link's consumer have in common. A reset forgets its deliveries, and moves it back to its
+// floor. The link then acknowledges by itself what it has stored.
+func (p position) overlaps(other position) bool {
+	return p.acknowledged() <= other.delivered && other.acknowledged() <= p.delivered
+}
+
+// acknowledged returns the sequence up to which the consumer has finished all messages.
+func (p position) acknowledged() uint64 {
+	if p.unacknowledged > 0 {
+		return p.floor
+	}
+	return p.delivered
 }
 
 func (p position) String() string {

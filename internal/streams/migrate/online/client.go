@@ -42,7 +42,10 @@ type client struct {
 
 	responses      *semaphore.Weighted       // see responseBudget
 	disconnectedAt atomic.Pointer[time.Time] // nil if it has never been
+	hasStalled     atomic.Bool               // the server has ended a snapshot or restore that was too slow
 	watchers       refusal.Watchers
+
+	roundTrip time.Duration // of the idle connection; only the way back measures it, before it plans
 }
 
 // newClient takes over the handlers of a connection, so that a request fails as soon as it cannot be answered.
@@ -55,6 +58,15 @@ func newClient(conn *nats.Conn, side string) *client {
 	conn.SetErrorHandler(c.watchers.Report)
 	return c
 }
+
+func (c *client) wasJustDisconnected() bool {
+	at := c.disconnectedAt.Load()
+	return at != nil && time.Since(*at) < cautionTime
+}
+
+// isSlow reports whether snapshots and restores have to ask less of this side. A server also closes a connection that
+// does not carry the chunks away in time.
+func (c *client) isSlow() bool { return c.hasStalled.Load() || c.wasJustDisconnected() }
 
 // requestFailure returns what an error of the connection means for a request on a subject, or nil.
 func requestFailure(subject string, err error) error {
@@ -103,7 +115,7 @@ func (c *client) call(ctx context.Context, endpoint string, body any, into api.A
 // estimate was too low.
 func (c *client) callLarge(ctx context.Context, bytes uint64, endpoint string, body any, into api.Answer) error {
 	weight := int64(min(bytes, responseBudget))
-	if at := c.disconnectedAt.Load(); at != nil && time.Since(*at) < cautionTime {
+	if c.wasJustDisconnected() {
 		weight = max(weight, min(c.conn.MaxPayload(), responseBudget))
 	}
 	if err := c.responses.Acquire(ctx, weight); err != nil {

@@ -42,6 +42,9 @@ func newMigration(ctx context.Context, pairs []Pair, o Options, from, to string)
 			if all, ok := a.from.accountsWithStreams(ctx); ok {
 				m.uncovered = append(m.uncovered, all...)
 				m.knowsAllAccounts = true
+				if a.to != nil {
+					m.newSystemUsers = append(m.newSystemUsers, a.to)
+				}
 				continue
 			}
 		}
@@ -92,22 +95,29 @@ func (c *client) accountName(ctx context.Context) string {
 	return response.Data.Account
 }
 
-// accountsWithStreams asks all servers. It reports false if the user is not in the system account.
-func (c *client) accountsWithStreams(ctx context.Context) (names []string, ok bool) {
+// askAllServers returns the responses to a request of the system account. Another user gets none.
+func (c *client) askAllServers(ctx context.Context, endpoint, request string) (all [][]byte) {
 	responses, err := c.conn.SubscribeSync(c.conn.NewInbox())
 	if err != nil {
-		return nil, false
+		return nil
 	}
 	defer func() { _ = responses.Unsubscribe() }() // fails only if the connection is closed
-	const request = `{"accounts": true, "streams": true, "limit": 1000000}`
-	if err := c.conn.PublishRequest("$SYS.REQ.SERVER.PING.JSZ", responses.Subject, []byte(request)); err != nil {
-		return nil, false
+	if err := c.conn.PublishRequest("$SYS.REQ.SERVER.PING."+endpoint, responses.Subject, []byte(request)); err != nil {
+		return nil
 	}
 	for timeout := requestTimeout; ctx.Err() == nil; timeout = gatherTime {
 		m, err := responses.NextMsg(timeout)
 		if err != nil {
 			break
 		}
+		all = append(all, m.Data)
+	}
+	return all
+}
+
+// accountsWithStreams asks all servers. It reports false if the user is not in the system account.
+func (c *client) accountsWithStreams(ctx context.Context) (names []string, ok bool) {
+	for _, text := range c.askAllServers(ctx, "JSZ", `{"accounts": true, "streams": true, "limit": 1000000}`) {
 		var response struct {
 			Data struct {
 				Accounts []struct {
@@ -116,7 +126,7 @@ func (c *client) accountsWithStreams(ctx context.Context) (names []string, ok bo
 				} `json:"account_details"`
 			}
 		}
-		ok = json.Unmarshal(m.Data, &response) == nil || ok
+		ok = json.Unmarshal(text, &response) == nil || ok
 		for _, a := range response.Data.Accounts {
 			if len(a.Streams) > 0 {
 				names = append(names, a.ID)

@@ -58,6 +58,13 @@
 // mark then goes, because an application that creates its stream again would otherwise meet another configuration. An
 // unmarked stream is never touched, and counts as moved only if it equals the original.
 //
+// Both servers end a snapshot or restore that makes no progress for five seconds. So a restore adapts its batches to
+// the server's pace, and sends empty frames while it waits for the snapshot; see restore.go. Once a side has ended one
+// all the same, the streams take turns, and that side's snapshots come in small chunks that can be acknowledged early.
+//
+// The plan must name all that Trellis keeps and nats-server refuses or reads otherwise. A test in
+// test/compat/differential requires a case or a reason for each documented difference; see back_rows_test.go there.
+//
 // nats-server takes a source's position from the last Nats-Stream-Source header that it has stored, and starts over if
 // the upstream's identity in that header has changed, as it does in a restore. So the identities are erased. If the
 // message with the position is gone, a placeholder with such a header is restored at an unused sequence, and deleted

@@ -51,7 +51,8 @@ type Migration struct {
 	committed   bool // a copy is open, or may be
 	bulkReads   *semaphore.Weighted
 
-	knowsAllAccounts bool // a user of the system account has listed those with streams
+	knowsAllAccounts bool      // a user of the system account has listed those with streams
+	newSystemUsers   []*client // the new side of each pair whose old side is such a user
 
 	copied, compared counter
 

@@ -1,29 +1,46 @@
 package online
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/streams/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/archive"
 )
 
-// This file is the client of STREAM.SNAPSHOT and STREAM.RESTORE. Neither keeps more than a few chunks in memory.
+// This file is the client of STREAM.SNAPSHOT. It keeps no more than a few megabytes in memory.
 
 const (
 	chunkPrefix = "$JS.SNAPSHOT."
-	// chunkBytes is the largest chunk, and snapshotWindow how many bytes a server may send ahead.
-	chunkBytes     = 256 << 10
-	snapshotWindow = 2 << 20
+	// chunkBytes is the largest chunk of a snapshot or restore.
+	chunkBytes = 256 << 10
+	// stallTime is how long a server waits for an acknowledgement in a snapshot, or for a chunk of a restore.
+	stallTime = 5 * time.Second
+	// keepAliveTime is how often the command checks that it has sent the server something since the last check.
+	keepAliveTime = time.Second
+)
+
+// snapshotFlow says how much of a snapshot may be under way.
+type snapshotFlow struct {
+	chunkBytes, windowBytes int
+	// maxEarlyAcks is how many chunks may be acknowledged before they are read, to keep the server from giving up.
+	maxEarlyAcks int
+}
+
+var (
+	fastFlow = snapshotFlow{chunkBytes: chunkBytes, windowBytes: 2 << 20}
+	// Each early acknowledgement brings another chunk. These are so small that even a slow reader keeps up with that.
+	slowFlow = snapshotFlow{chunkBytes: 2 << 10, windowBytes: 512 << 10, maxEarlyAcks: 4096}
 )
 
 // snapshot yields the items of a stream's archive. An error is the last item.
@@ -32,28 +49,41 @@ func (c *client) snapshot(ctx context.Context, stream string, withConsumers bool
 		endpoint := "STREAM.SNAPSHOT." + stream
 		ctx, stop := c.watchers.Watch(ctx, func(err error) error { return requestFailure(chunkPrefix, err) })
 		defer stop()
-		chunks, err := c.conn.SubscribeSync(c.conn.NewInbox())
+		chunks := c.newChunkReader(ctx)
+		subscription, err := c.conn.Subscribe(c.conn.NewInbox(), chunks.receive)
 		if err != nil {
 			yield(nil, &requestError{c.side, endpoint, err})
 			return
 		}
-		defer func() { _ = chunks.Unsubscribe() }() // fails only if the connection is closed
+		defer func() { _ = subscription.Unsubscribe() }() // fails only if the connection is closed
 		request := api.SnapshotRequest{
-			DeliverSubject: chunks.Subject, NoConsumers: !withConsumers,
-			ChunkSize: c.chunkSize(), WindowSize: snapshotWindow,
+			DeliverSubject: subscription.Subject, NoConsumers: !withConsumers,
+			ChunkSize: chunks.flow.chunkBytes, WindowSize: chunks.flow.windowBytes,
 		}
 		if err := c.callWithin(ctx, bulkTimeout, endpoint, &request, nil); err != nil {
 			yield(nil, err)
 			return
 		}
-		for item, err := range archive.Read(&chunkReader{ctx: ctx, chunks: chunks}) {
-			if err != nil {
-				err = &requestError{c.side, endpoint, err}
+		go repeat(chunks.ctx, keepAliveTime, chunks.keepAlive)
+		for item, err := range archive.Read(chunks) {
+			if chunks.ctx.Err() != nil { // a slow reader would need minutes for what has arrived, and then fail
+				err = context.Cause(chunks.ctx)
 			}
-			if !yield(item, err) {
+			if err != nil {
+				yield(nil, &requestError{c.side, endpoint, err})
+				return
+			}
+			if !yield(item, nil) {
 				return
 			}
 		}
+	}
+}
+
+// repeat calls do at an interval until ctx ends.
+func repeat(ctx context.Context, interval time.Duration, do func()) {
+	for wait.Sleep(ctx, interval) {
+		do()
 	}
 }
 
@@ -80,10 +110,91 @@ func messageOf(item *archive.Item) *transfer.Message {
 
 // chunkReader reads the chunks of a snapshot, and acknowledges each when it begins to read it.
 type chunkReader struct {
-	ctx    context.Context
-	chunks *nats.Subscription
-	unread []byte
-	err    error // ends the archive
+	from    *client
+	flow    snapshotFlow
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	arrived chan *nats.Msg // has room for all that the server may send
+	unread  []byte
+	err     error // ends the archive
+
+	mu           sync.Mutex // guards the following
+	replies      []string   // of the chunks that have arrived and are not acknowledged
+	earlyAcks    int        // how many acknowledged chunks are still in arrived
+	hasRecentAck bool       // a chunk was acknowledged since the last keepAlive
+}
+
+// newChunkReader returns a reader that ends with ctx.
+func (c *client) newChunkReader(ctx context.Context) *chunkReader {
+	r := &chunkReader{from: c, flow: fastFlow}
+	if c.isSlow() {
+		r.flow = slowFlow
+	}
+	r.flow.chunkBytes = min(r.flow.chunkBytes, c.chunkSize())
+	const outsideWindow = 2 // the last chunk, and the status
+	r.arrived = make(chan *nats.Msg, r.flow.windowBytes/r.flow.chunkBytes+r.flow.maxEarlyAcks+outsideWindow)
+	r.ctx, r.cancel = context.WithCancelCause(ctx)
+	return r
+}
+
+// receive takes a message of the server.
+func (r *chunkReader) receive(m *nats.Msg) {
+	if len(m.Data) == 0 && m.Header.Get("Status") == "408" {
+		r.cancel(r.givenUp(m.Header.Get("Description")))
+		return
+	}
+	if m.Reply != "" {
+		r.mu.Lock()
+		r.replies = append(r.replies, m.Reply)
+		r.mu.Unlock()
+	}
+	select {
+	case r.arrived <- m:
+	case <-r.ctx.Done():
+	}
+}
+
+// givenUp returns the error for a snapshot that the server has ended with the status 408.
+func (r *chunkReader) givenUp(description string) error {
+	if description != "No Flow Response" { // the subscription had not arrived
+		return fmt.Errorf("the server has given up: %s", description)
+	}
+	r.from.hasStalled.Store(true)
+	return fmt.Errorf("the server has ended the snapshot after %v without an acknowledgement\n%s",
+		stallTime, stallRemedy)
+}
+
+// acknowledge acknowledges the chunk that is read next, unless keepAlive has done so.
+func (r *chunkReader) acknowledge() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.earlyAcks > 0 {
+		r.earlyAcks--
+		return nil
+	}
+	r.hasRecentAck = true
+	return r.acknowledgeOldestLocked()
+}
+
+func (r *chunkReader) acknowledgeOldestLocked() error {
+	reply := r.replies[0]
+	r.replies = r.replies[1:]
+	return r.from.conn.Publish(reply, nil)
+}
+
+// keepAlive acknowledges an unread chunk while the reader is busy with earlier ones.
+func (r *chunkReader) keepAlive() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.hasRecentAck || len(r.replies) == 0 || r.earlyAcks >= r.flow.maxEarlyAcks {
+		r.hasRecentAck = false
+		return
+	}
+	r.earlyAcks++
+	r.hasRecentAck = true
+	if err := r.acknowledgeOldestLocked(); err != nil {
+		r.cancel(err)
+	}
 }
 
 func (r *chunkReader) Read(p []byte) (int, error) {
@@ -99,84 +210,23 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 }
 
 func (r *chunkReader) next() ([]byte, error) {
-	ctx, stop := context.WithTimeoutCause(r.ctx, bulkTimeout, errNoResponse)
-	defer stop()
-	m, err := r.chunks.NextMsgWithContext(ctx)
-	switch {
-	case ctx.Err() != nil:
-		return nil, context.Cause(ctx)
-	case err != nil:
-		return nil, err
+	var m *nats.Msg
+	select {
+	case m = <-r.arrived:
+	case <-r.ctx.Done():
+		return nil, context.Cause(r.ctx)
+	case <-time.After(bulkTimeout):
+		return nil, errNoResponse
+	}
+	switch status := m.Header.Get("Status"); {
 	case len(m.Data) > 0 && m.Reply != "":
-		return m.Data, m.Respond(nil)
+		return m.Data, r.acknowledge()
 	case len(m.Data) > 0:
 		return m.Data, nil
-	}
-	switch status, description := m.Header.Get("Status"), m.Header.Get("Description"); status {
-	case "", "204":
+	case status == "", status == "204":
 		return nil, io.EOF
-	case "408": // this command was too slow, or its subscription had not arrived
-		return nil, fmt.Errorf("the server has given up: %s", description)
-	default:
-		return nil, finalf("the server cannot read the stream: %s", description)
 	}
-}
-
-// restore creates a stream from the archive that write produces. After a failure, a part of the stream may remain.
-func (c *client) restore(ctx context.Context, request *api.RestoreRequest, write func(io.Writer) error) error {
-	endpoint := "STREAM.RESTORE." + request.Config.Name
-	var response api.RestoreResponse
-	if err := c.callWithin(ctx, 3*requestTimeout, endpoint, request, &response); err != nil {
-		return err
-	}
-	chunks := &chunkWriter{ctx: ctx, to: c, endpoint: endpoint, subject: response.DeliverSubject}
-	buffered := bufio.NewWriterSize(chunks, c.chunkSize())
-	err := write(buffered)
-	if err == nil {
-		err = buffered.Flush()
-	}
-	if err == nil {
-		return chunks.send(nil)
-	}
-	ended, stop := context.WithTimeout(context.WithoutCancel(ctx), gatherTime)
-	defer stop()
-	chunks.ctx = ended
-	_ = chunks.send(nil) // it only spares the server its wait for the next chunk
-	return err
-}
-
-// chunkWriter sends an archive to the subject of a restore.
-type chunkWriter struct {
-	ctx               context.Context
-	to                *client
-	endpoint, subject string
-}
-
-func (w *chunkWriter) Write(p []byte) (written int, err error) {
-	for written < len(p) {
-		chunk := p[written:min(len(p), written+w.to.chunkSize())]
-		if err := w.send(chunk); err != nil {
-			return written, err
-		}
-		written += len(chunk)
-	}
-	return written, nil
-}
-
-// send sends a chunk. An empty one ends the archive, and its response is the result of the restore.
-func (w *chunkWriter) send(chunk []byte) error {
-	text, err := w.to.request(w.ctx, &nats.Msg{Subject: w.subject, Data: chunk}, bulkTimeout)
-	var response api.Response
-	if err == nil && (len(text) > 0 || len(chunk) == 0) {
-		err = json.Unmarshal(text, &response)
-	}
-	if err != nil {
-		return &requestError{w.to.side, w.endpoint, err}
-	}
-	if response.Error != nil {
-		return finalError{&requestError{w.to.side, w.endpoint, response.Error}}
-	}
-	return nil
+	return nil, finalf("the server cannot read the stream: %s", m.Header.Get("Description"))
 }
 
 // checkMayPublish fails if the user may not publish on a subject that nothing listens on.
