@@ -62,7 +62,7 @@ var backRows = map[string][]backRow{
 			"In `/connz`, a connection that", "While a server waits", "`/leafz` takes", "Responses have the header",
 			"Times are in UTC", "A closed connection keeps", "Each publisher has", "The server remembers the newest",
 			"`cpu` is measured", "In `/jsz`, a follower", "The meta group takes", "`/raftz` has no",
-			"No endpoint shows", "The closed connections include"),
+			"No endpoint shows", "The closed connections include", "A client whose publishes"),
 	},
 	"websocket.md": {
 		withReason(ofConnections, "In Trellis, the handshake", "Even after a protocol error", "A compressed message",
