@@ -17,7 +17,7 @@ const (
 )
 
 // doctorCPU returns the milliseconds of CPU that a crowded server uses for one diagnosis. Its consumers share a stream
-// that gets a message before each diagnosis, so that the server can reuse nothing of the previous one.
+// that gets a message before each diagnosis, as on a busy server.
 func (s *footprintSuite) doctorCPU(ctx context.Context, p program) (float64, error) {
 	p.open = true
 	p.streams = new(keeping)

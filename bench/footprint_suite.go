@@ -117,7 +117,7 @@ func (s *footprintSuite) idleMemory(ctx context.Context, p program) (float64, er
 }
 
 // idleCPU returns the microseconds of CPU that a server with JetStream and a monitoring port uses in a second. -time
-// should cover several of the console's samples, which are 10 seconds apart.
+// should cover several of the console's samples, which are 10 seconds apart, and of doctor's, a minute apart.
 func (s *footprintSuite) idleCPU(ctx context.Context, p program) (float64, error) {
 	p.monitor = true
 	p.streams = new(keeping)

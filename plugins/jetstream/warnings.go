@@ -30,9 +30,23 @@ type warnings struct {
 	js     *JetStream
 	server string
 	lags   trend.Levels[streamConsumer]
-	// keptUp has the last sequence of each large stream whose consumers all kept up at the previous call. Their lag
-	// cannot have grown while that sequence stays the same.
-	keptUp map[*stream]uint64
+	// keptUp has the large streams whose consumers all kept up when their lags were last counted.
+	keptUp map[*stream]lagCount
+}
+
+// lagCount says when the lags of a stream's consumers were counted.
+type lagCount struct {
+	at      time.Time
+	lastSeq uint64
+}
+
+// recountInterval is the least time between two counts for a stream whose consumers keep up. A count visits each of
+// them, and doctor may be asked far more often than a lag can turn into a warning.
+const recountInterval = 30 * time.Second
+
+// outdated reports whether a lag may have grown since the count, and it is time to look.
+func (c lagCount) outdated(now lagCount) bool {
+	return now.lastSeq != c.lastSeq && now.at.Sub(c.at) >= recountInterval
 }
 
 type streamConsumer struct {
@@ -108,7 +122,7 @@ func (w *warnings) growingLags(streams []*stream) (all []wiring.PluginCondition)
 // highLags returns the lags above maxConsumerLag.
 func (w *warnings) highLags(streams []*stream) map[streamConsumer]uint64 {
 	lags := make(map[streamConsumer]uint64)
-	keptUp := make(map[*stream]uint64)
+	keptUp := make(map[*stream]lagCount)
 	for _, s := range streams {
 		if s.consumers.Count() == 0 {
 			continue
@@ -117,12 +131,15 @@ func (w *warnings) highLags(streams []*stream) map[streamConsumer]uint64 {
 		if state.Messages <= maxConsumerLag {
 			continue
 		}
-		before := len(lags)
-		if w.keptUp[s] != state.Last {
-			addHighLags(lags, s)
+		now := lagCount{w.js.Clock.Now(), state.Last}
+		if last, found := w.keptUp[s]; found && !last.outdated(now) {
+			keptUp[s] = last
+			continue
 		}
+		before := len(lags)
+		addHighLags(lags, s)
 		if len(lags) == before {
-			keptUp[s] = state.Last
+			keptUp[s] = now
 		}
 	}
 	w.keptUp = keptUp

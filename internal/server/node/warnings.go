@@ -32,7 +32,7 @@ type counterRule struct {
 	// The rule applies if the counter has risen by more than tolerated within window.
 	window    time.Duration
 	tolerated uint64
-	// windows is the number of consecutive windows in which it must have risen, if that is more than one.
+	// It also applies if the counter has risen at all in so many consecutive windows, unless that is 0.
 	windows int
 	// name is that of the finding. summary gets the increase, and the window as "in the last 5 minutes".
 	name    string
@@ -59,7 +59,8 @@ func (w *warnings) risingCounters(rules []counterRule) (all []wiring.PluginCondi
 	w.counters.Observe(w.clock.Now(), readings)
 	for _, r := range rules {
 		increase := w.counters.Increase(r.counterName, r.window)
-		if increase <= r.tolerated || !w.counters.KeepsRising(r.counterName, r.window, r.windows) {
+		persists := r.windows > 0 && w.counters.KeepsRising(r.counterName, r.window, r.windows)
+		if increase <= r.tolerated && !persists {
 			continue
 		}
 		when := fmt.Sprintf("in the last %.0f minutes", r.window.Minutes())

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,8 @@ import (
 
 const (
 	toleratedRestarts = 3
+	// toleratedFailures is how many calls of a transform may fail at a time, as on a few malformed messages.
+	toleratedFailures = 4
 	// mismatchPatience outlasts the heartbeats by which the servers learn of each other's plugins.
 	mismatchPatience = 2 * time.Minute
 )
@@ -64,7 +67,7 @@ func (w *warnings) pluginRules(z *monitor.Pluginz) (rules []counterRule) {
 	for _, t := range w.source.Transforms() {
 		rules = append(rules, counterRule{
 			counterName: counterName{"transform", t.Name}, reading: t.Failures, window: 5 * time.Minute,
-			name: "transform:" + t.Name,
+			tolerated: toleratedFailures, windows: 2, name: "transform:" + t.Name,
 			summary: func(n uint64, when string) string {
 				return fmt.Sprintf("has failed in %s %s", counted(n, "call"), when)
 			},
@@ -73,10 +76,10 @@ func (w *warnings) pluginRules(z *monitor.Pluginz) (rules []counterRule) {
 		})
 	}
 	for _, a := range z.Authenticators {
-		// Anybody can send a login that fails, so a few in a row are not enough.
+		// Anybody can send a login that fails, so no burst is enough.
 		rules = append(rules, counterRule{
 			counterName: counterName{"auth", a.Name}, reading: a.Failures, window: 2 * time.Minute, windows: 3,
-			name: "auth:" + a.Name,
+			tolerated: math.MaxUint64, name: "auth:" + a.Name,
 			summary: func(n uint64, when string) string {
 				return fmt.Sprintf("keeps failing: it has given no verdict on %s %s", counted(n, "login"), when)
 			},
