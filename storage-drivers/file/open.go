@@ -173,6 +173,7 @@ func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recov
 			return nil, err
 		}
 		s.files.Paging = segment.Paging{Cache: s.cache, Entries: s.thresholds.CachedOffsets}
+		s.files.EarlyWriteback = s.always
 	}
 	settings := image.Settings{
 		Store: s.id, SegmentSize: uint32(sizes.segment), Compress: s.compress, Seal: fresh,

@@ -41,7 +41,9 @@ func (f *Files) Wrote(file *File, bytes int) {
 	file.dirty = true
 	file.pending += bytes
 	f.syncDue.add(bytes)
-	f.writebackDue.add(bytes)
+	if f.EarlyWriteback {
+		f.writebackDue.add(bytes)
+	}
 }
 
 // SyncBehind syncs the files whenever enough has been written, until stop is closed or a sync fails. It passes the

@@ -21,6 +21,7 @@ func TestWritebackBeginsLongBeforeTheSync(t *testing.T) {
 		const busy, quiet, spent, steps = 1, 2, 3, 8
 		f, stop := files(t, faulty.New()), make(chan struct{})
 		defer close(stop)
+		f.EarlyWriteback = true
 		go f.SyncBehind(stop, func(err error) { t.Error(err) })
 		f.Spend(spent)
 		open := make(map[uint64]*File)

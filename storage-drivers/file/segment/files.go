@@ -23,6 +23,8 @@ const suffix = ".segment"
 type Files struct {
 	// Paging may be set before the first segment is made.
 	Paging Paging
+	// EarlyWriteback may be set before the first write, if acknowledgements wait for the disk; see writebackBytes.
+	EarlyWriteback bool
 
 	disk disk.Disk
 	dir  string

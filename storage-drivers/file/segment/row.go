@@ -73,13 +73,31 @@ func (r *Row) Write(files *Files, urgent bool) (*File, error) {
 		_, err = file.WriteAt(r.head, 0)
 	}
 	if err == nil {
-		err = writePages(file, r.offset, r.parts, urgent)
+		r.allocate(file, urgent)
+		err = writePages(file.File, r.offset, r.parts, urgent)
 	}
 	files.Wrote(file, 0) // the caller syncs the file, so SyncBehind need not
 	if err != nil {
 		return file, fmt.Errorf("writing %s: %w", files.Place(file.ID), err)
 	}
 	return file, nil
+}
+
+// paddedSize returns the bytes that the extent takes in its file.
+func (r *Row) paddedSize() int64 { return int64((r.size + Page - 1) / Page * Page) }
+
+// allocatingFile is a file that takes a large write with less CPU time if its blocks are allocated first.
+type allocatingFile interface {
+	Allocate(off, n int64)
+}
+
+// allocate counts the growth of the file by the extent. It also allocates the new blocks, unless a sync is about to.
+func (r *Row) allocate(file *File, urgent bool) {
+	end := r.offset + r.paddedSize()
+	growth := file.extendTo(end)
+	if allocating, ok := file.File.(allocatingFile); ok && growth > 0 && !urgent {
+		allocating.Allocate(r.offset, r.paddedSize())
+	}
 }
 
 // cachingFile is a file whose content stays in memory after a sync.
@@ -91,7 +109,7 @@ type cachingFile interface {
 // that have not been used for long.
 func (r *Row) dropCache(file *File) {
 	if cached, ok := file.File.(cachingFile); ok {
-		cached.DropCache(r.offset, int64((r.size+Page-1)/Page*Page))
+		cached.DropCache(r.offset, r.paddedSize())
 	}
 }
 

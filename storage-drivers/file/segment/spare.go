@@ -247,14 +247,21 @@ func (f *Files) Usage() (bytes int64, inUse int) {
 
 // WriteAt implements io.WriterAt, and counts the growth of the file.
 func (file *File) WriteAt(p []byte, off int64) (int, error) {
+	file.extendTo(off + int64(len(p)))
+	return file.File.WriteAt(p, off)
+}
+
+// extendTo counts a write that ends at an offset, and returns by how many bytes it lengthens the file.
+func (file *File) extendTo(end int64) (growth int64) {
 	f := file.files
 	f.mu.Lock()
-	if growth := off + int64(len(p)) - f.sizes[file.ID]; growth > 0 {
+	defer f.mu.Unlock()
+	growth = max(end-f.sizes[file.ID], 0)
+	if growth > 0 {
 		f.sizes[file.ID] += growth
 		f.bytes += growth
 	}
-	f.mu.Unlock()
-	return file.File.WriteAt(p, off)
+	return growth
 }
 
 // Truncate sets the length of the file, and counts the change.

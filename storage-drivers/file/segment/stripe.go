@@ -6,51 +6,46 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 
-const (
-	// stripeSize is how many bytes are gathered for one write. Such writes end at multiples of it, so that the kernel
-	// can keep each in contiguous memory, which a disk takes faster than many small pages.
-	stripeSize = 512 << 10
-	// uncopiedSize is the size from which a separate write costs less than copying the data into a stripe.
-	uncopiedSize = 32 << 10
-)
+// stripeSize is how many bytes are gathered for one write. Such writes end at multiples of it, so that the kernel can
+// keep each in contiguous memory, which costs less than many small pages and which a disk takes faster.
+const stripeSize = 512 << 10
 
 var stripes = sync.Pool{New: func() any { return new([stripeSize]byte) }}
+
+// vectorFile is a file that writes several slices in one call.
+type vectorFile interface {
+	WritePartsAt(parts [][]byte, off int64) error
+}
 
 // stripe gathers the data of the next write.
 type stripe struct {
 	file   disk.File
 	urgent bool
-	offset int64 // file offset of buf, at a page boundary
-	buf    []byte
+	offset int64 // file offset of parts, at a page boundary
+	parts  [][]byte
+	size   int // bytes in parts
 	err    error
 }
 
 // writePages writes parts contiguously from a page boundary, and pads them to one. It writes only whole pages, so that
 // a page that is not cached need not be read first. If urgent, the writeback of each stripe overlaps with writing the
-// next. Otherwise CPU time matters most, and large parts are not copied.
+// next.
 func writePages(file disk.File, offset int64, parts [][]byte, urgent bool) error {
-	memory := stripes.Get().(*[stripeSize]byte)
-	defer stripes.Put(memory)
-	s := stripe{file: file, urgent: urgent, offset: offset, buf: memory[:0]}
+	s := stripe{file: file, urgent: urgent, offset: offset}
 	for _, part := range parts {
-		if !urgent && len(part) >= uncopiedSize {
-			part = s.writeUncopied(part)
-		}
 		s.add(part)
 	}
-	s.add(zeros[:s.padding()])
+	s.add(zeros[:-s.size&(Page-1)])
 	s.flush()
 	return s.err
 }
 
-// padding returns how many bytes would complete the last page.
-func (s *stripe) padding() int { return -len(s.buf) & (Page - 1) }
-
 func (s *stripe) add(b []byte) {
 	for len(b) > 0 {
-		room := stripeSize - int(s.offset%stripeSize) - len(s.buf)
+		room := stripeSize - int(s.offset%stripeSize) - s.size
 		n := min(len(b), room)
-		s.buf = append(s.buf, b[:n]...)
+		s.parts = append(s.parts, b[:n])
+		s.size += n
 		b = b[n:]
 		if n < room {
 			return
@@ -62,25 +57,26 @@ func (s *stripe) add(b []byte) {
 	}
 }
 
-// writeUncopied writes the whole pages of b without copying them, and returns the rest.
-func (s *stripe) writeUncopied(b []byte) []byte {
-	from := s.padding()
-	to := from + (len(b)-from)/Page*Page
-	s.add(b[:from])
-	s.flush()
-	s.write(b[from:to])
-	return b[to:]
-}
-
+// flush writes the parts, unless a write has failed.
 func (s *stripe) flush() {
-	s.write(s.buf)
-	s.buf = s.buf[:0]
+	if s.err == nil && s.size > 0 {
+		s.err = s.write()
+	}
+	s.offset += int64(s.size)
+	s.parts = s.parts[:0]
+	s.size = 0
 }
 
-// write writes at the offset, unless a write has failed.
-func (s *stripe) write(b []byte) {
-	if s.err == nil && len(b) > 0 {
-		_, s.err = s.file.WriteAt(b, s.offset)
+func (s *stripe) write() error {
+	if file, ok := s.file.(vectorFile); ok {
+		return file.WritePartsAt(s.parts, s.offset)
 	}
-	s.offset += int64(len(b))
+	memory := stripes.Get().(*[stripeSize]byte)
+	defer stripes.Put(memory)
+	joined := memory[:0]
+	for _, part := range s.parts {
+		joined = append(joined, part...)
+	}
+	_, err := s.file.WriteAt(joined, s.offset)
+	return err
 }

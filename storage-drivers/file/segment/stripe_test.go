@@ -38,7 +38,7 @@ func TestPartsAreWrittenAsWholePages(t *testing.T) {
 	source := rand.NewChaCha8([32]byte{})
 	random, text := rand.New(source), make([]byte, 3*stripeSize)
 	_, _ = source.Read(text)
-	sizes := []int{2, 1000, Page, uncopiedSize, stripeSize, 2 * stripeSize}
+	sizes := []int{2, 1000, Page, 8 * Page, stripeSize, 2 * stripeSize}
 	for round := range 200 {
 		parts, urgent := make([][]byte, 1+random.IntN(6)), round%2 == 0
 		for i := range parts {
