@@ -10,7 +10,7 @@ import (
 //
 //   - Records that the journal holds stay buffered, and are dropped from memory when they are removed. A checkpoint or
 //     a lack of memory still writes those that are live.
-//   - If syncs are rare, large appends go out of line to small files. Most of these are deleted before any sync.
+//   - If syncs are rare, large appends go out of line to small files. Most of these are reused before any sync.
 //   - Otherwise, out-of-line records leave the file cache once they are synced, unless the log is being read.
 
 const (
@@ -46,8 +46,7 @@ func (im *Image) outgrown(l *log, s *segment.Segment) bool {
 	return im.settings.RareSyncs && im.shortLived(l) && s.End() >= min(smallSegment, im.settings.SegmentSize/2)
 }
 
-// takeFile assigns the file for out-of-line records of a log. A small file that may never be synced is deleted after
-// use, because the kernel then drops its dirty pages, but would write those of a spare.
+// takeFile assigns the file for out-of-line records of a log.
 func (im *Image) takeFile(l *log) uint64 {
 	if !im.settings.RareSyncs {
 		return im.files.Take()
@@ -55,9 +54,7 @@ func (im *Image) takeFile(l *log) uint64 {
 	if !im.shortLived(l) {
 		return im.files.TakeLinked()
 	}
-	file := im.files.TakeNew()
-	im.files.Spend(file)
-	return file
+	return im.files.TakeShortLived()
 }
 
 // dropRemoved is called when a log has been truncated from the front. It frees the buffer of the removed records in

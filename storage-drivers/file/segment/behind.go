@@ -74,7 +74,7 @@ func (f *Files) startWriteback() (err error) {
 	var files []*File
 	f.mu.Lock()
 	for _, file := range f.open {
-		if file.dirty && file.pending >= minWriteback && !f.discard[file.ID] {
+		if file.dirty && file.pending >= minWriteback && !f.mayStayUnsyncedLocked(file.ID) {
 			file.pending = 0
 			f.useLocked(file)
 			files = append(files, file)

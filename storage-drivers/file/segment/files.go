@@ -37,6 +37,7 @@ type Files struct {
 	idle       list.List        // of *File: open and unused, most recently used first
 	spares     []spare          // the newest last
 	discard    map[uint64]bool  // to be removed instead of reused when they are recycled
+	shortLived map[uint64]bool  // from TakeShortLived, also while they are spares
 	removed    map[uint64]bool  // closed, and still to be unlinked
 	sizes      map[uint64]int64 // length of each file
 	bytes      int64            // their sum
@@ -97,6 +98,7 @@ func OpenFiles(d disk.Disk, dir string, maxOpen int, keep, size int64) (*Files, 
 		syncDue: newByteTrigger(syncBehindBytes), writebackDue: newByteTrigger(writebackBytes),
 		open: make(map[uint64]*File), discard: make(map[uint64]bool), removed: make(map[uint64]bool),
 		sizes: make(map[uint64]int64), linked: make(map[uint64]bool), linkWanted: make(chan struct{}, 1),
+		shortLived: make(map[uint64]bool),
 	}
 	entries, err := d.List(dir)
 	if err != nil {
@@ -337,8 +339,8 @@ func (f *Files) created(id uint64) {
 // Sync fails until Lost is called.
 func (f *Files) Sync() error { return f.sync(true) }
 
-// sync implements Sync. Unless all is set, it leaves out the files that are marked by Spend, which may be deleted
-// before they have to be durable.
+// sync implements Sync. Unless all is set, it leaves out the files that may be freed before they have to be
+// durable.
 func (f *Files) sync(all bool) error {
 	f.syncing.Lock()
 	defer f.syncing.Unlock()
@@ -349,7 +351,7 @@ func (f *Files) sync(all bool) error {
 	}
 	var dirty []*File
 	for _, file := range f.open {
-		if file.dirty && (all || !f.discard[file.ID]) {
+		if file.dirty && (all || !f.mayStayUnsyncedLocked(file.ID)) {
 			dirty = append(dirty, file)
 			file.dirty = false
 			file.pending = 0

@@ -14,15 +14,24 @@ type spare struct {
 	age int // calls of Expire since the file became a spare
 }
 
+// takeSpareLocked removes the newest spare of a kind, if there is one.
+func (f *Files) takeSpareLocked(shortLived bool) (id uint64, ok bool) {
+	for i, s := range slices.Backward(f.spares) {
+		if f.shortLived[s.id] == shortLived {
+			f.spares = slices.Delete(f.spares, i, i+1)
+			return s.id, true
+		}
+	}
+	return 0, false
+}
+
 // Take assigns a file to a new segment: a spare if there is one, otherwise a new ID. It does not access the disk.
 func (f *Files) Take() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	id := f.next
-	if n := len(f.spares); n > 0 {
-		id = f.spares[n-1].id
-		f.spares = f.spares[:n-1]
-	} else {
+	id, ok := f.takeSpareLocked(false)
+	if !ok {
+		id = f.next
 		f.next++
 	}
 	if f.trial != nil {
@@ -34,18 +43,34 @@ func (f *Files) Take() uint64 {
 // TakeLinked is Take, but prefers a file that was created ahead to a new ID. It must not be called during Try.
 func (f *Files) TakeLinked() uint64 {
 	f.mu.Lock()
-	hasSpare := len(f.spares) > 0
-	f.mu.Unlock()
-	if hasSpare {
-		return f.Take()
+	defer f.mu.Unlock()
+	if id, ok := f.takeSpareLocked(false); ok {
+		return id
 	}
-	return f.TakeNew()
+	return f.takeNewLocked()
+}
+
+// TakeShortLived is TakeLinked for a small segment that will probably be removed before it has to be durable. Only Sync
+// syncs such files. They are reused among themselves, because overwriting cached pages costs less than new ones.
+func (f *Files) TakeShortLived() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	id, ok := f.takeSpareLocked(true)
+	if !ok {
+		id = f.takeNewLocked()
+	}
+	f.shortLived[id] = true
+	return id
 }
 
 // TakeNew is Take for a small segment, which would waste most of a spare. It must not be called during Try.
 func (f *Files) TakeNew() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.takeNewLocked()
+}
+
+func (f *Files) takeNewLocked() uint64 {
 	if id, ok := f.takeAheadLocked(); ok {
 		return id
 	}
@@ -117,12 +142,27 @@ func (f *Files) release(id uint64) {
 		file.dirty = false
 	}
 	size := f.sizes[id]
-	if f.discard[id] || size > f.size+f.size/8+2*Page || int64(len(f.spares)+1)*f.size > f.keep {
+	reserved := f.spareBytesLocked(id)
+	for _, s := range f.spares {
+		reserved += f.spareBytesLocked(s.id)
+	}
+	if f.discard[id] || size > f.size+f.size/8+2*Page || reserved > f.keep {
 		f.remove(id)
 		return
 	}
 	f.spares = append(f.spares, spare{id: id})
 }
+
+// spareBytesLocked returns what a file counts for as a spare.
+func (f *Files) spareBytesLocked(id uint64) int64 {
+	if f.shortLived[id] {
+		return max(f.sizes[id], Page)
+	}
+	return f.size
+}
+
+// mayStayUnsyncedLocked reports whether a file may be freed before it has to be durable.
+func (f *Files) mayStayUnsyncedLocked(id uint64) bool { return f.discard[id] || f.shortLived[id] }
 
 // Resize changes the size of a full segment, and how many bytes of spares are kept from now on.
 func (f *Files) Resize(size, keep int64) {
@@ -174,6 +214,7 @@ func (f *Files) Expire(maxAge int) {
 // remove closes a file and leaves it to unlink. One that is in use stays, and is found again by Retain.
 func (f *Files) remove(id uint64) {
 	delete(f.discard, id)
+	delete(f.shortLived, id)
 	delete(f.linked, id)
 	if file := f.open[id]; file != nil {
 		file.dirty = false
