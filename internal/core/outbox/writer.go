@@ -1,5 +1,7 @@
 package outbox
 
+import "github.com/trellismq/trellis/internal/base/stack"
+
 // maxInlineWrites is how many chunks of other senders a sender writes before it starts the writer goroutine.
 const maxInlineWrites = 16
 
@@ -38,6 +40,9 @@ func (o *Outbox) handOffLocked() {
 
 // writeLoop is the writer goroutine. It ends when the queue is empty.
 func (o *Outbox) writeLoop() {
+	if o.limits.Refuse { // a service's code runs here
+		stack.Reserve()
+	}
 	var batch Traffic
 	o.mu.Lock()
 	for len(o.mu.queue) > 0 && !o.mu.discard {

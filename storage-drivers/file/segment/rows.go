@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/stack"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 
@@ -39,6 +40,7 @@ func (w *Rows) Begin(r *Row) {
 		return
 	}
 	w.running.Go(func() {
+		stack.Reserve()
 		w.slots <- struct{}{}
 		w.write(r)
 		<-w.slots

@@ -3,6 +3,8 @@ package consumer
 import (
 	"sync"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/stack"
 )
 
 // task is work for a consumer's goroutine.
@@ -104,6 +106,7 @@ func (m *mailbox) pop() {
 
 // run is the consumer's goroutine. It alternates between tasks and steps until the mailbox is empty.
 func (c *Consumer) run() {
+	stack.Reserve()
 	c.out.Open()
 	box, starved := &c.mailbox, false
 	for {
