@@ -25,7 +25,7 @@ func (f *fetch) read(ctx context.Context) error {
 	p, reader := f.page, &f.consumer.stream.reader
 	buffer := budget.From[*budget.Buffer](ctx)
 	if buffer == nil {
-		return reader.read(ctx, p.seqs, &p.frame)
+		return reader.readUpTo(ctx, p.seqs, f.maxBytes, &p.frame)
 	}
 	buffer.SetStore(f.consumer.stream.storeName())
 	if err := buffer.Acquire(); err != nil {
@@ -35,7 +35,7 @@ func (f *fetch) read(ctx context.Context) error {
 		p.borrowed = frames.Get().(*pooledFrame)
 		p.frame, p.borrowed.Frame = p.borrowed.Frame, p.frame
 	}
-	if err := reader.read(ctx, p.seqs, &p.frame); err != nil {
+	if err := reader.readUpTo(ctx, p.seqs, f.maxBytes, &p.frame); err != nil {
 		return err
 	}
 	b := p.borrowed

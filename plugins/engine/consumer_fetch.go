@@ -108,6 +108,7 @@ type fetch struct {
 	consumer *Consumer
 	page     *Page
 	limit    int
+	maxBytes int // of the page; 0 if the driver chooses
 
 	epoch        uint64 // of the consumer's cursor at planning time
 	redeliveries int    // the first so many planned sequences are redeliveries
@@ -136,6 +137,7 @@ func (f *fetch) plan() (done bool, err error) {
 		f.planMissedLocked()
 	}
 	c.missed.latest = 0
+	f.maxBytes = c.pageBytesLocked()
 	f.selective = c.selectsLocked()
 	if f.selective {
 		return false, nil
@@ -158,6 +160,27 @@ func (f *fetch) plan() (done bool, err error) {
 		c.live.setActiveLocked(false) // the consumer has fallen behind the tail
 	}
 	return len(p.Deliveries) > 0, nil
+}
+
+const (
+	// largeMessage is the mean size in bytes from which a driver's page, which suits the processor's cache, has too
+	// few messages for the cost of a commit.
+	largeMessage = 16 << 10
+	// committedPageBytes is the size of a page of such messages. A consumer's read buffer has room for it.
+	committedPageBytes = 1 << 20
+)
+
+// commitsDeliveriesLocked reports whether each page of deliveries is committed before it is sent.
+func (c *Consumer) commitsDeliveriesLocked() bool {
+	return c.stream.replica != nil && c.settings.Ack != AckNone && !c.settings.Volatile
+}
+
+// pageBytesLocked returns the size of the next page, or 0 if the driver chooses it.
+func (c *Consumer) pageBytesLocked() int {
+	if state := &c.stream.state; c.commitsDeliveriesLocked() && state.Bytes > state.Messages*largeMessage {
+		return committedPageBytes
+	}
+	return 0
 }
 
 // planMissedLocked queues the missed messages that may be back. With AckNone each gets a page of its own, since Return
@@ -299,7 +322,7 @@ func (f *fetch) finishLocked() {
 	c.unavailable = nil
 	c.live.dropBeforeLocked(c.acks.Next())
 	c.propagateLocked()
-	if s.replica != nil && len(p.Deliveries) > 0 && c.settings.Ack != AckNone && !c.settings.Volatile {
+	if len(p.Deliveries) > 0 && c.commitsDeliveriesLocked() {
 		s.writer.submitLocked()
 		p.commit = s.writer.queue.Watch(s.writer.serial)
 	}

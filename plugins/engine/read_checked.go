@@ -23,8 +23,13 @@ var errAbsent = errors.New("the store does not return a message that the stream 
 
 // read reads the committed messages seqs, as many as fit one page.
 func (r *reader) read(ctx context.Context, seqs []uint64, f *storage.Frame) error {
+	return r.readUpTo(ctx, seqs, 0, f)
+}
+
+// readUpTo is read for a page of maxBytes. With 0 the driver chooses the size.
+func (r *reader) readUpTo(ctx context.Context, seqs []uint64, maxBytes int, f *storage.Frame) error {
 	s := r.stream
-	q := storage.Query{Log: s.id.Log(layout.Messages), Fields: storage.AllFields}
+	q := storage.Query{Log: s.id.Log(layout.Messages), Fields: storage.AllFields, MaxBytes: maxBytes}
 	if first, last := seqs[0], seqs[len(seqs)-1]; last-first == uint64(len(seqs)-1) && slices.IsSorted(seqs) {
 		q.From, q.To = first, last
 	} else {
