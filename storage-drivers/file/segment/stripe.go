@@ -6,9 +6,14 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 
-// stripeSize is how many bytes are gathered for one write. Such writes end at multiples of it, so that the kernel can
-// keep each in contiguous memory, which costs less than many small pages and which a disk takes faster.
-const stripeSize = 512 << 10
+const (
+	// stripeSize is how many bytes are gathered for one urgent write. Such writes end at multiples of it, so that the
+	// kernel can keep each in contiguous memory, which a disk takes faster than many small pages.
+	stripeSize = 512 << 10
+	// narrowStripe is the same for other writes. A virtual machine returns large pieces of free memory to its host, and
+	// getting them back costs more CPU time than they save.
+	narrowStripe = 64 << 10
+)
 
 var stripes = sync.Pool{New: func() any { return new([stripeSize]byte) }}
 
@@ -21,6 +26,7 @@ type vectorFile interface {
 type stripe struct {
 	file   disk.File
 	urgent bool
+	width  int64 // stripeSize or narrowStripe
 	offset int64 // file offset of parts, at a page boundary
 	parts  [][]byte
 	size   int // bytes in parts
@@ -31,7 +37,10 @@ type stripe struct {
 // a page that is not cached need not be read first. If urgent, the writeback of each stripe overlaps with writing the
 // next.
 func writePages(file disk.File, offset int64, parts [][]byte, urgent bool) error {
-	s := stripe{file: file, urgent: urgent, offset: offset}
+	s := stripe{file: file, urgent: urgent, width: narrowStripe, offset: offset}
+	if urgent {
+		s.width = stripeSize
+	}
 	for _, part := range parts {
 		s.add(part)
 	}
@@ -42,7 +51,7 @@ func writePages(file disk.File, offset int64, parts [][]byte, urgent bool) error
 
 func (s *stripe) add(b []byte) {
 	for len(b) > 0 {
-		room := stripeSize - int(s.offset%stripeSize) - s.size
+		room := int(s.width-s.offset%s.width) - s.size
 		n := min(len(b), room)
 		s.parts = append(s.parts, b[:n])
 		s.size += n
