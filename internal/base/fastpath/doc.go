@@ -19,6 +19,7 @@
 //	direct-delivery          one subscriber or group, no filter        a check per receiver
 //	tail-reuse               the publisher's line is canonical         sizes are formatted again
 //	fanout-runs              consecutive messages, many subscribers    framing per subscriber
+//	buffer-handover          over 64 KiB for a service                 a copy into its inbox
 //	inline-rewrite           a transform only renames, by subject      the ingress queue
 //	inline-publish           a sole publisher waits for each ack       the stream's goroutine
 //	inline-service-commit    up to 48 KiB, empty inbox                 an asynchronous append

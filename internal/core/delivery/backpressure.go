@@ -20,16 +20,20 @@ func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
 		t.pins.add(s.generation, n.Messages)
 	}
 	var result outbox.Result
+	offer := outbox.Offer{Buffer: st.buf}
 	switch {
 	case s.peer != nil:
 		if s.leaf != nil && s.leaf.Pauser != nil { // with compression, its socket may hold any amount
 			t.out.AwaitMargin(o)
 		}
-		result = t.out.SendFromPeer(bufs, n, &st.load, refusable)
+		result = t.out.SendFromPeer(bufs, n, &st.load, &offer, refusable)
 	case s.canWait():
-		result = t.out.SendWaiting(bufs, n, &st.load, o, (*inboxWaiter)(o), refusable)
+		result = t.out.SendWaiting(bufs, n, &st.load, &offer, o, (*inboxWaiter)(o), refusable)
 	default:
 		result = t.out.Send(bufs, n, nil)
+	}
+	if offer.Taken {
+		st.buf = nil
 	}
 	if pinned && result != outbox.Sent {
 		t.pins.remove(s.generation.ingest, n.Messages)
@@ -52,7 +56,8 @@ const minRouteWait = maxStagedPerTarget / 2
 // A hub is often slower than a flood, so that is also waited for at the limit of its connection.
 func (o *output) sendToRoute(st *staged, bufs [][]byte, n outbox.Traffic) outbox.Result {
 	t := st.target
-	return t.out.SendWaiting(bufs, n, &st.load, o, (*inboxWaiter)(o), func() bool { return t.kind == KindRouter })
+	refusable := func() bool { return t.kind == KindRouter }
+	return t.out.SendWaiting(bufs, n, &st.load, nil, o, (*inboxWaiter)(o), refusable)
 }
 
 // inboxWaiter is the output of a client as an [outbox.Waiter].

@@ -38,9 +38,12 @@ func (st *staged) gather() [][]byte {
 	return st.bufs[:]
 }
 
-// reset drops the output and keeps the buffer.
+// reset drops the output and keeps the buffer, unless an inbox has taken that.
 func (st *staged) reset() {
-	st.bufs[0], st.buf.B = nil, st.buf.B[:0]
+	st.bufs[0] = nil
+	if st.buf != nil {
+		st.buf.B = st.buf.B[:0]
+	}
 	st.size, st.traffic = 0, outbox.Traffic{}
 }
 

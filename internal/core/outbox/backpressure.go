@@ -94,7 +94,7 @@ func (o *Outbox) OverBudget() bool {
 func (o *Outbox) updateShareLocked() {
 	switch {
 	case o.inbox != nil:
-		o.inbox.share.Set(o.mu.pending)
+		o.inbox.share.Set(o.mu.pending + o.inbox.slack)
 	case o.mu.pending > chunkSize || o.excess.Bytes() > 0:
 		o.excess.Set(max(o.mu.pending-chunkSize, 0))
 	}

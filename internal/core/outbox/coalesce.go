@@ -26,7 +26,7 @@ func (o *Outbox) Defer(bufs [][]byte, n Traffic, list *Deferred, force bool) boo
 		return false
 	}
 	end := o.mu.written + o.mu.pending + int64(Size(bufs))
-	if o.enqueueAndUnlock(bufs, n, 0) == Sent {
+	if o.enqueueAndUnlock(bufs, n, nil, 0) == Sent {
 		*list = append(*list, deferredWrite{outbox: o, end: end})
 	}
 	return true

@@ -29,6 +29,7 @@ type inboxState struct {
 
 	// Outbox.mu guards these.
 	progress chan struct{} // non-nil while a sender waits; closed when bytes are written
+	slack    int64         // unused bytes of the buffers that were taken from senders; see Offer
 	stuck    bool          // nothing was written in a whole wait, so senders do not wait until something is
 }
 
@@ -56,7 +57,7 @@ func (o *Outbox) Saturated() bool {
 // SendWaiting is Send for an inbox. It waits in turn for room, for as long as the receiver makes progress. If refusable
 // returns true and the inbox is not paced, the output is refused at MaxPending instead, and only waits for the pool.
 func (o *Outbox) SendWaiting(
-	bufs [][]byte, n Traffic, load *SenderLoad, p Producer, w Waiter, refusable func() bool,
+	bufs [][]byte, n Traffic, load *SenderLoad, offer *Offer, p Producer, w Waiter, refusable func() bool,
 ) Result {
 	o.mu.Lock()
 	if o.mu.pending > pauseMark && !o.mu.closing {
@@ -71,7 +72,7 @@ func (o *Outbox) SendWaiting(
 	level, mark := o.waitLimitsLocked(kind)
 	queued := o.inbox.waiters.Load() > 0 && !kind.small
 	if !queued && o.mu.pending+size <= mark && !o.inbox.share.Exceeds(level, 0) {
-		return o.sendAndUnlock(bufs, n, 0)
+		return o.sendAndUnlock(bufs, n, offer, 0)
 	}
 	kind.refusable = refusable()
 	admitted := !queued && o.hasRoomLocked(kind)
@@ -83,15 +84,15 @@ func (o *Outbox) SendWaiting(
 		o.mu.Unlock()
 		return Refused
 	case !admitted || o.refusesLocked(kind):
-		return o.sendAndUnlock(bufs, n, 0)
+		return o.sendAndUnlock(bufs, n, offer, 0)
 	}
-	return o.sendAndUnlock(bufs, n, size)
+	return o.sendAndUnlock(bufs, n, offer, size)
 }
 
 // SendFromPeer is Send for an inbox, from a server that must not be held up. The output may exceed MaxPending, unless
 // refusable returns true and the inbox has not been paced lately. Some of the server's publishers cannot be paused, so
 // the pool binds it only once the inbox is stuck.
-func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, load *SenderLoad, refusable func() bool) Result {
+func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, load *SenderLoad, offer *Offer, refusable func() bool) Result {
 	o.mu.Lock()
 	if o.inbox.stuck && o.overflowsLocked() {
 		o.mu.Unlock()
@@ -100,9 +101,9 @@ func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, load *SenderLoad, refusa
 	size := int64(Size(bufs))
 	o.addLoadLocked(load, size)
 	if o.mu.pending+size > o.limits.MaxPending && (o.wasPacedLocked() || !refusable()) {
-		return o.sendAndUnlock(bufs, n, overdraft)
+		return o.sendAndUnlock(bufs, n, offer, overdraft)
 	}
-	return o.sendAndUnlock(bufs, n, 0)
+	return o.sendAndUnlock(bufs, n, offer, 0)
 }
 
 // AwaitMargin holds a server whose publishers are paused, but whose earlier messages would use up the memory. It does

@@ -116,18 +116,18 @@ func (o *Outbox) Send(bufs [][]byte, n Traffic, producer Producer) Result {
 	if producer != nil && o.mu.pending > pauseMark && !o.mu.closing {
 		o.throttleLocked(producer, bufs, n)
 	}
-	return o.sendAndUnlock(bufs, n, 0)
+	return o.sendAndUnlock(bufs, n, nil, 0)
 }
 
 // sendAndUnlock is the part of Send that never blocks. The queue may exceed MaxPending by allowance bytes.
-func (o *Outbox) sendAndUnlock(bufs [][]byte, n Traffic, allowance int64) Result {
+func (o *Outbox) sendAndUnlock(bufs [][]byte, n Traffic, offer *Offer, allowance int64) Result {
 	o.flushDeferredLocked() // deferred output of the same sender must come first
 	if o.mu.closing {
 		o.mu.Unlock()
 		return Dropped
 	}
 	if o.mu.writing {
-		return o.enqueueAndUnlock(bufs, n, allowance)
+		return o.enqueueAndUnlock(bufs, n, offer, allowance)
 	}
 	o.mu.writing = true
 	o.mu.sent.Add(n)
@@ -142,7 +142,8 @@ func (o *Outbox) sendAndUnlock(bufs [][]byte, n Traffic, allowance int64) Result
 		return Sent
 	}
 	if rest := Skip(bufs, taken); len(rest) > 0 {
-		o.prependLocked(rest, n.Messages-n.Messages*int64(taken)/int64(taken+Size(rest))) // assumes equal sizes
+		written := n.Messages * int64(taken) / int64(taken+Size(rest)) // assumes equal sizes
+		o.prependLocked(rest, n.Messages-written, offer)
 		o.handOffLocked()
 	} else {
 		o.drainInlineLocked()
@@ -160,11 +161,11 @@ func (o *Outbox) Post(b []byte) {
 		return
 	}
 	if o.mu.writing {
-		o.enqueueAndUnlock([][]byte{b}, Traffic{}, 0)
+		o.enqueueAndUnlock([][]byte{b}, Traffic{}, nil, 0)
 		return
 	}
 	o.mu.writing = true
-	o.appendLocked([][]byte{b}, 0)
+	o.appendLocked([][]byte{b}, 0, nil)
 	o.handOffLocked()
 	o.mu.Unlock()
 }

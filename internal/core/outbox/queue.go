@@ -15,12 +15,13 @@ type chunk struct {
 	off      int       // bytes already written
 	queued   time.Time // when its first byte was queued
 	messages int64     // of the writes that end in it
+	slack    int64     // unused bytes of a buffer that was taken from its sender
 	// writtenBefore is how many bytes had been written from the queue when it was queued.
 	writtenBefore int64
 }
 
 // enqueueAndUnlock copies bufs to the end of the queue, if the limit allows.
-func (o *Outbox) enqueueAndUnlock(bufs [][]byte, n Traffic, allowance int64) Result {
+func (o *Outbox) enqueueAndUnlock(bufs [][]byte, n Traffic, offer *Offer, allowance int64) Result {
 	if o.mu.pending+int64(Size(bufs)) > o.limits.MaxPending+allowance || o.exceedsShareLocked(overflowLevel) {
 		if o.limits.Refuse {
 			o.mu.Unlock()
@@ -32,23 +33,26 @@ func (o *Outbox) enqueueAndUnlock(bufs [][]byte, n Traffic, allowance int64) Res
 		return Dropped
 	}
 	o.mu.sent.Add(n)
-	o.appendLocked(bufs, n.Messages)
+	o.appendLocked(bufs, n.Messages, offer)
 	o.mu.Unlock()
 	return Sent
 }
 
 // prependLocked queues the rest of a short write ahead of what other senders queued during that write.
-func (o *Outbox) prependLocked(bufs [][]byte, messages int64) {
+func (o *Outbox) prependLocked(bufs [][]byte, messages int64, offer *Offer) {
 	later := o.mu.queue
 	o.mu.queue = nil
-	o.appendLocked(bufs, messages)
+	o.appendLocked(bufs, messages, offer)
 	o.mu.queue = append(o.mu.queue, later...)
 }
 
-func (o *Outbox) appendLocked(bufs [][]byte, messages int64) {
+func (o *Outbox) appendLocked(bufs [][]byte, messages int64, offer *Offer) {
 	now := o.clock.Now()
 	for _, b := range bufs {
 		o.mu.pending += int64(len(b))
+		if o.takeLocked(offer, b, now) {
+			continue
+		}
 		for len(b) > 0 {
 			last := len(o.mu.queue) - 1
 			if last < 0 || last == 0 && o.mu.busy || o.mu.queue[last].buf.Available() == 0 {
@@ -88,14 +92,17 @@ func (o *Outbox) writeHeadLocked(write func([][]byte) (int, error)) (complete bo
 	if n > 0 && (o.mu.gate != nil || inboxBehind || hasWaited) {
 		o.mu.lastWrite = o.clock.Now()
 	}
+	complete = head.off == len(head.buf.B)
+	if complete {
+		o.freeLocked(head)
+	}
 	o.shrunkLocked()
 	if o.mu.gate != nil && !o.aboveHighWaterLocked() {
 		o.openGateLocked()
 	}
-	if head.off < len(head.buf.B) {
+	if !complete {
 		return false, err
 	}
-	head.buf.Free()
 	o.mu.queue[0] = chunk{}
 	if o.mu.queue = o.mu.queue[1:]; len(o.mu.queue) == 0 {
 		o.mu.first[0] = chunk{} // may hold a stale copy if the queue outgrew it
@@ -106,7 +113,7 @@ func (o *Outbox) writeHeadLocked(write func([][]byte) (int, error)) (complete bo
 
 func (o *Outbox) dropQueueLocked() {
 	for i := range o.mu.queue {
-		o.mu.queue[i].buf.Free()
+		o.freeLocked(&o.mu.queue[i])
 		o.mu.lost += o.mu.queue[i].messages
 	}
 	o.mu.queue, o.mu.pending = nil, 0
