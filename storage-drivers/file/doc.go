@@ -32,13 +32,15 @@
 // # Design
 //
 //   - Recycled files sync 1.3 to 1.9 times as fast as growing ones, as no blocks are allocated. fallocate does not
-//     help.
+//     make a sync faster.
 //   - There is no timed wait for a group to fill: a 20 µs sleep takes over a millisecond on an idle process. Letting
 //     woken publishers run before the next group closes nearly doubles their rate. One sync is in flight, because
 //     parallel ones shrink the groups and double the CPU.
 //   - Runs of one-page groups use O_DIRECT on ext4 and XFS, followed by fdatasync. Larger groups are slower that way.
-//   - The writeback of segments starts after every 256 KiB. Otherwise each sync of a segment writes 16 MiB, and the
-//     journal's sync waits behind it.
+//   - With sync: always, the writeback of segments starts after every 256 KiB. Otherwise each sync of a segment writes
+//     16 MiB, and the journal's sync waits behind it.
+//   - With sync: interval, a short-lived log overwrites the same small files. The kernel then writes each of them twice
+//     a minute. New files would mostly be deleted unwritten, but cost a replica a tenth more CPU time.
 //   - Unsynced groups are packed by rewriting the last header, and not by dropping the padding. That costs a second
 //     small write, but every release can replay the journal.
 //   - The header of the next journal file holds the number of its first group. To sync it ahead, the ring chooses that

@@ -10,9 +10,9 @@ const (
 	// stripeSize is how many bytes are gathered for one urgent write. Such writes end at multiples of it, so that the
 	// kernel can keep each in contiguous memory, which a disk takes faster than many small pages.
 	stripeSize = 512 << 10
-	// narrowStripe is the same for other writes. A virtual machine returns large pieces of free memory to its host, and
-	// getting them back costs more CPU time than they save.
-	narrowStripe = 64 << 10
+	// narrowStripe is the same for other writes. The kernel serves this size from pages that were freed lately. Larger
+	// pieces may be memory that a virtual machine has returned to its host, and getting that back costs far more.
+	narrowStripe = 32 << 10
 )
 
 var stripes = sync.Pool{New: func() any { return new([stripeSize]byte) }}
