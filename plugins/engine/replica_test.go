@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -267,6 +268,23 @@ func TestDeliveryIsCommittedBeforeAClientSeesIt(t *testing.T) {
 		wantError(t, c.Fetch(t.Context(), 1, &page), engine.ErrUnknown)
 		want(t, "deliveries", len(page.Deliveries), 0)
 		must(t, leader.r().Resign(t.Context()))
+	})
+}
+
+func TestOnlyLargeMessagesThatWaitForACommitAreReadInLargePages(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, members := newGroup(t, engine.Settings{}, 2)
+		leader := members[0]
+		asked := func(name string, settings engine.ConsumerSettings) int64 {
+			leader.expect(leader.consumer(name, settings), 1, 1)
+			return leader.disks.askedBytes.Load()
+		}
+		leader.publish("a")
+		want(t, "small messages", asked("small", engine.ConsumerSettings{}), 0)
+		must(t, leader.frontend.tryPublish(leader.stream, "a", strings.Repeat("x", 64<<10), nil).Err)
+		leader.elapse(time.Second) // empties the tail cache
+		want(t, "large messages", asked("large", engine.ConsumerSettings{}), 1<<20)
+		want(t, "without a commit", asked("none", engine.ConsumerSettings{Ack: engine.AckNone}), 0)
 	})
 }
 

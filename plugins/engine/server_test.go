@@ -77,6 +77,7 @@ type serverStores struct {
 	down        atomic.Bool // no record can be read
 	readOnly    atomic.Bool
 	pageRecords atomic.Int64 // if not 0, the most records that a read returns
+	askedBytes  atomic.Int64 // MaxBytes of the last read of messages
 	// beforeRead and afterRead, if set, are called before and after messages are read.
 	beforeRead, afterRead atomic.Pointer[func()]
 
@@ -224,6 +225,7 @@ func (s *serverSession) Reopen(ctx context.Context) (storage.Opening, error) {
 func (s *serverSession) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	d := s.stores
 	if _, log := layout.SplitLogID(q.Log); log == layout.Messages {
+		d.askedBytes.Store(int64(q.MaxBytes))
 		if before := d.beforeRead.Load(); before != nil {
 			(*before)()
 		}
