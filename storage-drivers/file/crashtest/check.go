@@ -28,6 +28,8 @@ type Check struct {
 	// SyncInterval is set for a store of class storage.SurvivesProcess. It must keep what it has acknowledged if only
 	// the process ends, and also at a power loss once a longer Pause has passed.
 	SyncInterval time.Duration
+
+	rolling bool // see workload.rolling
 }
 
 // States counts distinct crash states. It is safe for concurrent use.
@@ -72,7 +74,9 @@ func (c *Check) Run(seed uint64) error {
 	if work == nil {
 		work = c.Open
 	}
-	s, err := begin(h, newWorkload(seed), work)
+	load := newWorkload(seed)
+	load.rolling = c.rolling
+	s, err := begin(h, load, work)
 	if err == nil {
 		err = errors.Join(c.play(s), s.abandon())
 	}

@@ -47,7 +47,7 @@ func runInVirtualTime(t *testing.T, check *Check, seed uint64) (err error) {
 	return err
 }
 
-// A store that syncs at intervals packs its groups, deletes short-lived files without syncing them, and writes to the
+// A store that syncs at intervals packs its groups, frees short-lived files without syncing them, and writes to the
 // next journal file before the last is durable. A kill loses nothing that it has acknowledged, and a power loss only a
 // suffix from after the last sync.
 func TestPowerLossBetweenSyncs(t *testing.T) {
@@ -98,6 +98,48 @@ func TestPowerLossBetweenSyncs(t *testing.T) {
 				states.Distinct(), packed, neverSynced, switches)
 		})
 	}
+}
+
+// countUnsyncedReuses counts the segment files that got a new header while they had unsynced records.
+func countUnsyncedReuses(d *faulty.Disk) (reuses int) {
+	dirty := map[string]bool{}
+	for _, op := range d.History() {
+		isWrite := op.Kind == faulty.Write
+		if isWrite && op.Offset == 0 && dirty[op.Name] && strings.HasSuffix(op.Name, ".segment") {
+			reuses++
+		}
+		dirty[op.Name] = isWrite && op.Offset > 0
+	}
+	return reuses
+}
+
+// After a power loss, a reused file may hold any mixture of its lives.
+func TestPowerLossWhileShortLivedFilesAreReused(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	t.Parallel()
+	want, every := testsize.Pick(200, 20_000), testsize.Pick(71, 11)
+	states, reuses := new(States), 0
+	for seed := firstSeed() + 1; (states.Distinct() < want || reuses == 0) && !t.Failed(); seed++ {
+		interval := []time.Duration{time.Hour, 5 * time.Second}[seed/2%2]
+		open := syncingEvery(roomy, interval)
+		var worked *faulty.Disk
+		check := Check{
+			Open: open, Batches: 300, Faults: seed%2 == 0, Losses: 2, Nested: 15, Every: every, States: states,
+			Pause: time.Sleep, SyncInterval: interval, rolling: true,
+			Work: func(d disk.Disk) (storage.Store, storage.Opening, error) {
+				worked = d.(*faulty.Disk)
+				return open(d)
+			},
+		}
+		if err := runInVirtualTime(t, &check, seed); err != nil {
+			t.Error(err)
+		}
+		reuses += countUnsyncedReuses(worked)
+		if seed > firstSeed()+40 && reuses == 0 {
+			t.Fatal("no file was reused before its sync")
+		}
+	}
+	t.Logf("%d different disks, %d files that were reused before their sync", states.Distinct(), reuses)
 }
 
 // lateHeaders is a disk on which a rewritten group header is delayed until the file's next write or sync.

@@ -15,6 +15,8 @@ type workload struct {
 	random *rand.Rand
 	logs   int // the most logs
 	made   int // counts records and documents, so that no two are equal
+	// rolling makes most operations those of Raft logs with large entries.
+	rolling bool
 }
 
 func newWorkload(seed uint64) *workload {
@@ -49,6 +51,9 @@ func (w *workload) op(m *storagetest.Model) storage.Op {
 	if log == nil {
 		return storage.Op{Kind: storage.Create, Log: id, Label: fmt.Sprintf("LOG_%d", id[0])}
 	}
+	if w.rolling && w.random.IntN(8) > 0 {
+		return w.rollingOp(id, log)
+	}
 	op := storage.Op{Kind: storage.Append, Log: id}
 	switch w.random.IntN(24) {
 	case 0:
@@ -70,6 +75,17 @@ func (w *workload) op(m *storagetest.Model) storage.Op {
 		op.Compress = id[0]%2 == 1
 	}
 	return op
+}
+
+// rollingOp appends a large record, or truncates all but the last one.
+func (w *workload) rollingOp(id storage.LogID, log *storagetest.Log) storage.Op {
+	if len(log.Records) > 1 {
+		return storage.Op{Kind: storage.TruncateBefore, Log: id, Seq: log.Last}
+	}
+	w.made++
+	r := storage.Record{Seq: log.Last + 1, Payload: bytes.Repeat(fmt.Appendf(nil, "<%5d>", w.made), 300+w.made%200)}
+	r.Sum = storage.RecordSum(&r)
+	return storage.Op{Kind: storage.Append, Log: id, Records: []storage.Record{r}}
 }
 
 // within returns a sequence in the log or just outside it.
