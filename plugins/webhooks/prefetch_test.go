@@ -112,7 +112,11 @@ func TestNoMessageWaitsForABurstOfAcknowledgementsOrAnEndedPull(t *testing.T) {
 }
 
 func TestMessagesFetchedAheadOfAReceiverThatSlowsDownAreGivenBack(t *testing.T) {
-	const fast, messages = 20, 200
+	const fast, messages, kept = 20, 200, 10
+	sizes := make([]int, messages) // each is its message's sequence
+	for i := range sizes {
+		sizes[i] = i + 1
+	}
 	for name, slow := range map[string]func(http.ResponseWriter){
 		"slow": func(http.ResponseWriter) { time.Sleep(500 * time.Millisecond) },
 		"down": func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) },
@@ -126,18 +130,28 @@ func TestMessagesFetchedAheadOfAReceiverThatSlowsDownAreGivenBack(t *testing.T) 
 						slow(w)
 					}
 				})
-				s := startWithBacklog(t, r, jetstream.ConsumerConfig{MaxDeliver: 10}, repeated(1, messages)...)
+				s := startWithBacklog(t, r, jetstream.ConsumerConfig{MaxDeliver: 10}, sizes...)
 				r.await(fast + 1)
 				time.Sleep(time.Second)
 				stream, err := s.js.Stream(t.Context(), "ORDERS")
 				check(t, err)
-				check(t, stream.Purge(t.Context(), jetstream.WithPurgeKeep(10)))
-				before := requests.Load()
+				check(t, stream.Purge(t.Context(), jetstream.WithPurgeKeep(kept)))
+				before := len(r.all())
 				recovered.Store(true)
 				s.awaitDone("billing")
 				time.Sleep(time.Minute)
-				if after := requests.Load() - before; after < 10 || after > 10+4 {
-					t.Errorf("%d requests have followed a purge that kept 10 messages", after)
+				// The last messages are given back first, so an open pull request may have got them early.
+				all, surplus := r.all(), len(r.all())-before
+				for seq := messages - kept + 1; seq <= messages; seq++ {
+					isIt := func(got request) bool { return len(got.body) == seq }
+					if slices.ContainsFunc(all[before:], isIt) {
+						surplus--
+					} else if name == "down" || !slices.ContainsFunc(all, isIt) {
+						t.Errorf("message %d was kept, and has not arrived", seq)
+					}
+				}
+				if surplus > 4 {
+					t.Errorf("%d requests for purged messages, or repeats, have followed the purge", surplus)
 				}
 				if n := s.info("billing").NumRedelivered; n > 0 {
 					t.Errorf("%d messages count as redelivered", n)
