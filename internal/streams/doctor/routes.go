@@ -39,11 +39,13 @@ func (r *Report) refusedRoutes() (n int) {
 
 // routeRefusals repeats the refusals of all servers.
 func (e *Evidence) routeRefusals() (findings []Finding) {
-	for _, r := range e.Reports {
+	for i, r := range e.Reports {
+		// As with a route that gets no answer, only those of the server that was asked make doctor fail. One may remain
+		// for a removed server that is now in another cluster.
+		lacksRoute := i == 0 && r.UnansweredRoutes > e.Retired
 		for _, f := range r.Refusals {
 			c := diagnosis.Wait("its routes", f.summary(), f.Advice)
-			// Anyone can dial a server, and a route may remain for a removed server that is now in another cluster.
-			if f.Incoming || r.UnansweredRoutes <= e.Retired {
+			if f.Incoming || !lacksRoute { // anyone can dial a server
 				c = diagnosis.Warn(c.Summary, c.Advice)
 			}
 			findings = append(findings, Finding{Name: ServerName(r.Server), Condition: c})

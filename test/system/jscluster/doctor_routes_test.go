@@ -4,6 +4,7 @@ package jscluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -135,6 +136,29 @@ func TestDoctorWarnsOfARefusedServerThatIsInNobodysRoutes(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARefusedRouteFailsDoctorOnlyOnTheServerThatDialsIt(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := reserveCluster(t, 3)
+		asked, dialling, foreign := c.Servers[0], c.Servers[1], c.Servers[2]
+		for _, s := range c.Servers {
+			s.Settings.Config = accounts // no JetStream, so no list of members
+			s.Settings.Routes = []string{"nats://" + asked.RouteAddr}
+		}
+		dialling.Settings.Routes = append(dialling.Settings.Routes, "nats://"+foreign.RouteAddr)
+		foreign.Settings.Routes = []string{"nats://" + foreign.RouteAddr}
+		foreign.Settings.Cluster = "name: other"
+		for _, s := range c.Servers {
+			s.Start()
+		}
+		for server, wantOK := range map[*testcluster.Server]bool{asked: true, dialling: false} {
+			doctorOf(t, server).until(func(r doctor.Result) bool {
+				refused := func(f doctor.Finding) bool { return strings.Contains(f.Summary, "gets no route") }
+				return r.OK == wantOK && slices.ContainsFunc(r.Findings, refused)
+			})
+		}
+	})
 }
 
 func TestDoctorRepeatsWhyTheCertificateOfARouteIsRefused(t *testing.T) {
