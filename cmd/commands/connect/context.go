@@ -25,11 +25,37 @@ func contextSettings(cmd *cli.Command) (settings, error) {
 		// A login is replaced as a whole, so that one user's secret is never sent for another.
 		if slices.ContainsFunc([]string{"user", "token", "creds", "nkey"}, cmd.IsSet) {
 			c.contextLogin = contextLogin{}
+			c.URL = replaceLogins(c.URL, func(string) string { return "" })
 		}
 		if cmd.IsSet("password") {
 			c.Password = ""
+			password := cmd.String("password")
+			c.URL = replaceLogins(c.URL, func(login string) string { return withPassword(login, password) })
 		}
 	})
+}
+
+// replaceLogins replaces the login in each URL of a list that has one, since nats.go prefers it to any other. The
+// argument and the result of replace include the "@".
+func replaceLogins(list string, replace func(login string) string) string {
+	urls := strings.Split(list, ",")
+	for i, text := range urls {
+		start, end := 0, strings.LastIndexByte(text, '@')+1
+		if scheme, _, found := strings.Cut(text[:end], "://"); found {
+			start = len(scheme + "://")
+		}
+		if end > 0 {
+			urls[i] = text[:start] + replace(text[start:end]) + text[end:]
+		}
+	}
+	return strings.Join(urls, ",")
+}
+
+// withPassword returns the login of a URL with another password.
+func withPassword(login, password string) string {
+	user, _, _ := strings.Cut(strings.TrimSuffix(login, "@"), ":")
+	escaped := strings.ReplaceAll(url.QueryEscape(password), "+", "%20")
+	return user + ":" + escaped + "@"
 }
 
 // loadContext reads a context, lets edit change it, and resolves its references.

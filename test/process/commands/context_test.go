@@ -125,6 +125,21 @@ func TestFlagsOutrankAContextWhichOutranksVariables(t *testing.T) {
 		run(t).expect(t, fails, "Authorization Violation")
 }
 
+func TestFlagsReplaceTheLoginsInTheURLsOfAContext(t *testing.T) {
+	t.Parallel()
+	url := server.Start(t, server.Options{Config: `authorization { user: ann, password: "r,i@ght" }`}).URL("")
+	_, address, _ := strings.Cut(url, "://")
+	as := func(login string) contextFields {
+		return contextFields{"url": "nats://" + login + "@" + address + ", " + login + "@" + address}
+	}
+	pubInContext(t, as("ann:r%2Ci%40ght")).run(t).expect(t, succeeds)
+	pubInContext(t, as("bob:wrong"), "--user", "ann", "--password", "r,i@ght").run(t).expect(t, succeeds)
+	pubInContext(t, as("ann:wrong"), "--password", "r,i@ght").run(t).expect(t, succeeds)
+	for _, flag := range []string{"--user", "--token", "--password"} {
+		pubInContext(t, as("ann:r%2Ci%40ght"), flag, "other").run(t).expect(t, fails, "Authorization Violation")
+	}
+}
+
 func TestContextSetsUpTLS(t *testing.T) {
 	t.Parallel()
 	authority := certstest.NewAuthority(t, "root")
