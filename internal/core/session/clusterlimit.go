@@ -54,6 +54,7 @@ func (m *Manager) localLimit(a *account.Account) int64 {
 
 // registerInAccount counts a new connection, unless the account has reached its limit across the cluster.
 func (m *Manager) registerInAccount(a *account.Account) error {
+	defer m.noteIfCrowded(a)
 	if err := a.Register(); err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ type Denials struct {
 	Time    time.Time
 }
 
-// UserDenials are the recent denials of all connections of one user.
+// UserDenials are the recent denials of one action, on all connections of one user.
 type UserDenials struct {
 	Denials
 	Account, User string
@@ -42,7 +42,15 @@ type UserDenials struct {
 	permissions *account.Permissions // that have denied it
 }
 
-type deniedUser struct{ account, user string }
+// isAllowedNow reports whether the connection of the latest denial has since been given the permission.
+func (d *UserDenials) isAllowedNow(c *Conn) bool {
+	return c.Permissions() != d.permissions && ListedState(c.Permissions(), d.latest) == decision.Allowed
+}
+
+type deniedUser struct {
+	account, user string
+	action        auth.Action
+}
 
 // denialLog holds the denials of a server, so that doctor need not visit each connection.
 type denialLog struct {
@@ -57,9 +65,28 @@ func (c *Conn) DenyPublish(subject []byte) {
 	c.countDenial(publishKey(subject))
 }
 
+// denySubscription counts a subscription that the connection may not have, and remembers that it lacks it.
+func (c *Conn) denySubscription(k decision.Key) {
+	c.countDenial(k)
+	c.manager.missing.add(c, k)
+}
+
+func shortenedKey(k decision.Key) decision.Key {
+	k.Subject = k.Subject[:min(len(k.Subject), maxDeniedSubject)]
+	k.Queue = k.Queue[:min(len(k.Queue), maxDeniedSubject)]
+	return k
+}
+
+// clonedKey returns a shortened key that may be kept.
+func clonedKey(k decision.Key) decision.Key {
+	k = shortenedKey(k)
+	k.Subject = strings.Clone(k.Subject)
+	k.Queue = strings.Clone(k.Queue)
+	return k
+}
+
 func (c *Conn) countDenial(k decision.Key) {
-	k.Subject = strings.Clone(k.Subject[:min(len(k.Subject), maxDeniedSubject)])
-	k.Queue = strings.Clone(k.Queue[:min(len(k.Queue), maxDeniedSubject)])
+	k = clonedKey(k)
 	latest := Denials{Count: 1, Action: k.Action, Subject: k.Subject, Time: c.manager.clock.Now()}
 	d := c.describe()
 	log := &c.manager.denials
@@ -84,7 +111,7 @@ func (c *Conn) countDenial(k decision.Key) {
 func (c *Conn) isSupervised() bool { return c.describe().name == reserved.ConsoleName }
 
 func (l *denialLog) rememberLocked(d UserDenials) {
-	user := deniedUser{d.Account, d.User}
+	user := deniedUser{d.Account, d.User, d.Action}
 	before, known := l.byUser[user]
 	switch {
 	case l.byUser == nil:
@@ -97,6 +124,22 @@ func (l *denialLog) rememberLocked(d UserDenials) {
 	l.byUser[user] = d
 }
 
+// forgetAllowed drops the denials that a closed connection had been given the permission for.
+func (l *denialLog) forgetAllowed(c *Conn) {
+	if c.denials.Load() == nil {
+		return
+	}
+	described := c.describe()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, action := range []auth.Action{auth.Publish, auth.Subscribe} {
+		user := deniedUser{described.account, described.user, action}
+		if d, known := l.byUser[user]; known && d.Conn == c.ID() && d.isAllowedNow(c) {
+			delete(l.byUser, user)
+		}
+	}
+}
+
 // Denied returns the number of publishes and subscriptions of clients that were denied since the start.
 func (m *Manager) Denied() int64 {
 	m.denials.mu.Lock()
@@ -105,12 +148,13 @@ func (m *Manager) Denied() int64 {
 }
 
 // RecentDenials returns the users with a denial within [DenialMemory], in no order. It leaves out a user whose
-// connection has since been given the permission.
+// connection has since been given the permission. For the subscriptions of open connections, see
+// [Manager.MissingSubscriptions] instead.
 func (m *Manager) RecentDenials() (all []UserDenials) {
 	for _, d := range m.denials.unexpired(m.clock.Now()) {
 		c := m.Conn(d.Conn)
 		d.Open = c != nil
-		if d.Open && c.Permissions() != d.permissions && ListedState(c.Permissions(), d.latest) == decision.Allowed {
+		if d.Open && (d.Action == auth.Subscribe || d.isAllowedNow(c)) {
 			continue
 		}
 		all = append(all, d)

@@ -58,6 +58,8 @@ type Manager struct {
 	leases         *lease.Scheduler
 	waits          decisionWaits
 	denials        denialLog
+	missing        missingLog
+	crowded        crowdedAccounts
 	compiler       account.Compiler
 
 	settings      atomic.Pointer[Settings]
@@ -171,6 +173,8 @@ func (m *Manager) register(c *Conn) (admitted bool, err error) {
 func (m *Manager) unregister(c *Conn) {
 	m.leases.End(c.ID())
 	c.endPermitLeases()
+	m.missing.forget(c)
+	m.denials.forgetAllowed(c)
 	removed := m.config.Observer.Disconnected(c)
 	m.mu.Lock()
 	defer m.mu.Unlock()

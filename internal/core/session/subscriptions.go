@@ -22,6 +22,8 @@ type subscriptions struct {
 	// filtersStored is set once a subscription enables the filter of stored subjects, until permissions are reviewed.
 	// See account.Permissions.EnablesStreamFilter.
 	filtersStored atomic.Bool
+	// anyMissing is set while the manager's missingLog has the connection.
+	anyMissing atomic.Bool
 }
 
 // Subscribe adds a subscription, or returns the error to report. queue may be empty. id is the framer's key and
@@ -51,6 +53,9 @@ func (c *Conn) Subscribe(name, queue string, id []byte) *Error {
 		if retry, err := c.subs.add(sub, g); !retry {
 			if err == ErrMaxSubscriptions {
 				c.Errorf("%s", err)
+			}
+			if err == nil {
+				c.manager.missing.remove(c, keyOf(sub))
 			}
 			return err
 		}
@@ -97,11 +102,11 @@ func (s *subscriptions) authorize(
 		return violation(CodeAuthUnavailable, "Subscription to %q: %v", name, ErrUndecided)
 	case !allowed && queue == "":
 		c.Errorf("Subscription Violation - Subject %q, SID %s", name, sub.Key())
-		c.countDenial(subscribeKey(name, queue))
+		c.denySubscription(subscribeKey(name, queue))
 		return violation(CodeSubscribeDenied, "Subscription to %q", name)
 	case !allowed:
 		c.Errorf("Subscription Violation - Subject %q, Queue: %q, SID %s", name, queue, sub.Key())
-		c.countDenial(subscribeKey(name, queue))
+		c.denySubscription(subscribeKey(name, queue))
 		return violation(CodeSubscribeDenied, "Subscription to %q using queue %q", name, queue)
 	case maxTokens > 0 && subject.TokenCount(name) > maxTokens:
 		c.Errorf("Subscription Violation - Subject %q, SID %s: too many tokens", name, sub.Key())
@@ -168,6 +173,7 @@ func (s *subscriptions) clear() {
 	}
 	s.conn.mu.Unlock()
 	delivery.RemoveAll(subs)
+	s.conn.manager.missing.forget(s.conn)
 }
 
 // reviewLocked applies new permissions, and returns the subscriptions that they forbid and those that stay.
@@ -196,6 +202,7 @@ func (s *subscriptions) revoke(sub *delivery.Subscription, user string) {
 		label = fmt.Sprintf("%q using queue %q (sid %q)", sub.Subject(), sub.Queue(), sub.Key())
 	}
 	sub.Remove()
+	s.conn.manager.missing.add(s.conn, keyOf(sub))
 	s.conn.Noticef("Removed sub %s for User %q - not authorized", label, user)
 	s.conn.Send(s.conn.codec.EncodeError(violation(CodeSubscribeDenied, "Subscription to %s", label)))
 }

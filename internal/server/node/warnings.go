@@ -1,12 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/trend"
+	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
@@ -46,7 +48,8 @@ func (w *warnings) list() []wiring.PluginCondition {
 	stores := w.stores()
 	rules := slices.Concat(w.clientRules(), storeRules(stores), w.pluginRules(plugins))
 	return slices.Concat(
-		w.failedChecks(), w.nearLimits(), w.omittedMetrics(), w.brokenLinks(), w.deniedUsers(),
+		w.failedChecks(), w.nearLimits(), w.crowdedAccounts(), w.omittedMetrics(), w.brokenLinks(),
+		w.missingSubscriptions(), w.deniedUsers(),
 		damagedStores(stores), w.differingPlugins(plugins.Mismatches), w.risingCounters(rules),
 	)
 }
@@ -93,12 +96,9 @@ func (w *warnings) failedChecks() (all []wiring.PluginCondition) {
 	return all
 }
 
-// connectionsNearLimit is the part of max_connections above which doctor warns.
-const connectionsNearLimit = 0.9
-
 func (w *warnings) nearLimits() (all []wiring.PluginCondition) {
 	open, limit := int64(w.broker.Sessions().Len()), w.Options().Limits.MaxConnections
-	if limit > 0 && float64(open) > connectionsNearLimit*float64(limit) {
+	if limit > 0 && float64(open) > session.ConnectionsNearLimit*float64(limit) {
 		summary := fmt.Sprintf("uses %d%% of max_connections: %d of %d", 100*open/limit, open, limit)
 		all = append(all, warning(w.ownName(), summary, "At the limit, it refuses new clients. Look for a client "+
 			"that opens connections and never closes them, or raise `max_connections` and reload."))
@@ -107,6 +107,17 @@ func (w *warnings) nearLimits() (all []wiring.PluginCondition) {
 		all = append(all, warning(w.ownName(), "uses over three quarters of its memory, and has shrunk its caches",
 			"Give it more memory, in its container's limit or with `server_memory` in `budgets`. Or move streams "+
 				"from memory to files, or clients to other servers."))
+	}
+	return all
+}
+
+func (w *warnings) crowdedAccounts() (all []wiring.PluginCondition) {
+	accounts := w.broker.Sessions().CrowdedAccounts()
+	slices.SortFunc(accounts, func(a, b session.AccountConnections) int { return cmp.Compare(a.Account, b.Account) })
+	for _, a := range accounts {
+		summary := fmt.Sprintf("uses %d%% of its max_connections: %d of %d", 100*a.Open/a.Limit, a.Open, a.Limit)
+		all = append(all, warning("account:"+a.Account, summary, "At the limit, its new clients are refused. Look for "+
+			"a client that opens connections and never closes them, or raise the account's `max_connections`."))
 	}
 	return all
 }

@@ -109,18 +109,43 @@ func (w *warnings) deniedUsers() (all []wiring.PluginCondition) {
 		if d.Action == auth.Subscribe {
 			operation = "a subscription to"
 		}
-		summary := fmt.Sprintf("was denied %s, last %s %q", counted(d.Count, "time"), operation, d.Subject)
-		if d.User != "" {
-			summary += fmt.Sprintf(" as user %.100q in account %.100q", d.User, d.Account)
-		} else {
-			summary += fmt.Sprintf(" in account %.100q", d.Account)
-		}
-		if d.Name != "" {
-			summary += fmt.Sprintf(", from the client %.100q", d.Name)
-		}
+		summary := fmt.Sprintf("was denied %s, last %s %q %s", counted(d.Count, "time"), operation, d.Subject,
+			describeClient(d.Account, d.User, d.Name))
 		advice := fmt.Sprintf("Allow that subject in the user's `%s` permissions, or correct the client. "+
 			"Otherwise this warning ends %.0f minutes after the last denial.", d.Action, session.DenialMemory.Minutes())
 		all = append(all, warning(fmt.Sprint("connection:", d.Conn), summary, advice))
 	}
 	return all
+}
+
+// missingSubscriptions reports the users with open connections that lack a subscription, the oldest connection first.
+func (w *warnings) missingSubscriptions() (all []wiring.PluginCondition) {
+	const advice = "Allow that subject in the user's `subscribe` permissions and then reconnect the client, which " +
+		"does not subscribe again by itself. Or correct the client."
+	missing := w.broker.Sessions().MissingSubscriptions()
+	slices.SortFunc(missing, func(a, b session.MissingSubscription) int { return cmp.Compare(a.Conn, b.Conn) })
+	for _, m := range missing {
+		summary := fmt.Sprintf("was denied a subscription to %q", m.Subject)
+		if m.Queue != "" {
+			summary += fmt.Sprintf(" with the queue %q", m.Queue)
+		}
+		summary += " " + describeClient(m.Account, m.User, m.Name) + ", and is still connected without it"
+		if m.Conns > 1 {
+			summary += fmt.Sprintf("; %d connections of that user lack a subscription", m.Conns)
+		}
+		all = append(all, warning(fmt.Sprint("connection:", m.Conn), summary, advice))
+	}
+	return all
+}
+
+// describeClient leaves out an empty user or name.
+func describeClient(account, user, name string) string {
+	text := fmt.Sprintf("in account %.100q", account)
+	if user != "" {
+		text = fmt.Sprintf("as user %.100q %s", user, text)
+	}
+	if name != "" {
+		text += fmt.Sprintf(", from the client %.100q", name)
+	}
+	return text
 }
