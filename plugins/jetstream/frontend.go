@@ -27,6 +27,9 @@ func (s *stream) Admit(size, held int64) error {
 	if err != nil {
 		s.setUsage(held)
 	}
+	if err == api.ErrAccountResourcesExceeded {
+		s.noteAccountFull(c, size)
+	}
 	return err
 }
 

@@ -326,6 +326,9 @@ func (p *publisher) keepOrWithhold(r refusal, mayRefuse bool) {
 func (p *publisher) respond(m *engine.Message) {
 	if err := m.Outcome.Err; err != nil {
 		p.stream.js.noteStoreError(p.stream.Name, err)
+		if _, copied := m.Tag.(*mirror.Tag); !copied { // doctor reports that as a stalled transfer
+			p.stream.noteIfFull(err)
+		}
 		if errors.Is(err, engine.ErrFollowing) && len(m.Reply) > 0 && m.Tag == nil {
 			p.out = append(p.out, p.notStored(m))
 			return

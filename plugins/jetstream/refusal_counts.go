@@ -8,7 +8,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// refusalCounts counts the messages that were refused at the server's storage limits.
+// refusalCounts counts the messages that were refused at the storage limits of the server and of accounts.
 type refusalCounts struct {
 	mu       sync.Mutex
 	byChoice map[storeChoice]uint64

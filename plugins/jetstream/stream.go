@@ -62,6 +62,10 @@ type stream struct {
 	accountedBytes atomic.Int64 // the stream's part of account.usage and JetStream.streamBytes
 	unaccounted    bool         // set for good by close; guarded by the lock of the engine's stream
 
+	// These are the latest refusals for lack of room, or nil.
+	refusedForAccount atomic.Pointer[accountRefusal]
+	refusedAsFull     atomic.Pointer[fullRefusal]
+
 	warnedOfMask atomic.Bool // the log says that subject_transform renames what a mask selects
 
 	reservedLocally int64 // the stream's part of catalog.local; guarded by account.mu

@@ -18,23 +18,28 @@ type storageBytes [storageTypes]atomic.Int64
 // checkUsage returns an error if the account's streams, plus extra bytes, exceed its limit for a stream with this
 // configuration.
 func (a *account) checkUsage(c *api.StreamConfig, extra int64) error {
+	used, limit, err := a.usageAndLimit(c, extra)
+	if err == nil && limit >= 0 && used > limit {
+		return api.ErrAccountResourcesExceeded
+	}
+	return err
+}
+
+// usageAndLimit returns the two numbers that checkUsage compares. If there is no limit, that is negative and used is 0.
+func (a *account) usageAndLimit(c *api.StreamConfig, extra int64) (used, limit int64, err error) {
 	all := a.limits.Load()
 	limits, err := all.forStream(c)
 	if err != nil {
-		return err
+		return 0, 0, err
 	}
-	limit := accountStorageLimit(&limits, c.Storage)
-	if limit < 0 {
-		return nil
+	limit = accountStorageLimit(&limits, c.Storage)
+	switch {
+	case limit < 0:
+		return 0, limit, nil
+	case a.cluster != nil:
+		return a.cluster.against(c, all.Tiers != nil, extra), limit, nil
 	}
-	used := a.usage[c.Storage].Load() + extra
-	if a.cluster != nil {
-		used = a.cluster.against(c, all.Tiers != nil, extra)
-	}
-	if used > limit {
-		return api.ErrAccountResourcesExceeded
-	}
-	return nil
+	return a.usage[c.Storage].Load() + extra, limit, nil
 }
 
 // refreshUsage counts what the stream holds now, including uncommitted messages.

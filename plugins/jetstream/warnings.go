@@ -7,13 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/bytesize"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/trend"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/doctor"
-	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 )
 
@@ -24,12 +23,21 @@ const (
 	lagWindow        = 10 * time.Minute
 )
 
+const (
+	// lagPatience spans three of the readings that a server takes by itself. Two cannot tell a growing lag from a burst
+	// that ended between them.
+	lagPatience = 2 * doctor.LagPatience
+	// stuckPatience is for how long a consumer may be at max_ack_pending without progress.
+	stuckPatience = 3 * time.Minute
+)
+
 // warnings finds the storage limits that are nearly reached, and the consumers that make no progress. It waits for no
 // consumer's goroutine.
 type warnings struct {
 	js     *JetStream
 	server string
 	lags   trend.Levels[streamConsumer]
+	stuck  trend.Levels[stuckConsumer]
 	// keptUp has the large streams whose consumers all kept up when their lags were last counted.
 	keptUp map[*stream]lagCount
 }
@@ -64,48 +72,64 @@ func (w *warnings) list() []wiring.PluginCondition {
 	for _, a := range w.js.sortedAccounts() {
 		streams = append(streams, a.sortedStreams()...)
 	}
-	return slices.Concat(w.nearLimits(), redeliveryLoops(streams), w.growingLags(streams))
+	return slices.Concat(
+		w.nearLimits(), w.accountsNearLimits(streams), w.fullStreams(streams),
+		w.stalledConsumers(streams), w.growingLags(streams),
+	)
 }
 
-// nearLimits leaves out a limit that is exceeded, because the health check reports that.
-func (w *warnings) nearLimits() (all []wiring.PluginCondition) {
-	for _, storage := range []api.Storage{api.FileStorage, api.MemoryStorage} {
-		used, limit := w.js.localBytes(storage), w.js.storageLimit(storage)
-		if limit <= 0 || used > limit || float64(used) <= storageNearLimit*float64(limit) {
-			continue
+// stuckConsumer is a consumer at max_ack_pending, for as long as it passes no further message.
+type stuckConsumer struct {
+	streamConsumer
+	scanned uint64
+}
+
+// stalledConsumers reports those that repeat one message, or that wait for acknowledgements in vain.
+func (w *warnings) stalledConsumers(streams []*stream) (all []wiring.PluginCondition) {
+	var stuck []stuckConsumer
+	lags := make(map[stuckConsumer]uint64)
+	for _, s := range streams {
+		for _, c := range s.consumers.Visible() {
+			if m, found := c.RedeliveryLoop(); found {
+				all = append(all, loopWarning(streamConsumer{s, c}, m))
+			} else if state, found := c.StuckAtAckLimit(); found {
+				key := stuckConsumer{streamConsumer{s, c}, state.Scanned}
+				stuck = append(stuck, key)
+				lags[key] = state.Remaining
+			}
 		}
-		summary := fmt.Sprintf("uses %d%% of %s: %s of %s", int(100*float64(used)/float64(limit)),
-			storageLongOption(storage), bytesize.Format(uint64(used)), bytesize.Format(uint64(limit)))
-		c := diagnosis.Warn(summary, "At the limit, its streams refuse messages. "+storageAdvice(storage))
-		all = append(all, wiring.PluginCondition{Name: doctor.ServerName(w.server), Condition: c})
+	}
+	w.stuck.Observe(w.js.Clock.Now(), lags)
+	for _, c := range stuck {
+		if w.stuck.Lasted(c) >= stuckPatience {
+			all = append(all, stuckWarning(c.streamConsumer, lags[c]))
+		}
 	}
 	return all
 }
 
-func redeliveryLoops(streams []*stream) (all []wiring.PluginCondition) {
+func loopWarning(c streamConsumer, m engine.DeliveryStatus) wiring.PluginCondition {
 	const advice = "Correct the client that fails on it, or skip it in the console, as a user of the account. " +
 		"`max_deliver` limits how often the consumer tries a message. With `" + metakey.DeadLetter + "` in its " +
 		"metadata, it then copies the message to that subject as a dead letter, so that you can look at it later."
-	for _, s := range streams {
-		for _, c := range s.consumers.Visible() {
-			m, found := c.RedeliveryLoop()
-			if !found {
-				continue
-			}
-			summary := fmt.Sprintf("has delivered one message %d times without an acknowledgement: sequence %d",
-				m.Deliveries, m.Seq)
-			name := streamConsumer{s, c}.findingName()
-			all = append(all, wiring.PluginCondition{Name: name, Condition: diagnosis.Warn(summary, advice)})
-		}
-	}
-	return all
+	summary := fmt.Sprintf("has delivered one message %d times without an acknowledgement: sequence %d",
+		m.Deliveries, m.Seq)
+	return wiring.PluginCondition{Name: c.findingName(), Condition: diagnosis.Warn(summary, advice)}
+}
+
+func stuckWarning(c streamConsumer, lag uint64) wiring.PluginCondition {
+	const advice = "Start its clients, and let them acknowledge each message, or report that a long job is in " +
+		"progress. If nothing needs it, delete the consumer."
+	summary := fmt.Sprintf("is stuck at max_ack_pending (%d) with a lag of %d, and has had no acknowledgement for "+
+		"over %.0f minutes", c.consumer.Config().MaxAckPending, lag, stuckPatience.Minutes())
+	return wiring.PluginCondition{Name: c.findingName(), Condition: diagnosis.Warn(summary, advice)}
 }
 
 func (w *warnings) growingLags(streams []*stream) (all []wiring.PluginCondition) {
 	lags := w.highLags(streams)
 	w.lags.Observe(w.js.Clock.Now(), lags)
 	maps.DeleteFunc(lags, func(c streamConsumer, _ uint64) bool {
-		return w.lags.Lasted(c) < doctor.LagPatience || w.lags.Growth(c, lagWindow) == 0
+		return w.lags.Lasted(c) < lagPatience || w.lags.Growth(c, lagWindow) == 0
 	})
 	worstFirst := func(a, b streamConsumer) int {
 		return cmp.Or(cmp.Compare(lags[b], lags[a]), cmp.Compare(a.consumer.Name(), b.consumer.Name()))

@@ -25,7 +25,7 @@ type Store struct {
 	Reopened uint64 `json:"reopened"`       // reopenings after a failure
 	Verified uint64 `json:"verified_bytes"` // bytes read again to look for damage
 	Damaged  uint64 `json:"damaged"`        // findings of damage
-	// RefusedMessages did not reach the store, because the server was at max_file_store or max_memory_store.
+	// RefusedMessages did not reach the store, because the server or their account was at a storage limit.
 	RefusedMessages uint64 `json:"refused_messages,omitempty"`
 
 	Objects *StoreObjects `json:"objects,omitempty"` // only of a tiered store
@@ -68,7 +68,7 @@ var storeMetrics = []metric[*Store]{
 	{"records", "Records committed.", counter, func(s *Store) float64 { return float64(s.Records) }},
 	{"bytes", "Bytes committed.", counter, func(s *Store) float64 { return float64(s.Bytes) }},
 	{"refused", "Batches that were refused.", counter, func(s *Store) float64 { return float64(s.Refused) }},
-	{"refused_messages", "Messages that were refused at the server's storage limit.", counter, func(s *Store) float64 {
+	{"refused_messages", "Messages refused at a server or account storage limit.", counter, func(s *Store) float64 {
 		return float64(s.RefusedMessages)
 	}},
 	{"reopened", "Reopens after a failure.", counter, func(s *Store) float64 { return float64(s.Reopened) }},

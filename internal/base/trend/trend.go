@@ -1,6 +1,9 @@
 package trend
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	// MaxWindow is the longest time that a question may cover.
@@ -35,12 +38,15 @@ func (s series) with(now time.Time, value uint64) series {
 }
 
 // valueAt returns the value at a time. Before the first sample, that is the value of this sample.
-func (s series) valueAt(t time.Time) uint64 {
+func (s series) valueAt(t time.Time) uint64 { return s.from(t)[0].value }
+
+// from returns the sample that has the value at a time, and the later ones.
+func (s series) from(t time.Time) series {
 	i := len(s) - 1
 	for i > 0 && s[i].at.After(t) {
 		i--
 	}
-	return s[i].value
+	return s[i:]
 }
 
 // Counters tracks values that only rise, or start again from 0. The zero value is ready.
@@ -136,12 +142,16 @@ func (l *Levels[K]) Lasted(key K) time.Duration {
 }
 
 // Growth returns by how much a value is higher than at the start of a window, or than at its first observation if that
-// was later. It returns 0 for a value that has fallen.
+// was later. It returns 0 for a value that has fallen from its peak in the window.
 func (l *Levels[K]) Growth(key K, window time.Duration) uint64 {
 	known, found := l.byKey[key]
 	if !found {
 		return 0
 	}
-	latest := known.values.latest()
-	return latest - min(latest, known.values.valueAt(l.now.Add(-window)))
+	values := known.values.from(l.now.Add(-window))
+	latest := values.latest()
+	if slices.ContainsFunc(values, func(s sample) bool { return s.value > latest }) {
+		return 0
+	}
+	return latest - values[0].value
 }

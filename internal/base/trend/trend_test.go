@@ -62,3 +62,14 @@ func TestALevelStartsAnewAfterItWasLow(t *testing.T) {
 		}
 	}
 }
+
+func TestALevelBelowItsPeakHasNoGrowth(t *testing.T) {
+	t.Parallel()
+	var l Levels[string]
+	for i, step := range []struct{ value, growth uint64 }{{10, 0}, {90, 80}, {80, 0}, {70, 0}, {71, 0}, {95, 85}} {
+		l.Observe(minute(i), map[string]uint64{"a": step.value})
+		if got := l.Growth("a", 10*time.Minute); got != step.growth {
+			t.Errorf("minute %d: the growth is %d, want %d", i, got, step.growth)
+		}
+	}
+}

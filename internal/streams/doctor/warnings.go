@@ -26,7 +26,10 @@ func (r *Report) AddWarnings(warnings []Finding) {
 	counts := make(map[string]int)
 	var crowded []string
 	for _, f := range warnings {
-		kind, _, _ := strings.Cut(f.Name, ":")
+		kind, _, prefixed := strings.Cut(f.Name, ":")
+		if !prefixed && strings.Contains(f.Name, "/") {
+			kind = "stream"
+		}
 		counts[kind]++
 		if counts[kind] <= maxWarnings {
 			r.Findings = append(r.Findings, f)

@@ -100,6 +100,43 @@ func TestAFullServerSaysHowToMakeRoomAndCountsWhatItRefuses(t *testing.T) {
 	}.run(t)
 }
 
+func TestAConsumerThatCatchesUpAfterABurstIsNotFallingBehind(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startAlertSite(t, 1, nil)
+		s.createHere("S", "")
+		s.putConsumer("S", "C", "")
+		s.store("S", 10_100, 1)
+		s.diagnose() // in the middle of the burst
+		s.store("S", 1000, 1)
+		for range 5 {
+			m, err := s.app.nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", nil, testcluster.Patience)
+			check(t, err)
+			check(t, m.AckSync())
+			time.Sleep(time.Minute)
+			s.expectWarning("")
+		}
+	})
+}
+
+func TestDoctorWarnsOfAConsumerThatIsStuckAtMaxAckPending(t *testing.T) {
+	trouble{
+		plant: func(s *alertSite) func() {
+			s.createHere("S", "")
+			s.putConsumer("S", "C", `,"max_ack_pending":1`)
+			s.store("S", 2, 1)
+			m, err := s.app.nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", nil, testcluster.Patience)
+			check(s.t, err)
+			for range 30 { // a long job is no trouble
+				time.Sleep(20 * time.Second)
+				check(s.t, m.InProgress())
+			}
+			s.expectWarning("")
+			return func() { check(s.t, m.AckSync()) }
+		},
+		finding: "consumer:APP/S/C is stuck at max_ack_pending", step: "acknowledge",
+	}.run(t)
+}
+
 func TestABusyClusterHasNoWarnings(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		s := startAlertSite(t, 3, nil)

@@ -50,6 +50,10 @@ type Consumer struct {
 	awaitsAcks atomic.Bool
 	// withoutLoop is set when RedeliveryLoop has found nothing. A delivery that it would find clears it.
 	withoutLoop atomic.Bool
+	// belowAckLimit is set when StuckAtAckLimit has found room for a delivery. A delivery clears it.
+	belowAckLimit atomic.Bool
+	// progressed is set when a client settles a message, or reports that it works on one. StuckAtAckLimit clears it.
+	progressed atomic.Bool
 
 	ctx      context.Context // canceled when the consumer stops
 	cancel   context.CancelFunc
@@ -146,6 +150,7 @@ func (c *Consumer) applyConfig(config *api.ConsumerConfig) {
 	c.config.Store(config)
 	rate, _ := config.SampleRate() // validated
 	c.sampleRate.Store(int64(rate))
+	c.belowAckLimit.Store(false) // the limit may be lower now
 	c.pausedUntil = nanotime.From(config.PauseUntil)
 	if !c.paused(c.env.Now()) {
 		c.pausedUntil = 0 // a pause in the past gets no advisory of its end

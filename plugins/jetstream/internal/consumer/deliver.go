@@ -193,6 +193,9 @@ func (c *Consumer) assignOne(d *engine.Delivery, now int64) bool {
 	if d.Attempts >= loopDeliveries {
 		c.withoutLoop.Store(false)
 	}
+	if c.belowAckLimit.Load() {
+		c.belowAckLimit.Store(false)
+	}
 	return true
 }
 

@@ -144,6 +144,9 @@ func (c *Consumer) confirm(reply []byte) {
 // from an engine event instead.
 func (c *Consumer) recordAck(kind wire.AckKind, m *wire.Metadata, deliveredAt time.Time, now int64) {
 	d := api.ConsumerDelivery{ConsumerSeq: m.ConsumerSeq, StreamSeq: m.StreamSeq, Deliveries: m.Deliveries}
+	if kind != wire.Nak && !c.progressed.Load() {
+		c.progressed.Store(true)
+	}
 	switch kind {
 	case wire.Nak:
 		c.adviseNak(d)

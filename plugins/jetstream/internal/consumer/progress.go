@@ -1,6 +1,9 @@
 package consumer
 
-import "github.com/trellismq/trellis/plugins/engine"
+import (
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+)
 
 // loopDeliveries is the number of deliveries from which a message counts as caught in a loop.
 const loopDeliveries = 50
@@ -23,4 +26,25 @@ func (c *Consumer) RedeliveryLoop() (m engine.DeliveryStatus, found bool) {
 	}
 	c.withoutLoop.Store(false)
 	return loops[0], true
+}
+
+// StuckAtAckLimit returns the state of a consumer whose lag waits behind max_ack_pending, and whose clients have made
+// no progress since the last call. It leaves out a paused or forwarding consumer. Calls must not overlap.
+func (c *Consumer) StuckAtAckLimit() (state engine.ConsumerState, found bool) {
+	if c.belowAckLimit.Load() || c.forwarder.Load() != nil {
+		return state, false
+	}
+	progressed := c.progressed.Swap(false)
+	config := c.Config()
+	paused := !config.PauseUntil.IsZero() && c.env.FromWall(nanotime.From(config.PauseUntil)) > c.env.Now()
+	if progressed || paused || config.MaxAckPending <= 0 {
+		return state, false
+	}
+	c.belowAckLimit.Store(true) // before the count, so that a delivery during the count is not missed
+	state = c.engine.State()
+	if state.Pending < config.MaxAckPending {
+		return state, false
+	}
+	c.belowAckLimit.Store(false)
+	return state, state.Remaining > 0
 }
