@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/base/stack"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 
@@ -40,7 +39,6 @@ func (w *Rows) Begin(r *Row) {
 		return
 	}
 	w.running.Go(func() {
-		stack.Reserve()
 		w.slots <- struct{}{}
 		w.write(r)
 		<-w.slots
