@@ -73,7 +73,7 @@ func (w *warnings) list() []wiring.PluginCondition {
 		streams = append(streams, a.sortedStreams()...)
 	}
 	return slices.Concat(
-		w.nearLimits(), w.accountsNearLimits(streams), w.fullStreams(streams),
+		w.nearLimits(streams), w.accountsNearLimits(streams), w.fullStreams(streams),
 		w.stalledConsumers(streams), w.growingLags(streams),
 	)
 }

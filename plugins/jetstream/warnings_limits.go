@@ -26,7 +26,7 @@ func describeUsage(option string, used, limit int64) string {
 }
 
 // nearLimits leaves out a limit of the server that is exceeded, because the health check reports that.
-func (w *warnings) nearLimits() (all []wiring.PluginCondition) {
+func (w *warnings) nearLimits(streams []*stream) (all []wiring.PluginCondition) {
 	for _, storage := range []api.Storage{api.FileStorage, api.MemoryStorage} {
 		used, limit := w.js.localBytes(storage), w.js.storageLimit(storage)
 		if limit <= 0 || used > limit || !isNearLimit(used, limit) {
@@ -34,9 +34,39 @@ func (w *warnings) nearLimits() (all []wiring.PluginCondition) {
 		}
 		c := diagnosis.Warn(describeUsage(storageLongOption(storage), used, limit),
 			"At the limit, its streams refuse messages. "+storageAdvice(storage))
+		if w.serverBound(streams, storage) <= limit { // a note remains, because the alert rule cannot see the bounds
+			c.Warning = false
+			c.Advice = "Nothing needs to be done: the `max_bytes` of its streams keep them within the limit."
+		}
 		all = append(all, wiring.PluginCondition{Name: doctor.ServerName(w.server), Condition: c})
 	}
 	return all
+}
+
+// streamBound returns the most that a stream with this max_bytes can hold.
+func streamBound(configured int64) int64 {
+	if configured <= 0 {
+		return maxBytes
+	}
+	return configured
+}
+
+// serverBound returns the most that this server's streams and replicas of a storage type can hold together.
+func (w *warnings) serverBound(streams []*stream, storage api.Storage) (bytes int64) {
+	if cluster := w.js.cluster; cluster != nil {
+		for _, l := range cluster.localCopies("") {
+			if l.storage == storage {
+				bytes = addSaturating(bytes, streamBound(l.Assignment().MaxBytes))
+			}
+		}
+		return bytes
+	}
+	for _, s := range streams {
+		if c := s.Config(); c.Storage == storage {
+			bytes = addSaturating(bytes, streamBound(c.MaxBytes))
+		}
+	}
+	return bytes
 }
 
 // accountLimit identifies one of the storage limits of an account.
@@ -46,10 +76,30 @@ type accountLimit struct {
 	storage api.Storage
 }
 
+// bound returns the most that the streams under the limit can count against it, on all servers.
+func (l accountLimit) bound() (bytes int64) {
+	limits := l.account.limits.Load()
+	if cluster := l.account.js.cluster; cluster != nil {
+		for _, a := range cluster.Meta.Unsorted(l.account.name) {
+			if a.Memory == (l.storage == api.MemoryStorage) && limits.tier(a.Replicas) == l.tier {
+				bytes = addSaturating(bytes, chargedBytes(streamBound(a.MaxBytes), a.Replicas, l.tier != ""))
+			}
+		}
+		return bytes
+	}
+	for _, s := range l.account.sortedStreams() {
+		if c := s.Config(); c.Storage == l.storage { // a single server counts all tiers together
+			bytes = addSaturating(bytes, streamBound(c.MaxBytes))
+		}
+	}
+	return bytes
+}
+
 // accountsNearLimits reports the limits that apply to the streams, and are nearly reached or refuse messages. A large
-// message is refused well below the limit.
+// message is refused well below the limit. Streams that cannot outgrow a limit may come near it.
 func (w *warnings) accountsNearLimits(streams []*stream) (all []wiring.PluginCondition) {
 	index := make(map[accountLimit]int) // into all
+	bounds := make(map[accountLimit]int64)
 	for _, s := range streams {
 		c := s.Config()
 		used, limit, err := s.account.usageAndLimit(c, 0)
@@ -61,6 +111,12 @@ func (w *warnings) accountsNearLimits(streams []*stream) (all []wiring.PluginCon
 			continue
 		}
 		l := accountLimit{s.account, s.account.limits.Load().tier(c.Replicas), c.Storage}
+		if _, known := bounds[l]; !known {
+			bounds[l] = l.bound()
+		}
+		if !refuses && bounds[l] <= limit {
+			continue
+		}
 		switch i, listed := index[l]; {
 		case !listed:
 			index[l] = len(all)

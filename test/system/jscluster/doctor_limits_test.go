@@ -3,6 +3,7 @@
 package jscluster
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -138,4 +139,54 @@ func TestDoctorWarnsOfAnAccountAtItsConnectionLimit(t *testing.T) {
 		},
 		finding: "account:APP uses 100% of its max_connections: 2 of 2", step: "raise",
 	}.run(t)
+}
+
+func TestAnAccountWhoseStreamsAreBoundedWithinItsLimitIsNotNearIt(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				s := startAlertSite(t, replicas, limitApp("jetstream { max_file: 1000000 }"))
+				s.app.create("S", replicas, fmt.Sprintf(`,"max_bytes":%d`, 900_000/replicas))
+				for range 100 {
+					s.store("S", 1, 10_000)
+				}
+				s.awaitNothing()
+				s.createHere("UNBOUNDED", "")
+				s.awaitWarning("of its max_file")
+				s.app.must("STREAM.DELETE.UNBOUNDED", "", nil)
+				s.awaitNothing()
+				s.expectRefusal("S.x", 200_000/replicas)
+				s.awaitWarning("refuses messages")
+			})
+		})
+	}
+}
+
+func TestAServerWhoseStreamsAreBoundedWithinItsLimitIsNotNearIt(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				s := startAlertSite(t, replicas, nearStorageLimit("file", "max_file_store").configure)
+				s.app.create("S", replicas, `,"max_bytes":900000`)
+				for range 100 {
+					s.store("S", 1, 10_000)
+				}
+				s.awaitDoctor("only a note", func(r printedResult) bool {
+					return r.OK && len(r.Findings) == 1 && !r.Findings[0].Warning &&
+						strings.Contains(r.Findings[0].Summary, "of max_file_store")
+				})
+				s.createHere("UNBOUNDED", "")
+				s.awaitWarning("of max_file_store")
+			})
+		})
+	}
+}
+
+func (s *alertSite) awaitWarning(summary string) {
+	s.t.Helper()
+	s.awaitDoctor("the warning "+summary, func(r printedResult) bool {
+		return slices.ContainsFunc(r.Findings, func(f printedFinding) bool {
+			return f.Warning && strings.Contains(f.Summary, summary)
+		})
+	})
 }
