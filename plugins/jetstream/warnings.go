@@ -86,20 +86,25 @@ type stuckConsumer struct {
 
 // stalledConsumers reports those that repeat one message, or that wait for acknowledgements in vain.
 func (w *warnings) stalledConsumers(streams []*stream) (all []wiring.PluginCondition) {
+	now := w.js.Clock.Now()
 	var stuck []stuckConsumer
 	lags := make(map[stuckConsumer]uint64)
 	for _, s := range streams {
 		for _, c := range s.consumers.Visible() {
 			if m, found := c.RedeliveryLoop(); found {
 				all = append(all, loopWarning(streamConsumer{s, c}, m))
-			} else if state, found := c.StuckAtAckLimit(); found {
+				continue
+			}
+			state, found := c.StuckAtAckLimit()
+			// The time counts only once the running ack waits and delays will have ended by the warning.
+			if found && state.Patience.Sub(now) <= stuckPatience {
 				key := stuckConsumer{streamConsumer{s, c}, state.Scanned}
 				stuck = append(stuck, key)
 				lags[key] = state.Remaining
 			}
 		}
 	}
-	w.stuck.Observe(w.js.Clock.Now(), lags)
+	w.stuck.Observe(now, lags)
 	for _, c := range stuck {
 		if w.stuck.Lasted(c) >= stuckPatience {
 			all = append(all, stuckWarning(c.streamConsumer, lags[c]))
