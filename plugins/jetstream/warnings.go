@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/trend"
 	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/internal/streams/mqtt/streamname"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 )
@@ -90,6 +91,9 @@ func (w *warnings) stalledConsumers(streams []*stream) (all []wiring.PluginCondi
 	var stuck []stuckConsumer
 	lags := make(map[stuckConsumer]uint64)
 	for _, s := range streams {
+		if name := s.Config().Name; name == streamname.Messages || name == streamname.Out {
+			continue // MQTT manages these consumers, and a session may wait for its device for a long time
+		}
 		for _, c := range s.consumers.Visible() {
 			if m, found := c.RedeliveryLoop(); found {
 				all = append(all, loopWarning(streamConsumer{s, c}, m))
