@@ -41,6 +41,18 @@ func TestTraceDeliversNothingAndIsAudited(t *testing.T) {
 	expectText(t, orders, "real")
 }
 
+func TestTraceNamesTheDeniedSubjectToAUserWithoutAnInbox(t *testing.T) {
+	t.Parallel()
+	s := start(t, loginOn+accounts(`{user: few, password: pw, permissions: {publish: "ok.>", subscribe: "ok.>"}}`))
+	nc := s.client("app")
+	received := natsgo.Subscribe(t, nc, "ok.x")
+	few := s.login("few")
+	few.act("trace", object{"subject": "bad.x"}).is(http.StatusForbidden, "Violation for Publish to", "bad.x")
+	few.act("trace", object{"subject": "ok.x"}).is(http.StatusForbidden, "publish and subscribe to _INBOX.")
+	natsgo.Publish(t, nc, "ok.x", "real")
+	expectText(t, received, "real")
+}
+
 func TestTraceIsRefusedWhereTheMessageWouldTakeEffect(t *testing.T) {
 	t.Parallel()
 	s := start(t, loginOn+accounts(""))

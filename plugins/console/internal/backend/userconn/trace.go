@@ -20,6 +20,9 @@ func (c *Conn) Trace(ctx context.Context, m *nats.Msg, more func(event []byte) b
 	watched, stop := c.watch(ctx, publishTo(destination))
 	defer stop()
 	err := c.await(watched, traced, events, func(event *nats.Msg) bool { return more(event.Data) })
+	if isRefusal(context.Cause(c.replies)) {
+		return c.refuseWithoutInbox(watched, traced)
+	}
 	if isRefusal(err) && !isRefusal(context.Cause(watched)) {
 		return awaitAfterRefusal(watched, events, more, err)
 	}
@@ -27,6 +30,18 @@ func (c *Conn) Trace(ctx context.Context, m *nats.Msg, more func(event []byte) b
 		return &Refusal{"to trace a message, the user must also be allowed to publish to " + c.inboxPrefix() + ".>"}
 	}
 	return err
+}
+
+// refuseWithoutInbox returns why a user who may not subscribe to the inbox gets no trace. No event can arrive, but the
+// server's error still tells whether the subject is denied. watched ends when the trace's destination is denied.
+func (c *Conn) refuseWithoutInbox(watched context.Context, traced *nats.Msg) error {
+	err := c.Publish(watched, traced)
+	if err != nil && !isRefusal(context.Cause(watched)) {
+		return err
+	}
+	return &Refusal{
+		"to trace a message, the user must also be allowed to publish and subscribe to " + c.inboxPrefix() + ".>",
+	}
 }
 
 func isRefusal(err error) bool {
