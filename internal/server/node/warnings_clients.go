@@ -111,8 +111,12 @@ func (w *warnings) deniedUsers() (all []wiring.PluginCondition) {
 		}
 		summary := fmt.Sprintf("was denied %s, last %s %q %s", counted(d.Count, "time"), operation, d.Subject,
 			describeClient(d.Account, d.User, d.Name))
+		end := "Otherwise this warning ends"
+		if !d.Open { // only an open connection shows what the user may do now
+			end = "The connection has closed, so even then this warning ends only"
+		}
 		advice := fmt.Sprintf("Allow that subject in the user's `%s` permissions, or correct the client. "+
-			"Otherwise this warning ends %.0f minutes after the last denial.", d.Action, session.DenialMemory.Minutes())
+			"%s %.0f minutes after the last denial.", d.Action, end, session.DenialMemory.Minutes())
 		all = append(all, warning(fmt.Sprint("connection:", d.Conn), summary, advice))
 	}
 	return all

@@ -88,3 +88,23 @@ func TestDoctorWarnsOfASubscriptionThatAReloadHasRemoved(t *testing.T) {
 		s.expectWarning(`"a.1"`)
 	})
 }
+
+func TestDoctorSaysWhenTheWarningOfDeniedClosedConnectionsEnds(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startAlertSite(t, 1, func(s *alertSite) {
+			withRestrictedSubscriber(s)
+			s.edit(`subscribe: "a.>"`, `publish: "a.>"`)
+		})
+		for range 5 {
+			nc := s.subscribeAsFew()
+			check(t, nc.Publish("b.1", nil))
+			check(t, nc.Flush())
+			nc.Close()
+		}
+		time.Sleep(time.Second)
+		s.reload(`publish: "a.>"`, `publish: ">"`)
+		s.expectWarning("even then this warning ends only 5 minutes after the last denial")
+		time.Sleep(5 * time.Minute)
+		s.expectWarning("")
+	})
+}
