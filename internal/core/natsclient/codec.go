@@ -122,6 +122,9 @@ func (c *codec) execute(op *protocol.Op) netio.Status {
 		}
 	case protocol.Unsub:
 		await := c.conn.Unsubscribe(op.SID, int64(op.Max))
+		if op.Max <= 0 { // with a limit, the client still waits for messages
+			c.conn.ForgetDenied(op.SID)
+		}
 		c.Accepted()
 		if await != nil { // a client that drains reads the subscription only until its next PONG
 			return c.conn.Offload(await)

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/decision"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -66,9 +67,9 @@ func (c *Conn) DenyPublish(subject []byte) {
 }
 
 // denySubscription counts a subscription that the connection may not have, and remembers that it lacks it.
-func (c *Conn) denySubscription(k decision.Key) {
-	c.countDenial(k)
-	c.manager.missing.add(c, k)
+func (c *Conn) denySubscription(sub *delivery.Subscription) {
+	c.countDenial(keyOf(sub))
+	c.manager.missing.add(c, sub)
 }
 
 func shortenedKey(k decision.Key) decision.Key {

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/internal/core/decision"
+	"github.com/trellismq/trellis/internal/core/delivery"
 )
 
 // maxMissing is the number of denied subscriptions that are remembered for a connection.
@@ -29,27 +30,36 @@ type missingLog struct {
 
 // missingKeys are the subscriptions that one connection lacks, oldest first.
 type missingKeys struct {
-	keys []decision.Key
+	keys []missingKey
 	// overflow is the first that keys had no room for, or nil. It stands for all such, so it lasts with the connection.
 	overflow *decision.Key
 }
 
+// missingKey is a subscription that a connection lacks, with the ID of the client's latest attempt.
+type missingKey struct {
+	key decision.Key
+	id  string
+}
+
+func shortenedID(id []byte) string { return string(id[:min(len(id), maxDeniedSubject)]) }
+
 // add records that a connection lacks a subscription.
-func (l *missingLog) add(c *Conn, k decision.Key) {
+func (l *missingLog) add(c *Conn, sub *delivery.Subscription) {
 	if c.isSupervised() {
 		return
 	}
-	k = clonedKey(k)
+	k, id := clonedKey(keyOf(sub)), shortenedID(sub.Key())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.IsClosed() { // it may have been forgotten already
 		return
 	}
 	missing := l.byConn[c]
-	switch {
-	case slices.Contains(missing.keys, k):
+	switch i := slices.IndexFunc(missing.keys, func(m missingKey) bool { return m.key == k }); {
+	case i >= 0:
+		missing.keys[i].id = id
 	case len(missing.keys) < maxMissing:
-		missing.keys = append(missing.keys, k)
+		missing.keys = append(missing.keys, missingKey{k, id})
 	case missing.overflow == nil:
 		missing.overflow = &k
 	}
@@ -66,10 +76,25 @@ func (l *missingLog) remove(c *Conn, k decision.Key) {
 		return
 	}
 	k = shortenedKey(k)
+	l.removeFunc(c, func(m missingKey) bool { return m.key == k })
+}
+
+// ForgetDenied records that the client has unsubscribed from id, so that it no longer lacks that subscription if
+// permissions have denied or removed it. Unsubscribe does not do that, because MQTT also calls it to undo a denied
+// filter.
+func (c *Conn) ForgetDenied(id []byte) {
+	if !c.subs.anyMissing.Load() {
+		return
+	}
+	short := shortenedID(id)
+	c.manager.missing.removeFunc(c, func(m missingKey) bool { return m.id == short })
+}
+
+func (l *missingLog) removeFunc(c *Conn, matches func(missingKey) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	missing := l.byConn[c]
-	missing.keys = slices.DeleteFunc(missing.keys, func(other decision.Key) bool { return other == k })
+	missing.keys = slices.DeleteFunc(missing.keys, matches)
 	if len(missing.keys) == 0 && missing.overflow == nil {
 		l.forgetLocked(c)
 		return
@@ -118,5 +143,5 @@ func (m missingKeys) first() decision.Key {
 	if len(m.keys) == 0 {
 		return *m.overflow
 	}
-	return m.keys[0]
+	return m.keys[0].key
 }

@@ -102,11 +102,11 @@ func (s *subscriptions) authorize(
 		return violation(CodeAuthUnavailable, "Subscription to %q: %v", name, ErrUndecided)
 	case !allowed && queue == "":
 		c.Errorf("Subscription Violation - Subject %q, SID %s", name, sub.Key())
-		c.denySubscription(subscribeKey(name, queue))
+		c.denySubscription(sub)
 		return violation(CodeSubscribeDenied, "Subscription to %q", name)
 	case !allowed:
 		c.Errorf("Subscription Violation - Subject %q, Queue: %q, SID %s", name, queue, sub.Key())
-		c.denySubscription(subscribeKey(name, queue))
+		c.denySubscription(sub)
 		return violation(CodeSubscribeDenied, "Subscription to %q using queue %q", name, queue)
 	case maxTokens > 0 && subject.TokenCount(name) > maxTokens:
 		c.Errorf("Subscription Violation - Subject %q, SID %s: too many tokens", name, sub.Key())
@@ -202,7 +202,7 @@ func (s *subscriptions) revoke(sub *delivery.Subscription, user string) {
 		label = fmt.Sprintf("%q using queue %q (sid %q)", sub.Subject(), sub.Queue(), sub.Key())
 	}
 	sub.Remove()
-	s.conn.manager.missing.add(s.conn, keyOf(sub))
+	s.conn.manager.missing.add(s.conn, sub)
 	s.conn.Noticef("Removed sub %s for User %q - not authorized", label, user)
 	s.conn.Send(s.conn.codec.EncodeError(violation(CodeSubscribeDenied, "Subscription to %s", label)))
 }

@@ -89,6 +89,24 @@ func TestDoctorWarnsOfASubscriptionThatAReloadHasRemoved(t *testing.T) {
 	})
 }
 
+func TestDoctorForgetsADeniedSubscriptionWhenTheClientUnsubscribes(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startAlertSite(t, 1, withRestrictedSubscriber)
+		nc := s.subscribeAsFew()
+		first, err := nc.SubscribeSync("b.1")
+		check(t, err)
+		second, err := nc.SubscribeSync("b.2")
+		check(t, err)
+		check(t, first.Unsubscribe())
+		check(t, second.AutoUnsubscribe(1)) // it still waits for a message
+		check(t, nc.Flush())
+		s.expectWarning(`"b.2"`)
+		check(t, second.Unsubscribe())
+		check(t, nc.Flush())
+		s.expectWarning("")
+	})
+}
+
 func TestDoctorSaysWhenTheWarningOfDeniedClosedConnectionsEnds(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		s := startAlertSite(t, 1, func(s *alertSite) {
