@@ -160,10 +160,17 @@ func (s *alertSite) awaitDoctor(what string, ok func(printedResult) bool) (r pri
 	return r
 }
 
-func (s *alertSite) diagnose() (r printedResult) {
+// diagnose asks doctor. It gives a follower a moment to get the latest change of the metadata, as after a reload.
+func (s *alertSite) diagnose() printedResult {
 	s.t.Helper()
-	check(s.t, doctorClient{s.sys}.ask(doctor.Check.Name(), doctor.Request{}, &r))
-	return r
+	catchesUp := func(f printedFinding) bool { return f.Name == "metadata" && strings.HasPrefix(f.Summary, "heals") }
+	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		var r printedResult
+		check(s.t, doctorClient{s.sys}.ask(doctor.Check.Name(), doctor.Request{}, &r))
+		if !slices.ContainsFunc(r.Findings, catchesUp) || time.Since(began) > 5*time.Second {
+			return r
+		}
+	}
 }
 
 func (s *alertSite) awaitNothing() {
