@@ -17,13 +17,17 @@ type Grants struct {
 	Counters bool
 	// Ask holds patterns of the subjects to which the transform may send requests.
 	Ask []string
+	// Publish holds patterns of the subjects on which a transform may publish messages of its own.
+	Publish []string
 }
 
 // DefaultKVMemory is the default of Grants.KVMemory.
 const DefaultKVMemory = 64 << 20
 
 // Any reports whether a service is granted. g may be nil.
-func (g *Grants) Any() bool { return g != nil && (len(g.KV) > 0 || g.Counters || len(g.Ask) > 0) }
+func (g *Grants) Any() bool {
+	return g != nil && (len(g.KV) > 0 || g.Counters || len(g.Ask) > 0 || len(g.Publish) > 0)
+}
 
 const grantsKey = "grants"
 
@@ -38,6 +42,10 @@ var grantsSchema = option.NewSchema([]option.Binding[*Grants]{
 		Check(patterns).
 		Doc("Subject patterns to which the transform may send requests, in the message's account."),
 		func(g *Grants) *[]string { return &g.Ask }),
+	option.Into(option.TextOrList("publish").
+		Check(patterns).
+		Doc("Subject patterns on which the transform may publish messages of its own, in the message's account."),
+		func(g *Grants) *[]string { return &g.Publish }),
 }).IgnoreUnknown()
 
 func grantsOption() *option.Of[*Grants] {

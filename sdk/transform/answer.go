@@ -45,6 +45,8 @@ type Answer struct {
 	bytes    []byte
 	scratch  []byte
 
+	publications []publication // sorted by message
+
 	share int // sum of the shares so far of the current message
 	next  int // share of the next verdict; 0 means the remainder
 	once  bool
@@ -75,6 +77,7 @@ func (a *Answer) Reset() {
 	a.messages = a.messages[:0]
 	a.entries = a.entries[:0]
 	a.changes = a.changes[:0]
+	a.publications = a.publications[:0]
 	a.bytes = a.bytes[:0]
 	a.scratch = a.scratch[:0]
 	a.share = 0
@@ -145,6 +148,13 @@ func (a *Answer) Append(b *Answer) {
 	changes := len(a.changes)
 	bytes := len(a.bytes)
 	moved := func(s span, by int) span { return span{s.from + by, s.to + by} }
+	for _, p := range b.publications[:b.firstPublication(answered)] {
+		p.message += len(a.messages)
+		p.subject = moved(p.subject, bytes)
+		p.header = moved(p.header, bytes)
+		p.payload = moved(p.payload, bytes)
+		a.addPublication(p)
+	}
 	for _, m := range b.messages[:answered] {
 		a.messages = append(a.messages, moved(m, entries))
 	}

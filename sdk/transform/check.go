@@ -44,6 +44,8 @@ var (
 	ErrUndeclared  = errors.New("changed a part that it does not declare in writes")
 )
 
+var errStrayPublication = errors.New("published for a message that is not in the batch")
+
 // Check verifies a driver's answer for n messages against the description. It voids each result that violates the
 // description (see [Answer.Void]), and returns the first error.
 func (d *Description) Check(answer *Answer, n int) error {
@@ -51,6 +53,10 @@ func (d *Description) Check(answer *Answer, n int) error {
 	if answer.Answered() > n {
 		answer.Reset() // the results cannot be matched to messages
 		return ErrTooMany
+	}
+	if answer.hasStrayPublication(n) {
+		answer.Reset() // any message may lack its publication
+		return errStrayPublication
 	}
 	for i := range answer.Answered() {
 		if err := d.check(answer, i); err != nil {

@@ -19,7 +19,9 @@ type limit struct {
 }
 
 // Size returns about how many bytes the results take, including those that were voided or truncated.
-func (a *Answer) Size() int { return len(a.bytes) + (len(a.changes)+len(a.entries))*changeSize }
+func (a *Answer) Size() int {
+	return len(a.bytes) + (len(a.changes)+len(a.entries)+len(a.publications))*changeSize
+}
 
 // SetLimit tells [Answer.Yield] when to end the call: at that many bytes, or at the deadline unless it is zero. It is
 // for a host that passes the rest of the batch to another call. Reset removes the limit.

@@ -11,8 +11,9 @@ type Result struct {
 	// Messages is the number of replacement messages.
 	Messages int
 
-	answer *Answer
-	entry  *entry
+	answer  *Answer
+	entry   *entry
+	message int
 }
 
 // Answered returns how many messages, from the start of the batch, have a complete result.
@@ -50,14 +51,16 @@ func (a *Answer) Read(message, alternative int, r *Result) {
 	r.Messages = e.changes.to - e.changes.from
 	r.answer = a
 	r.entry = e
+	r.message = message
 }
 
-// Void discards the result for a message, leaving one alternative with the verdict Unanswered.
+// Void discards the result and the publications for a message, leaving one alternative with the verdict Unanswered.
 func (a *Answer) Void(message int) {
 	if message < a.Answered() {
 		first := a.messages[message].from
 		a.entries[first] = entry{share: Whole}
 		a.messages[message].to = first + 1
+		a.voidPublications(message)
 	}
 }
 
@@ -78,9 +81,10 @@ func (a *Answer) MarkTemporary(message int) {
 	}
 }
 
-// Truncate discards the results for message n and all later messages.
+// Truncate discards the results and publications for message n and all later messages.
 func (a *Answer) Truncate(n int) {
 	a.messages = a.messages[:min(n, len(a.messages))]
+	a.publications = a.publications[:a.firstPublication(n)]
 	a.share = 0
 	a.next = 0
 	a.once = false

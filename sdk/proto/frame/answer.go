@@ -20,6 +20,12 @@ const (
 // verdictFailed marks an item that carries an error. The remaining messages have no results.
 const verdictFailed = 0xff
 
+// verdictPublish marks an item that carries a publication, and is no result. In place of the parts it has the QoS, and
+// in place of the share the index of its message in the frame of messages. Its only flag is flagRetain.
+const verdictPublish = 0xfe
+
+const flagRetain byte = 1
+
 // maxReason is the length in bytes at which an error's text is truncated.
 const maxReason = 4096
 
@@ -28,6 +34,12 @@ const maxReason = 4096
 func AppendAnswer(b []byte, a *transform.Answer, failure error) []byte {
 	start, count := len(b), 0
 	b = begin(b, Answers, 0)
+	if a.Publishes() {
+		for message, p := range a.Publications() {
+			b = appendPublication(b, message, &p)
+			count++
+		}
+	}
 	var r transform.Result
 	for i := range a.Answered() {
 		for j := range a.Alternatives(i) {
@@ -43,6 +55,15 @@ func AppendAnswer(b []byte, a *transform.Answer, failure error) []byte {
 		count++
 	}
 	return end(b, start, count)
+}
+
+func appendPublication(b []byte, message int, p *transform.Publication) []byte {
+	var flags byte
+	if p.Retain {
+		flags = flagRetain
+	}
+	m := transform.Message{Subject: p.Subject, Header: p.Header, Payload: p.Payload}
+	return appendItem(b, verdictPublish, transform.Parts(p.QoS), flags, message, &m)
 }
 
 // appendResult appends the items of one alternative.
@@ -86,7 +107,12 @@ type FailureError struct{ Reason string }
 func (e *FailureError) Error() string { return e.Reason }
 
 // AnswerReader decodes frames of answers, and reuses its memory between frames. The zero AnswerReader is ready to use.
-type AnswerReader struct{ changes []transform.Change }
+type AnswerReader struct {
+	changes []transform.Change
+	first   int // the index in the answer of the frame's first message
+	// published is the index in the frame of the message that the latest publication is about.
+	published int
+}
 
 // Read adds the results in a frame to a. It returns an *[Error] if the frame is malformed, and a *[FailureError] if the
 // plugin reported an error. In both cases a keeps the results before the error. Read does not check the results against
@@ -97,6 +123,8 @@ func (r *AnswerReader) Read(b []byte, a *transform.Answer) error {
 		return err
 	}
 	r.changes = r.changes[:0]
+	r.first = a.Answered()
+	r.published = 0
 	for range h.Count {
 		if err := r.item(&rest, a); err != nil {
 			return err
@@ -119,6 +147,9 @@ func (r *AnswerReader) item(rest *items, a *transform.Answer) error {
 		return err
 	}
 	verdict, flags := transform.Verdict(head[0]), head[2]
+	if verdict == verdictPublish {
+		return r.publication(rest, head, &m, a)
+	}
 	if flags&^(flagOnce|flagMore) != 0 || head[3] != 0 {
 		return &Error{rest.at, "unknown flags"}
 	}
@@ -165,6 +196,24 @@ func (r *AnswerReader) item(rest *items, a *transform.Answer) error {
 	default:
 		return &Error{rest.at, fmt.Sprintf("verdict %d", verdict)}
 	}
+	return nil
+}
+
+// publication adds the publication in an item.
+func (r *AnswerReader) publication(rest *items, head []byte, m *transform.Message, a *transform.Answer) error {
+	message := int(int32(binary.LittleEndian.Uint32(head[4:])))
+	switch {
+	case head[2]&^flagRetain != 0 || head[3] != 0:
+		return &Error{rest.at, "unknown flags"}
+	case len(m.Reply) > 0:
+		return &Error{rest.at, "a publication has a reply subject"}
+	case message < r.published:
+		return &Error{rest.at, "publications are not in the order of their messages"}
+	}
+	r.published = message
+	a.Publish(r.first+message, transform.Publication{
+		Subject: m.Subject, Header: m.Header, Payload: m.Payload, QoS: head[1], Retain: head[2] == flagRetain,
+	})
 	return nil
 }
 
