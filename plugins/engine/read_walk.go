@@ -34,6 +34,17 @@ func (w *walks) slot(seq uint64) *walkPosition {
 	return &w.positions[seq*spread>>32%walkSlots]
 }
 
+// advance records a lookup that has begun at one sequence and found another. It returns the length of its walk, which
+// is 1 unless an earlier lookup has ended just before begin.
+func (w *walks) advance(begin, found uint64) (steps int) {
+	if previous := w.slot(begin); previous.next == begin {
+		steps = previous.steps
+	}
+	steps = min(steps+1, walkMessages)
+	*w.slot(found + 1) = walkPosition{next: found + 1, steps: steps}
+	return steps
+}
+
 // walkStep is what a walk adds to a lookup. The zero value adds nothing.
 type walkStep struct {
 	record *storage.Record // the lookup's message, if it needs no read
@@ -41,34 +52,40 @@ type walkStep struct {
 	ahead  *cache.Values
 }
 
-// stepLocked records a lookup that has found seqs, and plans to read at most limit messages ahead. values is the
-// cache of the lookup, or nil.
+// stepLocked records a lookup that has found seqs as a step of a walk. It hands over the lookup's message if an earlier
+// step has read it, and otherwise plans to read at most limit messages ahead. values is the lookup's cache, or nil.
 func (r *reader) stepLocked(q *Lookup, seqs []uint64, values *cache.Values, limit int) walkStep {
 	s := r.stream
-	mayWalk := valueCache && len(seqs) == 1 && s.store.shared.Load()
-	if !mayWalk || values != nil && values.Find(seqs[0]) != nil {
+	switch {
+	case !valueCache: // the fast path is switched off
+		return walkStep{}
+	case len(seqs) != 1: // there is nothing to read, or the lookup reads a page of its own
+		return walkStep{}
+	case !s.store.shared.Load(): // a read of a local store costs no round trip
+		return walkStep{}
+	case values != nil && values.Find(seqs[0]) != nil: // the lookup needs no read
 		return walkStep{}
 	}
 	if r.walks == nil {
 		r.walks = &walks{ahead: cache.NewValues(&s.engine.valueBudget, s.engine.wheel)}
 	}
-	seq, begin := seqs[0], seqs[0]
+	seq := seqs[0]
+	begin := seq
 	var filters []string
-	if q.Select == From {
-		begin, filters = q.Seq, q.Filters
+	if q.Select == From { // it may have skipped messages that its filters do not match
+		begin = q.Seq
+		filters = q.Filters
 	}
-	var position walkPosition
-	if previous := r.walks.slot(begin); previous.next == begin {
-		position = *previous
-	}
-	position.next = seq + 1
-	position.steps = min(position.steps+1, walkMessages)
+	steps := r.walks.advance(begin, seq)
 	step := walkStep{record: r.walks.ahead.Take(seq), ahead: r.walks.ahead}
-	isDue := step.record == nil && position.steps >= minWalkSteps
-	if isDue && limit > 0 && step.ahead.HasRoom(walkBytes) {
-		step.next = r.followingLocked(seq, filters, min(4*position.steps, walkMessages, limit))
+	switch {
+	case step.record != nil: // the walk reads ahead again when it has used up its messages
+	case steps < minWalkSteps: // the series may be chance, and its next messages unwanted
+	case limit <= 0: // the other lookups of its group fill the read
+	case !step.ahead.HasRoom(walkBytes): // the messages could not be kept
+	default: // the longer a walk is, the more likely it is to go on
+		step.next = r.followingLocked(seq, filters, min(4*steps, walkMessages, limit))
 	}
-	*r.walks.slot(position.next) = position
 	return step
 }
 
