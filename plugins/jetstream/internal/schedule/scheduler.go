@@ -13,16 +13,12 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
-	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // retryDelay is how long a schedule waits after its message could not be read or stored.
@@ -201,122 +197,6 @@ func (s *Scheduler) popDue(now time.Time) (due []*Entry) {
 	}
 	s.armLocked()
 	return due
-}
-
-// fire appends the messages of all due schedules to the stream.
-func (s *Scheduler) fire(ctx context.Context) {
-	now := s.env.Time.Wall()
-	due := s.popDue(now)
-	if len(due) == 0 || s.stream.Config().Sealed {
-		return
-	}
-	b := intake.NewBatch()
-	g := s.env.AcquireGeneration()
-	defer g.Release()
-	delegate := g.Delegate(s.env.Account)
-	submit := func() { s.stream.AppendAs(delegate, b, intake.Scheduled, func(*engine.Message) bool { return true }) }
-	for next := range s.inGroups(due) {
-		e := next.Entry
-		if ctx.Err() != nil || s.closed.Load() { // the others stay in the stream, and are due when it is served again
-			break
-		}
-		if len(b.Messages) >= pipeline.MaxBatch || intake.Size(b) >= pipeline.StepBytes { // sources may be large
-			submit()
-			b = intake.NewBatch()
-		}
-		if err := s.produce(ctx, g, next, now, b); errors.Is(err, engine.ErrNotFound) {
-			s.end(e)
-		} else if errors.Is(err, intake.ErrDropped) {
-			s.Committed(e, err)
-		} else if err != nil {
-			s.env.Log.Warn("Failed to produce a scheduled message",
-				"subject", e.subject, "error", redact.Rejection(err))
-			s.requeue(e, now.Add(retryDelay))
-		}
-	}
-	submit()
-}
-
-// produce adds the message of one schedule to a batch. It is stored only if the schedule's subject has not changed
-// meanwhile.
-func (s *Scheduler) produce(
-	ctx context.Context, g contract.Generation, due dueEntry, now time.Time, b *engine.Batch,
-) error {
-	var own, source storage.Frame
-	stream := s.stream.Engine()
-	e := due.Entry
-	if e.ended {
-		return cmp.Or(stream.Remove(ctx, e.seq, false), engine.ErrNotFound)
-	}
-	last, err := s.load(ctx, due, &own)
-	if err != nil {
-		return err
-	}
-	content := &own.Records[0]
-	d, err := parseDefinition(content.Header)
-	if err != nil {
-		return err
-	}
-	if d.source != "" {
-		_, err := stream.Get(ctx, &engine.Lookup{Select: engine.Latest, Filters: []string{d.source}}, &source)
-		if err == nil {
-			content = &source.Records[0]
-		} else if !errors.Is(err, engine.ErrNotFound) {
-			return err
-		}
-	}
-	if e.next = (time.Time{}); d.pattern.repeats() {
-		e.next = d.pattern.next(e.due, now)
-	}
-	if e.firing.due.IsZero() {
-		e.firing.due = e.due
-	}
-	parts, err := s.admit(ctx, g, e, content, []byte(d.target), d.producedHeader(e.subject, content.Header, e.next))
-	if err != nil {
-		return err
-	}
-	parts, err = s.publishForeign(ctx, g, e, d.target, parts)
-	if err != nil {
-		return err
-	}
-	if len(parts) == 0 && e.next.IsZero() { // no stored part ends the schedule
-		return cmp.Or(stream.Remove(ctx, e.seq, false), intake.ErrDropped)
-	}
-	if len(parts) == 0 {
-		return intake.ErrDropped
-	}
-	var m *engine.Message
-	for i, part := range parts {
-		m = b.Add(part.Subject, part.Header, part.Payload, nil)
-		m.Continued = i < len(parts)-1
-		m.Expect = engine.Expect{
-			Which: engine.ExpectLastOfSubject, LastOfSubject: last, Filter: b.Keep([]byte(e.subject)),
-		}
-	}
-	m.Tag = e
-	if e.next.IsZero() {
-		m.Replaces = m.Expect.Filter
-	}
-	return nil
-}
-
-// admit returns the messages to store, at least one, for the copy of content with a new subject and header block.
-func (s *Scheduler) admit(
-	ctx context.Context, g contract.Generation, e *Entry, content *storage.Record, to, block []byte,
-) ([]transform.Message, error) {
-	delegate := g.Delegate(s.env.Account)
-	if e.WasRejected() {
-		delegate = delegate.Repeating()
-	}
-	m := transform.Message{Subject: to, Header: delegate.MarkCopy(block, content.Subject, to), Payload: content.Payload}
-	parts, err := delegate.Admit(ctx, m, delegate.PassedOn(content.Subject))
-	if err != nil {
-		e.NoteRejected()
-	}
-	if err == nil && len(parts) == 0 {
-		return nil, intake.ErrDropped
-	}
-	return parts, err
 }
 
 // queueOf returns the queue. Every importer would compile the methods of a generic field again.
