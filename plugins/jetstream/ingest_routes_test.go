@@ -16,9 +16,11 @@ import (
 )
 
 // guard runs the scripted on ingest for subjects with a prefix.
-func guard(js *JetStream, prefix string) {
+func guard(js *JetStream, prefix string) { guardOn(js, transform.OnIngest, prefix) }
+
+func guardOn(js *JetStream, hook transform.Hooks, prefix string) {
 	js.Broker.SetTransforms([]passage.Stage{{
-		Name: "scripted", Hook: transform.OnIngest, Transformer: scripted{}, Reads: transform.Payload,
+		Name: "scripted", Hook: hook, Transformer: scripted{}, Reads: transform.Payload,
 		Failure: transform.Rejected,
 		Concerns: func(_ string, _ auth.ConnectionType, subject []byte) bool {
 			return strings.HasPrefix(string(subject), prefix)
@@ -73,4 +75,23 @@ func TestScheduledMessagesPassIngestTransforms(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.hasBodies("S", map[int]string{2: "first", 3: "second"})
+}
+
+// A schedule that stayed in the stream would fire again after each restart, perhaps past other transforms.
+func TestScheduleEndsWhenATransformDropsItsLastMessage(t *testing.T) {
+	t.Parallel()
+	for _, hook := range []transform.Hooks{transform.OnPublish, transform.OnIngest} {
+		js, c := startStreamOf(t, `{"name":"S","subjects":["s.>"],"allow_msg_schedules":true}`)
+		guardOn(js, hook, "s.target")
+		m := &nats.Msg{Subject: "s.schedule", Data: []byte("drop"), Header: nats.Header{
+			wire.HeaderSchedule:       {"@at " + time.Now().UTC().Format(time.RFC3339)},
+			wire.HeaderScheduleTarget: {"s.target"},
+		}}
+		if _, err := c.RequestMsg(m, timeout); err != nil {
+			t.Fatal(err)
+		}
+		c.stream("S", fmt.Sprint("the end of the schedule, with a drop on ", hook), func(i *api.StreamInfo) bool {
+			return i.State.LastSeq == 1 && i.State.Messages == 0
+		})
+	}
 }

@@ -96,16 +96,11 @@ func (s *Scheduler) produce(
 	if err != nil {
 		return failed, err
 	}
-	if len(parts) == 0 {
-		return nothingToStore, nil
-	}
 	parts, err = s.publishForeign(ctx, g, e, d.target, parts)
-	switch {
-	case err != nil:
+	if err != nil {
 		return failed, err
-	case len(parts) == 0 && e.next.IsZero(): // no stored part replaces the schedule's message
-		return s.removeDefinition(ctx, e)
-	case len(parts) == 0:
+	}
+	if len(parts) == 0 {
 		return nothingToStore, nil
 	}
 	addParts(b, e, last, parts)

@@ -106,12 +106,14 @@ func (s *Scheduler) Stored(m *engine.Message) {
 // Committed requeues or ends a schedule after the outcome of a message that it produced.
 func (s *Scheduler) Committed(e *Entry, err error) {
 	var changed *engine.LastSequenceError
-	switch stored := err == nil || errors.Is(err, intake.ErrDropped); {
+	switch dropped := errors.Is(err, intake.ErrDropped); {
 	case errors.As(err, &changed): // the next attempt finds out whether that has ended the schedule
 		s.requeue(e, e.due)
-	case stored && e.next.IsZero():
+	case err == nil && e.next.IsZero(): // the stored message has replaced the schedule's own
 		s.end(e)
-	case stored:
+	case dropped && e.next.IsZero(): // the schedule's own message would fire again after a restart
+		s.removeSoon(e.subject, e.seq)
+	case err == nil || dropped:
 		e.firing = firing{}
 		s.requeue(e, e.next)
 	default:
