@@ -16,7 +16,7 @@ const (
 	doctorMessages = 20_000
 )
 
-// doctorCPU returns the milliseconds of CPU that a crowded server uses for one diagnosis. Its consumers share a stream
+// doctorCPU returns the milliseconds of CPU that a loaded server uses for one diagnosis. Its consumers share a stream
 // that gets a message before each diagnosis, as on a busy server.
 func (s *footprintSuite) doctorCPU(ctx context.Context, p program) (float64, error) {
 	p.open = true

@@ -13,7 +13,7 @@ import (
 // watchInterval is the time between two readings of the counters and levels behind warnings.
 const watchInterval = time.Minute
 
-// watch keeps the trends up to date while nobody asks, until the server stops.
+// watch keeps the trends up to date between diagnoses, until the server stops.
 func (s *doctorService) watch() {
 	for {
 		due, release := s.Clock.After(watchInterval)

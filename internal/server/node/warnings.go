@@ -122,7 +122,7 @@ func (w *warnings) crowdedAccounts() (all []wiring.PluginCondition) {
 	return all
 }
 
-// omittedMetrics returns only a note, since its alert pages nobody.
+// omittedMetrics returns only a note, since its alert does not page.
 func (w *warnings) omittedMetrics() []wiring.PluginCondition {
 	omitted := w.monitor.OmittedMetrics()
 	if omitted == 0 {

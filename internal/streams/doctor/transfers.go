@@ -48,7 +48,7 @@ func (t *TransferTrends) observe(all []transfer.Status, now time.Time) {
 }
 
 // AddTransfers adds the transfers that have stalled, unless their module has explained that already, and the mirrors
-// that lag. Missed messages are a warning at first and then a note, because nothing brings them back.
+// that lag. Recently missed messages are a warning. Older ones are a note, because nothing brings them back.
 func (r *Report) AddTransfers(all []transfer.Status, trends *TransferTrends, now time.Time) {
 	trends.observe(all, now)
 	var stalls, notes, lags []Finding
