@@ -28,6 +28,9 @@ type Definition struct {
 	Mappings []*mapping.Mapping
 	// Trace configures the tracing of messages with a traceparent header; nil disables it.
 	Trace *Trace
+	// ClientEvents names the events that the server publishes below $CLIENT: connect, disconnect, subscribe and
+	// unsubscribe. With any of them, nobody else can publish there.
+	ClientEvents []string
 	// Exports and Imports connect the account to others.
 	Exports []*exchange.Export
 	Imports []*exchange.Import
@@ -112,6 +115,9 @@ func (a *Account) Permits(own *auth.Permissions) *auth.Permissions {
 
 // Mappings returns the current mappings, or nil.
 func (a *Account) Mappings() *mapping.Rules { return a.definition.Load().rules }
+
+// ClientEvents returns [Definition.ClientEvents]. The caller must not modify them.
+func (a *Account) ClientEvents() []string { return a.definition.Load().ClientEvents }
 
 // Imports returns the resolved imports, or nil.
 func (a *Account) Imports() *exchange.Imports { return a.definition.Load().imports }

@@ -130,6 +130,7 @@ func (b *Broker) Shutdown() {
 	b.shutdown.Do(func() {
 		b.cancel()
 		b.sessions.Shutdown()
+		b.dispatcher.ClientEvents().Wait()
 		b.endpoints.close()
 		b.network.Close()
 		b.clock.Close()

@@ -32,6 +32,8 @@ type Account struct {
 	Limits             *AccountLimits
 	JetStream          *AccountJetStream
 	Trace              *Trace
+	// ClientEvents names the events that the server publishes in the account.
+	ClientEvents []string
 	// Template names the template that has yielded the account, and is empty for one that is written out.
 	Template string
 	// Written knows what was written, and where; nil for an account that is only
@@ -73,6 +75,8 @@ var accountBodyRows = []option.Binding[*Account]{
 		func(a *Account) **AccountJetStream { return &a.JetStream }),
 	option.Into(traceOption().Feature(FeatureMessageTrace),
 		func(a *Account) **Trace { return &a.Trace }),
+	option.Into(clientEventsOption("the account"),
+		func(a *Account) *[]string { return &a.ClientEvents }),
 }
 
 // accountsOption makes the option that holds the accounts: a list of names or a

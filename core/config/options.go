@@ -32,9 +32,11 @@ type Options struct {
 	AccountTemplates []*AccountTemplate
 	// Mappings are those of the default account.
 	Mappings []*mapping.Setting
-	System   System
-	Operator Operator
-	Proxies  *Proxies
+	// ClientEvents are those of the default account.
+	ClientEvents []string
+	System       System
+	Operator     Operator
+	Proxies      *Proxies
 
 	Cluster   *Cluster
 	Gateway   *Gateway

@@ -91,6 +91,8 @@ var authorizationRows = []option.Binding[*Options]{
 	option.Into(mapping.Option().
 		Doc("Subject mappings of the global account."),
 		func(o *Options) *[]*mapping.Setting { return &o.Mappings }),
+	option.Into(clientEventsOption("the global account").Reloaded("Reloaded: client_events"),
+		func(o *Options) *[]string { return &o.ClientEvents }),
 }
 
 // serverRows are the blocks about other servers and other protocols.

@@ -37,6 +37,8 @@ const (
 	Command
 	// Inbox means that responses are expected there, so a publish transform does not keep stored messages out.
 	Inbox
+	// ClientEvents means that only servers publish there, in an account that has the option client_events.
+	ClientEvents
 
 	numRules
 )
@@ -81,6 +83,9 @@ var table = []Row{
 		API: "system", Events: "$SYS.ACCOUNT.>",
 	},
 	{Prefix: "$SYS.REQ.", Rules: []Rule{Request, Command}},
+
+	// In other accounts, these are ordinary subjects.
+	{Prefix: "$CLIENT.>", Rules: []Rule{ClientEvents}},
 
 	// Loop detection and the routing of responses through gateways. No service reads these subjects.
 	{Prefix: "$LDS.", Rules: []Rule{NoDelegation, NoEmit}},

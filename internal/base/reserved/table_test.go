@@ -22,6 +22,7 @@ func TestSubjectHasTheRulesOfAllItsRows(t *testing.T) {
 		"$JSC.R.x":         {NoAck, NoDelegation, NoEmit, NoStoredSubject, NoWildcard},
 		"$NRG.x":           {SystemOnly, NoAck, NoDelegation, NoEmit, NoStoredSubject, NoWildcard},
 		"$SYS.REQ.x":       {NoAck, NoDelegation, NoEmit, NoStoredSubject, NoWildcard, Request, Command},
+		"$CLIENT.CONNECT":  {ClientEvents, NoWildcard},
 		"$FWD.x":           {NoDelegation, NoEmit, NoWildcard},
 		"$LDS.x":           {NoDelegation, NoEmit, NoWildcard},
 		"_GR_.x":           {NoPublish, NoReply, NoDelegation, NoEmit, NoWildcard},

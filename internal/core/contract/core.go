@@ -51,6 +51,11 @@ func (c Core) SetWithdrawn(account string, withdrawn bool) error {
 // IsWithdrawn returns what SetWithdrawn has set.
 func (c Core) IsWithdrawn(account string) bool { return c.dispatcher.SuspendsAllGlobal(account) }
 
+// IsClosedSubject reports whether only servers may publish on a subject in an account, as with client_events.
+func (c Core) IsClosedSubject(account string, name []byte) bool {
+	return c.dispatcher.IsClosedSubject(account, name)
+}
+
 // ActiveAccountNames returns the names of the accounts that have been used, in no order.
 func (c Core) ActiveAccountNames() (names []string) {
 	for _, a := range c.dispatcher.ActiveAccounts() {

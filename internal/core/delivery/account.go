@@ -45,6 +45,7 @@ type Account struct {
 	peerTraffic   [NumKinds]struct{ sent, received outbox.Counter }
 
 	loggedKept                       atomic.Bool // a stored message was kept from a service
+	loggedLeafEvent                  atomic.Bool // see reportClosed
 	loggedLoop, loggedInvalidMapping atomic.Bool
 
 	deferralBudget hold.Budget // of all its services; guarded by holdTable.mu

@@ -80,6 +80,9 @@ func (s *Source) deniesReply(name []byte) bool {
 	if !s.role().MayReply(name) {
 		return true
 	}
+	if s.kind == KindClient && s.generation.rulesOf(s.account).closes(name) {
+		return true
+	}
 	return s.permissions != nil && s.deniesDestination(verdict.Published, name, 0)
 }
 

@@ -104,6 +104,10 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 // excess to the sender, and returns none.
 func (s *Source) deliverEach(e *matchEntry, m *Message) offerResult {
 	var result offerResult
+	if e.closed {
+		s.reportClosed(e)
+		return result
+	}
 	if e.takesReplyPath(s, m) {
 		result = s.offer(e.replyPath, m)
 	} else {

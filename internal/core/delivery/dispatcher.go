@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/logf"
+	"github.com/trellismq/trellis/internal/core/clientevent"
 	"github.com/trellismq/trellis/internal/core/dropack"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/latency"
@@ -73,6 +74,7 @@ type Dispatcher struct {
 	latency           latency.Tracker
 	budgets           budget.Table
 	drops             *drops.Log
+	clientEvents      *clientevent.Queues
 	sweeper           sweeper
 	routeEpoch        atomic.Uint64 // counts the calls of SetRoutes
 	routeEpochMu      sync.Mutex    // orders its changes
@@ -107,6 +109,7 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 		d.cacheBudget.server = d.budgets.Server()
 	}
 	d.drops = drops.New(config.Clock.Now, config.Log.Warnf)
+	d.clientEvents = clientevent.NewQueues(ctx, eventHost{d})
 	d.pauses.Init(config.Clock)
 	d.sweeper.clock = config.Clock
 	d.sweeper.sources = make(map[*Source]struct{})
@@ -279,3 +282,6 @@ func (d *Dispatcher) HasAccount(name string) bool {
 	_, ok := d.config.Accounts.Lookup(name)
 	return ok
 }
+
+// ServerName returns the name of this server.
+func (d *Dispatcher) ServerName() string { return d.config.ServerName }

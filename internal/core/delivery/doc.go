@@ -42,8 +42,8 @@
 //     change: Invalidate on the list of every account concerned.
 //   - The source gets another account, other permissions, another echo or an authorizer's answer:
 //     [Source.Invalidate].
-//   - A reload or a new JWT changes mappings, limits or logging: a new [Generation], which each source takes with its
-//     next batch.
+//   - A reload or a new JWT changes mappings, client events, limits or logging: a new [Generation], which each source
+//     takes with its next batch.
 //   - An account gets another route to a server: [Dispatcher.SetRoutes], which each source follows with its next batch.
 //
 // The entries for a response through an import or with a reply prefix, and for a message that leaves a backlog, are

@@ -57,6 +57,7 @@ type matchEntry struct {
 	returned bool            // for a response that came with a reply prefix, and counts as published here
 	hasPeers bool            // a destination is another server
 
+	closed         bool // only servers publish here, so the entry has no receivers; see closed.go
 	command        bool // the subject is that of a command
 	reachesCommand bool // a destination gets the messages as commands
 	storesImported bool // a destination behind a stream import may store them
@@ -140,7 +141,8 @@ type queueGroup struct {
 // build computes the entry for a subject in the source's own account. It reuses the entry's memory.
 func (e *matchEntry) build(s *Source, name []byte) {
 	e.reset(s, s.account, name)
-	e.reserved = !s.role().MayPublish(name)
+	e.closed = e.isClosed(s, s.account)
+	e.reserved = e.closed || !s.role().MayPublish(name)
 	e.denied = e.reserved || s.permissions != nil && !CanPublish(s.permissions, name)
 	e.decidable = false
 	if e.denied {
@@ -155,6 +157,7 @@ func (e *matchEntry) build(s *Source, name []byte) {
 // buildInScope computes the entry for a subject in the account of e.scope.
 func (e *matchEntry) buildInScope(s *Source, name []byte) {
 	e.reset(s, e.scope.account, name)
+	e.closed = e.isClosed(s, e.scope.account)
 	e.findDestinations(s, e.scope.account)
 	isRequest := rights.IsConsumerRequest(e.subject)
 	leadsToRequest := func(r serviceRoute) bool { return r.entry.delegation == createsConsumer }
@@ -196,7 +199,7 @@ func (e *matchEntry) final(s *Source) *matchEntry {
 	if e.stage == nil {
 		return e
 	}
-	if next := e.rewritten; next != nil && next.stage == nil && next.fresh(s) {
+	if next := e.rewritten; next != nil && next.stage == nil && next.fresh(s) && !next.closed {
 		return next
 	}
 	return nil
@@ -229,7 +232,8 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	e.plain, e.frames, e.queues, e.names = e.plain[:0], e.frames[:0], e.queues[:0], e.names[:0]
 	e.hasPeers, e.peers, s.matcher.plainPeers = false, nil, s.matcher.plainPeers[:0]
 	found := &s.matcher.result
-	if e.replyPath = e.findReplyPath(s, a); e.replyPath == nil || e.routed(s) {
+	e.replyPath = e.findReplyPath(s, a)
+	if !e.closed && (e.replyPath == nil || e.routed(s)) {
 		a.interest.Match(subject.View(e.subject), found)
 	} else {
 		found.Reset()
@@ -279,6 +283,9 @@ func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
 		return false
 	}
 	if IsReaderSubject(e.subject) && !s.carriesReaderTraffic(sub) {
+		return false
+	}
+	if e.importsToClosed(s, sub) {
 		return false
 	}
 	if sub.target.peer != nil {
@@ -409,7 +416,7 @@ func (e *matchEntry) chooseShape() shape {
 	switch plain, queues := len(e.plain), len(e.queues); {
 	case e.hooked:
 		return shapeHooked
-	case e.checked, len(e.services) > 0, e.response:
+	case e.checked, len(e.services) > 0, e.response, e.closed:
 		return shapeGeneral
 	case plain == 0 && queues == 0:
 		return shapeNone

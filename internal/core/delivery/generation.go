@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/core/clientevent"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -32,10 +33,13 @@ type replacement struct {
 type accountRules struct {
 	mappings *mapping.Rules
 	imports  *imports
+	events   clientevent.Types // with any, their subjects are closed
 }
 
 // definedRules returns the rules of the account's latest definition.
-func (a *Account) definedRules() accountRules { return accountRules{a.Mappings(), a.imports.Load()} }
+func (a *Account) definedRules() accountRules {
+	return accountRules{a.Mappings(), a.imports.Load(), clientevent.TypesOf(a.ClientEvents())}
+}
 
 // equal compares the contents, because each reload compiles them anew.
 func (r *accountRules) equal(other *accountRules) bool {

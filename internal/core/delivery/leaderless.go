@@ -16,7 +16,7 @@ func (e *matchEntry) findStream(s *Source, a *Account, matches []*Subscription) 
 	e.leaderless = false
 	e.stopped = false
 	e.separable = false
-	if e.forRerouted() {
+	if e.closed || e.forRerouted() {
 		return
 	}
 	if e.forwarded(s) && len(e.plain)+len(e.queues) > 0 { // it may have been sent here for those subscribers alone

@@ -271,6 +271,11 @@ type publishResult struct {
 // deliverTransformed delivers a message that has passed its publish transforms.
 func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publishResult) {
 	s := &p.source
+	if e.closed {
+		p.refuseClosed(e)
+		result.rejected = true
+		return
+	}
 	if s.withheld(m) {
 		return
 	}
@@ -351,6 +356,9 @@ func needsAuthorization(e *matchEntry, m *Message) bool {
 func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 	s := &p.source
 	switch delegated := s.deniedDelegation(e, m); {
+	case e.closed:
+		p.refuseClosed(e)
+		return false
 	case e.reserved, e.denied && !e.useResponse(s, m):
 		s.trace.Refuse(s.sender.DeniedSubject(m.Subject))
 	case s.deniesReply(m.Reply):

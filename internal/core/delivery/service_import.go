@@ -47,7 +47,7 @@ func (e *matchEntry) findServices(s *Source, a *Account) {
 		e.response = false
 	}
 	// The server where a request enters applies the imports.
-	if e.routed(s) && s.leaf == nil || e.returned || e.share&leafshare.NoImports != 0 {
+	if e.routed(s) && s.leaf == nil || e.returned || e.closed || e.share&leafshare.NoImports != 0 {
 		return
 	}
 	for _, service := range s.generation.rulesOf(a).imports.services {
@@ -168,6 +168,10 @@ func (im *importer) requestOn(r *serviceRoute, e *matchEntry, m *Message) bool {
 
 // forward delivers a copy of m with a new reply subject and the request info header.
 func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
+	if e.closed { // before an observer stores a copy
+		im.source.reportClosed(e)
+		return false
+	}
 	noReceiver := e.shape == shapeNone && !e.leaderless && e.hold == nil
 	if noReceiver && r.service.Export.Latency == nil && im.source.observer == nil {
 		return false

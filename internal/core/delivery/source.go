@@ -22,21 +22,22 @@ import (
 // It belongs to one goroutine at a time, its owner; only Received and Stalls may be called by others. The owner alone
 // uses the fields, unless their comments say otherwise.
 type Source struct {
-	// Init sets these. Afterwards only number, cluster, sender, observer, echo and replays change.
-	dispatcher *Dispatcher
-	kind       Kind
-	number     uint64              // unique in the process; 0 until id is first called
-	origin     uint64              // the server that the messages come from; its subscriptions do not get them
-	connType   auth.ConnectionType // what transforms see
-	link       *netio.Link         // never nil
-	own        *Target             // the target of the same connection, or nil
-	peer       *Target             // the server that the messages come from, or nil
-	leaf       *LeafLink           // of peer, or nil
-	cluster    []byte              // of the leaf node that the current message comes from; may be empty
-	sender     Sender              // nil unless a Publisher owns the source
-	observer   Observer            // set during Publisher.PublishObserved
-	echo       bool                // own receives the source's messages
-	replays    bool                // it sends the messages of a leaderqueue.Queue, and waits as their clients would
+	// Init sets these. Afterwards only number, cluster, sender, observer, echo, replays and sendsEvents change.
+	dispatcher  *Dispatcher
+	kind        Kind
+	number      uint64              // unique in the process; 0 until id is first called
+	origin      uint64              // the server that the messages come from; its subscriptions do not get them
+	connType    auth.ConnectionType // what transforms see
+	link        *netio.Link         // never nil
+	own         *Target             // the target of the same connection, or nil
+	peer        *Target             // the server that the messages come from, or nil
+	leaf        *LeafLink           // of peer, or nil
+	cluster     []byte              // of the leaf node that the current message comes from; may be empty
+	sender      Sender              // nil unless a Publisher owns the source
+	observer    Observer            // set during Publisher.PublishObserved
+	echo        bool                // own receives the source's messages
+	replays     bool                // it sends the messages of a leaderqueue.Queue, and waits as their clients would
+	sendsEvents bool                // it sends the client events of its account
 
 	account     *Account             // nil until Bind
 	permissions *account.Permissions // nil allows everything
@@ -280,7 +281,7 @@ func (s *Source) Sync() { s.output.flushCounts() }
 func (s *Source) Flush() {
 	if s.in.Messages > 0 {
 		s.received.Add(s.in)
-		if s.kind != KindService { // accounts count only the traffic of connections
+		if s.kind != KindService && !s.sendsEvents { // accounts count only the traffic of connections
 			s.account.AddReceived(s.in.Messages, s.in.Bytes)
 		}
 		if s.peer != nil {

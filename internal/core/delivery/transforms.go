@@ -26,3 +26,7 @@ func (h runnerHost) Account(name string) (*runner.Account, error) {
 }
 
 func (h runnerHost) MaxPayload() int64 { return h.dispatcher.limits.Load().MaxPayload }
+
+func (h runnerHost) IsClosedSubject(account string, name []byte) bool {
+	return h.dispatcher.IsClosedSubject(account, name)
+}

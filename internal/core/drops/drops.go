@@ -25,6 +25,7 @@ const (
 	NoLeader
 	ConnectionClosed
 	Command
+	ClientEvent
 	NumCauses
 )
 
@@ -32,7 +33,7 @@ var names = [NumCauses]string{
 	InboxFull: "inbox_full", StreamRefused: "stream_refused", StreamClosed: "stream_closed",
 	SlowConsumer: "slow_consumer", NoStall: "no_stall", TooLarge: "too_large", InvalidSubject: "invalid_subject",
 	Masked: "masked", SplitFailed: "split_failed", RejectsFull: "rejects_full", APIQueueFull: "api_queue_full",
-	NoLeader: "no_leader", ConnectionClosed: "connection_closed", Command: "command",
+	NoLeader: "no_leader", ConnectionClosed: "connection_closed", Command: "command", ClientEvent: "client_event",
 }
 
 // String returns the name that metrics and the log use.

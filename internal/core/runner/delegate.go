@@ -119,9 +119,24 @@ func (g Delegate) PassedOn(subject []byte) Passed {
 	return func(s *pipeline.Stage) bool { return s.Concerns(g.account, auth.Standard, subject) }
 }
 
+// ErrClosedSubject is the error for a message on a subject that only servers may publish on.
+var ErrClosedSubject = errors.New("with client_events, only the server publishes below $CLIENT")
+
+// IsClosed reports whether only servers may publish on a subject in the account.
+func (g Delegate) IsClosed(subject []byte) bool {
+	return g.runner.host.IsClosedSubject(g.account, subject)
+}
+
+func (g Delegate) anyClosed(messages []transform.Message) bool {
+	return slices.ContainsFunc(messages, func(m transform.Message) bool { return g.IsClosed(m.Subject) })
+}
+
 // Admit returns what the publish transforms make of a message that the server is about to publish for a user. Its
 // publisher is unknown to them. The results are m itself or copies, and there are none if it was dropped. It may block.
 func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed) ([]transform.Message, error) {
+	if g.IsClosed(m.Subject) {
+		return nil, ErrClosedSubject
+	}
 	p := g.acquire()
 	if p == nil {
 		return []transform.Message{m}, nil
@@ -154,6 +169,9 @@ func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed)
 			output.Payload = bytes.Clone(item.Payload)
 		}
 		outputs = append(outputs, output)
+	}
+	if g.anyClosed(outputs) {
+		return nil, ErrClosedSubject
 	}
 	return outputs, nil
 }

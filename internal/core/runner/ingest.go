@@ -20,6 +20,9 @@ type IngestResult func(n int, outputs []transform.Message, r rejection.Rejection
 // ErrIngestCancelled is the error of Ingest for the messages that had no result before CancelIngest.
 var ErrIngestCancelled = errors.New("the server shuts down")
 
+// forgedEvent is the rejection of a message that ingest transforms have moved to a closed subject.
+var forgedEvent = rejection.Refused.Because(ErrClosedSubject.Error()).At("client_events")
+
 // CancelIngest ends all present and later calls of ingest transforms, so that the streams can close.
 func (r *Runner) CancelIngest() { r.cancelIngest() }
 
@@ -65,6 +68,11 @@ func (g Delegate) ingest(published Published, repeated []int, result IngestResul
 	for n, outcome := range run.Results(batch, nil) { // the stream's window bounds the copies
 		if r.ingestCtx.Err() != nil { // a cancelled call looks like a failed one, but must not reject the message
 			return ErrIngestCancelled
+		}
+		if g.anyClosed(outcome.Outputs) && !g.IsClosed(batch[n].Subject) { // the stream would store it as an event
+			r.LogRejection(batch[n].Subject, forgedEvent.By, forgedEvent.Reason)
+			result(n, nil, forgedEvent, pipeline.Drop{})
+			continue
 		}
 		if outcome.Stage != "" {
 			r.LogRejection(batch[n].Subject, outcome.Stage, outcome.Reason)

@@ -16,6 +16,8 @@ type Host interface {
 	Account(name string) (*Account, error)
 	// MaxPayload returns the limit in bytes for header and body, negative for none.
 	MaxPayload() int64
+	// IsClosedSubject reports whether only servers may publish on a subject in an account.
+	IsClosedSubject(account string, name []byte) bool
 }
 
 // Account is what a [Runner] keeps in each account.

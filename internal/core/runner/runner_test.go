@@ -30,6 +30,8 @@ func (h host) Account(name string) (*runner.Account, error) {
 
 func (host) MaxPayload() int64 { return -1 }
 
+func (host) IsClosedSubject(string, []byte) bool { return false }
+
 func start(t *testing.T, stages ...pipeline.Stage) (*runner.Runner, host) {
 	accounts := host{}
 	for _, name := range strings.Fields("A B C D E F") {

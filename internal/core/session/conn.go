@@ -38,6 +38,8 @@ type Conn struct {
 	arena     buffer.Arena  // backs the messages of Publish until the batch ends
 	active    bool          // the batch published or changed subscriptions
 
+	reporting Reporting // never changes
+
 	remote       atomic.Pointer[netip.AddrPort]
 	tls          atomic.Pointer[tlsInfo]     // nil without TLS
 	description  atomic.Pointer[description] // nil before the first login attempt
@@ -53,16 +55,18 @@ type Conn struct {
 
 	mu struct {
 		sync.Mutex
-		closed  bool
-		reason  Reason
-		stopped time.Time
-		done    chan struct{} // nil until requested
+		closed   bool
+		presence presence
+		eventsIn *delivery.Account // nil while presence is notConnected
+		reason   Reason
+		stopped  time.Time
+		done     chan struct{} // nil until requested
 	}
 }
 
 func (m *Manager) newConn(p *Protocol, t outbox.Transport, remote netip.AddrPort) *Conn {
 	d := m.config.Dispatcher
-	c := &Conn{manager: m, connType: p.Type, started: m.clock.Now()}
+	c := &Conn{manager: m, connType: p.Type, reporting: p.Events, started: m.clock.Now()}
 	c.remote.Store(&remote)
 	c.login.init(c, p.Login)
 	c.subs.conn = c
@@ -195,6 +199,7 @@ func (c *Conn) Close(reason Reason) {
 		return
 	}
 	c.mu.closed, c.mu.reason, c.mu.stopped = true, reason, clock.Now()
+	c.reportDisconnectLocked(reason)
 	subs := c.subs.byID // from now on only read, by monitoring
 	if c.mu.done != nil {
 		close(c.mu.done)

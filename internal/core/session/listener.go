@@ -26,6 +26,8 @@ type Protocol struct {
 	Login *Login
 	// ReadsForUser makes the connections readers, which get stored messages without deliver transforms.
 	ReadsForUser bool
+	// Events says who reports the client events of the connections.
+	Events Reporting
 }
 
 // TLS configures TLS on a listener. core/broker.TLS, its public form, documents the fields.

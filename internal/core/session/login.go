@@ -56,6 +56,7 @@ func (c *Conn) LoginPending() bool { return c.login.pending.Load() }
 func (c *Conn) Authenticate(credentials auth.Attempt, proxySignature string) bool {
 	l, m := &c.login, c.manager
 	m.clock.Stop(&l.timeout)
+	c.reportDisconnect(loggedInAgain)
 	if l.counted != nil {
 		c.subs.clear()
 		l.unbind()
@@ -90,6 +91,9 @@ func (c *Conn) Establish(o Options) bool {
 	c.login.pending.Store(false)
 	c.link.Established = true
 	c.manager.config.Observer.Connected(c)
+	if c.reporting == ByConn {
+		c.ReportConnect()
+	}
 	return true
 }
 

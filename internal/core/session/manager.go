@@ -62,16 +62,17 @@ type Manager struct {
 	crowded        crowdedAccounts
 	compiler       account.Compiler
 
-	settings      atomic.Pointer[Settings]
-	fallback      atomic.Pointer[FallbackResponder]
-	remoteConns   sync.Map // account name to RemoteConnections
-	authChanges   authChanges
-	accepted      atomic.Uint64
-	slowConsumers atomic.Int64
-	started       atomic.Bool
-	stopping      atomic.Bool // see StopConfirming
-	rechecks      sync.WaitGroup
-	selecting     atomic.Int64 // calls of Recheck whose leases are not due yet
+	settings         atomic.Pointer[Settings]
+	fallback         atomic.Pointer[FallbackResponder]
+	remoteConns      sync.Map // account name to RemoteConnections
+	authChanges      authChanges
+	accepted         atomic.Uint64
+	slowConsumers    atomic.Int64
+	started          atomic.Bool
+	stopping         atomic.Bool // see StopConfirming
+	reportedShutdown atomic.Bool // see ReportShutdown
+	rechecks         sync.WaitGroup
+	selecting        atomic.Int64 // calls of Recheck whose leases are not due yet
 
 	mu struct {
 		sync.Mutex

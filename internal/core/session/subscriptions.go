@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/clientevent"
 	"github.com/trellismq/trellis/internal/core/decision"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/leafshare"
@@ -143,6 +144,7 @@ func (s *subscriptions) add(sub *delivery.Subscription, g *grant) (retry bool, e
 		s.byID = make(map[string]*delivery.Subscription)
 	}
 	s.byID[subject.View(sub.Key())] = sub // a subscription never changes its key
+	c.reportSubscriptionLocked(clientevent.Subscribe, sub)
 	return false, nil
 }
 
@@ -153,6 +155,7 @@ func (s *subscriptions) remove(sub *delivery.Subscription) {
 	present := !c.mu.closed && s.byID[string(sub.Key())] == sub
 	if present {
 		delete(s.byID, string(sub.Key()))
+		c.reportSubscriptionLocked(clientevent.Unsubscribe, sub)
 	}
 	c.mu.Unlock()
 	if present {
@@ -184,6 +187,7 @@ func (s *subscriptions) reviewLocked(g *grant) (revoked, kept []*delivery.Subscr
 		name, queue := sub.Subject(), sub.Queue()
 		if !g.allows(keyOf(sub)) {
 			delete(s.byID, id)
+			s.conn.reportSubscriptionLocked(clientevent.Unsubscribe, sub)
 			revoked = append(revoked, sub)
 			continue
 		}

@@ -1,13 +1,16 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/system"
@@ -24,9 +27,10 @@ func accountDefinitions(o *config.Options) (account.Definitions, error) {
 		d.Accounts = append(d.Accounts, definition)
 	}
 	maps, err := mappingRules(o.Mappings)
-	if p := o.DefaultPermissions(); p != nil || maps != nil {
+	if p := o.DefaultPermissions(); p != nil || maps != nil || len(o.ClientEvents) > 0 {
 		d.Accounts = append(d.Accounts, account.Definition{
 			Name: config.DefaultAccount, Limits: account.Unlimited(), DefaultPermissions: p, Mappings: maps,
+			ClientEvents: o.ClientEvents,
 		})
 	}
 	system.Share(&d)
@@ -39,8 +43,26 @@ func accountDefinition(o *config.Options, a *config.Account) (account.Definition
 	maps, err := mappingRules(a.Mappings)
 	return account.Definition{
 		Name: a.Name, Limits: accountLimits(a.Limits), DefaultPermissions: a.DefaultPermissions, Mappings: maps,
-		Exports: o.Offers(a), Imports: a.Takes(), Trace: accountTrace(a.Trace),
-	}, err
+		Exports: o.Offers(a), Imports: a.Takes(), Trace: accountTrace(a.Trace), ClientEvents: a.ClientEvents,
+	}, errors.Join(err, checkImportedEvents(a))
+}
+
+// checkImportedEvents refuses a stream import that could never deliver, because its local subjects are closed.
+func checkImportedEvents(a *config.Account) error {
+	if len(a.ClientEvents) == 0 {
+		return nil
+	}
+	for _, i := range a.Takes() {
+		local := cmp.Or(i.To, i.Subject)
+		if i.Prefix != "" {
+			local = i.Prefix + "." + i.Subject
+		}
+		if i.Kind == exchange.Streams && reserved.ClientEvents.Covers([]byte(local)) {
+			return fmt.Errorf("with client_events, only the server publishes on %q: "+
+				"give the import from account %q another prefix", local, i.Account)
+		}
+	}
+	return nil
 }
 
 func accountTrace(configured *config.Trace) *account.Trace {

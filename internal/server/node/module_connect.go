@@ -105,6 +105,7 @@ func (n *Node) connectAccount(moduleName, account string) (net.Conn, error) {
 // accountProtocol logs a module's connections in to an account.
 func (n *Node) accountProtocol(moduleName, account string, permissions *auth.Permissions) session.Protocol {
 	protocol := n.broker.ClientProtocol().PipeProtocol(auth.Module)
+	protocol.Events = session.Unreported
 	protocol.Login = &session.Login{Authenticate: func(*auth.Attempt) auth.Verdict {
 		if n.accountExpired(account) {
 			return auth.Verdict{Outcome: auth.Reject, Reason: auth.AccountExpired}

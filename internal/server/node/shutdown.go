@@ -58,6 +58,8 @@ var (
 const (
 	// overtime is how long a step may take to return after its context has ended.
 	overtime = 5 * time.Second
+	// clientEventTime is how long the disconnect events may delay the first phase.
+	clientEventTime = 5 * time.Second
 	// includedDrainTime is how much of a component's DrainTime the deadline includes. It suits a default webhook.
 	includedDrainTime = 15 * time.Second
 )
@@ -142,10 +144,18 @@ func ofStreams(method func(streamShutdown, context.Context)) func(*shutdown, con
 }
 
 // finishRequests stops the modules that have started after JetStream, since they may need it for their last writes.
-func (s *shutdown) finishRequests(context.Context) {
+func (s *shutdown) finishRequests(ctx context.Context) {
+	s.reportClients(ctx)
 	jetStream := s.node.provided.OwnerOf(reflect.TypeFor[streamShutdown]())
 	s.stopUntil(func(c *component) bool { return c.isCore() || c == jetStream })
 	s.node.broker.Sessions().StopAccepting()
+}
+
+// reportClients publishes the disconnect events while transforms, MQTT and streams can still take them.
+func (s *shutdown) reportClients(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, clientEventTime)
+	defer cancel()
+	s.node.broker.Sessions().ReportShutdown(ctx)
 }
 
 func (s *shutdown) stopConfirming(context.Context) { s.node.broker.Sessions().StopConfirming() }

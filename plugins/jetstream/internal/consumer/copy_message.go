@@ -62,7 +62,7 @@ func (p *copier) admitCopy(m transform.Message, original []byte) ([]transform.Me
 	switch {
 	case c.ctx.Err() != nil:
 		return nil, c.ctx.Err()
-	case isRejection && r.Kind == rejection.Refused:
+	case isRejection && r.Kind == rejection.Refused, errors.Is(err, runner.ErrClosedSubject):
 		return nil, permanentError{err}
 	case err != nil:
 		return nil, err

@@ -34,6 +34,9 @@ func (s *Scheduler) Validate(
 		if err := d.check(c, string(m.Subject), string(h.Rollup)); err != nil {
 			return err
 		}
+		if s.env.Delegate().IsClosed([]byte(d.target)) {
+			return api.ErrMessageSchedulesTargetInvalid
+		}
 		if len(h.Rollup) == 0 {
 			w := header.Extend(nil, m.Header)
 			w.Add(wire.HeaderRollup, wire.RollupSubject)

@@ -52,7 +52,7 @@ func NewServer(sessions *session.Manager, stored *state.Manager, settings Settin
 
 // Protocol returns the protocol for connections of a type.
 func (s *Server) Protocol(t auth.ConnectionType) session.Protocol {
-	return session.Protocol{Type: t, NewCodec: s.newCodec}
+	return session.Protocol{Type: t, NewCodec: s.newCodec, Events: session.ByCodec}
 }
 
 // Redirect makes the server tell MQTT 5 clients to use another server when it closes them for a shutdown.

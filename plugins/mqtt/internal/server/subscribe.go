@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/clientevent"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
@@ -85,6 +86,7 @@ func (c *codec) addFilters(p *packet.Subscribe) []byte {
 	for i, sub := range accepted {
 		if i >= len(failures) || failures[i] == nil {
 			c.filters.confirm(sub)
+			c.conn.ReportFilter(clientevent.Subscribe, p.Filters[indexes[i]].Topic, sub.Subject, sub.Share)
 			continue
 		}
 		c.conn.Errorf("unable to subscribe to %q: %v", sub.Subject, failures[i])
@@ -263,6 +265,7 @@ func (c *codec) unsubscribe(body []byte) netio.Status {
 				c.unsubscribeCore(sub)
 				delete(c.overLimit, keyOf(sub))
 				removed = append(removed, sub)
+				c.conn.ReportFilter(clientevent.Unsubscribe, filter, sub.Subject, sub.Share)
 			}
 		}
 		if len(removed) > 0 {

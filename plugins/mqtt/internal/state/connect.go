@@ -67,6 +67,7 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 		s.Close(Disconnection{DiscardWill: true})
 		return nil, false, err
 	}
+	req.Conn.ReportConnect() // only now, since the disconnect of a refused client would pass for that of the session
 	s.resumable = previous != nil || req.Expiry > 0
 	s.will = s.prepareWill(req.Will)
 	if req.Conn.IsClosed() {
@@ -142,6 +143,9 @@ func (s *Session) Close(d Disconnection) {
 	go func() {
 		s.changing.acquire()
 		defer s.changing.release()
+		if !a.manager.config.Standalone { // the next connection may be on a server with another queue of events
+			s.conn.AwaitEvents()
+		}
 		if s.seq.Load() != 0 {
 			if err := s.finish(d); err != nil {
 				a.warnf("Unable to store the end of MQTT session %q in account %q: %v", s.id, a.name, err)
