@@ -35,7 +35,7 @@ func (e *matchEntry) isClosed(s *Source, a *Account) bool {
 		return false
 	case e.scope != nil: // it comes from another account
 		return true
-	case s.sendsEvents, s.replays: // a message has passed this check before it enters a leader's queue
+	case s.sendsEvents:
 		return false
 	case e.routed(s): // a leaf node has its own configuration, and cannot show that a server has written the message
 		return s.leaf != nil

@@ -105,6 +105,7 @@ func (h queueHost) Begin(account string) leaderqueue.Batch {
 	}
 	s := newServiceSource(h.Dispatcher, a)
 	s.replays = true
+	s.sendsEvents = true // no other message on a closed subject has entered the queue
 	return &queueBatch{source: s}
 }
 
