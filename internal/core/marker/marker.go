@@ -123,7 +123,10 @@ func Deletes(block []byte) bool {
 	return reason == "MaxAge" || reason == "Purge" || reason == "Remove"
 }
 
-// clearsRetained reports whether an MQTT message has the RETAIN flag, which is a second digit after its QoS.
-func clearsRetained(block []byte) bool { return len(header.Get(block, "Nmqtt-Pub")) == 2 }
+// clearsRetained reports whether an MQTT message has the RETAIN flag, as a second digit after its QoS or as a field.
+func clearsRetained(block []byte) bool {
+	qos := header.Get(block, "Nmqtt-Pub")
+	return len(qos) == 2 || len(qos) == 1 && header.Has(block, "Nmqtt-Retain")
+}
 
 func hasSuffix(name []byte, suffix string) bool { return bytes.HasSuffix(name, []byte(suffix)) }
