@@ -11,7 +11,8 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
-// Channels returns the streams of the channels that this node's registry lists and that are open, by name.
+// Channels returns the streams of the channels that this node's registry lists, by name. A follower leaves out those
+// that are not open, as during a move to another store. A leader fails instead, since it would take them for deleted.
 func (n *Node) Channels(ctx context.Context) (map[string]*engine.Stream, error) {
 	stored, err := n.Registry().Load(ctx, "channel.*")
 	if err != nil {
@@ -19,8 +20,11 @@ func (n *Node) Channels(ctx context.Context) (map[string]*engine.Stream, error) 
 	}
 	streams := make(map[string]*engine.Stream)
 	for _, listed := range stored.Channels {
-		if c := n.channelReplica(groupID(listed)); c != nil {
+		switch c := n.channelReplica(groupID(listed)); {
+		case c != nil:
 			streams[listed.Name] = c.Stream()
+		case n.registryReplica().Leading():
+			return nil, fmt.Errorf("channel %q is not open", listed.Name)
 		}
 	}
 	return streams, nil

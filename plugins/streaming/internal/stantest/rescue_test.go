@@ -72,12 +72,10 @@ func TestRescue(t *testing.T) {
 	})
 }
 
-// testRescueSkipsLostSequences stores a position beyond the channel's end, as if only a lost node had the messages.
-func testRescueSkipsLostSequences(t *testing.T) {
-	var all []*cluster.Node
-	var leader atomic.Pointer[cluster.Node]
+// startIdleNodes starts two nodes that serve no clients. stop closes the second one.
+func startIdleNodes(t *testing.T) (all []*cluster.Node, leader *atomic.Pointer[cluster.Node], stop func()) {
+	leader = new(atomic.Pointer[cluster.Node])
 	f, ctx := new(fixture), t.Context()
-	var stop func()
 	for _, id := range []string{"a", "b"} {
 		f = newFixture(t, "file", f.broker)
 		e, release, err := f.openEngine(ctx)
@@ -99,6 +97,27 @@ func testRescueSkipsLostSequences(t *testing.T) {
 		t.Cleanup(stop)
 	}
 	eventually(t, "a node leads", func() bool { return leader.Load() != nil })
+	return all, leader, stop
+}
+
+// A server deletes the subscriptions of a channel that its backend does not return.
+func TestALeaderDoesNotLeaveOutAChannelThatIsNotOpen(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T) {
+		_, leader, _ := startIdleNodes(t)
+		persist(t, func() error {
+			listed := &registry.Channel{Name: "foo", StreamID: "not opened yet."}
+			return leader.Load().Registry().Write(t.Context(), listed)
+		})
+		if channels, err := leader.Load().Channels(t.Context()); err == nil && channels["foo"] == nil {
+			t.Fatal("the channel is left out")
+		}
+	})
+}
+
+// testRescueSkipsLostSequences stores a position beyond the channel's end, as if only a lost node had the messages.
+func testRescueSkipsLostSequences(t *testing.T) {
+	all, leader, stop := startIdleNodes(t)
+	ctx := t.Context()
 	persist(t, func() error {
 		_, err := leader.Load().Create(ctx, "foo")
 		return cmp.Or(err, leader.Load().Registry().Write(ctx, &registry.Group{ID: 1, Channel: "foo", LastSent: 10}))
