@@ -44,21 +44,27 @@ func (l *Log) jetStream(ctx context.Context) jsclient.Client {
 
 // info asks for the stream's configuration and state, and notes them once the stream is ready.
 func (l *Log) info(ctx context.Context) (*api.StreamInfo, error) {
+	known := l.State().Last
 	info, err := l.jetStream(ctx).StreamInfo(l.Stream)
 	if err != nil {
 		return nil, err
 	}
 	if l.unavailable() == nil {
-		l.note(info)
+		l.note(info, known)
 	}
 	return info, nil
 }
 
-func (l *Log) note(info *api.StreamInfo) {
+// note records a response. known is the last sequence that the log had heard of before the request.
+func (l *Log) note(info *api.StreamInfo, known uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := info.State
-	l.state = engine.State{Messages: s.Messages, Bytes: s.Bytes, First: s.FirstSeq, Last: max(s.LastSeq, l.state.Last)}
+	last := max(s.LastSeq, l.state.Last) // an acknowledgement may have overtaken the response
+	if s.LastSeq < known {
+		last = s.LastSeq // the stream was created again or restored, or was in memory
+	}
+	l.state = engine.State{Messages: s.Messages, Bytes: s.Bytes, First: s.FirstSeq, Last: last}
 	l.direct = info.Config.AllowDirect
 }
 
@@ -91,6 +97,6 @@ func (l *Log) setUp(ctx context.Context) error {
 	case !slices.ContainsFunc(info.Config.Subjects, func(s string) bool { return limits.Covers(s, l.Channel) }):
 		return errors.New("its subjects do not include the channel's name")
 	}
-	l.note(info)
+	l.note(info, 0)
 	return nil
 }

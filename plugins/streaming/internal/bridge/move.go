@@ -19,12 +19,17 @@ const (
 	sourceKey = "stan.source"
 	// movePage is the number of messages that are on their way to the stream at a time.
 	movePage = 1024
+	// moveOverhead exceeds what a stream counts for a moved message beyond what its channel did: JetStream's record,
+	// and the header with the expected sequence.
+	moveOverhead = 96
 )
 
 // Source is the log that a channel had before it was bridged.
 type Source struct {
 	store.Log
 	Delete func(context.Context) error
+	// Transformed reports whether an ingest transform selects a subject.
+	Transformed func(subject string) bool
 }
 
 // moveSource creates the stream with the source's messages and sequences, and deletes the source. It can be repeated
@@ -44,6 +49,9 @@ func (l *Log) moveSource(ctx context.Context) error {
 		config.Subjects = []string{private}
 		config.SubjectTransform = &api.SubjectTransform{Source: private, Destination: l.Channel}
 		config.FirstSeq = state.First
+		if config.MaxBytes > 0 {
+			config.MaxBytes = max(config.MaxBytes, int64(state.Bytes+state.Messages*moveOverhead))
+		}
 		config.Metadata = map[string]string{sourceKey: id}
 		info, err = l.jetStream(ctx).CreateStream(config)
 	}
@@ -53,11 +61,16 @@ func (l *Log) moveSource(ctx context.Context) error {
 	case info.Config.Metadata[sourceKey] != id:
 		return errors.New("the stream exists already, so the channel's sequences cannot be kept; name a new stream")
 	case slices.Contains(info.Config.Subjects, private):
+		if info.State.LastSeq < state.Last && l.Source.Transformed(private) {
+			return errors.New(`an ingest transform would run on them again; add "_STAN.>" to its option except`)
+		}
 		if err := l.copyMessages(ctx, private, info.State.LastSeq, state.Last); err != nil {
 			return err
 		}
 		config := l.newConfig()
-		config.FirstSeq, config.Metadata = info.Config.FirstSeq, map[string]string{sourceKey: id}
+		config.FirstSeq = info.Config.FirstSeq
+		config.MaxBytes = info.Config.MaxBytes
+		config.Metadata = map[string]string{sourceKey: id}
 		if err := l.jetStream(ctx).Call(jsclient.StreamUpdate, l.Stream, config, nil); err != nil {
 			return err
 		}

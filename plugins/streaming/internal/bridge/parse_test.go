@@ -16,8 +16,9 @@ func TestSequencesAreReadFromJetStream(t *testing.T) {
 	proptest.Check(t, func(t *rapid.T) {
 		seq, at := rapid.Uint64Range(1, 1<<62).Draw(t, "seq"), rapid.Int64Min(0).Draw(t, "time")
 		r, previous, ok := parseDirect(&natsconn.Message{Header: fmt.Appendf(nil,
-			"NATS/1.0\r\nNats-Sequence: 1\r\nNats-Sequence: %d\r\nNats-Time-Stamp: %s\r\nNats-Last-Sequence: %d\r\n\r\n",
-			seq, time.Unix(0, at).UTC().Format(time.RFC3339Nano), seq-1)})
+			"NATS/1.0\r\nNats-Stream: UPSTREAM\r\nNats-Sequence: 1\r\n"+
+				"Nats-Stream: S\r\nNats-Sequence: %d\r\nNats-Time-Stamp: %s\r\nNats-Last-Sequence: %d\r\n\r\n",
+			seq, time.Unix(0, at).UTC().Format(time.RFC3339Nano), seq-1)}, "S")
 		if !ok || r.Seq != seq || r.Time != at || previous != seq-1 {
 			t.Fatalf("got %v after %d, %v", r, previous, ok)
 		}
@@ -31,7 +32,7 @@ func FuzzReplies(f *testing.F) {
 		if outcome, ok := parseAck(m, "S"); ok && (outcome.Seq == 0) == (outcome.Err == nil) {
 			t.Fatalf("outcome %v", outcome)
 		}
-		if r, _, _ := parseDirect(m); r.Seq >= 1<<63 {
+		if r, _, _ := parseDirect(m, "S"); r.Seq >= 1<<63 {
 			t.Fatal("sequence out of range")
 		}
 	})

@@ -50,7 +50,7 @@ func (l *Log) readDirect(ctx context.Context, from uint64, n int, f *storage.Fra
 	var previous uint64
 	subject := l.jetStream(ctx).Subject(jsclient.DirectGet, l.Stream)
 	_ = l.requester.RequestMany(ctx, subject, nil, request, requestTimeout, func(m *natsconn.Message) bool {
-		r, after, ok := parseDirect(m)
+		r, after, ok := parseDirect(m, l.Stream)
 		if !ok || after != previous || r.Seq < from {
 			return false
 		}
@@ -61,13 +61,16 @@ func (l *Log) readDirect(ctx context.Context, from uint64, n int, f *storage.Fra
 }
 
 // parseDirect returns the message in a response to a direct get, and the sequence of the one before it in the batch.
-func parseDirect(m *natsconn.Message) (r storage.Record, previous uint64, ok bool) {
+// It refuses the response of a mirror, which answers for its upstream and may have only some of its messages.
+func parseDirect(m *natsconn.Message, stream string) (r storage.Record, previous uint64, ok bool) {
 	if _, status := header.Status(m.Header); status {
 		return r, 0, false
 	}
-	var seq, last, stamp []byte
+	var responder, seq, last, stamp []byte
 	for name, value := range header.Fields(m.Header) { // the server's fields follow any that were stored
 		switch string(name) {
+		case "Nats-Stream":
+			responder = value
 		case "Nats-Sequence":
 			seq = value
 		case "Nats-Last-Sequence":
@@ -75,6 +78,9 @@ func parseDirect(m *natsconn.Message) (r storage.Record, previous uint64, ok boo
 		case "Nats-Time-Stamp":
 			stamp = value
 		}
+	}
+	if string(responder) != stream {
+		return r, 0, false
 	}
 	var at time.Time
 	var err error

@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/internal/streams/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/bridge"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // addBridgedChannels adds the channels that live in JetStream. Those that have a stream of their own will be moved.
@@ -19,11 +20,16 @@ func (s *service) addBridgedChannels(streams map[string]*engine.Stream) {
 		if own := streams[name]; own != nil {
 			o.Source = &bridge.Source{
 				Log: store.Log{Stream: own}, Delete: func(ctx context.Context) error { return s.backend.Delete(ctx, name) },
+				Transformed: s.ingestApplies,
 			}
 		}
 		log := bridge.New(o)
 		s.addChannelLocked(name, log).bridge = log
 	}
+}
+
+func (s *service) ingestApplies(subject string) bool {
+	return s.Transforms != nil && s.Transforms.Applies(transform.OnIngest, []byte(subject))
 }
 
 func (s *service) startBridges() error {

@@ -1,0 +1,113 @@
+package stantest
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/nats-io/stan.go"
+
+	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testcluster"
+)
+
+// onBridges runs a test with a client of the bridged channel t.a, for a bridge in process and for one that logs in.
+func onBridges(t *testing.T, test func(*testing.T, stan.Conn, jetstream.JetStream)) {
+	tests := make(map[string]func(*testing.T))
+	for _, kind := range []string{"bridged", "bridged as a client"} {
+		tests[kind] = func(t *testing.T) {
+			config := fmt.Sprintf("jetstream { store_dir: %q }\nstreaming { %s }", t.TempDir(), kindsOfChannel[kind])
+			s := startDaemon(t, server.Options{Config: config})
+			test(t, connect(t, s.URL(""), "me"), jetStream(t, s))
+		}
+	}
+	runVirtual(t, tests)
+}
+
+func publishEmpty(t *testing.T, sc stan.Conn, channel string, count int) {
+	t.Helper()
+	for range count {
+		must(t, sc.Publish(channel, nil))
+	}
+}
+
+func TestAMirrorWithFewerMessagesHidesNoneFromABridgedChannel(t *testing.T) {
+	onBridges(t, func(t *testing.T, sc stan.Conn, js jetstream.JetStream) {
+		publishEmpty(t, sc, "t.a", 3)
+		mirror, err := js.CreateStream(t.Context(), jetstream.StreamConfig{
+			Name: "RECENT", MaxMsgs: 1, Mirror: &jetstream.StreamSource{Name: "A"},
+		})
+		must(t, err)
+		stream, err := js.Stream(t.Context(), "A")
+		must(t, err)
+		eventually(t, "the mirror answers for its upstream", func() bool {
+			m, err := stream.GetMsg(t.Context(), 3)
+			return err == nil && m.Header.Get(jetstream.StreamHeader) == mirror.CachedInfo().Config.Name
+		})
+		for range 20 { // either stream may get a request
+			subscribe(t, sc, "t.a", "", stan.DeliverAllAvailable()).expect(1, 2, 3)
+		}
+	})
+}
+
+func TestNewSubscriptionsGetTheMessagesOfAStreamThatWasCreatedAgain(t *testing.T) {
+	onBridges(t, func(t *testing.T, sc stan.Conn, js jetstream.JetStream) {
+		publishEmpty(t, sc, "t.a", 5)
+		stream, err := js.Stream(t.Context(), "A")
+		must(t, err)
+		must(t, js.DeleteStream(t.Context(), "A"))
+		_, err = js.CreateStream(t.Context(), stream.CachedInfo().Config)
+		must(t, err)
+		fromNow, fromFirst := subscribe(t, sc, "t.a", ""), subscribe(t, sc, "t.a", "", stan.DeliverAllAvailable())
+		publishEmpty(t, sc, "t.a", 6)
+		fromNow.expect(1, 2, 3, 4, 5, 6)
+		fromFirst.expect(1, 2, 3, 4, 5, 6)
+	})
+}
+
+func TestAChannelNearItsMaxBytesMovesToItsStreamWhole(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		start := func(bridge string) (*server.Server, stan.Conn) {
+			s := startDaemon(t, server.Options{Config: fmt.Sprintf(`jetstream { store_dir: %q }
+				streaming { store: file, dir: %q, limits { max_bytes: 250 }, %s }`, dir+"/js", dir+"/stan", bridge)})
+			return s, connect(t, s.URL(""), "me")
+		}
+		s, sc := start("")
+		publishEmpty(t, sc, "orders", 4)
+		subscribe(t, sc, "orders", "", stan.DeliverAllAvailable()).expect(1, 2, 3, 4)
+		must(t, sc.Close())
+		s.Stop()
+		_, sc = start("bridge { orders: ORDERS }")
+		subscribe(t, sc, "orders", "", stan.DeliverAllAvailable()).expect(1, 2, 3, 4)
+	})
+}
+
+func TestAChannelDoesNotMoveThroughAnIngestTransform(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T) {
+		s := testcluster.Start(t, testcluster.Options{}).Reserve()
+		drivers := testcluster.Drivers()
+		drivers.Transform = append(drivers.Transform, obedient{new(atomic.Int64)})
+		s.Drivers = &drivers
+		dir := t.TempDir()
+		start := func(client, except, bridge string) stan.Conn {
+			s.Settings = testcluster.Settings{Standalone: true, Config: fmt.Sprintf(`
+				transforms: [{name: obedient, driver: obedient, on: ingest, subjects: ">", except: [%q]}]
+				jetstream {}
+				streaming { store: file, dir: %q, %s }`, except, dir, bridge)}
+			s.Start()
+			return connect(t, s.URL(), client)
+		}
+		must(t, start("first", "orders", "").Publish("orders", []byte("one")))
+		s.Stop()
+
+		_, err := start("second", "orders", "bridge { orders: ORDERS }").Subscribe("orders", func(*stan.Msg) {})
+		wantError(t, err, `stan: stream "ORDERS" of channel "orders" is not available: moving the channel's messages: `+
+			`an ingest transform would run on them again; add "_STAN.>" to its option except`)
+		s.Stop()
+
+		sc := start("third", "_STAN.>", "bridge { orders: ORDERS }")
+		subscribe(t, sc, "orders", "", stan.DeliverAllAvailable()).expectData("1 one")
+	})
+}
