@@ -15,10 +15,11 @@ import (
 
 // An encrypted payload is a cipher code, a nonce, and the ciphertext with its tag.
 const (
-	codeAES    = 1
-	codeChaCha = 2
-	nonceSize  = 12
-	tagSize    = 16
+	codeAES     = 1
+	codeChaCha  = 2
+	nonceSize   = 12
+	counterSize = 8 // at the end of the nonce
+	tagSize     = 16
 )
 
 // payloadCipher decrypts the payloads of one channel, or the entries of a Raft log.
@@ -64,9 +65,22 @@ func (c *payloadCipher) decrypt(data []byte) ([]byte, error) {
 	return plain, err
 }
 
-// looksEncrypted recognizes an encrypted payload without the key. The nonce ends in a counter that equals the
-// message's sequence, at least for the first message that a server encrypts after its start.
-func looksEncrypted(m importer.ImportedMessage) bool {
-	return hasCipherCode(m.Data) && len(m.Data) > 1+nonceSize+tagSize &&
-		binary.BigEndian.Uint64(m.Data[1+nonceSize-8:]) == m.Sequence
+// nonceWatch recognizes the encrypted payloads of a channel without the key. A nonce is a random prefix and a counter.
+// The counter equals the sequence for the first message that a server encrypts after its start, unless that follows
+// an empty message, which is not encrypted or counted.
+type nonceWatch struct {
+	prefix  [1 + nonceSize - counterSize]byte // with the cipher code
+	counter uint64                            // of the previous message that may be encrypted, or 0
+}
+
+// looksEncrypted must see the messages in order.
+func (w *nonceWatch) looksEncrypted(m importer.ImportedMessage) bool {
+	if !hasCipherCode(m.Data) || len(m.Data) <= 1+nonceSize+tagSize {
+		return false
+	}
+	previous := *w
+	copy(w.prefix[:], m.Data)
+	w.counter = binary.BigEndian.Uint64(m.Data[len(w.prefix):])
+	continues := previous.counter > 0 && w.prefix == previous.prefix && w.counter == previous.counter+1
+	return w.counter == m.Sequence || continues && w.counter < m.Sequence
 }

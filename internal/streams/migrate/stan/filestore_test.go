@@ -171,6 +171,32 @@ func TestFileStoreReadsAsWritten(t *testing.T) {
 	})
 }
 
+func TestEncryptedMessagesAreRefusedWithoutTheKey(t *testing.T) {
+	t.Parallel()
+	proptest.Check(t, func(t *rapid.T) {
+		f := files{}
+		seq := rapid.Uint64Range(1, 1<<40).Draw(t, "first")
+		counter := rapid.Uint64Range(1, seq).Draw(t, "counter") // empty messages do not advance it
+		for range 2 {
+			for range rapid.IntRange(0, 2).Draw(t, "empty") {
+				f.add("orders/msgs.1.dat", 0, encodeMessage(importer.ImportedMessage{Sequence: seq}))
+				seq++
+			}
+			data := binary.BigEndian.AppendUint64([]byte{codeAES, 7, 7, 7, 7}, counter)
+			data = append(data, make([]byte, 1+tagSize)...)
+			f.add("orders/msgs.1.dat", 0, encodeMessage(importer.ImportedMessage{Sequence: seq, Data: data}))
+			seq++
+			counter++
+		}
+		if _, err := readAll(f.source(), Options{}); err == nil || !strings.Contains(err.Error(), "is encrypted") {
+			t.Fatalf("got %v", err)
+		}
+		if _, err := readAll(f.source(), Options{KeepUndecryptable: true}); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
 func TestDamageIsReportedByFileAndOffset(t *testing.T) {
 	t.Parallel()
 	proptest.Check(t, func(t *rapid.T) {

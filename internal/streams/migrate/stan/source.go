@@ -80,7 +80,8 @@ type reader struct {
 
 	channel string
 	cipher  *payloadCipher // nil without a key
-	last    uint64         // sequence of the channel's previous message
+	nonces  nonceWatch
+	last    uint64 // sequence of the channel's previous message
 }
 
 func (r *reader) addClient(c importer.ImportedClient) {
@@ -91,6 +92,7 @@ func (r *reader) addClient(c importer.ImportedClient) {
 func (r *reader) beginChannel(ctx context.Context, name string) (err error) {
 	r.summary.Channels++
 	r.channel, r.last = name, 0
+	r.nonces = nonceWatch{}
 	if r.Key != "" {
 		if r.cipher, err = newChannelCipher(r.Key, name); err != nil {
 			return err
@@ -113,7 +115,7 @@ func (r *reader) message(record []byte) (importer.ImportedMessage, error) {
 		} else if !r.KeepUndecryptable {
 			return m, fmt.Errorf("message %d cannot be decrypted with this key: %w", m.Sequence, err)
 		}
-	case looksEncrypted(m) && !r.KeepUndecryptable:
+	case r.nonces.looksEncrypted(m) && !r.KeepUndecryptable:
 		return m, fmt.Errorf("message %d is encrypted: configure the encryption key", m.Sequence)
 	}
 	return m, nil
