@@ -93,3 +93,25 @@ func TestMigrationRefusesToCrossAccounts(t *testing.T) {
 	migrate(t, "cutover --yes", crossed, 1, `the account "SHOP" would move into the account "BANK"`)
 	migrate(t, "plan", []string{crossed[0], crossed[1], crossed[4], crossed[5]}, 0, `moves into the account "BANK"`)
 }
+
+func TestAnExclusionThatNamesNoStreamChangesNothing(t *testing.T) {
+	t.Parallel()
+	m, shop, moved := twoStreams(t)
+	migrate(t, "cutover --yes --exclude A,B", m.as("shop"), 1, `--exclude "A,B" names no stream`)
+	shop.send("a.a", "")
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	migrate(t, "rollback --exclude a", m.as("shop"), 1, `--exclude "a" names no stream`)
+	moved.send("a.a", "")
+	moved.stream("LATER", "")
+	migrate(t, "rollback --exclude LATER", m.as("shop"), 0)
+}
+
+func TestMigrationRefusesSidesThatAreSwappedOrTheSame(t *testing.T) {
+	t.Parallel()
+	m, _, moved := twoStreams(t)
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	before, after := m.old.URL("shop:p"), m.new.URL("shop:p")
+	migrate(t, "rollback", []string{"--from", after, "--to", before}, 1, "are --from and --to swapped?")
+	migrate(t, "cutover --yes", []string{"--from", after, "--to", after}, 1, "--from and --to lead to the same stream")
+	moved.send("a.a", "")
+}

@@ -84,7 +84,12 @@ func (m *Migration) Plan(ctx context.Context, timeout time.Duration) (*Plan, err
 		p.Problems = append(p.Problems, fmt.Sprintf("account %q has streams, and a user of the system account cannot "+
 			"read them: add --from and --to with a user of that account", name))
 	}
-	p.Lasting = len(m.uncovered) > 0
+	unknown, err := m.unknownExclusions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p.Problems = append(p.Problems, unknown...)
+	p.Lasting = len(p.Problems) > 0
 	for _, a := range p.Accounts {
 		p.Lasting = p.Lasting || len(a.problems) > a.passing
 		p.Problems = append(p.Problems, a.problems...)

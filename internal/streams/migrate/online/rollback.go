@@ -3,6 +3,7 @@ package online
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -16,6 +17,9 @@ const closeNewTime = 15 * time.Second
 
 // Rollback closes the copies that a cutover has opened, if the new side can be reached, and reopens the old side.
 func (m *Migration) Rollback(ctx context.Context) error {
+	if err := m.checkRollback(ctx); err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
 	for _, name := range m.uncovered {
 		m.warn("account %q is left as it is: no user of it was given", name)
 	}
@@ -29,6 +33,17 @@ func (m *Migration) Rollback(ctx context.Context) error {
 	}
 	m.report("The old side is open.")
 	return nil
+}
+
+func (m *Migration) checkRollback(ctx context.Context) error {
+	unknown, err := m.unknownExclusions(ctx)
+	if err != nil {
+		return err
+	}
+	if len(unknown) > 0 {
+		return errors.New(unknown[0])
+	}
+	return each(m.accounts, func(a *account) error { return a.checkNotSwapped(ctx) })
 }
 
 // listOriginals returns stand-ins for the streams that are not excluded. An error may come with them.

@@ -59,6 +59,9 @@ func (a *account) classify(ctx context.Context, state *transfer.State, original 
 		return absent, err
 	case existing.closure != nil && existing.closure.Replaceable:
 		return obsolete, nil
+	case state.Origin != original.origin() && existing.Created.Equal(original.Created):
+		return absent, finalf("--from and --to lead to the same stream: correct them. If they are right, the new " +
+			"side has a restored or imported copy: delete that, or use --exclude")
 	case state.Origin != original.origin():
 		return absent, finalf("the new side has another stream of this name: delete that, or use --exclude")
 	case existing.closure != nil:
