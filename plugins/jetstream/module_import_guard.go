@@ -62,7 +62,7 @@ func checkImported(o *config.Options) (importstate.Status, error) {
 	if !possible {
 		return importstate.Status{}, nil
 	}
-	status, err := importstate.Check(dir, source, configured.Replicated(o))
+	status, err := importstate.Check(dir, source, streamhost.ImportAccounts(o), configured.Replicated(o))
 	if err != nil {
 		return status, needsMigration(err)
 	}

@@ -62,6 +62,7 @@ func changeoverOptions(o *config.Options) (changeover.Options, bool) {
 	}
 	c := changeover.Options{
 		Dir: dir, Source: source, Clustered: configured.Replicated(o), Decisions: os.Getenv(changeover.Variable),
+		Accounts: streamhost.ImportAccounts(o),
 	}
 	for _, key := range []string{o.JetStream.Key, o.JetStream.PreviousKey} {
 		if key != "" {

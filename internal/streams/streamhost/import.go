@@ -20,3 +20,11 @@ func ImportDirectories(o *config.Options) (dir, source string, possible bool) {
 	}
 	return dir, filepath.Join(dir, "jetstream"), true
 }
+
+// ImportAccounts returns the names of the accounts that nats-server would have with the same configuration.
+func ImportAccounts(o *config.Options) (names []string) {
+	for _, a := range o.Accounts {
+		names = append(names, a.Name)
+	}
+	return names
+}

@@ -369,6 +369,23 @@ func TestChangeoverIgnoresLimitsThatTheDataExceeds(t *testing.T) {
 	}
 }
 
+func TestChangeoverFindsAnAccountWithASlashInItsName(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	s.config = `jetstream { store_dir: data }
+		accounts { "org/shop" { jetstream: enabled, users: [{ user: shop, password: p }] } }`
+	old := s.reference()
+	shop := tenantOf(t, old, "shop")
+	shop.stream("LOG", "")
+	shop.publish("log", 10)
+	old.Stop()
+	for range 2 { // the second start finds the import finished
+		imported := s.trellis()
+		tenantOf(t, imported, "shop").requireState("LOG", 10, 10)
+		imported.Stop()
+	}
+}
+
 func TestAStreamGoesBackToNATSServerByBackup(t *testing.T) {
 	t.Parallel()
 	cli, err := exec.LookPath("nats")

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"time"
 
@@ -43,19 +44,22 @@ type record struct {
 }
 
 // Check returns an error unless a server can start in dir without importing from source, the JetStream directory of
-// nats-server.
-func Check(dir, source string, clustered bool) (Status, error) {
-	listing, err := natsstore.List(source)
+// nats-server. accounts are the configured ones.
+func Check(dir, source string, accounts []string, clustered bool) (Status, error) {
+	r, recordErr := readRecord(dir)
+	finished := !r.Finished.IsZero()
+	if finished {
+		accounts = RecordedAccounts(r.Source)
+	}
+	listing, err := natsstore.List(source, accounts)
 	if err != nil {
 		return Status{}, fmt.Errorf("cannot look for streams of nats-server in %q: %w", source, err)
 	}
 	peers, _ := os.ReadDir(filepath.Join(dir, PeersDir)) // there is seldom such a folder
 	hasSource := len(listing.Streams) > 0 || len(peers) > 0 || clustered && listing.Servers > 0
-	r, err := readRecord(dir)
-	finished := !r.Finished.IsZero()
 	switch {
-	case err != nil && hasSource:
-		return Status{}, fmt.Errorf("cannot read the record of the import from %q: %w", source, err)
+	case recordErr != nil && hasSource:
+		return Status{}, fmt.Errorf("cannot read the record of the import from %q: %w", source, recordErr)
 	case !finished && len(r.Owned) > 0, clustered && r.Cluster.Placing:
 		return Status{}, fmt.Errorf("the import of the streams of nats-server in %q is unfinished", source)
 	case !finished && hasSource:
@@ -66,6 +70,15 @@ func Check(dir, source string, clustered bool) (Status, error) {
 		return Status{Stage: stageFinished, Agreement: r.Cluster.Agreement}, nil
 	}
 	return Status{}, nil
+}
+
+// RecordedAccounts returns the accounts of the fingerprints in a record. After an import they take the place of the
+// configured ones, so that an edit of the configuration does not look like a change of the source.
+func RecordedAccounts(fingerprints map[string]string) (accounts []string) {
+	for key := range fingerprints {
+		accounts = append(accounts, path.Dir(key))
+	}
+	return accounts
 }
 
 // readRecord returns an empty record if there is none, and with an error.

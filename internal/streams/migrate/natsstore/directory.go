@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -46,14 +47,21 @@ type Listing struct {
 	metaDir string // the folder of the meta group, if Servers is not 0
 }
 
-// List finds the streams in a JetStream directory. A directory that does not exist has none.
-func List(root string) (Listing, error) {
+// List finds the streams in a JetStream directory. A directory that does not exist has none. An account with a slash
+// in its name has nested folders, so it is found only if it is among the known ones.
+func List(root string, knownAccounts []string) (Listing, error) {
 	var l Listing
 	accounts, err := folders(root)
 	if err != nil {
 		return l, err
 	}
-	for _, account := range accounts {
+	for _, account := range knownAccounts {
+		if strings.Contains(account, "/") && fs.ValidPath(account) {
+			accounts = append(accounts, account)
+		}
+	}
+	slices.Sort(accounts)
+	for _, account := range slices.Compact(accounts) {
 		dir := filepath.Join(root, account, streamsDir)
 		streams, err := folders(dir)
 		if err != nil && account != "lost+found" {

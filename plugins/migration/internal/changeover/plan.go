@@ -26,6 +26,8 @@ type Options struct {
 	Dir string
 	// Source is the JetStream directory of nats-server, which has a folder for each account.
 	Source string
+	// Accounts are the names of the configured accounts.
+	Accounts []string
 	// Keys are the master keys that may decrypt the source.
 	Keys []string
 	// Clustered is set if the server runs clustered JetStream.
@@ -186,7 +188,11 @@ func (p *Plan) survey() error {
 }
 
 func (p *Plan) surveyRoot(r *root, byKey map[string]*sourceStream) (err error) {
-	r.Listing, err = natsstore.List(r.path)
+	accounts := p.Accounts
+	if !p.record.Finished.IsZero() {
+		accounts = importstate.RecordedAccounts(p.record.Source)
+	}
+	r.Listing, err = natsstore.List(r.path, accounts)
 	if err != nil {
 		return err
 	}

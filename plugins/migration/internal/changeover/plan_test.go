@@ -93,7 +93,7 @@ func TestAProgramWithoutThisPackageAnswersAsAFinishedServer(t *testing.T) {
 	if err := r.write(dir); err != nil {
 		t.Fatal(err)
 	}
-	got, err := importstate.Check(dir, filepath.Join(dir, "jetstream"), true)
+	got, err := importstate.Check(dir, filepath.Join(dir, "jetstream"), nil, true)
 	if want := (importstate.Status{Stage: int(finished), Agreement: "A"}); err != nil || got != want {
 		t.Errorf("got %+v, error %v", got, err)
 	}
@@ -101,7 +101,7 @@ func TestAProgramWithoutThisPackageAnswersAsAFinishedServer(t *testing.T) {
 	if err := r.write(dir); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := importstate.Check(dir, filepath.Join(dir, "jetstream"), true); err == nil {
+	if _, err := importstate.Check(dir, filepath.Join(dir, "jetstream"), nil, true); err == nil {
 		t.Error("an import whose streams are not placed counts as finished")
 	}
 }
