@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,8 +12,6 @@ import (
 	"github.com/trellismq/trellis/internal/streams/replication/consensus/memnet"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
-	"github.com/trellismq/trellis/storage-drivers/file"
-	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/test/kit/enginetest"
 )
 
@@ -24,16 +21,23 @@ var errNotServed = errors.New("the stream's account is not configured")
 type unserving struct {
 	failing
 	MoveCatalog
-	fails atomic.Bool
+	fails      atomic.Bool
+	unreadable atomic.Bool // the stream's configuration
+	newDefault atomic.Bool // the default store is "new"
 }
 
 func (*unserving) UpdateStoreMove(context.Context, *meta.Assignment, meta.StoreMove) error {
 	return nil
 }
 
-func (*unserving) Settings(a *meta.Assignment, _ bool) (engine.Settings, error) {
-	if a.Store != "" {
+func (u *unserving) Settings(a *meta.Assignment, _ bool) (engine.Settings, error) {
+	switch {
+	case u.unreadable.Load():
+		return engine.Settings{}, errors.New("the configuration is unreadable")
+	case a.Store != "":
 		return engine.Settings{Store: a.Store}, nil
+	case u.newDefault.Load():
+		return engine.Settings{Store: "new"}, nil
 	}
 	return engine.Settings{Store: "old"}, nil
 }
@@ -50,12 +54,7 @@ func withUnservedCopy(t *testing.T, replicated bool, test func(*testing.T, *Cont
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		defer time.Sleep(time.Minute) // for the timers of the Raft library
-		stores := make(enginetest.Shelf)
-		for _, name := range []string{"old", "new"} {
-			const settings = `{"dir": "x", "journal_size": 131072, "segment_size": 32768, "reserve": 0}`
-			driver := file.Driver{Disk: faulty.New()}
-			stores[name] = enginetest.OpenStore(t, driver, settings, slog.New(slog.DiscardHandler))
-		}
+		stores := enginetest.Shelf{"old": openTestStore(t), "new": openTestStore(t)}
 		defer stores.Close()
 		e, err := engine.Open(t.Context(), engine.Options{Stores: stores})
 		if err != nil {
@@ -85,10 +84,17 @@ func withUnservedCopy(t *testing.T, replicated bool, test func(*testing.T, *Cont
 
 // assignNewStore assigns the copy to the store "new", and returns its store after a while.
 func assignNewStore(c *Controller, local *Copy) string {
+	return reassign(c, local, func(a *meta.Assignment) {
+		a.Store = "new"
+		a.StoreMove = &meta.StoreMove{Revision: 2, Turn: "a"}
+	})
+}
+
+// reassign changes the copy's assignment, and returns its store after a while.
+func reassign(c *Controller, local *Copy, change func(*meta.Assignment)) string {
 	a := *local.Assignment()
 	a.Revision++
-	a.Store = "new"
-	a.StoreMove = &meta.StoreMove{Revision: 2, Turn: "a"}
+	change(&a)
 	c.Assign(&a)
 	time.Sleep(10 * time.Second)
 	synctest.Wait()
@@ -123,6 +129,45 @@ func TestReplicaThatIsNotServedFollowsItsAssignedStore(t *testing.T) {
 	withUnservedCopy(t, true, func(t *testing.T, c *Controller, local *Copy, _ *unserving) {
 		if store := assignNewStore(c, local); store != "new" || local.Replica() == nil {
 			t.Errorf("it is in %q: %v", store, local.Err())
+		}
+	})
+}
+
+func TestReplicaFollowsAChangedDefaultStoreOnlyInAMove(t *testing.T) {
+	withUnservedCopy(t, true, func(t *testing.T, c *Controller, local *Copy, service *unserving) {
+		service.newDefault.Store(true)
+		if store := reassign(c, local, func(*meta.Assignment) {}); store != "old" {
+			t.Errorf("without a move, it is in %q", store)
+		}
+		move := func(a *meta.Assignment) { a.StoreMove = &meta.StoreMove{Revision: 3, Turn: "a"} }
+		if store := reassign(c, local, move); store != "new" {
+			t.Errorf("after a move, it is in %q", store)
+		}
+	})
+}
+
+func TestMoveWaitsUntilTheConfigurationCanBeRead(t *testing.T) {
+	withUnservedCopy(t, true, func(t *testing.T, c *Controller, local *Copy, service *unserving) {
+		service.unreadable.Store(true)
+		if store := assignNewStore(c, local); store != "old" {
+			t.Errorf("without a configuration, it is in %q", store)
+		}
+		service.unreadable.Store(false)
+		if store := assignNewStore(c, local); store != "new" {
+			t.Errorf("with its configuration, it is in %q", store)
+		}
+	})
+}
+
+func TestMoveIntoASharedStoreBeginsNoLocalAttempt(t *testing.T) {
+	withUnservedCopy(t, true, func(t *testing.T, _ *Controller, local *Copy, _ *unserving) {
+		time.Sleep(10 * time.Second)
+		synctest.Wait() // no round runs
+		a := *local.Assignment()
+		a.StoreMove = &meta.StoreMove{Revision: 2, Turn: "a", To: "new", ToShared: true}
+		again := local.advanceMove(t.Context(), &a)
+		if again || local.move.revision != 0 {
+			t.Errorf("again: %t, and it has begun the move of revision %d", again, local.move.revision)
 		}
 	})
 }
