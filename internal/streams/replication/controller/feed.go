@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,8 +20,6 @@ const (
 
 // ErrUnfinished is the result of a [Describer] for a stream that was being restored when the server stopped.
 var ErrUnfinished = errors.New("the stream is unfinished")
-
-var errNotAssigned = errors.New("the cluster has not assigned it to this server")
 
 // Describer returns the specification of a stream that is about to join the cluster. After [ErrUnfinished] the stream
 // is deleted, and after another error it stays offline.
@@ -203,81 +200,6 @@ func (f *Feed) serveWithoutHub() {
 	}
 }
 
-// settleStrays deletes the strays that the cluster has disowned, and asks it to adopt the others. One that it does not
-// adopt keeps its data, and is offered again later.
-func (f *Feed) settleStrays() {
-	c := f.controller
-	answered := true
-	compare := sync.OnceValue(f.compare)
-	defer f.settled.Store(true)
-	for _, s := range c.claimStrays() {
-		err := f.settle(s, compare)
-		for _, passing := range []error{meta.ErrNoLeader, meta.ErrUnknown, meta.ErrUnknownServer, ErrAwaitsCopies} {
-			answered = answered && !errors.Is(err, passing)
-		}
-		f.markIfListed(s, err)
-		first := c.unclaim(s, err)
-		if first && c.ctx.Err() == nil {
-			c.log.Error("A stored stream is offline", "account", s.Name.Account, "stream", s.Name.Stream, "error", err)
-		}
-	}
-	if answered {
-		f.meta.Offered()
-	}
-}
-
-func (f *Feed) settle(s *Stray, compare func() *comparison) error {
-	c := f.controller
-	if unserved, err := f.unloadIfUnserved(s); unserved {
-		return err
-	}
-	if f.meta.Disowns(s.ID) {
-		if err := f.keepDisowned(s); err != nil {
-			return err
-		}
-		discarded := f.discardIfDisowned(s)
-		if discarded {
-			return nil
-		}
-	}
-	a := f.meta.Get(s.ID)
-	if a == nil && f.mayHaveRivals(s) {
-		return f.adoptBest(s, compare)
-	}
-	if a != nil && a.Role(c.server) == meta.Unrelated && a.AwaitsRestartOn(c.server) {
-		return errAbandoned
-	}
-	if a != nil && a.Adoption != nil {
-		if isRival, err := f.settleRival(s, a); isRival {
-			return err
-		}
-	}
-	if a != nil && a.Role(c.server) != meta.Unrelated {
-		return nil // its copy is about to start
-	}
-	if a != nil && f.meta.Disowns(s.ID) {
-		return nil // the next round deletes it
-	}
-	if a != nil || s.Stream == nil {
-		return errNotAssigned
-	}
-	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
-	defer cancel()
-	spec, err := f.describe(s.Stream)
-	switch {
-	case errors.Is(err, ErrUnfinished):
-		c.dropStray(s.ID)
-		s.Stream.Adopt(Offline{})
-		return s.Stream.Delete(ctx)
-	case err != nil:
-		return err
-	case f.meta.Lookup(spec.Account, spec.Name) != nil:
-		return meta.ErrNameInUse
-	}
-	_, err = f.meta.AdoptShared(ctx, spec, s.ID, s.Stream.Created(), s.SharedStore)
-	return err
-}
-
 // settleUnusedLogs deletes the unused Raft logs of the streams that the cluster has disowned.
 func (f *Feed) settleUnusedLogs() {
 	c := f.controller
@@ -288,28 +210,6 @@ func (f *Feed) settleUnusedLogs() {
 			c.Discard(id, f.meta.Get(id))
 		}
 	}
-}
-
-func (f *Feed) discardIfDisowned(s *Stray) bool {
-	c := f.controller
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if c.Copy(s.ID) != nil || !f.meta.Disowns(s.ID) || c.options.Mistakes.Has(AdoptsDeleted) {
-		return false
-	}
-	c.log.Warn("Deleting an old copy of a stream that was deleted, or has moved to other servers",
-		"account", s.Name.Account, "stream", s.Name.Stream)
-	a := f.meta.Get(s.ID)
-	isLocalPlain := s.Stream != nil && s.SharedStore == "" && !s.Stream.MoveStatus().Running
-	if a == nil || a.Deleted || !isLocalPlain || f.meta.Level() < meta.SharedMoveLevel {
-		c.Discard(s.ID, a)
-		return true
-	}
-	c.dropStray(s.ID) // a move may have left it, and the stream may come back at any time with a shared store
-	if err := engine.DiscardCopy(c.ctx, s.Stream); err != nil {
-		c.log.Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
-	}
-	return true
 }
 
 // Adopt has a stream assigned to this server that it has just restored. After [meta.ErrUnknown] the stream must stay,
