@@ -110,27 +110,52 @@ func (m *moveAttempt) phase() MovePhase {
 	return Copied
 }
 
-// advanceMove takes the next step towards the assigned store, for a copy that is served. It reports whether the round
-// must go on.
+// advanceMove takes the next step of a move between local stores, for a copy that is served. It reports whether the
+// round must go on, because the step has closed the replica or ended an attempt.
 func (c *Copy) advanceMove(ctx context.Context, a *meta.Assignment) (again bool) {
 	c.move.busy.Store(a.StoreMove != nil)
-	if request := c.move.request.Load(); request != nil && !request.ended && c.movesAlone(ctx, a, request) {
-		return c.advanceRequest(ctx, a, request)
+	if request := c.move.request.Load(); request != nil && !request.ended {
+		// An operator waits in MoveOut. If the assignment does not bring the copy out of the store, the request does.
+		alone := c.movesAlone(ctx, a, request)
+		if alone {
+			return c.advanceRequest(ctx, a, request)
+		}
 	}
-	if a.MovesShared() || a.SharedStore != "" { // see reconcileShared
+	switch {
+	case a.MovesShared() || a.SharedStore != "":
+		// Only reconcileShared moves a stream into or out of a shared store. A local attempt has lost its purpose.
 		c.endMove(ctx)
 		return false
-	}
-	if a.Store == "" && a.StoreMove == nil && c.move.attempt == nil {
+	case a.Store == "" && a.StoreMove == nil && c.move.attempt == nil:
+		// The stream names no store and nothing asks for a move, so it stays, even if the default store has changed.
 		return false
 	}
 	target, err := c.moveTarget(a)
-	if err != nil { // an unreadable configuration names no store
+	if err != nil {
+		// The service has no settings for the stream, so the target is unknown. A later round asks again.
 		return false
 	}
-	outdated := a.StoreMove == nil || a.StoreMove.Revision != c.move.revision ||
-		c.move.attempt != nil && c.move.attempt.request != nil
-	want, have := c.moveOrder(a, target), c.moveState(target, outdated)
+	return c.advanceAssignedMove(ctx, a, target)
+}
+
+// attemptIsOutdated reports whether the attempt and the failures so far belong to another move than the assignment's.
+func (c *Copy) attemptIsOutdated(a *meta.Assignment) bool {
+	switch {
+	case a.StoreMove == nil:
+		// The move has ended, or was cancelled.
+		return true
+	case a.StoreMove.Revision != c.move.revision:
+		// This copy has not begun the move, which may have another target than its last one.
+		return true
+	default:
+		// MoveOut may have begun the attempt, towards a store of its own.
+		return c.move.attempt != nil && c.move.attempt.request != nil
+	}
+}
+
+// advanceAssignedMove is advanceMove towards the store that the assignment asks for. [NextMove] chooses the step.
+func (c *Copy) advanceAssignedMove(ctx context.Context, a *meta.Assignment, target string) (again bool) {
+	want, have := c.moveOrder(a, target), c.moveState(target, c.attemptIsOutdated(a))
 	switch NextMove(want, have) {
 	case Stay:
 		if !want.Paused && a.StoreMove != nil {
