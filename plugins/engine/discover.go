@@ -244,6 +244,16 @@ func (e *Engine) StaleReplica(id [15]byte) (store string, ok bool) {
 	return store, ok
 }
 
+// MissingStore reports whether the catalogue places a stream or a replica in a store that is not configured, or is not
+// loaded yet, and returns that store's name. Internal use: only the server's replication needs it.
+func (e *Engine) MissingStore(id [15]byte) (store string, ok bool) {
+	store = e.stores.Where(layout.StreamID(id).Log(layout.Messages))
+	if store == "" {
+		return "", false
+	}
+	return store, !slices.Contains(e.stores.Names(), store) || e.offline.Load().hasStore(store)
+}
+
 // LabelHash returns the SHA-256, in hexadecimal, that replaces the label of an encrypted log in the catalogue. The
 // empty label stays empty.
 func LabelHash(label string) string {

@@ -256,6 +256,70 @@ func testStoreReturns(t *testing.T, size int, entry string, leave func(*reloadSi
 	}
 }
 
+// restartFirst restarts the first servers together, with another storage block.
+func (s *reloadSite) restartFirst(count int, entries string) {
+	for _, server := range s.all.Servers[:count] {
+		server.Stop()
+	}
+	for _, server := range s.all.Servers[:count] {
+		base, _, _ := strings.Cut(server.Settings.Config, "storage { ")
+		server.Settings.Config = base + s.block(server.Name, entries)
+		server.Start()
+	}
+	s.client = connect(s.t, s.server, "app")
+}
+
+func TestEmptyReplicaDoesNotHideTheCopyInAStoreThatIsLeftOut(t *testing.T) {
+	const both = diskEntry + usbEntry + "default: usb"
+	for name, test := range map[string]struct {
+		replicas, leftOutOn int
+		update              string
+		reloads             bool
+	}{
+		"on all servers":    {replicas: 3, leftOutOn: 3},
+		"on a majority":     {replicas: 3, leftOutOn: 2},
+		"scaled up":         {replicas: 1, leftOutOn: 1, update: streamConfig("S", 3, "")},
+		"scaled up, reload": {replicas: 1, leftOutOn: 1, update: streamConfig("S", 3, ""), reloads: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				s := startReloadSite(t, 3, both)
+				s.fill("S", test.replicas, "")
+				s.restartFirst(test.leftOutOn, diskEntry)
+				time.Sleep(5 * time.Second)
+				if test.update != "" {
+					_ = s.call("STREAM.UPDATE.S", test.update, nil) // the offline stream cannot confirm it
+				}
+				time.Sleep(10 * time.Second)
+				doctorOf(t, s.server).await("usb", "is not configured")
+				if test.reloads {
+					check(t, s.reload(both))
+				} else {
+					s.restartFirst(test.leftOutOn, both)
+				}
+				doctorOf(t, s.server).awaitWell()
+				s.publish("S", 5, 5)
+				s.acknowledge("S", "C", 2, 5)
+			})
+		})
+	}
+}
+
+func TestReplicaInAStoreThatIsLeftOutIsReplacedFromTheOthers(t *testing.T) {
+	for _, size := range []int{2, 3} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				s := startReloadSite(t, size, diskEntry+usbEntry+"default: usb")
+				s.fill("S", size, "")
+				s.restart(diskEntry)
+				doctorOf(t, s.server).awaitWell()
+				s.publish("S", 5, 5)
+				s.acknowledge("S", "C", 2, 5)
+			})
+		})
+	}
+}
+
 func TestChangedDefaultStoreSaysWhatStaysBehind(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		s := startReloadSite(t, 1, ramEntry)

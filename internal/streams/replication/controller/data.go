@@ -103,6 +103,11 @@ func (c *Copy) openReplica(ctx context.Context, action Action, a *meta.Assignmen
 	if err != nil {
 		return err
 	}
+	if have.Data == NoData {
+		if err := c.checkReplaceable(ctx, a); err != nil {
+			return err
+		}
+	}
 	if c.storeChanged.Load() {
 		return errStoreReturned
 	}

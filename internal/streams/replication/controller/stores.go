@@ -55,6 +55,35 @@ func (c *Controller) takeOver(found *Stray) {
 	}
 }
 
+// checkReplaceable must succeed before an empty replica is created. If this server has a copy in a store that is not
+// configured, the new replica takes its place in the catalogue, and that copy is not used again when its store returns.
+// So another server must first confirm that it has all committed messages.
+func (c *Copy) checkReplaceable(ctx context.Context, a *meta.Assignment) error {
+	owner := c.controller
+	store, missing := owner.options.Engine.MissingStore(c.id)
+	network := owner.network.Load()
+	switch {
+	case !missing:
+		return nil
+	case a.Memory:
+		// No copy can return with the store.
+		return nil
+	case network == nil:
+		// Only a frontend with a Feed answers comparisons.
+		return nil
+	}
+	remote := remoteSurvivor{network: network, request: survivorRequest{ID: c.id, Replaces: true}}
+	for _, server := range a.Holders() {
+		if server == owner.server {
+			continue
+		}
+		if _, err := remote.call(ctx, server, nil); err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("store %q is not configured, and may hold messages that no other server has", store)
+}
+
 // followStore looks for the copy's data again if its store has closed or returned.
 func (c *Copy) followStore(ctx context.Context) {
 	changed := c.storeChanged.Swap(false)

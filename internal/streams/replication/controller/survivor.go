@@ -24,6 +24,9 @@ type survivorRequest struct {
 	ID meta.ID `json:"id"`
 	// AnyCopy lets a server answer that does not lead.
 	AnyCopy bool `json:"any_copy,omitempty"`
+	// Replaces says that the sender is about to replace its copy with an empty replica. The other one of two voters may
+	// then answer too, since it cannot lead before that. Releases up to 0.11 ignore it.
+	Replaces bool `json:"replaces,omitempty"`
 	// Request is the engine's. Without one, the server only says whether it would answer.
 	Request []byte `json:"request,omitempty"`
 }
@@ -34,7 +37,7 @@ func RefuseComparisons(t *transport.Transport) {
 }
 
 // answerAsSurvivor implements survivorMethod.
-func (c *Controller) answerAsSurvivor(ctx context.Context, _ string, body []byte) ([]byte, error) {
+func (c *Controller) answerAsSurvivor(ctx context.Context, from string, body []byte) ([]byte, error) {
 	var q survivorRequest
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, err
@@ -42,6 +45,9 @@ func (c *Controller) answerAsSurvivor(ctx context.Context, _ string, body []byte
 	local := c.Copy(q.ID)
 	if local == nil {
 		return nil, errNoSurvivor
+	}
+	if q.Replaces && local.isPartnerOf(from) {
+		return nil, nil
 	}
 	stream := local.Stream()
 	mayAnswer := local.Leads() || q.AnyCopy && local.serves()
@@ -55,6 +61,21 @@ func (c *Controller) answerAsSurvivor(ctx context.Context, _ string, body []byte
 		return nil, stream.ConfirmLeadership(ctx)
 	}
 	return fork.ServiceOf(c.options.Engine).Answer(ctx, q.ID, q.Request)
+}
+
+// isPartnerOf reports whether this replica is intact, and it and the one on a server are the only voters. Nothing was
+// committed without it then.
+func (c *Copy) isPartnerOf(server string) bool {
+	r := c.Replica()
+	if r == nil || !c.serves() {
+		return false
+	}
+	status := r.Group().Status()
+	voters := slices.DeleteFunc(status.Members, func(m consensus.MemberStatus) bool { return !m.Voter })
+	isSelf := func(m consensus.MemberStatus) bool { return m.Member == status.Self }
+	isOther := func(m consensus.MemberStatus) bool { return m.Server == server }
+	isPair := len(voters) == 2 && slices.ContainsFunc(voters, isSelf) && slices.ContainsFunc(voters, isOther)
+	return isPair && intact(&status)
 }
 
 // remoteSurvivor reaches the copy that a stream keeps on another server.
