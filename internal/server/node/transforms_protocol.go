@@ -38,12 +38,12 @@ var protocolFamilies = []protocolFamily{
 	},
 }
 
-// coveredBy reports whether a transform sees messages of the family.
+// coveredBy reports whether a transform sees messages of the family through a leading wildcard.
 func (f *protocolFamily) coveredBy(t *config.Transform) bool {
 	passes := func(hook string) bool {
 		return hook != config.ConsumerHook && f.stored == (hook == transform.OnIngest.String())
 	}
-	return slices.ContainsFunc(t.On, passes) && selectsAny(t, t.Subjects, f.used)
+	return slices.ContainsFunc(t.On, passes) && wildcardSelects(t, f.used)
 }
 
 // The subjects of object stores, and those of their chunks. A chunk's last token is random, so no pattern names it.
@@ -51,16 +51,18 @@ const objectSubjects, objectChunks = "$O.>", "$O.*.C.0"
 
 // coversChunks reports whether a transform sees the chunks of objects through a leading wildcard.
 func coversChunks(t *config.Transform) bool {
-	wildcards := slices.DeleteFunc(slices.Clone(t.Subjects), func(pattern string) bool {
-		return strings.HasPrefix(pattern, "$O.")
-	})
 	inPipeline := slices.ContainsFunc(t.On, func(hook string) bool { return hook != config.ConsumerHook })
-	return inPipeline && selectsAny(t, wildcards, []string{objectChunks})
+	return inPipeline && wildcardSelects(t, []string{objectChunks})
 }
 
-// selectsAny reports whether a transform sees any of the wanted subjects through the given patterns of its subjects.
-func selectsAny(t *config.Transform, patterns, wanted []string) bool {
-	for _, selected := range patterns {
+// wildcardSelects reports whether a transform sees any of the wanted subjects through a leading wildcard. A pattern
+// that begins with their own first token selects them on purpose, and an except would leave nothing of it.
+func wildcardSelects(t *config.Transform, wanted []string) bool {
+	for _, selected := range t.Subjects {
+		first, _, _ := strings.Cut(selected, ".")
+		if !subject.HasWildcard(first) {
+			continue
+		}
 		for _, used := range wanted {
 			both, overlaps := subject.Intersection(selected, used)
 			excepted := func(except string) bool { return subject.SubsetOf(both, except) }
@@ -87,7 +89,7 @@ func protocolWarnings(o *config.Options, writesPayloads func(transform string) b
 			patterns = append(patterns, objectSubjects)
 		}
 		verb := "add"
-		if len(t.Except) > 0 { // a second except would be refused
+		if len(t.Except) > 0 || t.Written.Has("except") { // a second except would be refused
 			verb = "set"
 		}
 		if len(patterns) > 0 {
