@@ -102,7 +102,7 @@ func TestWASIGuestHasNoArgumentsNoFilesAndOnlyItsMemoryLimitAsEnvironment(t *tes
 		want(t, name, c.run(moduleWASI, name, 3, 4), errno)
 	}
 	want(t, "random", []any{c.run(moduleWASI, "random_get", 200, 8), c.long(200) != -1}, "[0 true]")
-	defer func() { wantError(t, trap(recover().(error), 0), "trapped: it exited with code 3") }()
+	defer func() { wantError(t, new(program).trap(recover().(error), 0), "trapped: it exited with code 3") }()
 	c.run(moduleWASI, "proc_exit", 3)
 }
 

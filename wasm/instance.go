@@ -68,7 +68,7 @@ func (p *program) start(s *hostState) (*instance, error) {
 	}
 	if initialize := i.module.ExportedFunction(exportInitialize); initialize != nil {
 		if err := initialize.CallWithStack(i.ctx, nil); err != nil {
-			err = i.withRefusal(trap(err, i.left()))
+			err = i.withRefusal(p.trap(err, i.left()))
 			i.close()
 			return nil, fmt.Errorf("start: %w", err)
 		}
@@ -104,7 +104,7 @@ func (p *program) instantiate(s *hostState) (*instance, error) {
 	module, err := p.runtime.InstantiateModule(ctx, p.module, config)
 	if err != nil {
 		defer i.releaseCharge()
-		return nil, fmt.Errorf("start: %w", i.withRefusal(trap(err, 0)))
+		return nil, fmt.Errorf("start: %w", i.withRefusal(p.trap(err, 0)))
 	}
 	i.module, i.memory = module, module.Memory()
 	i.counter = module.ExportedGlobal(fuel.Global).(api.MutableGlobal)
@@ -226,7 +226,7 @@ func (i *instance) ask(f *export, size int, budget int64) ([]byte, error) {
 func (i *instance) run(f *export, argument uint32) (uint32, error) {
 	i.stack[0] = uint64(argument)
 	if err := f.CallWithStack(i.ctx, i.stack[:]); err != nil {
-		return 0, i.withRefusal(i.withPanic(trap(err, i.left())))
+		return 0, i.withRefusal(i.withPanic(i.program.trap(err, i.left())))
 	}
 	f.trimStack(i.module)
 	return uint32(i.stack[0]), nil

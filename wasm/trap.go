@@ -26,21 +26,21 @@ var (
 )
 
 // trap classifies the error of a call, given the remaining fuel.
-func trap(err error, left int64) error {
+func (p *program) trap(err error, left int64) error {
 	var exit *sys.ExitError
 	var aborted *abortError
 	switch {
 	case errors.Is(err, ErrTime):
 		return ErrTime
 	case left < 0:
-		return ErrFuel
+		return p.withStack(ErrFuel, err)
 	case errors.As(err, &aborted):
 		return fmt.Errorf("%w: %w", ErrTrap, redact.Quoting(aborted, aborted.place()))
 	case errors.As(err, &exit):
 		return fmt.Errorf("%w: it exited with code %d", ErrTrap, exit.ExitCode())
 	}
 	reason, _, _ := strings.Cut(err.Error(), "\n") // a stack trace follows
-	return fmt.Errorf("%w: %s", ErrTrap, strings.TrimPrefix(reason, "wasm error: "))
+	return p.withStack(fmt.Errorf("%w: %s", ErrTrap, strings.TrimPrefix(reason, "wasm error: ")), err)
 }
 
 // meteredError is the error of a call with the fuel that it has used.
