@@ -52,6 +52,9 @@ func OpenReplay(
 // Selects reports whether the transform's filters select a subject.
 func (r *Replay) Selects(subject []byte) bool { return r.generation.selects(subject) }
 
+// Description returns the description of the transform's driver.
+func (r *Replay) Description() transform.Description { return r.generation.description }
+
 // KeepWholeOutputs lifts the limits of a sample on the number and the size of its outputs.
 func (r *Replay) KeepWholeOutputs() { r.whole = true }
 

@@ -45,7 +45,13 @@ func (r *replayer) runMessage(ctx context.Context, cmd *cli.Command) error {
 		return fmt.Errorf("the transform does not select %q; see --subjects and --except", name)
 	}
 	replay.KeepWholeOutputs()
-	sample := replay.Run(ctx, []transform.Message{{Subject: []byte(name), Payload: []byte(payload)}})[0]
+	message := transform.Message{Subject: []byte(name), Payload: []byte(payload)}
+	offered := partsOf(message)
+	if len(configured.Accounts) > 0 {
+		offered |= transform.Account
+	}
+	noteWithheldParts(cmd.Root().ErrWriter, offered, replay.Description())
+	sample := replay.Run(ctx, []transform.Message{message})[0]
 	if cmd.Bool("json") {
 		err = printJSON(cmd.Root().Writer, sample.Result)
 	} else {

@@ -103,6 +103,7 @@ func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 	if err := report.fill(ctx, stream, replay, cmd.Uint64("count")); err != nil {
 		return err
 	}
+	noteWithheldParts(cmd.Root().ErrWriter, report.offered, replay.Description())
 	if report.out != nil {
 		report.printSummary()
 	} else if err := printJSON(cmd.Root().Writer, report); err != nil {
@@ -237,6 +238,8 @@ type replayReport struct {
 	out     io.Writer // if set, it gets the examples instead
 	keepAll bool      // every message is an example
 	failure error     // about the first message that failed
+
+	offered transform.Parts // that any replayed message has
 }
 
 // fill replays a stream, or up to limit messages of it unless that is 0.
@@ -261,6 +264,7 @@ func (r *replayReport) fill(ctx context.Context, stream *streamReader, replay *t
 			}
 		}
 		for i, sample := range replay.Run(ctx, messages) {
+			r.offered |= partsOf(messages[i])
 			sample.Sequence = sequences[i]
 			r.add(sample)
 		}

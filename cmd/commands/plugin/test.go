@@ -118,6 +118,9 @@ func testConformance(ctx context.Context, cmd *cli.Command, flags *replayer) err
 	if err != nil {
 		return err
 	}
+	if h.runtime.Name() != scriptRuntime { // a script declares nothing
+		noteWithheldCases(cmd.Root().ErrWriter, suite, p.Manifest)
+	}
 	return runSuite(cmd, suite, p, file)
 }
 

@@ -21,9 +21,10 @@ var (
 // Describe returns the driver's name, hooks and options.
 func (Tenant) Describe() transform.Description {
 	return transform.Description{
-		Name:       "tenant",
-		Summary:    "subjects that begin with the name of a tenant",
-		Hooks:      transform.OnPublish,
+		Name:    "tenant",
+		Summary: "subjects that begin with the name of a tenant",
+		Hooks:   transform.OnPublish,
+		// Parts that are not in Reads are empty. To read the Payload or the Header, add it and remove Dependence.
 		Reads:      transform.Subject,
 		Writes:     transform.Subject,
 		Dependence: transform.OnSubject,

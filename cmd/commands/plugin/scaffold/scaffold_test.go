@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -103,5 +104,25 @@ func TestRefusals(t *testing.T) {
 				t.Errorf("%v, want %s", err, test.want)
 			}
 		})
+	}
+}
+
+func TestTemplatesSayThatUndeclaredPartsAreEmpty(t *testing.T) {
+	t.Parallel()
+	declaration := regexp.MustCompile(`"reads":|reads=|Reads:`)
+	explained := regexp.MustCompile(`are not in "?[rR]eads"? are empty.*\n(.*\n){0,4}.*(` + declaration.String() + `)`)
+	for _, contract := range []string{"auth", "transform"} {
+		for _, language := range languagesOf[contract] {
+			all, err := kits[language](&Project{"geo", contract, language})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for name, text := range all {
+				isOwn := !strings.HasPrefix(name, "kit/") && !strings.HasPrefix(name, "vendor/")
+				if isOwn && declaration.MatchString(text) && !explained.MatchString(text) {
+					t.Errorf("%s in %s: %s", contract, language, name)
+				}
+			}
+		}
 	}
 }

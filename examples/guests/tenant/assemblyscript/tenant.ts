@@ -7,6 +7,7 @@ class Tenant extends Transform {
   private prefix: string = "";
 
   manifest(): string {
+    // Parts that are not in "reads" are empty. To read "payload" or "header", add it and remove "dependence".
     return `{"transform": {
       "name": "tenant",
       "summary": "subjects that begin with the name of a tenant",

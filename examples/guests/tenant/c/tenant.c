@@ -6,6 +6,7 @@ TRELLIS_MANIFEST({
         "name": "tenant",
         "summary": "subjects that begin with the name of a tenant",
         "hooks": ["publish"],
+        /* Parts that are not in "reads" are empty. To read "payload" or "header", add it and remove "dependence". */
         "reads": ["subject"],
         "writes": ["subject"],
         "dependence": "subject",

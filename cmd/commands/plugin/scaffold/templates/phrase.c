@@ -5,6 +5,7 @@ TRELLIS_MANIFEST({
     "auth": {
         "name": "NAME",
         "summary": "people who know a phrase",
+        /* Credentials that are not in "reads" are empty. Add those that you need, such as "token" or "remote". */
         "reads": ["user", "password"],
         "options": [{"name": "phrase", "type": "string", "required": true, "secret": true, "doc": "What they have to know, 8 to 64 bytes."}]
     }

@@ -10,6 +10,7 @@ class Phrase(Authenticator):
     description = Description(
         name="NAME",
         summary="accepts clients that know a phrase",
+        # Credentials that are not in reads are empty. Add those that you need, such as "token" or "remote".
         reads=["user", "password"],
         options=[Option("phrase", "string", "The password, 8 bytes or more.", required=True, secret=True)],
     )

@@ -33,6 +33,7 @@ fn equal(a: &[u8], b: &[u8]) -> bool {
 
 authenticate!(
     Phrase,
+    // Credentials that are not in "reads" are empty. Add those that you need, such as "token" or "remote".
     r#"{"auth": {
         "name": "NAME",
         "summary": "people who know a phrase",

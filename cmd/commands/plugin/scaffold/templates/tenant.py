@@ -11,9 +11,10 @@ class Tenant(Transform):
         name="NAME",
         summary="prefixes subjects with the name of a tenant",
         hooks=["publish"],
+        # Parts that are not in reads are empty. To read "payload" or "header", add it and remove dependence.
         reads=["subject"],
         writes=["subject"],
-        dependence="subject",  # cached for each subject; remove this to read headers or payloads
+        dependence="subject",  # cached for each subject
         options=[Option("tenant", "string", "Name of the tenant, one token of a subject.", required=True)],
     )
 

@@ -22,6 +22,7 @@ impl Transform for Tenant {
 
 transform!(
     Tenant,
+    // Parts that are not in "reads" are empty. To read "payload" or "header", add it and remove "dependence".
     r#"{"transform": {
         "name": "tenant",
         "summary": "subjects that begin with the name of a tenant",
