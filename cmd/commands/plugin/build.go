@@ -27,8 +27,18 @@ func buildCommand(drivers daemon.Drivers) *cli.Command {
 			`the current folder.
 
    trellis plugin build geo`,
+		Flags: []cli.Flag{&cli.BoolFlag{
+			Name:  "renew-kit",
+			Usage: "first replace the project's copy of the SDK, and any edits to it, with this release's",
+		}},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			p, err := chosenProject(cmd)
+			if err != nil {
+				return err
+			}
+			if cmd.Bool("renew-kit") {
+				err = p.renewKit(ctx, cmd.Root().ErrWriter)
+			}
 			if err != nil {
 				return err
 			}
@@ -50,6 +60,9 @@ func chosenProject(cmd *cli.Command) (*project, error) {
 
 // build builds the artefact and writes its manifest. If that fails, the previous ones stay.
 func (p *project) build(ctx context.Context, drivers daemon.Drivers, out, errOut io.Writer) error {
+	if err := p.noteOldKit(errOut); err != nil { // first, since an old kit may be why the build fails
+		return err
+	}
 	if len(p.Build) == 0 { // the artefact is the source
 		return p.buildInPlace(ctx, drivers, out, errOut)
 	}
@@ -112,6 +125,24 @@ func builtProject(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers)
 			"--plugin FILE --cases FILE tests a file without building it", err)
 	}
 	return p, nil
+}
+
+// buildToDeploy builds the project in a folder, and returns its module or script.
+func buildToDeploy(ctx context.Context, drivers daemon.Drivers, folder string, output io.Writer) (string, error) {
+	p, err := openProject(folder)
+	if err != nil {
+		return "", err
+	}
+	if runtimeOf(p.artefact()) == processRuntime {
+		return "", usage.Errorf("%s builds a process; only WASM modules and scripts can be deployed", folder)
+	}
+	if len(p.Build) == 0 { // a script is bundled from its source
+		return p.artefact(), nil
+	}
+	if err := p.build(ctx, drivers, io.Discard, output); err != nil {
+		return "", fmt.Errorf("the build has failed, so nothing was deployed: %w", err)
+	}
+	return p.artefact(), nil
 }
 
 // describe writes the manifest into a WASM module that has none, or beside a program.

@@ -1,6 +1,9 @@
 package plugin
 
 import (
+	"context"
+	"io"
+
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/deployment"
@@ -9,6 +12,9 @@ import (
 
 // Command returns the command plugin and its subcommands.
 func Command(drivers daemon.Drivers) *cli.Command {
+	build := func(ctx context.Context, folder string, output io.Writer) (string, error) {
+		return buildToDeploy(ctx, drivers, folder, output)
+	}
 	return &cli.Command{
 		Name:  "plugin",
 		Usage: "create, build, test, inspect, deploy, serve and reload plugins",
@@ -17,6 +23,6 @@ func Command(drivers daemon.Drivers) *cli.Command {
 			listCommand(drivers), explainCommand(), statusCommand(), reloadCommand(), quarantineCommand(),
 			serveCommand(drivers),
 			logsCommand(), tapCommand(),
-		}, deployment.Commands(drivers)...),
+		}, deployment.Commands(drivers, build)...),
 	}
 }

@@ -33,6 +33,19 @@ func (p *project) refreshVendor(ctx context.Context, output io.Writer) error {
 	return nil
 }
 
+// vendorKit brings a renewed kit, and the modules that it requires, into the vendor folder of a Go project.
+func (p *project) vendorKit(ctx context.Context, output io.Writer) error {
+	if len(p.Build) == 0 || !p.isVendored() {
+		return nil
+	}
+	for _, step := range []string{"tidy", "vendor"} {
+		if err := p.command(ctx, output, "go", "mod", step).Run(); err != nil {
+			return fmt.Errorf("the vendor folder still has the old kit: go mod %s: %w", step, err)
+		}
+	}
+	return nil
+}
+
 // isVendored reports whether the go command builds the project from a vendor folder.
 func (p *project) isVendored() bool {
 	_, err := os.Stat(filepath.Join(p.folder, "vendor", "modules.txt"))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/nats-io/nats.go"
@@ -18,9 +19,14 @@ import (
 	"github.com/trellismq/trellis/plugins/host"
 )
 
+// Builder builds the project in a folder, and returns the file to deploy. The compiler's messages go to output.
+type Builder func(ctx context.Context, folder string, output io.Writer) (file string, err error)
+
 // Commands returns the subcommands of "trellis plugin".
-func Commands(drivers host.Drivers) []*cli.Command {
-	return []*cli.Command{deployCommand(drivers), historyCommand(), rollbackCommand(), removeCommand(), pushCommand()}
+func Commands(drivers host.Drivers, build Builder) []*cli.Command {
+	return []*cli.Command{
+		deployCommand(drivers, build), historyCommand(), rollbackCommand(), removeCommand(), pushCommand(),
+	}
 }
 
 func jsonFlag() cli.Flag {

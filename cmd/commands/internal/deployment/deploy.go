@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/plugins/host"
 )
 
-func deployCommand(drivers host.Drivers) *cli.Command {
+func deployCommand(drivers host.Drivers, build Builder) *cli.Command {
 	options := newTransformOptions(drivers)
 	own := []cli.Flag{
 		&cli.StringFlag{Name: "driver", Usage: "`NAME` of a compiled-in driver to deploy instead of a module"},
@@ -29,7 +29,8 @@ func deployCommand(drivers host.Drivers) *cli.Command {
 		Name:      "deploy",
 		Usage:     "deploy a transform to all servers of a cluster",
 		ArgsUsage: "NAME [MODULE]",
-		Description: `MODULE is a WASM file, a JavaScript or TypeScript file, or an oci:// reference.
+		Description: `MODULE is a WASM file, a JavaScript or TypeScript file, an oci:// reference,
+or the folder of a project, which is built first.
 The command returns when all online servers run it; if one cannot load it, none does.
 A first deployment needs --on and --subjects. An upgrade keeps the options that it does not name, and without MODULE
 also the module. Deploying what already runs changes nothing. Flags for lists take commas, or can be repeated.
@@ -39,12 +40,12 @@ also the module. Deploying what already runs changes nothing. Flags for lists ta
    trellis plugin deploy --grants clock,log --limits memory=16MB redact`,
 		Flags: serverFlags(slices.Concat(own, options.flags(), registryFlags())...),
 		Action: printing(func(ctx context.Context, cmd *cli.Command) (outcome, error) {
-			return runDeploy(ctx, cmd, options)
+			return runDeploy(ctx, cmd, options, build)
 		}),
 	}
 }
 
-func runDeploy(ctx context.Context, cmd *cli.Command, options transformOptions) (outcome, error) {
+func runDeploy(ctx context.Context, cmd *cli.Command, options transformOptions, build Builder) (outcome, error) {
 	if err := checkDeployUsage(cmd); err != nil {
 		return nil, err
 	}
@@ -60,7 +61,7 @@ func runDeploy(ctx context.Context, cmd *cli.Command, options transformOptions) 
 	}
 	var content []byte
 	if cmd.Args().Len() == 2 {
-		m, err := loadModule(ctx, cmd, cmd.Args().Get(1))
+		m, err := loadModule(ctx, cmd, cmd.Args().Get(1), build)
 		if err != nil {
 			return nil, err
 		}

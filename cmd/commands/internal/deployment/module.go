@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -53,10 +54,16 @@ func openRepository(cmd *cli.Command, reference string) (*oci.Repository, error)
 	return oci.Open(reference, oci.Options{PlainHTTP: cmd.Bool("plain-http"), CAFile: cmd.String("registry-ca")})
 }
 
-// loadModule reads a file or pulls a reference, with its signatures, and checks it against --sha256.
-func loadModule(ctx context.Context, cmd *cli.Command, location string) (*module, error) {
+// loadModule reads a file, builds a project or pulls a reference, with its signatures, and checks it against --sha256.
+func loadModule(ctx context.Context, cmd *cli.Command, location string, build Builder) (*module, error) {
 	var m *module
 	var err error
+	if isFolder(location) {
+		location, err = build(ctx, location, cmd.Root().ErrWriter)
+	}
+	if err != nil {
+		return nil, err
+	}
 	if strings.HasPrefix(location, oci.Scheme) {
 		m, err = pullModule(ctx, cmd, location)
 	} else {
@@ -74,6 +81,11 @@ func loadModule(ctx context.Context, cmd *cli.Command, location string) (*module
 		return m, nil
 	}
 	return m, m.checkDigest(cmd.String("sha256"))
+}
+
+func isFolder(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }
 
 func pullModule(ctx context.Context, cmd *cli.Command, reference string) (*module, error) {

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 )
 
 // Project describes a new project.
@@ -81,6 +83,7 @@ func (p *Project) write(folder string, further ...func(files) error) error {
 	if err != nil {
 		return err
 	}
+	all["kit.version"] = buildinfo.ComingVersion + "\n" // by which "trellis plugin build" knows an old kit
 	steps := []func(files) error{p.addCases, p.addConfiguration, p.addConventions, p.addReadme}
 	for _, add := range append(steps, further...) {
 		if err := add(all); err != nil {

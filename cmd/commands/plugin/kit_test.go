@@ -1,0 +1,70 @@
+package plugin
+
+import (
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/trellismq/trellis/cmd/commands/plugin/scaffold"
+)
+
+func TestTheKitOfEveryLanguageIsRenewed(t *testing.T) {
+	t.Parallel()
+	for _, language := range scaffold.Languages() {
+		t.Run(language, func(t *testing.T) {
+			t.Parallel()
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			folder := t.TempDir()
+			must((&scaffold.Project{Name: "geo", Contract: "transform", Language: language}).Write(folder))
+			must(os.RemoveAll(filepath.Join(folder, "vendor"))) // which would need a network
+			before, err := filepath.Glob(filepath.Join(folder, "*"))
+			must(err)
+			must(os.Remove(filepath.Join(folder, kitVersionFile)))
+			p, err := openProject(folder)
+			must(err)
+			old, err := p.kit()
+			if err != nil || old == nil || old.language != language || old.age <= 0 {
+				t.Fatalf("the kit is %+v, %v", old, err)
+			}
+			stale := filepath.Join(folder, old.path)
+			if !isFile(stale) {
+				stale = filepath.Join(stale, "removed")
+			}
+			must(os.WriteFile(stale, []byte("stale"), 0o600))
+
+			must(p.renewKit(t.Context(), io.Discard))
+			if text, _ := os.ReadFile(stale); string(text) == "stale" {
+				t.Errorf("%s is still the old one", stale)
+			}
+			if renewed, err := p.kit(); err != nil || renewed.language != language || renewed.age != 0 {
+				t.Errorf("the renewed kit is %+v, %v", renewed, err)
+			}
+			if after, _ := filepath.Glob(filepath.Join(folder, "*")); !slices.Equal(after, before) {
+				t.Errorf("the project has %q, want %q", after, before)
+			}
+		})
+	}
+}
+
+func FuzzParseRelease(f *testing.F) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 20 {
+		f.Add(random.UintN(200), random.UintN(200), random.UintN(200), "")
+	}
+	f.Add(uint(0), uint(12), uint(0), ".1")
+	f.Fuzz(func(t *testing.T, major, minor, patch uint, suffix string) {
+		numbers, ok := parseRelease(fmt.Sprintf("%d.%d.%d%s", major, minor, patch, suffix))
+		if same := ok && slices.Equal(numbers, []uint{major, minor, patch}); same != (suffix == "") {
+			t.Errorf("%d.%d.%d%s is read as %v, %t", major, minor, patch, suffix, numbers, ok)
+		}
+	})
+}

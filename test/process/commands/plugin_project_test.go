@@ -1,0 +1,116 @@
+//go:build integration
+
+package commands
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/test/kit/installed"
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+// projectFolder is a folder that "plugin new" has made.
+type projectFolder struct {
+	t    *testing.T
+	path string
+}
+
+func newProjectFolder(t *testing.T, language string) projectFolder {
+	t.Helper()
+	p := projectFolder{t, filepath.Join(t.TempDir(), "geo")}
+	run(t, "plugin", "new", "transform", "--lang", language, p.path).expect(t, succeeds)
+	return p
+}
+
+func (p projectFolder) read(name string) string {
+	p.t.Helper()
+	text, err := os.ReadFile(filepath.Join(p.path, name))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	return string(text)
+}
+
+func (p projectFolder) write(name, text string) {
+	p.t.Helper()
+	if err := os.WriteFile(filepath.Join(p.path, name), []byte(text), 0o600); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func TestDeployBuildsAProjectsFolder(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Config: `jetstream { store_dir: state }
+		accounts { APP { users: [{ user: ci, password: pw }] } }, deployments { accounts: [APP] }`})
+	deploy := func(folder string) result {
+		return run(t, "plugin", "deploy", "--server", s.URL("ci:pw"), "--json", "--on", "publish",
+			"--subjects", "orders.>", "--emit", "*.orders.>", "--config", `{"tenant":"acme"}`, "geo", folder)
+	}
+	nc := natsgo.Connect(t, s.URL("ci:pw"))
+	sub := natsgo.Subscribe(t, nc, "*.orders.>")
+	expectSubject := func(subject string) {
+		t.Helper()
+		natsgo.Publish(t, nc, "orders.new", "x")
+		natsgo.Expect(t, sub, subject, "x")
+	}
+
+	deploy(t.TempDir()).expect(t, misused, "it has no plugin.json")
+	deploy(newProjectFolder(t, "python").path).expect(t, misused, "builds a process")
+	deploy(newProjectFolder(t, "typescript").path).expect(t, succeeds)
+	expectSubject("ACME.orders.new")
+
+	installed.Need(t, "clang")
+	installed.Need(t, "wasm-ld")
+	c := newProjectFolder(t, "c")
+	c.write("geo.c", strings.Replace(c.read("geo.c"), "c - 32", "c", 1))
+	if r := deploy(c.path).expect(t, succeeds); !strings.HasPrefix(r.stdout, "{") {
+		t.Errorf("the output is not JSON:\n%s", r.stdout)
+	}
+	expectSubject("acme.orders.new")
+	c.write("geo.c", "no C")
+	deploy(c.path).expect(t, fails, "nothing was deployed")
+}
+
+func TestBuildSaysHowToRenewAnOldKit(t *testing.T) {
+	t.Parallel()
+	const hint = "trellis plugin build --renew-kit"
+	p := newProjectFolder(t, "typescript")
+	build := func(flags ...string) result {
+		return run(t, append(append([]string{"plugin", "build"}, flags...), p.path)...)
+	}
+	expectNoHint := func() {
+		t.Helper()
+		if r := build().expect(t, succeeds); strings.Contains(r.stderr, hint) {
+			t.Errorf("with the release %q: %s", p.read("kit.version"), r.stderr)
+		}
+	}
+	if got := p.read("kit.version"); got != buildinfo.ComingVersion+"\n" {
+		t.Errorf("the project records %q", got)
+	}
+	expectNoHint()
+
+	p.write("kit.version", "\ufeff100.0.0\r\n")
+	expectNoHint()
+	build("--renew-kit").expect(t, fails, "100.0.0", "newer")
+	p.write("kit.version", "soon")
+	build().expect(t, fails, `kit.version: "soon" is not a release`)
+	p.write("kit.version", "0.9.0\n")
+	build().expect(t, succeeds, "from release 0.9.0", hint)
+	if err := os.Remove(filepath.Join(p.path, "kit.version")); err != nil {
+		t.Fatal(err)
+	}
+	build().expect(t, succeeds, "from release 0.11 or earlier", hint)
+
+	types := p.read("trellis.d.ts")
+	p.write("trellis.d.ts", "// old")
+	build("--renew-kit").expect(t, succeeds)
+	if p.read("trellis.d.ts") != types {
+		t.Error("trellis.d.ts is still the old one")
+	}
+	expectNoHint()
+}
