@@ -156,9 +156,17 @@ static struct {
     uint32_t count;    /* number of items in the answer */
     uint32_t item;     /* offset of the last item */
     uint32_t length;   /* offset of the length of the part that trellis_put appends to */
+    uint32_t later;    /* size of the parts that follow that part in the item */
     uint32_t replaced; /* the last item is a replacement for the current message */
     uint32_t failed;   /* the last item is a failure, which ends the answer */
+    uint32_t message;  /* index of the current message */
 } trellis_state;
+
+/* The items of trellis_publish. They are kept apart, so that it can be called while a result is being written. */
+static struct {
+    trellis_region items;
+    uint32_t count;
+} trellis_publications;
 
 /* --- Answers about messages ------------------------------------------------------------------ */
 
@@ -174,12 +182,27 @@ static inline void trellis_item(uint32_t verdict) {
     trellis_store64(item + 16, 0);
     trellis_state.item = trellis_state.answer.used - TRELLIS_ITEM;
     trellis_state.length = trellis_state.item + 8;
+    trellis_state.later = 0;
     trellis_state.count++;
+}
+
+/* Moves the size bytes before end up by distance, and returns their old address. */
+__attribute__((noinline, no_builtin, unused)) static uint8_t *trellis_shift(uint8_t *end, uint32_t size,
+                                                                          uint32_t distance) {
+    uint8_t *start = end - size;
+    for (; size >= 8; size -= 8)
+        trellis_store64(start + size - 8 + distance, trellis_load64(start + size - 8));
+    for (; size > 0; size--)
+        start[size - 1 + distance] = start[size - 1];
+    return start;
 }
 
 /* Appends bytes to the part that was selected last. */
 static inline void trellis_put(const void *from, uint32_t size) {
-    trellis_copy(trellis_take(&trellis_state.answer, size), from, size);
+    uint8_t *to = trellis_take(&trellis_state.answer, size);
+    if (trellis_state.later > 0)
+        to = trellis_shift(to, trellis_state.later, size);
+    trellis_copy(to, from, size);
     uint8_t *length = trellis_state.answer.at + trellis_state.length;
     trellis_store(length, trellis_load(length) + size);
 }
@@ -205,10 +228,49 @@ static inline void trellis_replace(void) {
     trellis_state.replaced = 1;
 }
 
-/* Selects the part that trellis_put appends to. Select parts in ascending order, each at most once. */
+/* Selects the part that trellis_put appends to. Any order works, and ascending order copies least. */
 static inline void trellis_part(uint32_t part) {
     trellis_state.answer.at[trellis_state.item + 1] |= 1 << part;
     trellis_state.length = trellis_state.item + 8 + 4 * part;
+    const uint8_t *lengths = trellis_state.answer.at + trellis_state.item + 8;
+    trellis_state.later = 0;
+    for (uint32_t next = part + 1; next <= TRELLIS_PAYLOAD; next++)
+        trellis_state.later += trellis_load(lengths + 4 * next);
+}
+
+/* A message of the transform's own. Initialize it by member names. */
+typedef struct {
+    trellis_bytes subject, payload;
+    trellis_bytes header; /* a raw header block, or nothing */
+    uint8_t qos;          /* for MQTT subscribers: 0 or 1 */
+    int retain;           /* it becomes the retained message of its MQTT topic */
+} trellis_publication;
+
+/* Has the broker publish a message after the call, in the current message's account. It needs the grant "publish".
+   This is no result: it is sent whatever becomes of the current message, unless that fails. Call it in trellis_message
+   only, as in trellis_publish(&(trellis_publication){.subject = trellis_string("audit.a"), .payload = m->subject}). */
+static inline void trellis_publish(const trellis_publication *p) {
+    const trellis_bytes parts[] = {p->subject, {0, 0}, p->header, p->payload};
+    uint32_t size = TRELLIS_ITEM + p->subject.size + p->header.size + p->payload.size;
+    uint8_t *item = trellis_take(&trellis_publications.items, size), *to = item + TRELLIS_ITEM;
+    trellis_store(item, 254 | p->qos << 8 | (p->retain != 0) << 16);
+    trellis_store(item + 4, trellis_state.message);
+    for (uint32_t n = 0; n < 4; n++) {
+        trellis_store(item + 8 + 4 * n, parts[n].size);
+        trellis_copy(to, parts[n].at, parts[n].size);
+        to += parts[n].size;
+    }
+    trellis_publications.count++;
+}
+
+/* Puts the publications before the results, since no item may follow a failure. */
+static inline void trellis_insert_publications(void) {
+    uint32_t size = trellis_publications.items.used, results = trellis_state.answer.used - TRELLIS_HEADER;
+    if (size == 0)
+        return;
+    uint8_t *to = trellis_shift(trellis_take(&trellis_state.answer, size), results, size);
+    trellis_copy(to, trellis_publications.items.at, size);
+    trellis_state.count += trellis_publications.count;
 }
 
 /* --- Fields: numbered values that encode everything except messages ----------------------------- */
@@ -511,6 +573,9 @@ static inline void trellis_begin_answer(void) {
     trellis_take(&trellis_state.answer, TRELLIS_HEADER);
     trellis_state.count = 0;
     trellis_state.failed = 0;
+    trellis_state.message = 0;
+    trellis_publications.items.used = 0;
+    trellis_publications.count = 0;
 }
 
 static inline uint32_t trellis_end_answer(uint32_t kind, uint32_t call) {
@@ -549,7 +614,9 @@ TRELLIS_EXPORT("trellis_transform") uint32_t trellis_transform(uint32_t size) {
         next = trellis_parts(next, &m);
         trellis_state.replaced = 0;
         trellis_message(&m);
+        trellis_state.message++;
     }
+    trellis_insert_publications();
     return trellis_end_answer(TRELLIS_ANSWERS, 0);
 }
 

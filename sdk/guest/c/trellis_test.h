@@ -42,6 +42,18 @@ static inline trellis_bytes trellis_test_part(uint32_t part) {
     return (trellis_bytes){at, trellis_load(item + 8 + 4 * part)};
 }
 
+/* Returns the guest's publication with that index, from 0. There are trellis_publications.count of them. */
+static inline trellis_publication trellis_test_publication(uint32_t index) {
+    assert(index < trellis_publications.count);
+    const uint8_t *item = trellis_publications.items.at;
+    trellis_message_t m;
+    for (; index > 0; index--)
+        item = trellis_parts(item + 8, &m);
+    trellis_parts(item + 8, &m);
+    return (trellis_publication){
+        .subject = m.subject, .payload = m.payload, .header = m.header, .qos = item[1], .retain = item[2]};
+}
+
 /* Returns a copy of the fields that were written since trellis_begin_answer. It is never freed. */
 static inline trellis_bytes trellis_test_fields(void) {
     uint32_t size = trellis_state.answer.used - TRELLIS_HEADER;

@@ -1,11 +1,12 @@
 """Encodes batches of messages and their results in the frames of the guest ABI."""
 
+import re
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from .driver import describe_error, valid_text
-from .host import Broker, Host
-from .transform import Drop, Hook, Keep, Message, Publisher, Reject, Replace, Result, Transform
+from .host import Broker, Host, encode
+from .transform import Drop, Hook, Keep, Message, Publication, Publisher, Reject, Replace, Result, Transform
 
 HEADER = struct.Struct("<IBBHII")  # size, version, item kind, hook, items, 0
 LENGTHS = struct.Struct("<4I")  # subject, reply, header, payload
@@ -14,6 +15,7 @@ RESULT = struct.Struct("<BBBBI")  # verdict, changed parts, flags, 0, weight
 
 VERSION, RESULTS = 1, 2
 UNCHANGED, REPLACED, DROPPED, REJECTED, FAILED = 1, 2, 3, 4, 255
+PUBLICATION = 254  # in place of a verdict
 MORE = 2  # flag: the next item replaces the same message
 MAX_FAILURE = 4096  # characters
 HOOKS: dict[int, Hook] = {1: "publish", 2: "import", 4: "export", 8: "deliver", 16: "ingest"}
@@ -23,8 +25,9 @@ def transform_batch(driver: Transform, frame: bytes, broker: Broker | None = Non
     """Returns the frame of results for a frame of messages. It ends at the first message that fails."""
     items: list[bytes] = []
     try:
-        for message in read_messages(frame, broker):
-            items += encode_result(driver.transform(message))
+        for index, message in enumerate(read_messages(frame, broker)):
+            result = encode_result(driver.transform(message))
+            items += [encode_publication(each, index) for each in message.publications] + result
     except Exception as error:  # noqa: BLE001 - reported to the broker
         items.append(encode_item(FAILED, subject=describe_error(error)[:MAX_FAILURE].encode()))
     body = b"".join(items)
@@ -108,6 +111,23 @@ def encode_replacement(new: Replace, flags: int) -> bytes:
     parts = [encode_text(new.subject), encode_text(new.reply), new.header, new.payload]
     changed = sum(1 << n for n, part in enumerate(parts) if part is not None)
     return RESULT.pack(REPLACED, changed, flags, 0, 0) + encode_parts([part or b"" for part in parts])
+
+
+def encode_publication(p: Publication, message: int) -> bytes:
+    parts = [encode(p.subject), b"", encode_header(p.header), p.payload]
+    return RESULT.pack(PUBLICATION, p.qos, bool(p.retain), 0, message) + encode_parts(parts)
+
+
+def encode_header(header: Mapping[str, str]) -> bytes:
+    """Returns the header block. It refuses text that would become further headers."""
+    if not header:
+        return b""
+    for name, value in header.items():
+        if not re.fullmatch(r"[!-9;-~]+", name):
+            raise ValueError(f"{name!r} is not a valid header name")
+        if re.search(r"[\r\n]", value):
+            raise ValueError(f"the header {name} has a line break")
+    return encode("NATS/1.0\r\n" + "".join(f"{name}: {value}\r\n" for name, value in header.items()) + "\r\n")
 
 
 def encode_item(verdict: int, subject: bytes = b"") -> bytes:

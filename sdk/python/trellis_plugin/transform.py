@@ -1,7 +1,7 @@
 """The transform contract."""
 
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import ClassVar, Literal
 
@@ -42,6 +42,17 @@ class Publisher:
     """The ID that an MQTT client has chosen for itself."""
 
 
+@dataclass(frozen=True)
+class Publication:
+    """A message of the transform's own; see Message.publish."""
+
+    subject: str
+    payload: bytes = b""
+    header: Mapping[str, str] = field(default_factory=dict)
+    qos: Literal[0, 1] = 0
+    retain: bool = False
+
+
 @dataclass(frozen=True, kw_only=True)
 class Message:
     subject: str = ""
@@ -57,6 +68,23 @@ class Message:
     """None if the driver does not read it, or the broker does not know it."""
     host: Host = field(default_factory=Host, compare=False, repr=False)
     """The host services in the message's account."""
+    publications: list[Publication] = field(default_factory=list, compare=False, repr=False)
+    """What the driver has published so far, for unit tests."""
+
+    def publish(
+        self,
+        subject: str,
+        payload: bytes = b"",
+        header: Mapping[str, str] | None = None,
+        *,
+        qos: Literal[0, 1] = 0,
+        retain: bool = False,
+    ) -> None:
+        """Has the broker publish a message after the call, in this message's account. It needs the grant `publish`.
+
+        It is sent whatever becomes of this message, unless the driver raises. qos and retain are for MQTT subscribers.
+        """
+        self.publications.append(Publication(subject, bytes(memoryview(payload)), dict(header or {}), qos, retain))
 
 
 @dataclass(frozen=True)

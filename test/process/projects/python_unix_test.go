@@ -86,6 +86,11 @@ func TestPythonProjects(t *testing.T) {
 
 		checkProbe(t, transform, "src/main.py", "testdata/probe.py", `process: "./mine.pyz"`)
 	})
+	t.Run("publish", func(t *testing.T) {
+		write(t, transform, "src/main.py", testdata(t, "publish.py"))
+		trellis(t, transform, "plugin", "build")
+		checkPublications(t, process.NewPrograms(), filepath.Join(transform, "mine.pyz"), `{"start_timeout": "2m"}`)
+	})
 }
 
 func testdata(t *testing.T, name string) string {

@@ -2,19 +2,24 @@ import { Slice } from "./message";
 import { Output } from "./output";
 
 const HEAD: u32 = 24;
+const PARTS: u32 = 4;
 const MORE: u8 = 2;
+const PUBLICATION: u8 = 254;
 const FAILED: u8 = 255;
 
 /**
  * The result for a message. Call keep, drop, reject or fail once, or replace once for each replacement message.
- * After replace, select the parts to change in the order subject, reply, header, payload, and follow each
- * with calls of bytes or text that supply its content. The other parts stay unchanged.
+ * After replace, select the parts to change in any order, and follow each with calls of bytes or text that supply its
+ * content. The other parts stay unchanged.
  */
 export class Answer {
   private item: u32 = 0;
   private part: u32 = 0;
   private replaced: bool = false;
   private answered: bool = false;
+  private message: u32 = 0; // the index of the current one
+  // Kept apart, so that publish can be called while a result is being written.
+  private publications: Output | null = null;
 
   constructor(private out: Output) {}
 
@@ -23,7 +28,38 @@ export class Answer {
     if (!this.answered) this.keep();
     this.answered = false;
     this.replaced = false;
+    this.message++;
     return load<u8>(this.out.address(this.item)) != FAILED;
+  }
+
+  /** Ends a batch. The publications go before the results, since no item may follow a failure. */
+  finish(): void {
+    this.message = 0;
+    const publications = this.publications;
+    if (!publications) return;
+    this.out.prepend(publications);
+    publications.begin();
+  }
+
+  /**
+   * Has the broker publish a message after the call, in the current message's account. It needs the grant "publish".
+   * This is no result: it is sent whatever becomes of the current message, unless that fails. header is a raw header
+   * block. qos, which is 0 or 1, and retain are for MQTT subscribers.
+   */
+  publish(subject: string, payload: ArrayBuffer, header: string = "", qos: u8 = 0, retain: bool = false): void {
+    if (!this.publications) {
+      this.publications = new Output();
+      this.publications!.begin();
+    }
+    const out = this.publications!;
+    const item = out.item(HEAD);
+    store<u8>(out.address(item), PUBLICATION);
+    store<u8>(out.address(item), qos, 1);
+    store<u8>(out.address(item), retain ? 1 : 0, 2);
+    out.add(item + 4, this.message);
+    appendPart(out, item, 0, String.UTF8.encode(subject));
+    appendPart(out, item, 2, String.UTF8.encode(header));
+    appendPart(out, item, 3, payload);
   }
 
   private begin(verdict: u8): void {
@@ -88,7 +124,9 @@ export class Answer {
 
   /** Appends bytes to the part that was selected last. */
   bytes(piece: Slice): Answer {
-    this.out.bytes(piece.at, piece.size);
+    let later: u32 = 0; // the frame has the parts in the order subject, reply, header, payload
+    for (let part = this.part + 1; part < PARTS; part++) later += load<u32>(this.out.address(this.item + 8 + 4 * part));
+    this.out.insert(piece.at, piece.size, later);
     this.out.add(this.item + 8 + 4 * this.part, piece.size);
     return this;
   }
@@ -98,4 +136,10 @@ export class Answer {
     const encoded = String.UTF8.encode(piece);
     return this.bytes(new Slice(changetype<usize>(encoded), encoded.byteLength));
   }
+}
+
+/** Appends a part to the last item of a frame. */
+function appendPart(out: Output, item: u32, part: u32, content: ArrayBuffer): void {
+  out.bytes(changetype<usize>(content), content.byteLength);
+  out.add(item + 8 + 4 * part, content.byteLength);
 }

@@ -59,6 +59,7 @@ export function trellis_transform(_size: u32): usize {
     served!.message(shown, answer);
     if (!answer.next()) break;
   }
+  answer.finish();
   return output.end(KIND_ANSWERS, 0);
 }
 

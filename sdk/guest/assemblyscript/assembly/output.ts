@@ -54,6 +54,19 @@ export class Output {
     memory.copy(this.start + from, at, size);
   }
 
+  /** Inserts bytes before the frame's last bytes, of which there are so many. */
+  insert(at: usize, size: u32, last: u32): void {
+    const from = this.reserve(size) - last;
+    if (last > 0) memory.copy(this.start + from + size, this.start + from, last);
+    memory.copy(this.start + from, at, size);
+  }
+
+  /** Inserts the items of another frame before this one's. */
+  prepend(other: Output): void {
+    this.insert(other.start + HEADER, other.used - HEADER, this.used - HEADER);
+    this.items += other.items;
+  }
+
   /** Returns the address of an offset in the frame. It is valid until the next append. */
   address(offset: u32): usize {
     return this.start + offset;

@@ -24,6 +24,19 @@ export class Outcome {
   payload: string = "";
 }
 
+/** A message that the transform has published. */
+export class Publication {
+  subject: string = "";
+  header: string = "";
+  payload: string = "";
+  qos: u8 = 0;
+  retain: bool = false;
+}
+
+/** What the transform has published in the last call of transform. It is empty after a failure. */
+export const publications: Publication[] = [];
+
+const PUBLICATION: u8 = 254;
 const FRAME_HEADER: u32 = 16;
 const ITEM_HEAD: u32 = 8; // before the lengths of the parts
 
@@ -51,13 +64,19 @@ export function transform(subject: string, payload: string = "", header: string 
   const answer = new Answer(output);
   output.begin();
   served!.message(m, answer);
-  answer.next();
+  if (answer.next()) answer.finish();
+  publications.length = 0;
   const frame = output.end(0, 0);
   const outcomes: Outcome[] = [];
   for (let item = frame + FRAME_HEADER; item < frame + load<u32>(frame); ) {
-    const outcome = new Outcome();
-    outcome.verdict = load<u8>(item);
+    const head = item;
     item = m.read(item + ITEM_HEAD);
+    if (load<u8>(head) == PUBLICATION) {
+      publications.push(publication(head, m));
+      continue;
+    }
+    const outcome = new Outcome();
+    outcome.verdict = load<u8>(head);
     if (outcome.verdict == Verdict.Replaced) outcome.subject = m.subject.toString();
     else outcome.reason = m.subject.toString();
     outcome.reply = m.reply.toString();
@@ -66,4 +85,14 @@ export function transform(subject: string, payload: string = "", header: string 
     outcomes.push(outcome);
   }
   return outcomes;
+}
+
+function publication(head: usize, parts: Message): Publication {
+  const p = new Publication();
+  p.subject = parts.subject.toString();
+  p.header = parts.header.toString();
+  p.payload = parts.payload.toString();
+  p.qos = load<u8>(head, 1);
+  p.retain = load<u8>(head, 2) != 0;
+  return p;
 }

@@ -1,5 +1,7 @@
 //! The results of a transform.
 
+use crate::guest::number;
+use crate::publication::Publication;
 use crate::publisher::Publisher;
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -16,11 +18,14 @@ pub struct Answer<'a> {
     replaced: Option<usize>, // offset of the current message's last replacement
     failed: bool,
     context: &'a [u8], // the payload of the batch's first item
+    message: u32,      // index of the current message
+    outbox: Vec<u8>,   // the items of publications
+    published: u32,    // their number
 }
 
 impl<'a> Answer<'a> {
     pub(crate) fn new(out: &'a mut Vec<u8>, context: &'a [u8]) -> Self {
-        Answer { out, count: 0, replaced: None, failed: false, context }
+        Answer { out, count: 0, replaced: None, failed: false, context, message: 0, outbox: Vec::new(), published: 0 }
     }
 
     /// Returns the client that published the message. It is `None` if the manifest does not list "publisher" in
@@ -40,6 +45,23 @@ impl<'a> Answer<'a> {
     /// Moves to the next message.
     pub(crate) fn next(&mut self) {
         self.replaced = None;
+        self.message += 1;
+    }
+
+    /// Returns the items of the publications, and their number.
+    pub(crate) fn into_publications(self) -> (Vec<u8>, u32) {
+        (self.outbox, self.published)
+    }
+
+    /// Has the broker publish a message after the call, in the current message's account. It needs the grant
+    /// `publish`. This is no result: it is sent whatever becomes of the current message, unless that fails.
+    ///
+    /// ```ignore
+    /// answer.publish(&Publication { subject: b"audit.orders", payload: m.subject, ..Default::default() });
+    /// ```
+    pub fn publish(&mut self, publication: &Publication) {
+        publication.write(self.message, &mut self.outbox);
+        self.published += 1;
     }
 
     fn item(&mut self, verdict: u8) -> usize {
@@ -74,8 +96,7 @@ impl<'a> Answer<'a> {
         Replacement { out: self.out, item }.part(0, &[reason.to_string().as_bytes()]);
     }
 
-    /// Adds a replacement for the message. Set its changed parts in the order subject, reply, header,
-    /// payload. The other parts stay unchanged.
+    /// Adds a replacement for the message. Set its changed parts in any order. The other parts stay unchanged.
     pub fn replace(&mut self) -> Replacement<'_> {
         if let Some(before) = self.replaced {
             self.out[before + 2] = MORE;
@@ -105,17 +126,26 @@ impl<'a> Answer<'a> {
     }
 }
 
-/// A replacement message. Each part is given as pieces, which are concatenated.
+/// A replacement message. Each part is given as pieces, which are concatenated. A part that is set again keeps the
+/// later value.
 pub struct Replacement<'a> {
     out: &'a mut Vec<u8>,
     item: usize,
 }
 
 impl<'a> Replacement<'a> {
+    fn length(&self, n: usize) -> usize {
+        number(self.out, self.item + 8 + 4 * n)
+    }
+
+    /// Writes a part at its place. The frame has them in the order subject, reply, header, payload.
     fn part(self, n: usize, pieces: &[&[u8]]) -> Self {
-        let start = self.out.len();
+        let start = self.item + HEAD + (0..n).map(|earlier| self.length(earlier)).sum::<usize>();
+        let later = self.out.split_off(start + self.length(n));
+        self.out.truncate(start);
         pieces.iter().for_each(|piece| self.out.extend_from_slice(piece));
         let size = (self.out.len() - start) as u32;
+        self.out.extend_from_slice(&later);
         self.out[self.item + 8 + 4 * n..][..4].copy_from_slice(&size.to_le_bytes());
         self
     }

@@ -23,6 +23,7 @@
 //! A panic fails the call, and the broker's error has its text and line. [`log`], [`state`], [`metrics`], [`clock`]
 //! and [`random`] each need the grant of that name; a module imports only those that it uses. [`services`] has
 //! key-value look-ups, counters and requests, and [`Answer::publisher`] says who has published.
+//! [`Answer::publish`] sends a message of the transform's own.
 //!
 //! The module `testing` calls a driver in a unit test.
 //!
@@ -52,6 +53,7 @@ mod identity;
 mod json;
 #[cfg(all(feature = "std", not(target_arch = "wasm32")))]
 mod native;
+mod publication;
 mod publisher;
 mod transform;
 
@@ -61,6 +63,7 @@ pub use authenticate::{Attempt, Authenticate, Decision, Reason, Request, Verdict
 pub use fields::Fields;
 pub use identity::{FullIdentity, Identity, Responses, Subjects};
 pub use json::Json;
+pub use publication::Publication;
 pub use publisher::Publisher;
 pub use transform::{Message, Transform};
 

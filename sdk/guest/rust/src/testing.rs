@@ -75,6 +75,41 @@ pub fn transform_from(driver: &mut impl Transform, m: &Message, client: &Client)
     outcome(driver, m, &context)
 }
 
+/// A message that a transform has published; see [`Publication`](crate::Publication).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Published {
+    /// The subject.
+    pub subject: String,
+    /// The raw header block.
+    pub header: Vec<u8>,
+    /// The body.
+    pub payload: Vec<u8>,
+    /// The QoS.
+    pub qos: u8,
+    /// Whether it is retained.
+    pub retain: bool,
+}
+
+/// Like [`transform`], but returns what the transform publishes. That is nothing if it fails.
+pub fn publications(driver: &mut impl Transform, m: &Message) -> Vec<Published> {
+    let mut results = Vec::new();
+    let mut answer = Answer::new(&mut results, &[]);
+    driver.message(m, &mut answer);
+    let mut all = Vec::new();
+    if answer.failed() {
+        return all;
+    }
+    let (items, _) = answer.into_publications();
+    let mut rest = &items[..];
+    while let [_, qos, flags, ..] = *rest {
+        let (parts, behind) = read(&rest[ITEM_HEAD..]);
+        rest = behind;
+        let (header, payload) = (parts.header.to_vec(), parts.payload.to_vec());
+        all.push(Published { subject: text(parts.subject), header, payload, qos, retain: flags != 0 });
+    }
+    all
+}
+
 /// The bytes of an item before the lengths of its parts.
 const ITEM_HEAD: usize = 8;
 

@@ -75,7 +75,13 @@ pub fn transform<T: Transform>(transform: &mut T, question: &[u8], out: &mut Vec
         answer.next();
     }
     let count = answer.count();
-    end(out, count);
+    let (publications, published) = answer.into_publications();
+    if published > 0 {
+        let results = out.split_off(HEADER); // they come last, since no item may follow a failure
+        out.extend_from_slice(&publications);
+        out.extend_from_slice(&results);
+    }
+    end(out, count + published);
 }
 
 /// Exports a type that implements [`Transform`] as a guest, with its manifest.

@@ -1,5 +1,5 @@
-use trellis_guest::testing::{self, Client, Outcome, OwnedMessage};
-use trellis_guest::{clock, log, metrics, services, state, Answer, Message, Transform};
+use trellis_guest::testing::{self, Client, Outcome, OwnedMessage, Published};
+use trellis_guest::{clock, log, metrics, services, state, Answer, Message, Publication, Transform};
 
 struct Probe;
 
@@ -18,6 +18,12 @@ impl Transform for Probe {
                 answer.replace().reply(&[]).payload(&[b"two"]);
             }
             b"bytes" => answer.split(m.payload.chunks(1), |byte, part| part.payload(&[byte])),
+            b"audit" | b"audit.fail" => {
+                answer.publish(&Publication { subject: b"a", payload: m.payload, qos: 1, ..Default::default() });
+                if m.subject == b"audit.fail" {
+                    answer.fail("as asked");
+                }
+            }
             b"twice" => {
                 answer.keep();
                 answer.drop();
@@ -50,6 +56,14 @@ fn every_result_is_decoded() {
     assert_eq!(bytes(b""), Outcome::Dropped);
     let ann = Client { user: "ann", ..Client::default() };
     assert_eq!(testing::transform_from(&mut Probe, &message("who"), &ann), Outcome::Rejected("ann".into()));
+}
+
+#[test]
+fn publications_are_no_results() {
+    assert_eq!(testing::transform(&mut Probe, &message("audit")), Outcome::Kept);
+    let want = Published { subject: "a".into(), payload: "p".into(), qos: 1, ..Default::default() };
+    assert_eq!(testing::publications(&mut Probe, &message("audit")), [want]);
+    assert_eq!(testing::publications(&mut Probe, &message("audit.fail")), []);
 }
 
 #[test]
