@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/server"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
+	"github.com/trellismq/trellis/plugins/transforms"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -68,6 +69,9 @@ func (m *service) start(_ context.Context, o *config.Options) error {
 	}, mqttStateSettings(o))
 	m.server = server.NewServer(m.Broker().Sessions(), m.state, settings)
 	m.tls.Store(m.tlsSettings(o))
+	if t, found := module.Find[*transforms.Transforms](m.Contract()); found {
+		t.SetMQTTStore(m.state.StorePublications)
+	}
 	return nil
 }
 

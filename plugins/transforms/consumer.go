@@ -54,6 +54,8 @@ func (p *planned) checkNameable() error {
 	switch {
 	case !slices.Contains(p.On, config.ConsumerHook) && (p.Grants.Any() || hasSecret(p.settings)):
 		return errors.New("has grants or secret settings, so a consumer can name it only if it has on: consumer")
+	case p.MayPublish() && slices.ContainsFunc(p.Subjects, selectsAny):
+		return errors.New("has the grant publish, so a consumer can name it only if its subjects are not all wildcards")
 	case reachesData && slices.ContainsFunc(p.Subjects, selectsAny):
 		return errors.New("has the grant kv or ask, so a consumer can name it only if its subjects are not " +
 			"all wildcards")

@@ -12,6 +12,10 @@
 // messages pay nothing for them. A shadow run records the installed version's real results instead of calling it
 // again, because that version may have state or effects.
 //
+// A transform's publications travel in its answer, so a failed call has sent nothing, and every caller but the pipeline
+// can show them without sending them. The pipeline passes them to a queue for the account, as it does with the copies
+// of rejected messages. Both have the same mark, which ends every chain after one step, also on other servers.
+//
 // internal/server/node creates and reloads [Transforms]; core/broker calls the transformers.
 //
 // A transformer marks a change by a call such as WithPayload, not by a non-nil slice, because a redaction to nothing

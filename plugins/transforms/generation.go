@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/tenure"
@@ -26,6 +27,7 @@ type generation struct {
 	portion     portionLimit
 	// renamedUnexpectedly is set once the driver has changed a subject that it was taken to keep.
 	renamedUnexpectedly atomic.Bool
+	warnOfChain         sync.Once // see couldLoop
 }
 
 // open opens a driver. The caller owns one reference to the result.

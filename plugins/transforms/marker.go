@@ -98,7 +98,13 @@ func (s *stage) answerMarker(
 		return cmp.Or(err, ctx.Err())
 	}
 	r := result.Result(0, 0)
-	switch use, needed := s.payloadUse(r); {
+	use, needed := s.payloadUse(r)
+	if !needed {
+		for _, p := range r.Publications() {
+			answer.Publish(answer.Answered(), p)
+		}
+	}
+	switch {
 	case needed:
 		s.answerWithoutPayload(ctx, batch, m, use, result, answer)
 	case r.Verdict == transform.Unchanged:
@@ -189,7 +195,7 @@ func (s *stage) answerWithoutPayload(
 		use.guards = 0
 	}
 	var r transform.Result
-	if (use.guards != 0 || use.writes != 0 && !delivery) && !s.description.Effects {
+	if (use.guards != 0 || use.writes != 0 && !delivery) && (!s.description.Effects || s.onlyPublishes) {
 		standIn := *m
 		standIn.Payload = []byte("{}")
 		err := s.callWithMarker(ctx, batch, &standIn, result)

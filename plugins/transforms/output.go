@@ -14,14 +14,16 @@ import (
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Errors for output that a transformer may not produce. The text of the first three is also sent to the publisher.
+// Errors for output that a transformer may not produce. The text of the first four is also sent to the publisher.
 var (
 	errInvalidSubject = errors.New("invalid subject")
 	errInvalidHeader  = errors.New("invalid header")
 	errInvalidResult  = errors.New("invalid result")
+	errPublication    = errors.New("invalid publication")
 	errSubject        = errors.New("emitted a subject outside its emit list")
 	errReserved       = errors.New("emitted a reserved subject")
 )
@@ -45,6 +47,9 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 		for j := range answer.Alternatives(i) {
 			answer.Read(i, j, &r)
 			err := cmp.Or(s.checkResult(&r, &valid), s.checkBypass(batch.Hook, &batch.Messages[i], &r))
+			if err == nil && answer.Publishes() {
+				err = s.checkPublications(&r)
+			}
 			if err != nil {
 				pipeline.Fail(answer, i, publicCause(err))
 				s.quarantine(batch, &batch.Messages[i], err)
@@ -56,13 +61,31 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 	return first
 }
 
+// checkPublications validates the publications of a result. The pipeline applies the limits of size.
+func (s *stage) checkPublications(r *transform.Result) error {
+	publications := r.Publications()
+	if len(publications) > 0 && s.description.Dependence != transform.OnMessage && s.MayPublish() {
+		return fmt.Errorf("%w: a driver that depends on the %s cannot publish", errPublication, s.description.Dependence)
+	}
+	var granted []string
+	if s.Grants != nil {
+		granted = s.Grants.Publish
+	}
+	for i := range publications {
+		if err := hostservice.CheckPublication(granted, &publications[i]); err != nil {
+			return fmt.Errorf("%w: %w", errPublication, err)
+		}
+	}
+	return nil
+}
+
 // publicCause is the part of err that the publisher may see. It never quotes the output, which may belong to another
 // account.
 func publicCause(err error) rejection.Cause {
 	if excess, ok := errors.AsType[expansionError](err); ok {
 		return rejection.Refused.Because(fmt.Sprintf("%v: %v", errInvalidResult, excess))
 	}
-	for _, public := range []error{errInvalidSubject, errInvalidHeader, errInvalidResult} {
+	for _, public := range []error{errInvalidSubject, errInvalidHeader, errInvalidResult, errPublication} {
 		if errors.Is(err, public) {
 			return rejection.Refused.Because(public.Error())
 		}

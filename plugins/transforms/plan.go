@@ -37,8 +37,10 @@ type planned struct {
 	driver      transform.Driver
 	origin      string
 	description transform.Description
-	settings    *option.Settings
-	deployed    *Deployment // nil for a configured transform
+	// onlyPublishes is set if the driver has no effects but its publications, which the host can discard.
+	onlyPublishes bool
+	settings      *option.Settings
+	deployed      *Deployment // nil for a configured transform
 }
 
 // NewPlan determines which drivers the configuration needs, and validates their settings. It opens nothing. The error

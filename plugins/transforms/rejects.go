@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"log/slog"
 	"strings"
-	"sync"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/passage"
@@ -25,15 +24,8 @@ const (
 	rejectReasonHeader  = "Trellis-Reason"
 )
 
-const (
-	// maxRejectReason limits the reason in a copy, in bytes.
-	maxRejectReason = 1024
-	// maxPendingRejects limits the memory of one account's copies that wait to be published. A larger copy is accepted
-	// if none is waiting.
-	maxPendingRejects = 32 << 20
-	// rejectOverhead is the memory of a waiting copy beside its header and payload.
-	rejectOverhead = 160
-)
+// maxRejectReason limits the reason in a copy, in bytes.
+const maxRejectReason = 1024
 
 // copyRejects makes a stage publish copies of the messages that it rejects, if p has rejects_to. The stage skips that
 // subject, where it would reject them again.
@@ -54,8 +46,9 @@ func (t *Transforms) copyRejects(p *planned, stage *passage.Stage) {
 		if t.rejects.repeated.seen(account, name, &m) {
 			return
 		}
-		rejected := broker.Outgoing{Subject: to, Header: rejectHeader(name, &m, reason), Body: bytes.Clone(m.Payload)}
-		t.rejects.add(account, rejected)
+		t.rejects.queues.add(queueKey{account: account}, transform.Publication{
+			Subject: to, Header: rejectHeader(name, &m, reason), Payload: bytes.Clone(m.Payload),
+		})
 	}
 }
 
@@ -90,68 +83,39 @@ func keepsField(name string) bool {
 	return !strings.HasPrefix(name, "Nats-") && !strings.HasPrefix(name, "Nmqtt-")
 }
 
-// rejectPublisher publishes the copies of rejected messages. A rejection happens in the middle of a delivery, which
-// must not start another one, so each account with waiting copies has a goroutine.
+// rejectPublisher publishes the copies of rejected messages.
 type rejectPublisher struct {
 	broker   func() *broker.Broker
 	log      *slog.Logger
 	repeated repeatedRejects
-
-	mu     sync.Mutex
-	queues map[string]*rejectQueue // by account; an entry exists while its goroutine runs
+	queues   sendQueues
 }
 
-// rejectQueue holds the waiting copies of one account.
-type rejectQueue struct {
-	copies []broker.Outgoing
-	bytes  int
-	lost   int // copies that did not fit
-}
-
-func (p *rejectPublisher) add(account string, rejected broker.Outgoing) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	q := p.queues[account]
-	if q == nil {
-		q = new(rejectQueue)
-		p.queues[account] = q
-		go p.drain(account)
-	}
-	size := len(rejected.Header) + len(rejected.Body) + rejectOverhead
-	if q.bytes > 0 && q.bytes+size > maxPendingRejects {
-		q.lost++
-		return
-	}
-	q.copies = append(q.copies, rejected)
-	q.bytes += size
-}
-
-// take empties an account's queue. If it was empty, take removes it, and the caller's goroutine must end.
-func (p *rejectPublisher) take(account string) rejectQueue {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	taken := *p.queues[account]
-	*p.queues[account] = rejectQueue{}
-	if len(taken.copies) == 0 {
-		delete(p.queues, account)
-	}
-	return taken
+func newRejectPublisher(b func() *broker.Broker, log *slog.Logger) *rejectPublisher {
+	p := &rejectPublisher{broker: b, log: log}
+	p.queues.drain = p.drain
+	return p
 }
 
 // drain publishes an account's copies in order, until there are none.
-func (p *rejectPublisher) drain(account string) {
+func (p *rejectPublisher) drain(key queueKey, next func() queued) {
+	account := key.account
 	service, closed := p.broker().NewService(broker.ServiceOptions{Name: "rejects", Handle: func(*broker.Message) {}})
 	if closed == nil {
 		defer service.Close()
 		contract.ServiceOf(service).SendForOthers()
 	}
-	for q := p.take(account); len(q.copies) > 0; q = p.take(account) {
+	for q := next(); len(q.messages) > 0; q = next() {
+		copies := make([]broker.Outgoing, len(q.messages))
+		for i, m := range q.messages {
+			copies[i] = broker.Outgoing{Subject: m.Subject, Header: m.Header, Body: m.Payload}
+		}
 		err := closed
 		if err == nil {
-			err = service.Send(account, q.copies)
+			err = service.Send(account, copies)
 		}
 		if err != nil {
-			p.log.Error("rejected messages were not copied", "account", account, "count", len(q.copies), "error", err)
+			p.log.Error("rejected messages were not copied", "account", account, "count", len(copies), "error", err)
 		}
 		if q.lost > 0 {
 			contract.Of(p.broker()).Drops().Count(drops.RejectsFull, int64(q.lost))

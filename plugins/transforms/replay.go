@@ -35,7 +35,7 @@ func OpenReplay(
 	}
 	c.Accounts = []string{account}
 	if c.Grants != nil { // look-ups and requests need a broker
-		c.Grants = &config.Grants{Counters: c.Grants.Counters}
+		c.Grants = &config.Grants{Counters: c.Grants.Counters, Publish: c.Grants.Publish}
 	}
 	plan, err := NewPlan(&config.Options{Transforms: []*config.Transform{&c}}, drivers)
 	if err != nil {

@@ -21,6 +21,10 @@ func (p *planned) applyGrants() {
 	if g.Counters || len(g.Ask) > 0 {
 		d.Effects = true
 	}
+	if len(g.Publish) > 0 && !d.Effects {
+		d.Effects = true
+		p.onlyPublishes = true
+	}
 	if len(g.Ask) > 0 {
 		d.Capabilities |= transform.Waits
 	}
@@ -67,6 +71,9 @@ func (t *Transforms) Granted(name string) (list []string) {
 	}
 	for _, pattern := range g.Grants.Ask {
 		list = append(list, "ask "+pattern)
+	}
+	for _, pattern := range g.Grants.Publish {
+		list = append(list, "publish "+pattern)
 	}
 	return list
 }

@@ -1,8 +1,10 @@
 package transforms
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/core/passage"
@@ -115,11 +117,17 @@ func sameResult(input transform.Message, a *transform.Answer, i int, b *transfor
 	}
 	for alternative := range a.Alternatives(i) {
 		x, y := a.Result(i, alternative), b.Result(j, alternative)
-		if x.Share != y.Share || !sameOutputs(input, x, y) {
+		if x.Share != y.Share || !sameOutputs(input, x, y) ||
+			!slices.EqualFunc(x.Publications(), y.Publications(), samePublication) {
 			return false
 		}
 	}
 	return true
+}
+
+func samePublication(x, y transform.Publication) bool {
+	return bytes.Equal(x.Subject, y.Subject) && bytes.Equal(x.Header, y.Header) && bytes.Equal(x.Payload, y.Payload) &&
+		x.QoS == y.QoS && x.Retain == y.Retain
 }
 
 // sameOutputs takes a replacement that equals the input for an unchanged message.

@@ -284,3 +284,27 @@ func TestTenantSeesOnlySamplesThatItCouldSubscribeTo(t *testing.T) {
 		t.Error("a subject outside the allow list is visible")
 	}
 }
+
+func TestShadowShowsPublicationsAndSendsNone(t *testing.T) {
+	t.Parallel()
+	s := newSetting(t, newPlain("audit", transform.Subject, func(m transform.Message, a *transform.Answer) {
+		a.Publish(a.Answered(), transform.Publication{Subject: []byte("audit"), Payload: m.Subject, Retain: true})
+		a.Keep()
+	}))
+	s.use()
+	run := s.shadow(`driver: audit, on: publish, subjects: "in.>", grants { publish: audit }`)
+	nc, _ := s.client()
+	all := natsgo.Subscribe(t, nc, ">")
+	natsgo.Publish(t, nc, "in.a", "x")
+	natsgo.Expect(t, all, "in.a", "x")
+	report := finish(t, run)
+	s.transforms.Flush(t.Context())
+	natsgo.Publish(t, nc, "last", "")
+	natsgo.Expect(t, all, "last", "")
+	expectCounts(t, report, "0 equal, 1 different, 0 rejected, 0 failed")
+	var text strings.Builder
+	report.Print(&text)
+	if want := "  new  publishes audit in.a (retained)\n"; !strings.Contains(text.String(), want) {
+		t.Errorf("no %q in\n%s", want, &text)
+	}
+}

@@ -34,7 +34,8 @@ type Transforms struct {
 	// stale is set while a change waits for new stages.
 	stale atomic.Bool
 
-	services *hostservice.Manager
+	services  *hostservice.Manager
+	publisher *publisher
 
 	mu       sync.Mutex // guards current, and orders the installation of pipelines
 	current  *stageSet  // nil before the first commit and after Close
@@ -56,9 +57,10 @@ type stageSet struct {
 // NewTransforms returns a Transforms that does nothing until a configuration is committed. Before then, it calls broker
 // only for host services.
 func NewTransforms(drivers Drivers, broker func() *broker.Broker, now func() time.Time, log *slog.Logger) *Transforms {
-	rejects := &rejectPublisher{broker: broker, log: log, queues: map[string]*rejectQueue{}}
-	services := hostservice.NewManager(broker, now, log)
-	return &Transforms{drivers: drivers, broker: broker, now: now, log: log, rejects: rejects, services: services}
+	return &Transforms{
+		drivers: drivers, broker: broker, now: now, log: log, rejects: newRejectPublisher(broker, log),
+		services: hostservice.NewManager(broker, now, log), publisher: newPublisher(broker, log),
+	}
 }
 
 // Prepare implements config.Owner. It opens the transformers that are not open yet, and returns a nil Change if the

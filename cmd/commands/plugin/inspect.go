@@ -189,5 +189,6 @@ func (h *pluginFile) printGrants(out io.Writer, grants guestgrant.Names) {
 		fmt.Fprintf(out, "\nneeds the grants: %s\n  in a configuration: %s\n  in a command:       `%s`\n",
 			strings.Join(grants, ", "), line, grants.Flag())
 	}
-	fmt.Fprintln(out, "if it uses host services, it also needs kv, counters or ask, which its file does not show")
+	fmt.Fprintln(out, "if it uses host services, it also needs kv, counters, ask or publish, "+
+		"which its file does not show")
 }

@@ -164,6 +164,9 @@ func (r *replayer) configure(ctx context.Context, cmd *cli.Command) (*config.Tra
 		if err := json.Unmarshal(suite.Runtime, &options); err != nil && len(suite.Runtime) > 0 {
 			return nil, fmt.Errorf("%s: runtime: %w", cases, err)
 		}
+		if err := grantPublishing(options, suite.Services); err != nil {
+			return nil, fmt.Errorf("%s: runtime: %w", cases, err)
+		}
 	}
 	given, err := r.readOptions(cmd)
 	if err != nil {
@@ -207,6 +210,19 @@ func (r *replayer) configure(ctx context.Context, cmd *cli.Command) (*config.Tra
 		return configured, nil //nolint:nilerr // opening the transform reports it, with more advice
 	}
 	return configured, h.checkGrants(cases)
+}
+
+// grantPublishing adds the grant "publish" of a file of cases to options. services may be nil.
+func grantPublishing(options api.Options, services *plugintest.Services) error {
+	if services == nil || len(services.Publish) == 0 {
+		return nil
+	}
+	grants, err := json.Marshal(map[string][]string{"publish": services.Publish})
+	if err != nil {
+		return err
+	}
+	options[grantsKey], err = mergeGrants(options[grantsKey], grants)
+	return err
 }
 
 // withoutPositions removes the positions in the JSON that configure has written, which the user has never seen.

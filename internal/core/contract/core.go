@@ -42,6 +42,11 @@ func (c Core) ActiveAccount(name string) *Account {
 	return (*Account)(c.dispatcher.ActiveAccount(name))
 }
 
+// MapSubject returns the subject that an account's mappings give one message, or nil if they drop it.
+func (c Core) MapSubject(account string, name []byte) []byte {
+	return c.dispatcher.MapSubject(account, name)
+}
+
 // SetWithdrawn says whether the document of an account is deleted or has expired. While that is so, the account lacks
 // the subscriptions that services have in every account.
 func (c Core) SetWithdrawn(account string, withdrawn bool) error {

@@ -17,6 +17,9 @@ func ServiceOf(s *broker.Service) Service { return Service{(*delivery.Target)(s.
 // SendForOthers declares that the service sends where users ask. Its messages then reach no receiver as a command.
 func (s Service) SendForOthers() { s.target.SendForOthers() }
 
+// WaitLikeClient makes the service's sends wait for congested receivers, such as a stream with a full inbox.
+func (s Service) WaitLikeClient() { s.target.WaitLikeClient() }
+
 // ReadOriginals lets the service receive stored messages and their copies, even if deliver transforms select them.
 // Users must not be able to guess the subjects of its subscriptions. It must pass what it shows to users, and what it
 // stores, through a [Transforms.Delegate].

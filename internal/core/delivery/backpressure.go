@@ -43,6 +43,9 @@ func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
 	}
 }
 
+// WaitLikeClient makes the sources of a service wait for congested receivers. It must precede the first message.
+func (t *Target) WaitLikeClient() { t.waitsLikeClient = true }
+
 // canWait reports whether the source has the messages of clients, and may be held until a receiver has room.
 func (s *Source) canWait() bool {
 	fromClients := s.kind == KindClient && s.sender != nil || s.replays

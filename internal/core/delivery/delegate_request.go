@@ -95,6 +95,9 @@ func (s *Source) screenHeader(m *Message) *Message {
 	if origin.Present(m.Header()) && s.mayTrustOrigins(m.Header()) {
 		m = m.withBlock(origin.Remove(m.Header()), m.Body())
 	}
+	if s.pipeline.MayPublish() {
+		m = s.screenTransformMark(m)
+	}
 	if s.permissions != nil && bytes.Contains(m.Header(), []byte(scheduleTargetField)) {
 		marked := *m
 		marked.schedules = true
@@ -123,9 +126,11 @@ func (s *Source) screenFromLeaf(m *Message) {
 // one that the message can reach.
 func (s *Source) mayTrustOrigins(block []byte) bool {
 	a := s.account
-	shares := len(a.Exports()) > 0 || len(a.imports.Load().services) > 0
-	return shares && s.pipeline.HasEgressStages() || s.pipeline.SelectedAt(pipeline.EgressHooks, a.name, nil, block)
+	return a.shares() && s.pipeline.HasEgressStages() || s.pipeline.SelectedAt(pipeline.EgressHooks, a.name, nil, block)
 }
+
+// shares reports whether the account's messages can reach other accounts.
+func (a *Account) shares() bool { return len(a.Exports()) > 0 || len(a.imports.Load().services) > 0 }
 
 // deniedDelegation returns a subject that m asks the server to use, and that the client may not use itself, or nil.
 // The subjects in a request to another account are not the client's: see importer.withRights.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/buffer"
-	"github.com/trellismq/trellis/internal/core/leafshare"
 	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/origin"
@@ -220,7 +219,7 @@ func (q *ingressQueue) reject(result *publishResult, reply []byte, r rejection.R
 // leaf node forwards the copies of its own rejections. In a leaf cluster, the entry server does that for all.
 func (q *ingressQueue) passRejected(it *ingressItem) {
 	s := &q.publisher.source
-	if it.arrival.Entry == leafshare.EntryElsewhere && s.leaf.EntryGroup != "" {
+	if s.entersElsewhere(it) {
 		return
 	}
 	if s.leaf == nil || !pipeline.IsRejectCopy(it.Header()) {
@@ -318,6 +317,7 @@ func (q *ingressQueue) split(it *ingressItem, n int) bool {
 		it.stop(transform.Unanswered, pipeline.TooManyParts)
 		return false
 	}
+	result.noteUnsplit(it)
 	result.splitBy = it.stage
 	result.outputs += n - 1
 	result.pending += n - 1

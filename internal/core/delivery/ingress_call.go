@@ -128,6 +128,9 @@ func (q *ingressQueue) applyAnswer(n int) {
 	n = pipeline.Handled(&q.io.answer, n)
 	q.chargeAnswer(n)
 	items, moved := q.items[q.head:q.head+n], 0
+	if q.io.answer.Publishes() {
+		q.publishFor(items)
+	}
 	var r transform.Result
 	if s := &q.publisher.source; s.trace != nil {
 		for i := range items {

@@ -54,6 +54,9 @@ func (q *ingressQueue) completeSplit(result *publishResult) {
 // deliverParts delivers the held parts, or none of them if one is known not to be stored.
 func (q *ingressQueue) deliverParts(result *publishResult) {
 	p := q.publisher
+	if result.unsplit != nil {
+		q.confineExpectations(result.unsplit)
+	}
 	var streams []string
 	oneSubject := !slices.ContainsFunc(q.parts, func(m Message) bool {
 		return string(m.Subject) != string(q.parts[0].Subject)
@@ -76,6 +79,9 @@ func (q *ingressQueue) deliverParts(result *publishResult) {
 		if stream != "" && !slices.Contains(streams, stream) {
 			streams = append(streams, stream)
 		}
+	}
+	if !oneSubject {
+		q.warnOfAnsweredPart(result)
 	}
 	p.source.deliverSplit(func() {
 		p.source.split.streams = len(streams)

@@ -260,12 +260,13 @@ func (p *Publisher) publishRewritten(e *matchEntry, m *Message, published []byte
 type publishResult struct {
 	subject     []byte // as published
 	pending     int    // messages still queued
-	outputs     int    // messages added by splitting
+	outputs     int    // messages added by splitting and publishing
 	rejected    bool   // the sender has been told
 	delivered   bool   // a message had a receiver
 	undelivered bool   // a message had none
 
 	splitBy *pipeline.Stage // the last that has split the message, or nil
+	unsplit *unsplitMessage // nil unless it was split, and has expectations
 }
 
 // deliverTransformed delivers a message that has passed its publish transforms.

@@ -36,7 +36,7 @@ type Source struct {
 	sender      Sender              // nil unless a Publisher owns the source
 	observer    Observer            // set during Publisher.PublishObserved
 	echo        bool                // own receives the source's messages
-	replays     bool                // it sends the messages of a leaderqueue.Queue, and waits as their clients would
+	replays     bool                // it sends queued messages, as of a leaderqueue.Queue, and waits as a client would
 	sendsEvents bool                // it sends the client events of its account
 
 	account     *Account             // nil until Bind
@@ -121,6 +121,7 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 	}
 	s.peer, s.echo = c.Peer, true
 	s.reachesServices = c.ReachesServices
+	s.replays = c.Own != nil && c.Own.waitsLikeClient
 	if c.Shared {
 		s.shared = new(sharedSender)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/marker"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -36,6 +37,7 @@ type partHolder struct {
 	to      destination // outlives the match entries of the parts
 	first   Message     // has the first reply subject among its parts, and no payload
 	answers bool        // its responses reach the publisher
+	expects bool        // it has a part with expectations
 
 	bundle split.Bundle // for a stream
 	mark   split.Mark   // of the last frame, for a server
@@ -110,6 +112,7 @@ func (sm *splitMessage) holderOf(d *destination, m *Message) *partHolder {
 		})
 	}
 	h := sm.holders[i]
+	h.expects = h.expects || pipeline.HasExpectations(m.Header())
 	if len(h.first.Reply) == 0 {
 		h.first.Reply = bytes.Clone(m.Reply)
 		h.answers = d.mayRespondOn(m.Reply)
@@ -160,6 +163,7 @@ func (s *Source) finishSplit(sm *splitMessage, outcomeTo []byte) {
 	if sm.batched && sm.scattered() { // the commit might reach only one of them
 		sm.failure = "an atomic batch cannot be split among several streams or servers"
 	}
+	sm.preferExpectingHolder()
 	c := s.newAckCollector(sm, outcomeTo)
 	for _, h := range sm.holders {
 		failure := sm.failure
@@ -187,6 +191,14 @@ func (s *Source) finishSplit(sm *splitMessage, outcomeTo []byte) {
 		c.take(s, nil, 0)
 	}
 	s.gate.queueParts(sm)
+}
+
+// preferExpectingHolder moves the holder that checks the publisher's expectations to the front. The publisher gets the
+// acknowledgement of the first, and needs that one for its next expectation.
+func (sm *splitMessage) preferExpectingHolder() {
+	if i := slices.IndexFunc(sm.holders, func(h *partHolder) bool { return h.expects }); i > 0 {
+		sm.holders[0], sm.holders[i] = sm.holders[i], sm.holders[0]
+	}
 }
 
 // reportFailedSplit counts a message as dropped unless its publisher gets an answer, or a transform is the cause.

@@ -29,9 +29,10 @@ type Target struct {
 	out        outbox.Outbox
 	sweeper    *sweeper
 
-	readsOriginals bool // see ReadOriginals
-	sendsForOthers bool // see SendForOthers
-	ignoresDrops   bool // see IgnoreDrops
+	readsOriginals  bool // see ReadOriginals
+	sendsForOthers  bool // see SendForOthers
+	waitsLikeClient bool // see WaitLikeClient
+	ignoresDrops    bool // see IgnoreDrops
 
 	sendsMetrics bool // see SendMetrics
 

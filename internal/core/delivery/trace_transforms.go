@@ -69,11 +69,15 @@ func (s *Source) deliverTracedOutput(e *matchEntry, m *Message, published []byte
 
 // traceStage records a stage's verdict. subject is the new subject, or nil.
 func (s *Source) traceStage(stage *pipeline.Stage, verdict transform.Verdict, reason string, subject []byte) {
+	s.traceTransform(stage, verdictEvent(verdict, reason, subject))
+}
+
+func verdictEvent(verdict transform.Verdict, reason string, subject []byte) msgtrace.Transform {
 	name := verdict.String()
 	if verdict == transform.Unanswered {
 		name = "failed"
 	}
-	s.traceTransform(stage, msgtrace.Transform{Verdict: name, Reason: reason, Subject: string(subject)})
+	return msgtrace.Transform{Verdict: name, Reason: reason, Subject: string(subject)}
 }
 
 func (s *Source) traceTransform(stage *pipeline.Stage, event msgtrace.Transform) {
@@ -94,7 +98,11 @@ func (s *Source) traceResult(stage *pipeline.Stage, r *transform.Result) {
 	if r.Messages == 1 {
 		subject = r.Message(0, transform.Message{}).Subject
 	}
-	s.traceStage(stage, r.Verdict, string(r.Reason()), subject)
+	event := verdictEvent(r.Verdict, string(r.Reason()), subject)
+	for _, p := range r.Publications() {
+		event.AddPublication(string(p.Subject))
+	}
+	s.traceTransform(stage, event)
 }
 
 // traceOutcome is traceResult for a cached result.
@@ -111,9 +119,14 @@ func (s *Source) traceOutcome(stage *pipeline.Stage, o *outcome) {
 
 // traceRun makes a run of egress transforms record their verdicts. Those of other accounts stay hidden.
 func (s *Source) traceRun(run *pipeline.Run, chain *pipeline.Chain) {
+	if s.onlyTraces() {
+		run.WithholdPublications()
+	}
 	if s.trace != nil && s.trace.Account == chain.Account {
 		run.Trace(func(stage *pipeline.Stage, r transform.Result) {
-			s.traceStage(stage, r.Verdict, string(r.Reason()), nil)
+			event := verdictEvent(r.Verdict, string(r.Reason()), nil)
+			event.Publications = len(r.Publications())
+			s.traceTransform(stage, event)
 		})
 	}
 }

@@ -26,6 +26,7 @@ const (
 	ConnectionClosed
 	Command
 	ClientEvent
+	PublishFailed
 	NumCauses
 )
 
@@ -34,6 +35,7 @@ var names = [NumCauses]string{
 	SlowConsumer: "slow_consumer", NoStall: "no_stall", TooLarge: "too_large", InvalidSubject: "invalid_subject",
 	Masked: "masked", SplitFailed: "split_failed", RejectsFull: "rejects_full", APIQueueFull: "api_queue_full",
 	NoLeader: "no_leader", ConnectionClosed: "connection_closed", Command: "command", ClientEvent: "client_event",
+	PublishFailed: "publish_failed",
 }
 
 // String returns the name that metrics and the log use.

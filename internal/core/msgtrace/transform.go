@@ -1,6 +1,8 @@
 package msgtrace
 
 import (
+	"strconv"
+
 	"cmp"
 	"slices"
 
@@ -21,6 +23,21 @@ type Transform struct {
 	Verdict string `json:"verdict"`
 	Subject string `json:"sub,omitempty"`   // the new subject, if it is shown
 	Reason  string `json:"error,omitempty"` // of a rejection or a failure
+	// Publications is the number of messages that the transform publishes, and PublishedOn has the subjects of the first
+	// ones, if they are shown.
+	Publications int      `json:"publications,omitempty"`
+	PublishedOn  []string `json:"published_on,omitempty"`
+}
+
+// maxPublishedOn limits the subjects of publications in one event.
+const maxPublishedOn = 4
+
+// AddPublication counts a message that the transform publishes, and shows its subject.
+func (tr *Transform) AddPublication(subject string) {
+	tr.Publications++
+	if len(tr.PublishedOn) < maxPublishedOn {
+		tr.PublishedOn = append(tr.PublishedOn, subject)
+	}
 }
 
 // Transformed records a transform. Readers of traces refuse an event of an unknown type, so this is an egress to a
@@ -28,6 +45,9 @@ type Transform struct {
 func (t *Trace) Transformed(tr Transform) {
 	tr.Reason = printable.Line(tr.Reason[:min(len(tr.Reason), maxReason)])
 	name := "transform " + tr.Name + " on " + tr.Hook + ": " + tr.Verdict
+	if tr.Publications > 0 {
+		name += ", publishes " + strconv.Itoa(tr.Publications)
+	}
 	t.events = append(t.events, struct {
 		step
 		Endpoint

@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -43,4 +44,41 @@ var conditionFields = []string{
 	"Nats-Expected-Stream", "Nats-TTL", "Nats-Rollup", "Nats-Incr", "Nats-Scheduler", "Nats-Schedule",
 	"Nats-Schedule-Next", "Nats-Schedule-Target", "Nats-Schedule-Source", "Nats-Schedule-TTL", "Nats-Schedule-Rollup",
 	"Nats-Schedule-Time-Zone",
+}
+
+// expectationPrefix begins the fields with which a publisher makes storing depend on the stream and its state.
+const expectationPrefix = "Nats-Expected-"
+
+// HasExpectations reports whether a header block may have such a field.
+func HasExpectations(block []byte) bool { return bytes.Contains(block, []byte(expectationPrefix)) }
+
+// WithoutExpectations returns the header block of a part that goes to another stream than its original. It lacks the
+// expectations of the original, which concern only the original's stream. Those that a transform has set remain.
+func WithoutExpectations(original, part []byte) []byte {
+	if !HasExpectations(part) {
+		return part
+	}
+	return header.AppendWithout(nil, part, func(name []byte) bool {
+		if !header.HasPrefix(name, expectationPrefix) {
+			return false
+		}
+		inherited, found := header.Lookup(original, string(name))
+		return found && bytes.Equal(inherited, header.Get(part, string(name)))
+	})
+}
+
+// confineExpectations takes the expectations of a request from those of its parts that have another subject, provided
+// that one part has kept the subject. Between accounts, the streams behind the subjects are not known.
+func (c *Chain) confineExpectations(original *Item, parts []Item) {
+	isOwn := func(part Item) bool { return bytes.Equal(part.Subject, original.Subject) }
+	betweenAccounts := c.Hook == transform.OnImport || c.Hook == transform.OnExport
+	if !betweenAccounts || !HasExpectations(original.Header) || !slices.ContainsFunc(parts, isOwn) {
+		return
+	}
+	for i := range parts {
+		if !isOwn(parts[i]) {
+			parts[i].Header = WithoutExpectations(original.Header, parts[i].Header)
+			parts[i].Changed |= transform.Header
+		}
+	}
 }

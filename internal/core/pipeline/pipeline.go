@@ -9,14 +9,15 @@ import (
 
 // Pipeline is an immutable, reference-counted list of stages.
 type Pipeline struct {
-	stages   [8][]Stage                 // by hook index
-	indexes  [8]accountIndex            // by hook index
-	reads    [8]transform.Parts         // by hook index
-	tenants  map[string]transform.Hooks // at which each has stages
-	blocks   bool
-	waits    transform.Hooks // at which a stage can block for each message
-	released func()
-	refs     atomic.Int64
+	stages    [8][]Stage                 // by hook index
+	indexes   [8]accountIndex            // by hook index
+	reads     [8]transform.Parts         // by hook index
+	tenants   map[string]transform.Hooks // at which each has stages
+	blocks    bool
+	waits     transform.Hooks // at which a stage can block for each message
+	publishes bool            // a stage has the grant
+	released  func()
+	refs      atomic.Int64
 }
 
 // New returns a pipeline with one reference. Stages at the same hook run in the given order. released is called when
@@ -29,6 +30,7 @@ func New(stages []Stage, released func()) *Pipeline {
 		p.indexes[i].add(s)
 		p.reads[i] |= s.Reads
 		p.blocks = p.blocks || s.Timeout > 0
+		p.publishes = p.publishes || s.MayPublish()
 		if s.waitsPerMessage() {
 			p.waits |= s.Hook
 		}

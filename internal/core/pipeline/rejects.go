@@ -2,8 +2,8 @@ package pipeline
 
 import "github.com/trellismq/trellis/internal/base/header"
 
-// RejectedByHeader names the transform in the copy of a message that it has rejected. It also marks the copy, which is
-// never copied again, so that rejections cannot loop.
+// RejectedByHeader names the transform in the copy of a message that it has rejected, and in a message that it has
+// published. A message with this mark causes neither a copy nor a publication, so that those cannot loop.
 const RejectedByHeader = "Trellis-Transform"
 
 // IsRejectCopy reports whether a header block is that of the copy of a rejected message.

@@ -32,6 +32,8 @@ type Run struct {
 	chain *Chain
 	owner Owner
 	trace func(*Stage, transform.Result) // nil unless a message is traced
+	// withholds is set by WithholdPublications.
+	withholds bool
 
 	publisher *transform.Identity // of the messages that are added next
 
@@ -187,6 +189,9 @@ func (r *Run) runStage(ctx context.Context, stage int) {
 			answer, n = r.callStage(ctx, s, batch[:r.batchSize(s, batch)])
 		} else {
 			answer = r.chain.cachedAnswer(ctx, stage, r.presentedSubject(s, batch[0]))
+		}
+		if answer.Publishes() {
+			r.publish(s, selected[:n], answer)
 		}
 		size += answer.Size()
 		full = full || answer.Yielded() || size >= StepBytes
@@ -359,6 +364,7 @@ func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
 		return
 	}
 	in.outputs += result.Messages - 1
+	first := len(r.next)
 	for n := range result.Messages {
 		next := *item
 		next.Message = result.Message(n, item.Message)
@@ -379,6 +385,9 @@ func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
 			continue
 		}
 		r.next = append(r.next, next)
+	}
+	if result.Messages > 1 {
+		r.chain.confineExpectations(item, r.next[first:])
 	}
 }
 

@@ -41,11 +41,32 @@ func (r *Runner) warnOfDrop(s *pipeline.Stage, format string, args ...any) {
 	}
 }
 
+// WarnedOfAnsweredPart reports whether WarnOfAnsweredPart has logged its warning about a stage.
+func (r *Runner) WarnedOfAnsweredPart(s *pipeline.Stage) bool {
+	_, warned := r.partWarnings.Load(s.Name)
+	return warned
+}
+
+// WarnOfAnsweredPart logs, once for each transform, that a stream answers a part of a request to a service.
+func (r *Runner) WarnOfAnsweredPart(s *pipeline.Stage, account string, subject []byte, stream string) {
+	_, warned := r.partWarnings.LoadOrStore(s.Name, nil)
+	if !warned {
+		r.log.Warnf("Transform %q has split a request on %.256q in account %q, and stream %q answers a part of it. "+
+			"If the request is for a service, its caller may take that acknowledgement for the reply. "+
+			"Send the part with ctx.publish, or give it an empty reply subject", s.Name, subject, account, stream)
+	}
+}
+
 // pruneDropWarnings forgets the transforms that are not among the stages.
 func (r *Runner) pruneDropWarnings(stages []pipeline.Stage) {
 	for warning := range r.dropWarnings.Range {
 		if !slices.ContainsFunc(stages, func(s pipeline.Stage) bool { return dropWarningOf(&s) == warning }) {
 			r.dropWarnings.Delete(warning)
+		}
+	}
+	for name := range r.partWarnings.Range {
+		if !slices.ContainsFunc(stages, func(s pipeline.Stage) bool { return s.Name == name }) {
+			r.partWarnings.Delete(name)
 		}
 	}
 }

@@ -41,6 +41,7 @@ type Runner struct {
 	blockedBytes atomic.Int64                      // of messages in blocking calls
 	ingestChains chainPool
 	dropWarnings sync.Map // has a dropWarning as key for each that has been logged
+	partWarnings sync.Map // has the name of each transform that WarnOfAnsweredPart has logged
 }
 
 // Init prepares a runner without transforms. Its ingest calls are cancelled when ctx ends.

@@ -125,7 +125,7 @@ func (s *LoginServices) Ask(ctx context.Context, r host.Request) ([]byte, error)
 	if services == nil {
 		return nil, fmt.Errorf("%w: want ACCOUNT/subject with an account of grants.ask", host.ErrNotGranted)
 	}
-	err := services.checkSubject(r.Subject)
+	err := checkSubject("ask", services.grants.Ask, r.Subject)
 	if err == nil {
 		err = s.prepare(ctx, r.Account)
 	}

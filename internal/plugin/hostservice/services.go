@@ -161,7 +161,9 @@ func accountOf(ctx context.Context) (string, error) {
 }
 
 // GrantsEffects reports whether a service is granted that must not be called twice for one message.
-func (s *Services) GrantsEffects() bool { return s.grants.Counters || len(s.grants.Ask) > 0 }
+func (s *Services) GrantsEffects() bool {
+	return s.grants.Counters || len(s.grants.Ask) > 0 || len(s.grants.Publish) > 0
+}
 
 // Lookup implements [host.Services].
 func (s *Services) Lookup(ctx context.Context, bucket, key string) (value []byte, found bool, err error) {
@@ -194,7 +196,7 @@ func (s *Services) Increment(ctx context.Context, key string, delta int64, ttl t
 
 // Ask implements [host.Speaker].
 func (s *Services) Ask(ctx context.Context, r host.Request) ([]byte, error) {
-	if err := s.checkSubject(r.Subject); err != nil {
+	if err := checkSubject("ask", s.grants.Ask, r.Subject); err != nil {
 		return nil, err
 	}
 	account, err := accountOf(ctx)
@@ -223,19 +225,23 @@ func (s *Services) Ask(ctx context.Context, r host.Request) ([]byte, error) {
 // maxSubject is the longest subject of a request in bytes. It leaves room in a control line of the default size.
 const maxSubject = broker.DefaultMaxControlLine / 2
 
-// checkSubject returns an error unless the transform may send a request to a subject.
-func (s *Services) checkSubject(name string) error {
+// checkSubject returns an error unless the patterns of a grant let a driver send to a subject.
+func checkSubject(grant string, patterns []string, name string) error {
 	matches := func(pattern string) bool { return subject.Matches(pattern, name) }
 	unprintable := func(r rune) bool { return r == ' ' || unicode.IsControl(r) }
 	switch {
-	case !slices.ContainsFunc(s.grants.Ask, matches):
-		return fmt.Errorf("%w: the subject %.100q is not in grants.ask", host.ErrNotGranted, name)
+	case !slices.ContainsFunc(patterns, matches):
+		return fmt.Errorf("%w: the subject %.100q is not in grants.%s", host.ErrNotGranted, name, grant)
 	case reserved.NoDelegation.Covers([]byte(name)):
-		return fmt.Errorf("%w: the subject %.100q is reserved", host.ErrNotGranted, name)
+		return reservedError(name)
 	case len(name) > maxSubject || !subject.ValidPublish(name) || strings.ContainsFunc(name, unprintable):
 		return fmt.Errorf("%.100q is not a valid subject", name)
 	}
 	return nil
+}
+
+func reservedError(name string) error {
+	return fmt.Errorf("%w: the subject %.100q is reserved", host.ErrNotGranted, name)
 }
 
 // requesterFor returns the requester of an account, or nil once the services are closed.

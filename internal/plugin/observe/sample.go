@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -72,6 +73,28 @@ type Result struct {
 	// Outputs are the first replacements, and More is the number of the others.
 	Outputs []Message `json:"outputs,omitempty"`
 	More    int       `json:"more,omitempty"`
+	// Published are the first messages that the transform publishes, and MorePublished is the number of the others.
+	Published     []Publication `json:"published,omitempty"`
+	MorePublished int           `json:"more_published,omitempty"`
+}
+
+// Publication is a copy of a message that a transform publishes.
+type Publication struct {
+	Message
+	QoS    uint8 `json:"qos,omitempty"`
+	Retain bool  `json:"retain,omitempty"`
+}
+
+// String returns the publication on one line.
+func (p Publication) String() string {
+	text := p.Message.String()
+	if p.QoS > 0 {
+		text += fmt.Sprintf(" (QoS %d)", p.QoS)
+	}
+	if p.Retain {
+		text += " (retained)"
+	}
+	return text
 }
 
 // NewResult copies the result for message n of a batch. Of weighted alternatives it takes the first.
@@ -82,6 +105,12 @@ func NewResult(answer *transform.Answer, n int, input transform.Message) Result 
 		result.Outputs = append(result.Outputs, NewMessage(r.Message(i, input)))
 	}
 	result.More = r.Messages - len(result.Outputs)
+	published := r.Publications()
+	for _, p := range published[:min(len(published), MaxOutputs)] {
+		m := NewMessage(transform.Message{Subject: p.Subject, Header: p.Header, Payload: p.Payload})
+		result.Published = append(result.Published, Publication{m, p.QoS, p.Retain})
+	}
+	result.MorePublished = len(published) - len(result.Published)
 	return result
 }
 
@@ -97,6 +126,15 @@ func (r *Result) CompleteOutputs(answer *transform.Answer, n int, input transfor
 		output.Payload = bytes.Clone(m.Payload)
 		r.Outputs = append(r.Outputs, output)
 	}
+}
+
+// messages returns the outputs and the publications.
+func (r *Result) messages() []Message {
+	all := slices.Clone(r.Outputs)
+	for _, p := range r.Published {
+		all = append(all, p.Message)
+	}
+	return all
 }
 
 // Explain replaces the reason with the cause of a failure.
@@ -123,6 +161,12 @@ func (r *Result) print(w io.Writer, label string) {
 	if r.More > 0 {
 		fmt.Fprintf(w, "  %-4s and %d more\n", label, r.More)
 	}
+	for _, p := range r.Published {
+		fmt.Fprintf(w, "  %-4s publishes %s\n", label, p)
+	}
+	if r.MorePublished > 0 {
+		fmt.Fprintf(w, "  %-4s publishes %d more\n", label, r.MorePublished)
+	}
 }
 
 // Sample is one message that a transform saw, with its result.
@@ -140,14 +184,14 @@ type Sample struct {
 	Hidden bool `json:"hidden,omitempty"`
 }
 
-// Subjects returns the subjects of the input and of all outputs.
+// Subjects returns the subjects of the input and of all outputs and publications.
 func (s *Sample) Subjects() []string {
 	subjects := []string{s.Input.Subject}
 	for _, r := range []*Result{&s.Result, s.Old} {
 		if r == nil {
 			continue
 		}
-		for _, m := range r.Outputs {
+		for _, m := range r.messages() {
 			subjects = append(subjects, m.Subject)
 		}
 	}
@@ -158,7 +202,7 @@ func (s *Sample) Subjects() []string {
 func (s *Sample) Bytes() int {
 	const overhead = 256
 	size := overhead + len(s.Result.Reason)
-	for _, m := range append([]Message{s.Input}, s.Result.Outputs...) {
+	for _, m := range append([]Message{s.Input}, s.Result.messages()...) {
 		size += len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
 	}
 	return size

@@ -146,6 +146,7 @@ func ofStreams(method func(streamShutdown, context.Context)) func(*shutdown, con
 // finishRequests stops the modules that have started after JetStream, since they may need it for their last writes.
 func (s *shutdown) finishRequests(ctx context.Context) {
 	s.reportClients(ctx)
+	s.sendPublications(ctx)
 	jetStream := s.node.provided.OwnerOf(reflect.TypeFor[streamShutdown]())
 	s.stopUntil(func(c *component) bool { return c.isCore() || c == jetStream })
 	s.node.broker.Sessions().StopAccepting()
@@ -158,7 +159,20 @@ func (s *shutdown) reportClients(ctx context.Context) {
 	s.node.broker.Sessions().ReportShutdown(ctx)
 }
 
-func (s *shutdown) stopConfirming(context.Context) { s.node.broker.Sessions().StopConfirming() }
+func (s *shutdown) stopConfirming(ctx context.Context) {
+	s.node.broker.Sessions().StopConfirming()
+	s.sendPublications(ctx)
+}
+
+// sendPublications waits a short time for the messages that transforms have published, while their receivers still run.
+func (s *shutdown) sendPublications(ctx context.Context) {
+	if s.node.transforms == nil { // the start has failed
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, overtime)
+	defer cancel()
+	s.node.transforms.Flush(ctx)
+}
 
 // closeStreams stops JetStream, which declines and counts what it has not stored, and the modules that it needs.
 func (s *shutdown) closeStreams(context.Context) {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,6 +24,8 @@ type Services struct {
 	Counters bool `json:"counters"`
 	// Ask has the reply for each granted subject.
 	Ask map[string]string `json:"ask"`
+	// Publish has the patterns of the subjects on which a transform may publish.
+	Publish []string `json:"publish"`
 }
 
 // servedDriver is a driver whose host has the services.
@@ -45,7 +49,44 @@ func (d servedDriver) Describe() transform.Description {
 
 func (d servedDriver) Open(ctx context.Context, settings *option.Settings, h host.Host) (transform.Transformer, error) {
 	services := cmp.Or(d.services, new(Services))
-	return d.Driver.Open(ctx, settings, &servedHost{Host: h, services: services, counts: make(map[string]int64)})
+	opened, err := d.Driver.Open(ctx, settings, &servedHost{Host: h, services: services, counts: make(map[string]int64)})
+	if err != nil || opened == nil {
+		return nil, err
+	}
+	return servedTransformer{opened, services.Publish}, nil
+}
+
+// servedTransformer is a transformer that fails if it publishes without the grant.
+type servedTransformer struct {
+	transform.Transformer
+	granted []string
+}
+
+func (t servedTransformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	err := t.Transformer.Transform(ctx, batch, answer)
+	for _, p := range answer.Publications() {
+		name := string(p.Subject)
+		if !slices.ContainsFunc(t.granted, func(pattern string) bool { return matches(pattern, name) }) {
+			return cmp.Or(err, notGranted("publish", fmt.Sprintf("[%q]", name)))
+		}
+	}
+	return err
+}
+
+// matches reports whether a subject is valid for a publisher, and matches a pattern.
+func matches(pattern, name string) bool {
+	wanted, tokens := strings.Split(pattern, "."), strings.Split(name, ".")
+	isInvalid := func(token string) bool {
+		return token == "" || token == "*" || token == ">" || strings.ContainsAny(token, " \t\r\n")
+	}
+	if slices.ContainsFunc(tokens, isInvalid) {
+		return false
+	}
+	if last := len(wanted) - 1; wanted[last] == ">" && len(tokens) > last {
+		wanted = wanted[:last]
+		tokens = tokens[:last]
+	}
+	return slices.EqualFunc(wanted, tokens, func(want, token string) bool { return want == "*" || want == token })
 }
 
 // servedAuthDriver is an authenticator driver whose host has the services.

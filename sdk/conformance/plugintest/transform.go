@@ -40,6 +40,17 @@ type transformCase struct {
 	Dropped  bool      `json:"dropped"`
 	Rejected string    `json:"rejected"` // the reason
 	Fails    bool      `json:"fails"`
+
+	Published []publication `json:"published"`
+}
+
+// publication is a message that a transform publishes, in a file of test cases.
+type publication struct {
+	Subject string `json:"subject"`
+	Header  string `json:"header"`
+	Payload string `json:"payload"`
+	QoS     uint8  `json:"qos"`
+	Retain  bool   `json:"retain"`
 }
 
 func (c *transformCase) toCase() transformtest.Case {
@@ -59,6 +70,12 @@ func (c *transformCase) toCase() transformtest.Case {
 	case c.Rejected != "":
 		want.Verdict = transform.Rejected
 		want.Reason = c.Rejected
+	}
+	for _, p := range c.Published {
+		want.Publications = append(want.Publications, transform.Publication{
+			Subject: []byte(p.Subject), Header: []byte(p.Header), Payload: []byte(p.Payload),
+			QoS: p.QoS, Retain: p.Retain,
+		})
 	}
 	converted.Want = []transformtest.Want{want}
 	return converted

@@ -57,6 +57,8 @@ type Want struct {
 	Messages []transform.Message
 	// Reason is text that the reason of a Rejected verdict must contain.
 	Reason string
+	// Publications are the messages that the driver should publish, in order.
+	Publications []transform.Publication
 }
 
 // Run runs the kit. A wrong case is reported by the first check that finds it, with the driver's log.
@@ -176,7 +178,8 @@ func (c *Case) mismatches(answer *transform.Answer, i int) []string {
 	}
 	var mismatches []string
 	for j := range c.Want {
-		switch mismatch := c.mismatch(answer.Result(i, j), &c.Want[j]); {
+		r := answer.Result(i, j)
+		switch mismatch := cmp.Or(c.mismatch(r, &c.Want[j]), publicationMismatch(r.Publications(), &c.Want[j])); {
 		case mismatch == "":
 		case len(c.Want) == 1:
 			mismatches = append(mismatches, mismatch)
@@ -220,6 +223,37 @@ func (c *Case) mismatch(r transform.Result, w *Want) string {
 		}
 	}
 	return strings.Join(all, "; ")
+}
+
+func publicationMismatch(got []transform.Publication, w *Want) string {
+	gotText, wantText := describePublications(got), describePublications(w.Publications)
+	if gotText == wantText {
+		return ""
+	}
+	return fmt.Sprintf("it publishes %s, want %s", gotText, wantText)
+}
+
+// describePublications writes publications with the names that a file of cases has for their parts.
+func describePublications(all []transform.Publication) string {
+	if len(all) == 0 {
+		return "nothing"
+	}
+	var texts []string
+	for _, p := range all {
+		text := fmt.Sprintf(`{"subject": %q`, p.Subject)
+		if len(p.Header) > 0 {
+			text += fmt.Sprintf(`, "header": %q`, p.Header)
+		}
+		text += fmt.Sprintf(`, "payload": %q`, p.Payload)
+		if p.QoS > 0 {
+			text += fmt.Sprintf(`, "qos": %d`, p.QoS)
+		}
+		if p.Retain {
+			text += `, "retain": true`
+		}
+		texts = append(texts, text+"}")
+	}
+	return "[" + strings.Join(texts, ", ") + "]"
 }
 
 // differences describes each part in which two messages differ.

@@ -85,6 +85,15 @@ declare module "trellis" {
     increment(key: string, delta?: number, ttl?: number): number;
     /** Sends a request and waits for the reply. An object is sent as JSON. It needs the grant "ask". */
     ask(subject: string, body?: unknown): Value;
+    /**
+     * Publishes a message after the call, unless that fails. An object is sent as JSON. qos and retain are for MQTT
+     * subscribers. It needs the grant "publish".
+     */
+    publish(
+      subject: string,
+      body?: unknown,
+      options?: { headers?: Replacement["headers"]; qos?: 0 | 1; retain?: boolean },
+    ): void;
     /** Turns any name into one subject token that no other name gives: "ann.lee" becomes "ann%2Elee". */
     subjectToken(name: string): string;
     /** The digest, in lower-case hexadecimal. */

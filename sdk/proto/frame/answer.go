@@ -127,6 +127,9 @@ func (r *AnswerReader) Read(b []byte, a *transform.Answer) error {
 	r.published = 0
 	for range h.Count {
 		if err := r.item(&rest, a); err != nil {
+			if a.Publishes() { // the messages without a result may be passed again
+				a.Truncate(a.Answered())
+			}
 			return err
 		}
 	}

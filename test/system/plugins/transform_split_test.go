@@ -211,6 +211,17 @@ func severalStreams(s *site) {
 	}
 }
 
+// expectationsOfOneStream has the other stream get the first part.
+func expectationsOfOneStream(s *site) {
+	own, other := s.capture("a", jetstream.StreamConfig{}), s.capture("ab", jetstream.StreamConfig{})
+	const expected = "Nats-Expected-Last-Sequence"
+	s.acks("@b @b 1", `a","seq":1}`, expected, "0", "Nats-Expected-Stream", s.name+"a")
+	s.acks("@b 2", `a","seq":2}`, expected, "1")
+	s.acks("@b 3", "wrong last sequence: 2", expected, "1")
+	s.holds(own, "1 2")
+	s.holds(other, "b b b b")
+}
+
 func fastBatch(s *site) {
 	stream := s.capture("a", jetstream.StreamConfig{AllowBatchPublish: true})
 	nc, inbox := s.reader.Conn(), nats.NewInbox()
@@ -240,8 +251,8 @@ func TestAckCoversAllPartsOnEveryHook(t *testing.T) {
 	t.Parallel()
 	for hooks, more := range map[[2]string][]func(*site){
 		{"ingest", "ingest"}:   {fastBatch},
-		{"publish", "publish"}: {fastBatch, severalStreams},
-		{"publish", "ingest"}:  {fastBatch, severalStreams},
+		{"publish", "publish"}: {fastBatch, severalStreams, expectationsOfOneStream},
+		{"publish", "ingest"}:  {fastBatch, severalStreams, expectationsOfOneStream},
 	} {
 		t.Run(hooks[0]+" "+hooks[1], func(t *testing.T) {
 			t.Parallel()
@@ -255,7 +266,8 @@ func TestAckCoversAllPartsOnEveryHook(t *testing.T) {
 		t.Run(hook+" in another account", func(t *testing.T) {
 			t.Parallel()
 			s := startInProcess(t, exported+splitOn(hook, "import"))
-			runSplitCases(t, s.Connect(), s.Connect(nats.UserInfo("guest", "p")), severalStreams, fastBatch)
+			runSplitCases(t, s.Connect(), s.Connect(nats.UserInfo("guest", "p")),
+				severalStreams, fastBatch, expectationsOfOneStream)
 		})
 	}
 }

@@ -106,13 +106,8 @@ func (b *bounds) excessServices(asked *config.Grants) (all []excess) {
 	if len(buckets) > 0 {
 		all = append(all, excess{"kv " + strings.Join(buckets, " "), snippet.Set("kv", extended(most.KV, buckets))})
 	}
-	patterns := slices.DeleteFunc(slices.Clone(asked.Ask), func(pattern string) bool {
-		return slices.ContainsFunc(most.Ask, func(allowed string) bool { return subject.SubsetOf(pattern, allowed) })
-	})
-	if len(patterns) > 0 {
-		allowed := snippet.Set("ask", extended(most.Ask, patterns))
-		all = append(all, excess{"ask " + strings.Join(patterns, " "), allowed})
-	}
+	all = append(all, excessPatterns("ask", asked.Ask, most.Ask)...)
+	all = append(all, excessPatterns("publish", asked.Publish, most.Publish)...)
 	if len(asked.KV) > 0 && asked.KVMemory > most.KVMemory {
 		all = append(all, excess{"kv_memory", settingOf("kv_memory", asked.KVMemory)})
 	}
@@ -120,6 +115,17 @@ func (b *bounds) excessServices(asked *config.Grants) (all []excess) {
 		all = append(all, excess{"counters", snippet.Set("counters", true)})
 	}
 	return all
+}
+
+// excessPatterns returns the excess of a grant that lists subject patterns, if it has one.
+func excessPatterns(grant string, asked, most []string) []excess {
+	patterns := slices.DeleteFunc(slices.Clone(asked), func(pattern string) bool {
+		return slices.ContainsFunc(most, func(allowed string) bool { return subject.SubsetOf(pattern, allowed) })
+	})
+	if len(patterns) == 0 {
+		return nil
+	}
+	return []excess{{grant + " " + strings.Join(patterns, " "), snippet.Set(grant, extended(most, patterns))}}
 }
 
 // presentEntries stands for the entries of a list in max_grants, which may be another tenant's.

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -33,7 +34,12 @@ type transformer struct{ host host.Host }
 func (transformer) Close(context.Context) error { return nil }
 
 func (t transformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
-	for _, m := range batch.Messages {
+	var failure error
+	for n, m := range batch.Messages {
+		if strings.HasPrefix(string(m.Subject), "send.") {
+			failure = cmp.Or(failure, obey(n, m.Payload, answer))
+			continue
+		}
 		if string(m.Subject) == "call.fail" {
 			return errors.New(string(m.Payload))
 		}
@@ -44,7 +50,7 @@ func (t transformer) Transform(ctx context.Context, batch *transform.Batch, answ
 			answer.Replace(transform.Change{}.WithPayload([]byte(result)))
 		}
 	}
-	return nil
+	return failure
 }
 
 func (t transformer) call(ctx context.Context, p *transform.Identity, subject, argument string) (string, error) {

@@ -10,6 +10,7 @@
  * @property {(bucket: string, key: string) => Uint8Array | undefined} lookup
  * @property {(key: string, delta: number, ttl: number) => number} increment
  * @property {(subject: string, body: Uint8Array) => Uint8Array} ask
+ * @property {(subject: string, header: string, body: Uint8Array, qos: number, retain: boolean) => void} publish
  * @property {(key: string) => Uint8Array | undefined} stateGet
  * @property {(key: string, value: Uint8Array) => boolean} statePut
  * @property {(name: string, n: number) => boolean} count
@@ -311,6 +312,23 @@ function (native, messagePrototype, optionsText) {
     return n;
   }
 
+  /** @param {unknown} subject @param {unknown} body @param {any} settings */
+  function publish(subject, body, settings = {}) {
+    if (options.authenticates) throw new TypeError("only a transform can call ctx.publish");
+    if (typeof subject !== "string") throw new TypeError(`the subject must be a string, not ${typeName(subject)}`);
+    if (typeName(settings) !== "an Object") {
+      throw new TypeError(`the options of ctx.publish must be an object, not ${typeName(settings)}`);
+    }
+    const { headers = null, qos = 0, retain = false, ...others } = settings;
+    for (const name in others) {
+      throw new TypeError(`ctx.publish has no option ${JSON.stringify(name)}; it has headers, qos and retain`);
+    }
+    if (qos !== 0 && qos !== 1) throw new RangeError(`qos must be the number 0 or 1, not ${show(qos)}`);
+    if (typeof retain !== "boolean") throw new TypeError(`retain must be true or false, not ${typeName(retain)}`);
+    const header = formatHeaders(headers, "").toWellFormed();
+    native.publish(subject.toWellFormed(), header, bodyOf(body), qos, retain);
+  }
+
   /** Encodes a name as auth.SubjectToken does in Go. @param {unknown} name */
   function subjectToken(name) {
     if (typeof name !== "string") throw new TypeError(`a name must be a string, not ${typeName(name)}`);
@@ -363,10 +381,11 @@ function (native, messagePrototype, optionsText) {
       native.increment(`${key}`, integer("delta", delta), integer("ttl", ttl) * 1e6),
     /** @param {string} subject @param {unknown} body */
     ask: (subject, body) => new Value(native.ask(`${subject}`, bodyOf(body))),
+    publish,
     /** @param {string} name */
     count(name, n = 1) {
       if (!count(`${name}`, integer("n", n))) {
-        throw new RangeError(`cannot count "${name}": want at most 100 names of a-z, 0-9 and _`);
+        throw new RangeError(`cannot count "${name}": a name has up to 64 of a-z, 0-9 and _, and begins with a letter`);
       }
     },
     state: {

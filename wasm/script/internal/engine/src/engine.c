@@ -156,6 +156,7 @@ void trellis_authorize(trellis_bytes request, int64_t now) {
 }
 
 void trellis_message(const trellis_message_t *m) {
+    message_index = trellis_state.count == 0 ? 0 : message_index + 1; /* each earlier message has left an item */
     begin_message(m);
     JSValue result = settle(JS_Call(js, handler, JS_UNDEFINED, 2, (JSValue[]){current.object, context}));
     if (JS_IsException(result) && !JS_IsUndefined(current.rejection)) { /* as in: throw ctx.reject(reason) */

@@ -97,6 +97,31 @@ NATIVE(ask) {
     return r.error.at ? throw_failure(r.error) : new_array(r.data);
 }
 
+/* The index of the current message in the frame. */
+static uint32_t message_index;
+
+/* Adds a publication to the answer. The arguments are its subject, header block, payload, QoS and retain flag. */
+NATIVE(publish) {
+    enum { PUBLICATION = 254 };
+    current.read_other = true;
+    if (!current.parts)
+        return throw_outside_call();
+    trellis_bytes payload = bytes_of(arguments[2]);
+    if (!payload.at)
+        return JS_EXCEPTION;
+    trellis_bytes subject = text_of(arguments[0]), header = text_of(arguments[1]);
+    trellis_item(PUBLICATION | integer_of(arguments[3]) << 8 | JS_ToBool(js, arguments[4]) << 16);
+    trellis_store(trellis_state.answer.at + trellis_state.item + 4, message_index);
+    const trellis_bytes parts[] = {subject, {0, 0}, header, payload};
+    for (uint32_t part = 0; part < COUNT_OF(parts); part++) {
+        trellis_state.length = trellis_state.item + 8 + 4 * part;
+        trellis_put(parts[part].at, parts[part].size);
+    }
+    free_text(subject);
+    free_text(header);
+    return JS_UNDEFINED;
+}
+
 NATIVE(state_get) {
     current.read_other = true;
     static trellis_region value;
@@ -196,6 +221,7 @@ static const JSCFunctionListEntry native_functions[] = {
     JS_CFUNC_DEF("lookup", 2, native_lookup),
     JS_CFUNC_DEF("increment", 3, native_increment),
     JS_CFUNC_DEF("ask", 2, native_ask),
+    JS_CFUNC_DEF("publish", 5, native_publish),
     JS_CFUNC_DEF("stateGet", 1, native_state_get),
     JS_CFUNC_DEF("statePut", 2, native_state_put),
     JS_CFUNC_DEF("count", 2, native_count),

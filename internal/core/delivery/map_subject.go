@@ -1,0 +1,39 @@
+package delivery
+
+import (
+	"math/rand/v2"
+
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// MapSubject returns the subject that an account's mappings give one message, or nil if they drop it. It is for a
+// service whose messages are to be mapped as those of a client are.
+func (d *Dispatcher) MapSubject(account string, name []byte) []byte {
+	a := d.ActiveAccount(account)
+	if a == nil {
+		return name
+	}
+	rules := a.Mappings()
+	if rules.Find(name) == nil {
+		return name
+	}
+	m := transform.Message{Subject: name}
+	var answer transform.Answer
+	batch := transform.Batch{Hook: transform.OnPublish, Account: account, Messages: []transform.Message{m}}
+	_ = rules.Transform(d.ctx, &batch, &answer) // mappings never fail
+	share := rand.IntN(transform.Whole)
+	for i := range answer.Alternatives(0) {
+		r := answer.Result(0, i)
+		share -= r.Share
+		switch {
+		case share >= 0:
+		case r.Verdict == transform.Replaced:
+			return r.Message(0, m).Subject
+		case r.Verdict == transform.Dropped:
+			return nil
+		default:
+			return name
+		}
+	}
+	return name
+}

@@ -1,0 +1,80 @@
+package transforms
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+var (
+	_ pipeline.Publisher = (*stage)(nil)
+	_ pipeline.Publisher = (*recorder)(nil)
+)
+
+// MayPublish implements pipeline.Publisher.
+func (p *planned) MayPublish() bool { return p.Grants != nil && len(p.Grants.Publish) > 0 }
+
+// MayPublish forwards to the transform's stage.
+func (r *recorder) MayPublish() bool { return stageOf(&r.inner).MayPublish() }
+
+// Publish forwards to the transform's stage.
+func (r *recorder) Publish(p *pipeline.Publications) func() { return stageOf(&r.inner).Publish(p) }
+
+// Publish implements pipeline.Publisher.
+func (s *stage) Publish(p *pipeline.Publications) (awaitRoom func()) {
+	owner := s.host.owner
+	if s.couldLoop(&p.About) || p.Rejected && owner.publisher.repeated.seen(p.Account, s.Name, &p.About) {
+		return nil
+	}
+	copies := make([]transform.Publication, len(p.Messages))
+	for i, m := range p.Messages {
+		m.Subject = bytes.Clone(m.Subject)
+		m.Header = publicationHeader(s.Name, m.Header)
+		m.Payload = bytes.Clone(m.Payload)
+		copies[i] = m
+	}
+	return owner.publisher.queues.add(queueKey{p.Account, s.tenant()}, copies...)
+}
+
+// couldLoop reports whether a message may be the consequence of a publication. That is so if it has the mark of a
+// transform, or is one of the records and responses with which MQTT stores a message.
+func (s *stage) couldLoop(m *transform.Message) bool {
+	source, marked := header.Lookup(m.Header, pipeline.RejectedByHeader)
+	if !marked {
+		return mqttcopy.IsInternal(m.Subject) && !header.HasPrefix(m.Subject, mqttcopy.Messages)
+	}
+	if string(source) != s.Name {
+		s.warnOfChain.Do(func() {
+			s.host.log.Warn("The transform publishes nothing about a message that comes from another transform",
+				"from", string(source[:min(len(source), maxRejectReason)]))
+		})
+	}
+	return true
+}
+
+// publicationHeader returns the header block with which a publication is sent.
+func publicationHeader(name string, block []byte) []byte {
+	w := header.New(nil)
+	if len(block) > 0 {
+		w.Copy(block, isServerField)
+	}
+	w.Add(pipeline.RejectedByHeader, name)
+	return w.End()
+}
+
+// serverFields are the prefixes of the header fields that receivers take for the server's word, or that make the server
+// send to further subjects. A transform that passes on the headers of its message may have any of them.
+var serverFields = []string{"Trellis-", "Nmqtt-", "Nats-Request-Info", "Nats-Trace-"}
+
+func isServerField(name []byte) bool {
+	for _, prefix := range serverFields {
+		if len(name) >= len(prefix) && strings.EqualFold(string(name[:len(prefix)]), prefix) {
+			return true
+		}
+	}
+	return false
+}
