@@ -112,8 +112,8 @@ func (v *Overrides) applyCredentials(o *Options) error {
 	return nil
 }
 
-// applyTLS replaces the certificates of a tls block, and how peers are verified.
-// What else the block says stays.
+// applyTLS replaces the certificates of a tls block, and the other options for which there are flags on the command
+// line. What else the block says stays, since each option that is dropped could admit more clients.
 func (v *Overrides) applyTLS(o *Options) error {
 	on := v.last("tls")
 	verify := verifyModeOf(v.last("tlsverify"))
@@ -126,14 +126,21 @@ func (v *Overrides) applyTLS(o *Options) error {
 	}
 	t := serverTLS.New()
 	if file := o.Client.TLS; file != nil {
-		t.Timeout = file.Timeout
-		t.PinnedCerts = file.PinnedCerts
-		t.HandshakeFirst = file.HandshakeFirst
-		t.VerifyAndMap = file.VerifyAndMap
-		t.RateLimit = file.RateLimit
+		*t = *file
 	}
-	t.CertFile, t.KeyFile, t.CAFile = v.text("tlscert"), v.text("tlskey"), v.text("tlscacert")
-	t.verify = verify
+	if len(t.Store.CAs) > 0 && !v.Given("tlscacert") {
+		return errors.New("--tlscert replaces cert_store, so ca_certs_match must be replaced by --tlscacert")
+	}
+	t.CertFile, t.KeyFile = v.text("tlscert"), v.text("tlskey")
+	t.Pairs = nil
+	t.Store = CertStore{}
+	if v.Given("tlscacert") {
+		t.CAFile = v.text("tlscacert")
+		t.CAs = nil
+	}
+	if v.Given("tlsverify") {
+		t.verify = verify
+	}
 	if err := t.resolveVerify(); err != nil {
 		return err
 	}
@@ -146,8 +153,10 @@ func (v *Overrides) applyTLS(o *Options) error {
 	if err := t.LoadPair(); err != nil {
 		return err
 	}
-	if err := t.LoadCAs(); err != nil {
-		return err
+	if v.Given("tlscacert") { // the file's ca_file is loaded already
+		if err := t.LoadCAs(); err != nil {
+			return err
+		}
 	}
 	o.Client.TLS = t
 	return nil

@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"math/big"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -146,8 +147,30 @@ func TestTLSFlags(t *testing.T) {
 			}
 		}
 		o := overridden(t, file, "--tlscert=cert.pem", "--tlskey=key.pem")
-		if got := o.Client.TLS; got.Verify || got.Timeout != 5*time.Second || len(got.Certificates) != 1 {
+		if got := o.Client.TLS; !got.Verify || got.Timeout != 5*time.Second || len(got.Certificates) != 1 {
 			t.Errorf("got %+v", got)
+		}
+		if overridden(t, file, "--tlscert=cert.pem", "--tlskey=key.pem", "--tlsverify=false").Client.TLS.Verify {
+			t.Error("--tlsverify=false keeps verify")
+		}
+	})
+	t.Run("the flags for the certificate keep the other options of the file", func(t *testing.T) {
+		for _, options := range []string{
+			"verify: true, ca_file: cert.pem", "verify: optional", "verify_and_map: true, ca_file: cert.pem",
+			`min_version: "1.3", curve_preferences: [X25519]`, "verify: true, ocsp_peer: true",
+			"cipher_suites: [TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384]",
+		} {
+			want := overridden(t, "tls { cert_file: cert.pem, key_file: key.pem, "+options+" }").Client.TLS
+			for _, more := range []string{"", ", certs: [{ cert_file: cert.pem, key_file: key.pem }]"} {
+				got := overridden(t, "tls { "+options+more+" }", "--tlscert=cert.pem", "--tlskey=key.pem").Client.TLS
+				if !got.CAs.Equal(want.CAs) {
+					t.Errorf("%s: other authorities", options)
+				}
+				got.CAs = want.CAs // pools contain functions
+				if !reflect.DeepEqual(got, want) {
+					t.Errorf("%s: got %+v, want %+v", options, got, want)
+				}
+			}
 		}
 	})
 	if _, err := os.Stat("cert.pem"); err != nil {
