@@ -50,5 +50,5 @@
 //     whole records only, because its read-ahead buffer grows and never shrinks.
 //   - A staged batch is encrypted as a whole, because a record costs 0.2 µs however small it is.
 //   - Handshakes run on their own goroutines, because they grow the stack. None starts before the first byte arrives,
-//     and at most one per CPU computes at a time.
+//     and at most one per CPU computes its signature at a time.
 package netio

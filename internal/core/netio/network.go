@@ -30,7 +30,7 @@ type Network struct {
 	reserve *descriptors.Reserve
 	ctx     context.Context
 	cancel  context.CancelFunc
-	// handshakeSlots limits the TLS handshakes that compute at a time to the number of processors.
+	// handshakeSlots limits the ClientHellos that are answered at a time to the number of processors.
 	handshakeSlots chan struct{}
 	active         sync.WaitGroup // listeners, connections and poller goroutines
 	lingerLimits   lingerLimits

@@ -20,7 +20,7 @@ func StartsTLS(p []byte) bool {
 }
 
 // AcceptTLS runs the server side of a handshake. Afterwards the transport encrypts and Serve decrypts. The result is
-// only for reading the connection state.
+// only for reading the connection state. The timeout counts the waits for the peer, but not the server's own work.
 func (c *Conn) AcceptTLS(config *tls.Config, timeout time.Duration) (*tls.Conn, error) {
 	deadline := time.Now().Add(timeout)
 	switch first, err := c.Peek(timeout); {
@@ -31,28 +31,26 @@ func (c *Conn) AcceptTLS(config *tls.Config, timeout time.Duration) (*tls.Conn, 
 	case first != recordHandshake:
 		return nil, ErrNotTLS
 	}
-	return c.handshake(tls.Server(&c.tls.records, config), deadline)
+	return c.handshake(tls.Server(&c.tls.records, config), time.Until(deadline), c.network.handshakeSlots)
 }
 
 // ConnectTLS is [Conn.AcceptTLS] for the client side.
 func (c *Conn) ConnectTLS(config *tls.Config, timeout time.Duration) (*tls.Conn, error) {
-	return c.handshake(tls.Client(&c.tls.records, config), time.Now().Add(timeout))
+	return c.handshake(tls.Client(&c.tls.records, config), timeout, nil)
 }
 
 // handshake computes on a temporary goroutine, so that the stack of the connection's own goroutine stays small.
-func (c *Conn) handshake(conn *tls.Conn, deadline time.Time) (*tls.Conn, error) {
-	if err := c.setDeadline(c.conn.SetDeadline, deadline); err != nil {
-		return nil, err
-	}
-	t, slots := c.tls, c.network.handshakeSlots
+// Without slots, it waits for no other handshake.
+func (c *Conn) handshake(conn *tls.Conn, timeout time.Duration, slots chan struct{}) (*tls.Conn, error) {
+	setDeadline := func(deadline time.Time) error { return c.setDeadline(c.conn.SetDeadline, deadline) }
+	t, pace := c.tls, &handshakePace{setDeadline: setDeadline, remaining: timeout, slots: slots}
 	t.phase.Store(handshaking) // not earlier: a plain greeting may still have been queued
-	t.conn, t.records.Conn, t.records.slots, t.records.in = conn, c.conn, slots, c.peeked
+	t.conn, t.records.Conn, t.records.pace, t.records.in = conn, c.conn, pace, c.peeked
 	c.peeked = nil
 	done := make(chan error, 1)
 	go func() {
-		slots <- struct{}{}
 		err := conn.Handshake()
-		<-slots
+		pace.releaseSlot()
 		done <- err
 	}()
 	if err := <-done; err != nil {
@@ -61,7 +59,7 @@ func (c *Conn) handshake(conn *tls.Conn, deadline time.Time) (*tls.Conn, error) 
 	if err := c.EndNegotiation(); err != nil {
 		return nil, err
 	}
-	t.records.established = true
+	t.records.pace = nil
 	t.phase.Store(encrypted)
 	return conn, nil
 }

@@ -37,11 +37,10 @@ func (wouldBlock) Temporary() bool { return true }
 // Reads return one record at a time, so that the tls.Conn's own read buffer does not grow.
 type recordConn struct {
 	net.Conn
-	slots chan struct{} // the handshake holds one, except while it waits for the socket
+	pace *handshakePace // nil once the handshake is complete
 
-	established bool
-	in          []byte // read but not consumed; belongs to the reading goroutine
-	record      int    // bytes at the start of in that belong to a complete record
+	in     []byte // read but not consumed; belongs to the reading goroutine
+	record int    // bytes at the start of in that belong to a complete record
 
 	mu struct {
 		sync.Mutex
@@ -51,16 +50,23 @@ type recordConn struct {
 	scratch [1][]byte // of the goroutine that flushes
 }
 
+func (c *recordConn) established() bool { return c.pace == nil }
+
 // Read implements [net.Conn].
 func (c *recordConn) Read(p []byte) (int, error) {
 	for c.record == 0 {
 		if c.record = completeRecord(c.in); c.record > 0 {
 			break
 		}
-		if c.established {
+		if c.established() {
 			return 0, errWouldBlock
 		}
 		if err := c.readSocket(); err != nil {
+			return 0, err
+		}
+	}
+	if !c.established() {
+		if err := c.pace.takeSlot(); err != nil {
 			return 0, err
 		}
 	}
@@ -87,11 +93,9 @@ func completeRecord(p []byte) int {
 
 // readSocket blocks for more bytes during the handshake.
 func (c *recordConn) readSocket() error {
-	<-c.slots
-	defer func() { c.slots <- struct{}{} }()
 	at := len(c.in)
 	c.in = append(c.in, make([]byte, peekSize)...)
-	n, err := c.Conn.Read(c.in[at:])
+	n, err := c.pace.transfer(net.Conn.Read, c.Conn, c.in[at:])
 	c.in = c.in[:at+n]
 	if err == io.EOF && at > 0 {
 		return io.ErrUnexpectedEOF
@@ -101,10 +105,8 @@ func (c *recordConn) readSocket() error {
 
 // Write implements [net.Conn].
 func (c *recordConn) Write(p []byte) (int, error) {
-	if !c.established {
-		<-c.slots
-		defer func() { c.slots <- struct{}{} }()
-		return c.Conn.Write(p)
+	if !c.established() {
+		return c.pace.transfer(net.Conn.Write, c.Conn, p)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -119,7 +121,7 @@ func (c *recordConn) Write(p []byte) (int, error) {
 
 // SetWriteDeadline implements [net.Conn].
 func (c *recordConn) SetWriteDeadline(t time.Time) error {
-	if c.established {
+	if c.established() {
 		return nil
 	}
 	return c.Conn.SetWriteDeadline(t)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"runtime"
 	"testing"
+	"time"
 	"weak"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
@@ -70,8 +71,8 @@ func established(tb testing.TB, socket outbox.Transport, version uint16) (*tlsTr
 	near, far := net.Pipe()
 	tb.Cleanup(func() { near.Close(); far.Close() })
 	s := &tlsTransport{socket: socket}
-	s.records.Conn, s.records.slots = near, make(chan struct{}, 1)
-	s.records.slots <- struct{}{}
+	s.records.Conn = near
+	s.records.pace = &handshakePace{setDeadline: func(time.Time) error { return nil }}
 	s.conn = tls.Server(&s.records, &tls.Config{
 		Certificates:                []tls.Certificate{authority.Issue(tb, certstest.Localhost()).Certificate},
 		DynamicRecordSizingDisabled: true,
@@ -88,7 +89,7 @@ func established(tb testing.TB, socket outbox.Transport, version uint16) (*tlsTr
 	if err := <-done; err != nil {
 		tb.Fatal(err)
 	}
-	s.records.established = true
+	s.records.pace = nil
 	s.phase.Store(encrypted)
 	return s, peer, r
 }
@@ -189,7 +190,7 @@ func TestOnlyCompleteRecordsAreRead(t *testing.T) {
 // the memory.
 func TestTLSRepliesAreBounded(t *testing.T) {
 	t.Parallel()
-	w := recordConn{established: true}
+	var w recordConn
 	var err error
 	for n := 0; err == nil; n += 1 << 10 {
 		if n > 2*maxRecordBacklog {
