@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/core/clock"
 	"golang.org/x/crypto/ocsp"
@@ -53,8 +54,10 @@ func (a *ocspClient) ask(
 		return nil, err
 	}
 	var faults []error
-	for _, responder := range responders {
-		raw, err := a.fetch(ctx, strings.TrimSuffix(responder, "/"), encodedRequest)
+	for i, responder := range responders {
+		share, cancel := withShareOfTime(ctx, len(responders)-i)
+		raw, err := a.fetch(share, strings.TrimSuffix(responder, "/"), encodedRequest)
+		cancel()
 		if err != nil {
 			faults = append(faults, fmt.Errorf("%w: %w", errUnreachable, err))
 			continue
@@ -69,6 +72,16 @@ func (a *ocspClient) ask(
 		faults = append(faults, fmt.Errorf("%s: %w", responder, err))
 	}
 	return nil, errors.Join(faults...)
+}
+
+// withShareOfTime returns a context with one of n equal parts of the time that ctx has left, so that a silent responder
+// leaves time for the next ones.
+func withShareOfTime(ctx context.Context, n int) (context.Context, context.CancelFunc) {
+	deadline, limited := ctx.Deadline()
+	if !limited {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, time.Until(deadline)/time.Duration(n))
 }
 
 // fetch queries one responder. It uses GET, which can be cached, for a short request, and POST for a long one or if GET

@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"context"
 	"crypto"
 	"crypto/sha256"
 	"encoding/base64"
@@ -19,6 +20,7 @@ import (
 	"golang.org/x/crypto/ocsp"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/clock/clocktest"
 )
 
@@ -320,3 +322,31 @@ func TestPeerCacheByDefault(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestASilentResponderLeavesTimeForTheNext(t *testing.T) {
+	t.Parallel()
+	c := newChecked(t)
+	client := newOCSPClient(clock.System())
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+	end, _ := ctx.Deadline()
+	direct := client.client.Transport
+	client.client.Transport = roundTripper(func(request *http.Request) (*http.Response, error) {
+		if request.URL.Host != "silent.invalid" {
+			return direct.RoundTrip(request)
+		}
+		if limit, _ := request.Context().Deadline(); end.Sub(limit) < 20*time.Minute {
+			cancel() // waiting for the limit would have used up the time
+		}
+		return nil, context.DeadlineExceeded
+	})
+	responders := []string{"http://silent.invalid", c.responder.URL}
+	_, err := client.ask(ctx, responders, c.client.Certificate.Leaf, c.ca.Pair().Certificate.Leaf, validity{})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(request *http.Request) (*http.Response, error) { return f(request) }
