@@ -16,7 +16,13 @@ const (
 	maxMessage    = 64 << 20
 )
 
-// messageLimit returns the size limit in bytes of a compressed message, before and after inflation.
+// minReceiveLimit admits the batches of small messages that nats.go and leaf nodes send whatever max_payload is.
+const minReceiveLimit = 64 << 10
+
+// receiveLimit returns the size limit in bytes of a received compressed message, before and after inflation.
+func receiveLimit(maxPayload int) int { return max(messageLimit(maxPayload), minReceiveLimit) }
+
+// messageLimit returns the size in bytes of the largest message that nats.go and nats-server accept.
 func messageLimit(maxPayload int) int {
 	if maxPayload <= 0 || maxPayload > maxMessage/messageFactor {
 		return maxMessage

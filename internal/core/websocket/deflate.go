@@ -67,7 +67,7 @@ func (r *reader) inflate() (netio.Status, *frameError) {
 	message = message.Grow(len(streamEnd))
 	f.source.Reset(append(message.B, streamEnd...))
 	_ = f.stream.(flate.Resetter).Reset(&f.source, nil) // never fails
-	for size, limit := 0, messageLimit(r.conn.maxPayload()); ; {
+	for size, limit := 0, receiveLimit(r.conn.maxPayload()); ; {
 		n, err := f.stream.Read(r.room())
 		if size += n; size > limit {
 			text := fmt.Sprintf("compressed message inflates to more than %d bytes", limit)

@@ -116,7 +116,7 @@ func (r *reader) readHeader(p []byte) (int, *frameError) {
 		r.compressed = buffer.New(0)
 	}
 	if r.compressed != nil {
-		if limit := messageLimit(r.conn.maxPayload()); h.Length > int64(limit-len(r.compressed.B)) {
+		if limit := receiveLimit(r.conn.maxPayload()); h.Length > int64(limit-len(r.compressed.B)) {
 			return 0, &frameError{ws.StatusMessageTooBig, fmt.Sprintf("compressed message exceeds %d bytes", limit)}
 		}
 	}

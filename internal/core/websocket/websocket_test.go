@@ -98,7 +98,8 @@ func TestStreamSurvivesShortWritesAndSplitReads(t *testing.T) {
 			}
 		}
 		m.client = false
-		got := decode(m, maxPayload, socket.wire, func() int { return 1 + r.IntN(1<<r.IntN(18)) })
+		peerMaxPayload := 1 << (3 + r.IntN(18)) // the two ends of a leaf node connection may differ
+		got := decode(m, peerMaxPayload, socket.wire, func() int { return 1 + r.IntN(1<<r.IntN(18)) })
 		if got.failure != "" || !bytes.Equal(got.stream, stream) {
 			t.Fatalf("seed %d, %+v: got %d of %d bytes, failure %q", seed, m, len(got.stream), len(stream), got.failure)
 		}

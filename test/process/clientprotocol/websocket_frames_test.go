@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/gobwas/ws"
+	"github.com/nats-io/nats.go"
 )
 
 const compression = noTLS + "compression: true"
@@ -157,14 +158,22 @@ func TestWebSocketFrames(t *testing.T) {
 			c.expectEnd()
 		},
 		"spec 09 #30 compressed messages are limited before and after inflation": func(t *testing.T) {
-			s := startWebSocket(t, compression, "max_payload: 1000")
+			s := startWebSocket(t, compression, "max_payload: 10000")
 			c := ready(t, s, deflate)
-			c.write(frame(ws.OpBinary, false, rsv1, noise(8000)))
+			c.write(frame(ws.OpBinary, false, rsv1, noise(80000)))
 			c.write(frame(ws.OpContinuation, true, 0, "x")[:6]) // the header is enough
-			c.expectClose(1009, "compressed message exceeds 8000 bytes")
+			c.expectClose(1009, "compressed message exceeds 80000 bytes")
 			c = ready(t, s, deflate)
 			c.write(frame(ws.OpBinary, true, rsv1, compress(strings.Repeat("PONG\r\n", 200_000))))
-			c.expectClose(1009, "compressed message inflates to more than 8000 bytes")
+			c.expectClose(1009, "compressed message inflates to more than 80000 bytes")
+		},
+		"a small max_payload allows a client's compressed batch of small messages": func(t *testing.T) {
+			s := startWebSocket(t, compression, "max_payload: 1000")
+			nc := natsClient(t, "ws://"+address(s), nats.Compression(true))
+			for range 2000 {
+				equal(t, nc.Publish("a", make([]byte, 100)), nil)
+			}
+			equal(t, nc.FlushTimeout(patience), nil)
 		},
 	}.run(t)
 }
