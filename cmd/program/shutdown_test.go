@@ -44,12 +44,14 @@ func (hanging) Transform(ctx context.Context, _ *transform.Batch, _ *transform.A
 
 func (hanging) Close(context.Context) error { return nil }
 
-func TestASecondSignalDropsAndLogsTheBacklog(t *testing.T) {
-	t.Parallel()
+// serveWithBacklog returns a server whose shutdown waits for a message that it cannot store.
+func serveWithBacklog(t *testing.T) *process {
+	t.Helper()
 	extra := module.Module{Name: "hanging"}
 	extra.Drivers.Transform = []transform.Driver{hanging{}}
 	extra.Drivers.Storage = []storage.Driver{file.Driver{}, memory.Driver{}}
 	path := write(t, fmt.Sprintf(`listen: "127.0.0.1:-1", jetstream { store_dir: %q }
+		websocket { listen: "127.0.0.1:-1", no_tls: true }
 		transforms: [{name: hanging, driver: hanging, on: ingest, subjects: S, timeout: "1m"}]`, t.TempDir()))
 	p := launchWith(t, append(slices.Clip(modules), extra), "-c", path)
 	p.waitFor(regexp.MustCompile("Server is ready"))
@@ -57,13 +59,42 @@ func TestASecondSignalDropsAndLogsTheBacklog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer nc.Close()
+	t.Cleanup(nc.Close)
 	if _, err := nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S"}`), transcript.Patience); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(nc.Publish("S", []byte("x")), nc.Flush()); err != nil {
 		t.Fatal(err)
 	}
+	return p
+}
+
+func TestAShutdownDoesNotLetWebSocketClientsBackIn(t *testing.T) {
+	t.Parallel()
+	p := serveWithBacklog(t)
+	url := regexp.MustCompile(`ws://\S+`).FindString(p.stderr.String())
+	closed := make(chan struct{})
+	first, err := nats.Connect(url, nats.NoReconnect(), nats.Timeout(transcript.Patience),
+		nats.ClosedHandler(func(*nats.Conn) { close(closed) }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := first.ConnectedServerId()
+	p.signals <- os.Interrupt
+	<-closed
+	second, err := nats.Connect(url, nats.NoReconnect())
+	if err == nil {
+		if second.ConnectedServerId() == id { // another test may have got the port
+			t.Error("the server has accepted a client again")
+		}
+		second.Close()
+	}
+	p.stop(os.Interrupt)
+}
+
+func TestASecondSignalDropsAndLogsTheBacklog(t *testing.T) {
+	t.Parallel()
+	p := serveWithBacklog(t)
 	began := time.Now()
 	p.signals <- os.Interrupt
 	code := p.stop(os.Interrupt)

@@ -150,6 +150,9 @@ func (s *shutdown) finishRequests(ctx context.Context) {
 	jetStream := s.node.provided.OwnerOf(reflect.TypeFor[streamShutdown]())
 	s.stopUntil(func(c *component) bool { return c.isCore() || c == jetStream })
 	s.node.broker.Sessions().StopAccepting()
+	if w := s.node.webSockets.Load(); w != nil {
+		w.close()
+	}
 }
 
 // reportClients publishes the disconnect events while transforms, MQTT and streams can still take them.
