@@ -178,8 +178,16 @@ func (l *listener) accept(nc *netio.Conn) {
 // negotiate greets the client, reads the PROXY header and runs the TLS handshake. It reports false if that closed c.
 func (l *listener) negotiate(c *Conn, nc *netio.Conn, config *TLS, admitted bool) bool {
 	tlsFirst := config != nil && config.First
+	expectsProxyHeader := l.ProxyProtocol
 	if tlsFirst && config.Fallback > 0 {
 		_, err := nc.Peek(config.Fallback)
+		if err == nil && expectsProxyHeader { // a proxy sends its header also for a client that waits for the greeting
+			if !l.readProxyHeader(c, nc) {
+				return false
+			}
+			expectsProxyHeader = false
+			_, err = nc.Peek(config.Fallback)
+		}
 		tlsFirst = err == nil
 	}
 	if !tlsFirst {
@@ -190,7 +198,7 @@ func (l *listener) negotiate(c *Conn, nc *netio.Conn, config *TLS, admitted bool
 		return false
 	}
 	c.Debugf("Client connection created")
-	if l.ProxyProtocol && !l.readProxyHeader(c, nc) {
+	if expectsProxyHeader && !l.readProxyHeader(c, nc) {
 		return false
 	}
 	if config != nil && (tlsFirst || wantsTLS(nc, config)) && !l.handshake(c, nc, config, tlsFirst) {

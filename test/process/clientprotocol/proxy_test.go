@@ -3,10 +3,12 @@
 package clientprotocol
 
 import (
+	"fmt"
 	"net"
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
@@ -41,6 +43,27 @@ func TestProxyProtocol(t *testing.T) {
 				if got := clientIP(t, c); got != want {
 					t.Errorf("behind %q the address is %v", header, got)
 				}
+			}
+		}
+	})
+	t.Run("the header is not taken for the start of a TLS handshake", func(t *testing.T) {
+		t.Parallel()
+		const header = "PROXY TCP4 192.0.2.1 10.0.0.1 8080 4222\r\n"
+		ca := certstest.NewAuthority(t, "ca")
+		fields := ca.Issue(t, certstest.Localhost()).Fields()
+		for fallback, waitsForInfo := range map[string]bool{"200ms": true, "1h": false} {
+			s := start(t, fmt.Sprintf("%s\ntls { %s, timeout: 30, handshake_first: %q }", proxied, fields, fallback))
+			c := wire.Dial(t, s.Addr())
+			c.Send(header)
+			if waitsForInfo {
+				c.ExpectInfo()
+				c.Secure(ca.Client(nil))
+			} else {
+				c.Secure(ca.Client(nil))
+				c.ExpectInfo()
+			}
+			if got := clientIP(t, c); got != "192.0.2.1" {
+				t.Errorf("with a fallback of %s the address is %v", fallback, got)
 			}
 		}
 	})
