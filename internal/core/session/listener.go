@@ -41,6 +41,16 @@ type TLS struct {
 	RateLimit  int
 }
 
+// Reverify checks a complete handshake against t, if a reload has replaced the settings that it has used. A reload
+// closes only the connections whose certificates it sees, so call Reverify after the session has the TLS state.
+// t may be nil.
+func (t *TLS) Reverify(used *TLS, conn *tls.Conn) error {
+	if t == nil || t.Config == used.Config || t.Config.VerifyConnection == nil {
+		return nil
+	}
+	return t.Config.VerifyConnection(conn.ConnectionState())
+}
+
 // ListenConfig describes a listener.
 type ListenConfig struct {
 	Address  string // host:port
@@ -246,13 +256,16 @@ func (l *listener) handshake(c *Conn, nc *netio.Conn, config *TLS, first bool) b
 	}
 	c.Debugf("Starting TLS client connection handshake")
 	conn, err := nc.AcceptTLS(config.Config, config.Timeout)
+	if err == nil {
+		c.tls.Store(&tlsInfo{conn: conn, first: first, mapUser: config.MapUser})
+		err = l.TLS().Reverify(config, conn)
+	}
 	switch {
 	case err == nil:
 		state := conn.ConnectionState()
 		c.Debugf("TLS handshake complete")
 		c.Debugf("TLS version %s, cipher suite %s",
 			strings.TrimPrefix(tls.VersionName(state.Version), "TLS "), tls.CipherSuiteName(state.CipherSuite))
-		c.tls.Store(&tlsInfo{conn: conn, first: first, mapUser: config.MapUser})
 		return true
 	case c.IsClosed(): // which caused the error
 	case errors.Is(err, os.ErrDeadlineExceeded):

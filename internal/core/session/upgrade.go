@@ -14,6 +14,8 @@ type Upgrade struct {
 	TLS     *tls.Conn // nil without TLS
 	MapUser bool      // the client certificate names the user
 	Request Request
+	// Reverify calls [TLS.Reverify] with the listener's current settings. It is nil without TLS.
+	Reverify func() error
 }
 
 // Request is what a connection keeps of its HTTP request.
@@ -32,7 +34,14 @@ func (m *Manager) AttachUpgraded(p *Protocol, nc *netio.Conn, u Upgrade) (*Conn,
 	if u.TLS != nil {
 		c.tls.Store(&tlsInfo{conn: u.TLS, mapUser: u.MapUser})
 	}
-	return c, m.admitSocket(c, nc)
+	if err := m.admitSocket(c, nc); err != nil || u.Reverify == nil {
+		return c, err
+	}
+	if err := u.Reverify(); err != nil {
+		c.Errorf("TLS handshake error: %v", err)
+		c.Close(TLSHandshake)
+	}
+	return c, nil
 }
 
 // AddCookies fills the empty credentials of a with those of the connection's HTTP request.

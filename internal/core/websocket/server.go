@@ -69,7 +69,9 @@ func (s *Server) serve(socket *netio.Conn) {
 	var u *upgrade
 	if s.options.TLS != nil {
 		config := s.options.TLS()
-		result.TLS, result.MapUser = s.acceptTLS(socket, config, deadline), config.MapUser
+		conn := s.acceptTLS(socket, config, deadline)
+		result.TLS, result.MapUser = conn, config.MapUser
+		result.Reverify = func() error { return s.options.TLS().Reverify(config, conn) }
 	}
 	if s.options.TLS == nil || result.TLS != nil {
 		u = s.upgrade(socket, result.TLS != nil, deadline)

@@ -3,19 +3,41 @@
 package clientprotocol
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
+	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/gobwas/ws"
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
+
+// answers sends an upgrade request, if there is one, and then a ping. It reports whether PONG arrives.
+func answers(conn net.Conn, upgrade, ping string) bool {
+	in := bufio.NewReader(conn)
+	if upgrade != "" {
+		_, _ = io.WriteString(conn, upgrade) // a closed connection fails the reads too
+		_, _ = http.ReadResponse(in, nil)
+	}
+	_, _ = io.WriteString(conn, ping)
+	for {
+		line, err := in.ReadString('\n')
+		if err != nil || strings.HasSuffix(line, "PONG\r\n") {
+			return err == nil
+		}
+	}
+}
 
 func refusedAtStart(t *testing.T, block, config, text string) {
 	t.Helper()
@@ -103,6 +125,32 @@ func TestWebSocketListener(t *testing.T) {
 			s.Settings = webSocketSettings(block(b), block(b))
 			s.Reload()
 			equal(t, nc.Flush() != nil, true)
+		},
+		"a reload of pinned certificates applies to connections that are being set up": func(t *testing.T) {
+			ca := certstest.NewAuthority(t, "ca")
+			pair, a, b := ca.Issue(t, certstest.Localhost()), ca.Issue(t, certstest.Named("CN=a")), ca.Pair()
+			block := func(pins string) string {
+				return fmt.Sprintf("tls { %s, verify: true, ca_file: %q, timeout: 1h, pinned_certs: [%s] }\n",
+					pair.Fields(), ca.File, pins)
+			}
+			for _, staysPinned := range []bool{true, false} {
+				both := block(fmt.Sprintf("%q, %q", a.Pin(), b.Pin()))
+				s := startWebSocket(t, both+"handshake_timeout: 1h", both)
+				beforeTLS := wire.Open(t, s.Addr)
+				upgrading := must(wire.Dial(t, address(s)).Shake(ca.Client(a)))(t)
+				pinned := b
+				if staysPinned {
+					pinned = a
+				}
+				one := block(strconv.Quote(pinned.Pin()))
+				s.Settings = webSocketSettings(one+"handshake_timeout: 1h", one)
+				s.Reload()
+
+				secure := must(beforeTLS.Shake(ca.Client(a)))(t)
+				equal(t, answers(secure, "", "CONNECT {}\r\nPING\r\n"), staysPinned)
+				ping := frame(ws.OpBinary, true, 0, "CONNECT {}\r\nPING\r\n")
+				equal(t, answers(upgrading, request("/"), string(ping)), staysPinned)
+			}
 		},
 		"shutdown does not wait for an unfinished handshake": func(t *testing.T) {
 			s := startWebSocket(t, noTLS+"handshake_timeout: 1h", "")

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 const gatewayShops = `system_account: SYS
@@ -245,6 +246,14 @@ func testSecurity(t *testing.T) {
 			}
 		})
 	}
+	t.Run("a reload applies pins to a handshake that has begun", func(t *testing.T) {
+		a := startCluster(network(t, nil), "A", 1, settings{Gateway: block(good, pin(other))})[0]
+		p := wire.Dial(t, a.GatewayAddr)
+		a.Log.Await("Processing inbound gateway connection")
+		a.Settings.Gateway = block(good, pin(good))
+		a.Reload()
+		p.ExpectRefusal(ca.Client(other))
+	})
 	t.Run("a reload applies pins and refuses other changes", func(t *testing.T) {
 		c := network(t, nil)
 		a := startCluster(c, "A", 1, settings{Gateway: block(good, pin(other))})[0]

@@ -288,6 +288,18 @@ func testTLS(t *testing.T) {
 			}
 		})
 	}
+	t.Run("a reload applies pins to routes that are being set up", func(t *testing.T) {
+		pinning := func(p *certstest.Pair) string { return block(good, fmt.Sprintf("pinned_certs: [%q]", p.Pin())) }
+		s := inA(t, pinning(other))
+		beforeTLS := wire.Dial(t, s.RouteAddr)
+		beforeInfo := wire.Dial(t, s.RouteAddr)
+		beforeInfo.Secure(ca.Client(other))
+		beforeInfo.ExpectInfo()
+		s.Settings.Cluster = strings.Replace(s.Settings.Cluster, other.Pin(), good.Pin(), 1)
+		s.Reload()
+		beforeInfo.ExpectBroken()
+		beforeTLS.ExpectRefusal(ca.Client(other))
+	})
 	t.Run("the certificate names the user", func(t *testing.T) {
 		mapped := block(good, "verify_and_map: true") + "authorization {user: localhost, timeout: 30}"
 		testcluster.Start(t, testcluster.Options{Servers: 2, Seed: true, Settings: settings{Cluster: mapped}})

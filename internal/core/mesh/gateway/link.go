@@ -107,6 +107,10 @@ func (l *link) handshakeTLS(socket *netio.Conn, t *routing.TLS) (err error) {
 	}
 	l.manager.mu.Lock()
 	defer l.manager.mu.Unlock()
+	current := l.tls(l.manager.options.Load())
+	if err == nil && current != nil && !current.Trusts(new(conn.ConnectionState())) {
+		err = routing.ErrUnpinned
+	}
 	l.tlsErr = err
 	if err == nil {
 		l.tlsState = new(conn.ConnectionState())

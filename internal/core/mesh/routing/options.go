@@ -90,6 +90,9 @@ type Options struct {
 	Limits     peer.Limits
 }
 
+// ErrUnpinned means that a reload has removed the peer's certificate from the pinned ones during a handshake.
+var ErrUnpinned = errors.New("the certificate is no longer pinned")
+
 // TLS are the TLS settings of routes.
 type TLS struct {
 	Config  *tls.Config // for both roles

@@ -43,8 +43,9 @@ func (r *Router) apply(next *settings) (rechecks []func()) {
 	}
 	r.reloadDialersLocked(next.Routes)
 	for rt := range r.routes {
+		checksItself := old.TLS != nil && rt.tlsState == nil // at the end of its TLS handshake
 		switch {
-		case rt.remote != nil && next.TLS != nil && !next.TLS.Trusts(rt.tlsState):
+		case !checksItself && next.TLS != nil && !next.TLS.Trusts(rt.tlsState):
 			rt.conn.Close(peer.RouteRemoved)
 		case rt.needsHandshakeLocked(old, next):
 			r.removeLocked(rt)

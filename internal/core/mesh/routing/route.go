@@ -105,6 +105,9 @@ func (rt *route) handshakeTLS(socket *netio.Conn, t *TLS) error {
 		tls.CipherSuiteName(state.CipherSuite))
 	rt.router.mu.Lock()
 	defer rt.router.mu.Unlock()
+	if current := rt.router.settings.Load().TLS; current != nil && !current.Trusts(&state) {
+		return ErrUnpinned
+	}
 	rt.tlsState = &state
 	return nil
 }
