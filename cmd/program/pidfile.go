@@ -11,24 +11,37 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
-const pidFileMode fs.FileMode = 0o600
+const (
+	pidFileMode    fs.FileMode = 0o600
+	maxPIDFileSize             = 64
+)
 
 // pidFileComponent writes the process id to the configured file, replacing its contents. A reload that changes the
-// path writes the new file and leaves the old one.
+// path writes the new file and leaves the old one. A start that fails puts the old contents back, because it has often
+// failed on the ports of the server that they name.
 func pidFileComponent(log node.Logger) module.Component {
+	var replaced *replacedPID // nil once the server is ready
 	return module.Component{
 		Name: "pid file",
 		Start: func(_ context.Context, o *config.Options) error {
 			f, err := openPIDFile(o.Files.PID)
 			if err == nil {
+				replaced = readReplacedPID(o.Files.PID)
 				err = f.fill()
 			}
 			if err != nil {
 				return fmt.Errorf("Could not write pidfile: %w", err)
 			}
 			return nil
+		},
+		Ready: func(*config.Options) { replaced = nil },
+		Stop: func(context.Context) {
+			if err := replaced.restore(); err != nil {
+				log.Errorf("Could not restore pidfile: %v", err)
+			}
 		},
 		Prepare: func(_ context.Context, old, next *config.Options) (config.Change, error) {
 			if next.Files.PID == old.Files.PID {
@@ -41,6 +54,36 @@ func pidFileComponent(log node.Logger) module.Component {
 			return pidFileChange{log, f}, nil
 		},
 	}
+}
+
+// replacedPID is what a pid file held before the start.
+type replacedPID struct {
+	path     string
+	contents []byte
+}
+
+// readReplacedPID returns nil if there is nothing to put back.
+func readReplacedPID(path string) *replacedPID {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // reading a terminal would block
+		return nil
+	}
+	contents, err := textfile.ReadRaw(path, maxPIDFileSize)
+	if err != nil || len(contents) == 0 {
+		return nil
+	}
+	return &replacedPID{path, contents}
+}
+
+// restore puts the contents back, unless another server has written the file meanwhile. r may be nil.
+func (r *replacedPID) restore() error {
+	if r == nil {
+		return nil
+	}
+	current, err := textfile.ReadRaw(r.path, maxPIDFileSize)
+	if err != nil || string(current) != strconv.Itoa(os.Getpid()) {
+		return err
+	}
+	return os.WriteFile(r.path, r.contents, pidFileMode)
 }
 
 // pidFile is a file that is about to receive the process id.

@@ -88,18 +88,28 @@ func (m monitoring) listenersDown() []string {
 	return down
 }
 
+// checkMonitoringPorts refuses monitoring ports that cannot be served.
+func checkMonitoringPorts(o *config.Options) error {
+	switch c := &o.Monitoring; {
+	case c.Port != 0 && c.TLSPort != 0:
+		return fmt.Errorf("can't specify both HTTP (%d) and HTTPs (%d) ports", c.Port, c.TLSPort)
+	case c.TLSPort != 0 && o.Client.TLS == nil:
+		return errors.New("TLS cert and key required for HTTPS")
+	}
+	return nil
+}
+
 // serveHTTP opens the HTTP or HTTPS listener, if one is configured.
 func (m monitoring) serveHTTP(o *config.Options) error {
+	if err := checkMonitoringPorts(o); err != nil {
+		return err
+	}
 	c := &o.Monitoring
 	port, scheme := c.Port, "http"
 	var secure *tls.Config
 	switch {
 	case c.Port == 0 && c.TLSPort == 0:
 		return nil
-	case c.Port != 0 && c.TLSPort != 0:
-		return fmt.Errorf("can't specify both HTTP (%d) and HTTPs (%d) ports", c.Port, c.TLSPort)
-	case c.TLSPort != 0 && o.Client.TLS == nil:
-		return errors.New("TLS cert and key required for HTTPS")
 	case c.TLSPort != 0:
 		port, scheme, secure = c.TLSPort, "https", m.certificates.Monitoring()
 	}

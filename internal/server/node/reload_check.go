@@ -28,7 +28,7 @@ func CheckReload(ctx context.Context, c Config) (warnings []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.Modules.Resolve(alone, c.Registry); err != nil {
+	if err := cmp.Or(c.Modules.Resolve(alone, c.Registry), checkMonitoringPorts(alone)); err != nil {
 		return nil, err
 	}
 	next, err := c.Load() // again, because Resolve has filled in what a start implies
@@ -68,7 +68,8 @@ func (n *Node) admit(old, next *config.Options) ([]*component, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(n.checkOperatorChange(old, next), config.Refused(old, next)); err != nil {
+	err = cmp.Or(n.checkOperatorChange(old, next), config.Refused(old, next), checkMonitoringPorts(next))
+	if err != nil {
 		return nil, err
 	}
 	if configured.OperatorMode(old) != configured.OperatorMode(next) ||
