@@ -155,13 +155,15 @@ func (v *view) appendUnspilled(all []unspilledRange, log *viewLog, r storage.Ran
 	return all
 }
 
-// spilledFrom returns the first spilled range that contains seq or is above it, or nil.
+// spilledFrom returns the first spilled range that contains seq or is above it, or nil. The result is a copy,
+// because a later spill shifts the list.
 func (l *viewLog) spilledFrom(seq uint64) *spilledRange {
 	i := sort.Search(len(l.spilled), func(i int) bool { return l.spilled[i].Last >= seq })
 	if i == len(l.spilled) {
 		return nil
 	}
-	return &l.spilled[i]
+	found := l.spilled[i]
+	return &found
 }
 
 // spillRange copies a range to the spill file, along with the following records that the same reads return. Calls must
@@ -268,7 +270,7 @@ func (v *view) readPage(
 		p = log.spilledFrom(r.First)
 		v.mu.Unlock()
 		if p != nil && p.First <= end { // a batch may have removed records during the read
-			if p.First == r.First {
+			if p.First <= r.First { // a spill that began before the reader got here starts lower
 				f.Reset()
 				return false, nil
 			}
