@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -112,6 +113,12 @@ func (mv *mover) attempt(ctx context.Context, to string) error {
 		return errors.Join(err, m.discardTarget(ctx))
 	}
 	m.discardSource(ctx)
+	if !m.isCatalogued() {
+		return nil // the marker makes the next start correct the catalogue
+	}
+	if err := m.deleteMarker(ctx); err != nil {
+		s.logger().Warn("Failed to delete the marker of a finished move, the next start will", "error", err)
+	}
 	return nil
 }
 
@@ -182,6 +189,25 @@ func (m *move) discardSource(ctx context.Context) {
 	}
 	m.download.release()
 	s.catchUpCheckpoints(ctx)
+}
+
+// isCatalogued reports whether the catalogue names the target for all logs that the move has created.
+func (m *move) isCatalogued() bool {
+	s := m.stream
+	isElsewhere := func(log layout.Log) bool { return s.engine.stores.Where(s.id.Log(log)) != m.to }
+	return !slices.ContainsFunc(layout.RequiredLogs[:], isElsewhere)
+}
+
+// deleteMarker follows discardSource. A backup would take the target's marker for a move in progress.
+func (m *move) deleteMarker(ctx context.Context) error {
+	s := m.stream
+	s.mu.Lock()
+	if s.stopped != nil {
+		s.mu.Unlock()
+		return nil // the next load deletes the marker
+	}
+	s.writer.batchLocked().addOps(storeio.DeleteDocument(s.id.MoveKey()))
+	return s.writer.commitAndUnlock(ctx)
 }
 
 func (m *move) wantedLocked() bool { return m.shared || m.stream.destination == m.to }

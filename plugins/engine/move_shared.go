@@ -108,13 +108,7 @@ func (sm *SharedMove) Close(ctx context.Context) error {
 		return m.discardTarget(ctx)
 	}
 	m.discardSource(ctx)
-	s.mu.Lock()
-	if s.stopped != nil {
-		s.mu.Unlock()
-		return nil // the next load deletes the marker
-	}
-	s.writer.batchLocked().addOps(storeio.DeleteDocument(s.id.MoveKey()))
-	return s.writer.commitAndUnlock(ctx)
+	return m.deleteMarker(ctx)
 }
 
 // LoadCopy loads a store's copy of a stream, which is known to be the one that counts, or returns nil if there is none.
