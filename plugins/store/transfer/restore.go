@@ -323,10 +323,13 @@ func (r *restore) end(l *storage.LogInfo, lastWritten uint64) error {
 }
 
 func (r *restore) document(ctx context.Context, d *storage.Document) error {
-	return r.loader.put(ctx, d, r.replaces)
+	if r.replace { // the existing document is not read, since it may be damaged
+		return r.loader.write(storage.Op{Kind: storage.Put, Document: *d})
+	}
+	return r.loader.put(ctx, d, replacesNone)
 }
 
-func (r *restore) replaces(*storage.Document) bool { return r.replace }
+func replacesNone(*storage.Document) bool { return false }
 
 // precheck reads the whole backup, and returns any error that would stop the restore partway.
 func (r *restore) precheck(ctx context.Context, from io.Reader) (*Report, error) {
@@ -335,8 +338,8 @@ func (r *restore) precheck(ctx context.Context, from io.Reader) (*Report, error)
 		if bytes.HasPrefix(d.Key, []byte(consumersFrom)) {
 			r.consumers[string(d.Key)] = true
 		}
-		if refused == nil {
-			_, refused = r.loader.needsPut(ctx, d, r.replaces)
+		if refused == nil && !r.replace {
+			_, refused = r.loader.needsPut(ctx, d, replacesNone)
 		}
 	}}}
 	if err := s.run(ctx, from); err != nil {

@@ -50,3 +50,17 @@ func TestReplaceDeletesNewerConsumersDespiteDamagedDocuments(t *testing.T) {
 		t.Errorf("the report names %q, want %q", report.DeletedConsumers, newer)
 	}
 }
+
+func TestReplaceOverwritesADamagedDocument(t *testing.T) {
+	t.Parallel()
+	id := store.StreamID{1}
+	from, to := open(t, nil), open(t, nil)
+	addReplica(t, from, id, 3, "damaged")
+	addReplica(t, to, id, 5, "damaged")
+	backup := bytes.NewReader(backupOf(t, from, nil))
+	_, err := Restore(t.Context(), backup, Target{damagedDocuments{to.Store}, reopened(t, to)}, true, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectReplicas(t, to.Store, "1 has 3", "1 has damaged")
+}
