@@ -99,16 +99,42 @@ func repairStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	if !cmd.Bool("yes") {
 		return errUnconfirmed
 	}
-	session, opening := opened.Session()
-	err = transfer.Target{Store: session, Opening: opening}.Write(ctx, r.ops...)
-	if err == nil {
-		err = opened.EndIncarnation(ctx)
+	if err := opened.EndIncarnation(ctx); err != nil { // first, since an interruption leaves a part of the changes
+		return err
 	}
-	if err == nil && r.unrepairable {
+	for _, batch := range inBatches(r.ops, opSize) {
+		if err := apply(ctx, opened, batch...); err != nil {
+			return err
+		}
+	}
+	if r.unrepairable {
 		return errDamaged
 	}
-	return err
+	return nil
 }
+
+// repairBatchBytes is the most that a repair writes at a time, unless one item is larger. Stores limit their batches.
+const repairBatchBytes = 4 << 20
+
+// inBatches divides items into runs of at most repairBatchBytes, or of one item.
+func inBatches[T any](items []T, size func(*T) int) (batches [][]T) {
+	start, total := 0, 0
+	for i := range items {
+		next := size(&items[i])
+		if i > start && total+next > repairBatchBytes {
+			batches = append(batches, items[start:i])
+			start = i
+			total = 0
+		}
+		total += next
+	}
+	if start < len(items) {
+		batches = append(batches, items[start:])
+	}
+	return batches
+}
+
+func opSize(op *storage.Op) int { return (&storage.Batch{Ops: []storage.Op{*op}}).Size() }
 
 // reinstate makes an old copy current again, if the store with the newer data has left the configuration.
 func (s *storeSet) reinstate(ctx context.Context, cmd *cli.Command, old *store.Store) error {
@@ -246,7 +272,9 @@ func (r *repair) records(d *storage.Damage) {
 	if len(put) > 0 {
 		fmt.Fprintf(r.out, "log %v gets %s from %d to %d out of the backup\n",
 			d.Log, terminal.Counted(len(put), "record"), put[0].Seq, put[len(put)-1].Seq)
-		r.ops = append(r.ops, storage.Op{Kind: storage.Repair, Log: d.Log, Records: put})
+	}
+	for _, records := range inBatches(put, (*storage.Record).Size) {
+		r.ops = append(r.ops, storage.Op{Kind: storage.Repair, Log: d.Log, Records: records})
 	}
 	var lost []storage.Range
 	next := d.Range.First
