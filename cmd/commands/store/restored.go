@@ -32,7 +32,7 @@ func (s *storeSet) finishRestore(
 	if err := s.recordLocations(in, report); err != nil {
 		return err
 	}
-	if err := s.removePlaceholders(ctx, in, report); err != nil {
+	if err := s.removeReplicaState(ctx, in, before, report); err != nil {
 		return err
 	}
 	after, err := messageLogsOf(ctx, in)
@@ -63,16 +63,22 @@ func (s *storeSet) finishRestore(
 	return marks.Save(marks.Unsaved())
 }
 
-// removePlaceholders deletes the empty replicas that stood in for the unreplicated streams of a backup, and would
-// hide them.
-func (s *storeSet) removePlaceholders(ctx context.Context, in *store.Store, report *transfer.Report) error {
+// removeReplicaState deletes the replicas that would hide the unreplicated streams of a backup. In a cluster, those are
+// the empty ones that stood in for streams that were set aside. Any other replica there catches up with its group.
+func (s *storeSet) removeReplicaState(
+	ctx context.Context, in *store.Store, before messageLogs, report *transfer.Report,
+) error {
 	restored := make(map[storage.LogID]bool)
 	for _, l := range report.Logs {
 		restored[l.ID] = true
 	}
-	replaced := make(streamSet)
-	for _, id := range s.catalogue.SetAside(in.Name()) {
-		if restored[id.MessageLog()] && !restored[raftLog(id)] {
+	replaced, setAside := make(streamSet), s.setAside(in.Name())
+	for _, l := range report.Logs {
+		id := store.StreamOfLog(l.ID)
+		if l.ID != id.MessageLog() || restored[raftLog(id)] {
+			continue
+		}
+		if setAside[id] || before[id].replicated && !configured.Replicated(s.options) {
 			replaced[id] = true
 		}
 	}

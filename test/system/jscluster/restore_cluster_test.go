@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -357,5 +358,30 @@ func TestDoctorOffersNoLossOfAStreamThatIsBeingRestored(t *testing.T) {
 		if !healed {
 			t.Error("doctor did not report the restore")
 		}
+	})
+}
+
+func TestBackupFromBeforeAScaleUpReplacesTheReplicaOfAMemberAlone(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		app := connect(t, c.Servers[0], "app")
+		app.create("S", 1, "")
+		app.publish("S", 1, 2)
+		leader := app.settled("S").Cluster.Leader
+		s := c.Servers[slices.IndexFunc(c.Servers, func(s *testcluster.Server) bool { return s.Name == leader })]
+		backup := backupOf(t, s)
+		app = c.restartTogether(s)
+		if err := app.call("STREAM.UPDATE.S", streamConfig("S", 3, ""), nil); err != nil {
+			t.Fatal(err)
+		}
+		app.settled("S")
+		app.publish("S", 3, 5)
+		for _, member := range c.Servers {
+			member.Stop()
+		}
+		s.Settings.Standalone = true
+		storeCommand(t, s, "restore", "--from", backup, "--replace")
+		s.Start()
+		connect(t, s, "app").expectMessages("S", 2)
 	})
 }
