@@ -62,7 +62,7 @@
 //     the catalogue lists any data in it.
 //   - restore, import and repair replace or remove logs and records: the operator's command. With --keep-set-aside,
 //     restore replaces no stream that the catalogue notes as set aside, or that has later messages than the backup.
-//     With --replace, the restore of a server also deletes the other copies and namesakes of the streams that it has
+//     With --replace, a restore also deletes the other copies and namesakes of the streams that it has
 //     written and verified. It replaces no shared store that has data, and no account JWT with an older one.
 //
 // The engine and its frontends:

@@ -137,15 +137,24 @@ func (s *storeSet) restoreStore(ctx context.Context, cmd *cli.Command, in *dataf
 	if cmd.Bool("keep-set-aside") {
 		return s.restoreNewer(ctx, cmd, backup.content(), to)
 	}
+	r := s.newRestoration(cmd)
+	r.parts = parts
+	if err := r.checkConflictsOfStore(ctx); err != nil {
+		return err
+	}
 	if err := space.check(ctx, s, parts); err != nil {
 		return err
 	}
 	write := func(guard func(target) transfer.Target) error {
 		defer progress.end()
-		return s.restorePart(ctx, backup, guard(to), cmd.Bool("replace"), progress)
+		return s.restorePart(ctx, backup, guard(to), r.replace, progress)
 	}
 	report := func() { printReport(cmd, "restored", backup.Report) }
 	if err := s.writeParts(ctx, cmd.Root().Writer, parts, space.spaceNeed, write, report); err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx) // the rest is short, and the server needs it
+	if err := r.deleteStale(ctx); err != nil {
 		return err
 	}
 	s.reportDeletedConsumers(cmd.Root().Writer, parts)

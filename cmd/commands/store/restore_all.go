@@ -29,22 +29,15 @@ var restoreMarkKey = store.UnfinishedKey(storage.LogID{15: 0xff})
 
 // serverRestore restores the backup of a whole server.
 type serverRestore struct {
-	*storeSet
+	*restoration
 	archive  *serverbackup.Archive
 	file     io.ReaderAt
-	out      io.Writer
 	progress *bar
-	replace  bool
-	parts    []restoredPart
 	space    restoreSpace
-	stale    map[*store.Store]streamSet // the streams that --replace deletes
 }
 
 func (s *storeSet) restoreServer(ctx context.Context, cmd *cli.Command, in *datafile.Input) (err error) {
-	r := &serverRestore{
-		storeSet: s, file: in.ReaderAt(), out: cmd.Root().Writer, progress: newBarOrLines(s.notes),
-		replace: cmd.Bool("replace"), stale: make(map[*store.Store]streamSet),
-	}
+	r := &serverRestore{restoration: s.newRestoration(cmd), file: in.ReaderAt(), progress: newBarOrLines(s.notes)}
 	r.archive, err = verifyBackup(ctx, in, r.progress)
 	if err != nil {
 		return err
@@ -203,11 +196,11 @@ func (r *serverRestore) openExisting(ctx context.Context) error {
 }
 
 // openIfExists opens a store, but creates no tables in an empty database.
-func (r *serverRestore) openIfExists(ctx context.Context, p *store.Planned) error {
+func (s *storeSet) openIfExists(ctx context.Context, p *store.Planned) error {
 	if len(p.Paths()) == 0 {
 		ctx = storage.RequireExisting(ctx)
 	}
-	_, _, err := r.openPlanned(ctx, p, true)
+	_, _, err := s.openPlanned(ctx, p, true)
 	if _, lost := errors.AsType[*store.MissingError](err); lost || errors.Is(err, errNoData) {
 		return nil
 	}
@@ -258,10 +251,8 @@ func (r *serverRestore) write(ctx context.Context) error {
 		return err
 	}
 	ctx = context.WithoutCancel(ctx) // the rest is short, and the server needs it
-	for in, streams := range r.stale {
-		if err := r.deleteStreams(ctx, in, streams); err != nil {
-			return fmt.Errorf("store %q: %w", in.Name(), err)
-		}
+	if err := r.deleteStale(ctx); err != nil {
+		return err
 	}
 	for _, part := range r.parts {
 		if err := clearRestoreMark(ctx, r.Store(part.into.Name)); err != nil {

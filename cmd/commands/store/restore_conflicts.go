@@ -7,7 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
+
+	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/core/configured"
@@ -19,7 +22,55 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// This file finds the data that the backup of a whole server would overwrite or duplicate.
+// This file finds the data that a backup would overwrite or duplicate.
+
+// restoration is the state that the restores of a store and of a server have in common.
+type restoration struct {
+	*storeSet
+	out     io.Writer
+	replace bool
+	parts   []restoredPart
+	stale   map[*store.Store]streamSet // the streams that --replace deletes
+}
+
+func (s *storeSet) newRestoration(cmd *cli.Command) *restoration {
+	return &restoration{
+		storeSet: s, out: cmd.Root().Writer, replace: cmd.Bool("replace"), stale: make(map[*store.Store]streamSet),
+	}
+}
+
+// checkConflictsOfStore is checkConflicts for one part. Of the other stores, it opens only those in which the catalogue
+// lists a stream of the backup or a namesake, so that no other store has to work.
+func (r *restoration) checkConflictsOfStore(ctx context.Context) error {
+	part := r.parts[0]
+	if part.into.IsShared() {
+		return nil // the cluster's metadata says which copy counts
+	}
+	holders, namesakes := make(map[string]bool), r.restoredLabels(r.parts)
+	for _, l := range part.Logs {
+		if where, listed := r.catalogue.Where(l.ID); listed && l.ID == store.StreamOfLog(l.ID).MessageLog() {
+			holders[where] = true
+		}
+	}
+	r.catalogue.Each(func(_ storage.LogID, where, label string) {
+		if _, isNamesake := namesakes[label]; isNamesake {
+			holders[where] = true
+		}
+	})
+	for _, p := range r.plan.Stores {
+		if !holders[p.Name] || !isDurable(&p) || p.IsShared() || lacksFiles(&p) {
+			continue
+		}
+		err := r.openIfExists(ctx, &p)
+		if _, damaged := errors.AsType[*storage.DamageError](err); damaged {
+			continue // its copy is lost
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return r.checkConflicts(ctx)
+}
 
 // incoming is what a backup has.
 type incoming struct {
@@ -29,7 +80,7 @@ type incoming struct {
 
 // checkConflicts refuses such data, or with --replace notes the streams that the backup supersedes without overwriting
 // them: those that have since moved to another store, or were created again.
-func (r *serverRestore) checkConflicts(ctx context.Context) error {
+func (r *restoration) checkConflicts(ctx context.Context) error {
 	var used []*store.Store
 	for _, opened := range r.open {
 		logs, err := opened.Logs(ctx, storage.LogID{}, 1)
@@ -58,7 +109,7 @@ func (r *serverRestore) checkConflicts(ctx context.Context) error {
 }
 
 // readPart adds a part to backup, and refuses a deployment that exists with another history.
-func (r *serverRestore) readPart(ctx context.Context, part restoredPart, backup incoming, used []*store.Store) error {
+func (r *restoration) readPart(ctx context.Context, part restoredPart, backup incoming, used []*store.Store) error {
 	for _, l := range part.Report.Logs {
 		if !rollout.IsModuleLog(l.ID) { // its ID stands for its content
 			backup.stores[store.StreamOfLog(l.ID)] = part.into.Name
@@ -90,7 +141,7 @@ func streamName(d *storage.Document) (name engine.Name, isStream bool) {
 	return stream.Name, stream.Name.Stream != ""
 }
 
-func (r *serverRestore) checkStore(ctx context.Context, in *store.Store, backup incoming) error {
+func (r *restoration) checkStore(ctx context.Context, in *store.Store, backup incoming) error {
 	session, _ := in.Session()
 	names, err := engine.Names(ctx, session)
 	if _, damaged := errors.AsType[*storage.DamageError](err); err != nil && (!damaged || !r.replace) {
@@ -105,7 +156,7 @@ func (r *serverRestore) checkStore(ctx context.Context, in *store.Store, backup 
 		switch {
 		case !restored && !namesake:
 		case !r.replace:
-			return fmt.Errorf("log %s: %w", cmp.Or(l.Label, l.ID.String()), transfer.ErrExists)
+			return checkUnfinished(ctx, in, l, target)
 		case target != in.Name():
 			r.stale[in][id] = true
 		}
@@ -113,8 +164,29 @@ func (r *serverRestore) checkStore(ctx context.Context, in *store.Store, backup 
 	})
 }
 
+// checkUnfinished refuses an existing log, unless an interrupted restore has left it in the store that gets it again.
+func checkUnfinished(ctx context.Context, in *store.Store, l *storage.LogInfo, target string) error {
+	if target == in.Name() {
+		mark, err := documentOf(ctx, in, store.UnfinishedKey(l.ID))
+		if err != nil || mark != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("log %s: %w", cmp.Or(l.Label, l.ID.String()), transfer.ErrExists)
+}
+
+// deleteStale deletes the streams that checkConflicts has noted.
+func (r *restoration) deleteStale(ctx context.Context) error {
+	for in, streams := range r.stale {
+		if err := r.deleteStreams(ctx, in, streams); err != nil {
+			return fmt.Errorf("store %q: %w", in.Name(), err)
+		}
+	}
+	return nil
+}
+
 // deleteStreams deletes the logs and documents of streams, each stream atomically.
-func (r *serverRestore) deleteStreams(ctx context.Context, in *store.Store, streams streamSet) error {
+func (r *restoration) deleteStreams(ctx context.Context, in *store.Store, streams streamSet) error {
 	if len(streams) == 0 {
 		return nil
 	}

@@ -55,7 +55,7 @@ func (s *storeSet) hasDeletedConsumer(id store.StreamID) bool {
 }
 
 // noteMovedStream is called before the deletions of a stream's copy that the backup may have replaced in another store.
-func (r *serverRestore) noteMovedStream(ctx context.Context, id store.StreamID, deletions []storage.Op) error {
+func (r *restoration) noteMovedStream(ctx context.Context, id store.StreamID, deletions []storage.Op) error {
 	part, _ := backedUpStream(r.parts, id)
 	if part == nil {
 		return nil // the backup has another stream of that name

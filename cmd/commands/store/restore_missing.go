@@ -19,11 +19,15 @@ import (
 
 // This file handles the logs that the catalogue lists for a restored store, and the backup does not have.
 
-// settleLost forgets the lost streams that the backup replaces, and says what to do about the other lost logs.
+// settleLost forgets the lost logs of the streams that the backup replaces, and says what to do about the others.
 func (s *storeSet) settleLost(out io.Writer, in *store.Store, parts []restoredPart) error {
+	replaced := make(streamSet)
 	for _, part := range parts {
 		for _, l := range part.Report.Logs {
 			delete(s.lost, l.ID)
+			if id := store.StreamOfLog(l.ID); l.ID == id.MessageLog() {
+				replaced[id] = true // it may have got more logs since the backup, such as its checkpoints
+			}
 		}
 	}
 	lost := slices.DeleteFunc(s.catalogue.In(in.Name()), func(id storage.LogID) bool { return !s.lost[id] })
@@ -32,7 +36,6 @@ func (s *storeSet) settleLost(out io.Writer, in *store.Store, parts []restoredPa
 	}
 	labels, namesakes := s.labels(), s.restoredLabels(parts)
 	marks := s.marks()
-	replaced := make(streamSet)
 	for _, log := range lost {
 		restored, isReplaced := namesakes[labels[log]]
 		if isReplaced {

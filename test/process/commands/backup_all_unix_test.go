@@ -102,6 +102,49 @@ func TestRestoreOfAServerReplacesMovedAndRecreatedStreamsOnRequest(t *testing.T)
 	s.expect("OLD", "SECOND", "LATER")
 }
 
+func TestRestoreOfOneStoreReplacesMovedAndRecreatedStreamsOnRequest(t *testing.T) {
+	t.Parallel()
+	s := backedUpSwap(t)
+	s.moveStream("SECOND", "lite", "main")
+	second, err := s.js.Stream(t.Context(), "SECOND")
+	s.check(err)
+	s.check(second.Purge(t.Context()))
+	s.check(s.js.DeleteStream(t.Context(), "OLD"))
+	_, err = s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "OLD"})
+	s.check(err)
+	s.create("LATER")
+	s.moveStream("OLD", "main", "lite")
+	s.Stop()
+	for _, name := range []string{"main", "lite"} {
+		s.store(t, "restore", "--from", "all", "--store", name).expect(t, fails, "use --replace")
+		s.store(t, "restore", "--from", "all", "--store", name, "--replace").expect(t, succeeds, "deleted 1 stream")
+	}
+	s.start(twoStores)
+	s.expect("OLD", "SECOND", "LATER")
+}
+
+func TestFinishedMoveLeavesNoMarkerInABackup(t *testing.T) {
+	t.Parallel()
+	backedUpSwap(t).store(t, "backup", "--all", "--out", "again").
+		expect(t, succeeds, `"lite": 3 logs`, " B, 2 documents\nbacked up store \"main\"")
+}
+
+func TestLostStreamIsRestoredWithoutTheCheckpointsThatItHasGotSince(t *testing.T) {
+	t.Parallel()
+	s := backedUpSwap(t)
+	for range 20_000 {
+		_, err := s.js.PublishAsync("OLD", nil, jetstream.WithStallWait(server.Patience))
+		s.check(err)
+	}
+	<-s.js.PublishAsyncComplete()
+	s.Stop()
+	s.store(t, "inspect").expect(t, succeeds, "OLD checkpoints")
+	s.check(os.RemoveAll(s.path("main")))
+	s.store(t, "restore", "--from", "all", "--store", "main").expect(t, succeeds)
+	s.start(twoStores)
+	s.expect("OLD", "SECOND")
+}
+
 func TestInterruptedRestoreOfAServerBlocksItsStartAndResumes(t *testing.T) {
 	t.Parallel()
 	s := backedUpSwap(t)
