@@ -65,7 +65,7 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 func (s *stage) checkPublications(r *transform.Result) error {
 	publications := r.Publications()
 	if len(publications) > 0 && s.description.Dependence != transform.OnMessage && s.MayPublish() {
-		return fmt.Errorf("%w: a driver that depends on the %s cannot publish", errPublication, s.description.Dependence)
+		return fmt.Errorf("%w: the driver depends only on the %s", errPublication, s.description.Dependence)
 	}
 	var granted []string
 	if s.Grants != nil {

@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -111,7 +113,8 @@ func (p *publisher) applyMappings(account string, messages []transform.Publicati
 		m.Subject = core.MapSubject(account, m.Subject)
 		switch {
 		case m.Subject == nil: // the mapping drops a share of its messages
-		case hostservice.IsReservedDestination(m.Subject), core.IsClosedSubject(account, m.Subject):
+		case hostservice.IsReservedDestination(m.Subject), core.IsClosedSubject(account, m.Subject),
+			header.HasPrefix(m.Subject, mqttcopy.Certificates):
 			p.lose(account, 1, "the subject, or the one that it is mapped to, is reserved", nil)
 		default:
 			kept = append(kept, m)

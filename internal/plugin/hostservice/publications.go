@@ -7,7 +7,6 @@ import (
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/reserved"
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -51,6 +50,5 @@ func checkDestination(granted []string, name []byte) error {
 
 // IsReservedDestination reports whether no publication may go to a subject, whatever the grant.
 func IsReservedDestination(name []byte) bool {
-	return reserved.NoDelegation.Covers(name) || reserved.NoEmit.Covers(name) ||
-		header.HasPrefix(name, mqttcopy.Certificates)
+	return reserved.NoDelegation.Covers(name) || reserved.NoEmit.Covers(name)
 }

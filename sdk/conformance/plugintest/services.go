@@ -49,7 +49,8 @@ func (d servedDriver) Describe() transform.Description {
 
 func (d servedDriver) Open(ctx context.Context, settings *option.Settings, h host.Host) (transform.Transformer, error) {
 	services := cmp.Or(d.services, new(Services))
-	opened, err := d.Driver.Open(ctx, settings, &servedHost{Host: h, services: services, counts: make(map[string]int64)})
+	served := &servedHost{Host: h, services: services, counts: make(map[string]int64)}
+	opened, err := d.Driver.Open(ctx, settings, served)
 	if err != nil || opened == nil {
 		return nil, err
 	}
