@@ -289,9 +289,9 @@ var intendedDifferences = []knownDifference{
 			"Trellis keeps it for a minute.",
 	},
 	{
-		operation: "mqtt NATS message with retain true", path: `header\.Nmqtt-Pub\.0`, when: addsRetainFlags,
-		reason: "Trellis appends the flags of a retained PUBLISH to its QoS, as both servers do in held QoS 2 " +
-			"messages. The MQTT 5 option Retain As Published needs them on every server.",
+		operation: "mqtt NATS message with retain true", path: `header\.Nmqtt-Retain.*`,
+		reason: "Trellis marks a retained PUBLISH with a header. Transforms read it, and the MQTT 5 option Retain As " +
+			"Published needs it on every server.",
 	},
 	{
 		avoidedBy: "retainable",

@@ -184,11 +184,6 @@ func (r *mqttRun) publish(s *mqttSession) {
 	r.compareNATSMessage(m)
 }
 
-// addsRetainFlags reports whether Trellis follows the QoS digit with the flags of a PUBLISH that has RETAIN set.
-func addsRetainFlags(d difference) bool {
-	return d.trellis == map[any]any{"0": "01", "1": "13", "2": "25"}[d.reference]
-}
-
 func retainable(topic string) bool { return topic[0] != '$' }
 
 func (r *mqttRun) publishFromNATS(*mqttSession) {

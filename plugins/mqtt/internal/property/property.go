@@ -15,6 +15,7 @@ import (
 const (
 	// Pub marks a message of an MQTT client. Its value is the QoS, and optionally the PUBLISH flags as a hex digit.
 	Pub             = "Nmqtt-Pub"
+	Retain          = "Nmqtt-Retain"  // present if the message has the RETAIN flag; see retain.go
 	Origin          = "Nmqtt-Origin"  // hash of the publisher's client ID, for the No Local option
 	Expires         = "Nmqtt-Expires" // Unix seconds
 	PayloadFormat   = "Nmqtt-Payload-Format"
@@ -252,7 +253,9 @@ func Published(block []byte) (qos byte, retain, ok bool) {
 	if len(value) == 0 || value[0] < '0' || value[0] > '2' {
 		return 0, false, false
 	}
-	return value[0] - '0', len(value) > 1 && bytes.IndexByte([]byte("13579bdf"), value[1]) >= 0, true
+	hasFlag := len(value) > 1 && bytes.IndexByte([]byte("13579bdf"), value[1]) >= 0
+	mayHaveField := len(block) > len(first)+len(Retain)
+	return value[0] - '0', hasFlag || mayHaveField && header.Has(block, Retain), true
 }
 
 // ExpiresAt returns the time from which a message is no longer delivered, if it has one.

@@ -118,6 +118,9 @@ func (c *codec) login(r *connectRequest, credentials auth.Attempt) {
 		c.failSize(size)
 		return
 	}
+	if r.will != nil && r.will.Retain {
+		r.will.Header = c.withRetainField(r.will.Header, willSize(r.will))
+	}
 	request := c.sessionRequest(r)
 	properties, failure := c.negotiate(r, &request)
 	if failure != nil {

@@ -69,6 +69,9 @@ func (c *codec) publish(flags byte, body []byte) netio.Status {
 	if limit := c.conn.MaxPayload(); limit >= 0 && int64(size) > limit {
 		return c.failSize(size)
 	}
+	if p.Retain {
+		block = c.withRetainField(block, size)
+	}
 	if len(reply) > 0 && p.Properties.CorrelationData != nil {
 		reply = c.bridgeRequest(reply, p.Properties.CorrelationData)
 	}
@@ -82,6 +85,14 @@ func (c *codec) publish(flags byte, body []byte) netio.Status {
 	payload := append(append(block, p.Payload...), '\r', '\n')
 	c.message = contract.Message{Subject: subject, Reply: reply, HeaderSize: len(block), Payload: payload[:size]}
 	return c.conn.PublishParsed(&c.message)
+}
+
+// withRetainField adds that field to the block of a message with size bytes, unless it would exceed the payload limit.
+func (c *codec) withRetainField(block []byte, size int) []byte {
+	if limit := c.conn.MaxPayload(); limit >= 0 && int64(size+len(property.RetainLine)) > limit {
+		return block
+	}
+	return property.WithRetainField(block)
 }
 
 // shareAliases flushes the client's QoS 0 messages before its next message with a higher QoS. If the client subscribes

@@ -23,7 +23,7 @@ const (
 	fieldSent    = "Nmqtt-Sent" // the packet identifier of an outgoing QoS 2 message
 	fieldAck     = "Nmqtt-Ack"  // the subject that acknowledges its original
 	fieldReceipt = "Nmqtt-Receipt"
-	fieldRetain  = "Nmqtt-Retain"
+	fieldRetain  = property.Retain
 	fieldSubIDs  = "Nmqtt-Subscriptions"
 	fieldTopic   = "Nmqtt-RTopic"
 	fieldFlags   = "Nmqtt-RFlags"
@@ -70,11 +70,11 @@ func appendProperties(dst, block []byte) []byte {
 	return dst
 }
 
-// appendPub starts a block with the Nmqtt-Pub field.
+// appendPub starts a block with the Nmqtt-Pub field, and with both forms of the RETAIN flag.
 func appendPub(dst []byte, qos uint8, retain bool) []byte {
 	dst = append(append(dst, header.VersionLine+property.Pub+":"...), '0'+qos)
 	if retain {
-		dst = append(dst, '0'+(qos<<1|1))
+		return append(append(dst, '0'+(qos<<1|1)), crlf+property.RetainLine...)
 	}
 	return append(dst, crlf...)
 }

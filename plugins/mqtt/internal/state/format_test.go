@@ -66,6 +66,9 @@ func TestStoredMessagesRoundTrip(t *testing.T) {
 	a := &account{manager: &Manager{node: "node", config: Config{Topic: strings.ToUpper}}}
 	for range 1000 {
 		m := randomMessage(r)
+		if m.Retain { // as the codec does
+			m.Header = property.WithRetainField(m.Header)
+		}
 		held, err := decodeHeld(appendHeldHeader(nil, m, "user", true), m.Payload)
 		if err != nil || !bytes.Equal(held.Subject, m.Subject) || !bytes.Equal(held.Header, m.Header) ||
 			held.Retain != m.Retain {

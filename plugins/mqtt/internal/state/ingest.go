@@ -60,6 +60,9 @@ func (ing *ingest) Publishing(m *contract.Message) bool {
 		ing.storeLocked(s.account, s.batchLocked(), m)
 	}
 	s.mu.Unlock()
+	if ing.retain {
+		m.SetHeader(property.ForSubscribers(m.Header()))
+	}
 	if !isNew {
 		ing.repeatImports(m)
 	}

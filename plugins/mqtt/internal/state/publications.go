@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -104,5 +105,5 @@ func (a *account) attemptStores(requests []*storeRequest) {
 // liveBlock returns the header block of a publication with the fields that an MQTT client's message has.
 func liveBlock(p *transform.Publication) []byte {
 	fields := bytes.TrimPrefix(p.Header, []byte(header.VersionLine))
-	return append(appendPub(nil, p.QoS, p.Retain), fields...)
+	return property.ForSubscribers(append(appendPub(nil, p.QoS, p.Retain), fields...))
 }

@@ -34,7 +34,8 @@ func TestStoredMessagesKeepTheirFormats(t *testing.T) {
 		origin := "Nmqtt-Origin:" + state.Hash("c")
 		receipt := "$MQTT.receipt." + state.Hash("$MQTT.sess.") + "." + state.Hash("A") + "." + state.Hash("c") + ".1.0"
 		expectRecord(messages, "$MQTT.msgs.t", "1",
-			"Nmqtt-Pub:25", expires, colour, "Nats-TTL:10s", origin, "Nats-Msg-Id:q2-1", "Nmqtt-Receipt:"+receipt)
+			"Nmqtt-Pub:25", "Nmqtt-Retain:1", expires, colour, "Nats-TTL:10s", origin, "Nats-Msg-Id:q2-1",
+			"Nmqtt-Receipt:"+receipt)
 		expectRecord(retained, "$MQTT.rmsgs.t", "1", "Nmqtt-RTopic:t", "Nmqtt-RFlags:5",
 			"Nmqtt-ROrigin:"+state.Hash("first"), "Nmqtt-RSource:ann", expires, colour, "Nats-TTL:10s")
 

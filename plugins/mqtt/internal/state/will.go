@@ -178,7 +178,7 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 			retains = false
 			err = nil
 		}
-		errs := []error{err, a.service.Publish(a.name, m.Subject, m.Reply, block, m.Payload)}
+		errs := []error{err, a.service.Publish(a.name, m.Subject, m.Reply, property.ForSubscribers(block), m.Payload)}
 		if w.QoS > 0 {
 			stored := a.endMessageBlock(a.appendMessageFields(nil, block, min(w.QoS, 2), w.Retain), name)
 			errs = append(errs, a.store(messagePrefix+m.Subject, stored, m.Payload))
