@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -39,6 +41,7 @@ accounts {
 transforms: [
   {name: renames, driver: rule, on: publish, subjects: renamed, emit: ">"
    config {rules: [{subject: '"$CLIENT.transform"'}]}}
+  {name: publishes, script: %q, on: publish, subjects: published, grants {publish: ["$CLIENT.>"]}}
   {name: ingests, driver: rule, on: ingest, subjects: in.ingest, emit: ">"
    config {rules: [{subject: '"$CLIENT.ingest"'}]}}
 ]
@@ -51,7 +54,10 @@ func TestOnlyTheServerPublishesClientEvents(t *testing.T) {
 
 func testOnlyTheServerPublishesClientEvents(t *testing.T) {
 	httpAddr := freeport.Addr(t)
-	hub := startHub(t, fmt.Sprintf("modules { httpapi { listen: %q } }\n"+closedAccounts, httpAddr, ""))
+	script := filepath.Join(t.TempDir(), "publishes.js")
+	must(t, os.WriteFile(script,
+		[]byte(`export default (msg, ctx) => { ctx.publish("$CLIENT.publication", "x", {qos: 1}) }`), 0o600))
+	hub := startHub(t, fmt.Sprintf("modules { httpapi { listen: %q } }\n"+closedAccounts, httpAddr, "", script))
 	leaf := hub.addLeaf("LEAF", "a:pw@", "")
 	a, b, onLeaf := hub.Connect(), hub.Connect(nats.UserInfo("b", "pw")), leaf.Connect()
 	js, err := a.JetStream()
@@ -81,7 +87,7 @@ func testOnlyTheServerPublishesClientEvents(t *testing.T) {
 	send := func(text string) string {
 		body := []byte(text)
 		awaitInterest(t, hub.site, leaf)
-		for _, name := range []string{"$CLIENT.client", "mapped.mapping", "renamed", "r", "push"} {
+		for _, name := range []string{"$CLIENT.client", "mapped.mapping", "renamed", "published", "r", "push"} {
 			must(t, a.Publish(name, body))
 		}
 		must(t, a.PublishRequest("$JS.API.INFO", "$CLIENT.reply", nil))
@@ -111,7 +117,7 @@ func testOnlyTheServerPublishesClientEvents(t *testing.T) {
 	if answers := send("open"); strings.Contains(answers, "error") {
 		t.Fatalf("without the option: %s", answers)
 	}
-	missing := map[string]bool{"push": true} // a delivery has its stored subject
+	missing := map[string]bool{"$CLIENT.publication": true, "push": true} // a delivery has its stored subject
 	for way := range strings.FieldsSeq("client mapping transform republish reply stream service leaf will mqtt http") {
 		missing["$CLIENT."+way] = true
 	}
@@ -132,6 +138,7 @@ func testOnlyTheServerPublishesClientEvents(t *testing.T) {
 	hub.Log.Await(`takes no message on "$CLIENT.leaf" from a leaf`)
 	hub.Log.Await(`"$CLIENT.republish" in account "A": with client_events, only the server`)
 	hub.Log.Await(`"$CLIENT.consumer" in account "A": with client_events, only the server`)
+	hub.Log.Await("Messages of transforms were not sent: the subject, or the one that it is mapped to, is reserved")
 	equal(t, "closed connections", hub.Log.Count("Leafnode connection closed"), 0)
 	device.Unsubscribe("$CLIENT/copy") // which fails if a message precedes its answer
 	equal(t, "the next message", nextMessage(t, live).Subject, "$CLIENT.UNSUBSCRIBE")

@@ -362,3 +362,29 @@ func (h *eventHistory) checkOnlineList(events []clientEvent) {
 	}
 	equal(h.t, "devices that are online", got, want)
 }
+
+func TestClientEventsWaitForTheLeaderOfTheirStream(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		h := &eventHistory{
+			Rand: rand.New(rand.NewPCG(0, 0)), t: t, want: make(map[string][]clientEvent),
+			chosen: map[string][]string{"A": allEvents},
+		}
+		h.start(3)
+		js := h.jetStream("A")
+		must(t, js.DeleteStream("EVENTS"))
+		info, err := js.AddStream(&nats.StreamConfig{Name: "EVENTS", Subjects: []string{"$CLIENT.>"}})
+		must(t, err)
+		i := slices.IndexFunc(h.servers, func(s *eventServer) bool { return s.Name == info.Cluster.Leader })
+		leader := h.servers[i]
+		leader.Stop()
+		h.servers = slices.Delete(h.servers, i, i+1)
+		for _, s := range h.servers {
+			s.AwaitInterest("A", "$CLIENT.>", 0)
+		}
+		for h.step = range 5 {
+			h.leave(h.connect("A", "STANDARD", ""))
+		}
+		leader.Start()
+		h.awaitEvents()
+	})
+}
