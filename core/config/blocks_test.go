@@ -362,6 +362,7 @@ func TestBlocks(t *testing.T) {
 			"resolver: MEM":                                 {Type: ResolverMemory},
 			"resolver: memory":                              {Type: ResolverMemory},
 			`resolver: URL("http://h/jwt/")`:                {Type: ResolverURL, URL: "http://h/jwt/"},
+			"resolver: URL(http://members)":                 {Type: ResolverURL, URL: "http://members"},
 			"resolver: url(http://h)":                       {Type: ResolverURL, URL: "http://h"},
 			"resolver { type: mem }":                        {Type: ResolverMemory},
 			"resolver { type: FULL, dir: d, interval: 2s }": {Type: ResolverFull, Dir: "d", Interval: 2 * time.Second},

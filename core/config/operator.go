@@ -140,17 +140,17 @@ func readResolver(n *option.Node) *Resolver {
 	return nil
 }
 
-// readResolverText reads a text that holds MEM anywhere, or URL(...).
+// readResolverText reads URL(...), or any other text that holds MEM.
 func readResolverText(n *option.Node) *Resolver {
 	text := n.Value.Text
 	upper := strings.ToUpper(text)
-	if strings.Contains(upper, "MEM") {
-		return &Resolver{Type: ResolverMemory}
-	}
 	if strings.HasPrefix(upper, "URL(") && strings.HasSuffix(text, ")") {
 		if url := strings.Trim(strings.TrimSpace(text[len("URL("):len(text)-1]), `"`); url != "" {
 			return &Resolver{Type: ResolverURL, URL: url}
 		}
+	}
+	if strings.Contains(upper, "MEM") {
+		return &Resolver{Type: ResolverMemory}
 	}
 	n.Errorf("%s", badResolver)
 	return nil
