@@ -10,7 +10,7 @@ type Holder struct {
 	ID uint64
 	// Issuer names the backend that has accepted it.
 	Issuer string
-	// User is the same for all connections of one user.
+	// User is the same for all connections of one user in one account.
 	User string
 	// Subject is that of a decision, qualified by its account. It is empty for a login.
 	Subject string

@@ -67,16 +67,21 @@ func holders(conns []*Conn, leafs []Leaf, selects func(*auth.Identity) bool) (se
 // holder describes c to the scheduler. An expired lease closes it without an error, so that the client reconnects.
 func (c *Conn) holder(id *auth.Identity) lease.Holder {
 	return lease.Holder{
-		ID: c.ID(), Issuer: id.Driver, User: cmp.Or(id.Key, id.User),
+		ID: c.ID(), Issuer: id.Driver, User: leaseUser(id),
 		Renew: c.login.recheck, Expire: func() { c.Close(AuthUnavailable) },
 	}
 }
 
 func leafHolder(l Leaf, id *auth.Identity) lease.Holder {
 	return lease.Holder{
-		ID: l.ID(), Issuer: id.Driver, User: cmp.Or(id.Key, id.User),
+		ID: l.ID(), Issuer: id.Driver, User: leaseUser(id),
 		Renew: l.Recheck, Expire: func() { l.Disconnect(AuthUnavailable) },
 	}
+}
+
+// leaseUser returns the lease.Holder.User of an identity. Accounts may have users of the same name.
+func leaseUser(id *auth.Identity) string {
+	return cmp.Or(id.Account, account.Default) + " " + cmp.Or(id.Key, id.User)
 }
 
 // recheck repeats the check if the grant was replaced meanwhile, because the replacement may follow older rules. It
