@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
@@ -119,14 +118,7 @@ func (a *authenticator) deleteAccount(key string, request *deletion) (removed bo
 		return false, err
 	}
 	if r := a.awaitKnown(key); r != nil {
-		a.records.Store(key, r.deleted(a.host.Now()))
+		a.records.Store(key, r.ended(a.host.Now()))
 	}
 	return removed, nil
-}
-
-// deleted returns the record of an account whose JWT was deleted.
-func (r *record) deleted(now time.Time) *record {
-	gone := *r.account
-	gone.Expires = now
-	return &record{account: &gone, read: now.Add(-refetchInterval)}
 }

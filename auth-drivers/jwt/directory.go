@@ -236,6 +236,28 @@ func (d *directory) mayEvictLocked(key string) bool {
 	return !isPreloaded || d.index[key].issued <= issued
 }
 
+// asCache returns a store if it is a cache, and otherwise nil.
+func asCache(s store) *directory {
+	d, isDirectory := s.(*directory)
+	if !isDirectory || !d.cache {
+		return nil
+	}
+	return d
+}
+
+// wasEvicted reports whether a JWT that a store lacks is still current, because the store is a cache that knows of no
+// expiry or deletion. last may be nil.
+func wasEvicted(s store, last *document) bool {
+	d := asCache(s)
+	if d == nil || last == nil {
+		return false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e := d.entry(last)
+	return !e.expired(d.host.Now()) && d.checkTombstonesLocked(last) == nil
+}
+
 // write stores a JWT atomically.
 func (d *directory) write(next *document) error {
 	return fsync.WriteShared(d.file(next.key), []byte(next.text))

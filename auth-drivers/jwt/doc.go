@@ -8,6 +8,6 @@
 //
 // This driver makes the auth callouts of operator mode, since only it knows the account and its keys. As in
 // nats-server, a claims update does not call out again for live connections. A JWT stays in memory only if the store
-// cannot supply it again. Template values cannot contain white space, or a user name could add a queue group to a
-// permission.
+// may be unable to supply it again. Template values cannot contain white space, or a user name could add a queue group
+// to a permission.
 package jwt

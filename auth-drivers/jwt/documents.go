@@ -89,7 +89,7 @@ func (a *authenticator) Save(_ context.Context, account string, text []byte, by 
 	return saved, &auth.DocumentError{Account: saved.Account, Err: err}
 }
 
-// saveJWT stores an account JWT. If the store keeps it but verification fails, the account stays unchanged.
+// saveJWT stores an account JWT, and puts it into effect if the account is in use.
 func (a *authenticator) saveJWT(account string, text []byte, by auth.Origin) (auth.Saved, error) {
 	claims, err := decode(string(text))
 	if err != nil {
@@ -107,6 +107,12 @@ func (a *authenticator) saveJWT(account string, text []byte, by auth.Origin) (au
 	case by == auth.Pushed && a.trust.forbids(claims.Issuer):
 		return auth.Saved{}, &auth.DocumentError{Account: d.key, Err: errNeedsSigningKey}
 	}
+	if by == auth.Pushed && a.store.shared() && a.trust.checkSigner(d) == nil {
+		_, err = a.verify(d.text, d.key)
+		if isInvalid(err) {
+			return auth.Saved{}, err
+		}
+	}
 	before := a.awaitKnown(d.key)
 	// An untrusted JWT must not displace the stored one, which alone keeps older ones out. That of a new account is
 	// stored, and counts once its signer is trusted.
@@ -119,24 +125,42 @@ func (a *authenticator) saveJWT(account string, text []byte, by auth.Origin) (au
 		return auth.Saved{Account: d.key}, olderError(d.issued, before.issued)
 	}
 	var next *record
-	if before != nil && before.sum != d.sum {
-		next, err = a.verify(d.text, d.key)
-		if err != nil && !a.store.shared() {
+	switch {
+	case before == nil: // it is verified when its account is loaded
+	case before.sum != d.sum:
+		next, err = a.successor(before, d)
+		if err != nil {
 			return auth.Saved{}, err
 		}
+	case !a.store.shared(): // it is in effect, and there is nothing to store
+		return auth.Saved{Account: d.key}, nil
 	}
 	saved, err := a.store.save(d, by, before != nil)
-	if err != nil {
-		return saved, err
-	}
-	if next == nil {
-		saved.Changed = false
-		return saved, nil
-	}
-	if saved.Changed {
+	if err == nil && saved.Changed && next != nil {
 		a.install(d.key, next)
 	}
-	return saved, nil
+	return saved, err
+}
+
+// successor returns the record that replaces before when d is stored, or the reason to refuse d. What a directory has
+// stored is always in effect, as it would be after a restart.
+func (a *authenticator) successor(before *record, d *document) (*record, error) {
+	next, err := a.verify(d.text, d.key)
+	switch {
+	case err == nil:
+		return next, nil
+	case !a.store.shared(): // nothing could keep it
+		return nil, err
+	case errors.Is(err, errNotBefore): // nothing would apply it later; another server offers it again at each sync
+		return nil, err
+	}
+	// It has expired, or is an invalid one that another server has taken. The earlier JWT may lack its revocations.
+	return before.ended(a.host.Now()), nil
+}
+
+// isInvalid reports whether an error of verify has another cause than the JWT's times.
+func isInvalid(err error) bool {
+	return err != nil && !errors.Is(err, auth.ErrAccountExpired) && !errors.Is(err, errNotBefore)
 }
 
 // validate checks claims, except for their times.

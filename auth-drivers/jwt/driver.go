@@ -252,7 +252,7 @@ func (a *authenticator) lastTrusted(key string) *document {
 }
 
 // fallback returns the last good JWT of an account if a lookup failed or returned no valid JWT. The answer "unknown
-// account" discards that JWT.
+// account" discards that JWT, unless a cache has only evicted it.
 func (a *authenticator) fallback(key, text string, err error) (string, bool) {
 	last, ok := a.lastGood.Load(key)
 	if !ok {
@@ -260,6 +260,9 @@ func (a *authenticator) fallback(key, text string, err error) (string, bool) {
 	}
 	if err == nil {
 		_, err = decode(text)
+	}
+	if errors.Is(err, auth.ErrUnknownAccount) && wasEvicted(a.store, a.lastTrusted(key)) {
+		return last.(string), true
 	}
 	if errors.Is(err, auth.ErrUnknownAccount) || a.store.shared() {
 		a.lastGood.Delete(key)
@@ -283,7 +286,7 @@ func (a *authenticator) install(key string, r *record) {
 // verify checks an account JWT and returns its record.
 func (a *authenticator) verify(text, key string) (*record, error) {
 	r, err := a.trust.verify(text, key, a.host.Now())
-	if err == nil && !a.store.shared() {
+	if err == nil && (!a.store.shared() || asCache(a.store) != nil) {
 		r.text = text
 	}
 	return r, err

@@ -17,7 +17,7 @@ import (
 type record struct {
 	sum    [sha256.Size]byte // of the JWT
 	issued int64             // Unix seconds
-	// text is the JWT, if the store cannot supply it again.
+	// text is the JWT, if the store may be unable to supply it again.
 	text           string
 	account        *auth.Account
 	signers        signers
@@ -68,8 +68,18 @@ func (r *record) expired(now time.Time) bool {
 	return !r.account.Expires.IsZero() && !r.account.Expires.After(now)
 }
 
+// ended returns the record of an account whose JWT was deleted, or replaced by one that admits nobody.
+func (r *record) ended(now time.Time) *record {
+	gone := *r.account
+	gone.Expires = now
+	return &record{account: &gone, read: now.Add(-refetchInterval)}
+}
+
 // errUntrusted means that an account JWT has an untrusted issuer, belongs to another account, or is invalid.
 var errUntrusted = errors.New("account validation failed")
+
+// errNotBefore means that an account JWT becomes valid later.
+var errNotBefore = errors.New("not before")
 
 // decode reads the claims of an account JWT without checking that its issuer is trusted.
 func decode(text string) (*jwt.AccountClaims, error) {
@@ -101,7 +111,7 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	case claims.Expires != 0 && claims.Expires <= now.Unix():
 		return nil, fmt.Errorf("%w at %v", auth.ErrAccountExpired, grants.Unix(claims.Expires))
 	case claims.NotBefore > now.Unix():
-		return nil, invalid("not before %v", grants.Unix(claims.NotBefore))
+		return nil, invalid("%w %v", errNotBefore, grants.Unix(claims.NotBefore))
 	}
 	if err := cmp.Or(t.algorithms.Check(text), validate(claims)); err != nil {
 		return nil, invalid("%w", err)

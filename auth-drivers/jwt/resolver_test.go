@@ -104,8 +104,12 @@ func TestDirectoryKeepsTheLatestJWTOrDeletionInAnyOrderAndAcrossRestarts(t *test
 					*f = fate{deleted: max(f.deleted, at)}
 				}
 			default:
-				_, err = a.Save(t.Context(), account, version(t, account, r.operator, at), by)
+				var saved auth.Saved
+				saved, err = a.Save(t.Context(), account, version(t, account, r.operator, at), by)
 				isOutdated := at < f.issued || at <= f.deleted
+				if at != f.issued && saved.Changed == isOutdated { // JWTs of the same second may or may not differ
+					t.Fatalf("seed %d, step %d: %+v for time %d and %+v", seed, step, saved, at, f)
+				}
 				refused = isOutdated && by == auth.Pushed
 				if !isOutdated {
 					f.issued = at
@@ -192,6 +196,75 @@ func TestFullDirectoryRefusesAJWTAndAFullCacheEvictsTheLeastRecentlyUsed(t *test
 	}
 }
 
+func TestAccountInUseFollowsWhatItsDirectoryHasStored(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	expired := func(c *jwt.AccountClaims) { c.Expires = 3 }
+	early := func(c *jwt.AccountClaims) { c.NotBefore = time.Now().Add(time.Hour).Unix() }
+	invalid := func(c *jwt.AccountClaims) { c.DefaultPermissions.Pub.Deny.Add("a.{{account-hash()}}") }
+	for name, c := range map[string]struct {
+		change    func(*jwt.AccountClaims)
+		by        auth.Origin
+		isRefused bool
+	}{
+		"expired push": {expired, auth.Pushed, false}, "expired copy": {expired, auth.Copied, false},
+		"early push": {early, auth.Pushed, true}, "early copy": {early, auth.Copied, true},
+		"invalid push": {invalid, auth.Pushed, true}, "invalid copy": {invalid, auth.Copied, false},
+	} {
+		resolver, account := fmt.Sprintf(`"type": "full", "dir": %q`, t.TempDir()), r.account.public
+		a := r.withResolver(t, resolver, "")
+		_, err := a.Save(t.Context(), "", version(t, account, r.operator, 1), auth.Pushed)
+		_, resolveErr := a.Resolve(t.Context(), account)
+		if err != nil || resolveErr != nil {
+			t.Fatal(err, resolveErr)
+		}
+		claims := jwt.NewAccountClaims(account)
+		c.change(claims)
+		_, err = a.Save(t.Context(), "", issuedAt(t, claims, r.operator, 2), c.by)
+		_, running := a.Resolve(t.Context(), account)
+		_, restarted := r.withResolver(t, resolver, "").Resolve(t.Context(), account)
+		if (err != nil) != c.isRefused || (running == nil) != c.isRefused || (restarted == nil) != c.isRefused {
+			t.Errorf("%s: Save returns %v, Resolve %v, and after a restart %v", name, err, running, restarted)
+		}
+	}
+}
+
+func TestCacheKeepsAnEvictedAccountThroughAReloadUntilItIsDeleted(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	settings, err := conformance.Settings(t, table, fmt.Sprintf(
+		`{"operator": [%q], "resolver": {"type": "cache", "dir": %q, "limit": 1}}`, r.operatorJWT(), t.TempDir()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	notes := auth.WithNotes(t.Context(), new(sync.Map))
+	reload := func() auth.Authenticator {
+		a, err := Driver{}.Open(notes, settings, new(conformance.Host))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return a
+	}
+	a, evicted := reload(), r.account.public
+	for _, account := range []string{evicted, r.plain.public} {
+		_, err := a.Save(t.Context(), "", version(t, account, r.operator, 1), auth.Copied)
+		_, resolveErr := a.Resolve(t.Context(), account)
+		if err != nil || resolveErr != nil {
+			t.Fatal(err, resolveErr)
+		}
+	}
+	a = reload()
+	if _, err := a.Resolve(t.Context(), evicted); err != nil || slices.Contains(listed(t, a), evicted) {
+		t.Errorf("after a reload: %v, and the list %q", err, listed(t, a))
+	}
+	if _, err := a.Delete(t.Context(), deletionRequest(t, r.operator, 2, evicted)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := reload().Resolve(t.Context(), evicted); !errors.Is(err, auth.ErrUnknownAccount) {
+		t.Errorf("after its deletion: %v", err)
+	}
+}
+
 func TestExpiredJWTStillKeepsOlderOnesOut(t *testing.T) {
 	t.Parallel()
 	r := newRealm(t)
@@ -236,7 +309,10 @@ func TestReloadKeepsTheLastJWTUnlessTheAccountServerHasANewerOneOrNone(t *testin
 	for i, step := range []struct {
 		answer any
 		want   string
-	}{{500, ""}, {at(5), "5"}, {503, "5"}, {[]byte("junk"), "5"}, {at(4), "5"}, {at(6), "6"}, {404, ""}, {500, ""}} {
+	}{
+		{500, ""}, {at(5), "5"}, {503, "5"}, {[]byte("junk"), "5"}, {at(4), "5"}, {at(6), "6"},
+		{fmt.Appendf(nil, "\ufeff%s\r\n", at(7)), "7"}, {404, ""}, {500, ""},
+	} {
 		answer.Store(&step.answer)
 		a, err := Driver{}.Open(notes, settings, new(conformance.Host))
 		if err != nil {

@@ -124,7 +124,7 @@ func (w *web) get(ctx context.Context, key string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("could not fetch <%q>: %w", redact.URL(w.base+key), err)
 	}
-	return string(body), nil
+	return strings.TrimPrefix(string(body), "\ufeff"), nil
 }
 
 // withoutURL strips the URL, which may hold credentials, from an error of the HTTP client.
