@@ -3,10 +3,13 @@ package host
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/panics"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -65,21 +68,44 @@ func (a *Authentication) Document(ctx context.Context, account string) ([]byte, 
 func (a *Authentication) Save(
 	ctx context.Context, account string, document []byte, by auth.Origin,
 ) (auth.Saved, error) {
-	return callAccounts(a, auth.KeepsDocuments, func(s auth.Accounts) (auth.Saved, error) {
+	return changeDocuments(ctx, a, func(s auth.Accounts) (auth.Saved, error) {
 		return s.Save(ctx, account, document, by)
 	})
 }
 
 // List implements auth.Accounts; see [Authentication.Resolve].
 func (a *Authentication) List(ctx context.Context) ([]auth.Kept, error) {
-	return callAccounts(a, auth.KeepsDocuments, func(s auth.Accounts) ([]auth.Kept, error) { return s.List(ctx) })
+	return changeDocuments(ctx, a, func(s auth.Accounts) ([]auth.Kept, error) {
+		return s.List(ctx) // it also removes expired documents
+	})
 }
 
 // Delete implements auth.Accounts; see [Authentication.Resolve].
 func (a *Authentication) Delete(ctx context.Context, request []byte) (auth.Deleted, error) {
-	return callAccounts(a, auth.KeepsDocuments, func(s auth.Accounts) (auth.Deleted, error) {
+	return changeDocuments(ctx, a, func(s auth.Accounts) (auth.Deleted, error) {
 		return s.Delete(ctx, request)
 	})
+}
+
+// pauseDocuments makes all other changes of documents wait until resume is called.
+func (a *Authentication) pauseDocuments(ctx context.Context) (resume func(), err error) {
+	if !a.KeepsDocuments() {
+		return func() {}, nil
+	}
+	if err := wait.Take(ctx, a.documents); err != nil {
+		return nil, fmt.Errorf("waiting for a reload or another change of accounts: %w", err)
+	}
+	return sync.OnceFunc(func() { <-a.documents }), nil
+}
+
+// changeDocuments calls the authenticator that keeps documents, once no reload is about to replace it.
+func changeDocuments[T any](ctx context.Context, a *Authentication, ask func(auth.Accounts) (T, error)) (T, error) {
+	resume, err := a.pauseDocuments(ctx)
+	if err != nil {
+		return *new(T), err
+	}
+	defer resume()
+	return callAccounts(a, auth.KeepsDocuments, ask)
 }
 
 // callAccounts calls the first authenticator that has a capability, and converts a panic to an error.

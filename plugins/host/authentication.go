@@ -25,12 +25,15 @@ type Authentication struct {
 	stats       statsTable
 	current     atomic.Pointer[chain]
 	opened      uint64 // number of generations opened; used only by Prepare
+	// documents is a semaphore for changing stored documents. A reload has it from Prepare to Commit or Abort, since
+	// the next chain has read the documents by then, and would miss a change that the current one makes.
+	documents chan struct{}
 }
 
 // NewAuthentication returns an Authentication that rejects all attempts until a configuration is committed.
 func NewAuthentication(drivers *Plugins, e Environment) *Authentication {
 	e.setDefaults()
-	a := &Authentication{drivers: drivers, environment: e}
+	a := &Authentication{drivers: drivers, environment: e, documents: make(chan struct{}, 1)}
 	a.environment.services = hostservice.NewLoginManager(e.Broker, e.Now, NewLog(e.Log), a.keysChanged)
 	return a
 }
@@ -76,6 +79,20 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 	if err != nil {
 		return nil, err
 	}
+	resume, err := a.pauseDocuments(ctx)
+	if err != nil {
+		return nil, err
+	}
+	next, err := a.openChain(ctx, plan, new)
+	if next == nil {
+		resume()
+		return nil, err
+	}
+	return &change{owner: a, next: next, resumeDocuments: resume}, nil
+}
+
+// openChain returns the chain of a plan, or nil if the current chain can stay.
+func (a *Authentication) openChain(ctx context.Context, plan *Plan, new *config.Options) (*chain, error) {
 	current := a.current.Load()
 	var links []*generation
 	for _, p := range plan.links {
@@ -93,7 +110,7 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 		next.release()
 		return nil, nil
 	}
-	return &change{a, next}, nil
+	return next, nil
 }
 
 // generationFor returns a reference to the generation of the current chain that p can keep, or else to a new one.
@@ -144,13 +161,15 @@ func (a *Authentication) Close(ctx context.Context) error {
 
 // change is a prepared chain.
 type change struct {
-	owner *Authentication
-	next  *chain
+	owner           *Authentication
+	next            *chain
+	resumeDocuments func()
 }
 
 // Commit installs the prepared chain, drops its cached results, and has existing connections re-authenticated by it.
 func (c *change) Commit() {
 	old := c.owner.current.Swap(c.next)
+	c.resumeDocuments()
 	if old == nil {
 		return
 	}
@@ -167,4 +186,7 @@ func (c *change) Commit() {
 }
 
 // Abort closes what was opened for the prepared chain.
-func (c *change) Abort() { c.next.release() }
+func (c *change) Abort() {
+	c.next.release()
+	c.resumeDocuments()
+}
