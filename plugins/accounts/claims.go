@@ -59,6 +59,8 @@ type ServeOptions struct {
 // claims serves the requests of the claims protocol.
 type claims struct {
 	keeper  *Keeper
+	ctx     context.Context // ends at close
+	cancel  context.CancelFunc
 	options ServeOptions
 	service *broker.Service
 	texts   texts
@@ -87,9 +89,14 @@ var textsByRole = [...]texts{
 	Full: {"jwt updated", "jwt update skipped", "jwt update resulted in error", "jwt validation failed"},
 }
 
-// Serve serves the requests of a role until the keeper is closed.
+// Serve serves the requests of a role until the keeper is closed, or Serve is called again. Calls must not overlap.
 func (k *Keeper) Serve(b *broker.Broker, o ServeOptions) error {
+	if k.served != nil {
+		k.served.close()
+		k.served = nil
+	}
 	c := &claims{keeper: k, options: o, texts: textsByRole[o.Role], work: make(chan func(), maxQueued)}
+	c.ctx, c.cancel = context.WithCancel(k.ctx)
 	c.lookups = make(chan func(), maxQueued)
 	if o.Role != Reader {
 		c.peers = newPeers(c, b)
@@ -105,6 +112,7 @@ func (k *Keeper) Serve(b *broker.Broker, o ServeOptions) error {
 		return err
 	}
 	contract.ServiceOf(c.responder).SendForOthers()
+	k.served = c
 	go c.run(c.work)
 	if o.Role == Full {
 		go c.run(c.lookups)
@@ -123,6 +131,17 @@ func (k *Keeper) Serve(b *broker.Broker, o ServeOptions) error {
 		return nil
 	}
 	return c.peers.join()
+}
+
+// close stops serving. Requests that still wait get no response.
+func (c *claims) close() {
+	c.cancel()
+	if c.peers != nil {
+		c.keeper.peers.Store(nil)
+		c.peers.close()
+	}
+	c.service.Close()
+	c.responder.Close()
 }
 
 func (c *claims) subjects() []string {
@@ -157,7 +176,7 @@ func (c *claims) later(work func()) { c.enqueue(c.work, work) }
 func (c *claims) enqueue(queue chan<- func(), work func()) {
 	select {
 	case queue <- work:
-	case <-c.keeper.ctx.Done():
+	case <-c.ctx.Done():
 	}
 }
 
@@ -166,7 +185,7 @@ func (c *claims) run(queue <-chan func()) {
 		select {
 		case work := <-queue:
 			work()
-		case <-c.keeper.ctx.Done():
+		case <-c.ctx.Done():
 			return
 		}
 	}
@@ -281,9 +300,17 @@ func (c *claims) update(ctx context.Context, reply, account string, document []b
 // save stores a document and applies it.
 func (k *Keeper) save(ctx context.Context, account string, document []byte, by auth.Origin) (auth.Saved, error) {
 	saved, err := k.Save(ctx, account, document, by)
+	isNeeded := err == nil && saved.Skipped && k.needs(saved.Account)
+	if isNeeded { // the authenticator does not know that, and a cache stores every copy
+		copied, err := k.Save(ctx, account, document, auth.Copied)
+		if err != nil {
+			return saved, err
+		}
+		saved.Skipped = !copied.Changed
+	}
 	if saved.Changed && strings.HasPrefix(saved.Account, auth.DeletionPrefix) {
 		k.Refresh("") // the request may name any number of accounts
-	} else if err == nil && saved.Changed {
+	} else if err == nil && (saved.Changed || isNeeded) {
 		if err := k.refresh(ctx, saved.Account); err != nil {
 			k.log.Errorf("Account [%s]: %v", saved.Account, err)
 		}

@@ -49,6 +49,7 @@ type Keeper struct {
 	now    func() time.Time
 	broker atomic.Pointer[broker.Broker] // nil until there is one
 	peers  atomic.Pointer[peers]         // likewise
+	served *claims                       // nil before Serve; only Serve uses it
 	ctx    context.Context
 	cancel context.CancelFunc
 
@@ -180,7 +181,25 @@ func (k *Keeper) describes(name string) bool {
 	return k.known[name] != nil
 }
 
-// retry is the minimum time between lookups of a missing exporter.
+// needs reports whether a change of an account's document must be applied without a login: the account is loaded, it
+// has streams, or a loaded account imports from it.
+func (k *Keeper) needs(name string) bool {
+	return k.describes(name) || k.isMissingExporter(name) || k.InUse != nil && k.InUse(name)
+}
+
+func (k *Keeper) isMissingExporter(name string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	importsFromIt := func(m auth.Import) bool { return m.Account == name }
+	for _, e := range k.known {
+		if !e.incomplete.IsZero() && slices.ContainsFunc(e.account.Imports, importsFromIt) {
+			return true
+		}
+	}
+	return false
+}
+
+// retry is the minimum time between lookups of a missing exporter or system account.
 const retry = time.Second
 
 // upToDate reports whether a is the account's current definition, and no lookup of a missing exporter is due.
@@ -223,6 +242,9 @@ func (k *Keeper) gather(ctx context.Context, first *auth.Account) []*auth.Accoun
 			}
 			seen[m.Account] = true
 			a, err := k.exporter(ctx, m.Account)
+			if outage.Is(err) {
+				k.postpone(m.Account)
+			}
 			if err != nil {
 				k.log.Debugf("Account [%s] imports from account [%s]: %v", batch[i].Name, m.Account, err)
 			} else if a != nil {

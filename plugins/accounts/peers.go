@@ -26,6 +26,8 @@ type peers struct {
 	broker *broker.Broker
 	inbox  string // prefix of the reply subjects
 	timer  clock.Timer
+	// systemTimer repeats the lookup of the system account, for role Cache.
+	systemTimer clock.Timer
 
 	mu      sync.Mutex
 	waiting map[string]*pendingLookup // pending lookups, by account
@@ -57,10 +59,30 @@ func (p *peers) join() error {
 	}
 	p.keeper.peers.Store(p)
 	p.compareAfter(min(firstSync, p.options.Interval))
+	if p.options.Role == Cache {
+		go p.fetchSystem()
+	}
 	return nil
 }
 
-func (p *peers) close() { p.keeper.wheel.Stop(&p.timer) }
+func (p *peers) close() {
+	p.keeper.wheel.Stop(&p.timer)
+	p.keeper.wheel.Stop(&p.systemTimer)
+}
+
+// fetchSystem asks for the system account's document until the cache has it. No login would do that, since the account
+// exists without a document, and then knows neither its revocations nor its signing keys.
+func (p *peers) fetchSystem() {
+	k, system := p.keeper, p.options.System
+	_, err := k.Document(p.ctx, system)
+	switch {
+	case err == nil, p.ctx.Err() != nil:
+	case k.fetch(p.ctx, system):
+		k.Refresh(system)
+	default:
+		k.wheel.Arm(&p.systemTimer, retry, func(time.Time) { go p.fetchSystem() })
+	}
+}
 
 // packToken ends the reply subject of a sync, where a lookup has the account.
 const packToken = "pack"
@@ -145,7 +167,7 @@ func (p *peers) compare() {
 			return
 		}
 	}
-	if p.keeper.ctx.Err() == nil {
+	if p.ctx.Err() == nil {
 		p.compareAfter(p.options.Interval)
 	}
 }
@@ -196,7 +218,7 @@ func (p *peers) inquire(account string, q *pendingLookup) {
 		case <-q.answered:
 			return
 		case <-timer.C:
-		case <-p.keeper.ctx.Done():
+		case <-p.ctx.Done():
 		}
 	}
 	p.mu.Lock()

@@ -89,6 +89,7 @@ func (k *Keeper) refreshAndLog(ctx context.Context, names []string) {
 	var failure error
 	for _, name := range names {
 		if !k.describes(name) {
+			k.loadIfNeeded(ctx, name)
 			continue
 		}
 		err := k.update(ctx, name)
@@ -110,15 +111,30 @@ func (k *Keeper) refreshAndLog(ctx context.Context, names []string) {
 	}
 }
 
-// refresh applies the current document of an account, also to live connections. It ignores an account that is not
-// loaded.
+// refresh applies the current document of an account, also to live connections. It ignores an account that nothing
+// needs.
 func (k *Keeper) refresh(ctx context.Context, name string) error {
 	if !k.describes(name) {
+		k.loadIfNeeded(ctx, name)
 		return nil
 	}
 	err := k.update(ctx, name)
 	k.recheck(name)
 	return err
+}
+
+// loadIfNeeded loads an account that streams or importers are waiting for. In an outage it tries again later.
+func (k *Keeper) loadIfNeeded(ctx context.Context, name string) {
+	if !k.needs(name) {
+		return
+	}
+	err := k.Load(ctx, name)
+	if err != nil {
+		k.log.Debugf("Cannot load %v", err)
+	}
+	if outage.Is(err) {
+		k.postpone(name)
+	}
 }
 
 // update applies the current document of a loaded account. In an outage the account stays as it is, and is refreshed

@@ -19,21 +19,44 @@ func resolverComponent(n *Node) module.Component {
 		Start: func(_ context.Context, o *config.Options) error {
 			logOperators(n.log, o)
 			n.jwtAccounts.Watch(n.broker)
-			system := n.accounts.System()
-			if !configured.OperatorMode(o) || system == nil {
-				return nil
+			return n.serveClaims(o)
+		},
+		Prepare: func(_ context.Context, old, next *config.Options) (config.Change, error) {
+			if !configured.OperatorMode(old) || !configured.OperatorMode(next) {
+				return nil, nil
 			}
-			r := o.Operator.Resolver
-			return n.jwtAccounts.Serve(n.broker, accounts.ServeOptions{
-				Role: resolverRole(r), System: system.Name(), Interval: resolverInterval(r), Timeout: r.Timeout,
-				Others: n.otherServers,
-				Server: func() any {
-					identity := newIdentity(n.broker, n.Options(), n.broker.Sessions().ClusterName())
-					return resolverServerInfo{identity, identity.JetStream, n.clock.Now().UTC()}
-				},
-			})
+			if servesAlike(old.Operator.Resolver, next.Operator.Resolver) {
+				return nil, nil
+			}
+			return module.OnCommit(func() {
+				if err := n.serveClaims(next); err != nil {
+					n.log.Errorf("Cannot serve the requests about account JWTs: %v", err)
+				}
+			}), nil
 		},
 	}
+}
+
+// serveClaims serves the requests that the configured resolver takes, in place of those of an earlier one.
+func (n *Node) serveClaims(o *config.Options) error {
+	system := n.accounts.System()
+	if !configured.OperatorMode(o) || system == nil {
+		return nil
+	}
+	r := o.Operator.Resolver
+	return n.jwtAccounts.Serve(n.broker, accounts.ServeOptions{
+		Role: resolverRole(r), System: system.Name(), Interval: resolverInterval(r), Timeout: r.Timeout,
+		Others: n.otherServers,
+		Server: func() any {
+			identity := newIdentity(n.broker, n.Options(), n.broker.Sessions().ClusterName())
+			return resolverServerInfo{identity, identity.JetStream, n.clock.Now().UTC()}
+		},
+	})
+}
+
+// servesAlike reports whether serveClaims does the same for two resolvers.
+func servesAlike(a, b *config.Resolver) bool {
+	return resolverRole(a) == resolverRole(b) && resolverInterval(a) == resolverInterval(b) && a.Timeout == b.Timeout
 }
 
 // otherServers returns how many servers may answer a JWT lookup. A new peer has a route before its first heartbeat.
