@@ -55,9 +55,11 @@ func (s *Server) connect(ctx context.Context) error {
 		nats.Name(name), nats.NoEcho(), nats.RetryOnFailedConnect(true), nats.IgnoreAuthErrorAbort(),
 		nats.MaxReconnects(int(o.MaxReconnects)), nats.ReconnectWait(o.ReconnectWait), nats.Timeout(o.ConnectTimeout),
 		nats.ConnectHandler(func(nc *nats.Conn) {
+			s.publishAll(nc)
 			s.log.Noticef("Connected to NATS at %s", redact.URL(nc.ConnectedUrl()))
 		}),
 		nats.ReconnectHandler(func(nc *nats.Conn) {
+			s.publishAll(nc)
 			s.log.Noticef("Reconnected to NATS at %s", redact.URL(nc.ConnectedUrl()))
 		}),
 		nats.ReconnectErrHandler(s.connectErrorLogger()),
@@ -149,7 +151,40 @@ func (s *Server) publishUpdate(d *document) error {
 	if b == nil {
 		return nil
 	}
-	return b.nc.Publish(strings.Replace(updates, "*", d.key, 1), []byte(d.text))
+	return publish(b.nc, d)
+}
+
+func publish(nc *nats.Conn, d *document) error {
+	return nc.Publish(strings.Replace(updates, "*", d.key, 1), []byte(d.text))
+}
+
+// probeTimeout limits the wait for the answer that no other resolver is connected.
+const probeTimeout = 2 * time.Second
+
+// publishAll publishes every JWT, since brokers with a URL resolver never ask again for an account, and a file may have
+// changed while the server was stopped. It does nothing if another resolver is connected: that one syncs by itself, and
+// in nats-server it would let a published JWT replace a newer one.
+func (s *Server) publishAll(nc *nats.Conn) {
+	accounts := s.store.list()
+	if len(accounts) == 0 {
+		return
+	}
+	_, err := nc.Request(strings.Replace(lookups, "*", accounts[0].key, 1), nil, probeTimeout)
+	if !errors.Is(err, nats.ErrNoResponders) {
+		return
+	}
+	err = s.store.visit(func(d *document) error {
+		if d.expired(time.Now()) {
+			return nil
+		}
+		return publish(nc, d)
+	})
+	if err == nil {
+		err = nc.Flush()
+	}
+	if err != nil {
+		s.log.Warnf("Changes from before the connection may not have reached NATS: %v", err)
+	}
 }
 
 // publishActivation publishes an activation token to brokers.
@@ -311,12 +346,14 @@ func (b *brokers) requestPack(ctx context.Context, timeout time.Duration) {
 	}
 }
 
-// mergeLine stores the JWT in a line of a pack if it is newer than the stored one.
+// mergeLine stores the JWT in a line of a pack if it is newer than the stored one, and publishes the change.
 func (s *Server) mergeLine(line string) {
 	key, text, _ := strings.Cut(line, "|")
 	if strings.HasPrefix(key, auth.DeletionPrefix) { // the account server executes no deletions
 		return
 	}
+	var isNew bool
+	before := s.store.load(key)
 	d, err := readDocument(text)
 	switch {
 	case err != nil:
@@ -325,9 +362,15 @@ func (s *Server) mergeLine(line string) {
 	case !s.trusted(d.issuer):
 		err = fmt.Errorf("the issuer %s is not trusted", d.issuer)
 	default:
-		_, err = s.store.merge(d)
+		isNew, err = s.store.merge(d)
 	}
 	if err != nil {
 		s.log.Warnf("refused the JWT of account %.56q in a pack: %v", key, err)
+	}
+	if !isNew || before == nil { // no broker can have fetched an earlier JWT
+		return
+	}
+	if err := s.publishUpdate(d); err != nil {
+		s.log.Errorf("account %s: %v", key, err)
 	}
 }

@@ -8,7 +8,10 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-const suffix = ".jwt"
+const (
+	suffix        = ".jwt"
+	expiredSuffix = ".expired" // follows suffix
+)
 
 // layout defines the paths of JWT files in a folder:
 //

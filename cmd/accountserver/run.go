@@ -10,8 +10,8 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// Run serves until ctx ends. It calls load at startup and for each signal on reload. If a reload cannot read the
-// options, the server keeps running unchanged.
+// Run serves until ctx ends. It calls load at startup and for each signal on reload. If a reload fails, the server
+// goes on with its previous options.
 func Run(ctx context.Context, load func() (*Options, error), reload <-chan os.Signal, stderr io.Writer) error {
 	current, log, err := prepareAndStart(ctx, load, stderr)
 	if err != nil {
@@ -33,13 +33,31 @@ func Run(ctx context.Context, load func() (*Options, error), reload <-chan os.Si
 			}
 			current.Stop()
 			log.Close()
-			next.store.inherit(current.store)
-			current, log = next, nextLog
-			if err := start(ctx, current, log); err != nil {
+			current, log, err = takeOver(ctx, current, next, nextLog, stderr)
+			if err != nil {
 				return err
 			}
 		}
 	}
+}
+
+// takeOver starts next in the place of a stopped server. If that fails, as on a port that is in use, it starts a server
+// with the options of the stopped one.
+func takeOver(
+	ctx context.Context, stopped, next *Server, log *logging.Log, stderr io.Writer,
+) (*Server, *logging.Log, error) {
+	next.store.inherit(stopped.store)
+	failure := start(ctx, next, log)
+	if failure == nil {
+		return next, log, nil
+	}
+	restored, log, err := prepare(func() (*Options, error) { return stopped.options, nil }, stderr)
+	if err != nil {
+		return nil, nil, errors.Join(failure, err)
+	}
+	log.Errorf("Reload failed, keeping the previous configuration: %v", failure)
+	restored.store.inherit(stopped.store)
+	return restored, log, start(ctx, restored, log)
 }
 
 // prepareAndStart creates a server and starts it.

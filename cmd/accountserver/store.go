@@ -101,6 +101,18 @@ func (s *store) list() []*document {
 	return all
 }
 
+// visit calls f for each JWT, until it fails. No JWT changes meanwhile.
+func (s *store) visit(f func(*document) error) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	for _, d := range s.list() {
+		if err := f(d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // hash returns the XOR of the digests of all JWTs, which resolvers compare.
 func (s *store) hash() (all [sha256.Size]byte) {
 	s.mu.RLock()
@@ -113,10 +125,24 @@ func (s *store) hash() (all [sha256.Size]byte) {
 	return all
 }
 
-// isOutdated reports whether the stored JWT of an account was issued later than d, by a key that is still trusted.
+// isOutdated reports whether the stored or the expired JWT of an account was issued later than d, by a key that is
+// still trusted.
 func (s *store) isOutdated(d *document) bool {
 	before := s.load(d.key)
+	if before == nil {
+		before = s.loadExpired(d.key)
+	}
 	return before != nil && issuetime.Outdated(d.issued, before.issued, time.Now()) && s.trusted(before.issuer)
+}
+
+// loadExpired returns the JWT that expire has taken out of the store, or nil.
+func (s *store) loadExpired(key string) *document {
+	text, err := readJWT(s.file(key) + expiredSuffix)
+	if err != nil {
+		return nil
+	}
+	d, _ := readDocument(text) // nil if the file is damaged
+	return d
 }
 
 // save stores a JWT, or returns errOlder.
@@ -213,7 +239,8 @@ func (s *store) known() []string {
 	return slices.Collect(maps.Keys(s.paths))
 }
 
-// expire removes the files of expired JWTs.
+// expire takes expired JWTs out of the store. It keeps their files under another name, or anybody could post an older
+// JWT that has no expiry.
 func (s *store) expire(now time.Time) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -223,7 +250,7 @@ func (s *store) expire(now time.Time) error {
 			continue
 		}
 		path := s.file(d.key)
-		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := fsync.Rename(path, path+expiredSuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
 			failures = append(failures, err)
 			continue
 		}

@@ -59,7 +59,7 @@ func (w *watcher) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case event := <-w.notify.Events:
-			if event.Name == w.parent() && (event.Has(fsnotify.Remove) || event.Has(fsnotify.Rename)) {
+			if event.Name == w.root && (event.Has(fsnotify.Remove) || event.Has(fsnotify.Rename)) {
 				w.failed(fmt.Errorf("watching %s: it was removed, changes are no longer detected", event.Name))
 			}
 			idle := len(waiting) == 0
@@ -72,11 +72,7 @@ func (w *watcher) run(ctx context.Context) {
 		case err := <-w.notify.Errors:
 			w.failed(fmt.Errorf("watching %s: %w", w.root, err))
 			if errors.Is(err, fsnotify.ErrEventOverflow) {
-				paths := w.rescan()
-				if w.nsc {
-					paths = append(paths, w.operator())
-				}
-				w.changed(paths)
+				w.changed(w.allFiles())
 			}
 		case <-settled.C:
 			paths := slices.Sorted(maps.Keys(waiting))
@@ -90,6 +86,10 @@ func (w *watcher) run(ctx context.Context) {
 func (w *watcher) affectedFiles(event fsnotify.Event) []string {
 	if w.isAccountFile(event.Name) || event.Name == w.operator() {
 		return []string{event.Name}
+	}
+	// Kubernetes updates a volume by replacing one link, through which all files lead.
+	if event.Has(fsnotify.Create) && (event.Name == w.parent() || isLink(event.Name)) {
+		return w.allFiles()
 	}
 	if !w.isSubfolder(event.Name) {
 		return nil
@@ -109,6 +109,20 @@ func (w *watcher) affectedFiles(event fsnotify.Event) []string {
 		w.failed(fmt.Errorf("watching %s: %w", event.Name, err))
 	}
 	return files
+}
+
+func isLink(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode()&os.ModeSymlink != 0
+}
+
+// allFiles is rescan with the operator's file of an nsc folder.
+func (w *watcher) allFiles() []string {
+	paths := w.rescan()
+	if w.nsc {
+		paths = append(paths, w.operator())
+	}
+	return paths
 }
 
 // rescan watches all folders and returns all files, including known ones that no longer exist.

@@ -114,11 +114,11 @@ func watchesFiles(t *testing.T) {
 	r := realm.New(t)
 	a, b := r.Account("A"), r.Account("B")
 	broker := memory(t, r, a, b)
-	told := natsgo.Subscribe(t, administrator(t, broker, r), "$SYS.ACCOUNT.*.CLAIMS.UPDATE")
 	dir := t.TempDir()
 	folder := r.NSC(dir, a)
 	s := accounts.Start(t, dir, "-nsc", folder, "-nats", broker.URL(""), "-creds", r.System.User().Credentials(dir))
 	s.WaitFor("Connected to NATS")
+	told := natsgo.Subscribe(t, administrator(t, broker, r), "$SYS.ACCOUNT.*.CLAIMS.UPDATE")
 	live := enter(t, broker, a.User())
 	a.Claims.Limits.Conn = 0
 	r.Edit(folder, a)
@@ -353,6 +353,9 @@ func cleansUp(t *testing.T) {
 		t.Errorf("the file: %v", err)
 	}
 	says(t, "the other", s.Get(pageOf(a)), http.StatusOK, a.JWT())
+	ended.Claims.Expires = 0
+	says(t, "an older JWT", s.Post(pageOf(ended), ended.JWTAt(1)), http.StatusConflict, "older")
+	says(t, "a newer JWT", s.Post(pageOf(ended), ended.JWTAt(time.Now().Unix())), http.StatusOK, "")
 }
 
 func allowsOrigins(t *testing.T) {

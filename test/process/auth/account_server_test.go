@@ -272,10 +272,10 @@ func notifies(t *testing.T) {
 	r := realm.New(t)
 	a := r.Account("A")
 	broker := memory(t, r, a)
-	told := natsgo.Subscribe(t, administrator(t, broker, r), "$SYS.ACCOUNT.*.CLAIMS.>")
 	dir := t.TempDir()
 	s := accounts.Start(t, dir, "-nsc", r.NSC(dir, a), "-nats", broker.URL(""), "-creds", r.System.User().Credentials(dir))
 	s.WaitFor("Connected to NATS")
+	told := natsgo.Subscribe(t, administrator(t, broker, r), "$SYS.ACCOUNT.*.CLAIMS.>")
 	says(t, "notify", s.Get(pageOf(a)+"?notify=true"), http.StatusOK, a.JWT())
 	natsgo.Expect(t, told, "$SYS.ACCOUNT."+a.Public+".CLAIMS.UPDATE", a.JWT())
 }

@@ -1,0 +1,113 @@
+//go:build integration && unix
+
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/accounts"
+	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/realm"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+func TestRevocationReachesAURLResolverHoweverTheFileChanges(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{"while stopped", "new folder", "new link"} {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			r, dir, address := realm.New(t), t.TempDir(), freeport.Addr(t)
+			a := r.Account("A")
+			u, folder := a.User(), r.NSC(dir, a)
+			// mount does what Kubernetes does to a volume.
+			mount := func(version string) {
+				data, next := filepath.Join(folder, "..data"), filepath.Join(folder, "..next")
+				write(t, version, "A.jwt", a.JWT())
+				if err := errors.Join(os.Symlink(version, next), os.Rename(next, data)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if how == "new link" {
+				mount(t.TempDir())
+				file := filepath.Join(folder, "accounts", "A", "A.jwt")
+				if err := errors.Join(os.Remove(file), os.Symlink("../../..data/A.jwt", file)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			args := []string{
+				"-nsc", folder, "-hp", freeport.Addr(t), "-nats", "nats://" + address,
+				"-creds", r.System.User().Credentials(dir),
+			}
+			s := accounts.Start(t, dir, args...)
+			broker := server.Start(t, server.Options{Config: r.Config(s.Resolver()), Listen: address})
+			s.WaitFor("Connected to NATS")
+			live := enter(t, broker, u)
+			a.Claims.Revoke(u.Public)
+			switch how {
+			case "while stopped":
+				s.Stop()
+				r.Edit(folder, a)
+				accounts.Start(t, dir, args...)
+			case "new folder":
+				if err := os.RemoveAll(filepath.Join(folder, "accounts")); err != nil {
+					t.Fatal(err)
+				}
+				s.Expect(pageOf(a), http.StatusNotFound, "no matching account JWT\n")
+				r.NSC(dir, a)
+			case "new link":
+				mount(t.TempDir())
+			}
+			live.ExpectFatal("User Authentication Revoked")
+		})
+	}
+}
+
+func TestAccountServerPassesAPushToAFullResolverOnToURLResolvers(t *testing.T) {
+	t.Parallel()
+	r, address := realm.New(t), freeport.Addr(t)
+	a := r.Account("A")
+	u := a.User()
+	s := kept(t, r, "-nats", "nats://"+address, "-creds", r.System.User().Credentials(t.TempDir()))
+	posts(t, s, r.System)
+	says(t, "at first", s.Post(pageOf(a), a.JWTAt(1)), http.StatusOK, "")
+	servers := startCluster(t,
+		server.Options{Config: r.Config(s.Resolver()), Listen: address},
+		server.Options{Config: r.Config(full(""), r.System)})
+	live := enter(t, servers[0], u)
+	a.Claims.Revoke(u.Public)
+	updated(t, request(t, administrator(t, servers[1], r), updateClaims, a.JWT()), a.Public, "jwt updated")
+	live.ExpectFatal("User Authentication Revoked")
+}
+
+func TestAccountServerOutlastsAReloadToAPortInUse(t *testing.T) {
+	t.Parallel()
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	dir, address := t.TempDir(), freeport.Addr(t)
+	listenOn := func(address string) {
+		host, port, _ := strings.Cut(address, ":")
+		write(t, dir, "accounts.conf", fmt.Sprintf("http { host: %q, port: %s }", host, port))
+	}
+	listenOn(address)
+	args := []string{"account-server", "-c", "accounts.conf"}
+	s := server.Launch(t, server.Options{Listen: "none", Dir: dir, Args: args})
+	s.WaitFor("Server is ready")
+	listenOn(taken.Addr().String())
+	s.Signal(syscall.SIGHUP)
+	s.WaitForAt("ERR", "Reload failed, keeping the previous configuration: can't listen")
+	await(t, "the previous port", func() bool {
+		response, err := http.Get("http://" + address + "/healthz")
+		return err == nil && response.Body.Close() == nil
+	})
+}
