@@ -18,6 +18,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/statelock"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -58,17 +59,14 @@ type catalogueEntry struct {
 	state        logState
 }
 
-// The files in the server's state directory.
-const (
-	catalogueName = storedir.Catalogue
-	lockName      = "trellis.lock"
-)
+// catalogueName is the file in the server's state directory.
+const catalogueName = storedir.Catalogue
 
 var (
 	// ErrCatalogue means that the catalogue file is damaged. Its entries are then rebuilt from the stores.
 	ErrCatalogue = errors.New("the catalogue of logs is damaged")
 	// ErrInUse means that another process has the catalogue open.
-	ErrInUse = errors.New("in use by another process, perhaps a running server")
+	ErrInUse = statelock.ErrInUse
 )
 
 // OpenCatalogue opens the catalogue in dir, and creates dir if necessary. It fails with ErrInUse if the catalogue is
@@ -82,13 +80,11 @@ func OpenCatalogue(dir string) (*Catalogue, error) {
 		return nil, fmt.Errorf("opening the catalogue of logs: %w", err)
 	}
 	c.path = filepath.Join(dir, catalogueName)
-	c.lock = flock.New(filepath.Join(dir, lockName))
-	switch locked, err := c.lock.TryLock(); {
-	case err != nil:
-		return nil, fmt.Errorf("locking the state directory: %w", err)
-	case !locked:
-		return nil, fmt.Errorf("the state directory %s is %w", dir, ErrInUse)
+	lock, err := statelock.Acquire(dir)
+	if err != nil {
+		return nil, err
 	}
+	c.lock = lock
 	damage, err := c.load()
 	if err != nil {
 		return nil, errors.Join(err, c.lock.Close())

@@ -10,31 +10,22 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/gofrs/flock"
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/statelock"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// lockName is the file that a server locks in its state directory.
-const lockName = "trellis.lock"
-
-// Lock keeps servers and other commands out of a state directory, without rewriting its catalogue.
+// Lock keeps servers and other commands out of a state directory for a short time, without rewriting its catalogue. A
+// server that starts meanwhile waits.
 func Lock(dir string) (unlock func(), err error) {
 	if dir == "" {
 		return func() {}, nil
 	}
-	lock := flock.New(filepath.Join(dir, lockName))
-	switch locked, err := lock.TryLock(); {
-	case err != nil:
-		return nil, fmt.Errorf("locking the state directory: %w", err)
-	case !locked:
-		return nil, fmt.Errorf("the state directory %s is %w", dir, store.ErrInUse)
-	}
-	return func() { _ = lock.Close() }, nil // the end of the process unlocks it too
+	return statelock.Examine(dir)
 }
 
 // Files are the entries of a directory that make up one store.

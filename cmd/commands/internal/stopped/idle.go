@@ -2,11 +2,9 @@ package stopped
 
 import (
 	"os"
-	"path/filepath"
-
-	"github.com/gofrs/flock"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/statelock"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/store"
@@ -27,7 +25,7 @@ func HasIdleStores(file string) bool {
 	if ExamineWorkdir(file, dir, true).Check("store_dir", dir) != nil {
 		return false
 	}
-	free, err := isFree(dir)
+	free, err := statelock.IsFree(dir)
 	return err == nil && free
 }
 
@@ -50,12 +48,6 @@ func IsLocked(dir string) bool {
 	if dir == "" {
 		return false
 	}
-	free, err := isFree(dir)
+	free, err := statelock.IsFree(dir)
 	return err == nil && !free
-}
-
-func isFree(dir string) (bool, error) {
-	lock := flock.New(filepath.Join(dir, lockName), flock.SetFlag(os.O_RDONLY))
-	defer lock.Close() //nolint:errcheck // nothing was written
-	return lock.TryRLock()
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/trellismq/trellis/internal/base/abspath"
+	"github.com/trellismq/trellis/internal/base/statelock"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/store"
@@ -176,7 +177,7 @@ func mayListLogs(storeDir string) bool {
 
 // IsUnused reports whether no server or command has opened a state directory.
 func IsUnused(dir string) bool {
-	return IsAbsent(filepath.Join(dir, lockName)) && IsAbsent(filepath.Join(dir, storedir.Catalogue))
+	return IsAbsent(filepath.Join(dir, statelock.Name)) && IsAbsent(filepath.Join(dir, storedir.Catalogue))
 }
 
 // IsAbsent reports whether a path certainly does not exist.
