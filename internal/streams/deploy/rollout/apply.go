@@ -257,7 +257,7 @@ func (m *Manager) barrier(ctx context.Context) error {
 	return m.Cluster.Meta.Barrier(ctx)
 }
 
-// retryPlaceholders tries again to open the versions of the entries that have a problem.
+// retryPlaceholders tries again to open and store the entries that have a problem.
 func (m *Manager) retryPlaceholders(ctx context.Context) error {
 	return m.whileApplying(ctx, func() error {
 		var errs []error

@@ -351,10 +351,15 @@ func (c *coordinator) isCommitted() bool {
 	return current != nil && current.ID == c.id
 }
 
+// commitAlone is commit for a single server, whose store decides.
 func (c *coordinator) commitAlone(ctx context.Context, next *Record) error {
-	return c.whileApplying(c.ctx, func() error {
-		if err := c.apply(ctx, &committed{Record: *next}, false); err != nil {
-			return &api.Error{Code: api.Unavailable, Server: c.Server, Description: err.Error()}
+	err := c.whileApplying(ctx, func() error {
+		err := c.apply(ctx, &committed{Record: *next}, false)
+		if errors.Is(err, errUnconfirmed) {
+			c.withdraw(err)
+		}
+		if err != nil {
+			return err
 		}
 		for _, key := range expiredRemovals(c.Records(), next) {
 			if err := c.forget(ctx, c.entry(key)); err != nil {
@@ -363,6 +368,32 @@ func (c *coordinator) commitAlone(ctx context.Context, next *Record) error {
 		}
 		return nil
 	})
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, errUnconfirmed):
+		text := "; the server undoes the change when the store responds, but may apply it if it restarts before then"
+		return &api.Error{Code: api.Unknown, Server: c.Server, Description: err.Error() + text}
+	}
+	text := "the change was not committed: " + err.Error()
+	return &api.Error{Code: api.Unavailable, Server: c.Server, Description: text}
+}
+
+// withdraw has maintain store the running record again, over one that the store may have taken. Otherwise a change that
+// has failed would take effect at the next start. The caller holds the applying lock.
+func (c *coordinator) withdraw(cause error) {
+	defer signal(c.wake)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	key := Key(c.Owner, c.Name)
+	switch old := c.entries[key]; {
+	case old == nil:
+		tombstone := Record{ID: rand.Text(), Owner: c.Owner, Name: c.Name}
+		tombstone.History = []api.Change{{Action: api.Remove, Time: time.Now().UTC(), Server: c.Server}}
+		c.entries[key] = &entry{committed: &committed{Record: tombstone}, problem: cause}
+	case old.problem == nil:
+		c.entries[key] = &entry{committed: old.committed, instance: old.instance, problem: cause}
+	}
 }
 
 // expiredRemovals returns the keys of the oldest removed transforms of next's owner that exceed keptRemovals. If

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +28,8 @@ const (
 var (
 	errNoStore  = errors.New("the server has no persistent store for deployments")
 	errNoModule = errors.New("the module is not stored")
+	// errUnconfirmed marks a write that the store has accepted, and may have applied or may still apply.
+	errUnconfirmed = errors.New("the store has not confirmed the write")
 )
 
 // Store is a store that can hold deployments.
@@ -86,12 +89,16 @@ func (s *session) write(ctx context.Context, ops ...storage.Op) error {
 			return err
 		}
 	}
+	var err error
 	select {
-	case err := <-done:
-		return err
+	case err = <-done:
 	case <-ctx.Done():
-		return ctx.Err()
+		err = ctx.Err()
 	}
+	if err == nil || errors.As(err, new(*storage.RefusedError)) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errUnconfirmed, err)
 }
 
 func (s *session) records(ctx context.Context) (all []*committed, err error) {
@@ -121,7 +128,10 @@ func (s *session) eachRecord(ctx context.Context, prefix string, visit func(key 
 	}
 }
 
+// putRecord has a time limit of its own, because a reload waits for the lock that it holds.
 func (l *localStore) putRecord(ctx context.Context, c *committed) error {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
 	return l.use(ctx, func(s *session) error { return s.putRecord(ctx, c) })
 }
 

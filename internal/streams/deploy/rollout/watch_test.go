@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 )
 
@@ -46,8 +47,9 @@ func (c *counted) countAlert(e *api.Event) {
 	}
 }
 
-func openStore(t *testing.T, name string) *store.Store {
-	driver := memory.Driver{}
+func openStore(t *testing.T, name string) *store.Store { return openStoreOf(t, name, memory.Driver{}) }
+
+func openStoreOf(t *testing.T, name string, driver storage.Driver) *store.Store {
 	settings, err := conformance.Settings(t, driver.Describe().Options, "{}")
 	if err != nil {
 		t.Fatal(err)
