@@ -83,6 +83,9 @@ func listen(d Drivers, args []string, stderr io.Writer) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
+	if flags.NArg() > 0 { // the flags after it have not been read
+		return fmt.Errorf("unexpected argument %q", flags.Arg(0))
+	}
 	network, path := "tcp", *address
 	if socket, ok := strings.CutPrefix(*address, "unix:"); ok {
 		network = "unix"
@@ -90,7 +93,7 @@ func listen(d Drivers, args []string, stderr io.Writer) error {
 	}
 	options := []grpc.ServerOption{grpc.KeepaliveParams(brokerPings)}
 	switch {
-	case *cert != "":
+	case *cert != "" || *key != "" || *ca != "":
 		config, err := mutualTLSFiles(*cert, *key, *ca)
 		if err != nil {
 			return err
@@ -99,7 +102,7 @@ func listen(d Drivers, args []string, stderr io.Writer) error {
 	case network != "unix":
 		return errors.New("listening on the network requires mutual TLS: give -cert, -key and -ca")
 	}
-	listener, err := net.Listen(network, path)
+	listener, err := listenOn(network, path)
 	if err != nil {
 		return err
 	}
@@ -119,10 +122,38 @@ func listen(d Drivers, args []string, stderr io.Writer) error {
 	return err
 }
 
+// listenOn is net.Listen, but replaces the socket file that a killed plugin has left.
+func listenOn(network, address string) (net.Listener, error) {
+	listener, err := net.Listen(network, address)
+	if err == nil || network != "unix" || !isStaleSocket(address) {
+		return listener, err
+	}
+	if err := os.Remove(address); err != nil {
+		return nil, err
+	}
+	return net.Listen(network, address)
+}
+
+// errRefusedOnWindows is WSAECONNREFUSED.
+const errRefusedOnWindows = syscall.Errno(10061)
+
+// isStaleSocket reports whether a file is a socket on which no process listens.
+func isStaleSocket(path string) bool {
+	info, err := os.Lstat(path)
+	if err != nil || info.Mode()&os.ModeSocket == 0 {
+		return false
+	}
+	conn, err := net.Dial("unix", path)
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+	}
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errRefusedOnWindows)
+}
+
 // mutualTLSFiles is mutualTLS with files, which are read again for each connection.
 func mutualTLSFiles(cert, key, ca string) (*tls.Config, error) {
-	if key == "" || ca == "" {
-		return nil, errors.New("give -key and -ca together with -cert")
+	if cert == "" || key == "" || ca == "" {
+		return nil, errors.New("give -cert, -key and -ca together")
 	}
 	files, err := tlsoption.Files{CA: ca, Cert: cert, Key: key}.Open()
 	if err != nil {
