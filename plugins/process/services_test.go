@@ -56,6 +56,10 @@ func useHost(ctx context.Context, h host.Host, call, account string) string {
 		var body []byte
 		body, err = h.Ask(ctx, host.Request{Account: account, Subject: call, Body: []byte("question")})
 		result = string(body)
+	case "ask-in-latin1":
+		_, err = h.Ask(ctx, host.Request{Account: account, Subject: "caf\xe9"})
+	case "announce-in-latin1":
+		err = h.Announce(host.Change{Key: "caf\xe9"})
 	case "server":
 		var server host.Server
 		server, err = h.Server()
@@ -255,13 +259,16 @@ func TestEveryCallOfAnAuthenticatorReachesItsProcess(t *testing.T) {
 func TestTransformUsesTheHostOnlyInTheAccountOfItsBatch(t *testing.T) {
 	t.Parallel()
 	h := newGenerousHost()
-	opened, err := loadAll(t).Transform.Open(t.Context(), settingsOf(t, settingsTable, "{}"), h)
+	loaded := loadAll(t)
+	opened, err := loaded.Transform.Open(t.Context(), settingsOf(t, settingsTable, "{}"), h)
 	must(t, err)
 	defer func() { must(t, opened.Close(t.Context())) }()
 	for _, test := range []struct{ account, call, result string }{
 		{"A", "lookup", "bucket/key for A"},
 		{"A", "increment", "62"},
 		{"A", "ask@A", "question of A"},
+		{"A", "ask-in-latin1@A", "failed"},
+		{"A", "announce-in-latin1", "failed"},
 		{"B", "ask@A", "not granted"},
 		{"", "lookup", "not granted"},
 		{"", "increment", "not granted"},
@@ -271,6 +278,7 @@ func TestTransformUsesTheHostOnlyInTheAccountOfItsBatch(t *testing.T) {
 		must(t, opened.Transform(context.WithValue(t.Context(), callerKey{}, test.account), batch, answer))
 		want(t, test.call+" in "+test.account, string(answer.Result(0, 0).Reason()), test.result)
 	}
+	want(t, "restarts", loaded.Status().Restarts, 0)
 }
 
 func TestStoreInAProcessIsReadAndWrittenAndComesBackAfterAKill(t *testing.T) {

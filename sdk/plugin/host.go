@@ -3,6 +3,7 @@ package plugin
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 	"google.golang.org/grpc"
+	protobuf "google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
@@ -66,6 +68,10 @@ func (h *remoteHost) receive() {
 
 // call sends a request to the broker and waits for the response.
 func (h *remoteHost) call(ctx context.Context, request *pluginpb.Request) (*pluginpb.Answer, error) {
+	// gRPC ends the stream, and with it the driver, if it cannot encode a message, as for a subject that is not UTF-8.
+	if _, err := protobuf.Marshal(request); err != nil {
+		return nil, fmt.Errorf("the request cannot be sent to the broker: %w", err)
+	}
 	answers := make(chan *pluginpb.Answer, 1)
 	h.mu.Lock()
 	h.lastID++
