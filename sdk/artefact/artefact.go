@@ -38,11 +38,14 @@ type Sum [sha256.Size]byte
 // ErrSum means that a file does not have the digest that the configuration pins.
 var ErrSum = errors.New("checksum mismatch")
 
-// ParseSum parses 64 hexadecimal digits.
+// ParseSum parses 64 hexadecimal digits. It refuses the zero Sum, which would accept any file.
 func ParseSum(text string) (Sum, error) {
 	bytes, err := hex.DecodeString(text)
 	if err != nil || len(bytes) != sha256.Size {
 		return Sum{}, fmt.Errorf("%q is not a SHA-256 digest, expected %d hexadecimal digits", text, 2*sha256.Size)
+	}
+	if Sum(bytes) == (Sum{}) {
+		return Sum{}, errors.New("a digest of only zeros is not a SHA-256 digest of any file")
 	}
 	return Sum(bytes), nil
 }

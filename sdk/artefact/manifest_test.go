@@ -135,7 +135,7 @@ func TestSums(t *testing.T) {
 	if _, _, err := a.Read(); !errors.Is(err, artefact.ErrSum) {
 		t.Errorf("with another sum: %v", err)
 	}
-	for _, wrong := range []string{"", abc[1:], abc + "00", "sha256:" + abc} {
+	for _, wrong := range []string{"", abc[1:], abc + "00", "sha256:" + abc, strings.Repeat("0", len(abc))} {
 		if _, err := artefact.ParseSum(wrong); err == nil {
 			t.Errorf("%q is a checksum", wrong)
 		}

@@ -30,7 +30,7 @@ A module that needs more than --grants gives it is refused.
 		Flags: []cli.Flag{&cli.StringFlag{Name: "sum", Usage: "`CHECKSUM` that the file must have"}, grantsFlag},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			files := cmd.Args().Slice()
-			if len(files) == 0 || len(files) > 1 && cmd.String("sum") != "" {
+			if len(files) == 0 || len(files) > 1 && cmd.IsSet("sum") {
 				return usage.Errorf("a program or module is required, and exactly one with --sum")
 			}
 			grants, err := readGrants(cmd)
@@ -58,8 +58,8 @@ func verify(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers, file 
 	if err != nil {
 		return err
 	}
-	if text := cmd.String("sum"); text != "" {
-		h.Sum, err = artefact.ParseSum(strings.TrimPrefix(text, api.DigestPrefix))
+	if cmd.IsSet("sum") {
+		h.Sum, err = artefact.ParseSum(strings.TrimPrefix(cmd.String("sum"), api.DigestPrefix))
 		if err != nil {
 			return err
 		}

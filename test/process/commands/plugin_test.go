@@ -30,6 +30,7 @@ func TestPluginCommands(t *testing.T) {
 		{[]string{"inspect"}, misused, "a program or module is required"},
 		{[]string{"verify", tenant}, succeeds, "tenant.wasm: can be used"},
 		{[]string{"verify", "--sum", strings.Repeat("1", 64), tenant}, fails, "checksum mismatch"},
+		{[]string{"verify", "--sum", "", tenant}, fails, "is not a SHA-256 digest"},
 		{[]string{"build", t.TempDir()}, misused, "it has no plugin.json"},
 		{[]string{"new", "transform"}, misused, "a contract and a folder are required"},
 		{[]string{"new", "module", "greeter"}, misused, "name a checkout with --source DIR"},
