@@ -156,7 +156,7 @@ func restoreValue(path string, v, old *option.Value) error {
 		return nil
 	}
 	for _, f := range v.Fields {
-		if err := restoreValue(path+"."+f.Key, f.Value, field(old, strings.ToLower(f.Key))); err != nil {
+		if err := restoreValue(path+"."+f.Key, f.Value, setting(old, f.Key)); err != nil {
 			return err
 		}
 	}
@@ -169,6 +169,16 @@ func restoreValue(path string, v, old *option.Value) error {
 		}
 	}
 	return nil
+}
+
+// setting returns a member of a block. It prefers the exact key, because a script's settings may differ only in case.
+func setting(block *option.Value, key string) *option.Value {
+	for _, f := range block.Fields {
+		if f.Key == key {
+			return f.Value
+		}
+	}
+	return field(block, strings.ToLower(key))
 }
 
 // counterpart returns the current element that element i of a list stands for, or nil. Its position alone would give
@@ -196,6 +206,6 @@ func standsFor(given, current *option.Value) bool {
 	case given.Kind != option.Map && given.Kind != option.List:
 		return option.Same(given, current)
 	}
-	differs := func(f option.Field) bool { return !standsFor(f.Value, field(current, strings.ToLower(f.Key))) }
+	differs := func(f option.Field) bool { return !standsFor(f.Value, setting(current, f.Key)) }
 	return slices.EqualFunc(given.List, current.List, standsFor) && !slices.ContainsFunc(given.Fields, differs)
 }

@@ -8,11 +8,12 @@ import (
 
 func TestRedactedElementsKeepTheirOwnSecrets(t *testing.T) {
 	t.Parallel()
-	const current = `{"peers":[{"name":"a","key":"A"},{"name":"b","key":"B"}],"pin":7}`
+	const current = `{"peers":[{"name":"a","key":"A"},{"name":"b","key":"B"}],"pin":7,"id":1,"ID":2}`
 	for given, want := range map[string]string{
 		`{"peers":[{"name":"b","key":"?"}],"PIN":"?"}`:    `{"peers":[{"name":"b","key":"B"}],"PIN":7}`,
 		`{"peers":[{"name":"b","key":"?"},{"name":"a"}]}`: `{"peers":[{"name":"b","key":"B"},{"name":"a"}]}`,
 		`{"peers":[{"name":"c","key":"?"}]}`:              "",
+		`{"ID":"?","id":"?"}`:                             `{"ID":2,"id":1}`,
 		`{"peers":["?"]}`:                                 "",
 		`{"other":"?"}`:                                   "",
 	} {
