@@ -136,6 +136,22 @@ func TestCommandWithoutAccessPrintsTheOneThatWorks(t *testing.T) {
 	}
 }
 
+func TestOwnerThatIsEmptyOrRepeatedChangesNothing(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Config: plainJetStream + `
+		accounts { A {}, B {}, SYS { users: [{ user: sys, password: sys }] } }, system_account: SYS
+		deployments { accounts: [A, B] }`})
+	asOperator := func(command string, more ...string) []string {
+		return append([]string{"plugin", command, "same", "-s", s.URL("sys:sys")}, more...)
+	}
+	deploy := asOperator("deploy", "--driver", "identity", "--on", "publish", "--subjects", "orders")
+	run(t, append(deploy, "--owner", "")...).expect(t, misused, "--owner is empty")
+	run(t, append(deploy, "--owner", "A", "--owner", "B")...).expect(t, misused, "one --owner")
+	run(t, deploy...).expect(t, succeeds, "version 1")
+	run(t, asOperator("remove", "--owner", "")...).expect(t, misused, "--owner is empty")
+	run(t, asOperator("remove")...).expect(t, succeeds)
+}
+
 func TestRemedyForAWrongPasswordDoesNotDeployToEveryAccount(t *testing.T) {
 	t.Parallel()
 	server.Start(t, server.Options{Config: "deployments {}"})

@@ -47,6 +47,10 @@ func dial(ctx context.Context, cmd *cli.Command) (*client.Client, *nats.Conn, er
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := checkOwner(cmd); err != nil { // after the login, whose remedies fill in the flag
+		conn.Close()
+		return nil, nil, err
+	}
 	c := client.New(conn)
 	if progress.Wanted(cmd) {
 		c.Progress = func(status string) { fmt.Fprintf(cmd.Root().ErrWriter, "%s...\n", observe.Text(status)) }

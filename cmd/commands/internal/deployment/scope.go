@@ -7,11 +7,24 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/remedy"
+	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/streams/deploy/api"
 )
 
 // This file says which accounts a change covers, and which it leaves out.
+
+// checkOwner refuses an --owner that names no single account. An empty variable in a script must not turn a tenant's
+// change into one for all accounts.
+func checkOwner(cmd *cli.Command) error {
+	switch {
+	case cmd.Count("owner") > 1:
+		return usage.Errorf("the command takes one --owner: run it once for each account")
+	case cmd.IsSet("owner") && cmd.String("owner") == "":
+		return usage.Errorf("--owner is empty: name the account of a tenant, or leave the flag out")
+	}
+	return nil
+}
 
 // coveredAccounts names the accounts to which a version of an owner's transform applies.
 func coveredAccounts(owner string, v *api.Version) string {
