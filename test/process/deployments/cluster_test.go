@@ -249,6 +249,24 @@ func TestServersLoadDeploymentsBeforeTheyAcceptClients(t *testing.T) {
 	connectEarly(all[1], "2") // alone, so without a meta leader
 }
 
+func TestRollbackWorksAfterEveryServerWasReplaced(t *testing.T) {
+	t.Parallel()
+	all := startCluster(t, block)
+	wasm := module(t, "stamp")
+	all[0].as("app").deploy(stamp(1), wasm)
+	all[0].as("app").deploy(stamp(2), padded(wasm, 1))
+	for _, p := range all {
+		p.Stop()
+		check(t, os.RemoveAll(p.Path("js")))
+		p.start()
+		p.WaitFor("Fetched the module of an earlier version")
+		awaitMembers(all...)
+	}
+	_, err := all[0].as("app").Rollback(t.Context(), api.Request{Name: "stamp"})
+	check(t, err)
+	expectVersion(t, "1", all...)
+}
+
 func TestOneServersRefusalStopsADeployment(t *testing.T) {
 	t.Parallel()
 	all := startCluster(t, block)

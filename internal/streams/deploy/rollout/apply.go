@@ -66,6 +66,7 @@ func (m *Manager) apply(ctx context.Context, c *committed, stored bool) error {
 	m.mu.Unlock()
 	m.release(key, c.ID, true)
 	signal(m.installed)
+	signal(m.applied)
 	if next.problem != nil {
 		return fmt.Errorf("storing the deployment: %w", next.problem)
 	}

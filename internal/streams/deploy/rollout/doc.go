@@ -19,7 +19,7 @@
 //     lost them, or never had them, follows the committed record all the same. A reservation ends when its coordinator
 //     no longer confirms it, so a crash leaves nothing to repair.
 //   - Modules do not pass through the meta group, whose log and copies are small. Servers fetch them from each other in
-//     chunks, and verify the digest.
+//     chunks, and verify the digest. A server also fetches the modules of the earlier versions that it has missed.
 //   - A record that this cluster's meta group did not write comes from a backup, or from the time as a single server.
 //     It is adopted by an ordinary change, unless the group has a record of that name. A removal therefore keeps its
 //     record. Backups may differ in age, so a record also replaces an adopted one whose history it continues.

@@ -8,13 +8,17 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 const (
 	fetchMethod = "deploy.fetch"
 	// fetchTimeout bounds the transfer of one chunk.
 	fetchTimeout = 30 * time.Second
+	// maxFetchDelay is the longest pause between two searches for a module that no server may have.
+	maxFetchDelay = 10 * time.Minute
 )
 
 // fetchRequest asks for one chunk of a module. The response is the chunk itself.
@@ -55,6 +59,70 @@ func (m *Manager) loadModule(ctx context.Context, c *Candidate, preferred string
 	}
 	text := fmt.Sprintf("no online server has the module %s: %v", digest, err)
 	return false, &api.Error{Code: api.NotFound, Description: text}
+}
+
+// keepModules gets the modules of the earlier versions that this server has missed, until the manager is closed.
+// Otherwise no rollback would be possible once the servers that had run a version are replaced.
+func (m *Manager) keepModules() {
+	backoff := wait.Backoff{First: checkInterval, Limit: maxFetchDelay}
+	for {
+		var retry <-chan time.Time
+		if err := m.fetchEarlierModules(m.ctx); err != nil {
+			m.Log.Debug("The module of an earlier version is missing", "error", err)
+			retry = time.After(backoff.Next())
+		}
+		select {
+		case <-m.applied:
+			backoff.Reset()
+		case <-retry:
+		case <-m.ctx.Done():
+			return
+		}
+	}
+}
+
+// fetchEarlierModules stores each module to which a rollback may return, unless the store has it.
+func (m *Manager) fetchEarlierModules(ctx context.Context) error {
+	var earlier []Candidate
+	for _, e := range m.snapshot() {
+		for _, v := range e.earlierModules() {
+			earlier = append(earlier, Candidate{Owner: e.Owner, Name: e.Name, Version: v})
+		}
+	}
+	if len(earlier) == 0 {
+		return nil
+	}
+	var stored []storage.LogID
+	err := m.store.use(ctx, func(s *session) (err error) {
+		stored, err = s.modules(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, c := range earlier {
+		if !slices.Contains(stored, moduleLog(c.Version.Digest)) {
+			errs = append(errs, m.fetchAndStore(ctx, c))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (m *Manager) fetchAndStore(ctx context.Context, c Candidate) error {
+	fetched, err := m.loadModule(ctx, &c, "")
+	if err != nil || !fetched {
+		return err
+	}
+	if err := m.store.putModule(ctx, c.Version.Digest, c.Module); err != nil {
+		return err
+	}
+	m.Log.Info("Fetched the module of an earlier version",
+		"transform", Key(c.Owner, c.Name), "version", c.Version.Number)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.collectSoonLocked(0) // its record may have changed meanwhile
+	return nil
 }
 
 // uploaded returns the module of a change that this server coordinates, or nil.

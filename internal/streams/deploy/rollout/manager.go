@@ -120,6 +120,8 @@ type Manager struct {
 	tasks  sync.WaitGroup
 	// wake makes maintain repair the entries, and scheduled only makes it look at its timers. installed wakes watch.
 	wake, scheduled, installed chan struct{}
+	// applied wakes keepModules.
+	applied chan struct{}
 	// applying is a lock that is held while entries change, and while modules are collected.
 	applying chan struct{}
 	copies   sharedCopies
@@ -153,8 +155,8 @@ type entry struct {
 func Open(ctx context.Context, o Options) (*Manager, error) {
 	m := &Manager{
 		Options: o, wake: make(chan struct{}, 1), installed: make(chan struct{}, 1), applying: make(chan struct{}, 1),
-		scheduled: make(chan struct{}, 1),
-		entries:   make(map[string]*entry), reservations: make(map[string]*reservation),
+		scheduled: make(chan struct{}, 1), applied: make(chan struct{}, 1),
+		entries: make(map[string]*entry), reservations: make(map[string]*reservation),
 		coordinated: make(map[string]*upload), spared: make(map[storage.LogID]time.Time), unfollow: func() {},
 	}
 	if m.Batch == nil {
@@ -199,6 +201,7 @@ func Open(ctx context.Context, o Options) (*Manager, error) {
 		m.steps.Serve()
 		o.Cluster.Transport.Handle(fetchMethod, m.handleFetch)
 		m.unfollow = o.Cluster.Meta.Observe(func() { signal(m.wake) })
+		m.tasks.Go(m.keepModules)
 	}
 	m.tasks.Go(m.maintain)
 	m.tasks.Go(m.watch)

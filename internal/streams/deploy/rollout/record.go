@@ -100,6 +100,18 @@ func (r *Record) modules() (digests []string) {
 	return digests
 }
 
+// earlierModules returns one version for each kept module other than the current one.
+func (r *Record) earlierModules() (versions []*api.Version) {
+	for _, digest := range r.modules() {
+		if r.Current() != nil && r.Current().Digest == digest {
+			continue
+		}
+		uses := func(c api.Change) bool { return c.Version != nil && c.Version.Digest == digest }
+		versions = append(versions, r.History[slices.IndexFunc(r.History, uses)].Version)
+	}
+	return versions
+}
+
 // after returns the record with one more change. It numbers a new version.
 func (r Record) after(change api.Change, signatures []signature.Signature) *Record {
 	if change.Action == api.Deploy {
