@@ -120,7 +120,7 @@ func (m *Manager) findOutsider(action api.Action) error {
 	if level := m.Cluster.Meta.Level(); level < meta.DeploymentLevel {
 		return refuse("", "the cluster is at format level %d, and deployments need %d", level, meta.DeploymentLevel)
 	}
-	online, _ := m.members()
+	online, offline := m.members()
 	if !slices.Contains(online, m.Server) {
 		return refuse(m.Server, "it is not a member of the JetStream cluster")
 	}
@@ -128,6 +128,10 @@ func (m *Manager) findOutsider(action api.Action) error {
 		if server.Lacks != "" && (action == api.Deploy || action == api.Rollback) {
 			return refuse(server.Name, "it was built without module %q, so its clients would bypass the transform",
 				server.Lacks)
+		}
+		if action == api.Deploy && slices.Contains(offline, server.Name) {
+			return refuse(server.Name, "it has a route, but is offline in the JetStream cluster, so its clients would "+
+				"bypass the transform; stop it if it hangs, or else check that it has JetStream")
 		}
 		if action == api.Deploy && !slices.Contains(online, server.Name) {
 			return refuse(server.Name, "it is not a member of the JetStream cluster, so its clients would bypass "+
