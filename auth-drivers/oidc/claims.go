@@ -85,8 +85,23 @@ func (c claims) meets(rule conditions) bool {
 
 // omits reports whether a claim exists but is not in the token, as when a user has too many groups for one.
 func (c claims) omits(name string) bool {
+	if c.lookup(name) != nil {
+		return false
+	}
 	distributed, _ := c["_claim_names"].(map[string]any)
-	return c[name] == nil && (distributed[name] != nil || name == "groups" && c["hasgroups"] != nil)
+	for claim, source := range distributed {
+		if source != nil && (name == claim || strings.HasPrefix(name, claim+".")) {
+			return true
+		}
+	}
+	return name == "groups" && c["hasgroups"] != nil
+}
+
+// hasUnverifiedEmail reports whether the provider says that it has not verified the address. Many providers let users
+// enter any.
+func (c claims) hasUnverifiedEmail() bool {
+	_, stated := c["email_verified"]
+	return stated && !slices.Equal(c.values("email_verified"), []string{"true"})
 }
 
 // decidingOmission returns an omitted claim on which the choice of the rule depends, or "".

@@ -117,10 +117,9 @@ func (a *authenticator) verify(attempt *auth.Attempt, header jose.Header, c clai
 	if user == "" {
 		return reject(auth.BadCredentials, "the token's claim %q is missing or is not a string", a.userClaim)
 	}
-	// Many providers let users enter any address.
-	if _, stated := c["email_verified"]; stated && a.userClaim == "email" &&
-		!slices.Equal(c.values("email_verified"), []string{"true"}) {
-		return reject(auth.BadCredentials, "the email address %q is not verified", user)
+	if c.hasUnverifiedEmail() && a.reliesOnEmail(c) {
+		address, _ := c["email"].(string)
+		return reject(auth.BadCredentials, "the email address %q is not verified", address)
 	}
 	if name := c.decidingOmission(a.rules.Conditions()); name != "" {
 		return reject(auth.BadCredentials, "the rules need the claim %q, which the token only refers to", name)
@@ -132,6 +131,20 @@ func (a *authenticator) verify(attempt *auth.Attempt, header jose.Header, c clai
 		Meets:  c.meets,
 		Values: c.values,
 	})
+}
+
+// reliesOnEmail reports whether a token's address gives the user's name, or is used by the matching rule. A rule that
+// names email_verified has decided by itself which addresses count.
+func (a *authenticator) reliesOnEmail(c claims) bool {
+	if a.userClaim == "email" {
+		return true
+	}
+	all := a.rules.Conditions()
+	at := slices.IndexFunc(all, c.meets)
+	if at < 0 || all[at]["email_verified"] != nil {
+		return false
+	}
+	return all[at]["email"] != nil || slices.Contains(a.rules[at:at+1].Names(), "email")
 }
 
 func reject(reason auth.Reason, format string, args ...any) auth.Verdict {

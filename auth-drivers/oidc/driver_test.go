@@ -233,6 +233,26 @@ func TestUnverifiedEmailIsNoUserName(t *testing.T) {
 	}
 }
 
+func TestUnverifiedEmailGrantsNothing(t *testing.T) {
+	t.Parallel()
+	i := sso.StartIssuer(t)
+	const ann = `"claims": {"email": "ann@example.com"}`
+	for rules, unverified := range map[string]auth.Outcome{
+		`{` + ann + `}`:     auth.Reject,
+		`{` + ann + `}, {}`: auth.Reject,
+		`{}, {` + ann + `}`: auth.Accept,
+		`{"permissions": {"subscribe": "mail.{{claim(email)}}"}}`:                   auth.Reject,
+		`{"account": "c-{{claim(email)}}"}`:                                         auth.Reject,
+		`{"claims": {"email": "bob@example.com"}}, {}`:                              auth.Accept,
+		`{"claims": {"email": "ann@example.com", "email_verified": [true, false]}}`: auth.Accept,
+	} {
+		a, _ := authtest.Open(t, Driver{}, strings.Replace(settingsFor(i, ""), "{}", rules, 1))
+		for verified, want := range map[any]auth.Outcome{true: auth.Accept, false: unverified} {
+			expect(t, a, i.Token(sso.Claims{"email": "ann@example.com", "email_verified": verified}), want)
+		}
+	}
+}
+
 func TestOnlyConfiguredAlgorithmsAreAccepted(t *testing.T) {
 	t.Parallel()
 	i := sso.StartIssuer(t)
