@@ -69,7 +69,7 @@ func (s *Server) postAccount(w http.ResponseWriter, r *http.Request) error {
 		_, _ = io.WriteString(w, d.pending) // fails only if the client has disconnected
 		return nil
 	}
-	switch err := s.store.save(d.document); {
+	switch err := s.store.post(d.document); {
 	case errors.Is(err, errOlder):
 		return &httpError{http.StatusConflict, errOlder.Error(), nil}
 	case err != nil:

@@ -1,6 +1,7 @@
 package accountserver
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ type document struct {
 	expires   time.Time // zero means never
 	sum       [sha256.Size]byte
 	signers   []string // the account's signing keys, without its own key
+
+	revocations jwt.RevocationList // of users
 }
 
 var (
@@ -52,6 +55,7 @@ func decode(text string) (*jwt.AccountClaims, *document, error) {
 	d := &document{
 		key: claims.Subject, text: text, id: claims.ID, issuer: claims.Issuer,
 		issued: claims.IssuedAt, sum: sha256.Sum256([]byte(text)), signers: claims.SigningKeys.Keys(),
+		revocations: claims.Revocations,
 	}
 	if claims.Expires != 0 {
 		d.expires = time.Unix(claims.Expires, 0)
@@ -62,9 +66,20 @@ func decode(text string) (*jwt.AccountClaims, *document, error) {
 // expired reports whether the JWT has expired.
 func (d *document) expired(now time.Time) bool { return !d.expires.IsZero() && !d.expires.After(now) }
 
-// olderThan reports whether other replaces d when servers synchronize.
+// olderThan reports whether other replaces d when servers synchronize. Within one second, revocations decide.
 func (d *document) olderThan(other *document) bool {
-	return d.id != other.id && d.issued <= other.issued
+	order := cmp.Or(cmp.Compare(d.issued, other.issued), cmp.Compare(len(d.revocations), len(other.revocations)))
+	return order < 0 || order == 0 && d.id != other.id
+}
+
+// lacksRevocationOf reports whether d admits a user JWT that other has revoked.
+func (d *document) lacksRevocationOf(other *document) bool {
+	for user, revoked := range other.revocations {
+		if !d.revocations.IsRevoked(user, time.Unix(revoked, 0)) {
+			return true
+		}
+	}
+	return false
 }
 
 // operator holds the trusted keys. It is immutable.

@@ -128,15 +128,15 @@ func (s *store) hash() (all [sha256.Size]byte) {
 // isOutdated reports whether the stored or the expired JWT of an account was issued later than d, by a key that is
 // still trusted.
 func (s *store) isOutdated(d *document) bool {
-	before := s.load(d.key)
-	if before == nil {
-		before = s.loadExpired(d.key)
-	}
+	before := s.loadLast(d.key)
 	return before != nil && issuetime.Outdated(d.issued, before.issued, time.Now()) && s.trusted(before.issuer)
 }
 
-// loadExpired returns the JWT that expire has taken out of the store, or nil.
-func (s *store) loadExpired(key string) *document {
+// loadLast returns the stored JWT of an account, or else the one that expire has taken out of the store, or nil.
+func (s *store) loadLast(key string) *document {
+	if d := s.load(key); d != nil {
+		return d
+	}
 	text, err := readJWT(s.file(key) + expiredSuffix)
 	if err != nil {
 		return nil
@@ -147,37 +147,52 @@ func (s *store) loadExpired(key string) *document {
 
 // save stores a JWT, or returns errOlder.
 func (s *store) save(d *document) error {
-	_, err := s.saveIf(d, func(before *document) bool {
-		onDisk, err := readJWT(s.file(d.key)) // may be an older one, which refresh has ignored
-		isWritten := err == nil && onDisk == d.text
-		return before == nil || before.sum != d.sum || !isWritten
-	})
-	return err
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return s.saveLocked(d)
+}
+
+// post is save for a JWT that anybody may have sent, and so may have fetched earlier. Issue times do not order the JWTs
+// of one second, so it must then keep every revocation.
+func (s *store) post(d *document) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	before := s.loadLast(d.key)
+	if before != nil && before.issued == d.issued && d.lacksRevocationOf(before) && s.trusted(before.issuer) {
+		return errOlder
+	}
+	return s.saveLocked(d)
 }
 
 // merge stores a JWT if it is newer than the stored one, and reports whether it was.
 func (s *store) merge(d *document) (bool, error) {
-	return s.saveIf(d, func(before *document) bool { return before == nil || before.olderThan(d) })
-}
-
-func (s *store) saveIf(d *document, wanted func(before *document) bool) (bool, error) {
-	if s.readOnly {
-		return false, errReadOnly
-	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if !wanted(s.load(d.key)) {
+	if before := s.load(d.key); before != nil && !before.olderThan(d) {
 		return false, nil
 	}
-	if s.isOutdated(d) {
-		return false, errOlder
+	err := s.saveLocked(d)
+	return err == nil, err
+}
+
+func (s *store) saveLocked(d *document) error {
+	if s.readOnly {
+		return errReadOnly
 	}
-	path := s.file(d.key)
+	before, path := s.load(d.key), s.file(d.key)
+	onDisk, err := readJWT(path) // may be an older one, which refresh has ignored
+	isWritten := err == nil && onDisk == d.text
+	if before != nil && before.sum == d.sum && isWritten {
+		return nil
+	}
+	if s.isOutdated(d) {
+		return errOlder
+	}
 	if err := writeFile(path, d.text); err != nil {
-		return false, err
+		return err
 	}
 	s.setFile(path, d)
-	return true, nil
+	return nil
 }
 
 // refresh rereads a file and returns its JWT if that has changed. An invalid or older one leaves the previous JWT in

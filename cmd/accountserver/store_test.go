@@ -101,6 +101,29 @@ func TestMergeTakesNewer(t *testing.T) {
 	}
 }
 
+func TestMergeOfTheSameSecondTakesMoreRevocations(t *testing.T) {
+	t.Parallel()
+	account := newAccount(t)
+	for _, id := range []string{"same", "other"} {
+		s, err := openStore(&Store{Dir: t.TempDir()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		plain, revoking := made(t, account, "plain"), made(t, account, "revoking")
+		plain.id, revoking.id = "same", id
+		revoking.issued = plain.issued
+		revoking.revocations = jwt.RevocationList{jwt.All: 1}
+		for _, d := range []*document{plain, revoking, plain} {
+			if _, err := s.merge(d); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if s.load(plain.key) != revoking {
+			t.Errorf("with the %s ID, the revocation is lost", id)
+		}
+	}
+}
+
 func TestSaveReplacesAFutureDatedJWTAndAnIgnoredFile(t *testing.T) {
 	t.Parallel()
 	s, err := openStore(&Store{Dir: t.TempDir()})

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/test/kit/accounts"
 	"github.com/trellismq/trellis/test/kit/freeport"
@@ -85,6 +86,27 @@ func TestAccountServerPassesAPushToAFullResolverOnToURLResolvers(t *testing.T) {
 	a.Claims.Revoke(u.Public)
 	updated(t, request(t, administrator(t, servers[1], r), updateClaims, a.JWT()), a.Public, "jwt updated")
 	live.ExpectFatal("User Authentication Revoked")
+}
+
+func TestPostOfTheSameSecondUndoesNoRevocation(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	s, a := kept(t, r), r.Account("A")
+	user := a.User().Public
+	versions := []string{a.JWTAt(10)}
+	for _, revoked := range []int64{5, 10} {
+		a.Claims.RevokeAt(user, time.Unix(revoked, 0))
+		versions = append(versions, a.JWTAt(10))
+	}
+	for i, text := range versions {
+		says(t, "the next JWT", s.Post(pageOf(a), text), http.StatusOK, "")
+		says(t, "the same JWT", s.Post(pageOf(a), text), http.StatusOK, "")
+		for _, earlier := range versions[:i] {
+			says(t, "an earlier JWT", s.Post(pageOf(a), earlier), http.StatusConflict, "re-issued")
+		}
+	}
+	a.Claims.ClearRevocation(user)
+	says(t, "a JWT of the next second", s.Post(pageOf(a), a.JWTAt(11)), http.StatusOK, "")
 }
 
 func TestAccountServerOutlastsAReloadToAPortInUse(t *testing.T) {
