@@ -135,7 +135,9 @@ func (a *authenticator) saveJWT(account string, text []byte, by auth.Origin) (au
 	case !a.store.shared(): // it is in effect, and there is nothing to store
 		return auth.Saved{Account: d.key}, nil
 	}
-	saved, err := a.store.save(d, by, before != nil)
+	// If a cache skipped the JWT, the next login would fall back on the one that it has evicted.
+	inUse := before != nil || wasEvicted(a.store, a.lastTrusted(d.key))
+	saved, err := a.store.save(d, by, inUse)
 	if err == nil && saved.Changed && next != nil {
 		a.install(d.key, next)
 	}

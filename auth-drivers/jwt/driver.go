@@ -198,7 +198,11 @@ func (a *authenticator) load(ctx context.Context, key string) (*record, error) {
 		return r, err
 	}
 	if key == a.system && len(a.trust.operators) == 1 && a.store.awaitsSystem() {
-		return provisional(key, a.host.Now()), nil
+		revoked, err := expiredRevocations(a.store, key)
+		if err != nil {
+			return nil, err
+		}
+		return provisional(key, revoked, a.host.Now()), nil
 	}
 	return nil, err
 }

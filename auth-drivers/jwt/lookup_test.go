@@ -60,7 +60,7 @@ func TestSystemAccountComesLate(t *testing.T) {
 	r := newRealm(t)
 	a, answers := r.open(t), make(chan string, 1)
 	a.system, a.store = r.account.public, distant{answers: answers}
-	a.records.Store(a.system, provisional(a.system, a.host.Now().Add(-refetchInterval)))
+	a.records.Store(a.system, provisional(a.system, nil, a.host.Now().Add(-refetchInterval)))
 	answers <- r.revoking()
 	r.expectRevoked(t, a)
 }

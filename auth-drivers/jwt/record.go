@@ -139,9 +139,9 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 }
 
 // provisional returns the record of the system account until its JWT arrives.
-func provisional(key string, now time.Time) *record {
+func provisional(key string, revoked jwt.RevocationList, now time.Time) *record {
 	return &record{
 		account: &auth.Account{Name: key, Limits: auth.Unlimited()},
-		signers: signers{{key: key}}, provisional: true, read: now,
+		signers: signers{{key: key}}, revoked: revoked, provisional: true, read: now,
 	}
 }

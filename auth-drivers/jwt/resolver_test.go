@@ -257,6 +257,13 @@ func TestCacheKeepsAnEvictedAccountThroughAReloadUntilItIsDeleted(t *testing.T) 
 	if _, err := a.Resolve(t.Context(), evicted); err != nil || slices.Contains(listed(t, a), evicted) {
 		t.Errorf("after a reload: %v, and the list %q", err, listed(t, a))
 	}
+	a = reload()
+	if _, err := a.Save(t.Context(), "", version(t, evicted, r.operator, 2), auth.Pushed); err != nil {
+		t.Fatal(err)
+	}
+	if resolved, err := a.Resolve(t.Context(), evicted); err != nil || resolved.Label != "2" {
+		t.Errorf("after a push that precedes its next use: %+v, %v", resolved, err)
+	}
 	if _, err := a.Delete(t.Context(), deletionRequest(t, r.operator, 2, evicted)); err != nil {
 		t.Fatal(err)
 	}

@@ -100,6 +100,28 @@ func isNewTo(s store, key string) bool {
 	return !d.index[key].trusted && d.deleted[key] == nil && d.expired[key] == 0
 }
 
+// expiredRevocations returns the revocations of an account's expired JWT, if the store has kept a trusted one.
+func expiredRevocations(s store, key string) (jwt.RevocationList, error) {
+	d, isDirectory := s.(*directory)
+	if !isDirectory {
+		return nil, nil
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, found := d.expired[key]; !found {
+		return nil, nil
+	}
+	text, err := readText(d.file(key) + expiredSuffix)
+	if err != nil {
+		return nil, err
+	}
+	claims, err := decode(text)
+	if err != nil {
+		return nil, err
+	}
+	return claims.Revocations, nil
+}
+
 // remove records a request, and deletes the account's JWT or renames its file if deletes are soft.
 func (d *directory) remove(key string, request *deletion) (removed bool, err error) {
 	d.mu.Lock()
