@@ -141,6 +141,9 @@ func (k *Keeper) load(ctx context.Context, name string, why purpose) error {
 
 func (k *Keeper) loadResolved(ctx context.Context, name string) error {
 	a, err := k.resolve(ctx, name)
+	if errors.Is(err, auth.ErrUnknownAccount) && k.fetchForCache(ctx, name) {
+		a, err = k.resolve(ctx, name)
+	}
 	if err != nil {
 		_, exists := k.set.Lookup(name)
 		needsNoDocument := exists || errors.Is(err, errors.ErrUnsupported)

@@ -189,6 +189,14 @@ func (k *Keeper) fetch(ctx context.Context, account string) bool {
 	return err == nil
 }
 
+// fetchForCache is fetch for an account that a cache has not loaded yet. No sync would bring its document, and its
+// streams may be placed on this server although none of its users logs in here.
+func (k *Keeper) fetchForCache(ctx context.Context, account string) bool {
+	p := k.peers.Load()
+	_, exists := k.set.Lookup(account)
+	return p != nil && p.options.Role == Cache && !exists && k.fetch(ctx, account)
+}
+
 // ask returns the first document that another server has for an account, if any. Concurrent callers share one lookup.
 func (p *peers) ask(ctx context.Context, account string) []byte {
 	p.mu.Lock()

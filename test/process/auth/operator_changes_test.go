@@ -7,7 +7,9 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -29,12 +31,16 @@ const reloadDone = "Reloaded server configuration"
 // startCluster starts a server for each set of options, and adds the block that joins them.
 func startCluster(t *testing.T, options ...server.Options) (servers []*server.Server) {
 	t.Helper()
-	var routes []string
-	for _, o := range options {
+	var addresses, routes []string
+	for range options {
 		address := freeport.Addr(t)
-		o.Config += fmt.Sprintf("cluster { name: C, listen: %q, routes: [%s] }\n", address, strings.Join(routes, ","))
-		servers = append(servers, server.Start(t, o))
+		addresses = append(addresses, address)
 		routes = append(routes, fmt.Sprintf(`"nats://%s"`, address))
+	}
+	for i, o := range options {
+		o.Config += fmt.Sprintf("cluster { name: C, listen: %q, routes: [%s] }\n",
+			addresses[i], strings.Join(routes, ","))
+		servers = append(servers, server.Start(t, o))
 	}
 	return servers
 }
@@ -180,4 +186,49 @@ func TestCacheFetchesTheSystemAccount(t *testing.T) {
 		server.Options{Config: r.Config("{ type: cache, dir: jwts }")})[1]
 	awaitRefusal(t, cache, revoked)
 	enter(t, cache, r.System.UserBy(key))
+}
+
+func TestCacheLeadsAStreamOfAnAccountThatHasNoClientThere(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	a := r.Account("A")
+	a.Claims.Limits.JetStreamLimits = jwt.JetStreamLimits{DiskStorage: -1, Streams: -1}
+	named := func(name, config string) server.Options {
+		return server.Options{Config: config + fmt.Sprintf("server_name: %s\njetstream { store_dir: js }\n", name)}
+	}
+	cache := r.Config("{ type: cache, dir: jwts }", r.System)
+	servers := startCluster(t, named("full", r.Config(full(""), r.System, a)), named("a", cache), named("b", cache))
+	owner := natsgo.Connect(t, servers[0].URL(""), a.User().Option())
+	answers := func(subject, body, want string) bool {
+		m, err := owner.Request(subject, []byte(body), time.Second)
+		return err == nil && strings.Contains(string(m.Data), want)
+	}
+	await(t, "the stream", func() bool {
+		return answers("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3}`, `"created"`)
+	})
+	await(t, "a cache as the leader", func() bool {
+		answers("$JS.API.STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"a"}}`, "")
+		return answers("$JS.API.STREAM.INFO.S", "", `"leader":"a"`)
+	})
+	await(t, "a stored message", func() bool { return answers("S", "", `"seq"`) })
+}
+
+func TestExpiredSystemAccountKeepsItsRevocations(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	revoked := r.System.User()
+	r.System.Claims.Revoke(revoked.Public)
+	options := server.Options{Config: r.Config(full(""), r.System), Dir: t.TempDir()}
+	s := server.Start(t, options)
+	r.System.Claims.Expires = 1
+	expired := r.System.JWTAt(time.Now().Unix() + 1)
+	natsgo.Publish(t, administrator(t, s, r), updateClaims, expired)
+	await(t, "the cleanup", func() bool {
+		_, err := os.Stat(filepath.Join(options.Dir, "jwts", r.System.Public+".jwt.expired"))
+		return err == nil
+	})
+	s.Stop()
+	s = server.Start(t, options)
+	enter(t, s, r.System.User()) // somebody must be able to push the next JWT
+	awaitRefusal(t, s, revoked)
 }
