@@ -49,6 +49,7 @@ var importRules = []importRule{
 	{folder: "internal/base/clientfiles", ours: []string{"sdk", "internal/base"}},
 	{folder: "internal/base/mysqldsn"},
 	{folder: "internal/base/pgdsn"},
+	{folder: "internal/base/statelock"},
 	{folder: "internal/base", standard: true},
 	{folder: "internal/plugin/observe", ours: []string{"sdk", "internal/base"}},
 	{folder: "internal/plugin/pluginsettings", ours: []string{"sdk"}},
