@@ -144,8 +144,7 @@ func (a *authenticator) saveJWT(account string, text []byte, by auth.Origin) (au
 	return saved, err
 }
 
-// successor returns the record that replaces before when d is stored, or the reason to refuse d. What a directory has
-// stored is always in effect, as it would be after a restart.
+// successor returns the record that replaces before when d is stored, or the reason to refuse d.
 func (a *authenticator) successor(before *record, d *document) (*record, error) {
 	next, err := a.verify(d.text, d.key)
 	switch {
@@ -155,9 +154,17 @@ func (a *authenticator) successor(before *record, d *document) (*record, error) 
 		return nil, err
 	case errors.Is(err, errNotBefore): // nothing would apply it later; another server offers it again at each sync
 		return nil, err
+	case errors.Is(err, auth.ErrAccountExpired): // the operator has ended the account
+		return before.ended(a.host.Now()), nil
 	}
-	// It has expired, or is an invalid one that another server has taken. The earlier JWT may lack its revocations.
-	return before.ended(a.host.Now()), nil
+	// Another server has taken an invalid JWT. That mistake must neither stop the account nor keep a revoked user in.
+	claims, decodeErr := decode(d.text)
+	if decodeErr != nil {
+		return nil, decodeErr
+	}
+	a.host.Log().Error(fmt.Sprintf("Account [%s] takes only the revocations of its new JWT, and will not load after a "+
+		"restart until you push a valid one: %v", d.key, err))
+	return before.revoking(d, claims.Revocations), nil
 }
 
 // isInvalid reports whether an error of verify has another cause than the JWT's times.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
@@ -68,11 +69,24 @@ func (r *record) expired(now time.Time) bool {
 	return !r.account.Expires.IsZero() && !r.account.Expires.After(now)
 }
 
-// ended returns the record of an account whose JWT was deleted, or replaced by one that admits nobody.
+// ended returns the record of an account whose JWT was deleted, or replaced by one that has expired.
 func (r *record) ended(now time.Time) *record {
 	gone := *r.account
 	gone.Expires = now
 	return &record{account: &gone, read: now.Add(-refetchInterval)}
+}
+
+// revoking returns a record with the further revocations of a later JWT, of which nothing else can be used.
+func (r *record) revoking(later *document, more jwt.RevocationList) *record {
+	next := *r
+	next.sum = later.sum
+	next.issued = later.issued
+	next.revoked = make(jwt.RevocationList)
+	maps.Copy(next.revoked, r.revoked)
+	for user, at := range more {
+		next.revoked[user] = max(next.revoked[user], at)
+	}
+	return &next
 }
 
 // errUntrusted means that an account JWT has an untrusted issuer, belongs to another account, or is invalid.

@@ -209,7 +209,7 @@ func TestAccountInUseFollowsWhatItsDirectoryHasStored(t *testing.T) {
 	}{
 		"expired push": {expired, auth.Pushed, false}, "expired copy": {expired, auth.Copied, false},
 		"early push": {early, auth.Pushed, true}, "early copy": {early, auth.Copied, true},
-		"invalid push": {invalid, auth.Pushed, true}, "invalid copy": {invalid, auth.Copied, false},
+		"invalid push": {invalid, auth.Pushed, true},
 	} {
 		resolver, account := fmt.Sprintf(`"type": "full", "dir": %q`, t.TempDir()), r.account.public
 		a := r.withResolver(t, resolver, "")
@@ -227,6 +227,27 @@ func TestAccountInUseFollowsWhatItsDirectoryHasStored(t *testing.T) {
 			t.Errorf("%s: Save returns %v, Resolve %v, and after a restart %v", name, err, running, restarted)
 		}
 	}
+}
+
+func TestInvalidJWTOfAnotherServerOnlyRevokesUsers(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	a, account := r.withResolver(t, fmt.Sprintf(`"type": "full", "dir": %q`, t.TempDir()), ""), r.account.public
+	_, err := a.Save(t.Context(), "", version(t, account, r.operator, 1), auth.Pushed)
+	_, resolveErr := a.Resolve(t.Context(), account)
+	if err != nil || resolveErr != nil {
+		t.Fatal(err, resolveErr)
+	}
+	claims := jwt.NewAccountClaims(account)
+	claims.DefaultPermissions.Pub.Deny.Add("a.{{account-hash()}}")
+	claims.RevokeAt(r.user.public, time.Now().Add(time.Hour))
+	if saved, err := a.Save(t.Context(), "", issuedAt(t, claims, r.operator, 2), auth.Copied); !saved.Changed {
+		t.Fatal(saved, err)
+	}
+	if resolved, err := a.Resolve(t.Context(), account); err != nil || resolved.Label != "1" {
+		t.Errorf("the account is %+v, %v", resolved, err)
+	}
+	r.expectRevoked(t, a.(*authenticator))
 }
 
 func TestCacheKeepsAnEvictedAccountThroughAReloadUntilItIsDeleted(t *testing.T) {
