@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
@@ -41,47 +42,77 @@ func newOCSPClient(c clock.Clock) *ocspClient {
 	return &ocspClient{client: &http.Client{Transport: transport}, clock: c}
 }
 
-// ask tries responders in order until one returns an authentic, current response, whatever its status. The error wraps
-// errUnreachable if none responded at all.
+// ask returns the first authentic, current response, whatever its status. It asks the responders in order: the next one
+// when one has failed, or has had its share of the time. A slow responder can still reply after that. The error wraps
+// errUnreachable if a responder did not reply.
 func (a *ocspClient) ask(
 	ctx context.Context, responders []string, leaf, issuer *x509.Certificate, v validity,
 ) (*ocspResponse, error) {
 	if len(responders) == 0 {
 		return nil, errNoResponder
 	}
-	encodedRequest, err := ocsp.CreateRequest(leaf, issuer, nil)
-	if err != nil {
-		return nil, err
+	type reply struct {
+		response *ocspResponse
+		err      error
 	}
+	replies := make(chan reply, len(responders))
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var faults []error
-	for i, responder := range responders {
-		share, cancel := withShareOfTime(ctx, len(responders)-i)
-		raw, err := a.fetch(share, strings.TrimSuffix(responder, "/"), encodedRequest)
-		cancel()
-		if err != nil {
-			faults = append(faults, fmt.Errorf("%w: %w", errUnreachable, err))
-			continue
+	for unasked := responders; len(faults) < len(responders); {
+		var late <-chan time.Time
+		if len(unasked) > 0 {
+			responder := unasked[0]
+			late = afterShareOfTime(ctx, len(unasked))
+			unasked = unasked[1:]
+			requests.Go(func() {
+				response, err := a.askOne(ctx, responder, leaf, issuer, v)
+				replies <- reply{response, err}
+			})
 		}
-		ocspResponse, err := parseResponse(raw, leaf, issuer)
-		if err == nil {
-			err = v.check(ocspResponse, a.clock.Now())
+		select {
+		case <-late:
+		case r := <-replies:
+			if r.err == nil {
+				return r.response, nil
+			}
+			faults = append(faults, r.err)
 		}
-		if err == nil {
-			return ocspResponse, nil
-		}
-		faults = append(faults, fmt.Errorf("%s: %w", responder, err))
 	}
 	return nil, errors.Join(faults...)
 }
 
-// withShareOfTime returns a context with one of n equal parts of the time that ctx has left, so that a silent responder
-// leaves time for the next ones.
-func withShareOfTime(ctx context.Context, n int) (context.Context, context.CancelFunc) {
+// afterShareOfTime returns a channel that fires after one of n equal parts of the time that ctx has left, or nil if ctx
+// has no deadline.
+func afterShareOfTime(ctx context.Context, n int) <-chan time.Time {
 	deadline, limited := ctx.Deadline()
 	if !limited {
-		return context.WithCancel(ctx)
+		return nil
 	}
-	return context.WithTimeout(ctx, time.Until(deadline)/time.Duration(n))
+	return time.After(time.Until(deadline) / time.Duration(n))
+}
+
+func (a *ocspClient) askOne(
+	ctx context.Context, responder string, leaf, issuer *x509.Certificate, v validity,
+) (*ocspResponse, error) {
+	encodedRequest, err := ocsp.CreateRequest(leaf, issuer, nil)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := a.fetch(ctx, strings.TrimSuffix(responder, "/"), encodedRequest)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errUnreachable, err)
+	}
+	response, err := parseResponse(raw, leaf, issuer)
+	if err == nil {
+		err = v.check(response, a.clock.Now())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", responder, err)
+	}
+	return response, nil
 }
 
 // fetch queries one responder. It uses GET, which can be cached, for a short request, and POST for a long one or if GET

@@ -7,13 +7,17 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/klauspost/compress/s2"
@@ -323,27 +327,50 @@ func TestPeerCacheByDefault(t *testing.T) {
 	}
 }
 
-func TestASilentResponderLeavesTimeForTheNext(t *testing.T) {
+// The host name of each responder is the time that it takes to respond.
+func TestAnyResponderThatRepliesInTimeIsHeard(t *testing.T) {
 	t.Parallel()
-	c := newChecked(t)
-	client := newOCSPClient(clock.System())
-	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-	defer cancel()
-	end, _ := ctx.Deadline()
-	direct := client.client.Transport
-	client.client.Transport = roundTripper(func(request *http.Request) (*http.Response, error) {
-		if request.URL.Host != "silent.invalid" {
-			return direct.RoundTrip(request)
-		}
-		if limit, _ := request.Context().Deadline(); end.Sub(limit) < 20*time.Minute {
-			cancel() // waiting for the limit would have used up the time
-		}
-		return nil, context.DeadlineExceeded
-	})
-	responders := []string{"http://silent.invalid", c.responder.URL}
-	_, err := client.ask(ctx, responders, c.client.Certificate.Leaf, c.ca.Pair().Certificate.Leaf, validity{})
-	if err != nil {
-		t.Error(err)
+	const timeout = 6 * time.Second
+	for delays, want := range map[string]struct {
+		took     time.Duration
+		requests int32
+		err      error
+	}{
+		"1s 1s":    {time.Second, 1, nil},
+		"1h 1s":    {4 * time.Second, 2, nil},
+		"1h 1h 1s": {5 * time.Second, 3, nil},
+		"5s 5s":    {5 * time.Second, 2, nil},
+		"5s 1h 1h": {5 * time.Second, 3, nil},
+		"1h 1h":    {timeout, 2, errUnreachable},
+	} {
+		c := newChecked(t)
+		synctest.Test(t, func(t *testing.T) {
+			var requests atomic.Int32
+			client := newOCSPClient(clock.System())
+			client.client.Transport = roundTripper(func(request *http.Request) (*http.Response, error) {
+				requests.Add(1)
+				delay, _ := time.ParseDuration(request.URL.Host)
+				select {
+				case <-time.After(delay):
+				case <-request.Context().Done():
+					return nil, request.Context().Err()
+				}
+				recorder := httptest.NewRecorder()
+				c.responder.ServeHTTP(recorder, request)
+				return recorder.Result(), nil
+			})
+			var responders []string
+			for delay := range strings.FieldsSeq(delays) {
+				responders = append(responders, "http://"+delay)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			began := time.Now()
+			_, err := client.ask(ctx, responders, c.client.Certificate.Leaf, c.ca.Pair().Certificate.Leaf, validity{})
+			if !errors.Is(err, want.err) || time.Since(began) != want.took || requests.Load() != want.requests {
+				t.Errorf("%s: %d requests in %v: %v", delays, requests.Load(), time.Since(began), err)
+			}
+		})
 	}
 }
 
