@@ -4,6 +4,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -145,4 +148,45 @@ func TestASilentPeerTimesOutInTheHandshake(t *testing.T) {
 			t.Errorf("got %v after %v", err, took)
 		}
 	})
+}
+
+func TestOnlyOneHandshakeForEachSlotSigns(t *testing.T) {
+	const longerThanARecord = 100 // application protocols of 200 bytes
+	for name, change := range map[string]func(server, client *tls.Config){
+		"one ClientHello": func(_, _ *tls.Config) {},
+		"after a HelloRetryRequest": func(server, _ *tls.Config) {
+			server.CurvePreferences = []tls.CurveID{tls.CurveP384}
+		},
+		"a ClientHello in several records": func(_, client *tls.Config) {
+			client.NextProtos = slices.Repeat([]string{strings.Repeat("a", 200)}, longerThanARecord)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				server, client := serverAndClient(t)
+				change(server, client)
+				certificate := &server.Certificates[0]
+				server.Certificates = nil
+				var signing atomic.Int32
+				server.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+					defer signing.Add(-1)
+					if n := signing.Add(1); n > 1 {
+						t.Errorf("%d handshakes sign at a time", n)
+					}
+					<-time.After(10 * time.Millisecond)
+					return certificate, nil
+				}
+				s := startHandshakeServer(t, server)
+				const clients = 3
+				for range clients {
+					go s.connect(client)
+				}
+				for range clients {
+					if err := <-s.results; err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		})
+	}
 }

@@ -18,20 +18,36 @@ const maxSlotTime = 100 * time.Millisecond
 type handshakePace struct {
 	setDeadline func(time.Time) error
 	remaining   time.Duration // for waits for the peer
-	slots       chan struct{} // nil once no slot is needed
+	slots       chan struct{} // nil for a client
+	hasHello    bool          // a ClientHello has begun, and is not answered yet
+	queued      time.Duration // spent in waits for a slot
 	release     func()        // frees the slot; nil without one
 }
 
-// takeSlot waits for a slot, if the handshake still needs one. It fails if that has taken as long as the peer may.
-func (p *handshakePace) takeSlot() error {
-	slots := p.slots
-	if slots == nil {
+// admit is called before a record is processed. It waits for a slot if the record may complete a ClientHello. There is
+// a second one after a HelloRetryRequest, and each may have several records.
+func (p *handshakePace) admit(record []byte) error {
+	if startsClientHello(record) {
+		p.hasHello = true
+	}
+	if !p.hasHello || p.slots == nil || p.release != nil {
 		return nil
 	}
-	p.slots = nil
+	return p.takeSlot()
+}
+
+func startsClientHello(record []byte) bool {
+	const clientHello = 1 // the first byte of that handshake message
+	return len(record) > recordHeaderSize && record[0] == recordHandshake && record[recordHeaderSize] == clientHello
+}
+
+// takeSlot waits for a slot. It fails if the handshake has then queued for as long as the peer may take.
+func (p *handshakePace) takeSlot() error {
+	slots := p.slots
 	began := time.Now()
 	slots <- struct{}{}
-	if time.Since(began) > p.remaining { // the peer has probably given up
+	p.queued += time.Since(began)
+	if p.queued > p.remaining { // the peer has probably given up
 		<-slots
 		return os.ErrDeadlineExceeded
 	}

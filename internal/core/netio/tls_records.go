@@ -54,25 +54,32 @@ func (c *recordConn) established() bool { return c.pace == nil }
 
 // Read implements [net.Conn].
 func (c *recordConn) Read(p []byte) (int, error) {
-	for c.record == 0 {
-		if c.record = completeRecord(c.in); c.record > 0 {
-			break
-		}
-		if c.established() {
-			return 0, errWouldBlock
-		}
-		if err := c.readSocket(); err != nil {
-			return 0, err
-		}
-	}
-	if !c.established() {
-		if err := c.pace.takeSlot(); err != nil {
+	if c.record == 0 {
+		if err := c.nextRecord(); err != nil {
 			return 0, err
 		}
 	}
 	n := copy(p, c.in[:c.record])
 	c.in, c.record = c.in[n:], c.record-n
 	return n, nil
+}
+
+// nextRecord sets c.record. It waits only during the handshake.
+func (c *recordConn) nextRecord() error {
+	for {
+		c.record = completeRecord(c.in)
+		switch {
+		case c.established() && c.record > 0:
+			return nil
+		case c.established():
+			return errWouldBlock
+		case c.record > 0:
+			return c.pace.admit(c.in[:c.record])
+		}
+		if err := c.readSocket(); err != nil {
+			return err
+		}
+	}
 }
 
 // completeRecord returns the length of the record at the start of p, or 0 if it is incomplete. For bytes that cannot
@@ -106,6 +113,7 @@ func (c *recordConn) readSocket() error {
 // Write implements [net.Conn].
 func (c *recordConn) Write(p []byte) (int, error) {
 	if !c.established() {
+		c.pace.hasHello = false
 		return c.pace.transfer(net.Conn.Write, c.Conn, p)
 	}
 	c.mu.Lock()
