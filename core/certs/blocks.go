@@ -2,7 +2,9 @@ package certs
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/trellismq/trellis/core/config"
 )
@@ -88,6 +90,9 @@ func (k *Keeper) buildAll(ctx context.Context, o *config.Options) (*blockSet, er
 				next.cache = newPeerCache(o.OCSP.Cache, k.env)
 			}
 		}
+		if err := before.refuseNewDamage(b.block); err != nil {
+			return nil, err
+		}
 		g, err := k.build(ctx, o, b, before.all()[b.name], next.cache)
 		switch {
 		case err == nil:
@@ -99,6 +104,34 @@ func (k *Keeper) buildAll(ctx context.Context, o *config.Options) (*blockSet, er
 		}
 	}
 	return next, nil
+}
+
+// refuseNewDamage refuses a reload to a block, which may be nil, with a damaged file. The file may be half written, and
+// its lost certificates would lock peers out. A start only warns, since the rest of the file may be all that is needed.
+// A file that is damaged in s too does not hold up reloads.
+func (s *blockSet) refuseNewDamage(block *config.TLS) error {
+	if s == nil || block == nil {
+		return nil
+	}
+	for _, file := range block.DamagedFiles {
+		if !s.hasDamaged(file) {
+			return errors.New(describeDamage(file))
+		}
+	}
+	return nil
+}
+
+func (s *blockSet) hasDamaged(file string) bool {
+	for _, g := range s.all() {
+		if g.block != nil && slices.Contains(g.block.DamagedFiles, file) {
+			return true
+		}
+	}
+	return false
+}
+
+func describeDamage(file string) string {
+	return file + " has an incomplete or malformed PEM block: complete the file, or remove that block"
 }
 
 // retire stops the background work that next, which may be nil, does not continue.

@@ -171,10 +171,13 @@ func (g *generation) retire(next *generation) {
 	}
 }
 
-// warn logs valid settings that reject every client.
+// warn logs valid settings that reject every client, and damaged files.
 func (g *generation) warn(log Logger, now time.Time) {
 	if g.block == nil {
 		return
+	}
+	for _, file := range g.block.DamagedFiles {
+		log.Warnf("%s", describeDamage(file))
 	}
 	for i, c := range g.certificates {
 		switch file := certificateFile(g.block, i); {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -303,5 +304,47 @@ func TestWarnings(t *testing.T) {
 		if !strings.Contains(k.log.text(), line) {
 			t.Errorf("no warning %q:\n%s", line, k.log.text())
 		}
+	}
+}
+
+func TestAReloadRefusesAFileThatHasBeenDamaged(t *testing.T) {
+	t.Parallel()
+	ca := certstest.NewAuthority(t, "root")
+	pair := ca.Issue(t, certstest.Localhost())
+	whole, err := os.ReadFile(pair.CertFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, layout := range []string{
+		"tls { cert_file: %[1]q, key_file: %[2]q }",
+		"tls { certs: [{ cert_file: %[1]q, key_file: %[2]q }] }",
+		"tls { cert_file: %[3]q, key_file: %[2]q, ca_file: %[1]q }",
+		"cluster { port: -1, tls { cert_file: %[1]q, key_file: %[2]q } }",
+		`leafnodes { remotes: [{ url: "tls://localhost", tls { ca_file: %[1]q } }] }`,
+	} {
+		file := filepath.Join(t.TempDir(), "chain.pem")
+		write := func(last []byte) {
+			if err := os.WriteFile(file, slices.Concat(whole, last), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		text := fmt.Sprintf(layout, file, pair.KeyFile, pair.CertFile)
+		complaint := file + " has an incomplete or malformed PEM block"
+		running := newKeeper(t, Environment{})
+		write(whole)
+		running.apply(t, text)
+		write(whole[:len(whole)/2])
+		if got := running.refusal(t, text); !strings.Contains(got, complaint) {
+			t.Errorf("%s: refused with %s", layout, got)
+		}
+
+		startedWithDamage := newKeeper(t, Environment{})
+		startedWithDamage.apply(t, text)
+		startedWithDamage.apply(t, text)
+		if log := startedWithDamage.log.text(); strings.Count(log, complaint) != 1 {
+			t.Errorf("%s: logged %q", layout, log)
+		}
+		write(whole)
+		startedWithDamage.apply(t, text)
 	}
 }

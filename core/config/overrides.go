@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -128,16 +129,18 @@ func (v *Overrides) applyTLS(o *Options) error {
 	if file := o.Client.TLS; file != nil {
 		*t = *file
 	}
-	if len(t.Store.CAs) > 0 && !v.Given("tlscacert") {
+	replacesCAs := v.text("tlscacert") != "" // an empty variable must not switch to the system's authorities
+	if len(t.Store.CAs) > 0 && !replacesCAs {
 		return errors.New("--tlscert replaces cert_store, so ca_certs_match must be replaced by --tlscacert")
 	}
 	t.CertFile, t.KeyFile = v.text("tlscert"), v.text("tlskey")
 	t.Pairs = nil
 	t.Store = CertStore{}
-	if v.Given("tlscacert") {
+	if replacesCAs {
 		t.CAFile = v.text("tlscacert")
 		t.CAs = nil
 	}
+	t.DamagedFiles = slices.DeleteFunc(t.DamagedFiles, func(path string) bool { return path != t.CAFile })
 	if v.Given("tlsverify") {
 		t.verify = verify
 	}
@@ -153,7 +156,7 @@ func (v *Overrides) applyTLS(o *Options) error {
 	if err := t.LoadPair(); err != nil {
 		return err
 	}
-	if v.Given("tlscacert") { // the file's ca_file is loaded already
+	if replacesCAs { // the file's ca_file is loaded already
 		if err := t.LoadCAs(); err != nil {
 			return err
 		}

@@ -6,12 +6,12 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/textfile"
-	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
 
 // TLS is one tls block: what was written, with the files loaded.
@@ -24,6 +24,8 @@ type TLS struct {
 	Certificates []tls.Certificate
 	// CAs are loaded from CAFile, nil for the system's.
 	CAs *x509.CertPool
+	// DamagedFiles are the files of certificates and CAs that have an incomplete or malformed PEM block.
+	DamagedFiles []string
 
 	// Verify demands a certificate of the peer, VerifyAndMap takes the user from
 	// it, and CheckKnownURLs matches it with the configured URLs.
@@ -258,7 +260,7 @@ func (t *TLS) load(n *option.Node) {
 		}
 	}
 	for i, pair := range t.Pairs {
-		certificate, err := pemfile.LoadX509KeyPair(pair.CertFile, pair.KeyFile)
+		certificate, err := t.loadKeyPair(pair.CertFile, pair.KeyFile)
 		if err != nil {
 			n.Errorf("error parsing X509 certificate/key pair %d/%d: %v", i+1, len(t.Pairs), err)
 			continue
@@ -281,12 +283,33 @@ func (t *TLS) reportFile(n *option.Node, err error) {
 
 // LoadPair loads CertFile and KeyFile into Certificates.
 func (t *TLS) LoadPair() error {
-	certificate, err := pemfile.LoadX509KeyPair(t.CertFile, t.KeyFile)
+	certificate, err := t.loadKeyPair(t.CertFile, t.KeyFile)
 	if err != nil {
 		return &keyPairError{err}
 	}
 	t.Certificates = []tls.Certificate{certificate}
 	return nil
+}
+
+func (t *TLS) loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	chain, err := t.readCertificates(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := textfile.Read(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(chain, key)
+}
+
+// readCertificates reads a PEM file, and adds it to DamagedFiles if it is damaged.
+func (t *TLS) readCertificates(path string) ([]byte, error) {
+	text, err := textfile.Read(path)
+	if err == nil && isDamagedPEM(text) && !slices.Contains(t.DamagedFiles, path) {
+		t.DamagedFiles = append(t.DamagedFiles, path)
+	}
+	return text, err
 }
 
 // keyPairError says that a certificate and its key could not be loaded.
@@ -303,7 +326,7 @@ func (t *TLS) LoadCAs() error {
 	if t.CAFile == "" {
 		return nil
 	}
-	pem, err := textfile.Read(t.CAFile)
+	pem, err := t.readCertificates(t.CAFile)
 	if err != nil {
 		return err
 	}

@@ -153,6 +153,10 @@ func TestTLSFlags(t *testing.T) {
 		if overridden(t, file, "--tlscert=cert.pem", "--tlskey=key.pem", "--tlsverify=false").Client.TLS.Verify {
 			t.Error("--tlsverify=false keeps verify")
 		}
+		withCAs := "tls { verify: true, ca_file: cert.pem }"
+		if overridden(t, withCAs, "--tlscert=cert.pem", "--tlskey=key.pem", "--tlscacert=").Client.TLS.CAs == nil {
+			t.Error("an empty --tlscacert discards ca_file")
+		}
 	})
 	t.Run("the flags for the certificate keep the other options of the file", func(t *testing.T) {
 		for _, options := range []string{
