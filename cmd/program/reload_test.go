@@ -54,18 +54,42 @@ func TestAFailedStartKeepsThePIDOfTheRunningServer(t *testing.T) {
 	}
 }
 
-func TestAReloadCannotRemoveTheCertificateOfHTTPSMonitoring(t *testing.T) {
+func TestAReloadCannotRemoveACertificateThatIsNeeded(t *testing.T) {
 	t.Parallel()
-	const monitoring = "https: \"127.0.0.1:-1\"\n"
+	const (
+		monitoring = "https: \"127.0.0.1:-1\"\n"
+		plain      = "allow_non_tls: true\n"
+		needed     = "the tls block needs cert_file and key_file"
+		reloaded   = "Reloaded server configuration"
+	)
 	pair := certstest.NewAuthority(t, "root").Issue(t, certstest.Localhost())
-	file := write(t, monitoring+"tls { "+pair.Fields()+" }")
-	p := serve(t, "-c", file)
-	if err := os.WriteFile(file, []byte(monitoring), 0o600); err != nil {
-		t.Fatal(err)
+	complete := "tls { " + pair.Fields() + " }"
+	gateway := func(remoteTLS string) string {
+		return `gateway { name: a, listen: "127.0.0.1:-1", ` + complete +
+			`, gateways: [{ name: a, url: "tls://127.0.0.1:1", ` + remoteTLS + " }] }"
 	}
-	p.signals <- syscall.SIGHUP
-	p.waitFor(regexp.MustCompile("Failed to reload server configuration|Reloaded server configuration"))
-	if log := p.stderr.String(); !strings.Contains(log, "TLS cert and key required for HTTPS") {
-		t.Errorf("logged\n%s", log)
+	for name, c := range map[string]struct{ before, after, want string }{
+		"HTTPS without a block":       {monitoring + complete, monitoring, "TLS cert and key required for HTTPS"},
+		"HTTPS without a certificate": {monitoring + plain + complete, monitoring + plain + "tls {}", needed},
+		"removed":                     {complete, "tls {}", needed},
+		"forgotten":                   {"", "tls {}", needed},
+		"handshake first":             {plain + "tls {}", plain + "tls { handshake_first: true }", needed},
+		"remote gateway":              {gateway(complete), gateway("tls {}"), `gateway "a" needs cert_file`},
+		"moved to a proxy":            {plain + complete, plain + "tls {}", reloaded},
+		"missing since the start":     {"tls {}", "tls { timeout: 3 }", reloaded},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file := write(t, c.before)
+			p := serve(t, "-c", file)
+			if err := os.WriteFile(file, []byte(c.after), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			p.signals <- syscall.SIGHUP
+			p.waitFor(regexp.MustCompile("Failed to reload server configuration|" + reloaded))
+			if log := p.stderr.String(); !strings.Contains(log, c.want) {
+				t.Errorf("logged\n%s", log)
+			}
+		})
 	}
 }

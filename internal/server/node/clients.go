@@ -53,15 +53,21 @@ func (c clients) logTLS(l *config.Listener) {
 	if l.TLS == nil {
 		return
 	}
-	first := l.TLS.HandshakeFirst.Enabled && l.TLS.HandshakeFirst.Fallback == 0
-	if l.AllowNonTLS && !first {
+	if acceptsPlain(l) {
 		c.log.Noticef("TLS available for client connections")
 	} else {
 		c.log.Noticef("TLS required for client connections")
 	}
-	if first {
+	if requiresHandshakeFirst(l.TLS) {
 		c.log.Warnf(`Clients that are not using "TLS Handshake First" option will fail to connect`)
 	}
+}
+
+// acceptsPlain reports whether a listener with a tls block also accepts connections without TLS.
+func acceptsPlain(l *config.Listener) bool { return l.AllowNonTLS && !requiresHandshakeFirst(l.TLS) }
+
+func requiresHandshakeFirst(t *config.TLS) bool {
+	return t.HandshakeFirst.Enabled && t.HandshakeFirst.Fallback == 0
 }
 
 // prepare applies the connection limits and TLS settings, and disconnects clients whose keys are no longer pinned.

@@ -20,7 +20,7 @@ import (
 
 // validateRouteTLS refuses a tls block without the certificate that both ends of a route need.
 func validateRouteTLS(t *config.TLS) error {
-	if t != nil && t.Store.Name == "" && len(t.Certificates) == 0 {
+	if lacksCertificate(t) {
 		return errors.New("the tls block of the cluster needs cert_file and key_file")
 	}
 	return nil

@@ -101,7 +101,7 @@ func validateLeafs(o *config.Options) error {
 	if c == nil {
 		return nil
 	}
-	if t := c.TLS; t != nil && c.Port != 0 && t.Store.Name == "" && len(t.Certificates) == 0 {
+	if c.Port != 0 && lacksCertificate(c.TLS) {
 		return errors.New("the tls block of leafnodes needs cert_file and key_file")
 	}
 	if c.Port != 0 && configured.Gateways(o) && (o.System.Account == "" || o.System.Disabled) {

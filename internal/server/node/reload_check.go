@@ -28,7 +28,7 @@ func CheckReload(ctx context.Context, c Config) (warnings []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(c.Modules.Resolve(alone, c.Registry), checkMonitoringPorts(alone)); err != nil {
+	if err := cmp.Or(c.Modules.Resolve(alone, c.Registry), checkPorts(c.Options, alone)); err != nil {
 		return nil, err
 	}
 	next, err := c.Load() // again, because Resolve has filled in what a start implies
@@ -68,7 +68,7 @@ func (n *Node) admit(old, next *config.Options) ([]*component, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = cmp.Or(n.checkOperatorChange(old, next), config.Refused(old, next), checkMonitoringPorts(next))
+	err = cmp.Or(n.checkOperatorChange(old, next), config.Refused(old, next), checkPorts(old, next))
 	if err != nil {
 		return nil, err
 	}
@@ -77,4 +77,9 @@ func (n *Node) admit(old, next *config.Options) ([]*component, error) {
 		return nil, errors.New("config reload not supported for TrustedOperators")
 	}
 	return restarts, nil
+}
+
+// checkPorts refuses a change after which a port would not work. A restart is no remedy for it.
+func checkPorts(old, next *config.Options) error {
+	return cmp.Or(checkMonitoringPorts(next), refuseLostCertificate(old, next))
 }

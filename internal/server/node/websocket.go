@@ -72,7 +72,7 @@ func validateWebSocket(o *config.Options) error {
 	case t == nil && !c.NoTLS:
 		return errors.New("websocket requires TLS configuration: add a tls block, or set " +
 			syntaxOf(o).Format(snippet.Set("no_tls", true)))
-	case t != nil && t.Store.Name == "" && len(t.Certificates) == 0:
+	case lacksCertificate(t):
 		return errors.New("the tls block of websocket needs cert_file and key_file")
 	case c.JWTCookie != "" && !configured.OperatorMode(o):
 		return fmt.Errorf("trusted operators or trusted keys configuration is required for JWT authentication "+
