@@ -49,7 +49,11 @@ func deliver(word, target string) error {
 // processes returns the pids that a target selects.
 func processes(target string) ([]int, error) {
 	if content, err := textfile.Read(target); err == nil {
-		target = strings.TrimSpace(string(content))
+		pid := strings.TrimSpace(string(content))
+		if pid == "" { // which would select any running server
+			return nil, signalErrorf("the pid file %s is empty", target)
+		}
+		target = pid
 	}
 	prefix, several := strings.CutSuffix(target, "*")
 	if prefix != "" {

@@ -105,6 +105,8 @@ func TestSignals(t *testing.T) {
 		for _, wrong := range []string{"x", "/no/such/file.pid", "0", "-1", "1.5"} {
 			refused(t, program, "stop="+wrong, "invalid pid: "+wrong)
 		}
+		a.Write("empty.pid", "\n")
+		refused(t, program, "stop="+a.Path("empty.pid"), "the pid file "+a.Path("empty.pid")+" is empty")
 		delivered(t, program, "quit=*")
 		for _, s := range []*server.Server{a, b} {
 			if code := s.Wait(); code != 0 {
