@@ -14,10 +14,9 @@ import (
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
-const (
-	pidFileMode    fs.FileMode = 0o600
-	maxPIDFileSize             = 64
-)
+const pidFileMode fs.FileMode = 0o600
+
+const maxPIDFileSize = 64
 
 // pidFileComponent writes the process id to the configured file, replacing its contents. A reload that changes the
 // path writes the new file and leaves the old one. A start that fails puts the old contents back, because it has often
