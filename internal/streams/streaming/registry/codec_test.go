@@ -15,6 +15,7 @@ func TestGroupsSurviveEncoding(t *testing.T) {
 	t.Parallel()
 	proptest.Check(t, func(t *rapid.T) {
 		g := rapid.Make[Group]().Draw(t, "group")
+		g.Saved = 0 // it is the time of the record's message, and is not encoded
 		for i := range g.Members {
 			seqs := rapid.SliceOf(rapid.Uint64Range(1, 1<<63)).Draw(t, "pending")
 			g.Members[i].Pending = slices.Compact(slices.Sorted(slices.Values(seqs)))

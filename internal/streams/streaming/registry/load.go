@@ -42,6 +42,9 @@ func (r *Registry) Load(ctx context.Context, filters ...string) (*Contents, erro
 				if err := decode(stored.Payload, record, maxPending); err != nil {
 					return nil, fmt.Errorf("registry record %q: %w", key, err)
 				}
+				if g, ok := record.(*Group); ok {
+					g.Saved = stored.Time
+				}
 				records[key] = record
 			}
 		}

@@ -49,6 +49,9 @@ type Group struct {
 	Offline     bool // Members has only the last member, which has left
 	LastSent    uint64
 	Members     []Member
+
+	// Saved is when a loaded record was written, in Unix nanoseconds. It is the time of the record's message.
+	Saved int64
 }
 
 // Member is a subscription.

@@ -131,6 +131,14 @@ func AppendReplyHeader(dst, reply []byte) []byte {
 // Withheld is the time of a record that has only a sequence. It says that the log has nothing to deliver up to there.
 const Withheld = -1 << 63
 
+// Mark is a point in the history of a log whose stream others can replace, so that its sequences are used again.
+type Mark struct {
+	// Generation counts the streams that the log has had in this process. It is 0 for a point before the first one.
+	Generation int
+	// Time is in Unix nanoseconds. Messages with a later timestamp came after this point.
+	Time int64
+}
+
 // Reply returns the reply subject in a header block.
 func Reply(block []byte) []byte {
 	if len(block) == 0 {

@@ -44,25 +44,33 @@ func (l *Log) jetStream(ctx context.Context) jsclient.Client {
 
 // info asks for the stream's configuration and state, and notes them once the stream is ready.
 func (l *Log) info(ctx context.Context) (*api.StreamInfo, error) {
+	generation := l.Mark().Generation
 	known := l.State().Last
 	info, err := l.jetStream(ctx).StreamInfo(l.Stream)
 	if err != nil {
 		return nil, err
 	}
 	if l.unavailable() == nil {
-		l.note(info, known)
+		l.note(info, generation, known)
 	}
 	return info, nil
 }
 
-// note records a response. known is the last sequence that the log had heard of before the request.
-func (l *Log) note(info *api.StreamInfo, known uint64) {
+// note records a response. generation and known, the last sequence, are what the log had heard of before the request.
+func (l *Log) note(info *api.StreamInfo, generation int, known uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if generation != l.history.mark.Generation {
+		return // it may describe the stream that was replaced
+	}
 	s := info.State
 	last := max(s.LastSeq, l.state.Last) // an acknowledgement may have overtaken the response
-	if s.LastSeq < known {
-		last = s.LastSeq // the stream was created again or restored, or was in memory
+	if l.history.endsAt(info, known) {
+		l.history = l.history.next(info)
+		last = s.LastSeq
+	}
+	if s.Messages > 0 {
+		l.history.mark.Time = s.LastTime.UnixNano()
 	}
 	l.state = engine.State{Messages: s.Messages, Bytes: s.Bytes, First: s.FirstSeq, Last: last}
 	l.direct = info.Config.AllowDirect
@@ -97,6 +105,6 @@ func (l *Log) setUp(ctx context.Context) error {
 	case !slices.ContainsFunc(info.Config.Subjects, func(s string) bool { return limits.Covers(s, l.Channel) }):
 		return errors.New("its subjects do not include the channel's name")
 	}
-	l.note(info, 0)
+	l.note(info, 0, 0)
 	return nil
 }

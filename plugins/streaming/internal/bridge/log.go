@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/internal/streams/streaming/limits"
+	"github.com/trellismq/trellis/internal/streams/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
@@ -54,6 +55,7 @@ type Log struct {
 
 	mu      sync.Mutex
 	state   engine.State
+	history history
 	direct  bool  // the stream allows direct gets
 	problem error // why the stream is not ready
 }
@@ -146,6 +148,7 @@ func (l *Log) unavailable() error {
 // watch keeps the state current.
 func (l *Log) watch(ctx context.Context) {
 	var inbox string
+	var announced store.Mark // Refresh may have changed the mark since
 	for {
 		if heard := l.heard.Load(); heard == nil || time.Since(*heard) > maxSilence {
 			_ = l.feed.Unsubscribe(inbox) // the old consumer ends for lack of interest
@@ -156,7 +159,9 @@ func (l *Log) watch(ctx context.Context) {
 			l.heard.Store(new(time.Now()))
 		}
 		before := l.State().Last
-		if _, err := l.info(ctx); err == nil && l.State().Last != before {
+		_, _ = l.info(ctx) // after a failure the next poll asks again
+		if mark := l.Mark(); mark != announced || l.State().Last != before {
+			announced = mark
 			l.grew()
 		}
 		if !wait.Sleep(ctx, pollInterval) {

@@ -91,8 +91,9 @@ func (d *deliverer) round(ctx context.Context) {
 	d.serving = append(d.serving, d.groups...)
 	d.mu.Unlock()
 
+	mark := d.mark() // no older than that of any group, and no newer than any page
 	for _, g := range d.serving {
-		if d.redeliver(ctx, g) {
+		if d.followLog(ctx, g, mark) && d.redeliver(ctx, g) {
 			d.deliverNew(ctx, g)
 		}
 		if len(d.out.batch) >= maxSendMessages {
@@ -241,16 +242,21 @@ func (d *deliverer) read(ctx context.Context, from uint64, n int) *page {
 		p.last = last
 		err = nil
 	}
-	if err != nil && !d.failing && ctx.Err() == nil {
-		d.shared.Log.Error(fmt.Sprintf("Error looking up message %q:%d (%s)", d.name, from, redact.Rejection(err)))
-	}
 	d.now = d.clock.Steady()
 	if err != nil {
-		d.failing, d.failed = true, true
+		d.noteFailedRead(ctx, from, err)
 		return nil
 	}
 	p.first = from
 	return p
+}
+
+// noteFailedRead has the round repeated, and logs the first of consecutive failures.
+func (d *deliverer) noteFailedRead(ctx context.Context, seq uint64, err error) {
+	if !d.failing && ctx.Err() == nil {
+		d.shared.Log.Error(fmt.Sprintf("Error looking up message %q:%d (%s)", d.name, seq, redact.Rejection(err)))
+	}
+	d.failing, d.failed = true, true
 }
 
 func (d *deliverer) addRecords(ctx context.Context, p *page, records []storage.Record) error {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/streams/streaming/registry"
+	"github.com/trellismq/trellis/internal/streams/streaming/store"
 )
 
 // never is the deadline of a group without one.
@@ -35,6 +36,8 @@ type group struct {
 	pending  pendingSet
 	due      int64 // no pending message has an earlier deadline
 	changed  bool  // since it was saved
+
+	mark store.Mark // of a replaceable log, when the group was last served; belongs to the channel's goroutine
 }
 
 // Subscription is one client's membership in a group.
@@ -155,7 +158,7 @@ func (c *Channel) Restore(r *registry.Group, health func(clientID string) *atomi
 	}
 	g := &group{
 		id: r.ID, key: keyOf(r.Queue, r.Members[0].ClientID, r.DurableName), durable: r.Durable, lastSent: r.LastSent,
-		due: dueAtOnce,
+		due: dueAtOnce, mark: store.Mark{Time: r.Saved},
 	}
 	var entries []pending
 	for _, m := range r.Members {

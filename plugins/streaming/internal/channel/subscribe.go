@@ -51,11 +51,18 @@ func (c *Channel) Subscribe(
 	}
 	created := g == nil
 	if created {
+		if err := c.log.Refresh(ctx); err != nil {
+			return nil, err
+		}
+		mark := c.mark() // no newer than the position
 		lastSent, err := c.startPosition(ctx, r)
 		if err != nil {
 			return nil, err
 		}
-		g = &group{id: c.shared.lastGroupID.Add(1), key: key, durable: r.DurableName != "", lastSent: lastSent, due: never}
+		g = &group{
+			id: c.shared.lastGroupID.Add(1), key: key, durable: r.DurableName != "", lastSent: lastSent, due: never,
+			mark: mark,
+		}
 	}
 	s := &Subscription{
 		channel: c, group: g, clientID: r.ClientID, inbox: []byte(r.Inbox), ackInbox: ackInbox,
@@ -78,11 +85,8 @@ func (c *Channel) Subscribe(
 	return s, nil
 }
 
-// startPosition returns the sequence before the first message of a new group.
+// startPosition returns the sequence before the first message of a new group, by the log's last known state.
 func (c *Channel) startPosition(ctx context.Context, r *pb.SubscriptionRequest) (uint64, error) {
-	if err := c.log.Refresh(ctx); err != nil {
-		return 0, err
-	}
 	state := c.log.State()
 	next := state.Last + 1
 	switch r.StartPosition {

@@ -7,8 +7,11 @@ import (
 	"github.com/trellismq/trellis/internal/streams/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/bridge"
+	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
 	"github.com/trellismq/trellis/sdk/transform"
 )
+
+var _ channel.Replaceable = (*bridge.Log)(nil)
 
 // addBridgedChannels adds the channels that live in JetStream. Those that have a stream of their own will be moved.
 func (s *service) addBridgedChannels(streams map[string]*engine.Stream) {

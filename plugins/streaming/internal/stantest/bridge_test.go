@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/stan.go"
@@ -51,9 +52,13 @@ func TestAMirrorWithFewerMessagesHidesNoneFromABridgedChannel(t *testing.T) {
 	})
 }
 
-func TestNewSubscriptionsGetTheMessagesOfAStreamThatWasCreatedAgain(t *testing.T) {
+func TestSubscriptionsGetTheMessagesOfAStreamThatWasCreatedAgain(t *testing.T) {
 	onBridges(t, func(t *testing.T, sc stan.Conn, js jetstream.JetStream) {
+		live := subscribe(t, sc, "t.a", "", stan.SetManualAckMode())
 		publishEmpty(t, sc, "t.a", 5)
+		live.expect(1, 2, 3, 4, 5)
+		must(t, subscribe(t, sc, "t.a", "", stan.DurableName("offline")).Close())
+		time.Sleep(time.Minute) // of virtual time, so that the new messages have later timestamps
 		stream, err := js.Stream(t.Context(), "A")
 		must(t, err)
 		must(t, js.DeleteStream(t.Context(), "A"))
@@ -63,7 +68,57 @@ func TestNewSubscriptionsGetTheMessagesOfAStreamThatWasCreatedAgain(t *testing.T
 		publishEmpty(t, sc, "t.a", 6)
 		fromNow.expect(1, 2, 3, 4, 5, 6)
 		fromFirst.expect(1, 2, 3, 4, 5, 6)
+		live.expect(1, 2, 3, 4, 5, 6)
+		subscribe(t, sc, "t.a", "", stan.DurableName("offline")).expect(1, 2, 3, 4, 5, 6)
 	})
+}
+
+func TestADurableGoesBackOnlyIfItsStreamWasReplacedWhileTheServerWasDown(t *testing.T) {
+	replacedWith := func(count int) func(*testing.T, jetstream.JetStream) {
+		return func(t *testing.T, js jetstream.JetStream) {
+			must(t, js.DeleteStream(t.Context(), "orders"))
+			_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "orders"})
+			must(t, err)
+			for range count {
+				_, err := js.Publish(t.Context(), "orders", nil)
+				must(t, err)
+			}
+		}
+	}
+	const bridge = "streaming { store: file, dir: %q, bridge { orders: orders } }"
+	tests := make(map[string]func(*testing.T))
+	for name, c := range map[string]struct {
+		first     string
+		meanwhile func(*testing.T, jetstream.JetStream)
+		want      []uint64
+	}{
+		"unchanged":      {bridge, func(*testing.T, jetstream.JetStream) {}, []uint64{3}},
+		"moved":          {"streaming { store: file, dir: %q }", func(*testing.T, jetstream.JetStream) {}, []uint64{3}},
+		"fewer messages": {bridge, replacedWith(1), []uint64{1, 2}},
+		"more messages":  {bridge, replacedWith(3), []uint64{1, 2, 3, 4}},
+	} {
+		tests[name] = func(t *testing.T) {
+			dir := t.TempDir()
+			jetStreamConfig := fmt.Sprintf("jetstream { store_dir: %q }\n", dir+"/js")
+			s := startDaemon(t, server.Options{Config: jetStreamConfig + fmt.Sprintf(c.first, dir+"/stan")})
+			sc := connect(t, s.URL(""), "me")
+			publishEmpty(t, sc, "orders", 2)
+			must(t, subscribe(t, sc, "orders", "", stan.DurableName("d")).Close())
+			must(t, sc.Close())
+			s.Stop()
+
+			time.Sleep(time.Minute) // of virtual time
+			s = startDaemon(t, server.Options{Config: jetStreamConfig})
+			c.meanwhile(t, jetStream(t, s))
+			s.Stop()
+
+			s = startDaemon(t, server.Options{Config: jetStreamConfig + fmt.Sprintf(bridge, dir+"/stan")})
+			sc = connect(t, s.URL(""), "me")
+			publishEmpty(t, sc, "orders", 1)
+			subscribe(t, sc, "orders", "", stan.DurableName("d")).expect(c.want...)
+		}
+	}
+	runVirtual(t, tests)
 }
 
 func TestAChannelNearItsMaxBytesMovesToItsStreamWhole(t *testing.T) {
