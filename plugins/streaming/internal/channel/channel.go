@@ -39,6 +39,8 @@ type Shared struct {
 	Clock    clock.Clock
 	Log      *slog.Logger
 	Traffic  *Traffic
+	// EnforcesMaxPayload says that Conn refuses a message above its MaxPayload.
+	EnforcesMaxPayload bool
 	// Tracef, if set, logs deliveries and acknowledgements.
 	Tracef func(format string, args ...any)
 	// Released is called with the size of a batch of publishes when it has been acknowledged.

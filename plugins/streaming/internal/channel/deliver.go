@@ -35,6 +35,7 @@ type deliverer struct {
 	now     int64 // at the start of the round or the end of the last read, in steady time
 	next    int64 // time of the next round
 	saveAt  int64 // 0: no group has changed
+	maxSize int   // of a delivery in this round; 0: there is no limit
 	failed  bool  // a read of this round has failed
 	failing bool  // a read of this round or the last has failed, which was logged
 }
@@ -85,6 +86,9 @@ func (d *deliverer) run(ctx context.Context) {
 func (d *deliverer) round(ctx context.Context) {
 	d.now, d.next = d.clock.Steady(), never
 	d.failing, d.failed = d.failed, false
+	if d.shared.EnforcesMaxPayload {
+		d.maxSize = d.shared.Conn.MaxPayload()
+	}
 	d.mu.Lock()
 	d.batches, d.settled = d.settled, d.batches
 	d.acknowledging = len(d.batches) > 0
@@ -178,6 +182,10 @@ func (d *deliverer) deliverNew(ctx context.Context, g *group) {
 		}
 		g.pending.add(pending{seq: messages[i].seq, deadline: deadline, holder: s})
 		g.lastSent, g.due, g.changed = messages[i].seq, min(g.due, deadline), true
+		if d.maxSize > 0 && p.size(&messages[i]) > d.maxSize {
+			d.deferOversizedLocked(g, g.pending.find(messages[i].seq))
+			continue
+		}
 		s.Trace("Delivering", messages[i].seq)
 		d.out.deliver(s.inbox, p.bytes(&messages[i]))
 		for _, part := range p.laterParts[messages[i].seq] {

@@ -1,12 +1,15 @@
 package channel
 
 import (
+	"fmt"
+
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
 // A lost message is passed over, but stays pending without taking room under the limit of messages in flight. It is
-// read again after each ack wait, and so is delivered if it is repaired.
+// read again after each ack wait, and so is delivered if it is repaired. A message that is too large to be sent is
+// treated alike, and is delivered if max_payload is raised.
 
 // maxPendingLost is the number of pending messages from which on a group waits at lost ones. It bounds the memory.
 const maxPendingLost = 1 << 22
@@ -46,6 +49,14 @@ func (d *deliverer) deferLostLocked(g *group, p *pending) {
 	p.setLost(true)
 	p.deadline = d.now + int64(p.holder.ackWait)
 	g.due = min(g.due, p.deadline)
+}
+
+func (d *deliverer) deferOversizedLocked(g *group, p *pending) {
+	if !p.lost {
+		d.shared.Log.Error(fmt.Sprintf("Message %q:%d stays pending for client %q, because its delivery exceeds %d "+
+			"bytes: raise max_payload of the NATS server", d.name, p.seq, p.holder.clientID, d.maxSize))
+	}
+	d.deferLostLocked(g, p)
 }
 
 func (p *pending) setLost(lost bool) {

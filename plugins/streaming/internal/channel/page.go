@@ -59,3 +59,12 @@ func (p *page) from(seq uint64) []encoded {
 }
 
 func (p *page) bytes(m *encoded) []byte { return p.memory[m.start:m.end] }
+
+// size returns the length of a message, or of its largest part.
+func (p *page) size(m *encoded) int {
+	size := m.end - m.start
+	for _, part := range p.laterParts[m.seq] {
+		size = max(size, len(part))
+	}
+	return size
+}

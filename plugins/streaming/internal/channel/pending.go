@@ -11,7 +11,7 @@ type pending struct {
 	deadline     int64         // Unix nanoseconds, or one of the constants below
 	holder       *Subscription // nil: the entry is removed
 	redeliveries uint32
-	lost         bool // the last read found the message lost
+	lost         bool // the last read found the message lost or too large
 }
 
 // Deadlines that are always due.

@@ -70,13 +70,17 @@ func (d *deliverer) resendLocked(g *group, seq uint64, from *page) {
 		d.deferLostLocked(g, p)
 		return
 	}
-	p.setLost(false)
 	messages := from.from(seq)
 	if len(messages) == 0 || messages[0].seq != seq {
 		g.pending.remove(p)
 		g.changed = true
 		return
 	}
+	if d.maxSize > 0 && from.size(&messages[0])+wire.RedeliverySize(p.redeliveries+1) > d.maxSize {
+		d.deferOversizedLocked(g, p)
+		return
+	}
+	p.setLost(false)
 	switch {
 	case p.deadline == dueRecovered && d.steady(messages[0].time)+int64(p.holder.ackWait) > d.now+redeliverySlack:
 		p.deadline = min(d.steady(messages[0].time), d.now) + int64(p.holder.ackWait)

@@ -74,6 +74,7 @@ func loadService(ctx context.Context, o *Options, b backend, traffic *channel.Tr
 	s.shared.Registry, s.shared.Log, s.shared.Traffic, s.shared.Released = b.Registry(), o.Log, traffic, s.window.release
 	s.shared.Tracef = o.Tracef
 	s.shared.Clock = o.Clock
+	s.shared.EnforcesMaxPayload = natsconn.IsExternal(o.Network)
 	streams, err := b.Channels(ctx)
 	if err != nil {
 		return nil, err

@@ -166,3 +166,28 @@ func TestAChannelDoesNotMoveThroughAnIngestTransform(t *testing.T) {
 		subscribe(t, sc, "orders", "", stan.DeliverAllAvailable()).expectData("1 one")
 	})
 }
+
+func TestAMessageAboveMaxPayloadStaysPendingAndHoldsUpNoOther(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		start := func(maxPayload int) (*server.Server, stan.Conn) {
+			s := startDaemon(t, server.Options{Config: fmt.Sprintf(`max_payload: %d
+				jetstream { store_dir: %q }
+				streaming { store: file, dir: %q, user: any, bridge { orders: ORDERS } }`,
+				maxPayload, dir+"/js", dir+"/stan")})
+			return s, connect(t, s.URL(""), "me")
+		}
+		options := []stan.SubscriptionOption{stan.DurableName("d"), stan.MaxInflight(1), stan.SetManualAckMode()}
+		s, sc := start(4096)
+		r := subscribe(t, sc, "orders", "", options...)
+		_, err := jetStream(t, s).Publish(t.Context(), "orders", make([]byte, 4096))
+		must(t, err)
+		publishEmpty(t, sc, "orders", 1)
+		r.expect(2)
+		must(t, sc.Close())
+		s.Stop()
+
+		_, sc = start(8192)
+		subscribe(t, sc, "orders", "", options...).expect(1, 2)
+	})
+}

@@ -26,6 +26,12 @@ func AppendRedelivery(dst []byte, count uint32) []byte {
 	return appendVarint(appendVarint(dst, 6, 1), 7, uint64(count))
 }
 
+// RedeliverySize returns the number of bytes that AppendRedelivery adds.
+func RedeliverySize(count uint32) int {
+	var buffer [16]byte
+	return len(AppendRedelivery(buffer[:0], count))
+}
+
 // appendBytes and appendVarint omit zero values, as proto3 does. number must be below 16.
 func appendBytes[T string | []byte](dst []byte, number byte, value T) []byte {
 	if len(value) == 0 {
