@@ -63,10 +63,11 @@ type Channel struct {
 
 	transforms Transforms // of deliveries; may be nil
 
-	open    *engine.Batch // collects publishes until Take
-	scratch []byte        // of Add
-	direct  sender        // of Settled
-	warned  bool          // that limits remove messages; belongs to Settled
+	open      *engine.Batch // collects publishes until Take
+	scratch   []byte        // of Add
+	lastAdded string        // the client of the last Add
+	direct    sender        // of Settled
+	warned    bool          // that limits remove messages; belongs to Settled
 
 	wake chan struct{}
 	stop context.CancelFunc // nil until Start
@@ -81,7 +82,8 @@ type Channel struct {
 	settled         []*engine.Batch     // stored, and waiting for the next round
 	acknowledging   bool                // the current round has batches
 	lastActivity    time.Time
-	begun, finished uint64 // numbers of batches
+	begun, finished uint64      // numbers of batches
+	publishers      []publisher // of the unfinished batches, in their order
 	barriers        []barrier
 	stopped         bool // there will be no more rounds
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"sort"
 	"sync"
 
 	"github.com/trellismq/trellis/internal/streams/streaming/store"
@@ -17,9 +18,9 @@ var batches = sync.Pool{New: func() any { return new(engine.Batch) }}
 // messageSize is the memory that a message of a batch takes beyond its bytes.
 const messageSize = 512
 
-// Add copies a publish into the open batch, and reports whether it has begun that batch. Its acknowledgement will go
-// to replyTo.
-func (c *Channel) Add(p *wire.Publish, replyTo []byte) (first bool) {
+// Add copies a client's publish into the open batch, and reports whether it has begun that batch. Its acknowledgement
+// will go to replyTo.
+func (c *Channel) Add(p *wire.Publish, clientID string, replyTo []byte) (first bool) {
 	// Reply carries the subject for the acknowledgement, a space, and the encoded acknowledgement.
 	c.scratch = wire.AppendPubAck(append(append(c.scratch[:0], replyTo...), ' '), p.GUID)
 	end := len(c.scratch)
@@ -27,11 +28,17 @@ func (c *Channel) Add(p *wire.Publish, replyTo []byte) (first bool) {
 	if first = c.open == nil; first {
 		c.open = batches.Get().(*engine.Batch)
 		c.open.Add(p.Channel, c.scratch[end:], p.Data, c.scratch[:end]).Tag = c
-		c.mu.Lock()
-		c.begun++
-		c.mu.Unlock()
 	} else {
 		c.open.Add(nil, c.scratch[end:], p.Data, c.scratch[:end]).Subject = c.open.Messages[0].Subject
+	}
+	if first || clientID != c.lastAdded {
+		c.lastAdded = clientID
+		c.mu.Lock()
+		if first {
+			c.begun++
+		}
+		c.publishers = append(c.publishers, publisher{clientID, c.begun})
+		c.mu.Unlock()
 	}
 	return first
 }
@@ -150,12 +157,25 @@ type barrier struct {
 	call    func()
 }
 
-// AfterPublishes calls f when the batches that have begun are acknowledged, which may be at once.
-func (c *Channel) AfterPublishes(f func()) {
+// publisher says that a batch has publishes of a client.
+type publisher struct {
+	clientID string
+	batch    uint64
+}
+
+// AfterPublishes calls f when the publishes of a client are acknowledged, which may be at once.
+func (c *Channel) AfterPublishes(clientID string, f func()) {
 	c.mu.Lock()
-	waits := c.finished < c.begun
+	var last uint64
+	for _, p := range c.publishers {
+		if p.clientID == clientID {
+			last = p.batch
+		}
+	}
+	waits := last > 0
 	if waits {
-		c.barriers = append(c.barriers, barrier{c.begun, f})
+		later := sort.Search(len(c.barriers), func(i int) bool { return c.barriers[i].batches > last })
+		c.barriers = slices.Insert(c.barriers, later, barrier{last, f})
 	}
 	c.mu.Unlock()
 	if !waits {
@@ -167,6 +187,12 @@ func (c *Channel) AfterPublishes(f func()) {
 func (c *Channel) finish(batches int) {
 	c.mu.Lock()
 	c.finished += uint64(batches)
+	if c.finished == c.begun {
+		c.publishers = c.publishers[:0] // keeps its memory
+	}
+	for len(c.publishers) > 0 && c.publishers[0].batch <= c.finished {
+		c.publishers = c.publishers[1:]
+	}
 	n := 0
 	for n < len(c.barriers) && c.barriers[n].batches <= c.finished {
 		n++

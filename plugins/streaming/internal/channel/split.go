@@ -27,8 +27,8 @@ type partKey struct {
 }
 
 // AddPart is Add for a part of a split publish. The channel's parts are stored together.
-func (c *Channel) AddPart(p *wire.Publish, of *Split) (first bool) {
-	first = c.Add(p, nil)
+func (c *Channel) AddPart(p *wire.Publish, clientID string, of *Split) (first bool) {
+	first = c.Add(p, clientID, nil)
 	index := len(c.open.Messages) - 1
 	c.splits.Store(partKey{c.open, index}, of)
 	if previous, _ := c.splits.Load(partKey{c.open, index - 1}); previous == of {

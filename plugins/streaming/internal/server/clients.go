@@ -213,7 +213,7 @@ func (s *service) closeLocked(m *natsconn.Message) {
 	if s.window.bytes.Load() > 0 {
 		for _, entry := range s.channels {
 			waiting.Add(1)
-			entry.AfterPublishes(step)
+			entry.AfterPublishes(c.ID, step)
 		}
 	}
 	s.removeClientLocked(c, func(err error) {

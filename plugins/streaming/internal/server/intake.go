@@ -185,7 +185,7 @@ func (s *service) publishLocked(m *natsconn.Message) {
 	}
 	if s.needsTransformsLocked(p.Channel) {
 		in.run = 0 // transforms may block, so they do not run on the publisher's goroutine
-		s.queueLocked(&p, m)
+		s.queueLocked(&p, publisher.ID, m)
 		return
 	}
 	if entry == nil || entry.deleting {
@@ -200,12 +200,13 @@ func (s *service) publishLocked(m *natsconn.Message) {
 		in.lastPublisher, in.run = publisher, 0
 	}
 	in.run = min(in.run+1, solePublisherRun)
-	s.addLocked(entry, &p, m.Reply)
+	s.addLocked(entry, &p, publisher.ID, m.Reply)
 }
 
 // addLocked adds a message to the batch that the next flush stores.
-func (s *service) addLocked(entry *channelEntry, p *wire.Publish, replyTo []byte) {
-	if entry.Add(p, replyTo) {
+func (s *service) addLocked(entry *channelEntry, p *wire.Publish, clientID string, replyTo []byte) {
+	first := entry.Add(p, clientID, replyTo)
+	if first {
 		s.intake.open = append(s.intake.open, entry.Channel)
 	}
 }

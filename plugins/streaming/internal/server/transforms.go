@@ -21,6 +21,7 @@ const maxQueuedPublishes = 256
 // queuedPublish is a valid publish request that waits for the publish and ingest transforms.
 type queuedPublish struct {
 	guid, replyTo []byte
+	clientID      string
 	connection    uint64              // that sent the request, or 0
 	messages      []transform.Message // what it has become so far; the subject of each is its channel
 	refusal       error
@@ -40,11 +41,11 @@ func (s *service) needsTransformsLocked(name []byte) bool {
 	return len(s.intake.queued) > 0 || s.runsHook(transform.OnPublish, name) || s.runsHook(transform.OnIngest, name)
 }
 
-func (s *service) queueLocked(p *wire.Publish, request *natsconn.Message) {
+func (s *service) queueLocked(p *wire.Publish, clientID string, request *natsconn.Message) {
 	m := transform.Message{Subject: bytes.Clone(p.Channel), Reply: bytes.Clone(p.Reply), Payload: bytes.Clone(p.Data)}
 	s.intake.queued = append(s.intake.queued, queuedPublish{
 		guid: bytes.Clone(p.GUID), replyTo: bytes.Clone(request.Reply), connection: request.Connection,
-		messages: []transform.Message{m},
+		clientID: clientID, messages: []transform.Message{m},
 	})
 	if len(s.intake.queued) == maxQueuedPublishes {
 		s.transformQueuedLocked()
@@ -133,10 +134,10 @@ func (s *service) addTransformedLocked(q *queuedPublish) error {
 	for i, m := range q.messages {
 		p := wire.Publish{GUID: q.guid, Channel: m.Subject, Reply: m.Reply, Data: m.Payload}
 		if len(q.messages) == 1 {
-			s.addLocked(entries[i], &p, q.replyTo)
+			s.addLocked(entries[i], &p, q.clientID, q.replyTo)
 			break
 		}
-		first := entries[i].AddPart(&p, split)
+		first := entries[i].AddPart(&p, q.clientID, split)
 		if first {
 			s.intake.open = append(s.intake.open, entries[i].Channel)
 		}

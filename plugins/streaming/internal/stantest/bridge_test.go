@@ -191,3 +191,25 @@ func TestAMessageAboveMaxPayloadStaysPendingAndHoldsUpNoOther(t *testing.T) {
 		subscribe(t, sc, "orders", "", options...).expect(1, 2)
 	})
 }
+
+// withoutJetStream returns a server whose channel orders is bridged to a stream that never becomes available.
+func withoutJetStream(t *testing.T) *fixture {
+	f := newFixture(t, "memory", nil)
+	f.options.Bridge = map[string]string{"orders": "ORDERS"}
+	return f.start()
+}
+
+func TestACloseWaitsOnlyForThePublishesOfItsClient(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T) {
+		f := withoutJetStream(t)
+		stuck, other := f.raw("stuck"), f.raw("other")
+		acks := stuck.listen()
+		stuck.send(pubPrefix+"orders", acks.Subject, stuck.pubMsg("orders", ""))
+		stuck.sync()
+		equal(t, "close", other.close(), "")
+		stuck.sync()
+		equal(t, "answers before the other client has closed", waiting(acks), 0)
+		equal(t, "close", stuck.close(), "")
+		equal(t, "answers before the publisher has closed", waiting(acks), 1)
+	})
+}
