@@ -47,6 +47,7 @@ type Log struct {
 	feed      natsconn.Conn // receives the consumer's deliveries
 	publisher *publisher
 	grew      func()
+	started   time.Time
 	heard     atomic.Pointer[time.Time] // when the consumer last sent anything
 	ready     chan struct{}             // closed when the stream can be used
 
@@ -69,6 +70,7 @@ func New(o Options) *Log {
 // closed even if Start fails.
 func (l *Log) Start(grew func()) (err error) {
 	l.grew = grew
+	l.started = time.Now()
 	reading := natsconn.ReadingOriginals(l.Network) // the channel runs the deliver transforms
 	l.requester, err = natsconn.NewRequester(reading, l.ConnName, nil)
 	if err != nil {
@@ -111,7 +113,7 @@ func (l *Log) Close() {
 
 // prepare tries to set up the stream until that works, and reports false if the context ends first.
 func (l *Log) prepare(ctx context.Context) bool {
-	for began, logged := time.Now(), ""; ; {
+	for logged := ""; ; {
 		err := l.setUp(ctx)
 		if err == nil {
 			close(l.ready)
@@ -123,7 +125,7 @@ func (l *Log) prepare(ctx context.Context) bool {
 		l.problem = err
 		l.mu.Unlock()
 		// JetStream may be starting too, so the first failures are not logged.
-		if err.Error() != logged && ctx.Err() == nil && time.Since(began) > maxSilence {
+		if err.Error() != logged && ctx.Err() == nil && time.Since(l.started) > maxSilence {
 			logged = err.Error()
 			l.Log.Error(l.unavailable().Error())
 		}
@@ -204,12 +206,15 @@ func (l *Log) State() engine.State {
 	return l.state
 }
 
-// Refresh asks for the stream's state. It waits briefly for a stream that is being prepared.
+// Refresh asks for the stream's state. Just after the start, it waits briefly for a stream that is being prepared.
+// Later it does not, since its caller holds up the requests for all channels.
 func (l *Log) Refresh(ctx context.Context) error {
 	select {
 	case <-l.ready:
-	case <-time.After(pollInterval):
-		return l.unavailable()
+	case <-time.After(min(pollInterval, maxSilence-time.Since(l.started))):
+	}
+	if err := l.unavailable(); err != nil {
+		return err
 	}
 	_, err := l.info(ctx)
 	return err
@@ -217,6 +222,9 @@ func (l *Log) Refresh(ctx context.Context) error {
 
 // Append stores a batch, and hands it to the tag of its first message when JetStream has answered.
 func (l *Log) Append(b *engine.Batch) { l.publisher.add(b) }
+
+// Stalled reports whether publishes wait, and the stream has not answered the oldest for a while.
+func (l *Log) Stalled() bool { return l.publisher.stalled() }
 
 // AppendInline is Append.
 func (l *Log) AppendInline(b *engine.Batch, release func()) {

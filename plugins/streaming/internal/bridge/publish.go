@@ -23,6 +23,8 @@ import (
 const (
 	// publishTimeout is how long a batch waits for the stream and its acknowledgements.
 	publishTimeout = 10 * time.Second
+	// stallTime is how long the oldest batch may hold up the others before the stream counts as stalled.
+	stallTime = time.Second
 	// maxUnacknowledged is the number of messages beyond which no further batch is sent.
 	maxUnacknowledged = 4096
 )
@@ -46,6 +48,7 @@ type publisher struct {
 	mu       sync.Mutex
 	queue    []*publishBatch // the sent ones come first
 	numbered uint64
+	advanced time.Time // when the queue was last empty, or passed on an answered batch
 }
 
 type publishBatch struct {
@@ -74,13 +77,23 @@ func (p *publisher) signal() {
 
 // add queues a batch. It is sent once the stream is ready.
 func (p *publisher) add(b *engine.Batch) {
+	now := time.Now()
 	p.mu.Lock()
+	if len(p.queue) == 0 {
+		p.advanced = now
+	}
 	p.queue = append(p.queue, &publishBatch{
-		Batch: b, first: p.numbered, unanswered: len(b.Messages), deadline: time.Now().Add(publishTimeout),
+		Batch: b, first: p.numbered, unanswered: len(b.Messages), deadline: now.Add(publishTimeout),
 	})
 	p.numbered += uint64(len(b.Messages))
 	p.mu.Unlock()
 	p.signal()
+}
+
+func (p *publisher) stalled() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.queue) > 0 && time.Since(p.advanced) > stallTime
 }
 
 func (p *publisher) run(ctx context.Context) {
@@ -195,6 +208,9 @@ func (p *publisher) settle(closing bool) {
 		}
 		b := p.queue[0]
 		p.queue[0], p.queue = nil, p.queue[1:]
+		if b.unanswered == 0 { // a timeout is no progress
+			p.advanced = now
+		}
 		p.mu.Unlock()
 		for i := range b.Messages {
 			if m := &b.Messages[i]; m.Outcome == (engine.Outcome{}) {

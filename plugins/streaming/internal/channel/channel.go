@@ -87,7 +87,8 @@ type Channel struct {
 	barriers        []barrier
 	stopped         bool // there will be no more rounds
 
-	splits sync.Map // the *Split of each part in flight, by partKey
+	takenBytes atomic.Int64
+	splits     sync.Map // the *Split of each part in flight, by partKey
 }
 
 // New returns a channel that does not deliver until Start. transforms may be nil.

@@ -46,8 +46,13 @@ func (c *Channel) Add(p *wire.Publish, clientID string, replyTo []byte) (first b
 // Take ends the open batch, and returns it with its size. It must be passed to the channel's log.
 func (c *Channel) Take() (b *engine.Batch, size int) {
 	b, c.open = c.open, nil
-	return b, sizeOf(b)
+	size = sizeOf(b)
+	c.takenBytes.Add(int64(size))
+	return b, size
 }
+
+// TakenBytes returns the size of the batches that were taken and are not acknowledged.
+func (c *Channel) TakenBytes() int64 { return c.takenBytes.Load() }
 
 // Log returns the channel's messages.
 func (c *Channel) Log() Log { return c.log }
@@ -115,7 +120,9 @@ func (c *Channel) acknowledge(s *sender, settled ...*engine.Batch) {
 		c.finish(len(settled))
 	}
 	for _, b := range settled {
-		c.shared.Released(sizeOf(b))
+		size := sizeOf(b)
+		c.takenBytes.Add(int64(-size))
+		c.shared.Released(size)
 		b.Reset()
 		batches.Put(b)
 	}

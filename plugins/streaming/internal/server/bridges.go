@@ -27,7 +27,9 @@ func (s *service) addBridgedChannels(streams map[string]*engine.Stream) {
 			}
 		}
 		log := bridge.New(o)
-		s.addChannelLocked(name, log).bridge = log
+		entry := s.addChannelLocked(name, log)
+		entry.bridge = log
+		s.bridged = append(s.bridged, entry)
 	}
 }
 
@@ -43,4 +45,23 @@ func (s *service) startBridges() error {
 		}
 	}
 	return nil
+}
+
+// stalledBytes returns the size of the publishes that wait for stalled bridges.
+func (s *service) stalledBytes() (total int64) {
+	for _, entry := range s.bridged {
+		if entry.bridge.Stalled() {
+			total += entry.TakenBytes()
+		}
+	}
+	return total
+}
+
+// checkBacklog refuses a publish for a stalled bridge if too many wait already.
+func (s *service) checkBacklog(entry *channelEntry) error {
+	if entry.bridge == nil || s.window.bytes.Load() < maxStalledBytes || !entry.bridge.Stalled() {
+		return nil
+	}
+	return fmt.Errorf("stan: stream %q of channel %q does not answer, and too many publishes wait for it",
+		entry.bridge.Stream, entry.Name())
 }

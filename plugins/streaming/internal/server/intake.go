@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/stan.go/pb"
 
@@ -17,6 +18,11 @@ import (
 const (
 	// maxWindowBytes bounds the publishes that wait for the store. Beyond it no requests are read.
 	maxWindowBytes = 32 << 20
+	// maxStalledBytes bounds the publishes that wait for stalled bridges. Those do not count towards maxWindowBytes, so
+	// that the other channels go on.
+	maxStalledBytes = 128 << 20
+	// stallCheckInterval is how often a full window is checked for bridges that have stalled.
+	stallCheckInterval = 100 * time.Millisecond
 	// solePublisherRun is the number of consecutive publishes after which a client counts as the only publisher.
 	solePublisherRun = 4
 )
@@ -109,7 +115,22 @@ func (s *service) drained() {
 	s.mu.Lock()
 	s.flushLocked()
 	s.mu.Unlock()
-	s.window.waitBelow(s.ctx, maxWindowBytes)
+	if s.window.bytes.Load() >= maxWindowBytes { // spares the look at all bridges
+		s.awaitWindow(s.ctx, maxWindowBytes)
+	}
+}
+
+// awaitWindow returns when the window is below a size, apart from the publishes of stalled bridges.
+func (s *service) awaitWindow(ctx context.Context, size int64) {
+	for ctx.Err() == nil {
+		limit := size + s.stalledBytes()
+		if s.window.bytes.Load() < limit {
+			return
+		}
+		interval, cancel := context.WithTimeout(ctx, stallCheckInterval)
+		s.window.waitBelow(interval, limit)
+		cancel()
+	}
 }
 
 // flushLocked stores the collected publishes, and wakes the channels that got acknowledgements.
@@ -195,6 +216,10 @@ func (s *service) publishLocked(m *natsconn.Message) {
 			s.refusePublish(m, &p, err)
 			return
 		}
+	}
+	if err := s.checkBacklog(entry); err != nil {
+		s.refusePublish(m, &p, err)
+		return
 	}
 	if in.lastPublisher != publisher {
 		in.lastPublisher, in.run = publisher, 0

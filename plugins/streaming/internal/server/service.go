@@ -39,6 +39,7 @@ type service struct {
 	timers    *clock.Wheel        // of clients and channels; their functions must not block
 	tasks     sync.WaitGroup
 	window    window
+	bridged   []*channelEntry   // does not change after the load
 	orphans   []*registry.Group // stored for channels that do not exist
 
 	mu       wait.Mutex // in a cluster, the creation of a channel holds it until the other nodes have answered
@@ -193,7 +194,7 @@ func (s *service) stop(ctx context.Context) (err error) {
 	s.cancel()
 	s.tasks.Wait()
 
-	s.window.waitBelow(ctx, 1)
+	s.awaitWindow(ctx, 1)              // a stalled bridge would leave no time to save the positions
 	for _, entry := range s.channels { // nothing changes them any more
 		if entry.bridge != nil {
 			entry.bridge.Close()

@@ -129,6 +129,9 @@ func (s *service) addTransformedLocked(q *queuedPublish) error {
 		if entries[i], err = s.channelLocked(name); err != nil {
 			return err
 		}
+		if err := s.checkBacklog(entries[i]); err != nil {
+			return err
+		}
 	}
 	split := channel.NewSplit(len(q.messages), q.replyTo)
 	for i, m := range q.messages {

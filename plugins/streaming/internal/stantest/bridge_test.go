@@ -2,6 +2,7 @@ package stantest
 
 import (
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -211,5 +212,19 @@ func TestACloseWaitsOnlyForThePublishesOfItsClient(t *testing.T) {
 		equal(t, "answers before the other client has closed", waiting(acks), 0)
 		equal(t, "close", stuck.close(), "")
 		equal(t, "answers before the publisher has closed", waiting(acks), 1)
+	})
+}
+
+func TestAStalledBridgeHoldsUpNoOtherChannel(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T) {
+		r := withoutJetStream(t).raw("me")
+		acks := r.listen()
+		large := r.pubMsg("orders", strings.Repeat("x", 1_000_000))
+		for range 35 { // more than the window
+			r.send(pubPrefix+"orders", acks.Subject, large)
+			r.sync()
+		}
+		r.publish("other", 1)
+		equal(t, "publishes that have timed out meanwhile", waiting(acks), 0)
 	})
 }
