@@ -77,6 +77,9 @@ type Options struct {
 	AwaitsData func(a *meta.Assignment, store string) bool
 	// RecallMark, if set, obtains the high-water mark of a stream that restarts on this server.
 	RecallMark func(context.Context, *meta.Assignment) error
+	// Transport, if set, lets the servers confirm to each other that a copy in a missing store may be replaced. A
+	// frontend with a [Feed] gives its transport to that instead.
+	Transport *transport.Transport
 	// NewService returns the service of a new copy. It must not block, or call the controller.
 	NewService func(*Copy) Service
 
@@ -140,6 +143,9 @@ func New(ctx context.Context, o Options) *Controller {
 	c.findStrays()
 	c.findUnusedLogs()
 	c.spawn(c.retry)
+	if o.Transport != nil {
+		o.Transport.Handle(survivorMethod, c.answerAsSurvivor)
+	}
 	return c
 }
 

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -61,7 +62,7 @@ func (c *Controller) takeOver(found *Stray) {
 func (c *Copy) checkReplaceable(ctx context.Context, a *meta.Assignment) error {
 	owner := c.controller
 	store, missing := owner.options.Engine.MissingStore(c.id)
-	network := owner.network.Load()
+	network := cmp.Or(owner.network.Load(), owner.options.Transport)
 	switch {
 	case !missing:
 		return nil
@@ -69,7 +70,7 @@ func (c *Copy) checkReplaceable(ctx context.Context, a *meta.Assignment) error {
 		// No copy can return with the store.
 		return nil
 	case network == nil:
-		// Only a frontend with a Feed answers comparisons.
+		// No other server can be asked.
 		return nil
 	}
 	remote := remoteSurvivor{network: network, request: survivorRequest{ID: c.id, Replaces: true}}

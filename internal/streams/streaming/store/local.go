@@ -36,7 +36,40 @@ func OpenLocal(ctx context.Context, e *engine.Engine, config Config) (*Local, er
 			l.channels[string(s.Config())] = s
 		}
 	}
+	if err := l.checkSubscribedChannels(ctx); err != nil {
+		return nil, err
+	}
 	return l, nil
+}
+
+// checkSubscribedChannels fails if a channel with subscriptions is in an encrypted store that the engine lacks. The
+// server would take the channel for deleted. Such a channel can only be found by its name.
+func (l *Local) checkSubscribedChannels(ctx context.Context) error {
+	stored, err := l.registry.Load(ctx, "group.*")
+	if err != nil {
+		return err
+	}
+	for _, g := range stored.Groups {
+		if l.channels[g.Channel] != nil {
+			continue
+		}
+		if err := checkNotOffline(l.engine, ChannelName(g.Channel)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkNotOffline fails if a stream is in an encrypted store that the engine lacks.
+func checkNotOffline(e *engine.Engine, name engine.Name) error {
+	if store, offline := e.OfflineEncrypted(name); offline {
+		return missingStoreError(store)
+	}
+	return nil
+}
+
+func missingStoreError(store string) error {
+	return fmt.Errorf("stan: the NATS Streaming data is in the store %q, which is not configured", store)
 }
 
 // OpenRegistry adopts or creates a registry that is not replicated. It fails if NATS Streaming has data in a store
@@ -44,11 +77,11 @@ func OpenLocal(ctx context.Context, e *engine.Engine, config Config) (*Local, er
 func OpenRegistry(ctx context.Context, e *engine.Engine, name engine.Name, config Config) (*registry.Registry, error) {
 	for _, s := range e.Offline() {
 		if s.Name.Kind == Kind {
-			return nil, fmt.Errorf("stan: the NATS Streaming data is in the store %q, which is not configured", s.Store)
+			return nil, missingStoreError(s.Store)
 		}
 	}
-	if store, offline := e.OfflineEncrypted(name); offline {
-		return nil, fmt.Errorf("stan: the NATS Streaming data is in the store %q, which is not configured", store)
+	if err := checkNotOffline(e, name); err != nil {
+		return nil, err
 	}
 	if r := FindRegistry(e, name); r != nil {
 		r.Stream().Adopt(config.Frontend())
@@ -101,6 +134,9 @@ func (l *Local) Streams() map[string]*engine.Stream {
 
 // Create makes the stream of a new channel, and returns when it is durable.
 func (l *Local) Create(ctx context.Context, channel string) (*engine.Stream, error) {
+	if err := checkNotOffline(l.engine, ChannelName(channel)); err != nil {
+		return nil, err
+	}
 	s, err := l.engine.Create(ctx, ChannelName(channel), l.config.Settings(channel), []byte(channel), l.config.Frontend())
 	if err != nil {
 		return nil, err

@@ -23,7 +23,7 @@ func (n *Node) startController() {
 	o := &n.options
 	n.controller = controller.New(n.ctx, controller.Options{
 		Engine: o.Engine, Node: n.consensus, Catalog: catalog{}, Log: n.groupLog(), Kind: store.Kind,
-		Owns: isChannel, AlwaysReplicated: true, Incarnation: n.incarnationOf,
+		Owns: isChannel, AlwaysReplicated: true, Incarnation: n.incarnationOf, Transport: n.transport,
 		NewService: func(local *controller.Copy) controller.Service {
 			name := string(local.Assignment().Config)
 			return &channelService{Frontend: o.Store.Frontend(), node: n, local: local, name: name}
