@@ -25,6 +25,8 @@ type Assignment struct {
 	// Consumers are those that have no files, sorted by name: all of a memory stream, and otherwise those with
 	// mem_storage. They have no state.
 	Consumers []*Consumer
+	// ConsumersCreated has the time at which the cluster has created each consumer, with or without files.
+	ConsumersCreated map[string]time.Time
 }
 
 // Empty returns the stream as it is before its first message, without consumers.
@@ -96,6 +98,7 @@ type metaState map[[2]string]*assigned
 type assigned struct {
 	Assignment
 	consumers map[string]*Consumer
+	created   map[string]time.Time
 }
 
 // restore replaces the state with that of a snapshot.
@@ -168,7 +171,7 @@ func (m metaState) applyStream(op byte, r *streamRecord) error {
 		return err
 	}
 	if m[key] == nil {
-		m[key] = &assigned{consumers: make(map[string]*Consumer)}
+		m[key] = &assigned{consumers: make(map[string]*Consumer), created: make(map[string]time.Time)}
 	}
 	m[key].Assignment = Assignment{
 		Account: r.account(), Name: config.Name, Config: text, Memory: config.Storage == "memory", Peers: r.Group.Peers,
@@ -184,8 +187,10 @@ func (m metaState) applyStream(op byte, r *streamRecord) error {
 func (a *assigned) applyConsumer(op byte, r *consumerRecord) error {
 	delete(a.consumers, r.Name)
 	if op == removeConsumerOp {
+		delete(a.created, r.Name)
 		return nil
 	}
+	a.created[r.Name] = r.Created
 	var config struct {
 		Memory bool `json:"mem_storage"`
 		Direct bool `json:"direct"` // of a mirror or source, which creates a new one
@@ -206,6 +211,7 @@ func (m metaState) list() (all []*Assignment) {
 		for _, name := range slices.Sorted(maps.Keys(a.consumers)) {
 			a.Consumers = append(a.Consumers, a.consumers[name])
 		}
+		a.ConsumersCreated = a.created
 		all = append(all, &a.Assignment)
 	}
 	slices.SortFunc(all, CompareAssignments)

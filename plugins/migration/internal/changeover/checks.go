@@ -59,7 +59,7 @@ func (r *run) readStream(ctx context.Context, s *sourceStream, progress *phase) 
 		}
 		replicas = append(replicas, read)
 	}
-	merged, err := mergeReplicas(replicas)
+	merged, err := mergeReplicas(replicas, s.defined)
 	if err == nil && r.servers > 0 && merged.Config != nil {
 		// A replica stores the time at which its own server created it, but an upstream's identity comes from the time
 		// at which the cluster did. A source that insisted on the identity would copy its upstream again.

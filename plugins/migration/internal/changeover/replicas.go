@@ -15,8 +15,8 @@ import (
 const clockSkew = int64(5 * time.Second)
 
 // mergeReplicas returns the most advanced replica of a stream, with the most advanced replica of each consumer. Its
-// Damage lists only what no other replica makes up for.
-func mergeReplicas(replicas []*natsstore.Stream) (*natsstore.Stream, error) {
+// Damage lists only what no other replica makes up for. defined may be nil.
+func mergeReplicas(replicas []*natsstore.Stream, defined *natsstore.Assignment) (*natsstore.Stream, error) {
 	usable := slices.DeleteFunc(slices.Clone(replicas), func(s *natsstore.Stream) bool { return s.Config == nil })
 	if len(usable) == 0 {
 		return slices.MaxFunc(replicas, func(a, b *natsstore.Stream) int { return len(a.Damage) - len(b.Damage) }), nil
@@ -26,7 +26,7 @@ func mergeReplicas(replicas []*natsstore.Stream) (*natsstore.Stream, error) {
 	merged.Damage = nil
 	merged.Warnings = slices.Clone(best.Warnings)
 	var intact map[string]bool
-	merged.Consumers, intact = mergeConsumers(usable)
+	merged.Consumers, intact = mergeConsumers(usable, defined)
 	for _, s := range replicas {
 		for _, d := range s.Damage {
 			if d.Consumer == "" && s == best || d.Consumer != "" && !intact[d.Consumer] {
@@ -93,7 +93,9 @@ func withoutCreated(config []byte) string {
 
 // mergeConsumers returns the best replica of every consumer, and the names of those for which that is undamaged. A
 // consumer may have fewer replicas than its stream.
-func mergeConsumers(replicas []*natsstore.Stream) (all []*natsstore.Consumer, intact map[string]bool) {
+func mergeConsumers(
+	replicas []*natsstore.Stream, defined *natsstore.Assignment,
+) (all []*natsstore.Consumer, intact map[string]bool) {
 	type candidate struct {
 		*natsstore.Consumer
 		config string
@@ -109,13 +111,29 @@ func mergeConsumers(replicas []*natsstore.Stream) (all []*natsstore.Consumer, in
 	}
 	intact = make(map[string]bool)
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		best := slices.MaxFunc(byName[name], func(a, b candidate) int {
+		current := slices.DeleteFunc(slices.Clone(byName[name]), func(c candidate) bool {
+			return predates(c.Consumer, defined)
+		})
+		if len(current) == 0 { // the clocks may differ by more than is assumed
+			current = byName[name]
+		}
+		best := slices.MaxFunc(current, func(a, b candidate) int {
 			return cmp.Or(cmp.Compare(b.damage, a.damage), compareProgress(a.State, b.State),
 				cmp.Compare(configs[a.config], configs[b.config]))
 		})
 		all, intact[name] = append(all, best.Consumer), best.damage == 0
 	}
 	return all, intact
+}
+
+// predates reports whether a replica belongs to an earlier consumer of its name. A server that was down while the
+// consumer was deleted and created again has such a replica, and it may look the most advanced.
+func predates(c *natsstore.Consumer, defined *natsstore.Assignment) bool {
+	var stored struct{ Created time.Time }
+	if defined == nil || json.Unmarshal(c.Config, &stored) != nil || stored.Created.IsZero() {
+		return false
+	}
+	return stored.Created.Add(time.Duration(clockSkew)).Before(defined.ConsumersCreated[c.Name])
 }
 
 // compareProgress orders the states of one consumer from earlier to later. Deliveries raise the consumer sequence, and

@@ -68,7 +68,7 @@ func TestTheMostAdvancedReplicaIsChosen(t *testing.T) {
 			replicas: streams{replica("best", 9, 9), replica("a", 8, 8, withDamage("c"))}, damage: 1,
 		},
 	} {
-		merged, err := mergeReplicas(c.replicas)
+		merged, err := mergeReplicas(c.replicas, nil)
 		if err != nil || merged.Dir != "best" || len(merged.Damage) != c.damage {
 			t.Errorf("%s: got %+v, %v", name, merged, err)
 		}
@@ -80,7 +80,7 @@ func TestEachConsumerComesFromItsMostAdvancedReplica(t *testing.T) {
 	merged, err := mergeReplicas([]*natsstore.Stream{
 		replica("a", 9, 9, withConsumer("acked", 5, 4, 5), withConsumer("ahead", 3)),
 		replica("b", 8, 8, withConsumer("acked", 5, 5), withConsumer("ahead", 4, 4), withConsumer("single", 1)),
-	})
+	}, nil)
 	if err != nil || len(merged.Consumers) != 3 {
 		t.Fatalf("got %+v, %v", merged, err)
 	}
@@ -94,8 +94,37 @@ func TestEachConsumerComesFromItsMostAdvancedReplica(t *testing.T) {
 func TestAReplicaOfAnEarlierStreamIsRefused(t *testing.T) {
 	t.Parallel()
 	recreated := func(s *natsstore.Stream) { s.Created = start.Add(time.Hour) }
-	_, err := mergeReplicas(streams{replica("old", 9, 9), replica("new", 0, 0, recreated)})
+	_, err := mergeReplicas(streams{replica("old", 9, 9), replica("new", 0, 0, recreated)}, nil)
 	if err == nil || !strings.Contains(err.Error(), "old has higher sequences than new") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestAReplicaOfAnEarlierConsumerIsPassedOver(t *testing.T) {
+	t.Parallel()
+	createdAfter := func(d time.Duration) func(*natsstore.Stream) {
+		return func(s *natsstore.Stream) {
+			s.Consumers[0].Config = []byte(`{"Created":"` + start.Add(d).Format(time.RFC3339) + `"}`)
+		}
+	}
+	for name, c := range map[string]struct {
+		assigned  time.Duration
+		delivered uint64
+	}{
+		"created again":                      {time.Hour, 1},
+		"created again, with a slow clock":   {time.Hour + time.Second, 1},
+		"a later replica that is behind":     {0, 8},
+		"no replica of the present consumer": {2 * time.Hour, 8},
+	} {
+		merged, err := mergeReplicas(streams{
+			replica("a", 9, 9, withConsumer("c", 8), createdAfter(0)),
+			replica("b", 9, 9, withConsumer("c", 1), createdAfter(time.Hour)),
+		}, &natsstore.Assignment{ConsumersCreated: map[string]time.Time{"c": start.Add(c.assigned)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := merged.Consumers[0].State.Delivered.Stream; got != c.delivered {
+			t.Errorf("%s: it has delivered %d messages, want %d", name, got, c.delivered)
+		}
 	}
 }
