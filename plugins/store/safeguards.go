@@ -97,6 +97,7 @@ const (
 	lacksReserve  = "a reserve of free space (once it is full, removals can fail too)"
 	lacksErasure  = "secure deletes (erased messages are removed, not overwritten)"
 	lacksSetAside = "setting damaged files aside (the server does not know where they are)"
+	lacksFlush    = "a sync on request (a power loss right after a move into it may lose the moved stream)"
 	lacksRemote   = "the server's control of tiering (max_file counts uploaded messages, objects are not monitored, " +
 		"and an outage of the object store can hold up a start and other readers)"
 )
@@ -104,7 +105,7 @@ const (
 // lacks lists the safeguards of the compiled-in file and tiered drivers that the store does not have.
 func (s *Store) lacks() (all []string) {
 	s.mu.Lock()
-	gauge := s.opening.Gauge
+	gauge, class := s.opening.Gauge, s.opening.Class
 	s.mu.Unlock()
 	if gauge == nil {
 		all = append(all, lacksReserve)
@@ -115,7 +116,11 @@ func (s *Store) lacks() (all []string) {
 	if s.persistent() && s.path == "" {
 		all = append(all, lacksSetAside)
 	}
-	features, _ := s.pluginFeatures()
+	features, isPlugin := s.pluginFeatures()
+	isDatabaseServer := s.description.Capabilities&storage.Local == 0
+	if class == storage.SurvivesProcess && (isPlugin || isDatabaseServer) {
+		all = append(all, lacksFlush)
+	}
 	usesObjects := features.Remote || s.description.Name == "tiered" // an older plugin announces nothing
 	if usesObjects && s.remote == nil {
 		all = append(all, lacksRemote)

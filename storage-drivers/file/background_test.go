@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/file/journal"
@@ -172,6 +173,51 @@ func TestCommitsGoOnWhileTheDiskIsStuck(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFlushWaitsForItsOwnSyncWhileCommitsGoOn(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{journalled, outOfLine} {
+		synctest.Test(t, func(t *testing.T) {
+			s := startStalling(t, "sync journal")
+			s.mustCommit(1, size)
+			time.Sleep(time.Minute) // the periodic sync is stuck, and does not cover the next records
+			synctest.Wait()
+			s.mustCommit(3, size)
+			flushed, result := s.last, make(chan error, 1)
+			go func() { result <- s.Sync(flush.Request(t.Context())) }()
+			s.mustCommit(1, size)
+			if len(result) > 0 {
+				t.Fatal("the flush has not waited for the disk")
+			}
+			s.resume()
+			if err := <-result; err != nil {
+				t.Fatal(err)
+			}
+			if state := start(t, s.disk.Crash(faulty.LoseUnsynced())).state(t, orders); state.Count < flushed {
+				t.Errorf("%d records have become %+v", flushed, state)
+			}
+		})
+	}
+}
+
+func TestFlushReportsAFailedSyncUntilTheStoreIsReopened(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, ctx := startStalling(t, "nothing"), flush.Request(t.Context())
+		s.mustCommit(1, journalled)
+		s.disk.Inject(faulty.Fault{Kind: faulty.Sync})
+		for range 2 {
+			if err := s.Sync(ctx); !errors.Is(err, syscall.EIO) || !errors.Is(err, storage.ErrStopped) {
+				t.Errorf("got %v", err)
+			}
+		}
+		s.disk.Heal()
+		s.reopen(t)
+		if err := s.Sync(ctx); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestWritersWaitOnceTheJournalIsFullOfUnsyncedFiles(t *testing.T) {

@@ -12,9 +12,10 @@
 // The maintainer goroutine writes the checkpoints and reclaims space: it compacts segments, removes spare files and
 // shrinks the journal. Under a size limit, writers wait for it; see budget.go.
 //
-// With sync: interval, the journal is synced beside the commits: at each interval, and after each file switch. Writers
-// wait for the disk only if the journal file is full before the next one is ready, if the buffers are full, or if the
-// store is close to its size limit. One such sync runs at a time, and a journal file is not reused during it.
+// With sync: interval, the journal is synced beside the commits: at each interval, after each file switch, and when the
+// host asks for it (package flush in the SDK). Writers wait for the disk only if the journal file is full before the
+// next one is ready, if the buffers are full, or if the store is close to its size limit. One such sync runs at a time,
+// and a journal file is not reused during it.
 //
 // After any disk error the store acknowledges nothing more, and serves reads from the image. Reopen recovers as Open
 // does: it loads the last checkpoint and replays the journal up to the last completed group. It then begins a new epoch

@@ -34,7 +34,8 @@ func (s *Store) startWorkers(im *image.Image) {
 	}()
 	if !s.always {
 		s.workers.Add(1)
-		go s.syncInBackground(ctx)
+		s.syncerDone = make(chan struct{})
+		go s.syncInBackground(ctx, s.syncerDone)
 	}
 }
 

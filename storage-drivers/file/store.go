@@ -64,6 +64,8 @@ type Store struct {
 	cancelWorkers    func()        // nil if no workers run
 	workers          sync.WaitGroup
 
+	flushWanted chan chan<- error // asks syncInBackground for a sync and its result
+
 	maintainerDone chan struct{} // closed when the maintainer of this epoch has ended
 	rotationWanted atomic.Bool   // asks the holder of the commit lock to rotate the journal
 	rotated        atomic.Bool   // the journal was rotated, and no checkpoint has followed
@@ -85,7 +87,8 @@ type Store struct {
 	paused       bool
 	closing      bool
 
-	syncWanted *syncRequest // for the holder of the commit lock; nil if there is none
+	syncWanted *syncRequest  // for the holder of the commit lock; nil if there is none
+	syncerDone chan struct{} // closed when syncInBackground of this epoch has ended
 }
 
 func newStore(ctx context.Context, c config, d disk.Disk, log *slog.Logger) *Store {
@@ -93,8 +96,8 @@ func newStore(ctx context.Context, c config, d disk.Disk, log *slog.Logger) *Sto
 	s := &Store{
 		config: c, disk: d, log: log,
 		commitWanted: make(chan struct{}, 1), checkpointWanted: make(chan struct{}, 1),
-		earlySyncWanted: make(chan struct{}, 1),
-		open:            &group{id: 1}, spare: &group{}, thresholds: tuning.From(ctx), cache: pagecache.From(ctx),
+		earlySyncWanted: make(chan struct{}, 1), flushWanted: make(chan chan<- error),
+		open: &group{id: 1}, spare: &group{}, thresholds: tuning.From(ctx), cache: pagecache.From(ctx),
 		packer:  packer{lock: make(chan struct{}, 1)},
 		limiter: limiter{limit: space.Limit, waste: space.MaxWaste, progress: make(chan struct{}, 1)},
 	}

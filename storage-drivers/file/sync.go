@@ -1,10 +1,13 @@
 package file
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/trellismq/trellis/sdk/storage/flush"
 )
 
 // syncRequest asks the holder of the commit lock to sync the journal between two groups. Waiting for the lock instead
@@ -28,6 +31,9 @@ func (s *Store) Sync(ctx context.Context) error {
 	s.mu.Lock()
 	stopped, synced := s.stopped, s.synced >= target
 	s.mu.Unlock()
+	if stopped == nil && !s.always && flush.Requested(ctx) {
+		return s.flush(ctx)
+	}
 	if stopped != nil || synced || !s.always {
 		return stopped
 	}
@@ -35,6 +41,27 @@ func (s *Store) Sync(ctx context.Context) error {
 	select {
 	case <-request.done:
 		return request.err
+	case <-ctx.Done():
+		return fmt.Errorf("waiting for the store: %w", ctx.Err())
+	}
+}
+
+// flush has the journal synced in the background, and waits for that. It is for sync: interval.
+func (s *Store) flush(ctx context.Context) error {
+	s.mu.Lock()
+	syncerDone := s.syncerDone
+	s.mu.Unlock()
+	result := make(chan error, 1)
+	select {
+	case s.flushWanted <- result:
+	case <-syncerDone:
+		return stoppedBy(cmp.Or(s.failure(), errReopening))
+	case <-ctx.Done():
+		return fmt.Errorf("waiting for the store: %w", ctx.Err())
+	}
+	select {
+	case err := <-result:
+		return err
 	case <-ctx.Done():
 		return fmt.Errorf("waiting for the store: %w", ctx.Err())
 	}
@@ -119,30 +146,42 @@ func (s *Store) syncSoon() {
 	}
 }
 
-// syncInBackground syncs the journal at each interval and after syncSoon, until the workers stop or the disk fails.
-// One sync runs at a time, and the next covers all that was written meanwhile.
-func (s *Store) syncInBackground(ctx context.Context) {
+// syncInBackground syncs the journal at each interval, after syncSoon and for flush, until the workers stop or the disk
+// fails. One sync runs at a time, and the next covers all that was written meanwhile. It closes done at its end.
+func (s *Store) syncInBackground(ctx context.Context, done chan<- struct{}) {
 	defer s.workers.Done()
+	defer close(done)
 	ticker := time.NewTicker(s.interval)
 	defer ticker.Stop()
 	for {
+		var result chan<- error
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		case <-s.earlySyncWanted:
+		case result = <-s.flushWanted:
 		}
-		request := s.requestSync()
-		<-request.done // a sync that has begun must run, even if the workers stop
-		if request.err != nil {
-			return
+		err := s.syncOnce()
+		if result != nil {
+			result <- err
 		}
-		if request.run == nil {
-			continue
-		}
-		if err := request.run(); err != nil {
-			s.fail(err)
+		if err != nil {
 			return
 		}
 	}
+}
+
+// syncOnce is one round of syncInBackground. After an error the store has stopped.
+func (s *Store) syncOnce() error {
+	request := s.requestSync()
+	<-request.done // a sync that has begun must run, even if the workers stop
+	if request.err != nil || request.run == nil {
+		return request.err
+	}
+	if err := request.run(); err != nil {
+		s.fail(err)
+		return stoppedBy(diskError(err))
+	}
+	return nil
 }
