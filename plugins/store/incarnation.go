@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/hostid"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 )
 
 // incarnationKey is the document that holds a store's incarnation. Only a store that has served a cluster has it.
@@ -116,13 +117,13 @@ func (s *Store) closeIncarnation(ctx context.Context) {
 	}
 }
 
-// writeSynced writes one batch in a session of its own, and syncs.
+// writeSynced writes one batch in a session of its own, and flushes the store.
 func (s *Store) writeSynced(ctx context.Context, ops ...storage.Op) error {
 	session, opening := s.revealingSession()
 	done := make(chan error, 1)
 	batch := &storage.Batch{Epoch: opening.Epoch, Number: 1, Ops: ops}
 	err := session.Submit(batch, func(err error) { done <- err })
-	if _, closeErr := session.Close(ctx); err != nil || closeErr != nil {
+	if _, closeErr := session.Close(flush.Request(ctx)); err != nil || closeErr != nil {
 		return errors.Join(err, closeErr)
 	}
 	return <-done

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file"
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 )
 
@@ -58,6 +59,23 @@ func TestIncarnationChangesOnlyWhenWritesMayBeLost(t *testing.T) {
 				t.Errorf("incarnation %d became %d", first, second)
 			}
 		})
+	}
+}
+
+func TestIncarnationChangesAfterAPowerLossBeforeTheFirstSync(t *testing.T) {
+	t.Parallel()
+	const settings = `{"dir": "d", "journal_size": "64k", "sync": "interval", "sync_interval": "1h"}`
+	d := faulty.New()
+	s, _ := openIncarnation(t, file.Driver{Disk: d}, settings, "a")
+	if _, err := s.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s, first := openIncarnation(t, file.Driver{Disk: d}, settings, "a")
+	defer s.Close(t.Context())
+	restarted, second := openIncarnation(t, file.Driver{Disk: d.Crash(faulty.LoseUnsynced())}, settings, "b")
+	defer restarted.Close(t.Context())
+	if first == second {
+		t.Error("the store passes for one that was closed")
 	}
 }
 
