@@ -184,7 +184,11 @@ func (m *move) discardSource(ctx context.Context) {
 	s := m.stream
 	s.takeOverPages(ctx)
 	m.drainSource()
-	if err := errors.Join(m.source.DiscardAll(ctx, s.id), storeio.Close(ctx, m.source.Store)); err != nil {
+	err := m.source.DiscardAll(ctx, s.id)
+	if err == nil {
+		err = m.source.Flush(ctx) // a power loss must not bring the copy back without its marker
+	}
+	if err := errors.Join(err, storeio.Close(ctx, m.source.Store)); err != nil {
 		s.logger().Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
 	}
 	m.download.release()
@@ -255,7 +259,7 @@ func (m *move) copyMost(ctx context.Context) error {
 			return err
 		}
 		if final {
-			return nil
+			return m.target.Flush(ctx) // so that little is left to sync while the stream is locked
 		}
 	}
 }
@@ -434,7 +438,7 @@ func (m *move) copyRestLocked(ctx context.Context) error {
 	return nil
 }
 
-// writeStateLocked writes the metadata, consumers and documents to the target in one batch.
+// writeStateLocked writes the metadata, consumers and documents to the target in one batch, and flushes the target.
 func (m *move) writeStateLocked(ctx context.Context) error {
 	s := m.stream
 	s.settings.Store = m.to
@@ -451,6 +455,9 @@ func (m *move) writeStateLocked(ctx context.Context) error {
 	s.saveDocumentLocked(wb)
 	wb.buildLocked(s.state.First, storage.Durable)
 	err := m.target.Apply(ctx, wb.batch.Ops...)
+	if err == nil {
+		err = m.target.Flush(ctx)
+	}
 	for _, callback := range wb.callbacks {
 		callback(err)
 	}

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"sync"
@@ -10,8 +11,10 @@ import (
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
@@ -127,5 +130,47 @@ func survives(t *testing.T, left *faulty.Disk, published uint64, given, confirme
 	}
 	if err := h.stream.Barrier(context.Background()); err != nil {
 		t.Error(err)
+	}
+}
+
+// A store that syncs rarely may lose its last writes, but not a stream that has moved to it or from it.
+func TestPowerLossAfterAMoveKeepsOneWholeCopy(t *testing.T) {
+	t.Parallel()
+	open := func(main, other *faulty.Disk) storeSet {
+		const settings = `{"dir": "d", "journal_size": "1M", "sync": "interval", "sync_interval": "1h"}`
+		return storeSet{
+			"main":  openDriver(t, file.Driver{Disk: main}, settings),
+			"other": openDriver(t, file.Driver{Disk: other}, settings),
+		}
+	}
+	main, other, stores := faulty.New(), faulty.New(), newCatalogued(t)
+	stores.storeSet = open(main, other)
+	e, err := engine.Open(t.Context(), engine.Options{Stores: stores})
+	must(t, err)
+	f := newFrontend()
+	name := engine.Name{Kind: "test", Account: "A", Stream: "S"}
+	s, err := e.Create(t.Context(), name, engine.Settings{Store: "main"}, nil, f)
+	must(t, err)
+	f.publish(t, s, "a", "body")
+	session, _ := stores.storeSet["main"].Session()
+	must(t, session.Sync(flush.Request(t.Context())))
+	must(t, s.MoveTo(t.Context(), "other"))
+	poll.Until(t, func() error {
+		if status := s.MoveStatus(); status != (engine.MoveStatus{}) {
+			return fmt.Errorf("%+v", status)
+		}
+		return nil
+	})
+	main = main.Crash(faulty.LoseUnsynced())
+	other = other.Crash(faulty.LoseUnsynced())
+	must(t, e.Close(t.Context()))
+
+	stores.storeSet = open(main, other)
+	want(t, "logs", fmt.Sprint(stores.logs(t)), "map[main:0 other:3]")
+	e, err = engine.Open(t.Context(), engine.Options{Stores: stores})
+	must(t, err)
+	defer e.Close(t.Context())
+	if found := e.Recovered(); len(found) != 1 || found[0].State() != s.State() {
+		t.Errorf("%d streams are left, or the stream has changed", len(found))
 	}
 }

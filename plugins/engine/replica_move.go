@@ -81,7 +81,7 @@ func (m *ReplicaMove) Copy(ctx context.Context) error {
 			break
 		}
 	}
-	return nil
+	return m.target.Flush(ctx) // so that little is left to sync while the group is closed
 }
 
 // begin writes the marker to both stores, creates the message log in the target, and starts tracking removals.
@@ -279,7 +279,7 @@ func (m *ReplicaMove) commit(ctx context.Context) error {
 		return err
 	}
 	defer arrived()
-	if err := m.target.Sync(ctx); err != nil {
+	if err := m.target.Flush(ctx); err != nil {
 		return err
 	}
 	if err := s.place(layout.Messages, m.to); err != nil { // the entry may have been written

@@ -73,7 +73,7 @@
 //   - A copy or a move removes lost messages: every copy was read and is damaged, or an operator has said so.
 //   - The consumer and metadata logs are truncated: later snapshots are in the same batch or an earlier one. The
 //     checkpoint log is dropped freely, since the messages rebuild it.
-//   - A move between stores deletes its source: the messages were read back from the target, which is durable and named
+//   - A move between stores deletes its source: the messages were read back from the target, which is flushed and named
 //     by the catalogue. A failed move deletes its target: the source is in use.
 //   - Engine.cleanUpMove deletes what a move has left: the store that the catalogue names is open, and no marked copy
 //     has later messages than the one that stays.

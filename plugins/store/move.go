@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 )
 
 // The implicit store cannot be taken out of the configuration, so a migration from or to it is a move: stale copies
@@ -47,6 +48,10 @@ func (p *Plan) Move(
 			return err // the next run resumes
 		}
 		return errors.Join(err, m.undo(ctx))
+	}
+	target, _ := m.to.Session()
+	if _, err := target.Close(flush.Request(ctx)); err != nil { // the record must not outlast the copy
+		return err
 	}
 	if err := m.record.advance(p.dir, copied); err != nil {
 		return err

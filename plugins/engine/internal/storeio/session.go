@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 )
 
 // Session numbers the batches that one writer sends to a store. It is not safe for concurrent use.
@@ -54,6 +55,9 @@ func (s *Session) Write(ctx context.Context, durability storage.Durability, ops 
 	}
 	return <-result
 }
+
+// Flush makes what was written survive a power loss, even if the store syncs only at intervals.
+func (s *Session) Flush(ctx context.Context) error { return s.Sync(flush.Request(ctx)) }
 
 // Discard deletes all logs and documents of a stream from the store.
 func (s *Session) Discard(ctx context.Context, id layout.StreamID) error {
