@@ -40,15 +40,19 @@ func (m *storeManager) backup(ctx context.Context, name string, to http.Response
 		return err
 	}
 	defer snapshot.Release()
+	finished, err := serverbackup.WithoutUnfinishedCopies(ctx, snapshot)
+	if err != nil {
+		return err
+	}
 	records := uint64(0)
-	err = storage.EachLog(ctx, snapshot, func(l *storage.LogInfo) error {
+	err = storage.EachLog(ctx, finished, func(l *storage.LogInfo) error {
 		records += l.Count
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	content, err := deletions.ForBackup(snapshot, streamhost.StateDirectory(m.Options()))
+	content, err := deletions.ForBackup(finished, streamhost.StateDirectory(m.Options()))
 	if err != nil {
 		return err
 	}

@@ -67,7 +67,11 @@ func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		return err
 	}
 	session, _ := opened.Session()
-	content, err := deletions.ForBackup(session, streamhost.StateDirectory(s.options))
+	finished, err := serverbackup.WithoutUnfinishedCopies(ctx, session)
+	if err != nil {
+		return err
+	}
+	content, err := deletions.ForBackup(finished, streamhost.StateDirectory(s.options))
 	if err != nil {
 		return err
 	}

@@ -268,3 +268,37 @@ func TestOneCopyOfAMovingStreamCounts(t *testing.T) {
 		}
 	}
 }
+
+// oneStream is a store with the message log of the stream whose ID is zero, and some of its documents.
+type oneStream struct {
+	storage.Reader
+	kinds string // the first letters of the keys
+}
+
+func (oneStream) Logs(context.Context, storage.LogID, int) ([]storage.LogInfo, error) {
+	return []storage.LogInfo{{ID: store.StreamID{}.MessageLog()}}, nil
+}
+
+func (s oneStream) Documents(context.Context, []byte, []byte, int) (all []storage.Document, _ error) {
+	for _, kind := range s.kinds {
+		all = append(all, storage.Document{Key: fmt.Appendf(nil, "%c/%030d", kind, 0), Revision: 1})
+	}
+	return all, nil
+}
+
+func TestBackupOfOneStoreLeavesOutAStreamThatIsStillArriving(t *testing.T) {
+	t.Parallel()
+	for kinds, isKept := range map[string]bool{"": true, "s": true, "ms": true, "mr": true, "m": false, "cm": false} {
+		content, err := WithoutUnfinishedCopies(t.Context(), oneStream{kinds: kinds})
+		if err != nil {
+			t.Fatal(err)
+		}
+		report, err := transfer.Backup(t.Context(), content, nil, io.Discard, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if hasLog := len(report.Logs) > 0; hasLog != isKept || !isKept && report.Documents > 0 {
+			t.Errorf("with the documents %q: %+v", kinds, report)
+		}
+	}
+}

@@ -111,7 +111,7 @@ func (c *Contents) homeOf(all []streamCopy, listed string) (home string, known b
 	return listed, !slices.ContainsFunc(complete, isNewer)
 }
 
-func copiesIn(ctx context.Context, source Source) (map[store.StreamID]streamCopy, error) {
+func copiesIn(ctx context.Context, source storage.Reader) (map[store.StreamID]streamCopy, error) {
 	found := make(map[store.StreamID]streamCopy)
 	err := storage.EachLog(ctx, source, func(l *storage.LogInfo) error {
 		id := store.StreamOfLog(l.ID)
@@ -137,13 +137,28 @@ func copiesIn(ctx context.Context, source Source) (map[store.StreamID]streamCopy
 	return found, err
 }
 
+// WithoutUnfinishedCopies is for the backup of one store. It hides the streams that are still being copied into the
+// store, because a restore would put such a part in place of the whole stream.
+func WithoutUnfinishedCopies(ctx context.Context, from storage.Reader) (storage.Reader, error) {
+	copies, err := copiesIn(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	isKept := func(id store.StreamID) bool { return copies[id].complete || !copies[id].moving }
+	return onlyStreams(from, isKept), nil
+}
+
 func withoutOtherCopies(source Source, homes map[store.StreamID]string) storage.Reader {
 	keeps := func(id store.StreamID) bool {
 		home, contested := homes[id]
 		return !contested || home == source.Store
 	}
+	return onlyStreams(source.Reader, keeps)
+}
+
+func onlyStreams(from storage.Reader, keeps func(store.StreamID) bool) storage.Reader {
 	return filter{
-		Reader:   source.Reader,
+		Reader:   from,
 		keepsLog: func(id storage.LogID) bool { return keeps(store.StreamOfLog(id)) },
 		keepsDocument: func(key []byte) bool {
 			id, ofStream := store.StreamOfDocument(key)
