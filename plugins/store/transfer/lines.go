@@ -146,12 +146,14 @@ func importLines(ctx context.Context, from io.Reader, head *storage.LogInfo, to 
 	}
 	at, last := Progress{Log: title(head), Of: head.Count}, uint64(0)
 	var group []storage.Record
+	groupBytes := 0
 	_, err := readLines(from, func(r *storage.Record) error {
 		at.Records++
 		at.Bytes += uint64(r.Size())
 		last = r.Seq
 		group = append(group, *r)
-		if len(group) < linesPerBatch && at.Records < at.Of {
+		groupBytes += r.Size()
+		if len(group) < linesPerBatch && groupBytes < chunkTargetSize && at.Records < at.Of {
 			return ctx.Err()
 		}
 		if progress != nil {
@@ -159,6 +161,7 @@ func importLines(ctx context.Context, from io.Reader, head *storage.LogInfo, to 
 		}
 		records := group
 		group = nil
+		groupBytes = 0
 		return to.records(head.ID, records)
 	})
 	if err != nil {
@@ -167,7 +170,7 @@ func importLines(ctx context.Context, from io.Reader, head *storage.LogInfo, to 
 	return to.end(head, last)
 }
 
-// linesPerBatch is how many records are written at a time.
+// linesPerBatch is how many records are written at a time, if they are small.
 const linesPerBatch = 500
 
 // readLines parses and validates an exported log, and calls use for each record.

@@ -3,6 +3,7 @@ package transfer
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -83,6 +84,30 @@ func TestWrongLines(t *testing.T) {
 	}
 	if _, err := Import(t.Context(), strings.NewReader(head+record), to, nil); err != nil {
 		t.Errorf("the lines that the others are made of: %v", err)
+	}
+}
+
+// smallBatches is a store that refuses a batch of more than 2 MiB.
+type smallBatches struct{ storage.Store }
+
+func (s smallBatches) Submit(b *storage.Batch, done func(error)) error {
+	if b.Size() > 2<<20 {
+		return fmt.Errorf("a batch of %d bytes", b.Size())
+	}
+	return s.Store.Submit(b, done)
+}
+
+func TestLargeRecordsAreImportedInSmallBatches(t *testing.T) {
+	t.Parallel()
+	lines := `{"log":"01000000000000000000000000000000","first":1,"last":4}` + "\n"
+	for seq := 1; seq <= 4; seq++ {
+		lines += fmt.Sprintf(`{"seq":%d,"time":"2026-01-02T03:04:05Z","subject":"a","payload":"%s"}`+"\n",
+			seq, strings.Repeat("A", 800<<10))
+	}
+	to := open(t, nil)
+	to.Store = smallBatches{to.Store}
+	if report, err := Import(t.Context(), strings.NewReader(lines), to, nil); err != nil || report.Records != 4 {
+		t.Fatal(report, err)
 	}
 }
 
