@@ -217,27 +217,14 @@ func restoreOversizedMessages(t *testing.T, servers int) {
 	expectOrders(t, s.js, "ORDERS", servers, 3)
 }
 
+// The file is from `trellis store backup` of release 0.11. Its stream AGE has a max_age of a minute, and one message.
 func TestRestoreOfAStreamReportsExpiredMessages(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, t.TempDir(), 1, plainJetStream)
-	const maxAge = 3 * time.Second
-	_, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "AGE", MaxAge: maxAge})
+	backup, err := os.ReadFile("testdata/expired.backup")
 	must(t, err)
-	var backup *bytes.Reader
-	poll.Until(t, func() error { // on a busy machine, the message may expire before the backup
-		_, err := s.js.Publish(t.Context(), "AGE", nil)
-		backup = s.backUp("--all")
-		again := *backup
-		r := piped(t, "/", &again, nil, "inspect", "--json", "--from", "-")
-		if !strings.Contains(r.stdout, "last_time") {
-			return fmt.Errorf("no message: %v", err)
-		}
-		return nil
-	})
-	expiry := time.After(maxAge)
-	s.delete("AGE")
-	<-expiry
-	s.restoreFrom(backup, "--stream", "AGE").expect(t, succeeds, "0 messages", "older than its max_age of 3s")
+	s := newSite(t, t.TempDir(), 1, plainJetStream)
+	s.restoreFrom(bytes.NewReader(backup), "--stream", "AGE").
+		expect(t, succeeds, "0 messages", "1 of its 1 messages are older than its max_age of 1m0s")
 }
 
 func TestStreamIsRefusedIfAnotherServerHasNoRoomForItsReplica(t *testing.T) {
