@@ -142,6 +142,9 @@ func (s *storeSet) restoreStore(ctx context.Context, cmd *cli.Command, in *dataf
 	if err := r.checkConflictsOfStore(ctx); err != nil {
 		return err
 	}
+	if err := r.checkOverlaps(ctx); err != nil {
+		return err
+	}
 	if err := space.check(ctx, s, parts); err != nil {
 		return err
 	}

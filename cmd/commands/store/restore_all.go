@@ -63,6 +63,9 @@ func (s *storeSet) restoreServer(ctx context.Context, cmd *cli.Command, in *data
 	if err := r.checkConflicts(ctx); err != nil {
 		return err
 	}
+	if err := r.checkOverlaps(ctx); err != nil {
+		return err
+	}
 	if err := r.space.check(ctx, s, r.parts); err != nil {
 		return err
 	}

@@ -8,9 +8,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/backupstream"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -78,21 +80,11 @@ func runningConfigs(ctx context.Context, conn *nats.Conn) (configs []api.StreamC
 // storedConfigs lists the streams of an account in the open stores.
 func (s *storeSet) storedConfigs(ctx context.Context, account string) (configs []api.StreamConfig, _ error) {
 	visit := func(d *storage.Document) error {
-		var stored struct { // see the engine's streamDocument
-			Name   struct{ Kind, Account string }
-			Config []byte
+		stream, err := decodeStoredStream(d)
+		if stream != nil && stream.Account == account {
+			configs = append(configs, stream.config)
 		}
-		if !serverbackup.IsStreamDocument(d.Key) {
-			return nil
-		}
-		if err := json.Unmarshal(d.Value, &stored); err != nil {
-			return err
-		}
-		if stored.Name.Kind != jetStreamKind || stored.Name.Account != account || len(stored.Config) == 0 {
-			return nil
-		}
-		configs = append(configs, api.StreamConfig{})
-		return json.Unmarshal(stored.Config, &configs[len(configs)-1])
+		return err
 	}
 	for _, opened := range s.open {
 		session, _ := opened.Session()
@@ -101,4 +93,34 @@ func (s *storeSet) storedConfigs(ctx context.Context, account string) (configs [
 		}
 	}
 	return configs, nil
+}
+
+// storedStream is a stream of JetStream in a store. Only its ID, names and configuration are set.
+type storedStream struct {
+	serverbackup.Stream
+	config api.StreamConfig
+}
+
+// decodeStoredStream returns nil for a document that does not describe a complete stream of JetStream.
+func decodeStoredStream(d *storage.Document) (*storedStream, error) {
+	var stored struct { // see the engine's streamDocument
+		Name   struct{ Kind, Account, Stream string }
+		Config []byte
+	}
+	if !serverbackup.IsStreamDocument(d.Key) {
+		return nil, nil
+	}
+	if err := json.Unmarshal(d.Value, &stored); err != nil {
+		return nil, err
+	}
+	if stored.Name.Kind != jetStreamKind || len(stored.Config) == 0 {
+		return nil, nil
+	}
+	id, _ := store.StreamOfDocument(d.Key)
+	stream := serverbackup.Stream{ID: id, Account: stored.Name.Account, Name: stored.Name.Stream, Config: stored.Config}
+	config, err := backupstream.ConfigOf(&stream)
+	if err != nil {
+		return nil, err
+	}
+	return &storedStream{stream, config}, nil
 }

@@ -123,6 +123,24 @@ func TestRestoreOfOneStoreReplacesMovedAndRecreatedStreamsOnRequest(t *testing.T
 	s.expect("OLD", "SECOND", "LATER")
 }
 
+func TestRestoreIsRefusedWhileAnotherStreamHasItsSubjects(t *testing.T) {
+	t.Parallel()
+	s := backedUpSwap(t)
+	s.check(s.js.DeleteStream(t.Context(), "SECOND"))
+	_, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "HEIR", Subjects: []string{"SECOND"}})
+	s.check(err)
+	s.Stop()
+	const refusal = `SECOND overlap with "SECOND" of the existing stream`
+	s.store(t, "restore", "--from", "all", "--replace").expect(t, fails, refusal, "HEIR")
+	s.store(t, "restore", "--from", "all", "--store", "lite").expect(t, fails, refusal, "HEIR")
+	s.start(twoStores)
+	s.check(s.js.DeleteStream(t.Context(), "HEIR"))
+	s.Stop()
+	s.store(t, "restore", "--from", "all", "--store", "lite").expect(t, succeeds)
+	s.start(twoStores)
+	s.expect("OLD", "SECOND")
+}
+
 func TestFinishedMoveLeavesNoMarkerInABackup(t *testing.T) {
 	t.Parallel()
 	backedUpSwap(t).store(t, "backup", "--all", "--out", "again").

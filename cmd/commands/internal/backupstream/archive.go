@@ -13,16 +13,20 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/streams/replication/controller"
 	"github.com/trellismq/trellis/internal/streams/replication/replica"
+	"github.com/trellismq/trellis/internal/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // StreamConfig returns the stream's configuration.
-func (f *Found) StreamConfig() (api.StreamConfig, error) {
+func (f *Found) StreamConfig() (api.StreamConfig, error) { return ConfigOf(&f.Stream) }
+
+// ConfigOf decodes the configuration of a stream.
+func ConfigOf(s *serverbackup.Stream) (api.StreamConfig, error) {
 	var decoded api.StreamConfig
-	if err := json.NewDecoder(bytes.NewReader(f.Config)).Decode(&decoded); err != nil { // a version may follow
-		return decoded, fmt.Errorf("the configuration of stream %q: %w", f.Name, err)
+	if err := json.NewDecoder(bytes.NewReader(s.Config)).Decode(&decoded); err != nil { // a version may follow
+		return decoded, fmt.Errorf("the configuration of stream %q: %w", s.Name, err)
 	}
 	return decoded, nil
 }
