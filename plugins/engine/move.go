@@ -26,6 +26,9 @@ const (
 	maxMoveRetryDelay = 5 * time.Minute
 )
 
+// finishedMove is the value of the marker once the move has ended. Before that, the marker is empty.
+const finishedMove = "finished"
+
 var (
 	errMoveCancelled  = errors.New("move was cancelled")
 	errVolatileTarget = errors.New("the stream must survive a restart, but the target store is volatile")
@@ -116,8 +119,9 @@ func (mv *mover) attempt(ctx context.Context, to string) error {
 	if !m.isCatalogued() {
 		return nil // the marker makes the next start correct the catalogue
 	}
-	if err := m.deleteMarker(ctx); err != nil {
-		s.logger().Warn("Failed to delete the marker of a finished move, the next start will", "error", err)
+	// The marker stays until the next start, which then finds this copy even if the catalogue has been put back.
+	if err := m.updateMarker(ctx, storeio.PutDocument(s.id.MoveKey(), []byte(finishedMove), 1)); err != nil {
+		s.logger().Warn("Failed to mark a move as finished", "error", err)
 	}
 	return nil
 }
@@ -186,7 +190,7 @@ func (m *move) discardSource(ctx context.Context) {
 	m.drainSource()
 	err := m.source.DiscardAll(ctx, s.id)
 	if err == nil {
-		err = m.source.Flush(ctx) // a power loss must not bring the copy back without its marker
+		err = m.source.Flush(ctx) // a power loss must not bring the copy back once the move counts as finished
 	}
 	if err := errors.Join(err, storeio.Close(ctx, m.source.Store)); err != nil {
 		s.logger().Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
@@ -202,15 +206,15 @@ func (m *move) isCatalogued() bool {
 	return !slices.ContainsFunc(layout.RequiredLogs[:], isElsewhere)
 }
 
-// deleteMarker follows discardSource. A backup would take the target's marker for a move in progress.
-func (m *move) deleteMarker(ctx context.Context) error {
+// updateMarker follows discardSource. A backup would take the target's empty marker for a move in progress.
+func (m *move) updateMarker(ctx context.Context, op storage.Op) error {
 	s := m.stream
 	s.mu.Lock()
 	if s.stopped != nil {
 		s.mu.Unlock()
 		return nil // the next load deletes the marker
 	}
-	s.writer.batchLocked().addOps(storeio.DeleteDocument(s.id.MoveKey()))
+	s.writer.batchLocked().addOps(op)
 	return s.writer.commitAndUnlock(ctx)
 }
 

@@ -108,7 +108,7 @@ func (sm *SharedMove) Close(ctx context.Context) error {
 		return m.discardTarget(ctx)
 	}
 	m.discardSource(ctx)
-	return m.deleteMarker(ctx)
+	return m.updateMarker(ctx, storeio.DeleteDocument(s.id.MoveKey()))
 }
 
 // LoadCopy loads a store's copy of a stream, which is known to be the one that counts, or returns nil if there is none.

@@ -11,6 +11,8 @@ import (
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage/flush"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
@@ -161,6 +163,11 @@ func TestPowerLossAfterAMoveKeepsOneWholeCopy(t *testing.T) {
 		}
 		return nil
 	})
+	session, _ = stores.storeSet["other"].Session()
+	markers, err := storeio.Documents(t.Context(), session, []byte(layout.MovePrefix))
+	if err != nil || len(markers) != 1 || len(markers[0].Value) == 0 {
+		t.Errorf("no marker says that the move has finished: %v, %v", markers, err)
+	}
 	main = main.Crash(faulty.LoseUnsynced())
 	other = other.Crash(faulty.LoseUnsynced())
 	must(t, e.Close(t.Context()))

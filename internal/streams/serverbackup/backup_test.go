@@ -273,6 +273,7 @@ func TestOneCopyOfAMovingStreamCounts(t *testing.T) {
 type oneStream struct {
 	storage.Reader
 	kinds string // the first letters of the keys
+	value []byte
 }
 
 func (oneStream) Logs(context.Context, storage.LogID, int) ([]storage.LogInfo, error) {
@@ -281,7 +282,7 @@ func (oneStream) Logs(context.Context, storage.LogID, int) ([]storage.LogInfo, e
 
 func (s oneStream) Documents(context.Context, []byte, []byte, int) (all []storage.Document, _ error) {
 	for _, kind := range s.kinds {
-		all = append(all, storage.Document{Key: fmt.Appendf(nil, "%c/%030d", kind, 0), Revision: 1})
+		all = append(all, storage.Document{Key: fmt.Appendf(nil, "%c/%030d", kind, 0), Value: s.value, Revision: 1})
 	}
 	return all, nil
 }
@@ -299,6 +300,17 @@ func TestBackupOfOneStoreLeavesOutAStreamThatIsStillArriving(t *testing.T) {
 		}
 		if hasLog := len(report.Logs) > 0; hasLog != isKept || !isKept && report.Documents > 0 {
 			t.Errorf("with the documents %q: %+v", kinds, report)
+		}
+	}
+}
+
+func TestServerWithASharedStoreIsBackedUpOnceAMoveHasFinished(t *testing.T) {
+	t.Parallel()
+	for marker, want := range map[string]error{"": ErrMoving, "finished": nil} {
+		source := Source{Store: "to", Reader: oneStream{kinds: "ms", value: []byte(marker)}}
+		contents := Contents{HasShared: true, Sources: []Source{source}}
+		if err := contents.ChooseCopies(t.Context(), nil); !errors.Is(err, want) {
+			t.Errorf("with the marker %q: %v", marker, err)
 		}
 	}
 }

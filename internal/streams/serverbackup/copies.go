@@ -47,7 +47,8 @@ type streamCopy struct {
 	label    string
 	last     uint64 // of its messages
 	complete bool   // a move writes the stream's document last
-	moving   bool
+	moving   bool   // it has the marker of a move
+	arrived  bool   // the marker says that the move has ended
 }
 
 // ChooseCopies hides all copies of each stream but the one that counts. before is from before the sources were
@@ -93,7 +94,8 @@ func (c *Contents) ChooseCopies(ctx context.Context, before Locations) error {
 func (c *Contents) homeOf(all []streamCopy, listed string) (home string, known bool) {
 	moving := slices.ContainsFunc(all, func(one streamCopy) bool { return one.moving })
 	inShared := slices.ContainsFunc(all, func(one streamCopy) bool { return one.source.Shared })
-	if moving && (inShared || c.HasShared && len(all) == 1) { // the meta group decides, and not the catalogue
+	mayHaveSharedCopy := c.HasShared && len(all) == 1 && !all[0].arrived
+	if moving && (inShared || mayHaveSharedCopy) { // the meta group decides, and not the catalogue
 		return "", false
 	}
 	complete := slices.DeleteFunc(slices.Clone(all), func(one streamCopy) bool { return !one.complete })
@@ -130,6 +132,7 @@ func copiesIn(ctx context.Context, source storage.Reader) (map[store.StreamID]st
 			one := found[id]
 			one.complete = one.complete || IsStreamDocument(d.Key)
 			one.moving = one.moving || d.Key[0] == moveKind
+			one.arrived = one.arrived || d.Key[0] == moveKind && len(d.Value) > 0
 			found[id] = one
 		}
 		return nil

@@ -141,12 +141,6 @@ func TestRestoreIsRefusedWhileAnotherStreamHasItsSubjects(t *testing.T) {
 	s.expect("OLD", "SECOND")
 }
 
-func TestFinishedMoveLeavesNoMarkerInABackup(t *testing.T) {
-	t.Parallel()
-	backedUpSwap(t).store(t, "backup", "--all", "--out", "again").
-		expect(t, succeeds, `"lite": 3 logs`, " B, 2 documents\nbacked up store \"main\"")
-}
-
 func TestLostStreamIsRestoredWithoutTheCheckpointsThatItHasGotSince(t *testing.T) {
 	t.Parallel()
 	s := backedUpSwap(t)
