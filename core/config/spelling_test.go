@@ -641,7 +641,7 @@ func TestSpellings(t *testing.T) {
 			"cert_file", "key_file", "ca_file", "cert_store", "consumer_replicas",
 			"account", "subject", "allow", "deny", "max", "expires", "start", "end", "trusted",
 			"publish", "subscribe", "allow_responses", "username", "password", "users", "token", "auth_callout",
-			"verify_cert_and_check_known_urls", "leader_migrate_delay",
+			"verify_cert_and_check_known_urls", "leader_migrate_delay", "client_events",
 			"type", "dir", "limit", "interval", "ttl", "timeout", "allow_delete", "hard_delete",
 		}
 		visit(Table(), func(o *option.Option) {
