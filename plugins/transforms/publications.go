@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -32,6 +33,12 @@ func (s *stage) Publish(p *pipeline.Publications) (awaitRoom func()) {
 	}
 	copies := make([]transform.Publication, len(p.Messages))
 	for i, m := range p.Messages {
+		if p.Held {
+			if err := hostservice.CheckPublication(s.Grants.Publish, &m); err != nil {
+				owner.publisher.lose(p.Account, len(p.Messages), "the grant no longer allows them", err)
+				return nil
+			}
+		}
 		m.Subject = bytes.Clone(m.Subject)
 		m.Header = publicationHeader(s.Name, m.Header)
 		m.Payload = bytes.Clone(m.Payload)
@@ -41,11 +48,13 @@ func (s *stage) Publish(p *pipeline.Publications) (awaitRoom func()) {
 }
 
 // couldLoop reports whether a message may be the consequence of a publication. That is so if it has the mark of a
-// transform, or is one of the records and responses with which MQTT stores a message.
+// transform, is the reply to a request with that mark, or is one of the records and responses with which MQTT stores a
+// message.
 func (s *stage) couldLoop(m *transform.Message) bool {
 	source, marked := header.Lookup(m.Header, pipeline.RejectedByHeader)
 	if !marked {
-		return mqttcopy.IsInternal(m.Subject) && !header.HasPrefix(m.Subject, mqttcopy.Messages)
+		isMQTTRecord := mqttcopy.IsInternal(m.Subject) && !header.HasPrefix(m.Subject, mqttcopy.Messages)
+		return isMQTTRecord || hostservice.IsMarkedInbox(m.Subject)
 	}
 	if string(source) != s.Name {
 		s.warnOfChain.Do(func() {

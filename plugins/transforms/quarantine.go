@@ -57,6 +57,9 @@ func (s *stage) quarantine(b *transform.Batch, m *transform.Message, why error) 
 	from := provenance{
 		tenant: s.tenant(), forConsumer: s.forConsumer, readsHeader: s.description.Reads&transform.Header != 0,
 	}
+	if s.hidden&transform.Header != 0 {
+		m = new(m.Only(^transform.Header))
+	}
 	now := s.host.Now()
 	kept := keptMessage{newQuarantined(now, b, m, why), from}
 	s.stats.quarantine(s.host.log, now, kept, s.logReasonWithHint(why))

@@ -30,6 +30,8 @@ func (p *planned) applyGrants() {
 	}
 }
 
+func (p *planned) mayAsk() bool { return p.Grants != nil && len(p.Grants.Ask) > 0 }
+
 // scope returns the context and the batch that the transformer gets. The context ties host services to the batch's
 // account. A tenant learns no more of a publisher in another account than that account.
 func (g *generation) scope(ctx context.Context, batch *transform.Batch) (context.Context, *transform.Batch) {

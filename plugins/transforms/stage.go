@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -36,10 +37,10 @@ type stage struct {
 	renames     pipeline.Renames
 	// checksRenames is set if results are compared with renames.
 	checksRenames bool
+	// hidden has the parts that only the host reads, for checkBypass, the quarantine and the mark of requests.
+	hidden transform.Parts
 
-	// These are set for a tenant's transform.
-	neighbours   neighbours
-	hidesSubject bool // only checkBypass and the quarantine read the subject
+	neighbours neighbours // of a tenant's transform
 
 	// These are set by meter.
 	payer       string
@@ -84,9 +85,12 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 			s.renames = s.findRenames()
 			s.checksRenames = s.needsRenameCheck()
 		}
+		if p.mayAsk() {
+			s.hidden = transform.Header &^ p.description.Reads
+		}
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
-			Reads: p.description.Reads, Dependence: p.description.Dependence,
+			Reads: p.description.Reads | s.hidden, Dependence: p.description.Dependence,
 			Concerns: messageFilter(p.Transform, plan.accounts), Timeout: limit, Failure: p.failureVerdict(),
 			AcksDrops: p.OnDrop == config.AckOnDrop,
 		})
@@ -199,8 +203,11 @@ func (s *stage) callDriver(ctx context.Context, batch *transform.Batch, answer *
 		}
 	}()
 	ctx, batch = s.scope(ctx, batch)
-	if s.hidesSubject {
-		batch = borrowNarrowed(batch, ^transform.Subject)
+	if s.mayAsk() {
+		ctx = hostservice.WithMark(ctx, batch.Messages)
+	}
+	if s.hidden != 0 {
+		batch = borrowNarrowed(batch, ^s.hidden)
 		defer returnNarrowed(batch)
 	}
 	if t, ok := s.transformer.(restartable); ok {

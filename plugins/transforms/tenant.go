@@ -33,7 +33,7 @@ func (s *stage) confine(p *planned, plan *Plan, public *passage.Stage) {
 	}
 	s.neighbours = plan.neighboursOf(p, public.Hook)
 	if public.Reads&transform.Subject == 0 {
-		s.hidesSubject = true
+		s.hidden |= transform.Subject
 		public.Reads |= transform.Subject
 	}
 	s.meter(p.tenant(), public)

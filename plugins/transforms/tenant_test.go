@@ -11,7 +11,7 @@ import (
 func TestHidingSubjectsFromADriverAllocatesNothing(t *testing.T) {
 	var seen transform.Message
 	driver := inspector(func(b *transform.Batch) { seen = b.Messages[0] })
-	s := &stage{generation: &generation{transformer: driver}, hidesSubject: true}
+	s := &stage{generation: &generation{transformer: driver}, hidden: transform.Subject}
 	s.planned.Transform = new(config.Transform)
 	batch := &transform.Batch{Messages: []transform.Message{{Subject: []byte("orders"), Payload: []byte("tea")}}}
 	allocations := testing.AllocsPerRun(1000, func() {

@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -66,3 +67,6 @@ func (t Transforms) FinishReload(commit func()) { t.dispatcher.FinishReload(comm
 func (t Transforms) CancelIngest() { t.dispatcher.Transforms().CancelIngest() }
 
 func (t Transforms) pipeline() *pipeline.Pipeline { return t.dispatcher.Transforms().Current() }
+
+// PublicationHolder is an observer that keeps the publications about its message, to send them later.
+type PublicationHolder = delivery.PublicationHolder

@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/replypath"
 )
 
@@ -60,7 +61,10 @@ func (m *Message) inferDelegated(e *matchEntry) {
 }
 
 // needsDelegatedMark reports whether m is delegated, but looks like a request to another server, as a dead letter does.
-func (m *Message) needsDelegatedMark() bool { return m.delegated && m.expectsResponse() }
+// So is one with a transform's mark, which a hub would otherwise take for a client's, and remove.
+func (m *Message) needsDelegatedMark() bool {
+	return m.delegated && (m.expectsResponse() || m.StoredSubject == nil && pipeline.IsRejectCopy(m.Header()))
+}
 
 // cutDelegatedMark reports whether the peer has marked a frame as delegated, and returns the rest of its queue list.
 func (p *Peer) cutDelegatedMark(queues []byte) (rest []byte, marked bool) {

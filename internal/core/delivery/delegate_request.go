@@ -107,8 +107,12 @@ func (s *Source) screenHeader(m *Message) *Message {
 }
 
 // screenFromLeaf is screenHeader for a leaf node, which passes on what its clients write. It also makes copies of its
-// own, so the origins stay, as unverified ones.
+// own, so the origins stay, as unverified ones. A transform's mark stays on a stored message, and in a frame that the
+// leaf node has marked as delegated.
 func (s *Source) screenFromLeaf(m *Message) {
+	if s.pipeline.MayPublish() && !m.delegated && !m.kind.IsStored() {
+		*m = *s.screenTransformMark(m)
+	}
 	m.schedules = !m.kind.IsStored() && bytes.Contains(m.Header(), []byte(scheduleTargetField))
 	if m.kind == verdict.GetResponse {
 		get := m.parseGet()

@@ -219,7 +219,7 @@ func (q *ingressQueue) reject(result *publishResult, reply []byte, r rejection.R
 // leaf node forwards the copies of its own rejections. In a leaf cluster, the entry server does that for all.
 func (q *ingressQueue) passRejected(it *ingressItem) {
 	s := &q.publisher.source
-	if s.entersElsewhere(it) {
+	if s.entersElsewhere(&it.Message) {
 		return
 	}
 	if s.leaf == nil || !pipeline.IsRejectCopy(it.Header()) {

@@ -3,6 +3,7 @@ package delivery
 import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/leafshare"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -22,7 +23,14 @@ func (q *ingressQueue) publishFor(items []ingressItem) {
 			s.sender.Errorf("Transform %s: %v", it.stage.Name, err)
 		}
 		result.outputs += len(p.Messages)
-		if len(p.Messages) > 0 && !s.onlyTraces() && !s.entersElsewhere(it) {
+		holder, holds := s.observer.(PublicationHolder)
+		switch {
+		case len(p.Messages) == 0, s.onlyTraces():
+		case s.entersElsewhere(&it.Message): // that server publishes
+		case s.leaf != nil && it.repeated: // they were sent for its first form
+		case holds:
+			holder.HoldPublications(it.stage.Name, p.Messages)
+		default:
 			awaitRoom = it.stage.Publish(&p)
 		}
 	}
@@ -35,8 +43,21 @@ func (q *ingressQueue) publishFor(items []ingressItem) {
 
 // entersElsewhere reports whether another server of this leaf cluster also transforms a message from the hub, and has
 // the effects for all.
-func (s *Source) entersElsewhere(it *ingressItem) bool {
-	return it.arrival.Entry == leafshare.EntryElsewhere && s.leaf.EntryGroup != ""
+func (s *Source) entersElsewhere(m *Message) bool {
+	return m.arrival.Entry == leafshare.EntryElsewhere && s.leaf.EntryGroup != ""
+}
+
+// countMQTTForm records a message from a leaf node connection, and reports whether it has already arrived in another of
+// MQTT's forms. Each form passes the publish transforms.
+func (p *Publisher) countMQTTForm(m *Message) (repeated bool) {
+	s := &p.source
+	if m.HeaderSize == 0 || m.kind.IsStored() || !s.pipeline.MayPublish() || s.entersElsewhere(m) {
+		return false
+	}
+	if p.mqttForms == nil {
+		p.mqttForms = new(mqttcopy.Forms)
+	}
+	return p.mqttForms.Count(m.Subject, m.Header(), m.Body(), s.dispatcher.config.Clock.Now())
 }
 
 // onlyTraces reports whether the current message is traced without being delivered.

@@ -122,6 +122,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	if (m.HeaderSize > 0 || m.StoredSubject != nil) && !s.admitCopy(e, m) {
 		return netio.More
 	}
+	m.repeated = e.stage != nil && p.countMQTTForm(m)
 	if m.StoredSubject != nil {
 		p.checkStoredSubject(e, m)
 	} else if m.share == 0 && !mayRename {

@@ -37,6 +37,7 @@ type Message struct {
 	audience    peerproto.Audience         // of a message that its stream gets later than its subscribers
 	kind        verdict.Kind               // set by Source.classify
 	arrival     leafshare.Arrival          // of a message from a leaf node connection
+	repeated    bool                       // a leaf node has already sent it in another of MQTT's forms
 	schedules   bool                       // it may define a schedule whose subjects need authorization
 	delegated   bool                       // it is sent on someone's behalf, and must not become a command
 	replyPrefix *[replypath.PrefixLen]byte // that Reply had when it came from a peer, or nil
@@ -87,6 +88,7 @@ func (m *Message) withHeader(name, value string) Message {
 	next.StoredSubject, next.queues = m.StoredSubject, m.queues
 	next.share, next.replyPrefix = m.share, m.replyPrefix
 	next.arrival = m.arrival
+	next.repeated = m.repeated
 	next.trail = m.trail
 	next.audience = m.audience
 	return next

@@ -1,6 +1,9 @@
 package delivery
 
-import "github.com/trellismq/trellis/internal/core/netio"
+import (
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/sdk/transform"
+)
 
 // Observer sees what mappings, permissions and transforms make of one published message. It lets a protocol store
 // messages besides delivering them. The publisher's goroutine calls it.
@@ -14,6 +17,12 @@ type Observer interface {
 	Importing(m *Message) bool
 	// Refused is called if permissions deny the message or a publish transform rejects it.
 	Refused()
+}
+
+// PublicationHolder is an [Observer] of a message that is published later, or never, as an MQTT will is.
+type PublicationHolder interface {
+	// HoldPublications gets what the named transform publishes about the message, and must copy it. Nothing is sent.
+	HoldPublications(name string, messages []transform.Publication)
 }
 
 // PublishObserved publishes one message and completes it before it returns More or Closed. It waits for blocking

@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/base/rejection"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/pipeline"
@@ -55,7 +56,8 @@ type Publisher struct {
 	acks    bool
 	inspect bool // set whenever acks is
 
-	timeouts pipeline.Timeouts // of its publish transforms
+	timeouts  pipeline.Timeouts // of its publish transforms
+	mqttForms *mqttcopy.Forms   // of a leaf node connection; nil until countMQTTForm needs it
 
 	storedLogged     bool // a leaf node's forbidden stored subject has been logged
 	delegationLogged bool // so has a forbidden subject in one of its requests
@@ -337,6 +339,7 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 		it.StoredSubject, it.queues = m.StoredSubject, m.queues
 		it.share, it.replyPrefix = m.share, m.replyPrefix
 		it.arrival = m.arrival
+		it.repeated = m.repeated
 		it.trail = m.trail
 	}
 	if string(e.subject) != string(published) { // mapped; e may be reused for another subject

@@ -25,6 +25,8 @@ type Publications struct {
 	About transform.Message
 	// Rejected is set if the transform has rejected it.
 	Rejected bool
+	// Held is set if they were kept for later, and have no About. The grant may have changed since.
+	Held     bool
 	Messages []transform.Publication
 }
 

@@ -50,11 +50,16 @@ type reply struct {
 
 // Request publishes a request and waits for the body of the first reply, or until ctx ends.
 func (rq *Requester) Request(ctx context.Context, r *host.Request) ([]byte, error) {
+	return rq.RequestWithPrefix(ctx, r, rq.InboxPrefix)
+}
+
+// RequestWithPrefix is Request with another InboxPrefix.
+func (rq *Requester) RequestWithPrefix(ctx context.Context, r *host.Request, inboxPrefix string) ([]byte, error) {
 	service, err := rq.ensureService()
 	if err != nil {
 		return nil, err
 	}
-	inbox := rq.InboxPrefix + rand.Text()
+	inbox := inboxPrefix + rand.Text()
 	replies := rq.expect(inbox)
 	defer rq.forget(inbox)
 	if err := service.Subscribe(r.Account, inbox, ""); err != nil {

@@ -176,6 +176,23 @@ func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed)
 	return outputs, nil
 }
 
+// PublishHeld sends publications that the named publish transform has returned earlier. It reports false if there is no
+// longer such a transform with the grant.
+func (g Delegate) PublishHeld(name string, messages []transform.Publication) bool {
+	p := g.acquire()
+	if p == nil {
+		return false
+	}
+	defer p.Release()
+	stages := p.For(transform.OnPublish, g.account)
+	i := slices.IndexFunc(stages, func(s pipeline.Stage) bool { return s.Name == name && s.MayPublish() })
+	if i < 0 {
+		return false
+	}
+	stages[i].Publish(&pipeline.Publications{Account: g.account, Held: true, Messages: messages})
+	return true
+}
+
 // Errors of [Delegate.AdmitRequest].
 var (
 	ErrProtocolSubject = errors.New("the subject belongs to a protocol of the server")

@@ -214,8 +214,9 @@ func (s *Services) Ask(ctx context.Context, r host.Request) ([]byte, error) {
 		return nil, host.ErrClosed
 	}
 	contract.Of(s.manager.broker()).Transforms().NoteAsk(account, r.Subject)
+	prefix := passOnMark(ctx, &r)
 	var body []byte
-	budget.Pause(ctx, func(ctx context.Context) { body, err = rq.Request(ctx, &r) })
+	budget.Pause(ctx, func(ctx context.Context) { body, err = rq.RequestWithPrefix(ctx, &r, prefix) })
 	if err != nil {
 		return nil, fmt.Errorf("request on %q: %w", r.Subject, err)
 	}

@@ -26,6 +26,8 @@ type storedWill struct {
 	Listed *listing `json:"listed,omitempty"`
 	// Decided is set if an authorizer has allowed a will that waits for its delay.
 	Decided *question `json:"decided,omitempty"`
+	// Publications are sent with the will, even if no message remains of it.
+	Publications []willPublications `json:"publications,omitempty"`
 
 	delay   time.Duration
 	subject []byte // after mappings and before transforms; see mayPublishWill
@@ -69,8 +71,8 @@ func (*storedWill) Importing(*contract.Message) bool { return false }
 // Refused implements the Observer of package delivery.
 func (*storedWill) Refused() {}
 
-// prepareWill passes a will through the connection's mappings, permissions and transforms. It returns nil if no message
-// remains.
+// prepareWill passes a will through the connection's mappings, permissions and transforms. It returns nil if nothing
+// remains to be sent.
 func (s *Session) prepareWill(w *Will) *storedWill {
 	if w == nil {
 		return nil
@@ -80,7 +82,8 @@ func (s *Session) prepareWill(w *Will) *storedWill {
 	}
 	will.token = s.record.ReleaseToken
 	s.conn.PublishObserved(w.Subject, w.Reply, w.Header, w.Payload, will)
-	if len(will.Messages) == 0 {
+	s.limitPublications(will)
+	if len(will.Messages) == 0 && len(will.Publications) == 0 {
 		return nil
 	}
 	s.conn.PinPermit(auth.Publish, string(will.subject), "")
@@ -162,6 +165,7 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 			w.User, a.name, w.Decided.Request.Subject)
 		return
 	}
+	a.sendPublications(w)
 	retains := w.Retain
 	for i, m := range w.Messages {
 		block, name := m.Header, []byte(m.Subject)

@@ -1,0 +1,31 @@
+package mqttcopy
+
+import (
+	"testing"
+	"time"
+)
+
+func TestOnlyAnotherFormOfARecentMessageIsARepetition(t *testing.T) {
+	t.Parallel()
+	var forms Forms
+	now := time.Unix(1, 0)
+	for i, step := range []struct {
+		wait       time.Duration
+		name, body string
+		repeated   bool
+	}{
+		{0, "a", "1", false}, {0, "a", "1", false}, {0, Messages + "a", "1", true}, {0, Retained + "a", "1", true},
+		{0, Messages + "a", "2", false}, {0, Messages + "b", "1", false},
+		{generationTime, Messages + "a", "1", true}, {0, Messages + "a", "1", false},
+		{generationTime, "a", "1", false}, {2 * generationTime, Messages + "a", "1", false},
+	} {
+		now = now.Add(step.wait)
+		got := forms.Count([]byte(step.name), []byte(pubStart+"1\r\n\r\n"), []byte(step.body), now)
+		if got != step.repeated {
+			t.Errorf("step %d, %v: got %t", i, step, got)
+		}
+	}
+	if forms.Count([]byte("a"), nil, []byte("1"), now) {
+		t.Error("a message of a NATS client is taken for a form of an MQTT message")
+	}
+}
