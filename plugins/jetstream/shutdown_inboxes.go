@@ -63,6 +63,7 @@ func (sh *shutdown) drainInboxes(ctx context.Context) {
 		for !sh.poll() && wait.SleepOn(ctx, sh.js.env.Clock, drainPoll) {
 		}
 		sh.js.awaitFailedStores(ctx)
+		sh.js.flushPublications(ctx)
 		if ctx.Err() != nil || !sh.receivedMore() {
 			return
 		}
@@ -105,8 +106,8 @@ func (sh *shutdown) withdraw(ctx context.Context) {
 	}
 }
 
-// longestChain returns how many inboxes a message can pass: its own, that of its rejected copy, and one for each
-// stream that republishes.
+// longestChain returns how many inboxes a message can pass: its own, that of its rejected copy or of a publication,
+// and one for each stream that republishes.
 func (sh *shutdown) longestChain() int {
 	length := 2
 	for s := range sh.inboxes {
@@ -141,6 +142,17 @@ func (js *JetStream) awaitFailedStores(ctx context.Context) {
 	}
 	for mayReturn() && wait.SleepOn(ctx, js.env.Clock, 10*drainPoll) {
 	}
+}
+
+// flushPublications waits until what the ingest transforms have published has reached the inboxes.
+func (js *JetStream) flushPublications(ctx context.Context) {
+	transforms, ok := js.env.Transforms.(interface{ Flush(context.Context) })
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxShutdownStall)
+	defer cancel()
+	transforms.Flush(ctx)
 }
 
 func (sh *shutdown) receivedMore() bool {
