@@ -144,9 +144,14 @@ func (js *JetStream) awaitFailedStores(ctx context.Context) {
 	}
 }
 
+// publicationFlusher is the part of the server's transforms that sends their publications.
+type publicationFlusher interface {
+	Flush(context.Context)
+}
+
 // flushPublications waits until what the ingest transforms have published has reached the inboxes.
 func (js *JetStream) flushPublications(ctx context.Context) {
-	transforms, ok := js.env.Transforms.(interface{ Flush(context.Context) })
+	transforms, ok := js.env.Transforms.(publicationFlusher)
 	if !ok {
 		return
 	}

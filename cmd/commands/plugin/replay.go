@@ -247,9 +247,10 @@ type replayReport struct {
 	Stream   string           `json:"stream"`
 	Verdicts observe.Verdicts `json:"verdicts"`
 	// Skipped counts the messages that the transform's subjects do not select.
-	Skipped  uint64           `json:"skipped"`
-	Cost     observe.Cost     `json:"cost"`
-	Examples []observe.Sample `json:"examples,omitempty"`
+	Skipped    uint64           `json:"skipped"`
+	Publishing int              `json:"publishing,omitempty"` // messages with publications
+	Cost       observe.Cost     `json:"cost"`
+	Examples   []observe.Sample `json:"examples,omitempty"`
 
 	out     io.Writer // if set, it gets the examples instead
 	keepAll bool      // every message is an example
@@ -296,8 +297,13 @@ func (r *replayReport) add(sample observe.Sample) {
 			sample.Sequence, observe.Text(sample.Result.Reason))
 	}
 	count := r.Verdicts.Count(verdict)
+	isExample := count <= observe.MaxExamples && verdict != transform.Unchanged.String()
+	if len(sample.Result.Published) > 0 {
+		r.Publishing++
+		isExample = isExample || r.Publishing <= observe.MaxExamples
+	}
 	switch {
-	case !r.keepAll && (count > observe.MaxExamples || verdict == transform.Unchanged.String()):
+	case !r.keepAll && !isExample:
 	case r.out == nil:
 		r.Examples = append(r.Examples, sample)
 	default:
@@ -310,6 +316,9 @@ func (r *replayReport) printSummary() {
 	v := r.Verdicts
 	fmt.Fprintf(r.out, "Replayed %d messages of %s: %d unchanged, %d replaced, %d dropped, %d rejected, %d failed\n",
 		v.Total(), r.Stream, v.Unchanged, v.Replaced, v.Dropped, v.Rejected, v.Failed)
+	if r.Publishing > 0 {
+		fmt.Fprintf(r.out, "The transform would publish about %d of them\n", r.Publishing)
+	}
 	if r.Skipped > 0 {
 		fmt.Fprintf(r.out, "Skipped %d messages on other subjects\n", r.Skipped)
 	}

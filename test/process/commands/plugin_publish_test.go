@@ -41,7 +41,7 @@ func TestReplayShowsPublicationsAndSendsNone(t *testing.T) {
 		t.Fatal(err)
 	}
 	run(t, "plugin", "test", "--server", s.URL(""), "--replay", "S", "--grants", "publish=audit",
-		file(t, "audit.js", auditScript)).expect(t, succeeds, "publishes audit a (QoS 1)")
+		file(t, "audit.js", auditScript)).expect(t, succeeds, "publishes audit a (QoS 1)", "about 1 of them")
 	if ack, err := js.Publish("a", nil); err != nil || ack.Sequence != 2 {
 		t.Errorf("the next message gets %+v, %v", ack, err)
 	}
