@@ -2,10 +2,12 @@ package plugin
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -113,7 +115,7 @@ func (p *project) renewKit(ctx context.Context, output io.Writer) error {
 	if err := template.Write(fresh); err != nil {
 		return err
 	}
-	if err := swapIn(filepath.Join(fresh, k.path), filepath.Join(p.folder, k.path)); err != nil {
+	if err := swapIn(filepath.Join(fresh, k.path), filepath.Join(p.folder, k.path), output); err != nil {
 		return err
 	}
 	if err := p.vendorKit(ctx, output); err != nil {
@@ -122,15 +124,48 @@ func (p *project) renewKit(ctx context.Context, output io.Writer) error {
 	return os.Rename(filepath.Join(fresh, kitVersionFile), filepath.Join(p.folder, kitVersionFile))
 }
 
-// swapIn moves a file or folder to the target, and the previous target to its side. After an error, the target is
-// unchanged.
-func swapIn(source, target string) error {
-	aside := source + ".old"
+// swapIn moves a file or folder to the target, unless that is the same. It keeps the previous target, which may have
+// edits, at its side. After an error, the target is unchanged.
+func swapIn(source, target string, output io.Writer) error {
+	if haveSameFiles(source, target) {
+		return nil
+	}
+	aside := target + ".old"
+	for n := 2; exists(aside); n++ {
+		aside = fmt.Sprint(target, ".old", n)
+	}
 	if err := os.Rename(target, aside); err != nil {
 		return err
 	}
 	if err := os.Rename(source, target); err != nil {
 		return errors.Join(err, os.Rename(aside, target))
 	}
+	fmt.Fprintf(output, "note: the previous kit is now %s. Delete it, unless it has edits that you need.\n", aside)
 	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// haveSameFiles compares two files or folders. It returns false if either cannot be read.
+func haveSameFiles(a, b string) bool {
+	inA, errA := fileDigests(a)
+	inB, errB := fileDigests(b)
+	return errA == nil && errB == nil && maps.Equal(inA, inB)
+}
+
+// fileDigests returns the digests of a file, or of the files below a folder, by the rest of their paths.
+func fileDigests(root string) (map[string][sha256.Size]byte, error) {
+	digests := make(map[string][sha256.Size]byte)
+	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		digests[strings.TrimPrefix(path, root)] = sha256.Sum256(content)
+		return err
+	})
+	return digests, err
 }

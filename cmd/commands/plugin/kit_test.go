@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/cmd/commands/plugin/scaffold"
@@ -48,6 +49,20 @@ func TestTheKitOfEveryLanguageIsRenewed(t *testing.T) {
 			if renewed, err := p.kit(); err != nil || renewed.language != language || renewed.age != 0 {
 				t.Errorf("the renewed kit is %+v, %v", renewed, err)
 			}
+			kept := strings.Replace(stale, filepath.Join(folder, old.path), filepath.Join(folder, old.path+".old"), 1)
+			if text, err := os.ReadFile(kept); string(text) != "stale" {
+				t.Errorf("the edit is lost: %v", err)
+			}
+			must(os.WriteFile(stale, []byte("again"), 0o600))
+			must(p.renewKit(t.Context(), io.Discard))
+			must(p.renewKit(t.Context(), io.Discard)) // which has nothing to keep
+			if text, _ := os.ReadFile(kept); string(text) != "stale" {
+				t.Errorf("the next renewal has changed the first edit to %q", text)
+			}
+			for _, suffix := range []string{".old", ".old2"} {
+				before = append(before, filepath.Join(folder, old.path+suffix))
+			}
+			slices.Sort(before)
 			if after, _ := filepath.Glob(filepath.Join(folder, "*")); !slices.Equal(after, before) {
 				t.Errorf("the project has %q, want %q", after, before)
 			}
