@@ -37,8 +37,10 @@ func (e *matchEntry) isClosed(s *Source, a *Account) bool {
 		return true
 	case s.sendsEvents:
 		return false
-	case e.routed(s): // a leaf node has its own configuration, and cannot show that a server has written the message
-		return s.leaf != nil
+	case s.leaf != nil: // it has its own configuration, and cannot show that a server has written the message
+		return true
+	case e.routed(s): // a server without the option, such as 0.11, passes on whatever its clients publish
+		return !s.peer.peer.ClientEvents
 	}
 	return true
 }

@@ -322,6 +322,7 @@ func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
 		d.prefix = e.keepName(protocol.AppendPrefix(e.names, name, sub.key))
 	}
 	perMessage := d.deferred || d.marksCopies || d.sub.needsChecks()
+	perMessage = perMessage || sub.target.peer != nil && sub.target.peer.RetainDigit
 	if perMessage || sub.target == s.own && !s.echo || s.dispatcher.limits.Load().NoStall {
 		e.checked = true
 	}

@@ -30,6 +30,8 @@ type Peer struct {
 	Audiences      bool         // it exchanges stream marks, and frames that name a [peerproto.Audience]
 	Delegated      bool         // it exchanges frames with the mark of [peerproto.AppendDelegated]
 	Reroutes       bool         // it exchanges frames with a [peerproto.Trail]
+	RetainDigit    bool         // it knows only the RETAIN flag of [mqttcopy.WithRetainDigit]
+	ClientEvents   bool         // it can keep its clients from publishing client events
 	JetStream      bool         // it may have streams that this server's stream directory does not list
 	Replicates     atomic.Bool  // it may have streams of this server's cluster
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
@@ -300,6 +302,9 @@ func (s *Source) sendToPeer(d *destination, m *Message) {
 func (s *Source) stageForPeer(d *destination, m *Message) {
 	if m.kind == verdict.GetResponse && !d.sub.target.peer.MarkedGets {
 		m = s.egress.unmarked(m)
+	}
+	if m.HeaderSize > 0 && d.sub.target.peer.RetainDigit {
+		m = m.withRetainDigit()
 	}
 	if s.trace != nil {
 		if m = s.traceHop(d, m); m == nil {

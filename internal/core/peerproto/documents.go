@@ -87,6 +87,10 @@ type Extensions struct {
 	Audiences  bool `json:"stream_marks,omitempty"` // see Audience and ToStreamMark
 	Delegated  bool `json:"delegated,omitempty"`    // see AppendDelegated
 	Reroutes   bool `json:"reroutes,omitempty"`     // see Trail
+	// RetainField is set by a server that reads the RETAIN flag of an MQTT message from the field Nmqtt-Retain.
+	RetainField bool `json:"retain_field,omitempty"`
+	// ClientEvents is set by a route or gateway that has the option client_events, and so can close their subjects.
+	ClientEvents bool `json:"client_events,omitempty"`
 	// LargerPool is set by a route that spreads accounts by the larger of the two pool sizes, if its peer does too.
 	LargerPool bool `json:"larger_pool,omitempty"`
 	// ReplacesRoutes is set by a route that exchanges a [RouteChange].

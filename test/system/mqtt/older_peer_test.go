@@ -1,0 +1,85 @@
+//go:build integration
+
+package mqtt
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
+	"github.com/trellismq/trellis/test/kit/wire"
+)
+
+// The extensions that other servers announce.
+const (
+	ofNATSServer = `{}`
+	ofRelease011 = `{"groups_only":true,"marked_gets":true,"splits":true,"delegated":true}`
+	ofCurrent    = `{"groups_only":true,"retain_field":true,"client_events":true}`
+)
+
+// joinRoute opens the route of a simulated server, and skips the interest that it is sent.
+func joinRoute(t *testing.T, s *testcluster.Server, name, extensions string) *wire.Conn {
+	route := wire.Open(t, s.RouteAddr)
+	route.Send(`CONNECT {"cluster":"C1"}`+"\r\n", fmt.Sprintf(`INFO {"server_id":%q,"server_name":%[1]q,"cluster":"C1",`+
+		`"host":"127.0.0.1","port":%d,"gossip_mode":1,"proto":3,"headers":true,"trellis_extensions":%s}`+"\r\n",
+		name, freeport.Port(t), extensions))
+	readToPong(route)
+	return route
+}
+
+// readToPong returns all that the server sends up to its answer to a PING.
+func readToPong(route *wire.Conn) (text string) {
+	route.Send("PING\r\n")
+	for op := route.Next(); op != "PONG\r\n"; op = route.Next() {
+		text += op
+	}
+	return text
+}
+
+func TestOlderServerGetsTheRetainFlagInItsOwnForm(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := testcluster.Start(t, testcluster.Options{}).Add(testcluster.Settings{})
+		client := wire.Ready(t, s.Addr, `"headers":true`)
+		for name, extensions := range map[string]string{"nats": ofNATSServer, "old": ofRelease011, "new": ofCurrent} {
+			route := joinRoute(t, s, name, extensions)
+			route.Send("RS+ $G " + name + "\r\n")
+			readToPong(route)
+			for sent, forOld := range map[string]string{
+				"Nmqtt-Pub:0\r\nNmqtt-Retain:1":           "Nmqtt-Pub:01\r\nNmqtt-Retain:1",
+				"Nmqtt-Retain:1\r\nNmqtt-Pub: 2":          "Nmqtt-Retain:1\r\nNmqtt-Pub: 25",
+				"Nmqtt-Pub: 13\r\nNmqtt-Retain:1":         "Nmqtt-Pub: 13\r\nNmqtt-Retain:1",
+				"A: b\r\nNmqtt-Retain: 1\r\nNmqtt-Pub: 0": "A: b\r\nNmqtt-Retain: 1\r\nNmqtt-Pub: 01",
+				"Nmqtt-Pub: 1":                            "Nmqtt-Pub: 1",
+			} {
+				want := sent
+				if name == "old" {
+					want = forOld
+				}
+				block := "NATS/1.0\r\n" + sent + "\r\n\r\n"
+				client.Send(fmt.Sprintf("HPUB %s %d %[2]d\r\n%s\r\n", name, len(block), block))
+				client.Sync()
+				got := readToPong(route)
+				if !strings.Contains(got, "NATS/1.0\r\n"+want+"\r\n\r\n") {
+					t.Errorf("%s has got %q, want the header %q", name, got, want)
+				}
+			}
+		}
+	})
+}
+
+func TestServerWithoutClientEventsCannotSendAny(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := testcluster.Start(t, testcluster.Options{}).Add(testcluster.Settings{Config: "client_events: unsubscribe"})
+		events := subscribe(t, s.Connect(), "$CLIENT.>")
+		for _, p := range [][2]string{{"nts", ofNATSServer}, {"old", ofRelease011}, {"new", ofCurrent}} {
+			route := joinRoute(t, s, p[0], p[1])
+			route.Send("RMSG $G $CLIENT.CONNECT 3\r\n" + p[0] + "\r\n")
+			readToPong(route)
+		}
+		equal(t, "sender of the first event", string(nextMessage(t, events).Data), "new")
+		s.Log.Await("with client_events, only the server publishes there")
+	})
+}
