@@ -28,11 +28,8 @@ const (
 // normalize applies the stream's subject transform, parses the headers into h and strips those that are never stored.
 // It rejects a message whose subject would become too long, also when it is republished.
 func (s *stream) normalize(c *compiledConfig, m *engine.Message, h *wire.PublishHeaders) {
-	err := c.inputMapping.Check(m.Subject)
+	err := s.applyMapping(c.inputMapping, m)
 	if err == nil {
-		if mapped, ok := c.inputMapping.Append(nil, m.Subject); ok {
-			s.rename(m, mapped)
-		}
 		err = c.republishMapping.Check(m.Subject)
 	}
 	if err != nil {
@@ -43,6 +40,22 @@ func (s *stream) normalize(c *compiledConfig, m *engine.Message, h *wire.Publish
 			m.Header = wire.StripTransient(m.Header)
 		}
 	}
+}
+
+// applyMapping renames a message by the stream's subject transform. After an error, the message is unchanged.
+func (s *stream) applyMapping(mapping *intake.Mapping, m *engine.Message) error {
+	if err := mapping.Check(m.Subject); err != nil {
+		return err
+	}
+	mapped, applies := mapping.Append(nil, m.Subject)
+	if !applies {
+		return nil
+	}
+	if s.Delegate().Forges(m.Subject, mapped) {
+		return intake.ErrClosedSubject
+	}
+	s.rename(m, mapped)
+	return nil
 }
 
 // rename gives a message the subject under which it is stored. If a mask would then miss it, the old subject becomes

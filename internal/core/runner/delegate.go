@@ -127,6 +127,9 @@ func (g Delegate) IsClosed(subject []byte) bool {
 	return g.runner.host.IsClosedSubject(g.account, subject)
 }
 
+// Forges reports whether renaming a message would move it from an open subject to a closed one.
+func (g Delegate) Forges(from, to []byte) bool { return g.IsClosed(to) && !g.IsClosed(from) }
+
 func (g Delegate) anyClosed(messages []transform.Message) bool {
 	return slices.ContainsFunc(messages, func(m transform.Message) bool { return g.IsClosed(m.Subject) })
 }

@@ -144,6 +144,42 @@ func testOnlyTheServerPublishesClientEvents(t *testing.T) {
 	equal(t, "the next message", nextMessage(t, live).Subject, "$CLIENT.UNSUBSCRIBE")
 }
 
+func TestStreamRenamesNoMessageToAnEvent(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		config, _ := mqttConfig(t, "", "")
+		s := testcluster.Start(t, testcluster.Options{}).
+			Add(testcluster.Settings{Standalone: true, Config: config + "client_events: connect"})
+		js, err := s.Connect().JetStream()
+		must(t, err)
+		withoutPrefix := nats.SubjectTransformConfig{Source: "in.>", Destination: ">"}
+		toEvent := nats.SubjectTransformConfig{Source: ">", Destination: "$CLIENT.>"}
+		for _, c := range []*nats.StreamConfig{
+			{Name: "IN", Subjects: []string{"in.>"}, SubjectTransform: &withoutPrefix},
+			{Name: "EVENTS", Subjects: []string{"$CLIENT.>"}, SubjectTransform: &toEvent},
+			{Name: "ALL", Sources: []*nats.StreamSource{
+				{Name: "EVENTS"}, {Name: "IN", SubjectTransforms: []nats.SubjectTransformConfig{toEvent}},
+			}},
+		} {
+			_, err = js.AddStream(c)
+			must(t, err)
+		}
+		if _, err = js.Publish("in.$CLIENT.CONNECT", nil); !strings.Contains(fmt.Sprint(err), "client_events") {
+			t.Errorf("a subject transform has given a message the subject of events: %v", err)
+		}
+		_, err = js.Publish("in.DISCONNECT", nil)
+		must(t, err)
+		s.Log.Await("Copying is paused because the stream rejects a message")
+		s.Connect()
+		poll.Until(t, func() error { // real events may be renamed and copied
+			_, err := js.GetLastMsg("ALL", "$CLIENT.$CLIENT.CONNECT")
+			return err
+		})
+		if m, err := js.GetLastMsg("ALL", "$CLIENT.DISCONNECT"); err == nil {
+			t.Errorf("a source has stored %+v", m)
+		}
+	})
+}
+
 func TestClientEventsCrossALeafNodeConnection(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		hub := startHub(t, "")
@@ -175,7 +211,8 @@ type stalled chan struct{}
 func (stalled) Describe() transform.Description {
 	return transform.Description{
 		Name: "stalled", Options: option.NewTable(), Dependence: transform.OnMessage,
-		Hooks: transform.OnPublish, Reads: transform.Header, Writes: transform.Header, Capabilities: transform.Waits,
+		Hooks: transform.OnPublish | transform.OnDeliver, Reads: transform.Header, Writes: transform.Header,
+		Capabilities: transform.Waits,
 	}
 }
 

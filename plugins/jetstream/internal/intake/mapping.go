@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -16,6 +17,9 @@ const maxAdded, maxFactor = 1024, 4
 // ErrLongSubject rejects a message whose subject a mapping would make too long.
 var ErrLongSubject = api.ErrStreamStoreFailed.With(
 	api.LimitMappedSubject + " 1024 bytes plus 4 times the original, or than 65535 bytes")
+
+// ErrClosedSubject rejects a message that a mapping would turn into a client event.
+var ErrClosedSubject = api.ErrStreamStoreFailed.With(runner.ErrClosedSubject.Error())
 
 // Mapping is a compiled subject transform of a stream configuration. A nil Mapping changes no subject.
 type Mapping struct {

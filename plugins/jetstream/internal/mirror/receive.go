@@ -135,6 +135,9 @@ func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata
 		w.batch = intake.NewBatch()
 	}
 	name, refusal := mapSubject(w.filters, m.Subject)
+	if w.env.Delegate().Forges(m.Subject, name) {
+		refusal = intake.ErrClosedSubject
+	}
 	block := w.env.Delegate().MarkCopy(w.copyHeader(m, at.StreamSeq, s.identity), m.Subject, name)
 	copied := w.batch.Add(name, block, m.Body(), nil)
 	copied.Refusals[engine.OnArrival] = refusal
