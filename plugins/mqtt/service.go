@@ -57,6 +57,11 @@ func (m *service) component() module.Component {
 
 func (m *service) start(_ context.Context, o *config.Options) error {
 	settings := mqttSettings(o)
+	t, hasTransforms := module.Find[*transforms.Transforms](m.Contract())
+	var awaitPublications func(context.Context, string)
+	if hasTransforms {
+		awaitPublications = t.FlushAccount
+	}
 	m.state = state.New(state.Config{
 		Broker: m.Broker(), Clock: m.Clock, Log: m.Logger, ServerName: m.Broker().Name(), Topic: topic.Name,
 		Domain:     m.domains,
@@ -66,10 +71,12 @@ func (m *service) start(_ context.Context, o *config.Options) error {
 		MaxSubject: settings.MaxSubject,
 		MaxPayload: func() int { return m.Broker().Sessions().Settings().MaxPayload },
 		Replicas:   func() int { return mqttReplicas(m.Process().Network, m.Options()) },
+
+		AwaitPublications: awaitPublications,
 	}, mqttStateSettings(o))
 	m.server = server.NewServer(m.Broker().Sessions(), m.state, settings)
 	m.tls.Store(m.tlsSettings(o))
-	if t, found := module.Find[*transforms.Transforms](m.Contract()); found {
+	if hasTransforms {
 		t.SetMQTTStore(m.state.StorePublications)
 	}
 	return nil

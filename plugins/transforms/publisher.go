@@ -61,7 +61,14 @@ func (t *Transforms) SetMQTTStore(store func(account string, messages []transfor
 }
 
 // Flush waits until the messages that transforms have published so far are sent, or ctx ends. Internal use.
-func (t *Transforms) Flush(ctx context.Context) { t.publisher.queues.flush(ctx) }
+func (t *Transforms) Flush(ctx context.Context) {
+	t.publisher.queues.flush(ctx, func(queueKey) bool { return true })
+}
+
+// FlushAccount is Flush for the messages in one account. Internal use.
+func (t *Transforms) FlushAccount(ctx context.Context, account string) {
+	t.publisher.queues.flush(ctx, func(key queueKey) bool { return key.account == account })
+}
 
 // drain sends the publications of a queue in order, until there are none.
 func (p *publisher) drain(key queueKey, next func() queued) {

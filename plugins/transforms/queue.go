@@ -110,10 +110,10 @@ func (s *sendQueues) take(key queueKey) queued {
 	return content
 }
 
-// flush waits until the messages that are queued now have been sent, or ctx ends.
-func (s *sendQueues) flush(ctx context.Context) {
+// flush waits until the messages that are now in the selected queues have been sent, or ctx ends.
+func (s *sendQueues) flush(ctx context.Context, selects func(queueKey) bool) {
 	for range 2 { // the first round sees them taken, and the second sent
-		for _, taken := range s.nextTakes() {
+		for _, taken := range s.nextTakes(selects) {
 			select {
 			case <-taken:
 			case <-ctx.Done():
@@ -123,11 +123,13 @@ func (s *sendQueues) flush(ctx context.Context) {
 	}
 }
 
-func (s *sendQueues) nextTakes() (all []chan struct{}) {
+func (s *sendQueues) nextTakes(selects func(queueKey) bool) (all []chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, q := range s.queues {
-		all = append(all, q.taken)
+	for key, q := range s.queues {
+		if selects(key) {
+			all = append(all, q.taken)
+		}
 	}
 	return all
 }

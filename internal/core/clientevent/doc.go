@@ -8,6 +8,7 @@
 // # Order at a takeover
 //
 // On one server, the old connection's disconnect enters the queue before the new one's connect. Between servers there
-// is no common queue. The old server therefore waits for [Queues.Published] before it releases an MQTT session, but
-// only briefly, because a login may be waiting. [Event.Replaced] lets a receiver ignore a disconnect that is later.
+// is no common queue. The old server therefore waits for [Queues.Published], and for what transforms publish about
+// the events, before it releases an MQTT session. That wait is limited, because a login may be waiting too.
+// [Event.Replaced] lets a receiver ignore a disconnect that is later.
 package clientevent

@@ -58,6 +58,7 @@ type Conn struct {
 		closed   bool
 		presence presence
 		eventsIn *delivery.Account // nil while presence is notConnected
+		deferred bool              // see DeferDisconnect
 		reason   Reason
 		stopped  time.Time
 		done     chan struct{} // nil until requested
@@ -199,7 +200,7 @@ func (c *Conn) Close(reason Reason) {
 		return
 	}
 	c.mu.closed, c.mu.reason, c.mu.stopped = true, reason, clock.Now()
-	c.reportDisconnectLocked(reason)
+	c.reportCloseLocked()
 	subs := c.subs.byID // from now on only read, by monitoring
 	if c.mu.done != nil {
 		close(c.mu.done)

@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"time"
 
 	"github.com/trellismq/trellis/internal/core/clientevent"
 	"github.com/trellismq/trellis/internal/core/delivery"
@@ -20,9 +19,6 @@ const (
 	// Unreported is for the server's own clients.
 	Unreported
 )
-
-// maxEventWait bounds [Conn.AwaitEvents].
-const maxEventWait = 250 * time.Millisecond
 
 // loggedInAgain is the reason of the disconnect event that ends a login, if the client sends another CONNECT.
 const loggedInAgain Reason = "Logged In Again"
@@ -64,11 +60,43 @@ func (c *Conn) reportDisconnect(reason Reason) {
 	c.reportDisconnectLocked(reason)
 }
 
+// DeferDisconnect leaves the disconnect event to [Conn.ReportDeferred], unless the reason of the close says whether
+// the client has been replaced.
+func (c *Conn) DeferDisconnect() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.deferred = true
+}
+
+// ReportDeferred ends [Conn.DeferDisconnect]. It calls isReplaced, which may block, only if an event is due.
+func (c *Conn) ReportDeferred(isReplaced func() bool) {
+	c.mu.Lock()
+	c.mu.deferred = false
+	closed := c.mu.closed
+	isDue := c.reportsLocked(clientevent.Disconnect)
+	c.mu.Unlock()
+	if !closed { // Close reports it
+		return
+	}
+	replaced := isDue && isReplaced()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.reportEndLocked(c.mu.reason, replaced)
+}
+
+func (c *Conn) reportCloseLocked() {
+	if reason := c.mu.reason; !c.mu.deferred || reason == DuplicateClientID || reason == ServerShutdown {
+		c.reportDisconnectLocked(reason)
+	}
+}
+
 func (c *Conn) reportDisconnectLocked(reason Reason) {
+	c.reportEndLocked(reason, reason == DuplicateClientID)
+}
+
+func (c *Conn) reportEndLocked(reason Reason, replaced bool) {
 	if c.reportsLocked(clientevent.Disconnect) {
-		c.report(&clientevent.Event{
-			Type: clientevent.Disconnect, Reason: string(reason), Replaced: reason == DuplicateClientID,
-		})
+		c.report(&clientevent.Event{Type: clientevent.Disconnect, Reason: string(reason), Replaced: replaced})
 	}
 	if c.mu.presence == connected {
 		c.mu.presence = disconnected
@@ -116,11 +144,22 @@ func (c *Conn) report(e *clientevent.Event) {
 	d.ClientEvents().Add(e)
 }
 
-// AwaitEvents waits briefly until the connection's events so far are published. Any goroutine may call it.
-func (c *Conn) AwaitEvents() {
-	m := c.manager
-	if published := m.config.Dispatcher.ClientEvents().Published(c.Account().Name()); published != nil {
-		m.clock.Await(maxEventWait, published, m.ctx.Done())
+// HasEvents reports whether the connection is the subject of client events. Any goroutine may call it.
+func (c *Conn) HasEvents() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.presence != notConnected && c.mu.eventsIn.EventTypes() != 0
+}
+
+// AwaitEvents waits until the connection's events so far are published, or ctx ends. Any goroutine may call it.
+func (c *Conn) AwaitEvents(ctx context.Context) {
+	published := c.manager.config.Dispatcher.ClientEvents().Published(c.Account().Name())
+	if published == nil {
+		return
+	}
+	select {
+	case <-published:
+	case <-ctx.Done():
 	}
 }
 

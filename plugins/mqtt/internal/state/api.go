@@ -1,6 +1,7 @@
 package state
 
 import (
+	"context"
 	"errors"
 	"math"
 	"time"
@@ -35,6 +36,8 @@ type Config struct {
 	Replicas func() int
 	// Topic returns the MQTT topic of a subject.
 	Topic func(subject string) string
+	// AwaitPublications waits until what transforms have published in an account is sent, or ctx ends. It may be nil.
+	AwaitPublications func(ctx context.Context, account string)
 }
 
 // Settings are the options of the mqtt block. A zero value selects the default.

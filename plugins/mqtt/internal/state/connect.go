@@ -39,6 +39,7 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 	}
 	defer release()
 	if err := s.replaceLocal(); err != nil {
+		s.reportFailedTakeover(err)
 		return nil, false, err
 	}
 
@@ -64,10 +65,14 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 		err = s.resume(previous)
 	}
 	if err != nil {
+		s.reportFailedTakeover(err)
 		s.Close(Disconnection{DiscardWill: true})
 		return nil, false, err
 	}
 	req.Conn.ReportConnect() // only now, since the disconnect of a refused client would pass for that of the session
+	if !m.config.Standalone {
+		req.Conn.DeferDisconnect()
+	}
 	s.resumable = previous != nil || req.Expiry > 0
 	s.will = s.prepareWill(req.Will)
 	if req.Conn.IsClosed() {
@@ -143,9 +148,8 @@ func (s *Session) Close(d Disconnection) {
 	go func() {
 		s.changing.acquire()
 		defer s.changing.release()
-		if !a.manager.config.Standalone { // the next connection may be on a server with another queue of events
-			s.conn.AwaitEvents()
-		}
+		s.conn.ReportDeferred(s.hasMoved)
+		s.awaitEvents()
 		if s.seq.Load() != 0 {
 			if err := s.finish(d); err != nil {
 				a.warnf("Unable to store the end of MQTT session %q in account %q: %v", s.id, a.name, err)

@@ -40,6 +40,9 @@ type Manager struct {
 	ctx      context.Context // ends when no more requests are answered
 	cancel   context.CancelFunc
 
+	serving     context.Context // ends when Close begins
+	stopServing context.CancelFunc
+
 	mu struct {
 		sync.Mutex
 		accounts map[string]*account
@@ -56,6 +59,7 @@ func New(config Config, settings Settings) *Manager {
 		wheel: clock.NewWheel(config.Clock), time: timebase.Of(config.Clock),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.serving, m.stopServing = context.WithCancel(m.ctx)
 	m.mu.accounts = make(map[string]*account)
 	m.Reload(settings)
 	return m
@@ -84,6 +88,7 @@ func (m *Manager) Close() {
 	if m.closing.Swap(true) {
 		return
 	}
+	m.stopServing()
 	accounts := m.accounts()
 	var sessions []*Session
 	for _, a := range accounts {

@@ -26,6 +26,7 @@ type Session struct {
 	id, hash  string
 	level     uint8
 	resumable bool        // the session may have begun before the connection, or may outlive it
+	displaces bool        // Connect has made an earlier connection give up the session
 	will      *storedWill // nil for none
 
 	receiveMaximum uint16 // the client's limit, or 0

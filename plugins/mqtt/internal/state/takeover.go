@@ -44,7 +44,8 @@ func (s *Session) replaceLocal() error {
 		a.manager.config.Log.Warnf("%s - Replacing old client %q since both have the same client ID %q",
 			s.conn, old.conn.String(), s.id)
 	})
-	if !a.manager.wait(old.finished, 2*a.requester.timeout()) {
+	s.displaces = old.evicted.Load()
+	if !a.manager.wait(old.finished, maxEventWait+2*a.requester.timeout()) {
 		return s.busyError()
 	}
 	return nil
@@ -90,6 +91,7 @@ func (s *Session) loadReleasedRecord() (*record, uint64, error) {
 	if !a.takesRelease(stored) {
 		return stored, seq, nil
 	}
+	s.displaces = true
 	deadline := a.manager.now().Add(session.MaxTakeoverWait + 2*a.requester.timeout())
 	answer := a.requestRelease(stored)
 	for answer == releaseBusy {
