@@ -29,7 +29,7 @@ func buildCommand(drivers daemon.Drivers) *cli.Command {
    trellis plugin build geo`,
 		Flags: []cli.Flag{&cli.BoolFlag{
 			Name:  "renew-kit",
-			Usage: "first replace the project's copy of the SDK with this release's, and keep the previous one beside it",
+			Usage: "first replace the project's copy of the SDK with this release's, and keep the old one",
 		}},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			p, err := chosenProject(cmd)
