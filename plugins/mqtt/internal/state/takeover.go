@@ -45,7 +45,7 @@ func (s *Session) replaceLocal() error {
 			s.conn, old.conn.String(), s.id)
 	})
 	s.displaces = old.evicted.Load()
-	if !a.manager.wait(old.finished, maxEventWait+2*a.requester.timeout()) {
+	if !a.manager.wait(old.finished, 2*a.requester.timeout()) {
 		return s.busyError()
 	}
 	return nil
