@@ -1,8 +1,10 @@
 package mqttcopy
 
 import (
+	"bytes"
 	"hash/maphash"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
@@ -26,7 +28,7 @@ const (
 // forms arrive depends on the receiver's interest, and any client can imitate a header that announces a copy. So only
 // an earlier arrival shows that a message is a repetition. The zero value is ready.
 type Forms struct {
-	current, previous map[uint64][formCount]int // by the hash of the original subject and the body
+	current, previous map[uint64][formCount]int // by the hash of the original subject, the body and the QoS
 	began             time.Time                 // of current
 }
 
@@ -47,7 +49,9 @@ func (f *Forms) Count(name, block, body []byte, now time.Time) (repeated bool) {
 		return false
 	}
 	f.expire(now)
-	key := maphash.Comparable(formSeed, [...]uint64{maphash.Bytes(formSeed, original), maphash.Bytes(formSeed, body)})
+	key := maphash.Comparable(formSeed, [...]uint64{
+		maphash.Bytes(formSeed, original), maphash.Bytes(formSeed, body), publishedQoS(form, block),
+	})
 	generation := f.current
 	if _, found := f.previous[key]; found { // it stays there, so that old counts expire even if the message recurs
 		generation = f.previous
@@ -57,6 +61,22 @@ func (f *Forms) Count(name, block, body []byte, now time.Time) (repeated bool) {
 	counts[form]++
 	generation[key] = counts
 	return repeated
+}
+
+// publishedQoS returns the QoS that the header block of a form names, or 0 if it names none.
+func publishedQoS(form int, block []byte) uint64 {
+	if form == retainedForm {
+		text := bytes.TrimPrefix(header.Get(block, flagsField), []byte("-")) // the sign marks a deletion
+		flags, err := strconv.ParseUint(string(text), 16, 8)
+		if err != nil {
+			return 0
+		}
+		return flags >> 1 & 3
+	}
+	if text := header.Get(block, pubField); len(text) > 0 {
+		return uint64(text[0] - '0')
+	}
+	return 0
 }
 
 // expire begins a new generation if the current one has ended.

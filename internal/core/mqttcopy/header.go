@@ -16,6 +16,7 @@ const (
 	pubStart = header.VersionLine + pubField + ":"
 
 	retainField = "Nmqtt-Retain"
+	flagsField  = "Nmqtt-RFlags" // the PUBLISH flags of a retained copy
 
 	idField     = "Nats-Msg-Id"
 	idPrefix    = "q2-"
