@@ -57,13 +57,21 @@ func (m *Message) expectsResponse() bool {
 // entry for its subject. This needs no help from that server, which cannot tell its clients' responses from their
 // other messages, and may be a nats-server.
 func (m *Message) inferDelegated(e *matchEntry) {
-	m.delegated = m.delegated || !e.command && !m.expectsResponse()
+	if m.delegated || e.command || m.expectsResponse() {
+		return
+	}
+	m.delegated = true
+	m.inferred = true
 }
 
 // needsDelegatedMark reports whether m is delegated, but looks like a request to another server, as a dead letter does.
-// So is one with a transform's mark, which a hub would otherwise take for a client's, and remove.
+// So is one with a transform's mark, which a hub would otherwise take for a client's, and remove. A server that only
+// passes a message on does not vouch for that mark.
 func (m *Message) needsDelegatedMark() bool {
-	return m.delegated && (m.expectsResponse() || m.StoredSubject == nil && pipeline.IsRejectCopy(m.Header()))
+	if !m.delegated {
+		return false
+	}
+	return m.expectsResponse() || !m.inferred && m.StoredSubject == nil && pipeline.IsRejectCopy(m.Header())
 }
 
 // cutDelegatedMark reports whether the peer has marked a frame as delegated, and returns the rest of its queue list.

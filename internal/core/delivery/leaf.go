@@ -85,6 +85,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		return status
 	}
 	queues, m.delegated = s.peer.peer.cutDelegatedMark(queues)
+	m.inferred = false
 	m.trail, queues = s.peer.peer.cutTrail(queues)
 	s.takeReplyPrefix(m)
 	s.classify(m)

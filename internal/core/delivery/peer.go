@@ -112,6 +112,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 		m.audience, queues = peerproto.CutAudience(queues)
 	}
 	queues, m.delegated = s.peer.peer.cutDelegatedMark(queues)
+	m.inferred = false
 	m.trail, queues = s.peer.peer.cutTrail(queues)
 	m.queues, m.share = queues, 0
 	s.takeReplyPrefix(m)

@@ -340,6 +340,7 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 		it.share, it.replyPrefix = m.share, m.replyPrefix
 		it.arrival = m.arrival
 		it.repeated = m.repeated
+		it.inferred = m.inferred
 		it.trail = m.trail
 	}
 	if string(e.subject) != string(published) { // mapped; e may be reused for another subject
