@@ -29,7 +29,7 @@ func TestRateLimitOfAUserDelaysNoNamesakeInAnotherAccount(t *testing.T) {
 		}
 	}))
 	t.Cleanup(service.Close)
-	s := start(t, fmt.Sprintf(
+	s := startProgram(t, fmt.Sprintf(
 		"accounts { A {}, B {} }\nauth: [{ driver: http, recheck: 1s, config { url: %q } }]", service.URL))
 	accepted(t, s, `"auth_token":"A"`)
 	await(t, "the rate limit", isLimited.Load)
