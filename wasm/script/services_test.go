@@ -83,7 +83,7 @@ func TestKitsDeclareTheDocumentedServices(t *testing.T) {
 		"script":         {"sdk/guest/typescript/trellis.d.ts", ` %s[(:<]`},
 		"Rust":           {"sdk/guest/rust/src/*.rs", `pub fn %s\(`},
 		"C":              {"sdk/guest/c/trellis.h", `static inline .* %s\(`},
-		"AssemblyScript": {"sdk/guest/assemblyscript/assembly/*.ts", `export function %s\(`},
+		"AssemblyScript": {"sdk/guest/assemblyscript/assembly/*.ts", `\n(export function |  )%s\(`},
 		"Go":             {"sdk/host/*.go sdk/auth/*.go sdk/transform/*.go sdk/guest/go/*.go", `\n(func |\t)%s[( ]`},
 		"Python":         {"sdk/python/trellis_plugin/*.py", `def %s\(|    %[1]s:`},
 	} {
