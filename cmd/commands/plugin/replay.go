@@ -103,8 +103,8 @@ func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 	if err := report.fill(ctx, stream, replay, cmd.Uint64("count")); err != nil {
 		return err
 	}
-	noteWithheldParts(cmd.Root().ErrWriter, report.offered, replay.Description())
 	if report.out != nil {
+		noteWithheldParts(cmd.Root().ErrWriter, report.offered, replay.Description())
 		report.printSummary()
 	} else if err := printJSON(cmd.Root().Writer, report); err != nil {
 		return err
