@@ -13,4 +13,11 @@
 //     and earlier releases count that too.
 //   - A reload replaces the URL, secrets and limits of a running endpoint, so that it keeps those messages.
 //   - Requests use HTTP/1.1. A timeout then closes the connection, while HTTP/2 would go on using a dead one.
+//
+// # Fetching ahead
+//
+// A message that was fetched ahead and is not sent soon goes back to the consumer; prefetch.go has the times. A crash
+// uses up one delivery of each such message, so nothing is fetched ahead for a consumer with a low max_deliver. Nor is
+// it with any max_deliver, if the stream's leader would count a message that is given back. With trellis.order_by,
+// acknowledgements do not wait for a burst.
 package webhooks
