@@ -20,4 +20,14 @@
 //
 // A transformer marks a change by a call such as WithPayload, not by a non-nil slice, because a redaction to nothing
 // must not pass the original on.
+//
+// # Floods
+//
+// If a client publishes faster than a process plugin answers, several of its batches share one request. coalesce.go
+// sizes the request by the plugin's pace, so a slow plugin gets single batches. While the plugin works, package
+// delivery passes on the results of the previous request and reads ahead, unless package pacing finds a receiver
+// congested.
+//
+// A batch that fails ends the request, and the failure is handled before the driver sees a later message of that
+// client. A crash or a hang loses the results of the whole request, whose batches are then sent again one at a time.
 package transforms
