@@ -22,8 +22,6 @@ type neighbours struct {
 	signers []*planned // have written a header field that receivers trust
 	// guarded is set if the operator has any transform in the account.
 	guarded bool
-	// audited is set if one of them may publish, which it does not about a message with a transform's mark.
-	audited bool
 }
 
 // signer is a compiled-in driver that writes a header field which receivers trust.
@@ -48,7 +46,7 @@ func laterHooks(hook transform.Hooks) transform.Hooks {
 func (p *Plan) neighboursOf(tenant *planned, hook transform.Hooks) neighbours {
 	account, writes := tenant.tenant(), tenant.description.Writes
 	all := p.operators(account, laterHooks(transform.OnPublish))
-	n := neighbours{guarded: len(all) > 0, audited: slices.ContainsFunc(all, (*planned).MayPublish)}
+	n := neighbours{guarded: len(all) > 0}
 	if hook == transform.OnIngest {
 		n.earlier = p.operators(account, transform.OnPublish)
 	}
@@ -88,7 +86,7 @@ func (s *stage) checkBypass(hook transform.Hooks, input *transform.Message, r *t
 		} else {
 			err = s.neighbours.checkRoute(input.Subject, output.Subject)
 		}
-		err = cmp.Or(err, checkOrigins(input.Header, output.Header), s.neighbours.checkMark(input, &output))
+		err = cmp.Or(err, checkOrigins(input.Header, output.Header), checkMark(input.Header, output.Header))
 		if err != nil {
 			return err
 		}
@@ -108,10 +106,10 @@ func checkOrigins(input, output []byte) error {
 	return fmt.Errorf("%w: only the server writes %s and %s", errInvalidHeader, origin.Field, origin.SubjectField)
 }
 
-// checkMark refuses a new mark of a transform's own messages, if that would keep the operator's from publishing.
-func (n *neighbours) checkMark(input, output *transform.Message) error {
-	if n.audited && pipeline.IsRejectCopy(output.Header) && !pipeline.IsRejectCopy(input.Header) {
-		return fmt.Errorf("%w: only the server writes %s", errInvalidHeader, pipeline.RejectedByHeader)
+// checkMark refuses a new mark of a publication, which would keep the operator's transforms from publishing.
+func checkMark(input, output []byte) error {
+	if pipeline.IsPublication(output) && !pipeline.IsPublication(input) {
+		return fmt.Errorf("%w: only the server writes %s", errInvalidHeader, pipeline.PublishedByHeader)
 	}
 	return nil
 }

@@ -47,11 +47,10 @@ func (s *stage) Publish(p *pipeline.Publications) (awaitRoom func()) {
 	return owner.publisher.queues.add(queueKey{p.Account, s.tenant()}, copies...)
 }
 
-// couldLoop reports whether a message may be the consequence of a publication. That is so if it has the mark of a
-// transform, is the reply to a request with that mark, or is one of the records and responses with which MQTT stores a
-// message.
+// couldLoop reports whether a message may be the consequence of a publication. That is so if it has the mark of one,
+// is the reply to a request with that mark, or is one of the records and responses with which MQTT stores a message.
 func (s *stage) couldLoop(m *transform.Message) bool {
-	source, marked := header.Lookup(m.Header, pipeline.RejectedByHeader)
+	source, marked := header.Lookup(m.Header, pipeline.PublishedByHeader)
 	if !marked {
 		isMQTTRecord := mqttcopy.IsInternal(m.Subject) && !header.HasPrefix(m.Subject, mqttcopy.Messages)
 		return isMQTTRecord || hostservice.IsMarkedInbox(m.Subject)
@@ -71,7 +70,7 @@ func publicationHeader(name string, block []byte) []byte {
 	if len(block) > 0 {
 		w.Copy(block, isServerField)
 	}
-	w.Add(pipeline.RejectedByHeader, name)
+	w.Add(pipeline.PublishedByHeader, name)
 	return w.End()
 }
 

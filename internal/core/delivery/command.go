@@ -7,7 +7,6 @@ import (
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/peerproto"
-	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/replypath"
 )
 
@@ -57,22 +56,11 @@ func (m *Message) expectsResponse() bool {
 // entry for its subject. This needs no help from that server, which cannot tell its clients' responses from their
 // other messages, and may be a nats-server.
 func (m *Message) inferDelegated(e *matchEntry) {
-	if m.delegated || e.command || m.expectsResponse() {
-		return
-	}
-	m.delegated = true
-	m.inferred = true
+	m.delegated = m.delegated || !e.command && !m.expectsResponse()
 }
 
 // needsDelegatedMark reports whether m is delegated, but looks like a request to another server, as a dead letter does.
-// So is one with a transform's mark, which a hub would otherwise take for a client's, and remove. A server that only
-// passes a message on does not vouch for that mark.
-func (m *Message) needsDelegatedMark() bool {
-	if !m.delegated {
-		return false
-	}
-	return m.expectsResponse() || !m.inferred && m.StoredSubject == nil && pipeline.IsRejectCopy(m.Header())
-}
+func (m *Message) needsDelegatedMark() bool { return m.delegated && m.expectsResponse() }
 
 // cutDelegatedMark reports whether the peer has marked a frame as delegated, and returns the rest of its queue list.
 func (p *Peer) cutDelegatedMark(queues []byte) (rest []byte, marked bool) {

@@ -90,7 +90,6 @@ type deferredState struct {
 	audience    peerproto.Audience
 	kind        verdict.Kind
 	delegated   bool
-	inferred    bool
 	returned    bool // see matchEntry.returned
 }
 
@@ -270,7 +269,7 @@ func (t *deferredQueue) findDeferred(s *Source, e *matchEntry, m *Message) *defe
 func (t *deferredQueue) routeOf(s *Source, e *matchEntry, m *Message, receivers *deferredReceivers) *deferredRoute {
 	state := deferredState{
 		queues: string(m.queues), cluster: string(s.cluster), share: m.share, audience: m.audience, kind: m.kind,
-		trail: string(m.trail), delegated: m.delegated, inferred: m.inferred, returned: e.returned,
+		trail: string(m.trail), delegated: m.delegated, returned: e.returned,
 	}
 	if s.peer == nil {
 		state.generation = s.generation
@@ -292,7 +291,7 @@ func (r *deferredRoute) messageOf(account string, content backlog.Message, l *ph
 		Account: account, Subject: content.Subject, Reply: content.Reply, HeaderSize: content.HeaderSize,
 		Payload: content.Payload, StoredSubject: content.Stored, Connection: content.Connection,
 		queues: []byte(r.queues), share: r.share, audience: r.audience, kind: r.kind, delegated: r.delegated,
-		inferred: r.inferred, trail: peerproto.Trail(r.trail), phase: l,
+		trail: peerproto.Trail(r.trail), phase: l,
 	}
 	if r.replyPrefix != [replypath.PrefixLen]byte{} {
 		m.replyPrefix = &r.replyPrefix

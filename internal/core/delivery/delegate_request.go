@@ -86,17 +86,19 @@ func (s *Source) deniesReply(name []byte) bool {
 	return s.permissions != nil && s.deniesDestination(verdict.Published, name, 0)
 }
 
-// screenHeader returns a client's message, or a copy of it without forged origins and marked for authorization. The
-// pipeline must be active.
+// screenHeader returns a client's message, or a copy of it without forged fields and marked for authorization.
 func (s *Source) screenHeader(m *Message) *Message {
 	if s.kind != KindClient {
 		return m
 	}
+	if s.hasForgedMark(m) {
+		m = m.withoutMark()
+	}
+	if !s.stagesActive() {
+		return m
+	}
 	if origin.Present(m.Header()) && s.mayTrustOrigins(m.Header()) {
 		m = m.withBlock(origin.Remove(m.Header()), m.Body())
-	}
-	if s.pipeline.MayPublish() {
-		m = s.screenTransformMark(m)
 	}
 	if s.permissions != nil && bytes.Contains(m.Header(), []byte(scheduleTargetField)) {
 		marked := *m
@@ -107,12 +109,8 @@ func (s *Source) screenHeader(m *Message) *Message {
 }
 
 // screenFromLeaf is screenHeader for a leaf node, which passes on what its clients write. It also makes copies of its
-// own, so the origins stay, as unverified ones. A transform's mark stays on a stored message, and in a frame that the
-// leaf node has marked as delegated.
+// own, so the origins stay, as unverified ones.
 func (s *Source) screenFromLeaf(m *Message) {
-	if s.pipeline.MayPublish() && !m.delegated && !m.kind.IsStored() {
-		*m = *s.screenTransformMark(m)
-	}
 	m.schedules = !m.kind.IsStored() && bytes.Contains(m.Header(), []byte(scheduleTargetField))
 	if m.kind == verdict.GetResponse {
 		get := m.parseGet()

@@ -289,7 +289,7 @@ func (q *ingressQueue) apply(it *ingressItem, r *transform.Result, n int) {
 			out.Header = it.stage.KeepConditions(it.Header(), out.Header, r.Messages)
 		}
 		if q.publisher.source.leaf != nil {
-			out.Header = pipeline.KeepRejectMark(it.Header(), out.Header)
+			out.Header = pipeline.KeepMarks(it.Header(), out.Header)
 			out.Header = origin.Keep(it.Header(), out.Header)
 		}
 		sender, size := q.publisher.source.sender, len(out.Header)+len(out.Payload)

@@ -63,15 +63,18 @@ func (p *Publisher) countMQTTForm(m *Message) (repeated bool) {
 // onlyTraces reports whether the current message is traced without being delivered.
 func (s *Source) onlyTraces() bool { return s.trace != nil && s.trace.Only }
 
-// screenTransformMark returns a client's message, or a copy without the mark of a transform's own messages. With that
-// mark, a client could keep transforms from publishing about its message, in this account or in one that it reaches.
-func (s *Source) screenTransformMark(m *Message) *Message {
-	if !pipeline.IsRejectCopy(m.Header()) {
-		return m
-	}
-	if !s.account.shares() && !s.pipeline.AnyStage(pipeline.AllHooks, s.account.name, (*pipeline.Stage).MayPublish) {
-		return m
-	}
-	isMark := func(name []byte) bool { return string(name) == pipeline.RejectedByHeader }
+// hasForgedMark reports whether m has the mark of a publication, and a client may have written it.
+//
+// A leaf node of an earlier release, or a nats-server, lets its clients do so. The mark stays on its stored messages,
+// so that a mirror equals its origin. A route, gateway or hub of that kind is trusted, since it passes on the
+// publications of other servers, which could loop without their mark.
+func (s *Source) hasForgedMark(m *Message) bool {
+	unscreened := s.kind == KindClient || s.isHub() && !s.peer.peer.ScreensMarks && !m.kind.IsStored()
+	return unscreened && pipeline.IsPublication(m.Header())
+}
+
+// withoutMark returns a copy of m without the mark of a publication.
+func (m *Message) withoutMark() *Message {
+	isMark := func(name []byte) bool { return string(name) == pipeline.PublishedByHeader }
 	return m.withBlock(header.AppendWithout(nil, m.Header(), isMark), m.Body())
 }

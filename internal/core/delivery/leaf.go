@@ -85,11 +85,13 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		return status
 	}
 	queues, m.delegated = s.peer.peer.cutDelegatedMark(queues)
-	m.inferred = false
 	m.trail, queues = s.peer.peer.cutTrail(queues)
 	s.takeReplyPrefix(m)
 	s.classify(m)
 	m.schedules = false
+	if m.HeaderSize > 0 && s.hasForgedMark(m) {
+		*m = *m.withoutMark()
+	}
 	if s.stagesActive() && s.isHub() {
 		s.screenFromLeaf(m)
 	}

@@ -40,7 +40,6 @@ type Message struct {
 	repeated    bool                       // a leaf node has already sent it in another of MQTT's forms
 	schedules   bool                       // it may define a schedule whose subjects need authorization
 	delegated   bool                       // it is sent on someone's behalf, and must not become a command
-	inferred    bool                       // only inferDelegated has set delegated, so a client may have written it
 	replyPrefix *[replypath.PrefixLen]byte // that Reply had when it came from a peer, or nil
 	phase       *phase                     // nil unless some of its receivers get it through a deferred queue
 	transformed *egressItem                // the results of its egress hooks, once they have run
@@ -85,7 +84,6 @@ func (m *Message) withHeader(name, value string) Message {
 	next := BuildMessage(nil, m.Account, m.Subject, m.Reply, block, m.Body())
 	next.kind = m.kind
 	next.delegated = m.delegated
-	next.inferred = m.inferred
 	next.Connection, next.requester = m.Connection, m.requester
 	next.StoredSubject, next.queues = m.StoredSubject, m.queues
 	next.share, next.replyPrefix = m.share, m.replyPrefix

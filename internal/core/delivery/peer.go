@@ -32,6 +32,7 @@ type Peer struct {
 	Reroutes       bool         // it exchanges frames with a [peerproto.Trail]
 	RetainDigit    bool         // it knows only the RETAIN flag of [mqttcopy.WithRetainDigit]
 	ClientEvents   bool         // it can keep its clients from publishing client events
+	ScreensMarks   bool         // it is a leaf node that keeps its clients from marking messages as publications
 	JetStream      bool         // it may have streams that this server's stream directory does not list
 	Replicates     atomic.Bool  // it may have streams of this server's cluster
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
@@ -112,7 +113,6 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 		m.audience, queues = peerproto.CutAudience(queues)
 	}
 	queues, m.delegated = s.peer.peer.cutDelegatedMark(queues)
-	m.inferred = false
 	m.trail, queues = s.peer.peer.cutTrail(queues)
 	m.queues, m.share = queues, 0
 	s.takeReplyPrefix(m)

@@ -79,7 +79,7 @@ func (p *Publisher) SetModes(acks, inspect bool) { p.acks, p.inspect = acks, ack
 // it. If a transform has to be waited for, it returns Parked, and the caller must call Await before anything else.
 // It returns Closed if it has waited itself, and the connection has closed meanwhile.
 func (p *Publisher) Publish(m *Message) netio.Status {
-	if m.HeaderSize > 0 && p.source.stagesActive() {
+	if m.HeaderSize > 0 {
 		m = p.source.screenHeader(m)
 	}
 	mt := &p.source.matcher
@@ -340,7 +340,6 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 		it.share, it.replyPrefix = m.share, m.replyPrefix
 		it.arrival = m.arrival
 		it.repeated = m.repeated
-		it.inferred = m.inferred
 		it.trail = m.trail
 	}
 	if string(e.subject) != string(published) { // mapped; e may be reused for another subject

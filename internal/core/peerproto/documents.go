@@ -91,6 +91,8 @@ type Extensions struct {
 	RetainField bool `json:"retain_field,omitempty"`
 	// ClientEvents is set by a route or gateway that has the option client_events, and so can close their subjects.
 	ClientEvents bool `json:"client_events,omitempty"`
+	// ScreensMarks is set by a leaf node that removes the mark of a transform's publication from its clients' messages.
+	ScreensMarks bool `json:"screens_marks,omitempty"`
 	// LargerPool is set by a route that spreads accounts by the larger of the two pool sizes, if its peer does too.
 	LargerPool bool `json:"larger_pool,omitempty"`
 	// ReplacesRoutes is set by a route that exchanges a [RouteChange].

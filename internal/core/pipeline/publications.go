@@ -40,7 +40,7 @@ func (s *Stage) MayPublish() bool {
 func (p *Pipeline) MayPublish() bool { return p.publishes }
 
 // publicationOverhead is the most that the server adds to the header of a publication, beside the transform's name.
-const publicationOverhead = header.SetOverhead + len(RejectedByHeader) + len("Nmqtt-Pub:1\r\nNmqtt-Retain:1\r\n")
+const publicationOverhead = header.SetOverhead + len(PublishedByHeader) + len("Nmqtt-Pub:1\r\nNmqtt-Retain:1\r\n")
 
 var errNoPublisher = errors.New("the stage cannot publish")
 

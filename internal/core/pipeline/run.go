@@ -371,7 +371,7 @@ func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
 		next.Changed |= result.Changes(n)
 		if result.Changes(n)&transform.Header != 0 {
 			next.Header = s.KeepConditions(item.Header, next.Header, result.Messages)
-			next.Header = KeepRejectMark(item.Header, next.Header)
+			next.Header = KeepMarks(item.Header, next.Header)
 			if s.Hook != transform.OnDeliver {
 				next.Header = origin.Keep(item.Header, next.Header)
 			}

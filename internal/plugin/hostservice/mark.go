@@ -24,7 +24,7 @@ type markKey struct{}
 // WithMark returns the context for a transform's requests about some messages, which must have their headers.
 func WithMark(ctx context.Context, messages []transform.Message) context.Context {
 	for i := range messages {
-		if name, marked := header.Lookup(messages[i].Header, pipeline.RejectedByHeader); marked {
+		if name, marked := header.Lookup(messages[i].Header, pipeline.PublishedByHeader); marked {
 			return context.WithValue(ctx, markKey{}, string(name))
 		}
 	}
@@ -39,7 +39,7 @@ func passOnMark(ctx context.Context, r *host.Request) string {
 	}
 	fields := make(map[string]string)
 	maps.Copy(fields, r.Header)
-	fields[pipeline.RejectedByHeader] = name
+	fields[pipeline.PublishedByHeader] = name
 	r.Header = fields
 	return markedInboxPrefix
 }

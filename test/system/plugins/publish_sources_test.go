@@ -78,45 +78,6 @@ func TestPublicationsAboutAWillAreSentWithIt(t *testing.T) {
 	expectNothingElse(t, nc, out)
 }
 
-func TestClientOfALeafNodeCannotKeepItsHubFromPublishing(t *testing.T) {
-	t.Parallel()
-	for _, hook := range []string{"publish", "deliver"} {
-		hub, leaf := startLinkedPair(t, kitcheck.Accounts+auditOn(hook), "")
-		near, far := connect(t, hub.URL(), "ann"), connect(t, leaf.URL(), "ann")
-		out := natsgo.Subscribe(t, near, "out.>")
-		natsgo.Subscribe(t, near, "send.x")
-		leaf.AwaitLeafInterest("send.x", 1)
-		must(t, far.PublishMsg(withHeaders("send.x", noteOrder(t, "marked"), "Trellis-Transform", "audit")))
-		natsgo.Publish(t, far, "send.x", noteOrder(t, "plain"))
-		natsgo.Expect(t, out, "out.a", "marked")
-	}
-}
-
-func TestClientBehindTwoLeafNodesCannotKeepTheHubFromPublishing(t *testing.T) {
-	t.Parallel()
-	const (
-		listen = `listen: %q, authorization { timeout: "1h" }`
-		remote = `remotes: [{ url: "nats://ann:pw@%s", first_info_timeout: "30s" }]`
-		login  = "authorization { user: ann, password: pw }\n"
-	)
-	servers := testcluster.Start(t, testcluster.Options{})
-	hub, middle, edge := servers.Reserve(), servers.Reserve(), servers.Reserve()
-	for _, s := range []*testcluster.Server{hub, middle, edge} {
-		s.Settings.Standalone = true
-	}
-	hubAddr, middleAddr := hub.ReserveLeafAddr(), middle.ReserveLeafAddr()
-	launch(t, hub, kitcheck.Accounts+auditOn("publish")+fmt.Sprintf("leafnodes { "+listen+" }", hubAddr))
-	launch(t, middle, login+fmt.Sprintf("leafnodes { "+listen+", "+remote+" }", middleAddr, hubAddr))
-	launch(t, edge, login+fmt.Sprintf("leafnodes { "+remote+" }", middleAddr))
-	near, far := connect(t, hub.URL(), "ann"), connect(t, edge.URL(), "ann")
-	out := natsgo.Subscribe(t, near, "out.>")
-	natsgo.Subscribe(t, near, "send.x")
-	edge.AwaitLeafInterest("send.x", 1)
-	must(t, far.PublishMsg(withHeaders("send.x", noteOrder(t, "marked"), "Trellis-Transform", "audit")))
-	natsgo.Publish(t, far, "send.x", noteOrder(t, "plain"))
-	natsgo.Expect(t, out, "out.a", "marked")
-}
-
 func TestPublicationThatALeafNodeRepublishesCausesNoOther(t *testing.T) {
 	t.Parallel()
 	const grants = `publish: ["back", "out.>"]`

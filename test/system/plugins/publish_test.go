@@ -88,27 +88,13 @@ func TestPublicationCannotSpeakForTheServer(t *testing.T) {
 	nc := connect(t, s.URL(), "ann")
 	out := natsgo.Subscribe(t, nc, "out.>")
 	order := orderOf(t, probe.Message{Subject: "out.a", Headers: map[string]string{
-		"Key": "value", "nats-request-info": "{}", "Trellis-Origin": "x", "Trellis-Transform": "other",
-		"Nats-Trace-Dest": "x", "Nmqtt-Pub": "1",
+		"Key": "value", "nats-request-info": "{}", "Trellis-Origin": "x", "Trellis-Published-By": "other",
+		"Trellis-Transform": "other", "Nats-Trace-Dest": "x", "Nmqtt-Pub": "1",
 	}})
 	must(t, nc.PublishMsg(&nats.Msg{Subject: "send.x", Reply: "back", Header: nats.Header{"Own": {"1"}}, Data: order}))
 	m := next(t, out)
-	if got := fmt.Sprint(m.Header); got != "map[Key:[value] Trellis-Transform:[own]]" || m.Reply != "" {
+	if got := fmt.Sprint(m.Header); got != "map[Key:[value] Trellis-Published-By:[own]]" || m.Reply != "" {
 		t.Errorf("got the header %s and the reply subject %q", got, m.Reply)
-	}
-}
-
-func TestClientCannotKeepATransformFromPublishing(t *testing.T) {
-	t.Parallel()
-	for _, hook := range []string{"publish", "deliver", "ingest"} {
-		s := startSingle(t, kitcheck.Accounts+jetStream(t)+"transforms: ["+sender("audit", hook, `publish: "out.>"`)+"]")
-		nc := connect(t, s.URL(), "ann")
-		createStream(t, nc, "S", "send.>")
-		natsgo.Subscribe(t, nc, "send.>")
-		out := natsgo.Subscribe(t, nc, "out.>")
-		order := orderOf(t, probe.Message{Subject: "out.a", Payload: hook})
-		must(t, nc.PublishMsg(withHeaders("send.x", string(order), "Trellis-Transform", "audit")))
-		natsgo.Expect(t, out, "out.a", hook)
 	}
 }
 
@@ -118,7 +104,7 @@ func TestPublicationsCannotLoop(t *testing.T) {
 	t.Parallel()
 	const grants = `publish: ["send.>", "out.>"]`
 	const launder = `{ name: launder, driver: rule, on: [publish, deliver, ingest], subjects: "send.>"
-		config: { rules: [ { remove_headers: Trellis-Transform } ] } }` + "\n"
+		config: { rules: [ { remove_headers: Trellis-Published-By } ] } }` + "\n"
 	hub, leaf := startLinkedPair(t,
 		kitcheck.Accounts+jetStream(t)+"transforms: ["+launder+sender("hub", "[publish, deliver, ingest]", grants)+"]",
 		"transforms: ["+launder+sender("leaf", "[publish, deliver]", grants)+"]")
@@ -298,7 +284,7 @@ func TestTenantsPublicationsAreBoundedAndPassTheOperatorsTransforms(t *testing.T
 		next(t, in)
 		for range 2 { // one for each hook
 			m := natsgo.Expect(t, outs[nc], "out."+name, "stamped")
-			if got := m.Header.Get("Trellis-Transform"); got != name+"/own" {
+			if got := m.Header.Get("Trellis-Published-By"); got != name+"/own" {
 				t.Errorf("the publication comes from %q", got)
 			}
 		}

@@ -132,7 +132,7 @@ func sendOrder(t *testing.T, nc *nats.Conn, subject string, order probe.Order) {
 
 // describeMessage leaves out the one header by which a transform's message differs from its twin.
 func describeMessage(m *nats.Msg) string {
-	m.Header.Del("Trellis-Transform")
+	m.Header.Del("Trellis-Published-By")
 	return fmt.Sprintf("%s %q %v", m.Subject, m.Data, map[string][]string(m.Header))
 }
 
