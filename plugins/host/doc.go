@@ -32,4 +32,15 @@
 //   - Starting needs no network, so a registry outage does not become a broker outage.
 //   - The host restarts plugins, with back-off, so a crashed plugin does not stay down.
 //   - The host never reattaches to processes of an earlier broker. A reused pid would get an unrelated process killed.
+//
+// # Outages of an authenticator
+//
+// One client's input can make a driver fail. So failures count as an outage only if the entry has accepted or rejected
+// no login since they began, and one of these holds:
+//
+//   - The driver is compiled in, and its backend accepts no connections. For the driver http, status 503 counts too.
+//   - The entry fails on credentials that it has accepted before.
+//   - The entry fails for two users from two addresses. If it has never given a verdict, one address is enough.
+//
+// Failures for several users from one address, or that ended over ten minutes ago, are only a note in doctor.
 package host
