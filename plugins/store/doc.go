@@ -18,6 +18,8 @@
 //   - An online backup saves data that is about to be removed to a temporary file. Delaying removals instead would let
 //     a slow backup target stall every stream that has a limit.
 //   - A migration asks the catalogue which copy is live, so swapped store names cannot overwrite new data with old.
+//   - The catalogue has hashes of the names of sealed streams, so that the names stay reserved while the store and its
+//     key are missing from the configuration.
 //   - Sessions take turns for the driver's queue here, and not in the drivers, which must keep the order of batches.
 //   - Logs export as JSON lines, because a bare log has no configuration or consumers for a stream archive.
 //   - A damaged store is set aside before its server can ask the others, since it must start to ask. So the catalogue
