@@ -5,8 +5,11 @@
 // handshakes, logs the other side in, and decides what may cross; package peer carries the interest and the messages,
 // and package delivery has the forwarding rules.
 //
-// A connection's permissions are fixed by its handshake. If a reload or a new JWT changes them, it is closed, and the
-// dialling side connects again.
+// If a reload or a new JWT changes a connection's permissions, they apply at once; see permissions.go.
+//
+// A user with publish permissions cannot reroute a job to the hub if its subject has a stream, a plain subscriber or a
+// service import there. Those receivers do not see a rerouted message, so the user could otherwise hide a job from
+// them.
 //
 // Manager.mu guards the set of connections. It is not held for messages or interest.
 //
