@@ -12,6 +12,8 @@
 //   - NATS does not say which operation an error belongs to. So a connection sends one operation at a time, followed by
 //     a ping. Only the wait for a response is concurrent. The JetStream package of nats.go cannot send that way. A
 //     request whose time is up leaves its operation behind, and the next one waits for that.
+//   - A pull request is recognized by its subject. If an import or a mapping hides that, and another request shares the
+//     connection while the pull waits, the caller does not get the job, which then waits for its redelivery.
 //   - allow_responses belongs to the connection that has received the request, so a response is sent on that one.
 //   - Modules cannot charge the server's memory budget. Bodies have one of their own, sized by the same option.
 //   - An event stream has a connection of its own, which stops reading while the caller does. The server's limits for
