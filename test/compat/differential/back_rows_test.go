@@ -41,7 +41,8 @@ var backRows = map[string][]backRow{
 		withCases("`ack_policy: all` |", "removed messages below pending ones"),
 		withReason(ofConfiguration, "name |", "post-quantum keys |", "other rules of 2.15.4 |",
 			"`{{account-hash()}}` |", "`-t` |", "flags |", "`--signal`", "`store_dir` |", "overlapping mappings |",
-			"mapping functions |", "expired OCSP staple |", "OCSP modes", "`tpm` |", "`verify_and_map` |"),
+			"mapping functions |", "expired OCSP staple |", "OCSP modes", "`tpm` |", "`verify_and_map` |",
+			"`--tlscert` beside"),
 		withReason(ofConnections, "reply subjects in", "acknowledgements from a leaf node |",
 			"a subscriber that stops reading |", "a subscriber that stays far behind |", "message tracing |",
 			"`traceparent`"),
@@ -157,7 +158,7 @@ var backRows = map[string][]backRow{
 			"A mirror that has no message steps", "The servers step over removed"),
 		withReason("It concerns what nats-server does with later messages, whoever has made the stream.",
 			"In rare cases a mirror", "A schedule goes on firing"),
-		withReason(ofConnections, "Trellis appends the flags", "nats-server sends retained messages of",
+		withReason(ofConnections, "Trellis marks a retained PUBLISH", "nats-server sends retained messages of",
 			"After an UNSUBSCRIBE", "When a SUBSCRIBE changes"),
 	},
 }
