@@ -29,7 +29,7 @@ type Definition struct {
 	// Trace configures the tracing of messages with a traceparent header; nil disables it.
 	Trace *Trace
 	// ClientEvents names the events that the server publishes below $CLIENT: connect, disconnect, subscribe and
-	// unsubscribe. With any of them, nobody else can publish there.
+	// unsubscribe. With any of them, only the server can publish there.
 	ClientEvents []string
 	// Exports and Imports connect the account to others.
 	Exports []*exchange.Export

@@ -19,7 +19,7 @@ const (
 // minReceiveLimit admits the batches of small messages that nats.go and leaf nodes send whatever max_payload is.
 const minReceiveLimit = 64 << 10
 
-// receiveLimit returns the size limit in bytes of a received compressed message, before and after inflation.
+// receiveLimit returns the size limit in bytes of a compressed message, both as received and decompressed.
 func receiveLimit(maxPayload int) int { return max(messageLimit(maxPayload), minReceiveLimit) }
 
 // messageLimit returns the size in bytes of the largest message that nats.go and nats-server accept.
