@@ -225,7 +225,7 @@ func (s *sharedStores) reconcile(ctx context.Context, usable []string) {
 		} else if cause := s.reasonToGiveUp(name); cause != nil {
 			s.giveUp(ctx, name, cause)
 		} else {
-			s.reportEpoch(ctx, name)
+			s.reportChanges(ctx, name)
 		}
 	}
 	for _, name := range usable {
@@ -318,6 +318,7 @@ func (s *sharedStores) acquire(ctx context.Context, name string) error {
 	s.epochs[name] = s.Stores().Store(name).Status().Epoch
 	opened := meta.Ownership{
 		Store: name, Owner: grant.Owner, Revision: grant.Revision, DataID: dataID, Epoch: s.epochs[name],
+		Offering: true,
 	}
 	s.running.Load().cluster.loading.Store(name, grant.Revision)
 	err = s.meta.ConfirmStore(opening, opened)
@@ -333,12 +334,18 @@ func (s *sharedStores) acquire(ctx context.Context, name string) error {
 	return err
 }
 
-// reportEpoch tells the meta group of an epoch that has begun since the store was opened, as after a failover.
-func (s *sharedStores) reportEpoch(ctx context.Context, name string) {
+// reportChanges tells the meta group of an epoch that has begun since the store was opened, as after a failover, and
+// that the store's streams have been offered for adoption.
+func (s *sharedStores) reportChanges(ctx context.Context, name string) {
 	grant := s.meta.Owner(name)
 	grant.Epoch = s.Stores().Store(name).Status().Epoch
-	if grant.Epoch == s.epochs[name] || !s.meta.Current() {
+	hasNewEpoch := grant.Epoch != s.epochs[name]
+	endsOffering := grant.Offering && !s.running.Load().cluster.feed.IsOffering(name)
+	if !hasNewEpoch && !endsOffering || !s.meta.Current() {
 		return
+	}
+	if endsOffering {
+		grant.Offering = false
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderlessLimit)
 	defer cancel()

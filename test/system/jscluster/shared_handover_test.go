@@ -112,6 +112,28 @@ func TestADeployedTransformLastsAsLongAsTheSharedStore(t *testing.T) {
 	publishEverywhere("clear")
 }
 
+func TestClientThatCreatesItsStreamsFindsThoseInTheSharedStoreOfANewCluster(t *testing.T) {
+	t.Parallel()
+	c := reserveCluster(t, 3, "storage { db "+startDatabase(t, "postgres")("a_")+" }").start()
+	app := connect(t, c.sharedOwner(), "app")
+	names := []string{"A", "B", "C", "D"}
+	for _, name := range names {
+		app.create(name, 1, "")
+		app.publish(name, 1, 2)
+	}
+	c.restartEmpty()
+	app = connect(t, c.Servers[0], "app")
+	for _, name := range names {
+		poll.Until(t, func() error {
+			if refusal := app.call("STREAM.CREATE."+name, streamConfig(name, 1, ""), nil); refusal != nil {
+				return refusal
+			}
+			return nil
+		})
+		app.awaitMessages(name, 2)
+	}
+}
+
 func TestAnotherClusterDoesNotTakeASharedStore(t *testing.T) {
 	t.Parallel()
 	config := "storage { db " + startDatabase(t, "postgres")("a_") + " }"

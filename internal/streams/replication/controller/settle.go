@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
@@ -22,9 +23,7 @@ func (f *Feed) settleStrays() {
 	defer f.settled.Store(true)
 	for _, s := range c.claimStrays() {
 		err := f.settle(s, compare)
-		for _, passing := range []error{meta.ErrNoLeader, meta.ErrUnknown, meta.ErrUnknownServer, ErrAwaitsCopies} {
-			answered = answered && !errors.Is(err, passing)
-		}
+		answered = answered && !isUnanswered(err)
 		f.markIfListed(s, err)
 		first := c.unclaim(s, err)
 		if first && c.ctx.Err() == nil {
@@ -34,6 +33,20 @@ func (f *Feed) settleStrays() {
 	if answered {
 		f.meta.Offered()
 	}
+}
+
+// isUnanswered reports whether an error of settle leaves open if the cluster adopts the stray.
+func isUnanswered(err error) bool {
+	passing := []error{meta.ErrNoLeader, meta.ErrUnknown, meta.ErrUnknownServer, ErrAwaitsCopies}
+	return slices.ContainsFunc(passing, func(target error) bool { return errors.Is(err, target) })
+}
+
+// IsOffering reports whether an attached shared store has a stream that the cluster has neither adopted nor refused.
+func (f *Feed) IsOffering(store string) bool {
+	return slices.ContainsFunc(f.controller.Strays(), func(s Stray) bool {
+		isRefused := s.Err != nil && !isUnanswered(s.Err)
+		return s.SharedStore == store && !isRefused && f.meta.Get(s.ID) == nil && !f.meta.Disowns(s.ID)
+	})
 }
 
 // settle deletes a claimed stray, has the cluster adopt it, or keeps it. The error says why it stays offline.

@@ -144,7 +144,8 @@ func (c *Cluster) EvacuateServer(ctx context.Context, name string) error {
 
 // ConfirmStore is called after opening a shared store, with the grant and the ID of the data that was found. The store
 // may be used unless it fails: with [ErrConflict] if the grant has ended, or with [ErrOtherData]. A call with the
-// recorded value of Confirmed only reports a new epoch.
+// recorded value of Confirmed only reports a new epoch, or the end of [Ownership.Offering]. A caller that sets Offering
+// must report its end.
 func (c *Cluster) ConfirmStore(ctx context.Context, opened Ownership) error {
 	_, err := c.ask(ctx, request{Op: opConfirmStore, Opened: opened})
 	return err

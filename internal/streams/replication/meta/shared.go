@@ -49,7 +49,10 @@ func (s *step) assignStores(leadingSince time.Time) error {
 			after, _ := slices.BinarySearch(servers, last.Owner)
 			next = servers[after%len(servers)]
 		}
-		grant := Ownership{Store: store, Owner: next, Revision: s.revision, DataID: last.DataID, Epoch: last.Epoch}
+		grant := Ownership{
+			Store: store, Owner: next, Revision: s.revision, DataID: last.DataID, Epoch: last.Epoch,
+			Offering: last.Offering,
+		}
 		s.put(storePrefix+store, grant)
 		s.note("A shared store has a new owner", "store", store, "server", next)
 	}
@@ -102,6 +105,8 @@ func (s *step) confirmStore(server string, opened Ownership) error {
 			return ErrOtherData
 		}
 	}
+	mayHaveUnknownStreams := known.Offering || known.DataID != opened.DataID
+	known.Offering = opened.Offering && mayHaveUnknownStreams
 	known.DataID = opened.DataID
 	known.Epoch = cmp.Or(opened.Epoch, known.Epoch)
 	isSameOpening := opened.Epoch != 0 && opened.Confirmed != 0 && opened.Confirmed == known.Confirmed
@@ -141,6 +146,10 @@ func (s *step) placeShared(a *Assignment, store string) error {
 	owner, err := s.openOwner(store)
 	if err != nil {
 		return err
+	}
+	if s.stores[store].Offering {
+		// A client that creates its stream whenever it connects would put an empty one in place of the stored one.
+		return fmt.Errorf("%w: the streams in store %q are still joining the cluster", ErrStoreUnavailable, store)
 	}
 	a.SharedStore = store
 	a.Members = []string{owner.Name}

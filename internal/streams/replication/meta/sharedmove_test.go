@@ -263,6 +263,34 @@ func TestConfirmationChangesWithEachOpeningAndNotWithANewEpoch(t *testing.T) {
 	}
 }
 
+func TestNoStreamIsCreatedInASharedStoreUntilItsStreamsAreOffered(t *testing.T) {
+	t.Parallel()
+	l := newSharingLeader(t)
+	confirm := func(offering bool) {
+		opened := l.Owner("db")
+		opened.DataID = "new"
+		opened.Offering = offering
+		if _, err := l.request(opened.Owner, request{Op: opConfirmStore, Opened: opened}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	create := request{Op: opCreate, Spec: inStore(stream("S", 1), "db")}
+	confirm(true)
+	l.refuses(create, ErrStoreUnavailable)
+	l.do(request{Op: opCreate, Spec: stream("LOCAL", 1)})
+	l.do(request{Op: opCreate, Spec: inStore(stream("ELSEWHERE", 1), "db2")})
+
+	t.Log("the wait outlasts the owner")
+	l.changeOwner()
+	confirm(true)
+	l.refuses(create, ErrStoreUnavailable)
+
+	t.Log("it does not return when known data is opened again")
+	confirm(false)
+	confirm(true)
+	l.do(create)
+}
+
 func TestSharedStoreGoesToTheIdlestServerThatStays(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "", "", "", "")

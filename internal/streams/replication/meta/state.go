@@ -49,6 +49,9 @@ type Ownership struct {
 	// Epoch is the latest one that an owner has begun in the store. It tells the next owner which database is an old
 	// one. Earlier releases do not record it.
 	Epoch uint64 `json:"epoch,omitempty"`
+	// Offering is set from the first opening of the store's data until an owner has offered its streams for adoption.
+	// Earlier releases do not record it.
+	Offering bool `json:"offering,omitempty"`
 }
 
 // load is what is assigned to one server.
