@@ -76,7 +76,7 @@ func (c *Cluster) lead(ctx context.Context, last *repair) error {
 		return nil
 	}
 	repairs := []func(*step) error{
-		(*step).followStores, (*step).followClusterNames,
+		(*step).releaseStoreNames, (*step).followStores, (*step).followClusterNames,
 		(*step).replaceRemoved, (*step).restartLost, (*step).forgetConsumers,
 	}
 	for _, decide := range repairs {

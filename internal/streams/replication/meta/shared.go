@@ -93,6 +93,44 @@ func (s *step) followStores() error {
 	return nil
 }
 
+// releaseStoreNames ends the ownership of each shared store whose name has passed to a local store.
+func (s *step) releaseStoreNames() error {
+	for store, last := range s.stores {
+		if last.Owner != "" && s.hasBecomeLocal(store) {
+			// The record stays, because earlier releases cannot apply its deletion.
+			s.put(storePrefix+store, Ownership{Store: store, DataID: last.DataID, Epoch: last.Epoch})
+			s.note("A store is no longer shared", "store", store)
+		}
+	}
+	return nil
+}
+
+// hasBecomeLocal reports whether a server has a local store with the name of a shared one, which no server offers and
+// no stream is in or enters. The lack of offers alone proves nothing: the database may be down.
+func (s *state) hasBecomeLocal(store string) bool {
+	isLocal := false
+	for _, record := range s.servers {
+		if record.Removed {
+			continue
+		}
+		if slices.Contains(record.SharedStores, store) {
+			return false
+		}
+		_, has := record.Stores[store]
+		isLocal = isLocal || has
+	}
+	if !isLocal {
+		return false
+	}
+	for _, a := range s.streams {
+		isInStore := !a.Deleted && a.SharedStore == store
+		if isInStore || a.EntersSharedStore() && a.StoreMove.To == store {
+			return false
+		}
+	}
+	return true
+}
+
 // confirmStore checks that the server which has opened a store still owns it, and has found the right data. Other data
 // is accepted only while no stream depends on the store.
 func (s *step) confirmStore(server string, opened Ownership) error {
@@ -117,7 +155,7 @@ func (s *step) confirmStore(server string, opened Ownership) error {
 	return nil
 }
 
-// sharedStore returns the shared store that a stream would lie in on a server, or "". A store that has had an owner is
+// sharedStore returns the shared store that a stream would lie in on a server, or "". A store that has an owner is
 // shared even for servers that lack it.
 func (s *state) sharedStore(spec *Spec, server *ServerInfo) string {
 	if spec.Store == "" && spec.Replicas > 1 && server.store(spec.Memory).Incarnation != 0 {
@@ -132,10 +170,12 @@ func (s *state) sharedStore(spec *Spec, server *ServerInfo) string {
 	return ""
 }
 
-// openOwner returns the owner of a shared store, if it is online and the store has been opened.
+// openOwner returns the owner of a shared store, if it is online and has opened the store. The last owner stays on
+// record when no server can use the store, or has it in its configuration.
 func (s *step) openOwner(store string) (*serverRecord, error) {
 	owner := s.member(s.stores[store].Owner)
-	if owner == nil || !s.online(owner.Name) || s.stores[store].DataID == "" {
+	hasStore := owner != nil && slices.Contains(owner.SharedStores, store)
+	if !hasStore || !s.online(owner.Name) || s.stores[store].DataID == "" {
 		return nil, fmt.Errorf("%w: no server has store %q open", ErrStoreUnavailable, store)
 	}
 	return owner, nil

@@ -291,6 +291,33 @@ func TestNoStreamIsCreatedInASharedStoreUntilItsStreamsAreOffered(t *testing.T) 
 	l.do(create)
 }
 
+func TestNameOfARemovedSharedStoreCanPassToALocalStore(t *testing.T) {
+	t.Parallel()
+	l := newSharingLeader(t)
+	last := l.do(request{Op: opCreate, Spec: inStore(stream("LAST", 1), "db")})
+	l.withStores(map[string][]string{"n2": {"db2"}})
+	l.must((*step).releaseStoreNames)
+	if l.Owner("db2").Owner != "n1" {
+		t.Error("a store that a server offers has lost its owner")
+	}
+
+	l.change("n1", func(s *ServerInfo) { s.SharedStores = nil })
+	l.refuses(request{Op: opCreate, Spec: inStore(stream("S", 1), "db")}, ErrStoreUnavailable)
+	l.withStores(map[string][]string{"n1": {"db"}, "n2": {"db"}})
+	l.must((*step).releaseStoreNames)
+	if l.Owner("db").Owner != "n1" || l.Owner("db2").Owner != "n1" {
+		t.Error("a store with a stream, or without a local successor, has lost its owner")
+	}
+
+	l.do(request{Op: opDelete, ID: last.ID})
+	l.must((*step).releaseStoreNames)
+	for name, replicas := range map[string]int{"ONE": 1, "TWO": 2} {
+		if a := l.do(request{Op: opCreate, Spec: inStore(stream(name, replicas), "db")}); a.SharedStore != "" {
+			t.Errorf("got %+v", a)
+		}
+	}
+}
+
 func TestSharedStoreGoesToTheIdlestServerThatStays(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "", "", "", "")
