@@ -69,10 +69,14 @@ func (e *Evidence) assigned(name string, a *meta.Assignment, copies []Finding, p
 
 // lackingReplicas returns the condition of a stream that has lost a server, and has found no replacement.
 func lackingReplicas(a *meta.Assignment) diagnosis.Condition {
+	advice := fmt.Sprintf("Add a server that suits the stream's placement and size, or lower its replicas to %d.",
+		len(a.Members))
+	if a.Evacuated != "" {
+		advice += fmt.Sprintf(" To use the evacuated server %s again, remove it from the cluster and restart it.",
+			a.Evacuated)
+	}
 	return diagnosis.Wait("another server",
-		fmt.Sprintf("has %d of its %d replicas, and waits for another server", len(a.Members), a.Replicas),
-		fmt.Sprintf("Add a server that suits the stream's placement and size, or lower its replicas to %d.",
-			len(a.Members)))
+		fmt.Sprintf("has %d of its %d replicas, and waits for another server", len(a.Members), a.Replicas), advice)
 }
 
 // restartsByItself reports whether a copy's group has lost its majority, and needs no operator.

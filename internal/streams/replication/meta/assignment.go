@@ -87,7 +87,8 @@ type Assignment struct {
 	// Released are the servers that have been obsolete, or whose copies a shared store has replaced, each with the meta
 	// group's generation at its last release.
 	Released map[string]uint64 `json:"released,omitempty"`
-	// Evacuated is the server that must not fill the place that it has left, while that place is empty.
+	// Evacuated is the server that must not fill the place that it has left, while that place is empty and the server
+	// has not been removed.
 	Evacuated string `json:"evacuated,omitempty"`
 	// Restarting is set from the loss of the stream's only copy until the new member has started it empty.
 	Restarting bool `json:"restarting,omitempty"`

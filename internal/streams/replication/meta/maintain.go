@@ -77,7 +77,7 @@ func (c *Cluster) lead(ctx context.Context, last *repair) error {
 	}
 	repairs := []func(*step) error{
 		(*step).releaseStoreNames, (*step).followStores, (*step).followClusterNames,
-		(*step).replaceRemoved, (*step).restartLost, (*step).forgetConsumers,
+		(*step).endEvacuations, (*step).replaceRemoved, (*step).restartLost, (*step).forgetConsumers,
 	}
 	for _, decide := range repairs {
 		if _, err := c.commitAll(ctx, false, decide); err != nil {

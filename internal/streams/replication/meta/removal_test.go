@@ -46,6 +46,24 @@ func TestRunningServerThatIsRemovedStaysOutUntilItsNextStart(t *testing.T) {
 	})
 }
 
+func TestEvacuatedServerGetsItsReplicaBackAfterItsRemoval(t *testing.T) {
+	inFoundedCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		ctx, a := t.Context(), c.servers["a"]
+		id := c.assigned(a.Create(ctx, stream("S", 3), "")).ID
+		c.check(a.EvacuateServer(ctx, "c"))
+		pass(2 * repairInterval)
+		if got := sorted(a.Get(id).Members); got != "a b" {
+			t.Errorf("after the evacuation, the stream is on %s", got)
+		}
+		c.check(a.RemoveServer(ctx, "c"))
+		c.stop("c")
+		pass(time.Second)
+		c.start("c")
+		c.awaitMembers()
+		c.soon("the third replica", func() bool { return len(a.Get(id).Members) == 3 })
+	})
+}
+
 func TestServerThatIsRemovedWhileCutOffLearnsItFromTheOthers(t *testing.T) {
 	t.Parallel()
 	for name, hasJoined := range map[string]bool{"after its first barrier": true, "before it": false} {

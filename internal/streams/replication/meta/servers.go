@@ -94,6 +94,18 @@ func (s *step) evacuate(name string) error {
 	return nil
 }
 
+// endEvacuations lets an evacuated server get its streams back if it joins again after its removal.
+func (s *step) endEvacuations() error {
+	for _, old := range s.streams {
+		if old.Evacuated != "" && s.member(old.Evacuated) == nil && !s.full() {
+			a := old.clone()
+			a.Evacuated = ""
+			s.putAssignment(a)
+		}
+	}
+	return nil
+}
+
 // replaceRemoved gives streams new members in place of removed servers, if another server has a copy.
 func (s *step) replaceRemoved() error {
 	for _, old := range s.streams {
