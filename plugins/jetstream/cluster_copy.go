@@ -107,6 +107,10 @@ func (l *localCopy) Maintain(ctx context.Context) error {
 		c.js.noteStoreError(l.env.Name, status.Err)
 		l.noteStatus(&status)
 		if err == nil && status.Leading && (c.leaving.Load() || account == nil || l.shouldHandOver()) {
+			if account == nil {
+				// This server cannot serve the stream, so the next leader must not prefer it to a drained one.
+				l.reportStepDown(c.name)
+			}
 			l.HandOver(ctx)
 		}
 	}

@@ -3,6 +3,7 @@
 package jscluster
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -30,4 +31,22 @@ func testStepDownsOfConsumersDoNotReturnToADrainedServer(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestStreamReturnsToADrainedServerIfNoOtherHasItsAccount(t *testing.T) {
+	vnet.Test(t, testStreamReturnsToADrainedServerIfNoOtherHasItsAccount)
+}
+
+func testStreamReturnsToADrainedServerIfNoOtherHasItsAccount(t *testing.T) {
+	c := reserveCluster(t, 3).start()
+	app := connect(t, c.named("n1"), "app")
+	app.create("S", 3, "")
+	app.leadWhenReady("S", "n1")
+	app.stepDown("S")
+	for _, s := range c.except("n1") {
+		s.Settings.Config = strings.Replace(s.Settings.Config, "APP { jetstream: enabled, ", "APP { ", 1)
+		s.Reload()
+	}
+	app.awaitOwner("S", "n2", "n3")
+	app.publish("S", 1, 1)
 }
