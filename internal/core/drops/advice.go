@@ -12,6 +12,7 @@ var advice = [NumCauses]string{
 	SplitFailed:    "Raise the limits of the stream, so that it takes all parts of a split message. The log names it.",
 	RejectsFull:    "Let the transform reject fewer messages, or make the receiver of its `rejects_to` faster.",
 	PublishFailed:  "Let transforms publish fewer messages, or make their receivers faster. The log has the reason.",
+	ClientEvent:    "Make the transforms, streams and subscribers of client events faster. The log names the account.",
 	APIQueueFull:   "Send fewer requests to the JetStream API at a time.",
 	NoLeader:       "Publish with acknowledgements, and repeat a message that gets none. The log names the stream.",
 	ConnectionClosed: "Check the network between the servers, unless one has just stopped. " +
