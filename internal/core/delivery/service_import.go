@@ -201,7 +201,7 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	}
 	block = info.AddTo(block, &s.arena)
 	request := im.borrow()
-	defer im.returnToConsumer(request)
+	defer im.giveBack(request)
 	mem := s.arena.Alloc(MessageSize(e.subject, reply, block, m.Body()))
 	*request = BuildMessage(mem, r.service.exporter.name, e.subject, reply, block, m.Body())
 	request.requester, request.Connection = info, m.Connection
@@ -264,7 +264,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 		e = e.detached()
 	}
 	response := im.borrow()
-	defer im.returnToConsumer(response)
+	defer im.giveBack(response)
 	*response = *m.WithoutStoredCopy()
 	response.Account, response.Subject, response.Tail = r.requester.name, e.subject, nil
 	response.share = 0
@@ -289,7 +289,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	return result
 }
 
-// borrow returns an empty scratch message, which returnToConsumer takes.
+// borrow returns an empty scratch message, which giveBack takes.
 func (im *importer) borrow() *Message {
 	last := len(im.spare) - 1
 	if last < 0 {
@@ -300,7 +300,7 @@ func (im *importer) borrow() *Message {
 	return m
 }
 
-func (im *importer) returnToConsumer(m *Message) {
+func (im *importer) giveBack(m *Message) {
 	*m = Message{}
 	im.spare = append(im.spare, m)
 }
