@@ -21,6 +21,9 @@ import (
 const (
 	// maxBackpressureWait limits the wait after one batch.
 	maxBackpressureWait = 2 * time.Second
+	// maxPeerWait is that limit for a route or gateway. The requests of the other server's transforms may be waiting
+	// in the connection, and their timeout is 2 seconds by default.
+	maxPeerWait = time.Second
 	// maxBackpressureStall ends a wait without progress. The asked service may itself need a response through the
 	// source.
 	maxBackpressureStall = time.Second
@@ -110,11 +113,15 @@ func (s *Source) beginDeferredWait() {
 // awaitDelivered waits until the deferred queue has delivered so many messages in all, within the limits of a wait.
 func (s *Source) awaitDelivered(goal int64) {
 	t, began := s.shared.deferred, time.Now()
+	limit := maxBackpressureWait
+	if s.peer != nil {
+		limit = maxPeerWait
+	}
 	poll := time.NewTicker(askPoll)
 	defer poll.Stop()
 	progressedAt := began
 	for t.delivered.Load() < goal && !s.mayBringResponses() {
-		if time.Since(began) >= maxBackpressureWait || time.Since(progressedAt) >= maxBackpressureStall {
+		if time.Since(began) >= limit || time.Since(progressedAt) >= maxBackpressureStall {
 			return
 		}
 		if t.awaitProgress(poll) {
