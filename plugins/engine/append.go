@@ -141,9 +141,26 @@ func (a *appender) appendEach(b *Batch) {
 		switch err := m.Outcome.Err; {
 		case err == nil && m.Bookmark != nil:
 			s.sourceOffsets.update(a.wb, *m.Bookmark)
+		case errors.Is(err, ErrOmitted):
+			a.passOver(m)
 		case err != nil && m.Chain != nil:
 			m.Chain.broken = !errors.Is(err, ErrSequence)
 		}
+	}
+}
+
+// passOver advances the stream's position in its upstream past a message that is left out.
+func (a *appender) passOver(m *Message) {
+	s := a.stream
+	if s.sealedLocked() {
+		return
+	}
+	if m.Bookmark != nil && !s.sourceOffsets.covers(m.Bookmark) {
+		s.sourceOffsets.update(a.wb, *m.Bookmark)
+	}
+	if m.Seq > s.state.Last && checkSequence(m.Seq) == nil {
+		s.adoptTime(a.now, m.Time)
+		s.skipSequence(m.Seq, m.Time)
 	}
 }
 

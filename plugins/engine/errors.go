@@ -65,6 +65,9 @@ var (
 	// ErrSequence reports a copied message whose sequence or source offset is not above the stream's. The stream has
 	// already had the message, so this does not break a Chain.
 	ErrSequence = errors.New("sequence is not above the last")
+	// ErrOmitted, as the refusal OnArrival of a copied message, leaves the message out for good. Its Bookmark and its
+	// Seq are stored without it, and it does not break a Chain. Internal use: only ingest transforms need it.
+	ErrOmitted = errors.New("message was left out")
 	// ErrChain reports that another message of the same Chain or atomic batch was rejected.
 	ErrChain = errors.New("a related message was rejected")
 	// ErrDuplicate reports an atomic batch with a message ID that is in the duplicate window, or occurs twice.

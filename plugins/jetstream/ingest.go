@@ -165,6 +165,9 @@ func (s *stream) AppendAs(
 func (s *stream) validateAndSubmit(b *engine.Batch, route intake.Route) {
 	config := s.config.Load()
 	for i := range b.Messages {
+		if b.Messages[i].Refusals[engine.OnArrival] == intake.ErrDropped { // another refusal would pause the copying
+			continue
+		}
 		var h wire.PublishHeaders
 		s.normalize(config, &b.Messages[i], &h)
 		s.validate(config.StreamConfig, &b.Messages[i], &h, route)
@@ -239,7 +242,7 @@ func appendIngested(
 	case r.By != "":
 		original.Refusals[engine.OnArrival], outputs = r, nil
 	case len(outputs) == 0:
-		original.Refusals[engine.OnArrival], original.Chain = intake.ErrDropped, nil
+		original.Refusals[engine.OnArrival] = intake.ErrDropped
 	case route == intake.Mirrored && len(outputs) > 1:
 		original.Refusals[engine.OnArrival] = errMirrorSplit
 		outputs = nil

@@ -8,11 +8,13 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/storage-drivers/memory"
 )
 
 // guard runs the scripted on ingest for subjects with a prefix.
@@ -94,4 +96,30 @@ func TestScheduleEndsWhenATransformDropsItsLastMessage(t *testing.T) {
 			return i.State.LastSeq == 1 && i.State.Messages == 0
 		})
 	}
+}
+
+// A position that stayed at the last stored copy would offer the dropped messages again, perhaps to other transforms.
+func TestDroppedCopiesStayDroppedAfterARestart(t *testing.T) {
+	t.Parallel()
+	s := startTestServer(t, clock.System(), memory.Driver{}, "{}", nil)
+	c := s.createStream(`{"name":"S","subjects":["s.>"]}`)
+	publish := func(body string) {
+		if _, err := c.Request("s.1", []byte(body), timeout); err != nil {
+			t.Fatal(err)
+		}
+	}
+	publish("one")
+	publish("drop")
+	guard(s.js, "d.")
+	const renamed = `{"name":"S","subject_transforms":[{"src":"s.>","dest":"d.>"}]}`
+	c.create("D", `"sources":[`+renamed+`]`)
+	c.create("M", `"mirror":`+renamed)
+	c.stream("D", "passed the drop", func(i *api.StreamInfo) bool { return i.Sources[0].Seq == 2 })
+	c.stream("M", "passed the drop", func(i *api.StreamInfo) bool { return i.State.LastSeq == 2 })
+
+	guard(s.js, "other.")
+	s.restart()
+	publish("last")
+	c.hasBodies("D", map[int]string{1: "one", 2: "last"})
+	c.hasBodies("M", map[int]string{1: "one", 3: "last"})
 }

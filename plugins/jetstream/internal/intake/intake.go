@@ -1,7 +1,7 @@
 package intake
 
 import (
-	"errors"
+	"fmt"
 	"sync"
 
 	"github.com/trellismq/trellis/plugins/engine"
@@ -21,7 +21,7 @@ const (
 
 // ErrDropped is the outcome of a copied or scheduled message that an ingest transform dropped. The message counts as
 // processed and is not retried.
-var ErrDropped = errors.New("dropped by a transform")
+var ErrDropped = fmt.Errorf("dropped by a transform: %w", engine.ErrOmitted)
 
 var batches = sync.Pool{New: func() any { return new(engine.Batch) }}
 
