@@ -14,15 +14,14 @@ type headerEditor interface{ EditsHeaders() bool }
 // KeepConditions returns the new header block of one of a result's messages. If it has lost all of the publisher's
 // instructions to a stream, it gets them back: the meaning of the acknowledgement rests on them.
 func (s *Stage) KeepConditions(old, changed []byte, messages int) []byte {
-	if len(old) == 0 || s.Hook == transform.OnDeliver || len(changed) == 0 && messages == 1 ||
-		!bytes.Contains(old, []byte("Nats-")) {
+	if len(old) == 0 || s.Hook == transform.OnDeliver || !bytes.Contains(old, []byte("Nats-")) {
 		return changed
 	}
 	if editor, ok := s.Transformer.(headerEditor); ok && editor.EditsHeaders() {
 		return changed
 	}
 	kept := changed
-	for _, name := range conditionFields {
+	for _, name := range s.keptFields(changed, messages) {
 		value := header.Get(old, name)
 		if len(value) == 0 {
 			continue
@@ -38,13 +37,33 @@ func (s *Stage) KeepConditions(old, changed []byte, messages int) []byte {
 	return kept
 }
 
-var conditionFields = []string{
+// keptFields returns the names of the fields that KeepConditions puts back.
+func (s *Stage) keptFields(changed []byte, messages int) []string {
+	switch {
+	case len(changed) > 0 || messages > 1:
+		return conditionFields
+	case s.Hook == transform.OnExport || s.Hook == transform.OnImport:
+		// A transform that removes all headers may be there to hide them from another account.
+		return nil
+	default:
+		// It may be there to keep publishers from rollups and schedules. Checks give a publisher no such power.
+		return checkFields
+	}
+}
+
+// checkFields only decide whether a stream stores a message.
+var checkFields = []string{
 	"Nats-Msg-Id", "Nats-Expected-Last-Msg-Id", "Nats-Expected-Last-Sequence", "Nats-Expected-Last-Subject-Sequence",
 	"Nats-Expected-Last-Subject-Sequence-Subject", "Nats-Batch-Id", "Nats-Batch-Sequence", "Nats-Batch-Commit",
-	"Nats-Expected-Stream", "Nats-TTL", "Nats-Rollup", "Nats-Incr", "Nats-Scheduler", "Nats-Schedule",
-	"Nats-Schedule-Next", "Nats-Schedule-Target", "Nats-Schedule-Source", "Nats-Schedule-TTL", "Nats-Schedule-Rollup",
-	"Nats-Schedule-Time-Zone",
+	"Nats-Expected-Stream",
 }
+
+// conditionFields are all instructions of a publisher to a stream.
+var conditionFields = slices.Concat(checkFields, []string{
+	"Nats-TTL", "Nats-Rollup", "Nats-Incr", "Nats-Scheduler", "Nats-Schedule", "Nats-Schedule-Next",
+	"Nats-Schedule-Target", "Nats-Schedule-Source", "Nats-Schedule-TTL", "Nats-Schedule-Rollup",
+	"Nats-Schedule-Time-Zone",
+})
 
 // expectationPrefix begins the fields with which a publisher makes storing depend on the stream and its state.
 const expectationPrefix = "Nats-Expected-"

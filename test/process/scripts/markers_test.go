@@ -27,10 +27,14 @@ type guarded struct {
 }
 
 func startGuarded(t *testing.T, script, transforms string) *guarded {
+	return startGuardedWith(t, script, "transforms: [ "+transforms+" ]")
+}
+
+func startGuardedWith(t *testing.T, script, settings string) *guarded {
 	dir := folder(t, "main.js", "export default "+script, "card.json", `{"type": "object", "required": ["card"]}`)
 	config := fmt.Sprintf(`jetstream { store_dir: %q }
 		no_auth_user: ann, authorization { users: [ { user: ann, password: p } ] }
-		transforms: [ %s ]`, t.TempDir(), transforms)
+		%s`, t.TempDir(), settings)
 	g := &guarded{T: t, nc: natsgo.Connect(t, start(t, server.Options{Dir: dir, Config: config}).URL(""))}
 	ctx, cancel := context.WithTimeout(t.Context(), server.Patience)
 	t.Cleanup(cancel)
@@ -262,6 +266,21 @@ func TestNewHeadersKeepThePublishersConditions(t *testing.T) {
 		g.responds(`"duplicate":true`, subject, "[1,2,3]", "Nats-Msg-Id", subject)
 		g.responds("expected stream does not match", subject, "[1]", "Nats-Expected-Stream", "OTHER")
 		g.responds("wrong last sequence", subject, "[1]", "Nats-Expected-Last-Subject-Sequence", "0")
+	}
+}
+
+func TestRemovingAllHeadersKeepsOnlyThePublishersChecks(t *testing.T) {
+	t.Parallel()
+	g := startGuarded(t, `m => ({ headers: {} })`, `
+		{ name: early, script: main.js, on: publish, subjects: "$KV.b.early" }
+		{ name: late, script: main.js, on: ingest, subjects: "$KV.b.late" }`)
+	for i, subject := range []string{"$KV.b.early", "$KV.b.late"} {
+		g.responds(fmt.Sprintf(`"seq":%d}`, i+1), subject, "1", "Nats-Msg-Id", subject, "Nats-Rollup", "all")
+		g.responds(`"duplicate":true`, subject, "1", "Nats-Msg-Id", subject)
+		g.responds("wrong last sequence", subject, "1", "Nats-Expected-Last-Subject-Sequence", "0")
+	}
+	if _, err := g.kv.Get(g.ctx, "early"); err != nil {
+		t.Errorf("the rollup has taken effect: %v", err)
 	}
 }
 
