@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/core/marker"
@@ -208,6 +209,9 @@ func (s *stream) ingestBatch(
 		}
 		out.Messages = append(out.Messages, in.Messages[next:indexes[n]]...)
 		next = indexes[n] + 1
+		if route == intake.Sourced && s.Config().AllowCounter {
+			outputs = withSourceHeader(outputs, in.Messages[indexes[n]].Header)
+		}
 		appendIngested(out, in.Messages[indexes[n]], route, outputs, r)
 		unsubmitted += ingestedSize(outputs)
 		if unsubmitted >= pipeline.StepBytes && next < len(in.Messages) && !in.Messages[next-1].Continued {
@@ -224,6 +228,19 @@ func (s *stream) ingestBatch(
 		out.Messages = append(out.Messages, m)
 	}
 	return out
+}
+
+// withSourceHeader gives the outputs for a sourced message its Nats-Stream-Source again. Only that field tells a
+// counter that the body is the upstream's total. Without it, increments that the upstream has not kept would be lost.
+func withSourceHeader(outputs []transform.Message, original []byte) []transform.Message {
+	source := header.Get(original, wire.HeaderStreamSource)
+	outputs = slices.Clone(outputs)
+	for i := range outputs {
+		if m := &outputs[i]; !header.Has(m.Header, wire.HeaderStreamSource) {
+			m.Header = header.AppendSet(nil, m.Header, wire.HeaderStreamSource, source)
+		}
+	}
+	return outputs
 }
 
 // retriedOf returns the tag of the first of some copied or scheduled messages. A split one has it on its last part.
