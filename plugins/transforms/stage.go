@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/panics"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/plugin/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -91,7 +92,7 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
 			Reads: p.description.Reads | s.hidden, Dependence: p.description.Dependence,
-			Concerns: messageFilter(p.Transform, plan.accounts), Timeout: limit, Failure: p.failureVerdict(),
+			Concerns: messageFilter(p.Transform, hook, plan.accounts), Timeout: limit, Failure: p.failureVerdict(),
 			AcksDrops: p.OnDrop == config.AckOnDrop,
 		})
 		g.host.owner.copyRejects(p, &stages[len(stages)-1])
@@ -107,13 +108,26 @@ var onErrorVerdicts = map[config.OnError]transform.Verdict{
 }
 
 // messageFilter returns the predicate that selects the messages for a transform.
-func messageFilter(t *config.Transform, rules accountRules) func(string, auth.ConnectionType, []byte) bool {
+func messageFilter(
+	t *config.Transform, hook transform.Hooks, rules accountRules,
+) func(string, auth.ConnectionType, []byte) bool {
+	// A leaf node can already send past such a transform on "$JS.>", so it gains no way to other subscribers.
+	skipsJetStream := hook == transform.OnPublish && slices.Contains(t.Except, "$JS.>")
 	return func(account string, connection auth.ConnectionType, name []byte) bool {
 		if !coversAccount(t, rules, account) || len(t.Kinds) > 0 && !slices.Contains(t.Kinds, string(connection)) {
 			return false
 		}
+		if skipsJetStream && isJetStreamResponse(connection, name) && skipsProtocol(t.Subjects, name) {
+			return false
+		}
 		return matchesAny(t.Subjects, name) && !matchesAny(t.Except, name)
 	}
+}
+
+// isJetStreamResponse reports whether a message from a leaf node connection answers a request of a mirror, a source,
+// a forward or a dead letter. The responses of the server's own streams pass no publish transform either.
+func isJetStreamResponse(connection auth.ConnectionType, name []byte) bool {
+	return (connection == auth.Leafnode || connection == auth.LeafnodeWS) && reserved.StreamInbox.Covers(name)
 }
 
 func matchesAny(patterns []string, name []byte) bool {

@@ -39,6 +39,8 @@ const (
 	Inbox
 	// ClientEvents means that only servers publish there, in an account that has the option client_events.
 	ClientEvents
+	// StreamInbox means that mirrors, sources, forwards and dead letters get the responses of other streams there.
+	StreamInbox
 
 	numRules
 )
@@ -65,7 +67,7 @@ var table = []Row{
 	{Prefix: "$JS.EVENT.", Rules: []Rule{Command}},
 
 	// A message here confirms that a forwarded message is stored.
-	{Prefix: "$FWD.", Rules: []Rule{NoDelegation, NoEmit}},
+	{Prefix: "$FWD.", Rules: []Rule{NoDelegation, NoEmit, StreamInbox}},
 
 	// Buckets hold the data of applications, so users and transforms may send there.
 	{Prefix: "$KV.", Rules: []Rule{NoStoredSubject}},
@@ -94,6 +96,7 @@ var table = []Row{
 
 	// Responses. Any responder publishes there, so the server has no further rights.
 	{Prefix: "_R_.", Rules: []Rule{NoReply, NoEmit, NoWildcard, Inbox}},
+	{Prefix: "$JSC.R.", Rules: []Rule{StreamInbox}},
 	{Prefix: "_INBOX.", Rules: []Rule{Inbox}},
 	{Prefix: "_INBOX", Rules: []Rule{NoWildcard}}, // also a client's own prefix, such as "_INBOX_ann"
 
