@@ -126,10 +126,17 @@ func newPBKDF2(function func() hash.Hash, iterations uint64, salt, digest []byte
 	if blocks := (len(digest) + size - 1) / size; iterations*uint64(blocks) > maxPBKDF2Work {
 		return Hash{}, fmt.Errorf("%w: the limit of PBKDF2 is %d iterations", ErrTooCostly, maxPBKDF2Work/blocks)
 	}
+	blockSize := function().BlockSize()
 	return Hash{matches: func(password string) bool {
 		got, err := pbkdf2.Key(function, password, salt, int(iterations), len(digest))
-		return err == nil && subtle.ConstantTimeCompare(got, digest) == 1
+		return err == nil && subtle.ConstantTimeCompare(got, digest) == 1 && !endsWithPadding(password, blockSize)
 	}}, nil
+}
+
+// endsWithPadding reports whether HMAC takes a password for a shorter one. It pads a key with NUL bytes, unless the key
+// is longer than a block of the hash function.
+func endsWithPadding(password string, blockSize int) bool {
+	return len(password) <= blockSize && strings.HasSuffix(password, "\x00")
 }
 
 var springForm = lazyPattern(`^\{(\w+)(?:@SpringSecurity_v5_8)?\}(.+)$`)

@@ -2,7 +2,10 @@ package password
 
 import (
 	"context"
+	"crypto/pbkdf2"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -68,7 +71,7 @@ var hashes = map[string]string{
 func TestHashesOfOtherLibrariesMatchOnlyTheirPassword(t *testing.T) {
 	t.Parallel()
 	for name, hash := range hashes {
-		for _, given := range []string{secret, "", secret + " ", hash} {
+		for _, given := range []string{secret, "", secret + " ", secret + "\x00", hash} {
 			if matches, err := Verify(hash, given); err != nil || matches != (given == secret) {
 				t.Errorf("%s with %q: %v, %v", name, given, matches, err)
 			}
@@ -230,5 +233,18 @@ func TestMosquittoGoAuthHashesMatchWithEitherSaltEncoding(t *testing.T) {
 				t.Errorf("%s with %s: got %v, %v", hash, given, got, err)
 			}
 		}
+	}
+}
+
+// HMAC hashes a key that is longer than its block, so a NUL at the end of such a password counts like any other byte.
+func TestLongPasswordMayEndWithNUL(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("x", sha256.BlockSize) + "\x00"
+	key, err := pbkdf2.Key(sha256.New, long, []byte("salt"), 1, sha256.Size)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if matches, err := Verify(fmt.Sprintf("pbkdf2:sha256:1$salt$%x", key), long); err != nil || !matches {
+		t.Error(matches, err)
 	}
 }

@@ -1,6 +1,7 @@
 package password
 
 import (
+	"crypto/sha256"
 	"crypto/subtle"
 	"fmt"
 	"math/bits"
@@ -50,6 +51,7 @@ func newScrypt(n, r, p uint64, salt, digest []byte) (Hash, error) {
 	}
 	return Hash{memoryKiB: int(memoryKiB), matches: func(password string) bool {
 		got, err := scrypt.Key([]byte(password), salt, int(n), int(r), int(p), len(digest))
-		return err == nil && subtle.ConstantTimeCompare(got, digest) == 1
+		isEqual := err == nil && subtle.ConstantTimeCompare(got, digest) == 1
+		return isEqual && !endsWithPadding(password, sha256.BlockSize)
 	}}, nil
 }
