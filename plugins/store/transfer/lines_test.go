@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -130,4 +131,64 @@ func FuzzLines(f *testing.F) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestExportThatIsCutAtALinesEndIsRefused(t *testing.T) {
+	t.Parallel()
+	from, to := original(t), open(t, nil)
+	for _, id := range []storage.LogID{whole, holes, shortened} {
+		lines := exported(t, from.Store, id)
+		for i, b := range lines[:len(lines)-1] {
+			if b != '\n' {
+				continue
+			}
+			cut := string(lines[:i+1])
+			variants := []string{cut, cut[:i], "\ufeff" + strings.ReplaceAll(cut, "\n", "\r\n")}
+			if strings.Count(cut, "\n") > 1 {
+				variants = append(variants, strings.TrimSpace(cut))
+			}
+			for _, text := range variants {
+				if _, err := Import(t.Context(), strings.NewReader(text), to, nil); !errors.Is(err, ErrLines) {
+					t.Fatalf("got %v for %q", err, text)
+				}
+			}
+			if strings.Count(cut, "\n") == 5 {
+				break
+			}
+		}
+	}
+	if text := said(t, to.Store, true); text != "" {
+		t.Errorf("imported %s", text)
+	}
+}
+
+func TestExportWithARemovedEndIsImportedHoweverItWasSaved(t *testing.T) {
+	t.Parallel()
+	lines := string(exported(t, original(t).Store, shortened))
+	for name, text := range map[string]string{
+		"with BOM and CRLF": "\ufeff" + strings.ReplaceAll(lines, "\n", "\r\n"),
+		"as by 0.11 or jq":  strings.ReplaceAll(lines, " \n", "\n"),
+	} {
+		to := open(t, nil)
+		if _, err := Import(t.Context(), strings.NewReader(text), to, nil); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if again := string(exported(t, to.Store, shortened)); again != lines {
+			t.Errorf("%s: exported again\n%s", name, again)
+		}
+	}
+}
+
+func TestFirstLineAloneAbandonsAnInterruptedImport(t *testing.T) {
+	t.Parallel()
+	lines, to := string(exported(t, original(t).Store, whole)), open(t, nil)
+	mark := storage.Document{Key: store.UnfinishedKey(whole), Revision: 1}
+	if err := to.Write(t.Context(), storage.Op{Kind: storage.Put, Document: mark}); err != nil {
+		t.Fatal(err)
+	}
+	first := strings.SplitAfter(lines, "\n")[0]
+	report, err := Import(t.Context(), strings.NewReader(first), Target{to.Store, reopened(t, to)}, nil)
+	if err != nil || report.Records != 0 {
+		t.Error(report, err)
+	}
 }

@@ -59,9 +59,11 @@ func examples(t *testing.T, path string) []example {
 	return all
 }
 
-// form is what the output of the example matches: its text, with anything for "...".
+// form is what the output of the example matches: its text, with anything for "...". A page does not show the space
+// that ends an exported line of JSON.
 func (e example) form() *regexp.Regexp {
-	return regexp.MustCompile(`(?s)^` + strings.ReplaceAll(regexp.QuoteMeta(e.shown), `\.\.\.`, `.*?`) + `$`)
+	pattern := strings.NewReplacer(`\.\.\.`, `.*?`, "\\}\n", "\\} ?\n").Replace(regexp.QuoteMeta(e.shown))
+	return regexp.MustCompile(`(?s)^` + pattern + `$`)
 }
 
 // Each page is typed into one shell, from its first example to its last, together with the pages that continue it.

@@ -84,11 +84,12 @@ func (h storehouse) entries(t *testing.T) string {
 const (
 	ordersID = "0f000000000000000000000000000000"
 	// orderLines are a log with a hole, a removed end, a header and bytes that are no text.
-	orderLines = `{"log":"` + ordersID + `","label":"ORDERS","first":2,"last":9}
-{"seq":2,"time":"2026-01-02T03:04:05.000000006Z","subject":"orders.new","payload":"Zmlyc3QgcGF5bG9hZA=="}
-{"seq":3,"time":"2026-01-02T03:04:06Z","subject":"orders.paid","header":"TkFUUy8xLjANClg6IDENCg0K","payload":"c2Vjb25kIHBheWxvYWQ="}
-{"seq":7,"time":"2026-01-02T03:04:07Z","subject":{"base64":"/2E="},"payload":"/v8="}
-`
+	orderLines = `{"log":"` + ordersID + `","label":"ORDERS","first":2,"last":9}` + " \n" +
+		`{"seq":2,"time":"2026-01-02T03:04:05.000000006Z","subject":"orders.new",` +
+		`"payload":"Zmlyc3QgcGF5bG9hZA=="}` + " \n" +
+		`{"seq":3,"time":"2026-01-02T03:04:06Z","subject":"orders.paid","header":"TkFUUy8xLjANClg6IDENCg0K",` +
+		`"payload":"c2Vjb25kIHBheWxvYWQ="}` + " \n" +
+		`{"seq":7,"time":"2026-01-02T03:04:07Z","subject":{"base64":"/2E="},"payload":"/v8="}` + "\n"
 )
 
 var sha = regexp.MustCompile(`sha256:[0-9a-f]{64}`)
