@@ -58,6 +58,29 @@ func (r *result) memberOfAny(groups []string) bool {
 	})
 }
 
+// nameWithEarlierRule returns another name of a user for which group_search leads to an earlier rule, or "". Such a
+// user could choose the login name to skip a restrictive rule. Adding the groups of that name could grant more instead.
+func (l *lookup) nameWithEarlierRule(conn *ldap.Conn, user result) (string, error) {
+	matching := slices.IndexFunc(l.ruleGroups, user.memberOfAny)
+	if matching <= 0 || l.groupSearch == nil || !strings.Contains(l.groupSearch.filter, userPlaceholder) {
+		return "", nil
+	}
+	for _, name := range user.entry.GetEqualFoldAttributeValues(l.userAttribute) {
+		if name == user.name {
+			continue
+		}
+		groups, err := l.readGroups(conn, result{entry: user.entry, name: name})
+		if err != nil {
+			return "", err
+		}
+		other := result{groups: groups}
+		if slices.ContainsFunc(l.ruleGroups[:matching], other.memberOfAny) {
+			return name, nil
+		}
+	}
+	return "", nil
+}
+
 var errHidden = errors.New("the membership cannot be read; check the DN and the rights of bind_dn")
 
 // confirmNoMembership asks the directory about the groups of the rules that a user skips. In the result of a

@@ -84,3 +84,36 @@ func TestSearchWithAReferralIsIncomplete(t *testing.T) {
 	expectAccount(t, d, "remote", "user_search is incomplete", userSearch)
 	expectAccount(t, d, "alice", "GUESTS", userSearch)
 }
+
+func TestSecondNameOfAUserSkipsNoRule(t *testing.T) {
+	t.Parallel()
+	d := sso.StartDirectory(t)
+	alias := ldap.NewModifyRequest("uid=bob,ou=people,dc=example,dc=com", nil)
+	alias.Add("uid", []string{"robert"})
+	if err := d.Admin().Modify(alias); err != nil {
+		t.Fatal(err)
+	}
+	// The description of a group stands in for memberUid, which the directory's schema lacks.
+	const byName = `"group_search": {"base": "ou=groups,dc=example,dc=com", "filter": "(description={{user()}})"}`
+	a, _ := authtest.Open(t, Driver{},
+		settings(member("url", d.URL), patient, guestsAndOthers, userSearch, service, byName))
+	expect := func(user, want string) {
+		t.Helper()
+		verdict, err := a.Authenticate(t.Context(), new(login(user, "bob-password")))
+		got := verdict.Detail
+		if verdict.Identity != nil {
+			got = verdict.Identity.Account
+		}
+		if err != nil || !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, %v, want %s", user, got, err, want)
+		}
+	}
+	expect("robert", "OTHERS")
+	guests := ldap.NewModifyRequest("cn=operators,ou=groups,dc=example,dc=com", nil)
+	guests.Add("description", []string{"bob"})
+	if err := d.Admin().Modify(guests); err != nil {
+		t.Fatal(err)
+	}
+	expect("bob", "GUESTS")
+	expect("robert", `an earlier rule applies to its name "bob"`)
+}

@@ -68,6 +68,14 @@ func (l *lookup) run(conn *ldap.Conn, login, password string) (result, error) {
 	if err != nil {
 		return r, err
 	}
+	other, err := l.nameWithEarlierRule(conn, r)
+	if err != nil {
+		return r, err
+	}
+	if other != "" {
+		return refusal(auth.Reject, "%q logs in as %q, but an earlier rule applies to its name %q",
+			r.entry.DN, r.name, other), nil
+	}
 	return r, l.confirmNoMembership(conn, r)
 }
 
