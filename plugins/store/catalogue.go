@@ -51,6 +51,7 @@ type Catalogue struct {
 	byLog     map[storage.LogID]catalogueEntry
 	counts    map[string]int // the entries of byLog, by store
 	forgotten int            // logs forgotten since the last rewrite
+	relabeled int            // logs that have left a former label in the file when they moved; see dropFormerLabels
 }
 
 // catalogueEntry is the store, label and state of one log.
@@ -304,7 +305,44 @@ func (c *Catalogue) Place(id storage.LogID, store, label string) error {
 	if err != nil {
 		return fmt.Errorf("writing the catalogue of logs: %w", err)
 	}
+	c.dropFormerLabels()
 	return nil
+}
+
+// dropFormerLabels rewrites the file after logs have moved and changed their labels, because the names in a sealed
+// store must not stay readable. A large catalogue waits for one such log per rewriteThreshold entries, or for Close.
+func (c *Catalogue) dropFormerLabels() {
+	c.mu.Lock()
+	isDue := c.relabeled > 0 && c.relabeled*rewriteThreshold >= len(c.byLog)
+	c.mu.Unlock()
+	if !isDue {
+		return
+	}
+	c.syncMu.Lock()
+	defer c.syncMu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.dropFormerLabelsLocked()
+}
+
+// dropFormerLabelsLocked needs syncMu and mu. After a failure, the next call or the next start rewrites the file.
+func (c *Catalogue) dropFormerLabelsLocked() {
+	if c.relabeled == 0 || c.file == nil {
+		return
+	}
+	text, err := os.ReadFile(c.path)
+	if err != nil {
+		return
+	}
+	var forgotten strings.Builder // a store may still have a stale copy of these logs
+	for line := range bytes.Lines(text) {
+		if _, change, _ := bytes.Cut(line, []byte(" ")); bytes.HasPrefix(change, []byte("-")) {
+			forgotten.Write(line)
+		}
+	}
+	if err := c.rewrite(forgotten.String()); err == nil {
+		c.relabeled = 0
+	}
 }
 
 // writeEntry writes an entry without syncing. It returns the write count to pass to syncEntries.
@@ -317,6 +355,9 @@ func (c *Catalogue) writeEntry(id storage.LogID, store, label string) (writes ui
 	}
 	if p.store != store {
 		p.state = logPlaced
+	}
+	if p.store != store && p.label != "" && p.label != label {
+		c.relabeled++
 	}
 	p.store = store
 	p.label = label
@@ -429,6 +470,7 @@ func (c *Catalogue) Close() error {
 	if c.file == nil {
 		return nil
 	}
+	c.dropFormerLabelsLocked()
 	err := errors.Join(c.file.Close(), c.lock.Close())
 	c.file = nil
 	return err

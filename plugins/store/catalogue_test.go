@@ -150,3 +150,31 @@ func TestCatalogueThatCannotBeRewrittenIsContinued(t *testing.T) {
 		t.Errorf("the catalogue says %q (%v)", says(c), err)
 	}
 }
+
+func TestCatalogueKeepsNoFormerLabelOfALogThatHasMoved(t *testing.T) {
+	t.Parallel()
+	for _, others := range []int{0, 2 * rewriteThreshold} {
+		dir := t.TempDir()
+		c, err := openCatalogue(t, dir)
+		for i := range others {
+			_, writeErr := c.writeEntry(storage.LogID{9, byte(i), byte(i >> 8)}, "main", "")
+			err = errors.Join(err, writeErr)
+		}
+		err = errors.Join(err, c.Place(storage.LogID{1}, "main", "SALARIES"), c.Place(storage.LogID{2}, "main", "gone"),
+			c.Forget(storage.LogID{2}), c.Place(storage.LogID{1}, "sealed", "hash"))
+		if others > 0 { // a large catalogue waits for more such logs
+			err = errors.Join(err, c.Close())
+		}
+		text, readErr := os.ReadFile(filepath.Join(dir, catalogueName))
+		if err := errors.Join(err, readErr, c.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if bytes.Contains(text, []byte("SALARIES")) {
+			t.Errorf("beside %d other logs, the file has the former label", others)
+		}
+		again, err := openCatalogue(t, dir)
+		if err != nil || says(again) != "sealed;;;" || !again.former[storage.LogID{2}] {
+			t.Errorf("opened again it says %q, and has forgotten %v: %v", says(again), again.former, err)
+		}
+	}
+}
