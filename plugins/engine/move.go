@@ -113,17 +113,34 @@ func (mv *mover) attempt(ctx context.Context, to string) error {
 	mv.stopTracking()
 	ctx = s.engine.ctx // an interrupted attempt cleans up too
 	if err != nil {
-		return errors.Join(err, m.discardTarget(ctx))
+		return errors.Join(err, m.abandon(ctx))
 	}
 	m.discardSource(ctx)
 	if !m.isCatalogued() {
 		return nil // the marker makes the next start correct the catalogue
 	}
 	// The marker stays until the next start, which then finds this copy even if the catalogue has been put back.
+	m.markFinished(ctx)
+	return nil
+}
+
+// abandon ends an attempt that has failed or was cancelled.
+func (m *move) abandon(ctx context.Context) error {
+	if err := m.discardTarget(ctx); err != nil {
+		return err
+	}
+	if m.sourceMarked {
+		m.markFinished(ctx)
+	}
+	return nil
+}
+
+// markFinished is called once the stream has only one copy again.
+func (m *move) markFinished(ctx context.Context) {
+	s := m.stream
 	if err := m.updateMarker(ctx, storeio.PutDocument(s.id.MoveKey(), []byte(finishedMove), 1)); err != nil {
 		s.logger().Warn("Failed to mark a move as finished", "error", err)
 	}
-	return nil
 }
 
 // stopTracking is called at the end of an attempt.
@@ -165,7 +182,8 @@ type move struct {
 	download download
 	shared   bool // it belongs to a SharedMove, and not to the stream's destination
 
-	drainSource func() // waits for the reads that began before the switch
+	sourceMarked bool   // the marker was written to the source
+	drainSource  func() // waits for the reads that began before the switch
 }
 
 // newMove opens the target. The move ends with discardTarget or discardSource.
@@ -206,7 +224,7 @@ func (m *move) isCatalogued() bool {
 	return !slices.ContainsFunc(layout.RequiredLogs[:], isElsewhere)
 }
 
-// updateMarker follows discardSource. A backup would take the target's empty marker for a move in progress.
+// updateMarker follows the deletion of the stale copy. A backup would take an empty marker for a move in progress.
 func (m *move) updateMarker(ctx context.Context, op storage.Op) error {
 	s := m.stream
 	s.mu.Lock()
@@ -285,6 +303,7 @@ func (m *move) begin(ctx context.Context) error {
 		return errMoveCancelled
 	}
 	s.mover.tracking = true
+	m.sourceMarked = true
 	s.writer.batchLocked().addOps(marker)
 	s.writer.submitLocked()
 	return nil
