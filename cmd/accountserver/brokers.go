@@ -294,12 +294,14 @@ func (b *brokers) activate(m *nats.Msg) {
 	}
 }
 
-// servePack sends all unexpired JWTs to a resolver whose hash differs. An empty message ends the response.
+// servePack sends all JWTs to a resolver whose hash differs. An expired JWT ends an earlier one that the resolver may
+// have. A tool such as nsc sends no hash, and gets only the unexpired JWTs. An empty message ends the response.
 func (b *brokers) servePack(m *nats.Msg) {
-	if hash := b.store.hash(); len(m.Data) != sha256.Size || hash != [sha256.Size]byte(m.Data) {
+	isResolver := len(m.Data) == sha256.Size
+	if !isResolver || b.store.hash() != [sha256.Size]byte(m.Data) {
 		now := time.Now()
 		for _, d := range b.store.list() {
-			if !d.expired(now) {
+			if isResolver || !d.expired(now) {
 				b.respond(m, []byte(packLine(d)))
 			}
 		}

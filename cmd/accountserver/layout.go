@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	suffix        = ".jwt"
-	expiredSuffix = ".expired" // follows suffix
+	suffix         = ".jwt"
+	expiredSuffix  = ".expired"  // follows suffix
+	replacedSuffix = ".replaced" // follows suffix; see replaced.go
 )
 
 // layout defines the paths of JWT files in a folder:

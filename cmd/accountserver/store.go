@@ -113,11 +113,15 @@ func (s *store) visit(f func(*document) error) error {
 	return nil
 }
 
-// hash returns the XOR of the digests of all JWTs, which resolvers compare.
+// hash returns the XOR of the digests of all unexpired JWTs, which resolvers compare.
 func (s *store) hash() (all [sha256.Size]byte) {
+	now := time.Now()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, e := range s.index {
+		if e.expired(now) {
+			continue
+		}
 		for i, b := range e.sum {
 			all[i] ^= b
 		}
@@ -153,12 +157,19 @@ func (s *store) save(d *document) error {
 }
 
 // post is save for a JWT that anybody may have sent, and so may have fetched earlier. Issue times do not order the JWTs
-// of one second, so it must then keep every revocation.
+// of one second, so it must then keep every revocation, and must not have been replaced before.
 func (s *store) post(d *document) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	before := s.loadLast(d.key)
-	if before != nil && before.issued == d.issued && d.lacksRevocationOf(before) && s.trusted(before.issuer) {
+	if before == nil || before.issued != d.issued || before.sum == d.sum || !s.trusted(before.issuer) {
+		return s.saveLocked(d)
+	}
+	replaced, err := s.wasReplaced(d)
+	if err != nil {
+		return err
+	}
+	if replaced || d.lacksRevocationOf(before) {
 		return errOlder
 	}
 	return s.saveLocked(d)
@@ -168,7 +179,11 @@ func (s *store) post(d *document) error {
 func (s *store) merge(d *document) (bool, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if before := s.load(d.key); before != nil && !before.olderThan(d) {
+	before := s.load(d.key)
+	if before != nil && !before.olderThan(d) {
+		return false, nil
+	}
+	if d.expired(time.Now()) && (before == nil || before.issued == d.issued) { // it only serves to end an earlier one
 		return false, nil
 	}
 	err := s.saveLocked(d)
@@ -187,6 +202,9 @@ func (s *store) saveLocked(d *document) error {
 	}
 	if s.isOutdated(d) {
 		return errOlder
+	}
+	if err := s.noteReplaced(before, d); err != nil {
+		return err
 	}
 	if err := writeFile(path, d.text); err != nil {
 		return err
@@ -218,9 +236,11 @@ func (s *store) refresh(path string) (*document, error) {
 	if s.isOutdated(d) {
 		return nil, fmt.Errorf("%s: %w", path, errOlder)
 	}
-	if before := s.load(d.key); before != nil && before.sum == d.sum && s.accountAt(path) == d.key {
+	before := s.load(d.key)
+	if before != nil && before.sum == d.sum && s.accountAt(path) == d.key {
 		return nil, nil
 	}
+	_ = s.noteReplaced(before, d) // the change must take effect even in a directory that the server cannot write to
 	s.setFile(path, d)
 	return d, nil
 }

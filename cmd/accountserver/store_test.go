@@ -162,3 +162,27 @@ func TestOlderFileStaysIgnoredAfterAReload(t *testing.T) {
 		t.Errorf("got %+v, %v", next.load(newer.key), err)
 	}
 }
+
+func TestPostOfTheSameSecondUndoesNoEdit(t *testing.T) {
+	t.Parallel()
+	options, account := &Store{Dir: t.TempDir()}, newAccount(t)
+	var versions []*document
+	for len(versions) < 3 || versions[0].issued != versions[2].issued {
+		versions = []*document{made(t, account, "first"), made(t, account, "second"), made(t, account, "third")}
+	}
+	for i, d := range versions {
+		s, err := openStore(options) // as after a restart
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = s.refresh(s.file(d.key))
+		if err := errors.Join(err, s.post(d), s.post(d)); err != nil {
+			t.Fatal(err)
+		}
+		for j, earlier := range versions[:i] {
+			if err := s.post(earlier); !errors.Is(err, errOlder) || s.load(d.key).sum != d.sum {
+				t.Fatalf("version %d after version %d: %v", j, i, err)
+			}
+		}
+	}
+}
