@@ -166,6 +166,9 @@ func readText(path string) (string, error) {
 func (d *directory) load(_ context.Context, key string) (string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if account, isExpired := strings.CutPrefix(key, issuetime.ExpiredPrefix); isExpired && d.expired[account] != 0 {
+		return readText(d.file(account) + expiredSuffix)
+	}
 	if account, isDeletion := strings.CutPrefix(key, auth.DeletionPrefix); isDeletion && d.deleted[account] != nil {
 		return d.deleted[account].text, nil
 	}
@@ -191,6 +194,9 @@ func (d *directory) save(next *document, by auth.Origin, inUse bool) (auth.Saved
 		return saved, err
 	}
 	e := d.entry(next)
+	if by == auth.Copied && d.ignoresExpiredLocked(next.key, &e) {
+		return saved, nil
+	}
 	switch {
 	case !exists:
 	case e.trusted && !before.trusted && (by == auth.Pushed || e.issued >= before.issued): // its key was withdrawn
@@ -263,7 +269,7 @@ func (d *directory) write(next *document) error {
 	return fsync.WriteShared(d.file(next.key), []byte(next.text))
 }
 
-// list removes expired and idle JWTs, and returns the rest and the deletions.
+// list removes expired and idle JWTs, and returns the rest and the tombstones.
 func (d *directory) list() ([]auth.Kept, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -283,6 +289,7 @@ func (d *directory) list() ([]auth.Kept, error) {
 			return nil, err
 		}
 	}
+	kept = append(kept, d.expiriesLocked()...)
 	slices.SortFunc(kept, func(a, b auth.Kept) int { return strings.Compare(a.Account, b.Account) })
 	return kept, nil
 }

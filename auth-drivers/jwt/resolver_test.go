@@ -20,6 +20,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/internal/base/issuetime"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
@@ -305,7 +306,7 @@ func TestExpiredJWTStillKeepsOlderOnesOut(t *testing.T) {
 	for range 2 {
 		left := listed(t, a)
 		_, err := a.Save(t.Context(), "", version(t, r.account.public, r.operator, 9), auth.Pushed)
-		if len(left) > 0 || !errors.Is(err, errOutdated) {
+		if !slices.Equal(left, []string{issuetime.ExpiredPrefix + r.account.public}) || !errors.Is(err, errOutdated) {
 			t.Errorf("listed %q, and an older JWT gets %v", left, err)
 		}
 		a = r.withResolver(t, resolver, "")

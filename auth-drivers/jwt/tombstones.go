@@ -170,3 +170,28 @@ func (d *directory) deletionsLocked() (kept []auth.Kept) {
 	}
 	return kept
 }
+
+// expiriesLocked lists the expired JWTs that no later JWT or deletion has replaced.
+func (d *directory) expiriesLocked() (kept []auth.Kept) {
+	for key, issued := range d.expired {
+		_, isBack := d.index[key]
+		isDeleted := d.deleted[key] != nil && d.deleted[key].issued >= issued
+		if !d.cache && !isBack && !isDeleted && !issuetime.InFuture(issued, d.host.Now()) {
+			kept = append(kept, auth.Kept{Account: issuetime.ExpiredPrefix + key})
+		}
+	}
+	return kept
+}
+
+// ignoresExpiredLocked reports whether a JWT from another server has expired, and is not to be stored.
+func (d *directory) ignoresExpiredLocked(key string, copied *entry) bool {
+	if d.cache || !copied.expired(d.host.Now()) {
+		return false
+	}
+	if stored, exists := d.index[key]; exists {
+		return stored.issued == copied.issued // the stored one may be the later of the two
+	}
+	isKnown := d.expired[key] == copied.issued
+	isFull := d.limit > 0 && int64(len(d.index)) >= d.limit
+	return isKnown || isFull
+}

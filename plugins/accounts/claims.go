@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/issuetime"
 	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -335,7 +336,7 @@ func (c *claims) pack(ctx context.Context, reply string, theirs []byte) {
 		return
 	}
 	if len(theirs) != sha256.Size { // a tool such as nsc, which expects only accounts
-		kept = slices.DeleteFunc(kept, isDeletion)
+		kept = slices.DeleteFunc(kept, isTombstone)
 	}
 	if ours := sum(kept); string(ours[:]) != string(theirs) {
 		for _, one := range kept {
@@ -343,13 +344,15 @@ func (c *claims) pack(ctx context.Context, reply string, theirs []byte) {
 			if err != nil {
 				continue // deleted meanwhile
 			}
-			c.respond(reply, append([]byte(one.Account+"|"), document...))
+			name := strings.TrimPrefix(one.Account, issuetime.ExpiredPrefix) // any server takes it like another JWT
+			c.respond(reply, append([]byte(name+"|"), document...))
 		}
 	}
 	c.respond(reply, nil)
 }
 
-func isDeletion(k auth.Kept) bool { return strings.HasPrefix(k.Account, auth.DeletionPrefix) }
+// isTombstone reports whether a document is a deletion or an expired JWT.
+func isTombstone(k auth.Kept) bool { return strings.HasPrefix(k.Account, auth.DeletionPrefix) }
 
 // sum returns the hash of a set of documents: the XOR of their digests.
 func sum(kept []auth.Kept) [sha256.Size]byte {
@@ -369,7 +372,7 @@ func (c *claims) list(ctx context.Context, reply string) {
 		c.keeper.log.Errorf("Error listing account JWTs: %v", err)
 		return
 	}
-	kept = slices.DeleteFunc(kept, isDeletion)
+	kept = slices.DeleteFunc(kept, isTombstone)
 	answer := struct {
 		Server any      `json:"server"`
 		Data   []string `json:"data"`

@@ -16,6 +16,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/accounts"
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/server"
 )
@@ -131,5 +132,57 @@ func TestAccountServerOutlastsAReloadToAPortInUse(t *testing.T) {
 	await(t, "the previous port", func() bool {
 		response, err := http.Get("http://" + address + "/healthz")
 		return err == nil && response.Body.Close() == nil
+	})
+}
+
+func TestServerThatMissedAnExpiringJWTDropsTheEarlierOne(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	a := r.Account("A")
+	user, earlier := a.User(), a.JWTAt(10)
+	a.Claims.Expires = 30
+	ended := a.JWTAt(20)
+	keeping := func(t *testing.T, text string) string {
+		dir := t.TempDir()
+		write(t, dir, a.Public+".jwt", text)
+		return dir
+	}
+	resolver := func(dir string) server.Options {
+		return server.Options{Config: r.Config(fmt.Sprintf("{ type: full, dir: %q, interval: 100ms }", dir), r.System)}
+	}
+	accountServer := func(t *testing.T, jwts string, broker *server.Server) {
+		dir := t.TempDir()
+		accounts.Start(t, dir, "-dir", jwts, "-operator", r.Operator(dir), "-nats", broker.URL(""),
+			"-creds", r.System.User().Credentials(dir))
+	}
+	awaitEnd := func(t *testing.T, dir, suffix string) {
+		poll.Until(t, func() error {
+			text, err := os.ReadFile(filepath.Join(dir, a.Public+suffix))
+			if string(text) != ended {
+				return fmt.Errorf("the expired JWT has not arrived: %v", err)
+			}
+			return nil
+		})
+	}
+	t.Run("a resolver from a resolver", func(t *testing.T) {
+		missed := keeping(t, earlier)
+		servers := startCluster(t, resolver(missed), resolver(keeping(t, ended)))
+		awaitEnd(t, missed, ".jwt.expired")
+		shutOut(t, servers[0], user)
+		if lines := pack(t, administrator(t, servers[1], r), nil); len(lines) != 1 {
+			t.Errorf("nsc gets more than the system account: %q", lines)
+		}
+	})
+	t.Run("a resolver from an account server", func(t *testing.T) {
+		missed := keeping(t, earlier)
+		broker := server.Start(t, resolver(missed))
+		accountServer(t, keeping(t, ended), broker)
+		awaitEnd(t, missed, ".jwt.expired")
+		shutOut(t, broker, user)
+	})
+	t.Run("an account server from a resolver", func(t *testing.T) {
+		missed := keeping(t, earlier)
+		accountServer(t, missed, server.Start(t, resolver(keeping(t, ended))))
+		awaitEnd(t, missed, ".jwt")
 	})
 }
