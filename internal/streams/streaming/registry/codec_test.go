@@ -46,7 +46,7 @@ func FuzzRecord(f *testing.F) {
 	f.Add(encode(&Group{Members: []Member{{Pending: []uint64{1, 2, 7}}}}))
 	f.Add(encode(&Channel{Name: "foo", Founders: []Node{{"a", 1}}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, key := range []string{"info", "node", "nodes", "client", "channel", "group"} {
+		for _, key := range []string{"info", "node", "nodes", "client", "channel", "bridge", "group"} {
 			first, second := newRecord(key), newRecord(key)
 			if decode(data, first, 1000) != nil {
 				continue

@@ -9,6 +9,7 @@
 //	nodes             the nodes that a cluster should have
 //	client.<hash>     a client
 //	channel.<hash>    a channel of a cluster
+//	bridge.<hash>     a bridged channel of a cluster; release 0.11 ignores it, like any unknown key
 //	group.<number>    a subscription or queue group, with its position and unacknowledged messages
 //
 // A record begins with its format number. Its fields follow in the order of their Go type: numbers as unsigned varints,

@@ -20,6 +20,7 @@ type Contents struct {
 	Nodes    *Nodes
 	Clients  []*Client
 	Channels []*Channel
+	Bridges  []*Bridge
 	Groups   []*Group // by ID
 }
 
@@ -63,6 +64,8 @@ func newRecord(key string) Record {
 		return new(Client)
 	case "channel":
 		return new(Channel)
+	case "bridge":
+		return new(Bridge)
 	case "group":
 		return new(Group)
 	}
@@ -83,6 +86,8 @@ func sortRecords(records map[string]Record) *Contents {
 			c.Clients = append(c.Clients, r)
 		case *Channel:
 			c.Channels = append(c.Channels, r)
+		case *Bridge:
+			c.Bridges = append(c.Bridges, r)
 		case *Group:
 			c.Groups = append(c.Groups, r)
 		}

@@ -91,6 +91,14 @@ func (r *Channel) code(c *codec) {
 	codeList(c, &r.Founders, func(n *Node) { n.code(c) })
 }
 
+// Bridge says that a leader of the cluster has had a bridge entry for a channel.
+type Bridge struct {
+	Channel, Stream string
+}
+
+func (r *Bridge) key() string   { return hashedKey("bridge", r.Channel) }
+func (r *Bridge) code(c *codec) { c.strings(&r.Channel, &r.Stream) }
+
 // Node is a node of a cluster.
 type Node struct {
 	ID          string

@@ -32,6 +32,7 @@ type description struct {
 	Seed     bool              // it was started with Bootstrap
 	Founding *registry.Channel // nil if it has no cluster
 	Nodes    int               // of its cluster
+	Bridged  []string          // see Options
 }
 
 // call calls a method within callTimeout.
@@ -92,7 +93,9 @@ func (n *Node) describe() description {
 	self := n.asFounder()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return description{Node: self, Seed: n.options.Bootstrap, Founding: n.founding, Nodes: len(n.nodes)}
+	return description{
+		Node: self, Seed: n.options.Bootstrap, Founding: n.founding, Nodes: len(n.nodes), Bridged: n.options.Bridged,
+	}
 }
 
 // ask returns the description of another node. Its error is a seedError if that node and this one are rival seeds, and
@@ -112,6 +115,22 @@ func (n *Node) ask(ctx context.Context, id string) (description, error) {
 		return other, &seedError{id}
 	}
 	return other, nil
+}
+
+// BridgedElsewhere returns the channels for which another node has a bridge entry. It fails if a node does not answer.
+func (n *Node) BridgedElsewhere(ctx context.Context) ([]string, error) {
+	var channels []string
+	for _, id := range n.LastMembers() {
+		if id == n.self.ID {
+			continue
+		}
+		other, err := call(ctx, n.calls.describe, id, true)
+		if err != nil {
+			return nil, fmt.Errorf("node %q: %w", id, err)
+		}
+		channels = append(channels, other.Bridged...)
+	}
+	return channels, nil
 }
 
 // seedError reports a second node that founds a cluster with the same ID.

@@ -48,6 +48,7 @@ type Options struct {
 	Engine    *engine.Engine
 	Store     store.Config
 	Log       *slog.Logger
+	Bridged   []string // the channels for which this node has a bridge entry
 
 	// Serve is called when the node has become the leader. It serves clients until the context ends. After an error the
 	// node hands its leadership over, or calls it again.

@@ -34,6 +34,8 @@ func (s *service) channelLocked(name string) (*channelEntry, error) {
 		return nil, errChannelDeleting
 	case entry != nil:
 		return entry, nil
+	case s.missingBridges[name] != nil:
+		return nil, s.missingBridges[name].refusal()
 	case len(name) > limits.MaxName:
 		return nil, fmt.Errorf("stan: channel name of %d bytes exceeds the limit of %d", len(name), limits.MaxName)
 	case similar != nil: // clients know the misspelling

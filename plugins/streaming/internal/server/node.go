@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/internal/streams/streaming"
@@ -16,7 +18,7 @@ func (s *Server) startNode(ctx context.Context, e *engine.Engine) error {
 	network := o.network("_STAN.raft." + o.ClusterID + ".link.")
 	node, err := cluster.Start(ctx, cluster.Options{
 		Membership: *o.Cluster, ClusterID: o.ClusterID, Network: network, Engine: e, Store: s.storeConfig(), Log: o.Log,
-		Serve: s.lead, OnChannelLead: s.wakeChannel, OnStop: s.fail,
+		Serve: s.lead, OnChannelLead: s.wakeChannel, OnStop: s.fail, Bridged: slices.Collect(maps.Keys(o.Bridge)),
 	})
 	if err != nil {
 		return err

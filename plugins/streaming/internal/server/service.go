@@ -51,6 +51,8 @@ type service struct {
 	folded   map[string]*channelEntry         // by name in lower case
 	acks     map[string]*channel.Subscription // the active subscriptions, by ack inbox
 	intake   intake
+
+	missingBridges map[string]*missingBridge // by channel; guarded by mu
 }
 
 // loadService reads the stored state, and changes nothing.
@@ -81,6 +83,7 @@ func loadService(ctx context.Context, o *Options, b backend, traffic *channel.Tr
 		return nil, err
 	}
 	s.addBridgedChannels(streams)
+	s.noteMissingBridges(stored.Bridges)
 	for name, stream := range streams {
 		if s.channels[name] == nil {
 			s.addChannelLocked(name, store.Log{Stream: stream})
@@ -98,6 +101,10 @@ func loadService(ctx context.Context, o *Options, b backend, traffic *channel.Tr
 func (s *service) restoreGroup(g *registry.Group) {
 	s.shared.ReserveGroupID(g.ID)
 	entry := s.channels[g.Channel]
+	if missing := s.missingBridges[g.Channel]; entry == nil && missing != nil {
+		missing.groups = append(missing.groups, g)
+		return
+	}
 	if entry == nil {
 		s.orphans = append(s.orphans, g)
 		return
@@ -125,11 +132,11 @@ func (s *service) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	for _, g := range s.orphans {
-		s.Log.Warn(fmt.Sprintf("Removing a subscription of channel %q, which no longer exists", g.Channel))
-		s.shared.Registry.Delete(g)
-	}
+	s.removeOrphans(s.orphans)
 	if err := s.shared.Registry.Write(ctx, &s.info); err != nil {
+		return fmt.Errorf("stan: cannot write to the store: %w", err)
+	}
+	if err := s.recordBridges(ctx); err != nil {
 		return fmt.Errorf("stan: cannot write to the store: %w", err)
 	}
 	if err := s.startBridges(); err != nil {
@@ -140,6 +147,13 @@ func (s *service) start(ctx context.Context) (err error) {
 		return err
 	}
 	return s.serve()
+}
+
+func (s *service) removeOrphans(groups []*registry.Group) {
+	for _, g := range groups {
+		s.Log.Warn(fmt.Sprintf("Removing a subscription of channel %q, which no longer exists", g.Channel))
+		s.shared.Registry.Delete(g)
+	}
 }
 
 // serve subscribes, and starts deliveries and timers.
@@ -169,6 +183,7 @@ func (s *service) serve() error {
 	for _, c := range s.clients {
 		s.scheduleHeartbeatLocked(c, s.HeartbeatInterval)
 	}
+	s.watchMissingBridgesLocked()
 	return nil
 }
 

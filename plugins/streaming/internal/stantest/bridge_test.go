@@ -2,16 +2,20 @@ package stantest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/stan.go"
 
+	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // onBridges runs a test with a client of the bridged channel t.a, for a bridge in process and for one that logs in.
@@ -226,5 +230,52 @@ func TestAStalledBridgeHoldsUpNoOtherChannel(t *testing.T) {
 		}
 		r.publish("other", 1)
 		equal(t, "publishes that have timed out meanwhile", waiting(acks), 0)
+	})
+}
+
+func TestALeaderWithoutTheBridgeEntryKeepsTheChannelUntilNoNodeHasIt(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T) {
+		hub := startDaemon(t, server.Options{Config: fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir())})
+		all := startNodes(t, func(f *fixture) {
+			f.options.Network = natsconn.External(hub.URL(""), nats.Timeout(patience), vnet.NATS())
+		})
+		restart := func(bridging, others nodes) {
+			for _, f := range all {
+				f.stop()
+				f.options.Bridge = nil
+			}
+			for _, f := range bridging {
+				f.options.Bridge = map[string]string{"orders": "ORDERS"}
+			}
+			running := slices.Concat(bridging, others)
+			for _, f := range running {
+				f.start()
+			}
+			running.leader()
+		}
+		p := newPublisher(t, hub.URL(""))
+		p.publish("orders", "1")
+		must(t, subscribe(t, p, "orders", "", stan.DurableName("d")).Close())
+		restart(all, nil)
+		p.publish("orders", "2")
+
+		restart(nil, all[1:])
+		p.publish("other", "1")
+		time.Sleep(10 * time.Second) // of virtual time
+		all[0].options.Bridge = map[string]string{"orders": "ORDERS"}
+		all[0].start()
+		time.Sleep(10 * time.Second)
+		wantError(t, p.Publish("orders", nil),
+			`stan: channel "orders" is bridged to stream "ORDERS", but the leader has no bridge entry for it`)
+
+		restart(all, nil)
+		p.publish("orders", "3")
+		durable := subscribe(t, p, "orders", "", stan.DurableName("d"))
+		durable.expectData("2 2", "3 3")
+		must(t, durable.Close())
+
+		restart(nil, all)
+		p.publish("orders", "anew")
+		subscribe(t, p, "orders", "", stan.DurableName("d"), stan.DeliverAllAvailable()).expectData("1 anew")
 	})
 }
