@@ -121,6 +121,7 @@ func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, cat
 	if err == nil {
 		s.path = p.path()
 		s.watchDisk(p)
+		s.prepareFlush(p)
 	} else if !p.Pos.IsZero() {
 		err = fmt.Errorf("%v: %w", p.Pos, err)
 	}

@@ -90,6 +90,9 @@ func (s *Store) followPluginGauge() {
 	}
 }
 
+// flushingDrivers answer a flush.Request if they are compiled in.
+var flushingDrivers = []string{"file", "tiered", sqliteDriver, "postgres", "mysql"}
+
 const lacksMessage = "The store lacks safeguards"
 
 // The safeguards that a store can lack.
@@ -105,7 +108,7 @@ const (
 // lacks lists the safeguards of the compiled-in file and tiered drivers that the store does not have.
 func (s *Store) lacks() (all []string) {
 	s.mu.Lock()
-	gauge, class := s.opening.Gauge, s.opening.Class
+	gauge := s.opening.Gauge
 	s.mu.Unlock()
 	if gauge == nil {
 		all = append(all, lacksReserve)
@@ -116,11 +119,10 @@ func (s *Store) lacks() (all []string) {
 	if s.persistent() && s.path == "" {
 		all = append(all, lacksSetAside)
 	}
-	features, isPlugin := s.pluginFeatures()
-	isDatabaseServer := s.description.Capabilities&storage.Local == 0
-	if class == storage.SurvivesProcess && (isPlugin || isDatabaseServer) {
+	if fallback := s.neededFlushFallback(); fallback != nil && len(fallback.dirs) == 0 {
 		all = append(all, lacksFlush)
 	}
+	features, _ := s.pluginFeatures()
 	usesObjects := features.Remote || s.description.Name == "tiered" // an older plugin announces nothing
 	if usesObjects && s.remote == nil {
 		all = append(all, lacksRemote)

@@ -168,7 +168,7 @@ func (sess *Session) sync(ctx context.Context, stopErr func() error) error {
 			return err
 		}
 		if sess.store.confirmSync(epoch, err) {
-			return nil
+			return sess.store.completeFlush(ctx)
 		}
 	}
 }

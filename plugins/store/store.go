@@ -88,6 +88,7 @@ type Store struct {
 	logged         loggedCause           // of the phase offline
 	opening        storage.Opening       // the result of the driver's latest Open or Reopen
 	fallback       *gaugeFallback        // nil unless a plugin had a gauge when it opened the store
+	flushFallback  *flushFallback        // nil if the driver answers a request to flush
 	epoch          uint64                // the driver's epoch
 	number         uint64                // number of the last batch submitted to the driver; guarded by submitMu
 	sessions       map[*Session]struct{} // the open ones

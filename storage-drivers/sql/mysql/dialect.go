@@ -40,6 +40,9 @@ func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 		Presence:   presence,
 		Fault:      fault,
 	}
+	if !s.always {
+		d.Flush = s.flushLog
+	}
 	d.PrepareSnapshot = prepareSnapshot
 	d.Prepare = func(ctx context.Context, conn *sql.Conn) (storage.Class, error) {
 		d.Pipeline = pipelineOf(ctx, conn)

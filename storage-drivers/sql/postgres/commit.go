@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 
@@ -33,4 +34,15 @@ func verifyCommit(conn *sql.Conn) error {
 		delete(data, unreplicatedKey)
 		return errNotReplicated
 	})
+}
+
+// flushLog implements [rowstore.Dialect.Flush]. A synchronous commit flushes the write-ahead log with all earlier
+// commits, but only if its transaction has written something.
+func flushLog(ctx context.Context, conn *sql.Conn, table string) error {
+	_, err := conn.ExecContext(ctx,
+		"UPDATE "+table+" SET epoch = epoch WHERE set_config('synchronous_commit', 'local', true) IS NOT NULL")
+	if unknownSetting(err) { // then the store's commits were not asynchronous either
+		return nil
+	}
+	return err
 }

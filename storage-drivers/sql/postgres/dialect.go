@@ -42,6 +42,9 @@ func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 		Standing:     standing,
 		VerifyCommit: verifyCommit,
 	}
+	if !s.always {
+		d.Flush = flushLog
+	}
 	d.PrepareSnapshot = prepareSnapshot
 	d.Prepare = func(ctx context.Context, conn *sql.Conn) (class storage.Class, err error) {
 		class, err = s.verify(ctx, conn)

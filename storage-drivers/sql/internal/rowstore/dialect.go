@@ -73,6 +73,9 @@ type Dialect struct {
 	// Sync makes committed transactions durable. It is nil if commits are durable themselves, or if the settings leave
 	// syncing to the database.
 	Sync func(ctx context.Context, conn *sql.Conn) error
+	// Flush takes the place of a nil Sync when the host asks for a flush. table is the name of the store's own table.
+	// It is nil if commits are durable themselves.
+	Flush func(ctx context.Context, conn *sql.Conn, table string) error
 }
 
 // Fault is the class of a database error.

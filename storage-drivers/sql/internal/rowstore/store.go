@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/flush"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/claim"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
@@ -62,7 +63,7 @@ type Store struct {
 	writer    *writer       // nil if there is none
 	epoch     uint64        // of the opening
 	applied   position
-	synced    position  // the last position that Dialect.Sync made durable
+	synced    position  // the last position that Dialect.Sync or Dialect.Flush made durable
 	fenced    error     // set once another server has taken the store over
 	inherited *storeRow // the row as Open found it
 	held      bool      // an epoch of this store has begun
@@ -298,11 +299,31 @@ func (s *Store) discountHidden(ctx context.Context, from *statements, state *sto
 
 // Sync implements [storage.Applier].
 func (s *Store) Sync(ctx context.Context) error {
-	if s.tables.Sync == nil {
+	switch {
+	case s.tables.Sync != nil:
+		defer s.acquire()()
+		return s.sync(ctx)
+	case s.tables.Flush != nil && flush.Requested(ctx):
+		defer s.acquire()()
+		return s.flush(ctx)
+	}
+	return nil
+}
+
+func (s *Store) flush(ctx context.Context) error {
+	if s.snapshot != nil || s.synced == s.applied {
 		return nil
 	}
-	defer s.acquire()()
-	return s.sync(ctx)
+	ctx, cancel := s.bounded(context.WithoutCancel(ctx)) // a cancelled statement would cost the connection
+	defer cancel()
+	if err := s.resume(ctx); err != nil || s.writer == nil {
+		return s.mapError("reconnecting", err)
+	}
+	if err := s.tables.Flush(ctx, s.writer.conn, s.tables.sql("{store}")); err != nil {
+		return s.mapError("flushing", err)
+	}
+	s.synced = s.applied
+	return nil
 }
 
 func (s *Store) sync(ctx context.Context) error {
