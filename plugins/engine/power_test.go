@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
-	"github.com/trellismq/trellis/internal/base/flush"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/test/kit/poll"

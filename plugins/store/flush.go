@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/base/flush"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 )
 
 // flushFallback flushes a store whose driver does not get the request. What survives the driver's process is with the

@@ -8,9 +8,9 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/base/flush"
 	"github.com/trellismq/trellis/internal/base/hostid"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 )
 
 // incarnationKey is the document that holds a store's incarnation. Only a store that has served a cluster has it.

@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/base/flush"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 )
 
 // The implicit store cannot be taken out of the configuration, so a migration from or to it is a move: stale copies

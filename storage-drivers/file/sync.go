@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/flush"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 )
 
 // syncRequest asks the holder of the commit lock to sync the journal between two groups. Waiting for the lock instead

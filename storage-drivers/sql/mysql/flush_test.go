@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/base/flush"
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
 	"github.com/trellismq/trellis/test/kit/testdb"
 )

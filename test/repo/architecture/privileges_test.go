@@ -43,7 +43,6 @@ var driverLibraries = []string{
 // that is not in sdk. Add none: offer it in sdk instead.
 var driverPrivileges = map[string]string{
 	"internal/base/budget":    "compilers charge a tenant as they allocate, which needs much of the budget's API",
-	"internal/base/flush":     "the plugin protocol does not carry it; the server syncs another driver's file system",
 	"internal/base/hostnet":   "only tests replace the network",
 	"internal/base/outage":    "the plugin protocol cannot carry a backend's request to pause",
 	"internal/base/pagecache": "its eviction is tied to the engine's index; another driver sizes a cache by an option",

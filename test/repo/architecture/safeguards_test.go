@@ -46,6 +46,7 @@ var safeguards = map[string]safeguard{
 	"sdk/storage/readonly.contextKey": crosses("readonly.Request"),
 	"sdk/storage/readonly.probeKey":   {}, // it only saves time
 	"sdk/storage/claim.contextKey":    crosses("Claim"),
+	"sdk/storage/flush.contextKey":    told("lacksFlush"),
 	"sdk/storage.spaceKey":            crosses("StoreContext"),
 	"sdk/storage.existingKey":         crosses("Existing"),
 	"sdk/storage.uncachedKey":         inRuntimes("frame.ReadContext"),

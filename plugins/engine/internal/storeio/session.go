@@ -5,9 +5,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/base/flush"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/flush"
 )
 
 // Session numbers the batches that one writer sends to a store. It is not safe for concurrent use.
