@@ -30,6 +30,7 @@ const (
 	requested         // on their way from the consumer
 	reloaded          // back in memory, and waiting for deliver transforms while the delivery keeps its place
 	written           // sent and not acknowledged, and only in its stream; see drain.go
+	elsewhere         // in the delivery of which this is a spare; see overlap.go
 )
 
 func (o *outgoing) evict() {

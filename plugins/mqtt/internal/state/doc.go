@@ -40,7 +40,8 @@
 //
 // [Session] binds the connection to its stored record, and batches the packets for the client and the requests to
 // JetStream. Its inbound has the exchanges that the client starts, its outbound the deliveries with QoS above 0, and
-// its subscriptions the filters. All three use the session's lock.
+// its subscriptions the filters. All three use the session's lock. At level 5, the consumers of overlapping filters
+// advance together (overlap.go).
 //
 // # Goroutines and locks
 //

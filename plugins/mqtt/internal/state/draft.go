@@ -424,4 +424,8 @@ func (d *draft) adopt() {
 			s.subs.filters.Set(name, f)
 		}
 	}
+	if s.out != nil {
+		s.out.followFiltersLocked()
+		s.flushLocked()
+	}
 }

@@ -62,6 +62,20 @@ func TestOverlappingFiltersGetDifferentPages(t *testing.T) {
 	})
 }
 
+func TestCopyThatNeverComesHoldsUpNoLaterMessage(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.reload(state.Settings{MaxAckPending: 1})
+		c := s.open(5, persistent("c")).subscribe("a/+", 1).subscribe("a/b", 1).subscribe("z", 1)
+		s.publish(message("a/c", "first", 1), message("a/b", "deleted", 1), message("z", "last", 1))
+		s.call("STREAM.MSG.DELETE."+messages, `{"seq":2}`)
+		c.receive("a/c=first q1")
+		elapse(10 * time.Second)
+		c.receive("z=last q1")
+		s.publish(message("a/b", "again", 1))
+		c.receive("a/b=again q1")
+	})
+}
+
 func TestFilterInAPageGetsNoMessageFromBeforeIt(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.reload(inPages)

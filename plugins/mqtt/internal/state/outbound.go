@@ -59,6 +59,9 @@ type outgoing struct {
 	load        *memberLoad // that counts it, for a shared subscription
 	writtenSize int         // of its header and payload, once its content is written
 	transformed bool        // it is an output of deliver transforms
+	source      string      // the filter for which its consumer has delivered it; "" for a shared subscription
+	own         bool        // the session has published it
+	spares      []*outgoing // the copies of other filters, which are acknowledged with it
 	// withheldFrom has the members of a shared subscription for which deliver transforms have left nothing of it.
 	withheldFrom []runner.Recipient
 }
@@ -91,6 +94,10 @@ type outbound struct {
 	shares    map[string]*shareGroup
 	loads     map[*shareGroup]*memberLoad
 	pubRel    string // the delivery subject of the PUBREL consumer, while subscribed
+
+	arrivals     []arrival // by sequence
+	copyTimer    clock.Timer
+	awaitsCopies bool // copyTimer is running
 
 	untransformed []*outgoing // wait for deliver transforms
 	transforming  bool
@@ -237,32 +244,53 @@ func (out *outbound) transmitLocked(o *outgoing, now time.Time) {
 
 func (s *Session) journalSubject() string { return outPrefix + "pubrel." + s.hash }
 
-// journalLocked stores a QoS 2 message with its identifier, and then acknowledges the consumer's message.
+// journalLocked stores a QoS 2 message with its identifier, and then acknowledges the consumers' copies.
 func (out *outbound) journalLocked(o *outgoing) {
 	s := out.session
 	o.phase = storing
-	proceed := func(_ []byte, err error) {
-		if err != nil && (o.ack != "" || o.journal == 0) { // without o.ack, the consumer is being deleted
-			s.failLocked(pipelineError(o.ID, err))
-			return
-		}
-		o.ack = ""
-		if o.phase == storing {
-			o.phase = ready
-		}
-	}
 	block := appendSentHeader(nil, o, s.user())
 	s.storeInJournalLocked(block, o.Payload, func(body []byte, err error) {
 		o.journal, err = storedSequence(body, err)
 		switch {
-		case err == nil && s.superseded(): // the other server may not have seen it, and gets the consumer's message
+		case err != nil:
+			s.failLocked(pipelineError(o.ID, err))
+		case s.superseded(): // the other server may not have seen it, and gets the consumer's message
 			s.deleteLocked(outStream, o.journal, func(error) {})
-		case err == nil && o.ack != "":
-			s.requestLocked("AK", o.ack, nil, nil, ackDone, proceed)
 		default:
-			proceed(nil, err)
+			out.acknowledgeCopiesLocked(o, append([]*outgoing{o}, o.spares...))
 		}
 	})
+}
+
+// acknowledgeCopiesLocked makes a message in the journal ready once the consumers have confirmed that its copies will
+// not come again.
+func (out *outbound) acknowledgeCopiesLocked(o *outgoing, copies []*outgoing) {
+	s := out.session
+	isAcknowledged := func(c *outgoing) bool { return c.ack == "" || c.phase == finished }
+	copies = slices.DeleteFunc(copies, isAcknowledged)
+	missing := len(copies)
+	proceed := func() {
+		out.finishAllLocked(o.spares)
+		if o.phase == storing {
+			o.phase = ready
+		}
+	}
+	if missing == 0 {
+		proceed()
+	}
+	for _, c := range copies {
+		s.requestLocked("AK", c.ack, nil, nil, ackDone, func(_ []byte, err error) {
+			if err != nil && c.ack != "" { // without c.ack, the consumer is being deleted
+				s.failLocked(pipelineError(o.ID, err))
+				return
+			}
+			c.ack = ""
+			missing--
+			if missing == 0 {
+				proceed()
+			}
+		})
+	}
 }
 
 // finishLocked ends a delivery. Its identifier stays in use until its journal record is deleted.
@@ -274,6 +302,7 @@ func (out *outbound) finishLocked(o *outgoing) {
 	if o.ack != "" {
 		s.batchLocked().publish(o.ack, ackDone)
 	}
+	out.finishAllLocked(o.spares)
 	if o.admitted {
 		out.admitted--
 	}

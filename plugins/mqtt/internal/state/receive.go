@@ -23,6 +23,9 @@ type consumer struct {
 	filter string // key in record.Subs
 	config *api.ConsumerConfig
 	tag    uint32
+	// Session.mu guards these.
+	reached  uint64 // the highest stream sequence that it has delivered
+	activity activity
 }
 
 // filterOf returns the filter that a key of record.Consumers belongs to.
@@ -60,6 +63,8 @@ func (c *consumer) receive(m *broker.Message) {
 		return
 	}
 	s.markDirtyLocked()
+	c.reached = max(c.reached, o.origin.seq)
+	c.activity = delivering
 	if known := out.byOrigin[o.origin]; known != nil {
 		if known.ack != "" {
 			known.ack = o.ack
@@ -72,12 +77,14 @@ func (c *consumer) receive(m *broker.Message) {
 		}
 		return
 	}
-	if s.subs.applyFiltersLocked(c.filter, o) {
-		out.restoreLocked(o, info)
-		out.acceptLocked(o)
+	if source := s.subs.sourceLocked(c.filter, o); source != nil && source.qos > 0 {
+		o.source = source.subject
+		o.own = s.level >= 5 && string(field(o.Header, property.Origin)) == s.hash
+		out.arriveLocked(o, info.Deliveries > 1)
 	} else {
 		s.batchLocked().publish(o.ack, ackDone)
 	}
+	out.passArrivalsLocked()
 	out.countRecoveredLocked(o.origin)
 }
 
@@ -128,7 +135,7 @@ func (out *outbound) unlisten(key string) {
 			continue
 		}
 		o.ack = ""
-		isWanted := !o.isMissing() && s.subs.stillWantedLocked(o)
+		isWanted := !o.isMissing() && o.content != elsewhere && s.subs.stillWantedLocked(o)
 		if o.QoS == 1 && o.phase == sent || o.phase == queued && !isWanted {
 			out.finishLocked(o)
 		}
@@ -154,14 +161,18 @@ func (out *outbound) stopListening() {
 	}
 }
 
-// acceptLocked queues a consumer's message, behind the deliver transforms if there are any.
-func (out *outbound) acceptLocked(o *outgoing) {
+// trackLocked counts a consumer's message as open.
+func (out *outbound) trackLocked(o *outgoing) {
 	out.byOrigin[o.origin] = o
 	if !o.shared && out.heldBytes > maxHeldBytes { // a group gives a member no more than its window takes
 		o.evict()
 	} else {
 		out.holdLocked(o)
 	}
+}
+
+// enqueueLocked queues a consumer's message, behind the deliver transforms if there are any.
+func (out *outbound) enqueueLocked(o *outgoing) {
 	if out.mustTransformLocked() {
 		out.transformLaterLocked(o)
 	} else {

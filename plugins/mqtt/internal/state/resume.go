@@ -302,7 +302,7 @@ func (a *account) retryUnacked(info *api.ConsumerInfo) error {
 }
 
 // restoreLocked gives a redelivered message the identifier and the DUP flag of its earlier transmission.
-func (out *outbound) restoreLocked(o *outgoing, info jsclient.Delivery) {
+func (out *outbound) restoreLocked(o *outgoing, redelivered bool) {
 	r := out.recovery
 	if r == nil {
 		return
@@ -315,7 +315,7 @@ func (out *outbound) restoreLocked(o *outgoing, info jsclient.Delivery) {
 		o.Dup = true
 		o.QoS = 1
 	} else {
-		o.Dup = info.Deliveries > 1 && !r.complete && o.QoS == 1
+		o.Dup = redelivered && !r.complete && o.QoS == 1
 	}
 }
 
@@ -342,6 +342,10 @@ func (out *outbound) endRecoveryLocked() {
 		return
 	}
 	s.account.manager.wheel.Stop(&out.recovery.timer)
+	for _, c := range out.consumers { // the copies that have not come again were acknowledged
+		c.reached = max(c.reached, out.recovery.delivered[c.config.Durable])
+	}
+	out.passArrivalsLocked()
 	for _, id := range out.recovery.ids {
 		if o := out.byID[id]; o != nil && o.Subject == nil && o.phase == queued {
 			delete(out.byID, id)
@@ -385,6 +389,7 @@ func (out *outbound) suspendLocked(next *record) {
 	s := out.session
 	s.account.manager.wheel.Stop(&out.timer)
 	s.account.manager.wheel.Stop(&out.reloadTimer)
+	s.account.manager.wheel.Stop(&out.copyTimer)
 	next.LastID = out.lastID
 	note := func(u unackedRecord) {
 		if len(next.Unacked) < maxUnackedRecords {

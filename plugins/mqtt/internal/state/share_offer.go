@@ -169,7 +169,8 @@ func (out *outbound) offerShared(g *shareGroup, o *outgoing, mayQueue bool) bool
 	o.load = out.loads[g]
 	o.load.messages++
 	o.load.bytes += o.size
-	out.acceptLocked(o)
+	out.trackLocked(o)
+	out.enqueueLocked(o)
 	s.markDirtyLocked()
 	return true
 }

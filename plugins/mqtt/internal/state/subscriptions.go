@@ -9,7 +9,6 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
-	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 )
 
 // subscriptions is the filters of a session, from its record and its pages. A [draft] changes them.
@@ -62,27 +61,44 @@ func (subs *subscriptions) sourceLocked(key string, o *outgoing) (source *filter
 	return source
 }
 
+// storedFilterLocked returns a filter if the session has it with QoS above 0, and otherwise nil.
+func (subs *subscriptions) storedFilterLocked(filter string) *filterEntry {
+	if f := subs.filters.Get(filter); f != nil && f.qos > 0 {
+		return f
+	}
+	return nil
+}
+
+// role says what the copy of a message is for that a consumer has delivered.
+type role uint8
+
+const (
+	unwanted role = iota
+	spare         // an older filter supplies the message
+	supplies      // it is sent
+)
+
 // applyFiltersLocked sets the QoS, RETAIN flag and subscription identifiers of a message that the consumer of a filter
-// or a page has delivered. It reports false if the message is not to be sent for that filter.
+// or a page has delivered.
 //
 // Level 5 gets one copy for all matching filters. The oldest filter supplies it, because its consumer has every message
 // that the others have.
-func (subs *subscriptions) applyFiltersLocked(key string, o *outgoing) bool {
+func (subs *subscriptions) applyFiltersLocked(o *outgoing) role {
 	s := subs.session
-	source, retain := subs.sourceLocked(key, o), o.Retain
+	source, retain := subs.storedFilterLocked(o.source), o.Retain
 	o.Retain = false
-	if source == nil || source.qos == 0 || !s.conn.MayReceive(source.subject, "", o.Subject) {
-		return false
+	if source == nil || !s.conn.MayReceive(source.subject, "", o.Subject) {
+		return unwanted
 	}
 	if s.level < 5 {
 		o.QoS = min(o.QoS, source.qos)
-		return true
+		return supplies
 	}
-	own, granted := string(field(o.Header, property.Origin)) == s.hash, source.qos
+	own, granted := o.own, source.qos
 	if own && source.options.NoLocal {
-		return false
+		return unwanted
 	}
-	supplies := subs.filters.Match(subject.View(o.Subject), func(f *filterEntry) bool {
+	isOldest := subs.filters.Match(subject.View(o.Subject), func(f *filterEntry) bool {
 		if f != source && (own && f.options.NoLocal || !s.conn.MayReceive(f.subject, "", o.Subject)) {
 			return true
 		}
@@ -95,6 +111,9 @@ func (subs *subscriptions) applyFiltersLocked(key string, o *outgoing) bool {
 	})
 	slices.Sort(o.SubscriptionIDs)
 	o.QoS = min(o.QoS, granted)
+	if !isOldest {
+		return spare
+	}
 	return supplies
 }
 
