@@ -33,6 +33,9 @@ func NewDialer(ctx context.Context, cmd *cli.Command) (*Dialer, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkPasswordFlag(cmd, &s); err != nil {
+		return nil, err
+	}
 	secrets := terminal.NewSecrets(cmd.Root().Reader, cmd.Root().ErrWriter)
 	if s.user != "" && s.password == "" && secrets.Typed() {
 		s.password, err = secrets.Read(ctx, fmt.Sprintf("Password of %s: ", printable.Line(s.user)))

@@ -67,6 +67,24 @@ func chooseSettings(cmd *cli.Command) (s settings, err error) {
 	return s, nil
 }
 
+// checkPasswordFlag refuses --password if there is no user to send it for. Without a context it only warns, since
+// scripts for Trellis 0.11 may pass it to a server that needs none. $NATS_PASSWORD may be meant for other commands.
+func checkPasswordFlag(cmd *cli.Command, s *settings) error {
+	const advice = "--password needs a user: add --user, or leave --password out"
+	switch password := cmd.String("password"); {
+	case password == "", s.user != "":
+		return nil
+	case cmd.IsSet("context") && !cmd.IsSet("server") && strings.Contains(s.servers, "@"): // it is in the URLs now
+		return nil
+	case cmd.IsSet("context"):
+		return usage.Errorf(advice)
+	case password == os.Getenv(passwordVariable):
+		return nil
+	}
+	fmt.Fprintln(cmd.Root().ErrWriter, "warning: the password is not sent, because "+advice)
+	return nil
+}
+
 // isPrefix reports whether a text is a subject without wildcards.
 func isPrefix(text string) bool {
 	hasEmptyToken := slices.Contains(strings.Split(text, "."), "")

@@ -140,6 +140,18 @@ func TestFlagsReplaceTheLoginsInTheURLsOfAContext(t *testing.T) {
 	}
 }
 
+func TestPasswordWithoutAUserIsReported(t *testing.T) {
+	t.Parallel()
+	const advice = "--password needs a user"
+	url := server.Start(t, server.Options{Config: `authorization { token: right }`}).URL("")
+	pub := []string{"pub", "-s", url, "subject", "hello"}
+	fields := contextFields{"url": url, "token": "right"}
+	pubInContext(t, fields, "--password", "pw").run(t).expect(t, misused, advice)
+	withContext(t, fields, append(pub, "--password", "pw")...).run(t).expect(t, fails, advice)
+	withContext(t, fields, append(pub, "--password", "pw", "--token", "right")...).run(t).expect(t, succeeds, advice)
+	withContext(t, fields, append(pub, "--token", "right")...).withEnv("NATS_PASSWORD=pw").run(t).expect(t, succeeds)
+}
+
 func TestContextSetsUpTLS(t *testing.T) {
 	t.Parallel()
 	authority := certstest.NewAuthority(t, "root")
