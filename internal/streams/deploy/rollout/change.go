@@ -119,22 +119,41 @@ func (r *Record) rollbackTarget(number uint64) (*api.Version, error) {
 func (r *Record) previousNumber() uint64 {
 	current := r.Current()
 	if current == nil {
-		for _, c := range slices.Backward(r.History) {
-			if c.Version != nil {
-				return c.Version.Number
-			}
-		}
-		return 0
+		return lastRunning(r.History)
 	}
-	number := current.Replaces
+	number := r.predecessor(current)
 	for range r.History { // the bound ends a cycle in a damaged record
 		v := r.Version(number)
 		if !identical(v, current) {
 			break
 		}
-		number = v.Replaces
+		number = r.predecessor(v)
 	}
 	return number
+}
+
+// predecessor returns the last version that ran before v was deployed, even if a removal came between, or 0.
+func (r *Record) predecessor(v *api.Version) uint64 {
+	if v.Replaces != 0 {
+		return v.Replaces
+	}
+	deployment := slices.IndexFunc(r.History, func(c api.Change) bool {
+		return c.Action == api.Deploy && c.Version.Number == v.Number
+	})
+	if deployment < 0 { // the history no longer has it
+		return 0
+	}
+	return lastRunning(r.History[:deployment])
+}
+
+// lastRunning returns the last version that ran in a history, or 0.
+func lastRunning(history []api.Change) uint64 {
+	for _, c := range slices.Backward(history) {
+		if c.Version != nil {
+			return c.Version.Number
+		}
+	}
+	return 0
 }
 
 // Remove is like Deploy, and stops the transform.

@@ -13,10 +13,15 @@ import (
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 )
 
-// recordOf returns a record as earlier releases wrote it, with a version for each deployment of a driver.
+// recordOf returns a record as earlier releases wrote it, with a version for each deployment of a driver. The word
+// "-" stands for a removal.
 func recordOf(drivers string) *Record {
 	r := &Record{ID: "released", Name: "n"}
 	for _, driver := range strings.Fields(drivers) {
+		if driver == "-" {
+			r = r.after(api.Change{Action: api.Remove, Time: time.Now().UTC()}, nil)
+			continue
+		}
 		version := &api.Version{Kind: api.Driver, Driver: driver}
 		r = r.after(api.Change{Action: api.Deploy, Time: time.Now().UTC(), Version: version}, nil)
 	}
@@ -50,6 +55,9 @@ func TestRollbackGoesToAVersionThatDiffers(t *testing.T) {
 		{history: "good good bad bad bad", want: 2},
 		{history: "bad good bad", want: 2},
 		{history: "good bad bad", to: 1, want: 1},
+		{history: "good - bad", want: 1},
+		{history: "old good bad - bad - bad", want: 2},
+		{history: "bad - bad", refusal: "no earlier version"},
 		{history: "bad bad", refusal: "no earlier version"},
 		{history: "good bad bad", to: 2, refusal: "version 2 of n is identical to version 3"},
 		{history: "bad good bad", to: 1, refusal: "version 1 of n is identical to version 3"},
