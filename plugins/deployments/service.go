@@ -156,6 +156,7 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 		options.Cluster = &rollout.Cluster{
 			Meta: r.Meta, Transport: r.Transport, Topology: r.Topology, Routed: d.routedInDomain,
 			Connecting: func() bool { return d.Router() != nil && d.Router().Connecting() },
+			Dialing:    func() bool { return d.Router() != nil && d.Router().Dialing() },
 			Advertise:  d.advertise,
 		}
 	} else if configured.Replicated(o) {
@@ -167,7 +168,8 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 	if err != nil {
 		return fmt.Errorf("cannot load the deployed transforms: %w", err)
 	}
-	waits := options.Cluster != nil && !d.Serving() && (o.Deployments != nil || len(m.Records()) > 0)
+	mustAsk := m.IsNew() && o.Cluster != nil && len(o.Cluster.Routes) > 0
+	waits := options.Cluster != nil && !d.Serving() && (expectsDeployments(o, m) || mustAsk)
 	if waits {
 		d.admit = d.HoldClients()
 		d.clientsHeld.Store(true)
@@ -185,14 +187,22 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 	return err
 }
 
+// expectsDeployments reports whether the server's own configuration or data show that its cluster uses deployments.
+func expectsDeployments(o *config.Options, m *rollout.Manager) bool {
+	return o.Deployments != nil || len(m.Records()) > 0
+}
+
 // CatchUp loads the deployments that the server has missed, and then resumes the start. A long wait goes on in the
 // background, because the other servers may be started only after this one's start has returned.
 func (d *deployments) CatchUp() error {
 	if d.admit == nil {
 		return nil
 	}
-	d.SetProgress("Starting: waiting for the cluster's deployed transforms")
 	m := d.manager.Load()
+	if !expectsDeployments(d.Options(), m) && !m.Discover(d.Context) {
+		return d.resume()
+	}
+	d.SetProgress("Starting: waiting for the cluster's deployed transforms")
 	done, slow := make(chan struct{}), make(chan struct{})
 	d.Go(func() {
 		defer close(done)

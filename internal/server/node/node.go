@@ -205,20 +205,25 @@ func (n *Node) Start() error {
 		n.begun = true
 		defer n.progress.repeat()()
 		if err := n.startWaiting(); err != nil {
-			if n.plugins != nil {
-				err = n.plugins.Classify(err)
-			}
-			return n.current.Load().files.Err(err)
+			return n.startError(err)
 		}
 		if deployments, found := module.Find[wiring.Deployments](n.host); found {
-			if err := deployments.CatchUp(); err != nil {
-				return err
+			if err := deployments.CatchUp(); err != nil { // it starts the components that have waited
+				return n.startError(err)
 			}
 		}
 		n.serving.Store(true)
 		n.log.Noticef("Server is ready")
 		return nil
 	})
+}
+
+// startError returns the error of a component that has failed to start, as the caller of Start gets it.
+func (n *Node) startError(err error) error {
+	if n.plugins != nil {
+		err = n.plugins.Classify(err)
+	}
+	return n.current.Load().files.Err(err)
 }
 
 // startWaiting starts the enabled components that have not started, and are not postponed.

@@ -249,6 +249,19 @@ func TestServersLoadDeploymentsBeforeTheyAcceptClients(t *testing.T) {
 	connectEarly(all[1], "2") // alone, so without a meta leader
 }
 
+func TestWipedServerWithoutTheBlockLoadsDeploymentsBeforeItAcceptsClients(t *testing.T) {
+	t.Parallel()
+	all := startCluster(t, block)
+	all[0].as("app").deploy(stamp(1), module(t, "stamp"))
+	wiped := all[1]
+	wiped.Stop()
+	check(t, os.RemoveAll(wiped.Path("js")))
+	wiped.options.Config = strings.Replace(wiped.options.Config, block, "", 1)
+	wiped.Server = server.Launch(t, wiped.options)
+	wiped.WaitFor("Listening for client connections")
+	expectVersion(t, "1", wiped)
+}
+
 func TestRollbackWorksAfterEveryServerWasReplaced(t *testing.T) {
 	t.Parallel()
 	all := startCluster(t, block)

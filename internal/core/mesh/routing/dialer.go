@@ -37,6 +37,7 @@ type dialer struct {
 	stop            context.CancelFunc
 	wake            chan struct{}
 	nameMismatches  atomic.Int32 // TLS handshakes that failed on the server name
+	attempted       atomic.Bool  // its first attempt has succeeded or failed
 
 	// Guarded by Router.mu.
 	remoteID string // of the server last seen there
@@ -123,6 +124,7 @@ func (d *dialer) run() {
 // attempt opens the missing connections. If it gets them all, it returns when one is lost.
 func (d *dialer) attempt() dial.Result {
 	complete, raced, err := d.fill()
+	d.attempted.Store(true)
 	result := dial.Result{Jitter: dial.RetryJitter}
 	switch {
 	case err == errSelf:

@@ -59,6 +59,18 @@ func (r *Router) Connecting() bool {
 	return len(r.routes) > 0 && len(r.remotes) == 0
 }
 
+// Dialing reports whether a configured route is in its first attempt to connect.
+func (r *Router) Dialing() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for d := range r.dialers {
+		if d.explicit && !d.attempted.Load() {
+			return true
+		}
+	}
+	return false
+}
+
 // remoteAtLocked returns the connected server that a dialer leads to, or nil. A server that has connected from its side
 // is known by its route address, a retry before the dialer reaches it.
 func (r *Router) remoteAtLocked(d *dialer) *remote {

@@ -83,7 +83,7 @@ func (a Absent) Search(ctx context.Context, log *slog.Logger, admit func()) (key
 		if settled {
 			break
 		}
-		key = cmp.Or(key, recorded, a.askPeers(ctx, replies))
+		key = cmp.Or(key, recorded, a.m.askForDeployed(ctx, replies))
 		switch waited := time.Since(began); {
 		case admitted && key != "":
 			return key, nil
@@ -104,34 +104,4 @@ func (a Absent) Search(ctx context.Context, log *slog.Logger, admit func()) (key
 		admit()
 	}
 	return "", nil
-}
-
-// askPeers asks the servers that have not answered yet, and returns the key of a transform that one of them has, or "".
-func (a Absent) askPeers(ctx context.Context, replies map[string]reply) (key string) {
-	for _, server := range a.m.Cluster.Transport.Peers() {
-		if replies[server] >= offered {
-			continue
-		}
-		limited, cancel := context.WithTimeout(ctx, 2*barrierTimeout)
-		answer, lost, _ := a.m.call(limited, server, stepRequest{Step: stepRecords}) // one like this server refuses
-		switch {
-		case !lost:
-			replies[server] = offered
-			key = cmp.Or(key, firstDeployed(a.withoutOutdated(answer.Records)))
-		case limited.Err() == nil:
-			replies[server] = refused
-		}
-		cancel()
-	}
-	return key
-}
-
-// withoutOutdated removes the records of other clusters, and those that this server knows a later revision of.
-func (a Absent) withoutOutdated(records []*committed) []*committed {
-	group := a.m.Cluster.Meta
-	id, own := group.ID(), group.Deployments()
-	return slices.DeleteFunc(records, func(c *committed) bool {
-		known := own[c.Key()]
-		return id != meta.ID{} && c.Cluster != id || known != nil && known.Revision > c.Revision
-	})
 }

@@ -35,6 +35,8 @@
 //     apart. A version that works on real traffic stays, with an alert.
 //   - A server with its data serves core clients alone, or one survivor of an outage would be useless. Its streams wait
 //     for the deployments, because what is stored cannot be masked later.
+//   - A new server without a deployments block waits only if a server at its routes reports a deployed transform.
+//     Otherwise the first server of every JetStream cluster would serve no client until the others have started.
 //
 // Lock order: Manager.applying, localStore.mu, Manager.advertising, Manager.mu.
 //

@@ -70,6 +70,8 @@ type Cluster struct {
 	Advertise func(key string, confirmed bool)
 	// Connecting, if set, reports whether the first route is being established.
 	Connecting func() bool
+	// Dialing reports whether a configured route is in its first attempt to connect. Only Discover needs it.
+	Dialing func() bool
 }
 
 // RoutedServer is a server to which there is a route.
