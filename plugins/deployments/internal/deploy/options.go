@@ -56,6 +56,9 @@ func mergeOptions(current, given api.Options) (api.Options, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkSelectors(given); err != nil {
+		return nil, err
+	}
 	if err := resolveKinds(merged, given); err != nil {
 		return nil, err
 	}
@@ -84,6 +87,23 @@ func mergeOptions(current, given api.Options) (api.Options, error) {
 			len(encoded), maxOptionBytes)
 	}
 	return merged, nil
+}
+
+// checkSelectors refuses an empty list of accounts or kinds, which would select all of them. It checks only a request,
+// because a stored version may have such a list.
+func checkSelectors(given api.Options) error {
+	for _, written := range slices.Sorted(maps.Keys(given)) {
+		key := strings.ToLower(written)
+		if key != "accounts" && key != kindsKey {
+			continue
+		}
+		var items []json.RawMessage
+		err := json.Unmarshal(given[written], &items)
+		if err == nil && items != nil && len(items) == 0 {
+			return invalid("%s is an empty list: name at least one, or select all with `--unset %[1]s`", key)
+		}
+	}
+	return nil
 }
 
 // mergeMembers merges two objects. With nested, it also merges their limits and their grants.

@@ -93,3 +93,19 @@ func FuzzRequest(f *testing.F) {
 		}
 	})
 }
+
+func TestEmptyListDoesNotSelectEverything(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{"accounts", "Accounts", "kinds"} {
+		empty := api.Options{key: json.RawMessage("[ ]")}
+		if merged, err := mergeOptions(nil, empty); err == nil {
+			t.Errorf("%s: got %s", key, merged)
+		}
+		if _, err := mergeOptions(empty, nil); err != nil {
+			t.Errorf("%s of a stored version: %v", key, err)
+		}
+		if _, err := mergeOptions(empty, api.Options{key: json.RawMessage("null")}); err != nil {
+			t.Errorf("unsetting %s: %v", key, err)
+		}
+	}
+}
