@@ -109,6 +109,9 @@ func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 	} else if err := printJSON(cmd.Root().Writer, report); err != nil {
 		return err
 	}
+	if report.Verdicts.Total() == 0 {
+		return report.whyEmpty(cmd.Uint64("from"))
+	}
 	return report.failure
 }
 
@@ -310,6 +313,18 @@ func (r *replayReport) add(sample observe.Sample) {
 		fmt.Fprintf(r.out, "Message %d: %s\n", sample.Sequence, verdict)
 		sample.Print(r.out)
 	}
+}
+
+// whyEmpty returns the error of a replay that began at a sequence, and has given the transform no message.
+func (r *replayReport) whyEmpty(from uint64) error {
+	switch {
+	case r.Skipped > 0:
+		return fmt.Errorf("nothing was tested: the transform selects no message of %s; see --subjects and --except",
+			r.Stream)
+	case from > 1:
+		return fmt.Errorf("nothing was tested: stream %s has no message from sequence %d on", r.Stream, from)
+	}
+	return fmt.Errorf("nothing was tested: stream %s is empty", r.Stream)
 }
 
 func (r *replayReport) printSummary() {

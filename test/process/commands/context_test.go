@@ -259,6 +259,7 @@ func TestContextChoosesTheJetStreamDomain(t *testing.T) {
 	s := server.Start(t, server.Options{Config: "jetstream { store_dir: data, domain: hub }"})
 	js := succeeded(natsgo.Connect(t, s.URL("")).JetStream())(t)
 	succeeded(js.AddStream(&nats.StreamConfig{Name: "S"}))(t)
+	succeeded(js.Publish("S", nil))(t) // a replay of no message fails
 	script := file(t, "keep.js", "export default () => {}")
 	for _, args := range [][]string{
 		{"store", "declare-lost", "--stream", "S", "--context", "prod"},

@@ -319,6 +319,13 @@ func TestReplayRunsStoredMessagesThroughALocalModule(t *testing.T) {
 		t.Error("a replay of a missing stream has succeeded")
 	}
 	expectAll(t, output, "reading stream NONE: stream not found")
+	for flag, reason := range map[string]string{"--from=999": "no message from", "--subjects=a": "selects no message"} {
+		output, ok = as(t, s, "app", "test", append([]string{flag}, redact...)...)
+		if ok {
+			t.Errorf("a replay of no message has succeeded with %s", flag)
+		}
+		expectAll(t, output, "nothing was tested: .*"+reason)
+	}
 	if info, err := js.StreamInfo("ORDERS"); err != nil || info.State.Msgs != 95 || info.State.Consumers != 0 {
 		t.Errorf("the replays have changed the stream: %+v, %v", info, err)
 	}
