@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/admin"
@@ -33,6 +34,9 @@ func listCommand(drivers daemon.Drivers) *cli.Command {
 			},
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
+			if cmd.Args().Present() && cmd.String("socket") == "" && cmd.String("config") == "" {
+				return usage.Errorf("unexpected argument %q; give a configuration with -c", cmd.Args().First())
+			}
 			if cmd.String("socket") != "" {
 				return showStatus(ctx, cmd)
 			}

@@ -27,7 +27,9 @@ func verifyCommand(drivers daemon.Drivers) *cli.Command {
 A module that needs more than --grants gives it is refused.
 
    trellis plugin verify geo.wasm --grants log --sum sha256:61b8...`,
-		Flags: []cli.Flag{&cli.StringFlag{Name: "sum", Usage: "`CHECKSUM` that the file must have"}, grantsFlag},
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "sum", OnlyOnce: true, Usage: "`CHECKSUM` that the file must have"}, grantsFlag,
+		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			files := cmd.Args().Slice()
 			if len(files) == 0 || len(files) > 1 && cmd.IsSet("sum") {

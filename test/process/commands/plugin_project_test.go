@@ -76,6 +76,13 @@ func TestDeployBuildsAProjectsFolder(t *testing.T) {
 	deploy(c.path).expect(t, fails, "nothing was deployed")
 }
 
+func TestDeployRefusesASecondValueOfAFlag(t *testing.T) {
+	t.Parallel()
+	for flag, value := range map[string]string{"--config": "{}", "--sha256": "0", "--shadow": "1s", "--timeout": "1s"} {
+		run(t, "plugin", "deploy", flag, value, flag, value, "geo", "geo.ts").expect(t, misused, "duplicate")
+	}
+}
+
 func TestBuildSaysHowToRenewAnOldKit(t *testing.T) {
 	t.Parallel()
 	const hint = "trellis plugin build --renew-kit"

@@ -1,10 +1,10 @@
 package deployment
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 
 	"github.com/trellismq/trellis/core/config/conf"
@@ -18,6 +18,15 @@ const configOption = "config"
 
 // members are the members of a block, each as JSON. A nil one is sent as null, which resets it.
 type members map[string]json.RawMessage
+
+// add sets a member, unless it already has another value.
+func (m members) add(name string, value json.RawMessage) error {
+	if earlier, found := m[name]; found && !bytes.Equal(earlier, value) {
+		return fmt.Errorf("%q has two values; give it once, and write a list as NAME=[a,b]", name)
+	}
+	m[name] = value
+	return nil
+}
 
 // parseList joins the values of a repeated flag. Each is a comma-separated list, or a JSON array for items with commas.
 func parseList(texts []string) ([]string, error) {
@@ -53,7 +62,11 @@ func parseMembers(texts []string, table *option.Table) (members, error) {
 			if err != nil {
 				return nil, err
 			}
-			maps.Copy(all, block)
+			for name, value := range block {
+				if err := all.add(name, value); err != nil {
+					return nil, err
+				}
+			}
 			continue
 		}
 		for _, pair := range splitPairs(text) {
@@ -71,7 +84,9 @@ func parseMembers(texts []string, table *option.Table) (members, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", member.Name, err)
 			}
-			all[member.Name] = encoded
+			if err := all.add(member.Name, encoded); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return all, nil

@@ -44,7 +44,9 @@ func TestMembersInEachSyntax(t *testing.T) {
 			t.Errorf("%s: got %s, %v", text, got, err)
 		}
 	}
-	for _, text := range []string{"", "state", "clock,", "kv=[a", "{", "{} extra: 1", "{kv: $HOME}", "{include 'x'}"} {
+	for _, text := range []string{
+		"", "state", "clock,", "kv=[a", "{", "{} extra: 1", "{kv: $HOME}", "{include 'x'}", "kv=a,kv=b",
+	} {
 		if got, err := parseMembers([]string{text}, testBlock); err == nil {
 			t.Errorf("%q: got %s", text, got)
 		}
