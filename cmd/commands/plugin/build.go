@@ -11,6 +11,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/deployment"
 	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
@@ -127,22 +128,26 @@ func builtProject(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers)
 	return p, nil
 }
 
-// buildToDeploy builds the project in a folder, and returns its module or script.
-func buildToDeploy(ctx context.Context, drivers daemon.Drivers, folder string, output io.Writer) (string, error) {
+// buildToDeploy builds the project in a folder, which must make a module or a script.
+func buildToDeploy(
+	ctx context.Context, drivers daemon.Drivers, folder string, output io.Writer,
+) (deployment.Project, error) {
 	p, err := openProject(folder)
 	if err != nil {
-		return "", err
+		return deployment.Project{}, err
 	}
 	if runtimeOf(p.artefact()) == processRuntime {
-		return "", usage.Errorf("%s builds a process; only WASM modules and scripts can be deployed", folder)
+		return deployment.Project{}, usage.Errorf(
+			"%s builds a process; only WASM modules and scripts can be deployed", folder)
 	}
+	built := deployment.Project{Module: p.artefact(), Configuration: p.configuration()}
 	if len(p.Build) == 0 { // a script is bundled from its source
-		return p.artefact(), nil
+		return built, nil
 	}
 	if err := p.build(ctx, drivers, io.Discard, output); err != nil {
-		return "", fmt.Errorf("the build has failed, so nothing was deployed: %w", err)
+		return deployment.Project{}, fmt.Errorf("the build has failed, so nothing was deployed: %w", err)
 	}
-	return p.artefact(), nil
+	return built, nil
 }
 
 // describe writes the manifest into a WASM module that has none, or beside a program.

@@ -12,7 +12,7 @@ import (
 
 // Command returns the command plugin and its subcommands.
 func Command(drivers daemon.Drivers) *cli.Command {
-	build := func(ctx context.Context, folder string, output io.Writer) (string, error) {
+	build := func(ctx context.Context, folder string, output io.Writer) (deployment.Project, error) {
 		return buildToDeploy(ctx, drivers, folder, output)
 	}
 	return &cli.Command{

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/plugin/script/bundle"
@@ -84,6 +85,18 @@ func (p *project) adaptToWindows() {
 
 // artefact returns the path of the output file.
 func (p *project) artefact() string { return filepath.Join(p.folder, filepath.FromSlash(p.Artefact)) }
+
+// configuration returns the path of the project's server configuration, which is named like the artefact, or "".
+func (p *project) configuration() string {
+	name := strings.TrimSuffix(filepath.Base(p.artefact()), filepath.Ext(p.Artefact))
+	withDashes := strings.ReplaceAll(name, "_", "-") // Cargo replaces them in the artefact's name
+	for _, file := range []string{name + ".conf", withDashes + ".conf", name + ".toml", withDashes + ".toml"} {
+		if path := filepath.Join(p.folder, file); isFile(path) {
+			return path
+		}
+	}
+	return ""
+}
 
 // command prepares a program to run in the project's folder and environment, with all its output going to output.
 func (p *project) command(ctx context.Context, output io.Writer, args ...string) *exec.Cmd {

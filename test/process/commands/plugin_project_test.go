@@ -76,6 +76,39 @@ func TestDeployBuildsAProjectsFolder(t *testing.T) {
 	deploy(c.path).expect(t, fails, "nothing was deployed")
 }
 
+func TestOnlyAFirstDeploymentTakesTheProjectsOptions(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Config: `jetstream { store_dir: state }
+		accounts { APP { users: [{ user: ci, password: pw }] } }, deployments { accounts: [APP] }`})
+	p := newProjectFolder(t, "typescript")
+	original := p.read("geo.conf")
+	plugin := func(verb string, args ...string) result {
+		return run(t, append([]string{"plugin", verb, "--server", s.URL("ci:pw")}, args...)...)
+	}
+	nc := natsgo.Connect(t, s.URL("ci:pw"))
+	sub := natsgo.Subscribe(t, nc, "*.orders.>")
+	expectSubject := func(subject string) {
+		t.Helper()
+		natsgo.Publish(t, nc, "orders.new", "x")
+		natsgo.Expect(t, sub, subject, "x")
+	}
+
+	p.write("geo.conf", strings.Replace(original, "on: publish", "on: publish, grants: { kv: prices }", 1))
+	plugin("deploy", "geo", p.path).expect(t, fails, "max_grants")
+	p.write("geo.conf", "transforms: [")
+	plugin("deploy", "geo", p.path).expect(t, fails, "geo.conf", "instead of the folder")
+
+	p.write("geo.conf", original)
+	plugin("deploy", "geo", p.path).expect(t, succeeds, `subjects "orders.>"`)
+	expectSubject("ACME.orders.new")
+
+	plugin("remove", "geo").expect(t, succeeds)
+	plugin("deploy", "--emit", "*.orders.>", "--config", `{"tenant":"live"}`, "geo", p.path).expect(t, succeeds)
+	expectSubject("LIVE.orders.new")
+	plugin("deploy", "geo", p.path).expect(t, succeeds, "Unchanged", "takes no options from")
+	expectSubject("LIVE.orders.new")
+}
+
 func TestDeployRefusesASecondValueOfAFlag(t *testing.T) {
 	t.Parallel()
 	for flag, value := range map[string]string{"--config": "{}", "--sha256": "0", "--shadow": "1s", "--timeout": "1s"} {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/nats-io/nats.go"
@@ -18,9 +17,6 @@ import (
 	"github.com/trellismq/trellis/internal/streams/deploy/client"
 	"github.com/trellismq/trellis/plugins/host"
 )
-
-// Builder builds the project in a folder, and returns the file to deploy. The compiler's messages go to output.
-type Builder func(ctx context.Context, folder string, output io.Writer) (file string, err error)
 
 // Commands returns the subcommands of "trellis plugin".
 func Commands(drivers host.Drivers, build Builder) []*cli.Command {

@@ -33,8 +33,9 @@ func deployCommand(drivers host.Drivers, build Builder) *cli.Command {
 		Description: `MODULE is a WASM file, a JavaScript or TypeScript file, an oci:// reference,
 or the folder of a project, which is built first.
 The command returns when all online servers run it; if one cannot load it, none does.
-A first deployment needs --on and --subjects. An upgrade keeps the options that it does not name, and without MODULE
-also the module. Deploying what already runs changes nothing. Flags for lists take commas, or can be repeated.
+A first deployment needs --on and --subjects. That of a project takes the options which no flag names from the
+project's configuration. An upgrade keeps the options that it does not name, and without MODULE also the module.
+Deploying what already runs changes nothing. Flags for lists take commas, or can be repeated.
 
    trellis plugin deploy --on publish --subjects 'orders.>' --config '{"members":["card"]}' redact redact.wasm
    trellis plugin deploy --shadow 30s redact oci://registry.example.com/redact:1.4
@@ -60,9 +61,18 @@ func runDeploy(ctx context.Context, cmd *cli.Command, options transformOptions, 
 	if err != nil {
 		return nil, err
 	}
+	location := cmd.Args().Get(1)
+	var project Project
+	if isFolder(location) {
+		project, err = build(ctx, location, cmd.Root().ErrWriter)
+		if err != nil {
+			return nil, err
+		}
+		location = project.Module
+	}
 	var content []byte
 	if cmd.Args().Len() == 2 {
-		m, err := loadModule(ctx, cmd, cmd.Args().Get(1), build)
+		m, err := loadModule(ctx, cmd, location)
 		if err != nil {
 			return nil, err
 		}
@@ -80,6 +90,9 @@ func runDeploy(ctx context.Context, cmd *cli.Command, options transformOptions, 
 		return nil, err
 	}
 	defer conn.Close()
+	if err := project.completeRequest(ctx, c, &request, cmd.Root().ErrWriter); err != nil {
+		return nil, err
+	}
 	if err := inlineFiles(ctx, c, &request); err != nil {
 		return nil, err
 	}

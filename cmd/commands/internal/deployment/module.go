@@ -54,16 +54,10 @@ func openRepository(cmd *cli.Command, reference string) (*oci.Repository, error)
 	return oci.Open(reference, oci.Options{PlainHTTP: cmd.Bool("plain-http"), CAFile: cmd.String("registry-ca")})
 }
 
-// loadModule reads a file, builds a project or pulls a reference, with its signatures, and checks it against --sha256.
-func loadModule(ctx context.Context, cmd *cli.Command, location string, build Builder) (*module, error) {
+// loadModule reads a file or pulls a reference, with its signatures, and checks it against --sha256.
+func loadModule(ctx context.Context, cmd *cli.Command, location string) (*module, error) {
 	var m *module
 	var err error
-	if isFolder(location) {
-		location, err = build(ctx, location, cmd.Root().ErrWriter)
-	}
-	if err != nil {
-		return nil, err
-	}
 	if strings.HasPrefix(location, oci.Scheme) {
 		m, err = pullModule(ctx, cmd, location)
 	} else {
