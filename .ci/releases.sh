@@ -3,7 +3,9 @@
 # shellcheck disable=SC2154
 
 # releases prints the version and the commit of each release, the oldest first.
-releases() { awk '$1 == "|" && $2 ~ /^[0-9]+\.[0-9.]+$/ { print $2, $4 }' docs/reference/stored-formats.md; }
+releases() {
+  awk '$1 == "|" && $2 ~ /^[0-9]+\.[0-9.]+$/ && $3 == "|" { print $2, $4 }' docs/reference/stored-formats.md
+}
 
 last_release() { releases | awk 'END { print $2 }'; }
 
