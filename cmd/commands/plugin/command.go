@@ -2,6 +2,7 @@ package plugin
 
 import (
 	"context"
+	"fmt"
 	"io"
 
 	"github.com/urfave/cli/v3"
@@ -15,7 +16,7 @@ func Command(drivers daemon.Drivers) *cli.Command {
 	build := func(ctx context.Context, folder string, output io.Writer) (deployment.Project, error) {
 		return buildToDeploy(ctx, drivers, folder, output)
 	}
-	return &cli.Command{
+	plugin := &cli.Command{
 		Name:  "plugin",
 		Usage: "create, build, test, inspect, deploy, serve and reload plugins",
 		Commands: append([]*cli.Command{
@@ -25,4 +26,26 @@ func Command(drivers daemon.Drivers) *cli.Command {
 			logsCommand(), tapCommand(),
 		}, deployment.Commands(drivers, build)...),
 	}
+	for _, sub := range plugin.Commands {
+		sub.Before = warnOfRepeatedFlags
+	}
+	return plugin
+}
+
+// warnOfRepeatedFlags names the flags whose earlier values are overridden. That is no error, because a script may
+// append a flag to its defaults.
+func warnOfRepeatedFlags(ctx context.Context, cmd *cli.Command) (context.Context, error) {
+	type valueFlag interface {
+		TakesValue() bool
+		IsMultiValueFlag() bool
+		Count() int
+	}
+	for _, flag := range cmd.Flags {
+		f, ok := flag.(valueFlag)
+		if ok && f.TakesValue() && !f.IsMultiValueFlag() && f.Count() > 1 {
+			fmt.Fprintf(cmd.Root().ErrWriter, "warning: the flag %q is given %d times, and only its last value counts\n",
+				flag.Names()[0], f.Count())
+		}
+	}
+	return ctx, nil
 }

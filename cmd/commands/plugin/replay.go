@@ -49,12 +49,10 @@ func newReplayer(drivers daemon.Drivers) *replayer {
 	own := []cli.Flag{
 		&cli.StringFlag{Name: "message", Category: replayCategory, OnlyOnce: true,
 			Usage: "run one message through the transform instead: `TEXT` is its subject, a space and its payload"},
-		&cli.StringFlag{Name: "replay", Category: replayCategory, OnlyOnce: true,
+		&cli.StringFlag{Name: "replay", Category: replayCategory,
 			Usage: "run the messages of `STREAM` through the transform instead; this changes nothing on the server"},
-		&cli.Uint64Flag{Name: "from", Category: replayCategory, HideDefault: true, OnlyOnce: true,
-			Usage: "begin at `SEQUENCE`"},
-		&cli.Uint64Flag{Name: "count", Category: replayCategory, HideDefault: true, OnlyOnce: true,
-			Usage: "end after `N` messages"},
+		&cli.Uint64Flag{Name: "from", Category: replayCategory, HideDefault: true, Usage: "begin at `SEQUENCE`"},
+		&cli.Uint64Flag{Name: "count", Category: replayCategory, HideDefault: true, Usage: "end after `N` messages"},
 	}
 	return &replayer{drivers, slices.Concat(own, optionFlags), readOptions}
 }

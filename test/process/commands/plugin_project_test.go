@@ -109,11 +109,14 @@ func TestOnlyAFirstDeploymentTakesTheProjectsOptions(t *testing.T) {
 	expectSubject("LIVE.orders.new")
 }
 
-func TestDeployRefusesASecondValueOfAFlag(t *testing.T) {
+func TestSecondValueOfAFlagOverridesTheFirstWithAWarning(t *testing.T) {
 	t.Parallel()
-	for flag, value := range map[string]string{"--config": "{}", "--sha256": "0", "--shadow": "1s", "--timeout": "1s"} {
-		run(t, "plugin", "deploy", flag, value, flag, value, "geo", "geo.ts").expect(t, misused, "duplicate")
+	for flag, value := range map[string]string{"config": "{}", "shadow": "1s", "timeout": "1s"} {
+		run(t, "plugin", "deploy", "--"+flag, value, "--"+flag, value, "geo", "missing.ts").
+			expect(t, fails, `the flag "`+flag+`" is given 2 times`, "missing.ts")
 	}
+	// A check must not be skipped.
+	run(t, "plugin", "deploy", "--sha256", "0", "--sha256", "1", "geo", "geo.ts").expect(t, misused, "duplicate")
 }
 
 func TestBuildSaysHowToRenewAnOldKit(t *testing.T) {

@@ -16,14 +16,13 @@ import (
 func deployCommand(drivers host.Drivers, build Builder) *cli.Command {
 	options := newTransformOptions(drivers)
 	own := []cli.Flag{
-		&cli.StringFlag{Name: "driver", OnlyOnce: true,
-			Usage: "`NAME` of a compiled-in driver to deploy instead of a module"},
+		&cli.StringFlag{Name: "driver", Usage: "`NAME` of a compiled-in driver to deploy instead of a module"},
 		&cli.StringFlag{Name: "sha256", OnlyOnce: true, Usage: "`DIGEST` that the module must have"},
 		&cli.StringSliceFlag{Name: "signature", TakesFile: true,
 			Usage: "`FILE` from cosign sign-blob; default: MODULE" + strings.Join(signatureSuffixes, ", ")},
-		&cli.DurationFlag{Name: "shadow", HideDefault: true, OnlyOnce: true,
+		&cli.DurationFlag{Name: "shadow", HideDefault: true,
 			Usage: "first run the new version beside the old one for this `DURATION`, and discard its output"},
-		&cli.StringFlag{Name: "max-failures", Value: "0%", OnlyOnce: true,
+		&cli.StringFlag{Name: "max-failures", Value: "0%",
 			Usage: "`PERCENTAGE` of the shadowed messages on which the new version may fail"},
 	}
 	return &cli.Command{

@@ -23,9 +23,9 @@ const socketTimeout = 15 * time.Second
 // tenant's deployment into the operator's.
 func socketFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "c", TakesFile: true, OnlyOnce: true,
+		&cli.StringFlag{Name: "c", TakesFile: true,
 			Usage: "configuration `FILE` of a server on this machine; acts as the system account"},
-		&cli.StringFlag{Name: "socket", TakesFile: true, OnlyOnce: true, Usage: "admin `SOCKET` of such a server"},
+		&cli.StringFlag{Name: "socket", TakesFile: true, Usage: "admin `SOCKET` of such a server"},
 	}
 }
 

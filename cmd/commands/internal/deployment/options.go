@@ -101,10 +101,9 @@ func optionFlag(o *option.Option) cli.Flag {
 	case o.Type == option.TypeSwitch:
 		return &cli.BoolFlag{Name: name, Aliases: aliases, Category: optionCategory, Usage: o.Doc, HideDefault: true}
 	case o.Name == configOption:
-		return &cli.StringFlag{Name: name, Category: optionCategory, OnlyOnce: true,
-			Usage: "Driver settings as `JSON`, or @FILE."}
+		return &cli.StringFlag{Name: name, Category: optionCategory, Usage: "Driver settings as `JSON`, or @FILE."}
 	}
-	return &cli.StringFlag{Name: name, Aliases: aliases, Category: optionCategory, OnlyOnce: true, Usage: o.Doc}
+	return &cli.StringFlag{Name: name, Aliases: aliases, Category: optionCategory, Usage: o.Doc}
 }
 
 // read returns the options that the command line names.

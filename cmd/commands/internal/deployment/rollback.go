@@ -21,7 +21,7 @@ on all servers. If the servers have just rolled back by themselves, the first ro
    trellis plugin rollback redact
    trellis plugin rollback --to 3 redact`,
 		Flags: serverFlags(&cli.Uint64Flag{
-			Name: "to", HideDefault: true, OnlyOnce: true, Usage: "`VERSION` in the history to return to",
+			Name: "to", HideDefault: true, Usage: "`VERSION` in the history to return to",
 		}),
 		Action: changeByName(api.Rollback, (*client.Client).Rollback),
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/trellismq/trellis/core/config/conf"
@@ -53,7 +54,7 @@ func parseList(texts []string) ([]string, error) {
 }
 
 // parseMembers joins the values of a repeated flag. Each is a block, or comma-separated NAME=VALUE pairs in which a
-// bare NAME means true.
+// bare NAME means true. A later flag overrides a member of an earlier one.
 func parseMembers(texts []string, table *option.Table) (members, error) {
 	all := members{}
 	for _, text := range texts {
@@ -62,13 +63,10 @@ func parseMembers(texts []string, table *option.Table) (members, error) {
 			if err != nil {
 				return nil, err
 			}
-			for name, value := range block {
-				if err := all.add(name, value); err != nil {
-					return nil, err
-				}
-			}
+			maps.Copy(all, block)
 			continue
 		}
+		pairs := members{}
 		for _, pair := range splitPairs(text) {
 			name, value, hasValue := strings.Cut(pair, "=")
 			member := table.Lookup(strings.TrimSpace(name))
@@ -84,10 +82,11 @@ func parseMembers(texts []string, table *option.Table) (members, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", member.Name, err)
 			}
-			if err := all.add(member.Name, encoded); err != nil {
+			if err := pairs.add(member.Name, encoded); err != nil {
 				return nil, err
 			}
 		}
+		maps.Copy(all, pairs)
 	}
 	return all, nil
 }
