@@ -32,6 +32,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	needsChecks := len(m.Payload)+len(m.Reply) > e.safeSize || s.split != nil || m.audience != peerproto.Everyone
 	needsChecks = needsChecks || m.phase != nil || m.delegated && e.checksDelegated(m)
 	needsChecks = needsChecks || len(m.queues) > 0 && e.mayNeedRerouting(s, m)
+	needsChecks = needsChecks || e.rewritesHeaders && m.HeaderSize > 0
 	if needsChecks && e.shape != shapeHooked {
 		s.output.endRun()
 		return s.deliverEach(e, m).accepted

@@ -57,6 +57,8 @@ type matchEntry struct {
 	returned bool            // for a response that came with a reply prefix, and counts as published here
 	hasPeers bool            // a destination is another server
 
+	rewritesHeaders bool // a destination is a server of 0.11, which gets another header for a retained message
+
 	closed         bool // only servers publish here, so the entry has no receivers; see closed.go
 	command        bool // the subject is that of a command
 	reachesCommand bool // a destination gets the messages as commands
@@ -226,6 +228,7 @@ func (e *matchEntry) account(s *Source) *Account {
 
 func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	e.checked, e.hooked, e.hooks, e.hookIDs = false, false, nil, nil
+	e.rewritesHeaders = false
 	e.watchesCopies = s.egress.active()
 	e.command = isCommand(e.subject)
 	e.reachesCommand = e.command
@@ -318,11 +321,11 @@ func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
 	e.reachesCommand = e.reachesCommand || d.command
 	if sub.target.peer != nil {
 		d.prefix, e.hasPeers = e.keepName(e.appendPeerPrefix(e.names, s, &d, name)), true
+		e.rewritesHeaders = e.rewritesHeaders || sub.target.peer.RetainDigit
 	} else if sub.target.framer == nil {
 		d.prefix = e.keepName(protocol.AppendPrefix(e.names, name, sub.key))
 	}
 	perMessage := d.deferred || d.marksCopies || d.sub.needsChecks()
-	perMessage = perMessage || sub.target.peer != nil && sub.target.peer.RetainDigit
 	if perMessage || sub.target == s.own && !s.echo || s.dispatcher.limits.Load().NoStall {
 		e.checked = true
 	}
