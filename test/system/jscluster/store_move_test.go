@@ -79,6 +79,11 @@ func (c *swapCluster) restartWithoutMain(block string) {
 
 // moveStore does what `trellis store move` does, as a user of the system account on the first server.
 func (c *swapCluster) moveStore(q storemove.Selection) (storemove.Result, error) {
+	return c.moveStoreWithin(testcluster.Patience, q)
+}
+
+// moveStoreWithin gives up a server or a stream that has made no progress for a time.
+func (c *swapCluster) moveStoreWithin(wait time.Duration, q storemove.Selection) (storemove.Result, error) {
 	sys := connect(c.t, c.Servers[0], "sys")
 	ask := func(ctx context.Context, q storemove.Request) ([]storemove.Report, error) {
 		body, _ := json.Marshal(q)
@@ -94,7 +99,7 @@ func (c *swapCluster) moveStore(q storemove.Selection) (storemove.Result, error)
 		return response.Data, err
 	}
 	coordinator := storemove.Coordinator{
-		Selection: q, Ask: ask, Wait: 10 * time.Second,
+		Selection: q, Ask: ask, Wait: wait,
 		Say: func(line string) { c.t.Log(line) }, Progress: func(storemove.Progress) {},
 	}
 	return coordinator.Run(c.t.Context())
@@ -201,7 +206,7 @@ func testStoreMoveWaitsForEveryServer(t *testing.T) {
 	app.publish("S", 1, 3)
 
 	last.Stop()
-	result, err := c.moveStore(mainToLite)
+	result, err := c.moveStoreWithin(10*time.Second, mainToLite)
 	if err != nil || !result.Incomplete || fmt.Sprint(result.Holders) != "["+last.Name+" is down]" {
 		t.Fatalf("with a server down: %+v, %v", result, err)
 	}
