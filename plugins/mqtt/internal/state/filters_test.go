@@ -63,16 +63,37 @@ func TestOverlappingFiltersGetDifferentPages(t *testing.T) {
 }
 
 func TestCopyThatNeverComesHoldsUpNoLaterMessage(t *testing.T) {
-	onSite(t, func(s *site) {
+	type wait struct {
+		prepare func(*site)
+		time    time.Duration
+	}
+	inEachCase(t, map[string]wait{
+		"the consumer answers": {func(*site) {}, time.Second},
+		"it does not":          {func(s *site) { s.answer("CONSUMER.INFO", ignore) }, 10 * time.Second},
+	}, func(s *site, w wait) {
 		s.reload(state.Settings{MaxAckPending: 1})
-		c := s.open(5, persistent("c")).subscribe("a/+", 1).subscribe("a/b", 1).subscribe("z", 1)
-		s.publish(message("a/c", "first", 1), message("a/b", "deleted", 1), message("z", "last", 1))
+		c := s.open(5, persistent("c")).subscribe("a/+", 1).subscribe("+/b", 1)
+		s.publish(message("a/c", "first", 1), message("a/b", "deleted", 1), message("z/b", "last", 1))
 		s.call("STREAM.MSG.DELETE."+messages, `{"seq":2}`)
+		w.prepare(s)
 		c.receive("a/c=first q1")
-		elapse(10 * time.Second)
-		c.receive("z=last q1")
+		elapse(w.time)
+		c.receive("a/b=deleted q1", "z/b=last q1")
 		s.publish(message("a/b", "again", 1))
 		c.receive("a/b=again q1")
+	})
+}
+
+func TestBacklogOfOverlappingFiltersHoldsUpNoOtherFilter(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.reload(state.Settings{MaxAckPending: 2})
+		c := s.open(5, persistent("c")).subscribe("a/+", 1).subscribe("a/b", 1).subscribe("z/+", 1).subscribe("z/b", 1)
+		for i := range 6 {
+			s.publish(message("a/c", fmt.Sprint(i), 1))
+		}
+		s.publish(message("a/b", "overlaps", 1))
+		s.publish(message("z/b", "urgent", 1))
+		s.equal("the third message", c.drain()[2].Payload, "urgent")
 	})
 }
 

@@ -95,7 +95,7 @@ type outbound struct {
 	loads     map[*shareGroup]*memberLoad
 	pubRel    string // the delivery subject of the PUBREL consumer, while subscribed
 
-	arrivals     []arrival // by sequence
+	waiting      []*consumer // those that have arrivals
 	copyTimer    clock.Timer
 	awaitsCopies bool // copyTimer is running
 
@@ -185,9 +185,10 @@ func (out *outbound) pumpLocked() {
 	}
 }
 
-func shift(list *[]*outgoing) *outgoing {
+func shift[T any](list *[]T) T {
+	var zero T
 	o := (*list)[0]
-	(*list)[0], *list = nil, (*list)[1:]
+	(*list)[0], *list = zero, (*list)[1:]
 	if len(*list) == 0 {
 		*list = nil
 	}

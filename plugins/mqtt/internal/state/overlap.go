@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
@@ -12,21 +11,9 @@ import (
 // At level 5, a client gets one copy of a message for all matching filters, and the consumer of each filter delivers
 // one. A message waits until all of them have come. One is sent, and the others are its spares, which are acknowledged
 // together with it. The consumers thus agree on what the client has got, so that any filter can be removed at any time
-// without a loss or a repeat. The message with the lowest sequence goes first, because no consumer's window can be
-// full of messages that wait behind it.
-
-// copyCheckInterval is the time between two checks of a consumer whose copy is awaited.
-const copyCheckInterval = 3 * time.Second
-
-// activity says whether the copies of a consumer are worth waiting for. One may never come, for example because the
-// message has expired in between.
-type activity uint8
-
-const (
-	delivering activity = iota
-	quiet               // it had room in its window at the last check, and has delivered nothing since
-	silent              // the same at two checks; it is not waited for until it delivers again
-)
+// without a loss or a repeat. The messages of each consumer keep their order, and hold up only the consumers that have
+// copies of them. This cannot deadlock: the lowest sequence waits behind no other message, and no window of a consumer
+// that has yet to deliver it can be full of later ones. overlap_check.go ends the wait for a copy that never comes.
 
 // arrival is a consumer's message that waits for its other copies.
 type arrival struct {
@@ -35,52 +22,98 @@ type arrival struct {
 }
 
 // arriveLocked takes a new message of a consumer, which has its source.
-func (out *outbound) arriveLocked(o *outgoing, redelivered bool) {
+func (out *outbound) arriveLocked(c *consumer, o *outgoing, redelivered bool) {
 	out.trackLocked(o)
-	at, _ := slices.BinarySearchFunc(out.arrivals, o.origin.seq, func(a arrival, seq uint64) int {
+	if len(c.arrivals) == 0 {
+		out.waiting = append(out.waiting, c)
+	}
+	at, _ := slices.BinarySearchFunc(c.arrivals, o.origin.seq, func(a arrival, seq uint64) int {
 		return cmp.Compare(a.origin.seq, seq)
 	})
-	out.arrivals = slices.Insert(out.arrivals, at, arrival{o, redelivered})
+	c.arrivals = slices.Insert(c.arrivals, at, arrival{o, redelivered})
+	if at == 0 {
+		c.blocker = nil
+	}
 }
 
-// passArrivalsLocked queues the first messages of which all copies have come.
+// passArrivalsLocked queues the first messages of each consumer of which all copies have come.
 func (out *outbound) passArrivalsLocked() {
-	for len(out.arrivals) > 0 {
-		first := out.arrivals[0].outgoing
-		if len(out.awaitedLocked(first)) > 0 {
-			out.armCopyCheckLocked()
-			return
+	for progress := true; progress; {
+		progress = false
+		for _, c := range out.waiting {
+			for len(c.arrivals) > 0 && !out.isBlockedLocked(c) {
+				out.passFirstLocked(c)
+				progress = true
+			}
 		}
-		count := 1
-		for count < len(out.arrivals) && out.arrivals[count].origin.seq == first.origin.seq {
-			count++
-		}
-		out.passCopiesLocked(out.arrivals[:count])
-		clear(out.arrivals[:count])
-		out.arrivals = out.arrivals[count:]
 	}
-	out.arrivals = nil
+	out.waiting = slices.DeleteFunc(out.waiting, func(c *consumer) bool { return len(c.arrivals) == 0 })
+	if len(out.waiting) > 0 {
+		out.armCopyCheckLocked()
+	}
 }
 
-// awaitedLocked returns the keys of the consumers that have yet to deliver their copy of a message.
-func (out *outbound) awaitedLocked(o *outgoing) (keys []string) {
-	s := out.session
-	if s.level < 5 || len(s.record.Consumers) < 2 {
-		return nil
+// isBlockedLocked reports whether the first arrival of a consumer has to wait, and sets its blocker.
+func (out *outbound) isBlockedLocked(c *consumer) bool {
+	first := c.arrivals[0].outgoing
+	if c.blocker != nil && c.blocker.blocks(first.origin.seq) {
+		return true
 	}
-	s.subs.filters.Match(subject.View(o.Subject), func(f *filterEntry) bool {
-		if f.subject == o.source || f.qos == 0 || o.origin.seq <= f.options.Since {
+	c.blocker = nil
+	return !out.eachOtherFilterLocked(first, func(f *filterEntry, key string) bool {
+		other := out.consumers[key]
+		switch {
+		case first.origin.seq <= f.options.Since: // the message is older than the filter
+			return true
+		case other == nil: // if the record has the consumer, the session is about to subscribe to it
+			return out.session.record.Consumers[key] == nil
+		case other.blocks(first.origin.seq):
+			c.blocker = other
+			return false
+		default:
 			return true
 		}
-		key := f.consumerKey(o.Subject)
-		c := out.consumers[key]
-		isStarting := c == nil && s.record.Consumers[key] != nil
-		if isStarting || c != nil && c.reached < o.origin.seq && c.activity != silent {
-			keys = append(keys, key)
+	})
+}
+
+// blocks reports whether the consumer has yet to deliver its copy of a message, or has an earlier message waiting.
+func (c *consumer) blocks(seq uint64) bool {
+	return c.isAwaited(seq) || len(c.arrivals) > 0 && c.arrivals[0].origin.seq < seq
+}
+
+func (c *consumer) isAwaited(seq uint64) bool {
+	return c.reached < seq && c.idleChecks < maxIdleChecks
+}
+
+// eachOtherFilterLocked visits the filters besides its source that have a consumer for a message, with the key of that
+// consumer. It stops and reports false when visit does.
+func (out *outbound) eachOtherFilterLocked(o *outgoing, visit func(f *filterEntry, key string) bool) bool {
+	s := out.session
+	if s.level < 5 || len(s.record.Consumers) < 2 {
+		return true
+	}
+	return s.subs.filters.Match(subject.View(o.Subject), func(f *filterEntry) bool {
+		return f.subject == o.source || f.qos == 0 || visit(f, f.consumerKey(o.Subject))
+	})
+}
+
+// passFirstLocked takes the first arrival of a consumer and its other copies, and queues those that are to be sent.
+func (out *outbound) passFirstLocked(c *consumer) {
+	first := c.takeFirst()
+	copies := append(make([]arrival, 0, 4), first)
+	out.eachOtherFilterLocked(first.outgoing, func(_ *filterEntry, key string) bool {
+		other := out.consumers[key]
+		if other != nil && len(other.arrivals) > 0 && other.arrivals[0].origin.seq == first.origin.seq {
+			copies = append(copies, other.takeFirst())
 		}
 		return true
 	})
-	return keys
+	out.passCopiesLocked(copies)
+}
+
+func (c *consumer) takeFirst() arrival {
+	c.blocker = nil
+	return shift(&c.arrivals)
 }
 
 // consumerKey returns the key in record.Consumers of the consumer that delivers a subject which f matches.
@@ -135,15 +168,18 @@ func (out *outbound) finishAllLocked(list []*outgoing) {
 func (out *outbound) followFiltersLocked() {
 	subs := &out.session.subs
 	isOrphan := func(o *outgoing) bool { return subs.storedFilterLocked(o.source) == nil }
-	var kept []arrival
-	for _, a := range out.arrivals {
-		if isOrphan(a.outgoing) {
-			out.finishLocked(a.outgoing)
-		} else {
-			kept = append(kept, a)
+	for _, c := range out.waiting {
+		var kept []arrival
+		for _, a := range c.arrivals {
+			if isOrphan(a.outgoing) {
+				out.finishLocked(a.outgoing)
+			} else {
+				kept = append(kept, a)
+			}
 		}
+		c.arrivals = kept
+		c.blocker = nil
 	}
-	out.arrivals = kept
 
 	var orphans []*outgoing
 	for _, o := range out.byOrigin {
@@ -184,40 +220,4 @@ func (out *outbound) handOverLocked(o, heir *outgoing) {
 	if o.content == requested { // from the former consumer
 		o.content = evicted
 	}
-}
-
-func (out *outbound) armCopyCheckLocked() {
-	if out.awaitsCopies {
-		return
-	}
-	out.awaitsCopies = true
-	out.session.account.manager.wheel.Arm(&out.copyTimer, copyCheckInterval, func(time.Time) { go out.checkAwaited() })
-}
-
-// checkAwaited notes which awaited consumers deliver nothing although they could.
-func (out *outbound) checkAwaited() {
-	s := out.session
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	out.awaitsCopies = false
-	if !s.activeLocked() || len(out.arrivals) == 0 {
-		return
-	}
-	open := make(map[string]int)
-	for from := range out.byOrigin {
-		open[from.consumer]++
-	}
-	for _, key := range out.awaitedLocked(out.arrivals[0].outgoing) {
-		c := out.consumers[key]
-		switch {
-		case c == nil: // it is about to be subscribed to
-		case c.config.MaxAckPending > 0 && open[c.config.Durable] >= c.config.MaxAckPending: // it waits for the client
-		case c.activity == delivering:
-			c.activity = quiet
-		default:
-			c.activity = silent
-		}
-	}
-	out.passArrivalsLocked()
-	s.flushLocked()
 }

@@ -24,8 +24,10 @@ type consumer struct {
 	config *api.ConsumerConfig
 	tag    uint32
 	// Session.mu guards these.
-	reached  uint64 // the highest stream sequence that it has delivered
-	activity activity
+	reached    uint64    // the stream sequence up to which no further copy is expected from it
+	arrivals   []arrival // by sequence
+	blocker    *consumer // for which the first arrival was last found to wait, or nil
+	idleChecks int       // since its last delivery, at which it was awaited and had room in its window
 }
 
 // filterOf returns the filter that a key of record.Consumers belongs to.
@@ -64,7 +66,7 @@ func (c *consumer) receive(m *broker.Message) {
 	}
 	s.markDirtyLocked()
 	c.reached = max(c.reached, o.origin.seq)
-	c.activity = delivering
+	c.idleChecks = 0
 	if known := out.byOrigin[o.origin]; known != nil {
 		if known.ack != "" {
 			known.ack = o.ack
@@ -80,7 +82,7 @@ func (c *consumer) receive(m *broker.Message) {
 	if source := s.subs.sourceLocked(c.filter, o); source != nil && source.qos > 0 {
 		o.source = source.subject
 		o.own = s.level >= 5 && string(field(o.Header, property.Origin)) == s.hash
-		out.arriveLocked(o, info.Deliveries > 1)
+		out.arriveLocked(c, o, info.Deliveries > 1)
 	} else {
 		s.batchLocked().publish(o.ack, ackDone)
 	}
