@@ -43,8 +43,8 @@ func warnOfRepeatedFlags(ctx context.Context, cmd *cli.Command) (context.Context
 	for _, flag := range cmd.Flags {
 		f, ok := flag.(valueFlag)
 		if ok && f.TakesValue() && !f.IsMultiValueFlag() && f.Count() > 1 {
-			fmt.Fprintf(cmd.Root().ErrWriter, "warning: the flag %q is given %d times, and only its last value counts\n",
-				flag.Names()[0], f.Count())
+			const warning = "warning: the flag %q is given %d times, and only its last value counts\n"
+			fmt.Fprintf(cmd.Root().ErrWriter, warning, flag.Names()[0], f.Count())
 		}
 	}
 	return ctx, nil
