@@ -27,6 +27,10 @@
 // The state is stored with the replica's position, so a restart grants no right. A copy inherits Provisional from its
 // source, since it may be elected before a majority has rejoined.
 //
+// An unfinished copy has three states, because a restart must know whether to keep, repair or discard the old data
+// until the source has answered. An empty replica is Diverged at index 0. Whether a state machine's memory matches its
+// store is no part of the state, because a restart ends that doubt.
+//
 // # Stores that are set aside
 //
 // If a file store holds only replicas and is too damaged to open, its files are moved into a folder, and an empty store
