@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Issue times do not order the JWTs of one second, and anybody can fetch a JWT and post it later. So the store keeps a
-// file beside an account's JWT once that has replaced another of the same second. Each line names a replaced JWT.
+// Issue times do not order the JWTs of one second, and any client can fetch a JWT and post it later. So the store keeps
+// a file beside an account's JWT once that has replaced another of the same second. Each line names a replaced JWT.
 
 // replacedLine returns the line that names a JWT: its issue time and its digest.
 func (d *document) replacedLine() string { return fmt.Sprintf("%d %x\n", d.issued, d.sum) }

@@ -34,7 +34,8 @@ func watch(l layout) (*watcher, error) {
 	if err != nil {
 		return nil, fmt.Errorf("watching %s: %w", l.root, err)
 	}
-	folders, err := l.folders()
+	w := &watcher{layout: l, notify: notify}
+	folders, err := w.watchParent()
 	if l.nsc {
 		folders = append(folders, l.root)
 	}
@@ -45,7 +46,15 @@ func watch(l layout) (*watcher, error) {
 		notify.Close()
 		return nil, fmt.Errorf("watching %s: %w", l.root, err)
 	}
-	return &watcher{layout: l, notify: notify}, nil
+	return w, nil
+}
+
+// watchParent watches the parent, and only then lists the folders. So a new folder is either listed or reported.
+func (w *watcher) watchParent() (folders []string, err error) {
+	if err := w.notify.Add(w.parent()); err != nil {
+		return nil, &os.PathError{Op: "open", Path: w.parent(), Err: err}
+	}
+	return w.folders()
 }
 
 // run reports changes until ctx ends.
@@ -128,7 +137,7 @@ func (w *watcher) allFiles() []string {
 // rescan watches all folders and returns all files, including known ones that no longer exist.
 func (w *watcher) rescan() []string {
 	all := w.known()
-	folders, err := w.folders()
+	folders, err := w.watchParent()
 	if err != nil {
 		w.failed(err)
 	}
