@@ -76,9 +76,9 @@ var backRows = map[string][]backRow{
 	},
 	"leafnodes.md": {
 		withReason(ofConnections, "A nats-server closes the connection", "If you use WebSocket compression",
-			"A nats-server in a leaf cluster", "A nats-server can itself", "If a leaf cluster has two hubs",
+			"A nats-server in a leaf cluster", "If a leaf cluster connects one account",
 			"The output that is queued", "Leaf nodes do not count"),
-		withReason(ofResponses, "In `active_servers`", "`$SYS.REQ.USER.INFO`"),
+		withReason(ofResponses, "`$SYS.REQ.USER.INFO`"),
 	},
 	"streaming.md": {
 		withReason("Nothing of NATS Streaming moves, and TestBackListsWhatNATSServerTreatsDifferently sees that named.",
@@ -89,19 +89,19 @@ var backRows = map[string][]backRow{
 	"streams.md": {
 		withCases("If its upstream uses sequences again", "source of a recreated upstream",
 			"mirror of a recreated upstream"),
-		withCases("As in nats-server, an update may seal", "consumers above a lowered max_consumers",
+		withCases("As in nats-server, updates skip", "consumers above a lowered max_consumers",
 			"consumer that delivers into its own stream", "sealed stream above its limits"),
 		withReason("A case would need two clusters in operator mode. TestThePlanNamesAMissingTier in package online "+
 			"gives the plan their responses.", "An account JWT can have a *tier*"),
 		withReason(noDifference, "Streams [behave as", "limits | The messages on"),
-		withReason(ofMixedServers, "If the upstream is on a nats-server", "A fast batch can pass"),
+		withReason(ofMixedServers, "A fast batch can pass"),
 	},
 	"consumers.md": {
 		withCases("If a consumer got `trellis.filter`", "consumer with a filter expression"),
 		withReason(ofRequests, "A client can answer `-NAK uncounted`"),
 		withReason(noDifference, "Consumers [behave as", "As in nats-server, a user's subscribe"),
 		withReason(ofMixedServers, "If the stream is on a nats-server", "`CENTRAL` now stores",
-			"A nats-server or Trellis 0.8"),
+			"If a nats-server or Trellis 0.8"),
 	},
 	"mqtt.md": {
 		withCases("nats-server refuses topics with a space", "MQTT topics with a space",
