@@ -54,10 +54,12 @@ func startMonitored(t *testing.T, program string, more func(i int) string) *moni
 		})
 	}
 	shop := tenantOf(t, c.servers[0], "shop")
-	for name, settings := range map[string]string{
-		"ORDERS": `"subjects":["orders.>"]`, "COPY": `"mirror":{"name":"ORDERS"}`,
-		"ALL": `"sources":[{"name":"ORDERS"}]`, "KV_flags": `"subjects":["$KV.flags.>"],"max_msgs_per_subject":1`,
+	// The origin comes first, because nats-server retries a link to a missing stream only after many seconds.
+	for _, stream := range []struct{ name, settings string }{
+		{"ORDERS", `"subjects":["orders.>"]`}, {"KV_flags", `"subjects":["$KV.flags.>"],"max_msgs_per_subject":1`},
+		{"COPY", `"mirror":{"name":"ORDERS"}`}, {"ALL", `"sources":[{"name":"ORDERS"}]`},
 	} {
+		name, settings := stream.name, stream.settings
 		shop.await("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"num_replicas":3,%s}`, name, settings), hasCurrent(0))
 		shop.await("STREAM.INFO."+name, "", hasCurrent(2))
 	}
