@@ -428,6 +428,9 @@ func call[T any](
 		if errors.Is(ctx.Err(), context.Canceled) || !current.lost(err) {
 			break
 		}
+		if status.Code(err) == codes.Canceled { // the supervisor has closed the lost connection, so this is no timeout
+			err = cmp.Or(current.why(), errExited)
+		}
 	}
 	return answer, s.opening.privacy.hide(callError(ctx, err))
 }

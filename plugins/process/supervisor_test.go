@@ -41,7 +41,7 @@ func TestCallWaitsForARestartAndIsRepeatedOnce(t *testing.T) {
 		want(t, "running since", time.Since(f.plugin.Status().Since), "0s")
 		f.note("crash at the next login")
 		f.note("crash at the next login")
-		want(t, "after two crashes", login(a, time.Second), "the instance is gone")
+		wantError(t, errors.New(login(a, time.Second)), crashed)
 		want(t, "logins", len(f.seen("login")), 4)
 		f.crash(true)
 		want(t, "while it is down", login(a, time.Second), "the plugin is unavailable: the instance is gone")
