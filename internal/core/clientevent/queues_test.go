@@ -34,7 +34,11 @@ func (h *stalledHost) PublishEvents(account string, events []Event) {
 	}
 }
 
-func (h *stalledHost) DropEvents(_ string, count int, _ string) { h.dropped += count }
+func (h *stalledHost) DropEvents(_ string, count int, _ string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.dropped += count
+}
 
 func TestFloodOfSubscriptionsLeavesRoomForDisconnects(t *testing.T) {
 	t.Parallel()

@@ -264,6 +264,7 @@ func TestConnectsOfOneClientTakeTurns(t *testing.T) {
 		second := s.dial(5, persistent("c"))
 		elapse(time.Second)
 		s.repair()
+		elapse(10 * time.Millisecond) // the second may poll for the end of the first one's input
 		first.expect("CONNACK", "DISCONNECT 0x8e", "closed")
 		s.equal("present", second.first(mqtt.CONNACK).Present, true)
 
