@@ -48,15 +48,9 @@ type Connection struct {
 	AccountLabel string
 	// Proxy is the public key of the trusted proxy that it came through, or "".
 	Proxy string
-	// AuthorizeSubject is the subject for which it waits for an authorizer, or "". AuthorizeWait is the time so far.
-	AuthorizeSubject string
-	AuthorizeWait    time.Duration
-	// Denied counts the client's publishes and subscriptions that permissions have denied. The other fields describe
-	// the latest, whose subject is cut to 256 bytes.
-	Denied        int64
-	DeniedAction  auth.Action
-	DeniedSubject string
-	DeniedTime    time.Time
+	// DecisionWait is nil unless it waits for an authorizer, and Denials unless permissions have denied it something.
+	DecisionWait *DecisionWait
+	Denials      *Denials
 
 	// TLSVersion is 0 without TLS. PeerCertificates is nil for a closed connection.
 	TLSVersion, TLSCipher uint16
@@ -66,6 +60,21 @@ type Connection struct {
 	client   *Client      // nil in a detached snapshot
 	leaf     session.Leaf // of an open leaf node connection
 	interest []Interested // of a detached snapshot
+}
+
+// DecisionWait is the subject for which a client waits for an authorizer, and the time so far.
+type DecisionWait struct {
+	Subject  string
+	Duration time.Duration
+}
+
+// Denials counts a client's publishes and subscriptions that permissions have denied. The other fields describe the
+// latest, whose subject is cut to 256 bytes.
+type Denials struct {
+	Count   int64
+	Action  auth.Action
+	Subject string
+	Time    time.Time
 }
 
 // IsOpen reports whether the connection was open.
@@ -137,9 +146,12 @@ func (c *Client) Inspect(to *Connection) {
 		Account: st.Account, AccountLabel: st.AccountLabel, User: st.User, NKey: st.NKey,
 		JWT: st.JWT, Issuer: st.Issuer, Bearer: st.Bearer, UserName: st.UserName, Tags: st.Tags,
 		Proxy: st.Proxy, TLSFirst: st.TLSFirst, client: c,
-		AuthorizeSubject: st.DecisionWait.Subject, AuthorizeWait: st.DecisionWait.Duration,
-		Denied: st.Denials.Count, DeniedAction: st.Denials.Action, DeniedSubject: st.Denials.Subject,
-		DeniedTime: st.Denials.Time,
+	}
+	if wait := &st.DecisionWait; wait.Subject != "" {
+		to.DecisionWait = &DecisionWait{Subject: wait.Subject, Duration: wait.Duration}
+	}
+	if st.Denials.Count > 0 {
+		to.Denials = new(Denials(st.Denials))
 	}
 	if state := c.ConnectionState(); state != nil {
 		to.TLSVersion, to.TLSCipher, to.PeerCertificates = state.Version, state.CipherSuite, state.PeerCertificates

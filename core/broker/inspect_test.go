@@ -1,6 +1,18 @@
 package broker
 
-import "testing"
+import (
+	"reflect"
+	"testing"
+)
+
+// The garbage collector marks larger objects one by one. With 10,000 closed connections on record, that slows down a
+// server whose clients come and go.
+func TestAClosedConnectionIsKeptInAtMost512Bytes(t *testing.T) {
+	t.Parallel()
+	if size := reflect.TypeFor[Connection]().Size(); size > 512 {
+		t.Fatalf("a Connection has %d bytes", size)
+	}
+}
 
 func numbersOf(r *closedRing) (ids []uint64) {
 	for _, c := range r.all() {

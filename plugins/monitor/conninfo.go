@@ -107,15 +107,15 @@ func (i *ConnInfo) describe(c *broker.Connection, o *ConnzOptions, now time.Time
 	if c.Proxy != "" {
 		i.Proxy = &ProxyVarz{Key: c.Proxy}
 	}
-	if c.AuthorizeWait >= time.Second && c.IsOpen() {
-		i.AuthorizeSubject = c.AuthorizeSubject
-		i.AuthorizeWait = Uptime(c.AuthorizeWait)
+	if wait := c.DecisionWait; wait != nil && wait.Duration >= time.Second && c.IsOpen() {
+		i.AuthorizeSubject = wait.Subject
+		i.AuthorizeWait = Uptime(wait.Duration)
 	}
-	if c.Denied > 0 {
-		i.Denied = c.Denied
-		i.DeniedOperation = string(c.DeniedAction)
-		i.DeniedSubject = c.DeniedSubject
-		i.DeniedTime = c.DeniedTime.UTC()
+	if denials := c.Denials; denials != nil {
+		i.Denied = denials.Count
+		i.DeniedOperation = string(denials.Action)
+		i.DeniedSubject = denials.Subject
+		i.DeniedTime = denials.Time.UTC()
 	}
 	if o.Username {
 		i.identify(c)
