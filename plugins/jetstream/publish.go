@@ -45,6 +45,7 @@ type publisher struct {
 	// publish.
 	batch   *engine.Batch // validated and not submitted; nil if empty
 	ingest  ingestQueue
+	retries intake.Retries
 	traffic trafficStats
 	taken   int64 // messages of the inbox that handled does not count yet
 
@@ -81,11 +82,20 @@ func (js *JetStream) batchLimits() batch.Limits {
 
 // handle accepts one published message from the inbox.
 func (p *publisher) handle(m *broker.Message) {
+	if p.isFutileRetry(m.Subject, m.Reply, m.Header()) {
+		return
+	}
 	if len(p.ingest.publishes) > 0 || p.needsIngest() {
 		p.queueForIngest(m)
 		return
 	}
 	p.add(m, nil)
+}
+
+// isFutileRetry reports whether a consumer repeats a copy that this stream has got already, and will not acknowledge.
+func (p *publisher) isFutileRetry(subject, reply, block []byte) bool {
+	s := p.stream
+	return len(block) > 0 && len(reply) > 0 && s.Config().NoAck && p.retries.Note(subject, block, s.Now())
 }
 
 // add validates a published message and copies it into the write batch. A rejected message goes through the engine too,

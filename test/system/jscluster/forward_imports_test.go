@@ -52,6 +52,17 @@ func TestForwardThroughAStreamImportStoresNothingTwiceAndAsksForAServiceImport(t
 	})
 }
 
+func TestForwardIntoAStreamWithNoAckStoresNothingTwiceAndNamesTheCause(t *testing.T) {
+	withStreamT(t, serviceImportOfT, shortWindow+`,"no_ack":true`, func(t *testing.T, app, hub *client) {
+		app.storeAll("S.a", "1", "2", "3")
+		time.Sleep(200 * time.Second)
+		hub.awaitPayloads("T", "1", "2", "3")
+		doctorClient{connect(t, app.server, "sys")}.await("forward:APP/S/up", "is stalled", "no_ack")
+		hub.must("STREAM.UPDATE.T", streamConfig("T", 1, on(hub.server.Name)), nil)
+		app.awaitSettled("S", "up")
+	})
+}
+
 func TestRestartRepeatsNoForwardThroughAStreamImport(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		s, _ := startLayout(t, "one server", twoAccounts(exportsT, importsT))

@@ -361,10 +361,9 @@ func (p *copier) expire(now int64) {
 		largest = max(largest, m.bytes)
 	}
 	timeout := min(p.timeout, int64(responseTimeout)+largest*int64(timePerByte))
-	// The hint is unconditional, since nats-server and earlier releases do not report a stream import.
-	overdue := fmt.Errorf(
-		"no stream has acknowledged the message on %q (one in another account needs a service import)",
-		p.inbox.prefix+">")
+	// The hints are unconditional, since nats-server and earlier releases do not report a stream import.
+	overdue := fmt.Errorf("no stream has acknowledged the message on %q (one in another account needs a service "+
+		"import, and one with no_ack never does)", p.inbox.prefix+">")
 	for _, m := range p.sent {
 		since := m.sentAt
 		if m.serial > p.answeredSerial {
