@@ -235,9 +235,37 @@ func (d *deployments) resume() error {
 	if err := d.checkSupported(); err != nil {
 		return err
 	}
+	m := d.manager.Load()
+	if m != nil && d.Options().Deployments != nil && m.ExpectsShared() {
+		return d.resumeBehindSharedStores(m)
+	}
 	if err := d.Resume(wiring.NeedsTransforms); err != nil {
 		return err
 	}
+	return d.admitClients()
+}
+
+// resumeBehindSharedStores is resume for a new server whose shared stores may have deployments. The components that
+// have waited open those stores, for which they need the control lock. So clients are admitted in the background.
+func (d *deployments) resumeBehindSharedStores(m *rollout.Manager) error {
+	admitCallers := d.Broker().Sessions().Network().Hold(wiring.Callers)
+	if err := d.Resume(wiring.NeedsTransforms); err != nil {
+		return err
+	}
+	d.Go(func() {
+		m.AwaitShared(d.Context)
+		if d.Context.Err() != nil {
+			return
+		}
+		admitCallers()
+		if err := d.admitClients(); err != nil {
+			d.Fail(err)
+		}
+	})
+	return nil
+}
+
+func (d *deployments) admitClients() error {
 	d.admit()
 	d.clientsHeld.Store(false)
 	return d.checkSupported() // one may have arrived meanwhile

@@ -138,6 +138,7 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 	options.Self, options.Disconnected = s.describe(r, o), s.disconnectedAccounts
 	options.Restored = meta.RestoreNotes{Catalogue: s.Stores().Catalogue()}
 	options.HasStreams = slices.ContainsFunc(s.Stores().Statuses(), func(s store.Status) bool { return s.Logs > 0 })
+	options.SharedStores = s.Stores().Shared()
 	if r.Meta, err = meta.Open(ctx, options); err != nil {
 		return err
 	}

@@ -82,11 +82,25 @@ func (n *Network) Hold(kinds ...string) (release func()) {
 	released := make(chan struct{})
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.held = make(map[string]chan struct{})
+	if n.held == nil {
+		n.held = make(map[string]chan struct{})
+	}
 	for _, kind := range kinds {
 		n.held[kind] = released
 	}
 	return sync.OnceFunc(func() { close(released) })
+}
+
+// Holds reports whether connections of a kind are held.
+func (n *Network) Holds(kind string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	select {
+	case <-n.held[kind]:
+		return false
+	default:
+		return n.held[kind] != nil
+	}
 }
 
 // AwaitRelease returns when connections of a kind are no longer held, or ctx ends.

@@ -141,3 +141,6 @@ type PluginCondition struct {
 	Name string
 	diagnosis.Condition
 }
+
+// Callers is the kind under which the network holds the remote clients of modules, which are refused meanwhile.
+const Callers = "caller"

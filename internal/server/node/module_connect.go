@@ -20,6 +20,8 @@ import (
 // accountLookupTimeout bounds the wait for the JWT of an account that a module acts for.
 const accountLookupTimeout = 5 * time.Second
 
+var errAwaitsTransforms = fmt.Errorf("%w: it waits for its cluster's deployed transforms", module.ErrNotAccepting)
+
 // clientTLS implements module.Host.TLS.
 func (n *Node) clientTLS() *tls.Config {
 	if t := n.broker.ClientProtocol().Settings().TLS; t != nil {
@@ -34,7 +36,7 @@ func (n *Node) checkAccepting() error {
 	case !n.listening.Load():
 		return fmt.Errorf("%w: it is starting; connect from Component.Listen on", module.ErrNotAccepting)
 	case n.unmet[wiring.NeedsTransforms].Load():
-		return fmt.Errorf("%w: it waits for its cluster's deployed transforms", module.ErrNotAccepting)
+		return errAwaitsTransforms
 	case !n.broker.Accepting():
 		return fmt.Errorf("%w: it is shutting down", module.ErrNotAccepting)
 	}
@@ -49,6 +51,9 @@ func (n *Node) connectCaller(c module.Caller) (net.Conn, error) {
 	}
 	if err := n.checkAccepting(); err != nil {
 		return nil, err
+	}
+	if n.broker.Sessions().Network().Holds(wiring.Callers) {
+		return nil, errAwaitsTransforms
 	}
 	listener := &n.Options().Client
 	if !c.IgnoreTLS && !n.admitsHandshake(listener, c.TLS) {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -74,6 +75,11 @@ func (c *cluster) restartEmpty() {
 		dir, _, _ := strings.Cut(rest, `"`)
 		check(c.t, os.RemoveAll(dir))
 	}
+	c.startTogether()
+}
+
+// startTogether starts all servers at once, and does not wait for their health.
+func (c *cluster) startTogether() {
 	var starts sync.WaitGroup
 	for _, s := range c.Servers {
 		starts.Go(s.Start)
@@ -89,6 +95,7 @@ func TestADeployedTransformLastsAsLongAsTheSharedStore(t *testing.T) {
 	app.must("STREAM.CREATE.S", `{"name":"S","subjects":["secret"]}`, nil)
 	check(t, app.deployMask(""))
 	var want []string
+	notForS := nats.Header{"Nats-Expected-Stream": {"other"}}
 	publishEverywhere := func(stored string) {
 		t.Helper()
 		for _, s := range c.Servers {
@@ -106,6 +113,17 @@ func TestADeployedTransformLastsAsLongAsTheSharedStore(t *testing.T) {
 		}
 	}
 	c.restartEmpty()
+	for _, s := range c.Servers { // the first message of each server's first client
+		nc := connect(t, s, "app").nc
+		echo, err := nc.SubscribeSync("secret")
+		check(t, err)
+		check(t, nc.PublishMsg(&nats.Msg{Subject: "secret", Data: []byte("card"), Header: notForS}))
+		m, err := echo.NextMsgWithContext(t.Context())
+		check(t, err)
+		if string(m.Data) != "masked" {
+			t.Fatalf("a subscriber on %s got %q", s.Name, m.Data)
+		}
+	}
 	publishEverywhere("masked")
 	app.removeMask()
 	c.restartEmpty()
@@ -123,6 +141,16 @@ func TestClientThatCreatesItsStreamsFindsThoseInTheSharedStoreOfANewCluster(t *t
 	}
 	c.restartEmpty()
 	app = connect(t, c.Servers[0], "app")
+	poll.Until(t, func() error { // a stream in memory would be created in another store
+		refusal := app.call("STREAM.CREATE.D", streamConfig("D", 1, `,"storage":"memory"`), nil)
+		if refusal == nil {
+			t.Fatal("a new stream has taken the name of a stored one")
+		}
+		if !refusal.Is(api.ErrStreamNameExist) {
+			return refusal
+		}
+		return nil
+	})
 	for _, name := range names {
 		poll.Until(t, func() error {
 			if refusal := app.call("STREAM.CREATE."+name, streamConfig(name, 1, ""), nil); refusal != nil {
@@ -132,6 +160,16 @@ func TestClientThatCreatesItsStreamsFindsThoseInTheSharedStoreOfANewCluster(t *t
 		})
 		app.awaitMessages(name, 2)
 	}
+}
+
+func TestANewClusterServesItsOtherStoresWhileTheSharedOneIsDown(t *testing.T) {
+	t.Parallel()
+	config := fmt.Sprintf("storage { db { driver: postgres, dsn: %q } }", "host="+shortdir.New(t))
+	c := reserveCluster(t, 3, config, deploymentsBlock)
+	c.startTogether()
+	app := connect(t, c.Servers[0], "app")
+	app.create("S", 1, `,"storage":"memory"`)
+	app.publish("S", 1, 2)
 }
 
 func TestAnotherClusterDoesNotTakeASharedStore(t *testing.T) {

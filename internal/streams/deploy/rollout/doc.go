@@ -37,6 +37,8 @@
 //     for the deployments, because what is stored cannot be masked later.
 //   - A new server without a deployments block waits only if a server at its routes reports a deployed transform.
 //     Otherwise the first server of every JetStream cluster would serve no client until the others have started.
+//   - A new server with that block also waits for the deployments in its shared stores, but not for a database that is
+//     down. Otherwise a new cluster could serve nothing during that outage.
 //
 // Lock order: Manager.applying, localStore.mu, Manager.advertising, Manager.mu.
 //

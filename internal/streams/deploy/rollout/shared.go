@@ -22,7 +22,28 @@ const (
 	copyTimeout = 10 * time.Second
 	// adoptionTime bounds the wait for another server that adopts the same record.
 	adoptionTime = 10 * time.Second
+	// firstLeaderTime bounds the wait for a meta leader, without which no server opens a shared store.
+	firstLeaderTime = 10 * time.Second
 )
+
+// ExpectsShared reports whether the server is new, and a shared store may still bring deployments into its cluster.
+func (m *Manager) ExpectsShared() bool {
+	// The cluster of an import is founded only after its servers have admitted clients.
+	return m.Cluster != nil && m.Cluster.Meta.StoresAreJoining() && !m.Cluster.Topology().Importing
+}
+
+// AwaitShared returns when [Manager.ExpectsShared] no longer holds, no meta leader is elected in time, or ctx ends.
+func (m *Manager) AwaitShared(ctx context.Context) {
+	for began := time.Now(); m.ExpectsShared(); {
+		if !m.Cluster.Meta.Current() && time.Since(began) > firstLeaderTime {
+			m.Log.Warn("There is no meta leader; serving clients without the deployed transforms of the shared stores")
+			return
+		}
+		if !wait.Sleep(ctx, pollInterval) {
+			return
+		}
+	}
+}
 
 // AttachShared is called for a shared store that this server has opened. If it succeeds, all online servers run the
 // store's deployments, and the store has those of the cluster.

@@ -30,6 +30,8 @@ type Options struct {
 	// HasStreams is set if the server may hold streams. A cluster that it founds creates no stream before
 	// [Cluster.Offered].
 	HasStreams bool
+	// SharedStores are those of the configuration. See [Cluster.StoresAreJoining].
+	SharedStores []string
 	// Topology is polled until the server has metadata.
 	Topology func() Topology
 	// Disconnected, if set, is polled for the accounts whose streams this server should not lead.
@@ -99,6 +101,7 @@ type Cluster struct {
 
 	ownSeries     series         // with the last stream ID that this process has proposed
 	consumerQueue []queuedChange // changes of consumers that wait for sendConsumers, oldest first
+	storesJoining bool           // the server is new, and waits for the contents of a shared store
 }
 
 // Open loads the server's replica, and begins to look for the cluster. It does not wait for other servers.
@@ -131,11 +134,15 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	c.peers[c.name].Key = fmt.Sprint("process ", c.peers[c.name].Start)
 	if err = c.loadIdentity(ctx); err == nil {
 		c.setOffering(o.HasStreams && c.identity.mayBringStreams())
+		c.storesJoining = len(o.SharedStores) > 0 && c.identity.Cluster == ID{}
 		err = c.openGroup(ctx)
 	}
 	if err != nil {
 		c.Close(ctx)
 		return nil, err
+	}
+	if c.storesJoining {
+		c.tasks.Go(func() { c.followJoiningStores(slices.Clone(o.SharedStores)) })
 	}
 	c.network.Handle(requestMethod, c.handleRequest)
 	c.network.Handle(promiseMethod, c.bootstrap.handlePromise)

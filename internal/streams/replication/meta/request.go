@@ -77,6 +77,9 @@ type response struct {
 
 // Create places a new stream, by preference in the given cluster. With [ErrNameInUse] it returns the existing stream.
 func (c *Cluster) Create(ctx context.Context, spec Spec, cluster string, checks ...Precondition) (*Assignment, error) {
+	if err := c.awaitJoiningStores(ctx); err != nil {
+		return nil, err
+	}
 	return c.ask(ctx, request{Op: opCreate, Spec: spec, Name: cluster, checks: checks})
 }
 
