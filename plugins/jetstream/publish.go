@@ -36,6 +36,7 @@ type publisher struct {
 	gate      refusalGate
 	outages   outageKeeper
 	backoff   inlineBackoff
+	retries   intake.Retries
 	handled   atomic.Int64 // messages of the inbox that are submitted to the engine, or need not be
 	ingesting atomic.Int64 // messages that the ingest transforms have got, until they are handled
 	// ingestAbandoned says that those messages have been counted as dropped.
@@ -45,7 +46,6 @@ type publisher struct {
 	// publish.
 	batch   *engine.Batch // validated and not submitted; nil if empty
 	ingest  ingestQueue
-	retries intake.Retries
 	traffic trafficStats
 	taken   int64 // messages of the inbox that handled does not count yet
 
@@ -82,7 +82,7 @@ func (js *JetStream) batchLimits() batch.Limits {
 
 // handle accepts one published message from the inbox.
 func (p *publisher) handle(m *broker.Message) {
-	if p.isFutileRetry(m.Subject, m.Reply, m.Header()) {
+	if p.isFutileRetry(m.Reply, m.Header()) {
 		return
 	}
 	if len(p.ingest.publishes) > 0 || p.needsIngest() {
@@ -92,10 +92,12 @@ func (p *publisher) handle(m *broker.Message) {
 	p.add(m, nil)
 }
 
-// isFutileRetry reports whether a consumer repeats a copy that this stream has got already, and will not acknowledge.
-func (p *publisher) isFutileRetry(subject, reply, block []byte) bool {
-	s := p.stream
-	return len(block) > 0 && len(reply) > 0 && s.Config().NoAck && p.retries.Note(subject, block, s.Now())
+// isFutileRetry reports whether a consumer repeats a copy that this stream has stored, and will not acknowledge.
+func (p *publisher) isFutileRetry(reply, block []byte) bool {
+	if len(block) == 0 || len(reply) == 0 || !p.stream.Config().NoAck {
+		return false
+	}
+	return p.retries.Renew(header.Get(block, wire.HeaderMsgID), p.stream.Now())
 }
 
 // add validates a published message and copies it into the write batch. A rejected message goes through the engine too,
@@ -287,6 +289,9 @@ func (p *publisher) committed(batches []*engine.Batch) {
 				if config.AllowSchedules {
 					s.scheduler.Stored(m)
 				}
+			}
+			if config.NoAck && len(m.ID) > 0 && m.Outcome.Err == nil {
+				p.retries.Remember(m.ID, s.Now())
 			}
 			earlier := len(p.out)
 			p.respond(m)

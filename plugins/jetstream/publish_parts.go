@@ -23,7 +23,7 @@ var errFastDiverges = api.ErrStreamStoreFailed.With(
 func (p *publisher) handleBundle(m *broker.Message) {
 	parts := split.Bundle(bytes.Clone(m.Payload)).Parts()
 	queued := queuedPublish{reply: bytes.Clone(m.Reply), collected: !bytes.Equal(m.Reply, split.ReplyOf(parts))}
-	if p.isFutileRetry(parts[0].Subject, m.Reply, parts[0].Header) {
+	if p.isFutileRetry(m.Reply, parts[0].Header) {
 		if queued.collected { // the collecting server waits for the outcome of each stream
 			p.stream.Send(p.stream.service, []broker.Outgoing{{Subject: queued.reply, Header: []byte(split.NoAck)}})
 		}

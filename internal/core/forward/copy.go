@@ -18,6 +18,7 @@ func DroppedBy(transform string) rejection.Rejection {
 }
 
 // IsCopy reports whether a header block is that of a forwarded message or of a dead letter.
-func IsCopy(block []byte) bool {
-	return header.HasPrefix(header.Get(block, "Nats-Msg-Id"), IDPrefix, DeadLetterIDPrefix)
-}
+func IsCopy(block []byte) bool { return IsCopyID(header.Get(block, "Nats-Msg-Id")) }
+
+// IsCopyID is IsCopy for a message ID.
+func IsCopyID(id []byte) bool { return header.HasPrefix(id, IDPrefix, DeadLetterIDPrefix) }

@@ -53,8 +53,12 @@ func TestForwardThroughAStreamImportStoresNothingTwiceAndAsksForAServiceImport(t
 }
 
 func TestForwardIntoAStreamWithNoAckStoresNothingTwiceAndNamesTheCause(t *testing.T) {
-	withStreamT(t, serviceImportOfT, shortWindow+`,"no_ack":true`, func(t *testing.T, app, hub *client) {
+	const noAck = shortWindow + `,"no_ack":true`
+	withStreamT(t, serviceImportOfT, noAck+`,"max_msgs":2,"discard":"new"`, func(t *testing.T, app, hub *client) {
 		app.storeAll("S.a", "1", "2", "3")
+		hub.awaitPayloads("T", "1", "2")
+		time.Sleep(10 * time.Second)
+		hub.must("STREAM.UPDATE.T", streamConfig("T", 1, noAck+on(hub.server.Name)), nil)
 		time.Sleep(200 * time.Second)
 		hub.awaitPayloads("T", "1", "2", "3")
 		doctorClient{connect(t, app.server, "sys")}.await("forward:APP/S/up", "is stalled", "no_ack")

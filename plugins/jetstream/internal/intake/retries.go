@@ -2,15 +2,14 @@ package intake
 
 import (
 	"hash/maphash"
+	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/forward"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 // A generation of Retries ends after this time or number of copies. The time exceeds the longest pause between two
-// retries, and the number the copies that several consumers have pending.
+// retries, and the number exceeds the copies that several consumers have pending.
 const (
 	generationTime = time.Minute
 	generationSize = 1 << 17
@@ -20,23 +19,38 @@ var retrySeed = maphash.MakeSeed()
 
 // Retries recognizes the retries of forwarded messages and dead letters at a stream with no_ack. A consumer repeats
 // its copy until that is acknowledged, so the stream would store it again after each duplicate window. Unlike that
-// window, Retries remembers a copy for as long as it keeps coming. The zero value is ready for use by one goroutine.
+// window, Retries remembers a copy for as long as it keeps coming. The zero value is ready for concurrent use.
 type Retries struct {
-	current, previous map[uint64]struct{} // digests of the subject and the message ID
+	mu                sync.Mutex
+	current, previous map[uint64]struct{} // digests of message IDs
 	began             int64               // when the current generation did
 }
 
-// Note remembers a published message that awaits a response, and reports whether it is the retry of a copy.
-func (r *Retries) Note(subject, block []byte, now int64) (isRetry bool) {
-	if !forward.IsCopy(block) {
+// Remember notes the ID of a stored message, if that is a copy.
+func (r *Retries) Remember(id []byte, now int64) {
+	if !forward.IsCopyID(id) {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.age(now)
+	r.current[maphash.Bytes(retrySeed, id)] = struct{}{}
+}
+
+// Renew reports whether a message ID is remembered, and if so keeps it for longer.
+func (r *Retries) Renew(id []byte, now int64) (isRetry bool) {
+	if !forward.IsCopyID(id) {
 		return false
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.age(now)
-	id := header.Get(block, wire.HeaderMsgID)
-	digest := maphash.Comparable(retrySeed, [...]uint64{maphash.Bytes(retrySeed, subject), maphash.Bytes(retrySeed, id)})
+	digest := maphash.Bytes(retrySeed, id)
 	_, isCurrent := r.current[digest]
 	_, isPrevious := r.previous[digest]
-	r.current[digest] = struct{}{}
+	if isPrevious {
+		r.current[digest] = struct{}{}
+	}
 	return isCurrent || isPrevious
 }
 

@@ -9,24 +9,24 @@ func TestACopyIsRememberedForAsLongAsItKeepsComing(t *testing.T) {
 	t.Parallel()
 	var retries Retries
 	now := time.Hour
-	expect := func(subject, id string, want bool) {
+	expect := func(id string, want bool) {
 		t.Helper()
-		block := []byte("NATS/1.0\r\nNats-Msg-Id: " + id + "\r\n\r\n")
-		if got := retries.Note([]byte(subject), block, int64(now)); got != want {
-			t.Fatalf("%s on %s at %v: is a retry: %v", id, subject, now, got)
+		if got := retries.Renew([]byte(id), int64(now)); got != want {
+			t.Fatalf("%s at %v: is a retry: %v", id, now, got)
 		}
 	}
-	expect("a", "fwd.1", false)
-	expect("b", "fwd.1", false)
-	expect("a", "dead.1", false)
-	expect("a", "dead.1", true)
-	expect("a", "a client's", false)
-	expect("a", "a client's", false)
+	for _, id := range []string{"fwd.1", "dead.1", "a client's"} {
+		expect(id, false)
+		expect(id, false) // the stream may have refused it
+		retries.Remember([]byte(id), int64(now))
+	}
+	expect("dead.1", true)
+	expect("a client's", false)
 	for range 20 {
 		now += 59 * time.Second
-		expect("a", "fwd.1", true)
+		expect("fwd.1", true)
 	}
-	expect("b", "fwd.1", false)
+	expect("dead.1", false)
 	now += 2 * generationTime
-	expect("a", "fwd.1", false)
+	expect("fwd.1", false)
 }
