@@ -101,7 +101,7 @@ type Cluster struct {
 
 	ownSeries     series         // with the last stream ID that this process has proposed
 	consumerQueue []queuedChange // changes of consumers that wait for sendConsumers, oldest first
-	storesJoining bool           // the server is new, and waits for the contents of a shared store
+	storeJoin     *storeJoin     // nil unless the server is new, and may wait for the contents of a shared store
 }
 
 // Open loads the server's replica, and begins to look for the cluster. It does not wait for other servers.
@@ -134,15 +134,15 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	c.peers[c.name].Key = fmt.Sprint("process ", c.peers[c.name].Start)
 	if err = c.loadIdentity(ctx); err == nil {
 		c.setOffering(o.HasStreams && c.identity.mayBringStreams())
-		c.storesJoining = len(o.SharedStores) > 0 && c.identity.Cluster == ID{}
 		err = c.openGroup(ctx)
 	}
 	if err != nil {
 		c.Close(ctx)
 		return nil, err
 	}
-	if c.storesJoining {
-		c.tasks.Go(func() { c.followJoiningStores(slices.Clone(o.SharedStores)) })
+	if c.ID() == (ID{}) {
+		c.storeJoin = newStoreJoin(o.SharedStores)
+		c.tasks.Go(c.followStoreJoin)
 	}
 	c.network.Handle(requestMethod, c.handleRequest)
 	c.network.Handle(promiseMethod, c.bootstrap.handlePromise)

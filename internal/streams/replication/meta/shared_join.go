@@ -9,69 +9,97 @@ import (
 
 // A shared store may outlast all servers of its cluster. The next cluster knows neither its streams nor its deployed
 // transforms until an owner has opened it. So a new server creates no stream meanwhile, since that could take a stored
-// stream's name. A database that is down must not stop the other stores, so the wait covers only the first grant.
+// stream's name. A database that is down must not stop the other stores, so each server gets only one attempt.
 
-// firstOpeningWait is how long a new server waits for a database that does not answer.
-const firstOpeningWait = 10 * time.Second
+// storeJoinTime is how long a new server waits for a database that is slow or does not answer.
+const storeJoinTime = 20 * time.Second
+
+// storeJoin is a new server's wait for the contents of the shared stores.
+type storeJoin struct {
+	configured []string             // the shared stores of this server
+	lastGrants map[string]Ownership // by store
+	failed     map[storeAttempt]bool
+}
+
+type storeAttempt struct{ store, server string }
+
+func newStoreJoin(configured []string) *storeJoin {
+	return &storeJoin{configured: configured, lastGrants: make(map[string]Ownership), failed: make(map[storeAttempt]bool)}
+}
 
 // StoresAreJoining reports whether this server is new, and still waits for the contents of a shared store.
 func (c *Cluster) StoresAreJoining() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.storesJoining
+	return len(c.joiningStoresLocked()) > 0
 }
 
-// followJoiningStores ends the wait when the cluster has the contents of each store, or has failed to get them.
-func (c *Cluster) followJoiningStores(names []string) {
-	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.storesJoining = false
-		c.changedLocked()
-	}()
-	if c.await(c.ctx, func() bool { return c.current }) != nil {
-		return
+// joiningStoresLocked returns the stores whose contents the cluster lacks, and that a server has yet to try.
+func (c *Cluster) joiningStoresLocked() (joining []string) {
+	if c.storeJoin == nil {
+		return nil
 	}
-	firstGrants := make(map[string]uint64) // the revision, by store
-	isJoining := func(name string) bool {
-		grant := c.state.stores[name]
-		if firstGrants[name] == 0 {
-			firstGrants[name] = grant.Revision
+	for server, p := range c.peers {
+		if server != c.name && !p.member {
+			continue
 		}
-		return grant.Revision == firstGrants[name] && c.state.isJoining(name)
+		// A server offers its stores only once it runs its streams, but it names its default stores from the start.
+		stores := append([]string{p.Info.File.Shared, p.Info.Memory.Shared}, p.Info.SharedStores...)
+		if server == c.name {
+			stores = c.storeJoin.configured
+		}
+		for _, store := range stores {
+			grant := c.state.stores[store]
+			hasJoined := grant.DataID != "" && !grant.Offering
+			if store != "" && !hasJoined && !c.storeJoin.failed[storeAttempt{store, server}] {
+				joining = append(joining, store)
+			}
+		}
 	}
-	isUnopened := func(name string) bool { return c.state.stores[name].DataID == "" }
-	awaitNone := func(ctx context.Context, isPending func(name string) bool) error {
-		return c.await(ctx, func() bool {
-			names = slices.DeleteFunc(names, func(name string) bool { return !isJoining(name) })
-			return !slices.ContainsFunc(names, isPending)
+	slices.Sort(joining)
+	return slices.Compact(joining)
+}
+
+// noteFailures records the owners that have given up a store, or have lost it to another server.
+func (j *storeJoin) noteFailures(s *state) {
+	for store, grant := range s.stores {
+		if last := j.lastGrants[store]; last.Revision != grant.Revision {
+			j.failed[storeAttempt{store, last.Owner}] = true
+		}
+		j.lastGrants[store] = grant
+		if owner := s.member(grant.Owner); owner == nil || !slices.Contains(owner.SharedStores, store) {
+			j.failed[storeAttempt{store, grant.Owner}] = true
+		}
+	}
+}
+
+// followStoreJoin ends the wait when no store is joining, or storeJoinTime after the server has become a member.
+func (c *Cluster) followStoreJoin() {
+	err := c.await(c.ctx, func() bool { return c.current })
+	var late []string
+	if err == nil {
+		limited, cancel := context.WithTimeout(c.ctx, storeJoinTime)
+		defer cancel()
+		err = c.await(limited, func() bool {
+			c.storeJoin.noteFailures(c.state)
+			late = c.joiningStoresLocked()
+			return len(late) == 0
 		})
 	}
-	limited, cancel := context.WithTimeout(c.ctx, firstOpeningWait)
-	defer cancel()
-	if awaitNone(limited, isUnopened) != nil && c.ctx.Err() == nil {
-		c.log.Warn("A shared store is not open yet; going on without its streams and deployed transforms")
+	if err != nil && c.ctx.Err() == nil {
+		c.log.Warn("Going on without the streams and deployed transforms of a slow shared store", "stores", late)
 	}
-	isOpen := func(name string) bool { return !isUnopened(name) }
-	_ = awaitNone(c.ctx, isOpen) // it fails only when the cluster closes
-}
-
-// isJoining reports whether the cluster lacks the contents of a shared store, whose owner has not given it up.
-func (s *state) isJoining(store string) bool {
-	grant := s.stores[store]
-	if grant.Owner == "" {
-		return true
-	}
-	owner := s.member(grant.Owner)
-	isHeld := owner != nil && slices.Contains(owner.SharedStores, store)
-	return isHeld && (grant.DataID == "" || grant.Offering)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.storeJoin = nil
+	c.changedLocked()
 }
 
 // awaitJoiningStores waits for as long as a request waits for the owner of a shared store.
 func (c *Cluster) awaitJoiningStores(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
-	if c.await(ctx, func() bool { return !c.storesJoining }) != nil {
+	if c.await(ctx, func() bool { return len(c.joiningStoresLocked()) == 0 }) != nil {
 		return fmt.Errorf("%w: the streams in a shared store are still joining the cluster", ErrStoreUnavailable)
 	}
 	return nil
