@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/sdk/option"
@@ -38,10 +37,10 @@ type Chapter struct {
 
 // WriteReference writes the reference page of all options and flags, and the chapters behind them.
 func WriteReference(w io.Writer, chapters []Chapter) error {
-	var page referencePage
+	var page strings.Builder
 	page.WriteString(referenceIntro)
 	top := &section{paths: []string{"Top level"}, table: Table()}
-	page.writeSections(sections(top, ""))
+	writeSections(&page, sections(top, ""))
 	page.WriteString("\n# Flags\n")
 	group := ""
 	for _, f := range Flags() {
@@ -66,71 +65,24 @@ func WriteReference(w io.Writer, chapters []Chapter) error {
 			title += ": " + c.Of
 		}
 		first := &section{paths: []string{title}, table: c.Table, refused: c.Fixed}
-		page.writeSections(sections(first, c.Path+"."))
+		writeSections(&page, sections(first, c.Path+"."))
 	}
 	_, err := io.WriteString(w, page.String())
 	return err
 }
 
-// minSharedRows is how many rows a table must have in common with an earlier one to refer to that.
-const minSharedRows = 8
-
-// referencePage is the page so far.
-type referencePage struct {
-	strings.Builder
-	tables []referenceTable
-}
-
-// referenceTable has the rows that the page shows for a section.
-type referenceTable struct {
-	title string // the section's first path
-	rows  []referenceRow
-}
-
-type referenceRow struct{ names, text string }
-
-func (page *referencePage) writeSections(list []*section) {
+func writeSections(page *strings.Builder, list []*section) {
 	for _, section := range list {
-		fmt.Fprintf(page, "\n## %s\n", strings.Join(section.paths, ", "))
-		rows := rowsOf(section)
-		if title, shared := page.mostShared(rows); len(shared) >= minSharedRows {
-			var names []string
-			for _, row := range shared {
-				names = append(names, row.names)
+		fmt.Fprintf(page, "\n## %s\n\n", strings.Join(section.paths, ", "))
+		page.WriteString("| Option | Type | Default | Reload | Meaning |\n|---|---|---|---|---|\n")
+		for _, o := range section.table.Options() {
+			if o.Doc == "" { // only there to be refused with a text of its own
+				continue
 			}
-			fmt.Fprintf(page, "\nThese options are the same as in %s above: %s.\n", title, strings.Join(names, ", "))
-			rows = slices.DeleteFunc(rows, func(row referenceRow) bool { return slices.Contains(shared, row) })
-		}
-		if len(rows) > 0 {
-			page.WriteString("\n| Option | Type | Default | Reload | Meaning |\n|---|---|---|---|---|\n")
-		}
-		for _, row := range rows {
-			fmt.Fprintf(page, "| %s | %s |\n", row.names, row.text)
-		}
-		page.tables = append(page.tables, referenceTable{section.paths[0], rows})
-	}
-}
-
-func rowsOf(s *section) (rows []referenceRow) {
-	for _, o := range s.table.Options() {
-		if o.Doc == "" { // only there to be refused with a text of its own
-			continue
-		}
-		text := strings.Join([]string{optionType(o), defaultText(o), reloadText(s, o), cell(o.Doc)}, " | ")
-		rows = append(rows, referenceRow{quoted(o.Names()), text})
-	}
-	return rows
-}
-
-// mostShared returns the earlier table that shows the most of some rows, and those rows.
-func (page *referencePage) mostShared(rows []referenceRow) (title string, shared []referenceRow) {
-	for _, table := range page.tables {
-		isOwn := func(row referenceRow) bool { return !slices.Contains(table.rows, row) }
-		if common := slices.DeleteFunc(slices.Clone(rows), isOwn); len(common) > len(shared) {
-			title, shared = table.title, common
+			fmt.Fprintf(page, "| %s | %s | %s | %s | %s |\n",
+				quoted(o.Names()), optionType(o), defaultText(o), reloadText(section, o), cell(o.Doc))
 		}
 	}
-	return title, shared
 }
 
 // section is one table of the page with all places where it applies.
