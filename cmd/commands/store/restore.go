@@ -160,6 +160,7 @@ func (s *storeSet) restoreStore(ctx context.Context, cmd *cli.Command, in *dataf
 	if err := r.deleteStale(ctx); err != nil {
 		return err
 	}
+	r.reportNamesakes()
 	s.reportDeletedConsumers(cmd.Root().Writer, parts)
 	s.reportDeletedStreams(cmd, parts)
 	return clearRestoreMark(ctx, to.store) // an operator may finish the restore of a server store by store

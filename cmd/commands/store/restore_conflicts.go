@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v3"
 
@@ -31,6 +32,8 @@ type restoration struct {
 	replace bool
 	parts   []restoredPart
 	stale   map[*store.Store]streamSet // the streams that --replace deletes
+	// namesakes are the streams that stay beside a restored one of their name. If it is nil, they are refused.
+	namesakes map[engine.Name]bool
 }
 
 func (s *storeSet) newRestoration(cmd *cli.Command) *restoration {
@@ -46,6 +49,7 @@ func (r *restoration) checkConflictsOfStore(ctx context.Context) error {
 	if part.into.IsShared() {
 		return nil // the cluster's metadata says which copy counts
 	}
+	r.namesakes = make(map[engine.Name]bool)
 	holders, namesakes := make(map[string]bool), r.restoredLabels(r.parts)
 	for _, l := range part.Logs {
 		if where, listed := r.catalogue.Where(l.ID); listed && l.ID == store.StreamOfLog(l.ID).MessageLog() {
@@ -155,6 +159,8 @@ func (r *restoration) checkStore(ctx context.Context, in *store.Store, backup in
 		namesake := backup.names[names[l.ID]] && !configured.Replicated(r.options)
 		switch {
 		case !restored && !namesake:
+		case !r.replace && !restored && r.namesakes != nil:
+			r.namesakes[names[l.ID]] = true
 		case !r.replace:
 			return checkUnfinished(ctx, in, l, target)
 		case target != in.Name():
@@ -173,6 +179,18 @@ func checkUnfinished(ctx context.Context, in *store.Store, l *storage.LogInfo, t
 		}
 	}
 	return fmt.Errorf("log %s: %w", cmp.Or(l.Label, l.ID.String()), transfer.ErrExists)
+}
+
+// reportNamesakes names the streams that now exist twice.
+func (r *restoration) reportNamesakes() {
+	var lines []string
+	for name := range r.namesakes {
+		lines = append(lines, fmt.Sprintf("warning: account %q now has two streams named %q. The server serves the "+
+			"newer one, and keeps the other offline. To keep only the restored one, restore with --replace\n",
+			name.Account, name.Stream))
+	}
+	slices.Sort(lines)
+	fmt.Fprint(r.notes, strings.Join(lines, ""))
 }
 
 // deleteStale deletes the streams that checkConflicts has noted.

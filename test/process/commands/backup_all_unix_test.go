@@ -115,8 +115,9 @@ func TestRestoreOfOneStoreReplacesMovedAndRecreatedStreamsOnRequest(t *testing.T
 	s.create("LATER")
 	s.moveStream("OLD", "main", "lite")
 	s.Stop()
+	s.store(t, "restore", "--from", "all", "--store", "lite").expect(t, fails, "use --replace")
+	s.store(t, "restore", "--from", "all", "--store", "main").expect(t, succeeds, `two streams named "OLD"`)
 	for _, name := range []string{"main", "lite"} {
-		s.store(t, "restore", "--from", "all", "--store", name).expect(t, fails, "use --replace")
 		s.store(t, "restore", "--from", "all", "--store", name, "--replace").expect(t, succeeds, "deleted 1 stream")
 	}
 	s.start(twoStores)
