@@ -1,7 +1,7 @@
 // Uses the console as an administrator in headless Chromium. consoleadmin_test.go describes the servers.
 import assert from "node:assert/strict";
 import {
-  button, check, field, focused, go, link, logIn, order, row, run, screenshot, see, seeRow, urls,
+  button, check, field, focused, go, link, logIn, order, resize, row, run, screenshot, see, seeRow, urls,
 } from "./console-browser.mjs";
 
 const markup = `<img&src=x&onerror=alert(1)>"'<b>`;
@@ -18,9 +18,9 @@ async function picture(page, name) {
   await screenshot(page, `admin-${name}`);
   const hidden = await page.locator(".scroll").evaluateAll((all) => all.map((e) => e.scrollWidth - e.clientWidth));
   assert.equal(Math.max(0, ...hidden), 0, name);
-  await page.setViewportSize({ width: 400, height: 740 });
+  await resize(page, { width: 400, height: 740 });
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 400, name);
-  await page.setViewportSize(desktop.viewport);
+  await resize(page, desktop.viewport);
 }
 
 /** Returns a check that begins on the console's own port, after a login. */

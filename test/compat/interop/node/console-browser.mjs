@@ -81,6 +81,12 @@ export async function tabTo(page, text) {
   assert.fail(`Tab does not reach ${text}`);
 }
 
+/** Changes the size of the window, and waits for the frame in which the charts follow it. */
+export async function resize(page, size) {
+  await page.setViewportSize(size);
+  await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+}
+
 /** Keeps pictures at the widths of a desktop and a phone, in both colour schemes, if TRELLIS_SCREENSHOTS is set. */
 export async function screenshot(page, name) {
   const folder = process.env.TRELLIS_SCREENSHOTS;
@@ -89,13 +95,13 @@ export async function screenshot(page, name) {
   const dark = await page.evaluate(() => matchMedia("(prefers-color-scheme: dark)").matches);
   const fullPage = (await page.locator("dialog").count()) === 0;
   for (const [device, width] of [["desktop", 1360], ["phone", 400]]) {
-    await page.setViewportSize({ width, height: 800 });
+    await resize(page, { width, height: 800 });
     for (const colorScheme of ["light", "dark"]) {
       await page.emulateMedia({ colorScheme });
       await page.screenshot({ path: `${folder}/${name}-${device}-${colorScheme}.png`, fullPage });
     }
   }
-  await page.setViewportSize(viewport);
+  await resize(page, viewport);
   await page.emulateMedia({ colorScheme: dark ? "dark" : "light" });
 }
 

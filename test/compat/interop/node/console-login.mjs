@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import {
-  button, check, field, focused, go, link, logIn, order, refreshed, row, run, screenshot, see, seeRow, tabTo, urls,
+  button, check, field, focused, go, link, logIn, order, refreshed, resize, row, run, screenshot, see, seeRow, tabTo,
+  urls,
 } from "./console-browser.mjs";
 
 const markup = `<img&src=x&onerror=alert(1)>"'<b>`;
@@ -28,10 +29,10 @@ async function act(page, opener, values, verb) {
 async function picture(page, name) {
   assert.equal(await page.locator(":is(main, dialog, .user, .toast) :is(img, script, b, svg)").count(), 0, name);
   await screenshot(page, `login-${name}`);
-  await page.setViewportSize({ width: 360, height: 740 });
+  await resize(page, { width: 360, height: 740 });
   await page.emulateMedia({ colorScheme: "dark" });
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 360, name);
-  await page.setViewportSize(desktop.viewport);
+  await resize(page, desktop.viewport);
   await page.emulateMedia({ colorScheme: "light" });
 }
 
@@ -194,7 +195,7 @@ async function servesATenantOnAPhone(page) {
   assert.equal(await link(page, "Topology").count(), 0);
   await link(page, "MQTT sessions").waitFor();
   await picture(page, "own-port");
-  await page.setViewportSize({ width: 360, height: 640 });
+  await resize(page, { width: 360, height: 640 });
   await link(page, "ORDERS").click();
   const first = page.locator("details.message").first();
   const { y, height } = await first.boundingBox();
