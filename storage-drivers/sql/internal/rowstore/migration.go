@@ -3,6 +3,7 @@ package rowstore
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"time"
 
@@ -27,8 +28,11 @@ const migrationAttempts = 3
 func (t *tables) migrate(ctx context.Context, conn *sql.Conn) error {
 	var err error
 	for range migrationAttempts {
-		var version int
-		version, err = t.version(ctx, conn)
+		version, unread := t.version(ctx, conn)
+		if errors.Is(unread, sql.ErrConnDone) && err != nil {
+			break // the last attempt has lost the connection, and its error says why
+		}
+		err = unread
 		if err != nil {
 			continue
 		}

@@ -3,6 +3,7 @@ package rowstore_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"strings"
@@ -222,6 +223,9 @@ func TestSchemaIsMadeOnlyWhereThatIsWantedAndPossible(t *testing.T) {
 		"two conflicts":         {t.Context(), failing("CREATE TABLE logs", 2, rowstore.RolledBack), ""},
 		"three conflicts": {t.Context(), failing("CREATE TABLE logs", 3, rowstore.RolledBack),
 			"migrating the schema"},
+		"connection lost in a migration": {t.Context(), func(n *network) {
+			n.db.failing("CREATE TABLE logs", 1, fmt.Errorf("too slow: %w", driver.ErrBadConn))
+		}, "too slow"},
 		"version cannot be read": {t.Context(), failing("MAX(version)", 3, rowstore.Unavailable),
 			"migrating the schema"},
 		"the store's row is gone": {existing, closed("DELETE FROM store"), "has 0 rows instead of one"},
