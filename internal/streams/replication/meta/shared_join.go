@@ -24,7 +24,9 @@ type storeJoin struct {
 type storeAttempt struct{ store, server string }
 
 func newStoreJoin(configured []string) *storeJoin {
-	return &storeJoin{configured: configured, lastGrants: make(map[string]Ownership), failed: make(map[storeAttempt]bool)}
+	return &storeJoin{
+		configured: configured, lastGrants: make(map[string]Ownership), failed: make(map[storeAttempt]bool),
+	}
 }
 
 // StoresAreJoining reports whether this server is new, and still waits for the contents of a shared store.
