@@ -20,7 +20,9 @@ type Row struct {
 }
 
 // setByBroker lists the fields that no authenticator sets.
-var setByBroker = []string{"Generation", "Driver", "Lookups"}
+var setByBroker = []string{
+	"Generation", "Driver", "Lookups", "Permissions.Publish.TopicWildcards", "Permissions.Subscribe.TopicWildcards",
+}
 
 // onlyPlugins lists the fields that backends and scripts do not return. Their drivers derive Key, Proof and Renamed,
 // and never see the JWT that the others describe.

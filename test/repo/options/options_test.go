@@ -23,8 +23,7 @@ var exceptions = []string{
 	// They configure monitoring.
 	"core/config/monitoring.go: MetricsConnections", "core/config/monitoring.go: MetricsLimit",
 	// Only the program for Windows reads them.
-	"core/config/tls.go: CAs", "core/config/tls.go: Match", "core/config/tls.go: MatchBy",
-	"core/config/tls.go: SkipInvalid",
+	"core/config/tls.go: Match", "core/config/tls.go: MatchBy", "core/config/tls.go: SkipInvalid",
 	// The driver reads them by name.
 	"storage-drivers/file/config.go: journalOption", "storage-drivers/file/config.go: reserveOption",
 	"storage-drivers/file/config.go: segmentOption",
