@@ -4,11 +4,14 @@ package dependencies
 
 import (
 	"cmp"
+	"flag"
 	"fmt"
 	"slices"
 	"sync"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 )
 
 const (
@@ -79,12 +82,28 @@ type series struct {
 	runs          []outcome
 }
 
+// runSlots makes -parallel limit the runs, and not only their cells. An overloaded machine drops work, which has more
+// cells repeated, and so adds to the load.
+var runSlots = sync.OnceValue(func() *semaphore.Weighted {
+	parallel := flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int)
+	mostAtOnce := 2 * (1 + len(comparedReleases)) // of one cell
+	return semaphore.NewWeighted(int64(max(parallel, mostAtOnce)))
+})
+
 // extend runs a cell until each series has n results. The runs are simultaneous, so all programs meet the same load.
 func extend(t *testing.T, n int, all ...*series) {
+	var runs int64
+	for _, s := range all {
+		runs += int64(max(n-len(s.runs), 0))
+	}
+	if err := runSlots().Acquire(t.Context(), runs); err != nil {
+		t.Fatal(err)
+	}
+	defer runSlots().Release(runs)
 	var running sync.WaitGroup
 	for _, s := range all {
 		done := len(s.runs)
-		s.runs = append(s.runs, make([]outcome, n-done)...)
+		s.runs = append(s.runs, make([]outcome, max(n-done, 0))...)
 		for i := done; i < n; i++ {
 			running.Go(func() {
 				t.Run(s.name, func(t *testing.T) {
@@ -118,7 +137,7 @@ func compareWithReleases(t *testing.T, limit time.Duration, measure func(t *test
 	for name, variable := range comparedReleases {
 		better = append(better, &series{name: name, program: programIn(t, variable), measure: measure})
 	}
-	for ; len(better) > 0; n += 2 {
+	for n = 1; len(better) > 0; n += 2 {
 		if n > maxRuns {
 			t.Fatalf("this build %v, but %s %v", median(build.runs), better[0].name, median(better[0].runs))
 		}
