@@ -105,6 +105,7 @@ func extend(t *testing.T, n int, all ...*series) {
 		done := len(s.runs)
 		s.runs = append(s.runs, make([]outcome, max(n-done, 0))...)
 		for i := done; i < n; i++ {
+			s.runs[i] = outcome{resumed: 2 * recoveryLimit} // stays if a release does not recover
 			running.Go(func() {
 				t.Run(s.name, func(t *testing.T) {
 					s.runs[i] = s.measure(t, s.program)
