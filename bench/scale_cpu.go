@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -134,12 +135,20 @@ func fillStream(s *site) error {
 // fetchingOne returns an operation that creates a consumer of stream S, fetches a message and deletes the consumer.
 func fetchingOne(config string) operation {
 	return func(s *site, _ int) error {
-		if err := s.createConsumer("S", "probe", config); err != nil {
+		name := unusedConsumerName()
+		if err := s.createConsumer("S", name, config); err != nil {
 			return err
 		}
-		return cmp.Or(s.api("CONSUMER.MSG.NEXT.S.probe", "1", ""), s.api("CONSUMER.DELETE.S.probe", "", ""))
+		return cmp.Or(s.api("CONSUMER.MSG.NEXT.S."+name, "1", ""), s.api("CONSUMER.DELETE.S."+name, "", ""))
 	}
 }
+
+// namedConsumers numbers the results of unusedConsumerName.
+var namedConsumers atomic.Int64
+
+// unusedConsumerName returns a name that no earlier consumer had. nats-server may still be writing the state of a
+// deleted consumer, and then fails to create another one of that name.
+func unusedConsumerName() string { return fmt.Sprint("probe", namedConsumers.Add(1)) }
 
 // fillConsumers returns a fill of stream S with consumers, each of which has a wildcard filter of its own.
 func fillConsumers(retention string) func(*site) error {
@@ -157,8 +166,9 @@ func fillConsumers(retention string) func(*site) error {
 func newSubject(s *site, i int) string { return fmt.Sprintf("c.%d.new%d", i%s.size, i) }
 
 func addAndDeleteConsumer(s *site, _ int) error {
-	err := s.createConsumer("S", "probe", `"filter_subject":"c.probe.*"`)
-	return cmp.Or(err, s.api("CONSUMER.DELETE.S.probe", "", ""))
+	name := unusedConsumerName()
+	err := s.createConsumer("S", name, `"filter_subject":"c.probe.*"`)
+	return cmp.Or(err, s.api("CONSUMER.DELETE.S."+name, "", ""))
 }
 
 func consumersState() state {

@@ -103,7 +103,7 @@ func (s *site) fillSelectionStream() error {
 
 // runPool creates a consumer, and measures its workers until they have acknowledged their share of the stream.
 func (s *site) runPool(p workerPool) (cost poolCost, err error) {
-	p.config.Name, p.config.InactiveThreshold = "pool", time.Hour
+	p.config.Name, p.config.InactiveThreshold = unusedConsumerName(), time.Hour
 	consumer, err := s.js.CreateConsumer(s.ctx, selectionStream, p.config)
 	if err != nil {
 		return cost, err
