@@ -103,6 +103,11 @@ func (c loadedCell) measure(t *testing.T, release string) outcome {
 	if network, isRelayed := d.outages.(*relay.Faulty); isRelayed && c.kind.name == "remote store" {
 		network.DiscardAbandoned() // so that every program loses the same writes that were under way
 	}
+	if plugins, isProcess := d.outages.(*processes); isProcess && c.event == "restarts" {
+		// Every program draws the delay before a restart at random, from a range that is wider than sameTime.
+		// cluster.recovers still limits the whole time.
+		d.load.storeStarted = plugins.lastStart
+	}
 	d.outages = loadedOutages{d.outages, d.load}
 	upgrade := d.upgrade
 	d.upgrade = func(marks ...string) {

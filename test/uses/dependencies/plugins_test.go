@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -153,6 +154,16 @@ func (p *processes) started() []string {
 	files, err := filepath.Glob(filepath.Join(p.dir, "pid-*"))
 	must(p.t, err)
 	return files
+}
+
+// lastStart returns when the newest plugin started.
+func (p *processes) lastStart() (last time.Time) {
+	for _, file := range p.started() {
+		if info, err := os.Stat(file); err == nil && info.ModTime().After(last) {
+			last = info.ModTime()
+		}
+	}
+	return last
 }
 
 // signal signals the plugins that still run. Their IDs may have been given to other processes, so it checks the

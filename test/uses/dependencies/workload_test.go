@@ -32,6 +32,9 @@ type workload struct {
 	confirmed sync.Map // of workItem
 
 	resumed chan time.Duration // the result of the last timeResumption, or nil
+
+	// storeStarted, if set, returns when the store last started. The time before that does not count as resumption.
+	storeStarted func() time.Time
 }
 
 type workClient struct {
@@ -243,7 +246,13 @@ func (w *workload) timeResumption() {
 	began, resumed := time.Now(), make(chan time.Duration, 1)
 	w.resumed = resumed
 	unanswered, finish := context.WithTimeout(w.cluster.t.Context(), recoveryLimit)
-	context.AfterFunc(unanswered, func() { resumed <- time.Since(began) })
+	context.AfterFunc(unanswered, func() {
+		elapsed := time.Since(began)
+		if w.storeStarted != nil {
+			elapsed = min(elapsed, time.Since(w.storeStarted()))
+		}
+		resumed <- elapsed
+	})
 	client := w.clients[0]
 	go func() {
 		for wait.Sleep(unanswered, 200*time.Millisecond) {
