@@ -16,7 +16,7 @@ import (
 
 const (
 	// maxRuns is the most runs of a cell with each program. What an outage costs depends on timing, so a cell that
-	// does worse is repeated, and judged by the medians after each odd number of runs.
+	// does worse is repeated, and judged again after each odd number of runs.
 	maxRuns = 7
 	// sameTime is the difference up to which two programs resume equally soon. It covers their polling intervals.
 	sameTime = 3 * time.Second
@@ -75,6 +75,19 @@ func median(runs []outcome) outcome {
 	return m
 }
 
+// judgement reports whether the runs of this build are worse than those of a release.
+type judgement func(build, release []outcome) bool
+
+func byMedians(build, release []outcome) bool { return median(build).isWorseThan(median(release)) }
+
+// byAllRuns is for cells in which chance picks one of two far-apart results, so that the medians of equal programs
+// often differ. Each run of either program must then confirm the difference to the other program's median.
+func byAllRuns(build, release []outcome) bool {
+	hasGoodRun := slices.ContainsFunc(build, func(o outcome) bool { return !o.isWorseThan(median(release)) })
+	hasBadRelease := slices.ContainsFunc(release, func(o outcome) bool { return !median(build).isWorseThan(o) })
+	return !hasGoodRun && !hasBadRelease
+}
+
 // series is the runs of one cell with one program.
 type series struct {
 	name, program string
@@ -121,7 +134,9 @@ func extend(t *testing.T, n int, all ...*series) {
 }
 
 // compareWithReleases fails the test if this build resumes later than a limit, or does worse than a release.
-func compareWithReleases(t *testing.T, limit time.Duration, measure func(t *testing.T, program string) outcome) {
+func compareWithReleases(
+	t *testing.T, limit time.Duration, isWorse judgement, measure func(t *testing.T, program string) outcome,
+) {
 	build, n := &series{name: "this build", measure: measure}, 1
 	extend(t, n, build)
 	for median(build.runs).resumed > limit {
@@ -143,33 +158,52 @@ func compareWithReleases(t *testing.T, limit time.Duration, measure func(t *test
 			t.Fatalf("this build %v, but %s %v", median(build.runs), better[0].name, median(better[0].runs))
 		}
 		extend(t, n, append(better, build)...)
-		better = slices.DeleteFunc(better, func(s *series) bool {
-			return !median(build.runs).isWorseThan(median(s.runs))
-		})
+		better = slices.DeleteFunc(better, func(s *series) bool { return !isWorse(build.runs, s.runs) })
 	}
+}
+
+// sample returns one run for each number of dropped publishes.
+func sample(resumed time.Duration, dropped ...int) (all []outcome) {
+	for _, n := range dropped {
+		all = append(all, outcome{map[string]int{"publish": n}, resumed})
+	}
+	return all
 }
 
 func TestComparisonJudgesByMedians(t *testing.T) {
 	t.Parallel()
-	runs := func(resumed time.Duration, dropped ...int) (all []outcome) {
-		for _, n := range dropped {
-			all = append(all, outcome{map[string]int{"publish": n}, resumed})
-		}
-		return all
-	}
 	for name, test := range map[string]struct {
 		build, release []outcome
 		isWorse        bool
 	}{
-		"one good run":               {runs(0, 0, 5, 5), runs(0, 1, 1, 9), true},
-		"one bad run":                {runs(0, 1, 1, 9), runs(0, 0, 5, 5), false},
-		"one more round":             {runs(0, 12), runs(0, 11), false},
-		"two more rounds":            {runs(0, 12), runs(0, 10), true},
-		"later":                      {runs(time.Minute, 0), runs(time.Second, 0), true},
-		"later, but with more kept":  {runs(time.Minute, 0), runs(time.Second, 1), false},
-		"sooner, but with less kept": {runs(time.Second, 1), runs(time.Minute, 0), true},
+		"one good run":               {sample(0, 0, 5, 5), sample(0, 1, 1, 9), true},
+		"one bad run":                {sample(0, 1, 1, 9), sample(0, 0, 5, 5), false},
+		"one more round":             {sample(0, 12), sample(0, 11), false},
+		"two more rounds":            {sample(0, 12), sample(0, 10), true},
+		"later":                      {sample(time.Minute, 0), sample(time.Second, 0), true},
+		"later, but with more kept":  {sample(time.Minute, 0), sample(time.Second, 1), false},
+		"sooner, but with less kept": {sample(time.Second, 1), sample(time.Minute, 0), true},
 	} {
-		if got := median(test.build).isWorseThan(median(test.release)); got != test.isWorse {
+		if got := byMedians(test.build, test.release); got != test.isWorse {
+			t.Errorf("%s: worse is %v", name, got)
+		}
+	}
+}
+
+func TestComparisonOfAllRunsTellsChanceFromADifference(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		build, release []outcome
+		isWorse        bool
+	}{
+		"one run of each":           {sample(0, 7), sample(0, 1), true},
+		"always more":               {sample(0, 7, 8, 5), sample(0, 1, 3, 0), true},
+		"always later":              {sample(time.Minute, 1, 1, 1), sample(time.Second, 1, 1, 1), true},
+		"a good run of this build":  {sample(0, 7, 1, 7), sample(0, 1, 1, 1), false},
+		"a bad run of the release":  {sample(0, 7, 7, 7), sample(0, 1, 7, 1), false},
+		"both are good or bad runs": {sample(0, 7, 1, 7), sample(0, 1, 7, 1), false},
+	} {
+		if got := byAllRuns(test.build, test.release); got != test.isWorse {
 			t.Errorf("%s: worse is %v", name, got)
 		}
 	}

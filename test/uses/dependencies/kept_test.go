@@ -92,8 +92,10 @@ type loadedCell struct {
 
 // mustKeepAll reports whether the event is a pause of a database, all of which end within the store's timeout.
 func (c loadedCell) mustKeepAll() bool {
-	return strings.HasPrefix(c.event, pauseEvent) && c.kind.never["doubled"] == twoWriters
+	return strings.HasPrefix(c.event, pauseEvent) && c.kind.isDatabase()
 }
+
+func (k kind) isDatabase() bool { return k.never["doubled"] == twoWriters }
 
 // measure runs the cell with the program of a release, or with this build if that is "".
 func (c loadedCell) measure(t *testing.T, release string) outcome {
@@ -131,7 +133,13 @@ func (c loadedCell) measure(t *testing.T, release string) outcome {
 
 func (c loadedCell) run(t *testing.T) {
 	t.Parallel()
-	compareWithReleases(t, recoveryLimit, c.measure)
+	isWorse := byMedians
+	if c.servers > 1 && !c.kind.isDatabase() {
+		// The replicas stop, and elect a leader when they resume. Only the old leader's log has all unconfirmed work,
+		// so that work is kept only if the old leader is back in time for the election, which depends on the load.
+		isWorse = byAllRuns
+	}
+	compareWithReleases(t, recoveryLimit, isWorse, c.measure)
 }
 
 func TestWorkIsKeptOnOneServer(t *testing.T) { runUnderLoad(t, 1) }

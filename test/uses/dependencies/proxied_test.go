@@ -104,7 +104,7 @@ func TestWorkIsKeptBehindAProxy(t *testing.T) {
 	for _, cell := range proxiedCells() {
 		t.Run(cell.String(), func(t *testing.T) {
 			t.Parallel()
-			compareWithReleases(t, cell.event.limit, cell.measure)
+			compareWithReleases(t, cell.event.limit, byMedians, cell.measure)
 		})
 	}
 }
