@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -16,6 +17,9 @@ const (
 	operationHeader = "KV-Operation"
 	markerHeader    = "Nats-Marker-Reason"
 )
+
+// confirmTimeout is the longest wait for the leader of a bucket when a replica has already answered.
+const confirmTimeout = time.Second
 
 // bucket says how the keys of a key-value bucket are read and written. It is immutable.
 type bucket struct {
@@ -83,15 +87,31 @@ func (b *bucket) mayRead(key string) bool {
 	return b.direct && b.client.mayCall(b.directOperation(key)) || b.client.mayCall(b.leaderOperation())
 }
 
-// get prefers a direct get, unless the user may only ask the leader.
+// usesDirectGet prefers a direct get, unless the user may only ask the leader.
+func (b *bucket) usesDirectGet(key string) bool {
+	return b.direct && (b.client.mayCall(b.directOperation(key)) || !b.client.mayCall(b.leaderOperation()))
+}
+
 func (b *bucket) get(ctx context.Context, key string) (entry, error) {
-	if !b.direct {
-		return b.getFromLeader(ctx, key)
+	if b.usesDirectGet(key) {
+		return b.getDirect(ctx, key)
 	}
-	if !b.client.mayCall(b.directOperation(key)) && b.client.mayCall(b.leaderOperation()) {
-		return b.getFromLeader(ctx, key)
+	return b.getFromLeader(ctx, key)
+}
+
+// confirm returns the leader's entry in place of one from get, which a replica that lags may have answered. The entry
+// stands if the leader cannot be asked: a user, an import or a leaf node may be limited to direct gets.
+func (b *bucket) confirm(ctx context.Context, key string, got entry) entry {
+	if !b.usesDirectGet(key) || !b.client.mayCall(b.leaderOperation()) {
+		return got
 	}
-	return b.getDirect(ctx, key)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	latest, err := b.getFromLeader(ctx, key)
+	if err != nil {
+		return got
+	}
+	return latest
 }
 
 func (b *bucket) getDirect(ctx context.Context, key string) (entry, error) {

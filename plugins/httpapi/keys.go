@@ -151,13 +151,16 @@ func writeIf(ctx context.Context, b *bucket, key string, m *nats.Msg, wanted pre
 	}
 	for {
 		e, err := b.get(ctx, key)
+		if err == nil && !wanted.allowWrite(e) { // no write would follow, so the stream would not check this entry
+			e = b.confirm(ctx, key, e)
+		}
 		mayNotRead := hasStatus(err, http.StatusForbidden)
 		switch {
 		case mayNotRead && wanted.match == nil: // the write above has shown that the key has a message
 			return 0, changed(key)
 		case err != nil:
 			return 0, err
-		case !wanted.matches(e), !wanted.matchesNone(e):
+		case !wanted.allowWrite(e):
 			return 0, changed(key)
 		}
 		revision, err := b.write(ctx, key, m, &e.revision)
@@ -196,6 +199,7 @@ func parseTags(lines []string) (tags []string) {
 
 func (p preconditions) matches(e entry) bool     { return p.match == nil || lists(p.match, e) }
 func (p preconditions) matchesNone(e entry) bool { return !lists(p.noneMatch, e) }
+func (p preconditions) allowWrite(e entry) bool  { return p.matches(e) && p.matchesNone(e) }
 
 func lists(tags []string, e entry) bool {
 	listed := slices.Contains(tags, "*") || slices.Contains(tags, strconv.FormatUint(e.revision, 10))
