@@ -11,9 +11,11 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func TestExchangeOfAStore(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// This file generates histories for MQTT, HTTP and webhook clients that stay. Package test/uses/sessions runs them.
+// This file generates histories for MQTT, HTTP and webhook clients that stay. Package test/system/sessions runs them.
 
 // Events is the stream that the HTTP reader and the webhook read. It has the subjects events.a and events.b.
 const Events = "EVENTS"

@@ -22,14 +22,17 @@ type cell struct {
 }
 
 // cells combines each protocol with each distance and fault. The distant ones take longer than any client waits.
+// Outside the extended tests, a protocol gets two of its eight combinations, which differ from protocol to protocol.
 func cells() (all []cell) {
 	distant := testsize.Pick(300*time.Millisecond, 20*time.Millisecond)
 	for i, p := range protocols {
 		for j, f := range []fault{healthy, slow, failing, hanging} {
 			c := cell{protocol: p, fault: f, size: testsize.Pick(30, 1000), rooms: 20, sharesOneUser: (i+j)%2 == 1}
-			for _, distance := range []time.Duration{time.Millisecond, distant} {
+			for k, distance := range []time.Duration{time.Millisecond, distant} {
 				c.distance = distance
-				all = append(all, c)
+				if testsize.Extended() || j == (i+k)%4 {
+					all = append(all, c)
+				}
 			}
 		}
 	}

@@ -15,5 +15,5 @@
 // The servers run on virtual time. A seed fixes the steps, but not the scheduling, so a failure prints its history.
 // This searches:
 //
-//	TRELLIS_SIMULATION_FIRST_SEED=1000 TRELLIS_SIMULATION_SEEDS=20 go test ./test/uses/sessions
+//	TRELLIS_SIMULATION_FIRST_SEED=1000 TRELLIS_SIMULATION_SEEDS=20 go test -tags integration ./test/system/sessions
 package sessions

@@ -1,0 +1,10 @@
+package webhooks_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/testrun"
+)
+
+func TestMain(m *testing.M) { os.Exit(testrun.InMemory(m.Run)) }

@@ -1,0 +1,12 @@
+//go:build integration
+
+package sessions
+
+import (
+	"os"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/testrun"
+)
+
+func TestMain(m *testing.M) { os.Exit(testrun.InMemory(m.Run)) }
