@@ -52,6 +52,7 @@ func (c *cluster) newLocalCopy(data *controller.Copy) controller.Service {
 		l.storage = api.MemoryStorage
 	}
 	l.share.totals = c.followerTotals(a.Account)
+	l.countBeforeService()
 	return l
 }
 
@@ -102,6 +103,7 @@ func (l *localCopy) Maintain(ctx context.Context) error {
 	c := l.cluster
 	account := c.account(ctx, l.env.Account)
 	err := l.syncService()
+	l.endCountBeforeService()
 	if r := l.Replica(); r != nil {
 		status := r.Group().Status()
 		c.js.noteStoreError(l.env.Name, status.Err)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/streams/replication/consensus"
+	"github.com/trellismq/trellis/internal/streams/replication/controller"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -51,6 +52,25 @@ func (l *localCopy) countAsFollower() {
 		}
 		l.setFollowerBytes(bytes)
 	})
+}
+
+// countBeforeService counts a plain stream that the server has found at its start. All copies start at the same time,
+// so a follower could otherwise take the room of those that are not served yet. countAsFollower replaces this count.
+func (l *localCopy) countBeforeService() {
+	isStarting := l.cluster.controller.Trust() == controller.Unknown
+	if e := l.Stream(); e != nil && isStarting && l.Assignment().SharedStore == "" {
+		e.Held(l.setFollowerBytes)
+	}
+}
+
+// endCountBeforeService ends that count for a stream that could not be served, such as one of a removed account.
+func (l *localCopy) endCountBeforeService() {
+	if l.Replica() != nil || l.follower.bytes.Load() == 0 {
+		return
+	}
+	l.serviceMu.Lock()
+	defer l.serviceMu.Unlock()
+	l.countAsFollower()
 }
 
 func (l *localCopy) noteStore(name string) {

@@ -80,7 +80,7 @@ type Options struct {
 	// Transport, if set, lets the servers confirm to each other that a copy in a missing store may be replaced. A
 	// frontend with a [Feed] gives its transport to that instead.
 	Transport *transport.Transport
-	// NewService returns the service of a new copy. It must not block, or call the controller.
+	// NewService returns the service of a new copy. It must not block, or call the controller except for Trust.
 	NewService func(*Copy) Service
 
 	// Simulations set these; see [replica.Options] for the first two.
