@@ -26,10 +26,3 @@ readme_command() {
   command=$(grep -m 1 "^[$] go $1 " README.md) || { echo "README.md has no command go $1" >&2; return 1; }
   on_bare_machine sh -c "${command#$ } ${*:2}"
 }
-
-# with_toolchain VERSION COMMAND... runs a command with another version of Go, which the go command downloads.
-# on_bare_machine then puts that version into PATH.
-with_toolchain() {
-  local -x GOTOOLCHAIN=$1
-  go version >&2 && "${@:2}"
-}

@@ -22,7 +22,7 @@ jobs:
       TIER: ${{ inputs.arguments && 'full' || 'gate' }}
     container:
       # .ci/install.sh names the packages of Debian 12.
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       # Tests create namespaces, leave killed processes to init, and keep their temporary files in memory.
       options: --privileged --init --shm-size 4g
     steps:

@@ -24,7 +24,7 @@ jobs:
   vulnerabilities: # is no unit of .ci/run, because its result changes while the files do not
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     steps:
       - uses: actions/checkout@v5
         with:

@@ -6,7 +6,7 @@
 #   docker build -t trellis:shell --target shell -f deploy/container/Dockerfile .
 #
 # docs/guides/daemon/containers.md says how to run it.
-ARG GO=1.26
+ARG GO=1.27
 
 FROM --platform=$BUILDPLATFORM golang:${GO}-bookworm AS build
 WORKDIR /src

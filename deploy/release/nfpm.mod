@@ -2,7 +2,7 @@
 // go get -modfile=deploy/release/nfpm.mod -tool github.com/goreleaser/nfpm/v2/cmd/nfpm@VERSION
 module github.com/trellismq/trellis
 
-go 1.26.4
+go 1.27.0
 
 tool github.com/goreleaser/nfpm/v2/cmd/nfpm
 

@@ -1,6 +1,6 @@
 module example.com/trellis-bbolt
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/trellismq/trellis v0.0.0

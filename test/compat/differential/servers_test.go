@@ -14,9 +14,6 @@ import (
 // referenceVariable names a nats-server binary to use instead of the version that testdata/reference pins.
 const referenceVariable = "TRELLIS_TEST_REFERENCE"
 
-// referenceToolchain builds nats-server, which needs a later Go than Trellis. The go command downloads it.
-const referenceToolchain = "go1.27.3"
-
 // referenceBinary is the path of nats-server. TestMain sets it.
 var referenceBinary string
 
@@ -34,7 +31,7 @@ func prepare() error {
 	if referenceBinary = os.Getenv(referenceVariable); referenceBinary == "" {
 		build := exec.Command("go", "tool", "-n", "nats-server")
 		build.Dir = filepath.Join("testdata", "reference")
-		build.Env = append(os.Environ(), "GOTOOLCHAIN="+referenceToolchain, "GOFLAGS=")
+		build.Env = append(os.Environ(), "GOFLAGS=")
 		build.Stderr = os.Stderr
 		path, err := build.Output()
 		if err != nil {

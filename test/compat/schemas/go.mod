@@ -1,6 +1,6 @@
 module github.com/trellismq/trellis/test/compat/schemas
 
-go 1.26.0
+go 1.27.0
 
 replace github.com/trellismq/trellis => ../../..
 
@@ -17,7 +17,7 @@ require (
 	github.com/expr-lang/expr v1.17.8 // indirect
 	github.com/gofrs/flock v0.13.2 // indirect
 	github.com/google/go-tpm v0.9.8 // indirect
-	github.com/klauspost/compress v1.21.0 // indirect
+	github.com/klauspost/compress v1.21.1 // indirect
 	github.com/minio/highwayhash v1.0.4 // indirect
 	github.com/nats-io/jwt/v2 v2.8.3 // indirect
 	github.com/nats-io/nats-server/v2 v2.15.3 // indirect

@@ -1,3 +1,3 @@
 module github.com/trellismq/trellis/test/compat/suites
 
-go 1.26.0
+go 1.27.0

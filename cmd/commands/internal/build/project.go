@@ -17,7 +17,7 @@ import (
 )
 
 // goVersion is the go line of our go.mod.
-const goVersion = "1.26.0"
+const goVersion = "1.27.0"
 
 // project is the Go module that is generated.
 type project struct {

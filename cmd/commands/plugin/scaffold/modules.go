@@ -22,7 +22,7 @@ const (
 	// ourVersion is a placeholder: projects replace the module with the copy in kitFolder.
 	ourVersion = "v0.0.0"
 	kitFolder  = "./kit"
-	goVersion  = "1.26.0"
+	goVersion  = "1.27.0"
 )
 
 // The packages of sdk that a guest needs, and a process.

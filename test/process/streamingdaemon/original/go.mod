@@ -1,7 +1,7 @@
 // This module only pins nats-streaming-server, with its own dependencies, for the import tests and the benchmarks.
 module github.com/trellismq/trellis/test/process/streamingdaemon/original
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/nats-io/nats-streaming-server
 
