@@ -60,7 +60,7 @@ lint_other_languages() {
   local failed=0
   { sources '*.sh' .ci/run .ci/unit; git grep -lE --untracked '^#!/.*[/ ](ba)?sh$' -- ':!*.*' ':!*/testdata/*'; } |
     sort -u | xargs shellcheck -x || failed=1
-  sources '*.py' | xargs ruff check --quiet --no-cache --line-length 120 || failed=1
+  sources '*.py' | xargs ruff check --quiet --no-cache --line-length 120 --target-version py315 || failed=1
   sources '*.py' ':!test/*' | xargs mypy --config-file .ci/lint/mypy.ini --cache-dir "$tools/mypy" || failed=1
   sources '*.js' '*.mjs' '*.ts' | xargs oxlint --deny-warnings || failed=1
   in_each "$(sources '*tsconfig.json' | xargs -r -n 1 dirname)" check_types || failed=1

@@ -4,17 +4,20 @@
 
 readonly staticcheck_version=v0.8.2 natscli_version=v0.5.0 nsc_version=v2.15.0 nats_top_version=v0.6.4
 
-readonly node_minimum=20.19 node_major=22 npm_major=10
+# The latest Rust for which conda-forge has the target wasm32-unknown-unknown.
+readonly wasm_rust_version=1.96.0
 
 # system_packages GROUP lists Debian packages. Each line starts with a program or a path pattern that shows they are
 # installed, and the lowest version of that program that the checks accept. Files have "-"; Debian ties them to a
-# program above.
+# program above. A line without packages names a toolchain that Debian 12 has only in an older version, so the machine
+# must have it.
 system_packages() {
   sed -n "s/^$1  *//p" <<'LIST'
-cc        cc 12 gcc libc6-dev
-python    python3 3.11 python3
-rust      cargo 1.63 cargo
-rust      rustc 1.63 rustc
+cc        cc 16
+python    python3 3.15
+rust      cargo 1.100
+rust      rustc 1.100
+node      node 26
 cli       curl 7.88 curl
 cli       fish 3.6 fish
 cli       git 2.30 git
@@ -47,15 +50,9 @@ wasm      clang 14 clang
 wasm      wasm-ld 14 lld
 wasm      /usr/lib/llvm-14/lib/clang/*/lib/wasi - libclang-rt-14-dev-wasm32
 wasm      /usr/lib/wasm32-wasi - wasi-libc
-wasm      /usr/lib/rustlib/wasm32-unknown-unknown - cargo rustc libstd-rust-dev-wasm32
-java      javac 17 default-jdk-headless
-java      mvn 3.8 maven
+java      javac 25
+java      mvn 3.10
 LIST
-  case $1 in
-    python) python3 -m ensurepip --version >/dev/null 2>&1 || echo 'ensurepip - python3-venv' ;;
-    rust) cargo clippy --version >/dev/null 2>&1 || echo 'clippy - rust-clippy' ;;
-    node) present micromamba || echo 'npm 9 nodejs npm' ;;
-  esac
 }
 
 present() {
@@ -70,6 +67,7 @@ version_of() {
   case ${1##*/} in
     ip) "$1" -V | sed 's/iproute2-//g' ;;
     mosquitto | mosquitto_pub) "$1" --help | grep ' version [0-9]' ;;
+    cc) "$1" -dumpversion ;;
     haproxy | nginx) "$1" -v ;;
     openssl) "$1" version ;;
     slapd) "$1" -VV ;;
@@ -114,21 +112,17 @@ install_system_packages() {
   } >"$logs/apt.log" 2>&1 || { tail -n 5 "$logs/apt.log"; return 1; }
 }
 
-# Debian 12 has Node 18, under which playwright-core exits and oxlint does not start. A later one comes from conda-forge,
-# or without micromamba from the npm registry, through Debian's npm.
-install_node() {
-  local folder=$tools/nodejs programs
-  if present npm && at_least "$(version_of node)" $node_minimum; then return 0; fi
-  rm -rf "$folder" "$tools"/bin/{node,npm,npx}
-  if present micromamba; then
-    programs=$folder/bin
-    micromamba create -q -y -p "$folder" -c conda-forge "nodejs=$node_major" || return 1
-  else
-    programs=$folder/node_modules/.bin
-    mkdir -p "$folder" &&
-      npm install --prefix "$folder" --silent --no-audit --no-fund "node@$node_major" "npm@$npm_major" || return 1
+# install_wasm_rust adds a second Rust to the end of PATH if the first cannot build WASM modules.
+install_wasm_rust() {
+  local folder=$tools/rust-wasm
+  [ ! -d "$(rustc --print sysroot)/lib/rustlib/wasm32-unknown-unknown" ] || return 0
+  present micromamba || { echo "there is no micromamba; tests that build guests in Rust are skipped"; return 0; }
+  if [ "$(cat "$folder/installed" 2>/dev/null)" != $wasm_rust_version ]; then
+    rm -rf "$folder"
+    micromamba create -q -y -p "$folder" -c conda-forge {rust,rust-std-wasm32-unknown-unknown}=$wasm_rust_version &&
+      echo $wasm_rust_version >"$folder/installed" || return 1
   fi
-  ln -sf "$programs"/{node,npm,npx} "$tools/bin/" && hash -r
+  PATH=$PATH:$folder/bin
 }
 
 # Debian has no helm, cosign, oras or minio, and its docker-compose is the retired version 1, so they come from
@@ -175,14 +169,16 @@ install_nats_tools() {
 install_group() {
   install_system_packages "$1" && require_versions "$1" || return 1
   case $1 in
-    - | cc | rust | ldap | mqtt | java | sql | proxies) ;;
+    - | cc | rust | node | ldap | mqtt | java | sql | proxies) ;;
     python) [ -x "$tools/python/bin/pip" ] || python3 -m venv "$tools/python" ;;
-    node) install_node && require_version node $node_minimum && require_version npm 9 ;;
     staticcheck) install_go_tool "honnef.co/go/tools/cmd/staticcheck@$staticcheck_version" ;;
     linters) install_tools cc,python,node,rust && install_linters ;;
     cli) install_tools python,node && install_nats_tools ;;
     db) install_tools sql && install_deployment_tools ;;
-    wasm) install_tools cc,rust,cli && in_each 'examples/guests/schema test/process/scripts/testdata' npm_install . ;;
+    wasm)
+      install_tools cc,rust,cli && install_wasm_rust &&
+        in_each 'examples/guests/schema test/process/scripts/testdata' npm_install .
+      ;;
     interop) install_tools cc,rust,cli,ldap,mqtt && install_webhook_verifiers ;;
     deploy)
       install_tools cli,linters && install_deployment_tools &&

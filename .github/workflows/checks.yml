@@ -35,6 +35,18 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - name: Install the toolchains that Debian 12 has only in older versions
+        run: |
+          micromamba create -q -y -p /opt/toolchains -c conda-forge gcc=16 python=3.15 nodejs=26 openjdk=25
+          echo /opt/toolchains/bin >>"$GITHUB_PATH"
+      - uses: dtolnay/rust-toolchain@master
+        with:
+          toolchain: "1.100"
+          components: clippy
+          targets: wasm32-unknown-unknown
+      - uses: stCarolas/setup-maven@v5
+        with:
+          maven-version: 3.10.3
       - name: Date the cache, so that one is saved each week
         id: date
         run: echo "week=$(date -u +%G-%V)" >>"$GITHUB_OUTPUT"

@@ -63,8 +63,8 @@ def pack(target: Path) -> None:
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
-    if sys.hexversion < 0x030B0000:
-        sys.exit(f"the kit needs Python 3.11 or later, and {sys.executable} is {sys.version.split()[0]}")
+    if sys.hexversion < 0x030F0000:
+        sys.exit(f"the kit needs Python 3.15 or later, and {sys.executable} is {sys.version.split()[0]}")
     install_requirements()
     generate_messages()
     pack(Path(sys.argv[1]))

@@ -31,7 +31,7 @@ func needPackages(t *testing.T, names ...string) {
 func runInNode(t *testing.T, file, payload string) string {
 	t.Helper()
 	if exec.Command("node", "-e", "process.exit(+(parseInt(process.versions.node) < 20))").Run() != nil {
-		t.Skip("NOT TESTED: scripts beside Node.js; install Node.js 20 or later")
+		t.Skip("NOT TESTED: scripts beside Node.js; install Node.js 26 or later")
 	}
 	const program = `import("./%s").then((m) => process.stdout.write(m.default({json: () => %s}).text))`
 	cmd := exec.Command("node", "-e", fmt.Sprintf(program, file, payload))

@@ -81,7 +81,7 @@ var clients = []client{
 	},
 	{
 		name: "nats.c", folder: "c", tools: []string{"cc"},
-		prepare: [][]string{{"mkdir", "-p", "target"}, {"cc", "-std=c11", "-Wall", "-Wextra", "-Werror", "-o", "target/interop", "interop.c", "-lnats"}},
+		prepare: [][]string{{"mkdir", "-p", "target"}, {"cc", "-std=c23", "-Wall", "-Wextra", "-Werror", "-o", "target/interop", "interop.c", "-lnats"}},
 		command: []string{"target/interop"},
 	},
 }

@@ -54,7 +54,7 @@ func asyncNats(folder, run string, files []string) (bool, error) {
 
 // fetchCrate downloads a crate in the ordinary way, as what another one depends on, and returns the folder of its sources.
 func fetchCrate(folder, name, version string) (string, error) {
-	manifest := fmt.Sprintf("[package]\nname = \"fetch\"\nversion = \"0.0.0\"\nedition = \"2021\"\n[lib]\npath = \"Cargo.toml\"\n[dependencies]\n%s = \"=%s\"\n", name, version)
+	manifest := fmt.Sprintf("[package]\nname = \"fetch\"\nversion = \"0.0.0\"\nedition = \"2024\"\n[lib]\npath = \"Cargo.toml\"\n[dependencies]\n%s = \"=%s\"\n", name, version)
 	path := filepath.Join(folder, "Cargo.toml")
 	if err := os.WriteFile(path, []byte(manifest), 0o600); err != nil {
 		return "", err

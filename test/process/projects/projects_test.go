@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -23,10 +24,32 @@ func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
 // buildTime is how long a build may take on a machine that has much else to do.
 const buildTime = 10 * time.Minute
 
-// environment keeps Go and Rust from using a network or downloaded modules. The tools of a distribution come first:
-// they are the ones that can make WASM modules of Rust. Linking is faster without debug information.
+// wasmRust returns the folder of the first Rust in the path that can make WASM modules, or "" if there is none.
+var wasmRust = sync.OnceValue(func() string {
+	for _, folder := range filepath.SplitList(os.Getenv("PATH")) {
+		root, err := exec.Command(filepath.Join(folder, "rustc"), "--print", "sysroot").Output()
+		if err != nil {
+			continue
+		}
+		if _, err := os.Stat(strings.TrimSpace(string(root)) + "/lib/rustlib/wasm32-unknown-unknown"); err == nil {
+			return folder
+		}
+	}
+	return ""
+})
+
+// toolPath returns the folders of PATH, after that of wasmRust.
+func toolPath() []string {
+	if wasmRust() == "" {
+		return []string{os.Getenv("PATH")}
+	}
+	return []string{wasmRust(), os.Getenv("PATH")}
+}
+
+// environment keeps Go and Rust from using a network or downloaded modules. Linking is faster without debug
+// information.
 func environment(more ...string) []string {
-	path := []string{"/usr/bin", os.Getenv("PATH")}
+	path := toolPath()
 	compilers, _ := filepath.Glob("../../../examples/guests/*/node_modules/.bin") // the pattern is good
 	for _, folder := range compilers {
 		if absolute, err := filepath.Abs(folder); err == nil {
@@ -70,7 +93,7 @@ var tools = map[string][]string{
 	"c":              {"clang", "wasm-ld"},
 	"go":             {"go"},
 	"go-wasm":        {"go"},
-	"rust":           {"cargo", "/usr/lib/rustlib/wasm32-unknown-unknown"},
+	"rust":           {"cargo"},
 	"assemblyscript": {"asc"},
 	"python":         {"python3"},
 
@@ -81,8 +104,11 @@ var tools = map[string][]string{
 // need leaves a test out that needs tools which are not here.
 func need(t *testing.T, language string) {
 	t.Helper()
+	if language == "rust" && wasmRust() == "" {
+		t.Skip("NOT TESTED: plugins in rust are not built, no rustc has the target wasm32-unknown-unknown")
+	}
 	for _, tool := range tools[language] {
-		shell := exec.Command("/bin/sh", "-c", `[ -d "$0" ] || command -v "$0"`, tool)
+		shell := exec.Command("/bin/sh", "-c", `command -v "$0"`, tool)
 		shell.Env = environment()
 		if shell.Run() != nil {
 			t.Skipf("NOT TESTED: plugins in %s are not built, there is no %s", language, tool)

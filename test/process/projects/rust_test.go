@@ -133,8 +133,8 @@ func TestBuildRefusesAModuleThatNeedsWasmBindgen(t *testing.T) {
 	folder := newProject(t, "transform", "rust")
 	write(t, folder, "src/lib.rs", readText(t, filepath.Join(folder, "src/lib.rs"))+`
 		#[link(wasm_import_module = "__wbindgen_placeholder__")]
-		extern "C" { fn __wbindgen_describe(value: u32); }
-		#[no_mangle]
+		unsafe extern "C" { fn __wbindgen_describe(value: u32); }
+		#[unsafe(no_mangle)]
 		extern "C" fn describe() { unsafe { __wbindgen_describe(0) } }`)
 	build := exec.CommandContext(t.Context(), server.Binary(t), "plugin", "build")
 	build.Dir = folder

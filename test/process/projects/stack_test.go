@@ -3,9 +3,9 @@
 package projects
 
 import (
-	"os"
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
@@ -40,7 +40,7 @@ func TestTrapsShowTheirStackInATestAndInTheLog(t *testing.T) {
 				test := exec.CommandContext(t.Context(), server.Binary(t), "plugin", "test", "--message", subject)
 				test.Dir = folder
 				// AssemblyScript's wasm-opt must not be in the path: clang would run it, and it removes the names.
-				test.Env = append(environment(), "PATH=/usr/bin:"+os.Getenv("PATH"))
+				test.Env = append(environment(), "PATH="+strings.Join(toolPath(), ":"))
 				out, _ := test.CombinedOutput()
 				if !want.Match(out) {
 					t.Fatalf("plugin test: want %s in:\n%s", want, out)

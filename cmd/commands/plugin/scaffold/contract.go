@@ -162,7 +162,7 @@ changed. NAME.pyz runs with the .venv beside it.`,
 To use a crate, run "cargo add"; the next "trellis plugin build" downloads it. The folder kit is the Trellis SDK.`,
 	"typescript": `The broker runs NAME.ts from its source, so it needs no toolchain, and the build only checks it.
 To use a library, run "npm install" with its name. The broker does not check types: an editor or tsc does, with
-trellis.d.ts. The unit tests need Node 22.18 or later.`,
+trellis.d.ts. The unit tests need Node 26 or later.`,
 	"assemblyscript": `Run "npm install" once, unless asc is installed. After that it builds offline.`,
 }
 

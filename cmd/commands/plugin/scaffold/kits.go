@@ -42,11 +42,11 @@ func (p *Project) guest(transform, store, authenticator string) (string, error) 
 	})
 }
 
-// makefile runs the unit test of a C project.
+// makefile runs the unit test of a C project. The standard is C23, by the name that clang before version 18 knows too.
 const makefile = `# "trellis plugin build" builds the module. The unit test is compiled for this machine.
 .PHONY: test
 test:
-	clang -std=c11 -Wall -Wextra -Ikit -o NAME_test NAME_test.c
+	clang -std=c2x -Wall -Wextra -Ikit -o NAME_test NAME_test.c
 	./NAME_test
 `
 
@@ -61,7 +61,7 @@ func c(p *Project) (files, error) {
 	}
 	return f, f.addBuild(&build{Artefact: p.Name + ".wasm", Command: []string{
 		"clang", "--target=wasm32", "-mbulk-memory", "-O2", "-nostdlib", "-Wall", "-Wextra", "-Ikit", "-Wl,--no-entry",
-		"-Wl,--strip-debug",
+		"-Wl,--strip-debug", "-std=gnu2x",
 		"-o", p.Name + ".wasm", p.Name + ".c",
 	}})
 }

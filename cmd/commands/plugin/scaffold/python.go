@@ -25,7 +25,7 @@ const pythonTools = `# After the first build: .venv/bin/pip install ruff mypy ty
 
 [tool.ruff]
 line-length = 120
-target-version = "py311"
+target-version = "py315"
 src = ["src", "kit"]
 extend-exclude = ["*_pb2.py", "*_pb2.pyi"]
 

@@ -38,7 +38,7 @@ go mod init example.com/plugin
 go mod edit -go="$(cd "$top" && go list -m -f '{{.GoVersion}}')"
 sort -u <<<"$imported" | xargs -I MODULE go mod edit -require=MODULE
 mkdir kit
-cp -r "$top/sdk" kit/
+cp -R "$top/sdk" kit/
 find kit -name '*_test.go' -delete
 cp go.mod kit/
 go mod edit -module=github.com/trellismq/trellis -droprequire=github.com/trellismq/trellis \

@@ -5,7 +5,7 @@ use core::panic::Location;
 
 // Every broker provides AssemblyScript's abort, without a grant and without slower metering.
 #[link(wasm_import_module = "env")]
-extern "C" {
+unsafe extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "abort")]
     fn trellis_abort(message: *const u16, file: *const u16, line: u32, column: u32);
 }

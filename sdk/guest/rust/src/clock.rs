@@ -7,7 +7,7 @@ use crate::native::trellis_clock;
 
 #[cfg(any(not(feature = "std"), target_arch = "wasm32"))]
 #[link(wasm_import_module = "trellis")]
-extern "C" {
+unsafe extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "clock")]
     fn trellis_clock() -> u64;
 }

@@ -24,7 +24,7 @@ impl<T> Cell<T> {
     /// No other reference may exist: each exported function calls this once.
     #[allow(clippy::mut_from_ref)]
     pub unsafe fn get(&self) -> &mut T {
-        &mut *self.0.get()
+        unsafe { &mut *self.0.get() }
     }
 }
 
@@ -122,18 +122,18 @@ macro_rules! guest {
         static TRELLIS_SERVED: $crate::Cell<Option<$served>> = $crate::Cell::new(None);
 
         #[used]
-        #[cfg_attr(target_arch = "wasm32", link_section = "trellis.manifest")]
+        #[cfg_attr(target_arch = "wasm32", unsafe(link_section = "trellis.manifest"))]
         static TRELLIS_MANIFEST: [u8; $manifest.len()] = unsafe { *($manifest.as_ptr() as *const [u8; $manifest.len()]) };
 
-        #[no_mangle]
+        #[unsafe(no_mangle)]
         extern "C" fn trellis_abi_1() {}
 
-        #[no_mangle]
+        #[unsafe(no_mangle)]
         extern "C" fn trellis_buffer(size: usize) -> *mut u8 {
             unsafe { TRELLIS_BUFFER.get() }.reserve(size)
         }
 
-        #[no_mangle]
+        #[unsafe(no_mangle)]
         extern "C" fn trellis_call(size: usize) -> *const u8 {
             unsafe { TRELLIS_BUFFER.get() }.answer(size, |question, out| $crate::call(unsafe { TRELLIS_SERVED.get() }, question, out))
         }

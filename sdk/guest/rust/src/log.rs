@@ -5,7 +5,7 @@ use crate::native::trellis_log;
 
 #[cfg(any(not(feature = "std"), target_arch = "wasm32"))]
 #[link(wasm_import_module = "trellis")]
-extern "C" {
+unsafe extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "log")]
     fn trellis_log(level: i32, text: *const u8, length: usize);
 }

@@ -5,7 +5,7 @@ use crate::native::trellis_count;
 
 #[cfg(any(not(feature = "std"), target_arch = "wasm32"))]
 #[link(wasm_import_module = "trellis")]
-extern "C" {
+unsafe extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "count")]
     fn trellis_count(name: *const u8, length: usize, n: u64) -> u32;
 }

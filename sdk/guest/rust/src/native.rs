@@ -17,7 +17,7 @@ std::thread_local! {
 }
 
 pub unsafe fn trellis_log(_level: i32, text: *const u8, length: usize) {
-    std::eprintln!("{}", String::from_utf8_lossy(from_raw_parts(text, length)));
+    std::eprintln!("{}", String::from_utf8_lossy(unsafe { from_raw_parts(text, length) }));
 }
 
 pub unsafe fn trellis_clock() -> u64 {
@@ -26,7 +26,7 @@ pub unsafe fn trellis_clock() -> u64 {
 
 pub unsafe fn trellis_random(into: *mut u8, length: usize) {
     for i in 0..length {
-        into.add(i).write(RandomState::new().build_hasher().finish() as u8);
+        unsafe { into.add(i).write(RandomState::new().build_hasher().finish() as u8) };
     }
 }
 
@@ -35,9 +35,9 @@ pub unsafe fn trellis_count(_name: *const u8, _length: usize, _n: u64) -> u32 {
 }
 
 pub unsafe fn trellis_state_get(key: *const u8, key_length: usize, into: *mut u8, room: usize) -> i32 {
-    STATE.with(|state| match state.borrow().get(from_raw_parts(key, key_length)) {
+    STATE.with(|state| match state.borrow().get(unsafe { from_raw_parts(key, key_length) }) {
         Some(value) if !value.is_empty() => {
-            into.copy_from(value.as_ptr(), value.len().min(room));
+            unsafe { into.copy_from(value.as_ptr(), value.len().min(room)) };
             value.len() as i32
         }
         _ => -1,
@@ -45,8 +45,8 @@ pub unsafe fn trellis_state_get(key: *const u8, key_length: usize, into: *mut u8
 }
 
 pub unsafe fn trellis_state_put(key: *const u8, key_length: usize, value: *const u8, length: usize) -> u32 {
-    let key = from_raw_parts(key, key_length).to_vec();
-    STATE.with(|state| state.borrow_mut().insert(key, from_raw_parts(value, length).to_vec()));
+    let key = unsafe { from_raw_parts(key, key_length) }.to_vec();
+    STATE.with(|state| state.borrow_mut().insert(key, unsafe { from_raw_parts(value, length) }.to_vec()));
     1
 }
 
@@ -65,5 +65,5 @@ pub unsafe fn trellis_host(_request: *const u8, _length: usize) -> usize {
 
 pub unsafe fn trellis_host_fetch(into: *mut u8) {
     let frame = failure();
-    into.copy_from(frame.as_ptr(), frame.len());
+    unsafe { into.copy_from(frame.as_ptr(), frame.len()) };
 }

@@ -5,7 +5,7 @@ use crate::native::trellis_random;
 
 #[cfg(any(not(feature = "std"), target_arch = "wasm32"))]
 #[link(wasm_import_module = "trellis")]
-extern "C" {
+unsafe extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "random")]
     fn trellis_random(into: *mut u8, length: usize);
 }

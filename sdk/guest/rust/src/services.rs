@@ -13,7 +13,7 @@ use crate::native::{trellis_host, trellis_host_fetch};
 
 #[cfg(any(not(feature = "std"), target_arch = "wasm32"))]
 #[link(wasm_import_module = "trellis")]
-extern "C" {
+unsafe extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "host")]
     fn trellis_host(request: *const u8, length: usize) -> usize;
     #[cfg_attr(target_arch = "wasm32", link_name = "host_fetch")]

@@ -9,7 +9,7 @@ use crate::native::{trellis_state_get, trellis_state_put};
 
 #[cfg(any(not(feature = "std"), target_arch = "wasm32"))]
 #[link(wasm_import_module = "trellis")]
-extern "C" {
+unsafe extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "state_get")]
     fn trellis_state_get(key: *const u8, key_length: usize, into: *mut u8, room: usize) -> i32;
     #[cfg_attr(target_arch = "wasm32", link_name = "state_put")]

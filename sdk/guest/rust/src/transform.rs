@@ -90,7 +90,7 @@ macro_rules! transform {
     ($type:ty, $manifest:expr) => {
         $crate::guest!($crate::Transformer<$type>, $manifest);
 
-        #[no_mangle]
+        #[unsafe(no_mangle)]
         extern "C" fn trellis_transform(size: usize) -> *const u8 {
             unsafe { TRELLIS_BUFFER.get() }.answer(size, |question, out| {
                 let served = unsafe { TRELLIS_SERVED.get() }.as_mut().expect("the driver is open");
