@@ -26,9 +26,11 @@ import (
 
 // servedError means that another process has locked the stores. It holds the configuration that an online backup needs.
 type servedError struct {
-	error
+	cause        error
 	defaultStore string
 }
+
+func (e *servedError) Error() string { return e.cause.Error() }
 
 func socketFlag() cli.Flag {
 	return &cli.StringFlag{Name: "socket", TakesFile: true, Usage: "admin `SOCKET` of the server, if -c finds several"}

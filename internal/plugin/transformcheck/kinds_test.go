@@ -9,7 +9,7 @@ func TestKindsWithoutModuleGetAWarningIfAModuleIsConfigured(t *testing.T) {
 	t.Parallel()
 	for kinds, warns := range map[string]bool{
 		"kinds: [STANDARD, WEBSOCKET, MQTT, MQTT_WS]": true,
-		"kinds: websocket":                            true,
+		"kinds: websocket": true,
 		"kinds: [STANDARD, MQTT], except_kinds: MQTT": true,
 		"kinds: [STANDARD, MODULE]":                   false,
 		"kinds: MQTT":                                 false,
