@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ianlancetaylor/demangle"
+
 	"github.com/trellismq/trellis/internal/base/printable"
 )
 
@@ -86,9 +88,37 @@ var rustEscapes = strings.NewReplacer(
 	"$u7b$", "{", "$u7d$", "}",
 )
 
-// demangleRust turns a symbol in Rust's legacy mangling, such as _ZN3geo5parse17h0123456789abcdefE, into its path,
-// geo::parse. It returns any other symbol unchanged.
+// demangleRust turns a symbol of Rust into its path, such as geo::parse. It returns any other symbol unchanged.
 func demangleRust(symbol string) string {
+	if strings.HasPrefix(symbol, "_R") {
+		return demangleRustV0(symbol)
+	}
+	return demangleRustLegacy(symbol)
+}
+
+// A symbol in the v0 mangling nests, and refers to its own parts. These limits bound the work that one can cause.
+const (
+	maxV0Symbol  = 4 << 10
+	maxV0PathLog = 9 // the path has at most 512 bytes, which is more than maxFunctionName
+)
+
+// withoutArguments removes the brackets that the library leaves of generic arguments.
+var withoutArguments = strings.NewReplacer("::<>", "", "<>", "")
+
+// demangleRustV0 is demangleRust for the v0 mangling, such as _RNvC3geo5parse.
+func demangleRustV0(symbol string) string {
+	if len(symbol) > maxV0Symbol {
+		return symbol
+	}
+	path, err := demangle.ToString(symbol, demangle.NoTemplateParams, demangle.MaxLength(maxV0PathLog))
+	if err != nil {
+		return symbol
+	}
+	return withoutArguments.Replace(path)
+}
+
+// demangleRustLegacy is demangleRust for the legacy mangling, such as _ZN3geo5parse17h0123456789abcdefE.
+func demangleRustLegacy(symbol string) string {
 	rest, isMangled := strings.CutPrefix(symbol, "_ZN")
 	if !isMangled {
 		return symbol

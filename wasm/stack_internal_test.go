@@ -51,7 +51,28 @@ func TestRustSymbolsAreDemangled(t *testing.T) {
 	}
 }
 
+// shortBacktrace is from the standard library of Rust 1.96.
+const shortBacktrace = "_RINvNtNtCsljiztaTWNn0_3std3sys9backtrace26___rust_end_short_backtrace" +
+	"NCNvNtB6_5alloc8rust_oom0zEB6_"
+
+func TestRustSymbolsInTheV0ManglingAreDemangled(t *testing.T) {
+	t.Parallel()
+	deep := "_R" + strings.Repeat("Nv", 1<<20) + "C1a" + strings.Repeat("1a", 1<<20)
+	for symbol, want := range map[string]string{
+		"_RNvC3geo5parse": "geo::parse",
+		shortBacktrace:    "std::sys::backtrace::__rust_end_short_backtrace",
+		"_Reset":          "_Reset",
+		"_RNvB_1a":        "_RNvB_1a", // refers to itself
+		deep:              deep,
+	} {
+		if got := demangleRust(symbol); got != want {
+			t.Errorf("%.100s becomes %.100s", symbol, got)
+		}
+	}
+}
+
 func FuzzStackFunctions(f *testing.F) {
+	f.Add("\t." + shortBacktrace + "()\n\t._RNvXC1aFG_RL0_hEuNtC1a1Tu3f_a()")
 	f.Add("\t._ZN3geo5parse17h0123456789abcdefE(i32)\n\t.$1()")
 	f.Add("\t._ZN99999999999999999999a()\n\t." + strings.Repeat("ü", 200) + "\r()")
 	f.Fuzz(func(t *testing.T, frames string) {
