@@ -11,7 +11,7 @@
     <dependency>
       <groupId>io.nats</groupId>
       <artifactId>jnats</artifactId>
-      <version>2.27.0</version>
+      <version>2.26.2</version>
     </dependency>
   </dependencies>
 </project>
