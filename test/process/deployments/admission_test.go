@@ -88,11 +88,23 @@ func TestTenantDeploysTheGoExampleOnASmallServer(t *testing.T) {
 		t.Skip("compiles a large module: tested without the race detector")
 	}
 	t.Parallel()
+	// The module has 7 MB with the first implementation of encoding/json, and 8 MB with the second, the default.
+	for experiment, mebibytes := range map[string]int{"nojsonv2": 512, "jsonv2": 640} {
+		t.Run(experiment, func(t *testing.T) {
+			t.Parallel()
+			guest := gotool.Program{Package: "./examples/guests/tenant/go"}.Guest()
+			guest.Env = append(guest.Env, "GOEXPERIMENT="+experiment)
+			deployAndReplace(t, guest, mebibytes)
+		})
+	}
+}
+
+func deployAndReplace(t *testing.T, guest gotool.Program, mebibytes int) {
 	path := filepath.Join(t.TempDir(), "tenant.wasm")
-	check(t, gotool.Program{Package: "./examples/guests/tenant/go"}.Guest().Build(path))
+	check(t, guest.Build(path))
 	code, err := os.ReadFile(path)
 	check(t, err)
-	p := startWithin(t, 512)
+	p := startWithin(t, mebibytes)
 	app := p.as("app")
 	for _, tenant := range []string{"ACME", "NEXT"} { // the second version is loaded beside the first
 		app.deploy(api.DeployRequest{Name: "tenant", Kind: api.WASM, Options: options(
@@ -102,7 +114,7 @@ func TestTenantDeploysTheGoExampleOnASmallServer(t *testing.T) {
 		}
 	}
 	t.Logf("a module of %d KiB is charged with %d", len(code)>>10, p.charged()>>10)
-	expectPeakNear(p, 512)
+	expectPeakNear(p, mebibytes)
 }
 
 func TestThousandsOfShortFiltersFitASmallServer(t *testing.T) {
