@@ -45,6 +45,7 @@ func eventsUnderLoad() map[string]func(*testing.T, *dependency, int) {
 	all["down at stop"] = func(t *testing.T, d *dependency, servers int) { // a plain publish may use up the time limits
 		c := startCluster(t, d, servers)
 		d.Refuse()
+		d.load.awaitSent() // a device sends again what the signal has overtaken, so chance would decide what is kept
 		c.signal(syscall.SIGTERM)
 		time.Sleep(beyondSilence)
 		d.Restore()

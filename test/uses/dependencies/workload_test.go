@@ -29,7 +29,8 @@ type workload struct {
 	waiting   context.Context // ends the wait for confirmations
 	giveUp    context.CancelFunc
 	running   sync.WaitGroup
-	confirmed sync.Map // of workItem
+	unsent    sync.WaitGroup // the running work of the kinds that get no confirmation
+	confirmed sync.Map       // of workItem
 
 	resumed chan time.Duration // the result of the last timeResumption, or nil
 
@@ -224,11 +225,31 @@ func (w *workload) round() {
 	w.rounds++
 	client := w.clients[round%len(w.clients)]
 	for name, kind := range workKinds {
+		if !kind.confirms {
+			w.unsent.Add(1)
+		}
 		w.running.Go(func() {
+			if !kind.confirms {
+				defer w.unsent.Done()
+			}
 			if kind.do(w.waiting, client, itemName(round), w.ackTo[round]) == nil && kind.confirms {
 				w.confirmed.Store(workItem{name, round}, true)
 			}
 		})
+	}
+}
+
+// awaitSent waits until the clients have handed over the work that gets no confirmation. It gives up after a second,
+// because a server that cannot store an MQTT message may withhold its PUBACK.
+func (w *workload) awaitSent() {
+	sent := make(chan struct{})
+	go func() {
+		w.unsent.Wait()
+		close(sent)
+	}()
+	select {
+	case <-sent:
+	case <-time.After(time.Second):
 	}
 }
 
