@@ -44,7 +44,7 @@ func (r *backlogRoute) Equal(route backlog.Route) bool {
 // on after the transforms are removed, until the subscriber has its earlier messages.
 func (s *Source) defersTo(sub *Subscription) bool {
 	t := sub.target
-	if t.subscriber == nil || t.readsOriginals || s.worker != nil || s.sender != nil && s.account == sub.account {
+	if t.subscriber == nil || t.readsOriginals || s.worker != nil || s.isConnection() && s.account == sub.account {
 		return false
 	}
 	return t.backlogged.Load() > 0 ||

@@ -48,7 +48,7 @@ func (t *Target) WaitLikeClient() { t.waitsLikeClient = true }
 
 // canWait reports whether the source has the messages of clients, and may be held until a receiver has room.
 func (s *Source) canWait() bool {
-	fromClients := s.kind == KindClient && s.sender != nil || s.replays
+	fromClients := s.kind == KindClient && s.isConnection() || s.sendsFor == forQueue
 	return fromClients && !s.dispatcher.limits.Load().NoStall
 }
 
@@ -70,9 +70,6 @@ type inboxWaiter output
 func (w *inboxWaiter) Done() <-chan struct{} {
 	w.source.BeginWait()
 	w.deferred.Flush()
-	if w.source.replays {
-		return w.source.dispatcher.ctx.Done()
-	}
 	return w.source.sender.Done()
 }
 

@@ -3,13 +3,10 @@ package delivery
 import (
 	"fmt"
 	"hash/maphash"
-	"time"
 
-	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/clientevent"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/core/requestinfo"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -32,7 +29,7 @@ func (h eventHost) PublishEvents(account string, events []clientevent.Event) {
 	own := &Target{id: h.lastID.Add(1), kind: KindClient}
 	p := new(Publisher)
 	p.Init(h.Dispatcher, SourceConfig{Kind: KindClient, Own: own, Type: auth.Standard},
-		&eventSender{h.Dispatcher, transform.Identity{Account: account}})
+		&eventSender{(*serverSender)(h.Dispatcher), transform.Identity{Account: account}})
 	defer p.Close()
 	p.source.sendsEvents = true
 	p.source.Bind(a, nil)
@@ -64,34 +61,20 @@ func (h eventHost) DropEvents(account string, count int, why string) {
 
 // eventSender is the [Sender] of client events. It has no client to tell of their fate.
 type eventSender struct {
-	dispatcher *Dispatcher
-	identity   transform.Identity
+	*serverSender
+	identity transform.Identity
 }
 
 func (*eventSender) Name() string                    { return "client events" }
-func (*eventSender) RTT() time.Duration              { return 0 }
-func (*eventSender) Describe(*requestinfo.Info)      {}
 func (s *eventSender) Identity() *transform.Identity { return &s.identity }
-func (s *eventSender) MaxPayload() int64             { return s.dispatcher.limits.Load().MaxPayload }
-func (s *eventSender) IsClosed() bool                { return s.dispatcher.ctx.Err() != nil }
-func (s *eventSender) Done() <-chan struct{}         { return s.dispatcher.ctx.Done() }
-func (*eventSender) UseResponse([]byte) bool         { return false }
-func (*eventSender) Received(*Message, []byte)       {}
-func (*eventSender) Accepted()                       {}
-func (*eventSender) NoResponders(_, _ []byte)        {}
+func (s *eventSender) MaxPayload() int64             { return s.limits.Load().MaxPayload }
 
 func (s *eventSender) Errorf(format string, args ...any) {
-	s.dispatcher.config.Log.Errorf("Client events of account %q - %s", s.identity.Account, fmt.Sprintf(format, args...))
+	s.config.Log.Errorf("Client events of account %q - %s", s.identity.Account, fmt.Sprintf(format, args...))
 }
 
 // DeniedSubject is called if a mapping leads to a subject on which no client may publish.
 func (s *eventSender) DeniedSubject(name []byte) string {
 	s.Errorf("Publish Violation - Subject %q", name)
 	return ""
-}
-
-func (s *eventSender) DeniedReply(reply []byte) string { return s.DeniedSubject(reply) }
-
-func (s *eventSender) Rejected(name, _ []byte, r rejection.Rejection) {
-	s.dispatcher.transforms.LogRejection(name, r.By, r.Reason)
 }

@@ -21,7 +21,7 @@ func (s *Source) userRights() rights.Set {
 func (s *Source) addUserRights(m *Message) {
 	granted := rights.Read(m.Header()).Intersect(s.userRights())
 	if !granted.Covers(">") {
-		*m = *m.withBlock(granted.AddTo(m.Subject, m.Header(), m.Body(), s.payloadLimit()), m.Body())
+		*m = *m.withBlock(granted.AddTo(m.Subject, m.Header(), m.Body(), s.sender.MaxPayload()), m.Body())
 	}
 }
 
@@ -45,13 +45,5 @@ func (im *importer) withRights(r *serviceRoute, e *matchEntry, m *Message, block
 	if administers {
 		granted = rights.All()
 	}
-	return granted.AddTo(r.entry.subject, block, m.Body(), s.payloadLimit())
-}
-
-// payloadLimit returns the limit of the source's connection in bytes, negative for none.
-func (s *Source) payloadLimit() int64 {
-	if s.sender == nil {
-		return -1
-	}
-	return s.sender.MaxPayload()
+	return granted.AddTo(r.entry.subject, block, m.Body(), s.sender.MaxPayload())
 }

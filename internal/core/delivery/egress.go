@@ -148,7 +148,7 @@ func (eg *egress) deliver() {
 	b.begin()
 	for rest := b.items; len(rest) > 0 && !eg.returnAllToConsumer(rest); {
 		step := b.execute(eg, rest)
-		if s.sender != nil && s.sender.IsClosed() {
+		if s.isConnection() && s.sender.IsClosed() {
 			s.reportAbandoned(len(rest))
 			break
 		}
@@ -201,10 +201,6 @@ func (eg *egress) reportRejection(it *egressItem, first rejection.Rejection) {
 		}
 		m.Reply = []byte(r.reply)
 		r.finish(latency.NoResponders, nil)
-	}
-	if source.sender == nil {
-		source.dispatcher.transforms.LogRejection(m.Subject, first.By, first.Reason)
-		return
 	}
 	source.sender.Rejected(m.Subject, m.Reply, first)
 }
@@ -288,9 +284,5 @@ func (eg *egress) MaxPayload() int64 { return eg.source.dispatcher.limits.Load()
 
 // Report implements [pipeline.Owner].
 func (eg *egress) Report(stage string, err error) {
-	logf := eg.source.dispatcher.config.Log.Errorf
-	if sender := eg.source.sender; sender != nil {
-		logf = sender.Errorf
-	}
-	logf("Transform %s: %v", stage, err)
+	eg.source.sender.Errorf("Transform %s: %v", stage, err)
 }

@@ -73,7 +73,7 @@ func (eg *egress) Wait(bytes int64) (ctx context.Context, done func(), err error
 		s.shared.waitBegan.CompareAndSwap(nil, new(time.Now()))
 	}
 	ctx = s.dispatcher.ctx
-	if s.sender != nil {
+	if s.isConnection() {
 		ctx = connContext{ctx, s.sender.Done()}
 	}
 	return ctx, func() { s.dispatcher.transforms.ReleaseBlocked(&s.account.transforms, bytes) }, nil

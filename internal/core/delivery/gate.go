@@ -117,7 +117,7 @@ func (g *gate) sender() admission.Sender {
 	switch s := g.source; {
 	case s.canWait():
 		return admission.Client
-	case s.sender != nil && !s.dispatcher.limits.Load().NoStall:
+	case s.isConnection() && !s.dispatcher.limits.Load().NoStall:
 		return admission.LeafNode
 	}
 	return admission.Unstoppable

@@ -177,3 +177,30 @@ func TestWithoutStallsASlowSubscriberMissesMessagesButItsGroupDoesNot(t *testing
 		expectList(t, "faults", slow.faults.take())
 	})
 }
+
+func TestEverySourceThatWaitsOutlastsAnOutageOfItsStream(t *testing.T) {
+	sources := map[string]func(*server) *client{
+		"client": func(s *server) *client { return s.connect("A") },
+		"service": func(s *server) *client {
+			return s.addService("A", (*delivery.Target).WaitLikeClient)
+		},
+	}
+	inEachCase(t, sources, func(t *testing.T, n *network, add func(*server) *client) {
+		s := n.server("s")
+		n.assignStream(s, 600)
+		publisher := add(s)
+		publisher.send("a 1")
+		stream := s.addStream("A", "a")
+		publisher.send("a 2") // before the leader is confirmed
+		elapse(time.Second)
+		stream.expect("stored a 1", "stored a 2")
+
+		stream.close()
+		waited := timeOf(func() { publisher.send("a 3", "a 4", "a lost") })
+		expectEqual(t, "wait for a full queue", waited.Round(time.Second), 5*time.Second)
+		expectEqual(t, "dropped", s.Drops().Total(drops.NoLeader), 1)
+		stream = s.addStream("A", "a")
+		elapse(time.Second)
+		stream.expect("stored a 3", "stored a 4")
+	})
+}

@@ -512,12 +512,15 @@ func (s *server) connect(accountName string) *client {
 const inboxSize = 4 << 20
 
 // addService returns a service. Its frames look like those of a client.
-func (s *server) addService(accountName string) *client {
+func (s *server) addService(accountName string, options ...func(*delivery.Target)) *client {
 	c := s.newClient(accountName)
 	c.target.Init(s.Dispatcher, delivery.TargetConfig{
 		Kind: delivery.KindService, Transport: c, Owner: c, Limits: &outbox.Limits{MaxPending: inboxSize, Refuse: true},
 		Framer: textFramer{}, Service: c,
 	})
+	for _, apply := range options {
+		apply(&c.target)
+	}
 	c.name = fmt.Sprint(s.name, "-service", c.target.ID())
 	c.source().Init(s.Dispatcher, delivery.SourceConfig{Kind: delivery.KindService, Own: &c.target})
 	c.source().Bind(c.bound, nil)

@@ -48,7 +48,7 @@ func (h *leafHold) stops(s *Source, sub *Subscription, name []byte) bool {
 		return false
 	case s.leaf != nil && s.leaf.Spoke: // in an extended domain, the hold also reaches the servers that wait for it
 		return false
-	case s.sender == nil:
+	case !s.isConnection():
 		return h.defersServices
 	}
 	return s.holdBudget.Allows(s.dispatcher.config.Clock.Now())

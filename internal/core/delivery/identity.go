@@ -4,7 +4,7 @@ import "github.com/trellismq/trellis/sdk/transform"
 
 // listPublisher adds the source's connection to the dispatcher's table, if the pipeline may look for it there.
 func (s *Source) listPublisher() {
-	if s.listed || s.sender == nil || s.pipeline == nil {
+	if s.listed || !s.isConnection() || s.pipeline == nil {
 		return
 	}
 	// NATS Streaming is a service, and runs publish transforms too.
@@ -25,10 +25,9 @@ func (s *Source) unlistPublisher() {
 func (s *Source) identity(reads transform.Parts) *transform.Identity {
 	switch {
 	case reads&transform.Publisher == 0:
+		return nil
 	case s.worker != nil:
 		return s.worker.publisher
-	case s.sender != nil:
-		return s.sender.Identity()
 	}
-	return nil
+	return s.sender.Identity()
 }

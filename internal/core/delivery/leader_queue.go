@@ -104,7 +104,7 @@ func (h queueHost) Begin(account string) leaderqueue.Batch {
 		return nil
 	}
 	s := newServiceSource(h.Dispatcher, a)
-	s.replays = true
+	s.sendsFor = forQueue
 	s.sendsEvents = true // no other message on a closed subject has entered the queue
 	return &queueBatch{source: s}
 }

@@ -40,7 +40,7 @@ func (e *matchEntry) findStream(s *Source, a *Account, matches []*Subscription) 
 	default:
 		stream.NoteLeader()
 	}
-	if e.leaderless || s.kind == KindClient || s.replays {
+	if e.leaderless || s.kind == KindClient || s.sendsFor == forQueue {
 		e.stream = stream
 		e.separable = e.canSeparate(matches)
 		e.markOtherClusters()

@@ -119,7 +119,7 @@ func (s *Source) reportExcess(e *matchEntry, m *Message, cause string, accepted 
 	case !accepted && len(m.Reply) > 0 && !peerproto.IsAck(m.Reply):
 		s.respondIn(e.account(s), m.Reply, errorreply.TooLarge(cause), nil)
 		return true
-	case s.kind == KindClient && s.sender != nil && e.scope == nil:
+	case s.kind == KindClient && s.isConnection() && e.scope == nil:
 		s.sender.Rejected(m.Subject, nil, rejection.Refused.Because(cause).At("another server"))
 	}
 	return accepted

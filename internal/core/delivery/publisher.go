@@ -1,52 +1,16 @@
 package delivery
 
 import (
-	"time"
-
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/fastpath"
-	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/internal/core/requestinfo"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 var inlineRewrite = fastpath.Enabled("inline-rewrite")
-
-// Sender is the connection behind a [Publisher]. It is called by the goroutine that serves the connection.
-type Sender interface {
-	// Name returns the name that the client gave, and RTT its last round-trip time.
-	Name() string
-	RTT() time.Duration
-	// Describe adds the details that a service import may share.
-	Describe(*requestinfo.Info)
-	// Identity describes the connection to transforms. Any goroutine may call it.
-	Identity() *transform.Identity
-	// MaxPayload returns the connection's limit in bytes, negative for none.
-	MaxPayload() int64
-	// IsClosed reports whether the connection is closed, and Done returns a channel that is closed with it.
-	IsClosed() bool
-	Done() <-chan struct{}
-	// Errorf logs an error of the connection.
-	Errorf(format string, args ...any)
-	// UseResponse reports whether subject is the reply subject of a received request, and uses up one response.
-	UseResponse(subject []byte) bool
-
-	// Received is called for each message before its checks, if the inspect mode is on. subject is as published.
-	Received(m *Message, subject []byte)
-	// Accepted is called for each message that passed permissions and transforms, if the ack mode is on.
-	Accepted()
-	// DeniedSubject and DeniedReply report a permissions violation, and return its description.
-	DeniedSubject(subject []byte) string
-	DeniedReply(reply []byte) string
-	// Rejected reports that a transform rejected a message.
-	Rejected(subject, reply []byte, r rejection.Rejection)
-	// NoResponders reports that a request had no receiver.
-	NoResponders(subject, reply []byte)
-}
 
 // Publisher is the source of a connection. It applies permissions, subject mappings, publish transforms and message
 // tracing, and reports each outcome to its [Sender], in order.
@@ -67,6 +31,7 @@ type Publisher struct {
 func (p *Publisher) Init(d *Dispatcher, c SourceConfig, sender Sender) {
 	p.source.Init(d, c)
 	p.source.sender = sender
+	p.source.sendsFor = forConnection
 }
 
 // Source returns the underlying source. Use the publisher's own End and Close.

@@ -38,7 +38,7 @@ func (im *importer) refuseCopy(m *Message) {
 		return
 	}
 	r, rejected := m.transformed.rejection()
-	if rejected && s.sender != nil && s.leaf == nil { // reportRejection answers it
+	if rejected && s.isConnection() && s.leaf == nil { // reportRejection answers it
 		return
 	}
 	if rejected && s.leaf != nil && s.hasReceiverBehindLeaf(m.Subject) { // whose response this could overtake

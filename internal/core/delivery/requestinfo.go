@@ -8,7 +8,7 @@ func (im *importer) requestInfo(r *serviceRoute, m *Message) *requestinfo.Info {
 	switch {
 	case m.requester != nil:
 		return m.requester.ForwardedBy(m.Account)
-	case sender == nil:
+	case !im.source.isConnection():
 		return &requestinfo.Info{Account: m.Account}
 	case r.service.Share:
 		return im.describeSender(m.Account)
@@ -34,7 +34,7 @@ func (im *importer) responderInfo(r *responseMapping) *requestinfo.Info {
 
 func (im *importer) describeSender(account string) *requestinfo.Info {
 	info := &requestinfo.Info{Account: account}
-	if sender := im.source.sender; sender != nil {
+	if sender := im.source.sender; im.source.isConnection() {
 		info.RTT, info.Server = int64(sender.RTT()), im.source.dispatcher.config.ServerName
 		info.Cluster = im.source.dispatcher.ClusterName()
 		sender.Describe(info)

@@ -172,7 +172,7 @@ func (mt *matcher) remap(e *matchEntry, outcome int) *matchEntry {
 func (e *matchEntry) findStage(s *Source) {
 	e.stage, e.rewrite, e.rewritten, e.transformsOriginal = nil, nil, nil, false
 	e.randomRename = leafshare.RandomNone
-	if !s.stagesActive() || s.sender == nil {
+	if !s.stagesActive() || !s.isConnection() {
 		return
 	}
 	stages := s.pipeline.For(transform.OnPublish, s.account.name)

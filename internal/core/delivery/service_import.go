@@ -244,7 +244,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	switch {
 	case r.export.Response != exchange.Single && len(m.Payload) > 0:
 		r.extend()
-	case r.latency != nil && s.peer != nil && s.sender == nil:
+	case r.latency != nil && s.peer != nil && !s.isConnection():
 		r.latency.FinishRemote(r.subject, r.release)
 	default:
 		r.finish(latency.OK, im.responderInfo(r))

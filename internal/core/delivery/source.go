@@ -22,7 +22,7 @@ import (
 // It belongs to one goroutine at a time, its owner; only Received and Stalls may be called by others. The owner alone
 // uses the fields, unless their comments say otherwise.
 type Source struct {
-	// Init sets these. Afterwards only number, cluster, sender, observer, echo, replays and sendsEvents change.
+	// Init sets these. Afterwards only number, cluster, sender, observer, echo, sendsFor and sendsEvents change.
 	dispatcher  *Dispatcher
 	kind        Kind
 	number      uint64              // unique in the process; 0 until id is first called
@@ -33,10 +33,10 @@ type Source struct {
 	peer        *Target             // the server that the messages come from, or nil
 	leaf        *LeafLink           // of peer, or nil
 	cluster     []byte              // of the leaf node that the current message comes from; may be empty
-	sender      Sender              // nil unless a Publisher owns the source
+	sender      Sender              // never nil
 	observer    Observer            // set during Publisher.PublishObserved
 	echo        bool                // own receives the source's messages
-	replays     bool                // it sends queued messages, as of a leaderqueue.Queue, and waits as a client would
+	sendsFor    sendsFor            // decides what it waits for
 	sendsEvents bool                // it sends the client events of its account
 
 	account     *Account             // nil until Bind
@@ -121,7 +121,10 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 	}
 	s.peer, s.echo = c.Peer, true
 	s.reachesServices = c.ReachesServices
-	s.replays = c.Own != nil && c.Own.waitsLikeClient
+	s.sender = (*serverSender)(d)
+	if c.Own != nil && c.Own.waitsLikeClient {
+		s.sendsFor = forQueue
+	}
 	if c.Shared {
 		s.shared = new(sharedSender)
 	}
@@ -220,7 +223,7 @@ func (s *Source) useGeneration(g *Generation) {
 
 func (s *Source) findTenant() {
 	s.tenantContext = nil
-	if s.pipeline != nil && s.sender != nil && s.account != nil &&
+	if s.pipeline != nil && s.isConnection() && s.account != nil &&
 		s.pipeline.TenantHooks(s.account.name)&(transform.OnPublish|transform.OnDeliver) != 0 {
 		s.tenantContext = connContext{s.dispatcher.ctx, s.sender.Done()}
 	}

@@ -11,7 +11,7 @@ const minFraming = len("PUB  0\r\n\r\n")
 
 // canStall reports whether congested receivers may hold the source back.
 func (o *output) canStall() bool {
-	return o.source.kind == KindClient || o.source.peer != nil || o.source.replays
+	return o.source.kind == KindClient || o.source.peer != nil || o.source.sendsFor == forQueue
 }
 
 // Stall implements outbox.Producer.
