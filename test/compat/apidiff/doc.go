@@ -16,6 +16,6 @@
 //	go run -C test/compat/apidiff . -list     update exports.txt
 //	go run -C test/compat/apidiff . -write    also replace released.zip, for a new release
 //
-// released.zip holds the API of release 0.11, with the standard types of Go 1.27. If a later Go turns one of those into
+// released.zip holds the API of release 0.12, with the standard types of Go 1.27. If a later Go turns one of those into
 // an alias, record the release again: run -write with -module on a checkout of it, and -exports on a scratch file.
 package main

@@ -1,7 +1,7 @@
 // Package released tests that the program still honours what earlier releases promised: their options, flags,
 // sub-commands, HTTP routes and metrics exist, and the stores that they wrote open with everything in them.
 //
-// testdata/names lists the names of release 0.11. For a new release, add new HTTP routes to routes.txt and run
+// testdata/names lists the names of release 0.12. For a new release, add new HTTP routes to routes.txt and run
 //
 //	go test -tags integration ./test/compat/released -run TestReleasedNames -add-names
 //
