@@ -46,7 +46,7 @@ func TestVersionFollowsTagsAndCommits(t *testing.T) {
 	}
 	run("init")
 	run("commit", "--allow-empty", "-m", "one")
-	expect("0.12.0-COMMIT")
+	expect("0.13.0-COMMIT")
 	run("tag", "v1.2.3-rc.1")
 	expect("1.2.3-rc.1")
 	run("commit", "--allow-empty", "-m", "two")

@@ -12,7 +12,7 @@ const Name = "trellis"
 const module = "github.com/trellismq/trellis"
 
 // ComingVersion is the release that this source leads to. Builds without a tag are its pre-releases.
-const ComingVersion = "0.12.0"
+const ComingVersion = "0.13.0"
 
 // unversioned is the version of a program built from a working copy.
 const unversioned = ComingVersion + "-devel"
