@@ -8,7 +8,7 @@ import (
 )
 
 // regressionSeeds have each found a fault in one of the simulations.
-var regressionSeeds = []uint64{123, 702870, 64230001}
+var regressionSeeds = []uint64{22, 33, 123, 702870, 64230001}
 
 // Seeds returns the seeds to run. TRELLIS_SIMULATION_SEEDS overrides their number, and TRELLIS_SIMULATION_FIRST_SEED
 // the first one, which is otherwise 0. Without the latter, the seeds that have found a fault are added.

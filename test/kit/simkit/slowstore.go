@@ -113,3 +113,16 @@ func (s *slowSession) Close(ctx context.Context) (storage.State, error) {
 	s.drain()
 	return s.Store.Close(ctx)
 }
+
+// reopeningStore is a session whose store keeps trying to reopen by itself.
+type reopeningStore interface {
+	Returned() <-chan struct{}
+}
+
+// Returned lets a stopped stream resume as soon as its store is back, as it does without the delay.
+func (s *slowSession) Returned() <-chan struct{} {
+	if store, reopens := s.Store.(reopeningStore); reopens {
+		return store.Returned()
+	}
+	return nil
+}

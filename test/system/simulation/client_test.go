@@ -67,6 +67,13 @@ func (w *world) connectAs(d dice, user string) jetstream.JetStream {
 	return js
 }
 
+// connectOnce makes one attempt, for a client that does not reconnect.
+func (s *server) connectOnce(user string) (*nats.Conn, error) {
+	return nats.Connect("balancer", nats.SetCustomDialer(&balancer{w: s.w, target: s}), nats.NoReconnect(),
+		nats.UserInfo(user, user), nats.SkipHostLookup(), nats.IgnoreDiscoveredServers(), nats.Timeout(3*poll),
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+}
+
 // request calls the JetStream API where nats.go has no method, or drops a field of the response.
 func (w *world) request(subject, body string, response any) error {
 	return request(w.admin, subject, body, response)

@@ -3,9 +3,9 @@
 //
 //	go test -tags simulation ./test/system/simulation -v
 //
-// Servers start from configuration text through daemon.Run. They are driven through nats.go, the Paho MQTT client, the
-// commands, signals and /healthz. Only the network, the disks of file stores, the object service and time are
-// simulated.
+// Servers start from configuration text through daemon.Run. They are driven through nats.go, the Paho MQTT client,
+// HTTP, the commands, signals and /healthz. The network, the disks of file stores, the object service, a shared
+// database and time are simulated. Compiled-in drivers stand for scripts, and for a backend that decides on subjects.
 //
 // # A run with faults
 //
@@ -16,8 +16,11 @@
 //
 // The ledger judges by what clients saw:
 //
-//   - Every acknowledged message reaches every consumer, mirror, source and MQTT session that should get it, unchanged
-//     or transformed as deployed. A replay has no gaps, even during faults.
+//   - Every acknowledged message reaches every consumer, mirror, source, forward, webhook and MQTT session that should
+//     get it, unchanged or transformed as deployed. A replay has no gaps, even during faults. Each schedule fires once.
+//   - Plain publishes, a transform's publications, copies of rejected messages and client events are stored at most
+//     once, and in order. The parts of a split message are stored together.
+//   - A message passes each hook once. Nobody gets a rejected message, or uses a subject that the backend refuses.
 //   - A publish that got an error or "no responders" is in no stream, also after a pause longer than an election.
 //   - No sequence is given twice, and no message ID is stored twice.
 //   - Filters, order per key, confirmed acknowledgements, limits and retention hold. A deleted stream stays deleted.
@@ -25,6 +28,7 @@
 //   - Messages are redelivered and expire, whatever the servers' clocks have said.
 //   - The updates of a key-value bucket are linearizable.
 //   - A server exits or refuses to start only with a full or failing disk, a damaged store, or the wrong bucket.
+//   - A server that has started answers the PING of an idle client at once, whatever else it waits for.
 //   - When /healthz passes everywhere, any server may be stopped or wiped. When the faults end, everything serves.
 //
 // Faults leave a good copy of everything (see copies), so no loss is excused, with these exceptions. A stream in memory
@@ -33,6 +37,16 @@
 // sessions, and a stream that was being scaled or moved to other servers are not judged then. When all servers are
 // restored from backups on empty directories, only the streams in memory are lost.
 // When all restart on empty volumes, everything is forfeited, but the cluster must serve again.
+//
+// # Outages of the database
+//
+// Some seeds have streams in a shared database, which goes down for 2 to 12 seconds at a time. In some of those, that
+// is the only fault. Until the first other fault, the ledger demands more:
+//
+//   - A plain publish, publication, copy or event is stored, or counted as dropped, even if the queues are full.
+//   - A stream in another store keeps its leader, and acknowledges every publish.
+//   - While a backlog of many megabytes is stored, its publisher and its subscribers wait for less than a second. So
+//     does a JetStream publish to that stream, for an acknowledgement or an error.
 //
 // # A run of planned changes
 //
@@ -91,9 +105,13 @@
 // Add a file that calls register, like these:
 //
 //   - feature_limits_test.go: a feature creates streams, starts clients with world.repeat, and adds checks with
-//     world.finally.
+//     world.finally. One that needs a transform also registers a script, as in feature_audit_test.go.
 //   - operation_reload_test.go: an operation calls world.operation.
 //   - fault_partition_test.go: a fault calls world.fault, and undoes itself. One that destroys data asks copies first.
+//
+// A feature lists the parts of the product that it covers. TestEveryPartIsSimulatedOrExcused, in
+// test/repo/architecture, fails for each module, hook, grant and kind of source that is in no such list, unless it has
+// an excuse there.
 //
 // An operation that must lose no plain publish also goes into plannedChanges.
 //
@@ -103,8 +121,12 @@
 // # Not covered
 //
 // The catalogue is a real file, so it survives a power loss whole and never finds its disk full.
-// The object service replaces the S3 driver. Runs are too short for index pages, or to outgrow a Raft log. There are no
-// gateways, SQL stores, plugin runtimes, NATS Streaming or servers of earlier versions. Streams do not move between
-// slow disks, and a server near its limits meets no fault but a kill. Leaf nodes meet no faults, and extend no domain.
-// In planned changes, no service publishes, and no message is split.
+// The object service replaces the S3 driver, and the database replaces the SQL drivers. The database fails for all
+// servers at once, and no stream moves into it or out of it. Runs are too short for index pages, or to outgrow a Raft
+// log. Work takes no virtual time, so the ledger notices a server that waits, but not one that is busy.
+//
+// There are no gateways, plugin runtimes, NATS Streaming or servers of earlier versions; the excuses in
+// test/repo/architecture name further parts. Streams do not move between slow disks, and a server near its limits meets
+// no fault but a kill. Leaf nodes meet no faults, and extend no domain. In planned changes, no service publishes, and
+// no message is split.
 package simulation

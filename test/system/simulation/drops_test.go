@@ -10,7 +10,7 @@ import (
 
 // streamCauses are the causes of drops that excuse a missing message. Those of connections include system traffic, so
 // any restart would excuse a loss.
-const streamCauses = `(?P<cause>no_leader|stream_closed|stream_refused|inbox_full)`
+const streamCauses = `(?P<cause>no_leader|stream_closed|stream_refused|inbox_full|publish_failed)`
 
 // A process gives its total for a cause in /metrics, in warnings, and as it exits.
 var (

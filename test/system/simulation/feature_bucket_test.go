@@ -14,7 +14,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-var _ = register(&features, feature{name: "bucket", share: 0.3, start: startBucket})
+var _ = register(&features, feature{
+	name: "bucket", share: 0.3, start: startBucket,
+	covers: []string{"source plugins/jetstream/internal/directget/service.go"},
+})
 
 // swap is an update of a key that expects the revision of an earlier value. Every value is written once.
 type swap struct{ key, from, to string }

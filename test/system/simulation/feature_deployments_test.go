@@ -4,7 +4,6 @@ package simulation
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -12,18 +11,16 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/trellismq/trellis/sdk/host"
-	"github.com/trellismq/trellis/sdk/option"
-	"github.com/trellismq/trellis/sdk/transform"
 )
 
 var _ = register(&features, feature{
 	name: "deployments", share: 0.25, start: startDeployments,
-	config: func(w *world) string {
+	covers: []string{"module deployments", "source plugins/deployments/internal/deploy/service.go"},
+	config: func(w *world, c *configuration) {
 		hook := pick(w.dice("split"), "publish", "ingest")
-		return `deployments { rollback_window: "0s" }
-transforms: [{ name: split, driver: split, subjects: "CARDS.*", on: ` + hook + `}]`
+		c.top = append(c.top, `deployments { rollback_window: "0s" }`)
+		// The split is configured, because only built-in drivers can be deployed.
+		c.transforms = append(c.transforms, `{ name: split, driver: split, subjects: "CARDS.*", on: `+hook+` }`)
 	},
 })
 
@@ -82,29 +79,4 @@ func (m *masks) allows(sent time.Time, card string) bool {
 		}
 	}
 	return err == nil && version <= m.latest
-}
-
-// splitter is a transform driver that makes two parts of each message. A script would need a WASM compilation at every
-// start, which costs more than a whole run. It is configured, because only built-in drivers can be deployed.
-type splitter struct{}
-
-func (splitter) Describe() transform.Description {
-	return transform.Description{
-		Name: "split", Summary: "two parts of each message", Hooks: transform.OnPublish | transform.OnIngest,
-		Reads: transform.Payload, Writes: transform.Payload, Expansion: 2, Options: option.NewTable(),
-	}
-}
-
-func (s splitter) Open(context.Context, *option.Settings, host.Host) (transform.Transformer, error) {
-	return s, nil
-}
-
-func (splitter) Close(context.Context) error { return nil }
-
-func (splitter) Transform(_ context.Context, batch *transform.Batch, answer *transform.Answer) error {
-	for _, m := range batch.Messages {
-		second := append([]byte(`{"part":1,`), m.Payload[1:]...)
-		answer.Replace(transform.Change{}.WithPayload(m.Payload), transform.Change{}.WithPayload(second))
-	}
-	return nil
 }

@@ -16,9 +16,14 @@ import (
 	paho "github.com/eclipse/paho.mqtt.golang"
 )
 
-var _ = register(&features, feature{name: "mqtt", share: 0.2, start: startMQTT, config: func(w *world) string {
-	return fmt.Sprintf(`mqtt { listen: "NAME:1883", ack_wait: "2s", stream_replicas: %d }`, min(len(w.servers), 3))
-}})
+var _ = register(&features, feature{
+	name: "mqtt", share: 0.2, start: startMQTT,
+	covers: []string{"module mqtt", "source plugins/mqtt/internal/state/account.go"},
+	config: func(w *world, c *configuration) {
+		const block = `mqtt { listen: "NAME:1883", ack_wait: "2s", stream_replicas: %d }`
+		c.top = append(c.top, fmt.Sprintf(block, min(len(w.servers), 3)))
+	},
+})
 
 // mqttClient is a device that connects to any server when it has lost its connection. One goroutine uses it.
 type mqttClient struct {

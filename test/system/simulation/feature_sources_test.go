@@ -13,7 +13,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-var _ = register(&features, feature{name: "sources", share: 0.25, start: startSources})
+var _ = register(&features, feature{
+	name: "sources", share: 0.25, start: startSources,
+	covers: []string{"source plugins/jetstream/internal/mirror/worker.go"},
+})
 
 // startSources adds a mirror or a source, which must get each message of its origin once and in order.
 func startSources(w *world, d dice) {

@@ -20,6 +20,8 @@ type flusher struct {
 	receipts *receipts
 	home     *world // whose servers it connects to
 	name     string
+	prefix   string  // of its subjects: the stream's name, unless a transform brings the messages there
+	requests float64 // the share of its messages that are requests
 
 	conn       *nats.Conn // nil before the first
 	connection string     // names conn in the run
@@ -34,11 +36,14 @@ func (r *receipts) startPublishers(worlds []*world) {
 			continue
 		}
 		for i := range 2 {
-			f := &flusher{receipts: r, home: w, name: fmt.Sprintf("%s %d of %s", w.site.name, i, st.name)}
-			w.repeat(f.name, 10*time.Millisecond, 3*poll, f.publishBurst)
+			name := fmt.Sprintf("%s %d of %s", w.site.name, i, st.name)
+			f := &flusher{receipts: r, home: w, name: name, prefix: st.name, requests: 0.05}
+			f.start()
 		}
 	}
 }
+
+func (f *flusher) start() { f.home.repeat(f.name, 10*time.Millisecond, 3*poll, f.publishBurst) }
 
 // publishBurst publishes some messages and flushes. A request among them must not overtake the others.
 func (f *flusher) publishBurst(d dice) {
@@ -53,11 +58,11 @@ func (f *flusher) publishBurst(d dice) {
 		f.receipts.noteSent(m, f.connection)
 		payload, err := json.Marshal(m)
 		must(err)
-		if d.chance(0.05) {
+		if d.chance(f.requests) {
 			f.request(m, payload)
 			continue
 		}
-		err = f.conn.Publish(st.name+"."+m.Key, payload)
+		err = f.conn.Publish(f.prefix+"."+m.Key, payload)
 		if err != nil {
 			return
 		}
@@ -71,7 +76,7 @@ func (f *flusher) publishBurst(d dice) {
 
 func (f *flusher) request(m message, payload []byte) {
 	st := f.receipts.stream
-	response, err := f.conn.Request(st.name+"."+m.Key, payload, time.Second)
+	response, err := f.conn.Request(f.prefix+"."+m.Key, payload, time.Second)
 	if errors.Is(err, nats.ErrNoResponders) {
 		f.receipts.noteRefused(m)
 	}
@@ -92,9 +97,7 @@ func (f *flusher) connect(d dice) {
 	if f.home != st.w && s.restarting.Load() { // it may lack its leaf node connection
 		return
 	}
-	conn, err := nats.Connect("balancer", nats.SetCustomDialer(&balancer{w: f.home, target: s}), nats.NoReconnect(),
-		nats.UserInfo("app", "app"), nats.SkipHostLookup(), nats.IgnoreDiscoveredServers(), nats.Timeout(3*poll),
-		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	conn, err := s.connectOnce("app")
 	if err != nil {
 		return
 	}
@@ -110,12 +113,13 @@ func (f *flusher) connect(d dice) {
 // subscribe adds interest that a server must tell from the stream's. The copy of a message that waits for a leader
 // must not reach the subscriber a second time.
 func (f *flusher) subscribe() {
-	st, connection, seen := f.receipts.stream, f.connection, make(map[string]bool)
+	st, connection, seen := f.receipts.stream, f.connection, make(map[part]bool)
 	st.w.tracef("%s subscribes", connection)
 	_, _ = f.conn.Subscribe(st.name+".*", func(delivery *nats.Msg) { // it fails if the connection has closed
-		id := st.verify(delivery.Subject, delivery.Data).ID
+		m := st.verify(delivery.Subject, delivery.Data)
+		id := part{m.ID, m.Part}
 		if seen[id] {
-			st.w.violate(duplicated, "%s has received %s twice", connection, id)
+			st.w.violate(duplicated, "%s has received %v twice", connection, id)
 		}
 		seen[id] = true
 	})

@@ -35,6 +35,7 @@ const (
 	limitPassed     violation = "limit passed"
 	misplaced       violation = "misplaced"
 	stuck           violation = "stuck"
+	stalled         violation = "stalled"
 )
 
 // meeting is an operation and a fault that were in progress together.
@@ -83,6 +84,9 @@ func (w *world) operation(name, format string, args ...any) (end func()) {
 
 // fault notes that a fault is in effect, until end is called.
 func (w *world) fault(name, format string, args ...any) (end func()) {
+	if name != storeOutage {
+		w.disturbed.Store(true)
+	}
 	return w.logged(&w.openFaults, name, fmt.Sprintf(format, args...))
 }
 

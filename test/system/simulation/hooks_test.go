@@ -31,6 +31,7 @@ func (p *process) openEngine(
 		longest := between(d, 2*time.Millisecond, 200*time.Millisecond)
 		o.Stores = simkit.SlowStores{Stores: o.Stores, Delay: func() { d.sleep(time.Millisecond, longest) }}
 	}
+	o.Stores = distantDatabase{o.Stores}
 	if w := p.server.w; w.site == nil && w.has([]string{"pause"}) {
 		o.Stores = simkit.SlowStores{Stores: o.Stores, Delay: p.server.awaitEndOfPause}
 	}

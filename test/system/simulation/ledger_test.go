@@ -21,6 +21,14 @@ type message struct {
 	Part int    `json:"part,omitempty"` // of a split message
 }
 
+var keys = []string{"a", "b", "c"}
+
+func (m message) payload() []byte {
+	payload, err := json.Marshal(m)
+	must(err)
+	return payload
+}
+
 // idField returns the text by which payloads are found on a disk, for the start of an ID.
 func idField(prefix string) []byte { return []byte(`"id":"` + prefix) }
 
@@ -64,7 +72,7 @@ func (l *ledger) newMessage(d dice) message {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m := message{
-		ID: fmt.Sprintf("%s-%05d", l.name, len(l.sent)), N: len(l.sent), Key: pick(d, "a", "b", "c"), Card: "4111",
+		ID: fmt.Sprintf("%s-%05d", l.name, len(l.sent)), N: len(l.sent), Key: pick(d, keys...), Card: "4111",
 		Fill: strings.Repeat("x", between(d, 1, 2000)),
 	}
 	l.sent[m.ID] = m

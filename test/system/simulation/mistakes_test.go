@@ -64,5 +64,6 @@ func (s scenario) search(t *testing.T, planted mistake.Mistake, pattern string, 
 // has reports whether the seed has all of some operations and faults.
 func (w *world) has(names []string) bool {
 	isOther := func(a action) bool { return !slices.Contains(names, a.name) }
-	return len(slices.DeleteFunc(w.choose(slices.Concat(operations, faults, finales)), isOther)) == len(names)
+	chosen := slices.Concat(w.choose(operations), w.chooseFaults(faults), w.chooseFaults(finales))
+	return len(slices.DeleteFunc(chosen, isOther)) == len(names)
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
-var onOldFolders = scenario{"TestOldFolders", simulateOldFolders}
+var onOldFolders = scenario{test: "TestOldFolders", simulate: simulateOldFolders}
 
 func TestOldFolders(t *testing.T) {
 	onOldFolders.runIfChild(t)
@@ -54,7 +54,7 @@ type folderRun struct {
 }
 
 func simulateOldFolders(t *testing.T, network *vnet.Network, seed uint64) {
-	w := &world{seed: seed}
+	w := &world{seed: seed, offered: []string{"tiered", "slow disks", "mqtt", "deployments"}}
 	w.addServers("n", 3)
 	w.began = time.Now()
 	w.start(t, network)

@@ -16,6 +16,7 @@ func emptyStore(w *world, d dice) {
 	if d.chance(0.5) {
 		from, to = to, from
 	}
+	w.storesMoved.Store(true)
 	defer w.operation("store move", "%s to %s", from, to)()
 	w.await("the move of store "+from, func() error {
 		_, err := w.command(pick(d, w.servers...), "store", "move", "--from", from, "--to", to, "--wait", "5s")

@@ -3,7 +3,6 @@
 package simulation
 
 import (
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -48,8 +47,10 @@ func simulatePlannedChanges(t *testing.T, network *vnet.Network, seed uint64) {
 		leaf.linkToHub()
 		leaf.awaitConnections()
 	}
+	var plain []plainPublishes
 	for _, r := range all {
 		r.startPublishers(worlds)
+		plain = append(plain, r)
 	}
 	for _, w := range worlds {
 		w.startOperator()
@@ -61,7 +62,7 @@ func simulatePlannedChanges(t *testing.T, network *vnet.Network, seed uint64) {
 	for _, w := range worlds {
 		w.workers.Wait()
 	}
-	judgeReceipts(worlds, all)
+	judgeReceipts(worlds, plain, storeLimit)
 }
 
 // addFlushedStreams creates a replicated stream, and one with a single replica. That has no leader while its server
@@ -117,33 +118,4 @@ func restartBy(name string, signal os.Signal) func(*world, dice) {
 func (st *stream) mayLoseUncounted() bool {
 	site, replicas := st.w.site, st.config.Load().Replicas
 	return replicas == 2 || replicas == 1 && st == site.shared && site.hub != nil
-}
-
-// judgeReceipts checks that no more confirmed messages are missing than the servers have counted as dropped.
-func judgeReceipts(worlds []*world, all []*receipts) {
-	var missing []string
-	var dropped int
-	err := retry(storeLimit, func() error {
-		missing = nil
-		for _, r := range all {
-			missing = append(missing, r.missing()...)
-		}
-		dropped = 0
-		for _, w := range worlds {
-			dropped += w.droppedMessages()
-		}
-		if len(missing) > dropped {
-			return fmt.Errorf("%d confirmed messages are missing, and %d are counted as dropped: %s",
-				len(missing), dropped, missing[:min(len(missing), 10)])
-		}
-		return nil
-	})
-	if err != nil {
-		worlds[0].violate(lost, "%v", err)
-	}
-	var confirmed int
-	for _, r := range all {
-		confirmed += len(r.confirmed)
-	}
-	worlds[0].logf("%d messages confirmed, %d missing, %d counted as dropped", confirmed, len(missing), dropped)
 }

@@ -52,10 +52,14 @@ func (r *receipts) noteRefused(m message) {
 // flushers must have ended.
 func (r *receipts) missing() []string {
 	st, w := r.stream, r.stream.w
+	if st.isForfeited() {
+		return nil
+	}
 	missing := maps.Clone(r.confirmed)
 	w.await("a replay of "+st.name, func() error {
 		owed := st.owed()
 		latest := make(map[string]message) // by connection
+		var previous message
 		err := st.read(w.admin, func(sequence uint64, stored jetstream.Msg) {
 			m := st.received(sequence, stored.Subject(), stored.Data())
 			connection := r.connections[m.ID]
@@ -65,6 +69,10 @@ func (r *receipts) missing() []string {
 			if r.refused[m.ID] {
 				w.violate(misdelivered, "%s is stored, although it had no responders", m.ID)
 			}
+			if !st.continues(previous, m) {
+				w.violate(lost, "%s has %v after %v", st.name, part{m.ID, m.Part}, part{previous.ID, previous.Part})
+			}
+			previous = m
 			latest[connection] = m
 			delete(missing, m.ID)
 			delete(owed, sequence)
@@ -76,3 +84,13 @@ func (r *receipts) missing() []string {
 	})
 	return slices.Sorted(maps.Keys(missing))
 }
+
+// continues reports whether a stream that stores all parts of a message together may have next after previous.
+func (st *stream) continues(previous, next message) bool {
+	if previous.ID == "" || previous.Part == st.parts-1 {
+		return next.Part == 0
+	}
+	return next.ID == previous.ID && next.Part == previous.Part+1
+}
+
+func (r *receipts) confirmations() int { return len(r.confirmed) }

@@ -8,10 +8,14 @@ import (
 
 // feature is a part of the product that some seeds use, with its clients and its checks.
 type feature struct {
-	name   string
-	share  float64             // of the seeds
-	config func(*world) string // optional: lines for every server's configuration
-	start  func(*world, dice)  // optional: runs before the first fault
+	name  string
+	share float64  // of the seeds that have what it needs
+	needs []string // other features
+	// covers names the parts of the product that its checks judge. A test in test/repo/architecture reads the names
+	// from the source, so they must be literals.
+	covers []string
+	config func(*world, *configuration) // optional: adds to every server's configuration
+	start  func(*world, dice)           // optional: runs before the first fault
 }
 
 // action is an operation or a fault. Operations run one after another, and faults overlap them and each other.
@@ -38,11 +42,16 @@ func register[T any](list *[]T, items ...T) bool {
 
 // uses reports whether the seed has a feature.
 func (w *world) uses(name string) bool {
-	if w.limits != nil || w.site != nil && !slices.Contains(w.site.features, name) {
+	if !slices.Contains(w.offered, name) {
 		return false
 	}
-	i := slices.IndexFunc(features, func(f feature) bool { return f.name == name })
-	return w.dice("uses " + name).chance(features[i].share)
+	f := features[slices.IndexFunc(features, func(f feature) bool { return f.name == name })]
+	for _, needed := range f.needs {
+		if !w.uses(needed) {
+			return false
+		}
+	}
+	return w.dice("uses " + name).chance(f.share)
 }
 
 // choose returns the actions of the seed. With few kinds in a run, each occurs often enough to meet the others.
@@ -51,6 +60,15 @@ func (w *world) choose(all []action) (chosen []action) {
 		if w.dice("uses "+a.name).chance(a.share) && (a.applies == nil || a.applies(w)) {
 			chosen = append(chosen, a)
 		}
+	}
+	return chosen
+}
+
+// chooseFaults is choose for faults and finales.
+func (w *world) chooseFaults(all []action) []action {
+	chosen := w.choose(all)
+	if w.uses("only outages") {
+		return slices.DeleteFunc(chosen, func(a action) bool { return a.name != storeOutage })
 	}
 	return chosen
 }

@@ -24,7 +24,8 @@ func (st *stream) read(js jetstream.JetStream, visit func(sequence uint64, m jet
 		return err
 	}
 	var delivered uint64
-	for pending := reader.CachedInfo().NumPending; pending > 0; {
+	initial := reader.CachedInfo().NumPending // a fetch may add a client event, so the reader would never catch up
+	for pending := initial; pending > 0 && delivered < initial; {
 		batch, err := reader.Fetch(int(pending), jetstream.FetchMaxWait(requestTimeout))
 		if err != nil {
 			return err

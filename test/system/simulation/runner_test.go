@@ -49,12 +49,32 @@ func TestMain(m *testing.M) {
 type scenario struct {
 	test     string // that runs it
 	simulate func(t *testing.T, network *vnet.Network, seed uint64)
+	covers   []string // as of a feature, in every run
 }
 
 var (
-	underFaults         = scenario{"TestSimulation", simulate}
-	underPlannedChanges = scenario{"TestPlannedChanges", simulatePlannedChanges}
-	nearLimits          = scenario{"TestNearLimits", simulateNearLimits}
+	underFaults = scenario{
+		test: "TestSimulation", simulate: simulate,
+		covers: []string{
+			"module streams", "module jetstream", "kind KindClient", "kind KindRouter", "kind KindService",
+			"kind forServer", "kind forConnection", "source core/broker/endpoint.go",
+			"source internal/core/delivery/source.go", "source internal/core/mesh/peer/input.go",
+			"source internal/core/session/conn.go", "source internal/streams/replication/transport/endpoint.go",
+			"source plugins/jetstream/jetstream.go", "source plugins/jetstream/stream.go",
+			"source plugins/jetstream/internal/consumer/relay.go", "source plugins/system/cluster.go",
+			"source plugins/system/system.go",
+		},
+	}
+	underPlannedChanges = scenario{
+		test: "TestPlannedChanges", simulate: simulatePlannedChanges,
+		covers: []string{
+			"kind KindLeaf", "source internal/core/mesh/peer/leaf.go", "source plugins/system/hold.go",
+		},
+	}
+	nearLimits = scenario{
+		test: "TestNearLimits", simulate: simulateNearLimits,
+		covers: []string{"source plugins/jetstream/internal/mirror/release.go"},
+	}
 )
 
 // runIfChild runs the seed that a parent has asked for, if any, and then ends the process.

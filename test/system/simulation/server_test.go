@@ -117,10 +117,14 @@ func (s *server) reap(p *process, code int) {
 
 func (p *process) drivers() daemon.Drivers {
 	stores := []storage.Driver{fileDriver{disks: p.disks}, memory.Driver{}}
+	transforms := []transform.Driver{rule.Driver{}}
+	for _, s := range scripts {
+		transforms = append(transforms, s)
+	}
 	return daemon.Drivers{
-		Auth:      []auth.Driver{userpass.Driver{}},
-		Storage:   append(stores, tiered.New(stores, objectClient{p.server.w.objects, p})),
-		Transform: []transform.Driver{rule.Driver{}, splitter{}},
+		Auth:      []auth.Driver{userpass.Driver{}, policyDriver{w: p.server.w}},
+		Storage:   append(stores, tiered.New(stores, objectClient{p.server.w.objects, p}), databaseDriver{p}),
+		Transform: transforms,
 	}
 }
 

@@ -11,12 +11,15 @@ import (
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
+// usualSeeds is the number of runs with faults at the default size.
+const usualSeeds = 20
+
 func TestSimulation(t *testing.T) {
 	underFaults.runIfChild(t)
 	var mu sync.Mutex
 	counts := make(map[meeting]int)
 	t.Cleanup(func() { fmt.Printf("Seeds in which an operation has met a fault:\n%s", meetingTable(counts)) })
-	for _, seed := range simkit.Seeds(testsize.Pick(20, 2000)) {
+	for _, seed := range simkit.Seeds(testsize.Pick(usualSeeds, 2000)) {
 		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
 			t.Parallel()
 			r := underFaults.runSeed(t, seed)

@@ -12,16 +12,15 @@ import (
 
 // site is the place of a world in a run of planned changes: a hub, or the leaf cluster that connects to it.
 type site struct {
-	name      string   // of its cluster and its JetStream domain
-	features  []string // that a seed may choose
-	hub, leaf *world   // the other side, if any
+	name      string // of its cluster and its JetStream domain
+	hub, leaf *world // the other side, if any
 	// shared is the stream to which the other side's clients publish too, or nil.
 	shared *stream
 }
 
 // newSites returns a hub, and in most seeds a leaf cluster.
 func newSites(seed uint64) []*world {
-	hub := &world{seed: seed, site: &site{name: "hub", features: []string{"slow disks"}}}
+	hub := &world{seed: seed, site: &site{name: "hub"}, offered: []string{"slow disks"}}
 	d := hub.dice("sites")
 	if d.chance(0.4) {
 		hub.addServers("n", pick(d, 3, 3, 5))

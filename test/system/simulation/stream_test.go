@@ -62,11 +62,35 @@ func (w *world) addStream(d dice, config jetstream.StreamConfig) *stream {
 	return w.adopt(config)
 }
 
-// adopt makes an existing stream known to operations and faults.
-func (w *world) adopt(config jetstream.StreamConfig) *stream {
+// listening returns the configuration of a stream that listens on NAME.*.
+func listening(name string) jetstream.StreamConfig {
+	return jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}, Duplicates: 100 * time.Hour}
+}
+
+// safeReplicas is the number of replicas with which a stream survives the loss of any server.
+func (w *world) safeReplicas() int { return min(len(w.servers), 3) }
+
+// addFixedStream creates a stream that no operation picks, and for whose sake no fault holds back. So it has enough
+// replicas, unless it is in the database.
+func (w *world) addFixedStream(config jetstream.StreamConfig) *stream {
+	config.Replicas = cmp.Or(config.Replicas, w.safeReplicas())
+	w.await("the creation of "+config.Name, func() error {
+		_, err := w.admin.CreateStream(context.Background(), config)
+		return err
+	})
+	return w.newStream(config)
+}
+
+func (w *world) newStream(config jetstream.StreamConfig) *stream {
 	w.logf("stream %s: %d replicas in store %q", config.Name, config.Replicas, config.Metadata[storeKey])
 	st := &stream{ledger: w.newLedger(config.Name), w: w, inMemory: config.Storage == jetstream.MemoryStorage}
 	st.config.Store(&config)
+	return st
+}
+
+// adopt makes an existing stream known to operations and faults.
+func (w *world) adopt(config jetstream.StreamConfig) *stream {
+	st := w.newStream(config)
 	w.copies.place(st, placement{})
 	w.streams = append(w.streams, st)
 	w.await(st.name+" to settle", st.settled)
@@ -118,9 +142,7 @@ func (st *stream) update(config jetstream.StreamConfig) {
 // publish makes one attempt.
 func (st *stream) publish(js jetstream.JetStream, m message) error {
 	defer st.w.activity("publish")()
-	payload, err := json.Marshal(m)
-	must(err)
-	ack, err := js.Publish(context.Background(), st.name+"."+m.Key, payload, jetstream.WithMsgID(m.ID))
+	ack, err := js.Publish(context.Background(), st.name+"."+m.Key, m.payload(), jetstream.WithMsgID(m.ID))
 	if err == nil {
 		st.acknowledged(m, ack.Sequence)
 	}

@@ -27,28 +27,35 @@ const (
 // world is one run: the servers, their surroundings, and what the clients have seen.
 type world struct {
 	history
-	t       *testing.T
-	seed    uint64
-	site    *site   // nil unless the run is one of planned changes
-	limits  *limits // nil unless the run is one near the limits
-	network *vnet.Network
-	objects *objectService
-	servers []*server
-	moments moments
-	copies  copies
-	drops   dropCounts
-	ledgers sync.Map // by name
-	admin   jetstream.JetStream
+	t          *testing.T
+	seed       uint64
+	offered    []string // the features that the seed may choose
+	site       *site    // nil unless the run is one of planned changes
+	limits     *limits  // nil unless the run is one near the limits
+	network    *vnet.Network
+	objects    *objectService
+	database   database
+	policyDown atomic.Bool // the backend that decides on subjects fails
+	servers    []*server
+	moments    moments
+	copies     copies
+	drops      dropCounts
+	ledgers    sync.Map // by name
+	admin      jetstream.JetStream
 
 	// Features add to these while they start. Operations may add checks.
 	streams []*stream
 	checks  []check
+	plain   []plainPublishes
 
 	workers  sync.WaitGroup
 	stopping atomic.Bool // no further publish, operation or fault begins
 
 	activeFaults atomic.Int32
 	wiping       atomic.Bool // a wiped server is catching up
+
+	disturbed   atomic.Bool // a fault other than an outage of the database has begun
+	storesMoved atomic.Bool // the operator has begun to move all streams of a store
 
 	lostMajority atomic.Bool
 	disposable   atomic.Bool // servers start with `lost_volume: resume`
@@ -70,6 +77,9 @@ func (w *world) clustered() bool { return len(w.servers) > 1 }
 
 func newWorld(seed uint64) *world {
 	w := &world{seed: seed}
+	for _, f := range features {
+		w.offered = append(w.offered, f.name)
+	}
 	w.addServers("n", pick(w.dice("servers"), 1, 3, 3, 3, 3, 3, 5))
 	return w
 }
@@ -122,7 +132,7 @@ func (w *world) startServers() {
 
 // disturb runs the operations and the faults, and waits for their end.
 func (w *world) disturb() {
-	chosenOperations, chosenFaults := w.choose(operations), w.choose(faults)
+	chosenOperations, chosenFaults := w.choose(operations), w.chooseFaults(faults)
 	lastFault := time.Now().Add(faultPeriod) // also if a finale is still waiting for the servers to recover
 	w.repeat("operator", 3*poll, 3*time.Second, func(d dice) {
 		if len(chosenOperations) > 0 && !w.repairing.Load() {
@@ -138,7 +148,7 @@ func (w *world) disturb() {
 			}
 		})
 	}
-	if chosen, d := w.choose(finales), w.dice("finale"); len(chosen) > 0 {
+	if chosen, d := w.chooseFaults(finales), w.dice("finale"); len(chosen) > 0 {
 		d.sleep(time.Second, faultPeriod/6)
 		pick(d, chosen...).run(w, d)
 	} else {
@@ -170,6 +180,7 @@ func (w *world) runChecks() {
 	for _, c := range w.checks {
 		w.await(c.what, c.holds)
 	}
+	w.judgePlainPublishes()
 }
 
 // repeat calls step after random pauses, until the run is stopping.

@@ -1,0 +1,37 @@
+//go:build simulation
+
+package simulation
+
+import (
+	"bytes"
+
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+var _ = register(&features,
+	feature{
+		name: "audit", share: 0.4, start: startAudit,
+		covers: []string{
+			"hook publish", "grant publish", "kind forQueue", "source plugins/transforms/publisher.go",
+		},
+		config: func(_ *world, c *configuration) {
+			c.transforms = append(c.transforms,
+				`{ name: audit, driver: audit, on: publish, subjects: "orders.*", grants { publish: "AUDIT.*" } }`)
+		},
+	},
+	// The queues for leaders, and the inboxes of streams, are so small that they fill up.
+	feature{name: "small queues", share: 0.3, config: func(w *world, c *configuration) {
+		c.jetStream = append(c.jetStream, "max_buffered_size: "+pick(w.dice("queue size"), "24KB", "24KB", "96KB"))
+	}},
+)
+
+// This is ctx.publish("AUDIT." + key, msg.data).
+var _ = register(&scripts, script{name: "audit", handle: func(c call) error {
+	subject := bytes.Replace(c.Subject, []byte("orders"), []byte("AUDIT"), 1)
+	c.answer.Publish(c.index, transform.Publication{Subject: subject, Payload: c.Payload})
+	c.answer.Keep()
+	return nil
+}})
+
+// startAudit adds a stream that stores a transform's note about each order.
+func startAudit(w *world, d dice) { w.addCopyStream(d, "AUDIT").startPlainPublishers(d, "orders") }
