@@ -17,6 +17,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/internal/base/password"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
@@ -344,6 +345,18 @@ func TestAQueryGetsTheCertificateAndTheClientID(t *testing.T) {
 	expect(t, a, auth.Attempt{Type: auth.MQTT, Name: "d1", TLS: state}, `accept CN=door door ["door.test"] d1`)
 	expect(t, a, auth.Attempt{Name: "d1", TLS: state}, `accept CN=door door ["door.test"] none`)
 	expect(t, a, auth.Attempt{Type: auth.MQTT, Name: "d1", TLS: new(auth.TLSState)}, "not mine")
+}
+
+func TestAQueryBlocksADeviceWhoseSubjectHasAnEmailAddress(t *testing.T) {
+	t.Parallel()
+	const query = "SELECT :cert_common_name AS user WHERE :cert_subject NOT IN " +
+		"('CN=door,O=Acme,1.2.840.113549.1.9.1=#0c03614062')"
+	a, _ := authtest.Open(t, Driver{}, settings("sqlite", sqliteFile(t), query))
+	ca := certstest.NewAuthority(t, "devices")
+	for email, want := range map[string]string{"a@b": "not mine", "a@c": "accept door"} {
+		leaf := ca.Issue(t, certstest.Named("emailAddress="+email, "CN=door", "O=Acme")).Certificate.Leaf
+		expect(t, a, auth.Attempt{TLS: &auth.TLSState{PeerCertificates: []*x509.Certificate{leaf}}}, want)
+	}
 }
 
 func TestAnUnquotedUserOnPostgreSQLIsWarnedOf(t *testing.T) {

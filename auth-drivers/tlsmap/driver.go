@@ -3,9 +3,9 @@ package tlsmap
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/roster"
+	"github.com/trellismq/trellis/internal/base/certnames"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -27,7 +27,8 @@ func (Driver) Describe() auth.Description {
 
 // Open indexes the configured users.
 func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
-	return &authenticator{host: h, users: newIndex(roster.Read(settings))}, nil
+	users := certnames.NewIndex(roster.Read(settings), func(u *roster.User) string { return u.Name })
+	return &authenticator{host: h, users: users}, nil
 }
 
 // authenticator is immutable once opened.
@@ -35,7 +36,7 @@ type authenticator struct {
 	auth.NoAccounts
 	auth.NoTick
 	host  host.Host
-	users *index
+	users *certnames.Index[*roster.User]
 }
 
 // Authenticate decides attempts on listeners that map certificates to users. A user who has a password must send it
@@ -50,15 +51,15 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	if attempt.User != "" && !attempt.Default {
 		a.host.Log().Warn("user is taken from the certificate, the user in CONNECT is ignored", "user", attempt.User)
 	}
-	names := namesOf(attempt.TLS.PeerCertificates[0])
-	user := a.users.find(names, attempt.Type)
-	if user == nil {
-		tried := slices.Concat(names.exact, names.subjectTexts)
+	cert := attempt.TLS.PeerCertificates[0]
+	users := a.users.Find(cert, func(u *roster.User) bool { return u.Terms.Restrictions.AllowsType(attempt.Type) })
+	if len(users) == 0 {
 		return auth.Verdict{
 			Outcome: auth.Reject, Reason: auth.UnknownCredentials,
-			Detail: fmt.Sprintf("no user for the client certificate; tried the names %q", tried),
+			Detail: fmt.Sprintf("no user for the client certificate; tried the names %q", certnames.Tried(cert)),
 		}, nil
 	}
+	user := users[0]
 	matches, err := user.Password.Authenticates(ctx, a.host, attempt, attempt.Password)
 	if err != nil {
 		return auth.Verdict{}, err

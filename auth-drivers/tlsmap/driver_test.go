@@ -25,7 +25,7 @@ func subjectOf(t testing.TB, parts ...string) []byte {
 	oids := map[string]asn1.ObjectIdentifier{
 		"CN": {2, 5, 4, 3}, "SERIALNUMBER": {2, 5, 4, 5}, "C": {2, 5, 4, 6}, "L": {2, 5, 4, 7}, "ST": {2, 5, 4, 8},
 		"STREET": {2, 5, 4, 9}, "O": {2, 5, 4, 10}, "OU": {2, 5, 4, 11}, "TITLE": {2, 5, 4, 12}, "POSTALCODE": {2, 5, 4, 17},
-		"DC": oidDomainComponent,
+		"DC": {0, 9, 2342, 19200300, 100, 1, 25},
 	}
 	var subject pkix.RDNSequence
 	for i := len(parts) - 1; i >= 0; i-- {

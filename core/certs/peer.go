@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/sdk/auth"
 	"golang.org/x/crypto/ocsp"
 )
 
@@ -77,7 +78,7 @@ func (p *peerCheck) verifyChain(chain []*x509.Certificate) error {
 		}
 		if err := p.verifyLink(c, chain[i+1], responders); err != nil {
 			reason := reasonOf(err)
-			err = &PeerError{Subject: c.Subject.String(), Cause: err}
+			err = &PeerError{Subject: auth.DistinguishedName(c.Subject), Cause: err}
 			if !p.settings.WarnOnly {
 				p.report(Finding{Peer: chain[0], Link: c, Reason: reason})
 				return err
@@ -124,7 +125,8 @@ func (p *peerCheck) verifyLink(c, issuer *x509.Certificate, responders []string)
 		return p.statusErr(fresh)
 	case errors.Is(err, errUnreachable) && p.settings.AllowWhenCAUnreachable &&
 		(cached == nil || cached.Status != ocsp.Revoked):
-		p.log.Warnf("Peer allowed because allow_when_ca_unreachable is set: [%s]: %v", c.Subject, err)
+		p.log.Warnf("Peer allowed because allow_when_ca_unreachable is set: [%s]: %v",
+			auth.DistinguishedName(c.Subject), err)
 		return nil
 	default:
 		return err

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/textfile"
 	"golang.org/x/crypto/ocsp"
 )
@@ -129,7 +130,7 @@ func (c *peerCache) put(leaf *x509.Certificate, a *ocspResponse, until time.Time
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.responses[cacheKey(leaf)] = cachedResponse{
-		Subject:  leaf.Subject.String(),
+		Subject:  auth.DistinguishedName(leaf.Subject),
 		CachedAt: c.env.Clock.Now().UTC().Round(time.Second),
 		Status:   responseStatus(a.Status),
 		Until:    until,

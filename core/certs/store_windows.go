@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/windows"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 var (
@@ -68,7 +69,8 @@ func findPersonal(location, by uint32, s *config.CertStore) (tls.Certificate, er
 		}
 		key, err := acquireKey(context, leaf.PublicKey)
 		if err != nil {
-			return false, fmt.Errorf("the key of the certificate %s in the store: %w", leaf.Subject, err)
+			return false, fmt.Errorf("the key of the certificate %s in the store: %w",
+				auth.DistinguishedName(leaf.Subject), err)
 		}
 		found = tls.Certificate{
 			Certificate: append([][]byte{leaf.Raw}, intermediates(leaf)...), PrivateKey: key, Leaf: leaf,

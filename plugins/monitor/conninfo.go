@@ -196,7 +196,8 @@ func (i *ConnInfo) identify(c *broker.Connection) {
 func peerCert(c *x509.Certificate) TLSPeerCert {
 	key, whole := sha256.Sum256(c.RawSubjectPublicKeyInfo), sha256.Sum256(c.Raw)
 	return TLSPeerCert{
-		Subject: c.Subject.String(), SPKISHA256: hex.EncodeToString(key[:]), CertSHA256: hex.EncodeToString(whole[:]),
+		Subject:    auth.DistinguishedName(c.Subject),
+		SPKISHA256: hex.EncodeToString(key[:]), CertSHA256: hex.EncodeToString(whole[:]),
 	}
 }
 

@@ -3,6 +3,8 @@ package system
 import (
 	"crypto/sha256"
 	"crypto/x509"
+
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // certificate is a certificate in an OCSP advisory.
@@ -15,7 +17,10 @@ type certificate struct {
 
 func certificateOf(c *x509.Certificate) certificate {
 	sum := sha256.Sum256(c.Raw)
-	return certificate{Subject: c.Subject.String(), Issuer: c.Issuer.String(), Fingerprint: sum[:], Raw: c.Raw}
+	return certificate{
+		Subject: auth.DistinguishedName(c.Subject), Issuer: auth.DistinguishedName(c.Issuer),
+		Fingerprint: sum[:], Raw: c.Raw,
+	}
 }
 
 // The types and subjects of OCSP peer advisories.

@@ -12,8 +12,10 @@ import (
 var subjectTypes = map[string]asn1.ObjectIdentifier{
 	"CN": {2, 5, 4, 3}, "SERIALNUMBER": {2, 5, 4, 5}, "C": {2, 5, 4, 6}, "L": {2, 5, 4, 7}, "ST": {2, 5, 4, 8},
 	"STREET": {2, 5, 4, 9}, "O": {2, 5, 4, 10}, "OU": {2, 5, 4, 11}, "TITLE": {2, 5, 4, 12},
-	"POSTALCODE": {2, 5, 4, 17},
-	"DC":         {0, 9, 2342, 19200300, 100, 1, 25},
+	"POSTALCODE":   {2, 5, 4, 17},
+	"DC":           {0, 9, 2342, 19200300, 100, 1, 25},
+	"UID":          {0, 9, 2342, 19200300, 100, 1, 1},
+	"emailAddress": {1, 2, 840, 113549, 1, 9, 1},
 }
 
 // subject encodes a name. The first part is the most specific one and stands

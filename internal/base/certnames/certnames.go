@@ -1,6 +1,10 @@
 package certnames
 
-import "crypto/x509"
+import (
+	"crypto/x509"
+
+	"github.com/trellismq/trellis/sdk/auth"
+)
 
 // Names are the subject of a certificate and its alternative names. No list is nil.
 type Names struct {
@@ -18,7 +22,7 @@ func Of(chain []*x509.Certificate) *Names {
 	}
 	leaf := chain[0]
 	names := &Names{
-		Subject: leaf.Subject.String(), CommonName: leaf.Subject.CommonName,
+		Subject: auth.DistinguishedName(leaf.Subject), CommonName: leaf.Subject.CommonName,
 		DNS: append([]string{}, leaf.DNSNames...), Emails: append([]string{}, leaf.EmailAddresses...), URIs: []string{},
 	}
 	for _, uri := range leaf.URIs {

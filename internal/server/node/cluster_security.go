@@ -14,6 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/certnames"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/internal/core/mesh/routing"
 )
@@ -47,6 +48,7 @@ func addRouteSecurity(r *routing.Options, c *config.Cluster) {
 	if a.User == "" && !checkURLs && !mapsUser {
 		return
 	}
+	users := certnames.NewIndex([]string{a.User}, func(name string) string { return name })
 	r.Authenticate = func(user, password string, state *tls.ConnectionState) bool {
 		var cert *x509.Certificate
 		if state != nil && len(state.PeerCertificates) > 0 {
@@ -58,7 +60,7 @@ func addRouteSecurity(r *routing.Options, c *config.Cluster) {
 		case a.User == "":
 			return checkURLs // verify_and_map alone has no user that a certificate could name
 		case mapsUser:
-			return cert != nil && slices.Contains(certificateNames(cert), a.User)
+			return cert != nil && len(users.Find(cert, func(string) bool { return true })) > 0
 		}
 		return user == a.User && configured.PasswordMatches(a.Password, password)
 	}
@@ -69,15 +71,6 @@ func routeTLS(t *config.TLS) *routing.TLS {
 	return &routing.TLS{Timeout: cmp.Or(t.Timeout, defaultRouteTimeout), Trusts: func(s *tls.ConnectionState) bool {
 		return s != nil && (len(t.PinnedCerts) == 0 || certs.Pinned(s, t.PinnedCerts))
 	}}
-}
-
-// certificateNames returns the names that verify_and_map compares with the cluster's user.
-func certificateNames(cert *x509.Certificate) []string {
-	names := slices.Concat(cert.EmailAddresses, cert.DNSNames)
-	for _, uri := range cert.URIs {
-		names = append(names, uri.String())
-	}
-	return append(names, cert.Subject.String())
 }
 
 // namesRoute reports whether a DNS name of the certificate matches the host of a configured route. A wildcard stands

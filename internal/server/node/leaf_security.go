@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/certnames"
 	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/internal/core/mesh/leaf"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -62,8 +63,9 @@ func addLeafAuthorization(l *leaf.Listener, o *config.Options) {
 	if len(users) == 0 && block.NKey == "" && !block.LoginRequired {
 		return
 	}
+	index := certnames.NewIndex(users, func(u *config.LeafUser) string { return u.User })
 	l.Authenticate = func(a *auth.Attempt) auth.Verdict {
-		u := findLeafUser(o, users, a)
+		u := findLeafUser(o, users, index, a)
 		if u == nil && block.NKey != "" && a.NKey == block.NKey && signedNonce(a) {
 			u = &config.LeafUser{User: a.NKey, Account: block.Account}
 		}
@@ -78,17 +80,21 @@ func addLeafAuthorization(l *leaf.Listener, o *config.Options) {
 }
 
 // findLeafUser returns the user that the certificate or CONNECT names, if the attempt has that user's password.
-func findLeafUser(o *config.Options, users []*config.LeafUser, a *auth.Attempt) *config.LeafUser {
-	var certified []string
-	if a.TLS != nil && len(a.TLS.PeerCertificates) > 0 {
-		certified = certificateNames(a.TLS.PeerCertificates[0])
-	}
+func findLeafUser(
+	o *config.Options, users []*config.LeafUser, index *certnames.Index[*config.LeafUser], a *auth.Attempt,
+) *config.LeafUser {
+	byCertificate := func(u *config.LeafUser) bool { return needsCertificate(o, u, a.Type) }
+	var named []*config.LeafUser
 	for _, u := range users {
-		named := u.User == a.User
-		if needsCertificate(o, u, a.Type) {
-			named = slices.Contains(certified, u.User)
+		if u.User == a.User && !byCertificate(u) {
+			named = append(named, u)
 		}
-		if named && configured.PasswordMatches(u.Password, a.Password) {
+	}
+	if a.TLS != nil && len(a.TLS.PeerCertificates) > 0 {
+		named = append(named, index.Find(a.TLS.PeerCertificates[0], byCertificate)...)
+	}
+	for _, u := range named {
+		if configured.PasswordMatches(u.Password, a.Password) {
 			return u
 		}
 	}

@@ -47,6 +47,7 @@ var importRules = []importRule{
 	{folder: "internal/core/timebase", ours: []string{"core/clock"}},
 	{folder: "internal/base/password", ours: []string{"internal/base"}},
 	{folder: "internal/base/clientfiles", ours: []string{"sdk", "internal/base"}},
+	{folder: "internal/base/certnames", ours: []string{"sdk"}, standard: true},
 	{folder: "internal/base/mysqldsn"},
 	{folder: "internal/base/pgdsn"},
 	{folder: "internal/base/statelock"},

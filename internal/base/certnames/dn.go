@@ -1,4 +1,4 @@
-package tlsmap
+package certnames
 
 import (
 	"crypto/x509/pkix"

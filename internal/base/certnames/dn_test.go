@@ -1,4 +1,4 @@
-package tlsmap
+package certnames
 
 import (
 	"crypto/x509/pkix"
@@ -92,7 +92,7 @@ func FuzzEscapedValue(f *testing.F) {
 }
 
 func BenchmarkNamesOf(b *testing.B) {
-	cert := withSubject(b, "CN=www", "OU=Eng", "O=Org", "ST=CA", "C=US")
+	cert := certificateOf(b, "CN=www", "OU=Eng", "O=Org", "ST=CA", "C=US")
 	for b.Loop() {
 		if names := namesOf(cert); names.subject == nil {
 			b.Fatal("no name")
