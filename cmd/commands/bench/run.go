@@ -121,7 +121,7 @@ type client struct {
 func newClient(
 	dialer *connect.Dialer, r role, number int, bar *progress, fail context.CancelCauseFunc,
 ) (*client, error) {
-	nc, err := dialer.Dial("trellis bench",
+	nc, err := dialer.DialAnyDomain("trellis bench",
 		nats.NoReconnect(),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { fail(err) }),
 		nats.ClosedHandler(func(nc *nats.Conn) {

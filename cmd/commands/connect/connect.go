@@ -14,7 +14,6 @@ import (
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // connectTimeout limits a connection attempt.
@@ -73,17 +72,23 @@ func newDialer(s *settings) (*Dialer, error) {
 	return &Dialer{servers: s.servers, options: options, domain: s.domain, apiPrefix: s.apiPrefix}, nil
 }
 
-// JetStreamSubject returns the subject of an operation such as "STREAM.INFO.ORDERS", in the domain or below the prefix
-// that the context names. Internal use: only the commands need it.
-func (d *Dialer) JetStreamSubject(operation string) string {
-	if d.apiPrefix != "" {
-		return d.apiPrefix + "." + operation
+// Dial connects. name identifies the connection in the server's monitoring. If the context has a JetStream domain, Dial
+// refuses a server outside of it, because a command's requests act on the server that it has connected to.
+func (d *Dialer) Dial(name string, options ...nats.Option) (*nats.Conn, error) {
+	nc, err := d.DialAnyDomain(name, options...)
+	if err != nil {
+		return nil, err
 	}
-	return api.Subject(d.domain, operation)
+	if err := d.checkDomain(nc); err != nil {
+		nc.Close()
+		return nil, err
+	}
+	return nc, nil
 }
 
-// Dial connects. name identifies the connection in the server's monitoring.
-func (d *Dialer) Dial(name string, options ...nats.Option) (*nats.Conn, error) {
+// DialAnyDomain is Dial for a command that works through a server of any domain. It sends only plain messages, or
+// requests to a [Dialer.JetStreamSubject]. Internal use: only the commands need it.
+func (d *Dialer) DialAnyDomain(name string, options ...nats.Option) (*nats.Conn, error) {
 	nc, err := nats.Connect(d.servers, append(append([]nats.Option{nats.Name(name)}, d.options...), options...)...)
 	if err != nil {
 		return nil, &Error{Servers: redact.Servers(d.servers), Err: redact.Error(err)}

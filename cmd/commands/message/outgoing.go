@@ -38,7 +38,7 @@ func prepare(ctx context.Context, cmd *cli.Command, name string) (*outgoing, err
 		return nil, err
 	}
 	watchers := new(denial.Watchers)
-	nc, err := dialer.Dial(name, nats.ErrorHandler(watchers.Report))
+	nc, err := dialer.DialToSend(name, subject, nats.ErrorHandler(watchers.Report))
 	if err != nil {
 		return nil, err
 	}

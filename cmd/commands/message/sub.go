@@ -52,7 +52,7 @@ func sub(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	r := newReceiver(cmd)
-	nc, err := dialer.Dial("trellis sub", r.options()...)
+	nc, err := dialer.DialAnyDomain("trellis sub", r.options()...)
 	if err != nil {
 		return err
 	}

@@ -52,6 +52,9 @@ Costs are averages since the server started.
 			if cmd.Args().Len() != 1 {
 				return usage.Errorf("exactly one subject is required")
 			}
+			if cmd.IsSet("context") && cmd.String("monitor") != "" {
+				return usage.Errorf("--context cannot be combined with --monitor, which chooses the server itself")
+			}
 			o := monitor.TransformzOptions{
 				Subject: cmd.Args().First(), Account: cmd.String("account"), Kind: strings.ToUpper(cmd.String("kind")),
 			}
@@ -141,7 +144,9 @@ func askByNATS(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 	if err != nil {
 		return nil, err
 	}
-	m, err := nc.Request("$SYS.REQ.SERVER.PING."+wiring.Transformz.Name(), question, responseTimeout)
+	// A request to all servers could be answered by one in another domain that shares the system account.
+	subject := "$SYS.REQ.SERVER." + nc.ConnectedServerId() + "." + wiring.Transformz.Name()
+	m, err := nc.Request(subject, question, responseTimeout)
 	if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrTimeout) {
 		return nil, admin.NotServedError("no response: connect as a user of the system account, or use -c or --monitor")
 	}

@@ -76,7 +76,8 @@ func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	conn, err := dialer.Dial(cmd.FullName(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	ignoreErrors := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
+	conn, err := dialer.DialAnyDomain(cmd.FullName(), ignoreErrors)
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ func declareLost(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	conn, err := dialer.Dial("trellis store declare-lost")
+	conn, err := dialer.DialAnyDomain("trellis store declare-lost")
 	if err != nil {
 		return err
 	}

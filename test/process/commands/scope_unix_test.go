@@ -85,32 +85,24 @@ var scopeFlag = regexp.MustCompile(`(?m)^\s+(--account|--owner|--store) [A-Z]`)
 // scopeFlagsOf returns the flags of a command that name an account, an owner or a store, and its whole help.
 func scopeFlagsOf(t *testing.T, name string) (flags []string, help string) {
 	help = run(t, append(strings.Fields(name), "--help")...).stdout
+	return scopeFlagsIn(help), help
+}
+
+func scopeFlagsIn(help string) (flags []string) {
 	for _, match := range scopeFlag.FindAllStringSubmatch(help, -1) {
 		flags = append(flags, match[1])
 	}
-	return flags, help
+	return flags
 }
 
 func TestEveryCommandWithAScopeHasAUse(t *testing.T) {
 	t.Parallel()
-	var walk func(words ...string)
-	walk = func(words ...string) {
-		name := strings.Join(words, " ")
-		flags, help := scopeFlagsOf(t, name)
+	for name, help := range helpOfAllCommands(t) {
+		flags := scopeFlagsIn(help)
 		if len(flags) > 0 && !slices.ContainsFunc(scopedUses, func(u scopedUse) bool { return u.command == name }) {
 			t.Errorf("%s takes %v, and is not in scopedUses", name, flags)
 		}
-		if name != "" && !strings.Contains(help, "\nCOMMANDS:") {
-			return
-		}
-		for line := range strings.Lines(run(t, append(words, "--generate-shell-completion")...).stdout) {
-			word, _, _ := strings.Cut(strings.TrimSpace(line), ":")
-			if word != "help" && word != "completion" && !strings.HasPrefix(word, "-") {
-				walk(append(slices.Clone(words), word)...)
-			}
-		}
 	}
-	walk()
 }
 
 // tenantsServer is the server of scopedUses.

@@ -20,6 +20,27 @@ var every = []string{
 	"auth", "auth test", "top", "build", "health", "account-server", "version", "completion",
 }
 
+// helpOfAllCommands walks the program's commands, and returns the help of each by its name.
+func helpOfAllCommands(t *testing.T) map[string]string {
+	all := map[string]string{}
+	var walk func(words ...string)
+	walk = func(words ...string) {
+		name := strings.Join(words, " ")
+		all[name] = run(t, append(words, "--help")...).stdout
+		if name != "" && !strings.Contains(all[name], "\nCOMMANDS:") {
+			return
+		}
+		for line := range strings.Lines(run(t, append(words, "--generate-shell-completion")...).stdout) {
+			word, _, _ := strings.Cut(strings.TrimSpace(line), ":")
+			if word != "help" && word != "completion" && !strings.HasPrefix(word, "-") {
+				walk(append(slices.Clone(words), word)...)
+			}
+		}
+	}
+	walk()
+	return all
+}
+
 func TestHelpFlagFollowsAnArgument(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"pub", "plugin tap", "store inspect"} {
