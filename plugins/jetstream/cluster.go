@@ -194,6 +194,7 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 		stream.Subjects = a.Subjects
 		stream.MaxQueued = c.js.maxBuffered()
 		stream.HasLeader = c.leaderCheck(a.Account, a.Name)
+		stream.AwaitStored = func() { c.awaitStoredBy(a.Account, a.Name) }
 		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
 		stream.Servers = a.Holders()
 		mentions := func(key string) bool { return bytes.Contains(a.Config, []byte(key)) } // cheaper than decoding
@@ -242,6 +243,24 @@ func (c *cluster) leaderCheck(account, name string) func() bool {
 		return err == nil
 	}
 }
+
+// awaitStoredBy waits until the leader of a stream has stored what this server has sent to it. If the leader does not
+// answer, the queue that asks goes on, and relies on the back-pressure of the inbox.
+func (c *cluster) awaitStoredBy(account, name string) {
+	a := c.Meta.Lookup(account, name)
+	if a == nil || c.removed.Load() {
+		return
+	}
+	flushing, cancel := context.WithTimeout(c.js.ctx, briefFlush)
+	defer cancel()
+	contract.Of(c.js.Broker).Peers().Flush(flushing) // the messages take another connection than the question
+	ctx, cancel := context.WithTimeout(c.js.ctx, handOverTimeout)
+	defer cancel()
+	_, _ = c.askLeader(ctx, a, "READY", readyRequest{ForQueue: true, Stored: true}, new(api.StreamResponse))
+}
+
+// briefFlush bounds a wait for all other servers that only improves an estimate. One of them may be frozen.
+const briefFlush = 20 * time.Millisecond
 
 // metaChanged runs when the meta group's leader or servers change.
 func (c *cluster) metaChanged() {

@@ -118,6 +118,8 @@ type readyRequest struct {
 	Flush bool `json:"flush,omitempty"`
 	// ForQueue says that a leader queue asks, whose messages must follow those that the stream keeps.
 	ForQueue bool `json:"for_queue,omitempty"`
+	// Stored makes the leader wait until it has stored the messages in its inbox. Release 0.12 ignores it.
+	Stored bool `json:"stored,omitempty"`
 }
 
 // awaitStream waits until a leader serves the stream with the configuration of an assignment.
@@ -149,6 +151,9 @@ func (r *request) streamReady(response *api.StreamResponse) error {
 	}
 	if body.ForQueue && !s.publisher.outages.isReady() {
 		return api.ErrClusterNotAvailable
+	}
+	if body.Stored {
+		s.awaitInboxStored(r)
 	}
 	if body.Flush {
 		s.core().Peers().Flush(r)

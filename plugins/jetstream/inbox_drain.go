@@ -37,6 +37,13 @@ func newInboxDrain(s *stream, maxStall time.Duration) *inboxDrain {
 	return &inboxDrain{stream: s, maxStall: maxStall, movedAt: s.Clock.Now()}
 }
 
+// awaitInboxStored waits until the messages that are in the inbox now are committed, unless the store stalls.
+func (s *stream) awaitInboxStored(ctx context.Context) {
+	inbox := newInboxDrain(s, maxDrainStall)
+	inbox.mark()
+	inbox.await(ctx)
+}
+
 // mark moves the mark to the end of the inbox.
 func (d *inboxDrain) mark() {
 	d.lastMessage, _ = d.stream.service.Target().Sent()

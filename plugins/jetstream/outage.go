@@ -36,6 +36,7 @@ const (
 	noOutage outageState = iota
 	// awaitingStore means that the stream keeps publishes. It appends no message, since that would overtake them. The
 	// state ends when the engine has resumed, and the other servers have stopped sending requests past their queues.
+	// The stream also returns to it between the portions of a long replay.
 	awaitingStore
 	// replaying means that the kept publishes are being appended, while the window holds all others back. It leads to
 	// noOutage, or back to awaitingStore if the store fails again.
@@ -65,6 +66,7 @@ type outageKeeper struct {
 // storeOutage is the time from a stream's first kept publish until all of them are stored.
 type storeOutage struct {
 	began   time.Time
+	movedAt time.Time // when a replay last stored something, or zero; guarded by outageKeeper.mu
 	resumed chan uint64 // the stream's last sequence when the engine resumed; capacity 1
 	cancel  context.CancelFunc
 	done    chan struct{} // closed when no replay runs any more
@@ -208,6 +210,13 @@ func (k *outageKeeper) beganWithin(age time.Duration) bool {
 	return k.current != nil && k.stream.Clock.Now().Sub(k.current.began) < age
 }
 
+// replayedWithin reports whether the stream has an outage whose replay has moved on in the last period.
+func (k *outageKeeper) replayedWithin(period time.Duration) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.current != nil && k.stream.Clock.Now().Sub(k.current.movedAt) < period
+}
+
 // queueID identifies the stream in the table of leader queues.
 func (s *stream) queueID() string {
 	if s.local != nil {
@@ -223,6 +232,7 @@ func (k *outageKeeper) listLocked(subjects []string) {
 	s.core().Streams().Set(leaderqueue.Stream{
 		ID: s.queueID(), Account: s.Account, Name: s.Name, Subjects: subjects,
 		Alone: true, NoAck: s.Config().NoAck, MaxQueued: s.js.maxBuffered(), HasLeader: k.isReady,
+		AwaitStored: func() { s.awaitInboxStored(s.js.ctx) },
 	})
 }
 

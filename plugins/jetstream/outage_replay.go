@@ -2,10 +2,12 @@ package jetstream
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/leaderqueue"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/schedule"
@@ -48,28 +50,67 @@ func (r *replayer) run(ctx context.Context) {
 	}
 }
 
+// attempt is one try to append all kept publishes, which may take several portions.
+type attempt struct {
+	last     uint64             // the stream's last sequence when the engine resumed
+	left     []unstored.Publish // taken from the kept ones, and not appended yet
+	leftSize int64
+	appended int64 // bytes
+	step     int   // publishes in the next write
+}
+
 func (r *replayer) replayUntilStored(ctx context.Context) bool {
 	s := r.stream
 	for {
+		endNotices := s.keepAnnouncingStop()
 		last, hasResumed := r.awaitStore(ctx)
 		if !hasResumed {
+			endNotices()
 			return false
 		}
-		// Requests have been sent past the queues. They must be refused before the stream takes messages again.
-		s.announceResumed(ctx)
-		inbox := newInboxDrain(s, maxDrainStall)
-		inbox.mark()
-		inbox.await(ctx)
-
-		isStored := false
-		s.publisher.window.Exclusively(func() { isStored = r.replay(last) })
+		a := &attempt{last: last, step: 1}
+		works := r.replayBulk(ctx, a)
+		endNotices()
+		if works {
+			// Requests have been sent past the queues. They must be refused before the stream takes messages again.
+			s.announceResumed(ctx)
+			s.awaitInboxStored(ctx)
+			works = r.replay(a, math.MaxInt64, noOutage)
+		}
 		r.endTurn()
-		if isStored {
+		if works {
 			return true
 		}
 		turn, _ := s.js.replayTurns.LoadOrStore(s.engine.Settings().Store, new(wait.Mutex))
 		r.turn = turn.(*wait.Mutex)
 	}
+}
+
+// replayBulk appends portions of a large backlog until a small rest is left, and reports false if the store fails. The
+// outage lasts meanwhile, so clients' publishes wait in the queues, and requests are refused after each portion.
+func (r *replayer) replayBulk(ctx context.Context, a *attempt) bool {
+	s := r.stream
+	var pace leaderqueue.Pace
+	initial := r.keptSize()
+	for left := initial; left > pace.Portion() && ctx.Err() == nil; left = a.leftSize + r.keptSize() {
+		if left > initial+intake.WindowBytes-a.appended/2 {
+			break // senders without a queue outrun the replay, and only a full inbox slows them down
+		}
+		began := s.Clock.Now()
+		works := r.replay(a, pace.Portion(), awaitingStore)
+		if !works {
+			return false
+		}
+		pace.NoteStored(s.Clock.Now().Sub(began))
+		s.awaitInboxStored(ctx)
+	}
+	return true
+}
+
+func (k *outageKeeper) keptSize() int64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.kept.Size()
 }
 
 func (r *replayer) endTurn() {
@@ -79,10 +120,9 @@ func (r *replayer) endTurn() {
 }
 
 // awaitStore returns the last sequence of the stream once the engine has resumed, it is the stream's turn, and the
-// store has taken a record. It has all servers queue their publishes meanwhile.
+// store has taken a record.
 func (r *replayer) awaitStore(ctx context.Context) (last uint64, hasResumed bool) {
 	s := r.stream
-	defer s.keepAnnouncingStop()()
 	backoff := wait.Backoff{First: firstTestDelay, Limit: maxTestDelay}
 	for {
 		select {
@@ -111,28 +151,62 @@ func (r *replayer) testStore(ctx context.Context) error {
 	return engine.TestWrite(ctx, r.stream.engine)
 }
 
-// replay appends the kept publishes, except those that the stream has up to its sequence last. It has the window to
-// itself. It ends the outage and reports true unless publishes are kept again.
-func (r *replayer) replay(last uint64) bool {
+// replay appends some bytes of the kept publishes while it has the window to itself, and then enters the next state.
+// It reports false if it has to keep all that are left instead.
+func (r *replayer) replay(a *attempt, bytes int64, next outageState) (works bool) {
+	window := r.stream.publisher.window
+	window.Exclusively(func() {
+		r.takeKept(a)
+		n, size := unstored.Prefix(a.left, bytes)
+		unwritten := r.appendAll(a, a.left[:n])
+		window.Wait()
+		works = len(unwritten) == 0 && r.endReplay(next)
+		if !works {
+			r.keepAgain(a.left[n-len(unwritten):])
+			return
+		}
+		clear(a.left[:n])
+		a.left = a.left[n:]
+		a.leftSize -= size
+		a.appended += size
+	})
+	return works
+}
+
+// takeKept moves the kept publishes to the attempt, except those that the stream has, or cannot take.
+func (r *replayer) takeKept(a *attempt) {
 	publishes := r.beginReplay()
-	if len(publishes) > 0 && publishes[0].IsStored(last) {
-		r.loneFailures = 0
+	if a.appended == 0 { // later ones have been in no write
+		if len(publishes) > 0 && publishes[0].IsStored(a.last) {
+			r.loneFailures = 0
+		}
+		publishes = slices.DeleteFunc(publishes, func(p unstored.Publish) bool { return p.IsStored(a.last) })
+		publishes = r.withoutCauses(publishes)
 	}
-	publishes = slices.DeleteFunc(publishes, func(p unstored.Publish) bool { return p.IsStored(last) })
-	left := r.appendAll(r.withoutCauses(publishes))
-	r.stream.publisher.window.Wait()
+	_, size := unstored.Prefix(publishes, math.MaxInt64)
+	a.left = append(a.left, publishes...)
+	a.leftSize += size
+}
+
+// keepAgain puts publishes that a replay has not reached behind those whose write has failed.
+func (r *replayer) keepAgain(left []unstored.Publish) {
 	for i := range left {
 		left[i].Sequence = 0 // the stream lacks it, and the replay may have used its sequence again
 	}
 	r.inherit(left)
+}
 
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.is(replaying) {
+// endReplay enters the next state, unless a write has failed or the stream has ended.
+func (k *outageKeeper) endReplay(next outageState) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.is(replaying) {
 		return false
 	}
-	r.state.Store(int32(noOutage))
-	r.current = nil
+	k.state.Store(int32(next))
+	if next == noOutage {
+		k.current = nil
+	}
 	return true
 }
 
@@ -154,26 +228,34 @@ func (r *replayer) withoutCauses(publishes []unstored.Publish) []unstored.Publis
 
 // appendAll appends publishes until the store fails or the window closes, and returns the rest. It begins with a single
 // one, and doubles that number after each write. So a publish that the store cannot take soon fails alone.
-func (r *replayer) appendAll(publishes []unstored.Publish) (left []unstored.Publish) {
+func (r *replayer) appendAll(a *attempt, publishes []unstored.Publish) (left []unstored.Publish) {
 	p := r.stream.publisher
 	r.wroteAll = r.isolated == maxIsolated
 	if r.wroteAll {
 		return publishes[p.appendKept(publishes):]
 	}
-	for step := 1; len(publishes) > 0; step *= 2 {
-		n := p.appendKept(publishes[:min(step, len(publishes))])
+	for len(publishes) > 0 {
+		n := p.appendKept(publishes[:min(a.step, len(publishes))])
 		publishes = publishes[n:]
 		p.window.Wait()
 		hasFailed := !r.is(replaying)
-		if hasFailed && step == 1 {
+		if hasFailed && a.step == 1 {
 			r.loneFailures++
 		}
 		if hasFailed || n == 0 {
 			break
 		}
 		r.loneFailures = 0
+		r.noteProgress()
+		a.step = min(2*a.step, math.MaxInt32/2)
 	}
 	return publishes
+}
+
+func (r *replayer) noteProgress() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.outage.movedAt = r.stream.Clock.Now()
 }
 
 func (k *outageKeeper) beginReplay() []unstored.Publish {

@@ -56,6 +56,7 @@ func (sh *shutdown) drainInboxes(ctx context.Context) {
 	sh.needs.Store(needsReplicas)
 	core := contract.Of(sh.js.Broker)
 	sh.withdraw(ctx)
+	sh.js.awaitReplays(ctx) // the queues follow them
 	core.Streams().DrainQueues(ctx)
 	for range sh.longestChain() {
 		core.Peers().Drain(ctx, len(sh.inboxes) > 0)
@@ -63,6 +64,7 @@ func (sh *shutdown) drainInboxes(ctx context.Context) {
 		for !sh.poll() && wait.SleepOn(ctx, sh.js.env.Clock, drainPoll) {
 		}
 		sh.js.awaitFailedStores(ctx)
+		sh.js.awaitReplays(ctx)
 		sh.js.flushPublications(ctx)
 		if ctx.Err() != nil || !sh.receivedMore() {
 			return
@@ -141,6 +143,14 @@ func (js *JetStream) awaitFailedStores(ctx context.Context) {
 		return slices.ContainsFunc(streams, isRecent) || js.cluster != nil && js.cluster.hasLeftWithin(maxShutdownStall)
 	}
 	for mayReturn() && wait.SleepOn(ctx, js.env.Clock, 10*drainPoll) {
+	}
+}
+
+// awaitReplays waits while streams store the plain publishes that they have kept during an outage.
+func (js *JetStream) awaitReplays(ctx context.Context) {
+	streams := js.servedStreams()
+	isReplaying := func(s *stream) bool { return s.publisher.outages.replayedWithin(maxShutdownStall) }
+	for slices.ContainsFunc(streams, isReplaying) && wait.SleepOn(ctx, js.env.Clock, 10*drainPoll) {
 	}
 }
 

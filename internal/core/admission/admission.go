@@ -10,7 +10,7 @@ type Facts struct {
 
 	Leaderless bool // no interest leads to the stream
 	Stopped    bool // interest does, but the stream's store has failed
-	Flushed    bool // the sender has just tried to empty the queue, and has checked for a leader again
+	Checked    bool // the sender has just looked for a leader again, and has asked the queue for its state
 	NoRoom     bool // the message cannot be kept for later
 	TimedOut   bool // the sender may wait no longer for a leader
 }
@@ -45,25 +45,31 @@ const (
 	Empty      Queue = iota
 	Waiting          // it has messages
 	Confirming       // it has messages, and a leader may be about to answer
+	Replay           // it is sending its messages to a leader
+	LongReplay       // it has been doing so since an outage, for longer than a request may wait
 )
+
+// IsReplay reports whether the queue is sending its messages.
+func (q Queue) IsReplay() bool { return q == Replay || q == LongReplay }
 
 // Action is the next step for a message.
 type Action uint8
 
 // The actions. Those from Enqueue on may lead to another decision.
 const (
-	Send              Action = iota // to all receivers; a request may find no responders
-	SkipStream                      // send it to all receivers but the stream
-	Drop                            // count the stream's copy as dropped, and Send
-	DropBehindQueue                 // count it likewise, and SkipStream
-	Refuse                          // send it to nobody
-	Enqueue                         // keep the stream's copy in the queue, and SkipStream
-	Defer                           // keep the whole message until the hold ends
-	Flush                           // send the queue's messages if there is a leader
-	AwaitShortHold                  // until the hold ends or becomes a long one
-	AwaitRelease                    // until the subject is no longer held
-	AwaitConfirmation               // for one polling interval
-	AwaitLeader                     // likewise, but counted against the sender's timeout
+	Send            Action = iota // to all receivers; a request may find no responders
+	SkipStream                    // send it to all receivers but the stream
+	Drop                          // count the stream's copy as dropped, and Send
+	DropBehindQueue               // count it likewise, and SkipStream
+	Refuse                        // send it to nobody
+	Decline                       // answer the request with an error of the stream, and SkipStream
+	Enqueue                       // keep the stream's copy in the queue, and SkipStream
+	Defer                         // keep the whole message until the hold ends
+	Check                         // look for a leader again, and let the queue go on if there is one
+	AwaitShortHold                // until the hold ends or becomes a long one
+	AwaitRelease                  // until the subject is no longer held
+	AwaitQueue                    // for one polling interval
+	AwaitLeader                   // likewise, but counted against the sender's timeout
 )
 
 // Decide returns the action for a message. The first case that applies wins.
@@ -98,12 +104,16 @@ func Decide(f Facts) Action {
 		return Send
 
 	// A client's message has no leader to go to, or must stay behind the queue.
-	case !f.Flushed:
-		return Flush
+	case !f.Checked:
+		return Check
 	case queueable:
 		return Enqueue
 	case f.Queue == Confirming: // a short wait may spare it a refusal or a drop
-		return AwaitConfirmation
+		return AwaitQueue
+	case f.Queue == LongReplay && f.Request:
+		return Decline
+	case f.Queue.IsReplay(): // it ends, so no message need be dropped
+		return AwaitQueue
 	case f.Split && f.Request: // the parts of a message must share their receivers
 		return Send
 	case f.Split:

@@ -14,8 +14,8 @@ var columns = [][]string{
 	{"plain", "request", "part", "part-request"},
 	{"room", "full"},
 	{"leader", "absent"},
-	{"empty", "waiting", "confirming"},
-	{"new", "flushed"},
+	{"empty", "waiting", "confirming", "replay", "long"},
+	{"new", "checked"},
 	{"patient", "timed-out"},
 }
 
@@ -24,7 +24,7 @@ var table = []struct {
 	facts  string
 	action Action
 }{
-	// sender hold            message              room leader queue              flush   timeout
+	// sender hold            message              room leader queue              check   timeout
 	{"other   .               request,part-request .    .      .                  .       .", Send},
 	{"other   .               plain,part           .    leader .                  .       .", Send},
 	{"other   .               plain,part           .    absent .                  .       .", Drop},
@@ -51,23 +51,29 @@ var table = []struct {
 
 	{"client  none            .                    .    leader empty              .       .", Send},
 	{"client  none            request,part-request .    absent empty              .       .", Send},
-	{"client  none            plain,part           .    absent empty              new     .", Flush},
-	{"client  none            .                    .    .      waiting,confirming new     .", Flush},
+	{"client  none            plain,part           .    absent empty              new     .", Check},
+	{"client  none            .                    .    .      waiting,confirming new     .", Check},
 
-	{"client  none            plain,part           room absent empty              flushed .", Enqueue},
-	{"client  none            plain,part           room .      waiting,confirming flushed .", Enqueue},
-	{"client  none            plain                full .      confirming         flushed .", AwaitConfirmation},
-	{"client  none            plain                full absent empty              flushed patient", AwaitLeader},
-	{"client  none            plain                full .      waiting            flushed patient", AwaitLeader},
-	{"client  none            plain                full absent empty              flushed timed-out", Drop},
-	{"client  none            plain                full .      waiting            flushed timed-out", DropBehindQueue},
+	{"client  none            plain,part           room absent empty              checked .", Enqueue},
+	{"client  none            plain,part           room .      waiting,confirming checked .", Enqueue},
+	{"client  none            plain                full .      confirming         checked .", AwaitQueue},
+	{"client  none            plain                full absent empty              checked patient", AwaitLeader},
+	{"client  none            plain                full .      waiting            checked patient", AwaitLeader},
+	{"client  none            plain                full absent empty              checked timed-out", Drop},
+	{"client  none            plain                full .      waiting            checked timed-out", DropBehindQueue},
 
-	{"client  none            request,part-request .    .      confirming         flushed .", AwaitConfirmation},
-	{"client  none            request              .    .      waiting            flushed .", SkipStream},
-	{"client  none            part-request         .    .      waiting            flushed .", Send},
-	{"client  none            part                 full .      confirming         flushed .", AwaitConfirmation},
-	{"client  none            part                 full .      waiting            flushed .", Drop},
-	{"client  none            part                 full absent empty              flushed .", Drop},
+	{"client  none            request,part-request .    .      confirming         checked .", AwaitQueue},
+	{"client  none            request              .    .      waiting            checked .", SkipStream},
+	{"client  none            part-request         .    .      waiting            checked .", Send},
+	{"client  none            part                 full .      confirming         checked .", AwaitQueue},
+	{"client  none            part                 full .      waiting            checked .", Drop},
+	{"client  none            part                 full absent empty              checked .", Drop},
+
+	{"client  none            .                    .    .      replay,long        new     .", Check},
+	{"client  none            plain,part           room .      replay,long        checked .", Enqueue},
+	{"client  none            plain,part           full .      replay,long        checked .", AwaitQueue},
+	{"client  none            request,part-request .    .      replay             checked .", AwaitQueue},
+	{"client  none            request,part-request .    .      long               checked .", Decline},
 }
 
 // combinations yields all facts, each with its value for each column.
@@ -84,7 +90,7 @@ func combinations() iter.Seq2[Facts, []string] {
 			}
 			f := Facts{
 				Sender: Sender(v[0]), Hold: Hold(v[1]), Request: v[2]%2 == 1, Split: v[2] >= 2, NoRoom: v[3] == 1,
-				Leaderless: v[4] == 1, Queue: Queue(v[5]), Flushed: v[6] == 1, TimedOut: v[7] == 1,
+				Leaderless: v[4] == 1, Queue: Queue(v[5]), Checked: v[6] == 1, TimedOut: v[7] == 1,
 			}
 			if rest > 0 || !yield(f, names) {
 				return
@@ -129,7 +135,7 @@ func TestAMessageWithALeaderAndNeitherHoldNorQueueIsSent(t *testing.T) {
 func TestAnAttemptThatHasFailedIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	for f, values := range combinations() {
-		failed := map[Action]bool{Enqueue: f.NoRoom, Defer: f.NoRoom, Flush: f.Flushed, AwaitLeader: f.TimedOut}
+		failed := map[Action]bool{Enqueue: f.NoRoom, Defer: f.NoRoom, Check: f.Checked, AwaitLeader: f.TimedOut}
 		if failed[Decide(f)] {
 			t.Errorf("%s: action %d", values, Decide(f))
 		}

@@ -85,9 +85,7 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 		return s.deliverStored(e, m).accepted
 	}
 	e = s.gate.awaitRelease(e.forShare(s, m))
-	if e.stream != nil {
-		s.gate.flush(e.stream.Queue)
-	}
+	s.gate.awaitReplay(e)
 	s.output.endRun()
 	if m.kind == verdict.GetResponse {
 		return s.deliverGet(e, m)

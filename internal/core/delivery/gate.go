@@ -12,6 +12,8 @@ import (
 type gate struct {
 	source *Source
 	waited leaderqueue.Wait
+	period uint64 // of the queue that took the source's latest message; see [leaderqueue.Queue.BusyPeriod]
+	queued int64  // bytes since the source last let a replay catch up
 }
 
 // needsAdmission reports whether the subject is held, or its stream has no leader or a queue. Every publish asks.
@@ -48,15 +50,20 @@ func (g *gate) decide(e *matchEntry, m *Message) (next *matchEntry, accepted boo
 			return nil, g.deliverWithoutStream(e, m)
 		case admission.Refuse:
 			return nil, false
+		case admission.Decline:
+			return g.decline(e, m)
 		case admission.Enqueue:
 			inOutage := e.lacksLeader() && e.hold == nil // a planned change needs no confirmation of its leader
 			if f.Split {
 				g.setAside(e, m, inOutage)
 				return nil, g.deliverWithoutStream(e, m)
 			}
-			f.NoRoom = !e.stream.Queue.Add(m.queued(g.source.generation), inOutage)
-			if !f.NoRoom { // a requester must not hear of "no responders"
-				return nil, g.deliverWithoutStream(e, m) || len(m.Reply) > 0
+			q := e.stream.Queue
+			f.NoRoom = !g.enqueue(q, m.queued(g.source.generation), inOutage)
+			if !f.NoRoom {
+				accepted = g.deliverWithoutStream(e, m)
+				g.yieldToReplay(q)
+				return nil, accepted || len(m.Reply) > 0 // a requester must not hear of "no responders"
 			}
 		case admission.Defer:
 			added, closed := e.hold.deferred.add(g.source, m)
@@ -70,8 +77,8 @@ func (g *gate) decide(e *matchEntry, m *Message) (next *matchEntry, accepted boo
 			f.Leaderless = e.leaderless
 			f.Stopped = e.stopped
 			f.NoRoom = true
-		case admission.Flush:
-			e = g.catchUp(e, m, &f)
+		case admission.Check:
+			e = g.check(e, m, &f)
 		case admission.AwaitShortHold:
 			ended := g.source.dispatcher.config.Clock.Await(g.shortHoldLeft(e.hold), e.hold.ended, g.beginWait())
 			f.Hold = admission.LongHold
@@ -79,7 +86,7 @@ func (g *gate) decide(e *matchEntry, m *Message) (next *matchEntry, accepted boo
 		case admission.AwaitRelease:
 			e = g.awaitRelease(e)
 			f = g.facts(e, m, admission.NoHold) // a client that has closed leaves e held, and must not wait again
-		case admission.AwaitConfirmation:
+		case admission.AwaitQueue:
 			e = g.poll(e, m, &f)
 		case admission.AwaitLeader:
 			f.TimedOut = g.source.sender.IsClosed() || !g.waited.Spend(e.stream, g.source.dispatcher.Clock().Now())
@@ -123,52 +130,32 @@ func (g *gate) sender() admission.Sender {
 	return admission.Unstoppable
 }
 
-// catchUp sends the queue of a client's stream if that has a leader. It returns a current entry, and updates f for it.
-func (g *gate) catchUp(e *matchEntry, m *Message, f *admission.Facts) *matchEntry {
+// check returns a current entry for a client's message, and updates f for it.
+func (g *gate) check(e *matchEntry, m *Message, f *admission.Facts) *matchEntry {
 	s := g.source
-	f.Queue = admission.Empty
-	for e.stream != nil {
-		q := e.stream.Queue
-		empty := !q.Busy()
-		if !e.lacksLeader() {
-			empty = g.flush(q)
-		}
-		// The flush may have waited, so the entry is checked after it. The parts of a message must keep theirs.
-		if !e.stamp.Fresh() && s.split == nil {
-			e = g.awaitRelease(e.rebuiltCopy(s))
-			continue
-		}
-		if !empty {
-			f.Queue = admission.Waiting
-		}
-		if !empty && !e.lacksLeader() && !s.sender.IsClosed() && q.ExpectsLeader() {
-			f.Queue = admission.Confirming
-		}
-		break
+	f.Queue = g.queueState(e)
+	// That may have waited, so the entry is checked after it. The parts of a message must keep theirs.
+	for e.stream != nil && !e.stamp.Fresh() && s.split == nil {
+		e = g.awaitRelease(e.rebuiltCopy(s))
+		f.Queue = g.queueState(e)
 	}
 	f.Leaderless = e.leaderless
 	f.Stopped = e.stopped
 	f.NoRoom = !g.mayQueue(e, m)
-	f.Flushed = true
+	f.Checked = true
 	return e
 }
 
-// poll holds a client for one polling interval, and then catches up.
+// poll holds a client for one polling interval, and then checks again.
 func (g *gate) poll(e *matchEntry, m *Message, f *admission.Facts) *matchEntry {
-	g.source.dispatcher.config.Clock.Await(leaderqueue.Poll, nil, g.beginWait())
-	return g.catchUp(e, m, f)
+	g.sleep()
+	return g.check(e, m, f)
 }
 
-// flush sends the messages of a queue if the source can wait for that, and reports whether the queue is then empty.
-func (g *gate) flush(q *leaderqueue.Queue) bool {
-	if !q.Busy() || !g.source.canWait() {
-		return !q.Busy()
-	}
-	return q.Flush(g.beginWait())
-}
+func (g *gate) sleep() { g.source.dispatcher.config.Clock.Await(leaderqueue.Poll, nil, g.beginWait()) }
 
-// beginWait writes the source's earlier messages, since the old leader may be waiting for them, and they must precede
-// what a queue sends. It returns a channel that is closed when the source has to give up.
+// beginWait writes the source's earlier messages, since the old leader may be waiting for them. It returns a channel
+// that is closed when the source has to give up.
 func (g *gate) beginWait() <-chan struct{} {
 	out := &g.source.output
 	out.endRun()

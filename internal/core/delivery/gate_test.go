@@ -18,7 +18,7 @@ func (n *network) assignStream(at *server, maxQueued int64) {
 		s.SetServerLocations(map[string]leaderqueue.Location{at.name: {Cluster: at.ClusterName()}})
 		s.SetClusterStream(leaderqueue.Stream{
 			ID: "1", Account: "A", Name: "S", Subjects: []string{"a"}, Servers: []string{at.name},
-			MaxQueued: maxQueued, HasLeader: func() bool { return true },
+			MaxQueued: maxQueued, HasLeader: func() bool { return true }, AwaitStored: func() {},
 		})
 	}
 }

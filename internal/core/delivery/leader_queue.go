@@ -121,6 +121,8 @@ func (b *queueBatch) Find(name []byte) (stream *leaderqueue.Subject, leaderless 
 	return b.entry.stream, b.entry.lacksLeader()
 }
 
+func (b *queueBatch) Stamp() leaderqueue.Stamp { return new(b.entry.stamp) }
+
 func (b *queueBatch) Send(m *leaderqueue.Message) bool {
 	s := b.source
 	s.ContinueIn(m.Generation.(*Generation))

@@ -91,13 +91,15 @@ func (g *gate) queueParts(sm *splitMessage) {
 
 // awaitRoom adds the parts to their queue. It reports false if that has had no room for as long as a client may wait.
 func (g *gate) awaitRoom(p *admittedParts) bool {
-	s, clock := g.source, g.source.dispatcher.Clock()
-	for !p.stream.Queue.Add(p.first, p.inOutage) {
-		if s.sender.IsClosed() || !g.waited.Spend(p.stream, clock.Now()) {
+	s, q := g.source, p.stream.Queue
+	for !g.enqueue(q, p.first, p.inOutage) {
+		mayWait := g.stateOf(q).IsReplay() || !s.sender.IsClosed() && g.waited.Spend(p.stream, s.dispatcher.Clock().Now())
+		if !mayWait {
 			return false
 		}
-		clock.Await(leaderqueue.Poll, nil, g.beginWait())
+		g.sleep()
 	}
+	g.yieldToReplay(q)
 	return true
 }
 

@@ -8,8 +8,18 @@
 // A stream whose store has failed is *stopped*. It stays subscribed, to refuse requests and to keep the messages that
 // cannot be queued, but for the queue it has no leader. A single server lists only such streams.
 //
-// A queue seeks a leader every 100 ms. It sends its messages in order through a [Batch], once there is interest in the
-// subject and a leader has answered.
+// # Replay
+//
+// A queue sends its messages in order through a [Batch], on its own goroutine, once there is interest in the subject
+// and a leader has answered. The return of a store wakes it, and so does a client that finds interest. Otherwise it
+// checks a [Stamp] every 100 ms.
+//
+//   - Clients add their plain messages behind the backlog, so their subscribers do not wait for it. Together, heavy
+//     publishers get half of the replay's rate, so the queue empties under any load; see [Queue.CatchingUp].
+//   - A request must not overtake the queue. After a planned change it waits. After an outage it waits for the first
+//     500 ms of the replay, and is then declined.
+//   - After an outage, the backlog stays in the queue until the stream can store it; see [Pace]. In the stream's inbox
+//     it would delay the requests of other servers.
 //
 // # Limits
 //

@@ -60,6 +60,9 @@ func (x *Index) set(t *Table, c Stream) (changed []string) {
 	if len(next) == 0 {
 		delete(x.byID, c.ID)
 	}
+	if len(old) > 0 { // their messages are to be dropped
+		queue.wake()
+	}
 	return changed
 }
 

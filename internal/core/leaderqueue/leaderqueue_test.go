@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/admission"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/leaderqueue"
 	"github.com/trellismq/trellis/internal/core/timing"
@@ -25,12 +26,15 @@ type server struct {
 	drops  *drops.Log
 
 	interest, answers, removed atomic.Bool
+	batches                    atomic.Int64
+	awaitStored                func()
 
 	mu  sync.Mutex
 	got []string
 }
 
 func (s *server) Begin(string) leaderqueue.Batch {
+	s.batches.Add(1)
 	if s.removed.Load() {
 		return nil
 	}
@@ -42,8 +46,12 @@ func (*server) Full() bool                 { return false }
 func (*server) End()                       {}
 
 func (s *server) Find(name []byte) (*leaderqueue.Subject, bool) {
-	return s.Index("A").Find(string(name)), !s.interest.Load()
+	stream := s.Index("A").Find(string(name))
+	return stream, !s.interest.Load() || stream != nil && stream.Stopped()
 }
+
+func (s *server) Stamp() leaderqueue.Stamp { return s }
+func (s *server) Fresh() bool              { return !s.interest.Load() }
 
 func (s *server) Send(m *leaderqueue.Message) bool {
 	s.mu.Lock()
@@ -63,7 +71,7 @@ func (s *server) after(d time.Duration) string {
 func (s *server) stream(id string, subjects ...string) leaderqueue.Stream {
 	return leaderqueue.Stream{
 		ID: id, Account: "A", Name: id, Subjects: subjects, Servers: []string{"n1"}, MaxQueued: 1 << 20,
-		HasLeader: s.answers.Load,
+		HasLeader: s.answers.Load, AwaitStored: func() { s.awaitStored() },
 	}
 }
 
@@ -87,7 +95,7 @@ func run(t *testing.T, test func(*testing.T, *server)) {
 		s.Set(s.stream("S", "s.*"))
 		test(t, s)
 		s.removed.Store(true)
-		time.Sleep(time.Second)
+		time.Sleep(6 * time.Second)
 		if used := s.budget.Leaderless.Used(); used != 0 {
 			t.Errorf("%d bytes stay charged", used)
 		}
@@ -99,14 +107,14 @@ func TestMessagesWaitUntilALeaderAnswers(t *testing.T) {
 		q := s.Index("A").Find("s.1").Queue
 		s.add("s.1", "a", "b")
 		s.add("s.2", "c")
-		if got := s.after(time.Second); got != "" || !q.Busy() || q.ExpectsLeader() {
+		if got := s.after(time.Second); got != "" || stateOf(q) != admission.Waiting {
 			t.Errorf("without interest: sent %q", got)
 		}
 		s.interest.Store(true)
-		if got := s.after(time.Second / 2); got != "" || !q.ExpectsLeader() {
+		if got := s.after(time.Second / 2); got != "" || stateOf(q) != admission.Confirming {
 			t.Errorf("with new interest: sent %q", got)
 		}
-		if got := s.after(time.Second); got != "" || q.ExpectsLeader() {
+		if got := s.after(time.Second); got != "" || stateOf(q) != admission.Waiting {
 			t.Errorf("with the interest of a deposed leader: sent %q", got)
 		}
 		s.answers.Store(true)
@@ -114,6 +122,63 @@ func TestMessagesWaitUntilALeaderAnswers(t *testing.T) {
 			t.Errorf("with a leader: sent %q", got)
 		}
 	})
+}
+
+func stateOf(q *leaderqueue.Queue) admission.Queue { return q.Check(func() {}) }
+
+func TestAWaitingQueueRarelyLooksForALeaderAndGoesOnWhenItsStoreReturns(t *testing.T) {
+	run(t, func(t *testing.T, s *server) {
+		s.add("s.1", "a")
+		s.after(time.Minute)
+		s.SetStopped("A", "S", true)
+		s.interest.Store(true)
+		s.answers.Store(true)
+		if got := s.after(time.Minute); got != "" || s.batches.Load() > 30 {
+			t.Errorf("sent %q, and looked for a leader %d times", got, s.batches.Load())
+		}
+		s.SetStopped("A", "S", false)
+		if got := s.after(time.Millisecond); got != "a;" {
+			t.Errorf("sent %q", got)
+		}
+	})
+}
+
+func TestAReplayWaitsForTheStoreUnlessTheServerIsAboutToStop(t *testing.T) {
+	run(t, func(t *testing.T, s *server) {
+		s.awaitStored = func() { time.Sleep(time.Second) }
+		q := s.Index("A").Find("s.1").Queue
+		s.add("s.1", slices.Repeat([]string{strings.Repeat("x", 128<<10)}, 7)...)
+		s.interest.Store(true)
+		s.answers.Store(true)
+		if sent := strings.Count(s.after(200*time.Millisecond), ";"); sent != 2 || stateOf(q) != admission.Replay {
+			t.Errorf("the first portion has %d messages", sent)
+		}
+		time.Sleep(500 * time.Millisecond)
+		if stateOf(q) != admission.LongReplay {
+			t.Errorf("the state is %d", stateOf(q))
+		}
+		q.Flush(nil)
+		if sent := strings.Count(s.after(0), ";"); sent != 7 || q.Busy() {
+			t.Errorf("sent %d messages", sent)
+		}
+	})
+}
+
+func TestPortionsKeepEveryStoreBusyButNotForLong(t *testing.T) {
+	t.Parallel()
+	for _, latency := range []time.Duration{0, 10 * time.Millisecond, 100 * time.Millisecond, time.Second} {
+		for _, bytesPerSecond := range []int64{2 << 20, 10 << 20} {
+			var pace leaderqueue.Pace
+			var working time.Duration
+			for range 30 {
+				working = time.Duration(pace.Portion()) * time.Second / time.Duration(bytesPerSecond)
+				pace.NoteStored(latency + working)
+			}
+			if working < 150*time.Millisecond || working > 350*time.Millisecond+latency/4 {
+				t.Errorf("at %v and %d bytes a second, a portion takes %v", latency, bytesPerSecond, working)
+			}
+		}
+	}
 }
 
 func TestMessagesOfAReplacedStreamAreCountedAsDropped(t *testing.T) {

@@ -50,10 +50,6 @@ const (
 	queuedMessageSize = 256
 	// keptFactor is by how much the messages that a stream keeps may exceed the size of its queue.
 	keptFactor = 3
-	// queuePoll is how often a queue checks for a leader.
-	queuePoll = 100 * time.Millisecond
-	// maxConfirmation is how long a client waits for a queue to learn whether new interest is that of a leader.
-	maxConfirmation = time.Second
 )
 
 // Queue holds the messages that this server's clients have published to a stream without a leader. Their
@@ -66,23 +62,21 @@ type Queue struct {
 	accountBytes    *atomic.Int64 // in all queues of the account
 	share           budget.Share  // the bytes in this one
 	hasLeader       func() bool   // see Stream
+	awaitStored     func()        // likewise
 
 	stopped atomic.Bool // see Table.SetStopped
 
-	busy atomic.Bool   // some message has not been written to the leader yet
-	turn chan struct{} // held during Flush
+	period atomic.Uint64 // see BusyPeriod
+	turn   chan struct{} // held while messages are sent or dropped
+	woken  chan struct{} // makes watch look for a leader; capacity 1
 
-	mu         sync.Mutex // guards the fields below, and changes of busy
+	mu         sync.Mutex // guards the fields below, and changes of period
 	head, tail *queuedMessage
 	watched    bool      // a goroutine runs watch
-	movedAt    time.Time // when head last changed
+	movedAt    time.Time // when head last changed, or the store returned
 	outage     *outage   // nil unless the stream has been without a leader, and none has answered since
-}
-
-// outage keeps the messages in a queue. Interest that may lead to the stream does not end it, because that may belong
-// to a deposed leader, or to a subscriber behind a connection without stream marks.
-type outage struct {
-	interestAt time.Time // when interest was first found, or zero
+	replay     replay    // valid while outage is nil
+	hurried    bool      // this server may be about to stop, so the replay does not wait for the stream's store
 }
 
 type queuedMessage struct {
@@ -90,7 +84,8 @@ type queuedMessage struct {
 	message Message
 }
 
-func queuedSize(m *Message) (size int64) {
+// Size returns the bytes that m takes in a queue.
+func (m *Message) Size() (size int64) {
 	for part := m; part != nil; part = part.Next {
 		size += int64(queuedMessageSize + len(part.Subject) + len(part.Payload))
 	}
@@ -101,17 +96,22 @@ func newQueue(t *Table, accountBytes *atomic.Int64, c Stream) *Queue {
 	return &Queue{
 		table: t, account: c.Account, stream: c.Name, number: lastNumber.Add(1), maxBytes: c.MaxQueued,
 		accountBytes: accountBytes, share: budget.Share{Pool: t.config.Pool},
-		hasLeader: c.HasLeader, turn: make(chan struct{}, 1),
+		hasLeader: c.HasLeader, awaitStored: c.AwaitStored,
+		turn: make(chan struct{}, 1), woken: make(chan struct{}, 1),
 	}
 }
 
 // Busy reports whether some message has not been written to the leader yet.
-func (q *Queue) Busy() bool { return q.busy.Load() }
+func (q *Queue) Busy() bool { return q.period.Load() != 0 }
+
+// BusyPeriod returns a number that no other queue has, and that changes each time the queue becomes busy. It returns 0
+// while the queue is not busy.
+func (q *Queue) BusyPeriod() uint64 { return q.period.Load() }
 
 // Add keeps a copy of m, and reports whether there was room for it. With inOutage, the messages stay until a leader
 // has answered.
 func (q *Queue) Add(m *Message, inOutage bool) bool {
-	size := queuedSize(m)
+	size := m.Size()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.hasRoom(size, q.maxBytes) {
@@ -132,7 +132,12 @@ func (q *Queue) Add(m *Message, inOutage bool) bool {
 	if inOutage && q.outage == nil {
 		q.outage = new(outage)
 	}
-	q.busy.Store(true)
+	if q.replay.sent > 0 {
+		q.replay.added += size
+	}
+	if !q.Busy() {
+		q.period.Store(lastNumber.Add(1))
+	}
 	if !q.watched {
 		q.watched = true
 		go q.watch()
@@ -182,7 +187,9 @@ func (q *Queue) first() *Message {
 func (q *Queue) removeFirst() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.charge(-queuedSize(&q.head.message))
+	size := q.head.message.Size()
+	q.charge(-size)
+	q.replay.sent += size
 	if g := q.head.message.Generation; g != nil {
 		g.Release()
 	}
@@ -192,52 +199,4 @@ func (q *Queue) removeFirst() {
 		q.tail = nil
 		q.outage = nil
 	}
-}
-
-// noteOutage records that the stream has no leader.
-func (q *Queue) noteOutage() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.outage == nil || !q.outage.interestAt.IsZero() {
-		q.outage = new(outage)
-	}
-}
-
-// noteInterest records that the stream may have a leader, and reports whether the messages may be sent.
-func (q *Queue) noteInterest() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.outage != nil && q.outage.interestAt.IsZero() {
-		q.outage.interestAt = q.table.config.Clock.Now()
-	}
-	return q.outage == nil
-}
-
-// ExpectsLeader reports whether the outage has ended, or has had interest for less than maxConfirmation.
-func (q *Queue) ExpectsLeader() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.outage == nil {
-		return true
-	}
-	since := q.outage.interestAt
-	return !since.IsZero() && q.table.config.Clock.Now().Sub(since) < maxConfirmation
-}
-
-// confirmLeader ends an outage that has interest if a leader answers, and reports whether one did.
-func (q *Queue) confirmLeader() bool {
-	q.mu.Lock()
-	asked := q.outage
-	hasInterest := asked != nil && !asked.interestAt.IsZero()
-	q.mu.Unlock()
-	if !hasInterest || !q.hasLeader() { // it may wait for an election, so the lock is not held
-		return false
-	}
-	q.table.config.Host.FlushPeers(q.table.ctx) // its subscriptions come on another connection than its answer
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.outage == asked { // the answer says nothing about an outage that has begun since
-		q.outage = nil
-	}
-	return true
 }

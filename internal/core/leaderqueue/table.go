@@ -28,6 +28,8 @@ type Stream struct {
 	MaxQueued int64
 	// HasLeader reports whether a leader answers. It may wait for an election.
 	HasLeader func() bool
+	// AwaitStored waits until the leader has stored what this server has sent so far, but for a few seconds at most.
+	AwaitStored func()
 }
 
 // Location says where a JetStream server is, seen from this one.
@@ -94,6 +96,9 @@ func (t *Table) SetStopped(account, id string, stopped bool) (changed []string) 
 		return nil
 	}
 	queue.stopped.Store(stopped)
+	if !stopped {
+		queue.noteStoreReturned()
+	}
 	for _, s := range index.byID[id] { // t.mu excludes writers
 		changed = append(changed, s.Pattern)
 	}
@@ -139,6 +144,9 @@ func (t *Table) Clear() {
 func (t *Table) Drain(ctx context.Context) {
 	queues := t.busyQueues()
 	for _, q := range queues {
+		q.hurry()
+	}
+	for _, q := range queues {
 		q.drain(ctx)
 	}
 	if len(queues) > 0 {
@@ -152,7 +160,7 @@ func (t *Table) busyQueues() (queues []*Queue) {
 	defer t.mu.Unlock()
 	for _, index := range t.byAccount {
 		for _, subjects := range index.byID { // t.mu excludes writers
-			if q := subjects[0].Queue; q.busy.Load() {
+			if q := subjects[0].Queue; q.Busy() {
 				queues = append(queues, q)
 			}
 		}

@@ -42,15 +42,21 @@ type fallibleStore struct {
 	data  *fallibleData
 	fault atomic.Int32 // a storeFault
 	delay atomic.Int64 // a time.Duration that each opening and each listing of documents takes
+	// recordTime is a time.Duration for which each record of a write keeps the store busy.
+	recordTime atomic.Int64
 
 	commitTime time.Duration // of each write; set before the servers start
 	mu         sync.Mutex    // guards the field below
 	lastCommit chan struct{} // is closed when the latest write has been confirmed; nil before the first
 }
 
-// delayed returns a callback that confirms a write after commitTime, and after the earlier writes.
-func (d *fallibleStore) delayed(done func(error)) func(error) {
-	if d.commitTime == 0 {
+// delayed returns a callback that confirms a write after commitTime, the earlier writes and its own records.
+func (d *fallibleStore) delayed(b *storage.Batch, done func(error)) func(error) {
+	busyTime := time.Duration(0)
+	for _, op := range b.Ops {
+		busyTime += time.Duration(len(op.Records)) * time.Duration(d.recordTime.Load())
+	}
+	if d.commitTime == 0 && d.recordTime.Load() == 0 {
 		return done
 	}
 	d.mu.Lock()
@@ -62,6 +68,7 @@ func (d *fallibleStore) delayed(done func(error)) func(error) {
 			if earlier != nil {
 				<-earlier
 			}
+			time.Sleep(busyTime)
 			done(err)
 			close(confirmed)
 		})
@@ -143,7 +150,7 @@ func (c fallibleConnection) Submit(b *storage.Batch, done func(error)) error {
 	case d.has(refusesRecords) && slices.ContainsFunc(b.Ops, func(op storage.Op) bool { return len(op.Records) > 0 }):
 		return down
 	}
-	return c.Store.Submit(b, d.delayed(done))
+	return c.Store.Submit(b, d.delayed(b, done))
 }
 
 func (c fallibleConnection) Reopen(ctx context.Context) (storage.Opening, error) {

@@ -49,6 +49,15 @@ func (p Publish) Size() (size int64) {
 	return size
 }
 
+// Prefix returns the number and size of the first publishes that have at least some bytes, or of all.
+func Prefix(publishes []Publish, bytes int64) (n int, size int64) {
+	for n < len(publishes) && size < bytes {
+		size += publishes[n].Size()
+		n++
+	}
+	return n, size
+}
+
 // IsStored reports whether the failed write was applied, given the last sequence of the stream after it was loaded.
 func (p Publish) IsStored(last uint64) bool { return p.Sequence != 0 && p.Sequence <= last }
 
@@ -63,11 +72,15 @@ type Budget interface {
 // List holds publishes in their order. The zero value is empty. It is not safe for concurrent use.
 type List struct {
 	publishes []Publish
+	size      int64  // of all publishes
 	budget    Budget // to which they are charged
 }
 
 // Len returns the number of publishes.
 func (l *List) Len() int { return len(l.publishes) }
+
+// Size returns the bytes of memory that the publishes take.
+func (l *List) Size() int64 { return l.size }
 
 // Add appends a publish, and reports false if the budget has no room. A list that has publishes keeps their budget.
 func (l *List) Add(p Publish, budget Budget) bool {
@@ -77,21 +90,19 @@ func (l *List) Add(p Publish, budget Budget) bool {
 	hasRoom := l.budget.Reserve(p.Size())
 	if hasRoom {
 		l.publishes = append(l.publishes, p)
+		l.size += p.Size()
 	}
 	return hasRoom
 }
 
 // Take removes the oldest publishes, until they have at least some bytes or none is left.
 func (l *List) Take(bytes int64) (taken []Publish, size int64) {
-	n := 0
-	for n < l.Len() && size < bytes {
-		size += l.publishes[n].Size()
-		n++
-	}
+	n, size := Prefix(l.publishes, bytes)
 	if n == 0 {
 		return nil, 0
 	}
 	l.budget.Release(size)
+	l.size -= size
 	taken = l.publishes[:n:n]
 	l.publishes = l.publishes[n:]
 	if l.Len() == 0 {
