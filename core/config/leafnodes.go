@@ -2,12 +2,11 @@ package config
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/internal/base/version"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -104,31 +103,15 @@ var leafSchema = option.NewSchema([]option.Binding[*LeafNodes]{
 })
 
 // minLeafVersion is the lowest version that min_version can ask for.
-var minLeafVersion = [3]int64{2, 8, 0}
+var minLeafVersion = version.Numbers{2, 8, 0}
 
 func checkMinVersion(n *option.Node, text string) {
-	var version [3]int64
-	parts := strings.SplitN(strings.TrimPrefix(text, "v"), ".", 3)
-	for i := range version {
-		var err error
-		if i < len(parts) {
-			// A pre-release suffix says nothing about the order of releases here.
-			number, _, _ := strings.Cut(parts[i], "-")
-			version[i], err = strconv.ParseInt(number, 10, 32)
-		}
-		if i >= len(parts) || err != nil {
-			n.Errorf("invalid leafnode's minimum version: %q is not a version such as 2.8.0", text)
-			return
-		}
-	}
-	for i, least := range minLeafVersion {
-		if version[i] > least {
-			return
-		}
-		if version[i] < least {
-			n.Errorf("the minimum version should be at least 2.8.0")
-			return
-		}
+	minimum, complete := version.Parse(text)
+	switch {
+	case !complete:
+		n.Errorf("invalid leafnode's minimum version: %q is not a version such as 2.8.0", text)
+	case minimum.Compare(minLeafVersion) < 0:
+		n.Errorf("the minimum version should be at least 2.8.0")
 	}
 }
 

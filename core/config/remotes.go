@@ -3,8 +3,6 @@ package config
 import (
 	"net"
 	"net/url"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +10,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/homedir"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -74,7 +73,7 @@ var remoteSchema = option.NewSchema([]option.Binding[*Remote]{
 		Doc("Local account bound to the remote."),
 		func(r *Remote) *string { return &r.Account }),
 	option.Into(option.Text("credentials").Alias("creds").
-		Normal(expandPath).
+		Normal(homedir.Expand).
 		Doc("Credentials file; ~ and environment variables are expanded."),
 		func(r *Remote) *string { return &r.Credentials }),
 	option.Into(option.Text("nkey").Alias("seed").Secret().
@@ -208,20 +207,6 @@ func checkSeed(n *option.Node, seed string) {
 		return
 	}
 	pair.Wipe()
-}
-
-// expandPath expands a leading ~ and variables of the environment.
-func expandPath(path string) string {
-	path = os.ExpandEnv(path)
-	rest, found := strings.CutPrefix(path, "~")
-	if !found {
-		return path
-	}
-	home, err := os.UserHomeDir()
-	if err != nil {
-		return path
-	}
-	return filepath.Join(home, rest)
 }
 
 func denyOption(names ...string) *option.Of[[]string] {

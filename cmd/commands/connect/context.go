@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/net/proxy"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/homedir"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
@@ -191,12 +191,7 @@ func resolvePath(text string) (string, error) {
 	if path == "" {
 		return "", errors.New("the path is empty once its variables are expanded")
 	}
-	rest, inHome := strings.CutPrefix(path, "~")
-	if !inHome {
-		return path, nil
-	}
-	home, err := homeDir()
-	return filepath.Join(home, rest), err
+	return homedir.Replace(path, homeDir)
 }
 
 // socksDialer returns the dialer for the URL of a proxy, or nil for "". Its error omits the URL, which may have a

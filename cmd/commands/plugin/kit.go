@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/shellword"
+	"github.com/trellismq/trellis/internal/base/version"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
@@ -66,20 +67,13 @@ func (p *project) kit() (*copiedKit, error) {
 		return nil, err
 	}
 	release := strings.TrimSpace(string(text))
-	recorded, ok := parseRelease(release)
-	if !ok {
+	recorded, _ := version.Parse(release)
+	if recorded.String() != release {
 		return nil, fmt.Errorf("%s: %.40q is not a release such as %s; correct or delete the file",
 			path, release, buildinfo.ComingVersion)
 	}
-	own, _ := parseRelease(buildinfo.ComingVersion)
-	return &copiedKit{kitLayouts[found], release, slices.Compare(own, recorded)}, nil
-}
-
-// parseRelease returns the three numbers of a release.
-func parseRelease(text string) (numbers []uint, ok bool) {
-	var major, minor, patch uint
-	_, err := fmt.Sscanf(text, "%d.%d.%d", &major, &minor, &patch)
-	return []uint{major, minor, patch}, err == nil && text == fmt.Sprintf("%d.%d.%d", major, minor, patch)
+	own, _ := version.Parse(buildinfo.ComingVersion)
+	return &copiedKit{kitLayouts[found], release, own.Compare(recorded)}, nil
 }
 
 // noteOldKit says how to renew a kit that is older than this program.

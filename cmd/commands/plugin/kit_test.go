@@ -1,9 +1,7 @@
 package plugin
 
 import (
-	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -68,18 +66,4 @@ func TestTheKitOfEveryLanguageIsRenewed(t *testing.T) {
 			}
 		})
 	}
-}
-
-func FuzzParseRelease(f *testing.F) {
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 20 {
-		f.Add(random.UintN(200), random.UintN(200), random.UintN(200), "")
-	}
-	f.Add(uint(0), uint(12), uint(0), ".1")
-	f.Fuzz(func(t *testing.T, major, minor, patch uint, suffix string) {
-		numbers, ok := parseRelease(fmt.Sprintf("%d.%d.%d%s", major, minor, patch, suffix))
-		if same := ok && slices.Equal(numbers, []uint{major, minor, patch}); same != (suffix == "") {
-			t.Errorf("%d.%d.%d%s is read as %v, %t", major, minor, patch, suffix, numbers, ok)
-		}
-	})
 }

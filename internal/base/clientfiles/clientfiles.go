@@ -6,8 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/nats-io/nats.go"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/internal/base/armor"
+	"github.com/trellismq/trellis/internal/base/homedir"
 	"github.com/trellismq/trellis/sdk/textfile"
 	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
@@ -22,7 +21,7 @@ import (
 // Credentials authenticates with the user JWT and the seed in a credentials file. The path may contain environment
 // variables and begin with "~".
 func Credentials(path string) nats.Option {
-	path = expand(path)
+	path = homedir.Expand(path)
 	return nats.UserJWT(func() (string, error) {
 		text, err := readArmored(path)
 		if err != nil {
@@ -42,16 +41,6 @@ func readArmored(path string) ([]byte, error) {
 	}
 	defer clear(text)
 	return armor.Trim(text), nil
-}
-
-func expand(path string) string {
-	path = os.ExpandEnv(path)
-	if rest, found := strings.CutPrefix(path, "~"); found {
-		if home, err := os.UserHomeDir(); err == nil {
-			return filepath.Join(home, rest)
-		}
-	}
-	return path
 }
 
 // Nkey authenticates with the user seed in a file.

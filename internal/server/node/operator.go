@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/issuetime"
+	"github.com/trellismq/trellis/internal/base/version"
 	"github.com/trellismq/trellis/internal/core/configured"
 )
 
@@ -82,7 +82,8 @@ func applyOperatorDefaults(o *config.Options, operators []*jwt.Operator) error {
 
 // checkServerVersion refuses an operator that requires a newer server version.
 func checkServerVersion(operator *jwt.Operator) error {
-	wanted, ours := versionNumbers(operator.ServerVersion), versionNumbers(broker.NATSVersion)
+	wanted, _ := version.Parse(operator.ServerVersion)
+	ours, _ := version.Parse(broker.NATSVersion)
 	for i, part := range [...]string{"major", "minor", "update"} {
 		if wanted[i] != ours[i] {
 			if wanted[i] < ours[i] {
@@ -93,14 +94,6 @@ func checkServerVersion(operator *jwt.Operator) error {
 		}
 	}
 	return nil
-}
-
-// versionNumbers returns the major, minor and patch numbers. A missing or invalid one is 0.
-func versionNumbers(version string) (numbers [3]int) {
-	for i, text := range strings.SplitN(strings.TrimPrefix(version, "v"), ".", len(numbers)) {
-		numbers[i], _ = strconv.Atoi(text)
-	}
-	return numbers
 }
 
 func checkResolver(o *config.Options) error {

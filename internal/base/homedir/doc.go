@@ -1,0 +1,2 @@
+// Package homedir expands the "~" with which a path begins.
+package homedir
