@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/backend"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -54,18 +53,18 @@ func (a *authenticator) askAbout(ctx context.Context, request auth.Request) (dec
 
 // readDecision interprets the body of a response with status 200. Unlike that for a login, it must have a result.
 func (a *authenticator) readDecision(text []byte) (decision, error) {
-	members, err := backend.Members(bytes.TrimPrefix(text, []byte("\ufeff")))
+	members, err := backend.ReadMembers(bytes.TrimPrefix(text, []byte("\ufeff")))
 	if err != nil {
 		return decision{}, err
 	}
-	if !slices.ContainsFunc(members, func(m backend.Member) bool { return m.Name == "result" }) {
+	if members.Value("result") == nil {
 		return decision{}, errors.New(`it needs a result: "allow", "deny" or "ignore"`)
 	}
 	outcome, err := a.resultOf(members)
 	if err != nil || outcome != auth.Accept {
 		return decision{outcome: outcome}, err
 	}
-	if err := backend.CheckMembers(members, "result"); err != nil { // it may have been meant as a restriction
+	if err := members.Check("result"); err != nil { // it may have been meant as a restriction
 		return malformed(members, err)
 	}
 	return decision{outcome: auth.Accept}, nil

@@ -84,7 +84,7 @@ func (a *authenticator) readBody(body io.Reader) (decision, error) {
 	if err != nil {
 		return decision{}, fmt.Errorf("reading the response: %w", err)
 	}
-	members, err := backend.Members(bytes.TrimPrefix(text, []byte("\ufeff")))
+	members, err := backend.ReadMembers(bytes.TrimPrefix(text, []byte("\ufeff")))
 	if int64(len(text)) > a.maxResponse {
 		return malformed(members, fmt.Errorf("it exceeds max_response of %d bytes", a.maxResponse))
 	}
@@ -108,24 +108,24 @@ func (a *authenticator) readBody(body io.Reader) (decision, error) {
 }
 
 // malformed rejects a login for a fault in the body, unless no member shows that the body is about a user.
-func malformed(members []backend.Member, fault error) (decision, error) {
+func malformed(members backend.Members, fault error) (decision, error) {
 	err := fmt.Errorf("invalid response: %w", fault)
-	if !slices.ContainsFunc(members, func(m backend.Member) bool { return slices.Contains(knownMembers, m.Name) }) {
+	if !slices.ContainsFunc(members.Names(), func(name string) bool { return slices.Contains(knownMembers, name) }) {
 		return decision{}, err
 	}
 	return decision{outcome: auth.Reject, detail: err.Error()}, nil
 }
 
-func (a *authenticator) resultOf(members []backend.Member) (auth.Outcome, error) {
-	i := slices.IndexFunc(members, func(m backend.Member) bool { return m.Name == "result" })
+func (a *authenticator) resultOf(members backend.Members) (auth.Outcome, error) {
+	value := members.Value("result")
 	switch {
-	case i < 0 && a.requireResult:
+	case value == nil && a.requireResult:
 		return 0, errors.New("it has no result, which require_result needs")
-	case i < 0:
+	case value == nil:
 		return auth.Accept, nil
 	}
 	var result string
-	err := json.Unmarshal(members[i].Value, &result)
+	err := json.Unmarshal(value, &result)
 	outcome, known := results[result]
 	if err != nil || !known {
 		return 0, errors.New(`result must be "allow", "deny" or "ignore"`)
@@ -133,13 +133,13 @@ func (a *authenticator) resultOf(members []backend.Member) (auth.Outcome, error)
 	return outcome, nil
 }
 
-func recordOf(members []backend.Member) (*backend.Record, error) {
-	if err := backend.CheckMembers(members, knownMembers...); err != nil {
+func recordOf(members backend.Members) (*backend.Record, error) {
+	if err := members.Check(knownMembers...); err != nil {
 		return nil, err
 	}
 	record := new(backend.Record)
-	for _, m := range members {
-		if err := setMember(record, m.Name, m.Value); err != nil {
+	for _, name := range members.Names() {
+		if err := setMember(record, name, members.Value(name)); err != nil {
 			return nil, err
 		}
 	}

@@ -2,59 +2,59 @@ package backend
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"unicode/utf8"
 )
 
-// Member is a member of a JSON object.
-type Member struct {
-	Name  string
-	Value json.RawMessage
+// Members are the members of a JSON object by their exact names. Each has as many values as the object repeats it.
+type Members map[string]values
+
+type values [][]byte
+
+// UnmarshalJSON adds a value.
+func (v *values) UnmarshalJSON(text []byte) error {
+	*v = append(*v, bytes.Clone(text))
+	return nil
 }
 
-var errNoObject = errors.New("it is not a JSON object")
-
-// Members splits a JSON object. Unmarshaling would ignore the case of names, and let the last of two members win. With
-// an error, it returns the members that it has reached, of which the last may lack its value.
-func Members(text []byte) ([]Member, error) {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	if first, _ := decoder.Token(); first != json.Delim('{') {
-		return nil, errNoObject
-	}
-	var members []Member
-	for decoder.More() {
-		token, err := decoder.Token()
-		if err != nil {
-			return members, errNoObject
-		}
-		var member Member
-		member.Name, _ = token.(string)
-		err = decoder.Decode(&member.Value)
-		members = append(members, member)
-		if err != nil {
-			return members, errNoObject
-		}
-	}
-	if !json.Valid(text) {
-		return members, errNoObject
+// ReadMembers splits a JSON object. It leaves repeated members and invalid UTF-8 to [Members.Check], because a refusal
+// counts even with such a fault. With an error, it returns the members so far, of which the last may lack its value.
+func ReadMembers(text []byte) (Members, error) {
+	var members Members
+	err := json.Unmarshal(text, &members, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	if err != nil || members == nil {
+		return members, errors.New("it is not a JSON object")
 	}
 	return members, nil
 }
 
-// CheckMembers returns an error for a member that is unknown, repeated or not in UTF-8.
-func CheckMembers(members []Member, known ...string) error {
-	for i, m := range members {
+// Names returns the names of the members in order.
+func (m Members) Names() []string { return slices.Sorted(maps.Keys(m)) }
+
+// Check returns an error for a member that is unknown, repeated or not in UTF-8.
+func (m Members) Check(known ...string) error {
+	for _, name := range m.Names() {
 		switch {
-		case !slices.Contains(known, m.Name):
-			return fmt.Errorf("unknown member %q, expected one of %v", m.Name, known)
-		case slices.ContainsFunc(members[:i], func(earlier Member) bool { return earlier.Name == m.Name }):
-			return fmt.Errorf("it has the member %q twice", m.Name)
-		case !utf8.Valid(m.Value):
-			return fmt.Errorf("%s is not in UTF-8", m.Name)
+		case !slices.Contains(known, name):
+			return fmt.Errorf("unknown member %q, expected one of %v", name, known)
+		case len(m[name]) > 1:
+			return fmt.Errorf("it has the member %q twice", name)
+		case !utf8.Valid(m.Value(name)):
+			return fmt.Errorf("%s is not in UTF-8", name)
 		}
 	}
 	return nil
+}
+
+// Value returns the first value of a member, or nil if it has none.
+func (m Members) Value(name string) []byte {
+	if len(m[name]) == 0 {
+		return nil
+	}
+	return m[name][0]
 }

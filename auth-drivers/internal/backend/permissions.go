@@ -27,7 +27,7 @@ func parseSubjects(field string, text []byte) (auth.Subjects, error) {
 		return auth.Subjects{Allow: list}, nil
 	}
 	var subjects auth.Subjects
-	members, err := Members(text)
+	members, err := ReadMembers(text)
 	if err != nil || len(members) == 0 {
 		return subjects, fmt.Errorf("%s must be a JSON list or string, or an object with allow or deny: "+
 			`[] permits none, and [">"] all`, field)
@@ -36,15 +36,15 @@ func parseSubjects(field string, text []byte) (auth.Subjects, error) {
 		"allow": &subjects.Allow, "deny": &subjects.Deny, "authorize": &subjects.Authorize,
 		"allow_topics": &subjects.AllowTopics, "deny_topics": &subjects.DenyTopics,
 	}
-	if err := CheckMembers(members, slices.Sorted(maps.Keys(lists))...); err != nil {
+	if err := members.Check(slices.Sorted(maps.Keys(lists))...); err != nil {
 		return subjects, fmt.Errorf("%s: %w", field, err)
 	}
-	for _, m := range members {
-		list := parseOneOrMany(m.Value)
+	for _, name := range members.Names() {
+		list := parseOneOrMany(members.Value(name))
 		if list == nil {
-			return subjects, fmt.Errorf("%s.%s must be a subject or a JSON list of subjects", field, m.Name)
+			return subjects, fmt.Errorf("%s.%s must be a subject or a JSON list of subjects", field, name)
 		}
-		*lists[m.Name] = list
+		*lists[name] = list
 	}
 	if subjects.Allow == nil && subjects.Restricts() {
 		subjects.Allow = []string{}
@@ -81,18 +81,18 @@ func parseResponses(text []byte) (*auth.Responses, error) {
 	case "false", "0":
 		return nil, nil
 	}
-	members, err := Members(text)
+	members, err := ReadMembers(text)
 	if err != nil {
 		return nil, errors.New("allow_responses must be true, false, or an object with max or expires")
 	}
-	if err := CheckMembers(members, "max", "expires"); err != nil {
+	if err := members.Check("max", "expires"); err != nil {
 		return nil, fmt.Errorf("allow_responses: %w", err)
 	}
-	for _, m := range members {
-		if m.Name == "max" {
-			responses.Max, err = parseMaxResponses(m.Value)
+	for _, name := range members.Names() {
+		if name == "max" {
+			responses.Max, err = parseMaxResponses(members.Value(name))
 		} else {
-			responses.Expires, err = parseResponseExpiry(m.Value)
+			responses.Expires, err = parseResponseExpiry(members.Value(name))
 		}
 		if err != nil {
 			return nil, err

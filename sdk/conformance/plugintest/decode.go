@@ -2,13 +2,17 @@ package plugintest
 
 import (
 	"bytes"
+	"cmp"
 	"encoding"
-	"encoding/json"
+	jsonv1 "encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -38,41 +42,45 @@ func (s source) errorf(format string, args ...any) error {
 	return fmt.Errorf("%s:%d: %w", s.path, s.line, fmt.Errorf(format, args...))
 }
 
-// decode decodes the value. It refuses unknown fields, and text after the value.
+// decode decodes the value. It refuses unknown fields, and text after the value. Otherwise it is as lenient as
+// encoding/json, for which files of cases have been written.
 func (s source) decode(to any) error {
-	decoder := json.NewDecoder(bytes.NewReader(s.text))
-	decoder.DisallowUnknownFields()
-	err := decoder.Decode(to)
-	if err != nil {
-		return s.explain(err)
+	err := json.Unmarshal(s.text, to, jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false),
+		json.RejectUnknownMembers(true))
+	if syntax, invalid := errors.AsType[*jsontext.SyntacticError](err); invalid {
+		return s.explainSyntax(syntax)
 	}
-	rest := bytes.TrimLeft(s.text[decoder.InputOffset():], " \t\r\n")
-	if len(rest) > 0 {
-		return s.from(len(s.text) - len(rest)).errorf("text after the closing brace")
+	if semantic, mistaken := errors.AsType[*json.SemanticError](err); mistaken {
+		return s.from(int(semantic.ByteOffset)).errorf("%s", explainMistake(semantic))
 	}
-	return nil
+	return err
 }
 
-// explain adds the position to an error of the JSON decoder, and replaces Go's type names with JSON's.
-func (s source) explain(err error) error {
-	var syntax *json.SyntaxError
-	var mistyped *json.UnmarshalTypeError
-	key, unknown := strings.CutPrefix(err.Error(), "json: unknown field ")
+func (s source) explainSyntax(err *jsontext.SyntacticError) error {
+	at := s.from(int(err.ByteOffset))
 	switch {
-	case errors.As(err, &syntax):
-		return s.from(int(syntax.Offset)-1).errorf("%w", err)
-	case errors.As(err, &mistyped):
-		text := fmt.Sprintf("expected %s, got %s", jsonType(mistyped.Type), mistyped.Value)
-		if mistyped.Field != "" {
-			text = mistyped.Field + ": " + text
-		}
-		return s.from(int(mistyped.Offset)-1).errorf("%s", text)
-	case unknown:
-		return s.atKey(key).errorf("unknown field %s", key)
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+	case errors.Is(err, io.ErrUnexpectedEOF):
 		return s.from(len(s.text) - 1).errorf("unexpected end of the file")
+	case jsontext.Value(s.text[:err.ByteOffset]).IsValid():
+		return at.errorf("text after the closing brace")
 	}
-	return s.errorf("%w", err)
+	return at.errorf("%w", err.Err)
+}
+
+// explainMistake describes an error of the decoder with JSON's type names in place of Go's.
+func explainMistake(err *json.SemanticError) string {
+	field := strings.Join(slices.Collect(err.JSONPointer.Tokens()), ".")
+	if field != "" {
+		field += ": "
+	}
+	switch {
+	case err.Err == json.ErrUnknownName:
+		return fmt.Sprintf("unknown field %q", err.JSONPointer.LastToken())
+	case err.Err != nil && err.JSONKind != '0':
+		return field + err.Err.Error()
+	}
+	got := cmp.Or(map[jsontext.Kind]string{'[': "array", '{': "object"}[err.JSONKind], err.JSONKind.String())
+	return fmt.Sprintf("%sexpected %s, got %s", field, jsonType(err.GoType), got)
 }
 
 // jsonType names the JSON values that decode into t.

@@ -16,10 +16,13 @@ func TestMistakesAreReportedWithTheirLine(t *testing.T) {
 		"{\n\"setings\": {}}":                   `:2: unknown field "setings"`,
 		"{}\n, \"cases\": []}":                  ":2: text after the closing brace",
 		first:                                   ":2: unexpected end of the file",
-		first + "]}":                            ":3: invalid character ']'",
+		first + "]}":                            ":2: invalid character ','",
 		first + "{\n\"droped\": true}]}":        `:4: unknown field "droped"`,
 		first + "{\n\n\"becomes\": {}}]}":       ":5: becomes: expected an array, got object",
 		first + `{"message": {"payload": 1}}]}`: ":3: message.payload: expected a string, got number",
+		first + "{\"name\": \"nam\",\n\"nam\": 1}]}": `:4: unknown field "nam"`,
+		"{\n\"now\": \"today\"}":                     `:2: now: parsing time "today"`,
+		"{\n\"histories\": 1.5}":                     ":2: histories: expected an integer, got number",
 	} {
 		path := filepath.Join(t.TempDir(), "cases.json")
 		err := os.WriteFile(path, []byte(text), 0o600)
