@@ -27,8 +27,9 @@
 //   - A cluster keeps its consumers, also those of a stream that has lost its memory. A deleted one stays deleted.
 //   - Messages are redelivered and expire, whatever the servers' clocks have said.
 //   - The updates of a key-value bucket are linearizable.
-//   - A server exits or refuses to start only with a full or failing disk, a damaged store, or the wrong bucket.
-//   - A server that has started answers the PING of an idle client at once, whatever else it waits for.
+//   - A server exits or refuses to start only with a full or failing disk, a damaged store, or the wrong bucket. A
+//     single server also refuses to start while its database is down.
+//   - A server answers the PING of an idle client at once, whatever else it waits for.
 //   - When /healthz passes everywhere, any server may be stopped or wiped. When the faults end, everything serves.
 //
 // Faults leave a good copy of everything (see copies), so no loss is excused, with these exceptions. A stream in memory

@@ -39,29 +39,30 @@ func (c *idleClient) ping(dice) {
 	if p == nil || !p.serves() {
 		return
 	}
-	var err error
 	if p != c.process {
-		err = c.connect(p)
+		c.connect(p)
+		return
 	}
-	if err == nil {
-		err = c.conn.FlushTimeout(pongLimit)
-	}
-	switch {
-	case err == nil:
-	case p.serves():
+	if err := c.conn.FlushTimeout(pongLimit); err != nil && p.serves() {
 		s.w.violate(stalled, "an idle client of %s gets no PONG: %v", s, err)
-	default:
-		c.process = nil
 	}
 }
 
-func (c *idleClient) connect(p *process) (err error) {
+// connect may fail after a fault, because a server greets no client until it has the cluster's deployed transforms.
+func (c *idleClient) connect(p *process) {
+	s := c.server
+	conn, err := s.connectOnce("app")
+	if err != nil && !s.w.disturbed.Load() {
+		s.w.violate(stalled, "an idle client cannot connect to %s: %v", s, err)
+	}
+	if err != nil {
+		return
+	}
 	if c.conn != nil {
 		c.conn.Close()
 	}
 	c.process = p
-	c.conn, err = c.server.connectOnce("app")
-	return err
+	c.conn = conn
 }
 
 // serves reports whether a process has started, and has no reason to end.

@@ -105,7 +105,8 @@ func (s *server) newProcess() (context.Context, *process) {
 func (s *server) reap(p *process, code int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	excused := p.killed.Load() || p.mayExit.Load()
+	lacksDatabase := !p.ready.Load() && !s.w.clustered() && s.w.database.isDown() // a cluster starts without it
+	excused := p.killed.Load() || p.mayExit.Load() || lacksDatabase
 	if !excused && (code != 0 || !p.stopping.Load()) {
 		s.w.violate(exited, "%s, with code %d: %v", s, code, s.lastProblem.Load())
 	}
