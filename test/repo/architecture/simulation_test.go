@@ -19,7 +19,6 @@ const simulationFolder = "test/system/simulation"
 const (
 	needsWASM      = "only WASM modules and scripts have it, and compiling one at each start costs more than a run"
 	needsOperator  = "it needs operator mode or account templates, and the simulation has configured accounts"
-	needsSnapshots = "the simulation backs up the stores of stopped servers, and takes no snapshots of streams"
 	needsStreaming = "NATS Streaming has its own stores and its own Raft group, for which the ledger has no rules"
 	needsBrowser   = "the console shows what the monitoring endpoints answer, and carries no message of a client"
 )
@@ -40,14 +39,13 @@ var notSimulated = map[string]string{
 	"kind KindGateway": "a run has one cluster, or a hub and a leaf cluster; test/system/mesh has gateways",
 
 	"source core/broker/broker.go":                            "it reports the latency of exported services",
+	"source internal/core/delivery/backlog_worker.go":         "it needs a transform that a tenant has deployed",
 	"source internal/plugin/hostservice/cluster.go":           "only ratelimit uses it, and its messages may be lost",
 	"source internal/server/node/account_peers.go":            needsOperator,
 	"source plugins/accounts/claims.go":                       needsOperator,
 	"source plugins/console/host.go":                          needsBrowser,
 	"source plugins/declare/purge.go":                         needsOperator,
 	"source plugins/jetstream/internal/schedule/foreign.go":   "no transform renames a scheduled message",
-	"source plugins/jetstream/internal/snapshot/send.go":      needsSnapshots,
-	"source plugins/jetstream/internal/snapshot/receive.go":   needsSnapshots,
 	"source plugins/streaming/internal/natsconn/inprocess.go": needsStreaming,
 }
 

@@ -36,10 +36,11 @@ var errDatabaseDown = errors.New("the database system is shutting down")
 type database struct {
 	restarting atomic.Bool // a fault has it, until the streams have had some time to catch up
 
-	mu    sync.Mutex
-	data  storage.Store       // nil before the first connection
-	owner *databaseConnection // that has opened the latest epoch; nil before the first
-	down  bool
+	mu        sync.Mutex
+	data      storage.Store       // nil before the first connection
+	owner     *databaseConnection // that has opened the latest epoch; nil before the first
+	down      bool
+	stoppedAt time.Time // the start of the latest outage
 	// inDoubt says that the next batch is committed, although the connection fails.
 	inDoubt bool
 }
@@ -48,6 +49,7 @@ type database struct {
 func (db *database) stop(inDoubt bool) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
+	db.stoppedAt = time.Now()
 	db.down = true
 	db.inDoubt = inDoubt
 	if db.owner != nil {
@@ -59,6 +61,12 @@ func (db *database) isDown() bool {
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	return db.down
+}
+
+func (db *database) hasStoppedSince(t time.Time) bool {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	return db.stoppedAt.After(t)
 }
 
 func (db *database) start() {

@@ -71,8 +71,11 @@ func (b *backlog) request(d dice, conn *nats.Conn) {
 	st := b.stream
 	m := st.newMessage(d)
 	b.noteSent(m, m.ID)
+	sent := time.Now()
 	_, err := conn.Request(st.name+"."+m.Key, m.payload(), liveLimit)
-	if errors.Is(err, nats.ErrTimeout) {
+	// The first write that fails may have been applied, so it gets no response. It begins after the write before it.
+	inDoubt := st.w.database.hasStoppedSince(sent.Add(-liveLimit / 2))
+	if errors.Is(err, nats.ErrTimeout) && !inDoubt {
 		st.w.violate(stalled, "the JetStream publish of %s has no answer after %v", m.ID, liveLimit)
 	}
 }

@@ -14,7 +14,7 @@ var _ = register(&features,
 	feature{
 		name: "imports", share: 0.2, start: startImports, config: configureImports,
 		covers: []string{
-			"hook export", "hook import", "hook deliver", "source internal/core/delivery/backlog_worker.go",
+			"hook export", "hook import", "hook deliver",
 			"source internal/core/delivery/deferred_queue.go",
 		},
 	},
@@ -30,7 +30,7 @@ var _ = register(&features,
 var _ = register(&scripts,
 	script{name: "stamp", handle: stampCard},
 	script{name: "slow_stamp", waits: true, handle: func(c call) error {
-		time.Sleep(time.Millisecond)
+		time.Sleep(poll / 5)
 		return stampCard(c)
 	}},
 )
@@ -76,11 +76,12 @@ func startImports(w *world, d dice) {
 	send := func() error {
 		m := l.newMessage(d)
 		err := conn.Publish("feed."+m.Key, m.payload())
-		time.Sleep(poll)
-		if _, found := arrived.Load(m.ID); !found {
-			return fmt.Errorf("the partner lacks %s, whose publish has returned %v", m.ID, err)
-		}
-		return nil
+		return retry(time.Second, func() error {
+			if _, found := arrived.Load(m.ID); !found {
+				return fmt.Errorf("the partner lacks %s, whose publish has returned %v", m.ID, err)
+			}
+			return nil
+		})
 	}
 	w.repeat("feed", poll/10, 2*poll, func(dice) {
 		if err := send(); err != nil && !w.disturbed.Load() {

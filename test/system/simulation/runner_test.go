@@ -73,7 +73,10 @@ var (
 	}
 	nearLimits = scenario{
 		test: "TestNearLimits", simulate: simulateNearLimits,
-		covers: []string{"source plugins/jetstream/internal/mirror/release.go"},
+		covers: []string{
+			"source plugins/jetstream/internal/mirror/release.go",
+			"source plugins/jetstream/internal/snapshot/send.go", "source plugins/jetstream/internal/snapshot/receive.go",
+		},
 	}
 )
 
