@@ -21,8 +21,8 @@ var _ = register(&features,
 	feature{
 		name: "masks", share: 0.15, start: startMasks,
 		covers: []string{"hook deliver"},
-		config: func(w *world, c *configuration) {
-			c.transforms = append(c.transforms, w.stamp("hide", "deliver", "MASKED.*", "APP"))
+		config: func(_ *world, c *configuration) { // a slow mask would make a replay outlast its pull requests
+			c.transforms = append(c.transforms, `{ name: hide, driver: stamp, on: deliver, subjects: "MASKED.*" }`)
 		},
 	},
 )
@@ -41,11 +41,10 @@ func stampCard(c call) error {
 	return nil
 }
 
-// stamp returns a transform that stamps cards. If it is slow, routes and consumers must not wait for it.
-func (w *world) stamp(name, hook, subjects, account string) string {
+// stamp returns a transform that stamps the cards of the feed. If it is slow, routes must not wait for it.
+func (w *world) stamp(name, hook, account string) string {
 	driver := pick(w.dice("driver of "+name), "stamp", "slow_stamp")
-	return fmt.Sprintf(`{ name: %s, driver: %s, on: %s, subjects: %q, accounts: %s }`,
-		name, driver, hook, subjects, account)
+	return fmt.Sprintf(`{ name: %s, driver: %s, on: %s, subjects: "feed.*", accounts: %s }`, name, driver, hook, account)
 }
 
 func configureImports(w *world, c *configuration) {
@@ -53,9 +52,9 @@ func configureImports(w *world, c *configuration) {
 	c.accounts = append(c.accounts, `PARTNER { users: [{user: partner, password: partner}]
   imports: [{ stream { account: APP, subject: "feed.*" } }] }`)
 	c.transforms = append(c.transforms,
-		w.stamp("leaving", "export", "feed.*", "APP"),
-		w.stamp("entering", "import", "feed.*", "PARTNER"),
-		w.stamp("arriving", "deliver", "feed.*", "PARTNER"))
+		w.stamp("leaving", "export", "APP"),
+		w.stamp("entering", "import", "PARTNER"),
+		w.stamp("arriving", "deliver", "PARTNER"))
 }
 
 // startImports adds a subscriber in another account. Each message that it gets has passed each hook once, whichever
