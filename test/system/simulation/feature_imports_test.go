@@ -44,7 +44,8 @@ func stampCard(c call) error {
 // stamp returns a transform that stamps the cards of the feed. If it is slow, routes must not wait for it.
 func (w *world) stamp(name, hook, account string) string {
 	driver := pick(w.dice("driver of "+name), "stamp", "slow_stamp")
-	return fmt.Sprintf(`{ name: %s, driver: %s, on: %s, subjects: "feed.*", accounts: %s }`, name, driver, hook, account)
+	const entry = `{ name: %s, driver: %s, on: %s, subjects: "feed.*", accounts: %s }`
+	return fmt.Sprintf(entry, name, driver, hook, account)
 }
 
 func configureImports(w *world, c *configuration) {
