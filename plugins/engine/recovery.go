@@ -70,6 +70,7 @@ func (r *recovery) run(cause error) {
 	reloaded := false
 	backoff := wait.Backoff{First: minRetryDelay, Limit: maxReopenDelay}
 	for {
+		returned := storeReturn(s.store.Store) // first, because the store may return while the calls below are failing
 		err := r.reopen(e.ctx)
 		if err == nil {
 			break
@@ -81,7 +82,10 @@ func (r *recovery) run(cause error) {
 		if !reloaded { // so that readers see what the store has
 			reloaded = s.reload(e.ctx) == nil
 		}
-		r.sleep(backoff.Next(), storeReturn(s.store.Store))
+		if returned == nil { // the store has failed during this attempt
+			returned = storeReturn(s.store.Store)
+		}
+		r.sleep(backoff.Next(), returned)
 		if e.ctx.Err() != nil {
 			return
 		}

@@ -181,3 +181,20 @@ func (c *client) storedCount(stream string) uint64 {
 	}
 	return s.CachedInfo().State.Msgs
 }
+
+func TestAStreamResumesWithItsStoreEvenIfAReadOutlastsTheOutage(t *testing.T) {
+	const readTime = 3 * time.Second
+	vnet.Test(t, func(t *testing.T) {
+		site := startOutageSite(t, 1, "")
+		delay := &site.drivers[site.Servers[0].Name].delay
+		for i := range 7 { // the stream tries every 13 s by then, so some outage ends during a read
+			delay.Store(int64(readTime))
+			site.set(refusesAll)
+			site.send("S.x", "kept", "queued")
+			time.Sleep(time.Minute + time.Duration(2*i)*time.Second)
+			site.set(noFault)
+			delay.Store(0)
+			promptly(t, readTime+time.Second, "the replay", func() { site.app.awaitMessages("S", uint64(2*(i+1))) })
+		}
+	})
+}
