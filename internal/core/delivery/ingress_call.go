@@ -64,7 +64,12 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 	q.freeFinished()
 	q.fillBatch(stage, n)
 	if stage.Timeout == 0 {
-		_ = stage.Transformer.Transform(s.transformContext(), &io.batch, &io.answer)
+		if n > 1 {
+			s.beginCompute(n - 1) // transformContext counts one
+		}
+		ctx := s.transformContext()
+		io.answer.SetLimit(io.answer.Limit(), s.link.WorkDeadline())
+		_ = stage.Transformer.Transform(ctx, &io.batch, &io.answer)
 		q.applyAnswer(n)
 		return netio.More
 	}

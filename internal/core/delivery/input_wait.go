@@ -24,6 +24,15 @@ func (s *Source) BeginWait() {
 	s.noteWait()
 }
 
+// beginCompute must precede a transform that runs on the source's goroutine, for a number of messages. It counts as a
+// wait, because any transform can be slow.
+func (s *Source) beginCompute(messages int) {
+	s.noteWait()
+	if s.tenantContext == nil { // a tenant has left the poller, and waits for the turns of its budget instead
+		s.link.Work(messages)
+	}
+}
+
 func (s *Source) noteWait() {
 	if s.link.HeldUntil.Load() != stillWaiting {
 		s.link.HeldUntil.Store(stillWaiting)

@@ -119,6 +119,7 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 	if s.link == nil {
 		s.link = new(netio.Link)
 	}
+	s.link.WaitsForSlots = c.Kind == KindClient || c.Kind == KindLeaf
 	s.peer, s.echo = c.Peer, true
 	s.reachesServices = c.ReachesServices
 	s.sender = (*serverSender)(d)
@@ -237,9 +238,9 @@ func (s *Source) detachIfSlow() {
 }
 
 // transformContext returns the context for a transform that runs on the source's goroutine. A tenant stops waiting for
-// its budget when the connection closes. The call counts as a wait, because any transform can be slow.
+// its budget when the connection closes. The call may first wait for the work of other connections.
 func (s *Source) transformContext() context.Context {
-	s.noteWait()
+	s.beginCompute(1)
 	if s.tenantContext != nil {
 		return s.tenantContext
 	}

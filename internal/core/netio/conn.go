@@ -138,6 +138,7 @@ func (c *Conn) EndNegotiation() error { return c.setDeadline(c.conn.SetDeadline,
 func (c *Conn) Serve(h Handler) {
 	h = c.wrap(h)
 	h.Link().socket = c.socket
+	h.Link().work.slots = c.network.workSlots
 	h.Link().handling.Store(true) // until the first read, since some bytes may have been peeked
 	var in input = &Reader{blocking: c.socket.blocking()}
 	end := func(err error) { c.finish(h, err) }

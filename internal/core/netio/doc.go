@@ -9,6 +9,18 @@
 // handler calls [Link.Detach] before blocking. On other systems, and with the build tag "ordinary", every connection
 // has its own goroutine.
 //
+// # Heavy work
+//
+// A handler announces each call of a transform with [Link.Work], and a read of more than 4 KiB announces itself. The
+// work is heavy if it has over 32 items or 16 KiB, if the connection's current or last batch has taken 2 ms, or if its
+// poll batch has taken 10 ms. Heavy work leaves the poller before it begins. So a poll batch lasts at most 10 ms, one
+// light call, and the small reads that need no transform.
+//
+// Clients and leaf nodes then need one of as many slots as there are processors, and pass it on after 2 ms or before
+// they block. Light work, routes and gateways never wait for a slot.
+//
+// # Closing
+//
 // A TCP connection that the server ends has a lingering close: the peer gets FIN at once, and its further input is
 // discarded for up to one second, so that a reset does not overtake the last error.
 //

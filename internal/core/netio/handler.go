@@ -2,6 +2,7 @@ package netio
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/outbox"
@@ -44,6 +45,8 @@ type Link struct {
 	BatchTime     int64          // when the latest batch began, in Unix nanoseconds
 	LargePayloads bool           // the latest batch had large messages, so larger reads pay
 	Reset         bool           // close with a TCP reset
+	// WaitsForSlots lets heavy work wait for that of other connections. A route's must not: it carries heartbeats.
+	WaitsForSlots bool
 	// Lookahead is set if the latest batch has worked ahead of a transform, for which larger reads pay too. The larger
 	// buffer is charged to it.
 	Lookahead *budget.Server
@@ -51,6 +54,7 @@ type Link struct {
 	HeldUntil atomic.Int64
 
 	batch     *PollBatch
+	work      work
 	socket    socket      // nil until the connection is served
 	handling  atomic.Bool // bytes may have left the socket, and their batch has not ended
 	encrypted bool
@@ -92,8 +96,9 @@ func (l *Link) PollBatch() *PollBatch { return l.batch }
 func (l *Link) Alone() bool { return l.batch != nil && l.batch.size == 1 }
 
 // Detach keeps the current goroutine for this connection and moves the other polled connections to a new one. A
-// handler calls it before it blocks or starts long work.
+// handler calls it before it blocks or starts long work. It ends what [Link.Work] has announced.
 func (l *Link) Detach() {
+	l.endWork()
 	if b := l.batch; b != nil {
 		l.batch = nil
 		b.handOff()
@@ -107,4 +112,6 @@ type PollBatch struct {
 
 	size    int    // number of connections
 	handOff func() // continues the batch on another goroutine
+	// workDeadline is the time of the work slots from which all work is heavy. It is 0 until the first work.
+	workDeadline time.Duration
 }

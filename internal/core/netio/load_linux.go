@@ -9,11 +9,7 @@ import (
 )
 
 const (
-	// maxSmallRead is the largest read, in bytes, that counts as light traffic.
-	maxSmallRead = 4 << 10
-	// heavyRead is the read size in bytes at which a polled connection gets its own goroutine. It rejoins the poller
-	// after readsAfterHeavy small reads.
-	heavyRead       = 16 << 10
+	// readsAfterHeavy is the number of small reads after which a connection with heavy work rejoins the poller.
 	readsAfterHeavy = 8
 	// readsAfterDetach is the same for a connection that detached. It grows by detachBackoff, up to maxReadsToJoin,
 	// when the connection detaches again soon.
@@ -44,9 +40,10 @@ type load struct {
 	lastBatch   int64 // Unix nanoseconds
 }
 
-// noteRead records a read of n bytes, and reports whether the connection should join the poller.
-func (l *load) noteRead(n int) bool {
-	if l.smallReads++; n > maxSmallRead {
+// noteRead records a read of n bytes with its work, and reports whether the connection should join the poller.
+func (l *load) noteRead(n int, w *work) bool {
+	l.smallReads++
+	if n > maxSmallRead || w.wasHeavy {
 		l.smallReads = 0
 	}
 	return l.smallReads >= l.readsToJoin
@@ -73,6 +70,9 @@ func (l *load) noteBusy(b *PollBatch) bool {
 	l.busyPolls = (l.busyPolls + 1) % busyBatches
 	return l.busyPolls == 0
 }
+
+// noteHeavy delays the connection's return to the poller. It has no backoff, because the delay may be another's fault.
+func (l *load) noteHeavy() { l.readsToJoin = max(l.readsToJoin, readsAfterHeavy) }
 
 // noteDetach delays the connection's return to the poller.
 func (l *load) noteDetach() {

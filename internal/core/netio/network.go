@@ -32,6 +32,7 @@ type Network struct {
 	cancel  context.CancelFunc
 	// handshakeSlots limits the ClientHellos that are answered at a time to the number of processors.
 	handshakeSlots chan struct{}
+	workSlots      *workSlots
 	active         sync.WaitGroup // listeners, connections and poller goroutines
 	lingerLimits   lingerLimits
 	lingering      atomic.Int32 // closed connections whose sockets are still being read
@@ -47,6 +48,7 @@ type Network struct {
 // NewNetwork returns a network without listeners.
 func NewNetwork(c *timing.Clock, log logf.Logger) *Network {
 	n := &Network{clock: c, log: log, handshakeSlots: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	n.workSlots = newWorkSlots(runtime.GOMAXPROCS(0))
 	// Protocols have their own pings. TCP keep-alive would cost extra system calls per connection.
 	n.host = hostnet.System{KeepAlive: -1}
 	n.reserve = descriptors.NewReserve(func(format string, args ...any) { log.Errorf(format, args...) })

@@ -66,13 +66,17 @@ func (s *rawSocket) servePolled(b *PollBatch, drain bool) (detached bool) {
 			s.poller.remove(s)
 			go s.finish()
 			return false
+		case detached && s.link.work.wasHeavy:
+			s.poller.remove(s)
+			s.load.noteHeavy()
+			return true
 		case detached:
 			s.poller.remove(s)
 			s.load.noteDetach()
 			return true
 		case result == readFull:
 			s.poller.remove(s)
-			s.load.readsToJoin = max(s.load.readsToJoin, readsAfterHeavy)
+			s.load.noteHeavy()
 			go s.run()
 			return false
 		case s.load.noteSole(b, s.link.BatchTime):
@@ -87,16 +91,13 @@ func (s *rawSocket) servePolled(b *PollBatch, drain bool) (detached bool) {
 	}
 }
 
-// readPolled reads once or, with drain, until nothing is ready. It returns readFull for heavy traffic.
+// readPolled reads once or, with drain, until nothing is ready. It returns readFull if more may be ready.
 func (s *rawSocket) readPolled(drain bool) readResult {
 	for range maxDrainReads {
 		if s.interrupted.Load() {
 			return readEnd
 		}
-		n, result := s.readOnce(rawRead)
-		if result == readShort && n >= heavyRead {
-			return readFull
-		}
+		_, result := s.readOnce(rawRead)
 		if result != readShort {
 			return result
 		}

@@ -147,6 +147,7 @@ func (w *worker) poll() bool {
 	if w.next, w.batch.size = 0, p.epoll.wait(w.events[:p.batchSize]); w.batch.size == 0 {
 		return false
 	}
+	w.batch.workDeadline = 0
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range w.batch.size {
@@ -173,6 +174,7 @@ func (w *worker) serveBatch() (detached *rawSocket) {
 func (w *worker) handOff() {
 	w.batch.Deferred.Flush()
 	rest := new(worker)
+	rest.batch.workDeadline = w.batch.workDeadline
 	rest.batch.size = copy(rest.sockets[:], w.sockets[w.next:w.batch.size])
 	copy(rest.events[:], w.events[w.next:w.batch.size])
 	w.batch.size = w.next

@@ -77,7 +77,7 @@ func (s *portableSocket) readLoop(h Handler, in input) error {
 		link.handling.Store(false)
 		n, err := s.conn.Read(in.Space())
 		link.handling.Store(true)
-		if n > 0 && in.Feed(h, n) == Closed {
+		if n > 0 && link.feed(in, h, n) == Closed {
 			return nil
 		}
 		if err != nil {

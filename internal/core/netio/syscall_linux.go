@@ -24,6 +24,10 @@ func scheduledRead(fd int, p []byte) (int, syscall.Errno) {
 	return int(n), errno
 }
 
+// wakeMonitor wakes the Go scheduler's monitor thread, which raw calls leave asleep. While all processors are busy,
+// only that thread polls the network.
+func wakeMonitor() { _, _, _ = syscall.Syscall(syscall.SYS_GETPID, 0, 0, 0) }
+
 // peerClosed reports whether the peer will send nothing more.
 func peerClosed(fd int) bool { return hasEvent(fd, pollRDHUP) }
 

@@ -110,7 +110,7 @@ func (s *rawSocket) readAvailable() bool {
 			return false
 		case result == readShort && !peerClosed(s.fd):
 			s.in.Shrink()
-			return s.poller != nil && s.link.Established && s.load.noteRead(n)
+			return s.poller != nil && s.link.Established && s.load.noteRead(n, &s.link.work)
 		}
 		// In a flood the runtime's monitor thread must be awake, to preempt this goroutine for others.
 		read = scheduledRead
@@ -153,7 +153,7 @@ func (s *rawSocket) readAndFeed(read func(int, []byte) (int, syscall.Errno)) (in
 		case n == 0:
 			s.eof = true
 			return 0, readEnd
-		case s.in.Feed(s.handler, n) == Closed:
+		case s.link.feed(s.in, s.handler, n) == Closed:
 			return n, readEnd
 		case n < len(space):
 			return n, readShort

@@ -17,3 +17,6 @@ type poller struct{}
 func newPoller(*sync.WaitGroup, *descriptors.Reserve) (*poller, error) { return nil, nil }
 
 func (*poller) close() {}
+
+// wakeMonitor is not needed, because each system call wakes the monitor thread of the Go scheduler.
+func wakeMonitor() {}

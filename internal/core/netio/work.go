@@ -1,0 +1,145 @@
+package netio
+
+import (
+	"runtime"
+	"time"
+)
+
+// Light work runs at once, also on the poller. Heavy work leaves the poller, and runs in one of the [workSlots].
+
+const (
+	// maxSmallRead is the largest read, in bytes, that counts as light traffic.
+	maxSmallRead = 4 << 10
+	// heavyRead is the size in bytes from which a read on the poller is heavy work.
+	heavyRead = 16 << 10
+	// timeSlice is the time after which the work of a batch is heavy, and after which it passes its slot to a waiter.
+	timeSlice = 2 * time.Millisecond
+	// maxLightItems is the most items of a batch that count as light work before their time is known.
+	maxLightItems = 32
+	// maxPollTime is the time from the first work of a poll batch after which all further work in it is heavy.
+	maxPollTime = 10 * time.Millisecond
+)
+
+// workState says how the work of a connection's batch runs.
+type workState uint8
+
+const (
+	outsideBatch workState = iota // between two reads, or there is no socket; nothing is limited
+	noWork                        // none has been announced since the read, or since the last Detach
+	lightWork
+	slottedWork   // heavy, and it holds a slot
+	unlimitedWork // heavy, on a connection that never waits for a slot
+)
+
+// work is the computation that a connection's batch has announced.
+type work struct {
+	slots *workSlots // nil until the connection is served
+	state workState
+	began time.Duration // when the state was entered
+	lease uint64        // of slottedWork
+
+	// These cover the current batch or, outside one, the last.
+	items    int
+	spent    time.Duration // before began
+	wasHeavy bool
+
+	length workLength // of the last batch, or of this one once it has used a time slice
+}
+
+// Work announces a computation of unknown length on a number of items, such as the call of a transform. It may leave
+// the poller, and wait for the work of other connections. The computation ends with the batch, or at [Link.Detach].
+func (l *Link) Work(items int) {
+	w := &l.work
+	switch w.state {
+	case outsideBatch, unlimitedWork:
+	case noWork, lightWork:
+		w.items += items
+		l.weighWork(w.items > maxLightItems)
+	case slottedWork:
+		if w.slots.hasWaiters() && w.slots.now()-w.began >= timeSlice {
+			l.endWork()
+			w.length = longWork
+			l.beginHeavyWork()
+		}
+	}
+}
+
+// WorkDeadline returns when the announced work should be interrupted for others, or zero if nobody waits.
+func (l *Link) WorkDeadline() time.Time {
+	w := &l.work
+	if w.state != slottedWork || !w.slots.hasWaiters() {
+		return time.Time{}
+	}
+	return w.slots.epoch.Add(w.began + timeSlice)
+}
+
+// weighWork begins or continues light work, unless that has become heavy.
+func (l *Link) weighWork(isLarge bool) {
+	w := &l.work
+	now := w.slots.now()
+	if w.state == noWork {
+		w.state = lightWork
+		w.began = now
+	}
+	if l.batch != nil && l.batch.workDeadline == 0 {
+		l.batch.workDeadline = now + maxPollTime
+	}
+	isSlow := w.length == longWork || w.spent+now-w.began >= timeSlice
+	pollIsLate := l.batch != nil && now >= l.batch.workDeadline
+	if isLarge || isSlow || pollIsLate {
+		l.endWork()
+		l.beginHeavyWork()
+	}
+}
+
+func (l *Link) beginHeavyWork() {
+	w := &l.work
+	if l.batch != nil {
+		l.Detach()
+		runtime.Gosched() // the poller's new goroutine would otherwise wait for this processor
+	}
+	w.wasHeavy = true
+	if l.WaitsForSlots {
+		w.lease = w.slots.acquire(w.length)
+		w.state = slottedWork
+	} else {
+		w.state = unlimitedWork
+	}
+	w.began = w.slots.now()
+}
+
+// endWork counts the time of the announced work, and frees its slot.
+func (l *Link) endWork() {
+	w := &l.work
+	if w.state == outsideBatch || w.state == noWork {
+		return
+	}
+	w.spent += w.slots.now() - w.began
+	if w.state == slottedWork {
+		w.slots.release(w.lease)
+	}
+	w.state = noWork
+}
+
+// feed runs the batch of n bytes that were read into the input's space.
+//
+// A read that is not small is work in itself, whatever its operations are. A flood that has its own goroutine is exempt
+// from that as long as each of its reads is done within a time slice.
+func (l *Link) feed(in input, h Handler, n int) Status {
+	w := &l.work
+	w.state = noWork
+	w.items = 0
+	w.spent = 0
+	w.wasHeavy = false
+	if n > maxSmallRead && (l.batch != nil || w.length == longWork) {
+		l.weighWork(n >= heavyRead)
+	}
+	status := in.Feed(h, n)
+	l.endWork()
+	w.state = outsideBatch
+	w.length = shortWork
+	if w.spent >= timeSlice {
+		w.length = longWork
+	}
+	return status
+}
