@@ -120,8 +120,8 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 	c.calls = c.newCalls()
 	c.orphansSuspected = make(chan struct{}, 1)
 	c.storage.Store(new(meta.ServerInfo))
-	js.writeQueue.MaxWorkers = clusterWorkers
-	js.readQueue.MaxWorkers = clusterWorkers
+	js.clientQueues.setMaxWorkers(clusterWorkers)
+	js.serverQueues.setMaxWorkers(clusterWorkers)
 	return c
 }
 

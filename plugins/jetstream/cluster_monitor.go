@@ -38,12 +38,13 @@ func (js *JetStream) MetaReport() *report.Meta {
 // describeMeta leaves out what this server leads.
 func (c *cluster) describeMeta() *report.Meta {
 	js, status := c.js, c.Meta.Status()
+	writes, reads := js.queueStats()
 	r := &report.Meta{
 		Cluster: c.clusterName(), Leader: c.Meta.Leader(), IsLeader: c.Meta.IsLeader(),
 		Groups:          1 + int(c.groups.Load()),
 		Size:            voters(&status),
-		PendingRequests: js.dispatcher.Stats(&js.writeQueue).Waiting,
-		PendingInfos:    js.dispatcher.Stats(&js.readQueue).Waiting,
+		PendingRequests: writes.Waiting,
+		PendingInfos:    reads.Waiting,
 	}
 	r.Pending = r.PendingRequests + r.PendingInfos
 	r.Quorum = r.Size/2 + 1

@@ -21,7 +21,6 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/dispatch"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/plugins/store"
@@ -97,8 +96,8 @@ type Settings struct {
 	// MaxBuffered is how many bytes may wait in a stream's inbox before it rejects publishes. 0 selects 128 MiB. A
 	// change applies to streams that start afterwards.
 	MaxBuffered int64
-	// MaxRequests and MaxInfos limit the waiting API requests: those that write, and those that only read. 0 means no
-	// limit.
+	// MaxRequests and MaxInfos limit the waiting API requests of clients: those that write, and those that only read.
+	// 0 means no limit.
 	MaxRequests, MaxInfos int
 }
 
@@ -118,8 +117,7 @@ type JetStream struct {
 	// replayTurns maps the name of a store that has failed a replay to the *wait.Mutex of replayer.turn.
 	replayTurns sync.Map
 
-	dispatcher            dispatch.Dispatcher
-	writeQueue, readQueue dispatch.Queue
+	clientQueues, serverQueues requestQueues
 
 	// Totals of all accounts.
 	calls       callCounts
@@ -215,8 +213,8 @@ func (js *JetStream) close(ctx context.Context) {
 	js.mu.Unlock()
 	js.tasks.Wait()
 	js.env.Service.Close()
-	js.writeQueue.Close()
-	js.readQueue.Close()
+	js.clientQueues.close()
+	js.serverQueues.close()
 	if js.cluster != nil {
 		js.cluster.close(ctx)
 	} else {

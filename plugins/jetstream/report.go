@@ -178,9 +178,9 @@ type QueueState struct{ Waiting, Working int }
 
 // Queues returns the state of the two API queues, under the names that nats-server gives them.
 func (js *JetStream) Queues() map[string]QueueState {
-	writes, reads := js.dispatcher.Stats(&js.writeQueue), js.dispatcher.Stats(&js.readQueue)
+	writes, reads := js.queueStats()
 	return map[string]QueueState{
-		"JetStream API queue":      {writes.Waiting, writes.Running},
-		"JetStream API info queue": {reads.Waiting, reads.Running},
+		"JetStream API queue":      writes,
+		"JetStream API info queue": reads,
 	}
 }

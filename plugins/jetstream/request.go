@@ -14,7 +14,6 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/plugin/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
@@ -101,13 +100,8 @@ func (r *request) leaveToExporter() {
 }
 
 func (r *request) enqueue(e *endpoint) {
-	js, settings := r.js, r.js.settings.Load()
-	queue, limit := &js.writeQueue, settings.MaxRequests
-	if e.reads() && e.access != readsMessages { // reading from the store can be as slow as writing
-		queue, limit = &js.readQueue, settings.MaxInfos
-	}
-	job := &dispatch.Job{Queue: queue, Detaches: e.access == readsMessages}
-	if js.cluster == nil {
+	job := &dispatch.Job{Detaches: e.access == readsMessages}
+	if r.js.cluster == nil {
 		job.Locks = dispatch.Locks(r.connection, r.accountName, r.arg(0), e.access)
 	} else {
 		job.Locks = dispatch.ClusterLocks(r.connection, r.accountName, r.arg(0), r.partOfStream(e), e.access)
@@ -117,14 +111,7 @@ func (r *request) enqueue(e *endpoint) {
 		r.Context = ctx
 		r.serve(e)
 	}
-	if dropped := js.dispatcher.Submit(job, limit); dropped > 0 {
-		js.env.Drops().Count(drops.APIQueueFull, int64(dropped))
-		js.Log.Warn("The JetStream API queue is full; waiting requests were dropped", "requests", dropped)
-		js.env.PublishEvent(js.Broker.SystemAccount(), wire.AdvisoryPrefix+"API.LIMIT_REACHED", func() any {
-			advisory := js.env.NewAdvisory("api_limit_reached")
-			return &api.LimitAdvisory{Advisory: advisory, Server: js.Broker.Name(), Dropped: dropped}
-		})
-	}
+	r.submit(e, job)
 }
 
 // outcome is an executed request.
