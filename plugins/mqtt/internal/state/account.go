@@ -52,6 +52,10 @@ type account struct {
 	// ackDomain is the domain in the acknowledgements of the account's streams; nil until a record is stored.
 	ackDomain atomic.Pointer[string]
 
+	// These limit the work of a crowd; see pace.go.
+	calls callQueue
+	steps stepLimits
+
 	shareChange semaphore // held while a session joins or leaves a shared subscription
 
 	mu struct {
@@ -91,6 +95,8 @@ type semaphore chan struct{}
 func (s semaphore) acquire() { s <- struct{}{} }
 func (s semaphore) release() { <-s }
 
+func (s semaphore) isHeld() bool { return len(s) > 0 }
+
 func (s semaphore) tryAcquire() bool {
 	select {
 	case s <- struct{}{}:
@@ -105,6 +111,8 @@ func newAccount(m *Manager, name string) (*account, error) {
 		manager: m, name: name, sessions: sessionPrefix, preparing: make(semaphore, 1), shareChange: make(semaphore, 1),
 	}
 	a.checks = make(semaphore, 1)
+	a.calls.open = make(semaphore, maxCalls)
+	a.steps.init()
 	a.releaseQueue = rand.Text()[:8]
 	a.routing = m.core.ActiveAccount(name)
 	a.js.Transport = a.transport

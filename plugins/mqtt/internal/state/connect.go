@@ -25,6 +25,7 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 		receiveMaximum: req.ReceiveMaximum,
 		finished:       make(chan struct{}), changing: make(semaphore, 1), paused: true,
 	}
+	s.awaited = make(chan struct{})
 	s.in = inbound{session: s, receiveMaximum: req.ServerReceiveMaximum}
 	s.subs.session = s
 	s.subs.memberPermissions.Store(req.Conn.Permissions())
@@ -197,15 +198,11 @@ func (s *Session) finish(d Disconnection) error {
 	next.ReleaseToken = ""
 	next.ReleaseQueue = ""
 	if will != nil && (will.delay == 0 || next.Clean) {
-		a.publishWill(will, s.hash, s.seq.Load())
+		s.publishWillInTurn(will)
 		will = nil
 	}
 	if next.Clean {
-		err := a.discard(next, s.seq.Load(), held)
-		if conflict(err) { // the next connection has discarded it
-			return nil
-		}
-		return errors.Join(err, a.js.DeleteMessage(sessionStream, s.seq.Load()))
+		return s.remove(next, held)
 	}
 	if will != nil {
 		next.Will = will
@@ -228,6 +225,39 @@ func (s *Session) finish(d Disconnection) error {
 	}
 	a.sweeper.schedule(next, seq)
 	return nil
+}
+
+func (s *Session) publishWillInTurn(will *storedWill) {
+	publish := func() { s.account.publishWill(will, s.hash, s.seq.Load()) }
+	if will.Retain || will.QoS > 0 {
+		s.announce(publish)
+	} else { // it needs no stream
+		publish()
+	}
+}
+
+// remove deletes a session that has ended with its connection. The record goes last, because it alone says what else is
+// to be deleted. The caller holds s.changing.
+func (s *Session) remove(r *record, purgeHeld bool) error {
+	a, seq := s.account, s.seq.Load()
+	s.changing.release() // the wait may be long, and nothing changes a closed session
+	end, err := a.beginCleanUp(a.steps.removals, s.awaited)
+	s.changing.acquire()
+	if err != nil {
+		return err
+	}
+	defer end()
+	err = a.discard(r, seq, purgeHeld)
+	if conflict(err) { // the next connection has discarded it
+		return nil
+	}
+	if err == nil {
+		err = a.js.DeleteMessage(sessionStream, seq)
+	}
+	if err != nil {
+		a.sweeper.arm(s.hash, seq, sweepInterval)
+	}
+	return err
 }
 
 // finishSuperseded publishes the will of a connection whose session is now on another server, unless the will has a

@@ -49,6 +49,8 @@
 // order is Session.mu, then the locks of the account, its requester and its retained index, which are never nested.
 // The lock of a share group is taken without any of these, and that of its queue before Session.mu.
 //
+// Blocking API requests and the removal of sessions wait for their turns (pace.go).
+//
 // # What is derived, and what renews it
 //
 //   - That the streams exist: a request that misses one (recreate.go).

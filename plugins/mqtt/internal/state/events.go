@@ -31,7 +31,8 @@ func (s *Session) hasMoved() bool {
 	if s.account.manager.closing.Load() { // the remaining time is for storing the session
 		return false
 	}
-	stored, _, _ := s.account.loadRecord(s.hash)
+	var stored *record
+	s.announce(func() { stored, _, _ = s.account.loadRecord(s.hash) })
 	return stored != nil && stored.ReleaseToken != "" && !s.hasStoredToken(stored.ReleaseToken)
 }
 

@@ -74,7 +74,11 @@ var replyKinds = map[jsclient.Operation]string{
 
 // transport is the account's [jsclient.Transport].
 func (a *account) transport(op jsclient.Operation, subject string, body []byte) ([]byte, error) {
-	return a.requester.roundTrip(replyKinds[op], subject, nil, body)
+	call := func() ([]byte, error) { return a.requester.roundTrip(replyKinds[op], subject, nil, body) }
+	if a.preparing.isHeld() { // every CONNECT waits for prepare, whose calls must not each wait behind a crowd
+		return call()
+	}
+	return a.calls.do(a.manager.ctx, call)
 }
 
 // store publishes a message, and waits until its stream has committed it.

@@ -22,8 +22,10 @@ const (
 	defaultAckWait       = 30 * time.Second
 	defaultAPITimeout    = 5 * time.Second
 	defaultMaxAckPending = 1024
-	// shutdownTimeout is the time that sessions have to store their state when the server stops.
+	// When the server stops, sessions have shutdownTimeout to store their state. While JetStream answers, they get as
+	// long again, up to maxShutdownWait.
 	shutdownTimeout = 2 * time.Second
+	maxShutdownWait = 10 * time.Second
 )
 
 var errShutdown = errors.New("server is shutting down")
@@ -36,6 +38,7 @@ type Manager struct {
 	wheel    *clock.Wheel
 	time     *timebase.Clock
 	settings atomic.Pointer[Settings]
+	cleanUps semaphore // see maxServerCleanUps
 	closing  atomic.Bool
 	ctx      context.Context // ends when no more requests are answered
 	cancel   context.CancelFunc
@@ -60,6 +63,7 @@ func New(config Config, settings Settings) *Manager {
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.serving, m.stopServing = context.WithCancel(m.ctx)
+	m.cleanUps = make(semaphore, maxServerCleanUps)
 	m.mu.accounts = make(map[string]*account)
 	m.Reload(settings)
 	return m
@@ -83,7 +87,7 @@ func (m *Manager) PruneRetained(allowed func(account, user, subject string) bool
 	}
 }
 
-// Close ends all sessions, and waits briefly for them to store their state. Call it before JetStream stops.
+// Close ends all sessions, and waits for them to store their state. Call it before JetStream stops.
 func (m *Manager) Close() {
 	if m.closing.Swap(true) {
 		return
@@ -97,21 +101,35 @@ func (m *Manager) Close() {
 	for _, s := range sessions {
 		s.Close(Disconnection{})
 	}
-	timeout, release := m.config.Clock.After(shutdownTimeout)
-	defer release()
-sessions:
-	for _, s := range sessions {
-		select {
-		case <-s.finished:
-		case <-timeout:
-			break sessions
-		}
-	}
+	m.awaitShutdown(sessions)
 	m.cancel()
 	for _, a := range accounts {
 		a.service.Close()
 	}
 	m.wheel.Close()
+}
+
+// awaitShutdown waits for closed sessions to finish. The sweeper of the next process removes those that remain.
+func (m *Manager) awaitShutdown(sessions []*Session) {
+	for range maxShutdownWait / shutdownTimeout {
+		deadline, answered := m.now().Add(shutdownTimeout), m.answeredCalls()
+		for _, s := range sessions {
+			if !m.wait(s.finished, deadline.Sub(m.now())) {
+				break
+			}
+		}
+		sessions = slices.DeleteFunc(sessions, func(s *Session) bool { return isClosed(s.finished) })
+		if len(sessions) == 0 || m.answeredCalls() == answered {
+			return
+		}
+	}
+}
+
+func (m *Manager) answeredCalls() (total uint64) {
+	for _, a := range m.accounts() {
+		total += a.calls.answered.Load()
+	}
+	return total
 }
 
 func (m *Manager) accounts() []*account {

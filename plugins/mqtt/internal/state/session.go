@@ -37,6 +37,8 @@ type Session struct {
 	remoteSeq atomic.Uint64 // of the latest record that another server stored
 	yielding  sync.Once     // see yieldToRemote
 	finished  chan struct{} // closed once the state after the connection is stored
+	awaited   chan struct{} // closed once another connection waits for finished
+	awaiting  sync.Once     // see markAwaited
 	// changing is held while the record is being changed, from Connect to the end of the connection.
 	changing semaphore
 	subs     subscriptions

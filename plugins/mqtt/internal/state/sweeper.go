@@ -130,6 +130,11 @@ func (w *sweeper) expire(hash string) error {
 	if !a.manager.holds(a) {
 		return nil // the state that replaces it reads all records again
 	}
+	end, err := a.beginCleanUp(a.steps.expiries, nil) // before the claim, for which a CONNECT would wait
+	if err != nil {
+		return err
+	}
+	defer end()
 	release, ok := a.claim(hash, a.requester.timeout())
 	if !ok {
 		return ErrBusy

@@ -45,7 +45,7 @@ func (s *Session) replaceLocal() error {
 			s.conn, old.conn.String(), s.id)
 	})
 	s.displaces = old.evicted.Load()
-	if !a.manager.wait(old.finished, 2*a.requester.timeout()) {
+	if !a.awaitFinished(old) {
 		return s.busyError()
 	}
 	return nil
@@ -54,6 +54,7 @@ func (s *Session) replaceLocal() error {
 // yield closes the connection for another one, after its input. If its client has left in good order behind that
 // input, that is no takeover, and announce is not called.
 func (s *Session) yield(announce func()) {
+	s.markAwaited()
 	s.conn.AwaitInput()
 	if s.closed.Load() {
 		return
