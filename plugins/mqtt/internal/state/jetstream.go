@@ -78,7 +78,7 @@ func (a *account) transport(op jsclient.Operation, subject string, body []byte) 
 	if a.preparing.isHeld() { // every CONNECT waits for prepare, whose calls must not each wait behind a crowd
 		return call()
 	}
-	return a.calls.do(a.manager.ctx, call)
+	return a.callInTurn(call)
 }
 
 // store publishes a message, and waits until its stream has committed it.

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -13,8 +12,8 @@ import (
 // no client waits for gets only a part of the calls, so a CONNECT never waits behind all of it.
 
 const (
-	// maxCalls is how many blocking API requests of an account are open at a time.
-	maxCalls = 128
+	// An account has up to maxCalls blocking API requests open at a time, and down to minCalls while they are slow.
+	minCalls, maxCalls = 8, 128
 	// maxSteps is how many sessions of an account are in each of the stepLimits at a time.
 	maxSteps = 64
 	// maxServerCleanUps limits the removals and expiries of all accounts. One account cannot use it up.
@@ -66,7 +65,7 @@ func (b *broadcast) send() {
 	}
 }
 
-// callQueue passes an account's blocking API requests to JetStream in order, maxCalls at a time.
+// callQueue passes an account's blocking API requests to JetStream in order, a limited number at a time.
 type callQueue struct {
 	open     semaphore
 	answered atomic.Uint64 // calls with a response
@@ -74,10 +73,32 @@ type callQueue struct {
 	// outage is sent when a call has failed after a timeout in which none was answered. It ends all
 	// waits, so that a crowd learns of that as soon as a single client does.
 	outage broadcast
+
+	mu       sync.Mutex
+	withheld int // places in open that no call has
 }
 
-// do makes a call in its turn, unless ctx ends before.
-func (q *callQueue) do(ctx context.Context, call func() ([]byte, error)) ([]byte, error) {
+// release ends a call. JetStream still executes a request that has timed out, so with a fixed limit its queue would
+// grow until all requests time out, and never recover. A slow call therefore takes its place out of use, and a quick
+// one brings one back.
+func (q *callQueue) release(wasSlow bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch {
+	case wasSlow && q.withheld < maxCalls-minCalls:
+		q.withheld++
+	case !wasSlow && q.withheld > 0:
+		q.withheld--
+		q.open.release()
+		q.open.release()
+	default:
+		q.open.release()
+	}
+}
+
+// callInTurn makes a call when the account's queue has room for it.
+func (a *account) callInTurn(call func() ([]byte, error)) ([]byte, error) {
+	q, m := &a.calls, a.manager
 	isFree := q.open.tryAcquire()
 	if !isFree {
 		select {
@@ -85,13 +106,12 @@ func (q *callQueue) do(ctx context.Context, call func() ([]byte, error)) ([]byte
 			q.delayed.Add(1)
 		case <-q.outage.next():
 			return nil, errTimeout
-		case <-ctx.Done():
+		case <-m.ctx.Done():
 			return nil, errShutdown
 		}
 	}
-	defer q.open.release()
 
-	answered := q.answered.Load()
+	answered, began := q.answered.Load(), m.now()
 	response, err := call()
 	switch {
 	case !errors.Is(err, errTimeout) && !temporary(err):
@@ -99,6 +119,7 @@ func (q *callQueue) do(ctx context.Context, call func() ([]byte, error)) ([]byte
 	case q.answered.Load() == answered:
 		q.outage.send()
 	}
+	q.release(m.now().Sub(began) >= a.requester.timeout()/2)
 	return response, err
 }
 

@@ -90,6 +90,24 @@ func TestCrowdThatReturnsAtOnceIsAdmitted(t *testing.T) {
 	})
 }
 
+func TestCrowdGetsThroughAJetStreamThatIsTooSlowForAllOpenRequests(t *testing.T) {
+	onSite(t, func(s *site) {
+		const timePerRequest = apiTimeout / 100
+		s.publish()
+		s.intercept(func(_, _ string) string {
+			time.Sleep(timePerRequest)
+			return pass
+		})
+		for i := range crowdSize {
+			s.dial(5, connect{ID: fmt.Sprint("c", i)})
+		}
+		elapse(2 * crowdSize * timePerRequest)
+		if admitted := s.count(sessions); admitted < crowdSize*3/4 {
+			s.t.Errorf("%d of %d devices were admitted", admitted, crowdSize)
+		}
+	})
+}
+
 func TestCrowdLearnsOfASilentJetStreamTogether(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.publish()
