@@ -43,7 +43,7 @@ type load struct {
 // noteRead records a read of n bytes with its work, and reports whether the connection should join the poller.
 func (l *load) noteRead(n int, w *work) bool {
 	l.smallReads++
-	if n > maxSmallRead || w.wasHeavy {
+	if n > maxSmallRead || w.wasHeavy() {
 		l.smallReads = 0
 	}
 	return l.smallReads >= l.readsToJoin
@@ -71,7 +71,7 @@ func (l *load) noteBusy(b *PollBatch) bool {
 	return l.busyPolls == 0
 }
 
-// noteHeavy delays the connection's return to the poller. It has no backoff, because the delay may be another's fault.
+// noteHeavy delays the connection's return to the poller.
 func (l *load) noteHeavy() { l.readsToJoin = max(l.readsToJoin, readsAfterHeavy) }
 
 // noteDetach delays the connection's return to the poller.

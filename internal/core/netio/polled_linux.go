@@ -61,12 +61,16 @@ func (s *rawSocket) servePolled(b *PollBatch, drain bool) (detached bool) {
 		detached := s.link.batch == nil
 		s.link.batch = nil
 		s.load.polls++
+		work := &s.link.work
+		if detached && work.weight == presumedHeavy && !work.wasHeavy() && !drain {
+			detached = false // its work was light after all and nothing is left to read, so it stays in the poller
+		}
 		switch {
 		case result == readEnd:
 			s.poller.remove(s)
 			go s.finish()
 			return false
-		case detached && s.link.work.wasHeavy:
+		case detached && work.wasHeavy():
 			s.poller.remove(s)
 			s.load.noteHeavy()
 			return true

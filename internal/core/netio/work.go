@@ -31,6 +31,15 @@ const (
 	unlimitedWork // heavy, on a connection that never waits for a slot
 )
 
+// workWeight says whether a batch has had heavy work, and why.
+type workWeight uint8
+
+const (
+	neverHeavy    workWeight = iota
+	presumedHeavy            // a time was up, which may be the fault of other connections or processes
+	largeWork                // it has had many items or bytes
+)
+
 // work is the computation that a connection's batch has announced.
 type work struct {
 	slots *workSlots // nil until the connection is served
@@ -39,9 +48,9 @@ type work struct {
 	lease uint64        // of slottedWork
 
 	// These cover the current batch or, outside one, the last.
-	items    int
-	spent    time.Duration // before began
-	wasHeavy bool
+	items  int
+	spent  time.Duration // before began
+	weight workWeight
 
 	length workLength // of the last batch, or of this one once it has used a time slice
 }
@@ -86,10 +95,21 @@ func (l *Link) weighWork(isLarge bool) {
 	}
 	isSlow := w.length == longWork || w.spent+now-w.began >= timeSlice
 	pollIsLate := l.batch != nil && now >= l.batch.workDeadline
-	if isLarge || isSlow || pollIsLate {
-		l.endWork()
-		l.beginHeavyWork()
+	switch {
+	case isLarge:
+		w.weight = largeWork
+	case isSlow, pollIsLate:
+		w.weight = max(w.weight, presumedHeavy)
+	default:
+		return
 	}
+	l.endWork()
+	l.beginHeavyWork()
+}
+
+// wasHeavy reports whether the last batch has run as heavy work, and was large or long indeed.
+func (w *work) wasHeavy() bool {
+	return w.weight == largeWork || w.weight == presumedHeavy && w.length == longWork
 }
 
 func (l *Link) beginHeavyWork() {
@@ -98,7 +118,6 @@ func (l *Link) beginHeavyWork() {
 		l.Detach()
 		runtime.Gosched() // the poller's new goroutine would otherwise wait for this processor
 	}
-	w.wasHeavy = true
 	if l.WaitsForSlots {
 		w.lease = w.slots.acquire(w.length)
 		w.state = slottedWork
@@ -130,7 +149,7 @@ func (l *Link) feed(in input, h Handler, n int) Status {
 	w.state = noWork
 	w.items = 0
 	w.spent = 0
-	w.wasHeavy = false
+	w.weight = neverHeavy
 	if n > maxSmallRead && (l.batch != nil || w.length == longWork) {
 		l.weighWork(n >= heavyRead)
 	}
