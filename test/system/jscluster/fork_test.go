@@ -253,3 +253,44 @@ func TestReplicaThatLagsBehindARescueLeavesNoStray(t *testing.T) {
 		d.awaitWell()
 	})
 }
+
+// interruptScaleUp kills n3, which holds the stream S alone, as that gets replicas again. Then n2 returns with its
+// replica from before the scale-down, and finds only the empty one of n1.
+func interruptScaleUp(t *testing.T) *cluster {
+	c := startCluster(t, 3)
+	n1, n2, n3 := c.Servers[0], c.Servers[1], c.Servers[2]
+	app := connect(t, n3, "app")
+	app.create("S", 3, "")
+	app.publish("S", 1, 3)
+	app.leadWhenReady("S", "n3")
+	stopWhenIdle(n2)
+	app.update("S", 1, "")
+	c.Link(n1, n3).SetLatency(100 * time.Millisecond) // n1 copies nothing before the kill
+	app.must("STREAM.UPDATE.S", streamConfig("S", 3, ""), nil)
+	n3.Kill()
+	n2.Start()
+	time.Sleep(15 * time.Second) // it looks for a copy to compare its own with
+	return c
+}
+
+func TestInterruptedScaleUpMakesNoStrayOfAnOldReplica(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := interruptScaleUp(t)
+		c.Servers[2].Start()
+		c.awaitHealthy()
+		doctorOf(t, c.Servers[1]).awaitWell()
+		connect(t, c.Servers[1], "app").expectMessages("S", 3)
+	})
+}
+
+func TestOldReplicaBecomesAStrayIfAScaleUpLosesItsOrigin(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := interruptScaleUp(t)
+		check(t, os.RemoveAll(directoryOf(c.Servers[2])))
+		c.Servers[2].Start()
+		d := doctorOf(t, c.Servers[0])
+		d.await("stray:n2:APP/S.", "messages 1 to 3")
+		d.accept(d.await("volume:n3").Name)
+		connect(t, c.Servers[1], "app").settled("S")
+	})
+}

@@ -50,7 +50,7 @@ func (c *Controller) answerAsSurvivor(ctx context.Context, from string, body []b
 		return nil, nil
 	}
 	stream := local.Stream()
-	mayAnswer := local.Leads() || q.AnyCopy && local.serves()
+	mayAnswer := local.Leads() || q.AnyCopy && local.serves() && !local.awaitsOrigin()
 	switch {
 	case stream == nil || !mayAnswer:
 		return nil, errNoSurvivor
@@ -61,6 +61,14 @@ func (c *Controller) answerAsSurvivor(ctx context.Context, from string, body []b
 		return nil, stream.ConfirmLeadership(ctx)
 	}
 	return fork.ServiceOf(c.options.Engine).Answer(ctx, q.ID, q.Request)
+}
+
+// awaitsOrigin reports whether this is a new replica that has not yet got any message from the server that held the
+// stream alone. Compared with it, every message would look like one of another history.
+func (c *Copy) awaitsOrigin() bool {
+	a, stream := c.Assignment(), c.Stream()
+	isJoining := a.Change != nil && a.Origin() != c.controller.server && slices.Contains(a.Holders(), a.Origin())
+	return isJoining && stream != nil && stream.State().Last == 0
 }
 
 // isPartnerOf reports whether this replica is intact, and it and the one on a server are the only voters. Nothing was
