@@ -67,6 +67,7 @@ type Engine struct {
 	budgets                 *budget.Table      // from the context of Open; may be nil
 	marks                   *highwater.Tracker // likewise
 	batchPool               sync.Pool          // of *writeBatch
+	reloadTurns             sync.Map           // by the name of a store that has failed: a channel with room for maxReloads
 
 	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc

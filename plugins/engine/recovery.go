@@ -17,6 +17,12 @@ const (
 	maxReopenDelay = 10 * time.Second
 )
 
+// maxReloads is how many streams of one store reload at a time. If a thousand shared its connections, each of them
+// would finish last.
+const maxReloads = 32
+
+var errStoreReturned = errors.New("the store has returned")
+
 // recovery stops a stream after a failed write, and brings it back once its store works again. The stream stays
 // readable meanwhile.
 type recovery struct {
@@ -79,11 +85,11 @@ func (r *recovery) run(cause error) {
 			return
 		}
 		log.Debug("Stream cannot resume yet", "error", err)
-		if !reloaded { // so that readers see what the store has
-			reloaded = s.reload(e.ctx) == nil
-		}
 		if returned == nil { // the store has failed during this attempt
 			returned = storeReturn(s.store.Store)
+		}
+		if !reloaded { // so that readers see what the store has; once that is back, the next attempt does it
+			reloaded = r.inTurn(e.ctx, returned, func() error { return s.reload(e.ctx) }) == nil
 		}
 		r.sleep(backoff.Next(), returned)
 		if e.ctx.Err() != nil {
@@ -107,6 +113,22 @@ func storeReturn(session storage.Store) <-chan struct{} {
 		return store.Returned()
 	}
 	return nil
+}
+
+// inTurn runs a reload when it is the stream's turn, unless storeReturned is closed before that.
+func (r *recovery) inTurn(ctx context.Context, storeReturned <-chan struct{}, reload func() error) error {
+	s := r.stream
+	found, _ := s.engine.reloadTurns.LoadOrStore(s.store.name, make(chan struct{}, maxReloads))
+	turns := found.(chan struct{})
+	select {
+	case turns <- struct{}{}:
+		defer func() { <-turns }()
+		return reload()
+	case <-storeReturned:
+		return errStoreReturned
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // sleep waits between two attempts.
@@ -158,7 +180,8 @@ func (r *recovery) reopen(ctx context.Context) error {
 	if err := r.recreateIfLost(ctx, &session); err != nil {
 		return err
 	}
-	if err := s.expirer.reloadWithoutExpired(ctx, &session); err != nil {
+	err = r.inTurn(ctx, nil, func() error { return s.expirer.reloadWithoutExpired(ctx, &session) })
+	if err != nil {
 		return err
 	}
 	s.mu.Lock()

@@ -66,7 +66,7 @@ type outageKeeper struct {
 // storeOutage is the time from a stream's first kept publish until all of them are stored.
 type storeOutage struct {
 	began   time.Time
-	movedAt time.Time // when a replay last stored something, or zero; guarded by outageKeeper.mu
+	movedAt time.Time   // when a replay last stored something, or zero; guarded by outageKeeper.mu
 	resumed chan uint64 // the stream's last sequence when the engine resumed; capacity 1
 	cancel  context.CancelFunc
 	done    chan struct{} // closed when no replay runs any more

@@ -39,9 +39,10 @@ const restoredHost = "restored"
 
 // fallibleStore is the driver with which one server reaches a store that others may share.
 type fallibleStore struct {
-	data  *fallibleData
-	fault atomic.Int32 // a storeFault
-	delay atomic.Int64 // a time.Duration that each opening and each listing of documents takes
+	data     *fallibleData
+	fault    atomic.Int32 // a storeFault
+	delay    atomic.Int64 // a time.Duration that each opening and each listing of documents takes
+	listings atomic.Int64 // of documents, that have succeeded
 	// recordTime is a time.Duration for which each record of a write keeps the store busy.
 	recordTime atomic.Int64
 
@@ -167,6 +168,7 @@ func (c fallibleConnection) Documents(ctx context.Context, from, to []byte, n in
 	if c.driver.has(refusesAll) {
 		return nil, errDatabaseDown
 	}
+	c.driver.listings.Add(1)
 	return c.Store.Documents(ctx, from, to, n)
 }
 

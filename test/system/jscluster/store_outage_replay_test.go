@@ -198,3 +198,32 @@ func TestAStreamResumesWithItsStoreEvenIfAReadOutlastsTheOutage(t *testing.T) {
 		}
 	})
 }
+
+func TestManyStreamsAreLoadedOnceWhenTheirStoreReturnsDuringTheirReads(t *testing.T) {
+	const streams = 128
+	vnet.Test(t, func(t *testing.T) {
+		site := startOutageSite(t, 1, "")
+		store := site.drivers[site.Servers[0].Name]
+		for i := range streams {
+			name := fmt.Sprint("S", i)
+			site.app.must("STREAM.CREATE."+name, streamConfig(name, 1, ""), nil)
+		}
+		listingsOfOutage := func(readTime time.Duration) int64 {
+			store.delay.Store(int64(readTime))
+			site.set(refusesAll)
+			for i := range streams {
+				check(t, site.app.nc.Publish(fmt.Sprint("S", i, ".x"), nil))
+			}
+			time.Sleep(time.Second)
+			before := store.listings.Load()
+			site.set(noFault)
+			store.delay.Store(0)
+			time.Sleep(5 * time.Second)
+			site.expectNothingWaits(0)
+			return store.listings.Load() - before
+		}
+		if once, got := listingsOfOutage(0), listingsOfOutage(3*time.Second); got > once*3/2 {
+			t.Errorf("%d listings, where loading each stream takes %d", got, once)
+		}
+	})
+}
