@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/trellismq/trellis/internal/plugin/wiring"
@@ -35,12 +36,30 @@ func (m *storeManager) backup(ctx context.Context, name string, to http.Response
 	if chosen == nil {
 		return &streamhost.NoStoreError{Store: name, Locked: m.stores.Locked(name)}
 	}
+	listed := serverbackup.LocationsIn(m.stores.Catalogue())
 	snapshot, err := chosen.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
 	defer snapshot.Release()
-	finished, err := serverbackup.WithoutUnfinishedCopies(ctx, snapshot)
+	source := serverbackup.Source{Reader: snapshot, Store: name, Shared: slices.Contains(m.stores.Shared(), name)}
+	var others []*store.Session
+	defer func() {
+		for _, session := range others {
+			_, _ = session.Close(ctx) // it has written nothing
+		}
+	}()
+	backup := serverbackup.OneStore{Source: source, Listed: listed, Other: func(name string) (storage.Reader, bool) {
+		other := m.stores.Store(name)
+		if other == nil || other.Description().Capabilities&storage.Persistent == 0 ||
+			slices.Contains(m.stores.Shared(), name) {
+			return nil, false
+		}
+		session, _ := other.Session()
+		others = append(others, session)
+		return session, true
+	}}
+	finished, err := backup.Content(ctx)
 	if err != nil {
 		return err
 	}

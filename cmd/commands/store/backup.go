@@ -67,7 +67,13 @@ func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		return err
 	}
 	session, _ := opened.Session()
-	finished, err := serverbackup.WithoutUnfinishedCopies(ctx, session)
+	planned := s.plan.Find(opened.Name())
+	backup := serverbackup.OneStore{
+		Source: serverbackup.Source{Reader: session, Store: opened.Name(), Shared: planned != nil && planned.IsShared()},
+		Listed: serverbackup.LocationsIn(s.catalogue),
+		Other:  func(name string) (storage.Reader, bool) { return s.localReader(ctx, name) },
+	}
+	finished, err := backup.Content(ctx)
 	if err != nil {
 		return err
 	}
@@ -87,6 +93,20 @@ func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		printBackup(cmd, report, serverbackup.Omissions(s.options, s.otherStores(opened.Name())))
 	}
 	return err
+}
+
+// localReader opens a store that is durable and not shared, and reports whether it could.
+func (s *storeSet) localReader(ctx context.Context, name string) (storage.Reader, bool) {
+	p := s.plan.Find(name)
+	if p == nil || !isDurable(p) || p.IsShared() {
+		return nil, false
+	}
+	opened, _, err := s.openStore(ctx, name, false)
+	if err != nil {
+		return nil, false
+	}
+	session, _ := opened.Session()
+	return session, true
 }
 
 // otherStores names the stores that may have durable data, except one.

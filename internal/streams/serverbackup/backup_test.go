@@ -290,7 +290,7 @@ func (s oneStream) Documents(context.Context, []byte, []byte, int) (all []storag
 func TestBackupOfOneStoreLeavesOutAStreamThatIsStillArriving(t *testing.T) {
 	t.Parallel()
 	for kinds, isKept := range map[string]bool{"": true, "s": true, "ms": true, "mr": true, "m": false, "cm": false} {
-		content, err := WithoutUnfinishedCopies(t.Context(), oneStream{kinds: kinds})
+		content, err := (&OneStore{Source: Source{Reader: oneStream{kinds: kinds}}}).Content(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -300,6 +300,34 @@ func TestBackupOfOneStoreLeavesOutAStreamThatIsStillArriving(t *testing.T) {
 		}
 		if hasLog := len(report.Logs) > 0; hasLog != isKept || !isKept && report.Documents > 0 {
 			t.Errorf("with the documents %q: %+v", kinds, report)
+		}
+	}
+}
+
+func TestBackupOfOneStoreLeavesOutACopyOnlyIfAnotherStoreHasItsStream(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		listed string
+		other  storage.Reader
+		isKept bool
+	}{
+		"left behind":                {"other", oneStream{kinds: "ms"}, false},
+		"before the switch":          {"own", oneStream{kinds: "ms"}, true},
+		"the other one is a part":    {"other", oneStream{kinds: "m"}, true},
+		"the other one is not there": {"other", nil, true},
+	} {
+		backup := OneStore{
+			Source: Source{Store: "own", Reader: oneStream{kinds: "s"}},
+			Listed: Locations{store.StreamID{}.MessageLog(): c.listed},
+			Other:  func(string) (storage.Reader, bool) { return c.other, c.other != nil },
+		}
+		content, err := backup.Content(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		report, err := transfer.Backup(t.Context(), content, nil, io.Discard, nil)
+		if err != nil || (len(report.Logs) > 0) != c.isKept {
+			t.Errorf("%s: %+v, %v", name, report, err)
 		}
 	}
 }

@@ -140,17 +140,6 @@ func copiesIn(ctx context.Context, source storage.Reader) (map[store.StreamID]st
 	return found, err
 }
 
-// WithoutUnfinishedCopies is for the backup of one store. It hides the streams that are still being copied into the
-// store, because a restore would put such a part in place of the whole stream.
-func WithoutUnfinishedCopies(ctx context.Context, from storage.Reader) (storage.Reader, error) {
-	copies, err := copiesIn(ctx, from)
-	if err != nil {
-		return nil, err
-	}
-	isKept := func(id store.StreamID) bool { return copies[id].complete || !copies[id].moving }
-	return onlyStreams(from, isKept), nil
-}
-
 func withoutOtherCopies(source Source, homes map[store.StreamID]string) storage.Reader {
 	keeps := func(id store.StreamID) bool {
 		home, contested := homes[id]
