@@ -183,6 +183,7 @@ func (b *egressBatch) startRuns(eg *egress, items []egressItem, depth int) {
 			}
 			if h.chain.run == nil {
 				h.chain.run = pipeline.NewRun(h.chain.Chain, eg)
+				h.chain.run.SetScheduler(eg)
 				eg.source.traceRun(h.chain.run, h.chain.Chain)
 				h.chain.run.SetPublisher(eg.source.identity(eg.source.pipeline.Reads(h.chain.Hook)))
 				b.open, b.runs = append(b.open, h.chain), append(b.runs, h.chain.run)

@@ -33,6 +33,12 @@ func (s *Source) beginCompute(messages int) {
 	}
 }
 
+// BeginCall implements [pipeline.Scheduler]. The messages were counted when they were added to their run.
+func (eg *egress) BeginCall() time.Time {
+	eg.source.beginCompute(0)
+	return eg.source.link.WorkDeadline()
+}
+
 func (s *Source) noteWait() {
 	if s.link.HeldUntil.Load() != stillWaiting {
 		s.link.HeldUntil.Store(stillWaiting)

@@ -73,13 +73,16 @@ func (l *Link) Work(items int) {
 	}
 }
 
-// WorkDeadline returns when the announced work should be interrupted for others, or zero if nobody waits.
+// WorkDeadline returns when the announced work should be interrupted and announced again, or zero if it may go on.
 func (l *Link) WorkDeadline() time.Time {
 	w := &l.work
-	if w.state != slottedWork || !w.slots.hasWaiters() {
-		return time.Time{}
+	switch {
+	case w.state == lightWork: // it turns out to be heavy then
+		return w.slots.epoch.Add(w.began + timeSlice - w.spent)
+	case w.state == slottedWork && w.slots.hasWaiters():
+		return w.slots.epoch.Add(w.began + timeSlice)
 	}
-	return w.slots.epoch.Add(w.began + timeSlice)
+	return time.Time{}
 }
 
 // weighWork begins or continues light work, unless that has become heavy.

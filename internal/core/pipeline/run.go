@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/core/origin"
@@ -26,12 +27,20 @@ type Owner interface {
 	Report(stage string, err error)
 }
 
+// Scheduler shares a processor between a [Run] and other work.
+type Scheduler interface {
+	// BeginCall precedes each call that does not block. It returns when the call should yield, or zero.
+	BeginCall() time.Time
+}
+
 // Run takes messages through a chain. It belongs to one goroutine, and its outputs are valid until Discard or
 // Release.
 type Run struct {
 	chain *Chain
 	owner Owner
 	trace func(*Stage, transform.Result) // nil unless a message is traced
+	// scheduler is nil unless the run shares its processor with other connections.
+	scheduler Scheduler
 	// withholds is set by WithholdPublications.
 	withholds bool
 
@@ -87,6 +96,9 @@ func NewRun(c *Chain, owner Owner) *Run {
 
 // Trace makes the run pass every result to record.
 func (r *Run) Trace(record func(*Stage, transform.Result)) { r.trace = record }
+
+// SetScheduler makes the run's calls yield to other work.
+func (r *Run) SetScheduler(s Scheduler) { r.scheduler = s }
 
 // Release ends the run.
 func (r *Run) Release() {
@@ -275,6 +287,8 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 		}
 		defer done()
 		ctx = policy.callContext(waitCtx, &r.chain.timeouts)
+	} else if r.scheduler != nil {
+		c.answer.SetLimit(StepBytes, r.scheduler.BeginCall())
 	}
 	if !s.invoke(ctx, c) {
 		r.calls[r.usedCalls] = new(call)

@@ -91,7 +91,7 @@ type shop struct {
 }
 
 // startShop puts the transform of a kind, if there is one, in front of the meter.
-func startShop(t *testing.T, m *meter, hook string, k kind) *shop {
+func startShop(t *testing.T, m transform.Driver, hook string, k kind) *shop {
 	s := &shop{Server: testcluster.Start(t, testcluster.Options{}).Reserve(), t: t}
 	s.mqttAddr = freeport.Addr(t)
 	s.webSocketAddr = freeport.Addr(t)
@@ -286,6 +286,44 @@ func (b burst) run(t *testing.T, from sender, hook string, k kind) {
 	idle.Sync()
 	endWork()
 	s.expectOrders(crowd, b.orders, k)
+}
+
+// slowYielder is a meter that takes one message at a time, as a script does.
+type slowYielder struct{ meter }
+
+func (y *slowYielder) Open(context.Context, *option.Settings, host.Host) (transform.Transformer, error) {
+	return y, nil
+}
+
+func (y *slowYielder) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	for n := 0; n < len(batch.Messages) && !answer.Yield(); n++ {
+		_ = y.meter.Transform(ctx, &transform.Batch{Messages: batch.Messages[n : n+1]}, answer) // it never fails
+	}
+	return nil
+}
+
+func TestAFewSlowOrdersInOneReadDelayNoIdleClient(t *testing.T) {
+	t.Parallel()
+	for _, hook := range []string{"publish", "deliver"} {
+		t.Run(hook, func(t *testing.T) {
+			t.Parallel()
+			answered, endWork := context.WithCancel(t.Context())
+			defer endWork()
+			y := &slowYielder{meter{compute: func(messages int) {
+				time.Sleep(5 * time.Millisecond)
+				if messages > 1 {
+					<-answered.Done()
+				}
+			}}}
+			s := startShop(t, y, hook, kinds[0])
+			idle := wire.Ready(t, s.Addr)
+			senders[0].connect(s, "c")(ordersOf(10, 0))
+			y.awaitMoreThan(t, 1)
+			idle.Sync()
+			endWork()
+			s.expectOrders(1, 10, kinds[0])
+		})
+	}
 }
 
 // More running goroutines than processors would make every other goroutine wait for a whole round of them.
