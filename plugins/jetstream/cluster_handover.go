@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/internal/streams/replication/replica"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -25,6 +26,7 @@ func (js *JetStream) LameDuck() {
 	if c == nil {
 		return
 	}
+	contract.Of(js.Broker).Streams().HurryQueues()
 	c.flushRecorders()
 	c.leaving.Store(true)
 	var transfers sync.WaitGroup

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/store"
 )
 
@@ -75,6 +76,9 @@ func (sh *shutdown) handOver(ctx context.Context) {
 	defer context.AfterFunc(ctx, sh.cancelHandovers)()
 	sh.js.LameDuck()
 	sh.handedOver.Store(true)
+	if sh.js.cluster != nil { // on another server, a client's later messages would overtake those in the queues
+		contract.Of(sh.js.Broker).Streams().AwaitReplays(ctx)
+	}
 }
 
 func (sh *shutdown) FinishTransforms(ctx context.Context) {

@@ -50,6 +50,12 @@ func (s Streams) Clear() { s.dispatcher.ClearClusterStreams() }
 // FlushQueue sends the messages that this server has queued for a stream, if that has a leader.
 func (s Streams) FlushQueue(account, id string) { s.dispatcher.FlushLeaderQueue(account, id) }
 
+// HurryQueues makes the queues send as fast as their streams take the messages, since this server is about to stop.
+func (s Streams) HurryQueues() { s.dispatcher.HurryLeaderQueues() }
+
+// AwaitReplays waits until the queues that have a leader have been sent.
+func (s Streams) AwaitReplays(ctx context.Context) { s.dispatcher.AwaitReplays(ctx) }
+
 // DrainQueues prepares for a shutdown. It waits a while for each queue to find a leader, and drops what is left.
 func (s Streams) DrainQueues(ctx context.Context) { s.dispatcher.DrainLeaderQueues(ctx) }
 

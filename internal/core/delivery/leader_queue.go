@@ -76,6 +76,12 @@ func (d *Dispatcher) FlushLeaderQueue(account, id string) {
 	}
 }
 
+// HurryLeaderQueues is [leaderqueue.Table.Hurry].
+func (d *Dispatcher) HurryLeaderQueues() { d.leaderQueues.Hurry() }
+
+// AwaitReplays is [leaderqueue.Table.AwaitReplays].
+func (d *Dispatcher) AwaitReplays(ctx context.Context) { d.leaderQueues.AwaitReplays(ctx) }
+
 // DrainLeaderQueues is [leaderqueue.Table.Drain].
 func (d *Dispatcher) DrainLeaderQueues(ctx context.Context) { d.leaderQueues.Drain(ctx) }
 

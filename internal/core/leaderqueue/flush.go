@@ -92,14 +92,10 @@ func (q *Queue) awaitChange(noLeader Stamp) {
 // Flush is for a server that may be about to stop. It sends the messages for as long as the stream has a leader,
 // without waiting until they are stored. It gives up if done is closed before its turn.
 func (q *Queue) Flush(done <-chan struct{}) {
-	q.hurry()
-	q.flush(done)
-}
-
-func (q *Queue) hurry() {
 	q.mu.Lock()
-	defer q.mu.Unlock()
 	q.hurried = q.Busy()
+	q.mu.Unlock()
+	q.flush(done)
 }
 
 // flush sends the messages for as long as the stream has a leader. If it has none, the result says when that changes.
@@ -150,7 +146,7 @@ func (f *flusher) run() {
 func (q *Queue) isPaced() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.followsOutageLocked() && !q.hurried
+	return q.followsOutageLocked() && !q.hurried && !q.table.leaving.Load()
 }
 
 // endIfEmpty lets clients send to the leader again, if the queue is empty. Its batches must be written, so that no

@@ -59,6 +59,7 @@ type Table struct {
 	config    Config
 	ctx       context.Context                     // ends at shutdown
 	locations atomic.Pointer[map[string]Location] // replaced under mu
+	leaving   atomic.Bool                         // see Hurry
 
 	mu        sync.Mutex        // guards the field below, and excludes writers of the indexes
 	byAccount map[string]*Index // whether that is active or not
@@ -137,15 +138,31 @@ func (t *Table) Clear() {
 	defer t.mu.Unlock()
 	clear(t.byAccount)
 	t.locations.Store(nil)
+	t.leaving.Store(false)
+}
+
+// Hurry is for a server that is about to stop. From now on, no replay waits for its stream's store.
+func (t *Table) Hurry() { t.leaving.Store(true) }
+
+// AwaitReplays waits until the queues that have a leader are sent, and their messages have arrived.
+func (t *Table) AwaitReplays(ctx context.Context) {
+	waited := false
+	for _, q := range t.busyQueues() {
+		for q.Check(func() {}).IsReplay() && ctx.Err() == nil {
+			waited = true
+			t.config.Clock.Await(Poll, nil, ctx.Done())
+		}
+	}
+	if waited {
+		t.config.Host.FlushPeers(ctx)
+	}
 }
 
 // Drain prepares for a shutdown. It waits for each queue as long as its clients would have waited for a leader, and
 // drops what is left.
 func (t *Table) Drain(ctx context.Context) {
+	t.Hurry()
 	queues := t.busyQueues()
-	for _, q := range queues {
-		q.hurry()
-	}
 	for _, q := range queues {
 		q.drain(ctx)
 	}
