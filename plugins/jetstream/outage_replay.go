@@ -97,11 +97,14 @@ func (r *replayer) replayBulk(ctx context.Context, a *attempt) bool {
 			break // senders without a queue outrun the replay, and only a full inbox slows them down
 		}
 		began := s.Clock.Now()
+		before := a.appended
 		works := r.replay(a, pace.Portion(), awaitingStore)
 		if !works {
 			return false
 		}
-		pace.NoteStored(s.Clock.Now().Sub(began))
+		if a.appended-before >= pace.Portion() { // the first ones are smaller
+			pace.NoteStored(s.Clock.Now().Sub(began))
+		}
 		s.awaitInboxStored(ctx)
 	}
 	return true
@@ -157,7 +160,11 @@ func (r *replayer) replay(a *attempt, bytes int64, next outageState) (works bool
 	window := r.stream.publisher.window
 	window.Exclusively(func() {
 		r.takeKept(a)
-		n, size := unstored.Prefix(a.left, bytes)
+		portion := a.left
+		if next == awaitingStore && r.isolated < maxIsolated { // requests wait for a single write
+			portion = portion[:min(a.step, len(portion))]
+		}
+		n, size := unstored.Prefix(portion, bytes)
 		unwritten := r.appendAll(a, a.left[:n])
 		window.Wait()
 		works = len(unwritten) == 0 && r.endReplay(next)
