@@ -2,6 +2,7 @@ package engine
 
 import (
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
@@ -14,6 +15,8 @@ import (
 
 // Consumer delivers the messages of a stream and tracks their acknowledgements. It is safe for concurrent use.
 type Consumer struct {
+	deletionFailed atomic.Bool // it is closed, but its store may still have it
+
 	stream  *Stream
 	name    string
 	fetchMu wait.Mutex // serializes Fetch; locked before Stream.mu

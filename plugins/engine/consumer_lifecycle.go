@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -411,6 +412,9 @@ func (c *Consumer) selectionFromLocked(seq uint64) ([]uint64, error) {
 // Delete removes the consumer, and returns when that is durable. Frontend.Ready is not called for it again.
 func (c *Consumer) Delete(ctx context.Context) error {
 	s := c.stream
+	if c.deletionFailed.Load() {
+		return c.finishDeletion(ctx)
+	}
 	s.mu.Lock()
 	if err := c.usableLocked(); err != nil {
 		s.mu.Unlock()
@@ -423,9 +427,26 @@ func (c *Consumer) Delete(ctx context.Context) error {
 		s.writer.batchLocked().addOps(storeio.DeleteDocument(s.id.ConsumerKey(c.name)))
 	}
 	if err := s.writer.commitAndUnlock(ctx); err != nil {
+		c.deletionFailed.Store(errors.Is(err, ErrStopped))
 		return fmt.Errorf("deleting consumer %q: %w", c.name, err)
 	}
 	return nil
+}
+
+// finishDeletion repeats a deletion that has failed with the store. Unless that was applied, the stream has loaded the
+// consumer again when it resumed, as another object.
+func (c *Consumer) finishDeletion(ctx context.Context) error {
+	s := c.stream
+	s.mu.Lock()
+	err, reloaded := s.stopped, s.consumers.byName[c.name]
+	s.mu.Unlock()
+	if err == nil && reloaded != nil {
+		err = reloaded.Delete(ctx)
+	}
+	if err == nil {
+		c.deletionFailed.Store(false)
+	}
+	return err
 }
 
 // closeLocked removes the consumer from the stream's memory state.
