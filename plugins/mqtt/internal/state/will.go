@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/nats-io/nuid"
+
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/contract"
@@ -167,6 +169,14 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 	}
 	a.sendPublications(w)
 	retains := w.Retain
+	var failed []willWrite // in an outage
+	attempt := func(write willWrite) error {
+		err := write(seq)
+		if isOutage(err) {
+			failed = append(failed, write)
+		}
+		return err
+	}
 	for i, m := range w.Messages {
 		block, name := m.Header, []byte(m.Subject)
 		if w.Expiry > 0 {
@@ -175,7 +185,7 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 		}
 		var err error
 		if retains {
-			err = a.retainWill(w, i, block, hash, seq)
+			err = attempt(func(seq uint64) error { return a.retainWill(w, i, block, hash, seq) })
 		}
 		if errors.Is(err, errRecordReplaced) {
 			a.warnf("Not retaining the will on %q in account %q, whose client has connected again", name, a.name)
@@ -184,12 +194,20 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 		}
 		errs := []error{err, a.service.Publish(a.name, m.Subject, m.Reply, property.ForSubscribers(block), m.Payload)}
 		if w.QoS > 0 {
-			stored := a.endMessageBlock(a.appendMessageFields(nil, block, min(w.QoS, 2), w.Retain), name)
-			errs = append(errs, a.store(messagePrefix+m.Subject, stored, m.Payload))
+			fields := a.appendMessageFields(nil, block, min(w.QoS, 2), w.Retain)
+			if w.QoS >= 2 { // a write that has failed may have been applied
+				fields = appendField(fields, fieldID, nuid.Next())
+			}
+			stored := a.endMessageBlock(fields, name)
+			store := func(uint64) error { return a.store(messagePrefix+m.Subject, stored, m.Payload) }
+			errs = append(errs, attempt(store))
 		}
 		if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 			a.warnf("Unable to publish the will on %q in account %q: %s", name, a.name, redact.Rejection(errs[i]))
 		}
+	}
+	if len(failed) > 0 {
+		go a.repeatWillWrites(failed, hash, seq)
 	}
 }
 

@@ -1,0 +1,54 @@
+package state
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// No client can send a will again, so the server repeats the writes of one that meets an outage of its streams.
+
+// The first and the longest delay between two attempts.
+const firstWillDelay, maxWillDelay = 500 * time.Millisecond, 8 * time.Second
+
+// willWrite stores one copy of a will. seq is that of the session's record.
+type willWrite func(seq uint64) error
+
+// isOutage reports whether a write may succeed once its stream has a leader and a store again.
+func isOutage(err error) bool {
+	e, isAPI := errors.AsType[*api.Error](err)
+	hasStopped := isAPI && strings.HasPrefix(e.Description, "stream has stopped") // each request has its own code
+	isFull := hasStopped && strings.Contains(e.Description, string(api.LimitStoreSpace))
+	return hasStopped && !isFull || errors.Is(err, errTimeout) || temporary(err)
+}
+
+// repeatWillWrites makes the writes in order. It gives up when the server stops, and when the client has connected
+// again, since the will would then contradict its later messages. seq is that of the record when the will was due.
+func (a *account) repeatWillWrites(writes []willWrite, hash string, seq uint64) {
+	m := a.manager
+	backoff := wait.Backoff{First: firstWillDelay, Limit: maxWillDelay}
+	for len(writes) > 0 && wait.SleepOn(m.ctx, m.config.Clock, backoff.Next()) {
+		current, currentSeq, err := a.loadRecord(hash)
+		if current != nil && currentSeq != seq && current.Disconnected.IsZero() {
+			a.warnf("Discarding a will in account %q that has waited for JetStream until its client returned", a.name)
+			return
+		}
+		for err == nil && len(writes) > 0 {
+			err = writes[0](currentSeq)
+			if errors.Is(err, errRecordReplaced) { // a retained will that is stored already, or has been fenced
+				err = nil
+			}
+			if err == nil {
+				writes = writes[1:]
+			}
+		}
+		if err != nil && !isOutage(err) {
+			a.warnf("Unable to store a will in account %q after an outage: %s", a.name, redact.Rejection(err))
+			return
+		}
+	}
+}
