@@ -115,6 +115,9 @@ func (l *localCopy) stopLeadingLocked() {
 // resign closes the frontend, and returns when the engine has completed all of its batches. Another frontend may then
 // take over.
 func (s *stream) resign() consumer.Pulls {
+	if s.passesToNextOwner() {
+		s.designateStandIn()
+	}
 	if s.isStandIn() && s.js.beginTask() {
 		return s.resignAsStandIn()
 	}

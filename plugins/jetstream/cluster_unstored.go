@@ -219,14 +219,15 @@ func (c *cluster) awaitResignations(ctx context.Context, store string, relieves 
 
 // giveUnstored handles the call of fetchUnstoredFrom.
 func (c *cluster) giveUnstored(ctx context.Context, request *unstoredRequest) unstoredPage {
-	store, relieves := request.Store, request.Relieves || c.leaving.Load()
+	store, relieves := request.Store, request.Relieves || c.isLeaving()
 	isResigning := c.awaitResignations(ctx, store, relieves)
 	if ctx.Err() != nil { // the caller would not get the response
 		return unstoredPage{}
 	}
 	if !relieves && (slices.ContainsFunc(c.servedIn(store), (*stream).isStandIn) || c.countStandIns(store) > 0) {
 		// The publishes of a stream stay together, so that they keep their order if the caller fails to load it.
-		return unstoredPage{IsResigning: isResigning, HasStandIns: true}
+		// A server that has begun to leave meanwhile cannot wait for that, so it has the caller ask again.
+		return unstoredPage{IsResigning: isResigning || c.isLeaving(), HasStandIns: true}
 	}
 	c.left.mu.Lock()
 	defer c.left.mu.Unlock()

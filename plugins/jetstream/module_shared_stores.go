@@ -131,6 +131,9 @@ func (s *sharedStores) close(ctx context.Context) {
 	finishProbes := s.Stores().CloseSilent(context.WithoutCancel(ctx), s.withoutPlainPublishes(s.Stores().Shared()...))
 	s.stop()
 	s.stop = nil
+	if s.Context.Err() != nil { // the server stops, so the streams stand in until the next owner has them
+		s.running.Load().cluster.leaving.Store(true)
+	}
 	for name := range s.owned {
 		s.detach(ctx, name)
 	}
@@ -192,10 +195,7 @@ func (s *sharedStores) isResting(name string) bool {
 	case rested < retryOpenAfter || !errors.As(failure.cause, new(openError)):
 		return true
 	}
-	return slices.ContainsFunc(s.meta.Servers(), func(other meta.Server) bool {
-		isAvailable := other.Name != s.meta.Name() && other.Online && !other.LameDuck
-		return isAvailable && slices.Contains(other.SharedStores, name)
-	})
+	return s.running.Load().cluster.hasSuccessorFor(name)
 }
 
 // offer tells the meta group which stores this server can use, and returns them.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -14,9 +15,9 @@ import (
 )
 
 // No queue takes the plain publishes that come through an import, from a leaf node, or from a server without JetStream.
-// They need a subscription. So when a server gives up a shared store that has failed, each of its frontends resigns but
-// stays subscribed, as a stand-in. It adds plain publishes to those that it has left (cluster_unstored.go), and refuses
-// requests like a stream without a leader.
+// They need a subscription. So when a server gives up a shared store, because that has failed or the server is about to
+// stop, each of its frontends resigns but stays subscribed, as a stand-in. It adds plain publishes to those that it has
+// left (cluster_unstored.go), and refuses requests like a stream without a leader.
 //
 // The next owner relieves the stand-ins when it has loaded the streams. As in a planned change of leader, all servers
 // then hold the messages until that owner is subscribed. So no message reaches both servers, or neither.
@@ -26,6 +27,8 @@ const maxRelief = 5 * time.Second
 
 // standIns has the stand-ins of one server. It is safe for concurrent use.
 type standIns struct {
+	running atomic.Int64 // those in byStream, and those that still hold messages for the next owner
+
 	mu       sync.Mutex // guards the field below
 	byStream map[*stream]standIn
 }
@@ -64,6 +67,32 @@ func (s *stream) designateStandIn() {
 	s.standsIn.Store(!s.replicated && len(s.Config().Subjects) > 0)
 }
 
+// passesToNextOwner reports whether the stream's shared store works, and goes to another server because this one stops.
+func (s *stream) passesToNextOwner() bool {
+	if s.local == nil || s.js.stores == nil {
+		return false
+	}
+	c, a := s.js.cluster, s.local.Assignment()
+	if a.SharedStore == "" || a.Deleted || !c.isLeaving() || !c.hasSuccessorFor(a.SharedStore) {
+		return false
+	}
+	held := s.js.stores.Store(a.SharedStore)
+	return held != nil && held.Status().Phase == "online" // otherwise the shutdown would wait for the next owner in vain
+}
+
+// isLeaving reports whether this server is about to stop. The meta group may learn of that before JetStream does.
+func (c *cluster) isLeaving() bool {
+	isAnnounced := func(s meta.Server) bool { return s.Name == c.name && s.LameDuck }
+	return c.leaving.Load() || slices.ContainsFunc(c.Meta.Servers(), isAnnounced)
+}
+
+// hasSuccessorFor reports whether another server can take over a shared store, and is not about to stop itself.
+func (c *cluster) hasSuccessorFor(store string) bool {
+	return slices.ContainsFunc(c.Meta.Servers(), func(s meta.Server) bool {
+		return s.Name != c.name && s.Online && !s.LameDuck && slices.Contains(s.SharedStores, store)
+	})
+}
+
 // isStandIn reports whether a frontend is a stand-in, or is about to become one.
 func (s *stream) isStandIn() bool { return s.standsIn.Load() }
 
@@ -86,8 +115,10 @@ func (c *cluster) beginStandIn(s *stream) {
 	c.standIns.byStream[s] = standIn{a.SharedStore, relieve}
 	c.standIns.mu.Unlock()
 	endNotices := s.keepAnnouncingStop()
+	c.standIns.running.Add(1)
 	go func() {
 		defer c.js.tasks.Done()
+		defer c.standIns.running.Add(-1)
 		defer relieve()
 		c.awaitRelief(ctx, a)
 		isRelieved := ctx.Err() != nil && c.js.ctx.Err() == nil

@@ -69,6 +69,29 @@ func (sh *shutdown) HandOver(ctx context.Context) {
 		})()
 	}
 	sh.handOver(ctx)
+	if sh.js.cluster == nil {
+		return
+	}
+	sh.awaitNextOwners(ctx)
+	// On another server, a client's later messages would overtake those in the queues.
+	contract.Of(sh.js.Broker).Streams().AwaitReplays(ctx)
+}
+
+// awaitNextOwners waits until other servers serve the streams of this one's shared stores, since their stand-ins and
+// holds end with this server.
+func (sh *shutdown) awaitNextOwners(ctx context.Context) {
+	if sh.stores == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxRelief)
+	defer cancel()
+	c := sh.js.cluster
+	isHandingOver := func() bool {
+		return c.standIns.running.Load() > 0 && c.Meta.Leader() != "" &&
+			slices.ContainsFunc(sh.stores.Shared(), c.hasSuccessorFor)
+	}
+	for isHandingOver() && wait.SleepOn(ctx, sh.js.env.Clock, drainPoll) {
+	}
 }
 
 func (sh *shutdown) handOver(ctx context.Context) {
@@ -76,9 +99,6 @@ func (sh *shutdown) handOver(ctx context.Context) {
 	defer context.AfterFunc(ctx, sh.cancelHandovers)()
 	sh.js.LameDuck()
 	sh.handedOver.Store(true)
-	if sh.js.cluster != nil { // on another server, a client's later messages would overtake those in the queues
-		contract.Of(sh.js.Broker).Streams().AwaitReplays(ctx)
-	}
 }
 
 func (sh *shutdown) FinishTransforms(ctx context.Context) {
