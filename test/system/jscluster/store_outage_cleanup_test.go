@@ -49,7 +49,8 @@ func TestAWillOutlastsAnOutageUnlessItsDeviceReturnsFirst(t *testing.T) {
 func leaveDuringOutage(t *testing.T, servers int, keepsSession bool) {
 	address := freeport.Addr(t)
 	site := startOutageSite(t, servers, "", func(c *cluster) {
-		c.Servers[0].Settings.Config += fmt.Sprintf("mqtt { listen: %q, no_auth_user: app }\n", address)
+		const block = "mqtt { listen: %q, no_auth_user: app, stream_replicas: 1 }\n" // so they are in the shared store
+		c.Servers[0].Settings.Config += fmt.Sprintf(block, address)
 	})
 	open := func(id string) *mqtt.Client {
 		will := &mqtt.Packet{Topic: "status/" + id, Payload: "offline", QoS: 1, Retain: true}

@@ -170,13 +170,6 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 	a.sendPublications(w)
 	retains := w.Retain
 	var failed []willWrite // in an outage
-	attempt := func(write willWrite) error {
-		err := write(seq)
-		if isOutage(err) {
-			failed = append(failed, write)
-		}
-		return err
-	}
 	for i, m := range w.Messages {
 		block, name := m.Header, []byte(m.Subject)
 		if w.Expiry > 0 {
@@ -185,7 +178,10 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 		}
 		var err error
 		if retains {
-			err = attempt(func(seq uint64) error { return a.retainWill(w, i, block, hash, seq) })
+			err = a.retainWill(w, i, block, hash, seq)
+		}
+		if isOutage(err) {
+			failed = append(failed, func(seq uint64) error { return a.retainWill(w, i, block, hash, seq) })
 		}
 		if errors.Is(err, errRecordReplaced) {
 			a.warnf("Not retaining the will on %q in account %q, whose client has connected again", name, a.name)
@@ -199,8 +195,14 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 				fields = appendField(fields, fieldID, nuid.Next())
 			}
 			stored := a.endMessageBlock(fields, name)
-			store := func(uint64) error { return a.store(messagePrefix+m.Subject, stored, m.Payload) }
-			errs = append(errs, attempt(store))
+			err = a.store(messagePrefix+m.Subject, stored, m.Payload)
+			errs = append(errs, err)
+			if isOutage(err) {
+				failed = append(failed, func(uint64) error { // one attempt, since each needs its own check
+					_, err := a.requester.attempt("MS", messagePrefix+m.Subject, stored, m.Payload)
+					return err
+				})
+			}
 		}
 		if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 			a.warnf("Unable to publish the will on %q in account %q: %s", name, a.name, redact.Rejection(errs[i]))

@@ -31,22 +31,21 @@ func isOutage(err error) bool {
 func (a *account) repeatWillWrites(writes []willWrite, hash string, seq uint64) {
 	m := a.manager
 	backoff := wait.Backoff{First: firstWillDelay, Limit: maxWillDelay}
-	for len(writes) > 0 && wait.SleepOn(m.ctx, m.config.Clock, backoff.Next()) {
+	for len(writes) > 0 && m.ctx.Err() == nil {
 		current, currentSeq, err := a.loadRecord(hash)
 		if current != nil && currentSeq != seq && current.Disconnected.IsZero() {
 			a.warnf("Discarding a will in account %q that has waited for JetStream until its client returned", a.name)
 			return
 		}
-		for err == nil && len(writes) > 0 {
+		if err == nil {
 			err = writes[0](currentSeq)
-			if errors.Is(err, errRecordReplaced) { // a retained will that is stored already, or has been fenced
-				err = nil
-			}
-			if err == nil {
-				writes = writes[1:]
-			}
 		}
-		if err != nil && !isOutage(err) {
+		switch {
+		case err == nil, errors.Is(err, errRecordReplaced): // a retained will may be stored already, or be fenced
+			writes = writes[1:]
+		case isOutage(err):
+			m.sleep(backoff.Next())
+		default:
 			a.warnf("Unable to store a will in account %q after an outage: %s", a.name, redact.Rejection(err))
 			return
 		}
