@@ -154,7 +154,6 @@ func (l *localCopy) interrupt(ctx context.Context, s *stream, successor, consume
 		relay.Forward()
 		l.awaitLeaderKnown(s)
 		relay.Close()
-		s.core().Streams().FlushQueue(s.Account, l.Assignment().ID.String()) // this server may be about to stop
 	}
 }
 

@@ -47,9 +47,6 @@ func (s Streams) SetLocations(locations map[string]leaderqueue.Location) {
 // Clear forgets all streams and locations.
 func (s Streams) Clear() { s.dispatcher.ClearClusterStreams() }
 
-// FlushQueue sends the messages that this server has queued for a stream, if that has a leader.
-func (s Streams) FlushQueue(account, id string) { s.dispatcher.FlushLeaderQueue(account, id) }
-
 // HurryQueues makes the queues send as fast as their streams take the messages, since this server is about to stop.
 func (s Streams) HurryQueues() { s.dispatcher.HurryLeaderQueues() }
 

@@ -64,18 +64,6 @@ func (d *Dispatcher) ClearClusterStreams() {
 	}
 }
 
-// FlushLeaderQueue sends the messages that this server has queued for a stream, if that has a leader.
-func (d *Dispatcher) FlushLeaderQueue(account, id string) {
-	a := d.ActiveAccount(account)
-	if a == nil {
-		return
-	}
-	if q := a.streams.Load().QueueOf(id); q != nil && q.Busy() {
-		q.Flush(d.ctx.Done())
-		d.FlushPeers(d.ctx)
-	}
-}
-
 // HurryLeaderQueues is [leaderqueue.Table.Hurry].
 func (d *Dispatcher) HurryLeaderQueues() { d.leaderQueues.Hurry() }
 

@@ -43,9 +43,9 @@ func (q *Queue) watch() {
 	var noLeader Stamp = staleStamp{}
 	for watching := true; watching; watching = q.keepWatching() {
 		q.awaitChange(noLeader)
-		noLeader = q.flush(nil)
+		noLeader = q.flush()
 		if q.confirmLeader() {
-			noLeader = q.flush(nil)
+			noLeader = q.flush()
 		}
 	}
 }
@@ -89,23 +89,10 @@ func (q *Queue) awaitChange(noLeader Stamp) {
 	}
 }
 
-// Flush is for a server that may be about to stop. It sends the messages for as long as the stream has a leader,
-// without waiting until they are stored. It gives up if done is closed before its turn.
-func (q *Queue) Flush(done <-chan struct{}) {
-	q.mu.Lock()
-	q.hurried = q.Busy()
-	q.mu.Unlock()
-	q.flush(done)
-}
-
 // flush sends the messages for as long as the stream has a leader. If it has none, the result says when that changes.
-func (q *Queue) flush(done <-chan struct{}) (noLeader Stamp) {
-	select {
-	case q.turn <- struct{}{}:
-		defer func() { <-q.turn }()
-	case <-done:
-		return staleStamp{}
-	}
+func (q *Queue) flush() (noLeader Stamp) {
+	q.turn <- struct{}{}
+	defer func() { <-q.turn }()
 	f := flusher{Queue: q, noLeader: staleStamp{}}
 	f.run()
 	return f.noLeader
@@ -146,7 +133,7 @@ func (f *flusher) run() {
 func (q *Queue) isPaced() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.followsOutageLocked() && !q.hurried && !q.table.leaving.Load()
+	return q.followsOutageLocked() && !q.table.leaving.Load()
 }
 
 // endIfEmpty lets clients send to the leader again, if the queue is empty. Its batches must be written, so that no
@@ -159,7 +146,6 @@ func (q *Queue) endIfEmpty() bool {
 	}
 	q.period.Store(0)
 	q.replay = replay{}
-	q.hurried = false
 	return true
 }
 

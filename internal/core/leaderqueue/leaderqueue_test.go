@@ -157,7 +157,8 @@ func TestAReplayWaitsForTheStoreUnlessTheServerIsAboutToStop(t *testing.T) {
 		if stateOf(q) != admission.LongReplay {
 			t.Errorf("the state is %d", stateOf(q))
 		}
-		q.Flush(nil)
+		s.Hurry()
+		s.AwaitReplays(t.Context())
 		if sent := strings.Count(s.after(0), ";"); sent != 7 || q.Busy() {
 			t.Errorf("sent %d messages", sent)
 		}

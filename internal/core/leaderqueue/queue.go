@@ -76,7 +76,6 @@ type Queue struct {
 	movedAt    time.Time // when head last changed, or the store returned
 	outage     *outage   // nil unless the stream has been without a leader, and none has answered since
 	replay     replay    // valid while outage is nil
-	hurried    bool      // Flush has been called in this busy period
 }
 
 type queuedMessage struct {
