@@ -433,6 +433,10 @@ func (c *Consumer) Delete(ctx context.Context) error {
 	return nil
 }
 
+// DeletionFailed reports whether Delete has failed with the store. The consumer is then unusable, and Delete must be
+// called again. Internal use.
+func (c *Consumer) DeletionFailed() bool { return c.deletionFailed.Load() }
+
 // finishDeletion repeats a deletion that has failed with the store. Unless that was applied, the stream has loaded the
 // consumer again when it resumed, as another object.
 func (c *Consumer) finishDeletion(ctx context.Context) error {

@@ -12,19 +12,28 @@ import (
 	"github.com/trellismq/trellis/test/system/mqtt"
 )
 
-func TestADeletionOfAConsumerThatHasMetAnOutageCanBeRepeated(t *testing.T) {
+func TestADeletionOfAConsumerThatHasMetAnOutageLeavesItsNameUsable(t *testing.T) {
 	for _, fault := range []storeFault{refusesAll, losesConfirmation} {
 		t.Run(fmt.Sprint("fault ", fault), func(t *testing.T) {
 			onOneServerAndThree(t, "", func(t *testing.T, site *outageSite) {
-				site.app.putDurable("C", "")
-				site.set(fault)
-				for range 2 {
-					if err := site.app.DeleteConsumer(site.app.ctx, "S", "C"); err == nil {
-						t.Fatal("the deletion is confirmed during the outage")
+				failDeletion := func() {
+					site.set(fault)
+					for range 2 {
+						if err := site.app.DeleteConsumer(site.app.ctx, "S", "C"); err == nil {
+							t.Fatal("the deletion is confirmed during the outage")
+						}
 					}
+					site.set(noFault)
+					time.Sleep(3 * time.Second)
 				}
-				site.set(noFault)
-				time.Sleep(3 * time.Second)
+				site.app.putDurable("C", "")
+				failDeletion()
+				site.app.putDurable("C", "")
+				site.send("S.x", "1")
+				if got := site.app.request("$JS.API.CONSUMER.MSG.NEXT.S.C", ""); got != "1" {
+					t.Errorf("the new consumer delivers %q", got)
+				}
+				failDeletion()
 				check(t, site.app.DeleteConsumer(site.app.ctx, "S", "C"))
 				stream, err := site.app.Stream(site.app.ctx, "S")
 				check(t, err)
@@ -60,7 +69,7 @@ func leaveDuringOutage(t *testing.T, servers int, keepsSession bool) {
 	watcher.Subscribe("status/#", 1)
 	gone, returning := open("gone"), open("returning")
 
-	site.set(refusesAll)
+	site.set(refusesReads)
 	gone.Conn.Close()
 	returning.Conn.Close()
 	time.Sleep(17 * time.Second) // the wills are tried every 8 s by then

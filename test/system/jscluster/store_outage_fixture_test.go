@@ -29,6 +29,7 @@ const (
 	losesConfirmation            // the next write is applied, but reported as failed; then refusesAll
 	refusesRecords               // the store opens, can be read, and takes writes without records
 	isFull
+	refusesReads // refusesAll, and records cannot be read either
 )
 
 // fatalPayload makes each write fail that contains it.
@@ -102,7 +103,10 @@ func useFallibleStore(t *testing.T, c *cluster) map[string]*fallibleStore {
 
 func (d *fallibleStore) set(f storeFault) { d.fault.Store(int32(f)) }
 
-func (d *fallibleStore) has(f storeFault) bool { return d.fault.Load() == int32(f) }
+func (d *fallibleStore) has(f storeFault) bool {
+	current := storeFault(d.fault.Load())
+	return current == f || current == refusesReads && f == refusesAll
+}
 
 func (d *fallibleStore) Describe() storage.Description {
 	description := memory.Driver{}.Describe()
@@ -170,6 +174,13 @@ func (c fallibleConnection) Documents(ctx context.Context, from, to []byte, n in
 	}
 	c.driver.listings.Add(1)
 	return c.Store.Documents(ctx, from, to, n)
+}
+
+func (c fallibleConnection) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
+	if c.driver.has(refusesReads) {
+		return errDatabaseDown
+	}
+	return c.Store.Read(ctx, q, f)
 }
 
 func (fallibleConnection) Close(context.Context) (storage.State, error) { return storage.State{}, nil }

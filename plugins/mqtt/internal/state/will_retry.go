@@ -18,12 +18,16 @@ const firstWillDelay, maxWillDelay = 500 * time.Millisecond, 8 * time.Second
 // willWrite stores one copy of a will. seq is that of the session's record.
 type willWrite func(seq uint64) error
 
-// isOutage reports whether a write may succeed once its stream has a leader and a store again.
+// isOutage reports whether a request may succeed once its stream has a leader and a store again.
 func isOutage(err error) bool {
 	e, isAPI := errors.AsType[*api.Error](err)
-	hasStopped := isAPI && strings.HasPrefix(e.Description, "stream has stopped") // each request has its own code
-	isFull := hasStopped && strings.Contains(e.Description, string(api.LimitStoreSpace))
-	return hasStopped && !isFull || errors.Is(err, errTimeout) || temporary(err)
+	switch {
+	case !isAPI:
+		return errors.Is(err, errTimeout) || temporary(err)
+	case e.Is(api.ErrStreamStoreFailed): // limits and rejections have this number too
+		return strings.HasPrefix(e.Description, "stream has stopped")
+	}
+	return e.Code >= 500
 }
 
 // repeatWillWrites makes the writes in order. It gives up when the server stops, and when the client has connected
@@ -41,13 +45,21 @@ func (a *account) repeatWillWrites(writes []willWrite, hash string, seq uint64) 
 			err = writes[0](currentSeq)
 		}
 		switch {
-		case err == nil, errors.Is(err, errRecordReplaced): // a retained will may be stored already, or be fenced
+		case err == nil:
 			writes = writes[1:]
-		case isOutage(err):
+		case errors.Is(err, errRecordReplaced) && a.hasRecord(hash, currentSeq): // it is stored already, or fenced
+			writes = writes[1:]
+		case errors.Is(err, errRecordReplaced), isOutage(err): // the session's own end may have replaced the record
 			m.sleep(backoff.Next())
 		default:
 			a.warnf("Unable to store a will in account %q after an outage: %s", a.name, redact.Rejection(err))
 			return
 		}
 	}
+}
+
+// hasRecord reports whether a session's record is known to have a sequence, which is 0 for none.
+func (a *account) hasRecord(hash string, seq uint64) bool {
+	_, current, err := a.loadRecord(hash)
+	return err == nil && current == seq
 }
