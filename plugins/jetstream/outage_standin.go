@@ -25,9 +25,14 @@ import (
 // maxRelief bounds that hold. It is as long as a publisher waits in an election.
 const maxRelief = 5 * time.Second
 
+// maxRelievedStreams is the size of a store up to which its streams stand in at a planned stop. The hold then covers
+// the next owner's load. With a larger store, requests would time out in the hold instead of getting "no responders".
+const maxRelievedStreams = 40
+
 // standIns has the stand-ins of one server. It is safe for concurrent use.
 type standIns struct {
-	running atomic.Int64 // those in byStream, and those that still hold messages for the next owner
+	running         atomic.Int64 // those in byStream, and those that still hold messages for the next owner
+	servedAtLeaving sync.Map     // see streamsAtLeaving
 
 	mu       sync.Mutex // guards the field below
 	byStream map[*stream]standIn
@@ -77,7 +82,17 @@ func (s *stream) passesToNextOwner() bool {
 		return false
 	}
 	held := s.js.stores.Store(a.SharedStore)
-	return held != nil && held.Status().Phase == "online" // otherwise the shutdown would wait for the next owner in vain
+	works := held != nil && held.Status().Phase == "online" // otherwise the shutdown would wait in vain
+	return works && c.streamsAtLeaving(a.SharedStore) <= maxRelievedStreams
+}
+
+// streamsAtLeaving returns how many streams of a store this server served before the first of them resigned.
+func (c *cluster) streamsAtLeaving(store string) int {
+	count, found := c.standIns.servedAtLeaving.Load(store)
+	if !found {
+		count, _ = c.standIns.servedAtLeaving.LoadOrStore(store, len(c.servedIn(store)))
+	}
+	return count.(int)
 }
 
 // isLeaving reports whether this server is about to stop. The meta group may learn of that before JetStream does.

@@ -68,8 +68,9 @@ func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	}
 	session, _ := opened.Session()
 	planned := s.plan.Find(opened.Name())
+	isShared := planned != nil && planned.IsShared()
 	backup := serverbackup.OneStore{
-		Source: serverbackup.Source{Reader: session, Store: opened.Name(), Shared: planned != nil && planned.IsShared()},
+		Source: serverbackup.Source{Reader: session, Store: opened.Name(), Shared: isShared},
 		Listed: serverbackup.LocationsIn(s.catalogue),
 		Other:  func(name string) (storage.Reader, bool) { return s.localReader(ctx, name) },
 	}

@@ -103,6 +103,8 @@ func (l *Link) weighWork(isLarge bool) {
 		w.weight = largeWork
 	case isSlow, pollIsLate:
 		w.weight = max(w.weight, presumedHeavy)
+	case w.items > 1 && w.slots.hasWaiters(): // it may be part of that burst, and would compete for its instances
+		w.weight = max(w.weight, presumedHeavy)
 	default:
 		return
 	}
