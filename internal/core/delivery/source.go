@@ -123,6 +123,7 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 	s.peer, s.echo = c.Peer, true
 	s.reachesServices = c.ReachesServices
 	s.sender = (*serverSender)(d)
+	s.sendsFor = forServer
 	if c.Own != nil && c.Own.waitsLikeClient {
 		s.sendsFor = forQueue
 	}
