@@ -20,7 +20,7 @@
 //     get it, unchanged or transformed as deployed. A replay has no gaps, even during faults. Each schedule fires once.
 //   - Plain publishes, a transform's publications, copies of rejected messages and client events are stored at most
 //     once, and in order. The parts of a split message are stored together.
-//   - A message passes each hook once. Nobody gets a rejected message, or uses a subject that the backend refuses.
+//   - A message passes each hook once. No client gets a rejected message, or uses a subject that the backend refuses.
 //   - A publish that got an error or "no responders" is in no stream, also after a pause longer than an election.
 //   - No sequence is given twice, and no message ID is stored twice.
 //   - Filters, order per key, confirmed acknowledgements, limits and retention hold. A deleted stream stays deleted.

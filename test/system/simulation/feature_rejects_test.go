@@ -25,7 +25,7 @@ var _ = register(&scripts, script{name: "strict", handle: func(c call) error {
 	return nil
 }})
 
-// startRejects adds a stream for the copies of rejected messages, which nobody else may get.
+// startRejects adds a stream for the copies of rejected messages, which no other receiver may get.
 func startRejects(w *world, d dice) {
 	_, err := w.connect(d).Conn().Subscribe("claims.*", func(m *nats.Msg) {
 		w.violate(misdelivered, "a subscriber has got the rejected message %.40s", m.Data)

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// plainPublishes are messages for one stream that nobody acknowledges.
+// plainPublishes are messages for one stream that have no reply subject.
 type plainPublishes interface {
 	// missing reads the stream, checks what it has, and names the confirmed messages that it lacks.
 	missing() []string
