@@ -12,7 +12,7 @@ build: ## build the program as bin/trellis
 	go build -o bin/ ./cmd/trellis
 
 quick: ## test the core and the stream engine
-	go test ./core/... ./internal/core/... ./plugins/engine/...
+	go test ./core/... ./plugins/streams/engine/...
 
 test: ## run the tests of each package, and one of each use
 	go test ./...
@@ -30,7 +30,7 @@ generate: ## write the generated files again; needs Go, tar and zstd
 	go run ./test/repo/protogen sdk/proto/plugin.proto sdk/proto/pluginpb
 	go build -o bin/ ./cmd/trellis
 	bin/trellis config docs > docs/reference/options.md
-	bash cmd/commands/plugin/scaffold/vendor.sh
+	bash cmd/commands/internal/plugin/scaffold/vendor.sh
 
 check: ## run the gate, which every change must pass
 	bash .ci/run

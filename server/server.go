@@ -4,9 +4,9 @@ import (
 	"net"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/server/embedded"
-	"github.com/trellismq/trellis/internal/server/node"
-	"github.com/trellismq/trellis/internal/server/standard"
+	"github.com/trellismq/trellis/server/embedded"
+	"github.com/trellismq/trellis/server/node"
+	"github.com/trellismq/trellis/server/standard"
 )
 
 // Errors of calls that come at the wrong point in a server's life.

@@ -12,9 +12,9 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/server/node"
-	"github.com/trellismq/trellis/internal/server/standard"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/server/node"
+	"github.com/trellismq/trellis/server/standard"
 )
 
 // Main is [MainWith] for the built-in modules and the given drivers.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/trellismq/trellis/cmd/program"
-	"github.com/trellismq/trellis/internal/server/standard"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/server/standard"
 )
 
 // Drivers lists the drivers that are compiled into a program, contract by contract.

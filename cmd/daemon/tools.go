@@ -5,13 +5,13 @@ import (
 	"errors"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
-	"github.com/trellismq/trellis/internal/server/node"
-	"github.com/trellismq/trellis/internal/server/standard"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/module/wiring"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
+	"github.com/trellismq/trellis/server/node"
+	"github.com/trellismq/trellis/server/standard"
 )
 
 // This file holds what command line tools share with the server.

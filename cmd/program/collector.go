@@ -9,8 +9,8 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/memlimit"
-	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/server/node"
 )
 
 // spareHeap is the heap growth, in bytes, that tuneGC allows on top of the scannable heap.

@@ -12,8 +12,8 @@ import (
 	"syscall"
 
 	"github.com/trellismq/trellis/internal/base/buildinfo"
-	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/server/node"
 )
 
 // exitInterrupted is what shells report of a program that Ctrl-C has ended.

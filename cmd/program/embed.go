@@ -1,6 +1,6 @@
 package program
 
-import "github.com/trellismq/trellis/internal/server/embedded"
+import "github.com/trellismq/trellis/server/embedded"
 
 // Options describe an embedded server. They are those of package server, except that Modules is the whole list, and
 // Drivers adds to the modules' drivers.

@@ -9,9 +9,9 @@ import (
 	"strconv"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/textfile"
+	"github.com/trellismq/trellis/server/node"
 )
 
 const pidFileMode fs.FileMode = 0o600

@@ -13,8 +13,8 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/fsync"
-	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/server/node"
 )
 
 // portsFile writes the server's URLs to a file in ports_file_dir, for programs that start it on random ports.

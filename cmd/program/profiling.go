@@ -13,8 +13,8 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/descriptors"
-	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/server/node"
 )
 
 // profileHeaderTimeout bounds how long a client may take to send its request headers.

@@ -13,13 +13,13 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon/logging"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/filetext"
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
-	"github.com/trellismq/trellis/internal/core/filetext"
-	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/server/node"
 )
 
 // Exit codes (process, exit codes).

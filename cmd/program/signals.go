@@ -11,7 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon/logging"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/server/node"
+	"github.com/trellismq/trellis/server/node"
 )
 
 // action is what a signal asks the server to do.

@@ -10,8 +10,8 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
-	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/server/node"
 )
 
 // streamingProgram is the name under which the daemon takes the flags, files and signals of nats-streaming-server.

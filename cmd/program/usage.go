@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/server/node"
 )
 
 // The column at which descriptions begin in the usage text, and its width.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/trellismq/trellis/internal/server/node"
+	"github.com/trellismq/trellis/server/node"
 )
 
 const (

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/core/natsclient"
-	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/core/session"
-	"github.com/trellismq/trellis/internal/core/timing"
+	"github.com/trellismq/trellis/core/clock/timing"
+	"github.com/trellismq/trellis/core/delivery"
+	"github.com/trellismq/trellis/core/netio"
+	"github.com/trellismq/trellis/core/session"
+	"github.com/trellismq/trellis/core/session/natsclient"
 )
 
 var (

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/natsclient"
-	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/netio"
+	"github.com/trellismq/trellis/core/session"
+	"github.com/trellismq/trellis/core/session/natsclient"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

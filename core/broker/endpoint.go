@@ -5,9 +5,9 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/core/drops"
-	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/core/delivery"
+	"github.com/trellismq/trellis/core/delivery/drops"
+	"github.com/trellismq/trellis/core/netio/outbox"
 )
 
 // maxSendBytes is the size at which Send ends one delivery batch and starts the next.

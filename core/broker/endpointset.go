@@ -4,8 +4,8 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/core/delivery"
+	"github.com/trellismq/trellis/core/netio/outbox"
 )
 
 // endpointSet is the registry of services and remotes. The zero value is empty.

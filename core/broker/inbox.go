@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/core/delivery"
+	"github.com/trellismq/trellis/core/netio/outbox"
 )
 
 // While more messages wait, a service receives this many messages or bytes before Drained is called. One chunk of its

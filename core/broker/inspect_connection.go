@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/internal/core/outbox"
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/netio/outbox"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

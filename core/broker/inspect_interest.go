@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/core/delivery"
 )
 
 // Interested is a snapshot of one subscription.

@@ -1,9 +1,9 @@
 package broker
 
 import (
+	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
-	"github.com/trellismq/trellis/internal/core/delivery"
 )
 
 // Subscription is one entry in an account's interest.

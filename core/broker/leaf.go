@@ -2,7 +2,7 @@ package broker
 
 import (
 	"github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

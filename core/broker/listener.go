@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/netio"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

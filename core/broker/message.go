@@ -1,8 +1,8 @@
 package broker
 
 import (
-	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/core/delivery"
+	"github.com/trellismq/trellis/core/netio"
 )
 
 // Message is a message that a service or a framer receives. Its slices are valid only during that call.

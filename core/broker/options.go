@@ -6,7 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

@@ -1,6 +1,6 @@
 package broker
 
-import "github.com/trellismq/trellis/internal/core/session"
+import "github.com/trellismq/trellis/core/session"
 
 // CloseReason says why a connection was closed. Monitoring and system events show its text.
 type CloseReason string

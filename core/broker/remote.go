@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/core/delivery"
+	"github.com/trellismq/trellis/core/netio/outbox"
 )
 
 // Framer encodes messages for a [Remote]. A message is encoded once per distinct framer and key, so implementations

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/core/drops"
-	"github.com/trellismq/trellis/internal/core/msgtrace"
-	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/core/delivery"
+	"github.com/trellismq/trellis/core/delivery/drops"
+	"github.com/trellismq/trellis/core/delivery/msgtrace"
+	"github.com/trellismq/trellis/core/netio"
+	"github.com/trellismq/trellis/core/netio/outbox"
 )
 
 // ServiceOptions describe a [Service]. Every message is valid only during the call that receives it.

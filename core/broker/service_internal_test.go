@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/core/delivery"
 )
 
 // Streams get all that is published to them through an inbox.

@@ -3,10 +3,10 @@ package broker
 import (
 	"runtime"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/core/natsclient"
-	"github.com/trellismq/trellis/internal/core/outbox"
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/delivery"
+	"github.com/trellismq/trellis/core/netio/outbox"
+	"github.com/trellismq/trellis/core/session"
+	"github.com/trellismq/trellis/core/session/natsclient"
 )
 
 // NATSVersion is the version of nats-server whose behaviour the broker has. Clients enable features by it.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/core/outbox"
-	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/core/delivery"
+	"github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/core/netio/outbox"
 )
 
 // maxIdleSources is the number of pooled sources that an endpoint keeps for later sends.

@@ -1,6 +1,6 @@
 package broker
 
-import "github.com/trellismq/trellis/internal/core/delivery"
+import "github.com/trellismq/trellis/core/delivery"
 
 // Kind is the type of connection behind a [Target].
 type Kind uint8

@@ -1,6 +1,6 @@
 package broker
 
-import "github.com/trellismq/trellis/internal/core/msgtrace"
+import "github.com/trellismq/trellis/core/delivery/msgtrace"
 
 // Trace is the path of one traced message. Its JSON form is the trace event without the "server" member.
 type Trace struct {

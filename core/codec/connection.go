@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/core/netio"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

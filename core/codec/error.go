@@ -1,8 +1,8 @@
 package codec
 
 import (
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/internal/core/session"
 )
 
 // Error is a failure that the server reports to a client.

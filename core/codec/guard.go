@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/session"
 )
 
 // codecFailure is the reason for closing a connection whose codec has panicked.

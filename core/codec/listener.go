@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/netio"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/core/clientevent"
+	"github.com/trellismq/trellis/core/delivery/clientevent"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

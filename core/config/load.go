@@ -8,10 +8,10 @@ import (
 
 	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/core/config/digest"
+	"github.com/trellismq/trellis/core/config/emptyvalue"
+	"github.com/trellismq/trellis/core/config/filetext"
 	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/core/config/tomlconf"
-	"github.com/trellismq/trellis/internal/core/emptyvalue"
-	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/core/filetext"
+	"github.com/trellismq/trellis/core/config/filetext"
 )
 
 // Validate applies the rules that hold for a whole configuration, flags included:

@@ -3,7 +3,7 @@ package passage
 import (
 	"context"
 
-	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 )

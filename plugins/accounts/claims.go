@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/internal/base/issuetime"
-	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/outage"
-	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

@@ -14,10 +14,10 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/httpserver"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/console/internal/backend"
 	"github.com/trellismq/trellis/plugins/console/internal/pages"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 )
 
 // consoleReadTimeout bounds the reading of a request on the console's port, and the wait for the next one.

@@ -1,8 +1,8 @@
 package console
 
 import (
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

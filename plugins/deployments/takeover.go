@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
+	"github.com/trellismq/trellis/plugins/deployments/rollout"
 	"github.com/trellismq/trellis/plugins/module"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/core/config/configured"
 )
 
 // topicWarnings returns a line for each subject of a deployed transform that looks like an MQTT topic filter.

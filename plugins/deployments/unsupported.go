@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
+	"github.com/trellismq/trellis/plugins/deployments/rollout"
 )
 
 // A server stops for a deployed transform whose driver or runtime its program lacks. If it went on, the transform's

@@ -8,8 +8,8 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/outage"
-	"github.com/trellismq/trellis/internal/plugin/hostservice"
-	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
+	"github.com/trellismq/trellis/plugins/host/hostservice"
+	"github.com/trellismq/trellis/plugins/host/pluginsettings"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/core/session/decision"
+	"github.com/trellismq/trellis/core/session/lease"
 	"github.com/trellismq/trellis/internal/base/outage"
-	"github.com/trellismq/trellis/internal/core/decision"
-	"github.com/trellismq/trellis/internal/core/lease"
-	"github.com/trellismq/trellis/internal/plugin/hostservice"
+	"github.com/trellismq/trellis/plugins/host/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/base/panics"
-	"github.com/trellismq/trellis/internal/plugin/hostservice"
+	"github.com/trellismq/trellis/plugins/host/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

@@ -9,7 +9,7 @@
 // checks a driver's calls to sdk/host against its grants.
 //
 // The broker uses [Authentication], which calls a chain of authenticators and fails closed: an error, a panic or a
-// timeout rejects the connection. internal/server/node creates it, passes it to the broker, and reloads it.
+// timeout rejects the connection. server/node creates it, passes it to the broker, and reloads it.
 //
 // Only a driver knows which attempts are equal, so operators set how long results are cached, but not the key. A new
 // attempt does not join a call that has timed out for another caller.

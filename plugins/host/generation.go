@@ -9,12 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/core/config/configured"
+	"github.com/trellismq/trellis/core/session/decision"
+	"github.com/trellismq/trellis/core/session/lease"
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/core/decision"
-	"github.com/trellismq/trellis/internal/core/lease"
-	"github.com/trellismq/trellis/internal/plugin/hostservice"
+	"github.com/trellismq/trellis/plugins/host/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

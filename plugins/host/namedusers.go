@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

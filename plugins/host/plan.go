@@ -11,7 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/snippet"
-	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
+	"github.com/trellismq/trellis/plugins/host/pluginsettings"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
+	"github.com/trellismq/trellis/plugins/host/pluginsettings"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 )

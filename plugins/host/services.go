@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/accountname"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/base/password"
-	"github.com/trellismq/trellis/internal/plugin/hostservice"
+	"github.com/trellismq/trellis/plugins/host/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 	sdk "github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"

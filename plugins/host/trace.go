@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/plugins/host/observe"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/nameindex"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // ACCOUNT.STREAM.LIST lists the streams of all accounts for the system account. nats-server does not have it. The

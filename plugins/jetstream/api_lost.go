@@ -1,8 +1,8 @@
 package jetstream
 
 import (
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 type declareLostResponse struct {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/getresponse"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/core/delivery/getresponse"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

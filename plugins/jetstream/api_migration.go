@@ -15,12 +15,12 @@ import (
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/panics"
-	"github.com/trellismq/trellis/internal/streams/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/migration/transfer"
 )
 
 // The handlers in this file serve the requests of package transfer.

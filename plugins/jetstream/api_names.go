@@ -7,8 +7,8 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/nameindex"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // namesRequest is the body of STREAM.NAMES. nats-server has only the embedded members.

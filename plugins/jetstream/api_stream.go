@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // createStream handles STREAM.CREATE. Creating a stream again with the same configuration succeeds.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // unackedPerPage is the most messages in a response to CONSUMER.UNACKED.

@@ -9,9 +9,9 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // AtRest calls do with the streams of the account owner while no server runs. The configured limits apply.

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // The handlers in this file move leaders and replicas.

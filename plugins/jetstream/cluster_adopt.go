@@ -9,13 +9,13 @@ import (
 	"io"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/streams/replication/controller"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/replication/controller"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // This file brings streams into the cluster that exist on one server first: those of a former single server, and

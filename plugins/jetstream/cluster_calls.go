@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"github.com/trellismq/trellis/internal/core/hold"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/replication/transport"
+	"github.com/trellismq/trellis/core/delivery/hold"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/transport"
 )
 
 // The notifications between servers.

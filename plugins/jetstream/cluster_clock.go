@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/core/clock/timebase"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/timebase"
 )
 
 // clockInterval is how often a server reads the clock of each other one.

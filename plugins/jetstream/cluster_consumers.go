@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/controller"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/roster"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/replication/controller"
 )
 
 // This file connects a stream to the meta group's record of its consumers; see package roster.

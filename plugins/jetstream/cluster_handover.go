@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/replication/replica"
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/replica"
 )
 
 // handOverTimeout bounds each wait for a successor.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // listTimeout bounds how long a listing waits for the leaders of its streams.

@@ -1,9 +1,9 @@
 package jetstream
 
 import (
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/replication/replica"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/replica"
 )
 
 // A mirror with mirror_direct answers its upstream's direct gets once it has caught up. Only its leader knows the lag,

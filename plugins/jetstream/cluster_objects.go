@@ -4,9 +4,9 @@ import (
 	"bytes"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Clients send the chunks of an object without waiting for acks, and repeat one that found no responders. After a

@@ -5,10 +5,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/report"
 )
 
 // This file lists from the meta group's records what no server can describe. A listing needs an entry for each item of

@@ -8,9 +8,9 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // Pull requests wait in the leader's memory, and a client would notice their loss only after its own timeout. So the

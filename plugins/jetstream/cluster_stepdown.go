@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // An operator drains a server by stepping down a stream and then each of its consumers, and every step moves the whole

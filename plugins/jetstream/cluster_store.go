@@ -8,11 +8,11 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/metakey"
-	"github.com/trellismq/trellis/internal/streams/replication/controller"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/replication/report"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/replication/controller"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/report"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // This file has what a cluster adds for streams that name their store. The controller moves their copies.

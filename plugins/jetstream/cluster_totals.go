@@ -3,8 +3,8 @@ package jetstream
 import (
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // The server's statistics include the copies that it does not lead. Each copy keeps its part of them current, so that

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/hold"
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/delivery/hold"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 

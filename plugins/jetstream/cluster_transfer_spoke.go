@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/delivery/hold"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/hold"
 )
 
 // No message may be on a leaf node connection while a stream moves from one of its ends to the other. It would miss the

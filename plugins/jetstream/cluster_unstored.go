@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/drops"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/unstored"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // A frontend that resigns leaves its kept publishes with its server. The next owner of their store fetches them before

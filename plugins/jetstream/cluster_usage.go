@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // Each stream counts once towards its account's usage: by its frontend if this server leads it, and otherwise by the

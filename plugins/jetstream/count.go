@@ -1,6 +1,6 @@
 package jetstream
 
-import "github.com/trellismq/trellis/plugins/engine"
+import "github.com/trellismq/trellis/plugins/streams/engine"
 
 // CountMessages returns, by account, the number of messages in this server's copies of the streams with a name.
 // Messages whose subjects match one of the filters in except, which must not overlap, are left out.

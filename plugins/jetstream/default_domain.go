@@ -3,9 +3,9 @@ package jetstream
 import (
 	"slices"
 
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/core/config/configured"
 )
 
 // An account whose default_js_domain is empty shares the API across its leaf node connections. While it has no

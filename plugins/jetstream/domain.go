@@ -2,7 +2,7 @@ package jetstream
 
 import (
 	coreaccount "github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/core/config/configured"
 )
 
 // JoinDomain adds the subject mappings with which an account reaches the API, key-value buckets and object stores as

@@ -5,11 +5,11 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/streams/migrate/transfer"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/dispatch"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/migration/transfer"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // endpoint is one operation of the API.

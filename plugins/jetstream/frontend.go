@@ -2,9 +2,9 @@ package jetstream
 
 import (
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // The methods in this file are the engine's callbacks. Admit, Shrunk, Marker and Ready run with the engine's stream

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // HealthIssue is one finding of a health check.

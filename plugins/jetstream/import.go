@@ -3,11 +3,11 @@ package jetstream
 import (
 	"context"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/importer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Importer stores streams from the files of nats-server in an engine that no JetStream uses yet. The server calls it

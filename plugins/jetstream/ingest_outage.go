@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/bytesize"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

@@ -11,12 +11,12 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/storedir"
-	"github.com/trellismq/trellis/internal/streams/doctor"
-	"github.com/trellismq/trellis/internal/streams/replication/controller"
-	"github.com/trellismq/trellis/internal/streams/replication/replica"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/replication/controller"
+	"github.com/trellismq/trellis/plugins/streams/replication/replica"
 )
 
 // loneReason is why a single server does not serve a replica.

@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/transfer"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/migration/transfer"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // serverHeaderSize is room for the headers that a server adds to a message after it has checked max_msg_size.

@@ -2,9 +2,9 @@ package jetstream
 
 import (
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/module/wiring"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // Module returns the module "jetstream", which serves the JetStream API on the engine of module streams.

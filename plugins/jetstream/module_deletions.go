@@ -3,7 +3,7 @@ package jetstream
 import (
 	"context"
 
-	"github.com/trellismq/trellis/internal/streams/replication/deletions"
+	"github.com/trellismq/trellis/plugins/streams/replication/deletions"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

@@ -4,10 +4,10 @@ import (
 	"math"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/streams/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
-	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/streams/replication/report"
+	"github.com/trellismq/trellis/plugins/streams/store"
 )
 
 // jsz returns the data for /jsz, or nil while JetStream is disabled.

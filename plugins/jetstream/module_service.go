@@ -9,15 +9,15 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
-	"github.com/trellismq/trellis/internal/streams/replication/replica"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/plugins/monitor"
-	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/streams/replication/replica"
+	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // moduleService owns the JetStream frontend of the engine.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/hostid"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
-	"github.com/trellismq/trellis/internal/streams/doctor"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/module/wiring"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // outageAge is how long a failure to use a shared store is reported. All servers try the store in turn meanwhile.

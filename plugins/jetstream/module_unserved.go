@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/internal/core/configured"
 	"github.com/trellismq/trellis/plugins/module"
 )
 

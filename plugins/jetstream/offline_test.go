@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Consumers of a later version are kept and shown, and can be deleted.

@@ -8,15 +8,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/core/delivery/requestinfo"
+	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/requestinfo"
-	"github.com/trellismq/trellis/internal/core/rights"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // A mirror or source has a durable consumer on an upstream with interest or work queue retention, and deletes that when

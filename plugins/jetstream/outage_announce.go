@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // A stream that keeps publishes tells all servers to queue their clients' further ones. A server that misses this, or

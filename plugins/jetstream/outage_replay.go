@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/core/delivery/leaderqueue"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/leaderqueue"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/schedule"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/unstored"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 const (

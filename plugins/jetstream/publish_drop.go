@@ -2,12 +2,12 @@ package jetstream
 
 import (
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/delivery/dropack"
+	"github.com/trellismq/trellis/core/delivery/forward"
+	"github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/core/delivery/split"
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/dropack"
-	"github.com/trellismq/trellis/internal/core/forward"
-	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
 	"github.com/trellismq/trellis/sdk/transform"

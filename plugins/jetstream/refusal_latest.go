@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // accountRefusal describes a message that a stream has refused at its account's storage limit.

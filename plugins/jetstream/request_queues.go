@@ -3,7 +3,7 @@ package jetstream
 import (
 	"strings"
 
-	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/dispatch"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"

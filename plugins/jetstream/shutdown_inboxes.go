@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/delivery/hold"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/hold"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/module/wiring"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // maxShutdownStall is how long a shutdown waits for a store that commits nothing.

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // storeFollower implements streamhost.StoreFollower.

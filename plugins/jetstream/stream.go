@@ -7,11 +7,9 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/netio/outbox"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/outbox"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/counter"
@@ -20,6 +18,8 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/roster"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/schedule"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // defaultMaxBuffered is the default of Settings.MaxBuffered.

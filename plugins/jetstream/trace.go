@@ -2,9 +2,9 @@ package jetstream
 
 import (
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // trace returns the JetStream event of a traced message. It runs on the publisher's goroutine, before the stream gets

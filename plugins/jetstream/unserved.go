@@ -4,10 +4,10 @@ import (
 	"context"
 	"io"
 
-	"github.com/trellismq/trellis/internal/streams/fork"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/fork"
 )
 
 // UnservedAccount lets tools back up and restore the streams of an account that is not enabled. Its stored streams

@@ -6,14 +6,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/delivery/origin"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/origin"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Every new message of a stream passes normalize and validate, whatever its route. They apply the rules that do not

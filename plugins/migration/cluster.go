@@ -6,11 +6,11 @@ import (
 	"os"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/migration/internal/changeover"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 )
 
 // The servers of a cluster import together, so each needs its routes first. It starts without the components that need

@@ -1,9 +1,9 @@
 package migration
 
 import (
-	"github.com/trellismq/trellis/internal/plugin/wiring"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/module/wiring"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // Module returns the module "migration".

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/core/configured"
 )
 
 // Command is a subcommand of the program, as in "broker NAME ARGUMENT...".

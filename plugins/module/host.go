@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/plugin/provided"
+	"github.com/trellismq/trellis/plugins/module/provided"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

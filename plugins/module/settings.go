@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

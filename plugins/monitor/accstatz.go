@@ -5,7 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/core/broker/contract"
 )
 
 // AccstatzOptions select the accounts of an [Accstatz].

@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // AccountBudget is what this server spends on an account's transforms, filters and held keys. A limit of 0 is none.

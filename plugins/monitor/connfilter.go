@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/session"
 )
 
 // connFilter holds the parameters of /connz that nats-server does not have. Unlike its filters, they reduce the total.

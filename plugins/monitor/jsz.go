@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/report"
+	"github.com/trellismq/trellis/plugins/streams/replication/report"
 )
 
 // ErrNotLeader is the error of a server that is not the meta leader for a leader-only request. Over the system account,

@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/streams/replication/report"
+	"github.com/trellismq/trellis/plugins/streams/replication/report"
 )
 
 // Source gives a monitor access to a server. Fields are required unless they say otherwise.

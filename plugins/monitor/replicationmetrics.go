@@ -3,7 +3,7 @@ package monitor
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/trellismq/trellis/internal/streams/replication/report"
+	"github.com/trellismq/trellis/plugins/streams/replication/report"
 )
 
 // metaMetrics describe the meta group of a JetStream cluster.

@@ -13,16 +13,16 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/trellismq/trellis/internal/base/buildinfo"
-	"github.com/trellismq/trellis/internal/streams/streaming"
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
 )
 
 // StreamingServer is the NATS Streaming server of this module, as monitoring reads it. Lists are sorted.
 type StreamingServer interface {
-	Status() streaming.Status
+	Status() monitoring.Status
 	Limits() limits.Store
-	Clients(subscriptions bool) []streaming.ClientStatus
-	Channels(subscriptions bool) []streaming.ChannelStatus
+	Clients(subscriptions bool) []monitoring.ClientStatus
+	Channels(subscriptions bool) []monitoring.ChannelStatus
 }
 
 // streamingPageSize is the default of the parameter limit.
@@ -62,7 +62,7 @@ func (m *Monitor) handleStreaming(mux *http.ServeMux) {
 		})
 	}
 	handle("/streaming/isFTActive", func(w http.ResponseWriter, _ *http.Request, s StreamingServer) {
-		if s.Status().State != streaming.FTActive {
+		if s.Status().State != monitoring.FTActive {
 			w.WriteHeader(http.StatusNoContent)
 		}
 	})
@@ -94,7 +94,7 @@ type streamingIdentity struct {
 	ServerID  string `json:"server_id"`
 }
 
-func identityOf(s streaming.Status) streamingIdentity {
+func identityOf(s monitoring.Status) streamingIdentity {
 	return streamingIdentity{s.ClusterID, s.ServerID}
 }
 
@@ -103,25 +103,25 @@ func streamingServerz(server StreamingServer, _ *query, now time.Time) (any, str
 	open, limit := fileDescriptors()
 	return struct {
 		streamingIdentity
-		Version       string          `json:"version"`
-		Go            string          `json:"go"`
-		State         streaming.State `json:"state"`
-		Role          string          `json:"role,omitempty"`
-		NodeID        string          `json:"node_id,omitempty"`
-		Now           time.Time       `json:"now"`
-		Start         time.Time       `json:"start_time"`
-		Uptime        Uptime          `json:"uptime"`
-		Clients       int             `json:"clients"`
-		Subscriptions int             `json:"subscriptions"`
-		Channels      int             `json:"channels"`
-		Messages      uint64          `json:"total_msgs"`
-		Bytes         uint64          `json:"total_bytes"`
-		InMessages    uint64          `json:"in_msgs"`
-		InBytes       uint64          `json:"in_bytes"`
-		OutMessages   uint64          `json:"out_msgs"`
-		OutBytes      uint64          `json:"out_bytes"`
-		OpenFiles     int             `json:"open_fds,omitempty"`
-		MaxFiles      uint64          `json:"max_fds,omitempty"`
+		Version       string           `json:"version"`
+		Go            string           `json:"go"`
+		State         monitoring.State `json:"state"`
+		Role          string           `json:"role,omitempty"`
+		NodeID        string           `json:"node_id,omitempty"`
+		Now           time.Time        `json:"now"`
+		Start         time.Time        `json:"start_time"`
+		Uptime        Uptime           `json:"uptime"`
+		Clients       int              `json:"clients"`
+		Subscriptions int              `json:"subscriptions"`
+		Channels      int              `json:"channels"`
+		Messages      uint64           `json:"total_msgs"`
+		Bytes         uint64           `json:"total_bytes"`
+		InMessages    uint64           `json:"in_msgs"`
+		InBytes       uint64           `json:"in_bytes"`
+		OutMessages   uint64           `json:"out_msgs"`
+		OutBytes      uint64           `json:"out_bytes"`
+		OpenFiles     int              `json:"open_fds,omitempty"`
+		MaxFiles      uint64           `json:"max_fds,omitempty"`
 	}{
 		identityOf(s), buildinfo.StreamingVersion, runtime.Version(), s.State, s.Role, s.NodeID,
 		now, s.Start.UTC(), Uptime(now.Sub(s.Start)), s.Clients, s.Subscriptions, s.Channels,
@@ -186,7 +186,7 @@ func wantsSubscriptions(q *query) bool {
 func streamingClientsz(s StreamingServer, q *query, now time.Time) (any, string) {
 	clients := s.Clients(wantsSubscriptions(q))
 	if id := q.text("client"); id != "" {
-		if i := slices.IndexFunc(clients, func(c streaming.ClientStatus) bool { return c.ID == id }); i >= 0 {
+		if i := slices.IndexFunc(clients, func(c monitoring.ClientStatus) bool { return c.ID == id }); i >= 0 {
 			return clients[i], ""
 		}
 		return nil, fmt.Sprintf("Client %s not found", id)
@@ -194,22 +194,22 @@ func streamingClientsz(s StreamingServer, q *query, now time.Time) (any, string)
 	list, page := streamingPageOf(clients, s, q, now)
 	return struct {
 		streamingList
-		Clients []streaming.ClientStatus `json:"clients"`
+		Clients []monitoring.ClientStatus `json:"clients"`
 	}{list, page}, ""
 }
 
 func streamingChannelsz(s StreamingServer, q *query, now time.Time) (any, string) {
 	channels := s.Channels(wantsSubscriptions(q))
 	if name := q.text("channel"); name != "" {
-		if i := slices.IndexFunc(channels, func(c streaming.ChannelStatus) bool { return c.Name == name }); i >= 0 {
+		if i := slices.IndexFunc(channels, func(c monitoring.ChannelStatus) bool { return c.Name == name }); i >= 0 {
 			return channels[i], ""
 		}
 		return nil, fmt.Sprintf("Channel %s not found", name)
 	}
 	var document struct {
 		streamingList
-		Names    []string                  `json:"names,omitempty"`
-		Channels []streaming.ChannelStatus `json:"channels,omitempty"`
+		Names    []string                   `json:"names,omitempty"`
+		Channels []monitoring.ChannelStatus `json:"channels,omitempty"`
 	}
 	document.streamingList, channels = streamingPageOf(channels, s, q, now)
 	if wantsSubscriptions(q) {

@@ -6,69 +6,69 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/trellismq/trellis/internal/base/buildinfo"
-	"github.com/trellismq/trellis/internal/streams/streaming"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
 )
 
 // streamingNamespace begins the names of the NATS Streaming metrics, as in prometheus-nats-exporter.
 const streamingNamespace = "nss"
 
-var streamingServerMetrics = []metric[*streaming.Status]{
+var streamingServerMetrics = []metric[*monitoring.Status]{
 	{"msgs_total", "Messages stored.", prometheus.GaugeValue,
-		func(s *streaming.Status) float64 { return float64(s.Messages) }},
+		func(s *monitoring.Status) float64 { return float64(s.Messages) }},
 	{"bytes_total", "Bytes stored.", prometheus.GaugeValue,
-		func(s *streaming.Status) float64 { return float64(s.Bytes) }},
+		func(s *monitoring.Status) float64 { return float64(s.Bytes) }},
 	{"msgs_in", "Messages received from publishers.", prometheus.CounterValue,
-		func(s *streaming.Status) float64 { return float64(s.InMessages) }},
+		func(s *monitoring.Status) float64 { return float64(s.InMessages) }},
 	{"bytes_in", "Bytes received from publishers.", prometheus.CounterValue,
-		func(s *streaming.Status) float64 { return float64(s.InBytes) }},
+		func(s *monitoring.Status) float64 { return float64(s.InBytes) }},
 	{"msgs_out", "Messages delivered, redeliveries included.", prometheus.CounterValue,
-		func(s *streaming.Status) float64 { return float64(s.OutMessages) }},
+		func(s *monitoring.Status) float64 { return float64(s.OutMessages) }},
 	{"bytes_out", "Bytes delivered, redeliveries included.", prometheus.CounterValue,
-		func(s *streaming.Status) float64 { return float64(s.OutBytes) }},
+		func(s *monitoring.Status) float64 { return float64(s.OutBytes) }},
 	{"channels", "Channels.", prometheus.GaugeValue,
-		func(s *streaming.Status) float64 { return float64(s.Channels) }},
+		func(s *monitoring.Status) float64 { return float64(s.Channels) }},
 	{"subscriptions", "Subscriptions, offline durables included.", prometheus.GaugeValue,
-		func(s *streaming.Status) float64 { return float64(s.Subscriptions) }},
+		func(s *monitoring.Status) float64 { return float64(s.Subscriptions) }},
 	{"clients", "Connected clients.", prometheus.GaugeValue,
-		func(s *streaming.Status) float64 { return float64(s.Clients) }},
+		func(s *monitoring.Status) float64 { return float64(s.Clients) }},
 	{"active", "1 on the active server of a fault tolerance group, otherwise 0.", prometheus.GaugeValue,
-		func(s *streaming.Status) float64 {
-			if s.State == streaming.FTActive {
+		func(s *monitoring.Status) float64 {
+			if s.State == monitoring.FTActive {
 				return 1
 			}
 			return 0
 		}},
 }
 
-var streamingInfoMetrics = []metric[*streaming.Status]{
+var streamingInfoMetrics = []metric[*monitoring.Status]{
 	{"info", "Always 1; the values are in the labels.", prometheus.GaugeValue,
-		func(*streaming.Status) float64 { return 1 }},
+		func(*monitoring.Status) float64 { return 1 }},
 }
 
-var streamingChannelMetrics = []metric[*streaming.ChannelStatus]{
+var streamingChannelMetrics = []metric[*monitoring.ChannelStatus]{
 	{"msgs_total", "Messages in the channel.", prometheus.GaugeValue,
-		func(c *streaming.ChannelStatus) float64 { return float64(c.Messages) }},
+		func(c *monitoring.ChannelStatus) float64 { return float64(c.Messages) }},
 	{"bytes_total", "Bytes in the channel.", prometheus.GaugeValue,
-		func(c *streaming.ChannelStatus) float64 { return float64(c.Bytes) }},
+		func(c *monitoring.ChannelStatus) float64 { return float64(c.Bytes) }},
 	{"last_seq", "Last sequence of the channel.", prometheus.GaugeValue,
-		func(c *streaming.ChannelStatus) float64 { return float64(c.LastSequence) }},
+		func(c *monitoring.ChannelStatus) float64 { return float64(c.LastSequence) }},
 }
 
-var streamingSubscriptionMetrics = []metric[*streaming.SubscriptionStatus]{
+var streamingSubscriptionMetrics = []metric[*monitoring.SubscriptionStatus]{
 	{"subs_last_sent", "Last sequence sent to the subscription.", prometheus.GaugeValue,
-		func(s *streaming.SubscriptionStatus) float64 { return float64(s.LastSent) }},
+		func(s *monitoring.SubscriptionStatus) float64 { return float64(s.LastSent) }},
 	{"subs_pending_count", "Messages that wait for an acknowledgement.", prometheus.GaugeValue,
-		func(s *streaming.SubscriptionStatus) float64 { return float64(s.PendingCount) }},
+		func(s *monitoring.SubscriptionStatus) float64 { return float64(s.PendingCount) }},
 	{"subs_max_inflight", "Limit of unacknowledged messages.", prometheus.GaugeValue,
-		func(s *streaming.SubscriptionStatus) float64 { return float64(s.MaxInFlight) }},
+		func(s *monitoring.SubscriptionStatus) float64 { return float64(s.MaxInFlight) }},
 }
 
 // streamingCollector is the prometheus.Collector of NATS Streaming.
 type streamingCollector struct {
 	source        func() StreamingServer // may be nil
-	server, info  []described[*streaming.Status]
-	channels      []described[*streaming.ChannelStatus]
-	subscriptions []described[*streaming.SubscriptionStatus]
+	server, info  []described[*monitoring.Status]
+	channels      []described[*monitoring.ChannelStatus]
+	subscriptions []described[*monitoring.SubscriptionStatus]
 }
 
 func newStreamingCollector(m *Monitor) *streamingCollector {

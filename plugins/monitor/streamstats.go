@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/report"
+	"github.com/trellismq/trellis/plugins/streams/replication/report"
 )
 
 // StreamStats is what /metrics and /streamz show of one stream.

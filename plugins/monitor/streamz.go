@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/streams/replication/report"
+	"github.com/trellismq/trellis/plugins/streams/replication/report"
 )
 
 // streamz is one page of the streams that have a copy on this server. nats-server has no such endpoint.

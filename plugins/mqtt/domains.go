@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/core/subject/mapping"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // domains implements state.Config.Domain. An account's subject mappings may redirect the JetStream API to another

@@ -2,8 +2,8 @@ package mqtt
 
 import (
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 )
 
 // Module returns the module "mqtt".

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/trellismq/trellis/internal/base/outage"
-	"github.com/trellismq/trellis/internal/plugin/pluginsettings"
+	"github.com/trellismq/trellis/plugins/host/pluginsettings"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"

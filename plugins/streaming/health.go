@@ -2,7 +2,7 @@ package streaming
 
 import (
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Health implements streamhost.Streaming.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
-	"github.com/trellismq/trellis/internal/streams/migrate/stan"
+	"github.com/trellismq/trellis/plugins/migration/stan"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 )
 
 // importAtStart imports the store of nats-streaming-server that the configuration names, unless there is none or it

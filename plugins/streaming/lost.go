@@ -3,9 +3,9 @@ package streaming
 import (
 	"errors"
 
-	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 func (s *service) declareLost(request streamhost.StreamingLostRequest) (engine.DeclarationResult, error) {

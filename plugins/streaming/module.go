@@ -2,8 +2,8 @@ package streaming
 
 import (
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // Module returns the module "streaming".

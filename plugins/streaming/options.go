@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/streams/streaming"
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
 )
 
 // validate applies the rules of the streaming server that need no driver. active is nil at the start.
@@ -31,9 +31,9 @@ func validate(o, active *config.Options) error {
 			return userRemovedError(active)
 		}
 	}
-	storeType := cmp.Or(s.Store, streaming.StoreMemory)
+	storeType := cmp.Or(s.Store, monitoring.StoreMemory)
 	if o.Storage != nil {
-		storeType = streaming.StoreFile // the start checks the store that has the role
+		storeType = monitoring.StoreFile // the start checks the store that has the role
 	}
 	return configuredStreamingOptions(s, storeType).Validate()
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 func (s *service) rescue(request streamhost.RescueRequest) ([]meta.Rescue, error) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/configured"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/auth"
 )

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/trellismq/trellis/internal/plugin/wiring"
-	"github.com/trellismq/trellis/internal/streams/replication/deletions"
-	"github.com/trellismq/trellis/internal/streams/serverbackup"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/plugins/module/wiring"
+	"github.com/trellismq/trellis/plugins/streams/replication/deletions"
+	"github.com/trellismq/trellis/plugins/streams/serverbackup"
+	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

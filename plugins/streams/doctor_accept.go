@@ -11,12 +11,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/streams/doctor"
-	"github.com/trellismq/trellis/internal/streams/replication/controller"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/plugins/engine"
-	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/replication/controller"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 var errChanged = errors.New("the state has changed, and nothing was given up: run `trellis doctor` again")

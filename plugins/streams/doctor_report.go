@@ -8,14 +8,14 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
-	"github.com/trellismq/trellis/internal/streams/doctor"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/plugins/monitor"
-	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

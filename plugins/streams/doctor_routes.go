@@ -3,10 +3,10 @@ package streams
 import (
 	"fmt"
 
+	"github.com/trellismq/trellis/core/mesh/peer"
+	"github.com/trellismq/trellis/core/mesh/routing"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/core/mesh/peer"
-	"github.com/trellismq/trellis/internal/core/mesh/routing"
-	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
 )
 
 // addRoutes describes the routes that are missing.

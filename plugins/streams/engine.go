@@ -12,10 +12,10 @@ import (
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/highwater"
 	"github.com/trellismq/trellis/internal/base/pagecache"
-	"github.com/trellismq/trellis/internal/streams/mqtt/streamname"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/mqtt/streamname"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // engineService owns the stream engine, which the frontends share.

@@ -4,9 +4,9 @@ import (
 	"errors"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/core/mesh/leaf"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/core/config/configured"
+	"github.com/trellismq/trellis/core/mesh/leaf"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // This file decides whether a leaf node extends its hub's JetStream domain.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/highwater"
 	"github.com/trellismq/trellis/internal/base/setaside"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // The notifications between servers. A server that does not know them ignores them.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // retentionConfig is the part of a stream's configuration that decides which messages it holds.

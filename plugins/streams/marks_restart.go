@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // restartMarks obtains the marks of the streams that restart on this server, because their own was removed. A server

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // Module returns the module "streams".

@@ -8,9 +8,9 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/module"
-	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/module/wiring"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // storeReloader keeps the engine's streams in step with the stores that reloads close and open. The control lock

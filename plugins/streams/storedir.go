@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/fsync"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/streams/store"
 )
 
 // checkStoreDir returns an error if a file is in the place of JetStream's store_dir, or of a directory above it.

@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/mesh/routing"
-	"github.com/trellismq/trellis/internal/plugin/observe"
-	"github.com/trellismq/trellis/internal/streams/replication/transport"
-	"github.com/trellismq/trellis/internal/streams/storemove"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
+	"github.com/trellismq/trellis/core/mesh/routing"
+	"github.com/trellismq/trellis/plugins/host/observe"
+	"github.com/trellismq/trellis/plugins/streams/replication/transport"
+	"github.com/trellismq/trellis/plugins/streams/storemove"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // This file collects the reports of `trellis store move`. JetStream servers and the nodes of NATS Streaming are asked

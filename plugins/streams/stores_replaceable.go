@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/consensus"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/replication/transport"
+	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/transport"
 )
 
 // leadsMethod takes a stream's ID, and fails unless the server leads that stream. The caller's own replica cannot tell

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/delivery/pause"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/pause"
 )
 
 // A server that has joined is probed until it answers; the timeout doubles with each attempt.

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/session"
 )
 
 // Errors of commands. Tools depend on their exact text.

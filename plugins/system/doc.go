@@ -7,7 +7,7 @@
 // In a cluster, it also tracks the other servers from their heartbeats and their connection counts, which the accounts'
 // connection limits include. The messages are nats-server's.
 //
-// Each monitoring document comes from an [Endpoint], which internal/server/node builds from plugins/monitor. That
+// Each monitoring document comes from an [Endpoint], which server/node builds from plugins/monitor. That
 // package calls [Start] after creating the broker and before accepting clients, and closes the System before shutting
 // the broker down. [Share] adds the automatic exports and imports between the system account and the other accounts.
 //

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/hold"
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/delivery/hold"
 )
 
 // serveHolds applies the requests to hold the messages of a stream that changes its leader. The service runs on the

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/session"
 )
 
 // peerLifetime is how long a report from another server stays valid. Servers repeat their reports much more often.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/session"
 )
 
 func connsReport(id, account string, n int64) []byte {

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // Logger receives the problems that cannot be reported to a requester.

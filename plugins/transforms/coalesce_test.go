@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/core/delivery/pipeline"
 	sdk "github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"

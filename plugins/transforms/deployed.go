@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/panics"
-	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/plugins/host/observe"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"

@@ -3,8 +3,8 @@ package transforms
 import (
 	"slices"
 
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

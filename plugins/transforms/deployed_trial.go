@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/delivery/marker"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/marker"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -16,7 +16,7 @@
 // can show them without sending them. The pipeline passes them to a queue for the account, as it does with the copies
 // of rejected messages. Both have the same mark, which ends every chain after one step, also on other servers.
 //
-// internal/server/node creates and reloads [Transforms]; core/broker calls the transformers.
+// server/node creates and reloads [Transforms]; core/broker calls the transformers.
 //
 // A transformer marks a change by a call such as WithPayload, not by a non-nil slice, because a redaction to nothing
 // must not pass the original on.

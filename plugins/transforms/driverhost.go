@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/trellismq/trellis/internal/plugin/hostservice"
+	"github.com/trellismq/trellis/plugins/host/hostservice"
 	"github.com/trellismq/trellis/sdk/host"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/contract"
 )
 
 // openGenerations lists the generations that are open, whether they are installed or not.

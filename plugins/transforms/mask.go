@@ -3,7 +3,7 @@ package transforms
 import (
 	"slices"
 
-	"github.com/trellismq/trellis/internal/plugin/transformcheck"
+	"github.com/trellismq/trellis/plugins/transforms/transformcheck"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

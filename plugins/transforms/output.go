@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"unicode/utf8"
 
+	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/base/reserved"
-	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/internal/plugin/hostservice"
+	"github.com/trellismq/trellis/plugins/host/hostservice"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/plugin/hostservice"
+	"github.com/trellismq/trellis/plugins/host/hostservice"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/plugins/host/observe"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

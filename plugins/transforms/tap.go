@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/passage"
-	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/plugins/host/observe"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

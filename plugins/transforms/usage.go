@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/plugins/host/observe"
 )
 
 // Usage holds the statistics of a transform since the program started, across all its generations.

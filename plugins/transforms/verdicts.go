@@ -3,7 +3,7 @@ package transforms
 import (
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/plugins/host/observe"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
-	"github.com/trellismq/trellis/storage-drivers/file/frame"
-	"github.com/trellismq/trellis/storage-drivers/file/image"
-	"github.com/trellismq/trellis/storage-drivers/file/journal"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/frame"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/journal"
 )
 
 // giveUpText is what `trellis doctor` appends to a file to declare that the rest of it will not come back.

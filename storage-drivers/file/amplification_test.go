@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
-	"github.com/trellismq/trellis/storage-drivers/file/journal"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/journal"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage/flush"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
-	"github.com/trellismq/trellis/storage-drivers/file/journal"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/journal"
 )
 
 const (

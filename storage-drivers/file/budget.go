@@ -4,9 +4,9 @@ import (
 	"math/bits"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/storage-drivers/file/frame"
-	"github.com/trellismq/trellis/storage-drivers/file/image"
-	"github.com/trellismq/trellis/storage-drivers/file/segment"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/frame"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/segment"
 )
 
 // A store with a size limit keeps all its files below a ceiling: the limit, or the live data if that is more, plus an

@@ -3,8 +3,8 @@ package file
 import (
 	"errors"
 
-	"github.com/trellismq/trellis/storage-drivers/file/checkpoint"
-	"github.com/trellismq/trellis/storage-drivers/file/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/checkpoint"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
 )
 
 // writeCheckpoint writes a checkpoint of an image. Calls must not overlap.

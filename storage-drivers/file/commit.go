@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/storage-drivers/file/frame"
-	"github.com/trellismq/trellis/storage-drivers/file/image"
-	"github.com/trellismq/trellis/storage-drivers/file/journal"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/frame"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/journal"
 )
 
 const (

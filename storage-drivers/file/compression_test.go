@@ -12,7 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
-	"github.com/trellismq/trellis/storage-drivers/file/segment"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/segment"
 )
 
 var (

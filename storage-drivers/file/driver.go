@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
-	"github.com/trellismq/trellis/storage-drivers/file/frame"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/frame"
 )
 
 // Driver opens stores in directories.

@@ -13,8 +13,8 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/storage-drivers/file/frame"
-	"github.com/trellismq/trellis/storage-drivers/file/segment"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/frame"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/segment"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 

@@ -4,9 +4,9 @@ import (
 	"math"
 
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/storage-drivers/file/frame"
-	"github.com/trellismq/trellis/storage-drivers/file/image"
-	"github.com/trellismq/trellis/storage-drivers/file/journal"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/frame"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/journal"
 )
 
 // lostBytes counts the bytes of records that lost groups had appended to each log.

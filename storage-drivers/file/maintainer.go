@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/trellismq/trellis/storage-drivers/file/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
 )
 
 // startWorkers starts the goroutines of an open store. The caller holds mu.

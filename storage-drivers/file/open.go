@@ -10,10 +10,10 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/storage-drivers/file/checkpoint"
-	"github.com/trellismq/trellis/storage-drivers/file/image"
-	"github.com/trellismq/trellis/storage-drivers/file/journal"
-	"github.com/trellismq/trellis/storage-drivers/file/segment"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/checkpoint"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/journal"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/segment"
 )
 
 // start opens the store in the directory, or creates one.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/storage-drivers/file/image"
-	"github.com/trellismq/trellis/storage-drivers/file/journal"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/journal"
 )
 
 const (

@@ -1,8 +1,8 @@
 package file
 
 import (
-	"github.com/trellismq/trellis/storage-drivers/file/image"
-	"github.com/trellismq/trellis/storage-drivers/file/journal"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/journal"
 )
 
 // A journal group takes whole pages. So that small writes stay small, a group that follows an unsynced one is packed:

@@ -3,7 +3,7 @@ package file
 import (
 	"context"
 
-	"github.com/trellismq/trellis/storage-drivers/file/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
 )
 
 // The journal and the spare files are sized by the live data: the journal's files while the store is written, and both

@@ -1,8 +1,8 @@
 package file
 
 import (
-	"github.com/trellismq/trellis/storage-drivers/file/image"
-	"github.com/trellismq/trellis/storage-drivers/file/journal"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/journal"
 )
 
 // The journal shrinks in three steps: it rotates to a short file, a checkpoint releases the long one, and Trim removes

@@ -16,8 +16,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/segment"
 	"github.com/trellismq/trellis/storage-drivers/file/internal/tuning"
-	"github.com/trellismq/trellis/storage-drivers/file/segment"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 

@@ -10,12 +10,12 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/storage-drivers/file/checkpoint"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
-	"github.com/trellismq/trellis/storage-drivers/file/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/checkpoint"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/journal"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/segment"
 	"github.com/trellismq/trellis/storage-drivers/file/internal/tuning"
-	"github.com/trellismq/trellis/storage-drivers/file/journal"
-	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
 
 // The names in a store's directory.

@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/storage-drivers/file/image"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/image"
 )
 
 // validator tracks the state that the store will have once all submitted batches are applied, as far as it is needed to

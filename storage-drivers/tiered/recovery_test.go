@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	hoststore "github.com/trellismq/trellis/plugins/store"
+	hoststore "github.com/trellismq/trellis/plugins/streams/store"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"

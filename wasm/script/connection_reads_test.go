@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/plugin/script/bundle"
-	"github.com/trellismq/trellis/internal/plugin/script/bundler"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/wasm/script/bundle"
+	"github.com/trellismq/trellis/wasm/script/bundler"
 )
 
 var (

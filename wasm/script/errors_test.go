@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/plugin/script/bundle"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/wasm/script/bundle"
 )
 
 const faulty = `interface Order { total: number }

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/plugin/script/bundle"
-	"github.com/trellismq/trellis/internal/plugin/script/bundler"
+	"github.com/trellismq/trellis/wasm/script/bundle"
+	"github.com/trellismq/trellis/wasm/script/bundler"
 )
 
 func TestInspectionFindsScriptsThatSetASubject(t *testing.T) {

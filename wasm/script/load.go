@@ -10,13 +10,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/plugin/script/bundle"
-	"github.com/trellismq/trellis/internal/plugin/script/bundler"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/wasm"
+	"github.com/trellismq/trellis/wasm/script/bundle"
+	"github.com/trellismq/trellis/wasm/script/bundler"
 	"github.com/trellismq/trellis/wasm/script/internal/engine"
 )
 

@@ -3,8 +3,8 @@
 package script
 
 import (
-	"github.com/trellismq/trellis/internal/plugin/script/bundle"
 	"github.com/trellismq/trellis/sdk/artefact"
+	"github.com/trellismq/trellis/wasm/script/bundle"
 )
 
 func load(*artefact.Artefact) (*artefact.Plugin, error) { return nil, bundle.ErrOmitted }

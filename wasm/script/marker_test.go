@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/core/marker"
+	"github.com/trellismq/trellis/core/delivery/marker"
 )
 
 func TestMarkerReportsThePartsThatTheBytecodeUses(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/plugin/script/bundle"
-	"github.com/trellismq/trellis/internal/plugin/script/bundler"
+	"github.com/trellismq/trellis/wasm/script/bundle"
+	"github.com/trellismq/trellis/wasm/script/bundler"
 )
 
 func expectMayRename(t *testing.T, source string, want bool) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/plugin/script/bundle"
+	"github.com/trellismq/trellis/wasm/script/bundle"
 	"github.com/trellismq/trellis/wasm/script/internal/engine"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/urfave/cli/v3"
 	"golang.org/x/net/proxy"
 
-	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/cmd/commands/internal/usage"
 	"github.com/trellismq/trellis/internal/base/homedir"
 	"github.com/trellismq/trellis/sdk/textfile"
 )

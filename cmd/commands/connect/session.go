@@ -11,8 +11,8 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/plugin/jsclient/refusal"
-	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/plugins/host/jsclient/refusal"
+	"github.com/trellismq/trellis/plugins/host/observe"
 )
 
 // sessionTimeout is how long a server may take for one request of a [Session].

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/trellismq/trellis/core/config/filetext"
 	"github.com/trellismq/trellis/internal/base/interpolate"
-	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

@@ -3,9 +3,9 @@ package api
 import (
 	"fmt"
 
+	"github.com/trellismq/trellis/core/delivery/forward"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/reserved"
-	"github.com/trellismq/trellis/internal/core/forward"
 )
 
 // checkForward validates a consumer that forwards its messages.

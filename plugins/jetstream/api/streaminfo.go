@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/report"
+	"github.com/trellismq/trellis/plugins/streams/replication/report"
 )
 
 // StreamInfo is a stream as clients see it.

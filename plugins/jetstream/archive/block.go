@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 // block yields the records of a block file.

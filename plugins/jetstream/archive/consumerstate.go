@@ -3,7 +3,7 @@ package archive
 import (
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 // consumerState is the acknowledgement state of a consumer.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/plugin/expression"
+	"github.com/trellismq/trellis/plugins/transforms/expression"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

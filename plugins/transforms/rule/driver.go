@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/trellismq/trellis/core/delivery/marker"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/core/marker"
-	"github.com/trellismq/trellis/internal/plugin/expression"
+	"github.com/trellismq/trellis/plugins/transforms/expression"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"

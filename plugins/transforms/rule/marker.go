@@ -3,8 +3,8 @@ package rule
 import (
 	"slices"
 
-	"github.com/trellismq/trellis/internal/core/marker"
-	"github.com/trellismq/trellis/internal/plugin/expression"
+	"github.com/trellismq/trellis/core/delivery/marker"
+	"github.com/trellismq/trellis/plugins/transforms/expression"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

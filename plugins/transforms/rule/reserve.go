@@ -6,7 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/pattern"
-	"github.com/trellismq/trellis/internal/plugin/expression"
+	"github.com/trellismq/trellis/plugins/transforms/expression"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/plugin/expression"
+	"github.com/trellismq/trellis/plugins/transforms/expression"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
 )

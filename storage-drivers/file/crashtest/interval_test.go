@@ -11,8 +11,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/storage-drivers/file/internal/journal"
 	"github.com/trellismq/trellis/storage-drivers/file/internal/tuning"
-	"github.com/trellismq/trellis/storage-drivers/file/journal"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
-	deployer "github.com/trellismq/trellis/internal/streams/deploy/client"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	deployer "github.com/trellismq/trellis/plugins/deployments/client"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"

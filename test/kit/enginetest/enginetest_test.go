@@ -9,7 +9,7 @@ import (
 	"path"
 	"testing"
 
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/storage-drivers/file"
 )
 

@@ -3,7 +3,7 @@ package enginetest
 import (
 	"context"
 
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Opener is [Open] in the form of a streamhost.EngineOpener.

@@ -3,7 +3,7 @@ package enginetest
 import (
 	"context"
 
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

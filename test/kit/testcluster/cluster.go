@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/core/mesh/routing"
+	"github.com/trellismq/trellis/core/mesh/routing"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/vnet"

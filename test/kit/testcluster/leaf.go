@@ -3,7 +3,7 @@ package testcluster
 import (
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/core/mesh/leaf"
+	"github.com/trellismq/trellis/core/mesh/leaf"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/core/mesh/gateway"
+	"github.com/trellismq/trellis/core/mesh/gateway"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
 )

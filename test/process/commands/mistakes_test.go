@@ -17,13 +17,13 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/core/config/tomlconf"
-	"github.com/trellismq/trellis/internal/server/node"
-	"github.com/trellismq/trellis/internal/server/standard"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
-	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/streams/store"
 	"github.com/trellismq/trellis/sdk/option"
 	embedded "github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/server/node"
+	"github.com/trellismq/trellis/server/standard"
 )
 
 var (

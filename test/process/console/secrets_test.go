@@ -12,8 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
-	"github.com/trellismq/trellis/internal/streams/deploy/client"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/deployments/client"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/wasm"

@@ -5,7 +5,7 @@ package deployments
 import (
 	"testing"
 
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/plugins/deployments/api"
 )
 
 func TestRemovingAllOfAnOwnerLeavesNothingForTheNextOne(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/plugin/script/bundler"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/plugins/deployments/api"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/wasm/script/bundler"
 )
 
 func script(t *testing.T, body string) []byte {

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/plugins/deployments/api"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/core/certs/certstest"
-	"github.com/trellismq/trellis/internal/server/standard"
+	"github.com/trellismq/trellis/server/standard"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/nats-io/stan.go"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/stanstore"
+	"github.com/trellismq/trellis/plugins/migration/stanstore"
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/web"

@@ -17,9 +17,9 @@ import (
 	"github.com/nats-io/stan.go/pb"
 
 	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/internal/server/node"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
+	"github.com/trellismq/trellis/server/node"
 	"github.com/trellismq/trellis/test/kit/enginetest"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/shortdir"

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-const deliveryPackage = "internal/core/delivery"
+const deliveryPackage = "core/delivery"
 
-// mayUseDelivery reports whether a package belongs to the core itself. All others ask internal/core/contract.
+// mayUseDelivery reports whether a package belongs to the core itself. All others ask core/broker/contract.
 func mayUseDelivery(pkg string) bool { return within(pkg, "internal/core") || pkg == "core/broker" }
 
 func TestOnlyTheCoreImportsDelivery(t *testing.T) {
@@ -22,7 +22,7 @@ func TestOnlyTheCoreImportsDelivery(t *testing.T) {
 		}
 		importers++
 		if !mayUseDelivery(p.path()) {
-			t.Errorf("%s imports %s: name what it needs in internal/core/contract", p.path(), deliveryPackage)
+			t.Errorf("%s imports %s: name what it needs in core/broker/contract", p.path(), deliveryPackage)
 		}
 	}
 	if importers == 0 {
@@ -43,7 +43,7 @@ func TestModulesDoNotReachForTheDispatcher(t *testing.T) {
 		}
 		for _, path := range p.written(t) {
 			if countNodes(parse(t, path), isDispatcher) > 0 {
-				t.Errorf("%s calls Dispatcher: name what it needs in internal/core/contract", path)
+				t.Errorf("%s calls Dispatcher: name what it needs in core/broker/contract", path)
 			}
 		}
 	}

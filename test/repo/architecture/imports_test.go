@@ -15,15 +15,15 @@ type importRule struct {
 }
 
 // nodePackage assembles a server. Unlike the rest of internal/, it is above core and the plugins.
-const nodePackage = "internal/server/node"
+const nodePackage = "server/node"
 
 // moduleTestPackage runs whole servers for the tests of modules. Unlike the rest of plugins/, it is above cmd.
 const moduleTestPackage = "plugins/module/moduletest"
 
 // nodeUsers are the folders that may import it. No module does.
-var nodeUsers = []string{"server", "cmd", "test", "internal/server/embedded", "internal/server/standard"}
+var nodeUsers = []string{"server", "cmd", "test", "server/embedded", "server/standard"}
 
-var transformDriverImports = []string{"sdk", "internal/base", "internal/plugin/expression", "internal/core/marker"}
+var transformDriverImports = []string{"sdk", "internal/base", "plugins/transforms/expression", "core/delivery/marker"}
 
 // importRules go from the particular to the general: a package obeys the first rule whose folder contains it. A folder
 // may always import itself. TestArrows checks the order within folders.
@@ -33,18 +33,18 @@ var importRules = []importRule{
 	{folder: "sdk/conformance", ours: []string{"sdk"}},
 	{folder: "sdk", standard: true},
 	{folder: nodePackage, ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers/jwt"}},
-	{folder: "internal/server/embedded", ours: []string{"core", "plugins/host", "plugins/module", "sdk", nodePackage}},
-	{folder: "internal/server/standard", ours: []string{"plugins", nodePackage}},
-	{folder: "internal/plugin/wiring", ours: []string{
-		"core", "plugins", "sdk", "internal/base", "internal/core", "internal/plugin/observe",
+	{folder: "server/embedded", ours: []string{"core", "plugins/host", "plugins/module", "sdk", nodePackage}},
+	{folder: "server/standard", ours: []string{"plugins", nodePackage}},
+	{folder: "plugins/module/wiring", ours: []string{
+		"core", "plugins", "sdk", "internal/base", "internal/core", "plugins/host/observe",
 	}},
-	{folder: "internal/streams/streamhost", ours: []string{"core", "plugins", "sdk", "internal"}},
-	{folder: "internal/streams/doctor", ours: []string{"internal/base", "internal/streams/replication/meta"}},
-	{folder: "internal/core/configured", ours: []string{"core", "sdk", "internal/core/session", "internal/base"}},
-	{folder: "internal/plugin/provided", standard: true},
+	{folder: "plugins/streams/streamhost", ours: []string{"core", "plugins", "sdk", "internal"}},
+	{folder: "plugins/streams/doctor", ours: []string{"internal/base", "plugins/streams/replication/meta"}},
+	{folder: "core/config/configured", ours: []string{"core", "sdk", "core/session", "internal/base"}},
+	{folder: "plugins/module/provided", standard: true},
 	{folder: "internal/base/machine", ours: []string{"internal/base"}},
 	{folder: "internal/base/namedsignal"},
-	{folder: "internal/core/timebase", ours: []string{"core/clock"}},
+	{folder: "core/clock/timebase", ours: []string{"core/clock"}},
 	{folder: "internal/base/password", ours: []string{"internal/base"}},
 	{folder: "internal/base/clientfiles", ours: []string{"sdk", "internal/base"}},
 	{folder: "internal/base/certnames", ours: []string{"sdk"}, standard: true},
@@ -52,71 +52,71 @@ var importRules = []importRule{
 	{folder: "internal/base/pgdsn"},
 	{folder: "internal/base/statelock"},
 	{folder: "internal/base", standard: true},
-	{folder: "internal/plugin/observe", ours: []string{"sdk", "internal/base"}},
-	{folder: "internal/plugin/pluginsettings", ours: []string{"sdk"}},
+	{folder: "plugins/host/observe", ours: []string{"sdk", "internal/base"}},
+	{folder: "plugins/host/pluginsettings", ours: []string{"sdk"}},
 	{folder: "plugins/console/internal/backend", ours: []string{
-		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core/mqttcopy", "internal/core/origin",
-		"internal/streams/deploy/api", "internal/streams/deploy/client", "internal/plugin/expression",
-		"internal/streams/mqtt/topic",
-		"internal/plugin/observe", "internal/plugin/jsclient/refusal", "plugins/console/internal/history",
+		"core", "plugins/jetstream/api", "sdk", "internal/base", "core/delivery/mqttcopy", "core/delivery/origin",
+		"plugins/deployments/api", "plugins/deployments/client", "plugins/transforms/expression",
+		"plugins/mqtt/topic",
+		"plugins/host/observe", "plugins/host/jsclient/refusal", "plugins/console/internal/history",
 	}},
 	{folder: "plugins/console/internal/pages", standard: true},
-	{folder: "internal/plugin/expression", ours: []string{"sdk", "internal/base"}},
-	{folder: "internal/core/marker", ours: []string{"sdk", "internal/base"}},
-	{folder: "internal/core/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
-	{folder: "internal/streams/fork", ours: []string{"sdk"}},
-	{folder: "internal/streams/replication", ours: []string{
-		"core", "plugins/engine", "plugins/store", "sdk", "internal/base", "internal/streams/fork",
+	{folder: "plugins/transforms/expression", ours: []string{"sdk", "internal/base"}},
+	{folder: "core/delivery/marker", ours: []string{"sdk", "internal/base"}},
+	{folder: "core/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
+	{folder: "plugins/streams/fork", ours: []string{"sdk"}},
+	{folder: "plugins/streams/replication", ours: []string{
+		"core", "plugins/streams/engine", "plugins/streams/store", "sdk", "internal/base", "plugins/streams/fork",
 	}},
-	{folder: "internal/streams/deploy", ours: []string{"core", "plugins", "sdk", "internal"}},
-	{folder: "internal/plugin/transformcheck", ours: []string{"core", "sdk", "internal/base"}},
-	{folder: "internal/plugin/script", ours: []string{"sdk", "internal/base"}},
-	{folder: "wasm/script", ours: []string{"sdk", "internal/base", "internal/plugin/script", "wasm"}},
-	{folder: "internal/core/requester", ours: []string{"core", "sdk", "internal/base"}},
+	{folder: "plugins/deployments", ours: []string{"core", "plugins", "sdk", "internal"}},
+	{folder: "plugins/transforms/transformcheck", ours: []string{"core", "sdk", "internal/base"}},
+	{folder: "wasm/script", ours: []string{"sdk", "internal/base"}},
+	{folder: "wasm/script", ours: []string{"sdk", "internal/base", "wasm/script", "wasm"}},
+	{folder: "core/broker/requester", ours: []string{"core", "sdk", "internal/base"}},
 	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base"}},
-	{folder: "internal/plugin/hostservice", ours: []string{
-		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/plugin/jsclient", "internal/core/requester",
-		"internal/core/contract", "internal/core/pipeline", "internal/core/runner",
+	{folder: "plugins/host/hostservice", ours: []string{
+		"core", "plugins/jetstream/api", "sdk", "internal/base", "plugins/host/jsclient", "core/broker/requester",
+		"core/broker/contract", "core/delivery/pipeline", "core/delivery/runner",
 	}},
-	{folder: "internal/plugin/jsclient", ours: []string{"core", "plugins/jetstream/api", "internal/base"}},
-	{folder: "internal/streams/streaming", ours: []string{"core", "plugins/engine", "sdk", "internal/base"}},
+	{folder: "plugins/host/jsclient", ours: []string{"core", "plugins/jetstream/api", "internal/base"}},
+	{folder: "plugins/streaming/monitoring", ours: []string{"core", "plugins/streams/engine", "sdk", "internal/base"}},
 	{folder: "plugins/streaming/internal", ours: []string{
-		"core", "plugins/engine", "plugins/store", "plugins/jetstream/api", "sdk", "internal/streams/streaming",
-		"internal/base", "internal/core/contract", "internal/core/origin", "internal/plugin/jsclient",
-		"internal/streams/replication",
-		"internal/streams/fork",
-		"internal/core/timebase",
+		"core", "plugins/streams/engine", "plugins/streams/store", "plugins/jetstream/api", "sdk", "plugins/streaming/monitoring",
+		"internal/base", "core/broker/contract", "core/delivery/origin", "plugins/host/jsclient",
+		"plugins/streams/replication",
+		"plugins/streams/fork",
+		"core/clock/timebase",
 	}},
-	{folder: "internal/streams/storemove", ours: []string{
-		"plugins/engine", "plugins/store", "sdk",
-		"internal/base", "internal/streams/deploy/rollout", "internal/streams/replication",
-		"internal/streams/streaming",
+	{folder: "plugins/streams/storemove", ours: []string{
+		"plugins/streams/engine", "plugins/streams/store", "sdk",
+		"internal/base", "plugins/deployments/rollout", "plugins/streams/replication",
+		"plugins/streaming/monitoring",
 	}},
-	{folder: "internal/streams/serverbackup", ours: []string{
-		"core/config", "plugins/store", "sdk", "internal/base", "internal/core/configured",
-		"internal/streams/deploy/rollout",
-		"internal/streams/replication/deletions", "internal/streams/streamhost",
+	{folder: "plugins/streams/serverbackup", ours: []string{
+		"core/config", "plugins/streams/store", "sdk", "internal/base", "core/config/configured",
+		"plugins/deployments/rollout",
+		"plugins/streams/replication/deletions", "plugins/streams/streamhost",
 	}},
-	{folder: "internal/streams/headroom", ours: []string{
-		"core/config", "plugins/store", "sdk", "internal/base", "internal/core/configured",
+	{folder: "plugins/streams/headroom", ours: []string{
+		"core/config", "plugins/streams/store", "sdk", "internal/base", "core/config/configured",
 	}},
-	{folder: "internal/streams/mqtt", ours: []string{"core", "internal/base"}},
+	{folder: "plugins/mqtt", ours: []string{"core", "internal/base"}},
 	{folder: "plugins/mqtt/internal", ours: []string{
-		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core", "internal/plugin/jsclient",
-		"internal/streams/mqtt",
-		"internal/core/timebase",
+		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core", "plugins/host/jsclient",
+		"plugins/mqtt",
+		"core/clock/timebase",
 	}},
-	{folder: "internal/streams/migrate/natsstore", ours: []string{"internal/base"}},
-	{folder: "internal/streams/migrate/stanstore", standard: true},
-	{folder: "internal/streams/migrate/online", ours: []string{
-		"core", "plugins/jetstream/api", "internal/base", "internal/plugin/jsclient",
-		"internal/streams/migrate/transfer", "plugins/jetstream/archive", "internal/streams/mqtt/streamname",
-		"internal/streams/mqtt/topic", "internal/core/mqttcopy",
+	{folder: "plugins/migration/natsstore", ours: []string{"internal/base"}},
+	{folder: "plugins/migration/stanstore", standard: true},
+	{folder: "plugins/migration/online", ours: []string{
+		"core", "plugins/jetstream/api", "internal/base", "plugins/host/jsclient",
+		"plugins/migration/transfer", "plugins/jetstream/archive", "plugins/mqtt/streamname",
+		"plugins/mqtt/topic", "core/delivery/mqttcopy",
 	}},
-	{folder: "internal/streams/migrate", ours: []string{
-		"core", "plugins/engine", "plugins/jetstream", "plugins/store", "sdk", "internal/base",
-		"internal/streams/streaming",
-		"internal/streams/replication",
+	{folder: "plugins/migration", ours: []string{
+		"core", "plugins/streams/engine", "plugins/jetstream", "plugins/streams/store", "sdk", "internal/base",
+		"plugins/streaming/monitoring",
+		"plugins/streams/replication",
 	}},
 	{folder: "core", ours: []string{"sdk", "internal/base", "internal/core"}},
 	{folder: "wasm/fuel", standard: true},
@@ -295,10 +295,10 @@ func TestViolation(t *testing.T) {
 		{"core/broker", "C", false},
 		{"server", module + "/internal/server/node", true},
 		{"storage-drivers/file", module + "/internal/server/node", false},
-		{"internal/server/node", module + "/storage-drivers/file", false},
+		{"server/node", module + "/storage-drivers/file", false},
 		{"storage-drivers/file", module + "/internal/base/fsync", true},
 		{"storage-drivers/file", module + "/internal/core/buffer", false},
-		{"internal/core/session", module + "/internal/plugin/observe", false},
+		{"core/session", module + "/internal/plugin/observe", false},
 		{"internal/base/header", module + "/core/subject", false},
 	} {
 		rule, known := ruleFor(test.importing)

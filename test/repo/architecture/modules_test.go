@@ -44,9 +44,9 @@ func TestCoreLinksNoModule(t *testing.T) {
 	t.Parallel()
 	graph, modules := graphOf(packages(t)), documentedModules(t)
 	foreign := []string{
-		"plugins/engine", "plugins/store", "internal/streams/replication/consensus", "internal/plugin/expression",
-		"internal/streams/deploy",
-		"internal/streams/migrate", "internal/plugin/script", "storage-drivers",
+		"plugins/streams/engine", "plugins/streams/store", "plugins/streams/replication/consensus", "plugins/transforms/expression",
+		"plugins/deployments",
+		"plugins/migration", "wasm/script", "storage-drivers",
 	}
 	for _, pkg := range []string{nodePackage, "plugins/monitor", "cmd/program", "cmd/trellis-core"} {
 		if linked := graph.linkedModules(pkg, modules); len(linked) > 0 || graph[pkg] == nil {
@@ -111,7 +111,7 @@ func TestModulesOnThePublicContractImportNoInternalPackage(t *testing.T) {
 func TestFullProgramListsTheDocumentedModules(t *testing.T) {
 	t.Parallel()
 	graph, want := graphOf(packages(t)), slices.Sorted(maps.Keys(documentedModules(t)))
-	for _, pkg := range []string{"cmd/trellis", "internal/server/standard"} {
+	for _, pkg := range []string{"cmd/trellis", "server/standard"} {
 		var listed []string
 		for _, path := range graph[pkg] {
 			if name, found := pluginOf(path); found && name != "module" && name != "host" {

@@ -23,8 +23,8 @@ var driverKinds = []string{"storage-drivers", "auth-drivers", transformDrivers}
 var driverLibraries = []string{
 	"internal/base/armor", "internal/base/fastpath", "internal/base/fsync", "internal/base/header",
 	"internal/base/mistake", "internal/base/pattern", "internal/base/redact",
-	"internal/base/varint", "internal/plugin/expression", "internal/plugin/script/bundle",
-	"internal/plugin/script/bundler",
+	"internal/base/varint", "plugins/transforms/expression", "wasm/script/bundle",
+	"wasm/script/bundler",
 	"internal/base/abspath",
 	"internal/base/accounthash",
 	"internal/base/accountname",
@@ -49,16 +49,16 @@ var driverPrivileges = map[string]string{
 	"internal/base/password":  "all password hashes of the process share one queue",
 	"internal/base/storedir":  "it names files and logs in the formats of the file and tiered drivers",
 	"internal/base/wait":      "a library, but for the deadline of the queue of password hashes",
-	"internal/core/marker":    "rules and scripts declare every part, and report late whether they read the payload",
+	"core/delivery/marker":    "rules and scripts declare every part, and report late whether they read the payload",
 }
 
 // driverNameChecks are the files outside the drivers that treat a built-in driver specially, and why.
 var driverNameChecks = map[string]string{
-	"plugins/migration/changeover.go": "it reads the directory from the settings of the file and SQLite drivers",
-	"plugins/store/plan_streaming.go": "the options of NATS Streaming name SQL dialects",
-	"plugins/store/safeguards.go":     "plugins of earlier releases announce no features",
-	"plugins/transforms/marker.go":    "see internal/core/marker",
-	"plugins/transforms/stage.go":     "a rule edits single header fields",
+	"plugins/migration/changeover.go":         "it reads the directory from the settings of the file and SQLite drivers",
+	"plugins/streams/store/plan_streaming.go": "the options of NATS Streaming name SQL dialects",
+	"plugins/streams/store/safeguards.go":     "plugins of earlier releases announce no features",
+	"plugins/transforms/marker.go":            "see core/delivery/marker",
+	"plugins/transforms/stage.go":             "a rule edits single header fields",
 }
 
 // driverFolderOf returns the subfolder of a kind of driver in which a package lies.

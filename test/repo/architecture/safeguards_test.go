@@ -22,7 +22,7 @@ func crosses(name string) safeguard {
 
 // told is a part whose lack the server logs.
 func told(lack string) safeguard {
-	return safeguard{"plugins/store/safeguards.go": "append(all, " + lack}
+	return safeguard{"plugins/streams/store/safeguards.go": "append(all, " + lack}
 }
 
 // inRuntimes is a part that both runtimes provide themselves.
@@ -53,34 +53,34 @@ var safeguards = map[string]safeguard{
 	"sdk/storage.downloadHookKey":     told("lacksRemote"),
 
 	// Interfaces that are detected by assertion.
-	"plugins/store.credentialReloader":      crosses("frame.PrepareCredentials"),
-	"plugins/store.shutdownAnnouncer":       crosses("frame.AnnounceShutdown"),
-	"plugins/store.backgroundWriter":        told("lacksRemote"), // without it, the next write finds out
-	"plugins/store.silenceReporter":         {"plugins/store/reach.go": "func (p *prober) Silence("},
-	"plugins/store.storeAdopter":            inRuntimes(") Adopt("),
-	"plugins/store.pluginStore":             inRuntimes(") Features("),
-	"plugins/store.supervised":              {"plugins/process/*.go": ") AwaitHealthy("}, // a module is never down
-	"plugins/store.wrapped":                 told("lacksSetAside"),
-	"cmd/commands/internal/stopped.wrapper": told("lacksSetAside"),
-	"plugins/engine.logUploads":             told("lacksRemote"),
-	"plugins/engine.copyingFrontend":        {}, // not of a store
-	"plugins/engine.downloadingFrontend":    {}, // not of a store
-	"plugins/engine.durableFrontend":        {}, // not of a store
-	"plugins/engine.contestedFrontend":      {}, // not of a store
-	"plugins/engine.updatedFrontend":        {}, // not of a store
-	"plugins/engine.reopeningStore":         {}, // of the store layer, which is above every runtime
-	"plugins/engine.outageHandler":          {}, // not of a store
+	"plugins/streams/store.credentialReloader":   crosses("frame.PrepareCredentials"),
+	"plugins/streams/store.shutdownAnnouncer":    crosses("frame.AnnounceShutdown"),
+	"plugins/streams/store.backgroundWriter":     told("lacksRemote"), // without it, the next write finds out
+	"plugins/streams/store.silenceReporter":      {"plugins/streams/store/reach.go": "func (p *prober) Silence("},
+	"plugins/streams/store.storeAdopter":         inRuntimes(") Adopt("),
+	"plugins/streams/store.pluginStore":          inRuntimes(") Features("),
+	"plugins/streams/store.supervised":           {"plugins/process/*.go": ") AwaitHealthy("}, // a module is never down
+	"plugins/streams/store.wrapped":              told("lacksSetAside"),
+	"cmd/commands/internal/stopped.wrapper":      told("lacksSetAside"),
+	"plugins/streams/engine.logUploads":          told("lacksRemote"),
+	"plugins/streams/engine.copyingFrontend":     {}, // not of a store
+	"plugins/streams/engine.downloadingFrontend": {}, // not of a store
+	"plugins/streams/engine.durableFrontend":     {}, // not of a store
+	"plugins/streams/engine.contestedFrontend":   {}, // not of a store
+	"plugins/streams/engine.updatedFrontend":     {}, // not of a store
+	"plugins/streams/engine.reopeningStore":      {}, // of the store layer, which is above every runtime
+	"plugins/streams/engine.outageHandler":       {}, // not of a store
 
 	// Checks of a driver's name. The manifest carries it, so they hold for that driver in any runtime. The entry says
 	// what other drivers get.
-	"plugins/store/missing.go":                  told("lacksSetAside"),
-	"plugins/store/rebuild.go":                  told("lacksSetAside"),
-	"plugins/store/safeguards.go":               told("lacksReserve"),
+	"plugins/streams/store/missing.go":          told("lacksSetAside"),
+	"plugins/streams/store/rebuild.go":          told("lacksSetAside"),
+	"plugins/streams/store/safeguards.go":       told("lacksReserve"),
 	"cmd/commands/internal/stopped/files.go":    told("lacksSetAside"),
 	"plugins/migration/changeover.go":           told("lacksReserve"), // only the gauge stops an import that is too large
-	"plugins/store/advice_relocate.go":          {},                   // the advice asks for another location, and suggests none
-	"plugins/store/misplaced.go":                {},                   // other drivers resolve their own paths
-	"plugins/store/implicit.go":                 {},                   // the implicit store is always a file store
+	"plugins/streams/store/advice_relocate.go":  {},                   // the advice asks for another location, and suggests none
+	"plugins/streams/store/misplaced.go":        {},                   // other drivers resolve their own paths
+	"plugins/streams/store/implicit.go":         {},                   // the implicit store is always a file store
 	"cmd/commands/internal/stopped/metadata.go": {},                   // as is the store of the cluster's metadata
 }
 

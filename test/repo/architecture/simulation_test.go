@@ -39,9 +39,9 @@ var notSimulated = map[string]string{
 	"kind KindGateway": "a run has one cluster, or a hub and a leaf cluster; test/system/mesh has gateways",
 
 	"source core/broker/broker.go":                            "it reports the latency of exported services",
-	"source internal/core/delivery/backlog_worker.go":         "it needs a transform that a tenant has deployed",
-	"source internal/plugin/hostservice/cluster.go":           "only ratelimit uses it, and its messages may be lost",
-	"source internal/server/node/account_peers.go":            needsOperator,
+	"source core/delivery/backlog_worker.go":                  "it needs a transform that a tenant has deployed",
+	"source plugins/host/hostservice/cluster.go":              "only ratelimit uses it, and its messages may be lost",
+	"source server/node/account_peers.go":                     needsOperator,
 	"source plugins/accounts/claims.go":                       needsOperator,
 	"source plugins/console/host.go":                          needsBrowser,
 	"source plugins/declare/purge.go":                         needsOperator,
@@ -150,7 +150,7 @@ func coveredIn(tree ast.Node) (parts []string) {
 
 // builtInModules returns the packages whose function Module the program's list calls.
 func builtInModules(t *testing.T) (names []string) {
-	for _, file := range treesIn(t, "internal/server/standard/*.go") {
+	for _, file := range treesIn(t, "server/standard/*.go") {
 		for _, call := range nodesOf[*ast.CallExpr](file) {
 			if pkg, function := qualifiedName(call.Fun); function == "Module" {
 				names = append(names, pkg)
@@ -178,7 +178,7 @@ func grantNames(t *testing.T) (names []string) {
 
 // sourceKinds returns the constants by which package delivery tells its sources apart.
 func sourceKinds(t *testing.T) (names []string) {
-	for _, file := range treesIn(t, "internal/core/delivery/*.go") {
+	for _, file := range treesIn(t, "core/delivery/*.go") {
 		for _, block := range nodesOf[*ast.GenDecl](file) {
 			if block.Tok != token.CONST {
 				continue

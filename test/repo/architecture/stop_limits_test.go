@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 )
 
 // secondsIn returns the number that a pattern captures in a file of the folder deploy.

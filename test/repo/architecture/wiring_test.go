@@ -13,7 +13,7 @@ func TestPrivateContractsOfModulesDoNotGrow(t *testing.T) {
 		file, name string
 		members    int
 	}{
-		{"internal/plugin/wiring/control.go", "Control", 17},
+		{"plugins/module/wiring/control.go", "Control", 17},
 		{"plugins/monitor/monitor.go", "Source", 31},
 	} {
 		got := countMembers(parse(t, filepath.Join(root(t), contract.file)), contract.name)

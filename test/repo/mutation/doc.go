@@ -1,6 +1,6 @@
 // Command mutation plants random one-line bugs in packages, and lists those that no test finds:
 //
-//	go run ./test/repo/mutation -seed 7 -bugs 10 -then ./core/broker ./core/sublist ./internal/core/delivery
+//	go run ./test/repo/mutation -seed 7 -bugs 10 -then ./core/broker ./core/sublist ./core/delivery
 //
 // A bug negates a condition, drops one side of && or ||, moves the boundary of a comparison, drops a small constant
 // from a sum, inverts a returned true or false, or removes a statement. Every possible bug of a package is equally

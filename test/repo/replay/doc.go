@@ -1,8 +1,8 @@
 // Command replay runs a simulation so that a seed always gives the same journal. From the top of the repository:
 //
-//	go run ./test/repo/replay -seed 75 -v ./internal/streams/replication/consensus      prints the journal of one seed
+//	go run ./test/repo/replay -seed 75 -v ./plugins/streams/replication/consensus      prints the journal of one seed
 //	go run ./test/repo/replay -seed 1000 -seeds 50 ./test/system/simulation     prints those of the seeds that fail
-//	go run ./test/repo/replay -twice ./internal/streams/replication/consensus           fails if two runs differ
+//	go run ./test/repo/replay -twice ./plugins/streams/replication/consensus           fails if two runs differ
 //
 // It compiles the tests with an overlay, which it generates from the installed Go. That fixes the random numbers of
 // maps, select, timers and crypto/rand, and removes the scheduler's decisions by real time. Each seed then runs in a

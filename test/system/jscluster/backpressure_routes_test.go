@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"

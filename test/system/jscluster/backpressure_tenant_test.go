@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	deployapi "github.com/trellismq/trellis/internal/streams/deploy/api"
-	deployclient "github.com/trellismq/trellis/internal/streams/deploy/client"
+	deployapi "github.com/trellismq/trellis/plugins/deployments/api"
+	deployclient "github.com/trellismq/trellis/plugins/deployments/client"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"

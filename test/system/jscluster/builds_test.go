@@ -14,11 +14,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/internal/server/standard"
-	deployapi "github.com/trellismq/trellis/internal/streams/deploy/api"
-	deployclient "github.com/trellismq/trellis/internal/streams/deploy/client"
+	deployapi "github.com/trellismq/trellis/plugins/deployments/api"
+	deployclient "github.com/trellismq/trellis/plugins/deployments/client"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/server/standard"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"

@@ -18,9 +18,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/trellismq/trellis/internal/streams/replication/consensus"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
 	"github.com/trellismq/trellis/storage-drivers/sql/mysql"
 	"github.com/trellismq/trellis/storage-drivers/sql/postgres"
 	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"

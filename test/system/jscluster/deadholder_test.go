@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/streamhost"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"

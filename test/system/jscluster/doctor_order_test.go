@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
-	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/hold"
+	"github.com/trellismq/trellis/core/delivery/hold"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 

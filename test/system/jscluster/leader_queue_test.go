@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"

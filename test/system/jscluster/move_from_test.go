@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/plugin/wiring"
-	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/plugins/module/wiring"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )

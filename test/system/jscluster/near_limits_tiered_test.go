@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/streams/storemove"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/storemove"
 	"github.com/trellismq/trellis/test/kit/s3test"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/test/kit/enginetest"

@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/internal/base/transfer"
-	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/plugin/wiring"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 )
 
 func TestAnOwnerKeepsItsStoreThroughASlowReload(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/core/subject/mapping"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
-	deploy "github.com/trellismq/trellis/internal/streams/deploy/client"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	deploy "github.com/trellismq/trellis/plugins/deployments/client"
 	rules "github.com/trellismq/trellis/plugins/transforms/rule"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"

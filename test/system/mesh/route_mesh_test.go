@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
-	"github.com/trellismq/trellis/internal/core/mesh/routing"
+	"github.com/trellismq/trellis/core/mesh/routing"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/testcluster"

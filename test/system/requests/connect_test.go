@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/core/mesh/peerproto"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -31,7 +31,7 @@ func connectKinds() []kind {
 	return []kind{
 		{
 			name: "client", valid: `{"user":"app","pass":"pw","headers":true,"protocol":1}`,
-			fields: fieldsIn("internal/core/natsclient/connect.go", "connectOptions"),
+			fields: fieldsIn("core/session/natsclient/connect.go", "connectOptions"),
 			send: func(s *site, body string) error {
 				return s.greet(s.servers[0].Addr, "CONNECT "+body+"\r\nSUB id.a 1\r\nPUB id.a 1\r\nx\r\n")
 			},

@@ -11,9 +11,9 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/archive"
+	"github.com/trellismq/trellis/plugins/migration/transfer"
 )
 
 // The kinds in this file bring a stream from elsewhere: from a snapshot, a migration or a mirror's upstream.

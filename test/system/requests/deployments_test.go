@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/trellismq/trellis/internal/plugin/observe"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/host/observe"
 	"github.com/trellismq/trellis/wasm"
 )
 

@@ -151,7 +151,7 @@ func TestEveryEndpointHasAKind(t *testing.T) {
 		}
 	}
 	declaration := regexp.MustCompile(`(?:pattern: |clusterOnly\(|administrative\(|About\(|AboutAccount\()"(.+?)"`)
-	for _, file := range []string{"plugins/jetstream/endpoints.go", "internal/server/node/endpoints.go"} {
+	for _, file := range []string{"plugins/jetstream/endpoints.go", "server/node/endpoints.go"} {
 		found := declaration.FindAllSubmatch(must(os.ReadFile(repository+file)), -1)
 		if len(found) == 0 {
 			t.Errorf("%s declares no endpoint", file)

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/delivery/pause"
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/hostnet"
-	"github.com/trellismq/trellis/internal/core/pause"
-	"github.com/trellismq/trellis/internal/plugin/observe"
-	"github.com/trellismq/trellis/internal/streams/doctor"
-	"github.com/trellismq/trellis/internal/streams/storemove"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
+	"github.com/trellismq/trellis/plugins/host/observe"
 	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/storemove"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -28,7 +28,7 @@ func startWithModules(s *site) {
 }
 
 func systemKinds() []kind {
-	rescue := fieldsIn("internal/streams/streamhost/requests.go", "encodedRescue")
+	rescue := fieldsIn("plugins/streams/streamhost/requests.go", "encodedRescue")
 	declare := fieldsIn("plugins/declare/endpoints.go", "request")
 	history := fieldsIn("plugins/console/internal/history/ring.go", "Request")
 	all := []kind{
@@ -41,7 +41,7 @@ func systemKinds() []kind {
 		serverKind("JSZ", `{"accounts":true,"consumer":true,"offset":1}`, fieldsOf[monitor.JszOptions]()),
 		serverKind("HEALTHZ", `{"account":"APP","stream":"S"}`, fieldsOf[monitor.HealthzOptions]()),
 		serverKind("IPQUEUESZ", `{}`, fieldsOf[monitor.IPQueueszOptions]()),
-		serverKind("RAFTZ", `{}`, fieldsIn("internal/server/node/endpoints.go", "raftzOptions")),
+		serverKind("RAFTZ", `{}`, fieldsIn("server/node/endpoints.go", "raftzOptions")),
 		serverKind("TRANSFERZ", `{"account":"APP","stream":"S","offset":1}`, fieldsOf[monitor.ConsumerzOptions]()),
 		serverKind("STREAMZ", `{"account":"APP","stream":"S","offset":1}`, fieldsOf[monitor.ConsumerzOptions]()),
 		serverKind("CONSOLE.HISTORY", `{"seconds":60}`, history).refusedWith("no console"),

@@ -14,7 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands"
 	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
 )
 
 // To recover, the operator starts servers and runs the commands that `trellis doctor` prints, and nothing else.

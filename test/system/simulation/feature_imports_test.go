@@ -15,7 +15,7 @@ var _ = register(&features,
 		name: "imports", share: 0.2, start: startImports, config: configureImports,
 		covers: []string{
 			"hook export", "hook import", "hook deliver",
-			"source internal/core/delivery/deferred_queue.go",
+			"source core/delivery/deferred_queue.go",
 		},
 	},
 	feature{

@@ -20,8 +20,8 @@ var _ = register(&features, feature{
 	name: "host services", share: 0.2, start: startHostServices,
 	covers: []string{
 		"grant ask", "grant kv", "grant kv_memory", "grant counters",
-		"source internal/core/requester/requester.go", "source internal/plugin/hostservice/feed.go",
-		"source internal/plugin/hostservice/watcher.go",
+		"source core/broker/requester/requester.go", "source plugins/host/hostservice/feed.go",
+		"source plugins/host/hostservice/watcher.go",
 	},
 	config: func(w *world, c *configuration) {
 		hook := pick(w.dice("hook of services"), "publish", "ingest")

@@ -8,10 +8,10 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/trellismq/trellis/internal/server/node"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/server/node"
 	"github.com/trellismq/trellis/test/kit/simkit"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/streams/doctor"
 	"github.com/trellismq/trellis/plugins/jetstream/archive"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/test/kit/simkit"
 	"github.com/trellismq/trellis/test/kit/testsize"

@@ -58,8 +58,8 @@ var (
 		covers: []string{
 			"module streams", "module jetstream", "kind KindClient", "kind KindRouter", "kind KindService",
 			"kind forServer", "kind forConnection", "source core/broker/endpoint.go",
-			"source internal/core/delivery/source.go", "source internal/core/mesh/peer/input.go",
-			"source internal/core/session/conn.go", "source internal/streams/replication/transport/endpoint.go",
+			"source core/delivery/source.go", "source core/mesh/peer/input.go",
+			"source core/session/conn.go", "source plugins/streams/replication/transport/endpoint.go",
 			"source plugins/jetstream/jetstream.go", "source plugins/jetstream/stream.go",
 			"source plugins/jetstream/internal/consumer/relay.go", "source plugins/system/cluster.go",
 			"source plugins/system/system.go",
@@ -68,7 +68,7 @@ var (
 	underPlannedChanges = scenario{
 		test: "TestPlannedChanges", simulate: simulatePlannedChanges,
 		covers: []string{
-			"kind KindLeaf", "source internal/core/mesh/peer/leaf.go", "source plugins/system/hold.go",
+			"kind KindLeaf", "source core/mesh/peer/leaf.go", "source plugins/system/hold.go",
 		},
 	}
 	nearLimits = scenario{

@@ -17,11 +17,11 @@ import (
 
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/internal/server/node"
 	"github.com/trellismq/trellis/plugins/transforms/rule"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/server/node"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/storage-drivers/tiered"

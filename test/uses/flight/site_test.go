@@ -14,9 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
-	"github.com/trellismq/trellis/internal/plugin/script/bundler"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
-	"github.com/trellismq/trellis/internal/streams/deploy/client"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/deployments/client"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/plugin"
@@ -26,6 +25,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/runtimes"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/system/plugins/probe"
+	"github.com/trellismq/trellis/wasm/script/bundler"
 )
 
 func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Transform: probe.Driver{}}) }

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/plugin/observe"
-	"github.com/trellismq/trellis/internal/plugin/wiring"
+	"github.com/trellismq/trellis/plugins/host/observe"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 

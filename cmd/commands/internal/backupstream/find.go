@@ -12,9 +12,9 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/internal/streams/serverbackup"
-	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/plugins/streams/serverbackup"
+	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

@@ -9,7 +9,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

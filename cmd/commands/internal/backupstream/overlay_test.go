@@ -8,9 +8,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/internal/streams/serverbackup"
-	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/plugins/streams/serverbackup"
+	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"

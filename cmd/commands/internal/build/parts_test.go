@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/server/standard"
 	"github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/server/standard"
 )
 
 func TestTableHasThePartsOfTheFullProgram(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/server/standard"
+	"github.com/trellismq/trellis/cmd/commands/internal/usage"
+	"github.com/trellismq/trellis/server/standard"
 )
 
 // selection is what a program has besides the core. The zero value is empty.

@@ -11,8 +11,8 @@ import (
 	"os"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
-	"github.com/trellismq/trellis/cmd/commands/terminal"
-	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/cmd/commands/internal/terminal"
+	"github.com/trellismq/trellis/cmd/commands/internal/usage"
 )
 
 // Standard is the name of standard input or output.

@@ -12,9 +12,9 @@ import (
 	"syscall"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
-	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/cmd/commands/internal/usage"
 	"github.com/trellismq/trellis/internal/base/fsync"
-	"github.com/trellismq/trellis/internal/streams/headroom"
+	"github.com/trellismq/trellis/plugins/streams/headroom"
 )
 
 // Output is a file or a pipe that is being written. A file leaves a server its room on the disk.

@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/internal/base/diskspace"
 	"github.com/trellismq/trellis/internal/base/machine"
-	"github.com/trellismq/trellis/internal/streams/headroom"
+	"github.com/trellismq/trellis/plugins/streams/headroom"
 )
 
 // Place describes the server beside whose data a spool may be kept.

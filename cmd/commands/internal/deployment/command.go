@@ -11,11 +11,11 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/internal/progress"
-	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/plugin/observe"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
-	"github.com/trellismq/trellis/internal/streams/deploy/client"
+	"github.com/trellismq/trellis/cmd/commands/internal/usage"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/deployments/client"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/host/observe"
 )
 
 // Commands returns the subcommands of "trellis plugin".

@@ -14,9 +14,9 @@ import (
 
 	"github.com/urfave/cli/v3"
 
-	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/plugin/observe"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/cmd/commands/internal/usage"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/host/observe"
 )
 
 func historyCommand() *cli.Command {

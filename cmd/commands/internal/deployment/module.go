@@ -14,11 +14,11 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/oci"
 	"github.com/trellismq/trellis/internal/base/signature"
-	"github.com/trellismq/trellis/internal/plugin/script/bundle"
-	"github.com/trellismq/trellis/internal/plugin/script/bundler"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/plugins/deployments/api"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/textfile"
+	"github.com/trellismq/trellis/wasm/script/bundle"
+	"github.com/trellismq/trellis/wasm/script/bundler"
 )
 
 const (

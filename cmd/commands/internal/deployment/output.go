@@ -13,10 +13,10 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/internal/progress"
-	"github.com/trellismq/trellis/cmd/commands/terminal"
-	"github.com/trellismq/trellis/internal/plugin/observe"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
-	"github.com/trellismq/trellis/internal/streams/deploy/client"
+	"github.com/trellismq/trellis/cmd/commands/internal/terminal"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/deployments/client"
+	"github.com/trellismq/trellis/plugins/host/observe"
 )
 
 // outcome is what a command prints: as text, or with --json as it is marshalled.

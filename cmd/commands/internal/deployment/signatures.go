@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/signature"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
-	"github.com/trellismq/trellis/internal/streams/deploy/client"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/deployments/client"
 )
 
 // deploySigned deploys a module with any number of signatures. Only the server knows which keys it trusts, and a

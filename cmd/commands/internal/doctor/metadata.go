@@ -7,12 +7,12 @@ import (
 	"log/slog"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/storedir"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/streams/doctor"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

@@ -11,11 +11,11 @@ import (
 
 	"github.com/urfave/cli/v3"
 
-	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/cmd/commands/internal/terminal"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
 )
 
 // printResult fails unless everything serves.

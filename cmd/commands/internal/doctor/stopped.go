@@ -12,14 +12,14 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
-	storecommand "github.com/trellismq/trellis/cmd/commands/store"
+	storecommand "github.com/trellismq/trellis/cmd/commands/internal/store"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/storedir"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/internal/streams/doctor"
 	"github.com/trellismq/trellis/plugins/host"
-	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/streams/doctor"
+	"github.com/trellismq/trellis/plugins/streams/store"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/nats-io/nkeys"
 	"github.com/urfave/cli/v3"
 
-	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/cmd/commands/internal/usage"
 	"github.com/trellismq/trellis/internal/base/clientfiles"
-	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/plugins/host/observe"
 	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/online"
+	"github.com/trellismq/trellis/plugins/migration/online"
 )
 
 func backCommand() *cli.Command {

@@ -9,10 +9,10 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
-	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/cmd/commands/internal/usage"
 	"github.com/trellismq/trellis/internal/base/clientfiles"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/streams/migrate/online"
+	"github.com/trellismq/trellis/plugins/migration/online"
 )
 
 const (

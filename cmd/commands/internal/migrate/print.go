@@ -5,10 +5,10 @@ import (
 	"io"
 	"text/tabwriter"
 
-	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/cmd/commands/internal/terminal"
 	"github.com/trellismq/trellis/internal/base/bytesize"
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/internal/streams/migrate/online"
+	"github.com/trellismq/trellis/plugins/migration/online"
 )
 
 func printPlan(out io.Writer, p *online.Plan) error {

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/server/standard"
+	"github.com/trellismq/trellis/server/standard"
 )
 
 const (

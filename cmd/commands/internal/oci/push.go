@@ -12,7 +12,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2/content"
 
-	"github.com/trellismq/trellis/internal/plugin/script/bundle"
+	"github.com/trellismq/trellis/wasm/script/bundle"
 )
 
 // The media types of the CNCF layout for WASM, and Trellis's own for a bundled script.

@@ -4,10 +4,10 @@ import (
 	"os"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/statelock"
 	"github.com/trellismq/trellis/internal/base/storedir"
-	"github.com/trellismq/trellis/internal/core/configured"
-	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/streams/store"
 )
 
 // HasIdleStores reports whether a configuration leads to stores that a server has used, and none uses now. A server

@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/base/header"
-	deploy "github.com/trellismq/trellis/internal/streams/deploy/api"
-	"github.com/trellismq/trellis/internal/streams/deploy/client"
 	"github.com/trellismq/trellis/plugins/console/internal/backend/userconn"
+	deploy "github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/deployments/client"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 	"github.com/trellismq/trellis/test/kit/proptest"
 )
 

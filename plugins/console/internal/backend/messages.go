@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/core/origin"
+	"github.com/trellismq/trellis/core/delivery/origin"
 	"github.com/trellismq/trellis/plugins/console/internal/backend/browse"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/plugin/observe"
 	"github.com/trellismq/trellis/plugins/console/internal/history"
+	"github.com/trellismq/trellis/plugins/host/observe"
 )
 
 // freshRoster is the age of the list of servers that a page's first request accepts. Its others reuse that list.

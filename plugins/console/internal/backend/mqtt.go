@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/plugins/console/internal/backend/browse"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 )
 
 // The streams of package plugins/mqtt/internal/state, whose formats are those of nats-server.

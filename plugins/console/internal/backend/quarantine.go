@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/plugin/observe"
+	"github.com/trellismq/trellis/plugins/host/observe"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	deploy "github.com/trellismq/trellis/internal/streams/deploy/api"
 	"github.com/trellismq/trellis/plugins/console/internal/backend/userconn"
+	deploy "github.com/trellismq/trellis/plugins/deployments/api"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

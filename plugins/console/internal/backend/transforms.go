@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/plugin/observe"
-	deploy "github.com/trellismq/trellis/internal/streams/deploy/api"
-	"github.com/trellismq/trellis/internal/streams/deploy/client"
+	deploy "github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/deployments/client"
+	"github.com/trellismq/trellis/plugins/host/observe"
 )
 
 type transformz struct {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/plugins/deployments/api"
 )
 
 func TestExceptKindsIsStoredAsEarlierReleasesReadIt(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/plugins/deployments/api"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

@@ -7,8 +7,8 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
-	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/deployments/rollout"
 )
 
 func TestUpgradesKeepTheOptionsThatTheyDoNotName(t *testing.T) {

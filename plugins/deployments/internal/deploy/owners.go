@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
-	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/deployments/rollout"
 )
 
 // This file keeps the operator from taking the answer about one owner for that about another.

@@ -13,14 +13,14 @@ import (
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/guestgrant"
 	"github.com/trellismq/trellis/internal/base/panics"
-	"github.com/trellismq/trellis/internal/plugin/observe"
-	"github.com/trellismq/trellis/internal/plugin/script/bundle"
-	"github.com/trellismq/trellis/internal/plugin/transformcheck"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
-	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/deployments/rollout"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/host/observe"
 	"github.com/trellismq/trellis/plugins/transforms"
+	"github.com/trellismq/trellis/plugins/transforms/transformcheck"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/wasm/script/bundle"
 )
 
 // Runtime implements rollout.Runtime with a server's pipeline.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/plugins/deployments/api"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
-	"github.com/trellismq/trellis/internal/streams/deploy/rollout"
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/plugins/deployments/api"
+	"github.com/trellismq/trellis/plugins/deployments/rollout"
 	"github.com/trellismq/trellis/sdk/option"
 )
 

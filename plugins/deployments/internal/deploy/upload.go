@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/deploy/api"
+	"github.com/trellismq/trellis/plugins/deployments/api"
 )
 
 const (

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/forward"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/delivery/forward"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/core/delivery/forward"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/transfer"
-	"github.com/trellismq/trellis/internal/core/forward"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/core/delivery/forward"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/rejection"
-	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

@@ -7,8 +7,8 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/internal/base/panics"
-	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"

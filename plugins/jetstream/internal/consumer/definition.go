@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Definition returns what [Define] needs to create a consumer again. It returns nil if e is nil, and for ordered

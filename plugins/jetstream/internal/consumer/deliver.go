@@ -5,11 +5,11 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // assignFunc reads up to limit messages from the stream and addresses each to a client.

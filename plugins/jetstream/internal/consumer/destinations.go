@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/core/delivery/forward"
 	"github.com/trellismq/trellis/internal/base/metakey"
-	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

@@ -3,8 +3,8 @@ package consumer_test
 import (
 	"testing"
 
+	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/internal/base/metakey"
-	"github.com/trellismq/trellis/internal/core/rights"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/auth"
 )

@@ -1,9 +1,9 @@
 package consumer
 
 import (
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Pulls holds, by consumer, the subjects whose subscribers have to ask again after a change of leader: the reply

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/rights"
+	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )

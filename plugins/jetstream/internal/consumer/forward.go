@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/trellismq/trellis/core/delivery/forward"
+	"github.com/trellismq/trellis/core/delivery/origin"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/metakey"
-	"github.com/trellismq/trellis/internal/core/forward"
-	"github.com/trellismq/trellis/internal/core/origin"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

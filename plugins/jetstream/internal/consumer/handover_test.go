@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 func TestSuspendedConsumersFinishTheirDeliveriesAndStartNoMore(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"math"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // maxReaderStarts is how many readers a stream remembers. A further one replaces any of them.

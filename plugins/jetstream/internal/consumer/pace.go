@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/core/contract"
-	transforms "github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/plugins/engine"
+	transforms "github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // A consumer waits for the transforms of its page. Meanwhile it answers no request, and the pull requests for which

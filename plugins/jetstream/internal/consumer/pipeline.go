@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // In a replicated stream, a page is sent only after its commit. A pull request that arrives meanwhile would wait for

@@ -1,8 +1,8 @@
 package consumer
 
 import (
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // loopDeliveries is the number of deliveries from which a message counts as caught in a loop.

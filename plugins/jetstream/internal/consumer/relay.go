@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )

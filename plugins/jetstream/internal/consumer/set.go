@@ -5,13 +5,13 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
+	transforms "github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/internal/base/subjectindex"
 	"github.com/trellismq/trellis/internal/base/wait"
-	transforms "github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Stream is what consumers need from their stream.

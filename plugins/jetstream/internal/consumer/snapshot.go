@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/panics"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Snapshot is one consumer in the snapshot of a stream.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/metakey"
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 // These tests are about consumers that come from elsewhere: a snapshot, a definition, the files of nats-server, or the

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/withheld"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/core/delivery/withheld"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // failurePause is how long consumers without acknowledgements wait after a transform has failed. Their clients retry by

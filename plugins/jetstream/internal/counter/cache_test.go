@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 type unlimited struct{ Stream }

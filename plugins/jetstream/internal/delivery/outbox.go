@@ -7,10 +7,10 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/delivery/split"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/split"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Outbox collects the deliveries and status messages that a consumer sends together, in order. It borrows its buffers

@@ -3,8 +3,8 @@ package delivery
 import (
 	"time"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // pacer delays deliveries for two reasons: a rate limit, which is a token bucket of bytes, and the replay policy

@@ -4,9 +4,9 @@ import (
 	"bytes"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Pull is the [Demand] of a pull consumer. It serves waiting requests round-robin, one message at a time.

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // The gets that arrive together for a slow store form a group, which shares a read. The reads of a few groups overlap,

@@ -4,13 +4,13 @@ import (
 	"log/slog"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/clock/timebase"
+	"github.com/trellismq/trellis/core/delivery/drops"
+	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/drops"
-	"github.com/trellismq/trellis/internal/core/runner"
-	"github.com/trellismq/trellis/internal/core/timebase"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 )
 

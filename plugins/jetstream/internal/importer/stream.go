@@ -8,14 +8,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Stream is a stream of nats-server with its decoded configurations.

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Messages are written and read back in pages of at most this size.

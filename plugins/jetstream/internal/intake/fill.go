@@ -1,6 +1,6 @@
 package intake
 
-import "github.com/trellismq/trellis/plugins/engine"
+import "github.com/trellismq/trellis/plugins/streams/engine"
 
 // Fill is a way in which a new stream gets the messages of another.
 type Fill int

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 func TestEverySettingIsKeptOrClearedWhileAStreamIsFilled(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Route is the way by which a message enters a stream.

@@ -4,9 +4,9 @@ import (
 	"math"
 	"strings"
 
+	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
-	"github.com/trellismq/trellis/internal/core/runner"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/forward"
+	"github.com/trellismq/trellis/core/delivery/forward"
 )
 
 // A generation of Retries ends after this time or number of copies. The time exceeds the longest pause between two

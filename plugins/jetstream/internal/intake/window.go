@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 const (

@@ -3,8 +3,8 @@ package mirror
 import (
 	"context"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // The messages in a backup do not tell all that a source has copied: some copies are deleted, and some were made by its

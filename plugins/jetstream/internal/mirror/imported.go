@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // A source of an interest or work queue stream has a durable consumer there, which nats-server names differently. An

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // MigratedOffsets returns the offsets of the sources of a migrated stream. byPosition takes precedence over byHeader,

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // A source with other filters is a new source. It gets a new consumer, and starts at the upstream's beginning, where

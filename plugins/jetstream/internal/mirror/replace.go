@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Replace runs commit, which stores the configuration next. If that replaces sources by others of the same upstream,

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 const (

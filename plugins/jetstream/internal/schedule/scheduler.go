@@ -11,14 +11,14 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/core/runner"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // retryDelay is how long a schedule waits after its message could not be read or stored.

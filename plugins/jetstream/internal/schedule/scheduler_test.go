@@ -8,7 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/clock/clocktest"
-	"github.com/trellismq/trellis/internal/core/timebase"
+	"github.com/trellismq/trellis/core/clock/timebase"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 )
 

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/core/delivery/marker"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/metakey"
-	"github.com/trellismq/trellis/internal/core/marker"
-	"github.com/trellismq/trellis/internal/plugin/expression"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/transforms/expression"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -3,10 +3,10 @@ package selector
 import (
 	"bytes"
 
+	"github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/core/delivery/runner"
+	"github.com/trellismq/trellis/core/delivery/withheld"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/internal/core/runner"
-	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

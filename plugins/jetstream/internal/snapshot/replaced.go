@@ -5,8 +5,8 @@ import (
 	"errors"
 	"math"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // In a bucket, a new value removes the old one, which the archive may not have yet. The archive would then lack the

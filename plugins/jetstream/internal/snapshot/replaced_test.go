@@ -11,10 +11,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/archive"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/test/kit/enginetest"
 )

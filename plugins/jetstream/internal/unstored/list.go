@@ -3,7 +3,7 @@ package unstored
 import (
 	"bytes"
 
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Publish is one plain publish, after the stream's transforms. Its JSON is part of the protocol between servers.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/trellismq/trellis/internal/base/rejection"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // PubAcks encodes the publish acknowledgements of one stream. It writes the JSON by hand because there is one

@@ -10,8 +10,8 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 var errSourceChanged = errors.New("they changed during the import: stop nats-server, and start Trellis again")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/importstate"
+	"github.com/trellismq/trellis/plugins/migration/importstate"
 )
 
 // Variable is the environment variable that holds the operator's decisions, separated by commas.

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 // root is the JetStream directory of one nats-server, before it is read.

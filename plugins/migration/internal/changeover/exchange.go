@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/importstate"
-	"github.com/trellismq/trellis/internal/streams/replication/transport"
+	"github.com/trellismq/trellis/plugins/migration/importstate"
+	"github.com/trellismq/trellis/plugins/streams/replication/transport"
 )
 
 const (

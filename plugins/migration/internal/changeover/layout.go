@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 // gathering is the servers that are present, and what they offer. All that follows from it is deterministic, so that

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 // offerOf returns the offer of a former server of five that has the given streams, up to a last sequence.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streams/replication/transport"
+	"github.com/trellismq/trellis/plugins/streams/replication/transport"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
 	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 // Memory streams and consumers with mem_storage have no files of their own. Only the meta group of a cluster has their

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/streams/migrate/importstate"
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
+	"github.com/trellismq/trellis/plugins/migration/importstate"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 // peersDir is the folder, in the store directory, with a copy of the JetStream directory of each other server.

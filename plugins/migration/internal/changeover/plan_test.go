@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/storedir"
-	"github.com/trellismq/trellis/internal/streams/migrate/importstate"
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/migration/importstate"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 // inspect runs Inspect on a store directory with the given files.

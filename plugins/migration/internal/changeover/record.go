@@ -11,7 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/storedir"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // recordFormat is the version of the record's format.

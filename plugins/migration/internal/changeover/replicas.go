@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 // clockSkew is how far the clocks of a cluster's servers are assumed to differ at most.

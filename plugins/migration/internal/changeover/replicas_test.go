@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 type streams = []*natsstore.Stream

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/streams/migrate/natsstore"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/migration/natsstore"
 )
 
 // Target is where an import stores the streams.

@@ -3,7 +3,7 @@ package server
 import (
 	"encoding/base64"
 
-	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/packet"
 	"github.com/trellismq/trellis/sdk/auth"
 )

@@ -11,12 +11,12 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/core/session"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/core/netio"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/packet"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

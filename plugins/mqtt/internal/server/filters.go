@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 )
 
 // filter is one subscription of the client.

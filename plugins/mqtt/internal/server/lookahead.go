@@ -3,9 +3,9 @@ package server
 import (
 	"iter"
 
-	"github.com/trellismq/trellis/internal/core/session"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/packet"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 )
 
 // maxPacketsAhead bounds the later packets whose filters are decided together with those of a SUBSCRIBE.

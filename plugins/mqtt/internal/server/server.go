@@ -4,10 +4,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/session"
-	"github.com/trellismq/trellis/internal/core/timebase"
-	"github.com/trellismq/trellis/internal/core/timing"
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/clock/timebase"
+	"github.com/trellismq/trellis/core/clock/timing"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
 	"github.com/trellismq/trellis/sdk/auth"
 )

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 )
 
 // sparkplugPrefix starts the subjects of Sparkplug B. It is "spBv1.0/" as a topic.

@@ -3,7 +3,7 @@ package server
 import (
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/packet"
 	"github.com/trellismq/trellis/sdk/auth"
 )

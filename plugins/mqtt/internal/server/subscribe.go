@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/core/delivery/clientevent"
+	"github.com/trellismq/trellis/core/netio"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/core/clientevent"
-	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/core/session"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/packet"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 )
 
 // subscribe handles SUBSCRIBE. The client gets SUBACK, then the retained messages, then the live ones.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/runner"
-	"github.com/trellismq/trellis/internal/plugin/jsclient"
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/delivery/runner"
+	"github.com/trellismq/trellis/plugins/host/jsclient"
 )
 
 // inboxSize bounds the responses and deliveries that wait for an account's goroutine, in bytes.

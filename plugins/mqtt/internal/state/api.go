@@ -8,8 +8,8 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/internal/base/logf"
-	"github.com/trellismq/trellis/internal/core/session"
 )
 
 // Config is the fixed configuration of a [Manager].

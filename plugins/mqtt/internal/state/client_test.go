@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing/synctest"
 
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
 	"github.com/trellismq/trellis/test/system/mqtt"
 )

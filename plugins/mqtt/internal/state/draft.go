@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 )
 
 // maxOwnConsumers is the number of a session's consumers above which further filters go to pages.

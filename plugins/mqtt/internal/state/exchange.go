@@ -1,6 +1,6 @@
 package state
 
-import "github.com/trellismq/trellis/internal/core/netio"
+import "github.com/trellismq/trellis/core/netio"
 
 // Publish handles a PUBLISH with QoS above 0, RETAIN or a certificate. It publishes the message through the
 // connection, stores it, and acknowledges it. A QoS 2 message is only held, until its PUBREL. It returns More or

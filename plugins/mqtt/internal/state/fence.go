@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/trellismq/trellis/internal/plugin/jsclient"
+	"github.com/trellismq/trellis/plugins/host/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

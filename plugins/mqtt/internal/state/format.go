@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/plugin/jsclient"
+	"github.com/trellismq/trellis/plugins/host/jsclient"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 )
 

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/plugin/jsclient"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/host/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 )
 
 func TestHashMatchesNATSServer(t *testing.T) {

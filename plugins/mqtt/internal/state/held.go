@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

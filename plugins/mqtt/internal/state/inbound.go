@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/core/netio"
 )
 
 const (

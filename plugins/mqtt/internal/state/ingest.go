@@ -3,10 +3,10 @@ package state
 import (
 	"bytes"
 
+	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/core/contract"
-	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 )
 

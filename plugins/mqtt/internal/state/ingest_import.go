@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/core/broker/contract"
 )
 
 // A service import takes a message to the exporting account only as part of its delivery, and a repeated PUBREL must

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/plugin/jsclient"
+	"github.com/trellismq/trellis/plugins/host/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

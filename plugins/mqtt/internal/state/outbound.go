@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/runner"
 )
 
 // The bodies of acknowledgements to a consumer.

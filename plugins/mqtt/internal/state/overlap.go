@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 )
 
 // At level 5, a client gets one copy of a message for all matching filters, and the consumer of each filter delivers

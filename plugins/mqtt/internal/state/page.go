@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 )
 
 // A session's first filters are in its record, each with its own consumers, as nats-server has them. That does not

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/internal/core/runner"
-	"github.com/trellismq/trellis/internal/plugin/jsclient"
+	"github.com/trellismq/trellis/plugins/host/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 	"github.com/trellismq/trellis/sdk/transform"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 )
 
 const (

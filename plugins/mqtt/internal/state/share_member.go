@@ -9,7 +9,7 @@ import (
 	"time"
 
 	permissions "github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/auth"
 )

@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/plugin/jsclient"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/host/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 )
 
 // No member may hold the whole window of a shared subscription's consumer, or one that hangs would stop the others. So

@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/trellismq/trellis/internal/core/runner"
+	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 )
 

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/plugin/jsclient"
-	"github.com/trellismq/trellis/internal/streams/mqtt/streamname"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
+	"github.com/trellismq/trellis/plugins/host/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/mqtt/streamname"
 )
 
 // The streams, and the prefixes of their subjects.

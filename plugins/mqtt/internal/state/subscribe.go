@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/core/session"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/core/session"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 
 	permissions "github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
-	"github.com/trellismq/trellis/internal/streams/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/mqtt/topic"
 )
 
 // subscriptions is the filters of a session, from its record and its pages. A [draft] changes them.

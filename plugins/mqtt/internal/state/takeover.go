@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/core/session"
 )
 
 // A connection finishes before the next one with its client ID begins: it processes the input that has arrived,

@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nuid"
 
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/core/contract"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 	"github.com/trellismq/trellis/sdk/auth"
 )

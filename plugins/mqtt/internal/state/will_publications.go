@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

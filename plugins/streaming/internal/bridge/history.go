@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streaming/store"
 )
 
 // A stream that is created again, is restored from a backup, or has lost its memory gives old sequences to new

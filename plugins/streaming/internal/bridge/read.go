@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/plugin/jsclient"
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
+	"github.com/trellismq/trellis/plugins/host/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
+	"github.com/trellismq/trellis/plugins/streaming/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/core/clock/timebase"
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/base/redact"
-	"github.com/trellismq/trellis/internal/core/timebase"
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streaming/store"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

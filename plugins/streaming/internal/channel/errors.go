@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/trellismq/trellis/internal/base/storefault"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

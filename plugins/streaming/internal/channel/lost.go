@@ -3,8 +3,8 @@ package channel
 import (
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/plugin/jsclient"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/host/jsclient"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // A lost message is passed over, but stays pending without taking room under the limit of messages in flight. It is

@@ -7,10 +7,10 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	"github.com/trellismq/trellis/plugins/streaming/internal/wire"
+	"github.com/trellismq/trellis/plugins/streaming/store"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 var batches = sync.Pool{New: func() any { return new(engine.Batch) }}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
+	"github.com/trellismq/trellis/plugins/streaming/store"
 )
 
 // Replaceable is a [Log] whose stream others can replace, so that its sequences are used again.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"sync"
 
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/wire"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Split is a publish that transforms have split. It is acknowledged once all parts are settled, in whichever channels.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/streaming"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
 )
 
 // Count returns the number of subscriptions, including offline ones.
@@ -16,10 +16,10 @@ func (c *Channel) Count() int {
 
 // Subscriptions lists the active subscriptions outside queue groups, the offline ones, and then likewise those of
 // queue groups.
-func (c *Channel) Subscriptions() []streaming.SubscriptionStatus {
+func (c *Channel) Subscriptions() []monitoring.SubscriptionStatus {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var lists [4][]streaming.SubscriptionStatus
+	var lists [4][]monitoring.SubscriptionStatus
 	for _, g := range c.groups {
 		list := 0
 		if g.key.queue != "" {
@@ -36,15 +36,15 @@ func (c *Channel) Subscriptions() []streaming.SubscriptionStatus {
 }
 
 // Status describes the subscription.
-func (s *Subscription) Status() streaming.SubscriptionStatus {
+func (s *Subscription) Status() monitoring.SubscriptionStatus {
 	s.channel.mu.Lock()
 	defer s.channel.mu.Unlock()
 	return s.statusLocked()
 }
 
-func (s *Subscription) statusLocked() streaming.SubscriptionStatus {
+func (s *Subscription) statusLocked() monitoring.SubscriptionStatus {
 	g := s.group
-	return streaming.SubscriptionStatus{
+	return monitoring.SubscriptionStatus{
 		ClientID: s.clientID, Inbox: string(s.inbox), AckInbox: s.ackInbox, DurableName: g.key.durableName,
 		QueueName: g.key.queue, IsDurable: g.durable, IsOffline: g.departed == s, MaxInFlight: s.maxInFlight,
 		AckWait: int(s.ackWait / time.Second), LastSent: g.lastSent, PendingCount: s.pending, IsStalled: s.stalled(),

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 
-	"github.com/trellismq/trellis/internal/core/timebase"
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
+	"github.com/trellismq/trellis/core/clock/timebase"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
 )
 
 // queueName returns the name of the queue group that a request joins, or "".

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/core/origin"
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
+	"github.com/trellismq/trellis/core/delivery/origin"
+	"github.com/trellismq/trellis/plugins/streaming/store"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
 )

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/consensus"
-	"github.com/trellismq/trellis/internal/streams/replication/transport"
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
+	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
+	"github.com/trellismq/trellis/plugins/streams/replication/transport"
 )
 
 // callTimeout bounds a call to another node.

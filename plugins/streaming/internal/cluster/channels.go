@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Channels returns the streams of the channels that this node's registry lists, by name. A follower leaves out those

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streams/replication/consensus"
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/replication/consensus"
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
 )
 
 // maintenanceInterval is the longest time between two comparisons of the replicas with the registry.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
 )
 
 const (

@@ -13,14 +13,14 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streams/replication/consensus"
-	"github.com/trellismq/trellis/internal/streams/replication/controller"
-	"github.com/trellismq/trellis/internal/streams/replication/replica"
-	"github.com/trellismq/trellis/internal/streams/replication/transport"
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
+	"github.com/trellismq/trellis/plugins/streaming/store"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
+	"github.com/trellismq/trellis/plugins/streams/replication/controller"
+	"github.com/trellismq/trellis/plugins/streams/replication/replica"
+	"github.com/trellismq/trellis/plugins/streams/replication/transport"
 )
 
 // Membership says how a node finds its cluster.

@@ -7,14 +7,14 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/streams/fork"
-	"github.com/trellismq/trellis/internal/streams/replication/consensus"
-	"github.com/trellismq/trellis/internal/streams/replication/controller"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/replication/replica"
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
+	"github.com/trellismq/trellis/plugins/streaming/store"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/fork"
+	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
+	"github.com/trellismq/trellis/plugins/streams/replication/controller"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/replica"
 )
 
 // This file turns the registry's list of channels into the controller's assignments.

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streams/replication/consensus"
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // surveyed is the state of one replica on one node.

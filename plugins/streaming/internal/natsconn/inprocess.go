@@ -2,7 +2,7 @@ package natsconn
 
 import (
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/internal/core/contract"
+	"github.com/trellismq/trellis/core/broker/contract"
 )
 
 // maxPendingBytes bounds the received messages that wait for a handler.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
 	"github.com/trellismq/trellis/plugins/streaming/internal/cluster"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
 )
 
 // The nodes of a cluster get a bridge entry one at a time. A leader that lacks the entry would take the channel for

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/bridge"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
+	"github.com/trellismq/trellis/plugins/streaming/store"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
 	"github.com/trellismq/trellis/plugins/streaming/internal/bridge"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
+	"github.com/trellismq/trellis/plugins/streaming/store"
 )
 
 const (

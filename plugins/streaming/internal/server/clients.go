@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/stan.go/pb"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
 )
 
 const (

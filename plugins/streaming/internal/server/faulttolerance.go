@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streams/streaming"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	"github.com/trellismq/trellis/plugins/streaming/internal/wire"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage/claim"
 )
 
@@ -38,7 +38,7 @@ type ftMember struct {
 func (s *Server) startStandby() (err error) {
 	m := &ftMember{Server: s, heard: make(chan wire.Control, 1)}
 	m.standing = claim.Claim{Role: claim.Standby, Key: s.id}
-	s.setState(streaming.FTStandby)
+	s.setState(monitoring.FTStandby)
 	m.conn, err = s.options.network(m.subject()).Connect(s.options.connName("ft"), natsconn.Handler{Handle: m.receive})
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (m *ftMember) run() {
 		m.fail(err)
 		return
 	}
-	m.setState(streaming.FTActive)
+	m.setState(monitoring.FTActive)
 	m.options.Log.Info("Streaming Server is ready")
 	m.watchRivals()
 }

@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
 )
 
 func (s *service) scheduleHeartbeatLocked(c *client, delay time.Duration) {

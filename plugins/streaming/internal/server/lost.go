@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streaming/store"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Streams returns the streams of the channels and the registry on this server.

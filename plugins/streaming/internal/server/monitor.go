@@ -6,14 +6,14 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/streams/streaming"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
 )
 
 // Status summarizes the server.
-func (s *Server) Status() streaming.Status {
+func (s *Server) Status() monitoring.Status {
 	t := &s.traffic
 	s.mu.Lock()
-	status := streaming.Status{
+	status := monitoring.Status{
 		ClusterID: s.options.ClusterID, ServerID: s.id, State: s.state, StoreType: s.options.StoreType, Start: s.started,
 		InMessages: t.InMessages.Load(), InBytes: t.InBytes.Load(),
 		OutMessages: t.OutMessages.Load(), OutBytes: t.OutBytes.Load(),
@@ -21,7 +21,7 @@ func (s *Server) Status() streaming.Status {
 	node := s.node
 	status.Ready = s.service != nil
 	s.mu.Unlock()
-	if status.State == streaming.FTStandby {
+	if status.State == monitoring.FTStandby {
 		status.ClusterID = ""
 	}
 	if node != nil {
@@ -40,12 +40,12 @@ func (s *Server) Status() streaming.Status {
 }
 
 // Clients lists the clients by ID, with their subscriptions if asked.
-func (s *Server) Clients(subscriptions bool) (list []streaming.ClientStatus) {
+func (s *Server) Clients(subscriptions bool) (list []monitoring.ClientStatus) {
 	s.inspect(func(svc *service) {
 		for _, c := range svc.clients {
-			status := streaming.ClientStatus{ID: c.ID, HeartbeatInbox: c.HeartbeatInbox, Count: len(c.subscriptions)}
+			status := monitoring.ClientStatus{ID: c.ID, HeartbeatInbox: c.HeartbeatInbox, Count: len(c.subscriptions)}
 			if subscriptions && len(c.subscriptions) > 0 {
-				status.Subscriptions = make(map[string][]streaming.SubscriptionStatus)
+				status.Subscriptions = make(map[string][]monitoring.SubscriptionStatus)
 				for _, sub := range c.subscriptions {
 					name := sub.Channel().Name()
 					status.Subscriptions[name] = append(status.Subscriptions[name], sub.Status())
@@ -54,17 +54,17 @@ func (s *Server) Clients(subscriptions bool) (list []streaming.ClientStatus) {
 			list = append(list, status)
 		}
 	})
-	slices.SortFunc(list, func(a, b streaming.ClientStatus) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(list, func(a, b monitoring.ClientStatus) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
 
 // Channels lists the channels by name, with their subscriptions if asked.
-func (s *Server) Channels(subscriptions bool) (list []streaming.ChannelStatus) {
+func (s *Server) Channels(subscriptions bool) (list []monitoring.ChannelStatus) {
 	var entries []*channelEntry
 	s.inspect(func(svc *service) { entries = slices.Collect(maps.Values(svc.channels)) })
 	for _, entry := range entries {
 		state := entry.Log().State()
-		status := streaming.ChannelStatus{
+		status := monitoring.ChannelStatus{
 			Name: entry.Name(), Messages: state.Messages, Bytes: state.Bytes, LastSequence: state.Last, Count: entry.Count(),
 		}
 		if state.Last > 0 {
@@ -75,7 +75,7 @@ func (s *Server) Channels(subscriptions bool) (list []streaming.ChannelStatus) {
 		}
 		list = append(list, status)
 	}
-	slices.SortFunc(list, func(a, b streaming.ChannelStatus) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(list, func(a, b monitoring.ChannelStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return list
 }
 

@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/streams/replication/meta"
-	"github.com/trellismq/trellis/internal/streams/streaming"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/cluster"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // startNode makes the server a node of a cluster.
@@ -24,7 +24,7 @@ func (s *Server) startNode(ctx context.Context, e *engine.Engine) error {
 		return err
 	}
 	s.onShutdown(node.Close)
-	s.setState(streaming.Clustered)
+	s.setState(monitoring.Clustered)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.node = node

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/streams/streaming"
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
 	"github.com/trellismq/trellis/plugins/streaming/internal/cluster"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // Defaults of [Options].
@@ -84,7 +84,7 @@ type ClusterOptions = cluster.Membership
 func (o Options) withDefaults() Options {
 	o.ClusterID = cmp.Or(o.ClusterID, DefaultClusterID)
 	o.DiscoverPrefix = cmp.Or(o.DiscoverPrefix, registry.DefaultDiscoverPrefix)
-	o.StoreType = cmp.Or(o.StoreType, streaming.StoreMemory)
+	o.StoreType = cmp.Or(o.StoreType, monitoring.StoreMemory)
 	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, DefaultHeartbeatInterval)
 	o.HeartbeatTimeout = cmp.Or(o.HeartbeatTimeout, DefaultHeartbeatTimeout)
 	o.HeartbeatFailCount = cmp.Or(o.HeartbeatFailCount, DefaultHeartbeatFailCount)
@@ -116,13 +116,13 @@ func (o Options) Validate() error {
 		return fmt.Errorf("ft: group name %q cannot be part of a subject", o.FTGroup)
 	case o.HeartbeatInterval < 0 || o.HeartbeatTimeout < 0 || o.HeartbeatFailCount < 0:
 		return errors.New("stan: heartbeat settings cannot be negative")
-	case o.Cluster != nil && o.StoreType == streaming.StoreMemory:
+	case o.Cluster != nil && o.StoreType == monitoring.StoreMemory:
 		return errors.New("stan: clustering mode not supported with MEMORY store type")
 	case o.Cluster != nil && o.Partitioning:
 		return errors.New("stan: channels partitioning in clustering mode is not supported")
 	case o.Cluster != nil && o.FTGroup != "":
 		return errors.New("stan: clustering and fault tolerance cannot be combined")
-	case o.FTGroup != "" && o.StoreType == streaming.StoreMemory:
+	case o.FTGroup != "" && o.StoreType == monitoring.StoreMemory:
 		return errors.New("ft: only FILE or SQL stores supported in FT mode")
 	case o.Partitioning && len(o.Limits.PerChannel) == 0:
 		return errors.New("stan: no configured channel")

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	"github.com/trellismq/trellis/plugins/streaming/internal/wire"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
 )
 
 const (

@@ -11,12 +11,12 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/trellismq/trellis/internal/streams/streaming"
-	"github.com/trellismq/trellis/internal/streams/streaming/importer"
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streaming/importer"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
 	"github.com/trellismq/trellis/plugins/streaming/internal/cluster"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
+	"github.com/trellismq/trellis/plugins/streaming/store"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -34,7 +34,7 @@ type Server struct {
 	shutdown sync.Once
 
 	mu       sync.Mutex
-	state    streaming.State
+	state    monitoring.State
 	service  *service                      // nil unless the server is active or leads
 	node     *cluster.Node                 // nil unless it is clustered
 	cleanups []func(context.Context) error // run in reverse order after the service has stopped
@@ -46,7 +46,7 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 		return nil, err
 	}
 	o = o.withDefaults()
-	s := &Server{options: o, id: nuid.Next(), started: o.Clock.Now(), state: streaming.Standalone}
+	s := &Server{options: o, id: nuid.Next(), started: o.Clock.Now(), state: monitoring.Standalone}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := s.start(ctx); err != nil {
 		_ = s.Shutdown(context.WithoutCancel(ctx)) // err is the cause
@@ -159,10 +159,10 @@ func (s *Server) stopService(ctx context.Context) error {
 func (s *Server) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state == streaming.Failed || s.state == streaming.Shutdown {
+	if s.state == monitoring.Failed || s.state == monitoring.Shutdown {
 		return
 	}
-	s.state = streaming.Failed
+	s.state = monitoring.Failed
 	s.cancel()
 	s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
@@ -175,10 +175,10 @@ func (s *Server) fail(err error) {
 }
 
 // setState changes the state of a server that is still running.
-func (s *Server) setState(state streaming.State) {
+func (s *Server) setState(state monitoring.State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state != streaming.Failed && s.state != streaming.Shutdown {
+	if s.state != monitoring.Failed && s.state != monitoring.Shutdown {
 		s.state = state
 	}
 }
@@ -187,7 +187,7 @@ func (s *Server) setState(state streaming.State) {
 func (s *Server) Shutdown(ctx context.Context) (err error) {
 	s.shutdown.Do(func() {
 		s.mu.Lock()
-		s.state = streaming.Shutdown
+		s.state = monitoring.Shutdown
 		s.mu.Unlock()
 		s.cancel()
 		s.tasks.Wait()

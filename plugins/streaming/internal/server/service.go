@@ -10,12 +10,12 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
+	"github.com/trellismq/trellis/plugins/streaming/store"
+	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
 // backend holds the streams of a server, locally or replicated.

@@ -9,9 +9,9 @@ import (
 	"github.com/nats-io/nuid"
 	"github.com/nats-io/stan.go/pb"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
 )
 
 // parseSubscribe decodes and checks a request. Clients rely on the order of the checks.

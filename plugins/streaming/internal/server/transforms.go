@@ -8,10 +8,10 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	"github.com/trellismq/trellis/plugins/streaming/internal/wire"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -13,11 +13,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/stan.go"
 
-	"github.com/trellismq/trellis/internal/streams/streaming"
-	"github.com/trellismq/trellis/internal/streams/streaming/importer"
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
+	"github.com/trellismq/trellis/plugins/streaming/importer"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -325,7 +325,7 @@ func TestClustering(t *testing.T) {
 			seed, ctx := newNode(t, new(fixture), stanserver.ClusterOptions{Bootstrap: true}), t.Context()
 			e, release, err := seed.openEngine(ctx)
 			must(t, err)
-			target := importer.ImportOptions{Store: "main", StoreType: streaming.StoreFile}
+			target := importer.ImportOptions{Store: "main", StoreType: monitoring.StoreFile}
 			im, err := importer.NewImporter(ctx, e, target)
 			must(t, err)
 			must(t, errors.Join(im.BeginChannel(ctx, "foo"),

@@ -18,12 +18,12 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/streams/streaming"
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
-	"github.com/trellismq/trellis/plugins/engine"
-	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/store"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -115,16 +115,16 @@ func newFixture(t testing.TB, driver string, b *broker.Broker) *fixture {
 	f := &fixture{TB: t, broker: b, driver: driver, settings: "{}", stopped: make(chan error, 1)}
 	f.options = stanserver.Options{
 		Network: natsconn.InProcess(b, config.DefaultAccount), OpenEngine: f.openEngine, Store: "main",
-		StoreType: streaming.StoreSQL, Limits: limits.Default(), OnStop: func(err error) { f.stopped <- err },
+		StoreType: monitoring.StoreSQL, Limits: limits.Default(), OnStop: func(err error) { f.stopped <- err },
 	}
 	if os.Getenv("TRELLIS_TEST_LOG") != "" {
 		f.options.Log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
 	switch driver {
 	case "memory":
-		f.options.StoreType = streaming.StoreMemory
+		f.options.StoreType = monitoring.StoreMemory
 	case "file":
-		f.options.StoreType, f.settings = streaming.StoreFile, fmt.Sprintf(`{"dir": %q}`, t.TempDir())
+		f.options.StoreType, f.settings = monitoring.StoreFile, fmt.Sprintf(`{"dir": %q}`, t.TempDir())
 	case "sqlite":
 		f.settings = fmt.Sprintf(`{"file": %q}`, filepath.Join(t.TempDir(), "stan.db"))
 	case "postgres":
@@ -186,13 +186,13 @@ func (f *fixture) restart() {
 }
 
 // channel returns the status of a channel, which is zero if there is none.
-func (f *fixture) channel(name string) streaming.ChannelStatus {
+func (f *fixture) channel(name string) monitoring.ChannelStatus {
 	for _, c := range f.server.Channels(true) {
 		if c.Name == name {
 			return c
 		}
 	}
-	return streaming.ChannelStatus{}
+	return monitoring.ChannelStatus{}
 }
 
 // check is the test of a checklist line.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/streams/fork"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/fork"
 )
 
 func TestChannelOfAnotherHistoryIsKept(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/nats-io/stan.go"
 
-	"github.com/trellismq/trellis/internal/streams/streaming"
 	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
 )
 
 var (
@@ -24,7 +24,7 @@ func TestDurables(t *testing.T) {
 			r.publish("foo", 3)
 			s.ack(1)
 			s.leave(subCloseSubject)
-			equal(f, "status", f.channel("foo").Subscriptions[0], streaming.SubscriptionStatus{
+			equal(f, "status", f.channel("foo").Subscriptions[0], monitoring.SubscriptionStatus{
 				ClientID: "me", Inbox: s.inbox.Subject, AckInbox: s.ackInbox, DurableName: "d", IsDurable: true,
 				IsOffline: true, MaxInFlight: 100, AckWait: 3600, LastSent: 3, PendingCount: 2,
 			})

@@ -8,8 +8,8 @@ import (
 	"github.com/nats-io/stan.go"
 	"github.com/nats-io/stan.go/pb"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
 )
 
 func channelLimits(l limits.Channel) func(*stanserver.Options) {

@@ -16,9 +16,9 @@ import (
 
 	"github.com/nats-io/stan.go"
 
-	"github.com/trellismq/trellis/internal/streams/streaming/registry"
-	"github.com/trellismq/trellis/internal/streams/streaming/store"
 	"github.com/trellismq/trellis/plugins/streaming/internal/cluster"
+	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
+	"github.com/trellismq/trellis/plugins/streaming/store"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/shortdir"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/stan.go"
 
-	"github.com/trellismq/trellis/internal/streams/streaming"
-	"github.com/trellismq/trellis/internal/streams/streaming/importer"
+	"github.com/trellismq/trellis/plugins/streaming/importer"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
 )
 
 func TestRestart(t *testing.T) {
@@ -89,7 +89,7 @@ func testImport(t *testing.T) {
 		e, release, err := f.openEngine(ctx)
 		must(t, err)
 		defer func() { must(t, release(context.Background())) }()
-		im, err := importer.NewImporter(ctx, e, importer.ImportOptions{Store: "main", StoreType: streaming.StoreFile})
+		im, err := importer.NewImporter(ctx, e, importer.ImportOptions{Store: "main", StoreType: monitoring.StoreFile})
 		if err != nil {
 			return err
 		}

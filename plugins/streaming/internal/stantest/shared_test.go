@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/stan.go"
 
-	"github.com/trellismq/trellis/internal/streams/streaming"
-	"github.com/trellismq/trellis/internal/streams/streaming/limits"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
+	"github.com/trellismq/trellis/plugins/streaming/limits"
+	"github.com/trellismq/trellis/plugins/streaming/monitoring"
 )
 
 // startStandby starts a member of a fault-tolerant group that has the store of first, if that is not nil.
@@ -28,7 +28,7 @@ func startStandby(t testing.TB, driver string, first *fixture, group string) *fi
 
 func (f *fixture) awaitActive() {
 	f.Helper()
-	eventually(f, "the server is active", func() bool { return f.server.Status().State == streaming.FTActive })
+	eventually(f, "the server is active", func() bool { return f.server.Status().State == monitoring.FTActive })
 }
 
 // concurrently runs subtests that mostly wait all at once.
@@ -51,7 +51,7 @@ func TestFaultTolerance(t *testing.T) {
 			s := subscribe(t, sc, "foo", "", stan.DurableName("d"))
 			must(t, sc.Publish("foo", nil))
 			status := second.server.Status()
-			equal(t, "standby", status.State == streaming.FTStandby && status.ClusterID == "" && status.Channels == 0, true)
+			equal(t, "standby", status.State == monitoring.FTStandby && status.ClusterID == "" && status.Channels == 0, true)
 			first.stop()
 			second.awaitActive()
 			must(t, sc.Publish("foo", nil))
@@ -62,7 +62,7 @@ func TestFaultTolerance(t *testing.T) {
 			first.awaitActive()
 			second := startStandby(t, "file", first, "deaf")
 			time.Sleep(2 * time.Second)
-			equal(t, "state", second.server.Status().State, streaming.FTStandby)
+			equal(t, "state", second.server.Status().State, monitoring.FTStandby)
 			first.raw("me").publish("foo", 1)
 		},
 		"spec 08 #98 the memory store is refused": func(t *testing.T) {
@@ -143,7 +143,7 @@ func TestServerThatHasLostItsDatabaseAcknowledgesNothingMore(t *testing.T) {
 	must(t, err)
 	second := newFixture(t, "memory", nil)
 	second.options.Network = &splitNetwork{Network: second.options.Network, lastHeartbeat: heartbeat.Data}
-	second.driver, second.settings, second.options.StoreType = "postgres", first.settings, streaming.StoreSQL
+	second.driver, second.settings, second.options.StoreType = "postgres", first.settings, monitoring.StoreSQL
 	second.options.FTGroup = "g"
 	second.start().awaitActive()
 	replies := r.listen()

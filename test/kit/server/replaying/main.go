@@ -7,9 +7,9 @@ import (
 	"syscall"
 
 	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/internal/server/node"
-	"github.com/trellismq/trellis/internal/streams/streamhost"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/server/node"
 	"github.com/trellismq/trellis/test/kit/ballast"
 	"github.com/trellismq/trellis/test/kit/enginetest"
 )

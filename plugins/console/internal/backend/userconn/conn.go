@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/base/reserved"
-	"github.com/trellismq/trellis/internal/plugin/jsclient/refusal"
+	"github.com/trellismq/trellis/plugins/host/jsclient/refusal"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 

@@ -1,4 +1,4 @@
-/* A marker is a message of the protocol without a payload; see package internal/core/marker. If a script reads that
+/* A marker is a message of the protocol without a payload; see package core/delivery/marker. If a script reads that
    payload, its result means nothing. The host is told so instead, and which other parts the script's bytecode uses:
    a call that stops at the missing payload does not show which checks would have followed. */
 #ifndef MARKER_H

@@ -1,3 +1,0 @@
-// Package accounts is the command account-server. It runs cmd/accountserver with options from flags and a file, until a
-// signal stops it.
-package accounts

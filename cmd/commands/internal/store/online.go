@@ -1,0 +1,140 @@
+package store
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
+	"github.com/trellismq/trellis/cmd/commands/internal/usage"
+	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/core/config/configured"
+	"github.com/trellismq/trellis/plugins/streams/serverbackup"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
+)
+
+// servedError means that another process has locked the stores. It holds the configuration that an online backup needs.
+type servedError struct {
+	cause        error
+	defaultStore string
+}
+
+func (e *servedError) Error() string { return e.cause.Error() }
+
+func socketFlag() cli.Flag {
+	return &cli.StringFlag{Name: "socket", TakesFile: true, Usage: "admin `SOCKET` of the server, if -c finds several"}
+}
+
+// onlineAction is a command's work on a running server. defaultStore is empty if the server must choose it.
+type onlineAction func(ctx context.Context, cmd *cli.Command, socket, defaultStore string) error
+
+// orOnline runs online if a server runs with the configuration or has locked its stores, and otherwise offline.
+func orOnline(online onlineAction, offline cli.ActionFunc) cli.ActionFunc {
+	return func(ctx context.Context, cmd *cli.Command) error {
+		if cmd.Args().Present() {
+			return usage.Errorf("unexpected argument %q", cmd.Args().First())
+		}
+		file, socket := cmd.String("c"), cmd.String("socket")
+		var several error
+		if socket == "" && !stopped.HasIdleStores(file) {
+			socket, several = configured.DefaultSocket(ctx, file)
+		}
+		if several != nil && !errors.Is(several, configured.ErrNoServer) { // admin_socket may tell them apart
+			var err error
+			socket, err = configured.AdminSocket(ctx, file)
+			if err != nil {
+				return err
+			}
+		}
+		if socket != "" {
+			return online(ctx, cmd, socket, "")
+		}
+		var served *servedError
+		if err := offline(ctx, cmd); !errors.As(err, &served) {
+			return err
+		}
+		socket, err := configured.AdminSocket(ctx, stopped.RecordedFile(file))
+		if err != nil {
+			if other, found := errors.AsType[*configured.OtherVariableError](err); found {
+				return fmt.Errorf("%w.\n%s", served, other.Advice())
+			}
+			return fmt.Errorf("%w. To ask that server, run this as its user and with its file, or give it an "+
+				"admin_socket. %w", served, err)
+		}
+		return online(ctx, cmd, socket, served.defaultStore)
+	}
+}
+
+func backUpOnline(ctx context.Context, cmd *cli.Command, socket, defaultStore string) error {
+	var report *transfer.Report
+	var omissions string
+	server, err := inspectIfKnown(ctx, socket)
+	if err != nil {
+		return err
+	}
+	var chosen string
+	if cmd.String("store") == "" {
+		chosen, err = checkRunningDefaultStore(cmd, server.Stores)
+		if err != nil {
+			return err
+		}
+	}
+	err = writeOut(ctx, cmd, server.Disks, func(file *datafile.Output) error {
+		response, err := requestBackup(ctx, socket, "store="+url.QueryEscape(cmp.Or(cmd.String("store"), defaultStore)))
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close() //nolint:errcheck // it was read
+		omissions = response.Header.Get(serverbackup.LeftOutHeader)
+		report, err = receiveBackup(response, file, newBar(cmd.Root().ErrWriter))
+		return err
+	})
+	if err == nil {
+		announceSource(cmd, cmp.Or(defaultStore, chosen))
+		printBackup(cmd, report, omissions)
+	}
+	return err
+}
+
+// maxReason bounds the text of a refusal, in bytes.
+const maxReason = 1024
+
+func requestBackup(ctx context.Context, socket, query string) (*http.Response, error) {
+	response, err := connect.Admin(ctx, socket, daemon.BackupVerb+"?"+query, nil)
+	if err != nil {
+		return nil, fmt.Errorf("the stores are in use, and no server responds: %w", err)
+	}
+	if response.StatusCode == http.StatusOK {
+		return response, nil
+	}
+	defer response.Body.Close()                                       //nolint:errcheck // it was read
+	reason, _ := io.ReadAll(io.LimitReader(response.Body, maxReason)) // the status stands without it
+	return nil, fmt.Errorf("%s: %s: %s", socket, response.Status, bytes.TrimSpace(reason))
+}
+
+// receiveBackup downloads the backup of a store, and verifies it while writing.
+func receiveBackup(response *http.Response, to io.Writer, progress *bar) (*transfer.Report, error) {
+	defer progress.end()
+	records, _ := strconv.ParseUint(response.Header.Get(daemon.BackupRecords), 10, 64) // only the bar needs it
+
+	file := bufio.NewWriter(to) // keeps a write error, even if the reader drops it
+	report, err := transfer.Inspect(io.TeeReader(response.Body, file), func(p transfer.Progress) {
+		p.Of = records
+		progress.show(p)
+	})
+	if failure := response.Trailer.Get(daemon.BackupFailure); failure != "" {
+		err = errors.New(failure)
+	}
+	return report, cmp.Or(file.Flush(), err)
+}

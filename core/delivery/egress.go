@@ -1,0 +1,288 @@
+package delivery
+
+import (
+	"github.com/trellismq/trellis/core/delivery/getresponse"
+	"github.com/trellismq/trellis/core/delivery/internal/latency"
+	"github.com/trellismq/trellis/core/delivery/internal/renumber"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
+	"github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/core/delivery/split"
+	"github.com/trellismq/trellis/core/delivery/withheld"
+	"github.com/trellismq/trellis/internal/base/rejection"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// maxHookChains bounds the chains that a source caches. There are many only if a transform reads the subscriber.
+const maxHookChains = 1024
+
+// egress runs the export, import and deliver transforms of one source.
+type egress struct {
+	source     *Source
+	chains     map[chainID]*hookChain      // of the source's pipeline
+	clients    map[string]pipeline.Clients // likewise, by account
+	batch      *egressBatch                // non-nil while output.run.entry is egressRun
+	scratch    *Message                    // see copyOf; nil until needed
+	rejections int                         // total number of rejected messages
+}
+
+// chainID identifies a chain within its source.
+type chainID struct {
+	pipeline.HookPoint
+	toBucket bool
+	shared   bool // by all subscribers of the account; see pipeline.Clients
+}
+
+// hookChain is a chain with the run that is being filled, if any.
+type hookChain struct {
+	*pipeline.Chain
+	run *pipeline.Run
+	// class is the same for the chains that have the same results, and differ only in the type of connection.
+	class chainID
+}
+
+// active reports whether the pipeline has any egress transforms.
+func (eg *egress) active() bool {
+	return eg.source.stagesActive() && eg.source.pipeline.HasEgressStages()
+}
+
+func (eg *egress) chainAt(at chainID) *hookChain {
+	chain := eg.chains[at]
+	if chain == nil {
+		if eg.chains == nil || len(eg.chains) == maxHookChains {
+			eg.chains = make(map[chainID]*hookChain)
+		}
+		chain = &hookChain{Chain: pipeline.NewChain(eg.source.pipeline, at.HookPoint)}
+		chain.ToBucket = at.toBucket
+		chain.class = at
+		switch {
+		case at.shared:
+			chain.ShareAmong(eg.clientsOf(at.Account))
+			chain.class.Connection = ""
+		case at.Hook == transform.OnDeliver:
+			chain.class.Connection = eg.clientsOf(at.Account).Representative(at.Connection)
+		}
+		eg.chains[at] = chain
+	}
+	return chain
+}
+
+func (eg *egress) forgetPipeline() {
+	eg.chains = nil
+	eg.clients = nil
+}
+
+func (eg *egress) clientsOf(account string) pipeline.Clients {
+	clients, found := eg.clients[account]
+	if !found {
+		if eg.clients == nil || len(eg.clients) == maxHookChains {
+			eg.clients = make(map[string]pipeline.Clients)
+		}
+		clients = eg.source.pipeline.ClientsOf(account)
+		eg.clients[account] = clients
+	}
+	return clients
+}
+
+// add puts m into the batch, and reports whether it has a receiver, provided that no transform drops it.
+func (eg *egress) add(e *matchEntry, m *Message) offerResult { return eg.addItem(e, m, nil) }
+
+// addItem is add for a message that may be the response to a get.
+func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) offerResult {
+	if m.phase.isImmediate() { // none of its receivers has a hook
+		eg.source.output.endRun()
+		return eg.source.deliverEach(e, m)
+	}
+	expected := eg.forecast(e, m)
+	out := &eg.source.output
+	if out.run.entry != &egressRun {
+		out.endRun()
+		out.run.entry, eg.batch = &egressRun, egressBatches.Get().(*egressBatch)
+	}
+	b := eg.batch
+	b.items = append(b.items, egressItem{
+		batch: b, entry: e, message: *m, get: get, expected: expected.accepted, isCopy: e.isCopy(m),
+	})
+	b.bytes += len(m.Payload)
+	if len(b.items) == pipeline.MaxBatch || b.bytes >= pipeline.StepBytes {
+		out.endRun()
+	}
+	return expected
+}
+
+// forecast returns the outcome of delivering m if the hooks let it pass. It stops at the first receiver.
+func (eg *egress) forecast(e *matchEntry, m *Message) offerResult {
+	s := eg.source
+	var result offerResult
+	receives := func(d *destination) bool {
+		reason := s.check(d, m)
+		result = result.merge(skipped(reason))
+		result.accepted = reason == deliverable
+		return result.accepted
+	}
+	for i := range e.plain {
+		if receives(&e.plain[i]) {
+			return result
+		}
+	}
+	for i := range e.queues {
+		for j := range e.queues[i].members {
+			if receives(&e.queues[i].members[j]) {
+				return result
+			}
+		}
+	}
+	for i := range e.services {
+		if r := &e.services[i]; r.entry.shape != shapeNone || r.entry.hold != nil || r.service.Export.Latency != nil {
+			result.accepted = true
+			return result
+		}
+	}
+	result.accepted = e.response && e.account(s).responses.find(e.subject) != nil
+	return result
+}
+
+// deliver runs the hooks of the batch and delivers the results, in steps if a hook yields.
+func (eg *egress) deliver() {
+	s, b := eg.source, eg.batch
+	eg.batch = nil
+	b.begin()
+	for rest := b.items; len(rest) > 0 && !eg.returnAllToConsumer(rest); {
+		step := b.execute(eg, rest)
+		if s.isConnection() && s.sender.IsClosed() {
+			s.reportAbandoned(len(rest))
+			break
+		}
+		rest = rest[len(step):]
+		for i := range step {
+			eg.deliverItem(&step[i])
+		}
+		eg.reportWithheld(step)
+		s.output.endRun() // a service import may have begun another run
+		if len(rest) > 0 {
+			s.output.writeAndUnpin() // a worker that drains must not wait for the next step
+			b.discard(step)
+			step[len(step)-1].message.phase.noteDelivered()
+		}
+	}
+	b.release()
+}
+
+func (eg *egress) deliverItem(it *egressItem) {
+	s := eg.source
+	s.output.endRun()
+	first, rejected := it.rejection()
+	rejected = rejected && !eg.hasSubstitutes(it) // the delivery may end the subscription of one
+	if it.splitsBetweenAccounts() || it.message.forStreamsOnly() && it.storedSubject() == nil {
+		s.deliverSplit(func() { s.deliverEach(it.entry, &it.message) })
+	} else {
+		result := s.deliverEach(it.entry, &it.message)
+		if !result.accepted && it.isUnreached() {
+			s.returnToConsumer(&it.message)
+		}
+	}
+	if rejected {
+		eg.reportRejection(it, first)
+	}
+}
+
+// reportRejection informs the publisher that a hook rejected the message. Without a publisher it logs the rejection.
+func (eg *egress) reportRejection(it *egressItem, first rejection.Rejection) {
+	eg.rejections++
+	m, source := it.message, eg.source
+	if stored := it.storedSubject(); stored != nil {
+		source.dispatcher.transforms.LogRejection(stored, first.By, first.Reason)
+		return
+	}
+	if scope := it.entry.scope; scope != nil { // an imported request: the requester waits on its own reply subject
+		r := scope.account.responses.find(m.Reply)
+		if r == nil {
+			source.dispatcher.transforms.LogRejection(m.Subject, first.By, first.Reason)
+			return
+		}
+		m.Reply = []byte(r.reply)
+		r.finish(latency.NoResponders, nil)
+	}
+	source.sender.Rejected(m.Subject, m.Reply, first)
+}
+
+// sendOutputs sends d the messages that its hooks made of m. It reports false only if d has refused each of them.
+func (eg *egress) sendOutputs(d *destination, m *Message) bool {
+	offered, taken := false, false
+	eg.eachOutput(d, m, func(next *Message, item *pipeline.Item) {
+		if item.Changed&transform.Subject != 0 {
+			next.StoredSubject = eg.source.arena.Copy(item.Subject)
+		}
+		offered = true
+		taken = eg.source.sendTransformed(d, next) || taken
+	})
+	return taken || !offered
+}
+
+// eachOutput calls send with each message that the hooks of d made of m, and notes a delivery of which nothing is left.
+func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pipeline.Item)) {
+	it := m.transformed
+	if it.get != nil {
+		eg.eachResponse(d, m, send)
+		return
+	}
+	if d.sub.target.subscriber == nil {
+		eg.source.excludeIfRejected(it, d.hook, d.sub.account)
+	}
+	outputs := it.outputsOf(d.hook)
+	var ack renumber.Ack
+	renumbered := false
+	remaining := 0 // parts of a consumer's delivery
+	if m.expectsAck() {
+		n := outputs.len()
+		if n != 1 || outputs.count > 1 {
+			if report := eg.withholds(d, it, n); report != nil {
+				it.withheld = report
+				outputs = new(hookOutputs)
+				n = 0
+			}
+		}
+		if n == 0 && eg.endsKeyListing(d, it) {
+			eg.sendEndOfListing(d, m, send)
+			return
+		}
+		remaining = n
+		if n > 0 || it.withheld.Cause != withheld.Failed {
+			ack, renumbered = eg.numberOutputs(d, m, n)
+		}
+	}
+	outputs.each(func(item *pipeline.Item) {
+		it.reached = true
+		next := eg.apply(m, item)
+		if d.sub.target.framer != nil && mqttcopy.HasStoredCopy(m.Header()) && !mqttcopy.Announced(next.Header()) {
+			// Without its QoS header it would arrive twice.
+			next = eg.rebuilt(next, mqttcopy.KeepQoS(m.Header(), next.Header()), next.Body())
+		}
+		if renumbered && item.Changed&transform.Reply == 0 {
+			next.Reply, next.Tail = ack.WithSequence(ack.Sequence), nil
+		}
+		remaining--
+		if remaining > 0 && item.Changed&transform.Reply == 0 {
+			next.Reply = split.ContinuedAck(next.Reply)
+			next.Tail = nil
+		}
+		ack.Sequence++
+		send(next, item)
+	})
+}
+
+// apply returns m with the header, payload and reply of a hook's output. It is valid until the next call.
+func (eg *egress) apply(m *Message, item *pipeline.Item) *Message {
+	next := &m.transformed.batch.scratch
+	*next = *m
+	next.importParts(item.Changed&^transform.Subject, &item.Message, &eg.source.arena)
+	next.transformed = nil
+	return next
+}
+
+// MaxPayload implements [pipeline.Owner].
+func (eg *egress) MaxPayload() int64 { return eg.source.dispatcher.limits.Load().MaxPayload }
+
+// Report implements [pipeline.Owner].
+func (eg *egress) Report(stage string, err error) {
+	eg.source.sender.Errorf("Transform %s: %v", stage, err)
+}

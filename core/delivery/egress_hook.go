@@ -1,0 +1,213 @@
+package delivery
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/trellismq/trellis/core/account/exchange"
+	"github.com/trellismq/trellis/core/delivery/internal/verdict"
+	"github.com/trellismq/trellis/core/delivery/origin"
+	"github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/core/delivery/runner"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// maxHookDepth is the number of hooks before one receiver: export, import, and the two parts of deliver.
+const maxHookDepth = 4
+
+// egressHook holds the export, import or deliver transforms that some receivers of a match entry share. Hooks form
+// chains towards the receivers. They may change the subject that receivers see, but not who receives the message.
+type egressHook struct {
+	chain    *hookChain
+	previous *egressHook // nil for the first
+	shared   *egressHook // the part of a deliver hook that all subscribers share, and that this one continues; or nil
+	depth    int         // number of hooks before it
+	index    int         // in matchEntry.hooks
+
+	// name is the subject of unchanged messages here. With renamed, it is the result of the stages before firstStage.
+	name       []byte
+	renamed    bool
+	firstStage int
+	local      []byte // the subject by which receivers' permissions judge the messages
+	resolved   bool   // every stage depends only on the subject and is already applied
+	boundary   boundary
+	exported   []byte // the subject before an import, if a stage selects only that; otherwise nil
+}
+
+// isFirst reports whether no hook before h changes the messages that are published on the entry's subject.
+func (h *egressHook) isFirst() bool { return h.previous == nil || h.previous.resolved }
+
+// runsForPublished reports whether h, or a hook before it, runs for each message that is published on the subject.
+func (h *egressHook) runsForPublished() bool {
+	return !h.resolved || h.previous != nil && h.previous.runsForPublished()
+}
+
+// equal reports whether two hooks of different entries for one subject have the same results. Both may be nil.
+func (h *egressHook) equal(other *egressHook) bool {
+	if h == nil || other == nil {
+		return h == other
+	}
+	sameSubjects := bytes.Equal(h.name, other.name) && bytes.Equal(h.local, other.local) &&
+		bytes.Equal(h.exported, other.exported) && h.boundary == other.boundary
+	sameStages := h.chain.class == other.chain.class && h.firstStage == other.firstStage && h.resolved == other.resolved
+	return sameSubjects && sameStages && h.previous.equal(other.previous) && h.shared.equal(other.shared)
+}
+
+// egressHookID identifies a hook within its entry.
+type egressHookID struct {
+	chain       chainID
+	previous    *egressHook
+	name, local string
+	firstStage  int
+	resolved    bool
+}
+
+// boundary translates subjects between the account of a hook and that of the previous one. The zero value changes
+// nothing.
+type boundary struct {
+	rewriting  *exchange.Rewriting
+	toExporter bool
+}
+
+// translate returns the subject on the other side, or nil if the import does not cover name.
+func (b *boundary) translate(name []byte) []byte {
+	switch {
+	case b.rewriting == nil:
+		return name
+	case b.toExporter && subject.Matches(b.rewriting.Local, name):
+		return b.rewriting.AppendRemote(nil, name)
+	case !b.toExporter && subject.Matches(b.rewriting.Remote, name):
+		return b.rewriting.AppendLocal(nil, name)
+	}
+	return nil
+}
+
+// startAt makes messages enter the hook at a stage, under the subject that they have by then.
+func (h *egressHook) startAt(stage int, name []byte) {
+	h.firstStage, h.renamed, h.name = stage, !bytes.Equal(name, h.name), name
+}
+
+// addHook adds h to the entry, or returns an equal hook that it already has.
+func (e *matchEntry) addHook(h egressHook) *egressHook {
+	id := egressHookID{h.chain.class, h.previous, string(h.name), string(h.local), h.firstStage, h.resolved}
+	if existing := e.hookIDs[id]; existing != nil {
+		return existing
+	}
+	if e.hookIDs == nil {
+		e.hookIDs = make(map[egressHookID]*egressHook)
+	}
+	if h.shared != nil {
+		h.depth = h.shared.depth + 1
+	} else if h.previous != nil {
+		h.depth = h.previous.depth + 1
+	}
+	h.index = len(e.hooks)
+	e.hookIDs[id] = &h
+	e.hooks = append(e.hooks, &h)
+	e.hooked = e.hooked || !h.resolved
+	return &h
+}
+
+// addAccountHook adds the import or export hook of an account, in which messages have the subject name. It returns
+// nil if that would be the first hook and has no stages.
+func (e *matchEntry) addAccountHook(
+	s *Source, hook transform.Hooks, a *Account, previous *egressHook, name []byte, b boundary,
+) *egressHook {
+	at := pipeline.HookPoint{Hook: hook, Account: a.name, Connection: s.connType}
+	chain := s.egress.chainAt(chainID{HookPoint: at, toBucket: a.importsKey(name, 0)})
+	h := egressHook{chain: chain, previous: previous, name: name, local: name, boundary: b}
+	if previous == nil && chain.Empty() {
+		return nil
+	}
+	if hook == transform.OnImport && s.pipeline.EscapesByImport(hook, a.name, e.subject, name) {
+		h.exported = e.subject
+	} else if h.isFirst() {
+		from, resolved, done := chain.Resolve(s.dispatcher.ctx, name)
+		h.resolved = done && bytes.Equal(resolved, name)
+		h.startAt(from, resolved)
+	}
+	return e.addHook(h)
+}
+
+// addServiceHooks adds the hooks between the importing account a and a service.
+func (e *matchEntry) addServiceHooks(s *Source, r *serviceRoute, a *Account) {
+	first := e.addAccountHook(s, transform.OnImport, a, nil, e.subject, boundary{})
+	r.hook = e.addAccountHook(s, transform.OnExport, r.service.exporter, first, r.entry.subject,
+		boundary{rewriting: r.service.Rewriting, toExporter: true})
+}
+
+// exportedTo returns the subject that the messages for d have in the exporting account, or nil if d does not import.
+func (e *matchEntry) exportedTo(s *Source, d *destination) []byte {
+	switch {
+	case s.worker != nil:
+		return s.worker.exported
+	case d.shadow != nil:
+		return e.subject
+	}
+	return nil
+}
+
+// addSubscriberHooks adds the hooks before d, whose account knows the subject as name.
+func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) {
+	exported := e.exportedTo(s, d)
+	escapes := exported != nil && s.pipeline.EscapesByImport(transform.OnDeliver, d.sub.account.name, exported, name)
+	d.marksCopies = escapes && d.sub.target.bundles != nil
+	if d.shadow != nil {
+		stream := d.shadow.shadowOf.stream
+		first := e.addAccountHook(s, transform.OnExport, stream.exporter, nil, e.subject, boundary{})
+		d.hook = e.addAccountHook(s, transform.OnImport, d.sub.account, first, name,
+			boundary{rewriting: stream.Rewriting})
+	}
+	subscriber := d.sub.target.subscriber
+	transforms := verdict.Decide(verdict.Published, d.sub.target.receiver(), 0) == verdict.Transform
+	if !transforms || d.deferred || len(s.pipeline.At(transform.OnDeliver)) == 0 {
+		return
+	}
+	at := pipeline.HookPoint{Hook: transform.OnDeliver, Account: d.sub.account.name, Connection: subscriber.Type()}
+	clients := s.egress.clientsOf(at.Account)
+	if clients.ReadSubscriber(at.Connection) {
+		at.Subscriber = subscriber.User()
+	}
+	h := egressHook{chain: s.egress.chainAt(chainID{HookPoint: at}), previous: d.hook, name: name, local: name}
+	h.name = runner.PresentedSubject(s.transformContext(), h.chain.Chain, name)
+	if escapes {
+		h.exported = exported
+	} else if h.isFirst() {
+		from, resolved, done := h.chain.Resolve(s.transformContext(), h.name)
+		if h.resolved = done; !done {
+			h.startAt(from, resolved)
+		} else if !bytes.Equal(resolved, name) {
+			d.name = resolved
+		}
+	}
+	if clients.NeedSharedRun() {
+		shared := h
+		at.Subscriber = ""
+		shared.chain = s.egress.chainAt(chainID{HookPoint: at, shared: true})
+		h.shared = e.addHook(shared)
+	}
+	d.hook = e.addHook(h)
+}
+
+// hooksApplyToStored reports whether the entry's hooks must run for a stored message, which may be a copy.
+func (e *matchEntry) hooksApplyToStored(s *Source, stored, block []byte) bool {
+	applies := func(name []byte) bool { return e.hooksApplyTo(s, name) }
+	return applies(stored) || slices.ContainsFunc(origin.Of(stored, block), applies)
+}
+
+// hooksApplyTo reports whether the entry's hooks must run for a message that they select by the given subject.
+func (e *matchEntry) hooksApplyTo(s *Source, stored []byte) bool {
+	for _, h := range e.hooks {
+		if h.chain.IsShared() { // the hook that continues it has the same stages
+			continue
+		}
+		if !h.isFirst() || h.exported != nil {
+			return true
+		}
+		if _, resolved, done := h.chain.Resolve(s.dispatcher.ctx, stored); !done || !bytes.Equal(resolved, stored) {
+			return true
+		}
+	}
+	return false
+}

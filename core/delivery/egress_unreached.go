@@ -1,0 +1,52 @@
+package delivery
+
+import (
+	"fmt"
+
+	"github.com/trellismq/trellis/core/delivery/drops"
+)
+
+// A client may give up its pull request while a delivery waits for transforms. That delivery goes back to its consumer
+// at once, and does not count towards max_deliver.
+
+// uncountedNak is the acknowledgement that says so. nats-server takes it for a plain nak.
+const uncountedNak = "-NAK uncounted"
+
+// isUnreached reports whether m is a consumer's delivery whose receivers have all unsubscribed.
+func (e *matchEntry) isUnreached(m *Message) bool {
+	isOpen := func(d *destination) bool {
+		return !d.sub.hasEnded() && (d.sub.queue != "" || m.phase.serves(d))
+	}
+	return m.expectsAck() && len(e.services) == 0 && e.replyPath == nil && !e.anyDestination(isOpen)
+}
+
+// returnToConsumer returns a delivery to its consumer. Unlike the source of a route, a new one reaches the consumer's
+// server.
+func (s *Source) returnToConsumer(m *Message) {
+	if !s.account.takesAcks(m.Reply) { // a consumer without acknowledgements cannot deliver it again
+		s.dispatcher.drops.Report(drops.ConnectionClosed, 1, s.id(), func() string {
+			return fmt.Sprintf("a consumer without acknowledgements in account %q: its client has unsubscribed while "+
+				"its messages waited for transforms", s.account.name)
+		})
+	}
+	reporter := newServiceSource(s.dispatcher, s.account)
+	defer reporter.Close()
+	reporter.Publish(new(BuildMessage(nil, s.account.name, m.Reply, nil, nil, []byte(uncountedNak))))
+}
+
+// returnAllToConsumer returns the deliveries that remain of a batch if none of them has a receiver, so that no
+// transform runs for them. It reports whether it has.
+func (eg *egress) returnAllToConsumer(items []egressItem) bool {
+	for i := range items {
+		if it := &items[i]; len(it.entry.queues) > 0 || !it.isUnreached() { // a group may have new members
+			return false
+		}
+	}
+	for i := range items {
+		eg.source.returnToConsumer(&items[i].message)
+	}
+	return true
+}
+
+// isUnreached reports whether the item is a delivery that has lost its receivers since it joined the batch.
+func (it *egressItem) isUnreached() bool { return it.expected && it.entry.isUnreached(&it.message) }

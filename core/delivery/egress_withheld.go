@@ -1,0 +1,76 @@
+package delivery
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/delivery/withheld"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/core/sublist"
+)
+
+// reportAt says why nothing is left of the message after the hook h and those before it.
+func (it *egressItem) reportAt(h *egressHook) *withheld.Report {
+	report := withheld.Report{Cause: withheld.Dropped}
+	for ; h != nil; h = h.previous {
+		o := &it.outputs[h.index]
+		for n := o.first; n < o.first+o.count; n++ {
+			if r, rejected := o.run.Rejection(n); rejected && report.Cause != withheld.Failed {
+				report = withheld.NewRejection(r.By, r.Reason, o.run.Failed(n))
+			}
+		}
+	}
+	m := &it.message
+	report.Size = len(m.StoredSubject) + len(m.Reply) + len(m.Payload)
+	return &report
+}
+
+// withholds says why d gets none of the n messages that its hooks made of a consumer's delivery, or returns nil. One
+// acknowledgement covers them all, so none may be missing.
+func (eg *egress) withholds(d *destination, it *egressItem, n int) *withheld.Report {
+	report := it.reportAt(d.hook)
+	switch {
+	case n == 0 || report.Cause != withheld.Dropped:
+		return report
+	case n > 1 && d.sub.target.service != nil:
+		eg.source.dispatcher.config.Log.Errorf("A mirror or source in account %q cannot copy the message on %q, "+
+			"which an export or import transform has split: use a source, and split on ingest",
+			d.sub.account.name, it.storedSubject())
+		report.Cause = withheld.Failed
+		return report
+	}
+	return nil
+}
+
+// reportWithheld tells consumers of the deliveries in a batch that hooks have kept from all receivers on this server.
+func (eg *egress) reportWithheld(items []egressItem) {
+	var reporter *Source // unlike a route's source, it reaches the server that the deliveries come from
+	a := eg.source.account
+	for i := range items {
+		it := &items[i]
+		if it.withheld == nil || it.reached {
+			continue
+		}
+		if reporter == nil {
+			reporter = newServiceSource(eg.source.dispatcher, a)
+			defer reporter.Close()
+		}
+		ack := it.message.Reply
+		block, body := it.withheld.Encode()
+		reporter.Publish(new(BuildMessage(nil, a.name, ack, nil, block, body)))
+		if !a.takesAcks(ack) {
+			to := slices.Concat(ack, []byte(withheld.Suffix))
+			reporter.Publish(new(BuildMessage(nil, a.name, to, nil, block, body)))
+		}
+	}
+}
+
+// takesAcks reports whether a consumer is known to listen on an ack subject. An import on another server can hide it.
+func (a *Account) takesAcks(ack []byte) bool {
+	var found sublist.Result[*Subscription]
+	a.interest.Match(subject.View(ack), &found)
+	return slices.ContainsFunc(found.Plain, func(sub *Subscription) bool {
+		return strings.HasPrefix(sub.subject, ackPrefix) &&
+			(strings.HasSuffix(sub.subject, ".*.*.*.*.*") || strings.HasSuffix(sub.subject, ".*.*.*.*.>"))
+	})
+}

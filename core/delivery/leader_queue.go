@@ -1,0 +1,160 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+
+	"github.com/trellismq/trellis/core/delivery/leaderqueue"
+	"github.com/trellismq/trellis/core/mesh/peerproto"
+)
+
+// This file connects the accounts with package leaderqueue, and sends what its queues have kept.
+
+// SetClusterStream records the current subjects of a stream.
+func (d *Dispatcher) SetClusterStream(c leaderqueue.Stream) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	changed := d.leaderQueues.Set(c)
+	if a := d.mu.accounts[c.Account]; a != nil {
+		a.streams.Store(d.leaderQueues.Index(c.Account))
+		for _, pattern := range changed {
+			a.interest.InvalidateSubject(pattern)
+		}
+	}
+}
+
+// SetStreamStopped records whether the store of a stream has failed.
+func (d *Dispatcher) SetStreamStopped(account, id string, stopped bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	changed := d.leaderQueues.SetStopped(account, id, stopped)
+	if a := d.mu.accounts[account]; a != nil {
+		for _, pattern := range changed {
+			a.interest.InvalidateSubject(pattern)
+		}
+	}
+}
+
+// LeaderQueue returns the queue of a stream, or nil if no subjects are recorded for it.
+func (d *Dispatcher) LeaderQueue(account, id string) *leaderqueue.Queue {
+	return d.leaderQueues.Index(account).QueueOf(id)
+}
+
+// SetServerLocations records the locations of the JetStream servers by name. One without a location may be anywhere.
+func (d *Dispatcher) SetServerLocations(locations map[string]leaderqueue.Location) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	changed := d.leaderQueues.SetLocations(locations)
+	if !changed {
+		return
+	}
+	for _, a := range d.mu.accounts {
+		a.interest.Invalidate()
+	}
+}
+
+// ClearClusterStreams forgets all streams.
+func (d *Dispatcher) ClearClusterStreams() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.leaderQueues.Clear()
+	for _, a := range d.mu.accounts {
+		a.streams.Store(nil)
+		a.interest.Invalidate()
+	}
+}
+
+// HurryLeaderQueues is [leaderqueue.Table.Hurry].
+func (d *Dispatcher) HurryLeaderQueues() { d.leaderQueues.Hurry() }
+
+// AwaitReplays is [leaderqueue.Table.AwaitReplays].
+func (d *Dispatcher) AwaitReplays(ctx context.Context) { d.leaderQueues.AwaitReplays(ctx) }
+
+// DrainLeaderQueues is [leaderqueue.Table.Drain].
+func (d *Dispatcher) DrainLeaderQueues(ctx context.Context) { d.leaderQueues.Drain(ctx) }
+
+// queued returns the stream's copy of m, which refers to its memory.
+func (m *Message) queued(g *Generation) *leaderqueue.Message {
+	return &leaderqueue.Message{
+		Subject: m.Subject, Payload: m.Payload, HeaderSize: m.HeaderSize, Connection: m.Connection,
+		Delegated: m.delegated, Generation: g,
+	}
+}
+
+// streamCopy is the inverse of [Message.queued].
+func streamCopy(a *Account, m *leaderqueue.Message) Message {
+	return Message{
+		Account: a.name, Subject: m.Subject, HeaderSize: m.HeaderSize, Payload: m.Payload,
+		Connection: m.Connection, delegated: m.Delegated, audience: peerproto.StreamOnly,
+	}
+}
+
+// queueHost is a dispatcher as a [leaderqueue.Host].
+type queueHost struct{ *Dispatcher }
+
+func (h queueHost) Begin(account string) leaderqueue.Batch {
+	a := h.ActiveAccount(account)
+	if a == nil {
+		return nil
+	}
+	s := newServiceSource(h.Dispatcher, a)
+	s.sendsFor = forQueue
+	s.sendsEvents = true // no other message on a closed subject has entered the queue
+	return &queueBatch{source: s}
+}
+
+// queueBatch is a [leaderqueue.Batch].
+type queueBatch struct {
+	source  *Source
+	entry   *matchEntry // of the last Find
+	message Message     // scratch
+}
+
+func (b *queueBatch) Find(name []byte) (stream *leaderqueue.Subject, leaderless bool) {
+	b.entry = b.source.gate.awaitRelease(b.source.matcher.lookup(name))
+	return b.entry.stream, b.entry.lacksLeader()
+}
+
+func (b *queueBatch) Stamp() leaderqueue.Stamp { return new(b.entry.stamp) }
+
+func (b *queueBatch) Send(m *leaderqueue.Message) bool {
+	s := b.source
+	s.ContinueIn(m.Generation.(*Generation))
+	if m.Next == nil {
+		return b.sendPart(m)
+	}
+	isSent := false
+	s.deliverSplit(func() {
+		isSent = b.sendPart(m)
+		for part := m.Next; part != nil && isSent; part = part.Next {
+			b.entry = s.matcher.lookup(part.Subject)
+			isSent = !b.entry.leaderless && b.sendPart(part)
+		}
+		if !isSent { // all parts are sent again
+			s.split.excluded = append(s.split.excluded, s.account)
+		}
+	})
+	return isSent
+}
+
+func (b *queueBatch) sendPart(m *leaderqueue.Message) bool {
+	b.message = streamCopy(b.source.account, m)
+	accepted := b.source.deliverEach(b.entry, &b.message).accepted
+	if !accepted && slices.ContainsFunc(b.entry.plain, isClosedWayToStream) {
+		return false
+	}
+	b.source.count(&b.message)
+	return true
+}
+
+func isClosedWayToStream(d destination) bool { return d.leadsToStream && d.sub.closed.Load() }
+
+func (b *queueBatch) Full() bool {
+	in := b.source.in
+	return in.Bytes >= maxStagedPerTarget || in.Messages >= maxStagedPerTarget/frameOverhead
+}
+
+func (b *queueBatch) End() {
+	b.source.End() // which obeys a request to pause
+	b.source.Close()
+}

@@ -1,0 +1,117 @@
+package delivery
+
+import (
+	"bytes"
+	"cmp"
+
+	"github.com/trellismq/trellis/core/delivery/pause"
+	"github.com/trellismq/trellis/core/subject"
+)
+
+// A connection to another server carries the messages of many clients, and must not wait for a stream's inbox. Instead
+// that server is asked to pause the stream's publishers; see package pause, and pause_leaf.go for leaf nodes.
+
+// askedPause identifies a request to a server of the cluster, or to a leaf node.
+type askedPause struct {
+	server  string
+	leaf    *LeafLink
+	account *Account
+	subject string
+}
+
+// SetPauseSender sets the function that passes a request to [Dispatcher.ApplyPause] on the server with an ID.
+func (d *Dispatcher) SetPauseSender(send func(server string, r pause.Request)) {
+	d.pauses.SetSender(send)
+}
+
+// noteDelivery is called for each destination that has got messages, at the end of a batch.
+func (s *Source) noteDelivery(to *destination) {
+	t := to.sub.target
+	switch {
+	case s.peer != nil && t.bundles != nil:
+		outruns := to.staged.load.Heavy() && t.out.Overpaced()
+		if (outruns || t.out.Saturated()) && to.sub.takesBundles() {
+			s.dispatcher.askToPause(s, to)
+		}
+	case t.peer != nil && to.sub.account.paused.Any():
+		name := bytes.TrimSuffix(to.prefix, []byte(" "))
+		name = name[bytes.LastIndexByte(name, ' ')+1:]
+		a := to.sub.account
+		path := pause.Path{Table: &a.paused, Subject: subject.View(name), Via: t.leafLink(), OwnClients: a == s.account}
+		p := path.Find()
+		if p == nil {
+			return
+		}
+		path.Subject = string(name)
+		if s.leaf != nil {
+			s.dispatcher.relayPause(s.leaf, a, path, p)
+		} else if s.canWait() {
+			s.output.paused = new(path)
+			if t.out.TakesWaiters() { // what it holds arrives in spite of the next pause, so it is kept short too
+				t.out.NoteProgress()
+			}
+		}
+	}
+}
+
+// askToPause has the server behind s pause until its turn in the stream's inbox has come.
+func (d *Dispatcher) askToPause(s *Source, to *destination) {
+	if s.leaf != nil && s.leaf.Pauser == nil || s.leaf == nil && !d.pauses.HasSender() {
+		return
+	}
+	sub, stream := cmp.Or(to.shadow, to.sub), to.sub.target
+	key := askedPause{server: s.peer.peer.ID, leaf: s.leaf, account: sub.account, subject: sub.subject}
+	d.pauses.StartOnce(key, func() { d.holdPause(key, stream) })
+}
+
+func (d *Dispatcher) holdPause(key askedPause, stream *Target) {
+	if stream.out.Stuck() {
+		d.config.Clock.Await(pause.Renewal, nil, d.ctx.Done()) // so that not every batch starts a goroutine
+		return
+	}
+	room := make(chan struct{})
+	go func() {
+		defer close(room)
+		stream.out.AwaitRoom(peerWaiter{d})
+	}()
+	if key.leaf != nil {
+		d.pauseLeafUntil(key, room)
+	} else {
+		d.pauses.PauseUntil(key.server, pause.Request{Account: key.account.name, Subject: key.subject}, room)
+	}
+}
+
+// peerWaiter is the clients of another server as an [outbox.Waiter].
+type peerWaiter struct{ d *Dispatcher }
+
+func (w peerWaiter) Done() <-chan struct{} { return w.d.ctx.Done() }
+
+func (w peerWaiter) Wait(progress, resized <-chan struct{}) bool {
+	return w.d.awaitProgress(progress, resized, w.Done())
+}
+
+// ApplyPause obeys the request of another server.
+func (d *Dispatcher) ApplyPause(r pause.Request) { d.applyPause(r, nil) }
+
+func (d *Dispatcher) applyPause(r pause.Request, hub any) {
+	if a := d.ActiveAccount(r.Account); a != nil && !d.limits.Load().NoStall {
+		a.paused.Apply(r, hub, d.config.Clock.Now())
+	}
+}
+
+// awaitResumption holds a client after a batch of some bytes, while one of its subjects is paused.
+func (s *Source) awaitResumption(bytes int64) {
+	path, d := s.output.paused, s.dispatcher
+	s.output.paused = nil
+	for s.canWait() {
+		left, replaced := path.Delay(bytes, d.config.Clock.Now())
+		if left <= 0 {
+			return
+		}
+		s.output.stalls.Add(1)
+		d.stalls.Add(1)
+		if !d.config.Clock.Await(left, replaced, (*inboxWaiter)(&s.output).Done()) {
+			return
+		}
+	}
+}

@@ -1,8 +1,0 @@
-//go:build slim
-
-package bundler
-
-import "github.com/trellismq/trellis/internal/plugin/script/bundle"
-
-// Build fails with [bundle.ErrOmitted].
-func Build(string) ([]byte, error) { return nil, bundle.ErrOmitted }
