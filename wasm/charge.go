@@ -33,7 +33,7 @@ func (s *hostState) instanceBudget() *budget.Account { return cmp.Or(s.payer.Acc
 
 // newCharge returns the charge for a further instance.
 func (s *hostState) newCharge() charge {
-	c := charge{WorkingSet: budget.WorkingSet{Account: s.instanceBudget()}}
+	c := charge{Account: s.instanceBudget()}
 	others := s.instances.Add(1) - 1
 	if s.payer.Committed && others == 0 {
 		c.Guaranteed = guaranteedMemory

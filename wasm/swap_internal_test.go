@@ -47,7 +47,7 @@ func newPuppetStore(t *testing.T) *puppetStore {
 		case frame.Apply:
 			r.Applied = len(q.Batches)
 		case frame.Logs:
-			r.Logs = []storage.LogInfo{{LogState: storage.LogState{Count: s.records, Bytes: 1000 * s.records}}}
+			r.Logs = []storage.LogInfo{{Count: s.records, Bytes: 1000 * s.records}}
 		}
 		r.State.Records, r.Crowded = s.records, s.crowded
 		s.note("%v%s", q.Call, strings.Trim(strings.Join(strings.Fields(string(q.Settings)), ""), "{}"))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -116,10 +117,8 @@ func (t *trust) mayDelete(key string) bool {
 		return false
 	}
 	first := t.operators[0]
-	for _, signing := range first.SigningKeys {
-		if signing == key {
-			return true
-		}
+	if slices.Contains(first.SigningKeys, key) {
+		return true
 	}
 	return key == first.Key && !first.Strict
 }

@@ -129,8 +129,7 @@ func (w *web) get(ctx context.Context, key string) (string, error) {
 
 // withoutURL strips the URL, which may hold credentials, from an error of the HTTP client.
 func withoutURL(err error) error {
-	var urlErr *url.Error
-	if errors.As(redact.Error(err), &urlErr) {
+	if urlErr, ok := errors.AsType[*url.Error](redact.Error(err)); ok {
 		return urlErr.Err
 	}
 	return err

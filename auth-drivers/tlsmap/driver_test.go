@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"math/big"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -28,9 +29,9 @@ func subjectOf(t testing.TB, parts ...string) []byte {
 		"DC": {0, 9, 2342, 19200300, 100, 1, 25},
 	}
 	var subject pkix.RDNSequence
-	for i := len(parts) - 1; i >= 0; i-- {
+	for _, part := range slices.Backward(parts) {
 		var rdn pkix.RelativeDistinguishedNameSET
-		for attribute := range strings.SplitSeq(parts[i], "+") {
+		for attribute := range strings.SplitSeq(part, "+") {
 			name, value, _ := strings.Cut(attribute, "=")
 			if oids[name] == nil {
 				t.Fatalf("unknown attribute type %q", name)

@@ -115,8 +115,7 @@ func (e *misuse) Unwrap() error { return e.err }
 func blaming(action cli.ActionFunc) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
 		err := action(ctx, cmd)
-		var wrong *usage.Error
-		if errors.As(err, &wrong) {
+		if _, ok := errors.AsType[*usage.Error](err); ok {
 			return &misuse{command: cmd.FullName(), err: err}
 		}
 		return err

@@ -40,8 +40,7 @@ type OpenStores streamhost.OpenStores
 // Missing returns a *[MissingError] if a server would refuse o because it uses features that
 // no built-in module implements.
 func Missing(o *config.Options) error {
-	var missing *node.MissingError
-	if errors.As(standard.Modules().CheckFeatures(o), &missing) {
+	if missing, ok := errors.AsType[*node.MissingError](standard.Modules().CheckFeatures(o)); ok {
 		return (*MissingError)(missing)
 	}
 	return nil

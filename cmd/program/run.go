@@ -88,8 +88,7 @@ func (p Process) misused(err error, modules node.Modules) int {
 		return p.fail(fmt.Errorf("%w\nOnly flags can follow a flag: a command goes first, and the server starts "+
 			"without one.\nIf this is a configuration file, write: -c %q", err, word.Word))
 	}
-	var flag *config.FlagError
-	if !errors.As(err, &flag) {
+	if _, ok := errors.AsType[*config.FlagError](err); !ok {
 		return p.fail(err)
 	}
 	fmt.Fprintln(p.Stderr, err)

@@ -81,11 +81,12 @@ func processes(target string) ([]int, error) {
 	case several:
 		return slices.DeleteFunc(pids, func(pid int) bool { return !strings.HasPrefix(strconv.Itoa(pid), prefix) }), nil
 	case len(pids) > 1:
-		text := "multiple " + name + " processes running:"
+		var text strings.Builder
+		text.WriteString("multiple " + name + " processes running:")
 		for _, pid := range pids {
-			text += "\n" + strconv.Itoa(pid)
+			text.WriteString("\n" + strconv.Itoa(pid))
 		}
-		return nil, &signalError{text}
+		return nil, &signalError{text.String()}
 	}
 	return pids, nil
 }

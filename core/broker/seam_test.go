@@ -289,9 +289,7 @@ func TestStreamsUnderShortWrites(t *testing.T) {
 	var group sync.WaitGroup
 	for i := range publishers {
 		p := plugIn(t, b, uint64(50+i))
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			rng := rand.New(rand.NewPCG(uint64(i), 5))
 			var stream []byte
 			for n := range each {
@@ -304,7 +302,7 @@ func TestStreamsUnderShortWrites(t *testing.T) {
 				p.input <- bytes.Clone(stream[:n])
 				stream = stream[n:]
 			}
-		}()
+		})
 	}
 	group.Wait()
 	late.release()

@@ -99,7 +99,7 @@ func TestTransforms(t *testing.T) {
 	}
 	splitting := &transformer{answer: func(m transform.Message, a *transform.Answer) error {
 		var changes []transform.Change
-		for _, part := range bytes.Split(m.Payload, []byte("|")) {
+		for part := range bytes.SplitSeq(m.Payload, []byte("|")) {
 			changes = append(changes, transform.Change{}.WithPayload(part))
 		}
 		a.Replace(changes...)

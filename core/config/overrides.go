@@ -65,9 +65,9 @@ func (v *Overrides) Given(name string) bool { return v.last(name) != nil }
 // last returns the value of a flag as given last, or nil.
 func (v *Overrides) last(name string) *option.Value {
 	f := lookupFlag(Flags(), name)
-	for i := len(v.settings) - 1; i >= 0; i-- {
-		if v.settings[i].flag == f {
-			return v.settings[i].value
+	for _, v0 := range slices.Backward(v.settings) {
+		if v0.flag == f {
+			return v0.value
 		}
 	}
 	return nil
@@ -82,8 +82,7 @@ func (v *Overrides) text(name string) string {
 
 // trimmed removes the line end of a report that is about a single flag.
 func trimmed(err error) error {
-	var invalid *option.InvalidError
-	if errors.As(err, &invalid) {
+	if _, ok := errors.AsType[*option.InvalidError](err); ok {
 		return errors.New(strings.TrimSpace(err.Error()))
 	}
 	return err

@@ -99,7 +99,7 @@ func (s *Source) stageForBacklog(d *destination, m *Message) {
 			return
 		}
 	}
-	r := &backlogRoute{provenance: provenance{kind: m.kind, origin: s.account}}
+	r := &backlogRoute{kind: m.kind, origin: s.account}
 	r.receivers = append(r.first[:0], receiver)
 	if s.stagesActive() {
 		r.publisher = s.identity(s.pipeline.Reads(transform.OnDeliver))

@@ -60,7 +60,7 @@ func forEachSeed(t *testing.T, build func(*model)) {
 	for seed := range testsize.Pick[uint64](100, 5000) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := &model{Rand: rand.New(rand.NewPCG(seed, 0)), network: network{t: t}, deployed: seed%4 == 0}
+				m := &model{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, deployed: seed%4 == 0}
 				defer func() {
 					if t.Failed() {
 						t.Log("the operations were:\n" + strings.Join(m.journal, "\n"))

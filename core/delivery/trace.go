@@ -156,8 +156,8 @@ func (s *Source) offerTraced(d *destination, m *Message) offerResult {
 		reason = skipLimit
 	}
 	t.Egress(msgtrace.Egress{
-		Endpoint: msgtrace.Endpoint{ID: target.id, Name: target.subscriber.Name()},
-		Account:  d.sub.account.name, Subject: subscribed, Queue: d.sub.queue, Error: reason.String(),
+		ID: target.id, Name: target.subscriber.Name(),
+		Account: d.sub.account.name, Subject: subscribed, Queue: d.sub.queue, Error: reason.String(),
 	})
 	return offerResult{accepted: reason == deliverable}
 }

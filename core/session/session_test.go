@@ -378,7 +378,7 @@ type leaf struct {
 }
 
 func (l *leaf) ID() uint64                            { return l.id }
-func (*leaf) Inspect() LeafStats                      { return LeafStats{Stats: Stats{Account: "A"}} }
+func (*leaf) Inspect() LeafStats                      { return LeafStats{Account: "A"} }
 func (*leaf) Subscriptions() []*delivery.Subscription { return nil }
 func (*leaf) Review()                                 {}
 func (*leaf) LeasedIdentity() *auth.Identity          { return &auth.Identity{User: "ann"} }

@@ -1,6 +1,7 @@
 package subject
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -142,10 +143,8 @@ func rows(alphabet []string, most int) []string {
 // splitMatches is the definition of matching, written down plainly.
 func splitMatches(pattern, literal string) bool {
 	p, l := strings.Split(pattern, "."), strings.Split(literal, ".")
-	for _, token := range l {
-		if token == "" {
-			return false
-		}
+	if slices.Contains(l, "") {
+		return false
 	}
 	for i, token := range p {
 		switch {

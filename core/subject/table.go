@@ -1,5 +1,7 @@
 package subject
 
+import "maps"
+
 // table is a map that gives memory back: Go's own keeps what it once grew to.
 type table[V any] struct {
 	m    map[string]V
@@ -41,8 +43,6 @@ func (t *table[V]) delete(key string) bool {
 
 func (t *table[V]) shrink() {
 	m := make(map[string]V, len(t.m))
-	for key, v := range t.m {
-		m[key] = v
-	}
+	maps.Copy(m, t.m)
 	t.m, t.peak = m, len(m)
 }

@@ -89,7 +89,7 @@ func (r *round) runUnit(ctx context.Context, a *account, u *unit) {
 	s.mu.Unlock()
 
 	after := slices.Clone(before)
-	worker := reconciler{round: r, client: client{host: s.host, account: a.name}, isTenant: isTenant}
+	worker := reconciler{round: r, host: s.host, account: a.name, isTenant: isTenant}
 	worker.reconcile(ctx, after)
 	worker.close()
 	if r.mode == inspect && ctx.Err() != nil { // what was known before says more

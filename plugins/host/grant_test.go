@@ -20,7 +20,7 @@ func speaker(t *testing.T, g grant) (*driverHost, *broker.Broker) {
 	e := Environment{Broker: func() *broker.Broker { return b }, Server: sdk.Server{Host: "here"}}
 	e.setDefaults()
 	t.Cleanup(e.requester.Close)
-	return newDriverHost(&e, &planned{name: "driver", linkOptions: linkOptions{grant: g}}), b
+	return newDriverHost(&e, &planned{name: "driver", grant: g}), b
 }
 
 func TestSpeakingIsGranted(t *testing.T) {

@@ -57,7 +57,7 @@ func (l *localCopy) peers(a *meta.Assignment, status *consensus.Status) []report
 	slices.Sort(servers)
 	peers := make([]report.Peer, len(servers))
 	for i, server := range servers {
-		member := consensus.MemberStatus{Member: consensus.Member{Server: server}, Online: l.cluster.online(server)}
+		member := consensus.MemberStatus{Server: server, Online: l.cluster.online(server)}
 		for _, m := range status.Members {
 			if m.Server == server && !member.Current { // two incarnations of a server may both be members for a while
 				member = m

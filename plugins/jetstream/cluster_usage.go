@@ -150,7 +150,7 @@ func (c *cluster) gatherUsage(ctx context.Context, account string) (all []server
 func (r *request) clusterAccountInfo(response *api.AccountInfoResponse) error {
 	c, limits := r.js.cluster, r.account.limits.Load()
 	info := &api.AccountInfo{
-		Usage: api.Usage{Limits: limits.Limits}, Domain: r.js.Domain, API: api.Calls{Level: api.Level},
+		Limits: limits.Limits, Domain: r.js.Domain, API: api.Calls{Level: api.Level},
 	}
 	var tiers [maxReplicas + 1]api.Usage
 	for _, server := range c.gatherUsage(r, r.accountName) {

@@ -57,7 +57,7 @@ func withUpstream(t *testing.T, config string, test func(*scriptedUpstream)) {
 		defer e.Close(t.Context())
 		u.js, err = Start(Options{
 			Broker: b, Engine: e, Clock: clock.System(), Log: log,
-			Store: func(api.Storage) string { return "main" }, Settings: Settings{MaxMemory: -1, MaxFile: -1},
+			Store: func(api.Storage) string { return "main" }, MaxMemory: -1, MaxFile: -1,
 		})
 		u.check(err)
 		defer u.js.Close()

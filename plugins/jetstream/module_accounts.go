@@ -28,12 +28,11 @@ func writtenLimits(l *config.AccountJetStream) AccountLimits {
 	if l == nil {
 		return AccountLimits{Limits: api.Unlimited()}
 	}
-	return AccountLimits{Limits: api.Limits{
+	return AccountLimits{
 		MaxMemory: l.MaxMemory, MaxStorage: l.MaxStore,
 		MaxStreams: int(l.MaxStreams), MaxConsumers: int(l.MaxConsumers),
 		MaxAckPending: int(l.MaxAckPending), MaxBytesRequired: l.MaxBytesRequired,
-		MemoryMaxStreamBytes: l.MemoryMaxStreamBytes, DiskMaxStreamBytes: l.DiskMaxStreamBytes,
-	}}
+		MemoryMaxStreamBytes: l.MemoryMaxStreamBytes, DiskMaxStreamBytes: l.DiskMaxStreamBytes}
 }
 
 // dynamicLimits returns the JetStream limits of an account that is not configured.

@@ -106,7 +106,7 @@ func (s *testServer) start() {
 	}
 	s.js, err = Start(Options{
 		Broker: s.broker, Engine: e, Clock: s.clock, Log: s.log,
-		Store: func(api.Storage) string { return "main" }, Settings: Settings{MaxMemory: -1, MaxFile: -1},
+		Store: func(api.Storage) string { return "main" }, MaxMemory: -1, MaxFile: -1,
 	})
 	if err != nil {
 		s.t.Fatal(err)

@@ -19,8 +19,7 @@ func (e *StatusError) Error() string { return e.Text }
 
 // statusOf returns the HTTP status of an error. The default is 400.
 func statusOf(err error) int {
-	var own *StatusError
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[*StatusError](err); ok {
 		return own.Status
 	}
 	return http.StatusBadRequest

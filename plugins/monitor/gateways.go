@@ -87,7 +87,7 @@ func (g *Gateways) byCluster() (all []*gatewayTraffic) {
 			return cmp.Compare(t.Name, name)
 		})
 		if !found {
-			all = slices.Insert(all, i, &gatewayTraffic{GatewayStat: GatewayStat{Name: name}})
+			all = slices.Insert(all, i, &gatewayTraffic{Name: name})
 		}
 		return all[i]
 	}

@@ -79,7 +79,7 @@ func (t *peerTable) record(r *peerReport, now time.Time) (discovered bool) {
 	}
 	e, known := t.peers[id]
 	if !known {
-		e = &peerEntry{Peer: Peer{ID: id}, counts: map[string]connectionCount{}}
+		e = &peerEntry{ID: id, counts: map[string]connectionCount{}}
 		t.peers[id] = e
 	}
 	e.Name = r.Server.Name

@@ -90,8 +90,8 @@ func (x *explanation) applyMappings(ctx context.Context, r route) route {
 		return r
 	}
 	e := Encounter{
-		Usage: Usage{Name: "(mappings)", Driver: "mapping"},
-		Hook:  transform.OnPublish, Subject: x.Subject, Dependence: mapping.Driver{}.Describe().Dependence,
+		Name: "(mappings)", Driver: "mapping",
+		Hook: transform.OnPublish, Subject: x.Subject, Dependence: mapping.Driver{}.Describe().Dependence,
 	}
 	next := x.evaluate(ctx, &passage.Stage{Hook: e.Hook, Transformer: x.Mappings, Reads: transform.Subject}, &e)
 	x.encounters = append(x.encounters, e)
@@ -135,8 +135,8 @@ func (x *explanation) atStage(ctx context.Context, s *passage.Stage, r route) ro
 }
 
 func (x *explanation) encounter(s *passage.Stage, name string) Encounter {
-	e := Encounter{Hook: s.Hook, Subject: name, Dependence: s.Dependence}
-	e.Usage = x.owner.stats.usage(x.pipeline.plan, s.Name)
+	e := Encounter{Hook: s.Hook, Subject: name, Dependence: s.Dependence,
+		Usage: x.owner.stats.usage(x.pipeline.plan, s.Name)}
 	if subject.HasWildcard(name) {
 		e.Dependence = transform.OnMessage
 	}

@@ -251,7 +251,7 @@ func (c faultCase) checkAccepted(t *testing.T, got []int, keys int) {
 
 func TestDeletingTheMessageThatBlocksTheOnlySlotLetsOthersPass(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		h := &faultyHandler{faultCase: faultCase{fault: "502", hit: 1}}
+		h := &faultyHandler{fault: "502", hit: 1}
 		s := startSite(t, 1, endpoints(newReceiver(t).start(h.handle).endpoint("billing", oneSlot)))
 		s.createConsumer("billing", 3)
 		s.publish("a 0", "a 1", "a 2")

@@ -27,8 +27,7 @@ func EncodeFailure(err error) *pluginpb.Failure {
 		return nil
 	}
 	m := &pluginpb.Failure{Text: strings.ToValidUTF8(err.Error(), "\uFFFD")}
-	var document *auth.DocumentError
-	if errors.As(err, &document) {
+	if document, ok := errors.AsType[*auth.DocumentError](err); ok {
 		m.Kind = pluginpb.Failure_DOCUMENT
 		m.Account = document.Account
 		m.Invalid = document.Invalid

@@ -146,7 +146,7 @@ func TestChanges(t *testing.T) {
 func TestAlter(t *testing.T) {
 	original := transform.Message{Subject: []byte("s"), Reply: []byte("r"), Header: []byte("h"), Payload: []byte("p")}
 	other := transform.Message{Subject: []byte("S"), Header: []byte("H"), Payload: []byte("P")}
-	for parts := transform.Parts(0); parts < 1<<5; parts++ {
+	for parts := range transform.Parts(1 << 5) {
 		a := new(transform.Answer)
 		a.Alter(parts, &other)
 		a.Replace(transform.ChangeOf(parts, &other))

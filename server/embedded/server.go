@@ -50,7 +50,7 @@ func New(o Options) (*Server, error) {
 	s.node = node.New(context.Background(), node.Config{
 		Modules: modules, Options: c, File: o.ConfigFile, Load: s.loader(o), Registry: registry, Log: s.log,
 		Quit:       func() { go s.Shutdown() },
-		DontListen: o.DontListen, TemporaryStore: true, Hooks: node.Hooks{Clock: o.Clock},
+		DontListen: o.DontListen, TemporaryStore: true, Clock: o.Clock,
 	})
 	return s, nil
 }

@@ -67,8 +67,7 @@ func redactChange(err error, old, next *config.Options) error {
 // withPosition returns the text of err on one line, followed by the position if it is a syntax error.
 func withPosition(err error) string {
 	text := strings.TrimSuffix(err.Error(), "\n")
-	var syntax *conf.SyntaxError
-	if errors.As(err, &syntax) {
+	if syntax, ok := errors.AsType[*conf.SyntaxError](err); ok {
 		text += " (" + syntax.Pos.String() + ")"
 	}
 	return text

@@ -95,8 +95,7 @@ func (ms Modules) CheckDriversIn(o *config.Options, plugins *host.Plugins) (unch
 	files := filetext.Of(o.Written)
 	var all option.Report
 	for _, err := range errs {
-		var invalid *option.InvalidError
-		if errors.As(err, &invalid) {
+		if invalid, ok := errors.AsType[*option.InvalidError](err); ok {
 			all.Errors = append(all.Errors, invalid.Report.Errors...)
 			all.Warnings = append(all.Warnings, invalid.Report.Warnings...)
 		} else if err != nil {

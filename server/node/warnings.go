@@ -128,11 +128,10 @@ func (w *warnings) omittedMetrics() []wiring.PluginCondition {
 	if omitted == 0 {
 		return nil
 	}
-	return []wiring.PluginCondition{{Name: w.ownName(), Condition: diagnosis.Condition{
+	return []wiring.PluginCondition{{Name: w.ownName(),
 		State:   diagnosis.Serving,
 		Summary: fmt.Sprintf("leaves %d of its accounts, streams, consumers and sources out of /metrics", omitted),
-		Advice:  "Raise `metrics_limit` and reload, if you want alerts for them.",
-	}}}
+		Advice:  "Raise `metrics_limit` and reload, if you want alerts for them."}}
 }
 
 // brokenLinks reports gateways and leaf node remotes. Doctor compares the routes of all servers itself.

@@ -26,7 +26,7 @@ const (
 // clientRules are about slow consumers, dropped messages and refused handshakes.
 func (w *warnings) clientRules() []counterRule {
 	rules := []counterRule{{
-		counterName: counterName{kind: "slow"}, reading: uint64(w.slowConsumers()), window: clientWindow,
+		kind: "slow", reading: uint64(w.slowConsumers()), window: clientWindow,
 		name: w.ownName(),
 		summary: func(n uint64, when string) string {
 			return fmt.Sprintf("has detected %s %s, which may have lost messages", counted(n, "slow consumer"), when)

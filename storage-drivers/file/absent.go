@@ -89,9 +89,8 @@ func (s *Store) probe(name string) (exists, givenUp bool, err error) {
 }
 
 func (s *Store) absentError(name string) error {
-	return &storage.DamageError{Damage: storage.Damage{
+	return &storage.DamageError{
 		Where: s.disk.Place(name), Acknowledged: true, Missing: true,
 		Why: "a file with the last writes before a crash is missing or cut off. Put it back. To give those " +
-			"writes up, run `trellis doctor -c FILE`",
-	}}
+			"writes up, run `trellis doctor -c FILE`"}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,9 +23,7 @@ import (
 func settings(t testing.TB, more map[string]any) string {
 	t.Helper()
 	all := map[string]any{"dir": t.TempDir(), "journal_size": 64 << 10, "segment_size": 16 << 10, "max_open_files": 2}
-	for key, value := range more {
-		all[key] = value
-	}
+	maps.Copy(all, more)
 	text, err := json.Marshal(all)
 	if err != nil {
 		t.Fatal(err)

@@ -68,9 +68,8 @@ func (s *Store) create(cause error) error {
 		return err
 	}
 	if !unused {
-		return &storage.DamageError{Damage: storage.Damage{
-			Where: s.disk.Place(""), Why: fmt.Sprintf("%v, but there are files of a store", cause), Acknowledged: true,
-		}}
+		return &storage.DamageError{
+			Where: s.disk.Place(""), Why: fmt.Sprintf("%v, but there are files of a store", cause), Acknowledged: true}
 	}
 	if err := s.clear(journalDir); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -94,9 +95,7 @@ func startSized(t *testing.T, limit int64, more map[string]any) *sized {
 		"journal_size": 128 << 20 / scale, "segment_size": 64 << 20 / scale, "reserve": 1 << 30 / scale,
 		"max_open_files": 1024,
 	}
-	for key, value := range more {
-		s.more[key] = value
-	}
+	maps.Copy(s.more, more)
 	s.open()
 	t.Cleanup(s.close)
 	return s
@@ -387,9 +386,7 @@ func TestLimitBoundsAllFiles(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { // no time passes: only the limit makes the store reclaim
 				more := map[string]any{"segment_size": 1 << 20} // low enough for these batches to be placed
-				for key, value := range c.more {
-					more[key] = value
-				}
+				maps.Copy(more, c.more)
 				s := startSized(t, limit, more)
 				c.work(s)
 				s.disk.note()

@@ -376,7 +376,7 @@ type spoiling struct {
 
 func (s spoiling) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	if slices.Contains(s.logs, q.Log) {
-		return &storage.DamageError{Damage: storage.Damage{Log: q.Log, Range: storage.Range{First: 1, Last: 1 << 40}}}
+		return &storage.DamageError{Log: q.Log, Range: storage.Range{First: 1, Last: 1 << 40}}
 	}
 	return s.Store.Read(ctx, q, f)
 }

@@ -271,9 +271,8 @@ func (s *store) eachEntry(ctx context.Context, log storage.LogID, r storage.Rang
 }
 
 func wrongChecksum(log storage.LogID, seq uint64) error {
-	return &storage.DamageError{Damage: storage.Damage{
-		Log: log, Range: single(seq), Where: "the local store", Why: "wrong checksum", Acknowledged: true,
-	}}
+	return &storage.DamageError{
+		Log: log, Range: single(seq), Where: "the local store", Why: "wrong checksum", Acknowledged: true}
 }
 
 // attachment reads a table or a patch.

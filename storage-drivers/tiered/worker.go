@@ -31,7 +31,7 @@ type worker struct {
 
 func newWorker(s *store) *worker {
 	return &worker{
-		store: s, lessee: lessee{leased: set[string]{}}, planner: planner{skipUntil: make(map[storage.LogID]time.Time)},
+		store: s, leased: set[string]{}, skipUntil: make(map[storage.LogID]time.Time),
 		obstacles: newObstacles(),
 	}
 }

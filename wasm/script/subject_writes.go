@@ -2,6 +2,8 @@
 
 package script
 
+import "slices"
+
 // maxNesting is how many enclosing literals are examined for each use of the name, which keeps the time linear.
 const maxNesting = 16
 
@@ -105,11 +107,11 @@ func (ts tokens) messageUses() map[int]bool {
 // exportedParameters returns the start of the default export's parameter list, or -1.
 func (ts tokens) exportedParameters() int {
 	name := ""
-	for i := len(ts) - 1; i >= 0; i-- {
+	for i, t := range slices.Backward(ts) {
 		if ts.is(i+1, "as") && ts.is(i+2, "default") {
-			name = ts[i].text
+			name = t.text
 		}
-		declares := ts[i].parent < 0 && ts.is(i, name) && ts.is(i-1, "var", "function")
+		declares := t.parent < 0 && ts.is(i, name) && ts.is(i-1, "var", "function")
 		if !declares {
 			continue
 		}

@@ -125,7 +125,7 @@ func starred(destination string) string {
 func inverse(source, destination string) string {
 	places := make(map[int]int) // source wildcard to destination wildcard
 	made := 0
-	for _, token := range strings.Split(destination, ".") {
+	for token := range strings.SplitSeq(destination, ".") {
 		if n, ok := mapping.WildcardIn(token); ok {
 			made++
 			if places[n] == 0 {

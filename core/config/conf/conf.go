@@ -59,7 +59,7 @@ func ParseDocument(name string, data []byte) (*syntax.Document, error) {
 		return nil, err
 	}
 	d := syntax.NewDocument()
-	p := parser{scanner: scanner{file: name, text: text, line: 1, document: d}}
+	p := parser{file: name, text: text, line: 1, document: d}
 	root, err := p.parseRoot()
 	if err != nil {
 		return nil, err
@@ -84,9 +84,9 @@ func (w surroundings) parse(name string, data []byte, path []string) (*option.Va
 		return nil, err
 	}
 	p := parser{
-		scanner: scanner{file: name, text: text, line: 1},
-		world:   w,
-		path:    path,
+		file: name, text: text, line: 1,
+		world: w,
+		path:  path,
 	}
 	return p.parseRoot()
 }

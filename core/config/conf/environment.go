@@ -32,7 +32,7 @@ func literal(name, text string, parsed *option.Value, err error, pos option.Posi
 // literalText returns a variable's text without a final line ending, which secrets copied from files often have. A
 // text that is one quoted string is unquoted.
 func literalText(text string) string {
-	p := parser{scanner: scanner{text: strings.TrimSpace(text), line: 1}}
+	p := parser{text: strings.TrimSpace(text), line: 1}
 	if r := p.peek(); r == '"' || r == '\'' {
 		if quoted, err := p.parseQuoted(option.Position{}); err == nil && p.atEnd() {
 			return quoted.Text
@@ -71,7 +71,7 @@ func takesLiteralText(key string) bool { return strings.EqualFold(key, "dsn") }
 func (w surroundings) parseVariable(name, text string, pos option.Position) (*option.Value, error) {
 	const key = "pk"
 	w.expansion = nil // only what is written in a file is expanded
-	p := parser{scanner: scanner{text: key + "=" + text, line: 1}, world: w}
+	p := parser{text: key + "=" + text, line: 1, world: w}
 	root, err := p.parseRoot()
 	if err != nil {
 		return nil, err

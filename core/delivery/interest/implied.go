@@ -18,10 +18,10 @@ func (l *Leafs) SetImplied(find func() (all, entry []string)) {
 		w.changeEntryGroup(l.entry, entry)
 	}
 	for _, name := range next { // first, so that a subject that stays is never withdrawn
-		l.addLocked(heldKey{interestKey: interestKey{subject: name}}, 1)
+		l.addLocked(heldKey{subject: name}, 1)
 	}
 	for _, name := range l.implied {
-		l.addLocked(heldKey{interestKey: interestKey{subject: name}}, -1)
+		l.addLocked(heldKey{subject: name}, -1)
 	}
 	l.implied, l.entry = next, entry
 }

@@ -34,7 +34,7 @@ func (host) IsClosedSubject(string, []byte) bool { return false }
 
 func start(t *testing.T, stages ...pipeline.Stage) (*runner.Runner, host) {
 	accounts := host{}
-	for _, name := range strings.Fields("A B C D E F") {
+	for name := range strings.FieldsSeq("A B C D E F") {
 		accounts[name] = &runner.Account{Name: name}
 	}
 	r := new(runner.Runner)
@@ -202,7 +202,7 @@ func TestRefusedReservationLeavesTheTotalUnchanged(t *testing.T) {
 	t.Parallel()
 	const perAccount = 16 << 20
 	r, accounts := start(t)
-	for _, name := range strings.Fields("A B C D") {
+	for name := range strings.FieldsSeq("A B C D") {
 		if !r.ReserveBlocked(accounts[name], perAccount) || r.ReserveBlocked(accounts[name], 1) {
 			t.Fatalf("the limit of account %s is not where it should be", name)
 		}

@@ -290,10 +290,8 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 		return nil
 	}
 	b := &binding{
-		LeafLink: delivery.LeafLink{
-			Account: a, RemoteAccount: c.Account, Cluster: c.Cluster, Spoke: c.Hub,
-			Isolated: c.Isolate || m.options.Load().Isolate,
-		},
+		Account: a, RemoteAccount: c.Account, Cluster: c.Cluster, Spoke: c.Hub,
+		Isolated: c.Isolate || m.options.Load().Isolate,
 		remote: peer.Remote{
 			ID: c.ID, Name: c.Name, Headers: c.Headers, Tracing: c.Proto >= peerproto.VersionTracing,
 			Extensions: c.Extensions, Limits: l.assumedLimits(0), JetStream: c.JetStream,

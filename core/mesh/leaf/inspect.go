@@ -85,10 +85,9 @@ func (l *link) Subscriptions() []*delivery.Subscription { return l.conn.Interest
 // Inspect implements [session.Leaf].
 func (l *link) Inspect() session.LeafStats {
 	c := l.conn.Stats()
-	st := session.LeafStats{Remote: c.Addr, RTT: c.RTT, Solicited: l.dialer != nil, Stats: session.Stats{
+	st := session.LeafStats{Remote: c.Addr, RTT: c.RTT, Solicited: l.dialer != nil,
 		Start: c.Start, LastActivity: c.LastActivity, Pending: c.Pending, In: c.Received, Out: c.Sent,
-		Subscriptions: c.Subscriptions,
-	}}
+		Subscriptions: c.Subscriptions}
 	st.WebSocket = l.ws != nil
 	if t := l.tls.Load(); t != nil {
 		st.TLS = &t.state

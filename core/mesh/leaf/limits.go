@@ -40,7 +40,7 @@ func (l *link) applyLimits(b *binding) {
 	l.maxSubs.Store(subs)
 	if announced := limits.Announced(); b.remote.Extensions.Limits && announced != l.announced {
 		l.announced = announced
-		l.conn.Send((&peerproto.LeafInfo{Info: peerproto.Info{Limits: announced}}).Line())
+		l.conn.Send((&peerproto.LeafInfo{Limits: announced}).Line())
 	}
 }
 

@@ -39,9 +39,9 @@ func (l *link) reviewPermissions(b *binding) {
 	}
 	b.login.rules = rules
 	b.gate.Store(next)
-	update := peerproto.LeafInfo{NewPermissions: true}
-	update.Import = announcedLists(user.Subscribe)
-	update.Export = announcedLists(user.Publish)
+	update := peerproto.LeafInfo{NewPermissions: true,
+		Import: announcedLists(user.Subscribe),
+		Export: announcedLists(user.Publish)}
 	l.conn.Send(update.Line())
 	l.refreshInterest(next)
 }

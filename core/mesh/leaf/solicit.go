@@ -125,7 +125,7 @@ func (l *link) requestCompression() {
 		return
 	}
 	l.expectAnswer()
-	l.conn.Send((&peerproto.LeafInfo{Info: peerproto.Info{Compression: mode}, ConnectionID: l.ID()}).Line())
+	l.conn.Send((&peerproto.LeafInfo{Compression: mode, ConnectionID: l.ID()}).Line())
 	l.conn.StartCompression(setting)
 }
 
@@ -209,10 +209,8 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 	}
 	l.dialer.learn(info, n.url)
 	b := &binding{
-		LeafLink: delivery.LeafLink{
-			Account: n.account, RemoteAccount: info.BoundAccount, Cluster: hub.Cluster, Spoke: !r.Hub,
-			Isolated: r.Isolate || m.options.Load().Isolate,
-		},
+		Account: n.account, RemoteAccount: info.BoundAccount, Cluster: hub.Cluster, Spoke: !r.Hub,
+		Isolated: r.Isolate || m.options.Load().Isolate,
 		remote: peer.Remote{
 			ID: hub.ID, Name: hub.Name, Headers: hub.Headers, Tracing: hub.Proto >= peerproto.VersionTracing,
 			Extensions: info.Extensions, Limits: l.assumedLimits(hub.MaxPayload), JetStream: hub.JetStream,

@@ -91,7 +91,7 @@ func (r *Router) Routes(withInterest bool) []Route {
 			routes = append(routes, Route{
 				RemoteID: rt.info.ID, RemoteName: rt.info.Name, Solicited: solicited, Configured: configured,
 				Account: rt.account, Import: rt.info.Import, Export: rt.info.Export,
-				Stats: peer.Stats{Compression: rt.compression},
+				Compression: rt.compression,
 			})
 		}
 	}

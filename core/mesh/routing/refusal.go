@@ -54,10 +54,9 @@ func isTLSRefusal(err error) bool {
 
 // refusal returns why a route that was never confirmed has closed, or false if neither side has given a reason.
 func (rt *route) refusal() (f recentRefusal, refused bool) {
-	f = recentRefusal{at: rt.router.clock.Now(), serverID: rt.offered.id, Refusal: Refusal{
+	f = recentRefusal{at: rt.router.clock.Now(), serverID: rt.offered.id,
 		Server: fmt.Sprintf("%.*s", maxRefusalText, rt.offered.name), Reason: rt.reason,
-		Text: fmt.Sprintf("%.*s", maxRefusalText, rt.conn.Complaint()),
-	}}
+		Text: fmt.Sprintf("%.*s", maxRefusalText, rt.conn.Complaint())}
 	switch {
 	case f.Text == "":
 		return f, false

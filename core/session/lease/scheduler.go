@@ -111,7 +111,7 @@ func (s *Scheduler) backendLocked(name string) *backend {
 	b := s.backends[name]
 	if b == nil {
 		b = &backend{
-			Backend: Backend{Name: name}, load: load{limit: firstRenewals}, pausedUsers: make(map[string]userPause),
+			Name: name, load: load{limit: firstRenewals}, pausedUsers: make(map[string]userPause),
 		}
 		s.backends[name] = b
 	}

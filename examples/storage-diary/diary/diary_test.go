@@ -106,8 +106,7 @@ func TestDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		store, _, err := tryOpen(t, path)
-		var damage *storage.DamageError
-		if !errors.As(err, &damage) {
+		if _, ok := errors.AsType[*storage.DamageError](err); !ok {
 			if err == nil {
 				_, _ = store.Close(context.Background())
 			}

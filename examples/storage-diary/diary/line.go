@@ -64,9 +64,7 @@ func replay(path string) (*contents, int64, error) {
 		}
 		if err != nil {
 			return nil, 0, &storage.DamageError{
-				Damage: storage.Damage{
-					Where: place(path, end), Bytes: uint64(len(line)), Why: err.Error(), Acknowledged: true,
-				},
+				Where: place(path, end), Bytes: uint64(len(line)), Why: err.Error(), Acknowledged: true,
 			}
 		}
 		c.epoch = max(c.epoch, e.Epoch)

@@ -21,7 +21,7 @@ type linkWrite struct {
 }
 
 func newLink(size int) *link {
-	return &link{Scheduler: Scheduler[int, int]{Limit: 24 << 20}, size: size, random: rand.New(rand.NewPCG(3, 4))}
+	return &link{Limit: 24 << 20, size: size, random: rand.New(rand.NewPCG(3, 4))}
 }
 
 // run returns the rate in MB/s, and the longest time of a write. The latency varies by a tenth.

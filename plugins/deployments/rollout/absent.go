@@ -48,7 +48,7 @@ type Absent struct{ m *Manager } // which only makes requests
 
 // Veto refuses every version that another server prepares, until Close. It lets removals pass.
 func Veto(cluster *Cluster, reason error) Absent {
-	m := &Manager{Options: Options{Cluster: cluster, Log: slog.New(slog.DiscardHandler)}}
+	m := &Manager{Cluster: cluster, Log: slog.New(slog.DiscardHandler)}
 	m.returning = m.knowsCluster()
 	m.steps = transport.NewMethod(cluster.Transport, stepMethod, transport.JSON,
 		func(_ context.Context, q stepRequest) (r stepResponse, _ error) {

@@ -177,7 +177,7 @@ var errSuperseded = errors.New("the record has changed")
 
 // rollBackFailing returns to the version that ran before an entry.
 func (m *Manager) rollBackFailing(ctx context.Context, e *entry, reason string) error {
-	c := &coordinator{Manager: m, Request: Request{Owner: e.Owner, Name: e.Name}, action: api.AutoRollback}
+	c := &coordinator{Manager: m, Owner: e.Owner, Name: e.Name, action: api.AutoRollback}
 	_, err := c.run(ctx, func(base *Record) (*Record, error) {
 		if base == nil || base.ID != e.ID {
 			return nil, errSuperseded
@@ -212,7 +212,7 @@ func (m *Manager) isFromNewerBackup(e *entry, adopted *Record) bool {
 
 // adopt commits a record that this cluster has not committed, unless it has one of that name that is not older.
 func (m *Manager) adopt(ctx context.Context, e *entry) error {
-	c := &coordinator{Manager: m, Request: Request{Owner: e.Owner, Name: e.Name}}
+	c := &coordinator{Manager: m, Owner: e.Owner, Name: e.Name}
 	_, err := c.run(ctx, func(base *Record) (*Record, error) {
 		switch {
 		case base == nil:

@@ -17,7 +17,7 @@ import (
 // "-" stands for a removal.
 func recordOf(drivers string) *Record {
 	r := &Record{ID: "released", Name: "n"}
-	for _, driver := range strings.Fields(drivers) {
+	for driver := range strings.FieldsSeq(drivers) {
 		if driver == "-" {
 			r = r.after(api.Change{Action: api.Remove, Time: time.Now().UTC()}, nil)
 			continue
@@ -31,7 +31,7 @@ func recordOf(drivers string) *Record {
 // A restored server may get the cluster's records before it has stored the cluster's ID.
 func TestNewerBackupStaysUntilTheServerHasJoined(t *testing.T) {
 	t.Parallel()
-	m := &Manager{Options: Options{Cluster: &Cluster{Meta: new(meta.Cluster)}}}
+	m := &Manager{Cluster: &Cluster{Meta: new(meta.Cluster)}}
 	adopted := recordOf("first")
 	removed := adopted.after(api.Change{Action: api.Remove, Time: time.Now().UTC()}, nil)
 	for _, cluster := range []meta.ID{{}, {1}} {

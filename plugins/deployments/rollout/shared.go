@@ -124,7 +124,7 @@ func (m *Manager) awaitAdoption(ctx context.Context, foreign *committed) error {
 			return nil // it has been removed
 		}
 		if e.Cluster == m.Cluster.Meta.ID() {
-			c := &coordinator{Manager: m, Request: Request{Owner: e.Owner, Name: e.Name}, id: e.ID}
+			c := &coordinator{Manager: m, Owner: e.Owner, Name: e.Name, id: e.ID}
 			return c.confirmAll()
 		}
 		if time.Since(began) > adoptionTime {

@@ -15,7 +15,7 @@ func TestInterruptedMoveKeepsTheLatestRecords(t *testing.T) {
 	record := func(name string, number uint64) *committed {
 		v := &api.Version{Number: number, Digest: api.Digest(module)}
 		history := []api.Change{{Time: time.Unix(int64(number), 0), Version: v}}
-		return &committed{Record: Record{Name: name, History: history}}
+		return &committed{Name: name, History: history}
 	}
 	from, to := Store{Store: openStore(t, "from")}, Store{Store: openStore(t, "to"), Preferred: true}
 	source, target := local(from), local(to)

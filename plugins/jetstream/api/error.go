@@ -28,8 +28,7 @@ func (e *Error) With(details ...any) *Error {
 
 // AsError returns the API error that err is or wraps. Otherwise it returns instead, with err as its detail.
 func AsError(err error, instead *Error) *Error {
-	var known *Error
-	if errors.As(err, &known) {
+	if known, ok := errors.AsType[*Error](err); ok {
 		return known
 	}
 	return instead.With(err)

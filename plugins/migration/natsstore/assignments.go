@@ -31,7 +31,7 @@ type Assignment struct {
 
 // Empty returns the stream as it is before its first message, without consumers.
 func (a *Assignment) Empty() (*Stream, error) {
-	s := &Stream{Location: Location{Account: a.Account, Name: a.Name}, Config: a.Config, Indexed: true}
+	s := &Stream{Account: a.Account, Name: a.Name, Config: a.Config, Indexed: true}
 	if err := json.Unmarshal(a.Config, &s.settings); err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package stan
 
 import (
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/plugins/streaming/importer"
 	"github.com/trellismq/trellis/plugins/streaming/monitoring"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/plugins/streams/store"
@@ -32,7 +31,7 @@ func ConfiguredOptions(c *config.Streaming) Options {
 func ConfiguredTarget(c *config.Streaming, plan *store.Plan, e *engine.Engine) Target {
 	return Target{
 		Engine: e, ClusterID: c.ClusterID, Clustered: c.Clustered,
-		ImportOptions: importer.ImportOptions{Store: plan.Of(store.Streaming), StoreType: StoreType(plan)},
+		Store: plan.Of(store.Streaming), StoreType: StoreType(plan),
 	}
 }
 

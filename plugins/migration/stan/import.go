@@ -91,7 +91,7 @@ func checkedInfo(ctx context.Context, from Source, r *reader, clusterID string) 
 		return nil, errors.New("its server record is missing, so it cannot be matched with a Raft log")
 	case info == nil:
 		r.Log.Warn("No server state recovered but channels present; using the configured cluster ID")
-		return &serverInfo{ImportedInfo: importer.ImportedInfo{ClusterID: clusterID}}, nil
+		return &serverInfo{ClusterID: clusterID}, nil
 	case info.ClusterID != clusterID:
 		err = fmt.Errorf("cluster ID %q does not match recovered value of %q", clusterID, info.ClusterID)
 	case info.nodeID == "" && r.RaftLog != "":

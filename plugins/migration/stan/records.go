@@ -92,15 +92,14 @@ func decodeServerInfo(record []byte) (*serverInfo, error) {
 	if err == nil && f.text(serverClusterID) == "" {
 		err = errors.New("the server record has no cluster ID")
 	}
-	return &serverInfo{nodeID: f.text(serverNodeID), ImportedInfo: importer.ImportedInfo{
+	return &serverInfo{nodeID: f.text(serverNodeID),
 		ClusterID:   f.text(serverClusterID),
 		Discovery:   f.text(serverDiscovery),
 		Publish:     f.text(serverPublish),
 		Subscribe:   f.text(serverSubscribe),
 		Unsubscribe: f.text(serverUnsubscribe),
 		Close:       f.text(serverClose),
-		SubClose:    f.text(serverSubClose),
-	}}, err
+		SubClose:    f.text(serverSubClose)}, err
 }
 
 func decodeClient(record []byte) (importer.ImportedClient, error) {

@@ -34,7 +34,7 @@ type Store struct {
 func Default() Store {
 	return Store{
 		MaxChannels: 100,
-		Channel:     Channel{MaxMessages: 1_000_000, MaxBytes: 1_024_000_000, MaxSubscriptions: 1000},
+		MaxMessages: 1_000_000, MaxBytes: 1_024_000_000, MaxSubscriptions: 1000,
 	}
 }
 

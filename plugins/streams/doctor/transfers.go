@@ -64,12 +64,11 @@ func (r *Report) AddTransfers(all []transfer.Status, trends *TransferTrends, now
 				"If the mirror is new, wait for it. Otherwise check the bandwidth to the upstream, and its store.")})
 		}
 		if s.Missed > 0 {
-			notes = append(notes, Finding{Name: name, Server: r.Server, Condition: diagnosis.Condition{
+			notes = append(notes, Finding{Name: name, Server: r.Server,
 				State:   diagnosis.Serving,
 				Warning: trends.missed.Increase(name, missedWindow) > 0,
 				Summary: fmt.Sprintf("has missed %d messages, which were removed before they were copied", s.Missed),
-				Advice:  "Raise the limits of the stream that it reads, or give that stream `discard: new`.",
-			}})
+				Advice:  "Raise the limits of the stream that it reads, or give that stream `discard: new`."})
 		}
 	}
 	r.Findings = slices.Concat(r.Findings, shorten(stalls, "are stalled"), shorten(notes, "have missed messages"))

@@ -74,10 +74,9 @@ func (e *Evidence) missingRoutes() (findings []Finding) {
 func (e *Evidence) uncheckedServers() (findings []Finding) {
 	for _, r := range e.Reports[1:] {
 		if r.Failure == nil && !r.ChecksWarnings {
-			findings = append(findings, Finding{Name: ServerName(r.Server), Condition: diagnosis.Condition{
+			findings = append(findings, Finding{Name: ServerName(r.Server),
 				State:   diagnosis.Serving,
-				Summary: "was not checked for warnings: it runs an older release, or is starting",
-			}})
+				Summary: "was not checked for warnings: it runs an older release, or is starting"})
 		}
 	}
 	return findings

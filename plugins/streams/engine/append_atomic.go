@@ -59,8 +59,8 @@ func (a *appender) checkAtomic(b *Batch) error {
 	}
 	s.duplicates.Expire(s.windowStart(s.nextTime(a.now)))
 	check := atomicCheck{
-		reservation: reservation{perSubject: make(map[string]subjectReservation)},
-		ids:         make(map[string]int), derived: make(map[string]uint64),
+		perSubject: make(map[string]subjectReservation),
+		ids:        make(map[string]int), derived: make(map[string]uint64),
 	}
 	for i := range b.Messages {
 		m := &b.Messages[i]

@@ -15,7 +15,7 @@ import (
 // says that the next message is another part of the same one.
 func batchOf(text string, changes ...func([]engine.Message)) *engine.Batch {
 	b := new(engine.Batch)
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		word, continued := strings.CutSuffix(word, "+")
 		subject, id, _ := strings.Cut(word, "#")
 		m := b.Add([]byte(subject), nil, nil, nil)

@@ -82,7 +82,7 @@ func (c *Consumer) Blockage(ctx context.Context) Blockage {
 	c.fetchMu.Lock()
 	defer c.fetchMu.Unlock()
 	for more := true; more && ctx.Err() == nil; {
-		f := selectiveFetch{fetch: fetch{consumer: c, page: new(Page)}}
+		f := selectiveFetch{consumer: c, page: new(Page)}
 		err := f.run(ctx)
 		more = err == nil && f.keysOnly
 	}

@@ -58,11 +58,11 @@ func TestDiscardNewRejectsAMessageUnlessItMakesRoomForItself(t *testing.T) {
 		subtest(t, name, func(t *testing.T) {
 			test.settings.DiscardNew = true
 			s := serverWith(t, test.settings)
-			for _, m := range strings.Fields(test.stored) {
+			for m := range strings.FieldsSeq(test.stored) {
 				s.frontend.publish(t, s.stream, m[:1], m[1:])
 			}
 			before, b := s.stream.State(), new(engine.Batch)
-			for _, m := range strings.Fields(test.new) {
+			for m := range strings.FieldsSeq(test.new) {
 				b.Add([]byte(m[:1]), nil, []byte(m[1:]), nil).Rollup = test.rollup
 			}
 			b.Whole = len(b.Messages) > 1

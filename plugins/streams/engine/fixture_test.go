@@ -123,7 +123,7 @@ func (s *faultyStore) Read(ctx context.Context, q *storage.Query, f *storage.Fra
 				return storage.ErrRemote
 			case i == 0:
 				r := storage.Range{First: damaged, Last: damaged}
-				return &storage.DamageError{Damage: storage.Damage{Log: q.Log, Range: r, Missing: fault == missing}}
+				return &storage.DamageError{Log: q.Log, Range: r, Missing: fault == missing}
 			}
 			f.Records, f.More, f.Next = f.Records[:i], true, damaged
 			break

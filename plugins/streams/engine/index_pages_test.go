@@ -316,7 +316,7 @@ func TestDamagedPagesAreRebuiltAndWrittenAgain(t *testing.T) {
 		if q.Seqs[0] > lastDamaged {
 			return nil
 		}
-		return &storage.DamageError{Damage: storage.Damage{Log: q.Log, Why: "checksum"}}
+		return &storage.DamageError{Log: q.Log, Why: "checksum"}
 	})
 	p.expectOldMessages()
 	if p.stream.Digest() != before {

@@ -39,7 +39,7 @@ type ReplicaMove struct {
 func (r *Replica) NewMove(store string) *ReplicaMove {
 	settings := r.stream.Settings()
 	return &ReplicaMove{
-		move: move{stream: r.stream, to: store, compress: settings.Compress}, replica: r, from: settings.Store,
+		stream: r.stream, to: store, compress: settings.Compress, replica: r, from: settings.Store,
 	}
 }
 

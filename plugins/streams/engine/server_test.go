@@ -251,7 +251,7 @@ func (s *serverSession) Read(ctx context.Context, q *storage.Query, f *storage.F
 		case !damaged:
 		case i == 0:
 			one := storage.Range{First: r.Seq, Last: r.Seq}
-			return &storage.DamageError{Damage: storage.Damage{Log: q.Log, Range: one, Missing: fault == missing}}
+			return &storage.DamageError{Log: q.Log, Range: one, Missing: fault == missing}
 		default:
 			f.Records, f.More, f.Next = f.Records[:i], true, r.Seq
 			return nil

@@ -14,7 +14,7 @@ import (
 // serverLacking returns a server that has started while the messages with a "!" after their subject were damaged.
 func serverLacking(t *testing.T, settings engine.Settings, subjects string) *server {
 	s := serverWithoutPages(t, settings)
-	for _, word := range strings.Fields(subjects) {
+	for word := range strings.FieldsSeq(subjects) {
 		subject, damaged := strings.CutSuffix(word, "!")
 		if seq := s.try(subject, nil).Seq; damaged {
 			s.damage(layout.Messages, corrupt, seq)

@@ -85,7 +85,7 @@ func (s *splitter) next() (*entry, error) {
 		return nil, err
 	}
 	e := &entry{
-		extent: extent{offset: s.offset}, name: string(nameAndExtra[:field(nameLengthOffset)]),
+		offset: s.offset, name: string(nameAndExtra[:field(nameLengthOffset)]),
 		hasDescriptor: field(flagsOffset)&hasDescriptorFlag != 0, splitter: s,
 	}
 	_, e.isPart = partOf(e.name)

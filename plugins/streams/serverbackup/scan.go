@@ -59,7 +59,7 @@ func Scan(ctx context.Context, from io.Reader, visitors Visitors) (*Archive, err
 		return &Archive{Stores: []*Store{only}}, nil
 	}
 	s := &serverScan{
-		splitter: splitter{from: buffered, entries: make(map[string]*entry)}, visitors: visitors,
+		from: buffered, entries: make(map[string]*entry), visitors: visitors,
 		stores: make(map[string]*Store), incomplete: make(map[string]error),
 	}
 	return s.run(ctx)

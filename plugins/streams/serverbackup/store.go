@@ -69,7 +69,7 @@ type storeScan struct {
 
 func scanStore(ctx context.Context, from io.Reader, part Part, next transfer.Visitor) (*Store, error) {
 	s := &storeScan{
-		Store: Store{Part: part}, next: next, logs: make(map[storage.LogID]int),
+		Part: part, next: next, logs: make(map[storage.LogID]int),
 		lastTimes: make(map[storage.LogID]int64), consumers: make(map[store.StreamID]int),
 	}
 	report, err := transfer.Walk(ctx, from, transfer.Visitor{Log: s.log, Records: s.records, Document: s.document})

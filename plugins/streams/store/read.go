@@ -70,10 +70,9 @@ func (s *Store) truncateAtDamage(q *storage.Query, f *storage.Frame, at int, why
 	s.mu.Unlock()
 	f.Records = f.Records[:at]
 	if at == 0 {
-		return &storage.DamageError{Damage: storage.Damage{
+		return &storage.DamageError{
 			Log: q.Log, Range: storage.Range{First: seq, Last: seq},
-			Where: "store " + s.name, Why: why, Acknowledged: true,
-		}}
+			Where: "store " + s.name, Why: why, Acknowledged: true}
 	}
 	f.More = true
 	f.Next = seq
@@ -103,9 +102,8 @@ func (s *Store) damagedDocument(d *storage.Document, why string) error {
 	s.mu.Lock()
 	s.counts.Damaged++
 	s.mu.Unlock()
-	return &storage.DamageError{Damage: storage.Damage{
-		Key: bytes.Clone(d.Key), Where: "store " + s.name, Why: why, Acknowledged: true,
-	}}
+	return &storage.DamageError{
+		Key: bytes.Clone(d.Key), Where: "store " + s.name, Why: why, Acknowledged: true}
 }
 
 // Logs lists logs, like storage.Store.Logs.

@@ -72,9 +72,8 @@ func (c *salvager) copyLog(ctx context.Context, l *storage.LogInfo) error {
 	if err := c.write(storage.Op{Kind: storage.Create, Log: l.ID, Label: l.Label}); err != nil {
 		return err
 	}
-	mismatch := &storage.DamageError{Damage: storage.Damage{
-		Log: l.ID, Where: "the database", Why: "the rows of a log are missing or out of order",
-	}}
+	mismatch := &storage.DamageError{
+		Log: l.ID, Where: "the database", Why: "the rows of a log are missing or out of order"}
 	var count, last uint64
 	err := storage.EachRecord(ctx, c.from, l.ID, storage.Range{First: 1}, func(page []storage.Record) error {
 		for i := range page {

@@ -35,9 +35,8 @@ func (s *Store) initSealer(ctx context.Context, master *seal.Master) error {
 		envelope = documents[0].Value
 		revision = documents[0].Revision + 1
 		if !documents[0].Intact() {
-			return &storage.DamageError{Damage: storage.Damage{
-				Key: envelopeKey, Where: "the store's envelope", Why: "wrong checksum",
-			}}
+			return &storage.DamageError{
+				Key: envelopeKey, Where: "the store's envelope", Why: "wrong checksum"}
 		}
 	}
 	switch source := s.opening.Previous; {

@@ -184,7 +184,7 @@ func (v *view) spillRange(ctx context.Context, log *viewLog, r storage.Range) {
 			q.To = next.First - 1
 		}
 		err := v.inner.Read(ctx, &q, &f)
-		p := spilledRange{Range: storage.Range{First: from, Last: q.To}}
+		p := spilledRange{First: from, Last: q.To}
 		if err == nil {
 			if f.More {
 				p.Last = f.Next - 1

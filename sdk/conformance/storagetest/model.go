@@ -134,7 +134,7 @@ func cloned(r storage.Record) storage.Record {
 
 // Info returns the LogInfo that a store should list for the log.
 func (l *Log) Info(id storage.LogID) storage.LogInfo {
-	info := storage.LogInfo{ID: id, Label: l.Label, LogState: storage.LogState{First: l.Last + 1, Last: l.Last}}
+	info := storage.LogInfo{ID: id, Label: l.Label, First: l.Last + 1, Last: l.Last}
 	for i := range l.Records {
 		info.First = min(info.First, l.Records[i].Seq)
 		info.Count++

@@ -208,7 +208,7 @@ func (a *keeper) Read(_ context.Context, q *storage.Query, f *storage.Frame) err
 }
 
 func (s *shelf) damage(log storage.LogID, seq uint64) *storage.DamageError {
-	return &storage.DamageError{Damage: storage.Damage{Log: log, Range: storage.Range{First: seq, Last: seq}, Where: "shelf", Why: "it was said to be"}}
+	return &storage.DamageError{Log: log, Range: storage.Range{First: seq, Last: seq}, Where: "shelf", Why: "it was said to be"}
 }
 
 func (a *keeper) Logs(_ context.Context, from storage.LogID, n int) ([]storage.LogInfo, error) {

@@ -243,7 +243,7 @@ func TestErrorsComeBack(t *testing.T) {
 		errors.New("no reason"),
 		fmt.Errorf("saving: %w", &auth.DocumentError{Account: "A", Invalid: true, Err: errors.New("no signature")}),
 		&storage.RefusedError{Number: 4, Op: -1, Kind: storage.Append, Log: storage.LogID{1}, Err: storage.ErrSequence},
-		fmt.Errorf("%w: %w", storage.ErrStopped, &storage.DamageError{Damage: storage.Damage{Range: storage.Range{First: 1, Last: 2}, Why: "sum"}}),
+		fmt.Errorf("%w: %w", storage.ErrStopped, &storage.DamageError{Range: storage.Range{First: 1, Last: 2}, Why: "sum"}),
 		errors.ErrUnsupported,
 	} {
 		var got frame.Reply

@@ -406,7 +406,7 @@ func moveList[T any](r *fieldCodec, number uint16, v *[]T, fields func(*fieldCod
 
 // beginFields returns a codec that appends a frame of fields to b.
 func beginFields(b []byte, call Call) fieldCodec {
-	return fieldCodec{cursor: cursor{b: begin(b, Fields, uint16(call)), first: noField}}
+	return fieldCodec{b: begin(b, Fields, uint16(call)), first: noField}
 }
 
 // finish completes the frame that begins at start, resets the codec, and returns the output.

@@ -30,7 +30,7 @@ func appendContext(b []byte, p *transform.Identity) []byte {
 	if p == nil {
 		return b
 	}
-	r := fieldCodec{cursor: cursor{b: b, first: noField}}
+	r := fieldCodec{b: b, first: noField}
 	r.put(publisherField, contextSize(p)-fieldHead)
 	publisher(&r, p)
 	return r.b

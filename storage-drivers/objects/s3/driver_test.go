@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -88,9 +89,7 @@ func TestFailuresAreNeverTakenForAMissingOrShortObject(t *testing.T) {
 		"transfer cut": func(w http.ResponseWriter, r *http.Request, service http.Handler) {
 			answer := httptest.NewRecorder()
 			service.ServeHTTP(answer, r)
-			for name, values := range answer.Header() {
-				w.Header()[name] = values
-			}
+			maps.Copy(w.Header(), answer.Header())
 			w.WriteHeader(answer.Code)
 			_, _ = w.Write(answer.Body.Bytes()[:3])
 		},

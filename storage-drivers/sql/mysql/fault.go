@@ -37,8 +37,7 @@ const (
 
 // number returns the server's error number, or 0 for another error.
 func number(err error) uint16 {
-	var e *mysql.MySQLError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		return e.Number
 	}
 	return 0

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -101,7 +102,8 @@ func (s session) begin(ctx context.Context, conn *sql.Conn) (string, error) {
 	}
 	// The transaction of an unreachable broker must not block a takeover, even by a user who may not end its session.
 	const idle = "idle_in_transaction_session_timeout"
-	text := "BEGIN ISOLATION LEVEL READ COMMITTED"
+	var text strings.Builder
+	text.WriteString("BEGIN ISOLATION LEVEL READ COMMITTED")
 	for _, setting := range []struct{ name, statement string }{
 		{idle, fmt.Sprintf("SET LOCAL %s = %d", idle, min(2*s.timeout.Milliseconds(), math.MaxInt32))},
 		{"synchronous_commit", commit},
@@ -116,16 +118,16 @@ func (s session) begin(ctx context.Context, conn *sql.Conn) (string, error) {
 		}
 		switch {
 		case err == nil:
-			text += "; " + setting.statement
+			text.WriteString("; " + setting.statement)
 		case !unknownSetting(err):
 			return "", fmt.Errorf("setting %s: %w", setting.name, err)
 		}
 	}
 	level, _, err := show(ctx, conn, "client_min_messages")
 	if level == "error" { // verifyCommit needs the warnings
-		text += "; SET LOCAL client_min_messages = warning"
+		text.WriteString("; SET LOCAL client_min_messages = warning")
 	}
-	return text, err
+	return text.String(), err
 }
 
 // whenSafe says, for each setting, when a server loses nothing without it.

@@ -30,8 +30,7 @@ const (
 
 // code returns the server's SQLSTATE, or "" for another error.
 func code(err error) string {
-	var e *pgconn.PgError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code
 	}
 	return ""

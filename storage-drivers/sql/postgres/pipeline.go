@@ -92,8 +92,8 @@ type step struct {
 // only until the next Sync, so if BEGIN fails, each later Sync would commit its statement without the fence. The guard
 // rolls that statement back. It must follow the statement: a message before it would stop the idle timeout.
 var guard = []step{
-	{Statement: rowstore.Statement{Text: "SAVEPOINT guard"}},
-	{Statement: rowstore.Statement{Text: "RELEASE SAVEPOINT guard"}},
+	{Text: "SAVEPOINT guard"},
+	{Text: "RELEASE SAVEPOINT guard"},
 }
 
 // plan adds the guards and Syncs to statements, and returns the index of the last statement's step.

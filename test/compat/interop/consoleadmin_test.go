@@ -54,9 +54,9 @@ func prepareAdminSite(t *testing.T) *adminSite {
 	if released == "" {
 		t.Skip("runs with the program of release 0.10 in TRELLIS_TEST_RELEASED")
 	}
-	s := &adminSite{loginSite: loginSite{consoleSite: &consoleSite{
+	s := &adminSite{consoleSite: &consoleSite{
 		t: t, options: map[string]server.Options{}, servers: map[string]*server.Server{}, urls: map[string]string{},
-	}}}
+	}}
 	script := filepath.Join(t.TempDir(), "score.ts")
 	s.must(os.WriteFile(script, []byte(slowScript), 0o600))
 	routes := []string{freeport.Addr(t), freeport.Addr(t), freeport.Addr(t)}

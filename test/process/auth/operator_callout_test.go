@@ -188,7 +188,7 @@ func scopedIssuers(t *testing.T) {
 		reason string
 	}{
 		{good, func(u *jwt.UserClaims) { u.Pub.Allow.Add(">") }, "User JWT is not valid: "},
-		{good, func(u *jwt.UserClaims) { u.Limits = jwt.Limits{NatsLimits: jwt.NatsLimits{Subs: 1}} }, "User JWT is not valid: "},
+		{good, func(u *jwt.UserClaims) { u.Limits = jwt.Limits{Subs: 1} }, "User JWT is not valid: "},
 		{unknown, func(*jwt.UserClaims) {}, "User JWT generated invalid permissions: "},
 		{realm.NewKey(t, nkeys.CreateAccount), func(*jwt.UserClaims) {}, "User JWT issuer "},
 	} {

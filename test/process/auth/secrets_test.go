@@ -45,13 +45,13 @@ func TestSecretsInURLsAreNeverShown(t *testing.T) {
 	system := natsgo.Connect(t, s.URL("sys:p"))
 	s.WaitFor("Error trying to connect as leafnode")
 	site := web.Of(s, t)
-	for _, name := range strings.Fields("varz connz routez gatewayz leafz subsz accountz healthz pluginz metrics") {
+	for name := range strings.FieldsSeq("varz connz routez gatewayz leafz subsz accountz healthz pluginz metrics") {
 		expectNoSecret(t, "/"+name, site.Get("/"+name).Body)
 	}
 	if body := site.Get("/leafz").Body; !strings.Contains(body, "nats://xxxxx@"+address) {
 		t.Errorf("the remote is missing: %s", body)
 	}
-	for _, name := range strings.Fields("VARZ ROUTEZ GATEWAYZ LEAFZ STATSZ HEALTHZ") {
+	for name := range strings.FieldsSeq("VARZ ROUTEZ GATEWAYZ LEAFZ STATSZ HEALTHZ") {
 		response, err := system.Request("$SYS.REQ.SERVER.PING."+name, nil, server.Patience)
 		if err != nil {
 			t.Fatal(name, err)

@@ -101,7 +101,7 @@ func (use contextUse) try(t *testing.T, words []string) {
 		t.Fatal(err)
 	}
 	script := file(t, "keep.js", "export default () => {}")
-	for _, arg := range strings.Fields(use.args) {
+	for arg := range strings.FieldsSeq(use.args) {
 		words = append(words, strings.NewReplacer("SCRIPT", script, "MONITOR", "http://"+s.Addr()).Replace(arg))
 	}
 	for _, c := range []struct{ field, value, prefix string }{

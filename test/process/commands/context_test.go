@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -35,9 +36,7 @@ func withContext(t *testing.T, fields contextFields, args ...string) command {
 		"color_scheme": "red", "tls_first": false, "windows_cert_store": "", "windows_cert_match_by": "",
 		"windows_cert_match": "", "windows_ca_certs_match": nil,
 	}
-	for name, value := range fields {
-		all[name] = value
-	}
+	maps.Copy(all, fields)
 	home := t.TempDir()
 	text := succeeded(json.MarshalIndent(all, "", "  "))(t)
 	for _, err := range []error{

@@ -75,7 +75,7 @@ func compareFolders(t *testing.T, block string, absolute, running bool) {
 		if absolute {
 			storeDir = t.TempDir()
 		}
-		s := &swap{storehouse: storehouse{dir: t.TempDir()}, t: t}
+		s := &swap{dir: t.TempDir(), t: t}
 		s.start(fmt.Sprintf("jetstream { store_dir: %q }\ndeployments {}\n%s", storeDir, block))
 		// Without a consumer: its delivery and acknowledgement take one record or two, so the servers could differ.
 		s.fill("OLD")

@@ -245,8 +245,8 @@ func (s tenantsServer) changedBy(step func()) (accounts []string) {
 // anything: the user has not chosen an account or a store yet.
 func (s tenantsServer) pasteRemedies(printed result) (working int) {
 	for _, line := range remedies(printed.stdout + printed.stderr) {
-		i := strings.Index(line, " -c /")
-		if i >= 0 && !strings.Contains(line, filepath.Join(filepath.Base(filepath.Dir(s.dir)), filepath.Base(s.dir))) {
+		found := strings.Contains(line, " -c /")
+		if found && !strings.Contains(line, filepath.Join(filepath.Base(filepath.Dir(s.dir)), filepath.Base(s.dir))) {
 			continue // it names the server of another test
 		}
 		changed := s.changedBy(func() {

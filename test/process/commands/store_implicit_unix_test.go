@@ -42,7 +42,7 @@ type swap struct {
 // newSwap starts a server and creates the stream OLD.
 func newSwap(t *testing.T, config string, args ...string) *swap {
 	t.Helper()
-	s := &swap{storehouse: storehouse{dir: t.TempDir()}, t: t, args: args}
+	s := &swap{dir: t.TempDir(), t: t, args: args}
 	s.start(config)
 	s.create("OLD")
 	return s
@@ -284,7 +284,7 @@ func TestStoreInTheStoreDirTakesOverTheImplicitOne(t *testing.T) {
 
 func TestImplicitStoreInTheTemporaryDirectoryNeedsAStoreDir(t *testing.T) {
 	t.Parallel()
-	s := &swap{storehouse: storehouse{dir: t.TempDir()}, t: t}
+	s := &swap{dir: t.TempDir(), t: t}
 	s.start("jetstream {}\n")
 	s.create("OLD")
 	s.Reload("jetstream {}\n" + liteBlock)

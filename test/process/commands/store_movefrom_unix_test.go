@@ -161,7 +161,7 @@ func TestMoveFromSaysWhatItLacksAndWhenItIsDone(t *testing.T) {
 func TestTestModeRefusesOnlyATargetThatIsKnownToBeVolatile(t *testing.T) {
 	t.Parallel()
 	plugin := fmt.Sprintf("own { process: %q, move_from: default }", server.Binary(t))
-	s := &swap{storehouse: storehouse{dir: t.TempDir()}, t: t}
+	s := &swap{dir: t.TempDir(), t: t}
 	s.write(t, "server.conf", withStores("ram { driver: memory, move_from: default }"))
 	s.trellis("-t").expect(t, fails, "is volatile")
 	s.write(t, "server.conf", withStores(plugin))

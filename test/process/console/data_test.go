@@ -135,7 +135,7 @@ func TestConsumerShowsPendingRedeliveredAndBlockingMessages(t *testing.T) {
 	addStream(t, nc, "S", `"subjects": ["s.*"], "storage": "memory"`)
 	addConsumer(t, nc, "S", "keyed", `"metadata": {"trellis.order_by": "subject"}`)
 	addConsumer(t, nc, "S", "plain", `"max_deliver": 5`)
-	for _, key := range strings.Fields("ann ann ann bob cyd") {
+	for key := range strings.FieldsSeq("ann ann ann bob cyd") {
 		request(t, nc, "s."+key, "")
 	}
 	for _, acknowledgement := range []string{"", "+ACK", "-NAK", ""} { // 1, 4, 5 and 5 again

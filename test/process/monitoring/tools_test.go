@@ -70,7 +70,7 @@ func TestTools(t *testing.T) {
 // has expects members.
 func has(t *testing.T, o web.Object, members string) {
 	t.Helper()
-	for _, name := range strings.Fields(members) {
+	for name := range strings.FieldsSeq(members) {
 		if o[name] == nil {
 			t.Errorf("no %s in %v", name, o)
 		}

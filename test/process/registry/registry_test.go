@@ -118,8 +118,8 @@ func (w *workspace) pushIndex(reference, manifestReference string) {
 	var entry ocispec.Descriptor
 	w.run("oras manifest fetch --descriptor " + manifestReference).succeeds().decode(&entry)
 	entry.Platform = &ocispec.Platform{Architecture: "wasm", OS: "wasip1"}
-	index := ocispec.Index{MediaType: ocispec.MediaTypeImageIndex, Manifests: []ocispec.Descriptor{entry}}
-	index.SchemaVersion = 2
+	index := ocispec.Index{MediaType: ocispec.MediaTypeImageIndex, Manifests: []ocispec.Descriptor{entry},
+		SchemaVersion: 2}
 	encoded, err := json.Marshal(index)
 	if err != nil {
 		w.t.Fatal(err)

@@ -127,7 +127,7 @@ func olderNames(t *testing.T, site *web.Site) {
 		{"/subscriptionsz", site.Object("/subscriptionsz"), "num_subscriptions total"},
 	} {
 		t.Run(have.what, func(t *testing.T) {
-			for _, name := range strings.Fields(have.members) {
+			for name := range strings.FieldsSeq(have.members) {
 				if _, ok := have.in[name]; !ok {
 					t.Errorf("no %s", name)
 				}

@@ -153,7 +153,7 @@ func askSystem(t *testing.T, admin *nats.Conn, id string) {
 	}
 	for _, subject := range []string{"$SYS.REQ.SERVER.PING", "$SYS.REQ.SERVER." + id + ".STATSZ"} {
 		figures := ask(subject).Statsz
-		for _, name := range strings.Fields("start mem cores cpu connections total_connections active_accounts subscriptions sent received slow_consumers") {
+		for name := range strings.FieldsSeq("start mem cores cpu connections total_connections active_accounts subscriptions sent received slow_consumers") {
 			if figures[name] == nil {
 				t.Errorf("%s: no %s in %v", subject, name, figures)
 			}

@@ -4,6 +4,7 @@ package streams
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"strconv"
@@ -197,9 +198,7 @@ func TestErrorCodes(t *testing.T) {
 	t.Parallel()
 	s, c := start(t, errorsConfig)
 	known := make(map[int]string)
-	for code, by := range provokedElsewhere {
-		known[code] = by
-	}
+	maps.Copy(known, provokedElsewhere)
 	expect := func(e errorOf, d document) {
 		t.Helper()
 		known[e.code] = "this test"

@@ -27,11 +27,9 @@ type program struct {
 
 func newProgram() *program {
 	return &program{
-		Info: types.Info{
-			Types: make(map[ast.Expr]types.TypeAndValue),
-			Defs:  make(map[*ast.Ident]types.Object),
-			Uses:  make(map[*ast.Ident]types.Object),
-		},
+		Types:     make(map[ast.Expr]types.TypeAndValue),
+		Defs:      make(map[*ast.Ident]types.Object),
+		Uses:      make(map[*ast.Ident]types.Object),
 		positions: token.NewFileSet(),
 		packages:  map[string]*types.Package{"unsafe": types.Unsafe},
 		files:     make(map[string]*ast.File),

@@ -36,9 +36,8 @@ type routez struct {
 func TestRouteMonitoring(t *testing.T) { vnet.Test(t, testRouteMonitoring) }
 
 func testRouteMonitoring(t *testing.T) {
-	c := testcluster.Start(t, testcluster.Options{Servers: 2, Seed: true, Settings: testcluster.Settings{
-		Config: monitored + "no_system_account: true", Cluster: `permissions { import { deny: secret } }`,
-	}})
+	c := testcluster.Start(t, testcluster.Options{Servers: 2, Seed: true,
+		Config: monitored + "no_system_account: true", Cluster: `permissions { import { deny: secret } }`})
 	a, b := c.Servers[1], c.Servers[0] // a dials b
 	sub := natsgo.Subscribe(t, b.Connect(), "hello")
 	a.AwaitInterest("$G", "hello", 1)

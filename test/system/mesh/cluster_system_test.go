@@ -29,7 +29,7 @@ accounts {
 
 func startServices(t *testing.T, servers int, config string) *testcluster.Cluster {
 	t.Helper()
-	return testcluster.Start(t, testcluster.Options{Servers: servers, Settings: testcluster.Settings{Config: config}})
+	return testcluster.Start(t, testcluster.Options{Servers: servers, Config: config})
 }
 
 // systemResponse is the envelope of system responses.
@@ -207,9 +207,8 @@ func testActiveServers(t *testing.T) {
 	})
 	t.Run("a silent server is dropped", func(t *testing.T) {
 		clock := clocktest.New()
-		c := testcluster.Start(t, testcluster.Options{Servers: 1, Clock: clock, Settings: testcluster.Settings{
-			Config: serviceAccounts + "ping_max: 10000",
-		}})
+		c := testcluster.Start(t, testcluster.Options{Servers: 1, Clock: clock,
+			Config: serviceAccounts + "ping_max: 10000"})
 		s, before := c.Servers[0], clock.Now()
 		sys := s.Connect(as("sys"))
 		natsgo.Publish(t, sys, "$SYS.SERVER.FAR.STATSZ", `{"server":{"id":"FAR"},"statsz":{}}`)

@@ -91,7 +91,7 @@ func TestALateMaximumAppliesToImportedJobs(t *testing.T) {
 
 func TestAResponseThroughAnImportCanBeAnswered(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		s := testcluster.Start(t, testcluster.Options{Servers: 2, Settings: settings{Config: importAccounts}}).Servers
+		s := testcluster.Start(t, testcluster.Options{Servers: 2, Config: importAccounts}).Servers
 		requester, responder := s[0].Connect(as("A")), s[1].Connect(as("X"))
 		answers := natsgo.Subscribe(t, responder, "credit")
 		must(responder.Subscribe("hello", func(m *nats.Msg) { _ = m.RespondMsg(&nats.Msg{Reply: string(m.Data)}) }))(t)

@@ -99,11 +99,11 @@ func addLeafCluster(t *testing.T, c *testcluster.Cluster, n int, config, hub str
 // workerSites are the places of a publisher, of a worker that gets its jobs first, and of another worker.
 var workerSites = map[string]func(*testing.T) (publisher, first, other *member){
 	"back over a route": func(t *testing.T) (_, _, _ *member) {
-		s := testcluster.Start(t, testcluster.Options{Servers: 2, Settings: settings{Config: workerUsers}}).Servers
+		s := testcluster.Start(t, testcluster.Options{Servers: 2, Config: workerUsers}).Servers
 		return s[0], s[1], s[0]
 	},
 	"on to a third server": func(t *testing.T) (_, _, _ *member) {
-		s := testcluster.Start(t, testcluster.Options{Servers: 3, Settings: settings{Config: workerUsers}}).Servers
+		s := testcluster.Start(t, testcluster.Options{Servers: 3, Config: workerUsers}).Servers
 		return s[0], s[1], s[2]
 	},
 	"on to the hub": func(t *testing.T) (_, _, _ *member) {
@@ -185,7 +185,7 @@ func TestAJobThatNoMemberAcceptsVisitsEachServerOnce(t *testing.T) {
 		t.Run(fmt.Sprint(size, " servers"), func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {
 				c := testcluster.Start(t, testcluster.Options{
-					Servers: size, Settings: settings{Config: quiet + workerUsers, Cluster: "pool_size: 1"},
+					Servers: size, Config: quiet + workerUsers, Cluster: "pool_size: 1",
 				})
 				for _, s := range c.Servers {
 					new(tally).subscribe(t, s.Connect(as("blind")), "jobs.*", "q")
@@ -209,7 +209,7 @@ func TestAJobThatNoMemberAcceptsVisitsEachServerOnce(t *testing.T) {
 
 func TestAJobDoesNotReturnToAPublisherWithoutEcho(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		s := testcluster.Start(t, testcluster.Options{Servers: 3, Settings: settings{Config: workerUsers}}).Servers
+		s := testcluster.Start(t, testcluster.Options{Servers: 3, Config: workerUsers}).Servers
 		var own, group tally
 		publisher := s[0].Connect(nats.NoEcho())
 		own.subscribe(t, publisher, "jobs.open", "q")

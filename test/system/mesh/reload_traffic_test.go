@@ -26,7 +26,7 @@ func TestAReloadKeepsTheRoutesOfOtherAccounts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {
 				c := testcluster.Start(t, testcluster.Options{
-					Servers: 2, Settings: settings{Config: twoTenants, Cluster: change.before},
+					Servers: 2, Config: twoTenants, Cluster: change.before,
 				})
 				var gotA, gotB tally
 				gotA.subscribe(t, c.Servers[1].Connect(as("A")), "news", "")
@@ -51,7 +51,7 @@ func TestAReloadKeepsTheRoutesOfOtherAccounts(t *testing.T) {
 // The race between publishers and the switch to a new route needs real time.
 func TestReplacingRoutesKeepsTheOrderOfAFlood(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Servers: 2, Settings: settings{Config: twoTenants}})
+	c := testcluster.Start(t, testcluster.Options{Servers: 2, Config: twoTenants})
 	stop := make(chan struct{})
 	var floods sync.WaitGroup
 	for _, account := range []string{"A", "B"} {

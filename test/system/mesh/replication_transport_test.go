@@ -59,7 +59,7 @@ func numbered(n, size int) []byte {
 
 func transportPair(tb testing.TB) (c *testcluster.Cluster, a, b *transportEnd) {
 	tb.Helper()
-	c = testcluster.Start(tb, testcluster.Options{Servers: 2, Settings: testcluster.Settings{Config: transportAccounts}})
+	c = testcluster.Start(tb, testcluster.Options{Servers: 2, Config: transportAccounts})
 	a, b = openTransport(tb, c.Servers[0], ""), openTransport(tb, c.Servers[1], "")
 	await(tb, "the link", func() bool { return a.Up("n2") && b.Up("n1") })
 	return c, a, b
@@ -189,7 +189,7 @@ func TestOtherAccountsAndDomainsAreNotReached(t *testing.T) {
 }
 
 func testOtherAccountsAndDomainsAreNotReached(t *testing.T) {
-	c := testcluster.Start(t, testcluster.Options{Servers: 3, Settings: testcluster.Settings{Config: transportAccounts}})
+	c := testcluster.Start(t, testcluster.Options{Servers: 3, Config: transportAccounts})
 	app, sys := c.Servers[0].Connect(nats.UserInfo("app", "x")), c.Servers[0].Connect(nats.UserInfo("sys", "x"))
 	seen, _ := app.SubscribeSync(">")
 	hellos, _ := sys.SubscribeSync("$TRL.*.hello")

@@ -106,7 +106,7 @@ func testCompression(t *testing.T) {
 	})
 	t.Run("large and small messages cross in order", func(t *testing.T) {
 		c := testcluster.Start(t, testcluster.Options{
-			Servers: 2, Seed: true, Settings: settings{Cluster: "compression: on"},
+			Servers: 2, Seed: true, Cluster: "compression: on",
 		})
 		expectOrderedFlood(t, c.Servers[0], c.Servers[1], 30, 700_000)
 		expectOrderedFlood(t, c.Servers[1], c.Servers[0], 5000, 10)

@@ -27,7 +27,7 @@ func testStalledPeerIsCutOffWhileOthersGoOn(t *testing.T) {
 		"Write Deadline": `write_deadline: "300ms"`,
 	} {
 		t.Run(reason, func(t *testing.T) {
-			c := testcluster.Start(t, testcluster.Options{Servers: 3, Settings: settings{Cluster: config}})
+			c := testcluster.Start(t, testcluster.Options{Servers: 3, Cluster: config})
 			a, b, stalled := c.Servers[0], c.Servers[1], c.Servers[2]
 			do(client(t, stalled), "SUB big 1\r\n")
 			a.AwaitInterest("$G", "big", 1)

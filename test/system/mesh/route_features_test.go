@@ -131,7 +131,7 @@ func testServiceSendsStoredSubjectOverRoute(t *testing.T) {
 func TestAccountsAcrossServers(t *testing.T) { vnet.Test(t, testAccountsAcrossServers) }
 
 func testAccountsAcrossServers(t *testing.T) {
-	c := testcluster.Start(t, testcluster.Options{Servers: 2, Seed: true, Settings: settings{Config: routeShops}})
+	c := testcluster.Start(t, testcluster.Options{Servers: 2, Seed: true, Config: routeShops})
 	a, b := c.Servers[0], c.Servers[1]
 	t.Run("a mapping and a stream import apply once", func(t *testing.T) {
 		imported, shop := natsgo.Subscribe(t, b.Connect(as("desk")), "in.>"), a.Connect(as("shop"))
@@ -170,7 +170,7 @@ func testAccountsAcrossServers(t *testing.T) {
 func TestTracingAcrossServers(t *testing.T) { vnet.Test(t, testTracingAcrossServers) }
 
 func testTracingAcrossServers(t *testing.T) {
-	c := testcluster.Start(t, testcluster.Options{Servers: 2, Seed: true, Settings: settings{Config: routeShops}})
+	c := testcluster.Start(t, testcluster.Options{Servers: 2, Seed: true, Config: routeShops})
 	a, b := c.Servers[0], c.Servers[1]
 	received := natsgo.Subscribe(t, b.Connect(as("shop")), "price")
 	a.AwaitInterest("SHOP", "price", 1)

@@ -302,7 +302,7 @@ func testTLS(t *testing.T) {
 	})
 	t.Run("the certificate names the user", func(t *testing.T) {
 		mapped := block(good, "verify_and_map: true") + "authorization {user: localhost, timeout: 30}"
-		testcluster.Start(t, testcluster.Options{Servers: 2, Seed: true, Settings: settings{Cluster: mapped}})
+		testcluster.Start(t, testcluster.Options{Servers: 2, Seed: true, Cluster: mapped})
 	})
 }
 

@@ -57,7 +57,7 @@ func downloading(p place) receiver {
 			chunk := stream{Stream: must(js.Stream(c.Context(), "OBJ_"+c.id))(c)}.first(c)
 			digest := sha256.Sum256(chunk.Data)
 			info := jetstream.ObjectInfo{
-				ObjectMeta: jetstream.ObjectMeta{Name: "o"}, Bucket: c.id, NUID: chunk.Subject[len("$O."+c.id+".C."):],
+				Name: "o", Bucket: c.id, NUID: chunk.Subject[len("$O."+c.id+".C."):],
 				Size: uint64(len(chunk.Data)), Chunks: 1,
 				Digest: "SHA-256=" + base64.URLEncoding.EncodeToString(digest[:]),
 			}

@@ -170,9 +170,8 @@ func TestRejectsToCrossesALeafNodeOnce(t *testing.T) {
 
 func TestRejectsToReachesOtherServersCompletelyAndInOrder(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Servers: 2, Settings: testcluster.Settings{
-		Config: "transforms: [" + refuser("valid", `on: publish, subjects: ">", rejects_to: dead`) + "]",
-	}})
+	c := testcluster.Start(t, testcluster.Options{Servers: 2,
+		Config: "transforms: [" + refuser("valid", `on: publish, subjects: ">", rejects_to: dead`) + "]"})
 	dead := natsgo.Subscribe(t, c.Servers[1].Connect(), "dead")
 	c.Servers[0].AwaitInterest("$G", "dead", 1)
 	publisher := quiet(c.Servers[0], "")

@@ -191,7 +191,7 @@ func (c *collector) addChunk(to *log, records []storage.Record, encoded []byte, 
 		_, err = c.spool.Write(encoded)
 	}
 	to.chunks = append(to.chunks, chunk{
-		Range:  storage.Range{First: records[0].Seq, Last: records[len(records)-1].Seq},
+		First: records[0].Seq, Last: records[len(records)-1].Seq,
 		offset: offset, size: len(encoded), checksum: crc32.ChecksumIEEE(encoded),
 	})
 	return err

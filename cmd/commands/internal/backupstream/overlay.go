@@ -26,7 +26,7 @@ func newOverlay() *overlay {
 }
 
 func (o *overlay) create(id storage.LogID, label string) *log {
-	l := &log{LogInfo: storage.LogInfo{ID: id, Label: label}, removed: make(map[uint64]bool)}
+	l := &log{ID: id, Label: label, removed: make(map[uint64]bool)}
 	l.First = 1
 	o.logs[id] = l
 	return l

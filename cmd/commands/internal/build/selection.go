@@ -78,12 +78,13 @@ func (s *selection) parts() []part {
 
 // String returns indented lines that list the selection.
 func (s *selection) String() string {
-	text := describe(s.parts())
+	var text strings.Builder
+	text.WriteString(describe(s.parts()))
 	for _, o := range s.outside {
-		text += fmt.Sprintf("   %-22s %v\n", "outside module:", o)
+		fmt.Fprintf(&text, "   %-22s %v\n", "outside module:", o)
 	}
-	if text == "" {
+	if text.String() == "" {
 		return "   no modules, drivers or runtimes\n"
 	}
-	return text
+	return text.String()
 }

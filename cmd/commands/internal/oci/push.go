@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2/content"
 
@@ -79,10 +78,10 @@ func (r *Repository) push(ctx context.Context, file File) (string, error) {
 		return "", fmt.Errorf("uploading the configuration: %w", err)
 	}
 	manifest, err := json.Marshal(ocispec.Manifest{
-		Versioned: specs.Versioned{SchemaVersion: 2},
-		MediaType: ocispec.MediaTypeImageManifest,
-		Config:    configBlob,
-		Layers:    []ocispec.Descriptor{layer},
+		SchemaVersion: 2,
+		MediaType:     ocispec.MediaTypeImageManifest,
+		Config:        configBlob,
+		Layers:        []ocispec.Descriptor{layer},
 	})
 	if err != nil {
 		return "", err

@@ -74,11 +74,12 @@ func (p *project) buildArguments(ctx context.Context) []string {
 // sourceDigest returns a digest of the files outside the standard library that a build with the given -mod flag reads.
 // It downloads nothing.
 func (p *project) sourceDigest(ctx context.Context, mod string) (string, error) {
-	format := "{{if not .Standard}}"
+	var format strings.Builder
+	format.WriteString("{{if not .Standard}}")
 	for _, kind := range []string{"Go", "Cgo", "C", "CXX", "H", "S", "Syso", "Embed"} {
-		format += "{{range ." + kind + "Files}}{{$.Dir}}/{{println .}}{{end}}"
+		format.WriteString("{{range ." + kind + "Files}}{{$.Dir}}/{{println .}}{{end}}")
 	}
-	list := p.command(ctx, nil, "go", "list", mod, "-buildvcs=false", "-deps", "-f", format+"{{end}}", ".")
+	list := p.command(ctx, nil, "go", "list", mod, "-buildvcs=false", "-deps", "-f", format.String()+"{{end}}", ".")
 	list.Env = append(list.Env, "GOPROXY=off", "GONOPROXY=none")
 	files, err := list.Output()
 	if err != nil {

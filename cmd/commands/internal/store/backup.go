@@ -160,7 +160,7 @@ func newTarget(opened *store.Store) (target, error) {
 	if opening.Unwritable != nil {
 		return target{}, fmt.Errorf("store %q cannot be written: %w", opened.Name(), opening.Unwritable)
 	}
-	return target{Target: transfer.Target{Store: session, Opening: opening}, store: opened}, nil
+	return target{Store: session, Opening: opening, store: opened}, nil
 }
 
 // recordLocations records in the catalogue which store now holds the logs.

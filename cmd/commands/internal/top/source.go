@@ -210,8 +210,7 @@ func (s *source) get(ctx context.Context, path string, parameters url.Values, in
 	}
 	answer, err := s.client.Do(request)
 	if err != nil {
-		var wrapped *url.Error
-		if errors.As(err, &wrapped) {
+		if wrapped, ok := errors.AsType[*url.Error](err); ok {
 			err = wrapped.Err
 		}
 		return fmt.Errorf("cannot reach the monitoring port of %s: %w", s.shown, err)

@@ -203,7 +203,7 @@ func listServers(r *request) (any, error) {
 		}
 		return row
 	})
-	page := serverList{list: list[listedServer]{Total: len(servers), Rows: rows}}
+	page := serverList{Total: len(servers), Rows: rows}
 	domain := r.domain(servers)
 	for _, s := range servers {
 		if s.Stats == nil {

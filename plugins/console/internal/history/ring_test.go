@@ -15,7 +15,7 @@ func TestRingHasTheLastHourHoweverLongItRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		ring := New(clock.System(), func() Sample { // a server that gets 50 messages a second
-			return Sample{Traffic: Traffic{InMsgs: time.Since(began).Milliseconds() / 20}}
+			return Sample{InMsgs: time.Since(began).Milliseconds() / 20}
 		})
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()

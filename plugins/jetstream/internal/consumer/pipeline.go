@@ -47,7 +47,7 @@ type pendingPage struct {
 	bytes     int
 }
 
-var pendingPages = sync.Pool{New: func() any { return &pendingPage{Page: engine.Page{Pipelined: true}} }}
+var pendingPages = sync.Pool{New: func() any { return &pendingPage{Pipelined: true} }}
 
 // assignPipelined is the assignFunc that uses a pipeline where it can. It takes pull requests from the mailbox, so all
 // earlier tasks must have run.

@@ -106,7 +106,7 @@ func NewSet(o Options) *Set {
 		allServersForward: o.AllServersForward,
 		forwardAcks:       copyInbox{prefix: wire.ForwardInboxPrefix},
 		deadLetterAcks:    copyInbox{prefix: wire.InboxPrefix},
-		index:             index{byName: make(map[string]*Consumer), byID: make(map[uint32]*Consumer)},
+		byName:            make(map[string]*Consumer), byID: make(map[uint32]*Consumer),
 	}
 	if o.Stream.Config().Retention == api.WorkQueueRetention {
 		s.byFilter = new(subjectindex.Index[*Consumer])

@@ -50,7 +50,7 @@ type queueTest struct {
 }
 
 func newQueueTest(t *testing.T, policy api.PriorityPolicy) *queueTest {
-	q := &queueTest{T: t, fakeConsumer: fakeConsumer{gone: make(map[string]bool)}}
+	q := &queueTest{T: t, gone: make(map[string]bool)}
 	q.Pull = NewPull(&q.fakeConsumer, new(Outbox), 0)
 	q.out.Open()
 	q.Configure(&api.ConsumerConfig{PriorityPolicy: policy, PriorityTimeout: time.Minute})

@@ -41,8 +41,7 @@ func CheckLevel(metadata map[string]string) error {
 // cost grows with the size. The engine checks the exact limits of the stream's store.
 func CheckStorable(config any) error {
 	text, err := json.Marshal(config)
-	var member *json.MarshalerError
-	if errors.As(err, &member) {
+	if member, ok := errors.AsType[*json.MarshalerError](err); ok {
 		err = member.Err
 	}
 	if err != nil { // a time whose year or zone RFC 3339 cannot express

@@ -101,7 +101,7 @@ func Redact(err error) error {
 		return fmt.Errorf("%w from %d to %d", engine.ErrLost, lost.First, lost.Last)
 	case damage != nil:
 		if lost, ok := engine.LostRange(err); ok { // another replica may have the rest of the damaged range
-			damage = &storage.DamageError{Damage: storage.Damage{Range: lost}}
+			damage = &storage.DamageError{Range: lost}
 		}
 		return fmt.Errorf("%w: it is damaged from %d to %d",
 			engine.ErrUnreadable, damage.Range.First, damage.Range.Last)

@@ -77,8 +77,8 @@ func TestAnImportThatDoesNotFitIsRefused(t *testing.T) {
 	read := &natsstore.Stream{State: natsstore.State{Bytes: 300 << 20}}
 	for free, fits := range map[int64]bool{310 << 20: false, 420 << 20: true} {
 		r := &run{
-			Target: Target{StoreDir: "data", FreeBytes: free, Log: slog.New(slog.DiscardHandler)},
-			jobs:   []*job{{read: read, config: new(api.StreamConfig)}},
+			StoreDir: "data", FreeBytes: free, Log: slog.New(slog.DiscardHandler),
+			jobs: []*job{{read: read, config: new(api.StreamConfig)}},
 		}
 		if err := r.checkRoom(t.Context()); (err == nil) != fits {
 			t.Errorf("with %d bytes free: %v", free, err)

@@ -15,7 +15,7 @@ var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 // replica returns a stream that has stored one message a minute up to last.
 func replica(dir string, messages, last uint64, changes ...func(*natsstore.Stream)) *natsstore.Stream {
 	s := &natsstore.Stream{
-		Location: natsstore.Location{Dir: dir}, Config: []byte(`{"Created":"` + dir + `"}`), Created: start,
+		Dir: dir, Config: []byte(`{"Created":"` + dir + `"}`), Created: start,
 		State: natsstore.State{
 			Messages: messages, Last: last, LastTime: start.Add(time.Duration(last) * time.Minute).UnixNano(),
 		},

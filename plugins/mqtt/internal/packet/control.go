@@ -38,7 +38,7 @@ func ReadSubscribe(v Version, body []byte) (*Subscribe, *Error) {
 		}
 		return &Subscribe{p.PacketID, uint32(valueOr(p.Properties.SubscriptionIdentifier, 0)), p.Subscriptions}, nil
 	}
-	p := v3.SubscribePacket{FixedHeader: v3.FixedHeader{RemainingLength: len(body)}}
+	p := v3.SubscribePacket{RemainingLength: len(body)}
 	if err := p.Unpack(bytes.NewBuffer(body)); err != nil {
 		return nil, Errorf(Malformed, "error reading SUBSCRIBE: %v", err)
 	}
@@ -61,7 +61,7 @@ func ReadUnsubscribe(v Version, body []byte) (id uint16, filters []string, err *
 		id = p.PacketID
 		filters = p.Topics
 	} else {
-		p := v3.UnsubscribePacket{FixedHeader: v3.FixedHeader{RemainingLength: len(body)}}
+		p := v3.UnsubscribePacket{RemainingLength: len(body)}
 		unpackErr = p.Unpack(bytes.NewBuffer(body))
 		id = p.MessageID
 		filters = p.Topics

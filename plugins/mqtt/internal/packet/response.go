@@ -37,7 +37,7 @@ func Connack(v Version, code Code, sessionPresent bool, p *Properties) string {
 		return ""
 	}
 	return encode311(&v3.ConnackPacket{
-		FixedHeader: v3.FixedHeader{MessageType: v3.Connack}, SessionPresent: sessionPresent, ReturnCode: returnCode,
+		MessageType: v3.Connack, SessionPresent: sessionPresent, ReturnCode: returnCode,
 	})
 }
 
@@ -46,7 +46,7 @@ func Suback(v Version, id uint16, codes []byte) string {
 	if v == V5 {
 		return encode5(&v5.Suback{PacketID: id, Reasons: codes, Properties: new(Properties)})
 	}
-	p := &v3.SubackPacket{FixedHeader: v3.FixedHeader{MessageType: v3.Suback}, MessageID: id}
+	p := &v3.SubackPacket{MessageType: v3.Suback, MessageID: id}
 	for _, code := range codes {
 		p.ReturnCodes = append(p.ReturnCodes, min(code, byte(Unspecified)))
 	}
@@ -58,7 +58,7 @@ func Unsuback(v Version, id uint16, codes []byte) string {
 	if v == V5 {
 		return encode5(&v5.Unsuback{PacketID: id, Reasons: codes, Properties: new(Properties)})
 	}
-	return encode311(&v3.UnsubackPacket{FixedHeader: v3.FixedHeader{MessageType: v3.Unsuback}, MessageID: id})
+	return encode311(&v3.UnsubackPacket{MessageType: v3.Unsuback, MessageID: id})
 }
 
 // Disconnect encodes the DISCONNECT of an MQTT 5 server.
@@ -69,8 +69,8 @@ func Disconnect(code Code, p *Properties) string {
 // Auth encodes an AUTH.
 func Auth(code Code, method string, data []byte) string {
 	p := &v5.ControlPacket{
-		FixedHeader: v5.FixedHeader{Type: v5.AUTH},
-		Content:     &v5.Auth{ReasonCode: byte(code), Properties: &Properties{AuthMethod: method, AuthData: data}},
+		Type:    v5.AUTH,
+		Content: &v5.Auth{ReasonCode: byte(code), Properties: &Properties{AuthMethod: method, AuthData: data}},
 	}
 	return encode5(p)
 }

@@ -245,7 +245,7 @@ func appendSentHeader(dst []byte, o *outgoing, user string) []byte {
 
 // decodeJournal decodes a record of the outgoing stream: a QoS 2 message or its PUBREL. An invalid one gives nil.
 func decodeJournal(block, payload []byte) *outgoing {
-	o := &outgoing{Delivery: Delivery{QoS: 2, Dup: true, ID: parseID(field(block, fieldPubRel))}, phase: released}
+	o := &outgoing{QoS: 2, Dup: true, ID: parseID(field(block, fieldPubRel)), phase: released}
 	if o.ID != 0 {
 		return o
 	}

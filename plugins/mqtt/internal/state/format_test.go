@@ -75,10 +75,9 @@ func TestStoredMessagesRoundTrip(t *testing.T) {
 			t.Fatalf("held %+v is read as %+v, %v", m, held, err)
 		}
 
-		o := &outgoing{ack: "$JS.ACK.$MQTT_msgs.c.1.2.3.4.5", Delivery: Delivery{
+		o := &outgoing{ack: "$JS.ACK.$MQTT_msgs.c.1.2.3.4.5",
 			Subject: m.Subject, Header: m.Header, Retain: m.Retain, ID: uint16(1 + r.IntN(65535)),
-			SubscriptionIDs: []uint32{1 + r.Uint32N(1<<28-1), 7}[:r.IntN(3)],
-		}}
+			SubscriptionIDs: []uint32{1 + r.Uint32N(1<<28-1), 7}[:r.IntN(3)]}
 		sent := decodeJournal(appendSentHeader(nil, o, "user"), m.Payload)
 		if sent == nil || sent.ID != o.ID || sent.ack != o.ack || sent.Retain != o.Retain ||
 			!bytes.Equal(sent.Subject, m.Subject) || !slices.Equal(sent.SubscriptionIDs, o.SubscriptionIDs) ||

@@ -142,7 +142,7 @@ func (m *model) restart(string) string {
 }
 
 func (m *model) subscribe(id string) string {
-	f := naiveFilter{filter: filter{Topic: pick(m, filters...), QoS: byte(m.IntN(3))}}
+	f := naiveFilter{Topic: pick(m, filters...), QoS: byte(m.IntN(3))}
 	var props properties
 	if levels[id] == 5 {
 		f.NoLocal = m.IntN(4) == 0

@@ -62,7 +62,7 @@ func (out *outbound) resume(previous *record) error {
 	for _, u := range previous.Unacked {
 		if u.Consumer != "" && u.ID != 0 {
 			r.ids[origin{consumer: u.Consumer, seq: u.Seq}] = u.ID
-			out.byID[u.ID] = &outgoing{Delivery: Delivery{ID: u.ID}} // reserves the identifier
+			out.byID[u.ID] = &outgoing{ID: u.ID} // reserves the identifier
 		}
 	}
 	s.mu.Unlock()

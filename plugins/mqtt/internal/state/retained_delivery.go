@@ -127,9 +127,8 @@ func (subs *subscriptions) retainedFor(
 			!s.conn.MayReceive(sub.Subject, "", name) {
 			continue
 		}
-		memory[i] = outgoing{retained: r.subject, retainedSeq: r.seq, Delivery: Delivery{
-			Subject: name, Header: r.header, Payload: r.payload, QoS: qos, Retain: true, SubscriptionIDs: ids,
-		}}
+		memory[i] = outgoing{retained: r.subject, retainedSeq: r.seq,
+			Subject: name, Header: r.header, Payload: r.payload, QoS: qos, Retain: true, SubscriptionIDs: ids}
 		list = append(list, &memory[i])
 	}
 	if len(list) == 0 || !m.core.Transforms().HasDeliverStages() {

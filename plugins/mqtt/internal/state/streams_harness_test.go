@@ -82,7 +82,7 @@ func (s *streams) startJetStream() {
 	s.engine = must(engine.Open(context.Background(), engine.Options{Stores: stores{s.shelf, s}}))
 	s.jetStream = must(jetstream.Start(jetstream.Options{
 		Broker: s.site.broker, Engine: s.engine, Clock: clock.System(), Log: discard, Domain: s.domain,
-		Store: func(api.Storage) string { return "main" }, Settings: jetstream.Settings{MaxMemory: -1, MaxFile: -1},
+		Store: func(api.Storage) string { return "main" }, MaxMemory: -1, MaxFile: -1,
 	}))
 	for _, name := range []string{"A", "B"} {
 		s.jetStream.Enable(name, jetstream.AccountLimits{Limits: api.Unlimited()})

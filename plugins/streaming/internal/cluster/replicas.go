@@ -133,8 +133,8 @@ func (n *Node) channelReplicas() (replicas []*channelReplica) {
 func (n *Node) assignmentOf(record *registry.Channel) *meta.Assignment {
 	name := store.ChannelName(record.Name)
 	a := &meta.Assignment{
-		Spec: meta.Spec{Account: name.Account, Name: name.Stream, Config: []byte(record.Name)},
-		ID:   meta.ID(groupID(record)), Created: createdOf(record), Founders: foundersOf(record),
+		Account: name.Account, Name: name.Stream, Config: []byte(record.Name),
+		ID: meta.ID(groupID(record)), Created: createdOf(record), Founders: foundersOf(record),
 	}
 	n.mu.Lock()
 	a.Members = n.nodes

@@ -6,7 +6,6 @@ import (
 
 	"github.com/trellismq/trellis/plugins/streaming/internal/bridge"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
-	"github.com/trellismq/trellis/plugins/streaming/store"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -22,7 +21,7 @@ func (s *service) addBridgedChannels(streams map[string]*engine.Stream) {
 		}
 		if own := streams[name]; own != nil {
 			o.Source = &bridge.Source{
-				Log: store.Log{Stream: own}, Delete: func(ctx context.Context) error { return s.backend.Delete(ctx, name) },
+				Stream: own, Delete: func(ctx context.Context) error { return s.backend.Delete(ctx, name) },
 				Transformed: s.ingestApplies,
 			}
 		}

@@ -19,7 +19,7 @@ type storedLog struct {
 var errIO = errors.New("input/output error")
 
 func (l storedLog) info() *storage.LogInfo {
-	info := &storage.LogInfo{LogState: storage.LogState{First: 1, Last: uint64(len(l.entries))}}
+	info := &storage.LogInfo{First: 1, Last: uint64(len(l.entries))}
 	for _, entry := range l.entries {
 		if entry != ' ' {
 			info.Count++
@@ -40,7 +40,7 @@ func (l storedLog) Read(_ context.Context, q *storage.Query, f *storage.Frame) e
 	case 'e':
 		f.Records = []storage.Record{{Seq: q.From, Time: 1, Subject: []byte{entryNoop}}}
 	case 'x':
-		return &storage.DamageError{Damage: storage.Damage{Range: storage.Range{First: q.From, Last: q.From}}}
+		return &storage.DamageError{Range: storage.Range{First: q.From, Last: q.From}}
 	case '?':
 		return new(storage.DamageError)
 	case '!':

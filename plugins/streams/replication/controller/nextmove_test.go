@@ -65,7 +65,7 @@ func TestNextTurn(t *testing.T) {
 		for _, name := range a.Members {
 			online := !strings.Contains(test.offline, name)
 			members = append(members, consensus.MemberStatus{
-				Member: consensus.Member{Server: name}, Voter: true, Online: online,
+				Server: name, Voter: true, Online: online,
 				Current: online && !strings.Contains(test.behind, name),
 			})
 		}

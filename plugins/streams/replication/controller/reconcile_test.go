@@ -72,7 +72,7 @@ func withUnservedCopy(t *testing.T, replicated bool, test func(*testing.T, *Cont
 		defer c.Close(t.Context())
 		c.SetTrust(Confirmed)
 		local := c.Assign(&meta.Assignment{
-			Spec: meta.Spec{Account: "A", Name: "S", Replicas: 1}, ID: meta.ID{1}, Revision: 1, Members: []string{"a"},
+			Account: "A", Name: "S", Replicas: 1, ID: meta.ID{1}, Revision: 1, Members: []string{"a"},
 			Founders: []consensus.Member{{Server: "a", Incarnation: 1}},
 		})
 		if err := local.Reconcile(t.Context()); !errors.Is(err, errNotServed) {

@@ -251,7 +251,7 @@ type volume struct {
 func (c *testCluster) volume(name string) *volume {
 	if c.volumes[name] == nil {
 		disk := faulty.New()
-		c.volumes[name] = &volume{Driver: file.Driver{Disk: disk}, disk: disk}
+		c.volumes[name] = &volume{Disk: disk, disk: disk}
 	}
 	return c.volumes[name]
 }
@@ -314,7 +314,7 @@ func (d damageable) Documents(ctx context.Context, from, to []byte, n int) ([]st
 	documents, err := d.Store.Documents(ctx, from, to, n)
 	for i, document := range documents {
 		if _, damaged := d.volume.damaged.Load(string(document.Key)); damaged {
-			return documents[:i], &storage.DamageError{Damage: storage.Damage{Key: bytes.Clone(document.Key)}}
+			return documents[:i], &storage.DamageError{Key: bytes.Clone(document.Key)}
 		}
 	}
 	return documents, err

@@ -38,7 +38,7 @@ func newLeader(t rapid.TB, tags ...string) *leader {
 		if info.Tags = strings.Fields(list); found {
 			info.Cluster = cluster
 		}
-		l.peers[info.Name] = &peer{status: status{Info: info.normalized()}, known: true, member: true}
+		l.peers[info.Name] = &peer{Info: info.normalized(), known: true, member: true}
 	}
 	l.must((*step).registerServers)
 	return l
@@ -360,7 +360,7 @@ func TestServerBelowTheFormatLevelIsNotAdmitted(t *testing.T) {
 	l := newLeader(t, "")
 	l.state.cluster.Level = FormatLevel
 	for name, level := range map[string]int{"old": FormatLevel - 1, "new": FormatLevel + 1} {
-		l.peers[name] = &peer{status: status{Info: ServerInfo{Name: name, Level: level}}, known: true, member: true}
+		l.peers[name] = &peer{Info: ServerInfo{Name: name, Level: level}, known: true, member: true}
 	}
 	l.must((*step).registerServers)
 	if l.state.member("old") != nil || l.state.member("new") == nil || l.Level() != FormatLevel {

@@ -563,7 +563,7 @@ func TestFormatLevelWaitsForEveryServerThatIsNotRemoved(t *testing.T) {
 		}
 	}
 	l.state.cluster.Level = 1
-	l.peers["n4"] = &peer{status: status{Info: ServerInfo{Name: "n4", Level: 1}}, known: true, member: true}
+	l.peers["n4"] = &peer{Info: ServerInfo{Name: "n4", Level: 1}, known: true, member: true}
 	register(1)
 	l.setOnline(false, "n4")
 	l.change("n3", func(s *ServerInfo) { s.Level = 2 })

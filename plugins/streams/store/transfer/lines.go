@@ -257,7 +257,7 @@ func readLines(from io.Reader, use func(*storage.Record) error) (*export, error)
 	if err := decoder.Decode(&first); err != nil {
 		return nil, fmt.Errorf("%w: line 1: %w", ErrLines, err)
 	}
-	l := &storage.LogInfo{Label: string(first.Label), LogState: storage.LogState{First: first.First, Last: first.Last}}
+	l := &storage.LogInfo{Label: string(first.Label), First: first.First, Last: first.Last}
 	id, err := hex.DecodeString(first.Log)
 	if err != nil || copy(l.ID[:], id) != len(id) || len(id) != len(l.ID) {
 		return nil, fmt.Errorf("%w: line 1: %q is not a log ID", ErrLines, first.Log)

@@ -18,7 +18,7 @@ func (s damagedDocuments) Documents(ctx context.Context, from, to []byte, n int)
 	list, err := s.Store.Documents(ctx, from, to, n)
 	for i, d := range list {
 		if bytes.HasSuffix(d.Key, []byte("damaged")) {
-			return list[:i], &storage.DamageError{Damage: storage.Damage{Key: d.Key}}
+			return list[:i], &storage.DamageError{Key: d.Key}
 		}
 	}
 	return list, err

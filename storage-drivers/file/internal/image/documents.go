@@ -47,10 +47,9 @@ func (im *Image) Documents(from, to []byte, n int) ([]storage.Document, error) {
 			return false
 		}
 		if !d.Intact() {
-			damaged = &storage.DamageError{Damage: storage.Damage{
+			damaged = &storage.DamageError{
 				Key: bytes.Clone(d.Key), Bytes: uint64(len(d.Value)), Why: "checksum",
-				Where: "document in memory", Acknowledged: true,
-			}}
+				Where: "document in memory", Acknowledged: true}
 			return false
 		}
 		list = append(list, storage.Document{

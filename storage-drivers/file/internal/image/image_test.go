@@ -312,8 +312,7 @@ func FuzzLoad(f *testing.F) {
 			q := storage.Query{Log: info.ID, Fields: storage.AllFields}
 			for f.More = true; f.More && total < 10_000; q.From = f.Next {
 				err := im.Read(&q, &f)
-				var damage *storage.DamageError
-				if errors.As(err, &damage) {
+				if _, ok := errors.AsType[*storage.DamageError](err); ok {
 					break
 				}
 				if err != nil {

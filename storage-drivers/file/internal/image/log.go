@@ -49,9 +49,8 @@ func (l *log) first() uint64 {
 }
 
 func (l *log) info() storage.LogInfo {
-	info := storage.LogInfo{ID: l.id, Label: l.label, LogState: storage.LogState{
-		First: l.first(), Last: l.last, Count: l.records, Bytes: l.size, Damage: slices.Clone(l.damage),
-	}}
+	info := storage.LogInfo{ID: l.id, Label: l.label,
+		First: l.first(), Last: l.last, Count: l.records, Bytes: l.size, Damage: slices.Clone(l.damage)}
 	if l.cut != nil {
 		cut := *l.cut
 		info.Cut = &cut

@@ -357,11 +357,10 @@ func (im *Image) markDamaged(l *log, it *item) (damaged bool, err error) {
 
 // damaged returns the error for a damaged record.
 func (im *Image) damaged(l *log, place segment.Place, why string) *storage.DamageError {
-	return &storage.DamageError{Damage: storage.Damage{
+	return &storage.DamageError{
 		Log: l.id, Range: storage.Range{First: place.Seq, Last: place.Seq},
 		Where: fmt.Sprintf("%s at %d", im.files.Place(place.Segment.File), place.From),
-		Bytes: uint64(place.To - place.From), Why: why, Acknowledged: true,
-	}}
+		Bytes: uint64(place.To - place.From), Why: why, Acknowledged: true}
 }
 
 // knownDamage returns the error for a record that is marked as damaged. Readers pass over its whole range at once, so

@@ -122,8 +122,7 @@ func (g *group) apply(ctx context.Context, batches []*storage.Batch) (int, error
 	for i, batch := range batches {
 		for k := range batch.Ops {
 			err := g.operate(ctx, &batch.Ops[k])
-			var refusal refusal
-			if errors.As(err, &refusal) {
+			if refusal, ok := errors.AsType[refusal](err); ok {
 				return i, batch.Refuse(k, refusal.why)
 			}
 			if err != nil {

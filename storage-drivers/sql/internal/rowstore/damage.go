@@ -61,5 +61,5 @@ func (s *Store) failed(doing string, err error) error {
 
 // corruption describes damage that the database itself has reported.
 func corruption(err error) error {
-	return &storage.DamageError{Damage: storage.Damage{Where: "the database", Why: err.Error(), Acknowledged: true}}
+	return &storage.DamageError{Where: "the database", Why: err.Error(), Acknowledged: true}
 }

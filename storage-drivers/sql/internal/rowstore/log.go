@@ -119,9 +119,8 @@ func (s *Store) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.
 				return s.Logs(ctx, from, n)
 			}
 		}
-		list = append(list, storage.LogInfo{ID: log.id, Label: string(log.label), LogState: storage.LogState{
-			First: log.first, Last: log.last, Count: log.count, Bytes: log.bytes, Damage: s.damaged(log.id),
-		}})
+		list = append(list, storage.LogInfo{ID: log.id, Label: string(log.label),
+			First: log.first, Last: log.last, Count: log.count, Bytes: log.bytes, Damage: s.damaged(log.id)})
 	}
 	return list, nil
 }

@@ -76,10 +76,9 @@ func (s *Store) readTasks(ctx context.Context, from *statements, text string, ar
 		}
 		t.ranges, err = decodeRanges(encoded)
 		if err != nil || sum != t.sum(encoded) {
-			return nil, &storage.DamageError{Damage: storage.Damage{
+			return nil, &storage.DamageError{
 				Where: fmt.Sprintf("table %sremovals, log = %d and no = %d", s.config.Prefix, t.log, t.no),
-				Why:   "the row does not match its checksum; deleting it brings removed records back",
-			}}
+				Why:   "the row does not match its checksum; deleting it brings removed records back"}
 		}
 		tasks = append(tasks, t)
 	}

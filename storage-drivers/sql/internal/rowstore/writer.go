@@ -18,7 +18,7 @@ type writer struct {
 
 func newWriter(conn *sql.Conn, unprepared bool) *writer {
 	return &writer{
-		conn: conn, statements: statements{source: conn, unprepared: unprepared},
+		conn: conn, source: conn, unprepared: unprepared,
 		changes: make(map[string]driver.StmtExecContext),
 	}
 }

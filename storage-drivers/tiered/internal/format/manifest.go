@@ -120,7 +120,7 @@ func DecodeEntry(payload []byte) (Entry, error) {
 	case kindHead:
 		entry = &Head{
 			Local: Position{d.Uint(), d.Uint()}, Host: Position{d.Uint(), d.Uint()},
-			Owner: Owner{Prefix: text(), Place: text(), Tokens: [2]string{text(), text()}},
+			Prefix: text(), Place: text(), Tokens: [2]string{text(), text()},
 		}
 	case kindObject:
 		entry = &Object{

@@ -119,9 +119,8 @@ func (shelf) Logs(_ context.Context, from storage.LogID, n int) ([]storage.LogIn
 	if from != Log || n != 10 {
 		return nil, unexpected(from)
 	}
-	return []storage.LogInfo{{ID: Log, Label: "orders", LogState: storage.LogState{
-		First: 4, Last: 6, Count: 2, Bytes: 100, Cut: &storage.Cut{After: 6, Bytes: 50, Acknowledged: true}, Damage: []storage.Range{{First: 2, Last: 3}},
-	}}}, nil
+	return []storage.LogInfo{{ID: Log, Label: "orders",
+		First: 4, Last: 6, Count: 2, Bytes: 100, Cut: &storage.Cut{After: 6, Bytes: 50, Acknowledged: true}, Damage: []storage.Range{{First: 2, Last: 3}}}}, nil
 }
 
 // Documents implements storage.Store. A bound that is empty is not the same as none.

@@ -126,14 +126,16 @@ func (s *twinSite) accounts() string {
 	const account = `"%s-%d" { jetstream: enabled, users: [
 		{user: "%[1]s-%[2]d", password: pw, permissions: %[3]s}, {user: "%[1]s-%[2]d-peer", password: pw}] }
 		`
-	text := `accounts { AUTH { jetstream: enabled, users: [
+	var text strings.Builder
+	text.WriteString(`accounts { AUTH { jetstream: enabled, users: [
 		{user: admin, password: pw}, {user: scout, password: pw, permissions { publish { authorize: ">" } }}] }
-		`
+		`)
 	for i, p := range s.policies {
 		onDemand, static := p.permissions()
-		text += fmt.Sprintf(account, "asks", i, onDemand) + fmt.Sprintf(account, "static", i, static)
+		fmt.Fprintf(&text, account, "asks", i, onDemand)
+		fmt.Fprintf(&text, account, "static", i, static)
 	}
-	return text + "}"
+	return text.String() + "}"
 }
 
 // storeAnswers returns when the first server sees the current policies.

@@ -3,6 +3,7 @@ package probe
 import (
 	"encoding/json"
 	"errors"
+	"strings"
 
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -55,9 +56,10 @@ func (m *Message) block() []byte {
 	if len(m.Headers) == 0 {
 		return nil
 	}
-	block := "NATS/1.0\r\n"
+	var block strings.Builder
+	block.WriteString("NATS/1.0\r\n")
 	for name, value := range m.Headers {
-		block += name + ": " + value + "\r\n"
+		block.WriteString(name + ": " + value + "\r\n")
 	}
-	return []byte(block + "\r\n")
+	return []byte(block.String() + "\r\n")
 }

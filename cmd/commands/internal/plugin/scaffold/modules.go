@@ -67,11 +67,12 @@ func (f files) addProcessModules(name string) error {
 			fmt.Fprintf(&requirements, "\t%s // indirect\n", module)
 		}
 	}
-	list := fmt.Sprintf("# %s %s => %s\n## explicit; go %s\n", ourModule, ourVersion, kitFolder, goVersion)
+	var list strings.Builder
+	fmt.Fprintf(&list, "# %s %s => %s\n## explicit; go %s\n", ourModule, ourVersion, kitFolder, goVersion)
 	for _, p := range processPackages {
-		list += path.Join(ourModule, "sdk", p) + "\n"
+		list.WriteString(path.Join(ourModule, "sdk", p) + "\n")
 	}
-	f["vendor/modules.txt"] = fmt.Sprintf("%s%s# %s => %s\n", list, thirdParty, ourModule, kitFolder)
+	f["vendor/modules.txt"] = fmt.Sprintf("%s%s# %s => %s\n", list.String(), thirdParty, ourModule, kitFolder)
 	f["go.sum"] = vendoredSums
 	if err := f.addPackages(path.Join("vendor", ourModule), processPackages); err != nil {
 		return err

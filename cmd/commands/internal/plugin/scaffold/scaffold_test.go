@@ -22,7 +22,7 @@ func TestVendoredVersions(t *testing.T) {
 		t.Fatal(err)
 	}
 	modules := 0
-	for _, line := range strings.Split(list, "\n") {
+	for line := range strings.SplitSeq(list, "\n") {
 		module, found := strings.CutPrefix(line, "# ")
 		if !found {
 			continue

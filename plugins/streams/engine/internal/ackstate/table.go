@@ -79,7 +79,7 @@ func (t *table) insert(seq uint64) (slot, *entry) {
 		}
 	}
 	e := t.at(s)
-	*e = entry{Delivery: Delivery{Seq: seq}, lower: t.last}
+	*e = entry{Seq: seq, lower: t.last}
 	if t.last != 0 {
 		t.at(t.last).higher = s
 	} else {

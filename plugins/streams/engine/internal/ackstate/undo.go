@@ -4,6 +4,8 @@ package ackstate
 // next delivery reuses their consumer sequences. Any other message goes to the front of the redelivery queue, and the
 // undone delivery does not count as an attempt.
 
+import "slices"
+
 // rewind undoes the last count deliveries, and lowers delivered.Stream by distance.
 func (m *machine) rewind(count, distance uint64) bool {
 	if m.next != m.delivered.Stream+1 || distance > m.delivered.Stream || count > m.delivered.Consumer {
@@ -36,8 +38,8 @@ func (m *machine) canRewind(seqs []uint64) bool {
 		return false
 	}
 	s, consumerSeq := m.last, m.delivered.Consumer
-	for i := len(seqs) - 1; i >= 0; i-- {
-		if s == 0 || m.at(s).Seq != seqs[i] || !m.at(s).isFirstDelivery(consumerSeq) {
+	for _, seq := range slices.Backward(seqs) {
+		if s == 0 || m.at(s).Seq != seq || !m.at(s).isFirstDelivery(consumerSeq) {
 			return false
 		}
 		s = m.at(s).lower

@@ -19,7 +19,7 @@ type drawnLog struct {
 }
 
 func (l drawnLog) Logs(_ context.Context, id storage.LogID, _ int) ([]storage.LogInfo, error) {
-	return []storage.LogInfo{{ID: id, LogState: storage.LogState{First: 1, Last: uint64(len(l.records))}}}, nil
+	return []storage.LogInfo{{ID: id, First: 1, Last: uint64(len(l.records))}}, nil
 }
 
 func (l drawnLog) Read(_ context.Context, q *storage.Query, f *storage.Frame) error {

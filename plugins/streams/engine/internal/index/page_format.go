@@ -98,7 +98,7 @@ func (q *Request) decode(page []byte) error {
 	if in.Failed() || base > math.MaxInt64 || count > MaxPageMessages || len(data) != int(count)*stride+pagePadding {
 		return errMalformedPage
 	}
-	t := &table{base: base, columns: columns{low: make([]uint64, count)}}
+	t := &table{base: base, low: make([]uint64, count)}
 	if masks[fieldOffset] != 0 {
 		t.offsets = make([]uint32, count)
 	}

@@ -14,7 +14,7 @@ func TestMessagesAreLostOnlyOnProofOrByDeclaration(t *testing.T) {
 	read := func(first, last uint64, missing, everyCopy bool, want error) {
 		t.Helper()
 		r := storage.Range{First: first, Last: last}
-		damage := &storage.DamageError{Damage: storage.Damage{Range: r, Why: "rot", Missing: missing}}
+		damage := &storage.DamageError{Range: r, Why: "rot", Missing: missing}
 		if err := l.Classify(Failure{Range: r, Err: damage, Exact: true, EveryCopy: everyCopy}); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}

@@ -70,8 +70,7 @@ func (v *Validator) validate(payload []byte) (err error) {
 		return ErrCostLimit
 	}
 	err = v.root.schema.Validate(decode(root))
-	var violation *jsonschema.ValidationError
-	if errors.As(err, &violation) {
+	if violation, ok := errors.AsType[*jsonschema.ValidationError](err); ok {
 		return errors.New(describe(violation))
 	}
 	return err
