@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
-	"strings"
 
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
@@ -21,23 +19,26 @@ var targets = []target{
 	{"wasip1", "wasm", "./sdk/guest/..."},
 }
 
-// api is the public packages of one module, by the GOOS of each target.
-type api map[string]*apidiff.Module
+// api is the promised packages of one module.
+type api struct {
+	promise promise
+	modules map[string]*apidiff.Module // by the GOOS of each target
+}
 
-// loadAPI type-checks the public packages of the module in dir. It shares the build cache with "go build".
-func loadAPI(dir string) (api, error) {
-	all := make(api)
+// loadAPI type-checks the promised packages of the module in dir. It shares the build cache with "go build".
+func loadAPI(dir string, listed promise) (api, error) {
+	all := api{promise: listed, modules: make(map[string]*apidiff.Module)}
 	for _, target := range targets {
-		module, err := loadTarget(dir, target)
+		module, err := loadTarget(dir, target, listed)
 		if err != nil {
-			return nil, fmt.Errorf("loading %s for %s: %w", target.pattern, target.goos, err)
+			return api{}, fmt.Errorf("loading %s for %s: %w", target.pattern, target.goos, err)
 		}
-		all[target.goos] = module
+		all.modules[target.goos] = module
 	}
 	return all, nil
 }
 
-func loadTarget(dir string, t target) (*apidiff.Module, error) {
+func loadTarget(dir string, t target, promised promise) (*apidiff.Module, error) {
 	config := &packages.Config{
 		Dir:  dir,
 		Env:  append(os.Environ(), "GOOS="+t.goos, "GOARCH="+t.goarch),
@@ -50,13 +51,13 @@ func loadTarget(dir string, t target) (*apidiff.Module, error) {
 	module := new(apidiff.Module)
 	var paths []string
 	for _, p := range listed {
-		if p.Module != nil && p.Name != "main" && len(p.GoFiles) > 0 && isPublic(p.Module.Path, p.PkgPath) {
+		if p.Module != nil && p.Name != "main" && len(p.GoFiles) > 0 && promised.covers(p.Module.Path, p.PkgPath) {
 			module.Path = p.Module.Path
 			paths = append(paths, p.PkgPath)
 		}
 	}
 	if len(paths) == 0 {
-		return nil, errors.New("no public packages")
+		return nil, errors.New("no promised packages")
 	}
 	config.Mode = packages.NeedName | packages.NeedTypes
 	loaded, err := packages.Load(config, paths...)
@@ -70,10 +71,4 @@ func loadTarget(dir string, t target) (*apidiff.Module, error) {
 		module.Packages = append(module.Packages, p.Types)
 	}
 	return module, nil
-}
-
-// isPublic reports whether the compatibility promise covers a package of the module.
-func isPublic(module, path string) bool {
-	elements := strings.Split(strings.TrimPrefix(path, module+"/"), "/")
-	return !slices.Contains([]string{"test", "examples", "bench"}, elements[0]) && !slices.Contains(elements, "internal")
 }

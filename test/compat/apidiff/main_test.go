@@ -27,7 +27,7 @@ var releasedFiles = map[string]string{
 	"core/internal/b/b.go":      "package b\nfunc F() {}\n",
 	"core/alias.go":             importOfD + "type S = d.S\ntype J = d.J\nfunc Leak(d.Other) {}\n",
 	"core/internal/d/d.go":      aliased,
-	"test/c/c.go":               "package c\nfunc F() {}\n",
+	"core/c/c.go":               "package c\nfunc F() {}\n",
 	"sdk/guest/guest.go":        "package guest\n",
 	"sdk/guest/guest_wasip1.go": "package guest\nfunc Serve() {}\n",
 }
@@ -44,16 +44,25 @@ func module(t *testing.T, changed map[string]string) api {
 			t.Fatal(err)
 		}
 	}
-	loaded, err := loadAPI(dir)
+	loaded, err := loadAPI(dir, promise{"core", "core/broker", "sdk/..."})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return loaded
 }
 
+func records(t *testing.T) paths {
+	dir := t.TempDir()
+	return paths{
+		snapshot: filepath.Join(dir, "released.zip"),
+		exports:  filepath.Join(dir, "exports.txt"),
+		dropped:  filepath.Join(dir, "dropped.txt"),
+	}
+}
+
 func release(t *testing.T) paths {
 	t.Helper()
-	p := paths{snapshot: filepath.Join(t.TempDir(), "released.zip"), exports: filepath.Join(t.TempDir(), "exports.txt")}
+	p := records(t)
 	if err := record(module(t, nil), p); err != nil {
 		t.Fatal(err)
 	}
@@ -82,13 +91,13 @@ func TestNewExportMustBeListedAndMentionNoInternalType(t *testing.T) {
 
 func TestOnlyIncompatibleChangesOfPublicPackagesFail(t *testing.T) {
 	t.Parallel()
-	snapshot := release(t).snapshot
+	released := release(t)
 	const d = "core/internal/d/d.go"
 	edit := func(from, to string) string { return strings.Replace(aliased, from, to, 1) }
 	for _, test := range []struct{ name, file, text, want string }{
 		{"added function", "core/new.go", "package core\nfunc G() {}\n", ""},
 		{"internal package", "core/internal/b/b.go", "package b\n", ""},
-		{"test package", "test/c/c.go", "package c\n", ""},
+		{"package that is not listed", "core/c/c.go", "package c\n", ""},
 		{"removed function", "core/a.go", "package core\ntype I interface{ M() }\n", "core.F: removed"},
 		{"added method", "core/a.go", "package core\ntype I interface{ M(); N() }\nfunc F(int) {}\n", "I.N: added"},
 		{"removed guest function", "sdk/guest/guest_wasip1.go", "package guest\n", "guest.Serve: removed"},
@@ -105,7 +114,8 @@ func TestOnlyIncompatibleChangesOfPublicPackagesFail(t *testing.T) {
 			t.Parallel()
 			var report strings.Builder
 			current := module(t, map[string]string{test.file: test.text})
-			p := paths{snapshot: snapshot, exports: filepath.Join(t.TempDir(), "exports.txt")}
+			p := released
+			p.exports = filepath.Join(t.TempDir(), "exports.txt")
 			if err := writeExports(p.exports, surfaceOf(current)); err != nil {
 				t.Fatal(err)
 			}
@@ -127,11 +137,13 @@ func TestInternalTypesMayMove(t *testing.T) {
 		"F: changed from func(*m/internal/a.T) to func(*m/internal/layer/a.T)":      true,
 		"F: changed from func(*m/internal/a.T) to func(*m/internal/layer/a.T, int)": false,
 		"F: changed from func(*m/internal/a.T) to func(*m/internal/a.U)":            false,
+		"F: changed from func(*m/internal/a.T) to func(*m/core/layer/a.T)":          true,
 		"F: changed from func(*m/core/a.T) to func(*m/core/layer/a.T)":              false,
+		"F: changed from func(*other/a.T) to func(*other/layer/a.T)":                false,
 		"F: changed from func(Alias) to func(Alias)":                                true,
 		"F: removed": false,
 	} {
-		if got := movesInternalType(change); got != want {
+		if got := movesInternalType(change, "m", promise{"core/*"}); got != want {
 			t.Errorf("%s: got %v", change, got)
 		}
 	}
@@ -141,7 +153,7 @@ func TestOnlyTheNATSVersionMayGetANewValue(t *testing.T) {
 	t.Parallel()
 	const file = "core/broker/version.go"
 	constants := func(text string) api { return module(t, map[string]string{file: "package broker\nconst " + text}) }
-	p := paths{snapshot: filepath.Join(t.TempDir(), "released.zip"), exports: filepath.Join(t.TempDir(), "exports.txt")}
+	p := records(t)
 	if err := record(constants(`NATSVersion, Other = "1", "1"`), p); err != nil {
 		t.Fatal(err)
 	}
@@ -149,6 +161,22 @@ func TestOnlyTheNATSVersionMayGetANewValue(t *testing.T) {
 		var report strings.Builder
 		if err := check(&report, constants("NATSVersion, Other = "+values), p); !errors.Is(err, want) {
 			t.Errorf("%s: got %v:\n%s", values, err, &report)
+		}
+	}
+}
+
+func TestOnlyDroppedNamesMayGo(t *testing.T) {
+	t.Parallel()
+	p := release(t)
+	current := module(t, map[string]string{"core/a.go": "package core\ntype I interface{ M() }\n"})
+	for dropped, want := range map[string]error{"core.F\n": nil, "core.I\nre.F\n": errIncompatible} {
+		err := errors.Join(os.WriteFile(p.dropped, []byte(dropped), 0o644), writeExports(p.exports, surfaceOf(current)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var report strings.Builder
+		if err := check(&report, current, p); !errors.Is(err, want) {
+			t.Errorf("%q: got %v:\n%s", dropped, err, &report)
 		}
 	}
 }

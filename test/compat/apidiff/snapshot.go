@@ -20,7 +20,7 @@ func writeSnapshot(path string, all api) error {
 	var data bytes.Buffer
 	archive := zip.NewWriter(&data)
 	for _, target := range targets {
-		module := all[target.goos]
+		module := all.modules[target.goos]
 		if err := archive.SetComment(module.Path); err != nil {
 			return err
 		}
@@ -41,28 +41,30 @@ func writeSnapshot(path string, all api) error {
 	return os.WriteFile(path, data.Bytes(), 0o644)
 }
 
-func readSnapshot(path string) (api, error) {
+// readSnapshot reads those packages of a snapshot that the promise lists.
+func readSnapshot(path string, listed promise) (api, error) {
 	archive, err := zip.OpenReader(path)
 	if err != nil {
-		return nil, err
+		return api{}, err
 	}
 	defer archive.Close()
-	all := make(api)
+	all := api{promise: listed, modules: make(map[string]*apidiff.Module)}
 	for _, target := range targets {
 		module := &apidiff.Module{Path: archive.Comment}
 		for _, entry := range archive.File {
-			if importPath, found := strings.CutPrefix(entry.Name, target.goos+"/"); found {
+			importPath, found := strings.CutPrefix(entry.Name, target.goos+"/")
+			if found && listed.covers(module.Path, importPath) {
 				p, err := readPackage(entry, importPath)
 				if err != nil {
-					return nil, fmt.Errorf("%s: %w", entry.Name, err)
+					return api{}, fmt.Errorf("%s: %w", entry.Name, err)
 				}
 				module.Packages = append(module.Packages, p)
 			}
 		}
 		if len(module.Packages) == 0 {
-			return nil, fmt.Errorf("no packages for %s", target.goos)
+			return api{}, fmt.Errorf("no packages for %s", target.goos)
 		}
-		all[target.goos] = module
+		all.modules[target.goos] = module
 	}
 	return all, nil
 }

@@ -7,13 +7,15 @@ import (
 	"strings"
 )
 
-// surface holds every name that another module can use, such as "cmd/program.Server.Start".
+// An internal type is one from a package of the module that the promise does not list.
+
+// surface holds every name that the promise covers, such as "cmd/program.Server.Start".
 type surface map[string]export
 
 type export struct {
 	shape   string // see [shape]
 	aliased bool   // it is an alias of an internal type, or is reached through one
-	leaks   bool   // its declaration in a public package mentions an internal type
+	leaks   bool   // its declaration in a promised package mentions an internal type
 }
 
 // brokenAliases compares what package apidiff does not: to it, a type of another package is only a name.
@@ -43,8 +45,8 @@ func newLeaks(before, after surface) (findings []string) {
 func surfaceOf(all api) surface {
 	found := make(surface)
 	for _, target := range targets {
-		c := collector{module: all[target.goos].Path, found: found}
-		for _, p := range all[target.goos].Packages {
+		c := collector{module: all.modules[target.goos].Path, promise: all.promise, found: found}
+		for _, p := range all.modules[target.goos].Packages {
 			for _, name := range p.Scope().Names() {
 				if object := p.Scope().Lookup(name); object.Exported() {
 					c.add(strings.TrimPrefix(p.Path(), c.module+"/")+"."+name, object)
@@ -57,8 +59,9 @@ func surfaceOf(all api) surface {
 
 // collector fills the surface of a module.
 type collector struct {
-	module string
-	found  surface
+	module  string
+	promise promise
+	found   surface
 }
 
 func (c collector) add(name string, object types.Object) {
@@ -104,5 +107,5 @@ func (c collector) mentionsInternal(t types.Type) bool {
 
 func (c collector) isInternal(name *types.TypeName) bool {
 	ours := name.Pkg() != nil && strings.HasPrefix(name.Pkg().Path(), c.module+"/")
-	return ours && !isPublic(c.module, name.Pkg().Path())
+	return ours && !c.promise.covers(c.module, name.Pkg().Path())
 }
