@@ -31,5 +31,5 @@
 // [github.com/trellismq/trellis/core/broker/brokertest] starts a broker for a test, and
 // [github.com/trellismq/trellis/core/clock/clocktest] has a clock that the test moves.
 //
-// Connections and delivery are in internal/core. docs/design/architecture.md follows a message through them.
+// The other packages are the server's own parts. docs/design/architecture.md follows a message through them.
 package core

@@ -8,7 +8,7 @@
 // A [Service] takes part in accounts from inside the process, a [Watch] reports connection events, and the Inspect
 // methods serve monitoring. An [Authenticator] decides who may connect. The package reads no configuration file.
 //
-// It assembles the packages below internal/core, which depend on each other in this order:
+// It assembles these packages of core, which depend on each other in this order:
 //
 //	natsclient -> session -> delivery -> netio -> outbox
 package broker

@@ -277,7 +277,8 @@ func (sess *Session) Check(ctx context.Context, cursor []byte, budget int64) (st
 // returned state holds only the session's position.
 func (sess *Session) Close(ctx context.Context) (storage.State, error) {
 	err := sess.sync(ctx, func() error {
-		if _, ok := errors.AsType[*storage.RefusedError](sess.stopped); ok { // the batches before the refused one were applied and need the sync
+		// The batches before a refused one were applied, and need the sync.
+		if _, ok := errors.AsType[*storage.RefusedError](sess.stopped); ok {
 			return nil
 		}
 		return sess.stopped

@@ -11,7 +11,7 @@ import (
 const deliveryPackage = "core/delivery"
 
 // mayUseDelivery reports whether a package belongs to the core itself. All others ask core/broker/contract.
-func mayUseDelivery(pkg string) bool { return within(pkg, "internal/core") || pkg == "core/broker" }
+func mayUseDelivery(pkg string) bool { return within(pkg, "core") }
 
 func TestOnlyTheCoreImportsDelivery(t *testing.T) {
 	t.Parallel()
@@ -27,6 +27,16 @@ func TestOnlyTheCoreImportsDelivery(t *testing.T) {
 	}
 	if importers == 0 {
 		t.Errorf("the search found no importer of %s", deliveryPackage)
+	}
+}
+
+func TestPackagesBelowDeliveryDoNotImportIt(t *testing.T) {
+	t.Parallel()
+	graph := graphOf(packages(t))
+	for pkg := range graph {
+		if strings.HasPrefix(pkg, deliveryPackage+"/") && slices.Contains(graph.linkedBy(pkg), deliveryPackage) {
+			t.Errorf("%s depends on %s", pkg, deliveryPackage)
+		}
 	}
 }
 

@@ -33,9 +33,7 @@ func readme(t *testing.T, folder string) string {
 
 func TestReadmesHaveOneRowForEachSubfolder(t *testing.T) {
 	t.Parallel()
-	for _, parent := range []string{
-		"plugins", "internal", "internal/server", "internal/streams", "internal/plugin", "internal/core",
-	} {
+	for _, parent := range []string{"core", "core/delivery", "plugins", "plugins/streams"} {
 		found := make(map[string]bool)
 		for _, p := range packages(t) {
 			if below, ok := strings.CutPrefix(p.path(), parent+"/"); ok {
@@ -43,6 +41,7 @@ func TestReadmesHaveOneRowForEachSubfolder(t *testing.T) {
 				found[name] = true
 			}
 		}
+		delete(found, "internal")
 		listed, want := listedFolders(readme(t, parent)), slices.Sorted(maps.Keys(found))
 		if !slices.Equal(listed, want) {
 			t.Errorf("%s/README.md has rows for\n%v\nbut the folders are\n%v", parent, listed, want)

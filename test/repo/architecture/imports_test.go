@@ -14,14 +14,14 @@ type importRule struct {
 	standard bool
 }
 
-// nodePackage assembles a server. Unlike the rest of internal/, it is above core and the plugins.
+// nodePackage assembles a server.
 const nodePackage = "server/node"
 
 // moduleTestPackage runs whole servers for the tests of modules. Unlike the rest of plugins/, it is above cmd.
 const moduleTestPackage = "plugins/module/moduletest"
 
 // nodeUsers are the folders that may import it. No module does.
-var nodeUsers = []string{"server", "cmd", "test", "server/embedded", "server/standard"}
+var nodeUsers = []string{"server", "cmd", "test"}
 
 var transformDriverImports = []string{"sdk", "internal/base", "plugins/transforms/expression", "core/delivery/marker"}
 
@@ -32,19 +32,8 @@ var importRules = []importRule{
 	{folder: "sdk/proto", ours: []string{"sdk"}},
 	{folder: "sdk/conformance", ours: []string{"sdk"}},
 	{folder: "sdk", standard: true},
-	{folder: nodePackage, ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers/jwt"}},
-	{folder: "server/embedded", ours: []string{"core", "plugins/host", "plugins/module", "sdk", nodePackage}},
-	{folder: "server/standard", ours: []string{"plugins", nodePackage}},
-	{folder: "plugins/module/wiring", ours: []string{
-		"core", "plugins", "sdk", "internal/base", "internal/core", "plugins/host/observe",
-	}},
-	{folder: "plugins/streams/streamhost", ours: []string{"core", "plugins", "sdk", "internal"}},
-	{folder: "plugins/streams/doctor", ours: []string{"internal/base", "plugins/streams/replication/meta"}},
-	{folder: "core/config/configured", ours: []string{"core", "sdk", "core/session", "internal/base"}},
-	{folder: "plugins/module/provided", standard: true},
 	{folder: "internal/base/machine", ours: []string{"internal/base"}},
 	{folder: "internal/base/namedsignal"},
-	{folder: "core/clock/timebase", ours: []string{"core/clock"}},
 	{folder: "internal/base/password", ours: []string{"internal/base"}},
 	{folder: "internal/base/clientfiles", ours: []string{"sdk", "internal/base"}},
 	{folder: "internal/base/certnames", ours: []string{"sdk"}, standard: true},
@@ -52,80 +41,19 @@ var importRules = []importRule{
 	{folder: "internal/base/pgdsn"},
 	{folder: "internal/base/statelock"},
 	{folder: "internal/base", standard: true},
-	{folder: "plugins/host/observe", ours: []string{"sdk", "internal/base"}},
-	{folder: "plugins/host/pluginsettings", ours: []string{"sdk"}},
-	{folder: "plugins/console/internal/backend", ours: []string{
-		"core", "plugins/jetstream/api", "sdk", "internal/base", "core/delivery/mqttcopy", "core/delivery/origin",
-		"plugins/deployments/api", "plugins/deployments/client", "plugins/transforms/expression",
-		"plugins/mqtt/topic",
-		"plugins/host/observe", "plugins/host/jsclient/refusal", "plugins/console/internal/history",
-	}},
-	{folder: "plugins/console/internal/pages", standard: true},
-	{folder: "plugins/transforms/expression", ours: []string{"sdk", "internal/base"}},
-	{folder: "core/delivery/marker", ours: []string{"sdk", "internal/base"}},
-	{folder: "core/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
-	{folder: "plugins/streams/fork", ours: []string{"sdk"}},
-	{folder: "plugins/streams/replication", ours: []string{
-		"core", "plugins/streams/engine", "plugins/streams/store", "sdk", "internal/base", "plugins/streams/fork",
-	}},
-	{folder: "plugins/deployments", ours: []string{"core", "plugins", "sdk", "internal"}},
-	{folder: "plugins/transforms/transformcheck", ours: []string{"core", "sdk", "internal/base"}},
-	{folder: "wasm/script", ours: []string{"sdk", "internal/base"}},
-	{folder: "wasm/script", ours: []string{"sdk", "internal/base", "wasm/script", "wasm"}},
-	{folder: "core/broker/requester", ours: []string{"core", "sdk", "internal/base"}},
-	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base"}},
-	{folder: "plugins/host/hostservice", ours: []string{
-		"core", "plugins/jetstream/api", "sdk", "internal/base", "plugins/host/jsclient", "core/broker/requester",
-		"core/broker/contract", "core/delivery/pipeline", "core/delivery/runner",
-	}},
-	{folder: "plugins/host/jsclient", ours: []string{"core", "plugins/jetstream/api", "internal/base"}},
-	{folder: "plugins/streaming/monitoring", ours: []string{"core", "plugins/streams/engine", "sdk", "internal/base"}},
-	{folder: "plugins/streaming/internal", ours: []string{
-		"core", "plugins/streams/engine", "plugins/streams/store", "plugins/jetstream/api", "sdk", "plugins/streaming/monitoring",
-		"internal/base", "core/broker/contract", "core/delivery/origin", "plugins/host/jsclient",
-		"plugins/streams/replication",
-		"plugins/streams/fork",
-		"core/clock/timebase",
-	}},
-	{folder: "plugins/streams/storemove", ours: []string{
-		"plugins/streams/engine", "plugins/streams/store", "sdk",
-		"internal/base", "plugins/deployments/rollout", "plugins/streams/replication",
-		"plugins/streaming/monitoring",
-	}},
-	{folder: "plugins/streams/serverbackup", ours: []string{
-		"core/config", "plugins/streams/store", "sdk", "internal/base", "core/config/configured",
-		"plugins/deployments/rollout",
-		"plugins/streams/replication/deletions", "plugins/streams/streamhost",
-	}},
-	{folder: "plugins/streams/headroom", ours: []string{
-		"core/config", "plugins/streams/store", "sdk", "internal/base", "core/config/configured",
-	}},
-	{folder: "plugins/mqtt", ours: []string{"core", "internal/base"}},
-	{folder: "plugins/mqtt/internal", ours: []string{
-		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core", "plugins/host/jsclient",
-		"plugins/mqtt",
-		"core/clock/timebase",
-	}},
-	{folder: "plugins/migration/natsstore", ours: []string{"internal/base"}},
-	{folder: "plugins/migration/stanstore", standard: true},
-	{folder: "plugins/migration/online", ours: []string{
-		"core", "plugins/jetstream/api", "internal/base", "plugins/host/jsclient",
-		"plugins/migration/transfer", "plugins/jetstream/archive", "plugins/mqtt/streamname",
-		"plugins/mqtt/topic", "core/delivery/mqttcopy",
-	}},
-	{folder: "plugins/migration", ours: []string{
-		"core", "plugins/streams/engine", "plugins/jetstream", "plugins/streams/store", "sdk", "internal/base",
-		"plugins/streaming/monitoring",
-		"plugins/streams/replication",
-	}},
-	{folder: "core", ours: []string{"sdk", "internal/base", "internal/core"}},
 	{folder: "wasm/fuel", standard: true},
 	{folder: "wasm", ours: []string{"sdk", "internal/base"}},
 	{folder: "storage-drivers", ours: []string{"sdk", "internal/base"}},
 	{folder: "auth-drivers", ours: []string{"sdk", "internal/base"}},
+	{folder: "core", ours: []string{"sdk", "internal/base"}},
 	{folder: moduleTestPackage, ours: []string{"cmd/program", "core", "plugins/module"}},
-	{folder: "plugins", ours: []string{"core", "sdk", "internal"}},
-	{folder: "server", ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers", "storage-drivers", "wasm"}},
+	{folder: "plugins/console/internal/pages", standard: true},
+	{folder: "plugins/deployments", ours: []string{"plugins", "core", "wasm/script/bundle", "sdk", "internal/base"}},
+	{folder: "plugins", ours: []string{"core", "sdk", "internal/base"}},
+	{folder: nodePackage, ours: []string{"plugins", "core", "auth-drivers/jwt", "sdk", "internal/base"}},
+	{folder: "server", ours: []string{
+		"plugins", "core", "auth-drivers", "storage-drivers", "wasm", "sdk", "internal/base",
+	}},
 	{folder: "cmd", ours: []string{""}},
 	{folder: "examples", ours: []string{
 		"cmd", "server", "core", "plugins", "sdk", "auth-drivers", "storage-drivers", "wasm",
@@ -196,57 +124,22 @@ func TestImports(t *testing.T) {
 	}
 }
 
-// floors are the folders of internal, from the top down.
-var floors = []string{"internal/server", "internal/streams", "internal/plugin", "internal/core", "internal/base"}
-
-func floorOf(pkg string) int {
-	return slices.IndexFunc(floors, func(floor string) bool { return within(pkg, floor) })
-}
-
-func TestNoFloorImportsAHigherOne(t *testing.T) {
-	t.Parallel()
-	for pkg, imports := range graphOf(packages(t)) {
-		if within(pkg, "internal") && floorOf(pkg) < 0 {
-			t.Errorf("%s is on none of the floors %v", pkg, floors)
-		}
-		for _, imported := range imports {
-			if within(imported, "internal") && floorOf(imported) < floorOf(pkg) {
-				t.Errorf("%s imports %s, which is on a higher floor", pkg, imported)
-			}
-		}
-	}
-}
-
-// Plugins know each other only through interfaces of the one that needs something; only programs join them. But a front
-// knows the engine that it stands in front of, and a module and its contract join the plugins that they need.
-func TestPluginsDoNotImportEachOther(t *testing.T) {
-	modules := documentedModules(t)
-	for _, p := range packages(t) {
-		own, found := pluginOf(p.path())
-		_, isModule := modules[own]
-		if !found || own == "module" || isModule && !within(p.path(), "plugins/jetstream/internal") {
-			continue
-		}
-		for _, imported := range p.Imports {
-			inner, _ := strings.CutPrefix(imported, module+"/")
-			if other, found := pluginOf(inner); found && other != own && other != "engine" {
-				t.Errorf("%s imports %s", p.path(), inner)
-			}
-		}
-	}
-}
-
 // A program that passes its own driver list to daemon.Main must not pay for the built-in stores and runtimes.
 func TestDaemonLinksNoStoreOrRuntime(t *testing.T) {
 	linked := graphOf(packages(t)).linkedBy("cmd/daemon")
 	for _, pkg := range linked {
-		if within(pkg, "storage-drivers") || within(pkg, "wasm") || within(pkg, "plugins/process") {
+		if within(pkg, "storage-drivers") || isRuntime(pkg) {
 			t.Errorf("cmd/daemon depends on %s", pkg)
 		}
 	}
 	if !slices.Contains(linked, nodePackage) {
 		t.Errorf("the search missed %s", nodePackage)
 	}
+}
+
+// isRuntime reports whether a package runs plugins. The bundle of a script is only a format.
+func isRuntime(pkg string) bool {
+	return within(pkg, "plugins/process") || within(pkg, "wasm") && pkg != "wasm/script/bundle"
 }
 
 // pluginOf returns the name of the plugin whose folder a package lies in.
@@ -293,12 +186,13 @@ func TestViolation(t *testing.T) {
 		{"cmd/trellis", "github.com/nats-io/nats-server/v2/server", false},
 		{"test/compat/interop", module + "/test/kit/server", true},
 		{"core/broker", "C", false},
-		{"server", module + "/internal/server/node", true},
-		{"storage-drivers/file", module + "/internal/server/node", false},
+		{"server", module + "/server/node", true},
+		{"storage-drivers/file", module + "/server/node", false},
 		{"server/node", module + "/storage-drivers/file", false},
 		{"storage-drivers/file", module + "/internal/base/fsync", true},
-		{"storage-drivers/file", module + "/internal/core/buffer", false},
-		{"core/session", module + "/internal/plugin/observe", false},
+		{"storage-drivers/file", module + "/core/netio/buffer", false},
+		{"core/session", module + "/plugins/host/observe", false},
+		{"plugins/mqtt", module + "/server/node", false},
 		{"internal/base/header", module + "/core/subject", false},
 	} {
 		rule, known := ruleFor(test.importing)

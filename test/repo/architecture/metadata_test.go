@@ -20,7 +20,7 @@ func isMetadataKey(name string) bool {
 
 func TestOnlyTheirOwnerSpellsMetadataKeys(t *testing.T) {
 	t.Parallel()
-	fileOfSameName := filepath.Join(root(t), "plugins", "store", "move_record.go")
+	fileOfSameName := filepath.Join(root(t), "plugins", "streams", "store", "move_record.go")
 	for _, p := range packages(t) {
 		if within(p.path(), "test") || within(p.path(), "examples") { // they write what a user writes
 			continue

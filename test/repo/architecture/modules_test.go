@@ -28,12 +28,26 @@ func documentedModules(t *testing.T) map[string][]string {
 	return modules
 }
 
-// linkedModules returns the modules of which a package links any part. Clients of JetStream share its package api.
+// sharedParts are the packages in the folders of modules that others may link without the module. They hold its
+// requests, its reports or its stored formats.
+var sharedParts = []string{
+	"plugins/deployments/api", "plugins/deployments/client", "plugins/deployments/rollout",
+	"plugins/jetstream/api",
+	"plugins/migration/importstate", "plugins/migration/natsstore", "plugins/migration/stan",
+	"plugins/migration/stanstore", "plugins/migration/transfer",
+	"plugins/mqtt/streamname", "plugins/mqtt/topic",
+	"plugins/streaming/importer", "plugins/streaming/internal/registry", "plugins/streaming/limits",
+	"plugins/streaming/monitoring", "plugins/streaming/store",
+	"plugins/streams/replication/report",
+}
+
+// linkedModules returns the modules of which a package links any part but the shared ones.
 func (g importGraph) linkedModules(pkg string, modules map[string][]string) []string {
 	linked := make(map[string]bool)
 	for _, path := range g.linkedBy(pkg) {
 		name, _ := pluginOf(path)
-		if _, isModule := modules[name]; isModule && path != "plugins/jetstream/api" {
+		shared := slices.ContainsFunc(sharedParts, func(part string) bool { return within(path, part) })
+		if _, isModule := modules[name]; isModule && !shared {
 			linked[name] = true
 		}
 	}
@@ -44,9 +58,7 @@ func TestCoreLinksNoModule(t *testing.T) {
 	t.Parallel()
 	graph, modules := graphOf(packages(t)), documentedModules(t)
 	foreign := []string{
-		"plugins/streams/engine", "plugins/streams/store", "plugins/streams/replication/consensus", "plugins/transforms/expression",
-		"plugins/deployments",
-		"plugins/migration", "wasm/script", "storage-drivers",
+		"plugins/deployments", "plugins/migration", "plugins/transforms/expression", "wasm/script", "storage-drivers",
 	}
 	for _, pkg := range []string{nodePackage, "plugins/monitor", "cmd/program", "cmd/trellis-core"} {
 		if linked := graph.linkedModules(pkg, modules); len(linked) > 0 || graph[pkg] == nil {
@@ -70,7 +82,7 @@ func TestPipelineExampleLinksOnlyWhatItUses(t *testing.T) {
 		t.Errorf("it links the modules %q, want %q", linked, want)
 	}
 	unused := []string{
-		"server", "plugins/process", "wasm/script", "auth-drivers/ldap", "auth-drivers/oidc", "storage-drivers/tiered",
+		"server/standard", "plugins/process", "wasm/script", "auth-drivers/ldap", "auth-drivers/oidc", "storage-drivers/tiered",
 		"storage-drivers/sql/mysql", "storage-drivers/sql/postgres",
 	}
 	for _, path := range graph.linkedBy(example) {
@@ -93,15 +105,20 @@ func TestModuleLinksOnlyThoseThatItNeeds(t *testing.T) {
 }
 
 // These modules prove that the public contract is enough for real features.
-func TestModulesOnThePublicContractImportNoInternalPackage(t *testing.T) {
+func TestModulesOnThePublicContractImportOnlyPromisedPackages(t *testing.T) {
 	t.Parallel()
 	graph := graphOf(packages(t))
+	page, err := os.ReadFile(filepath.Join(root(t), "docs", "reference", "embedding.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, promised, _ := strings.Cut(string(page), "## Compatibility")
 	for _, pkg := range []string{"plugins/declare", "plugins/httpapi", "plugins/webhooks"} {
 		if !slices.Contains(graph[pkg], "plugins/module") {
 			t.Fatalf("%s imports %q", pkg, graph[pkg])
 		}
 		for _, imported := range graph[pkg] {
-			if slices.Contains(strings.Split(imported, "/"), "internal") {
+			if !within(imported, "sdk") && !strings.Contains(promised, "`"+imported+"`") {
 				t.Errorf("%s imports %s", pkg, imported)
 			}
 		}

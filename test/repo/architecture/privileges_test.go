@@ -19,12 +19,14 @@ const (
 // through sdk.
 var driverKinds = []string{"storage-drivers", "auth-drivers", transformDrivers}
 
+// transformLibraries lie beside the transform drivers, but are none.
+var transformLibraries = []string{transformDrivers + "/expression", transformDrivers + "/transformcheck"}
+
 // driverLibraries are internal packages that an outside driver could copy: the server passes nothing through them.
 var driverLibraries = []string{
 	"internal/base/armor", "internal/base/fastpath", "internal/base/fsync", "internal/base/header",
 	"internal/base/mistake", "internal/base/pattern", "internal/base/redact",
-	"internal/base/varint", "plugins/transforms/expression", "wasm/script/bundle",
-	"wasm/script/bundler",
+	"internal/base/varint",
 	"internal/base/abspath",
 	"internal/base/accounthash",
 	"internal/base/accountname",
@@ -66,7 +68,8 @@ func driverFolderOf(pkg string) (folder string, found bool) {
 	for _, kind := range driverKinds {
 		if rest, below := strings.CutPrefix(pkg, kind+"/"); below {
 			name, _, _ := strings.Cut(rest, "/")
-			return kind + "/" + name, true
+			folder = kind + "/" + name
+			return folder, !slices.Contains(transformLibraries, folder)
 		}
 	}
 	return "", false
@@ -82,7 +85,7 @@ func TestBuiltInDriversGetNoNewPrivilege(t *testing.T) {
 	unused := maps.Clone(driverPrivileges)
 	for pkg, imports := range graphOf(packages(t)) {
 		for _, imported := range imports {
-			if !isDriver(pkg) || !within(imported, "internal") {
+			if !isDriver(pkg) || !within(imported, "internal") && !within(imported, "core") {
 				continue
 			}
 			delete(unused, imported)
@@ -116,8 +119,11 @@ func TestServerChecksNoFurtherDriverNames(t *testing.T) {
 	t.Parallel()
 	for _, p := range packages(t) {
 		pkg := p.path()
-		if isDriver(pkg) || !within(pkg, "plugins") && !within(pkg, nodePackage) && !within(pkg, "internal/core") {
+		if isDriver(pkg) || !within(pkg, "plugins") && !within(pkg, nodePackage) && !within(pkg, "core") {
 			continue
+		}
+		if within(pkg, "core/config") || strings.HasPrefix(pkg, "plugins/migration/") {
+			continue // they read the options and formats of nats-server and NATS Streaming
 		}
 		for _, path := range p.written(t) {
 			file := pkg + "/" + strings.TrimLeft(strings.TrimPrefix(path, p.Dir), `/\`)

@@ -87,7 +87,7 @@ var safeguards = map[string]safeguard{
 var (
 	// storeUsers are the packages that can hold a driver's store.
 	storeUsers = regexp.MustCompile(
-		`^(plugins/(store|streams|engine|migration)|cmd/commands/internal/(stopped|doctor))$`)
+		`^(plugins/(streams(/store|/engine)?|migration)|cmd/commands/internal/(stopped|doctor))$`)
 	nameCheck = regexp.MustCompile(`(Name|driver) [=!]= ("(file|sqlite|postgres|mysql|tiered)"|(file|sqlite)Driver)` +
 		`|pathOptions\[`)
 )

@@ -166,6 +166,9 @@ func TestDriverFolders(t *testing.T) {
 			if folder.Name() == "internal" || slices.Contains(families, kind+"/"+folder.Name()) { // what drivers of one kind share
 				continue
 			}
+			if slices.Contains(transformLibraries, kind+"/"+folder.Name()) {
+				continue
+			}
 			if !folder.IsDir() && kind == transformDrivers { // the package that supervises them
 				continue
 			}

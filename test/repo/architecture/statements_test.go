@@ -34,19 +34,17 @@ var habits = []habit{
 
 // plainFolders are free of all habits. An entry may also be the start of a file's name.
 var plainFolders = []string{
-	"internal/base/", "core/mesh/", "plugins/mqtt/", "plugins/streams/replication/",
-	"plugins/streaming/internal/cluster/", "plugins/mqtt/internal/",
-	"core/config/configured/", "plugins/module/provided/", "plugins/streams/streamhost/", "plugins/module/wiring/",
-	"plugins/module/",
-	"plugins/streams/engine/replica", "plugins/host/", "plugins/jetstream/cluster", "plugins/streams/store/", "plugins/system/",
+	"core/mesh/dial/", "core/mesh/gateway/", "core/mesh/leaf/", "core/mesh/peer/", "core/mesh/routing/",
+	"internal/base/", "plugins/mqtt/", "plugins/streams/replication/",
+	"plugins/streaming/internal/cluster/",
+	"core/config/configured/", "plugins/streams/streamhost/", "plugins/module/", "plugins/streams/engine/replica",
+	"plugins/host/", "plugins/jetstream/cluster", "plugins/streams/store/", "plugins/system/",
 	"plugins/transforms/", "sdk/", "storage-drivers/file/",
 	"auth-drivers/", "storage-drivers/memory/", "storage-drivers/sql/", "wasm/",
 	"core/account/", "core/certs/", "core/sublist/",
 	"plugins/accounts/", "plugins/jetstream/api/", "plugins/monitor/", "plugins/process/",
 	"cmd/internal/accountserver/", "cmd/daemon/", "cmd/program/", "cmd/trellis",
-	"cmd/commands/internal/accounts/", "cmd/commands/internal/bench/", "cmd/commands/internal/configuration/", "cmd/commands/connect/",
-	"cmd/commands/internal/", "cmd/commands/internal/message/", "cmd/commands/internal/nkey/", "cmd/commands/internal/passwd/",
-	"cmd/commands/internal/plugin/", "cmd/commands/internal/store/", "cmd/commands/internal/terminal/", "cmd/commands/internal/top/", "cmd/commands/internal/usage/",
+	"cmd/commands/connect/", "cmd/commands/internal/",
 	"examples/auth-", "examples/cluster/", "examples/embedded/", "examples/pipeline/",
 	"examples/roundtrip/", "examples/sources.go", "examples/storage-", "examples/transform-",
 }

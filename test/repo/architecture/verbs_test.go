@@ -18,7 +18,7 @@ func TestAdministrativeVerbsAreDeclaredOnce(t *testing.T) {
 	for _, verb := range admin.Verbs() {
 		declared = append(declared, strconv.Quote(verb.Name()))
 	}
-	ofNATS := filepath.Join(root(t), "internal", "server", "node", "endpoints.go")
+	ofNATS := filepath.Join(root(t), "server", "node", "endpoints.go")
 	for _, p := range packages(t) {
 		if within(p.path(), "test") || within(p.path(), "examples") || p.path() == "internal/base/admin" {
 			continue
