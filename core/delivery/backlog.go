@@ -44,7 +44,8 @@ func (r *backlogRoute) Equal(route backlog.Route) bool {
 // on after the transforms are removed, until the subscriber has its earlier messages.
 func (s *Source) defersTo(sub *Subscription) bool {
 	t := sub.target
-	if t.subscriber == nil || t.readsOriginals || s.worker != nil || s.isConnection() && s.account == sub.account {
+	runsHookItself := s.sendsFor == forBacklog || s.isConnection() && s.account == sub.account
+	if t.subscriber == nil || t.readsOriginals || runsHookItself {
 		return false
 	}
 	return t.backlogged.Load() > 0 ||
@@ -113,7 +114,7 @@ func (s *Source) flushToBacklogs() {
 	for _, e := range s.backlogEntries {
 		route := routeOf(e)
 		var from backlog.Publishers
-		if fromCluster := s.peer != nil && s.leaf == nil; fromCluster && route.origin == route.account() {
+		if s.isRouteOrGateway() && route.origin == route.account() {
 			from = backlog.Publishers{Server: s.peer.peer.ID, Subject: route.receivers[0].sub.subject}
 		}
 		err := route.account().backlogQueue().Add(e, from)

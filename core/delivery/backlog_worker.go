@@ -24,6 +24,7 @@ func (a *Account) backlogQueue() *backlog.Queue {
 	}
 	w := new(backlogWorker)
 	w.source.Init(a.dispatcher, SourceConfig{Kind: KindService})
+	w.source.sendsFor = forBacklog
 	w.source.worker = w
 	w.source.Bind(a, nil)
 	w.source.output.crossAccount = true

@@ -22,8 +22,8 @@ func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
 	var result outbox.Result
 	offer := outbox.Offer{Buffer: st.buf}
 	switch {
-	case s.peer != nil:
-		if s.leaf != nil && s.leaf.Pauser != nil { // with compression, its socket may hold any amount
+	case s.isPeer():
+		if s.isLeaf() && s.leaf.Pauser != nil { // with compression, its socket may hold any amount
 			t.out.AwaitMargin(o)
 		}
 		result = t.out.SendFromPeer(bufs, n, &st.load, &offer, refusable)
@@ -48,7 +48,7 @@ func (t *Target) WaitLikeClient() { t.waitsLikeClient = true }
 
 // canWait reports whether the source has the messages of clients, and may be held until a receiver has room.
 func (s *Source) canWait() bool {
-	fromClients := s.kind == KindClient && s.isConnection() || s.sendsFor == forQueue
+	fromClients := s.kind == KindClient && s.isConnection() || s.waitsLikeClient()
 	return fromClients && !s.dispatcher.limits.Load().NoStall
 }
 

@@ -35,9 +35,11 @@ func (e *matchEntry) isClosed(s *Source, a *Account) bool {
 		return false
 	case e.scope != nil: // it comes from another account
 		return true
-	case s.sendsEvents:
+	case s.sendsFor == forEvents:
 		return false
-	case s.leaf != nil: // it has its own configuration, and cannot show that a server has written the message
+	case s.sendsFor == forLeaderQueue: // no other message on a closed subject has entered the queue
+		return false
+	case s.isLeaf(): // it has its own configuration, and cannot show that a server has written the message
 		return true
 	case e.routed(s): // a server without the option, such as 0.11, passes on whatever its clients publish
 		return !s.peer.peer.ClientEvents
@@ -58,7 +60,7 @@ func (e *matchEntry) importsToClosed(s *Source, sub *Subscription) bool {
 // reportClosed counts and logs a message on the closed subject of e.
 func (s *Source) reportClosed(e *matchEntry) {
 	a := e.account(s)
-	if s.leaf == nil || e.scope != nil {
+	if !s.isLeaf() || e.scope != nil {
 		s.dispatcher.drops.Report(drops.Command, 1, s.id(), func() string {
 			return fmt.Sprintf("%.256q in account %q: with client_events, only the server publishes there",
 				e.subject, a.name)
@@ -76,7 +78,7 @@ func (s *Source) reportClosed(e *matchEntry) {
 // refuseClosed refuses a message whose subject is closed, as published or after its transforms.
 func (p *Publisher) refuseClosed(e *matchEntry) {
 	s := &p.source
-	if s.leaf != nil { // a violation would end the connection
+	if s.isLeaf() { // a violation would end the connection
 		s.reportClosed(e)
 	} else {
 		s.trace.Refuse(s.sender.DeniedSubject(e.subject))

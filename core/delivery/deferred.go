@@ -271,7 +271,7 @@ func (t *deferredQueue) routeOf(s *Source, e *matchEntry, m *Message, receivers 
 		queues: string(m.queues), cluster: string(s.cluster), share: m.share, audience: m.audience, kind: m.kind,
 		trail: string(m.trail), delegated: m.delegated, returned: e.returned,
 	}
-	if s.peer == nil {
+	if !s.isPeer() {
 		state.generation = s.generation
 	}
 	if m.replyPrefix != nil {

@@ -45,7 +45,7 @@ func (s *Source) applyBackpressure() {
 	}
 	goal := t.deliveredBefore + t.slowMessages
 	t.slowMessages = 0
-	if s.peer != nil && t.isStillBehind() { // the queue pauses its publishers, and other accounts need the connection
+	if s.isPeer() && t.isStillBehind() { // the queue pauses its publishers, and other accounts need the connection
 		return
 	}
 	if t.deliveredBefore == t.addedBefore {
@@ -114,7 +114,7 @@ func (s *Source) beginDeferredWait() {
 func (s *Source) awaitDelivered(goal int64) {
 	t, began := s.shared.deferred, time.Now()
 	limit := maxBackpressureWait
-	if s.peer != nil {
+	if s.isPeer() {
 		limit = maxPeerWait
 	}
 	poll := time.NewTicker(askPoll)
@@ -131,7 +131,7 @@ func (s *Source) awaitDelivered(goal int64) {
 }
 
 func (s *Source) mayBringResponses() bool {
-	return s.peer != nil && s.dispatcher.asked.includes(s.origin)
+	return s.isPeer() && s.dispatcher.asked.includes(s.origin)
 }
 
 // askedServers are the other servers to which transforms have lately sent requests.

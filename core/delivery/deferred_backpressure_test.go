@@ -14,7 +14,7 @@ func TestRouteWithASlowBurstIsReadAgainBeforeTheRequestsInItTimeOut(t *testing.T
 	synctest.Test(t, func(t *testing.T) {
 		queue := &deferredQueue{progressed: make(chan struct{}, burst), added: burst, slowMessages: burst}
 		route := &Source{
-			dispatcher: new(Dispatcher), peer: new(Target), link: new(netio.Link),
+			dispatcher: new(Dispatcher), sendsFor: forPeer, link: new(netio.Link),
 			shared: &sharedSender{deferred: queue},
 		}
 		waited := make(chan time.Duration, 1)

@@ -84,7 +84,7 @@ func (t *deferredQueue) add(
 
 // publishersTo returns the clients of the source's peer that send to the hooks of e. It is zero without a peer.
 func (s *Source) publishersTo(e *matchEntry) (from backlog.Publishers) {
-	if s.peer == nil {
+	if !s.isPeer() {
 		return from
 	}
 	e.anyDestination(func(d *destination) bool {

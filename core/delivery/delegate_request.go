@@ -29,15 +29,12 @@ const (
 	acknowledges               // the same, if its body is "+NXT"
 )
 
-// isHub reports whether the source is a leaf node that has logged in here. Its clients act as that user.
-func (s *Source) isHub() bool { return s.leaf != nil && !s.leaf.Spoke }
-
 // restricted reports whether the source may have permissions.
 func (s *Source) restricted() bool { return s.permissions != nil || s.isHub() }
 
 // mayPublish reports whether a restricted source may publish on a subject.
 func (s *Source) mayPublish(name []byte) bool {
-	if s.leaf != nil {
+	if s.isLeaf() {
 		return s.leaf.Gate.MayReceive(name)
 	}
 	return CanPublish(s.permissions, name)
@@ -45,7 +42,7 @@ func (s *Source) mayPublish(name []byte) bool {
 
 // mayPublishAll reports whether a restricted source may publish on every subject of a pattern.
 func (s *Source) mayPublishAll(pattern string) bool {
-	if s.leaf != nil {
+	if s.isLeaf() {
 		return s.leaf.Gate.MayReceiveAll(pattern)
 	}
 	return s.permissions.CanPublishAll(pattern)
@@ -53,7 +50,7 @@ func (s *Source) mayPublishAll(pattern string) bool {
 
 // mayRead reports whether a restricted source may get the messages on a subject.
 func (s *Source) mayRead(name []byte) bool {
-	if s.leaf != nil {
+	if s.isLeaf() {
 		return s.leaf.Gate.MaySend(name, "")
 	}
 	return !s.permissions.DeliveryDenied(name, "")

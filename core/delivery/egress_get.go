@@ -13,7 +13,7 @@ import (
 
 // deliverGet is deliver for the response to a get. Hooks match and change the stored message in it.
 func (s *Source) deliverGet(e *matchEntry, m *Message) bool {
-	if s.stagesActive() && s.worker == nil { // a backlog holds only what has been screened
+	if s.stagesActive() && s.sendsFor != forBacklog { // a backlog holds only what has been screened
 		m = s.screenReply(e, m)
 		if m.kind != verdict.GetResponse {
 			return s.deliver(e, m)

@@ -140,7 +140,7 @@ func (e *matchEntry) addServiceHooks(s *Source, r *serviceRoute, a *Account) {
 // exportedTo returns the subject that the messages for d have in the exporting account, or nil if d does not import.
 func (e *matchEntry) exportedTo(s *Source, d *destination) []byte {
 	switch {
-	case s.worker != nil:
+	case s.sendsFor == forBacklog:
 		return s.worker.exported
 	case d.shadow != nil:
 		return e.subject

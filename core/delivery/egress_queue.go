@@ -36,7 +36,7 @@ func (s *Source) offerMember(g *queueGroup, i int, m *Message) offerResult {
 // offerToNewMembers offers m to those who have joined its group while it was in the hooks, if these have run for them.
 func (eg *egress) offerToNewMembers(g *queueGroup, m *Message) (result offerResult) {
 	s, e := eg.source, m.transformed.entry
-	if s.worker != nil || e.stamp.Fresh() { // a backlog's entries are not matched
+	if s.sendsFor == forBacklog || e.stamp.Fresh() { // a backlog's entries are not matched
 		return result
 	}
 	current := e.rebuiltCopy(s)

@@ -151,7 +151,7 @@ func (e *matchEntry) build(s *Source, name []byte) {
 		e.applyPermit(s)
 	}
 	e.delegation = s.delegationOn(name)
-	e.gated = s.peer != nil && !s.peer.peer.mayReceive(name)
+	e.gated = s.isPeer() && !s.peer.peer.mayReceive(name)
 	e.findDestinations(s, s.account)
 	e.findStage(s)
 }
@@ -275,7 +275,7 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	}
 	e.findServices(s, a)
 	e.hookIDs = nil
-	e.checked = e.checked || (s.leaf != nil || e.share != 0) && len(e.queues) > 0 // only the named groups get a message
+	e.checked = e.checked || (s.isLeaf() || e.share != 0) && len(e.queues) > 0 // only the named groups get a message
 	e.shape = e.chooseShape()
 }
 

@@ -39,7 +39,7 @@ const gatewayRank = maxQueueRank + 1
 func (e *matchEntry) fromRoute(s *Source) bool { return e.routed(s) && s.kind == KindRouter }
 
 // reachesGateways reports whether the entry's messages enter the super-cluster at this server.
-func (e *matchEntry) reachesGateways(s *Source) bool { return !e.routed(s) || s.leaf != nil }
+func (e *matchEntry) reachesGateways(s *Source) bool { return !e.routed(s) || s.isLeaf() }
 
 // addGatewayMembers appends the members in other clusters to a queue group, the nearest first.
 func (e *matchEntry) addGatewayMembers(s *Source, g *queueGroup, subs []*Subscription) {

@@ -19,17 +19,17 @@ func (s *Source) takeReplyPrefix(m *Message) {
 	prefix := (*[replypath.PrefixLen]byte)(m.Reply)
 	m.Reply = m.Reply[replypath.PrefixLen:]
 	// The next server would find an unchecked stored subject behind a further prefix.
-	for s.leaf != nil && replypath.HasPrefix(m.Reply) {
+	for s.isLeaf() && replypath.HasPrefix(m.Reply) {
 		m.Reply = m.Reply[replypath.PrefixLen:]
 	}
 	m.Reply, m.StoredSubject = peerproto.SplitAck(m.Reply)
 	m.Tail = nil
-	if s.leaf != nil && !s.leaf.Spoke {
+	if s.isHub() {
 		return
 	}
 	path := replypath.Path{Prefix: *prefix, Expiry: s.link.BatchTime + int64(replypath.Window)}
 	m.replyPrefix = prefix
-	if s.leaf != nil {
+	if s.isLeaf() {
 		path.Via = s.peer
 	} else if s.isEntryServer() {
 		if s.hubWants(m.Reply) {

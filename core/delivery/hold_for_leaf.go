@@ -44,9 +44,9 @@ func (h *leafHold) stops(s *Source, sub *Subscription, name []byte) bool {
 	switch {
 	case slices.ContainsFunc(except, func(pattern string) bool { return subject.Matches(pattern, name) }):
 		return false
-	case s.leaf != nil && s.leaf.Cluster == h.cluster: // the release comes on this connection
+	case s.isLeaf() && s.leaf.Cluster == h.cluster: // the release comes on this connection
 		return false
-	case s.leaf != nil && s.leaf.Spoke: // in an extended domain, the hold also reaches the servers that wait for it
+	case s.isSpoke(): // in an extended domain, the hold also reaches the servers that wait for it
 		return false
 	case !s.isConnection():
 		return h.defersServices

@@ -33,7 +33,7 @@ func (h *activeHold) stops(s *Source, sub *Subscription, name []byte) bool {
 	case holdForLeaf:
 		return h.leaf.stops(s, sub, name)
 	case holdAtSpoke:
-		return s.leaf == nil || !s.leaf.Spoke
+		return !s.isSpoke()
 	}
 	return h.kind == holdInCluster
 }
@@ -85,7 +85,7 @@ func (h *activeHold) covers(name []byte) bool {
 // mayDefer reports whether m is a service's message or request for the stream that any service may send.
 func (g *gate) mayDefer(e *matchEntry, m *Message) bool {
 	s := g.source
-	if s.kind != KindService || s.own == nil || s.reachesServices != nil {
+	if s.kind != KindService || !s.isService() || s.reachesServices != nil {
 		return false
 	}
 	echoes := slices.ContainsFunc(e.plain, func(d destination) bool { return d.sub.target == s.own })

@@ -26,7 +26,7 @@ func (s *Source) identity(reads transform.Parts) *transform.Identity {
 	switch {
 	case reads&transform.Publisher == 0:
 		return nil
-	case s.worker != nil:
+	case s.sendsFor == forBacklog:
 		return s.worker.publisher
 	}
 	return s.sender.Identity()

@@ -210,7 +210,7 @@ func (q *ingressQueue) reject(result *publishResult, reply []byte, r rejection.R
 	result.rejected = true
 	q.publisher.source.reportRefusal()
 	q.publisher.source.sender.Rejected(result.subject, reply, r)
-	if q.publisher.source.leaf != nil {
+	if q.publisher.source.isLeaf() {
 		q.publisher.rejectLeafRequest(result.subject, reply, r)
 	}
 }
@@ -222,7 +222,7 @@ func (q *ingressQueue) passRejected(it *ingressItem) {
 	if s.entersElsewhere(&it.Message) {
 		return
 	}
-	if s.leaf == nil || !pipeline.IsRejectCopy(it.Header()) {
+	if !s.isLeaf() || !pipeline.IsRejectCopy(it.Header()) {
 		var m transform.Message
 		it.exportParts(allParts, &m)
 		it.stage.Rejected(s.account.name, m, it.reason)
@@ -288,7 +288,7 @@ func (q *ingressQueue) apply(it *ingressItem, r *transform.Result, n int) {
 		if it.HeaderSize > 0 && parts&transform.Header != 0 {
 			out.Header = it.stage.KeepConditions(it.Header(), out.Header, r.Messages)
 		}
-		if q.publisher.source.leaf != nil {
+		if q.publisher.source.isLeaf() {
 			out.Header = pipeline.KeepMarks(it.Header(), out.Header)
 			out.Header = origin.Keep(it.Header(), out.Header)
 		}

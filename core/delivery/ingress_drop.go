@@ -20,7 +20,7 @@ func (p *Publisher) answerDrop(it *ingressItem, result *publishResult, drop pipe
 	s := &p.source
 	transforms := &s.dispatcher.transforms
 	switch {
-	case s.leaf != nil && forward.IsCopy(it.Header()): // its consumer takes any acknowledgement for a stored copy
+	case s.isLeaf() && forward.IsCopy(it.Header()): // its consumer takes any acknowledgement for a stored copy
 		p.rejectLeafRequest(result.subject, it.Reply, forward.DroppedBy(drop.By.Name))
 		return
 	case !it.expectsResponse(), s.acksByProtocol():
@@ -155,7 +155,7 @@ func (e *matchEntry) ackingStream(s *Source) (dropack.Stream, []byte) {
 		return dropack.Stream{}, nil
 	}
 	// A leaf node may have sent this copy only for subscribers, while the stream gets another.
-	mayBeForStream := s.leaf == nil || slices.ContainsFunc(e.plain, func(d destination) bool {
+	mayBeForStream := !s.isLeaf() || slices.ContainsFunc(e.plain, func(d destination) bool {
 		return d.leadsToStream || d.sub.takesBundles()
 	})
 	if stream := (*directory)(e.account(s).name, e.subject); stream.Name != "" && mayBeForStream {
@@ -175,7 +175,7 @@ func (e *matchEntry) ackingStream(s *Source) (dropack.Stream, []byte) {
 
 // respondToSender sends the server's own response to a request of the source's connection.
 func (s *Source) respondToSender(reply, body []byte) {
-	if s.leaf != nil || !s.echo || s.trace != nil { // the source would skip its own connection, or trace the response
+	if s.isLeaf() || !s.echo || s.trace != nil { // the source would skip its own connection, or trace the response
 		s.dispatcher.respond(s.account, reply, nil, body)
 		return
 	}

@@ -27,7 +27,7 @@ func (q *ingressQueue) publishFor(items []ingressItem) {
 		switch {
 		case len(p.Messages) == 0, s.onlyTraces():
 		case s.entersElsewhere(&it.Message): // that server publishes
-		case s.leaf != nil && it.repeated: // they were sent for its first form
+		case s.isLeaf() && it.repeated: // they were sent for its first form
 		case holds:
 			holder.HoldPublications(it.stage.Name, p.Messages)
 		default:

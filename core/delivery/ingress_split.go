@@ -120,7 +120,7 @@ func (e *matchEntry) mayReachStream() bool {
 func (p *Publisher) acknowledgingStream(m *Message) string {
 	s := &p.source
 	directory := s.dispatcher.streams.Load()
-	if len(m.Reply) == 0 || s.leaf != nil && s.leaf.Spoke || s.isMQTT() || directory == nil || *directory == nil {
+	if len(m.Reply) == 0 || s.isSpoke() || s.isMQTT() || directory == nil || *directory == nil {
 		return ""
 	}
 	return (*directory)(s.account.name, m.Subject)

@@ -98,8 +98,7 @@ func (h queueHost) Begin(account string) leaderqueue.Batch {
 		return nil
 	}
 	s := newServiceSource(h.Dispatcher, a)
-	s.sendsFor = forQueue
-	s.sendsEvents = true // no other message on a closed subject has entered the queue
+	s.sendsFor = forLeaderQueue
 	return &queueBatch{source: s}
 }
 

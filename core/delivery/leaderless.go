@@ -40,7 +40,7 @@ func (e *matchEntry) findStream(s *Source, a *Account, matches []*Subscription) 
 	default:
 		stream.NoteLeader()
 	}
-	if e.leaderless || s.kind == KindClient || s.sendsFor == forQueue {
+	if e.leaderless || s.kind == KindClient || s.waitsLikeClient() {
 		e.stream = stream
 		e.separable = e.canSeparate(matches)
 		e.markOtherClusters()
@@ -65,7 +65,7 @@ func isReplySubject(name []byte) bool {
 }
 
 // forwarded reports whether the entry is for messages from a route or gateway, whose server has chosen their receivers.
-func (e *matchEntry) forwarded(s *Source) bool { return e.routed(s) && s.leaf == nil }
+func (e *matchEntry) forwarded(s *Source) bool { return e.routed(s) && !s.isLeaf() }
 
 func (g *gate) reportDropped(e *matchEntry) {
 	s := g.source
@@ -73,7 +73,7 @@ func (g *gate) reportDropped(e *matchEntry) {
 	if e.forwarded(s) && !stream.ResignedRecently(d.config.Clock.Now()) {
 		return // it was sent for a subscriber that has just left
 	}
-	if s.leaf != nil && e.scope == nil && s.peer.peer.hasAcrossLeaf(stream) {
+	if s.isLeaf() && e.scope == nil && s.peer.peer.hasAcrossLeaf(stream) {
 		return // it was sent for subscribers, and the other side has queued or counted it
 	}
 	account := e.account(s).name

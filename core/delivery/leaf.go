@@ -160,7 +160,7 @@ func (e *matchEntry) reachesLeaf(s *Source, sub *Subscription) bool {
 		return false
 	case routed && s.kind == KindRouter && link.Spoke && !s.relaysResponse(name):
 		return false // the entry server has its own connection to the hub
-	case routed && s.leaf != nil && shadow == nil && (link == s.leaf || s.fromCluster(sub)):
+	case routed && s.isLeaf() && shadow == nil && (link == s.leaf || s.fromCluster(sub)):
 		return false
 	case !link.Gate.MaySend(name, sub.queue):
 		return false
@@ -172,7 +172,7 @@ func (e *matchEntry) reachesLeaf(s *Source, sub *Subscription) bool {
 		mt.plainPeers = append(mt.plainPeers, key)
 	}
 	// Messages from other servers may have an origin to compare, and imported requests a header to adjust.
-	e.checked = e.checked || e.scope != nil || s.peer != nil && s.leaf == nil || link.Gate.TracksReplies() ||
+	e.checked = e.checked || e.scope != nil || s.isRouteOrGateway() || link.Gate.TracksReplies() ||
 		e.adjustsCopies(sub)
 	return true
 }
@@ -211,7 +211,7 @@ func (e *matchEntry) appendPeerPrefix(dst []byte, s *Source, d *destination, nam
 	if p.ImpliedAccount {
 		account = ""
 	}
-	if s.leaf != nil && s.leaf.Cluster != "" && e.scope == nil && p.MessageOrigin {
+	if s.isLeaf() && s.leaf.Cluster != "" && e.scope == nil && p.MessageOrigin {
 		return peerproto.AppendOriginPrefix(dst, s.leaf.Cluster, account, name)
 	}
 	return peerproto.AppendPrefix(dst, account, name)
@@ -249,7 +249,7 @@ func (s *Source) stageForLeaf(d *destination, m *Message) {
 	if len(m.Reply) > 0 {
 		link.Gate.Sending(m.Reply)
 	}
-	if m.HeaderSize > 0 && link.RemoteAccount != "" && (m.requester != nil || s.peer != nil && s.leaf == nil) {
+	if m.HeaderSize > 0 && link.RemoteAccount != "" && (m.requester != nil || s.isRouteOrGateway()) {
 		m = withRequestAccount(m, link.RemoteAccount)
 	}
 	s.stageForPeer(d, m)

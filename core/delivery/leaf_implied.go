@@ -49,7 +49,7 @@ func (w *leafWatcher) EntrySubjectsChanged(subjects []string) {
 
 // findEntryServer records whether the hub chooses an entry server for the subject, if that may be renamed.
 func (e *matchEntry) findEntryServer(s *Source) {
-	e.entryDenied = s.leaf != nil && s.leaf.EntryGroup != "" && !s.leaf.Gate.MayJoin(e.subject, s.leaf.EntryGroup)
+	e.entryDenied = s.isLeaf() && s.leaf.EntryGroup != "" && !s.leaf.Gate.MayJoin(e.subject, s.leaf.EntryGroup)
 	mayRename := e.mapping != nil || e.stage != nil
 	e.hasEntryServer = mayRename && slices.ContainsFunc(s.entrySubjects, func(pattern string) bool {
 		return subject.Matches(pattern, e.subject)

@@ -122,7 +122,7 @@ func (s *Source) groupsOfKeptSubject(m *Message) (queues []byte) {
 func (e *matchEntry) randomSource(s *Source) leafshare.Random {
 	isCached := e.rewrite != nil
 	isFixed := isCached && !e.rewrite.isRandom()
-	if s.leaf == nil || isFixed {
+	if !s.isLeaf() || isFixed {
 		return leafshare.RandomNone
 	}
 	renames := e.stage.Renames(s.account.name)
@@ -183,7 +183,7 @@ func inShare(sh leafshare.Share, s *Source, sub *Subscription) bool {
 		return p == nil && sub.queue != ""
 	case p != nil && (p.Gateway != nil || p.Leaf != nil && p.Leaf.Spoke): // every server has a connection there
 		return sh&leafshare.ClusterGroups != 0
-	case p != nil && p.Leaf == nil && s.leaf != nil:
+	case p != nil && p.Leaf == nil && s.isLeaf():
 		// A server without entry groups serves its subscribers from its own copy.
 		return p.GroupsOnly && (sh&leafshare.ClusterPlain != 0 || sh&leafshare.ClusterGroups != 0 && sub.queue != "")
 	}

@@ -91,7 +91,7 @@ func (p *Publisher) publishCopy(e *matchEntry, m *Message) netio.Status {
 	s.observer = results
 	status := p.finishQueued()
 	s.observer = results.outer
-	if len(results.messages) == 0 && len(m.Reply) > 0 && s.leaf != nil { // its MQTT client waits for the stream
+	if len(results.messages) == 0 && len(m.Reply) > 0 && s.isLeaf() { // its MQTT client waits for the stream
 		empty := m.withBlock(nil, nil)
 		empty.Subject = []byte(mqttcopy.Messages + mqttcopy.Withheld)
 		results.messages = append(results.messages, empty)

@@ -28,7 +28,7 @@ func (d *Dispatcher) SetPauseSender(send func(server string, r pause.Request)) {
 func (s *Source) noteDelivery(to *destination) {
 	t := to.sub.target
 	switch {
-	case s.peer != nil && t.bundles != nil:
+	case s.isPeer() && t.bundles != nil:
 		outruns := to.staged.load.Heavy() && t.out.Overpaced()
 		if (outruns || t.out.Saturated()) && to.sub.takesBundles() {
 			s.dispatcher.askToPause(s, to)
@@ -43,7 +43,7 @@ func (s *Source) noteDelivery(to *destination) {
 			return
 		}
 		path.Subject = string(name)
-		if s.leaf != nil {
+		if s.isLeaf() {
 			s.dispatcher.relayPause(s.leaf, a, path, p)
 		} else if s.canWait() {
 			s.output.paused = new(path)
@@ -56,7 +56,7 @@ func (s *Source) noteDelivery(to *destination) {
 
 // askToPause has the server behind s pause until its turn in the stream's inbox has come.
 func (d *Dispatcher) askToPause(s *Source, to *destination) {
-	if s.leaf != nil && s.leaf.Pauser == nil || s.leaf == nil && !d.pauses.HasSender() {
+	if s.isLeaf() && s.leaf.Pauser == nil || !s.isLeaf() && !d.pauses.HasSender() {
 		return
 	}
 	sub, stream := cmp.Or(to.shadow, to.sub), to.sub.target

@@ -149,7 +149,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 
 // routed reports whether the entry is for messages as they arrive from a peer. A response that crosses into the
 // requester's account counts as published here.
-func (e *matchEntry) routed(s *Source) bool { return s.peer != nil && e.scope == nil && !e.returned }
+func (e *matchEntry) routed(s *Source) bool { return s.isPeer() && e.scope == nil && !e.returned }
 
 func (g *queueGroup) name() string { return g.members[0].sub.queue }
 
@@ -166,7 +166,7 @@ func (e *matchEntry) reachesPeer(s *Source, sub *Subscription) bool {
 	if sub.target.peer.Leaf != nil {
 		return e.reachesLeaf(s, sub)
 	}
-	if s.leaf != nil && !e.leafReachesServer(s, sub) || sub.target.peer.Gateway != nil && !e.reachesGateways(s) {
+	if s.isLeaf() && !e.leafReachesServer(s, sub) || sub.target.peer.Gateway != nil && !e.reachesGateways(s) {
 		return false
 	}
 	if e.fromRoute(s) || !sub.target.peer.maySend(e.subject, sub.queue) {

@@ -31,7 +31,9 @@ type Publisher struct {
 func (p *Publisher) Init(d *Dispatcher, c SourceConfig, sender Sender) {
 	p.source.Init(d, c)
 	p.source.sender = sender
-	p.source.sendsFor = forConnection
+	if !p.source.isLeaf() {
+		p.source.sendsFor = forClient
+	}
 }
 
 // Source returns the underlying source. Use the publisher's own End and Close.
@@ -247,7 +249,7 @@ func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publis
 	if s.withheld(m) {
 		return
 	}
-	if s.leaf != nil && !p.reassignShare(e, m, result.subject) {
+	if s.isLeaf() && !p.reassignShare(e, m, result.subject) {
 		return
 	}
 	rejections, accepted := s.egress.rejections, false
@@ -300,7 +302,7 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 	it.kind = m.kind
 	it.delegated = m.delegated
 	it.HeaderSize, it.Payload, it.Tail = m.HeaderSize, m.Payload, m.Tail
-	if p.source.leaf != nil {
+	if p.source.isLeaf() {
 		it.StoredSubject, it.queues = m.StoredSubject, m.queues
 		it.share, it.replyPrefix = m.share, m.replyPrefix
 		it.arrival = m.arrival
@@ -332,7 +334,7 @@ func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 		s.trace.Refuse(s.sender.DeniedSubject(m.Subject))
 	case s.deniesReply(m.Reply):
 		s.trace.Refuse(s.sender.DeniedReply(m.Reply))
-	case delegated != nil && s.leaf != nil: // a violation would let any of its clients end the connection
+	case delegated != nil && s.isLeaf(): // a violation would let any of its clients end the connection
 		p.logDelegation(m.Subject, delegated)
 	case delegated != nil:
 		s.trace.Refuse(s.sender.DeniedSubject(delegated))

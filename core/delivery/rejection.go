@@ -38,10 +38,10 @@ func (im *importer) refuseCopy(m *Message) {
 		return
 	}
 	r, rejected := m.transformed.rejection()
-	if rejected && s.isConnection() && s.leaf == nil { // reportRejection answers it
+	if rejected && s.isConnection() && !s.isLeaf() { // reportRejection answers it
 		return
 	}
-	if rejected && s.leaf != nil && s.hasReceiverBehindLeaf(m.Subject) { // whose response this could overtake
+	if rejected && s.isLeaf() && s.hasReceiverBehindLeaf(m.Subject) { // whose response this could overtake
 		return
 	}
 	if !rejected {

@@ -88,7 +88,7 @@ func (s *Source) rerouted(m *Message, queues []byte) Message {
 	next.trail = s.extendedTrail(m)
 	next.phase = nil
 	next.transformed = nil // those are the results for the destinations of its entry
-	if s.leaf != nil && s.leaf.Spoke {
+	if s.isSpoke() {
 		s.addEntryPrefix(&next)
 	}
 	return next
@@ -99,7 +99,7 @@ func (s *Source) unservedGroups(e *matchEntry, m *Message, queues []byte) (unser
 	for name := range bytes.SplitSeq(queues, []byte{' '}) {
 		isServed := func(g queueGroup) bool { return g.served && g.name() == string(name) }
 		switch {
-		case s.leaf != nil && string(name) == s.leaf.EntryGroup: // this server itself is the member
+		case s.isLeaf() && string(name) == s.leaf.EntryGroup: // this server itself is the member
 		case !m.phase.servesGroup(string(name)):
 		case slices.ContainsFunc(e.queues, isServed), peerproto.HasQueue(unserved, string(name)):
 		default:
@@ -117,7 +117,7 @@ func (s *Source) extendedTrail(m *Message) peerproto.Trail {
 	}
 	via := peerproto.ViaRoute
 	switch {
-	case s.leaf != nil && s.leaf.Spoke:
+	case s.isSpoke():
 		via = peerproto.ViaHub
 	case s.kind == KindLeaf:
 		via = peerproto.ViaLeaf
@@ -255,7 +255,7 @@ func (s *Source) olderPeerTakes(g *queueGroup, d *destination, trail peerproto.T
 		return true
 
 	// The same holds for a hub. The frame looks like that of an entry server, which a nats-server would not understand.
-	case s.leaf != nil && s.leaf.Spoke && !g.announced && p.GroupsOnly:
+	case s.isSpoke() && !g.announced && p.GroupsOnly:
 		return true
 	}
 	// Such servers pass a message on to a third one under this condition themselves.

@@ -19,7 +19,7 @@ func (d *Dispatcher) SetRouteMissing(until time.Time) { d.routeMissingUntil.Stor
 
 // mayMissGroups reports whether this is the entry server of a renamed message, and may not know all its groups.
 func (e *matchEntry) mayMissGroups(s *Source) bool {
-	return e.share&leafshare.ClusterGroups != 0 && s.leaf != nil && s.leaf.Spoke && s.peer.peer.Reroutes &&
+	return e.share&leafshare.ClusterGroups != 0 && s.isSpoke() && s.peer.peer.Reroutes &&
 		time.Duration(s.link.BatchTime).Milliseconds() < s.dispatcher.routeMissingUntil.Load()
 }
 
@@ -99,7 +99,7 @@ func (s *Source) isForOriginCluster(m *Message) bool {
 	switch {
 	case !m.trail.Came(peerproto.ViaEntry):
 		return false
-	case s.leaf != nil:
+	case s.isLeaf():
 		return !s.leaf.Spoke
 	}
 	return !m.trail.ReturnsToHub() // it has come over a route, and the last server is on the hub's side

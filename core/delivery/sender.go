@@ -8,22 +8,6 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// sendsFor says on whose behalf a source sends.
-type sendsFor uint8
-
-const (
-	// forServer is a service, a route or a gateway. Much else depends on it, so it waits for no stream.
-	forServer sendsFor = iota
-	// forConnection is a client or a leaf node. A [Publisher] owns the source.
-	forConnection
-	// forQueue sends what clients have caused earlier, such as a leader queue or the publications of transforms. It
-	// has a goroutine of its own, and waits as a client would.
-	forQueue
-)
-
-// isConnection reports whether a [Publisher] owns the source.
-func (s *Source) isConnection() bool { return s.sendsFor == forConnection }
-
 // Sender is the connection behind a [Publisher], or else the server. Every source has one, which its owner calls.
 type Sender interface {
 	// Name returns the name that the client gave, and RTT its last round-trip time.

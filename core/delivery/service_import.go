@@ -47,7 +47,7 @@ func (e *matchEntry) findServices(s *Source, a *Account) {
 		e.response = false
 	}
 	// The server where a request enters applies the imports.
-	if e.routed(s) && s.leaf == nil || e.returned || e.closed || e.share&leafshare.NoImports != 0 {
+	if e.routed(s) && !s.isLeaf() || e.returned || e.closed || e.share&leafshare.NoImports != 0 {
 		return
 	}
 	for _, service := range s.generation.rulesOf(a).imports.services {
@@ -244,7 +244,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	switch {
 	case r.export.Response != exchange.Single && len(m.Payload) > 0:
 		r.extend()
-	case r.latency != nil && s.peer != nil && !s.isConnection():
+	case r.latency != nil && s.isRouteOrGateway():
 		r.latency.FinishRemote(r.subject, r.release)
 	default:
 		r.finish(latency.OK, im.responderInfo(r))

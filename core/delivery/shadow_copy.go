@@ -42,7 +42,7 @@ func (e *matchEntry) crossingOf(s *Source, m *Message) forward.Crossing {
 			oneWay++
 		}
 	}
-	seesAllReceivers := s.own != nil && s.own.sendsForOthers && m.audience == peerproto.Everyone && !e.hasPeers
+	seesAllReceivers := s.sendsForOthers() && m.audience == peerproto.Everyone && !e.hasPeers
 	hasOtherReceiver := oneWay < len(e.plain)+len(e.queues)+len(e.services) || e.leaderless
 	switch {
 	case oneWay == 0:

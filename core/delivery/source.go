@@ -22,22 +22,21 @@ import (
 // It belongs to one goroutine at a time, its owner; only Received and Stalls may be called by others. The owner alone
 // uses the fields, unless their comments say otherwise.
 type Source struct {
-	// Init sets these. Afterwards only number, cluster, sender, observer, echo, sendsFor and sendsEvents change.
-	dispatcher  *Dispatcher
-	kind        Kind
-	number      uint64              // unique in the process; 0 until id is first called
-	origin      uint64              // the server that the messages come from; its subscriptions do not get them
-	connType    auth.ConnectionType // what transforms see
-	link        *netio.Link         // never nil
-	own         *Target             // the target of the same connection, or nil
-	peer        *Target             // the server that the messages come from, or nil
-	leaf        *LeafLink           // of peer, or nil
-	cluster     []byte              // of the leaf node that the current message comes from; may be empty
-	sender      Sender              // never nil
-	observer    Observer            // set during Publisher.PublishObserved
-	echo        bool                // own receives the source's messages
-	sendsFor    sendsFor            // decides what it waits for
-	sendsEvents bool                // it sends the client events of its account
+	// Init sets these. Afterwards only number, cluster, sender, observer, echo and sendsFor change.
+	dispatcher *Dispatcher
+	kind       Kind
+	number     uint64              // unique in the process; 0 until id is first called
+	origin     uint64              // the server that the messages come from; its subscriptions do not get them
+	connType   auth.ConnectionType // what transforms see
+	link       *netio.Link         // never nil
+	own        *Target             // the target of the same connection, or nil
+	peer       *Target             // the server that the messages come from, or nil
+	leaf       *LeafLink           // of peer, or nil
+	cluster    []byte              // of the leaf node that the current message comes from; may be empty
+	sender     Sender              // never nil
+	observer   Observer            // set during Publisher.PublishObserved
+	echo       bool                // own receives the source's messages
+	sendsFor   sendsFor            // decides what it waits for
 
 	account     *Account             // nil until Bind
 	permissions *account.Permissions // nil allows everything
@@ -123,14 +122,11 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 	s.peer, s.echo = c.Peer, true
 	s.reachesServices = c.ReachesServices
 	s.sender = (*serverSender)(d)
-	s.sendsFor = forServer
-	if c.Own != nil && c.Own.waitsLikeClient {
-		s.sendsFor = forQueue
-	}
+	s.sendsFor = c.sendsFor()
 	if c.Shared {
 		s.shared = new(sharedSender)
 	}
-	if c.Peer != nil && c.Peer.leafLink() != nil {
+	if s.isLeaf() {
 		s.leaf = c.Peer.leafLink()
 		s.cluster = []byte(s.leaf.Cluster)
 	}
@@ -259,7 +255,7 @@ func (s *Source) stagesActive() bool { return s.inBatch && s.pipeline != nil }
 func (s *Source) Publish(m *Message) (accepted, storedDenied bool) {
 	s.count(m)
 	s.classify(m)
-	if s.own != nil && s.own.sendsForOthers {
+	if s.sendsForOthers() {
 		m.MarkDelegated()
 	}
 	result := s.deliverInPhases(s.matcher.lookup(m.Subject), m)
@@ -287,10 +283,10 @@ func (s *Source) Sync() { s.output.flushCounts() }
 func (s *Source) Flush() {
 	if s.in.Messages > 0 {
 		s.received.Add(s.in)
-		if s.kind != KindService && !s.sendsEvents { // accounts count only the traffic of connections
+		if s.kind != KindService && s.sendsFor != forEvents { // accounts count only the traffic of connections
 			s.account.AddReceived(s.in.Messages, s.in.Bytes)
 		}
-		if s.peer != nil {
+		if s.isPeer() {
 			s.account.peerTraffic[s.kind].received.Add(s.in)
 		}
 		s.in = outbox.Traffic{}

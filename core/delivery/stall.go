@@ -11,12 +11,12 @@ const minFraming = len("PUB  0\r\n\r\n")
 
 // canStall reports whether congested receivers may hold the source back.
 func (o *output) canStall() bool {
-	return o.source.kind == KindClient || o.source.peer != nil || o.source.sendsFor == forQueue
+	return o.source.kind == KindClient || o.source.isPeer() || o.source.waitsLikeClient()
 }
 
 // Stall implements outbox.Producer.
 func (o *output) Stall(gate <-chan struct{}, c outbox.Congestion) {
-	from := pacing.Publisher{IsServer: o.source.peer != nil, Encrypted: o.source.link.Encrypted()}
+	from := pacing.Publisher{IsServer: o.source.isPeer(), Encrypted: o.source.link.Encrypted()}
 	limit, futile := o.pacing.StallLimit(c, from)
 	if futile {
 		return

@@ -15,7 +15,7 @@ func (s *Source) mayTrace(m *Message) bool { return m.HeaderSize > 0 && s.mayReq
 func (s *Source) mayRequestTrace(block []byte) bool {
 	if s.dispatcher.traceHandler.Load() == nil {
 		// This server reports nothing, but it must not deliver a message that another server only traces.
-		return s.peer != nil && header.Get(block, msgtrace.HopHeader) != nil && msgtrace.MayRequest(block, false)
+		return s.isPeer() && header.Get(block, msgtrace.HopHeader) != nil && msgtrace.MayRequest(block, false)
 	}
 	return msgtrace.MayRequest(block, s.account.Trace() != nil)
 }
@@ -66,7 +66,7 @@ func (p *Publisher) startTrace(m *Message, published []byte) (t *msgtrace.Trace,
 	s := &p.source
 	h := msgtrace.ParseHeaders(m.Header())
 	t = msgtrace.New(s.account.name, h, len(m.Payload), s.dispatcher.config.Clock.Now)
-	if s.leaf != nil {
+	if s.isLeaf() {
 		return s.continueTrace(t, h, published)
 	}
 	switch dest, origin := t.Destination, h.Get(msgtrace.OriginHeader); {

@@ -37,6 +37,7 @@ var notSimulated = map[string]string{
 	"grant state":   needsWASM,
 
 	"kind KindGateway": "a run has one cluster, or a hub and a leaf cluster; test/system/mesh has gateways",
+	"kind forBacklog":  "it needs a transform that a tenant has deployed",
 
 	"source core/broker/broker.go":                            "it reports the latency of exported services",
 	"source core/delivery/backlog_worker.go":                  "it needs a transform that a tenant has deployed",

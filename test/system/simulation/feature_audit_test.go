@@ -12,7 +12,7 @@ var _ = register(&features,
 	feature{
 		name: "audit", share: 0.4, start: startAudit,
 		covers: []string{
-			"hook publish", "grant publish", "kind forQueue", "source plugins/transforms/publisher.go",
+			"hook publish", "grant publish", "kind forWaitingService", "source plugins/transforms/publisher.go",
 		},
 		config: func(_ *world, c *configuration) {
 			c.transforms = append(c.transforms,

@@ -14,7 +14,7 @@ import (
 
 var _ = register(&features, feature{
 	name: "client events", share: 0.25, start: startClientEvents,
-	covers: []string{"source core/delivery/client_events.go"},
+	covers: []string{"kind forEvents", "source core/delivery/client_events.go"},
 	config: func(_ *world, c *configuration) {
 		c.app = append(c.app, "client_events: [connect, disconnect, subscribe]")
 		c.users = append(c.users, "{user: visitor, password: visitor}")

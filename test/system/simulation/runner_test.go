@@ -57,7 +57,8 @@ var (
 		test: "TestSimulation", simulate: simulate,
 		covers: []string{
 			"module streams", "module jetstream", "kind KindClient", "kind KindRouter", "kind KindService",
-			"kind forServer", "kind forConnection", "source core/broker/endpoint.go",
+			"kind forServer", "kind forService", "kind forClient", "kind forPeer",
+			"source core/broker/endpoint.go",
 			"source core/delivery/source.go", "source core/mesh/peer/input.go",
 			"source core/session/conn.go", "source plugins/streams/replication/transport/endpoint.go",
 			"source plugins/jetstream/jetstream.go", "source plugins/jetstream/stream.go",
@@ -68,7 +69,8 @@ var (
 	underPlannedChanges = scenario{
 		test: "TestPlannedChanges", simulate: simulatePlannedChanges,
 		covers: []string{
-			"kind KindLeaf", "source core/mesh/peer/leaf.go", "source plugins/system/hold.go",
+			"kind KindLeaf", "kind forLeaf", "kind forLeaderQueue",
+			"source core/mesh/peer/leaf.go", "source plugins/system/hold.go",
 		},
 	}
 	nearLimits = scenario{
