@@ -129,13 +129,14 @@ type leafWatcher struct {
 
 // WatchForLeaf passes to w the interest that the source's leaf node connection is to learn of, and then every change.
 func (s *Source) WatchForLeaf(w LeafAnnouncer) (cancel func()) {
-	a := s.leaf.Account
+	link := s.from.leaf
+	a := link.Account
 	a.leafs.Track(func() {
 		a.interest.follow((*Subscription).countForLeafs)
 		a.refreshImplied()
 	})
 	return a.leafs.Watch(&leafWatcher{w, s}, interest.Link{
-		Holder: holderOf(s.peer), Spoke: s.leaf.Spoke, Isolated: s.leaf.Isolated, EntryGroup: s.leaf.EntryGroup,
+		Holder: holderOf(s.from.peer), Spoke: link.Spoke, Isolated: link.Isolated, EntryGroup: link.EntryGroup,
 	})
 }
 

@@ -92,13 +92,12 @@ func (e *matchEntry) isOtherHold(sub *Subscription) bool {
 
 // deliverToStream is deliver for a message that another server has queued for a leader. No egress hook applies to it.
 func (g *gate) deliverToStream(e *matchEntry, m *Message) bool {
-	s := g.source
-	s.output.endRun()
-	accepted := s.deliverEach(e, m).accepted
+	g.output.endRun()
+	accepted := g.deliverer.deliverEach(e, m).accepted
 	if !accepted {
-		s.dispatcher.drops.Report(drops.NoLeader, 1, s.id(), func() string {
+		g.from.dispatcher.drops.Report(drops.NoLeader, 1, g.from.id(), func() string {
 			return fmt.Sprintf("the stream of %.256q in account %q: its leader has changed again",
-				e.subject, s.account.name)
+				e.subject, g.from.account.name)
 		})
 	}
 	return accepted

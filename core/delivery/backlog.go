@@ -11,7 +11,14 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// This file decides which deliveries wait in a tenant's backlog; see package backlog.
+// backlogger decides which deliveries wait in a tenant's backlog, and puts them there; see package backlog.
+type backlogger struct {
+	from   *profile
+	batch  *sourceBatch
+	output *output
+
+	entries []*backlog.Entry // of the message being delivered
+}
 
 // backlogRoute is the [backlog.Route] of a message.
 type backlogRoute struct {
@@ -42,29 +49,29 @@ func (r *backlogRoute) Equal(route backlog.Route) bool {
 
 // defersTo reports whether the source leaves the deliver hook of a subscription to its account's backlog. That goes
 // on after the transforms are removed, until the subscriber has its earlier messages.
-func (s *Source) defersTo(sub *Subscription) bool {
+func (bl *backlogger) defersTo(sub *Subscription) bool {
 	t := sub.target
-	runsHookItself := s.sendsFor == forBacklog || s.isConnection() && s.account == sub.account
+	runsHookItself := bl.from.sendsFor == forBacklog || bl.from.isConnection() && bl.from.account == sub.account
 	if t.subscriber == nil || t.readsOriginals || runsHookItself {
 		return false
 	}
 	return t.backlogged.Load() > 0 ||
-		s.stagesActive() && s.pipeline.TenantHooks(sub.account.name)&transform.OnDeliver != 0
+		bl.batch.stagesActive() && bl.batch.pipeline.TenantHooks(sub.account.name)&transform.OnDeliver != 0
 }
 
 // needsBacklog reports whether m must wait for a transform, or behind other messages for the same client.
-func (s *Source) needsBacklog(d *destination, m *Message) bool {
+func (bl *backlogger) needsBacklog(d *destination, m *Message) bool {
 	t := d.sub.target
 	switch {
 	case t.backlogged.Load() > 0:
 		return true
-	case !s.stagesActive():
+	case !bl.batch.stagesActive():
 		return false
 	case t.shifts.Load() != nil, m.kind == verdict.GetResponse:
 		return true
 	}
 	selected := func(name []byte) bool {
-		stages := s.pipeline.For(transform.OnDeliver, d.sub.account.name)
+		stages := bl.batch.pipeline.For(transform.OnDeliver, d.sub.account.name)
 		return name != nil && slices.ContainsFunc(stages, func(stage pipeline.Stage) bool {
 			return stage.Concerns(d.sub.account.name, t.subscriber.Type(), name)
 		})
@@ -85,37 +92,37 @@ func (d *destination) exportedSubject(m *Message) []byte {
 
 // stageForBacklog notes that d is to get m through the backlog. Receivers of the same message share an entry, so that
 // a transform runs once for them.
-func (s *Source) stageForBacklog(d *destination, m *Message) {
-	s.output.write(d.staged) // what has not needed the backlog comes first
+func (bl *backlogger) stageForBacklog(d *destination, m *Message) {
+	bl.output.write(d.staged) // what has not needed the backlog comes first
 	d.sub.target.backlogged.Add(1)
 	content := backlog.Message{
 		Subject: d.localSubject(m), Reply: m.Reply, Payload: m.Payload, HeaderSize: m.HeaderSize,
 		Stored: m.StoredSubject, Exported: d.exportedSubject(m), Connection: m.Connection,
 	}
 	receiver := backlogReceiver{d.sub, d.shadow}
-	for _, e := range s.backlogEntries {
+	for _, e := range bl.entries {
 		r := routeOf(e)
 		if r.account() == d.sub.account && r.receivers[len(r.receivers)-1].sub != d.sub && e.Holds(&content) {
 			r.receivers = append(r.receivers, receiver)
 			return
 		}
 	}
-	r := &backlogRoute{kind: m.kind, origin: s.account}
+	r := &backlogRoute{kind: m.kind, origin: bl.from.account}
 	r.receivers = append(r.first[:0], receiver)
-	if s.stagesActive() {
-		r.publisher = s.identity(s.pipeline.Reads(transform.OnDeliver))
+	if bl.batch.stagesActive() {
+		r.publisher = bl.from.identity(bl.batch.pipeline.Reads(transform.OnDeliver))
 	}
-	s.backlogEntries = append(s.backlogEntries, backlog.NewEntry(&content, r))
+	bl.entries = append(bl.entries, backlog.NewEntry(&content, r))
 }
 
 // flushToBacklogs queues the entries of the current message. Subscribers for whom there is no room are disconnected,
 // like other slow consumers.
-func (s *Source) flushToBacklogs() {
-	for _, e := range s.backlogEntries {
+func (bl *backlogger) flushToBacklogs() {
+	for _, e := range bl.entries {
 		route := routeOf(e)
 		var from backlog.Publishers
-		if s.isRouteOrGateway() && route.origin == route.account() {
-			from = backlog.Publishers{Server: s.peer.peer.ID, Subject: route.receivers[0].sub.subject}
+		if bl.from.isRouteOrGateway() && route.origin == route.account() {
+			from = backlog.Publishers{Server: bl.from.peer.peer.ID, Subject: route.receivers[0].sub.subject}
 		}
 		err := route.account().backlogQueue().Add(e, from)
 		if err == nil {
@@ -126,7 +133,7 @@ func (s *Source) flushToBacklogs() {
 			r.sub.target.backlogged.Add(-1)
 		}
 	}
-	s.backlogEntries = emptied(s.backlogEntries)
+	bl.entries = emptied(bl.entries)
 }
 
 // BacklogCongested reports whether an account's consumers should pause, because its deliver transforms are behind.

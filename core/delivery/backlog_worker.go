@@ -6,16 +6,10 @@ import (
 
 	"github.com/trellismq/trellis/core/delivery/internal/backlog"
 	"github.com/trellismq/trellis/core/delivery/pause"
-	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // backlogWorker is the [backlog.Worker] of one account.
-type backlogWorker struct {
-	source    Source
-	publisher *transform.Identity // of the messages that the source holds
-	exported  []byte              // of the entry for which match runs
-}
+type backlogWorker struct{ source Source }
 
 // backlogQueue returns the account's backlog, which is made on first use.
 func (a *Account) backlogQueue() *backlog.Queue {
@@ -24,16 +18,15 @@ func (a *Account) backlogQueue() *backlog.Queue {
 	}
 	w := new(backlogWorker)
 	w.source.Init(a.dispatcher, SourceConfig{Kind: KindService})
-	w.source.sendsFor = forBacklog
-	w.source.worker = w
+	w.source.from.sendsFor = forBacklog
 	w.source.Bind(a, nil)
-	w.source.output.crossAccount = true
+	w.source.deliverer.output.crossAccount = true
 	a.backlog.CompareAndSwap(nil, backlog.New(a.name, a.dispatcher.Budgets(), w))
 	return a.backlog.Load()
 }
 
 func (w *backlogWorker) PauseUntil(server string, r pause.Request, room <-chan struct{}) {
-	w.source.dispatcher.pauses.PauseUntil(server, r, room)
+	w.source.from.dispatcher.pauses.PauseUntil(server, r, room)
 }
 
 func (w *backlogWorker) Deliver(batch []*backlog.Entry) {
@@ -53,14 +46,14 @@ func (w *backlogWorker) deliver(batch []*backlog.Entry) {
 	var match *matchEntry
 	var matched *backlog.Entry
 	for _, e := range batch {
-		if s.dispatcher.ctx.Err() != nil { // the pipeline may be gone
+		if s.from.dispatcher.ctx.Err() != nil { // the pipeline may be gone
 			return
 		}
 		route, content := routeOf(e), e.Message()
-		if route.origin != s.account || route.publisher != w.publisher {
+		if route.origin != s.from.account || route.publisher != s.from.backlogPublisher {
 			s.Flush()
 			s.Bind(route.origin, nil) // consumers are told there of withheld deliveries
-			w.publisher = route.publisher
+			s.from.backlogPublisher = route.publisher
 		}
 		sameSubjects := match != nil && bytes.Equal(match.subject, content.Subject) &&
 			bytes.Equal(matched.Message().Exported, content.Exported)
@@ -69,7 +62,7 @@ func (w *backlogWorker) deliver(batch []*backlog.Entry) {
 			matched = e
 		}
 		if len(match.plain)+len(match.queues) > 0 {
-			s.deliverStored(match, &Message{
+			s.deliverer.deliverStored(match, &Message{
 				Account: route.account().name, Subject: content.Subject, Reply: content.Reply,
 				HeaderSize: content.HeaderSize, Payload: content.Payload, StoredSubject: content.Stored,
 				Connection: content.Connection, kind: route.kind,
@@ -80,16 +73,16 @@ func (w *backlogWorker) deliver(batch []*backlog.Entry) {
 
 // match returns an entry that leads to those receivers which still subscribe.
 func (w *backlogWorker) match(m *backlog.Message, from *backlogRoute) *matchEntry {
-	e := &matchEntry{subject: m.Subject, checked: true, watchesCopies: w.source.egress.active()}
-	w.exported = m.Exported
-	defer func() { w.exported = nil }()
+	e := &matchEntry{subject: m.Subject, checked: true, watchesCopies: w.source.batch.egressActive()}
+	w.source.builder.exported = m.Exported
+	defer func() { w.source.builder.exported = nil }()
 	for _, r := range from.receivers {
 		if r.sub.queue == "" && r.sub.hasEnded() {
 			continue
 		}
 		var members []destination
 		for _, sub := range append([]*Subscription{r.sub}, w.substitutes(e, r.sub)...) {
-			d := e.newDestination(&w.source, sub)
+			d := w.source.builder.newDestination(e, sub)
 			d.shadow = r.shadow
 			members = append(members, d)
 		}
@@ -114,12 +107,11 @@ func (w *backlogWorker) substitutes(e *matchEntry, chosen *Subscription) (others
 	if chosen.queue == "" {
 		return nil
 	}
-	found := &s.matcher.result
-	chosen.account.interest.Match(subject.View(e.subject), found)
+	found := s.builder.match(chosen.account, e.subject)
 	for i := range found.Queues {
 		for _, sub := range withoutHidden(found.Queues[i].Members) {
 			isMember := sub.queue == chosen.queue && sub.shadowOf == nil && sub.target.subscriber != nil
-			if isMember && sub != chosen && e.reaches(s, sub) {
+			if isMember && sub != chosen && s.builder.reaches(e, sub) {
 				others = append(others, sub)
 			}
 		}

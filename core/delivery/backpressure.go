@@ -13,21 +13,21 @@ const maxInboxWait = 30 * time.Second
 
 // sendToService passes bufs to the inbox of a service.
 func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
-	s, t := o.source, st.target
+	t := st.target
 	refusable := func() bool { return t.service.AllRequests(bufs) }
-	pinned := t.IsStream() && s.generation.ingest != 0
+	pinned := t.IsStream() && o.batch.generation.ingest != 0
 	if pinned {
-		t.pins.add(s.generation, n.Messages)
+		t.pins.add(o.batch.generation, n.Messages)
 	}
 	var result outbox.Result
 	offer := outbox.Offer{Buffer: st.buf}
 	switch {
-	case s.isPeer():
-		if s.isLeaf() && s.leaf.Pauser != nil { // with compression, its socket may hold any amount
+	case o.from.isPeer():
+		if o.from.isLeaf() && o.from.leaf.Pauser != nil { // with compression, its socket may hold any amount
 			t.out.AwaitMargin(o)
 		}
 		result = t.out.SendFromPeer(bufs, n, &st.load, &offer, refusable)
-	case s.canWait():
+	case o.from.canWait():
 		result = t.out.SendWaiting(bufs, n, &st.load, &offer, o, (*inboxWaiter)(o), refusable)
 	default:
 		result = t.out.Send(bufs, n, nil)
@@ -36,7 +36,7 @@ func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
 		st.buf = nil
 	}
 	if pinned && result != outbox.Sent {
-		t.pins.remove(s.generation.ingest, n.Messages)
+		t.pins.remove(o.batch.generation.ingest, n.Messages)
 	}
 	if result == outbox.Refused || result == outbox.Dropped && t.IsStream() {
 		t.service.Refuse(bufs)
@@ -45,12 +45,6 @@ func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
 
 // WaitLikeClient makes the sources of a service wait for congested receivers. It must precede the first message.
 func (t *Target) WaitLikeClient() { t.waitsLikeClient = true }
-
-// canWait reports whether the source has the messages of clients, and may be held until a receiver has room.
-func (s *Source) canWait() bool {
-	fromClients := s.kind == KindClient && s.isConnection() || s.waitsLikeClient()
-	return fromClients && !s.dispatcher.limits.Load().NoStall
-}
 
 // minRouteWait is the smallest write, in bytes, that waits for a route. Smaller ones do not come from a flood.
 const minRouteWait = maxStagedPerTarget / 2
@@ -68,13 +62,13 @@ type inboxWaiter output
 
 // Done is called before each wait, so it also leaves the goroutine of a poller, and writes what it has deferred.
 func (w *inboxWaiter) Done() <-chan struct{} {
-	w.source.BeginWait()
+	w.from.beginWait()
 	w.deferred.Flush()
-	return w.source.sender.Done()
+	return w.from.sender.Done()
 }
 
 func (w *inboxWaiter) Wait(progress, resized <-chan struct{}) bool {
-	d := w.source.dispatcher
+	d := w.from.dispatcher
 	w.stalls.Add(1)
 	d.stalls.Add(1)
 	return d.awaitProgress(progress, resized, w.Done())

@@ -31,7 +31,7 @@ func (h eventHost) PublishEvents(account string, events []clientevent.Event) {
 	p.Init(h.Dispatcher, SourceConfig{Kind: KindClient, Own: own, Type: auth.Standard},
 		&eventSender{(*serverSender)(h.Dispatcher), transform.Identity{Account: account}})
 	defer p.Close()
-	p.source.sendsFor = forEvents
+	p.source.from.sendsFor = forEvents
 	p.source.Bind(a, nil)
 	p.source.Begin()
 	for i := range events {

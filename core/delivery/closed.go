@@ -1,9 +1,6 @@
 package delivery
 
 import (
-	"fmt"
-
-	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/internal/base/reserved"
 )
@@ -29,59 +26,41 @@ func (d *Dispatcher) IsClosedSubject(account string, name []byte) bool {
 }
 
 // isClosed reports whether the entry's subject is closed to its source in the account a.
-func (e *matchEntry) isClosed(s *Source, a *Account) bool {
+func (eb *entryBuilder) isClosed(e *matchEntry, a *Account) bool {
 	switch {
-	case !s.generation.rulesOf(a).closes(e.subject):
+	case !eb.batch.generation.rulesOf(a).closes(e.subject):
 		return false
 	case e.scope != nil: // it comes from another account
 		return true
-	case s.sendsFor == forEvents:
+	case eb.from.sendsFor == forEvents:
 		return false
-	case s.sendsFor == forLeaderQueue: // no other message on a closed subject has entered the queue
+	case eb.from.sendsFor == forLeaderQueue: // no other message on a closed subject has entered the queue
 		return false
-	case s.isLeaf(): // it has its own configuration, and cannot show that a server has written the message
+	case eb.from.isLeaf(): // it has its own configuration, and cannot show that a server has written the message
 		return true
-	case e.routed(s): // a server without the option, such as 0.11, passes on whatever its clients publish
-		return !s.peer.peer.ClientEvents
+	case e.routed(eb.from): // a server without the option, such as 0.11, passes on whatever its clients publish
+		return !eb.from.peer.peer.ClientEvents
 	}
 	return true
 }
 
 // importsToClosed reports whether sub is the shadow of an import that gives the entry's messages a closed subject.
-func (e *matchEntry) importsToClosed(s *Source, sub *Subscription) bool {
+func (eb *entryBuilder) importsToClosed(e *matchEntry, sub *Subscription) bool {
 	link := sub.shadowOf
 	if link == nil {
 		return false
 	}
-	rules := s.generation.rulesOf(link.parent.account)
+	rules := eb.batch.generation.rulesOf(link.parent.account)
 	return rules.events != 0 && rules.closes(link.stream.AppendLocal(nil, e.subject))
-}
-
-// reportClosed counts and logs a message on the closed subject of e.
-func (s *Source) reportClosed(e *matchEntry) {
-	a := e.account(s)
-	if !s.isLeaf() || e.scope != nil {
-		s.dispatcher.drops.Report(drops.Command, 1, s.id(), func() string {
-			return fmt.Sprintf("%.256q in account %q: with client_events, only the server publishes there",
-				e.subject, a.name)
-		})
-		return
-	}
-	// If both sides have the option, a subscriber on one draws the events of the other. That is no loss.
-	logged := a.loggedLeafEvent.Swap(true)
-	if !logged {
-		s.dispatcher.config.Log.Noticef("Account %q has client_events, so it takes no message on %.256q from a leaf "+
-			"node connection. To receive those, map them to another subject", a.name, e.subject)
-	}
 }
 
 // refuseClosed refuses a message whose subject is closed, as published or after its transforms.
 func (p *Publisher) refuseClosed(e *matchEntry) {
 	s := &p.source
-	if s.isLeaf() { // a violation would end the connection
-		s.reportClosed(e)
+	if s.from.isLeaf() { // a violation would end the connection
+		s.feedback.reportClosed(e)
 	} else {
-		s.trace.Refuse(s.sender.DeniedSubject(e.subject))
+		s.tracer.current.Refuse(s.from.sender.DeniedSubject(e.subject))
 	}
-	s.reportRefusal()
+	s.feedback.reportRefusal()
 }

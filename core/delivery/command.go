@@ -1,9 +1,6 @@
 package delivery
 
 import (
-	"fmt"
-
-	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/core/delivery/replypath"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
 	"github.com/trellismq/trellis/internal/base/header"
@@ -11,7 +8,7 @@ import (
 )
 
 // A delegated message is sent on someone's behalf, as a response or a delivery is: one party chooses its subject, and
-// it travels with the rights of another. It stays delegated however it is renamed, and Source.check keeps it from every
+// it travels with the rights of another. It stays delegated however it is renamed, and readerCheck keeps it from every
 // receiver that would get it on the subject of a command.
 
 const (
@@ -77,26 +74,10 @@ func (e *matchEntry) checksDelegated(m *Message) bool {
 
 // useResponse reports whether allow_responses permits a message on the subject of e. If so, it uses up one response
 // and marks the message as delegated.
-func (e *matchEntry) useResponse(s *Source, m *Message) bool {
-	if isRequest(e.subject) || !s.sender.UseResponse(m.Subject) {
+func (e *matchEntry) useResponse(from *profile, m *Message) bool {
+	if isRequest(e.subject) || !from.sender.UseResponse(m.Subject) {
 		return false
 	}
 	m.MarkDelegated()
 	return true
-}
-
-// deniesLeafReply reports whether a leaf node asks for a response that would be a command, and that its user may not
-// publish. Its deliveries pass: their reply subjects take acknowledgements, and they are never addressed as commands.
-func (s *Source) deniesLeafReply(e *matchEntry, m *Message) bool {
-	mayBeDelivery := !e.command && !header.HasPrefix(m.Reply, advisoryPrefix)
-	return !mayBeDelivery && s.isHub() && isCommand(m.Reply) && !s.mayPublish(m.Reply)
-}
-
-// reportRefusedCommand counts and logs a delegated message on a subject, which a destination has refused.
-func (s *Source) reportRefusedCommand(account string, name []byte) {
-	s.refusedCommands++
-	s.dispatcher.drops.Report(drops.Command, 1, s.id(), func() string {
-		return fmt.Sprintf("%.256q in account %q: a response, delivery or copy cannot become a command, and a "+
-			"command that is renamed after it has left its server needs a reply subject", name, account)
-	})
 }

@@ -22,12 +22,12 @@ type Decider interface {
 }
 
 // applyPermit lifts the denial of a subject for which the sender remembers a yes.
-func (e *matchEntry) applyPermit(s *Source) {
-	decider, canAsk := s.sender.(Decider)
-	if !canAsk || e.reserved || !s.permissions.NeedsDecision(auth.Publish, subject.View(e.subject), "") {
+func (eb *entryBuilder) applyPermit(e *matchEntry) {
+	decider, canAsk := eb.from.sender.(Decider)
+	if !canAsk || e.reserved || !eb.publishCheck.permissions.NeedsDecision(auth.Publish, subject.View(e.subject), "") {
 		return
 	}
-	if !mqttcopy.AnyOriginal(e.subject, s.permissions.PublishDenied) {
+	if !mqttcopy.AnyOriginal(e.subject, eb.publishCheck.permissions.PublishDenied) {
 		e.denied = !decider.HasPermit(e.subject)
 		e.decidable = e.denied
 	}
@@ -35,7 +35,7 @@ func (e *matchEntry) applyPermit(s *Source) {
 
 // mustAsk reports whether a message on a decidable subject needs awaitDecision. A permitted response does not.
 func (p *Publisher) mustAsk(e *matchEntry) bool {
-	decider := p.source.sender.(Decider)
+	decider := p.source.from.sender.(Decider)
 	if !isCommand(e.subject) && decider.ExpectsResponse(e.subject) {
 		return false
 	}
@@ -50,7 +50,7 @@ func (p *Publisher) awaitDecision(e *matchEntry) netio.Status {
 	if p.finishQueued() == netio.Closed {
 		return netio.Closed
 	}
-	open := p.source.sender.(Decider).AwaitDecision(name)
+	open := p.source.from.sender.(Decider).AwaitDecision(name)
 	if !open {
 		return netio.Closed
 	}
@@ -70,14 +70,14 @@ func (p *Publisher) publishWhenDecided(e *matchEntry, m *Message) netio.Status {
 // The wait does not count as the client's silence. Source.Begin ends it.
 func (p *Publisher) Suspend() {
 	p.End()
-	p.source.BeginWait()
+	p.source.from.beginWait()
 }
 
 // IsMapped reports whether the account's mappings change a subject, so that a decision would be about another one.
 func (p *Publisher) IsMapped(name []byte) bool {
 	s := &p.source
-	g := s.dispatcher.configured.acquire() // the source has none while its batch is suspended
+	g := s.from.dispatcher.configured.acquire() // the source has none while its batch is suspended
 	defer g.Release()
-	rules := g.rulesOf(s.account).mappings
-	return rules != nil && isMapping(s.matcher.callMappings(rules, s.account.name, name))
+	rules := g.rulesOf(s.from.account).mappings
+	return rules != nil && isMapping(s.builder.callMappings(rules, s.from.account.name, name))
 }

@@ -19,6 +19,28 @@ import (
 //
 // This file divides the receivers between the phases.
 
+// deferrer delivers the messages of a shared source in phases, and slows the source down if they pile up.
+type deferrer struct {
+	from      *profile
+	batch     *sourceBatch
+	matcher   *matcher
+	deliverer *deliverer
+	output    *output
+	egress    *egress
+	splitter  *splitter
+
+	queue *deferredQueue // nil until needed
+
+	// These are for the current batch.
+	waitsItself bool // it defers nothing
+	overtakers  int  // see mayOvertake
+}
+
+func (df *deferrer) endBatch() {
+	df.waitsItself = false
+	df.overtakers = 0
+}
+
 // phase is one of the two deliveries of a message.
 type phase struct {
 	receivers deferredReceivers
@@ -84,7 +106,7 @@ type deferredState struct {
 
 	queues      string
 	trail       string
-	cluster     string // see Source.cluster
+	cluster     string // see profile.cluster
 	replyPrefix [replypath.PrefixLen]byte
 	share       leafshare.Share
 	audience    peerproto.Audience
@@ -98,56 +120,56 @@ func (r *deferredRoute) Receivers() int { return len(r.receivers.targets) }
 func (r *deferredRoute) Equal(route backlog.Route) bool { return r == route }
 
 // mayDefer reports whether a message with the entry e could have a deferred phase. Every routed message asks.
-func (s *Source) mayDefer(e *matchEntry) bool {
-	return s.shared != nil && (e.mayJoinBatch() || s.shared.deferred != nil) && !s.shared.waitsItself
+func (df *deferrer) mayDefer(e *matchEntry) bool {
+	return (e.mayJoinBatch() || df.queue != nil) && df.from.shared && !df.waitsItself
 }
 
 // deliverInPhases is deliverStored for a message that may have a deferred phase. For that, the result is a forecast.
-func (s *Source) deliverInPhases(e *matchEntry, m *Message) offerResult {
-	if !s.mayDefer(e) {
-		return s.deliverStored(e, m)
+func (df *deferrer) deliverInPhases(e *matchEntry, m *Message) offerResult {
+	if !df.mayDefer(e) {
+		return df.deliverer.deliverStored(e, m)
 	}
-	e = e.forShare(s, m)
-	receivers, isSlow := s.deferredReceiversOf(e, m)
+	e = df.matcher.forShare(e, m)
+	receivers, isSlow := df.deferredReceiversOf(e, m)
 	if receivers == nil {
-		return s.deliverStored(e, m)
+		return df.deliverer.deliverStored(e, m)
 	}
-	if !s.canSendInPhases(e, receivers) {
-		s.awaitDeferred(e)
-		return s.deliverStored(e, m)
+	if !df.canSendInPhases(e, receivers) {
+		df.awaitDeferred(e)
+		return df.deliverer.deliverStored(e, m)
 	}
-	s.output.endRun()
+	df.output.endRun()
 	e.eachDestination(func(d *destination) {
 		if receivers.has(d.sub.target) { // its earlier messages come first
-			s.output.write(d.staged)
+			df.output.write(d.staged)
 		}
 	})
-	expected := s.egress.forecast(e, m)
-	m.phase = s.shared.deferred.add(s, e, m, receivers, isSlow)
-	immediate := s.deliverStored(e, m)
+	expected := df.egress.forecast(e, m)
+	m.phase = df.enqueue(e, m, receivers, isSlow)
+	immediate := df.deliverer.deliverStored(e, m)
 	m.phase = nil
 	return expected.merge(immediate)
 }
 
 // deferredReceiversOf returns the receivers that cannot get m now, or nil. They are valid until the next call. isSlow
 // is false if m only has to follow earlier messages.
-func (s *Source) deferredReceiversOf(e *matchEntry, m *Message) (receivers *deferredReceivers, isSlow bool) {
-	if m.audience == peerproto.StreamOnly || e.takesReplyPath(s, m) { // no hook applies
+func (df *deferrer) deferredReceiversOf(e *matchEntry, m *Message) (receivers *deferredReceivers, isSlow bool) {
+	if m.audience == peerproto.StreamOnly || e.takesReplyPath(df.from, m) { // no hook applies
 		return nil, false
 	}
-	isSlow = e.isSlowFor(s, m)
-	follows := s.shared.deferred.leadsToAny(e)
+	isSlow = e.isSlowFor(df.batch, m)
+	follows := df.queue.leadsToAny(e)
 	if !follows && !isSlow {
 		return nil, false
 	}
-	if !follows && s.mayOvertake() {
-		s.shared.overtakers++
+	if !follows && df.mayOvertake() {
+		df.overtakers++
 		return nil, false
 	}
-	if s.shared.deferred == nil {
-		s.shared.deferred = newDeferredQueue(s)
+	if df.queue == nil {
+		df.queue = newDeferredQueue(df.from)
 	}
-	receivers = s.shared.deferred.findDeferred(s, e, m)
+	receivers = df.findDeferred(e, m)
 	if len(receivers.targets) == 0 {
 		return nil, false
 	}
@@ -155,20 +177,20 @@ func (s *Source) deferredReceiversOf(e *matchEntry, m *Message) (receivers *defe
 }
 
 // canSendInPhases reports whether two deliveries of a message have the same effect as one.
-func (s *Source) canSendInPhases(e *matchEntry, receivers *deferredReceivers) bool {
+func (df *deferrer) canSendInPhases(e *matchEntry, receivers *deferredReceivers) bool {
 	isNoClient := func(t *Target) bool { return t.subscriber == nil }
 	switch {
 	case e.response || len(e.services) > 0: // it goes on into other accounts
 		return false
-	case s.split != nil || e.needsAdmission(): // only the immediate phase knows what streams may get
+	case df.splitter.current != nil || e.needsAdmission(): // only the immediate phase knows what streams may get
 		return !slices.ContainsFunc(receivers.targets, isNoClient)
 	}
 	return true
 }
 
 // isSlowFor reports whether a hook of the entry has a slow stage that selects m.
-func (e *matchEntry) isSlowFor(s *Source, m *Message) bool {
-	if !e.mayJoinBatch() || !s.pipeline.EgressMayWait() {
+func (e *matchEntry) isSlowFor(batch *sourceBatch, m *Message) bool {
+	if !e.mayJoinBatch() || !batch.pipeline.EgressMayWait() {
 		return false
 	}
 	stored, block := m.StoredSubject, m.Header()
@@ -231,9 +253,10 @@ func (t *deferredQueue) leadsToLocked(d *destination) bool {
 }
 
 // findDeferred returns the receivers of m that have hooks, or earlier messages in the deferred queue.
-func (t *deferredQueue) findDeferred(s *Source, e *matchEntry, m *Message) *deferredReceivers {
+func (df *deferrer) findDeferred(e *matchEntry, m *Message) *deferredReceivers {
+	t := df.queue
 	allHooksRun := m.kind == verdict.GetResponse || e.isCopy(m) ||
-		m.StoredSubject != nil && e.hooksApplyToStored(s, m.StoredSubject, m.Header())
+		m.StoredSubject != nil && e.hooksApplyToStored(df.from, m.StoredSubject, m.Header())
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	receivers := &t.scratch
@@ -251,7 +274,7 @@ func (t *deferredQueue) findDeferred(s *Source, e *matchEntry, m *Message) *defe
 	}
 	for i := range e.queues {
 		g := &e.queues[i]
-		if e.routed(s) && !g.namedIn(m) || !g.anyMember(isDeferred) {
+		if e.routed(df.from) && !g.namedIn(m) || !g.anyMember(isDeferred) {
 			continue
 		}
 		receivers.groups = append(receivers.groups, g.name())
@@ -266,13 +289,14 @@ func (t *deferredQueue) findDeferred(s *Source, e *matchEntry, m *Message) *defe
 
 // routeOf returns the route for the deferred phase of m. Consecutive messages share an equal one, so that they are
 // packed.
-func (t *deferredQueue) routeOf(s *Source, e *matchEntry, m *Message, receivers *deferredReceivers) *deferredRoute {
+func (df *deferrer) routeOf(e *matchEntry, m *Message, receivers *deferredReceivers) *deferredRoute {
+	t := df.queue
 	state := deferredState{
-		queues: string(m.queues), cluster: string(s.cluster), share: m.share, audience: m.audience, kind: m.kind,
+		queues: string(m.queues), cluster: string(df.from.cluster), share: m.share, audience: m.audience, kind: m.kind,
 		trail: string(m.trail), delegated: m.delegated, returned: e.returned,
 	}
-	if !s.isPeer() {
-		state.generation = s.generation
+	if !df.from.isPeer() {
+		state.generation = df.batch.generation
 	}
 	if m.replyPrefix != nil {
 		state.replyPrefix = *m.replyPrefix

@@ -38,31 +38,32 @@ const (
 )
 
 // applyBackpressure is the wait after a batch.
-func (s *Source) applyBackpressure() {
-	t := s.shared.deferred
+func (df *deferrer) applyBackpressure() {
+	t := df.queue
 	if t == nil || t.slowMessages == 0 {
 		return
 	}
 	goal := t.deliveredBefore + t.slowMessages
 	t.slowMessages = 0
-	if s.isPeer() && t.isStillBehind() { // the queue pauses its publishers, and other accounts need the connection
+	if df.from.isPeer() && t.isStillBehind() {
+		// The queue pauses its publishers, and other accounts need the connection.
 		return
 	}
 	if t.deliveredBefore == t.addedBefore {
 		goal = t.added // the deferred queue has only this batch, of which the quick messages cost nothing
 	}
-	s.BeginWait()
-	s.awaitDelivered(goal)
+	df.from.beginWait()
+	df.awaitDelivered(goal)
 	t.isBehind = t.delivered.Load() < t.added
 }
 
 func (t *deferredQueue) isStillBehind() bool { return t.isBehind && t.delivered.Load() < t.added }
 
 // addWhenRoom queues an entry in the source's deferred queue.
-func (s *Source) addWhenRoom(e *backlog.Entry, from backlog.Publishers) {
-	t := s.shared.deferred
+func (df *deferrer) addWhenRoom(e *backlog.Entry, from backlog.Publishers) {
+	t := df.queue
 	tryAdd := func() bool {
-		if s.mayBringResponses() {
+		if df.mayBringResponses() {
 			return t.queue.AddBeyondBound(e, from) == nil
 		}
 		return t.queue.Add(e, from) == nil
@@ -70,7 +71,7 @@ func (s *Source) addWhenRoom(e *backlog.Entry, from backlog.Publishers) {
 	if tryAdd() {
 		return
 	}
-	s.beginDeferredWait()
+	df.beginDeferredWait()
 	t.isAwaited.Store(true)
 	defer t.isAwaited.Store(false)
 	poll := time.NewTicker(askPoll)
@@ -91,36 +92,36 @@ func (t *deferredQueue) awaitProgress(poll *time.Ticker) (progressed bool) {
 
 // mayOvertake reports whether the source itself waits for a slow message, because the deferred queue is behind with
 // messages for others. A single get or request then need not wait for another client's burst.
-func (s *Source) mayOvertake() bool {
-	t := s.shared.deferred
-	return t != nil && t.isStillBehind() && s.shared.overtakers < maxOvertakers && !s.mayBringResponses()
+func (df *deferrer) mayOvertake() bool {
+	t := df.queue
+	return t != nil && t.isStillBehind() && df.overtakers < maxOvertakers && !df.mayBringResponses()
 }
 
 // awaitDeferred keeps a message that cannot be deferred from overtaking those that have, unless they take long.
-func (s *Source) awaitDeferred(e *matchEntry) {
-	if s.shared != nil && s.shared.deferred.leadsToAny(e) {
-		s.beginDeferredWait()
-		s.awaitDelivered(s.shared.deferred.added)
+func (df *deferrer) awaitDeferred(e *matchEntry) {
+	if df.queue.leadsToAny(e) {
+		df.beginDeferredWait()
+		df.awaitDelivered(df.queue.added)
 	}
 }
 
-func (s *Source) beginDeferredWait() {
-	s.output.endRun()
-	s.output.writeStaged()
-	s.BeginWait()
+func (df *deferrer) beginDeferredWait() {
+	df.output.endRun()
+	df.output.writeStaged()
+	df.from.beginWait()
 }
 
 // awaitDelivered waits until the deferred queue has delivered so many messages in all, within the limits of a wait.
-func (s *Source) awaitDelivered(goal int64) {
-	t, began := s.shared.deferred, time.Now()
+func (df *deferrer) awaitDelivered(goal int64) {
+	t, began := df.queue, time.Now()
 	limit := maxBackpressureWait
-	if s.isPeer() {
+	if df.from.isPeer() {
 		limit = maxPeerWait
 	}
 	poll := time.NewTicker(askPoll)
 	defer poll.Stop()
 	progressedAt := began
-	for t.delivered.Load() < goal && !s.mayBringResponses() {
+	for t.delivered.Load() < goal && !df.mayBringResponses() {
 		if time.Since(began) >= limit || time.Since(progressedAt) >= maxBackpressureStall {
 			return
 		}
@@ -130,8 +131,8 @@ func (s *Source) awaitDelivered(goal int64) {
 	}
 }
 
-func (s *Source) mayBringResponses() bool {
-	return s.isPeer() && s.dispatcher.asked.includes(s.origin)
+func (df *deferrer) mayBringResponses() bool {
+	return df.from.isPeer() && df.from.dispatcher.asked.includes(df.from.origin)
 }
 
 // askedServers are the other servers to which transforms have lately sent requests.

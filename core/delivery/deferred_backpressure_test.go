@@ -13,9 +13,9 @@ func TestRouteWithASlowBurstIsReadAgainBeforeTheRequestsInItTimeOut(t *testing.T
 	const burst, perMessage, askTimeout = 400, 10 * time.Millisecond, 2 * time.Second
 	synctest.Test(t, func(t *testing.T) {
 		queue := &deferredQueue{progressed: make(chan struct{}, burst), added: burst, slowMessages: burst}
-		route := &Source{
-			dispatcher: new(Dispatcher), sendsFor: forPeer, link: new(netio.Link),
-			shared: &sharedSender{deferred: queue},
+		route := &deferrer{
+			from:  &profile{dispatcher: new(Dispatcher), sendsFor: forPeer, shared: true, link: new(netio.Link)},
+			queue: queue,
 		}
 		waited := make(chan time.Duration, 1)
 		go func() {

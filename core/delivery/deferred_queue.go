@@ -44,7 +44,7 @@ type deferredQueue struct {
 	}
 }
 
-func newDeferredQueue(owner *Source) *deferredQueue {
+func newDeferredQueue(owner *profile) *deferredQueue {
 	t, d := new(deferredQueue), owner.dispatcher
 	t.progressed = make(chan struct{}, 1)
 	t.mu.byTarget = make(map[*Target]int)
@@ -59,10 +59,9 @@ func newDeferredQueue(owner *Source) *deferredQueue {
 	return t
 }
 
-// add queues the deferred phase of m, and returns the immediate one. That is valid until the next call.
-func (t *deferredQueue) add(
-	owner *Source, e *matchEntry, m *Message, receivers *deferredReceivers, isSlow bool,
-) *phase {
+// enqueue queues the deferred phase of m, and returns the immediate one. That is valid until the next call.
+func (df *deferrer) enqueue(e *matchEntry, m *Message, receivers *deferredReceivers, isSlow bool) *phase {
+	t := df.queue
 	t.isBehind = t.isStillBehind()
 	if isSlow && t.slowMessages == 0 {
 		t.addedBefore = t.added
@@ -71,28 +70,28 @@ func (t *deferredQueue) add(
 	if isSlow {
 		t.slowMessages++
 	}
-	route := t.routeOf(owner, e, m, receivers)
+	route := df.routeOf(e, m, receivers)
 	t.begin(route)
 	content := backlog.Message{
 		Subject: m.Subject, Reply: m.Reply, Payload: m.Payload, HeaderSize: m.HeaderSize, Stored: m.StoredSubject,
 		Connection: m.Connection,
 	}
-	owner.addWhenRoom(backlog.NewEntry(&content, route), owner.publishersTo(e))
+	df.addWhenRoom(backlog.NewEntry(&content, route), df.publishersTo(e))
 	t.immediatePhase.receivers = route.receivers
 	return &t.immediatePhase
 }
 
 // publishersTo returns the clients of the source's peer that send to the hooks of e. It is zero without a peer.
-func (s *Source) publishersTo(e *matchEntry) (from backlog.Publishers) {
-	if !s.isPeer() {
+func (df *deferrer) publishersTo(e *matchEntry) (from backlog.Publishers) {
+	if !df.from.isPeer() {
 		return from
 	}
 	e.anyDestination(func(d *destination) bool {
 		switch {
 		case d.shadow != nil:
-			from = backlog.Publishers{Server: s.peer.peer.ID, Subject: d.shadow.subject}
+			from = backlog.Publishers{Server: df.from.peer.peer.ID, Subject: d.shadow.subject}
 		case d.sub.target.subscriber != nil:
-			from = backlog.Publishers{Server: s.peer.peer.ID, Subject: d.sub.subject}
+			from = backlog.Publishers{Server: df.from.peer.peer.ID, Subject: d.sub.subject}
 		}
 		return d.hook != nil
 	})
@@ -162,14 +161,15 @@ func (t *deferredQueue) closeIfDoneLocked() {
 }
 
 func (t *deferredQueue) PauseUntil(server string, r pause.Request, room <-chan struct{}) {
-	t.source.dispatcher.pauses.PauseUntil(server, r, room)
+	t.source.from.dispatcher.pauses.PauseUntil(server, r, room)
 }
 
 func (t *deferredQueue) Deliver(batch []*backlog.Entry) {
 	t.batch = batch
 	t.finished = 0
 	t.source.Begin()
-	for i := 0; i < len(batch) && t.source.dispatcher.ctx.Err() == nil; i++ { // at shutdown the pipeline may be gone
+	// At shutdown the pipeline may be gone.
+	for i := 0; i < len(batch) && t.source.from.dispatcher.ctx.Err() == nil; i++ {
 		t.deliver(i)
 	}
 	t.source.End()
@@ -195,19 +195,19 @@ func (t *deferredQueue) deliver(index int) {
 	s.WaitWith(&t.waitPolicy)
 	s.SetOrigin([]byte(route.cluster))
 	deferred := &phase{receivers: route.receivers, queue: t, index: index}
-	m := route.messageOf(s.account.name, t.batch[index].Message(), deferred)
+	m := route.messageOf(s.from.account.name, t.batch[index].Message(), deferred)
 	var e *matchEntry
 	if route.returned {
-		e = s.returnedEntry(m.Subject)
+		e = s.matcher.returnedEntry(m.Subject)
 	} else {
-		e = s.matcher.lookup(m.Subject).forShare(s, m)
+		e = s.matcher.forShare(s.matcher.lookup(m.Subject), m)
 	}
 	t.reportMissedStreams(e, m)
 	if len(route.receivers.groups) == 0 && e.isUnreached(m) {
-		s.returnToConsumer(m)
+		s.egress.returnToConsumer(m)
 		return
 	}
-	s.deliverStored(e, m)
+	s.deliverer.deliverStored(e, m)
 }
 
 // reportMissedStreams counts m as dropped for each stream that has left this server while m was on its way there.
@@ -217,7 +217,7 @@ func (t *deferredQueue) reportMissedStreams(e *matchEntry, m *Message) {
 		if !target.IsStream() || m.kind != verdict.Published || e.anyDestination(isTarget) {
 			continue
 		}
-		t.source.dispatcher.drops.Report(drops.StreamClosed, 1, target.id, func() string {
+		t.source.from.dispatcher.drops.Report(drops.StreamClosed, 1, target.id, func() string {
 			return fmt.Sprintf("a stream that imports %.256q from account %q: it has ended on this server while "+
 				"the message waited for transforms", m.Subject, m.Account)
 		})

@@ -10,28 +10,27 @@ import (
 // A request for a consumer carries its requester's rights to the stream's leader; see package rights.
 
 // userRights returns the subjects of its own account on which a source may publish.
-func (s *Source) userRights() rights.Set {
-	if s.isHub() {
-		return s.leaf.Gate.UserRights()
+func (pc *publishCheck) userRights() rights.Set {
+	if pc.from.isHub() {
+		return pc.from.leaf.Gate.UserRights()
 	}
-	return rights.Of(s.permissions.PublishLists())
+	return rights.Of(pc.permissions.PublishLists())
 }
 
 // addUserRights narrows the rights in a request to those of its source.
-func (s *Source) addUserRights(m *Message) {
-	granted := rights.Read(m.Header()).Intersect(s.userRights())
+func (pc *publishCheck) addUserRights(m *Message) {
+	granted := rights.Read(m.Header()).Intersect(pc.userRights())
 	if !granted.Covers(">") {
-		*m = *m.withBlock(granted.AddTo(m.Subject, m.Header(), m.Body(), s.sender.MaxPayload()), m.Body())
+		*m = *m.withBlock(granted.AddTo(m.Subject, m.Header(), m.Body(), pc.from.sender.MaxPayload()), m.Body())
 	}
 }
 
 // withRights returns the header block of a request that crosses an import, with the requester's rights in the
 // exporting account. e is the entry there.
 func (im *importer) withRights(r *serviceRoute, e *matchEntry, m *Message, block []byte) []byte {
-	s := im.source
 	granted := rights.Read(m.Header())
 	if m.requester == nil { // this is its first import
-		granted = granted.Intersect(s.userRights())
+		granted = granted.Intersect(im.publishCheck.userRights())
 	}
 	var imports []*exchange.Service
 	for _, service := range r.from.imports.Load().services {
@@ -45,5 +44,5 @@ func (im *importer) withRights(r *serviceRoute, e *matchEntry, m *Message, block
 	if administers {
 		granted = rights.All()
 	}
-	return granted.AddTo(r.entry.subject, block, m.Body(), s.sender.MaxPayload())
+	return granted.AddTo(r.entry.subject, block, m.Body(), im.from.sender.MaxPayload())
 }

@@ -112,7 +112,7 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 	d.clientEvents = clientevent.NewQueues(ctx, eventHost{d})
 	d.pauses.Init(config.Clock)
 	d.sweeper.clock = config.Clock
-	d.sweeper.sources = make(map[*Source]struct{})
+	d.sweeper.sources = make(map[*cacheGuard]struct{})
 	d.mu.accounts = make(map[string]*Account)
 	d.mu.relinked = make(map[*Account]bool)
 	d.mu.suspended = make(map[suspension]bool)

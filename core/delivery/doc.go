@@ -18,8 +18,63 @@
 // package verdict decides by that kind which receivers may get it. What is sent on someone's behalf is marked
 // with [Message.MarkDelegated], and reaches no receiver as a command.
 //
-// State that needs no routing lives in the packages that this one imports; internal/README.md lists them, and has a
-// guide to the files here.
+// State that needs no routing lives in the packages that this one imports; README.md lists them.
+//
+// # The components of a source
+//
+// A source begins and ends batches (source.go), and leaves each message to its components. A component has its own
+// fields, and points to those others that it calls; source_components.go connects them. All read the first two.
+//
+//	profile       who sends; sendsFor names the kinds              profile*.go, sends_for.go, input_wait.go
+//	sourceBatch   the generation, pipeline and memory of a batch   source_batch.go, message_kind.go
+//	cacheGuard    visits by other goroutines between batches       cache_guard.go, sweep.go, peer_selector.go
+//
+//	matcher       caches match entries                             matcher.go, cache.go, entry.go
+//	entryBuilder  computes them                                    entry_builder.go, entry_peers.go, rewrite.go
+//	publishCheck  says what the source may publish                 publish_check.go, delegate_*.go
+//	peerInput     reads the marks in frames of other servers       peer_input.go
+//
+//	deferrer      leaves slow egress hooks to another goroutine    deferred*.go
+//	deliverer     chooses the receivers of a message               deliver.go, shadow_copy.go, trace_delivery.go
+//	gate          holds or queues it for a stream's leader         gate*.go, hold_source.go, split_queue.go
+//	egress        runs export, import and deliver transforms       egress*.go
+//	readerCheck   says whether one receiver may get it             reader_check.go, skip_reason.go
+//	backlogger    leaves a tenant's transforms to its backlog      backlog*.go
+//	importer      carries it through service imports               service_import.go, response.go, requestinfo.go
+//	peerOutput    frames it for other servers                      peer_output.go, peer_limits.go
+//	rerouter      finds another server for a queue group           reroute*.go
+//	splitter      keeps the parts of a split message together      split*.go
+//	output        stages and writes the frames                     output.go, staging.go, fanout.go, parallel.go,
+//	                                                               backpressure.go, stall.go, queue_pins.go
+//
+//	tracer        records the way of a traced message              trace*.go, peer_trace.go
+//	feedback      records why a message was not delivered          feedback.go
+//
+// A [Publisher] (publisher.go, decide.go, observe.go) has two more:
+//
+//	ingressQueue  runs publish transforms                          ingress*.go
+//	leafInput     screens the messages of a leaf node              leaf_input.go, leaf_share.go, leaf_stored.go
+//
+// The usual message passes only the matcher, the deliverer and the output. The deliverer calls the gate, the egress
+// and the readerCheck only if the match entry or the message says that they may apply.
+//
+// A feature that concerns several components keeps its rules in one place, so these files have methods of several:
+//
+//	closed.go, command.go, reader.go                  subjects on which not everybody may publish or receive
+//	audience.go, leaderless.go, stream_*.go           where a stream is, and whether it has a leader
+//	leaf.go, leaf_implied.go, gateway*.go, mqtt_*.go  leaf nodes, gateways, and the copies that MQTT stores
+//
+// # The state of a server
+//
+// All sources share the state in these files:
+//
+//	dispatcher.go, account.go, imports.go, receiver.go    the accounts
+//	generation*.go, transforms.go, map_subject.go         their mappings and imports, and the transforms
+//	subscription*.go, shadow.go, global.go                subscriptions
+//	announce.go, withdraw.go                              the interest that other servers learn of
+//	target.go, peer.go, peer_drain.go, peer_flush.go      receivers
+//	hold*.go, leader_queue.go, pause*.go                  holds, leader queues and pauses
+//	client_events.go, latency.go                          what the server publishes about clients and services
 //
 // # Holds and leader queues
 //
@@ -70,7 +125,7 @@
 //     resolved in the match entry, which saves a lookup per message.
 //   - A hub keeps one interest table per account for all its leaf connections, so an idle connection costs little. It
 //     ignores gateway prefixes in their replies, which could otherwise divert a subject.
-//   - Mappings and publish transforms rename alike: both imply interest towards leaf nodes, and Source.routeRenamed
+//   - Mappings and publish transforms rename alike: both imply interest towards leaf nodes, and leafInput.routeRenamed
 //     chooses the queue groups for both. A transform's result decides that, since it may keep most subjects.
 //   - The stored subject of a delivery is checked where it enters from a leaf node, because servers behind routes and
 //     gateways do not know the leaf node's user.

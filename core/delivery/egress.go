@@ -17,12 +17,21 @@ const maxHookChains = 1024
 
 // egress runs the export, import and deliver transforms of one source.
 type egress struct {
-	source     *Source
-	chains     map[chainID]*hookChain      // of the source's pipeline
-	clients    map[string]pipeline.Clients // likewise, by account
-	batch      *egressBatch                // non-nil while output.run.entry is egressRun
-	scratch    *Message                    // see copyOf; nil until needed
-	rejections int                         // total number of rejected messages
+	from        *profile
+	batch       *sourceBatch
+	readerCheck *readerCheck
+	feedback    *feedback
+	builder     *entryBuilder
+	deliverer   *deliverer
+	random      *randomness
+	output      *output
+	splitter    *splitter
+	tracer      *tracer
+
+	chains  map[chainID]*hookChain      // of the source's pipeline
+	clients map[string]pipeline.Clients // likewise, by account
+	pending *egressBatch                // non-nil while output.run.entry is egressRun
+	scratch *Message                    // see copyOf; nil until needed
 }
 
 // chainID identifies a chain within its source.
@@ -40,18 +49,13 @@ type hookChain struct {
 	class chainID
 }
 
-// active reports whether the pipeline has any egress transforms.
-func (eg *egress) active() bool {
-	return eg.source.stagesActive() && eg.source.pipeline.HasEgressStages()
-}
-
 func (eg *egress) chainAt(at chainID) *hookChain {
 	chain := eg.chains[at]
 	if chain == nil {
 		if eg.chains == nil || len(eg.chains) == maxHookChains {
 			eg.chains = make(map[chainID]*hookChain)
 		}
-		chain = &hookChain{Chain: pipeline.NewChain(eg.source.pipeline, at.HookPoint)}
+		chain = &hookChain{Chain: pipeline.NewChain(eg.batch.pipeline, at.HookPoint)}
 		chain.ToBucket = at.toBucket
 		chain.class = at
 		switch {
@@ -71,13 +75,25 @@ func (eg *egress) forgetPipeline() {
 	eg.clients = nil
 }
 
+func (eg *egress) dropCaches() {
+	eg.forgetPipeline()
+	eg.scratch = nil
+}
+
+// clearScratch is like that of output.
+func (eg *egress) clearScratch() {
+	if eg.scratch != nil {
+		*eg.scratch = Message{}
+	}
+}
+
 func (eg *egress) clientsOf(account string) pipeline.Clients {
 	clients, found := eg.clients[account]
 	if !found {
 		if eg.clients == nil || len(eg.clients) == maxHookChains {
 			eg.clients = make(map[string]pipeline.Clients)
 		}
-		clients = eg.source.pipeline.ClientsOf(account)
+		clients = eg.batch.pipeline.ClientsOf(account)
 		eg.clients[account] = clients
 	}
 	return clients
@@ -89,16 +105,16 @@ func (eg *egress) add(e *matchEntry, m *Message) offerResult { return eg.addItem
 // addItem is add for a message that may be the response to a get.
 func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) offerResult {
 	if m.phase.isImmediate() { // none of its receivers has a hook
-		eg.source.output.endRun()
-		return eg.source.deliverEach(e, m)
+		eg.output.endRun()
+		return eg.deliverer.deliverEach(e, m)
 	}
 	expected := eg.forecast(e, m)
-	out := &eg.source.output
+	out := eg.output
 	if out.run.entry != &egressRun {
 		out.endRun()
-		out.run.entry, eg.batch = &egressRun, egressBatches.Get().(*egressBatch)
+		out.run.entry, eg.pending = &egressRun, egressBatches.Get().(*egressBatch)
 	}
-	b := eg.batch
+	b := eg.pending
 	b.items = append(b.items, egressItem{
 		batch: b, entry: e, message: *m, get: get, expected: expected.accepted, isCopy: e.isCopy(m),
 	})
@@ -111,10 +127,9 @@ func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) 
 
 // forecast returns the outcome of delivering m if the hooks let it pass. It stops at the first receiver.
 func (eg *egress) forecast(e *matchEntry, m *Message) offerResult {
-	s := eg.source
 	var result offerResult
 	receives := func(d *destination) bool {
-		reason := s.check(d, m)
+		reason := eg.readerCheck.check(d, m)
 		result = result.merge(skipped(reason))
 		result.accepted = reason == deliverable
 		return result.accepted
@@ -137,19 +152,19 @@ func (eg *egress) forecast(e *matchEntry, m *Message) offerResult {
 			return result
 		}
 	}
-	result.accepted = e.response && e.account(s).responses.find(e.subject) != nil
+	result.accepted = e.response && e.account(eg.from).responses.find(e.subject) != nil
 	return result
 }
 
 // deliver runs the hooks of the batch and delivers the results, in steps if a hook yields.
 func (eg *egress) deliver() {
-	s, b := eg.source, eg.batch
-	eg.batch = nil
+	b := eg.pending
+	eg.pending = nil
 	b.begin()
 	for rest := b.items; len(rest) > 0 && !eg.returnAllToConsumer(rest); {
 		step := b.execute(eg, rest)
-		if s.isConnection() && s.sender.IsClosed() {
-			s.reportAbandoned(len(rest))
+		if eg.from.isConnection() && eg.from.sender.IsClosed() {
+			eg.feedback.reportAbandoned(len(rest))
 			break
 		}
 		rest = rest[len(step):]
@@ -157,9 +172,9 @@ func (eg *egress) deliver() {
 			eg.deliverItem(&step[i])
 		}
 		eg.reportWithheld(step)
-		s.output.endRun() // a service import may have begun another run
+		eg.output.endRun() // a service import may have begun another run
 		if len(rest) > 0 {
-			s.output.writeAndUnpin() // a worker that drains must not wait for the next step
+			eg.output.writeAndUnpin() // a worker that drains must not wait for the next step
 			b.discard(step)
 			step[len(step)-1].message.phase.noteDelivered()
 		}
@@ -168,16 +183,15 @@ func (eg *egress) deliver() {
 }
 
 func (eg *egress) deliverItem(it *egressItem) {
-	s := eg.source
-	s.output.endRun()
+	eg.output.endRun()
 	first, rejected := it.rejection()
 	rejected = rejected && !eg.hasSubstitutes(it) // the delivery may end the subscription of one
 	if it.splitsBetweenAccounts() || it.message.forStreamsOnly() && it.storedSubject() == nil {
-		s.deliverSplit(func() { s.deliverEach(it.entry, &it.message) })
+		eg.splitter.deliverSplit(func() { eg.deliverer.deliverEach(it.entry, &it.message) })
 	} else {
-		result := s.deliverEach(it.entry, &it.message)
+		result := eg.deliverer.deliverEach(it.entry, &it.message)
 		if !result.accepted && it.isUnreached() {
-			s.returnToConsumer(&it.message)
+			eg.returnToConsumer(&it.message)
 		}
 	}
 	if rejected {
@@ -187,22 +201,22 @@ func (eg *egress) deliverItem(it *egressItem) {
 
 // reportRejection informs the publisher that a hook rejected the message. Without a publisher it logs the rejection.
 func (eg *egress) reportRejection(it *egressItem, first rejection.Rejection) {
-	eg.rejections++
-	m, source := it.message, eg.source
+	eg.feedback.rejections++
+	m := it.message
 	if stored := it.storedSubject(); stored != nil {
-		source.dispatcher.transforms.LogRejection(stored, first.By, first.Reason)
+		eg.from.dispatcher.transforms.LogRejection(stored, first.By, first.Reason)
 		return
 	}
 	if scope := it.entry.scope; scope != nil { // an imported request: the requester waits on its own reply subject
 		r := scope.account.responses.find(m.Reply)
 		if r == nil {
-			source.dispatcher.transforms.LogRejection(m.Subject, first.By, first.Reason)
+			eg.from.dispatcher.transforms.LogRejection(m.Subject, first.By, first.Reason)
 			return
 		}
 		m.Reply = []byte(r.reply)
 		r.finish(latency.NoResponders, nil)
 	}
-	source.sender.Rejected(m.Subject, m.Reply, first)
+	eg.from.sender.Rejected(m.Subject, m.Reply, first)
 }
 
 // sendOutputs sends d the messages that its hooks made of m. It reports false only if d has refused each of them.
@@ -210,10 +224,10 @@ func (eg *egress) sendOutputs(d *destination, m *Message) bool {
 	offered, taken := false, false
 	eg.eachOutput(d, m, func(next *Message, item *pipeline.Item) {
 		if item.Changed&transform.Subject != 0 {
-			next.StoredSubject = eg.source.arena.Copy(item.Subject)
+			next.StoredSubject = eg.batch.arena.Copy(item.Subject)
 		}
 		offered = true
-		taken = eg.source.sendTransformed(d, next) || taken
+		taken = eg.deliverer.sendTransformed(d, next) || taken
 	})
 	return taken || !offered
 }
@@ -226,7 +240,7 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 		return
 	}
 	if d.sub.target.subscriber == nil {
-		eg.source.excludeIfRejected(it, d.hook, d.sub.account)
+		eg.splitter.excludeIfRejected(it, d.hook, d.sub.account)
 	}
 	outputs := it.outputsOf(d.hook)
 	var ack renumber.Ack
@@ -274,15 +288,15 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 func (eg *egress) apply(m *Message, item *pipeline.Item) *Message {
 	next := &m.transformed.batch.scratch
 	*next = *m
-	next.importParts(item.Changed&^transform.Subject, &item.Message, &eg.source.arena)
+	next.importParts(item.Changed&^transform.Subject, &item.Message, &eg.batch.arena)
 	next.transformed = nil
 	return next
 }
 
 // MaxPayload implements [pipeline.Owner].
-func (eg *egress) MaxPayload() int64 { return eg.source.dispatcher.limits.Load().MaxPayload }
+func (eg *egress) MaxPayload() int64 { return eg.from.dispatcher.limits.Load().MaxPayload }
 
 // Report implements [pipeline.Owner].
 func (eg *egress) Report(stage string, err error) {
-	eg.source.sender.Errorf("Transform %s: %v", stage, err)
+	eg.from.sender.Errorf("Transform %s: %v", stage, err)
 }

@@ -130,7 +130,7 @@ func (b *egressBatch) execute(eg *egress, items []egressItem) []egressItem {
 		for _, chain := range b.open {
 			run := chain.run
 			chain.run = nil
-			run.Execute(eg.source.transformContext())
+			run.Execute(eg.batch.transformContext())
 		}
 		items[0].finish()
 		n := 1
@@ -184,11 +184,11 @@ func (b *egressBatch) startRuns(eg *egress, items []egressItem, depth int) {
 			if h.chain.run == nil {
 				h.chain.run = pipeline.NewRun(h.chain.Chain, eg)
 				h.chain.run.SetScheduler(eg)
-				eg.source.traceRun(h.chain.run, h.chain.Chain)
-				h.chain.run.SetPublisher(eg.source.identity(eg.source.pipeline.Reads(h.chain.Hook)))
+				eg.tracer.traceRun(h.chain.run, h.chain.Chain)
+				h.chain.run.SetPublisher(eg.from.identity(eg.batch.pipeline.Reads(h.chain.Hook)))
 				b.open, b.runs = append(b.open, h.chain), append(b.runs, h.chain.run)
 			}
-			it.addToHook(eg.source.transformContext(), h)
+			it.addToHook(eg.batch.transformContext(), h)
 		}
 		it.started = max(it.started, depth+1)
 	}

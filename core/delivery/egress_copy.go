@@ -7,12 +7,12 @@ import (
 )
 
 // deliverCopy is deliver for a message that names its origins. The entry's subject does not tell which hooks apply.
-func (s *Source) deliverCopy(e *matchEntry, m *Message) bool {
+func (dl *deliverer) deliverCopy(e *matchEntry, m *Message) bool {
 	if e.mayJoinBatch() {
-		return s.egress.add(e, m).accepted
+		return dl.egress.add(e, m).accepted
 	}
-	s.output.endRun()
-	return s.deliverEach(e, m).accepted
+	dl.output.endRun()
+	return dl.deliverEach(e, m).accepted
 }
 
 // isCopy reports whether transforms may select m by an origin.
@@ -27,11 +27,12 @@ func (m *Message) withOrigin(name []byte) *Message {
 
 // importedBlock returns the header block with which m becomes a request on a subject of the exporter. The pipeline must
 // be active. A request to a protocol, such as JetStream's, keeps its header: it is no application's message.
-func (s *Source) importedBlock(exporter *Account, m *Message, to []byte) []byte {
+func (im *importer) importedBlock(exporter *Account, m *Message, to []byte) []byte {
 	switch {
 	case m.kind == verdict.ConsumerDelivery:
-		return s.dispatcher.transforms.Delegate(exporter.name).MarkCopy(m.Header(), m.StoredSubject, to)
-	case len(to) > 0 && to[0] != '$' && s.pipeline.EscapesByImport(transform.OnDeliver, exporter.name, m.Subject, to):
+		return im.from.dispatcher.transforms.Delegate(exporter.name).MarkCopy(m.Header(), m.StoredSubject, to)
+	case len(to) > 0 && to[0] != '$' &&
+		im.batch.pipeline.EscapesByImport(transform.OnDeliver, exporter.name, m.Subject, to):
 		return origin.Add(m.Header(), m.Subject)
 	}
 	return m.Header()

@@ -12,21 +12,22 @@ import (
 )
 
 // deliverGet is deliver for the response to a get. Hooks match and change the stored message in it.
-func (s *Source) deliverGet(e *matchEntry, m *Message) bool {
-	if s.stagesActive() && s.sendsFor != forBacklog { // a backlog holds only what has been screened
-		m = s.screenReply(e, m)
+func (dl *deliverer) deliverGet(e *matchEntry, m *Message) bool {
+	if dl.batch.stagesActive() && dl.from.sendsFor != forBacklog { // a backlog holds only what has been screened
+		m = dl.egress.screenReply(e, m)
 		if m.kind != verdict.GetResponse {
-			return s.deliver(e, m)
+			return dl.deliver(e, m)
 		}
 	}
 	if e.mayJoinBatch() {
 		get := m.parseGet()
-		if get == nil && e.hooked || get != nil && e.hooksApplyToStored(s, get.Stored.Subject, get.Stored.Header) {
-			return s.egress.addItem(e, m, get).accepted
+		hooksApply := get != nil && e.hooksApplyToStored(dl.from, get.Stored.Subject, get.Stored.Header)
+		if get == nil && e.hooked || hooksApply {
+			return dl.egress.addItem(e, m, get).accepted
 		}
 	}
-	s.output.endRun()
-	return s.deliverEach(e, m).accepted
+	dl.output.endRun()
+	return dl.deliverEach(e, m).accepted
 }
 
 // screenReply returns the response to a get as it may be published on the subject of e. A response passes no
@@ -34,12 +35,12 @@ func (s *Source) deliverGet(e *matchEntry, m *Message) bool {
 //
 // It is refused if the transform names that subject. One that selects everything also selects the inboxes of clients
 // with a prefix of their own, so these responses only lose the headers that it might have vouched for.
-func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
+func (eg *egress) screenReply(e *matchEntry, m *Message) *Message {
 	if reserved.Inbox.Covers(e.subject) {
 		return m
 	}
-	account := e.account(s).name
-	stages := s.pipeline.For(transform.OnPublish, account)
+	account := e.account(eg.from).name
+	stages := eg.batch.pipeline.For(transform.OnPublish, account)
 	for i := range stages {
 		stage := &stages[i]
 		if !stage.Selects(account, e.subject) {
@@ -52,7 +53,7 @@ func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
 		case stage.SelectsByName(account, e.subject):
 			report := withheld.NewRejection(stage.Name, "a stored message cannot be sent to this reply subject", true)
 			block, body := get.Refusal(&report)
-			m = s.egress.rebuilt(m, block, body)
+			m = eg.rebuilt(m, block, body)
 			m.setReply(nil)
 			return m
 		case stage.Reads&transform.Publisher != 0 && !stage.Selects(account, get.Stored.Subject):
@@ -61,7 +62,7 @@ func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
 				return !header.HasPrefix(name, "Nats-", "KV-") && !origin.IsField(name)
 			})
 			block, body := get.With(&stored)
-			m = s.egress.rebuilt(m, block, body)
+			m = eg.rebuilt(m, block, body)
 		}
 	}
 	return m
@@ -110,7 +111,7 @@ func (eg *egress) unmarked(m *Message) *Message {
 
 // rebuilt returns a copy of m with another header block and body.
 func (eg *egress) rebuilt(m *Message, block, body []byte) *Message {
-	built := BuildMessage(eg.source.arena.Alloc(MessageSize(nil, nil, block, body)), "", nil, nil, block, body)
+	built := BuildMessage(eg.batch.arena.Alloc(MessageSize(nil, nil, block, body)), "", nil, nil, block, body)
 	next := *m
 	next.HeaderSize, next.Payload = built.HeaderSize, built.Payload
 	next.Tail, next.transformed = nil, nil

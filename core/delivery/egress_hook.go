@@ -111,19 +111,19 @@ func (e *matchEntry) addHook(h egressHook) *egressHook {
 
 // addAccountHook adds the import or export hook of an account, in which messages have the subject name. It returns
 // nil if that would be the first hook and has no stages.
-func (e *matchEntry) addAccountHook(
-	s *Source, hook transform.Hooks, a *Account, previous *egressHook, name []byte, b boundary,
+func (eb *entryBuilder) addAccountHook(
+	e *matchEntry, hook transform.Hooks, a *Account, previous *egressHook, name []byte, b boundary,
 ) *egressHook {
-	at := pipeline.HookPoint{Hook: hook, Account: a.name, Connection: s.connType}
-	chain := s.egress.chainAt(chainID{HookPoint: at, toBucket: a.importsKey(name, 0)})
+	at := pipeline.HookPoint{Hook: hook, Account: a.name, Connection: eb.from.connType}
+	chain := eb.egress.chainAt(chainID{HookPoint: at, toBucket: a.importsKey(name, 0)})
 	h := egressHook{chain: chain, previous: previous, name: name, local: name, boundary: b}
 	if previous == nil && chain.Empty() {
 		return nil
 	}
-	if hook == transform.OnImport && s.pipeline.EscapesByImport(hook, a.name, e.subject, name) {
+	if hook == transform.OnImport && eb.batch.pipeline.EscapesByImport(hook, a.name, e.subject, name) {
 		h.exported = e.subject
 	} else if h.isFirst() {
-		from, resolved, done := chain.Resolve(s.dispatcher.ctx, name)
+		from, resolved, done := chain.Resolve(eb.from.dispatcher.ctx, name)
 		h.resolved = done && bytes.Equal(resolved, name)
 		h.startAt(from, resolved)
 	}
@@ -131,17 +131,17 @@ func (e *matchEntry) addAccountHook(
 }
 
 // addServiceHooks adds the hooks between the importing account a and a service.
-func (e *matchEntry) addServiceHooks(s *Source, r *serviceRoute, a *Account) {
-	first := e.addAccountHook(s, transform.OnImport, a, nil, e.subject, boundary{})
-	r.hook = e.addAccountHook(s, transform.OnExport, r.service.exporter, first, r.entry.subject,
+func (eb *entryBuilder) addServiceHooks(e *matchEntry, r *serviceRoute, a *Account) {
+	first := eb.addAccountHook(e, transform.OnImport, a, nil, e.subject, boundary{})
+	r.hook = eb.addAccountHook(e, transform.OnExport, r.service.exporter, first, r.entry.subject,
 		boundary{rewriting: r.service.Rewriting, toExporter: true})
 }
 
 // exportedTo returns the subject that the messages for d have in the exporting account, or nil if d does not import.
-func (e *matchEntry) exportedTo(s *Source, d *destination) []byte {
+func (eb *entryBuilder) exportedTo(e *matchEntry, d *destination) []byte {
 	switch {
-	case s.sendsFor == forBacklog:
-		return s.worker.exported
+	case eb.from.sendsFor == forBacklog:
+		return eb.exported
 	case d.shadow != nil:
 		return e.subject
 	}
@@ -149,32 +149,33 @@ func (e *matchEntry) exportedTo(s *Source, d *destination) []byte {
 }
 
 // addSubscriberHooks adds the hooks before d, whose account knows the subject as name.
-func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) {
-	exported := e.exportedTo(s, d)
-	escapes := exported != nil && s.pipeline.EscapesByImport(transform.OnDeliver, d.sub.account.name, exported, name)
+func (eb *entryBuilder) addSubscriberHooks(e *matchEntry, d *destination, name []byte) {
+	exported := eb.exportedTo(e, d)
+	escapes := exported != nil &&
+		eb.batch.pipeline.EscapesByImport(transform.OnDeliver, d.sub.account.name, exported, name)
 	d.marksCopies = escapes && d.sub.target.bundles != nil
 	if d.shadow != nil {
 		stream := d.shadow.shadowOf.stream
-		first := e.addAccountHook(s, transform.OnExport, stream.exporter, nil, e.subject, boundary{})
-		d.hook = e.addAccountHook(s, transform.OnImport, d.sub.account, first, name,
+		first := eb.addAccountHook(e, transform.OnExport, stream.exporter, nil, e.subject, boundary{})
+		d.hook = eb.addAccountHook(e, transform.OnImport, d.sub.account, first, name,
 			boundary{rewriting: stream.Rewriting})
 	}
 	subscriber := d.sub.target.subscriber
 	transforms := verdict.Decide(verdict.Published, d.sub.target.receiver(), 0) == verdict.Transform
-	if !transforms || d.deferred || len(s.pipeline.At(transform.OnDeliver)) == 0 {
+	if !transforms || d.deferred || len(eb.batch.pipeline.At(transform.OnDeliver)) == 0 {
 		return
 	}
 	at := pipeline.HookPoint{Hook: transform.OnDeliver, Account: d.sub.account.name, Connection: subscriber.Type()}
-	clients := s.egress.clientsOf(at.Account)
+	clients := eb.egress.clientsOf(at.Account)
 	if clients.ReadSubscriber(at.Connection) {
 		at.Subscriber = subscriber.User()
 	}
-	h := egressHook{chain: s.egress.chainAt(chainID{HookPoint: at}), previous: d.hook, name: name, local: name}
-	h.name = runner.PresentedSubject(s.transformContext(), h.chain.Chain, name)
+	h := egressHook{chain: eb.egress.chainAt(chainID{HookPoint: at}), previous: d.hook, name: name, local: name}
+	h.name = runner.PresentedSubject(eb.batch.transformContext(), h.chain.Chain, name)
 	if escapes {
 		h.exported = exported
 	} else if h.isFirst() {
-		from, resolved, done := h.chain.Resolve(s.transformContext(), h.name)
+		from, resolved, done := h.chain.Resolve(eb.batch.transformContext(), h.name)
 		if h.resolved = done; !done {
 			h.startAt(from, resolved)
 		} else if !bytes.Equal(resolved, name) {
@@ -184,20 +185,20 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 	if clients.NeedSharedRun() {
 		shared := h
 		at.Subscriber = ""
-		shared.chain = s.egress.chainAt(chainID{HookPoint: at, shared: true})
+		shared.chain = eb.egress.chainAt(chainID{HookPoint: at, shared: true})
 		h.shared = e.addHook(shared)
 	}
 	d.hook = e.addHook(h)
 }
 
 // hooksApplyToStored reports whether the entry's hooks must run for a stored message, which may be a copy.
-func (e *matchEntry) hooksApplyToStored(s *Source, stored, block []byte) bool {
-	applies := func(name []byte) bool { return e.hooksApplyTo(s, name) }
+func (e *matchEntry) hooksApplyToStored(from *profile, stored, block []byte) bool {
+	applies := func(name []byte) bool { return e.hooksApplyTo(from, name) }
 	return applies(stored) || slices.ContainsFunc(origin.Of(stored, block), applies)
 }
 
 // hooksApplyTo reports whether the entry's hooks must run for a message that they select by the given subject.
-func (e *matchEntry) hooksApplyTo(s *Source, stored []byte) bool {
+func (e *matchEntry) hooksApplyTo(from *profile, stored []byte) bool {
 	for _, h := range e.hooks {
 		if h.chain.IsShared() { // the hook that continues it has the same stages
 			continue
@@ -205,7 +206,7 @@ func (e *matchEntry) hooksApplyTo(s *Source, stored []byte) bool {
 		if !h.isFirst() || h.exported != nil {
 			return true
 		}
-		if _, resolved, done := h.chain.Resolve(s.dispatcher.ctx, stored); !done || !bytes.Equal(resolved, stored) {
+		if _, resolved, done := h.chain.Resolve(from.dispatcher.ctx, stored); !done || !bytes.Equal(resolved, stored) {
 			return true
 		}
 	}

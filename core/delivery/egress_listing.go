@@ -23,7 +23,7 @@ func (eg *egress) endsKeyListing(d *destination, it *egressItem) bool {
 	m := &it.message
 	return len(m.Body()) == 0 && it.withheld.Cause != withheld.Failed && d.sub.target.service == nil &&
 		header.HasPrefix(m.StoredSubject, keyPrefix) && header.Has(m.Header(), "Nats-Msg-Size") &&
-		bytes.HasSuffix(m.Reply, []byte(".0")) && !eg.source.account.takesAcks(m.Reply)
+		bytes.HasSuffix(m.Reply, []byte(".0")) && !eg.from.account.takesAcks(m.Reply)
 }
 
 // sendEndOfListing calls send with the placeholder for m. The consumer still learns that m was withheld.

@@ -7,51 +7,51 @@ import "slices"
 // servers are no substitutes, because the transforms would run a second time there, or not at all behind a leaf node.
 
 // offerMember offers m to member i of a group, or to a substitute.
-func (s *Source) offerMember(g *queueGroup, i int, m *Message) offerResult {
+func (dl *deliverer) offerMember(g *queueGroup, i int, m *Message) offerResult {
 	d := &g.members[i]
 	if !m.transformed.leavesNothingFor(d) {
-		return s.offer(d, m)
+		return dl.offer(d, m)
 	}
 	var substitutes []*destination
 	for j := range g.members {
-		if s.egress.isSubstitute(&g.members[j], m) {
+		if dl.egress.isSubstitute(&g.members[j], m) {
 			substitutes = append(substitutes, &g.members[j])
 		}
 	}
 	for len(substitutes) > 0 {
-		j := s.randomBelow(len(substitutes))
-		result := s.offer(substitutes[j], m)
+		j := dl.random.below(len(substitutes))
+		result := dl.offer(substitutes[j], m)
 		if result.accepted {
 			return result
 		}
 		substitutes = slices.Delete(substitutes, j, j+1)
 	}
-	accepted := s.egress.sendToShortMember(g, m)
+	accepted := dl.egress.sendToShortMember(g, m)
 	if accepted {
 		return offerResult{accepted: true}
 	}
-	return s.offer(d, m) // which tells a consumer that its delivery was withheld
+	return dl.offer(d, m) // which tells a consumer that its delivery was withheld
 }
 
 // offerToNewMembers offers m to those who have joined its group while it was in the hooks, if these have run for them.
 func (eg *egress) offerToNewMembers(g *queueGroup, m *Message) (result offerResult) {
-	s, e := eg.source, m.transformed.entry
-	if s.sendsFor == forBacklog || e.stamp.Fresh() { // a backlog's entries are not matched
+	e := m.transformed.entry
+	if eg.from.sendsFor == forBacklog || e.stamp.Fresh() { // a backlog's entries are not matched
 		return result
 	}
-	current := e.rebuiltCopy(s)
+	current := eg.builder.rebuiltCopy(e)
 	i := slices.IndexFunc(current.queues, func(other queueGroup) bool { return other.name() == g.name() })
 	if i < 0 {
 		return result
 	}
 	members := current.queues[i].members
-	start := s.randomBelow(len(members))
+	start := eg.random.below(len(members))
 	for j := 0; j < len(members) && !result.accepted; j++ {
 		d := &members[(start+j)%len(members)]
 		same := slices.IndexFunc(e.hooks, d.hook.equal)
 		if same >= 0 && d.sub.target.subscriber != nil {
 			d.hook = e.hooks[same]
-			result = result.merge(s.offer(d, m))
+			result = result.merge(eg.deliverer.offer(d, m))
 		}
 	}
 	return result
@@ -65,7 +65,8 @@ func (it *egressItem) leavesNothingFor(d *destination) bool {
 
 // isSubstitute reports whether d is a client that can get m, whose hooks have run.
 func (eg *egress) isSubstitute(d *destination, m *Message) bool {
-	return d.sub.target.subscriber != nil && !m.transformed.leavesNothingFor(d) && eg.source.check(d, m) == deliverable
+	return d.sub.target.subscriber != nil && !m.transformed.leavesNothingFor(d) &&
+		eg.readerCheck.check(d, m) == deliverable
 }
 
 // hasSubstitutes reports whether hooks have rejected a message only for queue members that have a substitute. The
@@ -99,7 +100,7 @@ func (d *destination) isShortMember(m *Message) bool {
 func (eg *egress) sendToShortMember(g *queueGroup, m *Message) bool {
 	for i := range g.members {
 		d := &g.members[i]
-		if !d.isShortMember(m) || eg.source.check(d, m) != deliverable {
+		if !d.isShortMember(m) || eg.readerCheck.check(d, m) != deliverable {
 			continue
 		}
 		taken := eg.sendOutputs(d, m)

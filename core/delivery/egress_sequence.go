@@ -28,7 +28,7 @@ func (d *destination) numbered() *numberedSubscription {
 // the ack subject with the sequence of the first.
 func (eg *egress) numberOutputs(d *destination, m *Message, messages int) (ack renumber.Ack, renumbered bool) {
 	t := d.sub.target
-	if messages == 1 && t.shifts.Load() == nil || messages != 1 && eg.source.account.takesAcks(m.Reply) {
+	if messages == 1 && t.shifts.Load() == nil || messages != 1 && eg.from.account.takesAcks(m.Reply) {
 		return ack, false
 	}
 	ack, ok := renumber.CutAck(m.Reply)

@@ -22,16 +22,16 @@ func (e *matchEntry) isUnreached(m *Message) bool {
 
 // returnToConsumer returns a delivery to its consumer. Unlike the source of a route, a new one reaches the consumer's
 // server.
-func (s *Source) returnToConsumer(m *Message) {
-	if !s.account.takesAcks(m.Reply) { // a consumer without acknowledgements cannot deliver it again
-		s.dispatcher.drops.Report(drops.ConnectionClosed, 1, s.id(), func() string {
+func (eg *egress) returnToConsumer(m *Message) {
+	if !eg.from.account.takesAcks(m.Reply) { // a consumer without acknowledgements cannot deliver it again
+		eg.from.dispatcher.drops.Report(drops.ConnectionClosed, 1, eg.from.id(), func() string {
 			return fmt.Sprintf("a consumer without acknowledgements in account %q: its client has unsubscribed while "+
-				"its messages waited for transforms", s.account.name)
+				"its messages waited for transforms", eg.from.account.name)
 		})
 	}
-	reporter := newServiceSource(s.dispatcher, s.account)
+	reporter := newServiceSource(eg.from.dispatcher, eg.from.account)
 	defer reporter.Close()
-	reporter.Publish(new(BuildMessage(nil, s.account.name, m.Reply, nil, nil, []byte(uncountedNak))))
+	reporter.Publish(new(BuildMessage(nil, eg.from.account.name, m.Reply, nil, nil, []byte(uncountedNak))))
 }
 
 // returnAllToConsumer returns the deliveries that remain of a batch if none of them has a receiver, so that no
@@ -43,7 +43,7 @@ func (eg *egress) returnAllToConsumer(items []egressItem) bool {
 		}
 	}
 	for i := range items {
-		eg.source.returnToConsumer(&items[i].message)
+		eg.returnToConsumer(&items[i].message)
 	}
 	return true
 }

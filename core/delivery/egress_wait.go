@@ -13,23 +13,17 @@ import (
 // remaining messages then share one timeout.
 const maxSharedWait = 5 * time.Second
 
-// sharedSender is the state of a source that sends for many clients; see SourceConfig.Shared.
-type sharedSender struct {
-	deferred *deferredQueue // nil until needed
-
+// sharedWait limits how long a source that sends for many clients waits for transforms; see SourceConfig.Shared.
+type sharedWait struct {
 	waitPolicy pipeline.WaitPolicy
-	context    context.Context // has wait policy; nil until needed
+	context    context.Context // has waitPolicy; nil until needed
 
 	// These are for the current batch.
-	waitsItself bool            // it defers nothing
-	overtakers  int             // see Source.mayOvertake
-	borrowed    context.Context // has the wait policy of WaitWith; may be nil
-	waitBegan   atomic.Pointer[time.Time]
+	borrowed  context.Context // has the wait policy of WaitWith; may be nil
+	waitBegan atomic.Pointer[time.Time]
 }
 
-func (h *sharedSender) endBatch() {
-	h.waitsItself = false
-	h.overtakers = 0
+func (h *sharedWait) endBatch() {
 	h.borrowed = nil
 	if h.waitBegan.Load() != nil {
 		h.waitBegan.Store(nil)
@@ -37,7 +31,7 @@ func (h *sharedSender) endBatch() {
 }
 
 // transformContext returns the context for the runs of the current batch. ctx is the dispatcher's.
-func (h *sharedSender) transformContext(ctx context.Context) context.Context {
+func (h *sharedWait) transformContext(ctx context.Context) context.Context {
 	if h.borrowed != nil {
 		return h.borrowed
 	}
@@ -48,35 +42,34 @@ func (h *sharedSender) transformContext(ctx context.Context) context.Context {
 	return h.context
 }
 
-func (h *sharedSender) hasWaitedLong() bool {
+func (h *sharedWait) hasWaitedLong() bool {
 	began := h.waitBegan.Load()
 	return began != nil && time.Since(*began) >= maxSharedWait
 }
 
 // WaitWith makes a shared source wait for all transforms of its current batch.
 func (s *Source) WaitWith(p *pipeline.WaitPolicy) {
-	s.shared.waitsItself = true
-	if s.shared.borrowed == nil && s.pipeline.EgressMayWait() {
-		s.shared.borrowed = p.Attach(s.dispatcher.ctx)
+	s.deferrer.waitsItself = true
+	if s.batch.sharedWait.borrowed == nil && s.batch.pipeline.EgressMayWait() {
+		s.batch.sharedWait.borrowed = p.Attach(s.from.dispatcher.ctx)
 	}
 }
 
 // Wait implements [pipeline.Owner]. It writes the staged output first. The wait ends if the publisher is closed.
 func (eg *egress) Wait(bytes int64) (ctx context.Context, done func(), err error) {
-	s := eg.source
-	if !s.dispatcher.transforms.ReserveBlocked(&s.account.transforms, bytes) {
+	if !eg.from.dispatcher.transforms.ReserveBlocked(&eg.from.account.transforms, bytes) {
 		return nil, nil, runner.ErrBlockedBytes
 	}
-	s.output.writeStaged()
-	s.BeginWait()
-	if s.shared != nil {
-		s.shared.waitBegan.CompareAndSwap(nil, new(time.Now()))
+	eg.output.writeStaged()
+	eg.from.beginWait()
+	if eg.from.shared {
+		eg.batch.sharedWait.waitBegan.CompareAndSwap(nil, new(time.Now()))
 	}
-	ctx = s.dispatcher.ctx
-	if s.isConnection() {
-		ctx = connContext{ctx, s.sender.Done()}
+	ctx = eg.from.dispatcher.ctx
+	if eg.from.isConnection() {
+		ctx = connContext{ctx, eg.from.sender.Done()}
 	}
-	return ctx, func() { s.dispatcher.transforms.ReleaseBlocked(&s.account.transforms, bytes) }, nil
+	return ctx, func() { eg.from.dispatcher.transforms.ReleaseBlocked(&eg.from.account.transforms, bytes) }, nil
 }
 
 // connContext is a context that ends when a connection closes.

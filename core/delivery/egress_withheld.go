@@ -33,7 +33,7 @@ func (eg *egress) withholds(d *destination, it *egressItem, n int) *withheld.Rep
 	case n == 0 || report.Cause != withheld.Dropped:
 		return report
 	case n > 1 && d.sub.target.service != nil:
-		eg.source.dispatcher.config.Log.Errorf("A mirror or source in account %q cannot copy the message on %q, "+
+		eg.from.dispatcher.config.Log.Errorf("A mirror or source in account %q cannot copy the message on %q, "+
 			"which an export or import transform has split: use a source, and split on ingest",
 			d.sub.account.name, it.storedSubject())
 		report.Cause = withheld.Failed
@@ -45,14 +45,14 @@ func (eg *egress) withholds(d *destination, it *egressItem, n int) *withheld.Rep
 // reportWithheld tells consumers of the deliveries in a batch that hooks have kept from all receivers on this server.
 func (eg *egress) reportWithheld(items []egressItem) {
 	var reporter *Source // unlike a route's source, it reaches the server that the deliveries come from
-	a := eg.source.account
+	a := eg.from.account
 	for i := range items {
 		it := &items[i]
 		if it.withheld == nil || it.reached {
 			continue
 		}
 		if reporter == nil {
-			reporter = newServiceSource(eg.source.dispatcher, a)
+			reporter = newServiceSource(eg.from.dispatcher, a)
 			defer reporter.Close()
 		}
 		ack := it.message.Reply

@@ -6,10 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/delivery/leaderqueue"
 	"github.com/trellismq/trellis/core/delivery/leafshare"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
-	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
-	"github.com/trellismq/trellis/core/protocol"
-	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/base/fastpath"
 )
@@ -140,68 +137,16 @@ type queueGroup struct {
 	served    bool        // scratch: the current message needs no rerouting for the group
 }
 
-// build computes the entry for a subject in the source's own account. It reuses the entry's memory.
-func (e *matchEntry) build(s *Source, name []byte) {
-	e.reset(s, s.account, name)
-	e.closed = e.isClosed(s, s.account)
-	e.reserved = e.closed || !s.role().MayPublish(name)
-	e.denied = e.reserved || s.permissions != nil && !CanPublish(s.permissions, name)
-	e.decidable = false
-	if e.denied {
-		e.applyPermit(s)
-	}
-	e.delegation = s.delegationOn(name)
-	e.gated = s.isPeer() && !s.peer.peer.mayReceive(name)
-	e.findDestinations(s, s.account)
-	e.findStage(s)
-}
-
-// buildInScope computes the entry for a subject in the account of e.scope.
-func (e *matchEntry) buildInScope(s *Source, name []byte) {
-	e.reset(s, e.scope.account, name)
-	e.closed = e.isClosed(s, e.scope.account)
-	e.findDestinations(s, e.scope.account)
-	isRequest := rights.IsConsumerRequest(e.subject)
-	leadsToRequest := func(r serviceRoute) bool { return r.entry.delegation == createsConsumer }
-	e.delegation = noDelegation
-	if isRequest || slices.ContainsFunc(e.services, leadsToRequest) {
-		e.delegation = createsConsumer
-	}
-}
-
-// reset takes the stamp, which must precede the match that it covers.
-func (e *matchEntry) reset(s *Source, a *Account, name []byte) {
-	e.flushCounts()
-	e.policy, e.stamp = s.policy, listOf(a.interest).Stamp(name)
-	e.subject = append(e.subject[:0], name...)
-}
-
-// rebuild computes the entry again for its subject.
-func (e *matchEntry) rebuild(s *Source) {
-	s.output.endRun()
-	if e.scope == nil {
-		e.build(s, e.subject)
-	} else {
-		e.buildInScope(s, e.subject)
-	}
-}
-
-func (e *matchEntry) fresh(s *Source) bool { return e.policy == s.policy && e.stamp.Fresh() }
-
-// refreshed rebuilds e if it is stale, and returns it.
-func (e *matchEntry) refreshed(s *Source) *matchEntry {
-	if !e.fresh(s) {
-		e.rebuild(s)
-	}
-	return e
+func (e *matchEntry) fresh(batch *sourceBatch) bool {
+	return e.policy == batch.policy && e.stamp.Fresh()
 }
 
 // final returns the entry that delivers every message on the subject, or nil if that takes a call of a transform.
-func (e *matchEntry) final(s *Source) *matchEntry {
+func (e *matchEntry) final(batch *sourceBatch) *matchEntry {
 	if e.stage == nil {
 		return e
 	}
-	if next := e.rewritten; next != nil && next.stage == nil && next.fresh(s) && !next.closed {
+	if next := e.rewritten; next != nil && next.stage == nil && next.fresh(batch) && !next.closed {
 		return next
 	}
 	return nil
@@ -219,117 +164,11 @@ func (e *matchEntry) detached() *matchEntry {
 }
 
 // account returns the account in which the entry delivers.
-func (e *matchEntry) account(s *Source) *Account {
+func (e *matchEntry) account(from *profile) *Account {
 	if e.scope != nil {
 		return e.scope.account
 	}
-	return s.account
-}
-
-func (e *matchEntry) findDestinations(s *Source, a *Account) {
-	e.checked, e.hooked, e.hooks, e.hookIDs = false, false, nil, nil
-	e.rewritesHeaders = false
-	e.watchesCopies = s.egress.active()
-	e.command = isCommand(e.subject)
-	e.reachesCommand = e.command
-	e.plain, e.frames, e.queues, e.names = e.plain[:0], e.frames[:0], e.queues[:0], e.names[:0]
-	e.hasPeers, e.peers, s.matcher.plainPeers = false, nil, s.matcher.plainPeers[:0]
-	found := &s.matcher.result
-	e.replyPath = e.findReplyPath(s, a)
-	if !e.closed && (e.replyPath == nil || e.routed(s)) {
-		a.interest.Match(subject.View(e.subject), found)
-	} else {
-		found.Reset()
-	}
-	e.hold = nil
-	e.hasOwnMember = false
-	for _, sub := range found.Plain {
-		if sub.target.hold != nil {
-			e.addHold(s, sub)
-		} else if s.isShadowOfOtherGeneration(sub) {
-			e.addImportsOfGeneration(s, sub, found.Plain)
-		} else if e.reaches(s, sub) {
-			e.plain = append(e.plain, e.newDestination(s, sub))
-		}
-	}
-	for i := range found.Queues {
-		e.addQueueGroup(s, found.Queues[i].Members)
-	}
-	e.hasOwnMember = e.hasOwnMember && e.hasPeers
-	if e.hasPeers {
-		e.mergePeers()
-	}
-	e.storesImported = false
-	for i := range e.plain {
-		e.storesImported = e.storesImported || e.plain[i].mayStoreImported()
-	}
-	e.findSafeSize()
-	e.findStream(s, a, found.Plain)
-	a.fanout.add(len(e.plain) + len(e.queues))
-	if len(e.plain) > 1 {
-		e.groupFrames()
-	}
-	e.size = entrySize + len(e.subject) + cap(e.names) + len(e.plain)*destinationSize + len(e.hooks)*egressHookSize
-	for i := range e.queues {
-		e.size += len(e.queues[i].members) * destinationSize
-	}
-	e.findServices(s, a)
-	e.hookIDs = nil
-	e.checked = e.checked || (s.isLeaf() || e.share != 0) && len(e.queues) > 0 // only the named groups get a message
-	e.shape = e.chooseShape()
-}
-
-// reaches reports whether the source may send to sub. A request that entered through a service import does not leave
-// through a stream export.
-func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
-	if e.share != 0 && !inShare(e.share, s, sub) {
-		return false
-	}
-	if IsReaderSubject(e.subject) && !s.carriesReaderTraffic(sub) {
-		return false
-	}
-	if e.importsToClosed(s, sub) {
-		return false
-	}
-	if sub.target.peer != nil {
-		return e.reachesPeer(s, sub)
-	}
-	if sub.target.kind == KindService && s.reachesServices != nil && !s.reachesServices(e.subject) {
-		return false
-	}
-	return reaches[s.kind][sub.target.kind] && (sub.origin == 0 || sub.origin != s.origin) &&
-		(e.scope == nil || sub.shadowOf == nil) && !sub.skips(e.subject) && !e.hidesInternal(s, sub)
-}
-
-func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
-	d := destination{sub: sub, staged: s.output.stagedFor(s.targetFor(sub))}
-	name := e.subject
-	if link := sub.shadowOf; link != nil {
-		name = e.keepName(link.stream.AppendLocal(e.names, e.subject))
-		d.name, d.sub, d.shadow = name, link.parent, sub
-		s.output.crossAccount = true
-	}
-	d.command = e.command || isCommand(d.name)
-	d.deferred = s.defersTo(d.sub)
-	if s.egress.active() {
-		e.addSubscriberHooks(s, &d, name)
-		if d.name != nil {
-			name = d.name
-			d.command = d.command || isCommand(name)
-		}
-	}
-	e.reachesCommand = e.reachesCommand || d.command
-	if sub.target.peer != nil {
-		d.prefix, e.hasPeers = e.keepName(e.appendPeerPrefix(e.names, s, &d, name)), true
-		e.rewritesHeaders = e.rewritesHeaders || sub.target.peer.RetainDigit
-	} else if sub.target.framer == nil {
-		d.prefix = e.keepName(protocol.AppendPrefix(e.names, name, sub.key))
-	}
-	perMessage := d.deferred || d.marksCopies || d.sub.needsChecks()
-	if perMessage || sub.target == s.own && !s.echo || s.dispatcher.limits.Load().NoStall {
-		e.checked = true
-	}
-	return d
+	return from.account
 }
 
 // keepName takes the result of appending to e.names, and returns the appended bytes.
@@ -339,42 +178,6 @@ func (e *matchEntry) keepName(extended []byte) []byte {
 	return extended[start:len(extended):len(extended)]
 }
 
-func (e *matchEntry) addQueueGroup(s *Source, subs []*Subscription) {
-	subs = withoutHidden(subs)
-	var g queueGroup
-	if n := len(e.queues); n < cap(e.queues) {
-		old := &e.queues[:n+1][n]
-		g.members, g.weights = old.members[:0], old.weights[:0]
-	}
-	for rank := range maxQueueRank + 1 {
-		for _, sub := range subs {
-			if e.rank(s, sub) == rank && e.reaches(s, sub) {
-				g.members = append(g.members, e.newDestination(s, sub))
-			}
-		}
-		if g.preferred == 0 {
-			g.preferred = len(g.members)
-		}
-	}
-	g.pinEntryGroup(s)
-	if s.dispatcher.gateways.Load() != nil {
-		e.addGatewayMembers(s, &g, subs)
-	}
-	if len(g.members) > 0 {
-		g.promoteTaker()
-		if e.share&leafshare.Rerouting != 0 {
-			g.prepareRerouting(s, subs)
-		}
-		if !s.echo && slices.ContainsFunc(g.members, func(d destination) bool { return d.sub.target == s.own }) {
-			e.hasOwnMember = true
-		}
-		if e.hasPeers {
-			g.weigh()
-		}
-		e.queues = append(e.queues, g)
-	}
-}
-
 // promoteTaker moves a preferred member with [Target.TakeAllWhile] to the front.
 func (g *queueGroup) promoteTaker() {
 	i := slices.IndexFunc(g.members[:g.preferred], func(d destination) bool { return d.sub.target.takesAll != nil })
@@ -382,13 +185,6 @@ func (g *queueGroup) promoteTaker() {
 		g.members[0], g.members[i] = g.members[i], g.members[0]
 		g.takesAll = g.members[0].sub.target.takesAll
 	}
-}
-
-func (e *matchEntry) rank(s *Source, sub *Subscription) int {
-	if sub.target.peer != nil {
-		return e.peerRank(s, sub)
-	}
-	return queueRank(s.kind, sub.target.kind)
 }
 
 func (e *matchEntry) groupFrames() {

@@ -41,7 +41,9 @@ func (o *output) addToRun(e *matchEntry, m *Message) {
 		o.endRun()
 		r.entry, r.connection = e, m.Connection
 	}
-	r.messages = append(r.messages, runMessage{tail: m.Tail, reply: m.Reply, payload: m.Payload, headerSize: m.HeaderSize})
+	r.messages = append(r.messages, runMessage{
+		tail: m.Tail, reply: m.Reply, payload: m.Payload, headerSize: m.HeaderSize,
+	})
 	r.bytes += len(m.Payload) + len(m.Reply) + len(e.subject) + frameOverhead
 	if len(r.messages) == maxRunMessages || r.bytes >= maxRunBytes {
 		o.endRun()
@@ -67,7 +69,7 @@ func (o *output) stageRun() {
 	e := r.entry
 	r.entry = nil
 	if e == &egressRun {
-		o.source.egress.deliver()
+		o.egress.deliver()
 		return
 	}
 	n := outbox.Traffic{Messages: int64(len(r.messages))}
@@ -88,7 +90,7 @@ func (o *output) stageRun() {
 // appendRun appends the run's messages in the encoding of d's target.
 func (o *output) appendRun(dst []byte, d *destination, e *matchEntry) []byte {
 	m := &o.run.scratch
-	*m = Message{Account: e.account(o.source).name, Subject: e.subject, Connection: o.run.connection}
+	*m = Message{Account: e.account(o.from).name, Subject: e.subject, Connection: o.run.connection}
 	for i := range o.run.messages {
 		rm := &o.run.messages[i]
 		m.Tail, m.Reply, m.Payload, m.HeaderSize = rm.tail, rm.reply, rm.payload, rm.headerSize

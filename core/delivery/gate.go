@@ -1,8 +1,10 @@
 package delivery
 
 import (
-	"slices"
+	"fmt"
 
+	"github.com/trellismq/trellis/core/delivery/drops"
+	"github.com/trellismq/trellis/core/delivery/hold"
 	"github.com/trellismq/trellis/core/delivery/internal/admission"
 	"github.com/trellismq/trellis/core/delivery/leaderqueue"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
@@ -10,10 +12,17 @@ import (
 
 // gate finds the facts for package admission, and carries out its decisions for one source.
 type gate struct {
-	source *Source
-	waited leaderqueue.Wait
-	period uint64 // of the queue that took the source's latest message; see [leaderqueue.Queue.BusyPeriod]
-	queued int64  // bytes since the source last let a replay catch up
+	from      *profile
+	batch     *sourceBatch
+	builder   *entryBuilder
+	deliverer *deliverer
+	output    *output
+	splitter  *splitter
+
+	holdBudget hold.Budget // limits the waits for holds of leaf clusters
+	waited     leaderqueue.Wait
+	period     uint64 // of the queue that took the source's latest message; see [leaderqueue.Queue.BusyPeriod]
+	queued     int64  // bytes since the source last let a replay catch up
 }
 
 // needsAdmission reports whether the subject is held, or its stream has no leader or a queue. Every publish asks.
@@ -27,7 +36,7 @@ func (e *matchEntry) lacksLeader() bool { return e.leaderless || e.stopped }
 // admit returns the entry with which to deliver m to all receivers. If that is nil, m has been dealt with, and accepted
 // says whether anyone has taken it.
 func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool) {
-	if g.source.split != nil && e.stream != nil && g.source.canWait() {
+	if g.splitter.current != nil && e.stream != nil && g.from.canWait() {
 		return g.admitPart(e, m)
 	}
 	return g.decide(e, m)
@@ -59,28 +68,28 @@ func (g *gate) decide(e *matchEntry, m *Message) (next *matchEntry, accepted boo
 				return nil, g.deliverWithoutStream(e, m)
 			}
 			q := e.stream.Queue
-			f.NoRoom = !g.enqueue(q, m.queued(g.source.generation), inOutage)
+			f.NoRoom = !g.enqueue(q, m.queued(g.batch.generation), inOutage)
 			if !f.NoRoom {
 				accepted = g.deliverWithoutStream(e, m)
 				g.yieldToReplay(q)
 				return nil, accepted || len(m.Reply) > 0 // a requester must not hear of "no responders"
 			}
 		case admission.Defer:
-			added, closed := e.hold.deferred.add(g.source, m)
+			added, closed := e.hold.deferred.keep(g.batch, m)
 			if added {
 				return nil, true
 			}
 			if closed { // all deferred messages are out, so m overtakes none
 				f.Hold = admission.NoHold
 			}
-			e = e.rebuiltCopy(g.source)
+			e = g.builder.rebuiltCopy(e)
 			f.Leaderless = e.leaderless
 			f.Stopped = e.stopped
 			f.NoRoom = true
 		case admission.Check:
 			e = g.check(e, m, &f)
 		case admission.AwaitShortHold:
-			ended := g.source.dispatcher.config.Clock.Await(g.shortHoldLeft(e.hold), e.hold.ended, g.beginWait())
+			ended := g.from.dispatcher.config.Clock.Await(g.shortHoldLeft(e.hold), e.hold.ended, g.beginWait())
 			f.Hold = admission.LongHold
 			f.NoRoom = ended // then m needs no queue, and AwaitRelease finds the new leader at once
 		case admission.AwaitRelease:
@@ -89,7 +98,7 @@ func (g *gate) decide(e *matchEntry, m *Message) (next *matchEntry, accepted boo
 		case admission.AwaitQueue:
 			e = g.poll(e, m, &f)
 		case admission.AwaitLeader:
-			f.TimedOut = g.source.sender.IsClosed() || !g.waited.Spend(e.stream, g.source.dispatcher.Clock().Now())
+			f.TimedOut = g.from.sender.IsClosed() || !g.waited.Spend(e.stream, g.from.dispatcher.Clock().Now())
 			if !f.TimedOut {
 				e = g.poll(e, m, &f)
 			}
@@ -99,7 +108,7 @@ func (g *gate) decide(e *matchEntry, m *Message) (next *matchEntry, accepted boo
 
 func (g *gate) facts(e *matchEntry, m *Message, held admission.Hold) admission.Facts {
 	f := admission.Facts{
-		Sender: g.sender(), Request: e.isRequest(m), Split: g.source.split != nil, Hold: held,
+		Sender: g.sender(), Request: e.isRequest(m), Split: g.splitter.current != nil, Hold: held,
 		Leaderless: e.leaderless, Stopped: e.stopped, NoRoom: !g.mayQueue(e, m),
 	}
 	if held != admission.NoHold && g.mayDefer(e, m) {
@@ -121,10 +130,10 @@ func (e *matchEntry) isRequest(m *Message) bool {
 
 // sender never returns admission.Service, which also depends on the message.
 func (g *gate) sender() admission.Sender {
-	switch s := g.source; {
-	case s.canWait():
+	switch {
+	case g.from.canWait():
 		return admission.Client
-	case s.isConnection() && !s.dispatcher.limits.Load().NoStall:
+	case g.from.isConnection() && !g.from.dispatcher.limits.Load().NoStall:
 		return admission.LeafNode
 	}
 	return admission.Unstoppable
@@ -132,11 +141,10 @@ func (g *gate) sender() admission.Sender {
 
 // check returns a current entry for a client's message, and updates f for it.
 func (g *gate) check(e *matchEntry, m *Message, f *admission.Facts) *matchEntry {
-	s := g.source
 	f.Queue = g.queueState(e)
 	// That may have waited, so the entry is checked after it. The parts of a message must keep theirs.
-	for e.stream != nil && !e.stamp.Fresh() && s.split == nil {
-		e = g.awaitRelease(e.rebuiltCopy(s))
+	for e.stream != nil && !e.stamp.Fresh() && g.splitter.current == nil {
+		e = g.awaitRelease(g.builder.rebuiltCopy(e))
 		f.Queue = g.queueState(e)
 	}
 	f.Leaderless = e.leaderless
@@ -152,12 +160,12 @@ func (g *gate) poll(e *matchEntry, m *Message, f *admission.Facts) *matchEntry {
 	return g.check(e, m, f)
 }
 
-func (g *gate) sleep() { g.source.dispatcher.config.Clock.Await(leaderqueue.Poll, nil, g.beginWait()) }
+func (g *gate) sleep() { g.from.dispatcher.config.Clock.Await(leaderqueue.Poll, nil, g.beginWait()) }
 
 // beginWait writes the source's earlier messages, since the old leader may be waiting for them. It returns a channel
 // that is closed when the source has to give up.
 func (g *gate) beginWait() <-chan struct{} {
-	out := &g.source.output
+	out := g.output
 	out.endRun()
 	out.writeStaged()
 	return (*inboxWaiter)(out).Done()
@@ -166,14 +174,21 @@ func (g *gate) beginWait() <-chan struct{} {
 // deliverWithoutStream is deliver for all receivers but e.stream.
 func (g *gate) deliverWithoutStream(e *matchEntry, m *Message) bool {
 	m.audience = peerproto.WithoutStream
-	accepted := g.source.deliver(e, m)
+	accepted := g.deliverer.deliver(e, m)
 	m.audience = peerproto.Everyone
 	return accepted
 }
 
-// rebuiltCopy returns a current entry for the subject of e. Callers up the stack may still use e itself.
-func (e *matchEntry) rebuiltCopy(s *Source) *matchEntry {
-	next := &matchEntry{subject: slices.Clone(e.subject), scope: e.scope, firstStage: e.firstStage, share: e.share}
-	next.rebuild(s)
-	return next
+func (g *gate) reportDropped(e *matchEntry) {
+	stream, d := e.stream, g.from.dispatcher
+	if e.forwarded(g.from) && !stream.ResignedRecently(d.config.Clock.Now()) {
+		return // it was sent for a subscriber that has just left
+	}
+	if g.from.isLeaf() && e.scope == nil && g.from.peer.peer.hasAcrossLeaf(stream) {
+		return // it was sent for subscribers, and the other side has queued or counted it
+	}
+	account := e.account(g.from).name
+	d.drops.Report(drops.NoLeader, 1, stream.Number, func() string {
+		return fmt.Sprintf("stream %q in account %q: its leader is changing or unreachable", stream.Stream, account)
+	})
 }

@@ -30,7 +30,7 @@ func (g *gate) queueState(e *matchEntry) admission.Queue {
 // stateOf is queueState for a stream that may have a leader.
 func (g *gate) stateOf(q *leaderqueue.Queue) admission.Queue {
 	state := q.Check(func() { g.beginWait() })
-	if state != admission.Empty && g.source.sender.IsClosed() { // it cannot wait for anything
+	if state != admission.Empty && g.from.sender.IsClosed() { // it cannot wait for anything
 		return admission.Waiting
 	}
 	return state
@@ -40,8 +40,8 @@ func (g *gate) stateOf(q *leaderqueue.Queue) admission.Queue {
 func (g *gate) enqueue(q *leaderqueue.Queue, m *leaderqueue.Message, inOutage bool) bool {
 	if period := q.BusyPeriod(); period == 0 || period != g.period {
 		// What the source has sent while the queue was empty must reach the stream before the queue can.
-		g.source.output.endRun()
-		g.source.output.writeStaged()
+		g.output.endRun()
+		g.output.writeStaged()
 	}
 	added := q.Add(m, inOutage)
 	if added {
@@ -58,14 +58,14 @@ func (g *gate) yieldToReplay(q *leaderqueue.Queue) {
 	}
 	g.queued = 0
 	isCatchingUp := q.CatchingUp()
-	for isCatchingUp() && !g.source.sender.IsClosed() {
+	for isCatchingUp() && !g.from.sender.IsClosed() {
 		g.sleep()
 	}
 }
 
 // awaitReplay is for a traced message, which cannot be queued, and must not overtake a queue that is being sent.
 func (g *gate) awaitReplay(e *matchEntry) {
-	for g.source.canWait() && g.queueState(e).IsReplay() {
+	for g.from.canWait() && g.queueState(e).IsReplay() {
 		g.sleep()
 	}
 }
@@ -73,12 +73,11 @@ func (g *gate) awaitReplay(e *matchEntry) {
 // decline is admit for a request that must neither overtake a queue, nor wait for it. "No responders" would not do,
 // because subscribers may take the message.
 func (g *gate) decline(e *matchEntry, m *Message) (next *matchEntry, accepted bool) {
-	s := g.source
-	if s.split != nil { // then no stream gets a part, and the split message has one response
-		s.split.failure = replayReason
+	if g.splitter.current != nil { // then no stream gets a part, and the split message has one response
+		g.splitter.current.failure = replayReason
 		return e, false
 	}
 	g.deliverWithoutStream(e, m)
-	s.dispatcher.respond(e.account(s), m.Reply, nil, declinedAck)
+	g.from.dispatcher.respond(e.account(g.from), m.Reply, nil, declinedAck)
 	return nil, true
 }

@@ -36,17 +36,17 @@ func (d *Dispatcher) SetGateways(g *Gateways) { d.gateways.Store(g) }
 const gatewayRank = maxQueueRank + 1
 
 // fromRoute reports whether the entry is for messages as they arrive from another server of this cluster.
-func (e *matchEntry) fromRoute(s *Source) bool { return e.routed(s) && s.kind == KindRouter }
+func (e *matchEntry) fromRoute(from *profile) bool { return e.routed(from) && from.kind == KindRouter }
 
 // reachesGateways reports whether the entry's messages enter the super-cluster at this server.
-func (e *matchEntry) reachesGateways(s *Source) bool { return !e.routed(s) || s.isLeaf() }
+func (e *matchEntry) reachesGateways(from *profile) bool { return !e.routed(from) || from.isLeaf() }
 
 // addGatewayMembers appends the members in other clusters to a queue group, the nearest first.
-func (e *matchEntry) addGatewayMembers(s *Source, g *queueGroup, subs []*Subscription) {
+func (eb *entryBuilder) addGatewayMembers(e *matchEntry, g *queueGroup, subs []*Subscription) {
 	local := len(g.members)
 	for _, sub := range subs {
-		if p := sub.target.peer; p != nil && p.Gateway != nil && e.reaches(s, sub) {
-			g.members = append(g.members, e.newDestination(s, sub))
+		if p := sub.target.peer; p != nil && p.Gateway != nil && eb.reaches(e, sub) {
+			g.members = append(g.members, eb.newDestination(e, sub))
 		}
 	}
 	if len(g.members) == local {

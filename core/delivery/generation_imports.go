@@ -11,17 +11,17 @@ import (
 // the subject that the imports of its generation give it, since the ingest transforms select by that.
 
 // isShadowOfOtherGeneration reports whether sub leads to a stream through an import that the source's generation lacks.
-func (s *Source) isShadowOfOtherGeneration(sub *Subscription) bool {
+func (eb *entryBuilder) isShadowOfOtherGeneration(sub *Subscription) bool {
 	link := sub.shadowOf
 	return link != nil && sub.target.IsStream() &&
-		!slices.ContainsFunc(s.generation.rulesOf(link.parent.account).imports.streams, link.stream.same)
+		!slices.ContainsFunc(eb.batch.generation.rulesOf(link.parent.account).imports.streams, link.stream.same)
 }
 
 // addImportsOfGeneration adds the destinations that take the place of such a shadow. matched has all subscriptions to
 // the entry's subject.
-func (e *matchEntry) addImportsOfGeneration(s *Source, other *Subscription, matched []*Subscription) {
+func (eb *entryBuilder) addImportsOfGeneration(e *matchEntry, other *Subscription, matched []*Subscription) {
 	importer := other.shadowOf.parent.account
-	for _, stream := range s.generation.rulesOf(importer).imports.streams {
+	for _, stream := range eb.batch.generation.rulesOf(importer).imports.streams {
 		isShadow := func(sub *Subscription) bool {
 			return sub != nil && sub.target == other.target && sub.shadowOf != nil && sub.shadowOf.stream.same(stream)
 		}
@@ -37,8 +37,8 @@ func (e *matchEntry) addImportsOfGeneration(s *Source, other *Subscription, matc
 				target: parent.target, account: other.account, subject: other.subject, key: parent.key,
 				localOnly: parent.localOnly, shadowOf: &shadowLink{parent: parent, stream: stream},
 			}
-			if parent.target == other.target && parent.shadowOf == nil && e.reaches(s, shadow) {
-				e.plain = append(e.plain, e.newDestination(s, shadow))
+			if parent.target == other.target && parent.shadowOf == nil && eb.reaches(e, shadow) {
+				e.plain = append(e.plain, eb.newDestination(e, shadow))
 			}
 		}
 	}

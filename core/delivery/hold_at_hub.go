@@ -27,7 +27,7 @@ func (a *Account) HasHub() bool {
 
 func (a *Account) hubs() (hubs []Hub) {
 	a.eachLeaf(func(w *leafWatcher) {
-		if hub := w.source.leaf.Hub; hub != nil {
+		if hub := w.source.from.leaf.Hub; hub != nil {
 			hubs = append(hubs, hub)
 		}
 	})

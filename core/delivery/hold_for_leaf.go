@@ -34,8 +34,8 @@ func newLeafHoldLocked(scopes []holdScope, cluster string, now time.Time) *leafH
 	}
 }
 
-// stops reports whether the hold applies to a source's messages on a subject that its subscription sub matches.
-func (h *leafHold) stops(s *Source, sub *Subscription, name []byte) bool {
+// isStoppedByLeafHold is isStoppedBy for the hold of a leaf cluster.
+func (g *gate) isStoppedByLeafHold(h *leafHold, sub *Subscription, name []byte) bool {
 	if sub.shadowOf != nil {
 		name = sub.shadowOf.stream.AppendLocal(nil, name)
 		sub = sub.shadowOf.parent
@@ -44,14 +44,14 @@ func (h *leafHold) stops(s *Source, sub *Subscription, name []byte) bool {
 	switch {
 	case slices.ContainsFunc(except, func(pattern string) bool { return subject.Matches(pattern, name) }):
 		return false
-	case s.isLeaf() && s.leaf.Cluster == h.cluster: // the release comes on this connection
+	case g.from.isLeaf() && g.from.leaf.Cluster == h.cluster: // the release comes on this connection
 		return false
-	case s.isSpoke(): // in an extended domain, the hold also reaches the servers that wait for it
+	case g.from.isSpoke(): // in an extended domain, the hold also reaches the servers that wait for it
 		return false
-	case !s.isConnection():
+	case !g.from.isConnection():
 		return h.defersServices
 	}
-	return s.holdBudget.Allows(s.dispatcher.config.Clock.Now())
+	return g.holdBudget.Allows(g.from.dispatcher.config.Clock.Now())
 }
 
 // HoldForLeaf starts a hold on all servers of this hub, or joins the one that another server of the leaf cluster has

@@ -21,26 +21,27 @@ const (
 
 // addHold records the hold of a matching subscription, if it stops the source. The oldest hold takes precedence, so
 // that a later one does not divide the deferred messages between two queues.
-func (e *matchEntry) addHold(s *Source, sub *Subscription) {
+func (eb *entryBuilder) addHold(e *matchEntry, sub *Subscription) {
 	h := sub.target.hold
-	if !e.forRerouted() && h.stops(s, sub, e.subject) && (e.hold == nil || h.number < e.hold.number) {
+	if !e.forRerouted() && eb.gate.isStoppedBy(h, sub, e.subject) && (e.hold == nil || h.number < e.hold.number) {
 		e.hold = h
 	}
 }
 
-func (h *activeHold) stops(s *Source, sub *Subscription, name []byte) bool {
+// isStoppedBy reports whether a hold applies to the source's messages on a subject that its subscription sub matches.
+func (g *gate) isStoppedBy(h *activeHold, sub *Subscription, name []byte) bool {
 	switch h.kind {
 	case holdForLeaf:
-		return h.leaf.stops(s, sub, name)
+		return g.isStoppedByLeafHold(h.leaf, sub, name)
 	case holdAtSpoke:
-		return !s.isSpoke()
+		return !g.from.isSpoke()
 	}
 	return h.kind == holdInCluster
 }
 
 // holdOf returns the state of the hold on e. The rest of a split message passes, since its parts share one leader.
 func (g *gate) holdOf(e *matchEntry) admission.Hold {
-	switch h, split := e.hold, g.source.split; {
+	switch h, split := e.hold, g.splitter.current; {
 	case h == nil, split != nil && split.subject != nil && h.covers(split.subject):
 		return admission.NoHold
 	case h.kind != holdInCluster:
@@ -52,28 +53,27 @@ func (g *gate) holdOf(e *matchEntry) admission.Hold {
 }
 
 func (g *gate) shortHoldLeft(h *activeHold) time.Duration {
-	return max(shortHold-g.source.dispatcher.config.Clock.Now().Sub(h.start), 0)
+	return max(shortHold-g.from.dispatcher.config.Clock.Now().Sub(h.start), 0)
 }
 
 // awaitRelease waits while the subject of e is held, if the source can. It returns the entry with which to deliver.
 func (g *gate) awaitRelease(e *matchEntry) *matchEntry {
-	s := g.source
 	for e.hold != nil {
 		facts := admission.Facts{Sender: g.sender(), Hold: g.holdOf(e), NoRoom: true}
 		if admission.Decide(facts) != admission.AwaitRelease {
 			break
 		}
 		done := g.beginWait()
-		start := s.dispatcher.config.Clock.Now()
+		start := g.from.dispatcher.config.Clock.Now()
 		select {
 		case <-e.hold.ended:
 		case <-done:
 			return e
 		}
 		if e.hold.kind == holdForLeaf {
-			s.holdBudget.Spend(start, s.dispatcher.config.Clock.Now())
+			g.holdBudget.Spend(start, g.from.dispatcher.config.Clock.Now())
 		}
-		e = e.rebuiltCopy(s) // it may find another hold
+		e = g.builder.rebuiltCopy(e) // it may find another hold
 	}
 	return e
 }
@@ -84,12 +84,11 @@ func (h *activeHold) covers(name []byte) bool {
 
 // mayDefer reports whether m is a service's message or request for the stream that any service may send.
 func (g *gate) mayDefer(e *matchEntry, m *Message) bool {
-	s := g.source
-	if s.kind != KindService || !s.isService() || s.reachesServices != nil {
+	if g.from.kind != KindService || !g.from.isService() || g.from.reachesServices != nil {
 		return false
 	}
-	echoes := slices.ContainsFunc(e.plain, func(d destination) bool { return d.sub.target == s.own })
-	standsAlone := m.kind != verdict.GetResponse && !m.expectsAck() && s.split == nil
+	echoes := slices.ContainsFunc(e.plain, func(d destination) bool { return d.sub.target == g.from.own })
+	standsAlone := m.kind != verdict.GetResponse && !m.expectsAck() && g.splitter.current == nil
 	imported := e.scope != nil || len(e.services) > 0
 	isProtocol := reserved.Request.Covers(e.subject) || isReplySubject(e.subject) || peerproto.IsAck(e.subject)
 	return standsAlone && !echoes && !imported && !isProtocol
@@ -109,18 +108,18 @@ type deferredMessage struct {
 	generation *Generation // held until the message is published
 }
 
-// add keeps a copy of m, unless the queue is full or closed.
-func (q *deferredMessages) add(s *Source, m *Message) (added, closed bool) {
+// keep adds a copy of m, unless the queue is full or closed.
+func (q *deferredMessages) keep(batch *sourceBatch, m *Message) (added, closed bool) {
 	const overhead = 256 // bytes of a deferredMessage
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed || q.bytes >= maxDeferredBytes {
 		return false, q.closed
 	}
-	kept := BuildMessage(nil, s.account.name, m.Subject, m.Reply, m.Header(), m.Body())
+	kept := BuildMessage(nil, batch.from.account.name, m.Subject, m.Reply, m.Header(), m.Body())
 	kept.delegated = m.delegated
-	s.generation.Hold()
-	q.messages = append(q.messages, deferredMessage{s.account, kept, s.generation})
+	batch.generation.Hold()
+	q.messages = append(q.messages, deferredMessage{batch.from.account, kept, batch.generation})
 	q.bytes += len(m.Subject) + len(m.Reply) + len(m.Payload) + overhead
 	return true, false
 }
@@ -146,7 +145,7 @@ func (q *deferredMessages) publishAll(d *Dispatcher) {
 	for messages := q.take(); len(messages) > 0; messages = q.take() {
 		for len(messages) > 0 {
 			s := newServiceSource(d, messages[0].account)
-			for ; len(messages) > 0 && messages[0].account == s.account; messages = messages[1:] {
+			for ; len(messages) > 0 && messages[0].account == s.from.account; messages = messages[1:] {
 				s.ContinueIn(messages[0].generation)
 				messages[0].generation.Release()
 				s.Publish(&messages[0].message)

@@ -107,7 +107,7 @@ func (q *ingressQueue) drain() netio.Status {
 				return status
 			}
 		} else if e.rewrite != nil {
-			q.rewriteHead(e, e.rewrite.draw(&q.publisher.source))
+			q.rewriteHead(e, e.rewrite.draw(&q.publisher.source.deliverer.random))
 		} else if q.results[it.result].splitBy != nil {
 			q.holdHead()
 		} else {
@@ -155,8 +155,8 @@ func (q *ingressQueue) isMarker(it *ingressItem) bool {
 func (q *ingressQueue) isEmptyMarker(it *ingressItem) bool {
 	m := transform.Message{Subject: it.Subject, Reply: it.Reply, Header: it.Header()}
 	s := &q.publisher.source
-	return marker.Is(transform.OnPublish, s.connType, &m) ||
-		marker.DeletesOneKey(m.Header) && s.account.importsKey(m.Subject, 0)
+	return marker.Is(transform.OnPublish, s.from.connType, &m) ||
+		marker.DeletesOneKey(m.Header) && s.from.account.importsKey(m.Subject, 0)
 }
 
 // deliver delivers the head, and the following items that have the same entry.
@@ -172,7 +172,7 @@ func (q *ingressQueue) deliver(e *matchEntry) {
 		result.pending--
 		p.deliverTransformed(e, &it.Message, result)
 		p.complete(result, &it.Message)
-		if q.head == len(q.items) || !q.items[q.head].sameEntry(it) || !e.fresh(&p.source) {
+		if q.head == len(q.items) || !q.items[q.head].sameEntry(it) || !e.fresh(&p.source.batch) {
 			return
 		}
 	}
@@ -208,9 +208,9 @@ func (q *ingressQueue) discard(it *ingressItem) {
 // reject tells the sender that a transform has rejected its message.
 func (q *ingressQueue) reject(result *publishResult, reply []byte, r rejection.Rejection) {
 	result.rejected = true
-	q.publisher.source.reportRefusal()
-	q.publisher.source.sender.Rejected(result.subject, reply, r)
-	if q.publisher.source.isLeaf() {
+	q.publisher.source.feedback.reportRefusal()
+	q.publisher.source.from.sender.Rejected(result.subject, reply, r)
+	if q.publisher.source.from.isLeaf() {
 		q.publisher.rejectLeafRequest(result.subject, reply, r)
 	}
 }
@@ -219,13 +219,13 @@ func (q *ingressQueue) reject(result *publishResult, reply []byte, r rejection.R
 // leaf node forwards the copies of its own rejections. In a leaf cluster, the entry server does that for all.
 func (q *ingressQueue) passRejected(it *ingressItem) {
 	s := &q.publisher.source
-	if s.entersElsewhere(&it.Message) {
+	if s.from.entersElsewhere(&it.Message) {
 		return
 	}
-	if !s.isLeaf() || !pipeline.IsRejectCopy(it.Header()) {
+	if !s.from.isLeaf() || !pipeline.IsRejectCopy(it.Header()) {
 		var m transform.Message
 		it.exportParts(allParts, &m)
-		it.stage.Rejected(s.account.name, m, it.reason)
+		it.stage.Rejected(s.from.account.name, m, it.reason)
 	}
 }
 
@@ -233,14 +233,14 @@ func (q *ingressQueue) passRejected(it *ingressItem) {
 func (q *ingressQueue) rewriteHead(e *matchEntry, choice int) {
 	it, o := q.items[q.head], &e.rewrite.outcomes[choice]
 	it.stage, it.nextStage = e.stage, e.nextStage
-	q.publisher.source.traceOutcome(e.stage, o)
+	q.publisher.source.tracer.traceOutcome(e.stage, o)
 	switch {
 	case o.perMessage:
 		var r transform.Result
-		if answer := q.publisher.source.callPublishStage(e.stage, e.subject); choice < answer.Alternatives(0) {
+		if answer := q.publisher.source.batch.callPublishStage(e.stage, e.subject); choice < answer.Alternatives(0) {
 			answer.Read(0, choice, &r)
 		}
-		q.publisher.source.traceResult(e.stage, &r)
+		q.publisher.source.tracer.traceResult(e.stage, &r)
 		q.expand(&it, &r)
 	case o.verdict != transform.Unchanged && o.verdict != transform.Replaced:
 		it.stop(o.verdict, o.cause)
@@ -258,7 +258,7 @@ func (q *ingressQueue) rewriteHead(e *matchEntry, choice int) {
 
 // expand appends to replaced every message that a result makes of an item.
 func (q *ingressQueue) expand(it *ingressItem, r *transform.Result) {
-	sender := q.publisher.source.sender
+	sender := q.publisher.source.from.sender
 	original := transform.Message{Header: it.Header(), Payload: it.Body()}
 	if pipeline.IsOversizedSplit(r, original, q.publisher.source.egress.MaxPayload()) {
 		sender.Errorf("Transform %s: %s", it.stage.Name, pipeline.OversizedSplit.Reason)
@@ -288,11 +288,11 @@ func (q *ingressQueue) apply(it *ingressItem, r *transform.Result, n int) {
 		if it.HeaderSize > 0 && parts&transform.Header != 0 {
 			out.Header = it.stage.KeepConditions(it.Header(), out.Header, r.Messages)
 		}
-		if q.publisher.source.isLeaf() {
+		if q.publisher.source.from.isLeaf() {
 			out.Header = pipeline.KeepMarks(it.Header(), out.Header)
 			out.Header = origin.Keep(it.Header(), out.Header)
 		}
-		sender, size := q.publisher.source.sender, len(out.Header)+len(out.Payload)
+		sender, size := q.publisher.source.from.sender, len(out.Header)+len(out.Payload)
 		if limit := sender.MaxPayload(); limit >= 0 && int64(size) > limit {
 			sender.Errorf("Transform %s: a message of %d bytes exceeds the maximum payload", it.stage.Name, size)
 			it.stop(transform.Unanswered, pipeline.ExcessOutput)
@@ -312,7 +312,7 @@ func (q *ingressQueue) split(it *ingressItem, n int) bool {
 	}
 	result := &q.results[it.result]
 	if result.outputs+n > pipeline.MaxOutputs {
-		q.publisher.source.sender.Errorf("Transform %s: a message on %q becomes more than %d",
+		q.publisher.source.from.sender.Errorf("Transform %s: a message on %q becomes more than %d",
 			it.stage.Name, result.subject, pipeline.MaxOutputs)
 		it.stop(transform.Unanswered, pipeline.TooManyParts)
 		return false

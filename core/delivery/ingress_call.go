@@ -25,11 +25,11 @@ type blockingCall struct {
 // start calls a transform on another goroutine.
 func (c *blockingCall) start(p *Publisher, timeout time.Duration, call func(context.Context)) {
 	s := &p.source
-	s.BeginWait()
-	s.output.pacing.NoteCall()
+	s.from.beginWait()
+	s.deliverer.output.pacing.NoteCall()
 	c.done = make(chan struct{})
-	ctx, cancel := context.WithTimeout(p.timeouts.Attach(s.dispatcher.ctx), timeout)
-	s.dispatcher.config.Clock.Arm(&c.deadline, timeout, func(time.Time) { c.finish(false) })
+	ctx, cancel := context.WithTimeout(p.timeouts.Attach(s.from.dispatcher.ctx), timeout)
+	s.from.dispatcher.config.Clock.Arm(&c.deadline, timeout, func(time.Time) { c.finish(false) })
 	go func() {
 		defer cancel()
 		call(ctx)
@@ -38,8 +38,8 @@ func (c *blockingCall) start(p *Publisher, timeout time.Duration, call func(cont
 }
 
 // stop ends the wait for the call, whether or not it has returned.
-func (c *blockingCall) stop(s *Source) {
-	s.dispatcher.config.Clock.Stop(&c.deadline)
+func (c *blockingCall) stop(from *profile) {
+	from.dispatcher.config.Clock.Stop(&c.deadline)
 	c.finish(false)
 }
 
@@ -54,8 +54,8 @@ func (c *blockingCall) finish(returned bool) {
 // error is not needed: a message without a result has failed.
 func (q *ingressQueue) callStage(n int) netio.Status {
 	s := &q.publisher.source
-	d, stage, io := s.dispatcher, q.items[q.head].stage, q.io
-	if stage.Timeout > 0 && !d.transforms.HasRoomForBatch(&s.account.transforms, q.payloadBytes(n)) {
+	d, stage, io := s.from.dispatcher, q.items[q.head].stage, q.io
+	if stage.Timeout > 0 && !d.transforms.HasRoomForBatch(&s.from.account.transforms, q.payloadBytes(n)) {
 		n = 1
 	}
 	if q.isMarker(&q.items[q.head]) {
@@ -65,17 +65,17 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 	q.fillBatch(stage, n)
 	if stage.Timeout == 0 {
 		if n > 1 {
-			s.beginCompute(n - 1) // transformContext counts one
+			s.batch.beginCompute(n - 1) // transformContext counts one
 		}
-		ctx := s.transformContext()
-		io.answer.SetLimit(io.answer.Limit(), s.link.WorkDeadline())
+		ctx := s.batch.transformContext()
+		io.answer.SetLimit(io.answer.Limit(), s.from.link.WorkDeadline())
 		_ = stage.Transformer.Transform(ctx, &io.batch, &io.answer)
 		q.applyAnswer(n)
 		return netio.More
 	}
 	call := &blockingCall{messages: n, bytes: q.payloadBytes(n)}
-	if !d.transforms.ReserveBlocked(&s.account.transforms, call.bytes) {
-		s.sender.Errorf("Transform %s: %v", stage.Name, runner.ErrBlockedBytes)
+	if !d.transforms.ReserveBlocked(&s.from.account.transforms, call.bytes) {
+		s.from.sender.Errorf("Transform %s: %v", stage.Name, runner.ErrBlockedBytes)
 		q.applyAnswer(n)
 		return netio.More
 	}
@@ -100,18 +100,18 @@ func (q *ingressQueue) freeFinished() {
 	clear(q.items[:q.head])
 	q.charges.Release(q.items[q.head].result)
 	if q.io.answer.Yielded() { // the next call may be as slow
-		q.publisher.source.output.endRun()
-		q.publisher.source.output.writeStaged()
+		q.publisher.source.deliverer.output.endRun()
+		q.publisher.source.deliverer.output.writeStaged()
 	}
 }
 
 // fillBatch makes the first n items the input of a call.
 func (q *ingressQueue) fillBatch(stage *pipeline.Stage, n int) {
-	at, batch := q.publisher.source.publishHookPoint(), &q.io.batch
+	at, batch := q.publisher.source.from.publishHookPoint(), &q.io.batch
 	pipeline.BeginStep(&q.io.answer)
 	q.input.Free()
 	stage.ResetBatch(batch, &at)
-	batch.Publisher = q.publisher.source.identity(stage.Reads)
+	batch.Publisher = q.publisher.source.from.identity(stage.Reads)
 	batch.Messages = append(batch.Messages, make([]transform.Message, n)...)
 	for i := range n {
 		m := &batch.Messages[i]
@@ -137,10 +137,10 @@ func (q *ingressQueue) applyAnswer(n int) {
 		q.publishFor(items)
 	}
 	var r transform.Result
-	if s := &q.publisher.source; s.trace != nil {
+	if s := &q.publisher.source; s.tracer.current != nil {
 		for i := range items {
 			q.io.answer.Read(i, 0, &r)
-			s.traceResult(items[i].stage, &r)
+			s.tracer.traceResult(items[i].stage, &r)
 		}
 	}
 	for i := range items {
@@ -165,7 +165,7 @@ func (q *ingressQueue) chargeAnswer(n int) {
 	messages := q.io.batch.Messages[:min(n, len(q.io.batch.Messages))] // an abandoned call keeps its own
 	err := last.stage.ChargeOutput(&q.charges, last.result+1, messages, &q.io.answer)
 	if err != nil {
-		q.publisher.source.sender.Errorf("Transform %s: %v", last.stage.Name, err)
+		q.publisher.source.from.sender.Errorf("Transform %s: %v", last.stage.Name, err)
 	}
 }
 
@@ -199,14 +199,14 @@ func (q *ingressQueue) await() netio.Status {
 func (p *Publisher) waitFor(call *blockingCall) bool {
 	select {
 	case <-call.done:
-	case <-p.source.sender.Done():
+	case <-p.source.from.sender.Done():
 	}
-	return !p.source.sender.IsClosed()
+	return !p.source.from.sender.IsClosed()
 }
 
 // timeOut answers the first n items in place of a call that has not returned.
 func (q *ingressQueue) timeOut(n int) {
-	q.publisher.source.sender.Errorf("Transform %s: %v", q.items[q.head].stage.Name, pipeline.ErrTimeout)
+	q.publisher.source.from.sender.Errorf("Transform %s: %v", q.items[q.head].stage.Name, pipeline.ErrTimeout)
 	pipeline.FailRest(&q.io.answer, n, pipeline.TimedOut)
 }
 
@@ -219,7 +219,7 @@ func (q *ingressQueue) resume() {
 	e := q.postponedEntry
 	q.postponedEntry = nil
 	if e != &droppedEntry {
-		e.refreshed(&p.source)
+		p.source.matcher.refreshed(e)
 	}
 	if p.publishOrQueue(e, &q.postponed) == netio.More {
 		p.Drain()
@@ -230,8 +230,8 @@ func (q *ingressQueue) resume() {
 func (q *ingressQueue) endCall() *blockingCall {
 	s, call := &q.publisher.source, q.call
 	q.call = nil
-	call.stop(s)
-	s.dispatcher.transforms.ReleaseBlocked(&s.account.transforms, call.bytes)
+	call.stop(&s.from)
+	s.from.dispatcher.transforms.ReleaseBlocked(&s.from.account.transforms, call.bytes)
 	if !call.returned {
 		q.abandonInput()
 	}

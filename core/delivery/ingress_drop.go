@@ -18,19 +18,19 @@ func (d *Dispatcher) SetAckDirectory(f dropack.Directory) { d.ackingStreams.Stor
 // nobody does. it is the message, or the part that stands for it.
 func (p *Publisher) answerDrop(it *ingressItem, result *publishResult, drop pipeline.Drop) {
 	s := &p.source
-	transforms := &s.dispatcher.transforms
+	transforms := &s.from.dispatcher.transforms
 	switch {
-	case s.isLeaf() && forward.IsCopy(it.Header()): // its consumer takes any acknowledgement for a stored copy
+	case s.from.isLeaf() && forward.IsCopy(it.Header()): // its consumer takes any acknowledgement for a stored copy
 		p.rejectLeafRequest(result.subject, it.Reply, forward.DroppedBy(drop.By.Name))
 		return
-	case !it.expectsResponse(), s.acksByProtocol():
+	case !it.expectsResponse(), s.feedback.acksByProtocol():
 		return
-	case drop.Kind == pipeline.FailureDrop && s.split != nil:
-		s.split.noteDropped(it.Reply, []byte(split.NoAnswer))
+	case drop.Kind == pipeline.FailureDrop && s.deliverer.splitter.current != nil:
+		s.deliverer.splitter.current.noteDropped(it.Reply, []byte(split.NoAnswer))
 		return
 	case drop.Kind == pipeline.FailureDrop:
 		return
-	case s.trace != nil && s.trace.Only: // a stream would not respond either
+	case s.tracer.current != nil && s.tracer.current.Only: // a stream would not respond either
 		return
 	case drop.Kind == pipeline.SilentDrop && transforms.WarnedOfDrop(drop.By):
 		return
@@ -40,15 +40,15 @@ func (p *Publisher) answerDrop(it *ingressItem, result *publishResult, drop pipe
 	case known && drop.Kind == pipeline.AnsweredDrop:
 		dropped := transform.Message{Subject: subject, Reply: it.Reply, Header: it.Header()}
 		answer := stream.Answer(drop.By.Name, &dropped)
-		if s.split != nil { // a leaf node has split the message, and its other parts may be stored
-			s.split.noteDropped(it.Reply, answer)
+		if s.deliverer.splitter.current != nil { // a leaf node has split the message, and its other parts may be stored
+			s.deliverer.splitter.current.noteDropped(it.Reply, answer)
 		} else {
-			s.respondToSender(it.Reply, answer)
+			s.deliverer.respondToSender(it.Reply, answer)
 		}
 	case known:
-		transforms.WarnOfSilentDrop(drop.By, s.account.name, stream.Name)
+		transforms.WarnOfSilentDrop(drop.By, s.from.account.name, stream.Name)
 	case drop.Kind == pipeline.AnsweredDrop:
-		transforms.WarnOfUnknownStream(drop.By, s.account.name, result.subject)
+		transforms.WarnOfUnknownStream(drop.By, s.from.account.name, result.subject)
 	}
 }
 
@@ -89,20 +89,17 @@ func (q *ingressQueue) answerWholeDrop(last *ingressItem, result *publishResult)
 func (q *ingressQueue) answerPartialDrop(result *publishResult) {
 	p := q.publisher
 	reachesStream := func(part Message) bool {
-		stream, _ := p.finalEntry(part.Subject).ackingStream(&p.source)
+		stream, _ := p.source.matcher.ackingStream(p.finalEntry(part.Subject))
 		return stream.Name != ""
 	}
 	switch {
-	case q.drop.Kind == pipeline.FailureDrop && q.parts[0].expectsResponse() && !p.source.acksByProtocol():
-		p.source.split.noteDropped(q.parts[0].Reply, []byte(split.NoAnswer))
+	case q.drop.Kind == pipeline.FailureDrop && q.parts[0].expectsResponse() && !p.source.feedback.acksByProtocol():
+		p.source.deliverer.splitter.current.noteDropped(q.parts[0].Reply, []byte(split.NoAnswer))
 	case q.drop.Kind == pipeline.AnsweredDrop && q.decisive != nil && !slices.ContainsFunc(q.parts, reachesStream):
 		p.answerDrop(&q.decisive.item, result, q.drop)
 		result.delivered = true // the stream is a responder
 	}
 }
-
-// acksByProtocol reports whether the publisher's protocol has acknowledgements of its own.
-func (s *Source) acksByProtocol() bool { return s.observer != nil || s.isMQTT() }
 
 // droppedParts is the response to a split message if no stream stores any of its other parts.
 type droppedParts struct {
@@ -136,7 +133,7 @@ func (p *Publisher) streamOfDropped(it *ingressItem) (dropack.Stream, []byte) {
 		}
 		e = s.matcher.lookupFrom(e.nextStage, slices.Clone(subject))
 	}
-	return e.forShare(s, &it.Message).ackingStream(s)
+	return s.matcher.ackingStream(s.matcher.forShare(e, &it.Message))
 }
 
 // fixedSubject returns the one subject that the rewrite always yields, or else the given one.
@@ -149,35 +146,26 @@ func (rw *cachedRewrite) fixedSubject(otherwise []byte) []byte {
 
 // ackingStream returns the stream that acknowledges the entry's messages, and their subject in its account. The stream
 // may be behind service imports.
-func (e *matchEntry) ackingStream(s *Source) (dropack.Stream, []byte) {
-	directory := s.dispatcher.ackingStreams.Load()
+func (mt *matcher) ackingStream(e *matchEntry) (dropack.Stream, []byte) {
+	directory := mt.from.dispatcher.ackingStreams.Load()
 	if directory == nil || *directory == nil {
 		return dropack.Stream{}, nil
 	}
 	// A leaf node may have sent this copy only for subscribers, while the stream gets another.
-	mayBeForStream := !s.isLeaf() || slices.ContainsFunc(e.plain, func(d destination) bool {
+	mayBeForStream := !mt.from.isLeaf() || slices.ContainsFunc(e.plain, func(d destination) bool {
 		return d.leadsToStream || d.sub.takesBundles()
 	})
-	if stream := (*directory)(e.account(s).name, e.subject); stream.Name != "" && mayBeForStream {
+	if stream := (*directory)(e.account(mt.from).name, e.subject); stream.Name != "" && mayBeForStream {
 		return stream, e.subject
 	}
 	for i := range e.services {
-		imported := e.services[i].mapped(s, e.services[i].entry)
+		imported := mt.mapped(&e.services[i], e.services[i].entry)
 		if imported == &droppedEntry {
 			continue
 		}
-		if stream, subject := imported.ackingStream(s); stream.Name != "" {
+		if stream, subject := mt.ackingStream(imported); stream.Name != "" {
 			return stream, subject
 		}
 	}
 	return dropack.Stream{}, nil
-}
-
-// respondToSender sends the server's own response to a request of the source's connection.
-func (s *Source) respondToSender(reply, body []byte) {
-	if s.isLeaf() || !s.echo || s.trace != nil { // the source would skip its own connection, or trace the response
-		s.dispatcher.respond(s.account, reply, nil, body)
-		return
-	}
-	s.respondIn(s.account, reply, nil, body) // the responses of one batch share a write
 }

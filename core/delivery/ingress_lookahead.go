@@ -61,11 +61,11 @@ type roundTrip struct {
 // queueFull empties a full queue, into the lookahead if possible.
 func (q *ingressQueue) queueFull() netio.Status {
 	perTrip := q.items[q.head].stage.BatchesPerTrip()
-	sharesTrips := perTrip > 1 && q.publisher.source.output.pacing.AllowsLookahead()
+	sharesTrips := perTrip > 1 && q.publisher.source.deliverer.output.pacing.AllowsLookahead()
 	if !sharesTrips || !q.moveAhead() {
 		return q.drain()
 	}
-	q.publisher.source.link.Lookahead = q.ahead.budget()
+	q.publisher.source.from.link.Lookahead = q.ahead.budget()
 	if q.ahead.trip == nil {
 		perTrip = min(perTrip, firstTripBatches)
 	}
@@ -87,7 +87,7 @@ func (q *ingressQueue) moveAhead() bool {
 		it := &q.items[i]
 		bytes += bytesPerItem + copiesAhead*int64(len(it.Subject)+len(it.Reply)+len(it.Payload))
 	}
-	reserved := p.source.dispatcher.budgets.Server().ReserveLookahead(bytes)
+	reserved := p.source.from.dispatcher.budgets.Server().ReserveLookahead(bytes)
 	if !reserved {
 		return false
 	}
@@ -105,7 +105,7 @@ func (q *ingressQueue) moveAhead() bool {
 
 // finishAhead completes the messages of the lookahead. The queued ones join them if they can.
 func (q *ingressQueue) finishAhead() netio.Status {
-	if q.publisher.source.sender.IsClosed() {
+	if q.publisher.source.from.sender.IsClosed() {
 		return netio.Closed
 	}
 	if len(q.items) > 0 {
@@ -120,7 +120,9 @@ func (q *ingressQueue) finishAhead() netio.Status {
 	return netio.More
 }
 
-func (l *lookahead) budget() *budget.Server { return l.publisher.source.dispatcher.budgets.Server() }
+func (l *lookahead) budget() *budget.Server {
+	return l.publisher.source.from.dispatcher.budgets.Server()
+}
 
 // advance completes the batches of the trip in flight, if there is one, and sends the waiting ones.
 func (l *lookahead) advance() netio.Status {
@@ -152,14 +154,14 @@ func (l *lookahead) advance() netio.Status {
 // the write, the stall limit and the delay that it would have with a round trip of its own.
 func (l *lookahead) pace(perBatch time.Duration) {
 	s := &l.publisher.source
-	if s.output.pacing.LateWrites() == 0 && s.output.pacing.Stalled() == 0 {
+	if s.deliverer.output.pacing.LateWrites() == 0 && s.deliverer.output.pacing.Stalled() == 0 {
 		return
 	}
 	s.Flush()
-	stillBehind := s.output.pacing.LateWrites() > l.lateWrites
-	l.lateWrites = s.output.pacing.LateWrites()
+	stillBehind := s.deliverer.output.pacing.LateWrites() > l.lateWrites
+	l.lateWrites = s.deliverer.output.pacing.LateWrites()
 	if stillBehind && perBatch > 0 {
-		s.dispatcher.config.Clock.Await(singleTripCost*perBatch, nil, s.sender.Done())
+		s.from.dispatcher.config.Clock.Await(singleTripCost*perBatch, nil, s.from.sender.Done())
 	}
 }
 
@@ -185,7 +187,7 @@ func (l *lookahead) send() {
 	trip := &roundTrip{batches: n}
 	l.trip = trip
 	coalescer := l.stage.Transformer.(pipeline.Coalescer)
-	clock := l.publisher.source.dispatcher.config.Clock
+	clock := l.publisher.source.from.dispatcher.config.Clock
 	trip.start(l.publisher, l.stage.Timeout, func(ctx context.Context) {
 		began := clock.Now()
 		trip.handled = coalescer.TransformBatches(ctx, batches, answers)
@@ -198,7 +200,7 @@ func (l *lookahead) send() {
 func (l *lookahead) endTrip() (handled int, perBatch time.Duration) {
 	trip := l.trip
 	l.trip = nil
-	trip.stop(&l.publisher.source)
+	trip.stop(&l.publisher.source.from)
 	if trip.returned {
 		return trip.handled, trip.took / time.Duration(trip.handled)
 	}
@@ -206,7 +208,7 @@ func (l *lookahead) endTrip() (handled int, perBatch time.Duration) {
 	for _, b := range abandoned {
 		b.queue.abandonInput()
 	}
-	if !l.publisher.source.sender.IsClosed() {
+	if !l.publisher.source.from.sender.IsClosed() {
 		abandoned[0].queue.timeOut(len(abandoned[0].queue.items))
 	}
 	return 1, 0

@@ -64,7 +64,7 @@ func (q *ingressQueue) deliverParts(result *publishResult) {
 	for i := range q.parts {
 		part := &q.parts[i]
 		e := p.finalEntry(part.Subject)
-		if len(q.parts) > 1 && p.source.reachesOlderStream(e, part) {
+		if len(q.parts) > 1 && p.source.deliverer.splitter.reachesOlderStream(e, part) {
 			q.reject(result, part.Reply, rejection.Refused.Because(olderPeer).At(result.splitBy.Name))
 			return
 		}
@@ -83,8 +83,8 @@ func (q *ingressQueue) deliverParts(result *publishResult) {
 	if !oneSubject {
 		q.warnOfAnsweredPart(result)
 	}
-	p.source.deliverSplit(func() {
-		p.source.split.streams = len(streams)
+	p.source.deliverer.splitter.deliverSplit(func() {
+		p.source.deliverer.splitter.current.streams = len(streams)
 		q.answerPartialDrop(result)
 		for i := range q.parts {
 			p.deliverTransformed(p.finalEntry(q.parts[i].Subject), &q.parts[i], result)
@@ -94,13 +94,14 @@ func (q *ingressQueue) deliverParts(result *publishResult) {
 
 // finalEntry returns the entry for a message that has passed all publish transforms.
 func (p *Publisher) finalEntry(subject []byte) *matchEntry {
-	return p.source.matcher.lookupFrom(len(p.source.pipeline.For(transform.OnPublish, p.source.account.name)), subject)
+	s := &p.source
+	return s.matcher.lookupFrom(len(s.batch.pipeline.For(transform.OnPublish, s.from.account.name)), subject)
 }
 
 // reachesOlderStream reports whether a part may be stored by a server that does not keep it with the others, although
 // its publisher relies on that.
-func (s *Source) reachesOlderStream(e *matchEntry, part *Message) bool {
-	acksSingly := func(d destination) bool { return d.sub.target.peer != nil && s.mayAckSingly(&d, part) }
+func (sp *splitter) reachesOlderStream(e *matchEntry, part *Message) bool {
+	acksSingly := func(d destination) bool { return d.sub.target.peer != nil && sp.mayAckSingly(&d, part) }
 	return e.reachesOlderPeer() && (split.ControlsStorage(part.Header()) || slices.ContainsFunc(e.plain, acksSingly))
 }
 
@@ -119,9 +120,9 @@ func (e *matchEntry) mayReachStream() bool {
 // acknowledgingStream returns the stream of this cluster from which the publisher expects an ack for m, or "".
 func (p *Publisher) acknowledgingStream(m *Message) string {
 	s := &p.source
-	directory := s.dispatcher.streams.Load()
-	if len(m.Reply) == 0 || s.isSpoke() || s.isMQTT() || directory == nil || *directory == nil {
+	directory := s.from.dispatcher.streams.Load()
+	if len(m.Reply) == 0 || s.from.isSpoke() || s.from.isMQTT() || directory == nil || *directory == nil {
 		return ""
 	}
-	return (*directory)(s.account.name, m.Subject)
+	return (*directory)(s.from.account.name, m.Subject)
 }

@@ -37,14 +37,14 @@ func (q *ingressQueue) confineExpectations(original *unsplitMessage) {
 
 // streamFor returns the stream that acknowledges messages which have a subject after their transforms, or "".
 func (p *Publisher) streamFor(name []byte) string {
-	stream, _ := p.finalEntry(name).ackingStream(&p.source)
+	stream, _ := p.source.matcher.ackingStream(p.finalEntry(name))
 	return stream.Name
 }
 
 // warnOfAnsweredPart logs once if a request goes on to its service, while a stream answers another of its held parts.
 func (q *ingressQueue) warnOfAnsweredPart(result *publishResult) {
 	p := q.publisher
-	transforms := &p.source.dispatcher.transforms
+	transforms := &p.source.from.dispatcher.transforms
 	isRequest := func(part Message) bool { return part.expectsResponse() && bytes.Equal(part.Subject, result.subject) }
 	if !slices.ContainsFunc(q.parts, isRequest) || transforms.WarnedOfAnsweredPart(result.splitBy) {
 		return
@@ -55,7 +55,7 @@ func (q *ingressQueue) warnOfAnsweredPart(result *publishResult) {
 	for i := range q.parts {
 		part := &q.parts[i]
 		if stream := p.streamFor(part.Subject); stream != "" && part.expectsResponse() {
-			transforms.WarnOfAnsweredPart(result.splitBy, p.source.account.name, result.subject, stream)
+			transforms.WarnOfAnsweredPart(result.splitBy, p.source.from.account.name, result.subject, stream)
 			return
 		}
 	}

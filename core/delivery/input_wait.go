@@ -1,11 +1,9 @@
 package delivery
 
 import (
-	"fmt"
 	"math"
 	"time"
 
-	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/core/netio"
 )
 
@@ -18,45 +16,48 @@ const InputGap = 250 * time.Millisecond
 // stillWaiting is the value of HeldUntil from the start of a wait to the end of its batch.
 const stillWaiting = math.MaxInt64
 
-// BeginWait must precede a wait of the source's goroutine. It also leaves a goroutine that serves other connections.
-func (s *Source) BeginWait() {
-	s.link.Detach()
-	s.noteWait()
+// beginWait must precede a wait of the source's goroutine. It also leaves a goroutine that serves other connections.
+func (pr *profile) beginWait() {
+	pr.link.Detach()
+	pr.noteWait()
 }
 
 // beginCompute must precede a transform that runs on the source's goroutine, for a number of messages. It counts as a
 // wait, because any transform can be slow.
-func (s *Source) beginCompute(messages int) {
-	s.noteWait()
-	if s.tenantContext == nil { // a tenant has left the poller, and waits for the turns of its budget instead
-		s.link.Work(messages)
+func (sb *sourceBatch) beginCompute(messages int) {
+	sb.from.noteWait()
+	if sb.tenantContext == nil { // a tenant has left the poller, and waits for the turns of its budget instead
+		sb.from.link.Work(messages)
 	}
 }
 
 // BeginCall implements [pipeline.Scheduler]. The messages were counted when they were added to their run.
 func (eg *egress) BeginCall() time.Time {
-	eg.source.beginCompute(0)
-	return eg.source.link.WorkDeadline()
+	eg.batch.beginCompute(0)
+	return eg.from.link.WorkDeadline()
 }
 
-func (s *Source) noteWait() {
-	if s.link.HeldUntil.Load() != stillWaiting {
-		s.link.HeldUntil.Store(stillWaiting)
+func (pr *profile) noteWait() {
+	if pr.link.HeldUntil.Load() != stillWaiting {
+		pr.link.HeldUntil.Store(stillWaiting)
 	}
 }
 
-func (s *Source) endWait() {
-	if s.link.HeldUntil.Load() == stillWaiting {
-		s.link.HeldUntil.Store(s.dispatcher.config.Clock.Now().UnixNano())
+func (pr *profile) endWait() {
+	if pr.link.HeldUntil.Load() == stillWaiting {
+		pr.link.HeldUntil.Store(pr.dispatcher.config.Clock.Now().UnixNano())
 	}
 }
+
+// BeginWait must precede a wait of the source's goroutine. It also leaves a goroutine that serves other connections.
+func (s *Source) BeginWait() { s.from.beginWait() }
 
 // HeldUntil returns the last time at which a wait kept the source's socket from being read, in Unix nanoseconds. While
 // one does, the time is in the future. Any goroutine may call it.
-func (s *Source) HeldUntil() int64 { return s.link.HeldUntil.Load() }
+func (s *Source) HeldUntil() int64 { return s.from.link.HeldUntil.Load() }
 
 // HasWaitingInput reports whether the source waits, or has just done so. Any goroutine may call it.
-func (s *Source) HasWaitingInput() bool { return s.dispatcher.HasWaitingInput(s.link) }
+func (s *Source) HasWaitingInput() bool { return s.from.dispatcher.HasWaitingInput(s.from.link) }
 
 // HasWaitingInput is [Source.HasWaitingInput] for all sources of a connection.
 func (d *Dispatcher) HasWaitingInput(link *netio.Link) bool {
@@ -65,12 +66,4 @@ func (d *Dispatcher) HasWaitingInput(link *netio.Link) bool {
 		return until == stillWaiting
 	}
 	return d.config.Clock.Now().Sub(time.Unix(0, until)).Abs() <= InputGap
-}
-
-// reportAbandoned counts messages that still waited for a transform when the server closed their connection.
-func (s *Source) reportAbandoned(messages int) {
-	s.dispatcher.drops.Report(drops.ConnectionClosed, int64(messages), s.own.id, func() string {
-		return fmt.Sprintf("transforms in account %q: connection %d was closed while its messages waited",
-			s.account.name, s.own.id)
-	})
 }

@@ -98,7 +98,7 @@ func (h queueHost) Begin(account string) leaderqueue.Batch {
 		return nil
 	}
 	s := newServiceSource(h.Dispatcher, a)
-	s.sendsFor = forLeaderQueue
+	s.from.sendsFor = forLeaderQueue
 	return &queueBatch{source: s}
 }
 
@@ -123,22 +123,22 @@ func (b *queueBatch) Send(m *leaderqueue.Message) bool {
 		return b.sendPart(m)
 	}
 	isSent := false
-	s.deliverSplit(func() {
+	s.deliverer.splitter.deliverSplit(func() {
 		isSent = b.sendPart(m)
 		for part := m.Next; part != nil && isSent; part = part.Next {
 			b.entry = s.matcher.lookup(part.Subject)
 			isSent = !b.entry.leaderless && b.sendPart(part)
 		}
 		if !isSent { // all parts are sent again
-			s.split.excluded = append(s.split.excluded, s.account)
+			s.deliverer.splitter.current.excluded = append(s.deliverer.splitter.current.excluded, s.from.account)
 		}
 	})
 	return isSent
 }
 
 func (b *queueBatch) sendPart(m *leaderqueue.Message) bool {
-	b.message = streamCopy(b.source.account, m)
-	accepted := b.source.deliverEach(b.entry, &b.message).accepted
+	b.message = streamCopy(b.source.from.account, m)
+	accepted := b.source.deliverer.deliverEach(b.entry, &b.message).accepted
 	if !accepted && slices.ContainsFunc(b.entry.plain, isClosedWayToStream) {
 		return false
 	}

@@ -36,22 +36,25 @@ func (a *Account) impliedSubjects() (all, entry []string) {
 func (a *Account) refreshImplied() { a.leafs.SetImplied(a.impliedSubjects) }
 
 // EntrySubjectsKnown implements [interest.LeafWatcher].
-func (w *leafWatcher) EntrySubjectsKnown(subjects []string) { w.source.entrySubjects = subjects }
+func (w *leafWatcher) EntrySubjectsKnown(subjects []string) {
+	w.source.builder.entrySubjects = subjects
+}
 
 // EntrySubjectsChanged implements [interest.LeafWatcher]. The source relies on the change only after a round trip,
 // because the hub has chosen no entry server for the messages that are already on their way.
 func (w *leafWatcher) EntrySubjectsChanged(subjects []string) {
 	w.AfterRoundTrip(func() {
-		w.source.entrySubjects = subjects
-		w.source.account.interest.Invalidate()
+		w.source.builder.entrySubjects = subjects
+		w.source.from.account.interest.Invalidate()
 	})
 }
 
 // findEntryServer records whether the hub chooses an entry server for the subject, if that may be renamed.
-func (e *matchEntry) findEntryServer(s *Source) {
-	e.entryDenied = s.isLeaf() && s.leaf.EntryGroup != "" && !s.leaf.Gate.MayJoin(e.subject, s.leaf.EntryGroup)
+func (eb *entryBuilder) findEntryServer(e *matchEntry) {
+	link := eb.from.leaf
+	e.entryDenied = eb.from.isLeaf() && link.EntryGroup != "" && !link.Gate.MayJoin(e.subject, link.EntryGroup)
 	mayRename := e.mapping != nil || e.stage != nil
-	e.hasEntryServer = mayRename && slices.ContainsFunc(s.entrySubjects, func(pattern string) bool {
+	e.hasEntryServer = mayRename && slices.ContainsFunc(eb.entrySubjects, func(pattern string) bool {
 		return subject.Matches(pattern, e.subject)
 	})
 }

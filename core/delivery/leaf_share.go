@@ -4,36 +4,34 @@ import (
 	"bytes"
 	"cmp"
 	"hash/maphash"
-	"math"
 	"slices"
 
 	"github.com/trellismq/trellis/core/delivery/leafshare"
 	"github.com/trellismq/trellis/core/delivery/replypath"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
-	"github.com/trellismq/trellis/core/subject"
 )
 
 // This file finds the facts for package leafshare, and delivers the share of a message that falls to this server.
 
 // assignShare applies the mapping of e to a message from a leaf node connection, and sets the message's share and
 // queue groups. It returns the entry for the resulting subject, or nil if the message is left to another server.
-func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
+func (li *leafInput) assignShare(e *matchEntry, m *Message) *matchEntry {
 	if m.isRerouted() {
 		m.share = reroutedShare
-	} else if s.leaf.Spoke && s.peer.peer.forGroupsOnly(m.queues) {
+	} else if li.from.leaf.Spoke && li.from.peer.peer.forGroupsOnly(m.queues) {
 		m.share = leafshare.NoPlain
 	}
-	group := s.leaf.EntryGroup
+	group := li.from.leaf.EntryGroup
 	if e.entryDenied { // each server serves its own copy, as if it were alone
 		group = ""
 	}
 	m.arrival = leafshare.Arrival{Entry: entryChoice(e, m, group), Alone: group == ""}
 	renamed := false
-	if e.mapping != nil && !s.hasPassedMappings(m) {
+	if e.mapping != nil && !li.hasPassedMappings(m) {
 		if e.mapping.isRandom() {
 			m.arrival.Random = leafshare.RandomMapping
 		}
-		e = s.matcher.applyMapping(e)
+		e = li.matcher.applyMapping(e)
 		renamed = !bytes.Equal(e.subject, m.Subject)
 	}
 	if e == &droppedEntry {
@@ -44,7 +42,7 @@ func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
 	if m.arrival.Entry != leafshare.EntryHere && len(e.services) > 0 {
 		m.share |= leafshare.NoImports
 	}
-	if !s.routeRenamed(m, renamed) {
+	if !li.routeRenamed(m, renamed) {
 		return nil
 	}
 	return e
@@ -52,12 +50,12 @@ func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
 
 // reassignShare completes assignShare for an output of publish transforms, whose entry is e. It reports false if the
 // message is left to another server.
-func (p *Publisher) reassignShare(e *matchEntry, m *Message, published []byte) bool {
+func (li *leafInput) reassignShare(e *matchEntry, m *Message, published []byte) bool {
 	renamed := !bytes.Equal(m.Subject, published)
 	if renamed && m.StoredSubject != nil {
-		p.checkStoredSubject(e, m)
+		li.checkStoredSubject(e, m)
 	}
-	return p.source.routeRenamed(m, renamed)
+	return li.routeRenamed(m, renamed)
 }
 
 // entryChoice returns what the other side has chosen for m. e is the entry for the subject as it was sent, and group
@@ -74,9 +72,10 @@ func entryChoice(e *matchEntry, m *Message, group string) leafshare.Entry {
 
 // routeRenamed sets the share and the queue groups of a message that a mapping or a publish transform may have renamed.
 // It reports false if the message is left to another server. Repeating it changes nothing.
-func (s *Source) routeRenamed(m *Message, renamed bool) bool {
+func (li *leafInput) routeRenamed(m *Message, renamed bool) bool {
 	route := leafshare.Decide(leafshare.Facts{
-		Arrival: m.arrival, Share: m.share, Renamed: renamed, Clustered: s.leaf.EntryGroup != "" && !m.arrival.Alone,
+		Arrival: m.arrival, Share: m.share, Renamed: renamed,
+		Clustered: li.from.leaf.EntryGroup != "" && !m.arrival.Alone,
 	})
 	if route.Skip {
 		return false
@@ -88,22 +87,21 @@ func (s *Source) routeRenamed(m *Message, renamed bool) bool {
 	case leafshare.NoGroups:
 		m.queues = nil
 	case leafshare.KeptGroups:
-		m.queues = s.groupsOfKeptSubject(m)
+		m.queues = li.groupsOfKeptSubject(m)
 		if len(m.queues) == 0 && m.share&leafshare.NoPlain != 0 {
 			return false
 		}
 	}
 	if m.share&leafshare.ClusterGroups != 0 {
-		s.addEntryPrefix(m)
+		li.from.addEntryPrefix(m)
 	}
 	return true
 }
 
 // groupsOfKeptSubject returns the queue list for [leafshare.KeptGroups].
-func (s *Source) groupsOfKeptSubject(m *Message) (queues []byte) {
-	found := &s.matcher.result
-	s.account.interest.Match(subject.View(m.Subject), found)
-	isBehindHub := func(sub *Subscription) bool { return sub.target.leafLink() == s.leaf }
+func (li *leafInput) groupsOfKeptSubject(m *Message) (queues []byte) {
+	found := li.builder.match(li.from.account, m.Subject)
+	isBehindHub := func(sub *Subscription) bool { return sub.target.leafLink() == li.from.leaf }
 	for _, group := range found.Queues {
 		name := group.Queue
 		served := m.arrival.Entry == leafshare.EntryHere
@@ -119,13 +117,13 @@ func (s *Source) groupsOfKeptSubject(m *Message) (queues []byte) {
 
 // randomSource returns how the entry's publish transform may give equal messages of a leaf node connection different
 // subjects.
-func (e *matchEntry) randomSource(s *Source) leafshare.Random {
+func (eb *entryBuilder) randomSource(e *matchEntry) leafshare.Random {
 	isCached := e.rewrite != nil
 	isFixed := isCached && !e.rewrite.isRandom()
-	if !s.isLeaf() || isFixed {
+	if !eb.from.isLeaf() || isFixed {
 		return leafshare.RandomNone
 	}
-	renames := e.stage.Renames(s.account.name)
+	renames := e.stage.Renames(eb.from.account.name)
 	switch {
 	case len(renames.Sources) == 0:
 		return leafshare.RandomNone
@@ -154,27 +152,8 @@ func (p *Peer) forGroupsOnly(queues []byte) bool {
 // takesGroupsOnly reports whether the peer honours that mark without a trail. A hub does not.
 func (p *Peer) takesGroupsOnly() bool { return p.GroupsOnly && (p.Leaf == nil || !p.Leaf.Spoke) }
 
-// forShare returns the entry that has the destinations of m's share, given that of the usual delivery.
-func (e *matchEntry) forShare(s *Source, m *Message) *matchEntry {
-	if m.share == e.share {
-		return e
-	}
-	return s.matcher.lookupShare(m.share, e.subject)
-}
-
-// lookupShare is lookup for a share of a message that has passed its mappings and publish transforms.
-func (mt *matcher) lookupShare(sh leafshare.Share, subject []byte) *matchEntry {
-	if mt.shareCaches == nil {
-		mt.shareCaches = new([leafshare.NumShares]*matchCache)
-	}
-	if mt.shareCaches[sh] == nil {
-		mt.shareCaches[sh] = &matchCache{budget: mt.cache.budget, share: sh}
-	}
-	return mt.lookupIn(mt.shareCaches[sh], math.MaxInt, subject)
-}
-
 // inShare reports whether a subscription belongs to a share other than zero.
-func inShare(sh leafshare.Share, s *Source, sub *Subscription) bool {
+func inShare(sh leafshare.Share, from *profile, sub *Subscription) bool {
 	p := sub.target.peer
 	switch {
 	case sh&leafshare.Rerouting != 0:
@@ -183,7 +162,7 @@ func inShare(sh leafshare.Share, s *Source, sub *Subscription) bool {
 		return p == nil && sub.queue != ""
 	case p != nil && (p.Gateway != nil || p.Leaf != nil && p.Leaf.Spoke): // every server has a connection there
 		return sh&leafshare.ClusterGroups != 0
-	case p != nil && p.Leaf == nil && s.isLeaf():
+	case p != nil && p.Leaf == nil && from.isLeaf():
 		// A server without entry groups serves its subscribers from its own copy.
 		return p.GroupsOnly && (sh&leafshare.ClusterPlain != 0 || sh&leafshare.ClusterGroups != 0 && sub.queue != "")
 	}
@@ -206,11 +185,11 @@ func (p *Peer) excludesPlain(sh leafshare.Share) bool {
 var entrySeed = maphash.MakeSeed()
 
 // pinEntryGroup makes the source send all messages for an entry group the same way, which keeps them in order.
-func (g *queueGroup) pinEntryGroup(s *Source) {
+func (g *queueGroup) pinEntryGroup(from *profile) {
 	if g.preferred < 2 || !leafshare.IsEntryGroup(g.members[0].sub.queue) {
 		return
 	}
-	score := func(d destination) uint64 { return maphash.Comparable(entrySeed, [2]uint64{s.id(), d.sub.origin}) }
+	score := func(d destination) uint64 { return maphash.Comparable(entrySeed, [2]uint64{from.id(), d.sub.origin}) }
 	slices.SortFunc(g.members[:g.preferred], func(a, b destination) int { return cmp.Compare(score(a), score(b)) })
 	g.preferred = 1
 }
@@ -219,24 +198,3 @@ func (g *queueGroup) pinEntryGroup(s *Source) {
 // responder's server on that server's own connection to the hub. That connection may also be down. So the reply gets a
 // prefix, as between gateways, and the response returns through the entry server if it has no other way.
 var entryPrefix = [replypath.PrefixLen]byte([]byte(replypath.EntryPrefix))
-
-func (s *Source) addEntryPrefix(m *Message) {
-	if len(m.Reply) > 0 && m.replyPrefix == nil && !peerproto.IsAck(m.Reply) && s.dispatcher.gateways.Load() == nil {
-		m.replyPrefix, m.Tail = &entryPrefix, nil
-	}
-}
-
-// isEntryServer reports whether the source's peer is a server that adds and takes entry prefixes.
-func (s *Source) isEntryServer() bool {
-	return s.kind == KindRouter && s.peer.peer.GroupsOnly && s.dispatcher.gateways.Load() == nil
-}
-
-// hubWants reports whether a hub of this server has a plain subscription to a subject.
-func (s *Source) hubWants(name []byte) bool {
-	found := &s.matcher.result
-	s.account.interest.Match(subject.View(name), found)
-	return slices.ContainsFunc(found.Plain, func(sub *Subscription) bool {
-		link := sub.target.leafLink()
-		return link != nil && link.Spoke
-	})
-}

@@ -11,17 +11,16 @@ import (
 // under its delivery subject, which the user may publish to.
 
 // checkStoredSubject removes a stored subject that the leaf node may not present. e is the entry after mappings.
-func (p *Publisher) checkStoredSubject(e *matchEntry, m *Message) {
-	s := &p.source
+func (li *leafInput) checkStoredSubject(e *matchEntry, m *Message) {
 	switch {
 	case reserved.NoStoredSubject.Covers(e.subject), !subject.ValidSubscription(m.StoredSubject):
-	case s.leaf.Gate.MayPresent(m.StoredSubject):
+	case li.from.leaf.Gate.MayPresent(m.StoredSubject):
 		return
-	case !p.storedLogged:
-		p.storedLogged = true
-		s.sender.Errorf("Leafnode user may not publish to %.256q, the stored subject of a JetStream delivery; "+
+	case !li.storedLogged:
+		li.storedLogged = true
+		li.from.sender.Errorf("Leafnode user may not publish to %.256q, the stored subject of a JetStream delivery; "+
 			"such messages keep their delivery subject", m.StoredSubject)
 	}
 	m.StoredSubject = nil
-	s.classify(m)
+	li.batch.classify(m)
 }

@@ -35,7 +35,7 @@ type Message struct {
 	trail       peerproto.Trail            // the servers that have found no member of those groups
 	share       leafshare.Share            // of a routed message
 	audience    peerproto.Audience         // of a message that its stream gets later than its subscribers
-	kind        verdict.Kind               // set by Source.classify
+	kind        verdict.Kind               // set by sourceBatch.classify
 	arrival     leafshare.Arrival          // of a message from a leaf node connection
 	repeated    bool                       // a leaf node has already sent it in another of MQTT's forms
 	schedules   bool                       // it may define a schedule whose subjects need authorization

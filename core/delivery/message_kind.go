@@ -16,13 +16,13 @@ const deadLetterField, scheduledField = origin.ConsumerField, origin.SchedulerFi
 
 // classify sets the kind of a message that enters from a service, another server or a service import. A client's
 // message is always verdict.Published: it may not use the reply subjects of stored messages, and loses its origins.
-func (s *Source) classify(m *Message) {
+func (sb *sourceBatch) classify(m *Message) {
 	switch {
 	case m.StoredSubject != nil:
 		m.kind = verdict.ConsumerDelivery
 	case getresponse.IsMark(m.Reply):
 		m.kind = verdict.GetResponse
-	case m.HeaderSize > 0 && s.egress.active(): // only egress transforms tell a copy from a published message
+	case m.HeaderSize > 0 && sb.egressActive(): // only egress transforms tell a copy from a published message
 		m.kind = kindByHeader(m.Header())
 	default:
 		m.kind = verdict.Published

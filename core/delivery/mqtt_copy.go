@@ -52,13 +52,13 @@ func (m *Message) WithoutStoredCopy() *Message {
 
 // findOriginalStage reports whether the entry is for a stored or retained copy whose original subject has a publish
 // transform. It then makes that the entry's stage.
-func (e *matchEntry) findOriginalStage(s *Source, stages []pipeline.Stage) bool {
+func (eb *entryBuilder) findOriginalStage(e *matchEntry, stages []pipeline.Stage) bool {
 	_, original, ok := mqttcopy.CutStream(e.subject)
 	if !ok || e.firstStage > 0 || string(original) == mqttcopy.Withheld {
 		return false
 	}
 	for i := range stages {
-		if stages[i].Concerns(s.account.name, s.connType, original) {
+		if stages[i].Concerns(eb.from.account.name, eb.from.connType, original) {
 			e.stage, e.nextStage = &stages[i], i+1
 			return true
 		}
@@ -76,7 +76,7 @@ func (p *Publisher) publishCopy(e *matchEntry, m *Message) netio.Status {
 	e = p.finalEntry(name)
 	published := p.accept(e, m)
 	if p.inspect {
-		s.sender.Received(m, published)
+		s.from.sender.Received(m, published)
 	}
 	if needsAuthorization(e, m) && !p.authorize(e, m) {
 		return netio.More
@@ -86,12 +86,12 @@ func (p *Publisher) publishCopy(e *matchEntry, m *Message) netio.Status {
 	item := &p.queue.items[p.queue.head]
 	item.Subject, item.stage, item.nextStage = original, nil, 0
 
-	s.output.endRun()
-	results := &copyCollector{prefix: prefix, outer: s.observer}
-	s.observer = results
+	s.deliverer.output.endRun()
+	results := &copyCollector{prefix: prefix, outer: s.feedback.observer}
+	s.feedback.observer = results
 	status := p.finishQueued()
-	s.observer = results.outer
-	if len(results.messages) == 0 && len(m.Reply) > 0 && s.isLeaf() { // its MQTT client waits for the stream
+	s.feedback.observer = results.outer
+	if len(results.messages) == 0 && len(m.Reply) > 0 && s.from.isLeaf() { // its MQTT client waits for the stream
 		empty := m.withBlock(nil, nil)
 		empty.Subject = []byte(mqttcopy.Messages + mqttcopy.Withheld)
 		results.messages = append(results.messages, empty)
@@ -102,7 +102,7 @@ func (p *Publisher) publishCopy(e *matchEntry, m *Message) netio.Status {
 		}
 	}
 	if len(results.messages) > 1 {
-		s.deliverSplit(deliver)
+		s.deliverer.splitter.deliverSplit(deliver)
 	} else {
 		deliver()
 	}
@@ -138,8 +138,8 @@ func (c *copyCollector) Refused() {
 //
 // An MQTT client always misses it. Its codec would discard the message, and with a filter such as $share/g/# it would
 // take deliveries away from the server's own subscription in the queue group g.
-func (e *matchEntry) hidesInternal(s *Source, sub *Subscription) bool {
-	if !mqttcopy.IsInternal(e.subject) || (!s.stagesActive() && !isOfMQTTClient(sub)) {
+func (eb *entryBuilder) hidesInternal(e *matchEntry, sub *Subscription) bool {
+	if !mqttcopy.IsInternal(e.subject) || (!eb.batch.stagesActive() && !isOfMQTTClient(sub)) {
 		return false
 	}
 	if sub.shadowOf != nil {

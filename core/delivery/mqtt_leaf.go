@@ -66,14 +66,14 @@ func (m *Message) withheldUnless(allowed func(original []byte) bool) *Message {
 
 // admitCopy adjusts a message from the source's leaf node connection if MQTT has made it, and reports whether it may
 // be published. e is the entry after mappings.
-func (s *Source) admitCopy(e *matchEntry, m *Message) bool {
-	gate := s.leaf.Gate
+func (li *leafInput) admitCopy(e *matchEntry, m *Message) bool {
+	gate := li.from.leaf.Gate
 	switch {
 	case m.kind == verdict.ConsumerDelivery:
 		*m = *m.withheldUnless(gate.MayReceiveOriginal)
 	case m.HeaderSize == 0:
 	case header.HasPrefix(m.Subject, mqttcopy.Messages):
-		if block := s.blockForDomain(m.Subject[len(mqttcopy.Messages):], m.Header()); !bytes.Equal(block, m.Header()) {
+		if block := li.blockForDomain(m.Subject[len(mqttcopy.Messages):], m.Header()); !bytes.Equal(block, m.Header()) {
 			*m = *m.withBlock(block, m.Body())
 		}
 	case mqttcopy.IsInternal(m.Subject):
@@ -86,15 +86,15 @@ func (s *Source) admitCopy(e *matchEntry, m *Message) bool {
 }
 
 // blockForDomain returns the header block with which this side stores a copy from a leaf node connection.
-func (s *Source) blockForDomain(original, block []byte) []byte {
-	local, remote, separate := s.leaf.Gate.Domains()
+func (li *leafInput) blockForDomain(original, block []byte) []byte {
+	local, remote, separate := li.from.leaf.Gate.Domains()
 	if remote != "" && remote != local {
 		block = mqttcopy.QualifyID(block, ShortHash(remote))
 	}
 	if !separate {
 		return mqttcopy.WithoutDomain(block)
 	}
-	offers := s.account.pickOffers(original, block, nil, s.leaf)
+	offers := li.from.account.pickOffers(original, block, nil, li.from.leaf)
 	if len(offers) == 0 && !header.Has(block, mqttcopy.ShareField) {
 		return block
 	}

@@ -32,10 +32,10 @@ func (p *Publisher) PublishObserved(m *Message, o Observer) netio.Status {
 		return netio.Closed
 	}
 	s := &p.source
-	s.output.endRun()
+	s.deliverer.output.endRun()
 	inspect := p.inspect
-	s.observer, p.inspect = o, true
-	defer func() { s.observer, p.inspect = nil, inspect }()
+	s.feedback.observer, p.inspect = o, true
+	defer func() { s.feedback.observer, p.inspect = nil, inspect }()
 	status := p.Publish(m)
 	if status == netio.Parked {
 		status = p.Await()
@@ -43,7 +43,7 @@ func (p *Publisher) PublishObserved(m *Message, o Observer) netio.Status {
 	if status == netio.Closed || p.finishQueued() == netio.Closed {
 		return netio.Closed
 	}
-	s.output.endRun()
+	s.deliverer.output.endRun()
 	return netio.More
 }
 
@@ -68,18 +68,4 @@ func (p *Publisher) Denies(name []byte) bool {
 		return p.awaitDecision(e) == netio.Closed || p.Denies(name)
 	}
 	return e.denied
-}
-
-// withheld reports whether the observer keeps m from being delivered. A message that a mapping drops has no subject.
-func (s *Source) withheld(m *Message) bool {
-	return s.observer != nil && len(m.Subject) > 0 && !s.observer.Publishing(m)
-}
-
-func (s *Source) reportRefusal() {
-	if s.split != nil {
-		s.split.failure = partRejected
-	}
-	if s.observer != nil {
-		s.observer.Refused()
-	}
 }

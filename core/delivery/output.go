@@ -29,7 +29,10 @@ var writeCoalescing = fastpath.Enabled("write-coalescing")
 
 // output stages the bytes that one source sends in a batch, and writes them once per target.
 type output struct {
-	source   *Source
+	from   *profile
+	batch  *sourceBatch
+	egress *egress
+
 	own      staged // for the source's own target
 	byTarget map[*Target]*staged
 	touched  []*staged       // those with output in this batch
@@ -57,7 +60,7 @@ type output struct {
 
 // stagedFor returns the staging area for t.
 func (o *output) stagedFor(t *Target) *staged {
-	if t == o.source.own {
+	if t == o.from.own {
 		return &o.own
 	}
 	if st := o.byTarget[t]; st != nil {
@@ -76,7 +79,7 @@ func (o *output) flushCounts() {
 	o.endRun()
 	for _, d := range o.counted {
 		d.flushCount()
-		o.source.noteDelivery(d)
+		o.noteDelivery(d)
 	}
 	o.counted = emptied(o.counted)
 }
@@ -99,7 +102,7 @@ func (o *output) recordStaged() {
 		}
 	}
 	if o.sent.Messages > 0 {
-		o.source.account.AddSent(o.sent.Messages, o.sent.Bytes)
+		o.from.account.AddSent(o.sent.Messages, o.sent.Bytes)
 		o.sent = outbox.Traffic{}
 	}
 }
@@ -107,16 +110,16 @@ func (o *output) recordStaged() {
 // writeAll sends all staged output and frees its buffers. The system call is most of a small message's cost, so small
 // output is deferred until other sources have had the chance to add theirs.
 func (o *output) writeAll() {
-	s := o.source
 	o.recordStaged()
 	if len(o.touched) > maxPolledWrites {
-		s.link.Detach()
+		o.from.link.Detach()
 	}
-	if s.kind == KindService && len(o.touched) >= minParallelWrites && parallelWrites {
+	if o.from.kind == KindService && len(o.touched) >= minParallelWrites && parallelWrites {
 		o.writeParallel()
 	}
 	for _, st := range o.touched {
-		if st.size > 0 && st.size <= maxDeferredSize && st.target.service == nil && !s.link.Alone() && writeCoalescing {
+		isSmall := st.size > 0 && st.size <= maxDeferredSize
+		if isSmall && st.target.service == nil && !o.from.link.Alone() && writeCoalescing {
 			o.deferWrite(st)
 		}
 		o.writeRecorded(st)
@@ -158,7 +161,7 @@ func (o *output) deferWrite(st *staged) {
 	list := &o.deferred
 	if o.borrowedBatch != nil {
 		list = &o.borrowedBatch.Deferred
-	} else if batch := o.source.link.PollBatch(); batch != nil {
+	} else if batch := o.from.link.PollBatch(); batch != nil {
 		list = &batch.Deferred
 	}
 	if st.target.out.Defer(st.gather(), st.traffic, list, o.borrowedBatch != nil) {
@@ -168,8 +171,8 @@ func (o *output) deferWrite(st *staged) {
 
 // send passes bufs to the target of st. The caller has recorded them.
 func (o *output) send(st *staged, bufs [][]byte, n outbox.Traffic) {
-	s, t := o.source, st.target
-	if t.service != nil && s.kind == KindClient && n.Messages == 1 && o.callService(t, bufs[0]) {
+	t := st.target
+	if t.service != nil && o.from.kind == KindClient && n.Messages == 1 && o.callService(t, bufs[0]) {
 		t.out.Count(n)
 		clear(bufs)
 		return
@@ -178,9 +181,9 @@ func (o *output) send(st *staged, bufs [][]byte, n outbox.Traffic) {
 	switch {
 	case t.service != nil:
 		o.sendToService(st, bufs, n)
-	case t.out.TakesWaiters() && s.canWait() && outbox.Size(bufs) >= minRouteWait:
+	case t.out.TakesWaiters() && o.from.canWait() && outbox.Size(bufs) >= minRouteWait:
 		result = o.sendToRoute(st, bufs, n)
-	case o.canStall() && t != s.own && !s.dispatcher.limits.Load().NoStall:
+	case o.from.canStall() && t != o.from.own && !o.from.dispatcher.limits.Load().NoStall:
 		result = t.out.Send(bufs, n, o)
 	default:
 		result = t.out.Send(bufs, n, nil)
@@ -201,7 +204,7 @@ func (t *Target) noteResult(result outbox.Result, n outbox.Traffic) {
 
 // callService lets a service handle a single frame on this goroutine, and reports whether it did.
 func (o *output) callService(t *Target, frame []byte) bool {
-	link := o.source.link
+	link := o.from.link
 	shared := link.PollBatch() // with other connections, which must not be kept waiting
 	if link.Alone() {
 		shared = nil
@@ -215,18 +218,17 @@ func (o *output) callService(t *Target, frame []byte) bool {
 
 // scoreTry detaches a polled connection whose inline requests keep being slow, as with a store on a slow disk.
 func (o *output) scoreTry() {
-	s := o.source
 	switch {
-	case s.link.PollBatch() == nil:
+	case o.from.link.PollBatch() == nil:
 		return
-	case s.dispatcher.config.Clock.Now().UnixNano()-s.link.BatchTime > int64(slowTry):
+	case o.from.dispatcher.config.Clock.Now().UnixNano()-o.from.link.BatchTime > int64(slowTry):
 		o.slowScore += slowTryPenalty
 	case o.slowScore > 0:
 		o.slowScore--
 	}
 	if o.slowScore >= maxSlowScore {
 		o.slowScore = 0
-		s.link.Detach()
+		o.from.link.Detach()
 	}
 }
 
@@ -235,7 +237,7 @@ func (o *output) recordSent(t *Target, n outbox.Traffic) {
 	if n.Messages == 0 {
 		return
 	}
-	t.lastDelivery.Store(o.source.link.BatchTime)
+	t.lastDelivery.Store(o.from.link.BatchTime)
 	if t.service != nil {
 		return // accounts count only the traffic of connections
 	}
@@ -245,10 +247,10 @@ func (o *output) recordSent(t *Target, n outbox.Traffic) {
 		return
 	}
 	if t.peer != nil {
-		o.source.account.peerTraffic[t.kind].sent.Add(n)
+		o.from.account.peerTraffic[t.kind].sent.Add(n)
 	}
 	if o.crossAccount && t.subscriber != nil {
-		if a := t.subscriber.Account(); a != o.source.account.Account {
+		if a := t.subscriber.Account(); a != o.from.account.Account {
 			a.AddSent(n.Messages, n.Bytes)
 			return
 		}
@@ -260,4 +262,28 @@ func (o *output) recordSent(t *Target, n outbox.Traffic) {
 func emptied[T any](s []T) []T {
 	clear(s)
 	return s[:0]
+}
+
+// clearScratch drops the copies of messages, with which an idle source would keep a whole read buffer alive.
+func (o *output) clearScratch() {
+	if o.view != nil {
+		*o.view = Message{}
+	}
+	o.renamed.name = nil
+}
+
+// refersToClosed reports whether a target of the staging areas has been closed.
+func (o *output) refersToClosed() bool {
+	for t := range o.byTarget {
+		if t.closed.Load() {
+			return true
+		}
+	}
+	return false
+}
+
+func (o *output) dropCaches() {
+	o.byTarget = nil
+	o.view = nil
+	o.renamed = destination{}
 }

@@ -25,28 +25,30 @@ func (d *Dispatcher) SetPauseSender(send func(server string, r pause.Request)) {
 }
 
 // noteDelivery is called for each destination that has got messages, at the end of a batch.
-func (s *Source) noteDelivery(to *destination) {
+func (o *output) noteDelivery(to *destination) {
 	t := to.sub.target
 	switch {
-	case s.isPeer() && t.bundles != nil:
+	case o.from.isPeer() && t.bundles != nil:
 		outruns := to.staged.load.Heavy() && t.out.Overpaced()
 		if (outruns || t.out.Saturated()) && to.sub.takesBundles() {
-			s.dispatcher.askToPause(s, to)
+			o.from.dispatcher.askToPause(o.from, to)
 		}
 	case t.peer != nil && to.sub.account.paused.Any():
 		name := bytes.TrimSuffix(to.prefix, []byte(" "))
 		name = name[bytes.LastIndexByte(name, ' ')+1:]
 		a := to.sub.account
-		path := pause.Path{Table: &a.paused, Subject: subject.View(name), Via: t.leafLink(), OwnClients: a == s.account}
+		path := pause.Path{
+			Table: &a.paused, Subject: subject.View(name), Via: t.leafLink(), OwnClients: a == o.from.account,
+		}
 		p := path.Find()
 		if p == nil {
 			return
 		}
 		path.Subject = string(name)
-		if s.isLeaf() {
-			s.dispatcher.relayPause(s.leaf, a, path, p)
-		} else if s.canWait() {
-			s.output.paused = new(path)
+		if o.from.isLeaf() {
+			o.from.dispatcher.relayPause(o.from.leaf, a, path, p)
+		} else if o.from.canWait() {
+			o.paused = new(path)
 			if t.out.TakesWaiters() { // what it holds arrives in spite of the next pause, so it is kept short too
 				t.out.NoteProgress()
 			}
@@ -55,12 +57,12 @@ func (s *Source) noteDelivery(to *destination) {
 }
 
 // askToPause has the server behind s pause until its turn in the stream's inbox has come.
-func (d *Dispatcher) askToPause(s *Source, to *destination) {
-	if s.isLeaf() && s.leaf.Pauser == nil || !s.isLeaf() && !d.pauses.HasSender() {
+func (d *Dispatcher) askToPause(from *profile, to *destination) {
+	if from.isLeaf() && from.leaf.Pauser == nil || !from.isLeaf() && !d.pauses.HasSender() {
 		return
 	}
 	sub, stream := cmp.Or(to.shadow, to.sub), to.sub.target
-	key := askedPause{server: s.peer.peer.ID, leaf: s.leaf, account: sub.account, subject: sub.subject}
+	key := askedPause{server: from.peer.peer.ID, leaf: from.leaf, account: sub.account, subject: sub.subject}
 	d.pauses.StartOnce(key, func() { d.holdPause(key, stream) })
 }
 
@@ -100,17 +102,17 @@ func (d *Dispatcher) applyPause(r pause.Request, hub any) {
 }
 
 // awaitResumption holds a client after a batch of some bytes, while one of its subjects is paused.
-func (s *Source) awaitResumption(bytes int64) {
-	path, d := s.output.paused, s.dispatcher
-	s.output.paused = nil
-	for s.canWait() {
+func (o *output) awaitResumption(bytes int64) {
+	path, d := o.paused, o.from.dispatcher
+	o.paused = nil
+	for o.from.canWait() {
 		left, replaced := path.Delay(bytes, d.config.Clock.Now())
 		if left <= 0 {
 			return
 		}
-		s.output.stalls.Add(1)
+		o.stalls.Add(1)
 		d.stalls.Add(1)
-		if !d.config.Clock.Await(left, replaced, (*inboxWaiter)(&s.output).Done()) {
+		if !d.config.Clock.Await(left, replaced, (*inboxWaiter)(o).Done()) {
 			return
 		}
 	}

@@ -17,7 +17,7 @@ func (d *Dispatcher) FlushPeers(ctx context.Context) { d.peers.Start().Await(ctx
 func (a *Account) FlushHubs(ctx context.Context) {
 	var started roundtrip.Started
 	a.eachLeaf(func(w *leafWatcher) {
-		if w.source.leaf.Spoke {
+		if w.source.from.leaf.Spoke {
 			started = append(started, w.Flush())
 		}
 	})

@@ -12,7 +12,6 @@ import (
 	"github.com/trellismq/trellis/core/delivery/split"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
 	"github.com/trellismq/trellis/internal/base/rejection"
-	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // A peer closes a connection that brings a frame beyond its limits, which loses everybody's messages. So no such frame
@@ -66,7 +65,7 @@ func (d *destination) mayExceed(m *Message, queues []byte) bool {
 }
 
 // excess describes the limit of d's peer that m exceeds, or returns "".
-func (s *Source) excess(d *destination, m *Message, queues []byte) string {
+func (po *peerOutput) excess(d *destination, m *Message, queues []byte) string {
 	t := d.sub.target
 	l := t.peer.limits.Load()
 	if size := d.lineSize(m, queues); size > l.Line {
@@ -77,7 +76,7 @@ func (s *Source) excess(d *destination, m *Message, queues []byte) string {
 	if !t.headers.Load() {
 		size -= m.HeaderSize
 	}
-	if s.kind == KindClient && min(size, s.publishedSize(m)) > l.Payload {
+	if po.from.kind == KindClient && min(size, po.publishedSize(m)) > l.Payload {
 		limit = l.Payload
 	}
 	if size > limit {
@@ -88,67 +87,65 @@ func (s *Source) excess(d *destination, m *Message, queues []byte) string {
 }
 
 // publishedSize returns the size of a client's message. It leaves the header out if this server may have added to it.
-func (s *Source) publishedSize(m *Message) int {
-	if m.requester != nil || s.trace != nil || s.isMQTT() {
+func (po *peerOutput) publishedSize(m *Message) int {
+	if m.requester != nil || po.tracer.current != nil || po.from.isMQTT() {
 		return len(m.Body())
 	}
 	return len(m.Payload)
 }
 
-func (s *Source) isMQTT() bool { return s.connType == auth.MQTT || s.connType == auth.MQTTWS }
-
 // refuseExcess returns why d's peer cannot take m, which then counts as not accepted, or "" if it can. A response is
 // let through, because stageLarge sends an error in its place. So is a message that a transform replaces.
-func (s *Source) refuseExcess(d *destination, m *Message) string {
+func (po *peerOutput) refuseExcess(d *destination, m *Message) string {
 	if isResponse(m) || m.transformed.outputsOf(d.hook) != nil {
 		return ""
 	}
-	cause := s.excess(d, m, d.sub.key)
+	cause := po.excess(d, m, d.sub.key)
 	if cause != "" {
-		s.notePartLost(d, m)
-		s.logExcess(d, m, cause)
+		po.splitter.notePartLost(d, m)
+		po.logExcess(d, m, cause)
 	}
 	return cause
 }
 
 // reportExcess tells the sender of m that a peer could not take it, and reports whether m counts as accepted. A request
 // that no receiver has accepted gets a response.
-func (s *Source) reportExcess(e *matchEntry, m *Message, cause string, accepted bool) bool {
+func (dl *deliverer) reportExcess(e *matchEntry, m *Message, cause string, accepted bool) bool {
 	switch {
-	case s.isMQTT():
+	case dl.from.isMQTT():
 	case !accepted && len(m.Reply) > 0 && !peerproto.IsAck(m.Reply):
-		s.respondIn(e.account(s), m.Reply, errorreply.TooLarge(cause), nil)
+		dl.respondIn(e.account(dl.from), m.Reply, errorreply.TooLarge(cause), nil)
 		return true
-	case s.kind == KindClient && s.isConnection() && e.scope == nil:
-		s.sender.Rejected(m.Subject, nil, rejection.Refused.Because(cause).At("another server"))
+	case dl.from.kind == KindClient && dl.from.isConnection() && e.scope == nil:
+		dl.from.sender.Rejected(m.Subject, nil, rejection.Refused.Because(cause).At("another server"))
 	}
 	return accepted
 }
 
 // stageLarge is stageFrame for a message that may exceed the peer's limits.
-func (s *Source) stageLarge(d *destination, m *Message) {
+func (po *peerOutput) stageLarge(d *destination, m *Message) {
 	queues := d.queueList()
-	if d.frame != nil && d.lineSize(m, queues) > d.sub.target.peer.limits.Load().Line && s.excess(d, m, nil) == "" {
-		s.stageInParts(d, m)
+	if d.frame != nil && d.lineSize(m, queues) > d.sub.target.peer.limits.Load().Line && po.excess(d, m, nil) == "" {
+		po.stageInParts(d, m)
 		return
 	}
-	cause := s.excess(d, m, queues)
+	cause := po.excess(d, m, queues)
 	if cause == "" {
-		s.stageFrame(d, m)
+		po.stageFrame(d, m)
 		return
 	}
-	s.notePartLost(d, m)
-	s.logExcess(d, m, cause)
+	po.splitter.notePartLost(d, m)
+	po.logExcess(d, m, cause)
 	if isResponse(m) {
-		if failure := failedResponse(m, cause); s.excess(d, failure, queues) == "" {
-			s.stageFrame(d, failure)
+		if failure := failedResponse(m, cause); po.excess(d, failure, queues) == "" {
+			po.stageFrame(d, failure)
 		}
 	}
 }
 
 // stageInParts sends a message whose queue groups do not fit into one control line. Each further frame would reach
 // the plain subscribers again, unless it can be marked.
-func (s *Source) stageInParts(d *destination, m *Message) {
+func (po *peerOutput) stageInParts(d *destination, m *Message) {
 	f, p := d.frame, d.sub.target.peer
 	groups, marked := bytes.Split(bytes.Clone(f.queues), []byte{' '}), f.groupsOnly
 	if marked {
@@ -159,22 +156,23 @@ func (s *Source) stageInParts(d *destination, m *Message) {
 		var n int
 		f.queues, n = peerproto.AppendQueues(f.queues[:0], groups, marked, room)
 		if !first && (n == 0 || !marked && d.sub.queue == "") {
-			s.logExcess(d, m, fmt.Sprintf("the names of %d queue groups do not fit into the control line", len(groups)))
+			cause := fmt.Sprintf("the names of %d queue groups do not fit into the control line", len(groups))
+			po.logExcess(d, m, cause)
 			return
 		}
 		if n > 0 || d.sub.queue == "" {
-			s.stageFrame(d, m)
+			po.stageFrame(d, m)
 		}
 		groups, marked = groups[n:], f.groupsOnly || p.takesGroupsOnly()
 	}
 }
 
-func (s *Source) logExcess(d *destination, m *Message, cause string) {
-	t, now := d.sub.target, s.link.BatchTime
-	s.dispatcher.drops.Count(drops.TooLarge, 1)
+func (po *peerOutput) logExcess(d *destination, m *Message, cause string) {
+	t, now := d.sub.target, po.from.link.BatchTime
+	po.from.dispatcher.drops.Count(drops.TooLarge, 1)
 	last := t.peer.excessLogged.Load()
 	if now-last >= int64(refusalLogInterval) && t.peer.excessLogged.CompareAndSwap(last, now) {
-		s.dispatcher.config.Log.Errorf("A message on %.256q in account %q is not sent to %.256q: %s",
+		po.from.dispatcher.config.Log.Errorf("A message on %.256q in account %q is not sent to %.256q: %s",
 			m.Subject, d.sub.account.name, t.peer.Name, cause)
 	}
 }

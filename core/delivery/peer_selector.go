@@ -49,7 +49,7 @@ func (d *Dispatcher) AwaitRouteEpoch(ctx context.Context, epoch uint64) {
 	sources := slices.Collect(maps.Keys(d.sweeper.sources))
 	d.sweeper.mu.Unlock()
 	for {
-		sources = slices.DeleteFunc(sources, func(s *Source) bool { return s.hasReached(epoch) })
+		sources = slices.DeleteFunc(sources, func(guard *cacheGuard) bool { return guard.hasReached(epoch) })
 		if len(sources) == 0 || !d.config.Clock.Sleep(ctx, batchPollInterval) {
 			return
 		}
@@ -57,41 +57,41 @@ func (d *Dispatcher) AwaitRouteEpoch(ctx context.Context, epoch uint64) {
 }
 
 // hasReached reports whether the source is not in a batch that began before epoch. Any goroutine may call it.
-func (s *Source) hasReached(epoch uint64) bool {
-	if s.routeEpoch.Load() >= epoch {
+func (cg *cacheGuard) hasReached(epoch uint64) bool {
+	if cg.routeEpoch.Load() >= epoch {
 		return true
 	}
-	idle := s.inUse.TryLock()
+	idle := cg.inUse.TryLock()
 	if idle {
-		s.unlock()
+		cg.unlock()
 	}
 	return idle
 }
 
 // followRouteEpoch applies the changes of all selectors at the start of a batch.
-func (s *Source) followRouteEpoch() {
-	if epoch := s.dispatcher.routeEpoch.Load(); epoch != s.routeEpoch.Load() {
-		s.routeEpoch.Store(epoch)
-		s.Invalidate()
+func (cg *cacheGuard) followRouteEpoch() {
+	if epoch := cg.from.dispatcher.routeEpoch.Load(); epoch != cg.routeEpoch.Load() {
+		cg.routeEpoch.Store(epoch)
+		cg.batch.invalidate()
 	}
 }
 
 // targetFor returns the connection on which the source sends the messages for a subscription.
-func (s *Source) targetFor(sub *Subscription) *Target {
+func (cg *cacheGuard) targetFor(sub *Subscription) *Target {
 	p := sub.target.peer
 	if p == nil || p.Routes == nil {
 		return sub.target
 	}
-	if s.inBatch && !s.swept { // its first batch, which AwaitRouteEpoch has to wait for too
-		s.setSwept(true)
-		s.routeEpoch.Store(s.dispatcher.routeEpoch.Load())
+	if cg.batch.inBatch && !cg.swept { // its first batch, which AwaitRouteEpoch has to wait for too
+		cg.setSwept(true)
+		cg.routeEpoch.Store(cg.from.dispatcher.routeEpoch.Load())
 	}
 	selection := p.Routes.selection.Load()
 	if selection == nil {
 		return sub.target
 	}
 	routes := selection.current
-	if s.routeEpoch.Load() < selection.epoch {
+	if cg.routeEpoch.Load() < selection.epoch {
 		routes = selection.previous
 	}
 	if t := routes(sub.account.name); t != nil {

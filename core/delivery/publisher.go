@@ -1,11 +1,9 @@
 package delivery
 
 import (
-	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/netio"
-	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -21,18 +19,18 @@ type Publisher struct {
 	inspect bool // set whenever acks is
 
 	timeouts  pipeline.Timeouts // of its publish transforms
-	mqttForms *mqttcopy.Forms   // of a leaf node connection; nil until countMQTTForm needs it
-
-	storedLogged     bool // a leaf node's forbidden stored subject has been logged
-	delegationLogged bool // so has a forbidden subject in one of its requests
+	leafInput leafInput         // used only by a leaf node connection
 }
 
 // Init prepares the publisher.
 func (p *Publisher) Init(d *Dispatcher, c SourceConfig, sender Sender) {
 	p.source.Init(d, c)
-	p.source.sender = sender
-	if !p.source.isLeaf() {
-		p.source.sendsFor = forClient
+	s := &p.source
+	s.from.sender = sender
+	if s.from.isLeaf() {
+		p.leafInput = leafInput{from: &s.from, batch: &s.batch, builder: &s.builder, matcher: &s.matcher}
+	} else {
+		s.from.sendsFor = forClient
 	}
 }
 
@@ -47,7 +45,7 @@ func (p *Publisher) SetModes(acks, inspect bool) { p.acks, p.inspect = acks, ack
 // It returns Closed if it has waited itself, and the connection has closed meanwhile.
 func (p *Publisher) Publish(m *Message) netio.Status {
 	if m.HeaderSize > 0 {
-		m = p.source.screenHeader(m)
+		m = p.source.publishCheck.screenHeader(m)
 	}
 	mt := &p.source.matcher
 	e := mt.lookup(m.Subject)
@@ -55,11 +53,11 @@ func (p *Publisher) Publish(m *Message) netio.Status {
 		e = mt.applyMapping(e)
 	}
 	// The usual message needs no trace, inspection or authorization, and follows none that waits for a transform.
-	if !p.inspect && !p.queue.busy() && !needsAuthorization(e, m) && !p.source.mayTrace(m) {
-		if next := e.final(&p.source); next != nil {
+	if !p.inspect && !p.queue.busy() && !needsAuthorization(e, m) && !p.source.tracer.mayTrace(m) {
+		if next := e.final(&p.source.batch); next != nil {
 			p.accept(next, m)
-			if !p.source.deliver(next, m) && len(m.Reply) > 0 {
-				p.source.sender.NoResponders(m.Subject, m.Reply)
+			if !p.source.deliverer.deliver(next, m) && len(m.Reply) > 0 {
+				p.source.from.sender.NoResponders(m.Subject, m.Reply)
 			}
 			return netio.More
 		}
@@ -67,8 +65,8 @@ func (p *Publisher) Publish(m *Message) netio.Status {
 	if e.decidable && p.mustAsk(e) {
 		return p.publishWhenDecided(e, m)
 	}
-	if p.source.observer != nil {
-		p.source.observer.Mapped(e.subject)
+	if p.source.feedback.observer != nil {
+		p.source.feedback.observer.Mapped(e.subject)
 	}
 	status := p.publishOrQueue(e, m)
 	m.delegated = false // authorize marks a response, and the caller reuses m for its next message
@@ -97,7 +95,7 @@ func (p *Publisher) End() {
 	p.source.End()
 	if p.queue != nil {
 		if p.queue.busy() {
-			p.source.reportAbandoned(p.queue.unfinished())
+			p.source.feedback.reportAbandoned(p.queue.unfinished())
 		}
 		p.queue.release()
 		p.queue = nil
@@ -116,9 +114,8 @@ func (p *Publisher) FindReplySubscription(reply []byte) *Subscription {
 		return nil
 	}
 	s := &p.source
-	s.account.interest.Match(subject.View(reply), &s.matcher.result)
-	for _, sub := range s.matcher.result.Plain {
-		if sub.target == s.own {
+	for _, sub := range s.builder.match(s.from.account, reply).Plain {
+		if sub.target == s.from.own {
 			return sub
 		}
 	}
@@ -129,7 +126,7 @@ func (p *Publisher) FindReplySubscription(reply []byte) *Subscription {
 func (p *Publisher) accept(e *matchEntry, m *Message) (published []byte) {
 	s := &p.source
 	published = m.Subject
-	m.Account, m.Subject, m.Connection = s.account.name, e.subject, s.own.id
+	m.Account, m.Subject, m.Connection = s.from.account.name, e.subject, s.from.own.id
 	s.count(m)
 	return published
 }
@@ -137,7 +134,7 @@ func (p *Publisher) accept(e *matchEntry, m *Message) (published []byte) {
 // publishDirect publishes a message that no publish transform applies to.
 func (p *Publisher) publishDirect(e *matchEntry, m *Message) {
 	published := p.accept(e, m)
-	if p.source.mayTrace(m) {
+	if p.source.tracer.mayTrace(m) {
 		p.withTrace(e, m, published, func() { p.publishChecked(e, m, published) })
 	} else {
 		p.publishChecked(e, m, published)
@@ -148,27 +145,27 @@ func (p *Publisher) publishDirect(e *matchEntry, m *Message) {
 func (p *Publisher) publishChecked(e *matchEntry, m *Message, published []byte) {
 	s := &p.source
 	if p.inspect {
-		s.sender.Received(m, published)
+		s.from.sender.Received(m, published)
 	}
-	if needsAuthorization(e, m) && !p.authorize(e, m) || s.withheld(m) {
+	if needsAuthorization(e, m) && !p.authorize(e, m) || s.feedback.withheld(m) {
 		return
 	}
-	hooked, rejections := e.hooked, s.egress.rejections
+	hooked, rejections := e.hooked, s.feedback.rejections
 	if p.acks && !hooked {
-		s.sender.Accepted()
+		s.from.sender.Accepted()
 	}
-	refusedCommands := s.refusedCommands
-	accepted := s.deliverTraceable(e, m)
-	if e.denied && s.refusedCommands != refusedCommands { // allow_responses has let it in
-		s.sender.DeniedSubject(m.Subject)
+	refusedCommands := s.feedback.refusedCommands
+	accepted := s.deliverer.deliverTraceable(e, m)
+	if e.denied && s.feedback.refusedCommands != refusedCommands { // allow_responses has let it in
+		s.from.sender.DeniedSubject(m.Subject)
 	}
 	if p.acks && hooked { // an egress hook may still reject the message
-		if s.output.endRun(); s.egress.rejections == rejections {
-			s.sender.Accepted()
+		if s.deliverer.output.endRun(); s.feedback.rejections == rejections {
+			s.from.sender.Accepted()
 		}
 	}
 	if !accepted && len(m.Reply) > 0 {
-		s.sender.NoResponders(m.Subject, m.Reply)
+		s.from.sender.NoResponders(m.Subject, m.Reply)
 	}
 }
 
@@ -177,7 +174,7 @@ func (p *Publisher) publishOrQueue(e *matchEntry, m *Message) netio.Status {
 	if e.transformsOriginal {
 		return p.publishCopy(e, m)
 	}
-	if e.stage != nil && p.source.mayTrace(m) && msgtrace.Requested(m.Header()) {
+	if e.stage != nil && p.source.tracer.mayTrace(m) && msgtrace.Requested(m.Header()) {
 		return p.publishTraced(e, m)
 	}
 	unauthorized := needsAuthorization(e, m)
@@ -193,7 +190,7 @@ func (p *Publisher) publishOrQueue(e *matchEntry, m *Message) netio.Status {
 	}
 	published := p.accept(e, m)
 	if p.inspect {
-		p.source.sender.Received(m, published)
+		p.source.from.sender.Received(m, published)
 	}
 	if unauthorized && !p.authorize(e, m) {
 		return netio.More
@@ -210,9 +207,9 @@ func (p *Publisher) publishOrQueue(e *matchEntry, m *Message) netio.Status {
 
 // publishRewritten applies a cached rewrite. Usually that yields one message to which no further transform applies.
 func (p *Publisher) publishRewritten(e *matchEntry, m *Message, published []byte) netio.Status {
-	i := e.rewrite.draw(&p.source)
+	i := e.rewrite.draw(&p.source.deliverer.random)
 	if o := &e.rewrite.outcomes[i]; len(o.entries) == 1 && !o.perMessage && inlineRewrite {
-		if next := o.entries[0].refreshed(&p.source); next.stage == nil {
+		if next := p.source.matcher.refreshed(o.entries[0]); next.stage == nil {
 			m.Subject = next.subject
 			result := publishResult{subject: published}
 			p.deliverTransformed(next, m, &result)
@@ -246,20 +243,20 @@ func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publis
 		result.rejected = true
 		return
 	}
-	if s.withheld(m) {
+	if s.feedback.withheld(m) {
 		return
 	}
-	if s.isLeaf() && !p.reassignShare(e, m, result.subject) {
+	if s.from.isLeaf() && !p.leafInput.reassignShare(e, m, result.subject) {
 		return
 	}
-	rejections, accepted := s.egress.rejections, false
+	rejections, accepted := s.feedback.rejections, false
 	switch {
-	case s.trace != nil:
-		accepted = s.deliverTracedOutput(e, m, result.subject)
-	case s.mayTrace(m):
-		p.withTrace(e, m, result.subject, func() { accepted = s.deliverTraceable(e, m) })
+	case s.tracer.current != nil:
+		accepted = s.deliverer.deliverTracedOutput(e, m, result.subject)
+	case s.tracer.mayTrace(m):
+		p.withTrace(e, m, result.subject, func() { accepted = s.deliverer.deliverTraceable(e, m) })
 	default:
-		accepted = s.deliverStored(e, m).accepted
+		accepted = s.deliverer.deliverStored(e, m).accepted
 	}
 	if accepted {
 		result.delivered = true
@@ -267,8 +264,8 @@ func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publis
 		result.undelivered = true
 	}
 	if e.hooked && p.acks { // the acknowledgement depends on the egress hooks
-		s.output.endRun()
-		result.rejected = result.rejected || s.egress.rejections != rejections
+		s.deliverer.output.endRun()
+		result.rejected = result.rejected || s.feedback.rejections != rejections
 	}
 }
 
@@ -278,10 +275,10 @@ func (p *Publisher) complete(result *publishResult, last *Message) {
 		return
 	}
 	if p.acks {
-		p.source.sender.Accepted()
+		p.source.from.sender.Accepted()
 	}
 	if result.undelivered && !result.delivered && len(last.Reply) > 0 {
-		p.source.sender.NoResponders(last.Subject, last.Reply)
+		p.source.from.sender.NoResponders(last.Subject, last.Reply)
 	}
 }
 
@@ -302,7 +299,7 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 	it.kind = m.kind
 	it.delegated = m.delegated
 	it.HeaderSize, it.Payload, it.Tail = m.HeaderSize, m.Payload, m.Tail
-	if p.source.isLeaf() {
+	if p.source.from.isLeaf() {
 		it.StoredSubject, it.queues = m.StoredSubject, m.queues
 		it.share, it.replyPrefix = m.share, m.replyPrefix
 		it.arrival = m.arrival
@@ -326,24 +323,24 @@ func needsAuthorization(e *matchEntry, m *Message) bool {
 // the sender's rights to a request for a consumer.
 func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 	s := &p.source
-	switch delegated := s.deniedDelegation(e, m); {
+	switch delegated := s.publishCheck.deniedDelegation(e, m); {
 	case e.closed:
 		p.refuseClosed(e)
 		return false
-	case e.reserved, e.denied && !e.useResponse(s, m):
-		s.trace.Refuse(s.sender.DeniedSubject(m.Subject))
-	case s.deniesReply(m.Reply):
-		s.trace.Refuse(s.sender.DeniedReply(m.Reply))
-	case delegated != nil && s.isLeaf(): // a violation would let any of its clients end the connection
-		p.logDelegation(m.Subject, delegated)
+	case e.reserved, e.denied && !e.useResponse(&s.from, m):
+		s.tracer.current.Refuse(s.from.sender.DeniedSubject(m.Subject))
+	case s.publishCheck.deniesReply(m.Reply):
+		s.tracer.current.Refuse(s.from.sender.DeniedReply(m.Reply))
+	case delegated != nil && s.from.isLeaf(): // a violation would let any of its clients end the connection
+		p.leafInput.logDelegation(m.Subject, delegated)
 	case delegated != nil:
-		s.trace.Refuse(s.sender.DeniedSubject(delegated))
+		s.tracer.current.Refuse(s.from.sender.DeniedSubject(delegated))
 	case e.delegation == createsConsumer:
-		s.addUserRights(m)
+		s.publishCheck.addUserRights(m)
 		return true
 	default:
 		return true
 	}
-	s.reportRefusal()
+	s.feedback.reportRefusal()
 	return false
 }

@@ -17,7 +17,7 @@ type unpinWaiters struct{ channels sync.Map }
 
 // pin reports false if the queue member has been removed. Otherwise the pin lasts until the output is written.
 func (o *output) pin(sub *Subscription) bool {
-	if sub.target.subscriber == nil || sub.target == o.source.own { // no PONG can overtake those messages
+	if sub.target.subscriber == nil || sub.target == o.from.own { // no PONG can overtake those messages
 		return true
 	}
 	sub.pins.Add(1)
@@ -48,7 +48,7 @@ func (o *output) unpin(sub *Subscription) {
 	if left > 0 || !sub.closed.Load() {
 		return
 	}
-	waiter, found := o.source.dispatcher.unpinned.channels.LoadAndDelete(sub)
+	waiter, found := o.from.dispatcher.unpinned.channels.LoadAndDelete(sub)
 	if found {
 		close(waiter.(chan struct{}))
 	}

@@ -19,10 +19,3 @@ func (t *Target) isReader() bool { return t != nil && t.subscriber != nil && t.r
 
 // IsReaderSubject reports whether a subject is one on which readers get their responses and deliveries.
 func IsReaderSubject(name []byte) bool { return header.HasPrefix(name, reserved.ReaderInbox+".") }
-
-// carriesReaderTraffic reports whether a message on a reader's subject may pass from a source to a subscription. No
-// client may send one, and no other client, stream or account may get it.
-func (s *Source) carriesReaderTraffic(sub *Subscription) bool {
-	towardsReader := sub.target.isReader() || sub.target.peer != nil
-	return s.kind != KindClient && sub.shadowOf == nil && towardsReader
-}

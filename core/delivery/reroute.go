@@ -25,6 +25,16 @@ const (
 	reroutingShare = leafshare.NoPlain | leafshare.NoImports | leafshare.Rerouting
 )
 
+// rerouter sends a peer's message on for the queue groups that no member here has taken. It has no state.
+type rerouter struct {
+	from        *profile
+	readerCheck *readerCheck
+	builder     *entryBuilder
+	deliverer   *deliverer
+	random      *randomness
+	peers       *peerOutput
+}
+
 // forRerouted reports whether the entry is for rerouted messages. Their streams have got the first frame.
 func (e *matchEntry) forRerouted() bool { return e.share&(leafshare.Rerouted|leafshare.Rerouting) != 0 }
 
@@ -47,59 +57,60 @@ func (m *Message) repeatsTransforms(e *matchEntry) bool {
 
 // withoutReturn returns m with this server in its trail. Otherwise a publisher that has turned echo off could get its
 // own message back as a queue member.
-func (s *Source) withoutReturn(m *Message) *Message {
+func (dl *deliverer) withoutReturn(m *Message) *Message {
 	marked := *m
-	marked.trail = peerproto.Trail(s.arena.Alloc(peerproto.TrailHashSize+1)).With(peerproto.ViaRoute, s.dispatcher.hash)
+	empty := peerproto.Trail(dl.batch.arena.Alloc(peerproto.TrailHashSize + 1))
+	marked.trail = empty.With(peerproto.ViaRoute, dl.from.dispatcher.hash)
 	return &marked
 }
 
 // mayNeedRerouting reports whether m names a group that the quick delivery for the shape of e would not serve.
-func (e *matchEntry) mayNeedRerouting(s *Source, m *Message) bool {
+func (e *matchEntry) mayNeedRerouting(from *profile, m *Message) bool {
 	isServed := e.shape == shapeQueue && string(m.queues) == e.queues[0].name()
-	return !isServed && e.routed(s) && (string(m.queues) != string(everyQueue) || e.mayMissGroups(s))
+	return !isServed && e.routed(from) && (string(m.queues) != string(everyQueue) || e.mayMissGroups(from))
 }
 
 // reroute sends m on for the groups that were left to this server, and that offerAll has not served.
-func (s *Source) reroute(e *matchEntry, m *Message, served int) offerResult {
+func (rr *rerouter) reroute(e *matchEntry, m *Message, served int) offerResult {
 	owed := m.queues
 	switch {
 	case m.share&leafshare.Rerouting != 0, m.trail.Full():
 		return offerResult{}
-	case string(owed) == string(everyQueue) && e.mayMissGroups(s):
-		return s.leaveOtherGroupsToHub(e, m)
+	case string(owed) == string(everyQueue) && e.mayMissGroups(rr.from):
+		return rr.leaveOtherGroupsToHub(e, m)
 	case string(owed) == string(everyQueue): // it was renamed here, so no other server has chosen a group
 		return offerResult{}
 	case served == peerproto.CountQueues(owed):
 		return offerResult{}
 	}
-	unserved := s.unservedGroups(e, m, owed)
+	unserved := rr.unservedGroups(e, m, owed)
 	if len(unserved) == 0 {
 		return offerResult{}
 	}
-	next := s.rerouted(m, unserved)
-	return offerResult{accepted: s.deliverTraceable(e, &next)}
+	next := rr.rerouted(m, unserved)
+	return offerResult{accepted: rr.deliverer.deliverTraceable(e, &next)}
 }
 
 // rerouted returns m as this server sends it on for some groups.
-func (s *Source) rerouted(m *Message, queues []byte) Message {
+func (rr *rerouter) rerouted(m *Message, queues []byte) Message {
 	next := *m
 	next.queues = queues
 	next.share = reroutingShare
-	next.trail = s.extendedTrail(m)
+	next.trail = rr.extendedTrail(m)
 	next.phase = nil
 	next.transformed = nil // those are the results for the destinations of its entry
-	if s.isSpoke() {
-		s.addEntryPrefix(&next)
+	if rr.from.isSpoke() {
+		rr.from.addEntryPrefix(&next)
 	}
 	return next
 }
 
 // unservedGroups returns the groups of a queue list that no member has taken m for.
-func (s *Source) unservedGroups(e *matchEntry, m *Message, queues []byte) (unserved []byte) {
+func (rr *rerouter) unservedGroups(e *matchEntry, m *Message, queues []byte) (unserved []byte) {
 	for name := range bytes.SplitSeq(queues, []byte{' '}) {
 		isServed := func(g queueGroup) bool { return g.served && g.name() == string(name) }
 		switch {
-		case s.isLeaf() && string(name) == s.leaf.EntryGroup: // this server itself is the member
+		case rr.from.isLeaf() && string(name) == rr.from.leaf.EntryGroup: // this server itself is the member
 		case !m.phase.servesGroup(string(name)):
 		case slices.ContainsFunc(e.queues, isServed), peerproto.HasQueue(unserved, string(name)):
 		default:
@@ -110,39 +121,39 @@ func (s *Source) unservedGroups(e *matchEntry, m *Message, queues []byte) (unser
 }
 
 // extendedTrail returns the trail of m with this server at its end.
-func (s *Source) extendedTrail(m *Message) peerproto.Trail {
+func (rr *rerouter) extendedTrail(m *Message) peerproto.Trail {
 	trail := slices.Clone(m.trail)
-	if from := s.peer.peer; !from.Reroutes { // it may have tried its own members
+	if from := rr.from.peer.peer; !from.Reroutes { // it may have tried its own members
 		trail = trail.With(peerproto.ViaRoute, from.hash)
 	}
 	via := peerproto.ViaRoute
 	switch {
-	case s.isSpoke():
+	case rr.from.isSpoke():
 		via = peerproto.ViaHub
-	case s.kind == KindLeaf:
+	case rr.from.kind == KindLeaf:
 		via = peerproto.ViaLeaf
-	case s.kind == KindGateway:
+	case rr.from.kind == KindGateway:
 		via = peerproto.ViaGateway
-	case len(s.cluster) > 0, m.share == leafshare.NoPlain: // only an entry server marks a frame that has no trail
+	case len(rr.from.cluster) > 0, m.share == leafshare.NoPlain: // only an entry server marks a frame that has no trail
 		via = peerproto.ViaRouteFromLeaf
 	}
-	return trail.With(via, s.dispatcher.hash)
+	return trail.With(via, rr.from.dispatcher.hash)
 }
 
 // reachesForRerouting is reaches for the queue subscription of a peer, in any direction.
-func (e *matchEntry) reachesForRerouting(s *Source, sub *Subscription) bool {
+func (eb *entryBuilder) reachesForRerouting(e *matchEntry, sub *Subscription) bool {
 	if sub.target.peer.Leaf != nil {
-		return e.reachesLeaf(s, sub)
+		return eb.reachesLeaf(e, sub)
 	}
 	return sub.target.peer.maySend(e.subject, sub.queue)
 }
 
 // prepareRerouting records what olderPeerTakes must know of a group, given all its subscriptions.
-func (g *queueGroup) prepareRerouting(s *Source, subs []*Subscription) {
+func (eb *entryBuilder) prepareRerouting(g *queueGroup, subs []*Subscription) {
 	g.announced = slices.ContainsFunc(subs, (*Subscription).announced)
 	for i := range g.members {
 		d := &g.members[i]
-		d.hasPlain = slices.ContainsFunc(s.matcher.result.Plain, func(plain *Subscription) bool {
+		d.hasPlain = slices.ContainsFunc(eb.result.Plain, func(plain *Subscription) bool {
 			return plain.target.peer != nil && plain.target.peer.ID == d.sub.target.peer.ID
 		})
 	}
@@ -162,7 +173,7 @@ const (
 )
 
 // offerToNextServer is offerGroup for a message that this server reroutes.
-func (s *Source) offerToNextServer(g *queueGroup, m *Message) offerResult {
+func (rr *rerouter) offerToNextServer(g *queueGroup, m *Message) offerResult {
 	type candidate struct {
 		*destination
 		rank      rerouteRank
@@ -170,10 +181,10 @@ func (s *Source) offerToNextServer(g *queueGroup, m *Message) offerResult {
 		distance  int32
 	}
 	var candidates []candidate
-	start := s.randomBelow(len(g.members))
+	start := rr.random.below(len(g.members))
 	for i := range g.members {
 		c := candidate{destination: &g.members[(start+i)%len(g.members)]}
-		c.rank = s.rankForRerouting(g, c.destination, m.trail)
+		c.rank = rr.rankForRerouting(g, c.destination, m.trail)
 		c.lastVisit = m.trail.LastVisit(c.sub.target.peer.hash)
 		if gateway := c.sub.target.peer.Gateway; gateway != nil {
 			c.distance = gateway.Distance.Load()
@@ -187,39 +198,39 @@ func (s *Source) offerToNextServer(g *queueGroup, m *Message) offerResult {
 			cmp.Compare(a.rank, b.rank), cmp.Compare(a.lastVisit, b.lastVisit), cmp.Compare(a.distance, b.distance),
 		)
 	})
-	if len(candidates) > 0 && s.returnsToSender(g, m) {
-		s.returnToSender(g, m)
+	if len(candidates) > 0 && rr.returnsToSender(g, m) {
+		rr.returnToSender(g, m)
 		return offerResult{accepted: true}
 	}
 	var result offerResult
 	for i := 0; i < len(candidates) && !result.accepted; i++ {
-		result = result.merge(s.offer(candidates[i].destination, m))
+		result = result.merge(rr.deliverer.offer(candidates[i].destination, m))
 	}
 	return result
 }
 
 // returnsToSender reports whether m is a request that the server which has sent it should reroute itself. Only that
 // server's connections are sure to carry the interest in the reply subject ahead of the request.
-func (s *Source) returnsToSender(g *queueGroup, m *Message) bool {
-	from := s.peer.peer
-	return len(m.Reply) > 0 && !peerproto.IsAck(m.Reply) && s.kind == KindRouter && from.Reroutes &&
+func (rr *rerouter) returnsToSender(g *queueGroup, m *Message) bool {
+	from := rr.from.peer.peer
+	return len(m.Reply) > 0 && !peerproto.IsAck(m.Reply) && rr.from.kind == KindRouter && from.Reroutes &&
 		!m.trail.Has(from.hash) && from.maySend(m.Subject, g.name())
 }
 
-func (s *Source) returnToSender(g *queueGroup, m *Message) {
-	d := new(matchEntry).directTo(s, s.peer, s.account, m.Subject)
+func (rr *rerouter) returnToSender(g *queueGroup, m *Message) {
+	d := rr.builder.directTo(new(matchEntry), rr.from.peer, rr.from.account, m.Subject)
 	d.frame = &peerFrame{groupsOnly: true, queues: []byte(g.name() + " " + g.name())}
-	s.stageForPeer(d, m)
+	rr.peers.stageForPeer(d, m)
 }
 
-func (s *Source) rankForRerouting(g *queueGroup, d *destination, trail peerproto.Trail) rerouteRank {
+func (rr *rerouter) rankForRerouting(g *queueGroup, d *destination, trail peerproto.Trail) rerouteRank {
 	p := d.sub.target.peer
 	tried := trail.Has(p.hash)
 	leadsFurther := p.Leaf != nil || p.Gateway != nil || d.sub.leaf
 	switch {
-	case !p.Reroutes && !s.olderPeerTakes(g, d, trail):
+	case !p.Reroutes && !rr.olderPeerTakes(g, d, trail):
 		return rankNever
-	case tried && p.Reroutes && (!leadsFurther || trail.HasIdleHop(s.dispatcher.hash, p.hash)):
+	case tried && p.Reroutes && (!leadsFurther || trail.HasIdleHop(rr.from.dispatcher.hash, p.hash)):
 		return rankNever
 	case tried:
 		return rankTried
@@ -236,7 +247,7 @@ func (s *Source) rankForRerouting(g *queueGroup, d *destination, trail peerproto
 }
 
 // olderPeerTakes reports whether a message may be rerouted to a server that knows no trails, such as a nats-server.
-func (s *Source) olderPeerTakes(g *queueGroup, d *destination, trail peerproto.Trail) bool {
+func (rr *rerouter) olderPeerTakes(g *queueGroup, d *destination, trail peerproto.Trail) bool {
 	p := d.sub.target.peer
 	// Permissions can keep a wildcard subscription from being announced, and it would still get the message.
 	knowsAllPlain := p.Permissions.Load() == nil && p.Imports.Load() == nil
@@ -251,11 +262,11 @@ func (s *Source) olderPeerTakes(g *queueGroup, d *destination, trail peerproto.T
 
 	// The last member here has left. That starts no loop, because the other servers learn of it, and then stop
 	// choosing this server.
-	case s.kind == KindRouter && !g.announced && (p.GroupsOnly || !d.hasPlain && knowsAllPlain):
+	case rr.from.kind == KindRouter && !g.announced && (p.GroupsOnly || !d.hasPlain && knowsAllPlain):
 		return true
 
 	// The same holds for a hub. The frame looks like that of an entry server, which a nats-server would not understand.
-	case s.isSpoke() && !g.announced && p.GroupsOnly:
+	case rr.from.isSpoke() && !g.announced && p.GroupsOnly:
 		return true
 	}
 	// Such servers pass a message on to a third one under this condition themselves.

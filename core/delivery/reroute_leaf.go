@@ -18,14 +18,14 @@ import (
 func (d *Dispatcher) SetRouteMissing(until time.Time) { d.routeMissingUntil.Store(until.UnixMilli()) }
 
 // mayMissGroups reports whether this is the entry server of a renamed message, and may not know all its groups.
-func (e *matchEntry) mayMissGroups(s *Source) bool {
-	return e.share&leafshare.ClusterGroups != 0 && s.isSpoke() && s.peer.peer.Reroutes &&
-		time.Duration(s.link.BatchTime).Milliseconds() < s.dispatcher.routeMissingUntil.Load()
+func (e *matchEntry) mayMissGroups(from *profile) bool {
+	return e.share&leafshare.ClusterGroups != 0 && from.isSpoke() && from.peer.peer.Reroutes &&
+		time.Duration(from.link.BatchTime).Milliseconds() < from.dispatcher.routeMissingUntil.Load()
 }
 
 // leaveOtherGroupsToHub sends a renamed message to the hub, for the groups that this entry server has not served.
-func (s *Source) leaveOtherGroupsToHub(e *matchEntry, m *Message) offerResult {
-	if !m.phase.servesGroup(leafshare.OtherGroups) || !s.leaf.Gate.MaySend(e.subject, leafshare.OtherGroups) {
+func (rr *rerouter) leaveOtherGroupsToHub(e *matchEntry, m *Message) offerResult {
+	if !m.phase.servesGroup(leafshare.OtherGroups) || !rr.from.leaf.Gate.MaySend(e.subject, leafshare.OtherGroups) {
 		return offerResult{}
 	}
 	queues := []byte(leafshare.OtherGroups + " " + leafshare.OtherGroups)
@@ -37,49 +37,50 @@ func (s *Source) leaveOtherGroupsToHub(e *matchEntry, m *Message) offerResult {
 	servesOwnCopy := func(sub *Subscription) bool { // as a nats-server in the leaf cluster does
 		return sub.target.kind == KindRouter && sub.target.peer != nil && !sub.target.peer.GroupsOnly
 	}
-	found := &s.matcher.result
-	s.account.interest.Match(subject.View(e.subject), found)
+	found := rr.builder.match(rr.from.account, e.subject)
 	for _, group := range found.Queues {
 		if slices.ContainsFunc(group.Members, servesOwnCopy) {
 			queues = append(append(queues, ' '), group.Queue...)
 		}
 	}
-	next := s.rerouted(m, queues)
-	next.trail = slices.Clone(m.trail).With(peerproto.ViaEntry, s.dispatcher.hash)
-	d := new(matchEntry).directTo(s, s.peer, s.account, e.subject)
+	next := rr.rerouted(m, queues)
+	next.trail = slices.Clone(m.trail).With(peerproto.ViaEntry, rr.from.dispatcher.hash)
+	d := rr.builder.directTo(new(matchEntry), rr.from.peer, rr.from.account, e.subject)
 	d.frame = &peerFrame{groupsOnly: true, queues: queues}
 	d.command = e.command
-	if s.check(d, &next) == deliverable && (!d.mayExceed(&next, queues) || s.refuseExcess(d, &next) == "") {
-		s.sendToLeaf(d, &next)
+	if rr.readerCheck.check(d, &next) != deliverable {
+		return offerResult{}
+	}
+	if !d.mayExceed(&next, queues) || rr.peers.refuseExcess(d, &next) == "" {
+		rr.peers.sendToLeaf(d, &next)
 	}
 	return offerResult{} // it may have no receiver there
 }
 
 // admitRerouted reports whether this hub takes a message that a leaf node has rerouted. e is the entry for its subject.
 // It replaces [leafshare.OtherGroups] in the message's queue list.
-func (s *Source) admitRerouted(e *matchEntry, m *Message) bool {
+func (li *leafInput) admitRerouted(e *matchEntry, m *Message) bool {
 	// That the other receivers have got the first frame is taken on trust. A restricted user could thereby get past a
 	// stream that audits its jobs.
 	hasOtherReceivers := len(e.plain) > 0 || len(e.services) > 0 || e.stream != nil || e.hold != nil
-	if hasOtherReceivers && !s.leaf.Gate.MayPublishEverything() {
+	if hasOtherReceivers && !li.from.leaf.Gate.MayPublishEverything() {
 		return false
 	}
 	if !peerproto.HasQueue(m.queues, leafshare.OtherGroups) {
 		return true
 	}
-	m.queues = s.otherGroupsOfLeafCluster(m)
+	m.queues = li.otherGroupsOfLeafCluster(m)
 	return len(m.queues) > 0
 }
 
 // otherGroupsOfLeafCluster returns a groups-only queue list of the groups that m does not name, and that have members
 // on another server of the sender's cluster. It returns nil if there is none.
-func (s *Source) otherGroupsOfLeafCluster(m *Message) (queues []byte) {
+func (li *leafInput) otherGroupsOfLeafCluster(m *Message) (queues []byte) {
 	isOnOtherServer := func(sub *Subscription) bool {
 		servesOwnCopy := sub.target.leafLink() != nil && !sub.target.peer.GroupsOnly
-		return s.fromCluster(sub) && sub.target != s.peer && sub.shadowOf == nil && !servesOwnCopy
+		return li.from.fromCluster(sub) && sub.target != li.from.peer && sub.shadowOf == nil && !servesOwnCopy
 	}
-	found := &s.matcher.result
-	s.account.interest.Match(subject.View(m.Subject), found)
+	found := li.builder.match(li.from.account, m.Subject)
 	for _, group := range found.Queues {
 		isOwed := !leafshare.IsEntryGroup(group.Queue) && !peerproto.HasQueue(m.queues, group.Queue)
 		if !isOwed || !slices.ContainsFunc(group.Members, isOnOtherServer) {
@@ -93,30 +94,18 @@ func (s *Source) otherGroupsOfLeafCluster(m *Message) (queues []byte) {
 	return queues
 }
 
-// isForOriginCluster reports whether m is on the hub's side, and may go only to the leaf cluster that has returned it.
-// Groups of the same name elsewhere would not get it if that cluster had all its routes.
-func (s *Source) isForOriginCluster(m *Message) bool {
-	switch {
-	case !m.trail.Came(peerproto.ViaEntry):
-		return false
-	case s.isLeaf():
-		return !s.leaf.Spoke
-	}
-	return !m.trail.ReturnsToHub() // it has come over a route, and the last server is on the hub's side
-}
-
 // hasPassedMappings reports whether m returns to this hub with the subject that the hub's mappings have given it. A
 // leaf node can only claim that. So it counts only if the leaf node could get the same result by publishing.
-func (s *Source) hasPassedMappings(m *Message) bool {
-	if !s.isHub() || !m.isRerouted() || !m.trail.ReturnsToHub() {
+func (li *leafInput) hasPassedMappings(m *Message) bool {
+	if !li.from.isHub() || !m.isRerouted() || !m.trail.ReturnsToHub() {
 		return false
 	}
-	rules := s.generation.rulesOf(s.account).mappings
+	rules := li.batch.generation.rulesOf(li.from.account).mappings
 	keepsSubject := func(c mapping.Choice) bool {
 		return !c.Lost && (c.Transform == nil || bytes.Equal(c.Transform.Append(nil, m.Subject), m.Subject))
 	}
 	yieldsSubject := func(c mapping.Choice) bool {
-		return !c.Lost && c.Transform != nil && s.leaf.Gate.MayReceiveAll(c.Transform.Source()) &&
+		return !c.Lost && c.Transform != nil && li.from.leaf.Gate.MayReceiveAll(c.Transform.Source()) &&
 			subject.Matches(resultsOf(c.Transform), m.Subject)
 	}
 	leadsToSubject := func(source string) bool { return slices.ContainsFunc(rules.Find([]byte(source)), yieldsSubject) }

@@ -25,7 +25,7 @@ type responseMapping struct {
 	latency    *latency.Measurement // nil if the request is not measured
 	expiry     clock.Timer
 	// collect, if not nil, takes the response in place of a requester.
-	collect func(*Source, *Message)
+	collect func(*output, *Message)
 }
 
 // responseTable holds an account's response mappings by subject.
@@ -67,7 +67,7 @@ func (t *responseTable) remove(r *responseMapping) bool {
 
 // mapResponse registers a response mapping for the request m.
 func (im *importer) mapResponse(route *serviceRoute, m *Message, ms *latency.Measurement) *responseMapping {
-	d := im.source.dispatcher
+	d := im.from.dispatcher
 	r := &responseMapping{
 		dispatcher: d, exporter: route.service.exporter, requester: route.from, reply: string(m.Reply),
 		export: route.service.Export, latency: ms,

@@ -30,7 +30,7 @@ var droppedEntry matchEntry
 
 // newCachedRewrite caches an answer for the subject of e. The resulting messages continue at publish transform
 // firstStage, which is 0 for a mapping.
-func newCachedRewrite(s *Source, e *matchEntry, answer *transform.Answer, firstStage int) *cachedRewrite {
+func (eb *entryBuilder) newCachedRewrite(e *matchEntry, answer *transform.Answer, firstStage int) *cachedRewrite {
 	rw := &cachedRewrite{outcomes: make([]outcome, answer.Alternatives(0))}
 	upTo := 0
 	for i := range rw.outcomes {
@@ -55,7 +55,7 @@ func newCachedRewrite(s *Source, e *matchEntry, answer *transform.Answer, firstS
 	}
 	for i := range rw.outcomes { // only now, because building may overwrite the answer
 		for _, next := range rw.outcomes[i].entries {
-			next.rebuild(s)
+			eb.rebuild(next)
 			e.size += next.size
 		}
 	}
@@ -63,11 +63,11 @@ func newCachedRewrite(s *Source, e *matchEntry, answer *transform.Answer, firstS
 }
 
 // draw returns the index of a random outcome.
-func (rw *cachedRewrite) draw(s *Source) int {
+func (rw *cachedRewrite) draw(random *randomness) int {
 	if len(rw.outcomes) == 1 {
 		return 0
 	}
-	n, i := s.randomBelow(transform.Whole), 0
+	n, i := random.below(transform.Whole), 0
 	for rw.outcomes[i].upTo <= n {
 		i++
 	}
@@ -92,28 +92,28 @@ func isMapping(answer *transform.Answer) bool {
 }
 
 // findMapping caches the result of the account's mappings for the entry's subject.
-func (e *matchEntry) findMapping(s *Source, a *Account) {
+func (eb *entryBuilder) findMapping(e *matchEntry, a *Account) {
 	e.mapping = nil
-	rules := s.generation.rulesOf(a).mappings
+	rules := eb.batch.generation.rulesOf(a).mappings
 	if rules == nil {
 		return
 	}
-	answer := s.matcher.callMappings(rules, a.name, e.subject)
+	answer := eb.callMappings(rules, a.name, e.subject)
 	if !isMapping(answer) {
 		return
 	}
-	e.mapping = newCachedRewrite(s, e, answer, 0)
+	e.mapping = eb.newCachedRewrite(e, answer, 0)
 	e.mapping.mappings, e.mapping.account = rules, a.name
-	e.logInvalidMapping(s, a)
+	eb.logInvalidMapping(e, a)
 }
 
 // logInvalidMapping warns, once per account, that a mapping function left an empty token. Such a subject matches no
 // subscription. Mappings cannot produce separators, which are refused when they are compiled.
-func (e *matchEntry) logInvalidMapping(s *Source, a *Account) {
+func (eb *entryBuilder) logInvalidMapping(e *matchEntry, a *Account) {
 	for i := range e.mapping.outcomes {
 		for _, to := range e.mapping.outcomes[i].entries {
 			if subject.HasEmptyToken(to.subject) && !a.loggedInvalidMapping.Swap(true) {
-				s.dispatcher.config.Log.Warnf(
+				eb.from.dispatcher.config.Log.Warnf(
 					"A mapping in account %q turns %q into the invalid subject %q; such messages are dropped",
 					a.name, e.subject, to.subject)
 			}
@@ -122,37 +122,37 @@ func (e *matchEntry) logInvalidMapping(s *Source, a *Account) {
 }
 
 // callMappings applies an account's mappings to a subject. The answer is valid until the next call.
-func (mt *matcher) callMappings(mappings transform.Transformer, account string, name []byte) *transform.Answer {
-	if mt.query == nil {
-		mt.query = new(transformCall)
+func (eb *entryBuilder) callMappings(mappings transform.Transformer, account string, name []byte) *transform.Answer {
+	if eb.query == nil {
+		eb.query = new(transformCall)
 	}
-	q := mt.query
+	q := eb.query
 	q.batch.Hook, q.batch.Account = transform.OnPublish, account
 	q.batch.Messages = append(q.batch.Messages[:0], transform.Message{Subject: name})
 	q.answer.Reset()
-	_ = mappings.Transform(mt.source.dispatcher.ctx, &q.batch, &q.answer) // mappings never fail
+	_ = mappings.Transform(eb.from.dispatcher.ctx, &q.batch, &q.answer) // mappings never fail
 	return &q.answer
 }
 
 // applyMapping returns the entry for one message on the mapped subject of e.
 func (mt *matcher) applyMapping(e *matchEntry) *matchEntry {
-	i := e.mapping.draw(mt.source)
+	i := e.mapping.draw(mt.random)
 	switch o := &e.mapping.outcomes[i]; {
 	case o.verdict == transform.Dropped:
-		mt.source.output.endRun()
+		mt.output.endRun()
 		return &droppedEntry
 	case o.verdict == transform.Unchanged:
 		return e
 	case o.perMessage:
 		return mt.remap(e, i)
 	default:
-		return o.entries[0].refreshed(mt.source)
+		return mt.refreshed(o.entries[0])
 	}
 }
 
 // remap is applyMapping for an outcome whose subject differs for each message.
 func (mt *matcher) remap(e *matchEntry, outcome int) *matchEntry {
-	answer := mt.callMappings(e.mapping.mappings, e.mapping.account, e.subject)
+	answer := mt.builder.callMappings(e.mapping.mappings, e.mapping.account, e.subject)
 	if answer.Alternatives(0) <= outcome {
 		return e
 	}
@@ -163,31 +163,31 @@ func (mt *matcher) remap(e *matchEntry, outcome int) *matchEntry {
 	}
 	next := e.mapping.outcomes[outcome].entries[0]
 	next.subject = append(next.subject[:0], name...)
-	next.rebuild(mt.source)
+	mt.builder.rebuild(next)
 	return next
 }
 
 // findStage finds the first publish transform from firstStage on that applies to the entry's subject. A transform
 // that depends only on the subject is called now, and skipped if it changes nothing.
-func (e *matchEntry) findStage(s *Source) {
+func (eb *entryBuilder) findStage(e *matchEntry) {
 	e.stage, e.rewrite, e.rewritten, e.transformsOriginal = nil, nil, nil, false
 	e.randomRename = leafshare.RandomNone
-	if !s.stagesActive() || !s.isConnection() {
+	if !eb.batch.stagesActive() || !eb.from.isConnection() {
 		return
 	}
-	stages := s.pipeline.For(transform.OnPublish, s.account.name)
-	e.transformsOriginal = e.findOriginalStage(s, stages)
+	stages := eb.batch.pipeline.For(transform.OnPublish, eb.from.account.name)
+	e.transformsOriginal = eb.findOriginalStage(e, stages)
 	if e.transformsOriginal {
 		return
 	}
 	for i := e.firstStage; i < len(stages); i++ {
 		stage := &stages[i]
-		if !stage.Concerns(s.account.name, s.connType, e.subject) {
+		if !stage.Concerns(eb.from.account.name, eb.from.connType, e.subject) {
 			continue
 		}
 		e.nextStage = i + 1
 		if stage.Dependence != transform.OnMessage {
-			if e.rewrite = e.callStage(s, stage); e.rewrite == nil {
+			if e.rewrite = eb.callStage(e, stage); e.rewrite == nil {
 				continue
 			}
 			if o := e.rewrite.outcomes; len(o) == 1 && len(o[0].entries) == 1 && !o[0].perMessage && inlineRewrite {
@@ -195,15 +195,15 @@ func (e *matchEntry) findStage(s *Source) {
 			}
 		}
 		e.stage = stage
-		e.randomRename = e.randomSource(s)
+		e.randomRename = eb.randomSource(e)
 		return
 	}
 }
 
 // callStage returns the rewrite of a stage for the entry's subject, or nil if it changes nothing. A failure leaves the
 // entry stale, so that the next message tries again.
-func (e *matchEntry) callStage(s *Source, stage *pipeline.Stage) *cachedRewrite {
-	answer := s.callPublishStage(stage, e.subject)
+func (eb *entryBuilder) callStage(e *matchEntry, stage *pipeline.Stage) *cachedRewrite {
+	answer := eb.batch.callPublishStage(stage, e.subject)
 	switch r := answer.Result(0, 0); {
 	case r.Verdict == transform.Unanswered:
 		e.policy = noPolicy
@@ -212,14 +212,5 @@ func (e *matchEntry) callStage(s *Source, stage *pipeline.Stage) *cachedRewrite 
 	case r.Verdict == transform.Unchanged && r.Share == transform.Whole:
 		return nil
 	}
-	return newCachedRewrite(s, e, answer, e.nextStage)
-}
-
-func (s *Source) callPublishStage(stage *pipeline.Stage, name []byte) *transform.Answer {
-	at := s.publishHookPoint()
-	return stage.CallSubject(s.transformContext(), &at, name)
-}
-
-func (s *Source) publishHookPoint() pipeline.HookPoint {
-	return pipeline.HookPoint{Hook: transform.OnPublish, Account: s.account.name, Connection: s.connType}
+	return eb.newCachedRewrite(e, answer, e.nextStage)
 }

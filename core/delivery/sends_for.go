@@ -42,28 +42,30 @@ func (c *SourceConfig) sendsFor() sendsFor {
 }
 
 // isConnection reports whether a [Publisher] owns the source.
-func (s *Source) isConnection() bool { return s.sendsFor >= forClient && s.sendsFor <= forLeaf }
+func (pr *profile) isConnection() bool { return pr.sendsFor >= forClient && pr.sendsFor <= forLeaf }
 
 // isService reports whether the source belongs to the target of a service.
-func (s *Source) isService() bool { return s.sendsFor == forService || s.sendsFor == forWaitingService }
+func (pr *profile) isService() bool {
+	return pr.sendsFor == forService || pr.sendsFor == forWaitingService
+}
 
 // isPeer reports whether the messages come from another server.
-func (s *Source) isPeer() bool { return s.sendsFor == forLeaf || s.sendsFor == forPeer }
+func (pr *profile) isPeer() bool { return pr.sendsFor == forLeaf || pr.sendsFor == forPeer }
 
-func (s *Source) isRouteOrGateway() bool { return s.sendsFor == forPeer }
+func (pr *profile) isRouteOrGateway() bool { return pr.sendsFor == forPeer }
 
-func (s *Source) isLeaf() bool { return s.sendsFor == forLeaf }
+func (pr *profile) isLeaf() bool { return pr.sendsFor == forLeaf }
 
 // isHub reports whether the source is a leaf node that has logged in here. Its clients act as that user.
-func (s *Source) isHub() bool { return s.sendsFor == forLeaf && !s.leaf.Spoke }
+func (pr *profile) isHub() bool { return pr.sendsFor == forLeaf && !pr.leaf.Spoke }
 
 // isSpoke reports whether the source is a hub at which this server has logged in.
-func (s *Source) isSpoke() bool { return s.sendsFor == forLeaf && s.leaf.Spoke }
+func (pr *profile) isSpoke() bool { return pr.sendsFor == forLeaf && pr.leaf.Spoke }
 
 // waitsLikeClient reports whether the source sends what clients have caused earlier, on a goroutine of its own.
-func (s *Source) waitsLikeClient() bool {
-	return s.sendsFor == forWaitingService || s.sendsFor == forLeaderQueue
+func (pr *profile) waitsLikeClient() bool {
+	return pr.sendsFor == forWaitingService || pr.sendsFor == forLeaderQueue
 }
 
 // sendsForOthers reports whether the source is a service whose messages are delegated ones.
-func (s *Source) sendsForOthers() bool { return s.isService() && s.own.sendsForOthers }
+func (pr *profile) sendsForOthers() bool { return pr.isService() && pr.own.sendsForOthers }

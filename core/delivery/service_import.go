@@ -40,21 +40,22 @@ type importScope struct {
 }
 
 // findServices finds the service imports of a that match the entry's subject.
-func (e *matchEntry) findServices(s *Source, a *Account) {
+func (eb *entryBuilder) findServices(e *matchEntry, a *Account) {
 	e.services = nil
 	e.response = bytes.HasPrefix(e.subject, []byte(responsePrefix))
 	if e.share&leafshare.NoPlain != 0 {
 		e.response = false
 	}
 	// The server where a request enters applies the imports.
-	if e.routed(s) && !s.isLeaf() || e.returned || e.closed || e.share&leafshare.NoImports != 0 {
+	if e.routed(eb.from) && !eb.from.isLeaf() || e.returned || e.closed || e.share&leafshare.NoImports != 0 {
 		return
 	}
-	for _, service := range s.generation.rulesOf(a).imports.services {
+	for _, service := range eb.batch.generation.rulesOf(a).imports.services {
 		if !subject.Matches(service.Local, e.subject) {
 			continue
 		}
-		if s.own.isReader() { // its user's permissions say nothing about the subjects of another account's streams
+		if eb.from.own.isReader() {
+			// Its user's permissions say nothing about the subjects of another account's streams.
 			e.denied = true
 			return
 		}
@@ -64,17 +65,17 @@ func (e *matchEntry) findServices(s *Source, a *Account) {
 		}
 		if slices.Contains(scope.exports, service.Export) || len(scope.exports) >= maxImportDepth {
 			if !a.loggedLoop.Swap(true) {
-				s.dispatcher.config.Log.Warnf(
+				eb.from.dispatcher.config.Log.Warnf(
 					"Requests on %q in account %q form a service import cycle; they are not forwarded again",
 					e.subject, a.name)
 			}
 			continue
 		}
 		scope.exports = append(scope.exports, service.Export)
-		remote := newScopedEntry(s, scope, service.AppendRemote(nil, e.subject))
+		remote := eb.newScopedEntry(scope, service.AppendRemote(nil, e.subject))
 		route := serviceRoute{service: service, from: a, entry: remote}
-		if s.egress.active() {
-			e.addServiceHooks(s, &route, a)
+		if eb.batch.egressActive() {
+			eb.addServiceHooks(e, &route, a)
 		}
 		e.services = append(e.services, route)
 		e.size += route.entry.size
@@ -93,39 +94,51 @@ func (a *Account) importsKey(name []byte, depth int) bool {
 	return false
 }
 
-func newScopedEntry(s *Source, scope *importScope, name []byte) *matchEntry {
+func (eb *entryBuilder) newScopedEntry(scope *importScope, name []byte) *matchEntry {
 	e := &matchEntry{scope: scope}
-	e.buildInScope(s, name)
-	e.findMapping(s, scope.account)
+	eb.buildInScope(e, name)
+	eb.findMapping(e, scope.account)
 	return e
 }
 
 // entryFor returns the entry for requests that have the given subject in the exporting account.
-func (r *serviceRoute) entryFor(s *Source, name []byte) *matchEntry {
+func (eb *entryBuilder) entryFor(r *serviceRoute, name []byte) *matchEntry {
 	if bytes.Equal(r.entry.subject, name) {
 		return r.entry
 	}
 	if r.renamed == nil || !bytes.Equal(r.renamed.subject, name) {
-		r.renamed = newScopedEntry(s, r.entry.scope, name)
+		r.renamed = eb.newScopedEntry(r.entry.scope, name)
 	}
 	return r.renamed
 }
 
 // mapped returns the current entry for one request on the subject of e, after the exporter's mappings.
-func (r *serviceRoute) mapped(s *Source, e *matchEntry) *matchEntry {
-	if !e.fresh(s) {
-		e.rebuild(s)
-		e.findMapping(s, r.service.exporter)
+func (mt *matcher) mapped(r *serviceRoute, e *matchEntry) *matchEntry {
+	if !e.fresh(mt.batch) {
+		mt.builder.rebuild(e)
+		mt.builder.findMapping(e, r.service.exporter)
 	}
 	if e.mapping != nil {
-		e = s.matcher.applyMapping(e)
+		e = mt.applyMapping(e)
 	}
 	return e
 }
 
 // importer carries one source's requests and responses across accounts.
 type importer struct {
-	source   *Source
+	from         *profile
+	batch        *sourceBatch
+	publishCheck *publishCheck
+	readerCheck  *readerCheck
+	feedback     *feedback
+	builder      *entryBuilder
+	matcher      *matcher
+	deliverer    *deliverer
+	output       *output
+	egress       *egress
+	splitter     *splitter
+	tracer       *tracer
+
 	response matchEntry        // scratch
 	lastInfo *requestinfo.Info // of the latest request, for reuse
 	spare    []*Message        // imports can nest, so one scratch message is not enough
@@ -133,7 +146,7 @@ type importer struct {
 
 // request forwards m to a service, and reports whether any receiver accepted it.
 func (im *importer) request(r *serviceRoute, m *Message) bool {
-	v := im.source.decideRequest(r, m)
+	v := im.readerCheck.decideRequest(r, m)
 	if v == verdict.Refuse {
 		return false
 	}
@@ -141,7 +154,7 @@ func (im *importer) request(r *serviceRoute, m *Message) bool {
 	if outputs == nil || v == verdict.Pass {
 		return im.requestOn(r, r.entry, m)
 	}
-	im.source.excludeIfRejected(m.transformed, r.hook, r.service.exporter)
+	im.splitter.excludeIfRejected(m.transformed, r.hook, r.service.exporter)
 	if outputs.len() == 0 {
 		im.refuseCopy(m)
 	}
@@ -149,18 +162,17 @@ func (im *importer) request(r *serviceRoute, m *Message) bool {
 	outputs.each(func(item *pipeline.Item) {
 		e := r.entry
 		if m.kind != verdict.ConsumerDelivery { // whose item has the stored subject, which the import does not cover
-			e = r.entryFor(im.source, item.Subject)
+			e = im.builder.entryFor(r, item.Subject)
 		}
-		accepted = im.requestOn(r, e, im.source.egress.apply(m, item)) && accepted
+		accepted = im.requestOn(r, e, im.egress.apply(m, item)) && accepted
 	})
 	return accepted
 }
 
 // requestOn is request with the entry for the subject in the exporting account.
 func (im *importer) requestOn(r *serviceRoute, e *matchEntry, m *Message) bool {
-	s := im.source
-	e = r.mapped(s, e)
-	if s.trace != nil {
+	e = im.matcher.mapped(r, e)
+	if im.tracer.current != nil {
 		return im.forwardTraced(r, e, m)
 	}
 	return im.forward(r, e, m)
@@ -169,19 +181,19 @@ func (im *importer) requestOn(r *serviceRoute, e *matchEntry, m *Message) bool {
 // forward delivers a copy of m with a new reply subject and the request info header.
 func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	if e.closed { // before an observer stores a copy
-		im.source.reportClosed(e)
+		im.feedback.reportClosed(e)
 		return false
 	}
 	noReceiver := e.shape == shapeNone && !e.leaderless && e.hold == nil
-	if noReceiver && r.service.Export.Latency == nil && im.source.observer == nil {
+	if noReceiver && r.service.Export.Latency == nil && im.feedback.observer == nil {
 		return false
 	}
-	s := im.source
-	s.output.crossAccount = true
+	im.output.crossAccount = true
 	info := im.requestInfo(r, m)
 	var measurement *latency.Measurement
-	if !s.own.isMetricSender() {
-		measurement = s.dispatcher.latency.Start(r.service.exporter.name, r.service.Export.Latency, m.Header(), info)
+	if !im.from.own.isMetricSender() {
+		tracker := &im.from.dispatcher.latency
+		measurement = tracker.Start(r.service.exporter.name, r.service.Export.Latency, m.Header(), info)
 	}
 	reply := m.Reply
 	var response *responseMapping
@@ -193,24 +205,24 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 		reply = []byte(response.subject)
 	}
 	block := m.Header()
-	if s.egress.active() {
-		block = s.importedBlock(r.service.exporter, m, e.subject)
+	if im.batch.egressActive() {
+		block = im.importedBlock(r.service.exporter, m, e.subject)
 	}
 	if e.delegation == createsConsumer {
 		block = im.withRights(r, e, m, block)
 	}
-	block = info.AddTo(block, &s.arena)
+	block = info.AddTo(block, &im.batch.arena)
 	request := im.borrow()
 	defer im.giveBack(request)
-	mem := s.arena.Alloc(MessageSize(e.subject, reply, block, m.Body()))
+	mem := im.batch.arena.Alloc(MessageSize(e.subject, reply, block, m.Body()))
 	*request = BuildMessage(mem, r.service.exporter.name, e.subject, reply, block, m.Body())
 	request.requester, request.Connection = info, m.Connection
 	request.delegated = m.delegated
-	s.classify(request)
-	if stored := s.observer != nil && s.observer.Importing(request); !stored {
+	im.batch.classify(request)
+	if stored := im.feedback.observer != nil && im.feedback.observer.Importing(request); !stored {
 		*request = *request.WithoutStoredCopy()
 	}
-	if s.deliverTraceable(e, request) {
+	if im.deliverer.deliverTraceable(e, request) {
 		return true
 	}
 	if response != nil {
@@ -221,41 +233,40 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 
 // respond delivers m to the requester that waits on the subject of e.
 func (im *importer) respond(e *matchEntry, m *Message) offerResult {
-	r := e.account(im.source).responses.find(e.subject)
+	r := e.account(im.from).responses.find(e.subject)
 	switch {
-	case im.source.own.isMetricSender(): // a metric answers no request
+	case im.from.own.isMetricSender(): // a metric answers no request
 		return offerResult{}
 	case r == nil: // too late, or for another server
-		account := im.source.account.name
+		account := im.from.account.name
 		describe := func() *requestinfo.Info { return im.describeSender(account) }
-		im.source.dispatcher.latency.ReportResponse(account, e.subject, describe)
+		im.from.dispatcher.latency.ReportResponse(account, e.subject, describe)
 		return offerResult{}
 	case r.collect != nil:
-		r.collect(im.source, m)
+		r.collect(im.output, m)
 		return offerResult{accepted: true}
-	case im.source.trace != nil:
+	case im.tracer.current != nil:
 		return offerResult{accepted: im.sendResponseTraced(r, e, m)}
 	}
 	return im.sendResponse(r, m)
 }
 
 func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
-	s := im.source
 	switch {
 	case r.export.Response != exchange.Single && len(m.Payload) > 0:
 		r.extend()
-	case r.latency != nil && s.isRouteOrGateway():
+	case r.latency != nil && im.from.isRouteOrGateway():
 		r.latency.FinishRemote(r.subject, r.release)
 	default:
 		r.finish(latency.OK, im.responderInfo(r))
 	}
-	s.output.crossAccount = true
-	s.output.endFanoutRun()
+	im.output.crossAccount = true
+	im.output.endFanoutRun()
 	e := &im.response
 	if e.scope == nil || e.scope.account != r.requester {
 		e.scope = &importScope{account: r.requester}
 	}
-	e.buildInScope(s, []byte(r.reply))
+	im.builder.buildInScope(e, []byte(r.reply))
 	// An account that imports ">" also imports its inboxes, but a response is no request to the same service.
 	e.services = slices.DeleteFunc(e.services, func(route serviceRoute) bool {
 		return route.service.Export == r.export
@@ -279,7 +290,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	case !bytes.HasPrefix(m.Reply, []byte(ackPrefix)): // the responder must not make the requester send a command
 		response.Reply = nil
 	}
-	result := s.deliverStored(e, response)
+	result := im.deliverer.deliverStored(e, response)
 	if !result.accepted {
 		r.finish(latency.RequesterGone, nil)
 	}
@@ -303,4 +314,10 @@ func (im *importer) borrow() *Message {
 func (im *importer) giveBack(m *Message) {
 	*m = Message{}
 	im.spare = append(im.spare, m)
+}
+
+func (im *importer) dropCaches() {
+	im.response = matchEntry{}
+	im.lastInfo = nil
+	im.spare = nil
 }

@@ -30,9 +30,9 @@ func (d *destination) isOneWay(reply []byte) bool {
 }
 
 // crossingOf decides whether a forwarded message or a dead letter goes to the one-way destinations of e.
-func (e *matchEntry) crossingOf(s *Source, m *Message) forward.Crossing {
+func (dl *deliverer) crossingOf(e *matchEntry, m *Message) forward.Crossing {
 	_, crossing := forward.CutMark(m.Reply)
-	if crossing == forward.Unaffected || s.split != nil {
+	if crossing == forward.Unaffected || dl.splitter.current != nil {
 		return forward.Unaffected
 	}
 	oneWay := 0
@@ -42,7 +42,7 @@ func (e *matchEntry) crossingOf(s *Source, m *Message) forward.Crossing {
 			oneWay++
 		}
 	}
-	seesAllReceivers := s.sendsForOthers() && m.audience == peerproto.Everyone && !e.hasPeers
+	seesAllReceivers := dl.from.sendsForOthers() && m.audience == peerproto.Everyone && !e.hasPeers
 	hasOtherReceiver := oneWay < len(e.plain)+len(e.queues)+len(e.services) || e.leaderless
 	switch {
 	case oneWay == 0:
@@ -54,8 +54,8 @@ func (e *matchEntry) crossingOf(s *Source, m *Message) forward.Crossing {
 }
 
 // reportCrossing responds to the consumer that has sent m.
-func (e *matchEntry) reportCrossing(s *Source, m *Message, crossing forward.Crossing) {
+func (dl *deliverer) reportCrossing(e *matchEntry, m *Message, crossing forward.Crossing) {
 	if status := crossing.Status(); status != "" {
-		s.dispatcher.respond(e.account(s), m.Reply, header.AppendStatus(nil, status), nil)
+		dl.from.dispatcher.respond(e.account(dl.from), m.Reply, header.AppendStatus(nil, status), nil)
 	}
 }

@@ -17,10 +17,21 @@ import (
 // maxHeldParts bounds the bytes that one source holds back for streams until their messages are complete.
 const maxHeldParts = 64 << 20
 
+// splitter keeps the parts of split messages together, for the streams here and on other servers.
+type splitter struct {
+	from   *profile
+	output *output
+	gate   *gate
+	peers  *peerOutput
+
+	current   *splitMessage // whose parts are being delivered, or nil
+	heldParts int           // bytes in the bundles of all incomplete messages
+}
+
 // splitMessage tracks the parts of one message while a source delivers them; see package split.
 type splitMessage struct {
 	holders  []*partHolder
-	bytes    int              // counted in Source.heldParts
+	bytes    int              // counted in splitter.heldParts
 	failure  string           // why no stream may store its parts, or ""
 	excluded []*Account       // whose streams get nothing, because a hook on the way there rejected a part
 	streams  int              // that are known to capture parts, and so must respond
@@ -74,23 +85,23 @@ func (m *Message) endsBatchOrSchedule() bool {
 func (sm *splitMessage) scattered() bool { return sm.streams > 1 || sm.diverges && len(sm.holders) > 1 }
 
 // deliverSplit calls deliver, which delivers all parts of a message. Within another split message, they join that.
-func (s *Source) deliverSplit(deliver func()) {
-	if s.split != nil {
+func (sp *splitter) deliverSplit(deliver func()) {
+	if sp.current != nil {
 		deliver()
 		return
 	}
 	sm := new(splitMessage)
-	s.deliverParts(sm, deliver)
-	s.finishSplit(sm, nil)
+	sp.deliverParts(sm, deliver)
+	sp.finishSplit(sm, nil)
 }
 
 // deliverParts calls deliver, which delivers some parts of sm.
-func (s *Source) deliverParts(sm *splitMessage, deliver func()) {
-	s.output.endRun()
-	s.split = sm
+func (sp *splitter) deliverParts(sm *splitMessage, deliver func()) {
+	sp.output.endRun()
+	sp.current = sm
 	deliver()
-	s.output.endRun()
-	s.split = nil
+	sp.output.endRun()
+	sp.current = nil
 }
 
 // holderOf returns the holder that d leads to, for the part m.
@@ -127,11 +138,11 @@ func (d *destination) mayRespondOn(reply []byte) bool {
 }
 
 // holdPart adds m to the bundle of the stream behind d.
-func (s *Source) holdPart(d *destination, m *Message) {
-	sm := s.split
+func (sp *splitter) holdPart(d *destination, m *Message) {
+	sm := sp.current
 	h := sm.holderOf(d, m)
-	s.output.countFor(d, 1)
-	if s.heldParts > maxHeldParts {
+	sp.output.countFor(d, 1)
+	if sp.heldParts > maxHeldParts {
 		sm.failure = "its parts exceed 64 MiB"
 		return
 	}
@@ -145,26 +156,26 @@ func (s *Source) holdPart(d *destination, m *Message) {
 	before := len(h.bundle)
 	h.bundle = h.bundle.Append(part)
 	sm.bytes += len(h.bundle) - before
-	s.heldParts += len(h.bundle) - before
+	sp.heldParts += len(h.bundle) - before
 }
 
 // excludeIfRejected keeps the current split message from the streams of an account, if the hook h or one before it has
 // rejected a part on the way there.
-func (s *Source) excludeIfRejected(it *egressItem, h *egressHook, a *Account) {
-	if s.split != nil && it.reportAt(h).Reason != "" && !slices.Contains(s.split.excluded, a) {
-		s.split.excluded = append(s.split.excluded, a)
+func (sp *splitter) excludeIfRejected(it *egressItem, h *egressHook, a *Account) {
+	if sp.current != nil && it.reportAt(h).Reason != "" && !slices.Contains(sp.current.excluded, a) {
+		sp.current.excluded = append(sp.current.excluded, a)
 	}
 }
 
 // finishSplit gives the streams their bundles, and ends the message on other servers. If outcomeTo is not empty, the
 // source's peer waits there for the outcome.
-func (s *Source) finishSplit(sm *splitMessage, outcomeTo []byte) {
-	s.heldParts -= sm.bytes
+func (sp *splitter) finishSplit(sm *splitMessage, outcomeTo []byte) {
+	sp.heldParts -= sm.bytes
 	if sm.batched && sm.scattered() { // the commit might reach only one of them
 		sm.failure = "an atomic batch cannot be split among several streams or servers"
 	}
 	sm.preferExpectingHolder()
-	c := s.newAckCollector(sm, outcomeTo)
+	c := sp.newAckCollector(sm, outcomeTo)
 	for _, h := range sm.holders {
 		failure := sm.failure
 		if slices.Contains(sm.excluded, h.to.sub.account) {
@@ -173,7 +184,7 @@ func (s *Source) finishSplit(sm *splitMessage, outcomeTo []byte) {
 		var ackTo []byte
 		switch {
 		case failure != "":
-			s.reportFailedSplit(sm, h, failure)
+			sp.reportFailedSplit(sm, h, failure)
 			h.mark.Parts = split.Aborted
 			if h.answers {
 				c.tally.Fail(h.replyAddress(), failure)
@@ -182,15 +193,15 @@ func (s *Source) finishSplit(sm *splitMessage, outcomeTo []byte) {
 			ackTo = c.expect(h)
 		}
 		if h.to.sub.target.peer != nil {
-			s.sendEnd(h, ackTo)
+			sp.sendEnd(h, ackTo)
 		} else if failure == "" {
-			s.sendBundle(h, ackTo)
+			sp.sendBundle(h, ackTo)
 		}
 	}
 	if c != nil {
-		c.take(s, nil, 0)
+		c.take(sp.output, nil, 0)
 	}
-	s.gate.queueParts(sm)
+	sp.gate.queueParts(sm)
 }
 
 // preferExpectingHolder moves the holder that checks the publisher's expectations to the front. The publisher gets the
@@ -202,10 +213,10 @@ func (sm *splitMessage) preferExpectingHolder() {
 }
 
 // reportFailedSplit counts a message as dropped unless its publisher gets an answer, or a transform is the cause.
-func (s *Source) reportFailedSplit(sm *splitMessage, h *partHolder, failure string) {
-	s.dispatcher.config.Log.Debugf("No stream gets the split message on %q: %s", sm.subject, failure)
+func (sp *splitter) reportFailedSplit(sm *splitMessage, h *partHolder, failure string) {
+	sp.from.dispatcher.config.Log.Debugf("No stream gets the split message on %q: %s", sm.subject, failure)
 	if !h.answers && failure != partRejected {
-		s.dispatcher.drops.Report(drops.SplitFailed, 1, h.to.sub.target.id, func() string {
+		sp.from.dispatcher.drops.Report(drops.SplitFailed, 1, h.to.sub.target.id, func() string {
 			return fmt.Sprintf("the stream on %.256q in account %q: %s", sm.subject, h.to.sub.account.name, failure)
 		})
 	}
@@ -213,13 +224,13 @@ func (s *Source) reportFailedSplit(sm *splitMessage, h *partHolder, failure stri
 
 const partRejected = "one of its parts was rejected"
 
-func (s *Source) sendBundle(h *partHolder, ackTo []byte) {
+func (sp *splitter) sendBundle(h *partHolder, ackTo []byte) {
 	m := h.first
 	m.Payload = h.bundle
 	if ackTo != nil {
 		m.Reply = ackTo
 	}
-	h.to.staged = s.output.stagedFor(h.to.sub.target)
+	h.to.staged = sp.output.stagedFor(h.to.sub.target)
 	h.to.sub.key = h.to.sub.target.bundles.bundle
-	s.output.stage(&h.to, &m)
+	sp.output.stage(&h.to, &m)
 }

@@ -25,17 +25,17 @@ type ackAddress struct {
 var collectedExport = exchange.Export{Response: exchange.Single}
 
 // newAckCollector returns nil if each holder's response covers the whole message.
-func (s *Source) newAckCollector(sm *splitMessage, outcomeTo []byte) *ackCollector {
+func (sp *splitter) newAckCollector(sm *splitMessage, outcomeTo []byte) *ackCollector {
 	if len(outcomeTo) == 0 && sm.failure == "" && len(sm.excluded) == 0 && !sm.scattered() && !sm.weighsDrops() {
 		return nil
 	}
-	c := &ackCollector{dispatcher: s.dispatcher, tally: split.NewTally(sm.streams)}
+	c := &ackCollector{dispatcher: sp.from.dispatcher, tally: split.NewTally(sm.streams)}
 	if sm.weighsDrops() {
-		c.tally.Dropped(ackAddress{s.account, sm.dropped.reply}, sm.dropped.answer)
+		c.tally.Dropped(ackAddress{sp.from.account, sm.dropped.reply}, sm.dropped.answer)
 	}
 	if len(outcomeTo) > 0 {
-		c.peer = s.peer
-		c.upstream = ackAddress{s.account, string(outcomeTo)}
+		c.peer = sp.from.peer
+		c.upstream = ackAddress{sp.from.account, string(outcomeTo)}
 		if sm.failure != "" {
 			c.tally.Fail(c.upstream, sm.failure)
 		}
@@ -56,11 +56,11 @@ func (c *ackCollector) expect(h *partHolder) []byte {
 		requester: to.account, reply: to.subject,
 	}
 	fromPeer := h.to.sub.target.peer != nil
-	r.collect = func(s *Source, m *Message) {
+	r.collect = func(out *output, m *Message) {
 		first := r.release()
 		if first {
 			streams := outcome.Read(m.Header(), m.Body(), fromPeer)
-			c.take(s, outcome, streams)
+			c.take(out, outcome, streams)
 		}
 	}
 	r.register()
@@ -68,7 +68,7 @@ func (c *ackCollector) expect(h *partHolder) []byte {
 }
 
 // take counts the outcome of some streams, which may be nil. After the last, it responds.
-func (c *ackCollector) take(s *Source, outcome *split.Outcome, streams int) {
+func (c *ackCollector) take(out *output, outcome *split.Outcome, streams int) {
 	complete := c.tally.Take(outcome, streams)
 	if !complete {
 		return
@@ -77,7 +77,7 @@ func (c *ackCollector) take(s *Source, outcome *split.Outcome, streams int) {
 	if result == nil && c.peer == nil {
 		return
 	}
-	s.output.writeStaged() // earlier responses, and the reason for a rejection, come first
+	out.writeStaged() // earlier responses, and the reason for a rejection, come first
 	result = cmp.Or(result, &split.Outcome{Block: []byte(split.NoAck)})
 	switch {
 	case c.peer != nil:
@@ -97,7 +97,7 @@ func (c *ackCollector) respond(to ackAddress, block, body []byte) {
 	defer responder.Close()
 	m := BuildMessage(nil, a.name, []byte(to.subject), nil, block, body)
 	if c.peer != nil && c.peer.kind != KindGateway {
-		responder.sendControl(c.peer, a, split.Mark{}, &m)
+		responder.peers.sendControl(c.peer, a, split.Mark{}, &m)
 	} else {
 		m.MarkDelegated()
 		responder.Publish(&m)

@@ -31,10 +31,10 @@ func (sm *splitMessage) admittedFor(stream *leaderqueue.Subject) *admittedParts 
 
 // admitPart is admit for a client's part of a split message that a stream captures.
 func (g *gate) admitPart(e *matchEntry, m *Message) (next *matchEntry, accepted bool) {
-	sm, stream := g.source.split, e.stream
+	sm, stream := g.splitter.current, e.stream
 	if p := sm.admittedFor(stream); p != nil && p.first != nil {
 		if len(m.Reply) == 0 && e.separable {
-			p.last.Next = m.queued(g.source.generation).Clone()
+			p.last.Next = m.queued(g.batch.generation).Clone()
 			p.last = p.last.Next
 			return nil, g.deliverWithoutStream(e, m)
 		}
@@ -49,7 +49,7 @@ func (g *gate) admitPart(e *matchEntry, m *Message) (next *matchEntry, accepted 
 
 // mayQueue reports whether the stream's copy of m may wait in its queue.
 func (g *gate) mayQueue(e *matchEntry, m *Message) bool {
-	sm := g.source.split
+	sm := g.splitter.current
 	if sm == nil || !e.separable {
 		return e.separable
 	}
@@ -59,7 +59,7 @@ func (g *gate) mayQueue(e *matchEntry, m *Message) bool {
 
 // setAside keeps the stream's copy of its first part.
 func (g *gate) setAside(e *matchEntry, m *Message, inOutage bool) {
-	sm, part := g.source.split, m.queued(g.source.generation).Clone()
+	sm, part := g.splitter.current, m.queued(g.batch.generation).Clone()
 	sm.admitted = append(sm.admitted, &admittedParts{
 		stream: e.stream, scope: e.scope, first: part, last: part, inOutage: inOutage,
 	})
@@ -67,10 +67,9 @@ func (g *gate) setAside(e *matchEntry, m *Message, inOutage bool) {
 
 // sendSetAside sends the parts to their stream after all.
 func (g *gate) sendSetAside(p *admittedParts) {
-	s := g.source
 	for part := p.first; part != nil; part = part.Next {
-		e := (&matchEntry{subject: part.Subject, scope: p.scope}).rebuiltCopy(s)
-		g.deliverToStream(e, new(streamCopy(e.account(s), part)))
+		e := g.builder.rebuiltCopy(&matchEntry{subject: part.Subject, scope: p.scope})
+		g.deliverToStream(e, new(streamCopy(e.account(g.from), part)))
 	}
 	p.first = nil
 }
@@ -91,9 +90,10 @@ func (g *gate) queueParts(sm *splitMessage) {
 
 // awaitRoom adds the parts to their queue. It reports false if that has had no room for as long as a client may wait.
 func (g *gate) awaitRoom(p *admittedParts) bool {
-	s, q := g.source, p.stream.Queue
+	q := p.stream.Queue
 	for !g.enqueue(q, p.first, p.inOutage) {
-		mayWait := g.stateOf(q).IsReplay() || !s.sender.IsClosed() && g.waited.Spend(p.stream, s.dispatcher.Clock().Now())
+		mayWait := g.stateOf(q).IsReplay() ||
+			!g.from.sender.IsClosed() && g.waited.Spend(p.stream, g.from.dispatcher.Clock().Now())
 		if !mayWait {
 			return false
 		}
@@ -104,7 +104,7 @@ func (g *gate) awaitRoom(p *admittedParts) bool {
 }
 
 func (g *gate) reportLostParts(p *admittedParts, cause drops.Cause, reason string) {
-	g.source.dispatcher.drops.Report(cause, 1, p.stream.Number, func() string {
+	g.from.dispatcher.drops.Report(cause, 1, p.stream.Number, func() string {
 		return fmt.Sprintf("stream %q in account %q: %s", p.stream.Stream, p.stream.Account, reason)
 	})
 }

@@ -139,10 +139,10 @@ func (o *output) appendFrame(dst []byte, d *destination, m *Message) []byte {
 			o.view = new(Message)
 		}
 		if t.encoder != nil {
-			path := Path{Source: o.source.id(), Own: t == o.source.own, Imported: d.shadow != nil}
+			path := Path{Source: o.from.id(), Own: t == o.from.own, Imported: d.shadow != nil}
 			return t.encoder.AppendDelivery(dst, d.sub.key, d.view(m, o.view), path)
 		}
-		m.Ingest = o.source.generation.ingest
+		m.Ingest = o.batch.generation.ingest
 		return t.framer.AppendFrame(dst, d.sub.key, d.view(m, o.view))
 	}
 	if t.takesTail(m) {

@@ -9,20 +9,15 @@ import (
 
 const minFraming = len("PUB  0\r\n\r\n")
 
-// canStall reports whether congested receivers may hold the source back.
-func (o *output) canStall() bool {
-	return o.source.kind == KindClient || o.source.isPeer() || o.source.waitsLikeClient()
-}
-
 // Stall implements outbox.Producer.
 func (o *output) Stall(gate <-chan struct{}, c outbox.Congestion) {
-	from := pacing.Publisher{IsServer: o.source.isPeer(), Encrypted: o.source.link.Encrypted()}
+	from := pacing.Publisher{IsServer: o.from.isPeer(), Encrypted: o.from.link.Encrypted()}
 	limit, futile := o.pacing.StallLimit(c, from)
 	if futile {
 		return
 	}
 	o.stalls.Add(1)
-	o.source.dispatcher.stalls.Add(1)
+	o.from.dispatcher.stalls.Add(1)
 	o.wait(gate, limit)
 }
 
@@ -33,8 +28,8 @@ func (o *output) wait(done <-chan struct{}, limit time.Duration) {
 	if limit <= 0 {
 		return
 	}
-	o.source.BeginWait()
-	clock := o.source.dispatcher.config.Clock
+	o.from.beginWait()
+	clock := o.from.dispatcher.config.Clock
 	start := clock.Now()
 	clock.Await(limit, done, nil)
 	o.pacing.NoteWait(clock.Now().Sub(start))
@@ -42,8 +37,8 @@ func (o *output) wait(done <-chan struct{}, limit time.Duration) {
 
 // Hold implements outbox.Producer.
 func (o *output) Hold(gate <-chan struct{}) {
-	o.source.BeginWait()
-	o.source.dispatcher.config.Clock.Await(holdPoll, gate, nil)
+	o.from.beginWait()
+	o.from.dispatcher.config.Clock.Await(holdPoll, gate, nil)
 }
 
 // holdPoll is how often a held source checks the receiver's queue.

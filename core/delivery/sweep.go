@@ -9,7 +9,6 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/clock/timing"
-	"github.com/trellismq/trellis/core/sublist"
 )
 
 // A source's caches refer to its receivers, and so to their whole connections, and to the pipeline of transforms. The
@@ -29,7 +28,7 @@ type sweeper struct {
 	armed atomic.Bool
 
 	mu      sync.Mutex // guards the fields below
-	sources map[*Source]struct{}
+	sources map[*cacheGuard]struct{}
 	closed  int // targets since the last sweep
 }
 
@@ -66,44 +65,21 @@ func (w *sweeper) sweep() {
 	sources := slices.Collect(maps.Keys(w.sources))
 	w.closed = 0
 	w.mu.Unlock()
-	for _, s := range sources {
-		s.pruneDue.Store(true)
-		s.tryPrune()
+	for _, guard := range sources {
+		guard.pruneDue.Store(true)
+		guard.tryPrune()
 	}
 }
 
-// setSwept adds the source to those that sweeps visit, or removes it. The caller holds inUse.
-func (s *Source) setSwept(swept bool) {
-	if s.swept == swept {
-		return
-	}
-	s.swept = swept
-	w := &s.dispatcher.sweeper
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if swept {
-		w.sources[s] = struct{}{}
-	} else {
-		delete(w.sources, s)
-	}
+// hasCaches reports whether the source refers to transforms or receivers.
+func (s *Source) hasCaches() bool {
+	return s.batch.pipeline != nil || s.deliverer.output.byTarget != nil || s.matcher.cache.entries != nil
 }
 
-// unlock ends the owner's use of the caches, and prunes them if a sweep has found them in use.
-func (s *Source) unlock() {
-	s.inUse.Unlock()
-	if s.pruneDue.Load() {
-		s.tryPrune()
-	}
-}
-
-func (s *Source) tryPrune() {
-	if !s.inUse.TryLock() {
-		return
-	}
-	defer s.inUse.Unlock()
-	due := s.pruneDue.Swap(false)
+// prune frees what the caches need not keep. The caller holds inUse, outside a batch.
+func (s *Source) prune() {
 	switch {
-	case !due || !s.swept || len(s.openSplits) > 0:
+	case len(s.peerInput.openSplits) > 0:
 	case s.refersToEnded():
 		s.dropCaches()
 	default:
@@ -113,32 +89,17 @@ func (s *Source) tryPrune() {
 
 // refersToEnded reports whether the caches may refer to a closed target or a replaced pipeline.
 func (s *Source) refersToEnded() bool {
-	if s.pipeline != nil && s.pipeline != s.dispatcher.transforms.Current() {
-		return true
-	}
-	for t := range s.output.byTarget {
-		if t.closed.Load() {
-			return true
-		}
-	}
-	return false
+	return s.batch.hasReplacedPipeline() || s.deliverer.output.refersToClosed()
 }
 
 // dropCaches forgets all receivers and transforms. The caller holds inUse, outside a batch.
 func (s *Source) dropCaches() {
-	s.matcher.clearStageCaches()
-	s.matcher.cache.clear()
-	s.matcher.result = sublist.Result[*Subscription]{}
-	s.importer = importer{source: s}
-	s.returned = nil
-	s.egress.forgetPipeline()
-	s.egress.scratch = nil
-	if s.shared != nil {
-		s.shared.deferred.forgetReceivers()
-	}
-	s.pipeline, s.tenantContext = nil, nil
-	o := &s.output
-	o.byTarget, o.view = nil, nil
-	o.renamed = destination{}
-	s.setSwept(false)
+	s.matcher.dropCaches()
+	s.builder.dropCaches()
+	s.importer.dropCaches()
+	s.egress.dropCaches()
+	s.deferrer.queue.forgetReceivers()
+	s.batch.forgetPipeline()
+	s.deliverer.output.dropCaches()
+	s.guard.setSwept(false)
 }

@@ -6,18 +6,28 @@ import (
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// mayTrace is a quick check whether m may be traced. startTrace decides.
-func (s *Source) mayTrace(m *Message) bool { return m.HeaderSize > 0 && s.mayRequestTrace(m.Header()) }
+// tracer records the way of a traced message.
+type tracer struct {
+	from   *profile
+	batch  *sourceBatch
+	output *output
 
-func (s *Source) mayRequestTrace(block []byte) bool {
-	if s.dispatcher.traceHandler.Load() == nil {
+	current *msgtrace.Trace // of the message being delivered, or nil
+}
+
+// mayTrace is a quick check whether m may be traced. startTrace decides.
+func (tr *tracer) mayTrace(m *Message) bool {
+	return m.HeaderSize > 0 && tr.mayRequestTrace(m.Header())
+}
+
+func (tr *tracer) mayRequestTrace(block []byte) bool {
+	if tr.from.dispatcher.traceHandler.Load() == nil {
 		// This server reports nothing, but it must not deliver a message that another server only traces.
-		return s.isPeer() && header.Get(block, msgtrace.HopHeader) != nil && msgtrace.MayRequest(block, false)
+		return tr.from.isPeer() && header.Get(block, msgtrace.HopHeader) != nil && msgtrace.MayRequest(block, false)
 	}
-	return msgtrace.MayRequest(block, s.account.Trace() != nil)
+	return msgtrace.MayRequest(block, tr.from.account.Trace() != nil)
 }
 
 // withTrace calls deliver and, if m is traced, records its path and publishes the trace.
@@ -30,33 +40,33 @@ func (p *Publisher) withTrace(e *matchEntry, m *Message, published []byte, deliv
 		return
 	}
 	s := &p.source
-	if s.account.Mappings().Find(published) != nil || e.firstStage > 0 && !bytes.Equal(e.subject, published) {
+	if s.from.account.Mappings().Find(published) != nil || e.firstStage > 0 && !bytes.Equal(e.subject, published) {
 		t.Mapped(e.subject)
 	}
-	s.record(t, deliver)
+	s.tracer.record(t, deliver)
 }
 
 // record calls deliver with t as the current trace, and then publishes t.
-func (s *Source) record(t *msgtrace.Trace, deliver func()) {
-	s.output.endRun()
-	s.trace = t
+func (tr *tracer) record(t *msgtrace.Trace, deliver func()) {
+	tr.output.endRun()
+	tr.current = t
 	deliver()
-	s.output.endRun()
-	s.trace = nil
-	s.output.writeAll() // the trace event follows the message
-	s.dispatcher.publishTrace(t)
+	tr.output.endRun()
+	tr.current = nil
+	tr.output.writeAll() // the trace event follows the message
+	tr.from.dispatcher.publishTrace(t)
 }
 
 // TraceOversized publishes a trace for a message of size bytes that exceeds the payload limit, if block, the part of
 // its header that has arrived, requests one.
 func (p *Publisher) TraceOversized(name, block []byte, size int) {
-	if !p.source.mayRequestTrace(block) {
+	if !p.source.tracer.mayRequestTrace(block) {
 		return
 	}
-	m := Message{Account: p.source.account.name, Subject: name, HeaderSize: len(block), Payload: block}
+	m := Message{Account: p.source.from.account.name, Subject: name, HeaderSize: len(block), Payload: block}
 	if t, _ := p.startTrace(&m, name); t != nil {
 		t.RefuseOversized(size)
-		p.source.dispatcher.publishTrace(t)
+		p.source.from.dispatcher.publishTrace(t)
 	}
 }
 
@@ -65,19 +75,20 @@ func (p *Publisher) TraceOversized(name, block []byte, size int) {
 func (p *Publisher) startTrace(m *Message, published []byte) (t *msgtrace.Trace, deliver bool) {
 	s := &p.source
 	h := msgtrace.ParseHeaders(m.Header())
-	t = msgtrace.New(s.account.name, h, len(m.Payload), s.dispatcher.config.Clock.Now)
-	if s.isLeaf() {
-		return s.continueTrace(t, h, published)
+	t = msgtrace.New(s.from.account.name, h, len(m.Payload), s.from.dispatcher.config.Clock.Now)
+	if s.from.isLeaf() {
+		return s.tracer.continueTrace(t, h, published)
 	}
 	switch dest, origin := t.Destination, h.Get(msgtrace.OriginHeader); {
 	case dest == msgtrace.Disabled, dest == "" && !h.External():
 		return nil, true
 	case origin != "":
-		s.sender.Errorf("Message tracing disabled because of header %q with value=%q", msgtrace.OriginHeader, origin)
+		s.from.sender.Errorf("Message tracing disabled because of header %q with value=%q",
+			msgtrace.OriginHeader, origin)
 		*m = m.withTraceDisabled()
 		return nil, dest == "" || !h.TraceOnly()
 	case dest == "":
-		rule := s.account.Trace()
+		rule := s.from.account.Trace()
 		if rule == nil {
 			return nil, true
 		}
@@ -87,27 +98,16 @@ func (p *Publisher) startTrace(m *Message, published []byte) (t *msgtrace.Trace,
 		}
 		t.Destination = rule.Destination
 	case !subject.ValidPublish(dest):
-		s.sender.Errorf("Destination %q is not valid, won't be able to trace events", dest)
+		s.from.sender.Errorf("Destination %q is not valid, won't be able to trace events", dest)
 		return nil, !h.TraceOnly()
-	case !s.role().MayPublish([]byte(dest)) || s.permissions != nil && !s.permissions.CanPublish([]byte(dest)):
-		s.sender.DeniedSubject(s.deniedOfTrace(m.Subject, dest))
+	case !s.publishCheck.mayTraceTo([]byte(dest)):
+		s.from.sender.DeniedSubject(s.publishCheck.deniedOfTrace(m.Subject, dest))
 		return nil, false
 	default:
 		t.Only = h.TraceOnly()
 	}
-	t.Ingress(msgtrace.Endpoint{ID: s.own.id, Name: s.sender.Name()}, published)
+	t.Ingress(msgtrace.Endpoint{ID: s.from.own.id, Name: s.from.sender.Name()}, published)
 	return t, true
-}
-
-// deniedOfTrace returns the subject to report for a traced message whose destination is denied. If the message itself
-// is certain to be denied too, that matters more.
-func (s *Source) deniedOfTrace(name []byte, dest string) []byte {
-	p := s.permissions
-	mayBeAllowed := p == nil || CanPublish(p, name) || p.NeedsDecision(auth.Publish, subject.View(name), "")
-	if mayBeAllowed {
-		return []byte(dest)
-	}
-	return name
 }
 
 func (m *Message) withTraceDisabled() Message {
@@ -115,102 +115,27 @@ func (m *Message) withTraceDisabled() Message {
 }
 
 // untraced calls deliver with tracing suspended.
-func (s *Source) untraced(deliver func() bool) bool {
-	t := s.trace
-	s.trace = nil
+func (tr *tracer) untraced(deliver func() bool) bool {
+	t := tr.current
+	tr.current = nil
 	accepted := deliver()
-	s.trace = t
+	tr.current = t
 	return accepted
 }
 
-// offerTraced is offer for a traced message. A broker.Remote, and services that take no part in traces, do not appear
-// in them and also receive trace-only messages. Only [Source.Publish] reads storedDenied, and it traces nothing.
-func (s *Source) offerTraced(d *destination, m *Message) offerResult {
-	t, target := s.trace, d.sub.target
-	if target.peer != nil {
-		if reason := s.check(d, m); reason != deliverable {
-			return skipped(reason)
-		}
-		return s.send(d, m)
-	}
-	offerUntraced := func() bool { return s.untraced(func() bool { return s.offer(d, m).accepted }) }
-	if target.subscriber == nil && (target.service == nil || !target.service.Traces()) {
-		return offerResult{accepted: offerUntraced()}
-	}
-	subscribed, allowed := d.sub.subject, true
-	if d.shadow != nil {
-		t.StreamExport(d.sub.account.name, d.name)
-		subscribed, allowed = d.shadow.subject, d.shadow.shadowOf.stream.AllowTrace
-	}
-	if target.service != nil {
-		return offerResult{accepted: s.offerServiceTraced(d, m, allowed)}
-	}
-	if !allowed {
-		return offerResult{accepted: t.Only || offerUntraced()}
-	}
-	reason := s.check(d, m)
-	switch {
-	case reason == deliverable && target.closed.Load():
-		reason = skipClosed
-	case reason == deliverable && !t.Only && !s.send(d, m).accepted:
-		reason = skipLimit
-	}
-	t.Egress(msgtrace.Egress{
-		ID: target.id, Name: target.subscriber.Name(),
-		Account: d.sub.account.name, Subject: subscribed, Queue: d.sub.queue, Error: reason.String(),
-	})
-	return offerResult{accepted: reason == deliverable}
-}
+// onlyTraces reports whether the current message is traced without being delivered.
+func (tr *tracer) onlyTraces() bool { return tr.current != nil && tr.current.Only }
 
-// offerServiceTraced is offerTraced for a stream. allowed says whether the trace may continue into its account.
-func (s *Source) offerServiceTraced(d *destination, m *Message, allowed bool) bool {
-	if allowed {
-		if event := d.sub.target.service.Trace(d.sub.key, d.view(m, new(Message))); event != nil {
-			s.trace.Stream(event)
-			s.traceIngest(d.sub.account.name, d.view(m, new(Message)).Subject)
-		}
+// continueTrace is startTrace for a message from a leaf node, where the entry server has decided the sampling.
+func (tr *tracer) continueTrace(t *msgtrace.Trace, h msgtrace.Headers, published []byte) (*msgtrace.Trace, bool) {
+	t.Hop, t.Only = h.Get(msgtrace.HopHeader), t.Destination != "" && h.TraceOnly()
+	if rule := tr.from.account.Trace(); t.Destination == "" && h.External() && rule != nil {
+		t.Destination = rule.Destination
+	} else if t.Destination == msgtrace.Disabled {
+		return nil, true
+	} else if !subject.ValidPublish(t.Destination) || !tr.from.leaf.Gate.MayReceive([]byte(t.Destination)) {
+		return nil, !t.Only
 	}
-	if s.trace.Only {
-		return true
-	}
-	// The stored copy must not start a new trace each time a consumer's client republishes it.
-	next := m.withTraceDisabled()
-	next.transformed = m.transformed
-	return s.untraced(func() bool { return s.offer(d, &next).accepted })
-}
-
-// forwardTraced is forward for a traced request. The trace continues only if the export allows it, and the service
-// never learns the trace's destination.
-func (im *importer) forwardTraced(r *serviceRoute, e *matchEntry, m *Message) bool {
-	s, exporter := im.source, r.service.exporter
-	s.trace.ServiceImport(exporter.name, m.Subject, e.subject)
-	switch allowed := r.service.Export.AllowTrace; {
-	case s.trace.Only && !allowed:
-		return false
-	case s.trace.Only:
-		next := *m
-		if e.hasPeers {
-			next = m.withHeader(msgtrace.DestHeader, im.traceDestination(exporter, e))
-		}
-		next.Account, next.Subject = exporter.name, e.subject
-		next.setReply(nil)
-		return s.deliverTraceable(e, &next)
-	case allowed:
-		next := m.withHeader(msgtrace.DestHeader, im.traceDestination(exporter, e))
-		return im.forward(r, e, &next)
-	default:
-		next := m.withTraceDisabled()
-		return s.untraced(func() bool { return im.forward(r, e, &next) })
-	}
-}
-
-// sendResponseTraced is sendResponse for a traced response, with which the trace ends.
-func (im *importer) sendResponseTraced(r *responseMapping, e *matchEntry, m *Message) bool {
-	s := im.source
-	s.trace.ServiceImport(r.requester.name, e.subject, []byte(r.reply))
-	if s.trace.Only {
-		return false
-	}
-	next := m.withTraceDisabled()
-	return s.untraced(func() bool { return im.sendResponse(r, &next).accepted })
+	t.Ingress(tr.from.peer.peerEndpoint(), published)
+	return t, true
 }

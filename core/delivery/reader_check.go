@@ -6,14 +6,50 @@ import (
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/core/delivery/internal/verdict"
+	"github.com/trellismq/trellis/core/delivery/leafshare"
 	"github.com/trellismq/trellis/core/delivery/origin"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/core/mesh/peerproto"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// This file finds the facts on which package verdict decides.
+// readerCheck decides whether one receiver may get one message. For stored messages and their copies, it finds the
+// facts on which package verdict decides. A match entry skips it if no message on its subject could fail.
+type readerCheck struct {
+	from  *profile
+	batch *sourceBatch
+}
+
+// check returns the reason to skip d, if there is one.
+func (rc *readerCheck) check(d *destination, m *Message) skipReason {
+	t := d.sub.target
+	switch {
+	case t == rc.from.own && !rc.from.echo:
+		return skipNoEcho
+	case len(rc.from.cluster) > 0 && rc.from.fromCluster(d.sub) && d.shadow == nil && m.share&leafshare.Rerouting == 0:
+		return skipNoEcho
+	case m.audience != peerproto.Everyone && !d.belongsTo(m.audience):
+		return skipAudience
+	case len(m.trail) > 0 && rc.from.isForOriginCluster(m) && !rc.from.fromCluster(d.sub):
+		return skipAudience
+	// The same server may have announced a plain subscription on another route, to which the account has moved.
+	case d.sub.closed.Load() && (t.peer == nil || t.peer.Routes == nil || d.sub.queue != ""):
+		return skipUnsubscribed
+	case m.delegated && d.command:
+		return skipCommand
+	case rc.from.canStall() && t.out.Congested() && rc.from.dispatcher.limits.Load().NoStall:
+		return skipCongested
+	case d.sub.filtered.Load() && t.subscriber.Denies(d.sub, d.localSubject(m)):
+		return skipDenied
+	case m.StoredSubject != nil && t.subscriber != nil && t.subscriber.DeniesStored(d.sub, m.StoredSubject):
+		return skipStoredDenied
+	case m.kind != verdict.Published && rc.batch.stagesActive() && rc.refuses(d, m):
+		return skipDenied
+	}
+	return deliverable
+}
 
 // hop is one step of a message towards a receiver.
 type hop struct {
@@ -43,9 +79,9 @@ func (t *Target) receiver() verdict.Receiver {
 }
 
 // refuses reports whether d must not get m. A mirror or source may import all that the exporter's API gives it.
-func (s *Source) refuses(d *destination, m *Message) bool {
+func (rc *readerCheck) refuses(d *destination, m *Message) bool {
 	h := hop{receiver: d.sub.target.receiver(), subject: m.Subject, to: d.sub.account.name}
-	if s.decide(m, &h) == verdict.Refuse {
+	if rc.decide(m, &h) == verdict.Refuse {
 		return true
 	}
 	if d.shadow == nil || h.receiver == verdict.TrustedService {
@@ -56,30 +92,20 @@ func (s *Source) refuses(d *destination, m *Message) bool {
 		receiver: verdict.StreamImport, subject: m.Subject,
 		from: stream.exporter.name, to: h.to, imported: stream.Remote,
 	}
-	return s.decide(m, &crossing) == verdict.Refuse
+	return rc.decide(m, &crossing) == verdict.Refuse
 }
 
 // decideRequest returns the verdict on m as a request to another account.
-func (s *Source) decideRequest(r *serviceRoute, m *Message) verdict.Verdict {
-	return s.decide(m, &hop{
+func (rc *readerCheck) decideRequest(r *serviceRoute, m *Message) verdict.Verdict {
+	return rc.decide(m, &hop{
 		receiver: verdict.ServiceImport, subject: r.entry.subject,
 		from: m.Account, to: r.service.exporter.name, imported: r.service.Local,
 	})
 }
 
-// deniesDestination reports whether a restricted source may not have the server send a kind of message to a subject.
-// known has the facts that only the request tells.
-func (s *Source) deniesDestination(kind verdict.Kind, name []byte, known verdict.Selection) bool {
-	if len(name) == 0 {
-		return false
-	}
-	h := hop{receiver: verdict.DeniedSubject, subject: name, to: s.account.name}
-	return verdict.Decide(kind, h.receiver, known|s.facts(kind, &h)) == verdict.Refuse && !s.mayPublish(name)
-}
-
 // decide returns the verdict on m for one hop, and reports a refusal.
-func (s *Source) decide(m *Message, h *hop) verdict.Verdict {
-	if !s.stagesActive() || verdict.Relevant(m.kind, h.receiver) == 0 {
+func (rc *readerCheck) decide(m *Message, h *hop) verdict.Verdict {
+	if !rc.batch.stagesActive() || verdict.Relevant(m.kind, h.receiver) == 0 {
 		return verdict.Decide(m.kind, h.receiver, 0)
 	}
 	h.stored = m.StoredSubject
@@ -92,15 +118,15 @@ func (s *Source) decide(m *Message, h *hop) verdict.Verdict {
 		h.stored = get.Stored.Subject
 		h.block = get.Stored.Header
 	}
-	v := verdict.Decide(m.kind, h.receiver, s.facts(m.kind, h))
+	v := verdict.Decide(m.kind, h.receiver, rc.facts(m.kind, h))
 	if v == verdict.Refuse {
-		s.logKept(m)
+		rc.logKept(m)
 	}
 	return v
 }
 
 // facts returns the relevant facts that hold.
-func (s *Source) facts(kind verdict.Kind, h *hop) verdict.Selection {
+func (rc *readerCheck) facts(kind verdict.Kind, h *hop) verdict.Selection {
 	return verdict.Relevant(kind, h.receiver).Filter(func(fact verdict.Selection) bool {
 		switch fact {
 		case verdict.ToProtocol:
@@ -110,13 +136,13 @@ func (s *Source) facts(kind verdict.Kind, h *hop) verdict.Selection {
 		case verdict.ToDeadLetters: // only the request tells
 			return false
 		}
-		return s.stagesActive() && s.holdsInPipeline(fact, kind, h)
+		return rc.batch.stagesActive() && rc.holdsInPipeline(fact, kind, h)
 	})
 }
 
 // holdsInPipeline tests a fact about transforms. One that it does not know holds, so that the message is refused.
-func (s *Source) holdsInPipeline(fact verdict.Selection, kind verdict.Kind, h *hop) bool {
-	p := s.pipeline
+func (rc *readerCheck) holdsInPipeline(fact verdict.Selection, kind verdict.Kind, h *hop) bool {
+	p := rc.batch.pipeline
 	switch fact {
 	case verdict.Masked:
 		return p.SelectedAt(transform.OnDeliver, h.to, h.stored, h.block)
@@ -135,7 +161,7 @@ func (s *Source) holdsInPipeline(fact verdict.Selection, kind verdict.Kind, h *h
 		return !reserved.Inbox.Covers(h.subject) && p.AnyStage(transform.OnPublish, h.to, guards)
 	case verdict.ToExported:
 		hasMasks := len(p.At(transform.OnDeliver)) > 0
-		return hasMasks && !reserved.Inbox.Covers(h.subject) && s.account.exportsByName(h.subject)
+		return hasMasks && !reserved.Inbox.Covers(h.subject) && rc.from.account.exportsByName(h.subject)
 	case verdict.ToSelected:
 		return p.SelectedAt(pipeline.AllHooks, h.to, h.subject, nil)
 	}
@@ -166,13 +192,13 @@ func (a *Account) exportsByName(name []byte) bool {
 }
 
 // logKept warns once per account, and then logs for debugging.
-func (s *Source) logKept(m *Message) {
-	s.dispatcher.drops.Count(drops.Masked, 1)
-	logf := s.dispatcher.config.Log.Debugf
-	warned := s.account.loggedKept.Swap(true)
+func (rc *readerCheck) logKept(m *Message) {
+	rc.from.dispatcher.drops.Count(drops.Masked, 1)
+	logf := rc.from.dispatcher.config.Log.Debugf
+	warned := rc.from.account.loggedKept.Swap(true)
 	if !warned {
-		logf = s.dispatcher.config.Log.Warnf
+		logf = rc.from.dispatcher.config.Log.Warnf
 	}
 	logf("A stored message was not passed to the stream, service or import on %.256q in account %q, because it "+
-		"would miss its transforms there; to copy a stream, use a source", m.Subject, s.account.name)
+		"would miss its transforms there; to copy a stream, use a source", m.Subject, rc.from.account.name)
 }
