@@ -20,7 +20,7 @@ type fanoutRun struct {
 	messages   []runMessage
 	connection uint64 // that published the messages, or 0
 	bytes      int
-	scratch    Message
+	scratch    *Message // nil until needed
 	bufs       [1][]byte
 }
 
@@ -89,7 +89,10 @@ func (o *output) stageRun() {
 
 // appendRun appends the run's messages in the encoding of d's target.
 func (o *output) appendRun(dst []byte, d *destination, e *matchEntry) []byte {
-	m := &o.run.scratch
+	if o.run.scratch == nil {
+		o.run.scratch = new(Message)
+	}
+	m := o.run.scratch
 	*m = Message{Account: e.account(o.from).name, Subject: e.subject, Connection: o.run.connection}
 	for i := range o.run.messages {
 		rm := &o.run.messages[i]

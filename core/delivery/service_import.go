@@ -139,7 +139,7 @@ type importer struct {
 	splitter     *splitter
 	tracer       *tracer
 
-	response matchEntry        // scratch
+	response *matchEntry       // scratch; nil until needed
 	lastInfo *requestinfo.Info // of the latest request, for reuse
 	spare    []*Message        // imports can nest, so one scratch message is not enough
 }
@@ -262,7 +262,10 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	}
 	im.output.crossAccount = true
 	im.output.endFanoutRun()
-	e := &im.response
+	if im.response == nil {
+		im.response = new(matchEntry)
+	}
+	e := im.response
 	if e.scope == nil || e.scope.account != r.requester {
 		e.scope = &importScope{account: r.requester}
 	}
@@ -317,7 +320,7 @@ func (im *importer) giveBack(m *Message) {
 }
 
 func (im *importer) dropCaches() {
-	im.response = matchEntry{}
+	im.response = nil
 	im.lastInfo = nil
 	im.spare = nil
 }
