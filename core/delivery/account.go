@@ -48,7 +48,7 @@ type Account struct {
 	loggedLeafEvent                  atomic.Bool // see reportClosed
 	loggedLoop, loggedInvalidMapping atomic.Bool
 
-	deferralBudget hold.Budget // of all its services; guarded by holdTable.mu
+	deferralBudget hold.Budget // of all its services; guarded by Holds.mu
 }
 
 // Interest returns the account's subscriptions.

@@ -26,7 +26,7 @@ func (a *Account) backlogQueue() *backlog.Queue {
 }
 
 func (w *backlogWorker) PauseUntil(server string, r pause.Request, room <-chan struct{}) {
-	w.source.from.dispatcher.pauses.PauseUntil(server, r, room)
+	w.source.from.dispatcher.pauses.asker.PauseUntil(server, r, room)
 }
 
 func (w *backlogWorker) Deliver(batch []*backlog.Entry) {

@@ -161,7 +161,7 @@ func (t *deferredQueue) closeIfDoneLocked() {
 }
 
 func (t *deferredQueue) PauseUntil(server string, r pause.Request, room <-chan struct{}) {
-	t.source.from.dispatcher.pauses.PauseUntil(server, r, room)
+	t.source.from.dispatcher.pauses.asker.PauseUntil(server, r, room)
 }
 
 func (t *deferredQueue) Deliver(batch []*backlog.Entry) {

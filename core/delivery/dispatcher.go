@@ -13,13 +13,11 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/clock/timing"
 	"github.com/trellismq/trellis/core/delivery/clientevent"
-	"github.com/trellismq/trellis/core/delivery/dropack"
 	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/core/delivery/internal/latency"
 	"github.com/trellismq/trellis/core/delivery/internal/roundtrip"
 	"github.com/trellismq/trellis/core/delivery/leaderqueue"
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
-	"github.com/trellismq/trellis/core/delivery/pause"
 	"github.com/trellismq/trellis/core/delivery/replypath"
 	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/core/sublist"
@@ -65,9 +63,7 @@ type Dispatcher struct {
 	gateways          atomic.Pointer[Gateways] // nil without gateways
 	cacheBudget       cacheBudget
 	unpinned          unpinWaiters
-	streams           atomic.Pointer[StreamDirectory]
-	ackingStreams     atomic.Pointer[dropack.Directory]
-	leaderQueues      leaderqueue.Table // changed under mu
+	streams           Streams
 	lastID            atomic.Uint64
 	stalls            atomic.Int64
 	clusterName       atomic.Value // string
@@ -79,8 +75,8 @@ type Dispatcher struct {
 	routeEpoch        atomic.Uint64 // counts the calls of SetRoutes
 	routeEpochMu      sync.Mutex    // orders its changes
 	routeMissingUntil atomic.Int64  // Unix milliseconds; see SetRouteMissing
-	pauses            pause.Asker
-	holds             holdTable
+	pauses            Pauses
+	holds             Holds
 	peers             roundtrip.Set
 	asked             askedServers
 
@@ -110,13 +106,16 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 	}
 	d.drops = drops.New(config.Clock.Now, config.Log.Warnf)
 	d.clientEvents = clientevent.NewQueues(ctx, eventHost{d})
-	d.pauses.Init(config.Clock)
+	d.holds.dispatcher = d
+	d.streams.dispatcher = d
+	d.pauses.dispatcher = d
+	d.pauses.asker.Init(config.Clock)
 	d.sweeper.clock = config.Clock
 	d.sweeper.sources = make(map[*cacheGuard]struct{})
 	d.mu.accounts = make(map[string]*Account)
 	d.mu.relinked = make(map[*Account]bool)
 	d.mu.suspended = make(map[suspension]bool)
-	d.leaderQueues.Init(ctx, leaderqueue.Config{
+	d.streams.queues.Init(ctx, leaderqueue.Config{
 		Host: queueHost{d}, Clock: config.Clock, Drops: d.drops, Pool: &d.budgets.Server().Leaderless,
 	})
 	d.SetLimits(limits)
@@ -187,7 +186,7 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 	a.replies.Init(d.config.Clock, &a.interest)
 	a.recent.Init(d.config.Clock)
 	a.transforms.Name = name
-	a.streams.Store(d.leaderQueues.Index(name))
+	a.streams.Store(d.streams.queues.Index(name))
 	d.mu.accounts[name] = a // before linking, since imports may form a cycle
 	if err := d.activateLocked(a); err != nil {
 		delete(d.mu.accounts, name)

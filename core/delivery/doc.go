@@ -23,7 +23,7 @@
 // # The components of a source
 //
 // A source begins and ends batches (source.go), and leaves each message to its components. A component has its own
-// fields, and points to those others that it calls; source_components.go connects them. All read the first two.
+// fields, and points to those others that it calls; source_components.go connects them. Most read the first two.
 //
 //	profile       who sends; sendsFor names the kinds              profile*.go, sends_for.go, input_wait.go
 //	sourceBatch   the generation, pipeline and memory of a batch   source_batch.go, message_kind.go
@@ -66,14 +66,16 @@
 //
 // # The state of a server
 //
-// All sources share the state in these files:
+// All sources share the state of the dispatcher, which is in these files:
 //
 //	dispatcher.go, account.go, imports.go, receiver.go    the accounts
 //	generation*.go, transforms.go, map_subject.go         their mappings and imports, and the transforms
 //	subscription*.go, shadow.go, global.go                subscriptions
 //	announce.go, withdraw.go                              the interest that other servers learn of
 //	target.go, peer.go, peer_drain.go, peer_flush.go      receivers
-//	hold*.go, leader_queue.go, pause*.go                  holds, leader queues and pauses
+//	streams.go, leader_queue.go                           [Streams]: their subjects, locations and leader queues
+//	hold*.go                                              [Holds]: the stops for a planned change of leader
+//	pause*.go                                             [Pauses]: the requests to pause publishers
 //	client_events.go, latency.go                          what the server publishes about clients and services
 //
 // # Holds and leader queues

@@ -15,8 +15,8 @@ import (
 // assignStream records on each server that a stream of the account A captures "a", and that one server may lead it.
 func (n *network) assignStream(at *server, maxQueued int64) {
 	for _, s := range n.servers {
-		s.SetServerLocations(map[string]leaderqueue.Location{at.name: {Cluster: at.ClusterName()}})
-		s.SetClusterStream(leaderqueue.Stream{
+		s.Streams().SetServerLocations(map[string]leaderqueue.Location{at.name: {Cluster: at.ClusterName()}})
+		s.Streams().Set(leaderqueue.Stream{
 			ID: "1", Account: "A", Name: "S", Subjects: []string{"a"}, Servers: []string{at.name},
 			MaxQueued: maxQueued, HasLeader: func() bool { return true }, AwaitStored: func() {},
 		})
@@ -25,7 +25,7 @@ func (n *network) assignStream(at *server, maxQueued int64) {
 
 func (s *server) applyHold(release bool) {
 	r := hold.Request{ID: "1", Account: "A", Subjects: []string{"a"}, Release: release}
-	expectEqual(s.t, "error", s.ApplyHold(r), nil)
+	expectEqual(s.t, "error", s.Holds().Apply(r), nil)
 }
 
 func TestStreamGetsWhatItMissedWithoutALeaderAndSubscribersGetItOnce(t *testing.T) {
@@ -102,20 +102,20 @@ func TestHubHoldsItsPublishersForALeafClusterForALimitedTime(t *testing.T) {
 		spoke := n.leafCluster(hub, 1)[0]
 		spoke.mapOld(always("a"))
 		r := hold.Request{ID: "1", Account: "A", Subjects: []string{"a"}}
-		expectEqual(t, "error", spoke.HoldAtHubs(t.Context(), r), nil)
+		expectEqual(t, "error", spoke.Holds().HoldAtHubs(t.Context(), r), nil)
 		spoke.applyHold(true)
 		elapse(time.Second)
 		expectList(t, "requests", spoke.linkTo(hub[0]).requests.take(), "hold 1 [a old]", "release 1")
 
 		connection, publisher := hub[0].linkTo(spoke).peer.Leaf, hub[0].connect("A")
-		ended, err := hub[0].HoldForLeaf(connection, "1", []string{"*"}, []string{"secret"})
+		ended, err := hub[0].Holds().HoldForLeaf(connection, "1", []string{"*"}, []string{"secret"})
 		expectEqual(t, "error", err, nil)
 		expectEqual(t, "wait for an exception", timeOf(func() { publisher.send("secret x") }), 0)
 		published := start(func() { publisher.send("a x") })
 		expectEqual(t, "held", published() || isClosed(ended), false)
-		hub[0].ReleaseForLeaf(connection, "1")
+		hub[0].Holds().ReleaseForLeaf(connection, "1")
 		expectEqual(t, "released", published() && isClosed(ended), true)
-		_, _ = hub[0].HoldForLeaf(connection, "2", []string{"a"}, nil)
+		_, _ = hub[0].Holds().HoldForLeaf(connection, "2", []string{"a"}, nil)
 		expectEqual(t, "wait", timeOf(func() { publisher.send("a x") }).Round(time.Second), 5*time.Second)
 	})
 }
@@ -128,14 +128,14 @@ func TestPauseStopsOnlyThePublishersOfItsSubject(t *testing.T) {
 		to.connect("A").subscribe("* 1")
 		n.settle()
 		publisher := from.connect("A")
-		from.ApplyPause(pause.Request{Account: "A", Subject: "a"})
+		from.Pauses().Apply(pause.Request{Account: "A", Subject: "a"})
 		expectEqual(t, "wait on another subject", timeOf(func() { publisher.send("b x") }), 0)
 		published := start(func() { publisher.send("a x") })
 		spoke.connect("A").send("a x")
 		n.settle()
 		elapse(500 * time.Millisecond)
 		expectEqual(t, "paused", published(), false)
-		from.ApplyPause(pause.Request{Account: "A", Subject: "a", Resume: true})
+		from.Pauses().Apply(pause.Request{Account: "A", Subject: "a", Resume: true})
 		elapse(400 * time.Millisecond)
 		expectEqual(t, "resumed", published(), true)
 		expectList(t, "requests to the leaf node", connection.requests.take(), "pause a true", "pause a false")

@@ -23,12 +23,17 @@ const (
 	holdAtSpoke                   // all publishers but this server's hubs; see HoldAtSpoke
 )
 
-// holdTable has the holds that have neither been released nor expired.
-type holdTable struct {
+// Holds has the holds of a server that have neither been released nor expired. It is safe for concurrent use.
+type Holds struct {
+	dispatcher *Dispatcher
+
 	mu      sync.Mutex // guards the fields below
 	byID    map[string]*activeHold
 	started uint64 // number of holds so far
 }
+
+// Holds returns the server's holds.
+func (d *Dispatcher) Holds() *Holds { return &d.holds }
 
 // activeHold is one request as this server applies it.
 type activeHold struct {
@@ -45,42 +50,42 @@ type activeHold struct {
 	deferred deferredMessages
 }
 
-// ApplyHold carries out a request. It does not block.
-func (d *Dispatcher) ApplyHold(r hold.Request) error {
+// Apply carries out a request. It does not block.
+func (hs *Holds) Apply(r hold.Request) error {
 	kind := holdInCluster
 	if r.Leaf != "" {
 		kind = holdForLeaf
 	}
-	_, err := d.applyHold(r, kind)
+	_, err := hs.apply(r, kind)
 	return err
 }
 
-// applyHold returns the hold that a request has started or renewed, if any.
-func (d *Dispatcher) applyHold(r hold.Request, kind holdKind) (*activeHold, error) {
+// apply returns the hold that a request has started or renewed, if any.
+func (hs *Holds) apply(r hold.Request, kind holdKind) (*activeHold, error) {
 	if r.ID == "" {
 		return nil, errors.New("the hold has no ID")
 	}
-	scopes := d.scopesOf(r)
-	t := &d.holds
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	switch h := t.byID[r.ID]; {
+	scopes := hs.scopesOf(r)
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	switch h := hs.byID[r.ID]; {
 	case h != nil && r.Release:
-		delete(t.byID, r.ID)
+		delete(hs.byID, r.ID)
 		h.lease.Release()
 	case h != nil:
 		h.lease.Renew()
 		return h, nil
 	case len(scopes) > 0 && !r.Release:
-		return d.startHoldLocked(scopes, r, kind)
+		return hs.startLocked(scopes, r, kind)
 	}
 	return nil, nil
 }
 
-func (d *Dispatcher) startHoldLocked(scopes []holdScope, r hold.Request, kind holdKind) (*activeHold, error) {
-	d.holds.started++
+func (hs *Holds) startLocked(scopes []holdScope, r hold.Request, kind holdKind) (*activeHold, error) {
+	d := hs.dispatcher
+	hs.started++
 	h := &activeHold{
-		kind: kind, number: d.holds.started, account: r.Account, start: d.config.Clock.Now(),
+		kind: kind, number: hs.started, account: r.Account, start: d.config.Clock.Now(),
 		lease: hold.NewLease(kind == holdInCluster), ended: make(chan struct{}),
 	}
 	if kind == holdForLeaf {
@@ -96,11 +101,11 @@ func (d *Dispatcher) startHoldLocked(scopes []holdScope, r hold.Request, kind ho
 			return nil, err
 		}
 	}
-	if d.holds.byID == nil {
-		d.holds.byID = make(map[string]*activeHold)
+	if hs.byID == nil {
+		hs.byID = make(map[string]*activeHold)
 	}
-	d.holds.byID[r.ID] = h
-	go d.runHold(r.ID, h)
+	hs.byID[r.ID] = h
+	go hs.run(r.ID, h)
 	return h, nil
 }
 
@@ -116,18 +121,19 @@ func (h *activeHold) subscribe(scope holdScope) error {
 	return nil
 }
 
-// runHold ends a hold when it is released or has expired.
-func (d *Dispatcher) runHold(id string, h *activeHold) {
+// run ends a hold when it is released or has expired.
+func (hs *Holds) run(id string, h *activeHold) {
+	d := hs.dispatcher
 	d.peers.Start() // the silence of a frozen server counts from now, so the flush below does not wait for it anew
 	h.lease.AwaitEnd(d.ctx, d.config.Clock)
-	d.holds.mu.Lock()
-	if d.holds.byID[id] == h { // two servers of a leaf cluster request and release the same ID
-		delete(d.holds.byID, id)
+	hs.mu.Lock()
+	if hs.byID[id] == h { // two servers of a leaf cluster request and release the same ID
+		delete(hs.byID, id)
 	}
 	if h.kind == holdForLeaf && h.deferred.wasUsed() {
 		h.leaf.account.deferralBudget.Spend(h.leaf.start, d.config.Clock.Now())
 	}
-	d.holds.mu.Unlock()
+	hs.mu.Unlock()
 	d.FlushPeers(d.ctx) // the new leader's subscriptions come on another connection than the release
 	h.end(d)
 }

@@ -35,9 +35,9 @@ func (a *Account) hubs() (hubs []Hub) {
 }
 
 // HoldAtHubs asks this server's hubs to hold the messages that would arrive on the subjects, and waits until they do.
-// They then also know of its interest in the subjects. ApplyHold releases the hold.
-func (d *Dispatcher) HoldAtHubs(ctx context.Context, r hold.Request) error {
-	h, err := d.applyHold(r, holdInterest)
+// They then also know of its interest in the subjects. Apply releases the hold.
+func (hs *Holds) HoldAtHubs(ctx context.Context, r hold.Request) error {
+	h, err := hs.apply(r, holdInterest)
 	if h == nil {
 		return err
 	}
@@ -58,13 +58,13 @@ func (d *Dispatcher) HoldAtHubs(ctx context.Context, r hold.Request) error {
 }
 
 // HoldAtSpoke holds this server's own publishers, and waits until its hubs have their earlier messages. It goes on
-// reading from the hubs. ApplyHold releases the hold.
-func (d *Dispatcher) HoldAtSpoke(ctx context.Context, r hold.Request) error {
-	h, err := d.applyHold(r, holdAtSpoke)
+// reading from the hubs. Apply releases the hold.
+func (hs *Holds) HoldAtSpoke(ctx context.Context, r hold.Request) error {
+	h, err := hs.apply(r, holdAtSpoke)
 	if h == nil {
 		return err
 	}
-	d.config.Clock.Await(hold.SettleTime, nil, ctx.Done())
+	hs.dispatcher.config.Clock.Await(hold.SettleTime, nil, ctx.Done())
 	for a := range h.patternsByAccount() {
 		a.FlushHubs(ctx)
 	}

@@ -56,10 +56,10 @@ func (g *gate) isStoppedByLeafHold(h *leafHold, sub *Subscription, name []byte) 
 
 // HoldForLeaf starts a hold on all servers of this hub, or joins the one that another server of the leaf cluster has
 // started with the same ID. It does not block. ended is closed at the end of the hold.
-func (d *Dispatcher) HoldForLeaf(
+func (hs *Holds) HoldForLeaf(
 	link *LeafLink, id string, subjects, except []string,
 ) (ended <-chan struct{}, err error) {
-	if d.IsSystem(link.Account.Account) {
+	if hs.dispatcher.IsSystem(link.Account.Account) {
 		return nil, errors.New("the system account cannot be held")
 	}
 	if link.Cluster == "" {
@@ -68,19 +68,19 @@ func (d *Dispatcher) HoldForLeaf(
 	r := hold.Request{
 		ID: link.holdID(id), Account: link.Account.name, Subjects: subjects, Leaf: link.Cluster, Except: except,
 	}
-	h, err := d.applyHold(r, holdForLeaf)
+	h, err := hs.apply(r, holdForLeaf)
 	if h == nil {
 		return nil, cmp.Or(err, errors.New("the account has been removed"))
 	}
-	d.broadcastHold(d.WithImports(r))
+	hs.broadcast(hs.WithImports(r))
 	return h.ended, nil
 }
 
 // ReleaseForLeaf ends a hold of HoldForLeaf on all servers.
-func (d *Dispatcher) ReleaseForLeaf(link *LeafLink, id string) {
+func (hs *Holds) ReleaseForLeaf(link *LeafLink, id string) {
 	r := hold.Request{ID: link.holdID(id), Release: true}
-	_ = d.ApplyHold(r) // fails only without an ID
-	d.broadcastHold(r)
+	_ = hs.Apply(r) // fails only without an ID
+	hs.broadcast(r)
 }
 
 // holdID keeps the IDs of different leaf clusters and accounts apart.
@@ -88,7 +88,8 @@ func (l *LeafLink) holdID(id string) string {
 	return ShortHash(l.Cluster+" "+l.Account.name) + " " + id
 }
 
-func (d *Dispatcher) broadcastHold(r hold.Request) {
+func (hs *Holds) broadcast(r hold.Request) {
+	d := hs.dispatcher
 	system := d.config.Accounts.System()
 	if system == nil {
 		return
@@ -103,8 +104,9 @@ func (d *Dispatcher) broadcastHold(r hold.Request) {
 	s.Publish(new(BuildMessage(nil, a.name, []byte(hold.Subject), nil, nil, body)))
 }
 
-// SettleHolds waits until the other servers have this one's holds, and their earlier messages have passed through here.
-func (d *Dispatcher) SettleHolds() {
+// Settle waits until the other servers have this one's holds, and their earlier messages have passed through here.
+func (hs *Holds) Settle() {
+	d := hs.dispatcher
 	d.FlushPeers(d.ctx)
 	d.config.Clock.Await(hold.SettleTime, nil, d.ctx.Done())
 	d.FlushPeers(d.ctx)

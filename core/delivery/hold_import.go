@@ -9,8 +9,8 @@ import (
 // through that server. So a request for a hold also names its subjects as the exporters have them.
 
 // WithImports completes a request for other servers.
-func (d *Dispatcher) WithImports(r hold.Request) hold.Request {
-	a := d.ActiveAccount(r.Account)
+func (hs *Holds) WithImports(r hold.Request) hold.Request {
+	a := hs.dispatcher.ActiveAccount(r.Account)
 	if a == nil {
 		return r
 	}
@@ -42,7 +42,8 @@ type holdScope struct {
 
 // scopesOf returns what this server has to hold: the subjects in the request's account, or else in its exporters. An
 // inactive account has no publishers.
-func (d *Dispatcher) scopesOf(r hold.Request) (scopes []holdScope) {
+func (hs *Holds) scopesOf(r hold.Request) (scopes []holdScope) {
+	d := hs.dispatcher
 	if a := d.ActiveAccount(r.Account); a != nil {
 		return []holdScope{{account: a, subjects: r.Subjects, except: r.Except}}
 	}

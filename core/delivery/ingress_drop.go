@@ -11,9 +11,6 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// SetAckDirectory replaces the directory of the streams that acknowledge. nil removes it.
-func (d *Dispatcher) SetAckDirectory(f dropack.Directory) { d.ackingStreams.Store(&f) }
-
 // answerDrop responds in place of a stream to a message of which publish transforms have left nothing, or warns that
 // nobody does. it is the message, or the part that stands for it.
 func (p *Publisher) answerDrop(it *ingressItem, result *publishResult, drop pipeline.Drop) {
@@ -147,7 +144,7 @@ func (rw *cachedRewrite) fixedSubject(otherwise []byte) []byte {
 // ackingStream returns the stream that acknowledges the entry's messages, and their subject in its account. The stream
 // may be behind service imports.
 func (mt *matcher) ackingStream(e *matchEntry) (dropack.Stream, []byte) {
-	directory := mt.from.dispatcher.ackingStreams.Load()
+	directory := mt.from.dispatcher.streams.ackDirectory.Load()
 	if directory == nil || *directory == nil {
 		return dropack.Stream{}, nil
 	}

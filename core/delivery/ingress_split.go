@@ -9,12 +9,6 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// StreamDirectory returns the name of the account's stream that captures a subject, even without a leader, or "".
-type StreamDirectory func(account string, subject []byte) string
-
-// SetStreamDirectory replaces the stream directory. nil removes it.
-func (d *Dispatcher) SetStreamDirectory(f StreamDirectory) { d.streams.Store(&f) }
-
 // stageForMarkers returns the stage to call with the first n items, which are markers. The end of a batch or schedule
 // then travels like a split message, so that only streams get it.
 func (q *ingressQueue) stageForMarkers(stage *pipeline.Stage, n int) *pipeline.Stage {
@@ -120,7 +114,7 @@ func (e *matchEntry) mayReachStream() bool {
 // acknowledgingStream returns the stream of this cluster from which the publisher expects an ack for m, or "".
 func (p *Publisher) acknowledgingStream(m *Message) string {
 	s := &p.source
-	directory := s.from.dispatcher.streams.Load()
+	directory := s.from.dispatcher.streams.directory.Load()
 	if len(m.Reply) == 0 || s.from.isSpoke() || s.from.isMQTT() || directory == nil || *directory == nil {
 		return ""
 	}

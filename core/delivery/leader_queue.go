@@ -1,77 +1,13 @@
 package delivery
 
 import (
-	"context"
 	"slices"
 
 	"github.com/trellismq/trellis/core/delivery/leaderqueue"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
 )
 
-// This file connects the accounts with package leaderqueue, and sends what its queues have kept.
-
-// SetClusterStream records the current subjects of a stream.
-func (d *Dispatcher) SetClusterStream(c leaderqueue.Stream) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	changed := d.leaderQueues.Set(c)
-	if a := d.mu.accounts[c.Account]; a != nil {
-		a.streams.Store(d.leaderQueues.Index(c.Account))
-		for _, pattern := range changed {
-			a.interest.InvalidateSubject(pattern)
-		}
-	}
-}
-
-// SetStreamStopped records whether the store of a stream has failed.
-func (d *Dispatcher) SetStreamStopped(account, id string, stopped bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	changed := d.leaderQueues.SetStopped(account, id, stopped)
-	if a := d.mu.accounts[account]; a != nil {
-		for _, pattern := range changed {
-			a.interest.InvalidateSubject(pattern)
-		}
-	}
-}
-
-// LeaderQueue returns the queue of a stream, or nil if no subjects are recorded for it.
-func (d *Dispatcher) LeaderQueue(account, id string) *leaderqueue.Queue {
-	return d.leaderQueues.Index(account).QueueOf(id)
-}
-
-// SetServerLocations records the locations of the JetStream servers by name. One without a location may be anywhere.
-func (d *Dispatcher) SetServerLocations(locations map[string]leaderqueue.Location) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	changed := d.leaderQueues.SetLocations(locations)
-	if !changed {
-		return
-	}
-	for _, a := range d.mu.accounts {
-		a.interest.Invalidate()
-	}
-}
-
-// ClearClusterStreams forgets all streams.
-func (d *Dispatcher) ClearClusterStreams() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.leaderQueues.Clear()
-	for _, a := range d.mu.accounts {
-		a.streams.Store(nil)
-		a.interest.Invalidate()
-	}
-}
-
-// HurryLeaderQueues is [leaderqueue.Table.Hurry].
-func (d *Dispatcher) HurryLeaderQueues() { d.leaderQueues.Hurry() }
-
-// AwaitReplays is [leaderqueue.Table.AwaitReplays].
-func (d *Dispatcher) AwaitReplays(ctx context.Context) { d.leaderQueues.AwaitReplays(ctx) }
-
-// DrainLeaderQueues is [leaderqueue.Table.Drain].
-func (d *Dispatcher) DrainLeaderQueues(ctx context.Context) { d.leaderQueues.Drain(ctx) }
+// This file sends what the queues of package leaderqueue have kept.
 
 // queued returns the stream's copy of m, which refers to its memory.
 func (m *Message) queued(g *Generation) *leaderqueue.Message {

@@ -11,6 +11,15 @@ import (
 // A connection to another server carries the messages of many clients, and must not wait for a stream's inbox. Instead
 // that server is asked to pause the stream's publishers; see package pause, and pause_leaf.go for leaf nodes.
 
+// Pauses sends a server's requests to pause publishers, and obeys those of others. It is safe for concurrent use.
+type Pauses struct {
+	dispatcher *Dispatcher
+	asker      pause.Asker
+}
+
+// Pauses returns the server's pauses.
+func (d *Dispatcher) Pauses() *Pauses { return &d.pauses }
+
 // askedPause identifies a request to a server of the cluster, or to a leaf node.
 type askedPause struct {
 	server  string
@@ -19,9 +28,9 @@ type askedPause struct {
 	subject string
 }
 
-// SetPauseSender sets the function that passes a request to [Dispatcher.ApplyPause] on the server with an ID.
-func (d *Dispatcher) SetPauseSender(send func(server string, r pause.Request)) {
-	d.pauses.SetSender(send)
+// SetSender sets the function that passes a request to [Pauses.Apply] on the server with an ID.
+func (ps *Pauses) SetSender(send func(server string, r pause.Request)) {
+	ps.asker.SetSender(send)
 }
 
 // noteDelivery is called for each destination that has got messages, at the end of a batch.
@@ -31,7 +40,7 @@ func (o *output) noteDelivery(to *destination) {
 	case o.from.isPeer() && t.bundles != nil:
 		outruns := to.staged.load.Heavy() && t.out.Overpaced()
 		if (outruns || t.out.Saturated()) && to.sub.takesBundles() {
-			o.from.dispatcher.askToPause(o.from, to)
+			o.from.dispatcher.pauses.ask(o.from, to)
 		}
 	case t.peer != nil && to.sub.account.paused.Any():
 		name := bytes.TrimSuffix(to.prefix, []byte(" "))
@@ -46,7 +55,7 @@ func (o *output) noteDelivery(to *destination) {
 		}
 		path.Subject = string(name)
 		if o.from.isLeaf() {
-			o.from.dispatcher.relayPause(o.from.leaf, a, path, p)
+			o.from.dispatcher.pauses.relay(o.from.leaf, a, path, p)
 		} else if o.from.canWait() {
 			o.paused = new(path)
 			if t.out.TakesWaiters() { // what it holds arrives in spite of the next pause, so it is kept short too
@@ -56,17 +65,18 @@ func (o *output) noteDelivery(to *destination) {
 	}
 }
 
-// askToPause has the server behind s pause until its turn in the stream's inbox has come.
-func (d *Dispatcher) askToPause(from *profile, to *destination) {
-	if from.isLeaf() && from.leaf.Pauser == nil || !from.isLeaf() && !d.pauses.HasSender() {
+// ask has the peer of a source pause until its turn in the stream's inbox has come.
+func (ps *Pauses) ask(from *profile, to *destination) {
+	if from.isLeaf() && from.leaf.Pauser == nil || !from.isLeaf() && !ps.asker.HasSender() {
 		return
 	}
 	sub, stream := cmp.Or(to.shadow, to.sub), to.sub.target
 	key := askedPause{server: from.peer.peer.ID, leaf: from.leaf, account: sub.account, subject: sub.subject}
-	d.pauses.StartOnce(key, func() { d.holdPause(key, stream) })
+	ps.asker.StartOnce(key, func() { ps.keepPaused(key, stream) })
 }
 
-func (d *Dispatcher) holdPause(key askedPause, stream *Target) {
+func (ps *Pauses) keepPaused(key askedPause, stream *Target) {
+	d := ps.dispatcher
 	if stream.out.Stuck() {
 		d.config.Clock.Await(pause.Renewal, nil, d.ctx.Done()) // so that not every batch starts a goroutine
 		return
@@ -77,9 +87,9 @@ func (d *Dispatcher) holdPause(key askedPause, stream *Target) {
 		stream.out.AwaitRoom(peerWaiter{d})
 	}()
 	if key.leaf != nil {
-		d.pauseLeafUntil(key, room)
+		ps.pauseLeafUntil(key, room)
 	} else {
-		d.pauses.PauseUntil(key.server, pause.Request{Account: key.account.name, Subject: key.subject}, room)
+		ps.asker.PauseUntil(key.server, pause.Request{Account: key.account.name, Subject: key.subject}, room)
 	}
 }
 
@@ -92,10 +102,11 @@ func (w peerWaiter) Wait(progress, resized <-chan struct{}) bool {
 	return w.d.awaitProgress(progress, resized, w.Done())
 }
 
-// ApplyPause obeys the request of another server.
-func (d *Dispatcher) ApplyPause(r pause.Request) { d.applyPause(r, nil) }
+// Apply obeys the request of another server.
+func (ps *Pauses) Apply(r pause.Request) { ps.apply(r, nil) }
 
-func (d *Dispatcher) applyPause(r pause.Request, hub any) {
+func (ps *Pauses) apply(r pause.Request, hub any) {
+	d := ps.dispatcher
 	if a := d.ActiveAccount(r.Account); a != nil && !d.limits.Load().NoStall {
 		a.paused.Apply(r, hub, d.config.Clock.Now())
 	}

@@ -18,14 +18,14 @@ type Pauser interface {
 }
 
 // PauseForHub obeys the request of a hub.
-func (d *Dispatcher) PauseForHub(hub *LeafLink, name string, resume bool) {
-	d.applyPause(pause.Request{Account: hub.Account.name, Subject: name, Resume: resume}, hub)
+func (ps *Pauses) PauseForHub(hub *LeafLink, name string, resume bool) {
+	ps.apply(pause.Request{Account: hub.Account.name, Subject: name, Resume: resume}, hub)
 }
 
 // pauseLeafUntil keeps the publishers on a leaf node paused until room is closed.
-func (d *Dispatcher) pauseLeafUntil(key askedPause, room <-chan struct{}) {
+func (ps *Pauses) pauseLeafUntil(key askedPause, room <-chan struct{}) {
 	patterns := key.leaf.subjectsReaching(key.account, key.subject)
-	d.pauses.Renew(room, func(resume bool) {
+	ps.asker.Renew(room, func(resume bool) {
 		for _, pattern := range patterns {
 			key.leaf.Pauser.Pause(pattern, resume)
 		}
@@ -53,18 +53,19 @@ func (l *LeafLink) subjectsReaching(a *Account, pattern string) []string {
 	return slices.Compact(patterns)
 }
 
-// relayPause passes a stream's request on to a leaf node, whose messages have taken the path that it covers.
-func (d *Dispatcher) relayPause(leaf *LeafLink, a *Account, path pause.Path, p *pause.Entry) {
+// relay passes a stream's request on to a leaf node, whose messages have taken the path that it covers.
+func (ps *Pauses) relay(leaf *LeafLink, a *Account, path pause.Path, p *pause.Entry) {
+	d := ps.dispatcher
 	if leaf.Pauser == nil || !p.PausesForStream(d.config.Clock.Now()) {
 		return
 	}
 	key := askedPause{leaf: leaf, account: a, subject: p.Pattern()}
-	d.pauses.StartOnce(key, func() {
+	ps.asker.StartOnce(key, func() {
 		resumed := make(chan struct{})
 		go func() {
 			defer close(resumed)
 			path.AwaitStreams(d.ctx, d.config.Clock)
 		}()
-		d.pauseLeafUntil(key, resumed)
+		ps.pauseLeafUntil(key, resumed)
 	})
 }

@@ -42,7 +42,7 @@ func (sp *splitter) mayAckSingly(d *destination, m *Message) bool {
 	if peer.Gateway == nil && !slices.ContainsFunc(found.Plain, interested) { // only a queue group gets it
 		return false
 	}
-	directory := sp.from.dispatcher.streams.Load()
+	directory := sp.from.dispatcher.streams.directory.Load()
 	if !peer.Replicates.Load() || directory == nil || *directory == nil {
 		return peer.JetStream || peer.Replicates.Load()
 	}

@@ -112,7 +112,7 @@ func TestAtomicBatchIsNotSplitAmongStreams(t *testing.T) {
 func TestPartsAreNotDeliveredWhileOneOfTheirStreamsIsMissing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, n *network) {
 		from, to := topologies["route"](n)
-		from.SetStreamDirectory(func(_ string, subject []byte) string { return strings.ToUpper(string(subject)) })
+		from.Streams().SetDirectory(func(_ string, subject []byte) string { return strings.ToUpper(string(subject)) })
 		publisher, stream := from.splitting(), from.addStream("A", "a")
 		publisher.send("in reply a=1,b=2")
 		publisher.expectOutcomes("no responders reply")

@@ -28,11 +28,11 @@ func (p Peers) Drain(ctx context.Context, hasStreams bool) {
 
 // SetPauseSender sets the function that passes a request to ApplyPause on the server with an ID.
 func (p Peers) SetPauseSender(send func(server string, r pause.Request)) {
-	p.dispatcher.SetPauseSender(send)
+	p.dispatcher.Pauses().SetSender(send)
 }
 
 // ApplyPause obeys another server's request to pause or resume publishers.
-func (p Peers) ApplyPause(r pause.Request) { p.dispatcher.ApplyPause(r) }
+func (p Peers) ApplyPause(r pause.Request) { p.dispatcher.Pauses().Apply(r) }
 
 // LatencyReportSubject returns the subject in the system account on which this server gets latency reports.
 func (p Peers) LatencyReportSubject() string { return p.dispatcher.LatencyReportSubject() }

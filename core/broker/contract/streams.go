@@ -20,55 +20,57 @@ func (c Core) Streams() Streams { return Streams(c) }
 
 // SetDirectory sets the function that names the stream which captures a subject, or returns "". nil removes it.
 func (s Streams) SetDirectory(find func(account string, subject []byte) string) {
-	s.dispatcher.SetStreamDirectory(find)
+	s.dispatcher.Streams().SetDirectory(find)
 }
 
 // SetAckDirectory sets the function that finds the stream for which a dropped message is answered. nil removes it.
-func (s Streams) SetAckDirectory(find dropack.Directory) { s.dispatcher.SetAckDirectory(find) }
+func (s Streams) SetAckDirectory(find dropack.Directory) {
+	s.dispatcher.Streams().SetAckDirectory(find)
+}
 
 // Set records the subjects and servers of a stream, so that its messages are queued while it has no leader.
-func (s Streams) Set(stream leaderqueue.Stream) { s.dispatcher.SetClusterStream(stream) }
+func (s Streams) Set(stream leaderqueue.Stream) { s.dispatcher.Streams().Set(stream) }
 
 // SetStopped records whether the store of a stream has failed. Its plain publishes are queued meanwhile.
 func (s Streams) SetStopped(account, id string, stopped bool) {
-	s.dispatcher.SetStreamStopped(account, id, stopped)
+	s.dispatcher.Streams().SetStopped(account, id, stopped)
 }
 
 // Queue returns this server's queue for a stream, or nil if Set has recorded no subjects for it.
 func (s Streams) Queue(account, id string) *leaderqueue.Queue {
-	return s.dispatcher.LeaderQueue(account, id)
+	return s.dispatcher.Streams().LeaderQueue(account, id)
 }
 
 // SetLocations records where the JetStream servers are, by name. A server without a location may be anywhere.
 func (s Streams) SetLocations(locations map[string]leaderqueue.Location) {
-	s.dispatcher.SetServerLocations(locations)
+	s.dispatcher.Streams().SetServerLocations(locations)
 }
 
 // Clear forgets all streams and locations.
-func (s Streams) Clear() { s.dispatcher.ClearClusterStreams() }
+func (s Streams) Clear() { s.dispatcher.Streams().Clear() }
 
 // HurryQueues makes the queues send as fast as their streams take the messages, since this server is about to stop.
-func (s Streams) HurryQueues() { s.dispatcher.HurryLeaderQueues() }
+func (s Streams) HurryQueues() { s.dispatcher.Streams().HurryQueues() }
 
 // AwaitReplays waits until the queues that have a leader have been sent.
-func (s Streams) AwaitReplays(ctx context.Context) { s.dispatcher.AwaitReplays(ctx) }
+func (s Streams) AwaitReplays(ctx context.Context) { s.dispatcher.Streams().AwaitReplays(ctx) }
 
 // DrainQueues prepares for a shutdown. It waits a while for each queue to find a leader, and drops what is left.
-func (s Streams) DrainQueues(ctx context.Context) { s.dispatcher.DrainLeaderQueues(ctx) }
+func (s Streams) DrainQueues(ctx context.Context) { s.dispatcher.Streams().DrainQueues(ctx) }
 
 // WithImports completes a request to hold messages for the servers that have not loaded its account.
-func (s Streams) WithImports(r hold.Request) hold.Request { return s.dispatcher.WithImports(r) }
+func (s Streams) WithImports(r hold.Request) hold.Request { return s.dispatcher.Holds().WithImports(r) }
 
 // ApplyHold starts, renews or releases a hold on this server. It does not block.
-func (s Streams) ApplyHold(r hold.Request) error { return s.dispatcher.ApplyHold(r) }
+func (s Streams) ApplyHold(r hold.Request) error { return s.dispatcher.Holds().Apply(r) }
 
 // HoldAtHubs asks this server's hubs to hold messages, and waits until they do. ApplyHold releases the hold.
 func (s Streams) HoldAtHubs(ctx context.Context, r hold.Request) error {
-	return s.dispatcher.HoldAtHubs(ctx, r)
+	return s.dispatcher.Holds().HoldAtHubs(ctx, r)
 }
 
 // HoldAtSpoke holds this server's own publishers, and waits until its hubs have their earlier messages. ApplyHold
 // releases the hold.
 func (s Streams) HoldAtSpoke(ctx context.Context, r hold.Request) error {
-	return s.dispatcher.HoldAtSpoke(ctx, r)
+	return s.dispatcher.Holds().HoldAtSpoke(ctx, r)
 }

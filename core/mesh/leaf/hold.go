@@ -81,7 +81,7 @@ func (l *link) receiveHold(h *peerproto.LeafHold) {
 			answer.(chan string) <- h.Error
 		}
 	case h.Release:
-		l.manager.sessions.Dispatcher().ReleaseForLeaf(&b.LeafLink, h.ID)
+		l.manager.sessions.Dispatcher().Holds().ReleaseForLeaf(&b.LeafLink, h.ID)
 	default:
 		if err := l.startHold(b, h.ID, h.Subjects); err != nil {
 			l.conn.Send(holdLine(peerproto.LeafHold{ID: h.ID, Error: err.Error()}))
@@ -103,14 +103,14 @@ func (l *link) startHold(b *binding, id string, requested []string) error {
 		return errors.New("the connection has too many holds")
 	}
 	d := l.manager.sessions.Dispatcher()
-	ended, err := d.HoldForLeaf(&b.LeafLink, id, subjects, except)
+	ended, err := d.Holds().HoldForLeaf(&b.LeafLink, id, subjects, except)
 	if err != nil {
 		return err
 	}
 	l.holds.bytes.Add(size)
 	go func() {
 		defer l.holds.bytes.Add(-size)
-		d.SettleHolds()
+		d.Holds().Settle()
 		l.conn.Send(holdLine(peerproto.LeafHold{ID: id}))
 		<-ended
 	}()

@@ -24,6 +24,6 @@ func (l *link) receivePause(p *peerproto.LeafPause) {
 	case !subject.ValidSubscription(p.Subject):
 		l.conn.Fail(peer.ProtocolViolation, fmt.Sprintf("the subject of a pause is invalid: %.256q", p.Subject))
 	default:
-		l.manager.sessions.Dispatcher().PauseForHub(&b.LeafLink, p.Subject, p.Resume)
+		l.manager.sessions.Dispatcher().Pauses().PauseForHub(&b.LeafLink, p.Subject, p.Resume)
 	}
 }
