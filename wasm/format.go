@@ -3,6 +3,8 @@ package wasm
 import (
 	"bytes"
 	"fmt"
+
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 const (
@@ -17,7 +19,7 @@ func checkFormat(module []byte) error {
 	switch {
 	case len(module) == 0:
 		return fmt.Errorf("%w: it is empty, not a WebAssembly module", ErrGuest)
-	case bytes.HasPrefix(bytes.TrimLeft(module, "\ufeff \t\r\n"), []byte("<")):
+	case !bytes.HasPrefix(module, []byte(magic)) && isWebPage(module):
 		return fmt.Errorf("%w: it is a web page, not a WebAssembly module: download the raw file", ErrGuest)
 	case !bytes.HasPrefix(module, []byte(magic)):
 		return fmt.Errorf("%w: it is not a WebAssembly module", ErrGuest)
@@ -44,4 +46,9 @@ func checkFormat(module []byte) error {
 			ErrGuest)
 	}
 	return nil
+}
+
+func isWebPage(content []byte) bool {
+	text, err := textfile.Decode(content)
+	return err == nil && bytes.HasPrefix(bytes.TrimSpace(text), []byte("<"))
 }

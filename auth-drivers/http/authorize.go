@@ -1,7 +1,6 @@
 package http
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +52,7 @@ func (a *authenticator) askAbout(ctx context.Context, request auth.Request) (dec
 
 // readDecision interprets the body of a response with status 200. Unlike that for a login, it must have a result.
 func (a *authenticator) readDecision(text []byte) (decision, error) {
-	members, err := backend.ReadMembers(bytes.TrimPrefix(text, []byte("\ufeff")))
+	members, err := readMembers(text)
 	if err != nil {
 		return decision{}, err
 	}

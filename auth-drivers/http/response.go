@@ -1,7 +1,6 @@
 package http
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/internal/backend"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // decision is the service's own answer. What a proxy could have sent in its place is an error instead.
@@ -84,7 +84,7 @@ func (a *authenticator) readBody(body io.Reader) (decision, error) {
 	if err != nil {
 		return decision{}, fmt.Errorf("reading the response: %w", err)
 	}
-	members, err := backend.ReadMembers(bytes.TrimPrefix(text, []byte("\ufeff")))
+	members, err := readMembers(text)
 	if int64(len(text)) > a.maxResponse {
 		return malformed(members, fmt.Errorf("it exceeds max_response of %d bytes", a.maxResponse))
 	}
@@ -105,6 +105,15 @@ func (a *authenticator) readBody(body io.Reader) (decision, error) {
 		return malformed(members, err)
 	}
 	return decision{outcome: auth.Accept, record: record}, nil
+}
+
+// readMembers returns the members of a body. If its JSON has a fault, such as a NUL, it returns those before the fault.
+func readMembers(body []byte) (backend.Members, error) {
+	text, err := textfile.DecodeWithNUL(body)
+	if err != nil {
+		return backend.Members{}, err
+	}
+	return backend.ReadMembers(text)
 }
 
 // malformed rejects a login for a fault in the body, unless no member shows that the body is about a user.

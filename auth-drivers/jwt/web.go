@@ -21,6 +21,7 @@ import (
 	"github.com/trellismq/trellis/sdk/httpclient"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/option/tlsoption"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // web is the URL resolver. A GET of the base URL and an account key returns the JWT.
@@ -124,7 +125,11 @@ func (w *web) get(ctx context.Context, key string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("could not fetch <%q>: %w", redact.URL(w.base+key), err)
 	}
-	return strings.TrimPrefix(string(body), "\ufeff"), nil
+	text, err := textfile.Decode(body)
+	if err != nil {
+		return "", fmt.Errorf("could not fetch <%q>: %w", redact.URL(w.base+key), err)
+	}
+	return string(text), nil
 }
 
 // withoutURL strips the URL, which may hold credentials, from an error of the HTTP client.

@@ -1,129 +1,101 @@
 package textfile
 
 import (
-	"bufio"
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"unicode/utf16"
-	"unicode/utf8"
+	"slices"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-// ErrEncoding is the cause of the error for text in UTF-32 or in malformed UTF-16.
+// ErrEncoding is the cause of every error for text in an encoding that is not supported, or in malformed UTF-16.
 var ErrEncoding = errors.New("unreadable text encoding")
 
-const byteOrderMark = "\ufeff"
+var (
+	errNUL       = encodingError("it has a NUL byte, as UTF-16 without a byte-order mark and UTF-32 do")
+	errMalformed = encodingError("malformed UTF-16")
+)
+
+func encodingError(cause string) error {
+	return fmt.Errorf("%w: %s; save the file as UTF-8", ErrEncoding, cause)
+}
+
+// Byte-order marks.
+const (
+	utf8Mark    = "\ufeff"
+	utf16LEMark = "\xff\xfe"
+	utf16BEMark = "\xfe\xff"
+)
+
+const utf8Replacement = "\ufffd"
 
 // Decode returns text as UTF-8 without byte-order marks. It also removes a mark at the start of a line, where joining
-// two files leaves one. Bytes that are not UTF-16 or UTF-32 are otherwise unchanged, valid UTF-8 or not.
-func Decode(data []byte) ([]byte, error) {
-	order, err := detect(data)
+// two files leaves one. Without a mark of UTF-16, the bytes are otherwise unchanged, valid UTF-8 or not. Text with NUL
+// is refused.
+func Decode(data []byte) ([]byte, error) { return decode(data, newDecoder()) }
+
+// NewReader is [Decode] for a stream of any length. It removes only the byte-order mark at the start. Errors
+// come from the reader that it returns.
+func NewReader(from io.Reader) (io.Reader, error) {
+	return transform.NewReader(from, newDecoder()), nil
+}
+
+func decode(data []byte, d *decoder) ([]byte, error) {
+	marked, _, err := transform.Bytes(d, data)
 	if err != nil {
 		return nil, err
 	}
-	if order != nil {
-		data, err = io.ReadAll(&utf16Reader{from: bufio.NewReader(bytes.NewReader(data)), order: order})
-		if err != nil {
-			return nil, err
-		}
-	}
-	if !bytes.Contains(data, []byte(byteOrderMark)) {
-		return data, nil
-	}
-	text := make([]byte, 0, len(data))
-	for line := range bytes.Lines(data) {
-		text = append(text, bytes.TrimLeft(line, byteOrderMark)...)
+	text := marked[:0]
+	for line := range bytes.Lines(marked) {
+		text = append(text, bytes.TrimLeft(line, utf8Mark)...)
 	}
 	return text, nil
 }
 
-// NewReader is [Decode] for a stream of any length. It removes only the byte-order mark at the start.
-func NewReader(from io.Reader) (io.Reader, error) {
-	buffered := bufio.NewReader(from)
-	start, err := buffered.Peek(4)
-	if err != nil && err != io.EOF {
-		return nil, err
-	}
-	order, err := detect(start)
-	if err != nil {
-		return nil, err
-	}
-	if order != nil {
-		buffered = bufio.NewReader(&utf16Reader{from: buffered, order: order})
-	}
-	if start, _ := buffered.Peek(len(byteOrderMark)); string(start) == byteOrderMark { // an error recurs in Read
-		_, err = buffered.Discard(len(byteOrderMark))
-	}
-	return buffered, err
+// decoder converts one input to UTF-8 by its byte-order mark. The library replaces malformed UTF-16 by U+FFFD, which
+// would silently change a secret, so the decoder refuses each U+FFFD that the input lacks.
+type decoder struct {
+	transform.Transformer
+	keepsNUL bool
+	start    string // the first two bytes of the input, once they are read
 }
 
-// detect returns the byte order of UTF-16 text, and nil for any other. Without a byte-order mark, UTF-16 is recognised
-// by two ASCII characters at its start.
-func detect(data []byte) (binary.ByteOrder, error) {
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		isASCII := func(at int) bool { return order.Uint16(data[at:]) != 0 && order.Uint16(data[at:]) < utf8.RuneSelf }
-		switch {
-		case len(data) >= 4 && order.Uint32(data) == 0xfeff:
-			return nil, fmt.Errorf("%w: UTF-32 is not supported; save the file as UTF-8", ErrEncoding)
-		case len(data) >= 2 && order.Uint16(data) == 0xfeff, len(data) >= 4 && isASCII(0) && isASCII(2):
-			return order, nil
+func newDecoder() *decoder { return &decoder{Transformer: unicode.BOMOverride(transform.Nop)} }
+
+// Transform implements [transform.Transformer].
+func (d *decoder) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+	written, read, err = d.Transformer.Transform(dst, src, atEOF)
+	if d.start == "" {
+		d.start = string(src[:min(read, len(utf16LEMark))])
+	}
+	// The text before a fault is returned, so that a reader of lines can name the line.
+	switch text := dst[:written]; {
+	case !d.keepsNUL && bytes.IndexByte(text, 0) >= 0:
+		return bytes.IndexByte(text, 0), read, errNUL
+	case bytes.Count(text, []byte(utf8Replacement)) > d.countReplacements(src[:read]):
+		return bytes.Index(text, []byte(utf8Replacement)), read, errMalformed
+	}
+	return written, read, err
+}
+
+// countReplacements returns how often U+FFFD is in a part of the input.
+func (d *decoder) countReplacements(input []byte) (count int) {
+	var replacement string
+	switch d.start {
+	case utf16LEMark:
+		replacement = "\xfd\xff"
+	case utf16BEMark:
+		replacement = "\xff\xfd"
+	default:
+		return bytes.Count(input, []byte(utf8Replacement))
+	}
+	for unit := range slices.Chunk(input, len(replacement)) {
+		if string(unit) == replacement {
+			count++
 		}
 	}
-	return nil, nil
-}
-
-// utf16Reader converts UTF-16 to UTF-8. It refuses malformed input, since a replacement character would silently
-// change a secret.
-type utf16Reader struct {
-	from    *bufio.Reader
-	order   binary.ByteOrder
-	offset  int64  // of the next code unit
-	pending []byte // converted but not yet returned
-	err     error
-}
-
-func (r *utf16Reader) Read(p []byte) (int, error) {
-	for len(r.pending) < len(p) && r.err == nil {
-		var c rune
-		c, r.err = r.next()
-		if r.err == nil {
-			r.pending = utf8.AppendRune(r.pending, c)
-		}
-	}
-	n := copy(p, r.pending)
-	r.pending = r.pending[:copy(r.pending, r.pending[n:])]
-	if len(r.pending) > 0 {
-		return n, nil
-	}
-	return n, r.err
-}
-
-// next reads one character.
-func (r *utf16Reader) next() (rune, error) {
-	units, err := r.from.Peek(4)
-	if err != nil && err != io.EOF || len(units) == 0 {
-		return 0, err
-	}
-	c, size := utf8.RuneError, 0
-	if len(units) >= 2 {
-		c = rune(r.order.Uint16(units))
-		size = 2
-	}
-	if utf16.IsSurrogate(c) {
-		size = 0
-		if len(units) == 4 {
-			c = utf16.DecodeRune(c, rune(r.order.Uint16(units[2:])))
-			if c != utf8.RuneError {
-				size = 4
-			}
-		}
-	}
-	if size == 0 {
-		return 0, fmt.Errorf("%w: malformed UTF-16 at byte %d; save the file as UTF-8", ErrEncoding, r.offset)
-	}
-	r.offset += int64(size)
-	_, err = r.from.Discard(size)
-	return c, err
+	return count
 }

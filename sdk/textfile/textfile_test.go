@@ -45,9 +45,8 @@ func TestEveryEncodingGivesTheSameText(t *testing.T) {
 		for _, data := range [][]byte{
 			[]byte(text), []byte("\ufeff" + text),
 			inUTF16("\ufeff"+text, binary.LittleEndian), inUTF16("\ufeff"+text, binary.BigEndian),
-			inUTF16(text, binary.LittleEndian), inUTF16(text, binary.BigEndian),
 		} {
-			for _, decode := range []func([]byte) ([]byte, error){textfile.Decode, stream} {
+			for _, decode := range []func([]byte) ([]byte, error){textfile.Decode, textfile.DecodeWithNUL, stream} {
 				if got, err := decode(data); err != nil || string(got) != text {
 					t.Fatalf("%q: got %q, %v; want %q", data, got, err, text)
 				}
@@ -73,15 +72,34 @@ func TestUnreadableEncodingsAreNamed(t *testing.T) {
 	for data, want := range map[string]string{
 		"\xff\xfe\x00\x00a\x00\x00\x00": "UTF-32",
 		"\x00\x00\xfe\xff\x00\x00\x00a": "UTF-32",
-		"\xff\xfea\x00b":                "malformed UTF-16 at byte 4",
-		"\xff\xfe\x00\xd8a\x00":         "malformed UTF-16 at byte 2",
-		"\xfe\xff\xd8\x00":              "malformed UTF-16 at byte 2",
+		"a\x00b\x00":                    "UTF-16 without a byte-order mark",
+		"\x00a\x00b":                    "UTF-16 without a byte-order mark",
+		"\xff\xfea\x00b":                "malformed UTF-16",
+		"\xff\xfe\x00\xd8a\x00":         "malformed UTF-16",
+		"\xfe\xff\xd8\x00":              "malformed UTF-16",
+		"\xfe\xff\xff\xfd\xd8\x00":      "malformed UTF-16", // after a real U+FFFD
 	} {
-		for _, decode := range []func([]byte) ([]byte, error){textfile.Decode, stream} {
+		for _, decode := range []func([]byte) ([]byte, error){textfile.Decode, textfile.DecodeWithNUL, stream} {
 			_, err := decode([]byte(data))
 			if !errors.Is(err, textfile.ErrEncoding) || !strings.Contains(err.Error(), want) {
 				t.Errorf("%q: got %v, want %q", data, err, want)
 			}
+		}
+	}
+}
+
+func TestNULIsRefusedUnlessTheCallerExpectsIt(t *testing.T) {
+	t.Parallel()
+	const text = "abc\x00d"
+	for _, data := range [][]byte{[]byte(text), inUTF16("\ufeff"+text, binary.LittleEndian)} {
+		if _, err := textfile.Decode(data); !errors.Is(err, textfile.ErrEncoding) {
+			t.Errorf("Decode of %q: %v", data, err)
+		}
+		if before, err := stream(data); string(before) != "abc" || !errors.Is(err, textfile.ErrEncoding) {
+			t.Errorf("NewReader of %q: %q, %v", data, before, err)
+		}
+		if got, err := textfile.DecodeWithNUL(data); string(got) != text || err != nil {
+			t.Errorf("DecodeWithNUL of %q: %q, %v", data, got, err)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/object"
+	"github.com/trellismq/trellis/sdk/textfile"
 	"github.com/trellismq/trellis/storage-drivers/tiered/internal/format"
 )
 
@@ -53,7 +54,7 @@ func (s *store) readToken(ctx context.Context, prefix string) (string, error) {
 		return "", nil
 	case err != nil:
 		return "", err
-	case strings.Trim(token, "\ufeff \r\n") == acceptToken:
+	case isAcceptToken(content[:n]):
 		return acceptToken, nil
 	case !format.IsToken(token):
 		err = fmt.Errorf("%w: reading %s: the answer %q is no owner token", storage.ErrRemote, prefix+ownerName, token)
@@ -61,6 +62,12 @@ func (s *store) readToken(ctx context.Context, prefix string) (string, error) {
 		return "", err
 	}
 	return token, nil
+}
+
+// isAcceptToken reports whether an owner object has acceptToken, which an operator may have saved with an editor.
+func isAcceptToken(content []byte) bool {
+	text, err := textfile.Decode(content)
+	return err == nil && strings.Trim(string(text), " \r\n") == acceptToken
 }
 
 // ownerPrefixes returns the prefixes of which at least one has an owner object in the store's bucket. There are none if

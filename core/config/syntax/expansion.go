@@ -3,6 +3,7 @@ package syntax
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/config/filetext"
 	"github.com/trellismq/trellis/internal/base/interpolate"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 const (
@@ -174,11 +176,11 @@ func (r resolver) File(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text, err := Decode(path, data)
+	decoded, err := textfile.DecodeWithNUL(data) // it may be the key of a sealed store
 	if err != nil {
-		return "", err
+		return "", &fs.PathError{Op: "read", Path: path, Err: err}
 	}
-	text = withoutLineEnd(text)
+	text := withoutLineEnd(string(decoded))
 	if text == "" { // it may be half written, and an empty token turns authentication off
 		return "", errors.New("the file " + path + " is empty")
 	}

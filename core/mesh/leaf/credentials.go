@@ -14,6 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/core/mesh/peerproto"
 	"github.com/trellismq/trellis/internal/base/algorithm"
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // maxCredentialsFile is the largest credentials file, in bytes.
@@ -59,8 +60,13 @@ func readCredentials(path string) (credentials, error) {
 }
 
 // parseCredentials finds the user JWT and the seed, each on a line of its own. Errors never quote the text.
-func parseCredentials(text []byte) (c credentials, err error) {
-	for line := range bytes.Lines(bytes.TrimPrefix(text, []byte("\ufeff"))) {
+func parseCredentials(content []byte) (c credentials, err error) {
+	text, err := textfile.Decode(content)
+	if err != nil {
+		return credentials{}, err
+	}
+	defer clear(text)
+	for line := range bytes.Lines(text) {
 		line = bytes.TrimSpace(line)
 		switch {
 		case bytes.ContainsAny(line, " \t"):

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -41,12 +42,17 @@ func readKeyFile(m *seal.Master, path string) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the key: %w", err)
 	}
-	m.Key = bytes.TrimSpace(raw)
-	text, err := textfile.Decode(raw)
-	text = bytes.TrimSpace(text)
-	if err == nil && !bytes.Equal(text, m.Key) { // otherwise the key is binary
-		m.Previous = append(m.Previous, m.Key)
-		m.Key = text
+	text, err := textfile.DecodeWithNUL(raw)
+	if errors.Is(err, textfile.ErrNoMark) {
+		// Releases up to 0.12 sealed with the text of such a file, so its bytes would be another key.
+		return fmt.Errorf("cannot read the key in %s: %w", path, err)
+	}
+	if err != nil { // the key is binary
+		text = raw
+	}
+	m.Key = bytes.TrimSpace(text)
+	if earlier := bytes.TrimSpace(raw); !bytes.Equal(earlier, m.Key) {
+		m.Previous = append(m.Previous, earlier)
 	}
 	return nil
 }

@@ -74,8 +74,6 @@ func (r *reader) readFile(path, before string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// Concatenated files can have a byte order mark before any certificate.
-	text = bytes.ReplaceAll(text, []byte("\ufeff"), nil)
 	if isReread && string(text) != before && endsInsideBlock(text) {
 		return "", fmt.Errorf("%s is incomplete", path)
 	}

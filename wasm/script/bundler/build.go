@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -126,8 +127,15 @@ func readSource(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s is too large: it has %d bytes, the limit is %d MiB",
 			path, file.Size(), bundle.MaxSize>>20)
 	}
-	text, err := textfile.Read(path)
-	return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), err
+	content, err := textfile.ReadRaw(path, textfile.MaxSize)
+	if err != nil {
+		return nil, err
+	}
+	text, err := textfile.DecodeWithNUL(content) // a string literal may have NUL
+	if err != nil {
+		return nil, &fs.PathError{Op: "read", Path: path, Err: err}
+	}
+	return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), nil
 }
 
 // buildError joins the bundler's messages into one line.

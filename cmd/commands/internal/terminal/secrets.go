@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // ErrInterrupted means that the user pressed Ctrl-C or Ctrl-D at a prompt.
@@ -25,7 +27,8 @@ type Secrets struct {
 // NewSecrets returns a reader of secrets; the prompts go to prompts.
 func NewSecrets(in io.Reader, prompts io.Writer) *Secrets {
 	if !Is(in) {
-		return &Secrets{lines: bufio.NewReader(in)}
+		text, _ := textfile.NewReader(in) // errors come with the text
+		return &Secrets{lines: bufio.NewReader(text)}
 	}
 	both := struct {
 		io.Reader
@@ -43,11 +46,15 @@ func (s *Secrets) Read(ctx context.Context, prompt string) (string, error) {
 	if s.Typed() {
 		return s.readWithoutEcho(ctx, prompt)
 	}
-	line, err := s.lines.ReadString('\n')
-	if errors.Is(err, io.EOF) && line != "" {
+	line, err := s.lines.ReadBytes('\n')
+	if errors.Is(err, io.EOF) && len(line) > 0 {
 		err = nil
 	}
-	return strings.TrimRight(strings.TrimPrefix(line, "\ufeff"), "\r\n"), err // a file may begin with a BOM
+	if err != nil {
+		return "", err
+	}
+	line, err = textfile.Decode(line) // each of several joined files may begin with a byte-order mark
+	return strings.TrimRight(string(line), "\r\n"), err
 }
 
 // readWithoutEcho reads a line and then restores the terminal. It turns echo off before the prompt, because input may

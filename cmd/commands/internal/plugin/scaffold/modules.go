@@ -52,8 +52,36 @@ var (
 	vendoredSums string
 )
 
-// addGuestModules adds go.mod and the kit. A guest needs no other module, so it builds offline without vendoring.
-func (f files) addGuestModules(name string) error { return f.addModule(name, guestPackages, "") }
+// textModule is the only other module that guestPackages import, and textFolders are the parts of it that they need.
+const textModule = "golang.org/x/text"
+
+var textFolders = []string{
+	".", "encoding", "encoding/internal", "encoding/internal/identifier", "encoding/unicode", "internal/utf8internal",
+	"runes", "transform",
+}
+
+// addGuestModules adds go.mod and the kit. The kit has its own copy of textFolders, under another import path. So the
+// project builds offline without a vendor folder, and is free to require any version of textModule.
+func (f files) addGuestModules(name string) error {
+	if err := f.addModule(name, guestPackages, ""); err != nil {
+		return err
+	}
+	thirdParty := make(files)
+	if _, err := thirdParty.unpack(); err != nil {
+		return err
+	}
+	const copyFolder = "sdk/internal/text"
+	for file, text := range thirdParty {
+		inModule, found := strings.CutPrefix(file, path.Join("vendor", textModule)+"/")
+		if found && slices.Contains(textFolders, path.Dir(inModule)) {
+			f[path.Join(kitFolder, copyFolder, inModule)] = text
+		}
+	}
+	for file, text := range f {
+		f[file] = strings.ReplaceAll(text, `"`+textModule+"/", `"`+path.Join(ourModule, copyFolder)+"/")
+	}
+	return nil
+}
 
 // addProcessModules adds go.mod, go.sum, the kit, and the vendor folder that "go mod vendor" would write.
 func (f files) addProcessModules(name string) error {

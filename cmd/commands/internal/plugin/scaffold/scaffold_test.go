@@ -78,6 +78,36 @@ func TestVendoredPackages(t *testing.T) {
 	}
 }
 
+// A guest has no vendor folder, so its kit has all that it imports.
+func TestTheKitOfAGuestImportsNoOtherModule(t *testing.T) {
+	t.Parallel()
+	f, err := goModule(&Project{"mine", "transform", "go-wasm"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	folders := make(map[string]bool)
+	for name := range f {
+		folders[path.Dir(name)] = true
+	}
+	for name, text := range f {
+		isForTests := strings.HasPrefix(name, "kit/sdk/conformance/") // they import testModules
+		if !strings.HasPrefix(name, "kit/") || path.Ext(name) != ".go" || isForTests {
+			continue
+		}
+		source, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ImportsOnly)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, each := range source.Imports {
+			wanted := strings.Trim(each.Path.Value, `"`)
+			first, _, _ := strings.Cut(wanted, "/")
+			if strings.Contains(first, ".") && !folders[strings.Replace(wanted, ourModule, "kit", 1)] {
+				t.Errorf("%s imports %s, which is not in the kit", name, wanted)
+			}
+		}
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	full := t.TempDir()
 	if err := os.WriteFile(filepath.Join(full, "notes"), nil, 0o600); err != nil {
