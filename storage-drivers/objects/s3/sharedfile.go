@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,13 +12,33 @@ import (
 	"runtime"
 	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/config"
+
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
-// readSharedFile reads the file that a variable names, or else one in ~/.aws. It is empty if there is no such file, or
-// if the home folder is closed to this user. A file that is there and cannot be read is an error: going on without it
-// would change the identity.
-func readSharedFile(variable, name string) (sections, error) {
+// sharedFiles has the paths at which the SDK finds AWS's shared configuration and credentials.
+type sharedFiles struct {
+	config, credentials string
+	copies              []string // those of the paths that are temporary
+}
+
+func openSharedFiles() (*sharedFiles, error) {
+	f := new(sharedFiles)
+	var configErr, credentialsErr error
+	f.config, configErr = f.open("AWS_CONFIG_FILE", "config")
+	f.credentials, credentialsErr = f.open("AWS_SHARED_CREDENTIALS_FILE", "credentials")
+	if err := errors.Join(configErr, credentialsErr); err != nil {
+		f.close()
+		return nil, err
+	}
+	return f, nil
+}
+
+// open returns the path for the file that a variable names, or else for one in ~/.aws. It is that of an empty file if
+// there is no such file, or if the home folder is closed to this user. A file that is there and cannot be read is an
+// error: the SDK would go on without it, which changes the identity.
+func (f *sharedFiles) open(variable, name string) (string, error) {
 	named := os.Getenv(variable)
 	path := expandPath(named)
 	if home, err := os.UserHomeDir(); named == "" && err == nil {
@@ -25,20 +46,63 @@ func readSharedFile(variable, name string) (sections, error) {
 	}
 	info, err := os.Stat(path)
 	if named != "" && errors.Is(err, fs.ErrPermission) {
-		return nil, fmt.Errorf("%s: %w", variable, err)
+		return "", fmt.Errorf("%s: %w", variable, err)
 	}
 	if err != nil || info.IsDir() {
-		return nil, nil
+		return os.DevNull, nil
 	}
-	text, err := textfile.Read(path)
+	content, err := textfile.ReadRaw(path, textfile.MaxSize)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	all, err := parseSections(string(text))
+	decoded, err := textfile.Decode(content)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return "", fmt.Errorf("%s: %w", path, err)
 	}
-	return all, nil
+	text, err := prepareForSDK(string(decoded))
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	if text == string(content) {
+		return path, nil
+	}
+	return f.addCopy(path, text)
+}
+
+// addCopy returns the path of a temporary file with a text, which only this user can read. The SDK reads only files.
+func (f *sharedFiles) addCopy(original, text string) (string, error) {
+	file, err := os.CreateTemp("", "trellis-aws-")
+	if err != nil {
+		return "", fmt.Errorf("copying %s: %w", original, err)
+	}
+	f.copies = append(f.copies, file.Name())
+	_, err = file.WriteString(text)
+	if err := errors.Join(err, file.Close()); err != nil {
+		return "", fmt.Errorf("copying %s: %w", original, err)
+	}
+	return file.Name(), nil
+}
+
+func (f *sharedFiles) close() {
+	for _, path := range f.copies {
+		_ = os.Remove(path) // this process has just created it
+	}
+}
+
+// loadProfile returns the selected profile. It may be absent, unless the environment names it.
+func (f *sharedFiles) loadProfile(ctx context.Context) (config.SharedConfig, error) {
+	profile, err := config.LoadSharedConfigProfile(ctx, selectedProfile(), func(o *config.LoadSharedConfigOptions) {
+		o.ConfigFiles = []string{f.config}
+		o.CredentialsFiles = []string{f.credentials}
+	})
+	missing, ok := errors.AsType[config.SharedConfigProfileNotExistError](err)
+	switch {
+	case !ok || missing.Profile != selectedProfile(): // the latter is a source_profile
+		return profile, err
+	case namedProfile() != "":
+		return profile, errors.New("it is in neither of the shared files")
+	}
+	return profile, nil
 }
 
 var (
