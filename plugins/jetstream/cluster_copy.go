@@ -36,6 +36,7 @@ type localCopy struct {
 	drained       drainedServer
 	share         copyShare
 	follower      followerUsage
+	uploads       replicaUploads
 
 	serviceMu    wait.Mutex // held while the service starts, stops or is reconfigured
 	directGets   *directget.Service

@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streams/engine"
@@ -17,17 +16,6 @@ import (
 
 // This file keeps the replicas that this server does not lead within its limits.
 
-// followerUsage is a replica's part of JetStream.streamBytes while no frontend counts it.
-type followerUsage struct {
-	bytes atomic.Int64
-	// copied is what the store has of a replica that catches up, which the engine has not loaded yet. Otherwise it is
-	// nil.
-	copied atomic.Pointer[int64]
-	store  atomic.Pointer[uploader] // nil unless the replica is in a tiered store; renewed by Sync
-	// checked is the result of uploader.CheckUploads while the replica exceeds its quota. Otherwise it is nil.
-	checked atomic.Pointer[func() bool]
-}
-
 func (c *cluster) localBytes() meta.LocalBytes {
 	return meta.LocalBytes{File: c.js.localBytes(api.FileStorage), Memory: c.js.localBytes(api.MemoryStorage)}
 }
@@ -37,20 +25,18 @@ func (l *localCopy) countAsFollower() {
 	l.updateShareLocked()
 	r := l.Replica()
 	if r == nil {
-		l.follower.copied.Store(nil)
+		l.follower.endCopy()
 		l.setFollowerBytes(0)
 		return
 	}
 	l.noteStore(r.Store())
 	r.Stream().Held(func(bytes int64) {
-		switch copied := l.follower.copied.Load(); {
-		case l.served.Load() != nil:
-			l.follower.copied.Store(nil) // a rescue may have loaded a partial copy
-			bytes = 0
-		case copied != nil:
-			bytes = *copied
+		if l.served.Load() != nil {
+			l.follower.endCopy() // a rescue may have loaded a partial copy
+			l.setFollowerBytes(0)
+			return
 		}
-		l.setFollowerBytes(bytes)
+		l.setFollowerBytes(l.follower.size(bytes))
 	})
 }
 
@@ -75,9 +61,9 @@ func (l *localCopy) endCountBeforeService() {
 
 func (l *localCopy) noteStore(name string) {
 	if store := l.cluster.js.shareRoomWith(name); store != nil && l.storage == api.FileStorage {
-		l.follower.store.Store(&store)
+		l.uploads.setTiered(store)
 	} else {
-		l.follower.store.Store(nil)
+		l.uploads.setLocal()
 	}
 }
 
@@ -87,18 +73,18 @@ func (l *localCopy) setFollowerBytes(bytes int64) {
 
 // Copied counts what a replica that catches up has in its store. It runs with the engine's stream locked.
 func (l *localCopy) Copied(held int64) {
-	l.follower.copied.Store(&held)
+	l.follower.noteCopied(held)
 	l.setFollowerBytes(held)
 }
 
 // PaceCopy returns the function that a replica which catches up calls before each write.
 func (l *localCopy) PaceCopy() func(context.Context, int64) error {
-	store := l.follower.store.Load()
-	if store == nil {
+	store, isTiered := l.uploads.tieredStore()
+	if !isTiered {
 		return func(context.Context, int64) error { return nil }
 	}
 	fits := func() bool { return !l.exceedsQuota() }
-	return (&uploadPacer{js: l.cluster.js, store: *store, fits: fits}).wait
+	return (&uploadPacer{js: l.cluster.js, store: store, fits: fits}).wait
 }
 
 // exceedsQuota reports whether what the replica lacks fits only with the help of uploads.
@@ -137,18 +123,18 @@ func (l *localCopy) Quota() consensus.Quota {
 	q.Reserve = l.reserve(q.Free)
 	q.Pacer = (*entryPacer)(l)
 	if !l.exceedsQuota() {
-		l.follower.checked.Store(nil)
+		l.uploads.forgetCheck()
 	}
 	return q
 }
 
 // reserve returns the consensus.Quota.Reserve.
 func (l *localCopy) reserve(free int64) int64 {
-	store := l.follower.store.Load()
-	if store == nil {
+	store, isTiered := l.uploads.tieredStore()
+	if !isTiered {
 		return 0 // all that the replica lacks must fit
 	}
-	room := roomOf(*store, free)
+	room := roomOf(store, free)
 	if !room.canMakeRoom(pacedBatch) {
 		return 0 // the same holds during an outage, and without the room for one batch
 	}
@@ -161,22 +147,18 @@ type entryPacer localCopy
 // Admit lets the backlog of uploads grow up to the reserve, unlike an uploadPacer. A follower may upload only what a
 // checkpoint covers, and writes that with the leader's next batch unless it is ShortOfRoom.
 func (p *entryPacer) Admit(bytes int64) bool {
-	store := p.follower.store.Load()
-	if store == nil {
+	store, isTiered := p.uploads.tieredStore()
+	if !isTiered {
 		return false // the replica has just moved
 	}
-	checked := p.follower.checked.Load()
-	if checked == nil {
-		checked = new((*store).CheckUploads())
-		p.follower.checked.Store(checked)
-	}
-	if !(*checked)() {
+	uploadsWork := p.uploads.check(store)
+	if !uploadsWork {
 		return false
 	}
-	room := roomOf(*store, p.cluster.js.localRoom(p.storage))
+	room := roomOf(store, p.cluster.js.localRoom(p.storage))
 	needed := room.reserve() + bytes
 	if room.free < needed {
-		(*store).MakeRoom(needed)
+		store.MakeRoom(needed)
 		return false
 	}
 	return true

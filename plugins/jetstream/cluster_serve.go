@@ -232,7 +232,7 @@ func (l *localCopy) Shrunk(held int64) {
 	if s := l.served.Load(); s != nil {
 		s.Shrunk(held)
 	} else {
-		l.follower.copied.Store(nil)
+		l.follower.endCopy()
 		l.setFollowerBytes(held)
 		l.setShareBytes(held)
 	}
