@@ -6,17 +6,48 @@ import (
 )
 
 // The consumer of a shared subscription delivers to each server in its queue group, and prefers the near ones, whether
-// or not their members have room. So a server whose members have room subscribes to the group's roomSubject. While one
-// does, a server that is behind pauses: it leaves the queue group until its members have caught up. That works across
-// routes, gateways and leaf nodes alike, and the core reroutes the messages that are under way.
+// or not their members have room. So while the members of another server have room, a server that is behind pauses: it
+// leaves the queue group until its members have caught up. The servers send each other no messages for that. Each shows
+// its state by its subscriptions, which works across routes, gateways and leaf nodes alike. The core reroutes the
+// messages that are under way.
+//
+//	state        messages wait  in the queue group  on roomSubject
+//	shareReady   no             yes                 yes
+//	shareBusy    yes            yes                 no
+//	sharePaused  yes            no                  no
+//	shareClosed  no             no                  no
+//
+//	from          to      when
+//	ready         busy    a message finds no member with room
+//	busy, paused  ready   no message waits, and a member has room
+//	busy          paused  it is not ready for shareStall, no member has room, and another server is on roomSubject
+//	paused        busy    a member has room, no server is left in the queue group, or moved messages may be lost
+//	any           closed  the last member has left
 //
 // The waiting messages stay while the members make progress, which keeps their order. Otherwise they go back to the
 // consumer, which cannot deliver them to a paused server again.
 //
-// A server drops a message that it, or each of its members, may not have. A pause would send it the messages of the
-// members that may have them. So it first subscribes to the group's selectiveSubject, and then no server pauses.
-// A server of 0.11 drops without that notice, so no server pauses beside it. Each newer server in the queue group also
-// joins that group on balancingSubject, which shows whether there is an older one.
+// Two more subjects say that moved messages may be lost. No server pauses then:
+//
+//   - A server drops a message that it, or each of its members, may not have. A pause would send it the messages of
+//     the members that may have them. So it first subscribes to selectiveSubject, and stays there until it closes.
+//   - A server of 0.11 drops without that notice. Each newer server in the queue group also joins that group on
+//     balancingSubject, which shows whether there is an older one.
+
+// shareState is the state of a shared subscription on this server.
+type shareState uint32
+
+const (
+	shareReady shareState = iota
+	shareBusy
+	sharePaused
+	shareClosed
+)
+
+// isBehind reports whether a message has found no room, and the members have not caught up since.
+func (s shareState) isBehind() bool { return s == shareBusy || s == sharePaused }
+
+func (s shareState) isInQueueGroup() bool { return s == shareReady || s == shareBusy }
 
 // shareStall is how long a server is busy before it pauses, and how long its members take no message before the waiting
 // ones go back.
@@ -28,6 +59,24 @@ const selectiveNotice = 2 * shareStall
 func (g *shareGroup) roomSubject() string      { return g.config.DeliverSubject + ".room" }
 func (g *shareGroup) selectiveSubject() string { return g.config.DeliverSubject + ".selective" }
 func (g *shareGroup) balancingSubject() string { return g.config.DeliverSubject + ".balancing" }
+
+// enterLocked changes the state, and the subscriptions that show it. closeQueue enters shareClosed.
+func (g *shareGroup) enterLocked(next shareState) {
+	a, previous := g.account, g.queue.state()
+	g.queue.current.Store(uint32(next))
+	switch { // as in announceRoom
+	case previous.isInQueueGroup() == next.isInQueueGroup():
+	case next.isInQueueGroup():
+		g.announceBalancing(true)
+		_ = a.service.SubscribeTagged(g.tag, a.name, g.config.DeliverSubject, g.config.DeliverGroup)
+	default:
+		_ = a.service.Unsubscribe(a.name, g.config.DeliverSubject, g.config.DeliverGroup)
+		g.announceBalancing(false)
+	}
+	if (previous == shareReady) != (next == shareReady) {
+		g.announceRoom(next == shareReady)
+	}
+}
 
 // announceBalancing must cover the time in which this server is in the consumer's queue group.
 func (g *shareGroup) announceBalancing(isInGroup bool) {
@@ -98,7 +147,7 @@ func (g *shareGroup) announceRoom(hasRoom bool) {
 	}
 }
 
-// balanceLocked is the step of a busy queue at each tick. It adds the messages that go back to b.
+// balanceLocked is the step of a queue that is behind, at each tick. It adds the messages that go back to b.
 func (g *shareGroup) balanceLocked(b *batch, now time.Time) {
 	q, a := &g.queue, g.account
 	config := &a.manager.config
@@ -106,38 +155,22 @@ func (g *shareGroup) balanceLocked(b *batch, now time.Time) {
 		return
 	}
 	if g.mayLoseMovedJobs() {
-		g.resumeLocked()
+		g.enterLocked(shareBusy)
 		return
 	}
 	othersHaveRoom := config.Broker.Listens(a.name, g.roomSubject(), "")
 	switch {
 	case g.hasRoom(): // that member may not receive the waiting messages, or needs them from the consumer again
-		g.resumeLocked()
-	case q.paused && !config.Broker.Listens(a.name, g.config.DeliverSubject, g.config.DeliverGroup):
-		g.resumeLocked() // a consumer without subscribers is inactive, and may be deleted
+		g.enterLocked(shareBusy)
+	case q.state() == sharePaused && !config.Broker.Listens(a.name, g.config.DeliverSubject, g.config.DeliverGroup):
+		g.enterLocked(shareBusy) // a consumer without subscribers is inactive, and may be deleted
 		return
-	case !q.paused && othersHaveRoom:
-		g.pauseLocked()
+	case q.state() == shareBusy && othersHaveRoom:
+		g.enterLocked(sharePaused)
 		return // the consumer's server has to learn of it first
 	}
 	if othersHaveRoom && now.Sub(q.progressAt) >= shareStall {
 		q.returnLocked(b, now)
-	}
-}
-
-func (g *shareGroup) pauseLocked() {
-	a := g.account
-	g.queue.paused = true
-	_ = a.service.Unsubscribe(a.name, g.config.DeliverSubject, g.config.DeliverGroup) // as in announceRoom
-	g.announceBalancing(false)
-}
-
-func (g *shareGroup) resumeLocked() {
-	a := g.account
-	if g.queue.paused {
-		g.queue.paused = false
-		g.announceBalancing(true)
-		_ = a.service.SubscribeTagged(g.tag, a.name, g.config.DeliverSubject, g.config.DeliverGroup) // likewise
 	}
 }
 

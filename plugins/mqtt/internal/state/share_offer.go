@@ -178,7 +178,7 @@ func (out *outbound) offerShared(g *shareGroup, o *outgoing, mayQueue bool) bool
 // wakeSharesLocked asks for the waiting messages of the groups for which the session has room.
 func (out *outbound) wakeSharesLocked() {
 	for g := range out.loads {
-		if g.queue.busy.Load() && out.takesFromLocked(g) {
+		if g.queue.state().isBehind() && out.takesFromLocked(g) {
 			g.wake()
 		}
 	}

@@ -25,31 +25,30 @@ type job struct {
 
 // shareQueue is the messages that wait for a member. Its lock precedes Session.mu.
 type shareQueue struct {
-	// busy is set when a message finds no room, and cleared when none waits and a member has room. It changes under
-	// the lock, and the timer runs while it is set.
-	busy  atomic.Bool
-	woken atomic.Bool // a goroutine is about to call dispatchLocked
+	// current is a shareState. It changes under the lock, and the timer runs while the queue is behind.
+	current atomic.Uint32
+	woken   atomic.Bool // a goroutine is about to call dispatchLocked
 
 	mu        sync.Mutex
 	jobs      []job // in the order of the stream
 	bytes     int   // of those that are in memory
-	closed    bool
 	timer     clock.Timer
 	renewedAt time.Time
 
 	reloadedAt time.Time // when a requested message has last come back
 
-	busyAt     time.Time // when busy was set
-	progressAt time.Time // when a member has last taken a message, or busy was set
-	paused     bool      // this server has left the consumer's queue group
+	busyAt     time.Time // when the queue has last left shareReady
+	progressAt time.Time // when a member has last taken a message, or busyAt
 }
+
+func (q *shareQueue) state() shareState { return shareState(q.current.Load()) }
 
 // place gives a message to a member or back to the consumer, or lets it wait. account.flushDirty must follow.
 func (g *shareGroup) place(j job) {
 	q := &g.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.closed {
+	if q.state() == shareClosed {
 		g.account.acknowledge(j.ack, retryLater(1))
 		return
 	}
@@ -78,24 +77,23 @@ func (g *shareGroup) place(j job) {
 		q.jobs = slices.Insert(q.jobs, at, j)
 		q.bytes += j.size
 	}
-	g.dispatchLocked() // a member that has got room before busy was set has not woken the group
+	g.dispatchLocked() // a member that has got room while the queue was ready has not woken the group
 }
 
 func (g *shareGroup) becomeBusyLocked(now time.Time) {
 	q := &g.queue
-	if q.busy.Load() {
+	if q.state().isBehind() {
 		return
 	}
-	q.busy.Store(true)
+	g.enterLocked(shareBusy)
 	q.busyAt = now
 	q.renewedAt = now
 	g.noteProgressLocked()
-	g.announceRoom(false)
 	g.armLocked()
 }
 
 func (g *shareGroup) noteProgressLocked() {
-	if q := &g.queue; q.busy.Load() {
+	if q := &g.queue; q.state().isBehind() {
 		q.progressAt = g.account.manager.now()
 	}
 }
@@ -123,16 +121,14 @@ func (g *shareGroup) wake() {
 // dispatchLocked offers the waiting messages in order, while a member has room.
 func (g *shareGroup) dispatchLocked() {
 	q := &g.queue
-	if q.closed || !q.busy.Load() {
+	if !q.state().isBehind() {
 		return
 	}
 	for at := 0; g.hasRoom(); {
 		switch {
 		case len(q.jobs) == 0:
 			q.jobs = nil
-			q.busy.Store(false)
-			g.resumeLocked()
-			g.announceRoom(true)
+			g.enterLocked(shareReady)
 			return
 		case at == len(q.jobs), q.jobs[at].content == requested:
 			return
@@ -182,7 +178,7 @@ func (g *shareGroup) tick() {
 	now := g.account.manager.now()
 	g.forgetRequestedLocked(now)
 	g.dispatchLocked()
-	if q.closed || !q.busy.Load() {
+	if !q.state().isBehind() {
 		return
 	}
 	b := newBatch()
@@ -228,7 +224,8 @@ func (g *shareGroup) forgetSettled(overdue origin) {
 // deliversElsewhereLocked reports whether the consumer may give a message to another server.
 func (g *shareGroup) deliversElsewhereLocked() bool {
 	routing := g.account.routing
-	return g.queue.paused || routing != nil && routing.QueueSize(g.config.DeliverSubject, g.config.DeliverGroup) > 1
+	return g.queue.state() == sharePaused ||
+		routing != nil && routing.QueueSize(g.config.DeliverSubject, g.config.DeliverGroup) > 1
 }
 
 // openQueue starts the deliveries of a new group.
@@ -247,7 +244,7 @@ func (g *shareGroup) closeQueue() (waiting []job) {
 	q := &g.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.closed = true
+	q.current.Store(uint32(shareClosed))
 	g.account.unlisten(g.tag, g.config.DeliverSubject, g.config.DeliverGroup)
 	g.announceBalancing(false)
 	g.announceRoom(false)
