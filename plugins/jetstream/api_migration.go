@@ -270,7 +270,7 @@ func (s *stream) storeMigratedConsumers(ctx context.Context, from *transfer.Prep
 			if err != nil {
 				return err
 			}
-			return consumer.About(config.Name, s.consumers.StoreMigratedFollower(ctx, config, f.Seq))
+			return consumer.About(config.Name, s.consumers.StoreMigratedDownstream(ctx, config, f.Seq))
 		})
 	}
 	return changes.Wait()

@@ -39,7 +39,7 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 		if c.Retention == old.Retention || s.migration.closed.Load() {
 			return commit()
 		}
-		return s.consumers.ChangeRetention(ctx, c, s.followerRequests(), commit)
+		return s.consumers.ChangeRetention(ctx, c, s.downstreamRequests(), commit)
 	})
 	if missing, ok := errors.AsType[*streamhost.NoStoreError](err); ok {
 		return api.ErrStreamUpdate.With(missing)
@@ -53,16 +53,16 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 	return s.start()
 }
 
-// followerRequests returns the consumers that the mirrors and sources in the stream's account ask it for.
-func (s *stream) followerRequests() (requests []*api.ConsumerConfig) {
+// downstreamRequests returns the consumers that the mirrors and sources in the stream's account ask it for.
+func (s *stream) downstreamRequests() (requests []*api.ConsumerConfig) {
 	for _, c := range s.account.streamConfigs() {
 		for _, u := range c.Origins() {
 			if u.Name != s.Name || u.External != nil && u.External.APIPrefix != "" || u.Consumer != nil {
 				continue
 			}
-			follower := s.js.env.ForStream(s.Account, c.Name)
-			request, err := mirror.RequestedConsumer(follower, u, u == c.Mirror, c.Sources)
-			if err == nil { // otherwise the follower cannot make it either
+			downstream := s.js.env.ForStream(s.Account, c.Name)
+			request, err := mirror.RequestedConsumer(downstream, u, u == c.Mirror, c.Sources)
+			if err == nil { // otherwise the downstream cannot make it either
 				requests = append(requests, request)
 			}
 		}

@@ -183,7 +183,7 @@ func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig, cla
 	if s.streamIsFull(config, claimed) || s.tierIsFull(config, claimed) {
 		return api.ErrMaximumConsumersLimit
 	}
-	if err := s.checkFollowers(config, claimed); err != nil {
+	if err := s.checkDownstreams(config, claimed); err != nil {
 		return err
 	}
 	if stream.Retention == api.WorkQueueRetention {

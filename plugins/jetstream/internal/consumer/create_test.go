@@ -301,19 +301,19 @@ func TestConsumersAreCheckedTogetherBeforeAnyIsCreated(t *testing.T) {
 func TestStreamWithALimitHasRoomFor1024MirrorsAndSources(t *testing.T) {
 	onStreamWith(t, setup{stream: api.StreamConfig{MaxConsumers: 2}}, func(s *stream) {
 		s.create(durable())
-		follower := func(n int) error {
+		downstream := func(n int) error {
 			c := config{Name: fmt.Sprint(n), Direct: n%2 == 0, Sourcing: n%2 != 0, DeliverSubject: "out"}
 			_, err := s.request(c, api.CreateOnly, owner)
 			return err
 		}
 		for n := range 1024 {
-			s.check(follower(n))
+			s.check(downstream(n))
 		}
-		s.contains(follower(-1), "at most 1024 mirrors and sources")
-		s.contains(follower(-2), "at most 1024 mirrors and sources")
+		s.contains(downstream(-1), "at most 1024 mirrors and sources")
+		s.contains(downstream(-2), "at most 1024 mirrors and sources")
 		s.create(named("D", durable()))
 		s.reconfigure(func(c *api.StreamConfig) { c.MaxConsumers = 0 })
-		s.check(follower(-1))
+		s.check(downstream(-1))
 	})
 }
 

@@ -262,7 +262,7 @@ func (s *stream) changeRetention(to api.Retention, outcome error) error {
 	})
 }
 
-func TestConsumerOfAFollowerSuitsTheRetention(t *testing.T) {
+func TestConsumerOfADownstreamSuitsTheRetention(t *testing.T) {
 	onStream(t, func(s *stream) {
 		s.add(numbers(1, 4)...)
 		s.follow(1)
@@ -289,7 +289,7 @@ func TestConsumerOfAFollowerSuitsTheRetention(t *testing.T) {
 	})
 }
 
-func TestConsumerForAFollowerThatNeverReturnsIsDeleted(t *testing.T) {
+func TestConsumerForADownstreamThatNeverReturnsIsDeleted(t *testing.T) {
 	onStream(t, func(s *stream) {
 		s.add("1")
 		s.follow(0)

@@ -9,11 +9,11 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// maxFollowers is how many consumers of mirrors and sources a stream may have beside max_consumers.
-const maxFollowers = 1024
+// maxDownstreams is how many consumers of mirrors and sources a stream may have beside max_consumers.
+const maxDownstreams = 1024
 
-var errFollowers = api.ErrConsumerCreate.With(
-	fmt.Sprintf("a stream with max_consumers can have at most %d mirrors and sources", maxFollowers))
+var errDownstreams = api.ErrConsumerCreate.With(
+	fmt.Sprintf("a stream with max_consumers can have at most %d mirrors and sources", maxDownstreams))
 
 // CheckTogether returns an error unless a stream may have all of these consumers, whose configurations are resolved.
 func CheckTogether(stream Stream, configs []*api.ConsumerConfig) error {
@@ -22,15 +22,15 @@ func CheckTogether(stream Stream, configs []*api.ConsumerConfig) error {
 
 // checkCount returns an error if the stream or the account allows fewer consumers than these.
 func checkCount(stream Stream, configs []*api.ConsumerConfig) error {
-	var total, followers int
+	var total, downstreams int
 	byTier := make(map[int]int)
 	for _, config := range configs {
 		streamLimit := stream.MaxConsumers(config.Replicas)
 		tier, tierLimit := stream.ConsumerTier(config.Replicas)
 		if !ordinary(config) {
-			followers++
-			if followers > maxFollowers && (streamLimit > 0 || tierLimit > 0) {
-				return errFollowers
+			downstreams++
+			if downstreams > maxDownstreams && (streamLimit > 0 || tierLimit > 0) {
+				return errDownstreams
 			}
 			continue
 		}
@@ -43,8 +43,8 @@ func checkCount(stream Stream, configs []*api.ConsumerConfig) error {
 	return nil
 }
 
-// checkFollowers returns an error if config is that of a mirror or source, and max_consumers has no room for it.
-func (s *Set) checkFollowers(config *api.ConsumerConfig, claimed configSet) error {
+// checkDownstreams returns an error if config is that of a mirror or source, and max_consumers has no room for it.
+func (s *Set) checkDownstreams(config *api.ConsumerConfig, claimed configSet) error {
 	_, tierLimit := s.stream.ConsumerTier(config.Replicas)
 	if ordinary(config) || s.stream.MaxConsumers(config.Replicas) <= 0 && tierLimit <= 0 {
 		return nil
@@ -57,8 +57,8 @@ func (s *Set) checkFollowers(config *api.ConsumerConfig, claimed configSet) erro
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if count+len(s.byName)-s.ordinaryCount >= maxFollowers {
-		return errFollowers
+	if count+len(s.byName)-s.ordinaryCount >= maxDownstreams {
+		return errDownstreams
 	}
 	return nil
 }

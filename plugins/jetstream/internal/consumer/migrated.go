@@ -33,8 +33,8 @@ func ResolveMigrated(log *slog.Logger, config *api.ConsumerConfig, rules *api.Co
 }
 
 // CheckMigrated resolves the consumers that are to be added to a closed copy, and returns an error unless the limits
-// have room for them and for so many followers. With replace, the stored ones do not count.
-func (s *Set) CheckMigrated(added []*api.ConsumerInfo, followers int, replace bool) error {
+// have room for them and for so many downstreams. With replace, the stored ones do not count.
+func (s *Set) CheckMigrated(added []*api.ConsumerInfo, downstreams int, replace bool) error {
 	byName := make(map[string]*api.ConsumerConfig)
 	if !replace {
 		byName = s.storedConfigs()
@@ -53,7 +53,7 @@ func (s *Set) CheckMigrated(added []*api.ConsumerInfo, followers int, replace bo
 		defer admitted.Close() // all of them must fit together
 		byName[from.Name] = config
 	}
-	configs := slices.Repeat([]*api.ConsumerConfig{{Sourcing: true}}, followers)
+	configs := slices.Repeat([]*api.ConsumerConfig{{Sourcing: true}}, downstreams)
 	return CheckTogether(s.stream, slices.AppendSeq(configs, maps.Values(byName)))
 }
 
@@ -154,8 +154,8 @@ func givenUp(
 	return all
 }
 
-// StoreMigratedFollower is StoreMigrated for the consumer that a mirror or source is going to request.
-func (s *Set) StoreMigratedFollower(ctx context.Context, requested *api.ConsumerConfig, after uint64) error {
+// StoreMigratedDownstream is StoreMigrated for the consumer that a mirror or source is going to request.
+func (s *Set) StoreMigratedDownstream(ctx context.Context, requested *api.ConsumerConfig, after uint64) error {
 	makeDurable(requested)
 	at := api.SequencePair{Stream: after}
 	return s.StoreMigrated(ctx, &api.ConsumerInfo{

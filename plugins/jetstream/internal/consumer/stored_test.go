@@ -431,7 +431,7 @@ func TestMigratedConsumerWaitsADayForItsFirstClient(t *testing.T) {
 func TestMigratedSourceResumesAfterWhatItHasCopied(t *testing.T) {
 	onStream(t, func(s *stream) {
 		s.add("1", "2", "3")
-		s.check(s.StoreMigratedFollower(s.t.Context(), new(ofSource()), 2))
+		s.check(s.StoreMigratedDownstream(s.t.Context(), new(ofSource()), 2))
 		s.restart()
 		s.listen("out").expect("3")
 		s.equal("ack policy", s.info().Config.AckPolicy, api.AckFlowControl)

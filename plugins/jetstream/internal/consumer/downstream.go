@@ -15,11 +15,11 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
-// A follower is a mirror or source that copies this stream. The kind of its consumer follows from the stream's
-// retention.
+// A downstream is a mirror or source that copies this stream, which is its upstream. The kind of its consumer follows
+// from the stream's retention.
 
-// followerPatience is how long a follower may take to ask for the consumer that a change of retention has given it.
-const followerPatience = time.Hour
+// downstreamPatience is how long a downstream may take to ask for the consumer that a change of retention gave it.
+const downstreamPatience = time.Hour
 
 // createForSource creates the consumer through which a mirror or source copies this stream.
 //
@@ -86,10 +86,10 @@ func (s *Set) deleteSuperseded(ctx context.Context, c *api.ConsumerConfig) error
 	return s.Delete(ctx, name)
 }
 
-// deleteDurable deletes the consumer that a follower had before the stream got limits retention, if there is one.
+// deleteDurable deletes the consumer that a downstream had before the stream got limits retention, if there is one.
 func (s *Set) deleteDurable(ctx context.Context, name string) error {
 	old, err := s.Get(name)
-	if err != nil || !old.isDurableOfFollower() {
+	if err != nil || !old.isDurableOfDownstream() {
 		return nil
 	}
 	if err := s.Delete(ctx, name); !errors.Is(err, api.ErrConsumerNotFound) {
@@ -98,12 +98,12 @@ func (s *Set) deleteDurable(ctx context.Context, name string) error {
 	return nil
 }
 
-func (c *Consumer) isDurableOfFollower() bool {
+func (c *Consumer) isDurableOfDownstream() bool {
 	return c.Config().Sourcing && c.Config().AckPolicy == api.AckFlowControl
 }
 
-// followerName returns the name that a follower has requested for this consumer, if that is a direct one.
-func (c *Consumer) followerName() (name string, ok bool) {
+// downstreamName returns the name that a downstream has requested for this consumer, if that is a direct one.
+func (c *Consumer) downstreamName() (name string, ok bool) {
 	config := c.Config()
 	end := strings.LastIndexByte(config.Name, '-')
 	if !config.Direct || !config.Sourcing || end <= 0 {
@@ -113,10 +113,10 @@ func (c *Consumer) followerName() (name string, ok bool) {
 }
 
 // ChangeRetention runs commit, which changes the stream from limits to interest retention or back, and then has the
-// followers ask for their consumers again. requests are those that the followers in the stream's account make, which
+// downstreams ask for their consumers again. requests are those that the downstreams in the stream's account make, which
 // may have no consumer at the moment.
 //
-// Interest retention removes the messages that no consumer retains. So each follower gets its durable consumer first.
+// Interest retention removes the messages that no consumer retains. So each downstream gets its durable consumer first.
 func (s *Set) ChangeRetention(
 	ctx context.Context, next *api.StreamConfig, requests []*api.ConsumerConfig, commit func() error,
 ) error {
@@ -125,7 +125,7 @@ func (s *Set) ChangeRetention(
 	var added []string
 	var err error
 	if next.Retention != api.LimitsRetention {
-		added, err = s.retainForFollowers(ctx, next, requests)
+		added, err = s.retainForDownstreams(ctx, next, requests)
 	}
 	if err == nil {
 		err = commit()
@@ -136,33 +136,33 @@ func (s *Set) ChangeRetention(
 		}
 		return err
 	}
-	s.restartFollowers(ctx, next)
+	s.restartDownstreams(ctx, next)
 	return nil
 }
 
-// retainForFollowers creates the durable consumers that followers lack, and returns their names.
-func (s *Set) retainForFollowers(
+// retainForDownstreams creates the durable consumers that downstreams lack, and returns their names.
+func (s *Set) retainForDownstreams(
 	ctx context.Context, next *api.StreamConfig, requests []*api.ConsumerConfig,
 ) (added []string, err error) {
 	byName := make(map[string]*api.ConsumerConfig)
 	for _, request := range requests {
 		byName[request.Name] = durableFor(request.Name, request, 0)
 	}
-	for _, c := range s.All() { // a consumer knows better how far its follower has come
-		if name, ok := c.followerName(); ok {
+	for _, c := range s.All() { // a consumer knows better how far its downstream has come
+		if name, ok := c.downstreamName(); ok {
 			byName[name] = durableFor(name, c.Config(), c.confirmedTo.Load())
 		}
 	}
-	threshold := min(followerPatience, cmp.Or(next.ConsumerLimits.InactiveThreshold, followerPatience),
-		cmp.Or(s.stream.Config().ConsumerLimits.InactiveThreshold, followerPatience))
+	threshold := min(downstreamPatience, cmp.Or(next.ConsumerLimits.InactiveThreshold, downstreamPatience),
+		cmp.Or(s.stream.Config().ConsumerLimits.InactiveThreshold, downstreamPatience))
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		if _, err := s.Get(name); !errors.Is(err, api.ErrConsumerNotFound) {
 			continue
 		}
 		request := &api.ConsumerCreateRequest{Config: *byName[name]}
-		request.Config.InactiveThreshold = threshold // the follower's own request removes it
+		request.Config.InactiveThreshold = threshold // the downstream's own request removes it
 		created, err := s.createOrUpdate(ctx, &createRequest{request, Requester{Rights: rights.All()}})
-		if errors.Is(err, api.ErrStreamInvalidConfig) { // the follower's request would be refused too
+		if errors.Is(err, api.ErrStreamInvalidConfig) { // the downstream's request would be refused too
 			continue
 		}
 		if err != nil {
@@ -176,8 +176,9 @@ func (s *Set) retainForFollowers(
 	return added, nil
 }
 
-// durableFor returns the durable consumer of a follower that has made a request, and has stored the messages up to the
-// sequence confirmedTo. That is 0 if unknown. The consumer delivers nothing until the follower names its own subject.
+// durableFor returns the durable consumer of a downstream that has made a request, and has stored the messages up to
+// the sequence confirmedTo. That is 0 if unknown. The consumer delivers nothing until the downstream names its own
+// subject.
 func durableFor(name string, request *api.ConsumerConfig, confirmedTo uint64) *api.ConsumerConfig {
 	c := &api.ConsumerConfig{
 		Name: name, Sourcing: true, DeliverSubject: "$JS.S." + wire.RandomName(), Metadata: make(map[string]string),
@@ -198,16 +199,16 @@ func durableFor(name string, request *api.ConsumerConfig, confirmedTo uint64) *a
 	return c
 }
 
-// restartFollowers ends the sessions of the followers whose consumers do not suit a new retention.
-func (s *Set) restartFollowers(ctx context.Context, next *api.StreamConfig) {
+// restartDownstreams ends the sessions of the downstreams whose consumers do not suit a new retention.
+func (s *Set) restartDownstreams(ctx context.Context, next *api.StreamConfig) {
 	limits := next.Retention == api.LimitsRetention
 	for _, c := range s.All() {
-		_, isDirect := c.followerName()
+		_, isDirect := c.downstreamName()
 		switch {
 		case !limits && isDirect:
 			_ = s.Delete(ctx, c.name) // fails only if it is gone, or the stream has stopped
-		case limits && c.isDurableOfFollower():
-			// Its follower's next request deletes it. Until then, the stream may get interest retention again.
+		case limits && c.isDurableOfDownstream():
+			// Its downstream's next request deletes it. Until then, the stream may get interest retention again.
 		default:
 			continue
 		}
