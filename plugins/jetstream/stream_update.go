@@ -34,13 +34,7 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 	} else if err := s.js.checkRoomForMove(s.engine, c); err != nil {
 		return api.ErrStreamUpdate.With(err)
 	}
-	err = s.upstreams.Replace(ctx, c, func() error {
-		commit := func() error { return s.commitConfig(ctx, &nextConfig{compiled, document}, settings) }
-		if c.Retention == old.Retention || s.migration.closed.Load() {
-			return commit()
-		}
-		return s.consumers.ChangeRetention(ctx, c, s.downstreamRequests(), commit)
-	})
+	err = s.commitUpdate(ctx, old, c, &nextConfig{compiled, document}, settings)
 	if missing, ok := errors.AsType[*streamhost.NoStoreError](err); ok {
 		return api.ErrStreamUpdate.With(missing)
 	}
@@ -51,6 +45,33 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 	s.recallHeaders(old, c)
 	s.js.releaseExternalConsumers(s.Account, old, c)
 	return s.start()
+}
+
+// commitUpdate stores the configuration c in place of old. The sources and then the consumers prepare for it first. A
+// failure undoes that in the opposite order.
+func (s *stream) commitUpdate(
+	ctx context.Context, old, c *api.StreamConfig, next *nextConfig, settings engine.Settings,
+) error {
+	sources, err := s.upstreams.BeginReplacement(ctx, c)
+	if err != nil {
+		return err
+	}
+	if c.Retention == old.Retention || s.migration.closed.Load() { // the consumers stay as they are
+		if err := s.commitConfig(ctx, next, settings); err != nil {
+			return sources.Abort(err)
+		}
+		return nil
+	}
+	retention, err := s.consumers.BeginRetentionChange(ctx, c, s.downstreamRequests())
+	if err != nil {
+		return sources.Abort(err)
+	}
+	if err := s.commitConfig(ctx, next, settings); err != nil {
+		retention.Abort(ctx)
+		return sources.Abort(err)
+	}
+	retention.Finish(ctx)
+	return nil
 }
 
 // downstreamRequests returns the consumers that the mirrors and sources in the stream's account ask it for.

@@ -112,32 +112,47 @@ func (c *Consumer) downstreamName() (name string, ok bool) {
 	return config.Name[:end], true
 }
 
-// ChangeRetention runs commit, which changes the stream from limits to interest retention or back, and then has the
-// downstreams ask for their consumers again. requests are those that the downstreams in the stream's account make, which
-// may have no consumer at the moment.
+// RetentionChange is a change from limits to interest retention or back, whose configuration is not stored yet. The
+// requests of downstreams wait until Finish or Abort ends it.
+type RetentionChange struct {
+	set   *Set
+	next  *api.StreamConfig
+	added []string // the consumers that were created for it
+}
+
+// BeginRetentionChange prepares the consumers for the retention of next. requests are those that the downstreams in the
+// stream's account make, which may have no consumer at the moment. After an error, the change has ended.
 //
 // Interest retention removes the messages that no consumer retains. So each downstream gets its durable consumer first.
-func (s *Set) ChangeRetention(
-	ctx context.Context, next *api.StreamConfig, requests []*api.ConsumerConfig, commit func() error,
-) error {
+func (s *Set) BeginRetentionChange(
+	ctx context.Context, next *api.StreamConfig, requests []*api.ConsumerConfig,
+) (*RetentionChange, error) {
 	s.retentionMu.Lock()
-	defer s.retentionMu.Unlock()
-	var added []string
+	change := &RetentionChange{set: s, next: next}
+	if next.Retention == api.LimitsRetention {
+		return change, nil
+	}
 	var err error
-	if next.Retention != api.LimitsRetention {
-		added, err = s.retainForDownstreams(ctx, next, requests)
-	}
-	if err == nil {
-		err = commit()
-	}
+	change.added, err = s.retainForDownstreams(ctx, next, requests)
 	if err != nil {
-		for _, name := range added {
-			_ = s.Delete(ctx, name) // otherwise it is deleted as inactive
-		}
-		return err
+		change.Abort(ctx)
+		return nil, err
 	}
-	s.restartDownstreams(ctx, next)
-	return nil
+	return change, nil
+}
+
+// Finish has the downstreams ask for their consumers again. The new configuration is stored.
+func (c *RetentionChange) Finish(ctx context.Context) {
+	defer c.set.retentionMu.Unlock()
+	c.set.restartDownstreams(ctx, c.next)
+}
+
+// Abort deletes the consumers that were created for the change. The stream has kept its configuration.
+func (c *RetentionChange) Abort(ctx context.Context) {
+	defer c.set.retentionMu.Unlock()
+	for _, name := range c.added {
+		_ = c.set.Delete(ctx, name) // otherwise it is deleted as inactive
+	}
 }
 
 // retainForDownstreams creates the durable consumers that downstreams lack, and returns their names.

@@ -251,15 +251,19 @@ func (s *stream) follow(after uint64) *consumer.Consumer {
 func (s *stream) changeRetention(to api.Retention, outcome error) error {
 	next := *s.config.Load()
 	next.Retention = to
-	return s.ChangeRetention(s.t.Context(), &next, nil, func() error {
-		if outcome != nil {
-			return outcome
-		}
-		s.config.Store(&next)
-		settings := s.stored.Settings()
-		settings.Retention = retentions[to]
-		return s.stored.Update(s.t.Context(), settings, nil)
-	})
+	change, err := s.BeginRetentionChange(s.t.Context(), &next, nil)
+	if err != nil {
+		return err
+	}
+	if outcome != nil {
+		change.Abort(s.t.Context())
+		return outcome
+	}
+	defer change.Finish(s.t.Context())
+	s.config.Store(&next)
+	settings := s.stored.Settings()
+	settings.Retention = retentions[to]
+	return s.stored.Update(s.t.Context(), settings, nil)
 }
 
 func TestConsumerOfADownstreamSuitsTheRetention(t *testing.T) {

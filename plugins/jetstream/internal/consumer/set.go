@@ -77,7 +77,7 @@ type Set struct {
 	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing
 	suspended    atomic.Bool  // no consumer delivers, because the leadership is about to move
 
-	retentionMu wait.RWMutex // read-locked during the request of a mirror or source; see ChangeRetention
+	retentionMu wait.RWMutex // read-locked during the request of a mirror or source; see RetentionChange
 
 	changeMu wait.RWMutex // read-locked during each change of a consumer; see lockName
 	names    nameLocks

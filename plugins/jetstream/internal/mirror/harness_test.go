@@ -180,10 +180,9 @@ func sourcing(filters ...string) *api.StreamConfig {
 // store is the first half of an update.
 func (r *rig) store(c *api.StreamConfig) {
 	r.t.Helper()
-	r.check(r.set.Replace(r.t.Context(), c, func() error {
-		r.config.Store(c)
-		return nil
-	}))
+	_, err := r.set.BeginReplacement(r.t.Context(), c)
+	r.check(err)
+	r.config.Store(c)
 }
 
 // update gives D a configuration, and lets its sessions open.

@@ -11,18 +11,30 @@ import (
 	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
-// Replace runs commit, which stores the configuration next. If that replaces sources by others of the same upstream,
-// Replace first stops them, and stores them as the predecessors of the others. The caller calls [Set.Configure] after a
-// success.
-func (s *Set) Replace(ctx context.Context, next *api.StreamConfig, commit func() error) error {
+// Replacement is an update of the sources, whose configuration is not stored yet. The caller ends it with Abort, or
+// with [Set.Configure] once that is stored.
+type Replacement struct {
+	set        *Set
+	hasStopped bool // any workers
+}
+
+// BeginReplacement prepares the sources for the configuration next. If that replaces sources by others of the same
+// upstream, it stops them, and stores them as the predecessors of the others. After an error, they run again.
+func (s *Set) BeginReplacement(ctx context.Context, next *api.StreamConfig) (Replacement, error) {
 	stopped, err := s.handOver(ctx, next)
-	if err == nil {
-		err = commit()
+	r := Replacement{set: s, hasStopped: stopped}
+	if err != nil {
+		return Replacement{}, r.Abort(err)
 	}
-	if err != nil && stopped {
-		return errors.Join(err, s.Configure(s.stream.Config()))
+	return r, nil
+}
+
+// Abort starts the stopped sources again. It returns the cause, joined with its own failure.
+func (r Replacement) Abort(cause error) error {
+	if !r.hasStopped {
+		return cause
 	}
-	return err
+	return errors.Join(cause, r.set.Configure(r.set.stream.Config()))
 }
 
 // successor is a source of the next configuration.

@@ -188,7 +188,9 @@ func TestSourceGoesOnAfterAFailedUpdate(t *testing.T) {
 		r.update(sourcing("U.a"))
 		r.deliver("U.a", "U.a:1")
 		refused := errors.New("refused")
-		err := r.set.Replace(r.t.Context(), sourcing("U.*"), func() error { return refused })
+		replacement, err := r.set.BeginReplacement(r.t.Context(), sourcing("U.*"))
+		r.check(err)
+		err = replacement.Abort(refused)
 		if !errors.Is(err, refused) {
 			r.t.Fatalf("the update has ended with %v", err)
 		}

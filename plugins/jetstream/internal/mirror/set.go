@@ -32,8 +32,8 @@ type Set struct {
 
 	mu      sync.Mutex
 	workers []*worker
-	// inherited has the lists of predecessors that Replace has stored, by offset name, until the next Configure. So a
-	// source that is removed before its first session knows their consumers.
+	// inherited has the lists of predecessors that a Replacement has stored, by offset name, until the next Configure.
+	// So a source that is removed before its first session knows their consumers.
 	inherited map[string][]predecessor
 	// resuming is set until the first Configure of a stream that existed before. Its upstreams may still have durable
 	// consumers for it.

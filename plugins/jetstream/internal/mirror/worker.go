@@ -61,7 +61,7 @@ type worker struct {
 	service  *broker.Service
 	cancel   context.CancelCauseFunc
 	done     chan struct{} // closed when run returns
-	replaced bool          // [Set.Replace] has stopped it, and others look after its consumer. Guarded by Set.mu
+	replaced bool          // a [Replacement] has stopped it, and others look after its consumer. Guarded by Set.mu
 
 	filters    []filter
 	label      string // identifies the upstream in the source header
