@@ -426,8 +426,6 @@ func metaError(err error, fallback *api.Error) error {
 		return err
 	case errors.As(err, &placement), errors.As(err, &stepDown):
 		return api.ErrClusterNoPeers.With(err)
-	case errors.Is(err, meta.ErrOldServers):
-		return api.ErrStreamInvalidConfig.With(err)
 	case errors.Is(err, meta.ErrStoreUnavailable): // it is failing over, so the client should try again
 		temporary := *api.ErrClusterNotAvailable
 		temporary.Description += ": " + err.Error()

@@ -14,13 +14,13 @@ import (
 // This file lists from the meta group's records what no server can describe. A listing needs an entry for each item of
 // its total, because clients ask for further pages until they have that many. Such an entry has no state and no leader.
 
-// orRecorded is typed with a second function for an offline stream, which applies if the meta group records consumers.
+// orRecorded is typed with a second function for an offline stream.
 func orRecorded[R any, P answer[R]](operation string, fill, fillRecorded func(*request, P) error) handler {
 	live, recorded := typed(operation, fill), typed(operation, fillRecorded)
 	return func(r *request) api.Answer {
 		err := r.unavailable
 		offline := errors.Is(err, api.ErrStreamOffline) || errors.Is(err, api.ErrStreamOfflineReason)
-		if !offline || r.js.cluster.Meta.Level() < meta.ConsumerLevel {
+		if !offline {
 			return live(r)
 		}
 		r.unavailable = nil

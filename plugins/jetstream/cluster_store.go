@@ -47,12 +47,7 @@ func (l *localCopy) unwritable() bool {
 
 // controllerMoves reports whether the controller takes the copy to the store of a new configuration. l is nil on a
 // single server.
-func (l *localCopy) controllerMoves() bool {
-	if l == nil {
-		return false
-	}
-	return l.Replica() != nil || l.Assignment().StoreMove != nil || l.cluster.Meta.Level() >= meta.StoreLevel
-}
+func (l *localCopy) controllerMoves() bool { return l != nil }
 
 // localStore is Store for a copy that cannot be in a shared store.
 func (js *JetStream) localStore(kind api.Storage) string {

@@ -22,8 +22,6 @@ import (
 // of the engine, not of the configuration: so opening is one commit of that stream, and many streams open at once.
 
 const (
-	// migrationLevel is the cluster's format level from which on all servers keep a closed copy closed.
-	migrationLevel = 2
 	// batchSlack is how many bytes a batch may have beyond max_payload.
 	batchSlack = 1 << 20
 	// A checksum reads pages of at most this size.
@@ -80,14 +78,6 @@ func (s *stream) updatedSettings(c *api.StreamConfig) (engine.Settings, error) {
 	default:
 		return closedSettings(settings, c), nil
 	}
-}
-
-// checkMigrationLevel refuses a closed copy in a cluster whose older servers would serve it.
-func (js *JetStream) checkMigrationLevel(c *api.StreamConfig) error {
-	if c.Metadata[metakey.Origin] != "" && js.cluster != nil && js.cluster.Meta.Level() < migrationLevel {
-		return api.ErrClusterNoPeers.With("a migration needs every server of the cluster to be upgraded")
-	}
-	return nil
 }
 
 // whileClosed runs a change unless the stream has been opened.

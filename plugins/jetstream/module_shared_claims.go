@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -68,10 +67,6 @@ func (c *sharedClaims) claimFor(group *meta.Cluster, grant meta.Ownership) claim
 	heard := group.HeardKeys()
 	result := claim.Claim{Role: claim.Candidate, Key: group.Key(), Epoch: grant.Epoch}
 	result.Succeeds = strings.Join(append(heard, result.Key), "\n")
-	isBeingUpgraded := slices.Contains(heard, "")
-	if grant.DataID != "" && isBeingUpgraded {
-		result.Role = claim.Member
-	}
 	if r, refused := c.refusal(grant.Store); refused && r.kind == refusedForNow { // let that server restart
 		result.Role = claim.Returning
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/cutoff"
 	"github.com/trellismq/trellis/plugins/streams/replication/meta"
-	"github.com/trellismq/trellis/plugins/streams/replication/transport"
 	"github.com/trellismq/trellis/plugins/streams/store"
 	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/sdk/storage/claim"
@@ -59,7 +58,7 @@ func startSharedReach(
 		service: service, cluster: cluster, stores: service.Stores(), claims: claims, ctx: ctx,
 		silences: make(map[string]*storeSilence),
 	}
-	// The handler stays after ctx has ended, since a server without one counts as an older release.
+	// Until 0.14. The handler must stay after ctx has ended: 0.12 takes a server without one to reach the store.
 	cluster.Transport.Handle(probeStoreMethod, r.answer)
 	return r
 }
@@ -132,14 +131,7 @@ func (r *sharedReach) ask(ctx context.Context, server string, p storeProbe) (res
 	if err == nil {
 		err = json.Unmarshal(response, &result)
 	}
-	isOlder := errors.Is(err, transport.ErrNoHandler)
-	switch {
-	case isOlder && p.IsForced:
-		// Such a server tries the store only as its owner.
-		return cutoff.Reached
-	case isOlder:
-		return cutoff.Untested
-	case err != nil:
+	if err != nil {
 		return cutoff.Unreached
 	}
 	return result

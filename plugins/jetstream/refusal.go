@@ -127,11 +127,6 @@ func (g *refusalGate) hasNoOtherOwner() bool {
 	if slices.Contains(a.Members, c.name) {
 		return true
 	}
-	for _, server := range c.Meta.Servers() {
-		if server.Level < meta.SharedMoveLevel { // as the meta leader, it would not record the opening
-			return false
-		}
-	}
 	return a.SharedStore != "" && c.Meta.Owner(a.SharedStore).Confirmed == 0
 }
 

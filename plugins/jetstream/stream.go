@@ -19,7 +19,6 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/roster"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/schedule"
 	"github.com/trellismq/trellis/plugins/streams/engine"
-	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 // defaultMaxBuffered is the default of Settings.MaxBuffered.
@@ -117,30 +116,12 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	s.consumers = consumer.NewSet(consumer.Options{
 		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.LongReplies,
 		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil, Changed: s.consumerChanged,
-		AllServersSelect:  func() bool { return js.cluster == nil || js.cluster.Meta.Level() >= selectionLevel },
-		AllServersForward: js.allServersForward,
 	})
 	s.upstreams = mirror.NewSet(s.Stream, s, existing != nil)
 	s.scheduler = schedule.New(s.Stream, s)
 	s.counters = counter.NewCache(s.Stream, s)
 	s.totals = counter.NewLoader(s.counters, s.publisher.appendPrepared)
 	return s, nil
-}
-
-// selectionLevel is the cluster's format level from which on consumers may have a filter, a transform or order per key.
-const selectionLevel = 2
-
-// allServersForward reports whether every server that could lead a stream works forwarding consumers.
-func (js *JetStream) allServersForward() bool {
-	if js.cluster == nil {
-		return true
-	}
-	for _, server := range js.cluster.Meta.Servers() {
-		if server.Level < meta.ForwardLevel {
-			return false
-		}
-	}
-	return true
 }
 
 // Config returns the current configuration. The caller must not modify it.

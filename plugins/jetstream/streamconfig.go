@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -63,7 +62,7 @@ func (a *account) resolveConfig(c *api.StreamConfig, isNew, pedantic bool) (err 
 		return api.ErrStreamInvalidConfig.With(err)
 	}
 	if isNew {
-		if err := cmp.Or(a.checkReservation(c, true), a.js.checkMigrationLevel(c)); err != nil {
+		if err := a.checkReservation(c, true); err != nil {
 			return err
 		}
 	}

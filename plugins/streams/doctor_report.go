@@ -32,6 +32,9 @@ func (s *doctorService) report(ctx context.Context) doctor.Report {
 	if replication := s.Replication(); replication != nil {
 		r.Cluster = describeCluster(replication)
 		r.Findings = append(r.Findings, s.membership(replication.Meta))
+		if refusal := replication.Meta.Refusal(); refusal != nil {
+			r.Findings = append(r.Findings, s.aboutServer(diagnosis.Of(refusal)))
+		}
 	}
 	s.addStreaming(&r)
 	s.addCopies(ctx, &r)
@@ -86,7 +89,7 @@ func (s *doctorService) membership(m *meta.Cluster) doctor.Finding {
 			"Stop it if it is retired, or restart it to let it join again."))
 	case m.Returning():
 		return s.aboutServer(diagnosis.Wait("the meta leader", "was removed, and waits to join again",
-			"Start a majority of the servers, and upgrade those that run an older release."))
+			"Start a majority of the servers."))
 	case m.ID() == meta.ID{}:
 		return s.finding(doctor.Metadata, diagnosis.Wait("the other servers",
 			"waits for a cluster to form: "+m.BootstrapWait(), "Start the servers in its routes."))

@@ -12,7 +12,6 @@ import (
 	"github.com/trellismq/trellis/plugins/deployments/rollout"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/module/wiring"
-	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/streams/store"
 	"github.com/trellismq/trellis/plugins/streams/storemove"
 	"github.com/trellismq/trellis/plugins/streams/streamhost"
@@ -113,9 +112,7 @@ func (s *storeMoveService) describe(r *storemove.Report) (*storemove.Server, err
 		if !replication.Meta.Current() {
 			return nil, errors.New("it has no contact with a JetStream meta leader")
 		}
-		server.MovesShared = true
 		for _, member := range replication.Meta.Servers() {
-			server.MovesShared = server.MovesShared && member.Level >= meta.SharedMoveLevel
 			r.Members = append(r.Members, member.Name)
 		}
 		server.Meta = metaReplica{replication}

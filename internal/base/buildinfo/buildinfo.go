@@ -14,6 +14,10 @@ const module = "github.com/trellismq/trellis"
 // ComingVersion is the release that this source leads to. Builds without a tag are its pre-releases.
 const ComingVersion = "0.13.0"
 
+// LastRelease is the release before ComingVersion. It is the oldest one whose servers can be in a JetStream cluster
+// with this one.
+const LastRelease = "0.12"
+
 // unversioned is the version of a program built from a working copy.
 const unversioned = ComingVersion + "-devel"
 

@@ -8,13 +8,12 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/deployments/api"
-	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
 const (
 	// electionTime is how long a change waits for a meta leader.
 	electionTime = 10 * time.Second
-	// joinTime is how long it waits for a routed server to join the meta group, or for the format level to rise.
+	// joinTime is how long it waits for a routed server to join the meta group.
 	joinTime = 3 * time.Second
 )
 
@@ -110,15 +109,6 @@ func (m *Manager) checkCluster(ctx context.Context, action api.Action) error {
 func (m *Manager) findOutsider(action api.Action) error {
 	refuse := func(server, format string, args ...any) error {
 		return &api.Error{Code: api.Unavailable, Server: server, Description: fmt.Sprintf(format, args...)}
-	}
-	for _, s := range m.Cluster.Meta.Servers() {
-		if s.Level < meta.DeploymentLevel {
-			return refuse(s.Name, "its version of Trellis does not support deployments; upgrade it, or remove it "+
-				"from the cluster")
-		}
-	}
-	if level := m.Cluster.Meta.Level(); level < meta.DeploymentLevel {
-		return refuse("", "the cluster is at format level %d, and deployments need %d", level, meta.DeploymentLevel)
 	}
 	online, offline := m.members()
 	if !slices.Contains(online, m.Server) {

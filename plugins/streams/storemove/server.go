@@ -19,8 +19,6 @@ type Server struct {
 	Controllers []*controller.Controller
 	Deployments *rollout.Manager
 	Meta        MetaReplica
-	// MovesShared is set if all servers of the cluster can move streams into and out of a shared store.
-	MovesShared bool
 	// MoveRegistry moves the replica of the registry of NATS Streaming.
 	MoveRegistry func(ctx context.Context, store string, maxWait time.Duration) error
 

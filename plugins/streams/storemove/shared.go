@@ -24,12 +24,8 @@ func hasStore(stores *store.Stores, name string) bool {
 
 // sharedRefusal is refusal for what only a shared store rules out.
 func (s *Server) sharedRefusal(q Selection) string {
-	switch from, to := s.isShared(q.From), s.isShared(q.To); {
-	case !from && !to:
-	case from && to:
+	if s.isShared(q.From) && s.isShared(q.To) {
 		return fmt.Sprintf("stores %q and %q are both shared: move to a local store first", q.From, q.To)
-	case !s.MovesShared:
-		return "a move into or out of a shared store needs all servers of the cluster to be upgraded"
 	}
 	return ""
 }

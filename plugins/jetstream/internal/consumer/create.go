@@ -58,10 +58,6 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 	if err := resolveConfig(s.env.Log, &config, rules, r.Pedantic); err != nil {
 		return Created{}, err
 	}
-	// A consumer that forwards messages is refused while an older server, which would not forward them, could lead.
-	if err := s.checkServersForward(&config); err != nil {
-		return Created{}, err
-	}
 	// The filter, transform and order must be valid and fit the memory budget. admitted holds their memory meanwhile.
 	admitted, err := s.checkSelection(&config, r.by.Client)
 	if err != nil {

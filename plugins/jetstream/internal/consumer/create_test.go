@@ -98,11 +98,8 @@ func TestInvalidConfigurationsAreRefused(t *testing.T) {
 	})
 }
 
-func TestNewFeaturesWaitForAllServers(t *testing.T) {
+func TestNameMayHave255Bytes(t *testing.T) {
 	onStream(t, func(s *stream) {
-		s.oldServers.Store(true)
-		s.contains(s.try(durable(metakey.Forward, "to")), "all servers")
-		s.contains(s.try(durable(metakey.OrderBy, "subject")), "all servers")
 		s.create(named(strings.Repeat("n", 255), durable()))
 	})
 }

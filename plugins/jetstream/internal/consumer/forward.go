@@ -39,14 +39,6 @@ var (
 
 func forwards(config *api.ConsumerConfig) bool { return config.Metadata[metakey.Forward] != "" }
 
-// checkServersForward refuses a forward while a server that could lead the stream would not work it.
-func (s *Set) checkServersForward(config *api.ConsumerConfig) error {
-	if forwards(config) && s.allServersForward != nil && !s.allServersForward() {
-		return api.ErrConsumerCreate.With(metakey.Forward + " needs all servers of the cluster to be upgraded")
-	}
-	return nil
-}
-
 // forwarder takes the place of a consumer's clients. It acknowledges each message once a stream has stored its copy.
 // The consumer's goroutine owns it.
 type forwarder struct {

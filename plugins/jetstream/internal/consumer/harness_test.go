@@ -141,8 +141,8 @@ type stream struct {
 	log      lines
 	changed  lines
 
-	inboxHeld  atomic.Pointer[chan struct{}]
-	oldServers atomic.Bool // some servers of the cluster know neither selectors nor forwards
+	inboxHeld atomic.Pointer[chan struct{}]
+
 	transforms
 }
 
@@ -190,11 +190,9 @@ func (s *stream) newSet() {
 		Name: "stream S", NoEcho: true, Handle: s.handle,
 	}))
 	contract.ServiceOf(s.service).SendForOthers()
-	upgraded := func() bool { return !s.oldServers.Load() }
 	s.Set = consumer.NewSet(consumer.Options{
 		Env: s.env.ForStream(account, "S"), Stream: frontend{s}, Service: s.service, Interest: &s.interest,
 		AccountTotal: &s.total, LongReplies: s.longReplies, Clustered: s.replicated, Changed: s.changed.add,
-		AllServersSelect: upgraded, AllServersForward: upgraded,
 	})
 	s.current.Store(s.Set)
 }

@@ -49,9 +49,6 @@ func (s *Set) checkSelection(config *api.ConsumerConfig, client func() *api.Clie
 // admitCopied is checkSelection for a consumer from a snapshot or a migration, whose author is unknown. A selector that
 // cannot work is no error here, and stalls the consumer.
 func (s *Set) admitCopied(config *api.ConsumerConfig) (*selector.Selector, error) {
-	if err := s.checkServersForward(config); err != nil {
-		return nil, err
-	}
 	spec := selector.SpecOf(config.Metadata)
 	if spec.IsZero() {
 		return nil, nil
@@ -82,12 +79,9 @@ func authorOf(admitted *selector.Selector) *selector.Author {
 	return new(admitted.Author)
 }
 
-// checkSpecFits returns an error if the cluster, the stream or the ack policy does not allow a spec.
+// checkSpecFits returns an error if the stream or the ack policy does not allow a spec.
 func (s *Set) checkSpecFits(spec selector.Spec, config *api.ConsumerConfig) error {
 	switch {
-	case s.allServersSelect != nil && !s.allServersSelect():
-		return api.ErrConsumerCreate.With(metakey.Filter + ", " + metakey.Transform + " and " +
-			metakey.OrderBy + " need all servers of the cluster to be upgraded")
 	case spec.Filter != "" && s.stream.Config().Retention == api.WorkQueueRetention:
 		return api.ErrStreamInvalidConfig.With(metakey.Filter +
 			" is not allowed on a work queue, where no other consumer could take the other messages")

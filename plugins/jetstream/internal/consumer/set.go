@@ -47,10 +47,6 @@ type Options struct {
 	LongReplies bool
 	// Clustered stores the state of all visible consumers with the stream, so that it can be replicated or moved.
 	Clustered bool
-	// AllServersSelect reports whether all servers know filters, transforms and order per key. Nil means yes.
-	AllServersSelect func() bool
-	// AllServersForward is the same for forwarding.
-	AllServersForward func() bool
 	// Changed, if set, is called when a consumer may have been created, updated or deleted.
 	Changed func(name string)
 }
@@ -64,10 +60,7 @@ type Set struct {
 	accountTotal *atomic.Int64
 	longReplies  bool
 	clustered    bool
-
-	allServersSelect  func() bool
-	allServersForward func() bool
-	changed           func(name string)
+	changed      func(name string)
 
 	forwardAcks, deadLetterAcks copyInbox
 	readerStarts                readerStarts
@@ -102,11 +95,10 @@ type offlineConsumer struct {
 func NewSet(o Options) *Set {
 	s := &Set{
 		env: o.Env, stream: o.Stream, service: o.Service, longReplies: o.LongReplies, clustered: o.Clustered,
-		interest: o.Interest, accountTotal: o.AccountTotal, allServersSelect: o.AllServersSelect, changed: o.Changed,
-		allServersForward: o.AllServersForward,
-		forwardAcks:       copyInbox{prefix: wire.ForwardInboxPrefix},
-		deadLetterAcks:    copyInbox{prefix: wire.InboxPrefix},
-		byName:            make(map[string]*Consumer), byID: make(map[uint32]*Consumer),
+		interest: o.Interest, accountTotal: o.AccountTotal, changed: o.Changed,
+		forwardAcks:    copyInbox{prefix: wire.ForwardInboxPrefix},
+		deadLetterAcks: copyInbox{prefix: wire.InboxPrefix},
+		byName:         make(map[string]*Consumer), byID: make(map[uint32]*Consumer),
 	}
 	if o.Stream.Config().Retention == api.WorkQueueRetention {
 		s.byFilter = new(subjectindex.Index[*Consumer])

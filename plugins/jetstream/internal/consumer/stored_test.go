@@ -107,7 +107,7 @@ func TestSnapshotIsCheckedLikeARequestButMayPublishIntoItsOwnStream(t *testing.T
 	})
 }
 
-func TestRestoreKeepsToTheLimitsAndWaitsForAllServers(t *testing.T) {
+func TestRestoreKeepsToTheLimits(t *testing.T) {
 	t.Parallel()
 	limits := map[string]setup{"stream": {stream: api.StreamConfig{MaxConsumers: 1}}, "account": {tierLimit: 1}}
 	for name, o := range limits {
@@ -116,10 +116,6 @@ func TestRestoreKeepsToTheLimitsAndWaitsForAllServers(t *testing.T) {
 				s.create(forwarding())
 				s.fails(s.Restore(s.t.Context(), consumer.Snapshot{Name: "D", Document: []byte("{}")}),
 					api.ErrMaximumConsumersLimit)
-				snapshots := must(s.Snapshot(0))
-				s.check(s.Delete(s.t.Context(), "C"))
-				s.oldServers.Store(true)
-				s.contains(s.Restore(s.t.Context(), snapshots[0]), "all servers")
 			})
 		})
 	}

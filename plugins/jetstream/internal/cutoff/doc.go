@@ -6,8 +6,7 @@
 // its tests, not to a write, and not on a new connection. One success of another server proves nothing, because all
 // servers get their answers at about the same time when a pause ends.
 //
-// Some servers cannot test a store without harm. A server of release 0.10 knows no such test, and some drivers fence
-// the owner whenever they open a store. If all other servers are like that, the owner waits as long as a handover
-// within 15 seconds allows, or until its waiting work has failed. It then lets such drivers try briefly, and takes an
-// older server to be able.
+// Some drivers cannot test a store without harm, because they fence the owner whenever they open it. If all other
+// servers have such a driver, the owner waits as long as a handover within 15 seconds allows, or until its waiting work
+// has failed. It then lets those drivers try briefly.
 package cutoff

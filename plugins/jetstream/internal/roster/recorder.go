@@ -58,9 +58,6 @@ func NewRecorder(ctx context.Context, m *meta.Cluster, stream *engine.Stream) *R
 
 // Changed notes that a consumer may have been created, updated or deleted.
 func (r *Recorder) Changed(name string) {
-	if r.meta.Level() < meta.ConsumerLevel {
-		return // the first round is still to come
-	}
 	relevant := definitionOf(r.stream.Consumer(name)) != nil || r.meta.Consumer(r.stream.ID(), name) != nil
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -105,9 +102,7 @@ func (r *Recorder) startLocked() {
 }
 
 // Available reports whether the meta group can be expected to record a change now.
-func (r *Recorder) Available() bool {
-	return r.meta.Leader() != "" && r.meta.Level() >= meta.ConsumerLevel
-}
+func (r *Recorder) Available() bool { return r.meta.Leader() != "" }
 
 // Flush waits until the changes so far are recorded. After an error they are recorded later.
 func (r *Recorder) Flush(ctx context.Context) error {
@@ -131,8 +126,7 @@ func (r *Recorder) Flush(ctx context.Context) error {
 func (r *Recorder) requestRound() *round {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	idle := r.stopped == nil && !r.dueLocked()
-	if idle || r.meta.Level() < meta.ConsumerLevel {
+	if r.stopped == nil && !r.dueLocked() {
 		return nil
 	}
 	if r.next == nil {

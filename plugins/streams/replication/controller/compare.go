@@ -14,16 +14,11 @@ import (
 	"github.com/trellismq/trellis/plugins/streams/replication/internal/recovery"
 	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/streams/replication/replica"
-	"github.com/trellismq/trellis/plugins/streams/replication/transport"
 )
 
 // This file compares the copies that the servers have of streams that the cluster does not know.
 
-const (
-	compareMethod = "stream.unassigned"
-	// handlerWait is how long a server that does not know compareMethod counts as starting, not as an older release.
-	handlerWait = 5 * time.Second
-)
+const compareMethod = "stream.unassigned"
 
 // candidate describes one server's copy.
 type candidate struct {
@@ -53,8 +48,7 @@ type comparison struct {
 	newest  map[engine.Name]time.Time // when the last stream of each name was created
 	deleted map[meta.ID]bool
 	silent  []string
-	older   []string // that run a release without compareMethod
-	routes  int      // that do not answer
+	routes  int // that do not answer
 }
 
 // inspect describes a stray. Its data does not change, so it is read once.
@@ -156,26 +150,13 @@ func (f *Feed) compare() *comparison {
 		deleted: make(map[meta.ID]bool), routes: routes,
 	}
 	for i, server := range servers {
-		f.noteHandler(server, failures[i])
-		switch since, lacksHandler := f.withoutHandler[server]; {
-		case failures[i] == nil:
+		if failures[i] == nil {
 			all.add(&responses[i])
-		case lacksHandler && time.Since(since) >= handlerWait:
-			all.older = append(all.older, server)
-		default:
+		} else {
 			all.silent = append(all.silent, server)
 		}
 	}
 	return all
-}
-
-// noteHandler records since when a server has answered that it does not know compareMethod.
-func (f *Feed) noteHandler(server string, failure error) {
-	if !errors.Is(failure, transport.ErrNoHandler) {
-		delete(f.withoutHandler, server)
-	} else if f.withoutHandler[server].IsZero() {
-		f.withoutHandler[server] = time.Now()
-	}
 }
 
 func (c *comparison) add(response *compareResponse) {

@@ -42,11 +42,10 @@ type Feed struct {
 	settled atomic.Bool // each stray has been looked at
 
 	// Only run uses these.
-	restored       map[meta.ID]bool     // the strays that a backup has brought before this start
-	withheld       map[meta.ID]bool     // the streams whose replica must not overwrite a stray
-	marked         map[meta.ID]bool     // see markIfListed
-	withoutHandler map[string]time.Time // since when each of these servers has not known compareMethod
-	loggedWait     bool
+	restored   map[meta.ID]bool // the strays that a backup has brought before this start
+	withheld   map[meta.ID]bool // the streams whose replica must not overwrite a stray
+	marked     map[meta.ID]bool // see markIfListed
+	loggedWait bool
 
 	mu         wait.Mutex // held from reading the meta group's state until the controller has it
 	generation uint64     // of the meta group, when the assignments were last read
@@ -59,8 +58,7 @@ func NewFeed(c *Controller, m *meta.Cluster, describe Describer) *Feed {
 	return &Feed{
 		controller: c, meta: m, describe: describe, wake: make(chan struct{}, 1), generation: m.Generation(),
 		restored: make(map[meta.ID]bool), withheld: make(map[meta.ID]bool), marked: make(map[meta.ID]bool),
-		withoutHandler: make(map[string]time.Time),
-		restarts:       make(map[meta.ID]*meta.Assignment),
+		restarts: make(map[meta.ID]*meta.Assignment),
 	}
 }
 

@@ -165,13 +165,10 @@ func (f *Feed) rivals(s *Stray, own *candidate, compare func() *comparison) ([]c
 }
 
 // missing says what the comparison lacks to choose among the copies of a stream. One that had a single copy does not
-// wait for servers that have never been members, nor for older releases, which adopt such a stream at once.
+// wait for servers that have never been members.
 func (c *comparison) missing(own *candidate) (reasons []string) {
 	for _, server := range c.silent {
 		reasons = append(reasons, "server "+server+" does not answer")
-	}
-	if len(c.older) > 0 && !own.Plain {
-		reasons = append(reasons, "the older release on "+strings.Join(c.older, ", ")+" must be upgraded")
 	}
 	if c.routes > 0 && !own.Plain {
 		reasons = append(reasons, fmt.Sprintf("%d of the routes do not answer", c.routes))

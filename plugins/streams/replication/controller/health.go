@@ -26,6 +26,9 @@ func (f *Feed) Health() error {
 		return errors.New("is disabled: this server was removed from the cluster; restart it to join again")
 	case f.meta.Leader() == "":
 		const text = "has not established contact with a meta leader"
+		if refusal := f.meta.Refusal(); refusal != nil {
+			return fmt.Errorf("%s: this server %w", text, refusal)
+		}
 		if obstacle := f.meta.Obstacle(); obstacle != nil {
 			return fmt.Errorf("%s: the meta group %w", text, obstacle)
 		}

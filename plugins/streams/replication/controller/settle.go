@@ -155,7 +155,7 @@ func (f *Feed) discardIfDisowned(s *Stray) bool {
 		"account", s.Name.Account, "stream", s.Name.Stream)
 	a := f.meta.Get(s.ID)
 	isLocalPlain := s.Stream != nil && s.SharedStore == "" && !s.Stream.MoveStatus().Running
-	if a == nil || a.Deleted || !isLocalPlain || f.meta.Level() < meta.SharedMoveLevel {
+	if a == nil || a.Deleted || !isLocalPlain || !f.meta.HasMovedShared() {
 		c.Discard(s.ID, a)
 		return true
 	}

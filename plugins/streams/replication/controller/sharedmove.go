@@ -260,7 +260,7 @@ func (c *Copy) followSharedMove(ctx context.Context, from, to string) (done bool
 	}
 	err = c.redirectAssignment(ctx, a, to)
 	_, unplaceable := errors.AsType[*meta.PlacementError](err)
-	return unplaceable || errors.Is(err, meta.ErrSharedStore) || errors.Is(err, meta.ErrOldServers), err
+	return unplaceable || errors.Is(err, meta.ErrSharedStore), err
 }
 
 // sharedMoveObstacle returns what a move waits for, or nil.

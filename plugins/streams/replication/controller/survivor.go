@@ -25,13 +25,15 @@ type survivorRequest struct {
 	// AnyCopy lets a server answer that does not lead.
 	AnyCopy bool `json:"any_copy,omitempty"`
 	// Replaces says that the sender is about to replace its copy with an empty replica. The other one of two voters may
-	// then answer too, since it cannot lead before that. Releases up to 0.11 ignore it.
+	// then answer too, since it cannot lead before that.
 	Replaces bool `json:"replaces,omitempty"`
 	// Request is the engine's. Without one, the server only says whether it would answer.
 	Request []byte `json:"request,omitempty"`
 }
 
 // RefuseComparisons answers while no feed runs, so that a starting server does not look like one of an older release.
+//
+// Until 0.14. A server of 0.12 deletes its old copy without a comparison if another server lacks the handler.
 func RefuseComparisons(t *transport.Transport) {
 	t.Handle(survivorMethod, func(context.Context, string, []byte) ([]byte, error) { return nil, errNoSurvivor })
 }
@@ -112,19 +114,15 @@ func (s *remoteSurvivor) call(ctx context.Context, server string, request []byte
 	return s.network.Call(ctx, server, survivorMethod, body)
 }
 
-// find looks for the leader. It fails with transport.ErrNoHandler if that may run an older release.
+// find looks for the leader.
 func (s *remoteSurvivor) find(ctx context.Context) error {
-	holders, hasOlder := s.assignment.Holders(), false
+	holders := s.assignment.Holders()
 	for _, server := range holders {
 		_, err := s.call(ctx, server, nil)
 		if err == nil {
 			s.server = server
 			return nil
 		}
-		hasOlder = hasOlder || errors.Is(err, transport.ErrNoHandler)
-	}
-	if hasOlder {
-		return transport.ErrNoHandler
 	}
 	if !s.request.AnyCopy && slices.Contains(holders, s.network.Name()) { // an election may need the new replica here
 		s.request.AnyCopy = true
@@ -188,11 +186,7 @@ func (c *Controller) keepForked(ctx context.Context, data *Stray, a *meta.Assign
 		return err
 	}
 	remote := remoteSurvivor{network: network, assignment: a, request: survivorRequest{ID: a.ID}}
-	err = forks.Keep(ctx, local, fork.Survivor{Fetch: remote.fetch, Relation: relation, Config: a.Config})
-	if errors.Is(err, transport.ErrNoHandler) { // during an upgrade, the assignment alone decides
-		return nil
-	}
-	return err
+	return forks.Keep(ctx, local, fork.Survivor{Fetch: remote.fetch, Relation: relation, Config: a.Config})
 }
 
 // storedRelation returns what a copy has learned of its group's history.

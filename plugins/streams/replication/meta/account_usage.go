@@ -45,23 +45,13 @@ func (c *Cluster) UsageWithout(account string, servers []string) *AccountUsage {
 			usage.counter(a.Replicas, a.Memory).Add(s.charge.bytes)
 		}
 	}
-	counted := c.usage.account(account)
-	for name, p := range c.peers {
-		if slices.Contains(servers, name) {
-			continue
-		}
-		for replicas := 1; replicas <= MaxReplicas; replicas++ { // the sums of an older server
-			usage.counter(replicas, false).Add(p.charged[counted.counter(replicas, false)])
-			usage.counter(replicas, true).Add(p.charged[counted.counter(replicas, true)])
-		}
-	}
 	return usage
 }
 
 // usageTable is what this server knows of the sizes of streams. It is guarded by Cluster.mu.
 type usageTable struct {
 	streams  map[ID]*streamUsage
-	accounts map[string]*AccountUsage // derived from streams, the assignments and the sums of older servers
+	accounts map[string]*AccountUsage // derived from streams and the assignments
 	isStale  bool                     // a server has come or gone, so everything must be counted again
 }
 
@@ -138,7 +128,7 @@ func (s *streamUsage) forgetLeader(p *peer) {
 // onlineLeader returns the latest report of another server that is online and has not resigned, or nil.
 func (s *streamUsage) onlineLeader() *leaderReport {
 	for i, r := range slices.Backward(s.leaders) {
-		if r.from.member && r.from.StreamUsage {
+		if r.from.member {
 			return &s.leaders[i]
 		}
 	}
@@ -152,9 +142,6 @@ func (c *Cluster) applyUsageLocked(from *peer, report *usageReport) {
 		for _, s := range c.usage.streams {
 			s.forgetLeader(from)
 		}
-		from.sums = nil // it may have been upgraded
-		from.hasOldSums = false
-		c.recountSumsLocked(from)
 	}
 	for id, size := range report.Led {
 		s := c.usage.stream(id)
@@ -207,8 +194,8 @@ func (c *Cluster) recountLocked(id ID) {
 	case !isAssigned && hasLeader:
 		// The assignment or the leader's resignation is on its way.
 		s.charge.replace(charge{})
-	case !isAssigned, !hasLeader && c.olderServerMayLeadLocked(a):
-		// It was deleted, or is in the sums of that server.
+	case !isAssigned:
+		// It was deleted.
 		s.charge.replace(charge{})
 		delete(c.usage.streams, id)
 	case !slices.ContainsFunc(a.Members, isMember):
@@ -223,8 +210,5 @@ func (c *Cluster) recountAllLocked() {
 	c.usage.isStale = false
 	for id := range c.usage.streams {
 		c.recountLocked(id)
-	}
-	for _, p := range c.peers {
-		c.recountSumsLocked(p)
 	}
 }

@@ -39,7 +39,7 @@ func (s *step) adoptCopy(server string, q *request) (*Assignment, error) {
 	members, err := s.choose(selection{
 		spec: &q.Spec, cluster: alone.Cluster, keep: alone.Members, prefer: q.Adoption.Compared,
 	})
-	if err != nil || s.checkStoreLevel(q.Spec.Store != "") != nil { // the frontend scales it when it can
+	if err != nil { // the frontend scales it when it can
 		return alone, s.putSpec(alone)
 	}
 	a := alone.withSpec(&q.Spec)

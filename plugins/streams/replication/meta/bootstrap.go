@@ -69,6 +69,9 @@ func (b *bootstrap) advance(ctx context.Context) {
 	if err == nil {
 		return
 	}
+	if refusal := b.Refusal(); refusal != nil { // to joinOrFound, a refused server is merely silent
+		err = fmt.Errorf("this server %w", refusal)
+	}
 	b.obstacle.Store(&err)
 	// Servers start at slightly different times, so a short wait is normal and needs no warning.
 	overdue := time.Since(b.started) >= majorityAfter

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/nameindex"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
@@ -129,7 +130,8 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	o.Self.Name = c.name
 	o.Self.Level = c.level
 	o.Self.Incarnation = incarnation
-	c.peers = map[string]*peer{c.name: {status: status{Info: o.Self.normalized()}, known: true}}
+	self := status{Info: o.Self.normalized(), Release: buildinfo.ComingVersion, StreamUsage: true}
+	c.peers = map[string]*peer{c.name: {status: self, known: true}}
 	c.peers[c.name].Start = rand.Uint64() | 1
 	c.peers[c.name].Key = fmt.Sprint("process ", c.peers[c.name].Start)
 	if err = c.loadIdentity(ctx); err == nil {
@@ -152,7 +154,6 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	c.network.Observe(c.linkChanged)
 	c.network.OnNotify(statusMethod, c.receiveStatus)
 	c.network.OnNotify(usageMethod, c.receiveUsage)
-	c.network.OnNotify(sumsMethod, c.receiveSums)
 	c.tasks.Go(c.publishStatus)
 	c.tasks.Go(c.maintain)
 	c.tasks.Go(c.sendConsumers)
@@ -280,7 +281,7 @@ func (c *Cluster) Removed() bool {
 func (c *Cluster) Level() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return max(c.state.cluster.Level, 1)
+	return max(c.state.cluster.Level, baseLevel)
 }
 
 // Status returns the state of this server's replica. Before the server has a cluster ID, only Self and State are set.

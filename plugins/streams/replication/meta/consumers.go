@@ -13,12 +13,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-const (
-	// ConsumerLevel is the first format level that records consumers.
-	ConsumerLevel = 3
-	// MaxDefinition is the size in bytes of the largest definition of a consumer that can be recorded.
-	MaxDefinition = maxRecordBytes / 4 * 3
-)
+// MaxDefinition is the size in bytes of the largest definition of a consumer that can be recorded.
+const MaxDefinition = maxRecordBytes / 4 * 3
 
 // ConsumerVersion identifies one state of a stream's recorded consumers.
 type ConsumerVersion struct {
@@ -211,9 +207,6 @@ func (c *Cluster) takeConsumerChanges() (batch []queuedChange) {
 
 // recordConsumers applies those of a server's changes that are not out of date.
 func (s *step) recordConsumers(server string, changes []ConsumerChange) error {
-	if s.level < ConsumerLevel {
-		return ErrOldServers
-	}
 	changed := make(map[ID]bool)
 	for _, change := range changes {
 		id := change.Stream

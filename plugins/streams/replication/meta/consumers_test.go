@@ -113,9 +113,6 @@ func TestOnlyTheFirstOfTwoChangesFromOneVersionApplies(t *testing.T) {
 	q := request{Op: opConsumers, Consumers: []ConsumerChange{
 		*consumerChange(id, 0, "x", "first"), *consumerChange(id, 0, "x", "second"),
 	}}
-	l.state.cluster.Level = ConsumerLevel - 1
-	l.refuses(q, ErrOldServers)
-	l.state.cluster.Level = ConsumerLevel
 	l.do(q)
 	if got := l.Consumer(id, "x"); string(got) != "first" {
 		t.Errorf("the consumer is %q", got)

@@ -229,8 +229,8 @@ func TestFormerMemberDeletesItsCopyBeforeItReturns(t *testing.T) {
 	if a.Role("n2") != Member || a.Role("n1") != Leaving || !a.Replicated() {
 		t.Fatalf("scaling down: %+v", a)
 	}
-	l.refuses(request{Op: opConverged, ID: id, List: []string{"n1", "n2", "n3"}}, ErrConflict)
-	a = l.do(request{Op: opConverged, ID: id, List: []string{"n2"}})
+	l.refuses(request{Op: opConverged, ID: id, List: []string{"n1", "n2", "n3"}, Revision: a.Revision}, ErrConflict)
+	a = l.do(request{Op: opConverged, ID: id, List: []string{"n2"}, Revision: a.Revision})
 	if a.Replicated() || a.Origin() != "n2" || a.Lineage != 1 {
 		t.Fatalf("converged: %+v", a)
 	}
@@ -269,7 +269,7 @@ func TestOldCopiesAreDisownedOnlyByCommittedChanges(t *testing.T) {
 	}
 	shrunk := l.do(request{Op: opCreate, Spec: stream("SHRUNK", 3)}).ID
 	l.do(request{Op: opUpdate, ID: shrunk, Spec: stream("SHRUNK", 1), Name: "n2"})
-	l.do(request{Op: opConverged, ID: shrunk, List: []string{"n2"}})
+	l.do(request{Op: opConverged, ID: shrunk, List: []string{"n2"}, Revision: l.Get(shrunk).Revision})
 	release(shrunk)
 	uncommitted, _ := l.decide(func(*step) error { return nil })
 
@@ -455,6 +455,7 @@ func TestRandomRequestsNeverDiscardALiveCopy(t *testing.T) {
 			}).Draw(t, "operation")
 			if q.Op == opConverged {
 				q.List = before.Members
+				q.Revision = before.Revision
 			} else if q.Op == opUpdate {
 				tags := rapid.SampledFrom([][]string{nil, {"a"}, {"b"}}).Draw(t, "tags")
 				q.Spec = stream("S", rapid.IntRange(1, 3).Draw(t, "replicas"), tags...)

@@ -9,9 +9,6 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// DeploymentLevel is the first format level with deployments.
-const DeploymentLevel = 2
-
 // Deployment is the record of a deployed transform. It is immutable, and the meta group does not look into its value.
 type Deployment struct {
 	Key string `json:"key"`
@@ -35,11 +32,8 @@ func (c *Cluster) PutDeployment(ctx context.Context, d Deployment, forget []stri
 }
 
 func (s *step) putDeployment(d *Deployment, forget []string) error {
-	switch {
-	case d == nil || d.Key == "" || len(d.Value) > maxRecordBytes:
+	if d == nil || d.Key == "" || len(d.Value) > maxRecordBytes {
 		return fmt.Errorf("%w: the deployment is missing or too large", ErrInvalid)
-	case s.level < DeploymentLevel:
-		return fmt.Errorf("%w: deployments need format level %d", ErrInvalid, DeploymentLevel)
 	}
 	var revision uint64
 	if old := s.deployments[d.Key]; old != nil {

@@ -21,8 +21,8 @@
 //	meta/server/<name>     one server, or the record of its removal
 //	meta/stream/<id>       one assignment or tombstone
 //	meta/store/<name>      the owner of a shared store
-//	meta/deployment/<key>  one deployed transform, from format level 2 on
-//	meta/consumer/<id>     the version of a stream's consumers, from format level 3 on
+//	meta/deployment/<key>  one deployed transform
+//	meta/consumer/<id>     the version of a stream's consumers
 //	meta/consumer/<id>/<h> the definition of one consumer, by the hash of its name
 //	meta-identity          not replicated: the cluster ID of this server, or its promise during a bootstrap
 //

@@ -34,8 +34,6 @@ var (
 	ErrStoreUnavailable = errors.New("the shared store is unavailable")
 	// ErrOtherData means that two servers use one name for different stores.
 	ErrOtherData = errors.New("it is not the database that the cluster's streams are in")
-	// ErrOldServers refuses what a server of an earlier version could not carry out.
-	ErrOldServers = errors.New("need all servers of the cluster to be upgraded")
 	// ErrHasLeader refuses a rescue.
 	ErrHasLeader = errors.New("the group has a leader, or can elect one")
 )
@@ -105,7 +103,7 @@ var wireErrors = map[string]error{
 	"changing": ErrChangeInProgress, "no_change": ErrNoChange, "move_and_scale": ErrMoveAndScale,
 	"not_member": ErrNotMember, "unknown_server": ErrUnknownServer, "no_majority": ErrNoMajority,
 	"shared_store": ErrSharedStore, "has_leader": ErrHasLeader, "store_unavailable": ErrStoreUnavailable,
-	"other_data": ErrOtherData, "old_servers": ErrOldServers,
+	"other_data": ErrOtherData,
 }
 
 // wireError is an error in a response from the leader.

@@ -83,7 +83,7 @@ func (s *step) execute(sender string, q *request) (*Assignment, error) {
 		return s.cancelChange(q.ID, formerConfig, formerStore)
 
 	// A request that starts, advances or ends a change. It names the revision that it was decided on, and changes
-	// nothing if that is out of date. Older servers send none with opConverged, which then compares only the members.
+	// nothing if that is out of date.
 	case opConverged:
 		groupMembers := q.List
 		return s.converged(q.ID, groupMembers, q.Revision)

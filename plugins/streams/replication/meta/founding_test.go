@@ -244,7 +244,7 @@ func TestProposalIsAliveUntilAFounderRefusesIt(t *testing.T) {
 		}
 		c.start("a")
 		c.within(2*time.Second, "the link", func() bool { return b.Up("a") })
-		b.Notify("a", statusMethod, encoded(status{Info: ServerInfo{Name: "b"}, Topology: new(Topology)}))
+		b.Notify("a", statusMethod, fromThisRelease(status{Info: ServerInfo{Name: "b"}, Topology: new(Topology)}))
 
 		refused := <-proposals
 		wantFate(refused, proposalAlive)
@@ -391,9 +391,9 @@ func TestProposalNamesTheStreamsOfAFounderThatHadToLeaveItsCluster(t *testing.T)
 		c.start("a")
 		c.within(2*time.Second, "the link", func() bool { return b.Up("a") })
 		leaving := status{Info: ServerInfo{Name: "b"}, Topology: new(Topology), ClusterID: ID{1}}
-		b.Notify("a", statusMethod, encoded(leaving))
+		b.Notify("a", statusMethod, fromThisRelease(leaving))
 		pass(time.Second)
-		b.Notify("a", statusMethod, encoded(status{Info: leaving.Info, Topology: leaving.Topology, Offering: true}))
+		b.Notify("a", statusMethod, fromThisRelease(status{Info: leaving.Info, Topology: leaving.Topology, Offering: true}))
 		if p := <-proposals; !slices.Equal(p.Bringing, []string{"b"}) {
 			t.Errorf("the cluster waits for the streams of %q", p.Bringing)
 		}
@@ -517,11 +517,11 @@ func TestLeafClusterExtendsItsHubOnlyIfAllItsServersDo(t *testing.T) {
 				sibling, hubServer := c.puppet("b"), c.puppet("c")
 				c.start("a")
 				c.within(2*time.Second, "the links", func() bool { return sibling.Up("a") && hubServer.Up("a") })
-				hubServer.Notify("a", statusMethod, encoded(status{ClusterID: hub, Info: ServerInfo{Name: "c"}}))
+				hubServer.Notify("a", statusMethod, fromThisRelease(status{ClusterID: hub, Info: ServerInfo{Name: "c"}}))
 				if test.sibling != nil {
 					told := *test.sibling
 					told.Info.Name = "b"
-					sibling.Notify("a", statusMethod, encoded(told))
+					sibling.Notify("a", statusMethod, fromThisRelease(told))
 				}
 				pass(test.after + time.Second)
 				a := c.servers["a"]
@@ -562,42 +562,55 @@ func TestFormatLevelWaitsForEveryServerThatIsNotRemoved(t *testing.T) {
 			t.Errorf("the level is %d, want %d", got, want)
 		}
 	}
-	l.state.cluster.Level = 1
-	l.peers["n4"] = &peer{Info: ServerInfo{Name: "n4", Level: 1}, known: true, member: true}
-	register(1)
-	l.setOnline(false, "n4")
-	l.change("n3", func(s *ServerInfo) { s.Level = 2 })
-	register(1)
-	l.remove("n4")
-	register(2)
-	l.change("n3", func(s *ServerInfo) { s.Level = SharedMoveLevel })
-	register(SharedMoveLevel - 1) // only a move into or out of a shared store raises it further
-	l.change("n3", func(s *ServerInfo) { s.Level = FormatLevel })
-	if l.Level() != SharedMoveLevel-1 || !l.state.allKnow(SharedMoveLevel) {
-		t.Errorf("the level is %d with %+v", l.Level(), l.Servers())
+	register(baseLevel)
+	const next = FormatLevel + 1
+	l.state.knownLevel = next
+	for _, name := range []string{"n1", "n2"} {
+		l.change(name, func(s *ServerInfo) { s.Level = next })
 	}
+	register(baseLevel)
+	l.setOnline(false, "n3")
+	register(baseLevel)
+	l.remove("n3")
+	register(next)
+}
+
+func TestMetadataOfAnOldFormatLevelIsRaisedWhileAServerIsStillDown(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "", "", "").withStores(map[string][]string{"n1": {"lite"}, "n2": {"lite"}})
+	l.setOnline(false, "n3")
+	l.state.cluster.Level = 1
+	for _, record := range l.state.servers { // as release 0.3 has written them
+		record.Level = 1
+		record.Stores = nil
+	}
+	l.must((*step).registerServers)
+	if level := l.state.cluster.Level; level != baseLevel || l.HasMovedShared() {
+		t.Errorf("the level is %d", level)
+	}
+	l.do(request{Op: opCreate, Spec: inStore(stream("S", 2), "lite")})
 }
 
 func TestFormatLevelRisesWithTheLastUpgradeAndThenKeepsOlderServersOut(t *testing.T) {
 	inCluster(t, "ab", func(t *testing.T, c *testCluster) {
 		var level atomic.Int64
 		c.configure = func(_ string, o *Options) { o.Level = int(level.Load()) }
-		level.Store(1)
+		level.Store(FormatLevel)
 		c.start("ab")
 		c.awaitMembers()
-		level.Store(FormatLevel)
+		level.Store(FormatLevel + 1)
 		var levels []int
 		for _, name := range letters("ab") {
 			c.restart(name)
 			c.awaitMembers()
 			levels = append(levels, c.servers["a"].Level())
 		}
-		if !slices.Equal(levels, []int{1, ConsumerLevel}) {
+		if !slices.Equal(levels, []int{baseLevel, FormatLevel + 1}) {
 			t.Errorf("the levels were %v", levels)
 		}
 		c.logged(1, "All servers know a new format")
 		c.stop("b")
-		level.Store(ConsumerLevel - 1)
-		wantText(t, c.open("b"), "the cluster uses format level 3")
+		level.Store(FormatLevel)
+		wantText(t, c.open("b"), "the cluster uses format level 6")
 	})
 }

@@ -24,8 +24,7 @@ func (c *Cluster) Key() string {
 	return c.peers[c.name].Key
 }
 
-// HeardKeys returns the keys that this process has heard from other members. The empty key stands for a member whose
-// release has no keys.
+// HeardKeys returns the keys that this process has heard from other members.
 func (c *Cluster) HeardKeys() (keys []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -27,9 +27,6 @@ func (s *step) place(id ID, spec Spec, servers []string) (*Assignment, error) {
 	if _, err := s.check(&spec, id); err != nil {
 		return nil, err
 	}
-	if err := s.checkStoreLevel(spec.Store != ""); err != nil {
-		return nil, err
-	}
 	a := old.withSpec(&spec)
 	keep := without(old.Members, without(old.Members, servers...)...)
 	members, err := s.choose(selection{spec: &spec, cluster: old.Cluster, keep: keep, prefer: servers})

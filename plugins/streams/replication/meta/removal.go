@@ -28,7 +28,7 @@ func (c *Cluster) barredByLocked(p *peer, hasLeader bool) bool {
 	switch {
 	case !p.member || p.Barred != self.Info.Incarnation:
 		return false
-	case p.BarredAt == 0: // an earlier release has recorded or reported it
+	case p.BarredAt == 0: // an earlier release has recorded it
 		return self.Start == 0 && !hasLeader
 	}
 	return p.BarredAt > c.joinedAt

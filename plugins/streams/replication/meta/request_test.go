@@ -161,7 +161,7 @@ func TestMalformedMessagesOfAnotherServerAreRefused(t *testing.T) {
 			}
 		}
 		stranger.Notify("a", statusMethod, []byte(`{"info": {"name": "c"}, "start": "text"}`))
-		stranger.Notify("a", statusMethod, encoded(status{ClusterID: id, Info: ServerInfo{Name: "b"}}))
+		stranger.Notify("a", statusMethod, fromThisRelease(status{ClusterID: id, Info: ServerInfo{Name: "b"}}))
 		stranger.Notify("a", usageMethod, []byte("{"))
 		_, err := stranger.Call(t.Context(), "a", rescueMethod, []byte("no group"))
 		wantText(t, err, "the replica is gone")
@@ -370,9 +370,6 @@ func TestMalformedAndEarlyDeploymentsAreRefused(t *testing.T) {
 	large := &Deployment{Key: "x", Value: make([]byte, maxRecordBytes+1)}
 	l.refuses(request{Op: opDeploy, Deployment: large}, ErrInvalid)
 	valid := request{Op: opDeploy, Deployment: &Deployment{Key: "x", Value: []byte("1")}}
-	l.state.cluster.Level = DeploymentLevel - 1
-	l.refuses(valid, ErrInvalid)
-	l.state.cluster.Level = DeploymentLevel
 	l.do(valid)
 }
 

@@ -9,18 +9,25 @@ import (
 	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
 )
 
-// FormatLevel is the highest format of replicated data that this server can read and write.
-const FormatLevel = 5
-
-// ForwardLevel is the first level at which a server works forwarding consumers. They have no format of their own, so no
-// cluster rises to it, and its servers can go back.
-const ForwardLevel = 5
+// The format levels that matter today. A server refuses stored metadata of a higher level than it knows.
+const (
+	// baseLevel is the lowest level that a leader writes. It raises older metadata with its first step, since every
+	// server that can join knows this level; see release.go.
+	baseLevel = 3
+	// sharedMoveLevel records that a stream has moved into or out of a shared store. Only such a move raises a cluster
+	// to it.
+	sharedMoveLevel = 4
+	// lastOptionalLevel is the highest level to which an upgrade does not raise a cluster. It has no format of its own.
+	lastOptionalLevel = 5
+	// FormatLevel is the highest format of replicated data that this server can read and write.
+	FormatLevel = 5
+)
 
 // ServerInfo is what a server says of itself.
 type ServerInfo struct {
 	Name    string `json:"name"`
 	Cluster string `json:"cluster"`
-	// Alias is another name by which a placement can ask for Cluster. An older leader does not record it.
+	// Alias is another name by which a placement can ask for Cluster.
 	Alias string   `json:"alias,omitempty"`
 	Tags  []string `json:"tags,omitempty"`
 	// UniqueTag is a tag prefix in which the members of a stream must differ. The leader's setting applies.
@@ -30,8 +37,7 @@ type ServerInfo struct {
 	// File and Memory are the stores for new streams of each storage type.
 	File   StoreInfo `json:"file"`
 	Memory StoreInfo `json:"memory"`
-	// Stores are the stores that only this server opens, by name. A server below StoreLevel neither reports nor records
-	// them.
+	// Stores are the stores that only this server opens, by name.
 	Stores map[string]LocalStore `json:"stores,omitempty"`
 	// SharedStores are the stores that the server opens only while it owns them.
 	SharedStores []string `json:"shared_stores,omitempty"`

@@ -27,10 +27,7 @@ func (s *step) registerServers() error {
 			lowest = min(lowest, record.Level)
 		}
 	}
-	if lowest == SharedMoveLevel || lowest == ForwardLevel {
-		lowest = SharedMoveLevel - 1 // see startStoreMove
-	}
-	if lowest > s.level {
+	if lowest > max(s.level, lastOptionalLevel) {
 		s.level = lowest
 		s.note("All servers know a new format, so older versions can no longer join", "level", lowest)
 	}

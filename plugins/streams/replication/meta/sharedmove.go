@@ -9,19 +9,8 @@ import (
 // This file has the leader's decisions about streams that move into or out of a shared store. The store's owner copies
 // such a stream. Assignment.SharedStore says which of the two copies counts, so its change is the commit point.
 
-// SharedMoveLevel is the first format level at which a stream can move into or out of a shared store. A cluster rises
-// to it with its first such move, so that until then its servers can go back.
-const SharedMoveLevel = 4
-
-// allKnow reports whether every server of the cluster knows a format level.
-func (s *state) allKnow(level int) bool {
-	for _, record := range s.servers {
-		if !record.Removed && record.Level < level {
-			return false
-		}
-	}
-	return true
-}
+// HasMovedShared reports whether any stream of the cluster has ever begun to move into or out of a shared store.
+func (c *Cluster) HasMovedShared() bool { return c.Level() >= sharedMoveLevel }
 
 // EntersSharedStore reports whether the stream is moving from a local store into a shared one.
 func (a *Assignment) EntersSharedStore() bool { return a.StoreMove != nil && a.StoreMove.ToShared }
@@ -56,8 +45,6 @@ func (s *step) checkSharedMove(old *Assignment, spec *Spec, shared string) error
 	switch {
 	case shared == old.SharedStore:
 		return nil
-	case !s.allKnow(SharedMoveLevel):
-		return fmt.Errorf("streams that move into or out of a shared store %w", ErrOldServers)
 	case shared == "":
 		return s.checkHasStore(spec, old.Members)
 	case old.SharedStore != "":

@@ -37,11 +37,11 @@ func TestStreamEntersASharedStoreOnItsOwner(t *testing.T) {
 	l := newSharingLeader(t)
 	a := l.do(request{Op: opCreate, Spec: stream("S", 1, "two")})
 	a = l.do(request{Op: opUpdate, ID: a.ID, Spec: inStore(a.Spec, "db")})
-	if l.Level() != SharedMoveLevel || a.SharedStore != "" || sorted(a.Members) != "n1" || sorted(a.Leaving) != "n2" {
+	if !l.HasMovedShared() || a.SharedStore != "" || sorted(a.Members) != "n1" || sorted(a.Leaving) != "n2" {
 		t.Fatalf("got %+v", a)
 	}
 	l.refuses(switchOf(l.takeTurn(a), l.Owner("db")), ErrConflict)
-	early := l.do(request{Op: opConverged, ID: a.ID, List: a.Members})
+	early := l.do(request{Op: opConverged, ID: a.ID, List: a.Members, Revision: l.Get(a.ID).Revision})
 	l.refuses(request{Op: opReplacePeer, ID: a.ID, Name: "n1"}, ErrSharedStore)
 	l.refuses(request{Op: opUpdate, ID: a.ID, Spec: inStore(stream("S", 2), "db")}, ErrSharedStore)
 
@@ -78,14 +78,6 @@ func TestSharedMovesThatAreRefused(t *testing.T) {
 	shared := l.do(request{Op: opCreate, Spec: inStore(stream("S", 1), "db")})
 	l.refuses(request{Op: opUpdate, ID: shared.ID, Spec: inStore(shared.Spec, "db2")}, ErrSharedStore)
 	l.refuses(request{Op: opUpdate, ID: shared.ID, Spec: inStore(stream("S", 2), "lite")}, ErrSharedStore)
-
-	local := l.do(request{Op: opCreate, Spec: stream("L", 1)})
-	l.change("n2", func(s *ServerInfo) { s.Level = SharedMoveLevel - 1 }) // it goes back
-	for id, to := range map[ID]string{local.ID: "db", shared.ID: "lite"} {
-		a := l.Get(id)
-		l.refuses(request{Op: opUpdate, ID: id, Spec: inStore(a.Spec, to)}, ErrOldServers)
-		l.refuses(request{Op: opRedirect, ID: id, Revision: a.Revision, Name: to}, ErrOldServers)
-	}
 }
 
 // changeOwner takes the store "db" from n1, and gives it to n2 in cluster B.
@@ -398,9 +390,8 @@ func TestOwnerMovesAStreamIntoItsSharedStore(t *testing.T) {
 		next.Turn = "b"
 		c.check(b.UpdateStoreMove(ctx, b.Get(id), next))
 		c.check(b.SwitchStore(ctx, b.Get(id), b.Owner("db")))
-		if a := b.Get(id); a.SharedStore != "db" || a.Store != "" || b.Level() != SharedMoveLevel {
+		if a := b.Get(id); a.SharedStore != "db" || a.Store != "" || b.Level() != sharedMoveLevel {
 			t.Errorf("at level %d: %+v", b.Level(), a)
 		}
-		c.logged(1, "A stream moves into or out of a shared store")
 	})
 }

@@ -133,7 +133,7 @@ func (s *state) apply(op *storage.Op) (changed *Assignment, err error) {
 	case op.Kind != storage.Put:
 		err = fmt.Errorf("unexpected operation %q", op.Kind)
 	case string(key) == clusterKey:
-		s.cluster = clusterRecord{} // the leader may be an older server, which writes no series
+		s.cluster = clusterRecord{} // an omitted field must not keep its value
 		err = json.Unmarshal(value, &s.cluster)
 		if err == nil && s.cluster.Level > s.knownLevel {
 			err = levelError(s.cluster.Level)

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
@@ -30,10 +29,12 @@ type status struct {
 	// Disconnected lists the accounts whose leaf node remotes the server cannot reach; see [Cluster.Disconnected].
 	Disconnected []string `json:"disconnected,omitempty"`
 
-	// StreamUsage says that the server exchanges the usage of single streams. Release 0.11 and earlier do not.
+	// Release is the sender's version; see release.go.
+	Release string `json:"release,omitempty"`
+	// Until 0.14. StreamUsage is always set, since release 0.12 sends its usage only to such servers.
 	StreamUsage bool `json:"stream_usage,omitempty"`
 
-	// Key is empty in release 0.9 and earlier; see keys.go.
+	// Key is described in keys.go.
 	Key string `json:"key,omitempty"`
 	// Start identifies the server's process until that has joined the cluster, and is 0 afterwards.
 	Start uint64 `json:"start,omitempty"`
@@ -58,19 +59,12 @@ type peer struct {
 	sentStatus   []byte
 	hasFullUsage bool       // it has had a full report on the current link, and all changes since
 	local        LocalBytes // as it has last reported them
-
-	// These are only for a server without StreamUsage.
-	sentSums   []byte
-	sums       []usageSum
-	hasOldSums bool                    // it has been down since it sent them, so others may lead those streams
-	charged    map[*atomic.Int64]int64 // what its sums have added to the counters of accounts
 }
 
 // forgetSent has everything sent to the peer again.
 func (p *peer) forgetSent() {
 	p.sentStatus = nil
 	p.hasFullUsage = false
-	p.sentSums = nil
 }
 
 func (c *Cluster) peerLocked(name string) *peer {
@@ -95,6 +89,9 @@ func (c *Cluster) receiveStatus(from string, body []byte) {
 		c.log.Warn("Ignoring a malformed status", "server", from)
 		return
 	}
+	if !c.admit(&s) {
+		return
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.peerLocked(from)
@@ -110,7 +107,6 @@ func (c *Cluster) receiveStatus(from string, body []byte) {
 func (c *Cluster) classifyPeersLocked() {
 	id, self := c.identity.Cluster, c.peers[c.name]
 	self.ClusterID = id
-	self.StreamUsage = true
 	self.Promised = c.identity.Promise.Cluster
 	self.Info.Observer = c.identity.Observer
 	self.Offering = c.offering && (id == ID{} || len(c.identity.Founders) > 0)
@@ -140,9 +136,6 @@ func (c *Cluster) setMemberLocked(p *peer, member bool) {
 	}
 	p.member = member
 	c.usage.isStale = true
-	if !member {
-		p.hasOldSums = len(p.sums) > 0
-	}
 }
 
 // view is what observers are told of.

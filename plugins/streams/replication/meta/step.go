@@ -158,8 +158,9 @@ func (c *Cluster) decide(decide func(*step) error) (*step, error) {
 	}
 	s := &step{
 		state: c.state, self: &c.peers[c.name].Info, peers: c.peers, usage: &c.usage, now: time.Now(),
-		revision: c.state.cluster.Revision + 1, level: max(c.state.cluster.Level, 1), series: c.state.cluster.Series,
-		awaited: c.awaitedLocked(), generation: generation, ownSeries: c.ownSeries, random: c.random,
+		revision: c.state.cluster.Revision + 1, level: max(c.state.cluster.Level, baseLevel),
+		series: c.state.cluster.Series, awaited: c.awaitedLocked(), generation: generation, ownSeries: c.ownSeries,
+		random: c.random,
 	}
 	err := decide(s)
 	if err != nil {

@@ -11,9 +11,6 @@ import (
 
 // This file has the leader's decisions about streams that name their store.
 
-// StoreLevel is the first format level at which such a stream can be replicated, or move to another server.
-const StoreLevel = 2
-
 // LocalStore describes a store that only one server opens.
 type LocalStore struct {
 	Incarnation uint64 `json:"incarnation,omitempty"`
@@ -105,8 +102,8 @@ func (s *step) updateStoreMove(id ID, revision uint64, next *StoreMove) (*Assign
 	switch {
 	case err != nil:
 		return nil, err
-	case next == nil || s.level < StoreLevel:
-		return nil, fmt.Errorf("%w: a move between stores needs its state and format level %d", ErrInvalid, StoreLevel)
+	case next == nil:
+		return nil, fmt.Errorf("%w: a move between stores needs its state", ErrInvalid)
 	case revision != old.Revision:
 		return nil, ErrConflict
 	}
@@ -133,8 +130,8 @@ func (s *step) redirectStore(id ID, revision uint64, store string) (*Assignment,
 	switch {
 	case err != nil:
 		return nil, err
-	case store == "" || s.level < StoreLevel, old.Store == "" && old.SharedStore == "" && !s.isShared(store):
-		return nil, fmt.Errorf("%w: a redirection needs two named stores and format level %d", ErrInvalid, StoreLevel)
+	case store == "", old.Store == "" && old.SharedStore == "" && !s.isShared(store):
+		return nil, fmt.Errorf("%w: a redirection needs two named stores", ErrInvalid)
 	case revision != old.Revision:
 		return nil, ErrConflict
 	}
@@ -171,19 +168,17 @@ func (a *Assignment) withSpec(spec *Spec) *Assignment {
 	return next
 }
 
-// startStoreMove starts a move, or redirects the one in progress. shared is its target if that is a shared store. Below
-// StoreLevel the stream has one server, which moves it by itself.
+// startStoreMove starts a move, or redirects the one in progress. shared is its target if that is a shared store.
 func (s *step) startStoreMove(a, old *Assignment, shared string) {
-	if s.level < StoreLevel || shared != "" && shared == a.SharedStore {
+	if shared != "" && shared == a.SharedStore {
 		a.StoreMove = nil
 		return
 	}
 	a.StoreMove = &StoreMove{
 		Started: s.now.UTC(), Revision: s.revision, From: old.FormerStore(), To: shared, ToShared: shared != "",
 	}
-	if a.MovesShared() && s.level < SharedMoveLevel {
-		s.level = SharedMoveLevel
-		s.note("A stream moves into or out of a shared store, so older versions can no longer join", "level", s.level)
+	if a.MovesShared() {
+		s.level = max(s.level, sharedMoveLevel)
 	}
 	s.followOwner(a)
 }
@@ -195,16 +190,7 @@ func (a *Assignment) endStoreMove() {
 	}
 }
 
-// checkStoreLevel refuses a request that needs StoreLevel, while the cluster is below it.
-func (s *step) checkStoreLevel(needed bool) error {
-	if needed && s.level < StoreLevel {
-		return fmt.Errorf("streams that name their store and are replicated, or move to another server, %w",
-			ErrOldServers)
-	}
-	return nil
-}
-
-// checkStoreChange refuses an update that a shared store, or the format level, rules out.
+// checkStoreChange refuses an update that a shared store rules out.
 func (s *step) checkStoreChange(old *Assignment, spec *Spec, move bool) error {
 	changes := spec.Store != old.Store
 	staysShared := old.SharedStore != "" || old.EntersSharedStore() && !changes
@@ -218,12 +204,12 @@ func (s *step) checkStoreChange(old *Assignment, spec *Spec, move bool) error {
 	if staysShared && (move || spec.Replicas > 1) {
 		return fmt.Errorf("%w; to replicate or place it, move it to a local store first", ErrSharedStore)
 	}
-	return s.checkStoreLevel(spec.Store != "" && (spec.Replicas > 1 || move) || changes && old.Replicated())
+	return nil
 }
 
 // lackingNewStore returns the members that must leave because an update names another store.
 func (s *step) lackingNewStore(old *Assignment, spec *Spec) []string {
-	if spec.Store == old.Store || s.level < StoreLevel {
+	if spec.Store == old.Store {
 		return nil
 	}
 	return s.lackingStore(spec, old.Members, new(PlacementError))
@@ -251,9 +237,9 @@ func (c *Cluster) HasStore(spec *Spec, server *ServerInfo, why *PlacementError) 
 	return c.state.hasStore(spec, server, why)
 }
 
-// hasStore leaves shared stores to their own rules. Below StoreLevel the records may be out of date, and do not count.
+// hasStore leaves shared stores to their own rules.
 func (s *state) hasStore(spec *Spec, server *ServerInfo, why *PlacementError) bool {
-	if spec.Store == "" || s.cluster.Level < StoreLevel || s.sharedStore(spec, server) != "" {
+	if spec.Store == "" || s.sharedStore(spec, server) != "" {
 		return true
 	}
 	switch store, ok := server.Stores[spec.Store]; {
@@ -268,15 +254,8 @@ func (s *state) hasStore(spec *Spec, server *ServerInfo, why *PlacementError) bo
 	return false
 }
 
-// records reports whether a server's record matches what it says of itself, as far as every leader can record that.
+// records reports whether a server's record matches what it says of itself.
 func (s *state) records(info ServerInfo) bool {
 	record := s.member(info.Name)
-	if record == nil {
-		return false
-	}
-	if s.cluster.Level < StoreLevel {
-		info.Stores = record.Stores
-	}
-	info.Alias = record.Alias
-	return reflect.DeepEqual(record.ServerInfo, info)
+	return record != nil && reflect.DeepEqual(record.ServerInfo, info)
 }

@@ -85,34 +85,6 @@ func TestCancelledMoveReturnsToTheFormerServersAndStore(t *testing.T) {
 	}
 }
 
-func TestNamedStoresWaitForTheFormatLevel(t *testing.T) {
-	t.Parallel()
-	l := newLeader(t, "", "").withStores(map[string][]string{"n1": {"lite"}, "n2": {"lite"}})
-	l.change("n2", func(info *ServerInfo) { info.Tags = []string{"old"} })
-	l.state.cluster.Level = StoreLevel - 1
-	single := l.do(request{Op: opCreate, Spec: inStore(stream("ONE", 1), "lite")})
-	pair := l.do(request{Op: opCreate, Spec: stream("TWO", 2)})
-	for _, q := range []request{
-		{Op: opCreate, Spec: inStore(stream("S", 2), "lite")},
-		{Op: opUpdate, ID: single.ID, Spec: inStore(stream("ONE", 2), "lite")},
-		{Op: opUpdate, ID: single.ID, Spec: inStore(stream("ONE", 1, "old"), "lite")},
-		{Op: opReplacePeer, ID: single.ID, Name: single.Members[0]},
-		{Op: opUpdate, ID: pair.ID, Spec: inStore(stream("TWO", 2), "lite")},
-	} {
-		l.refuses(q, ErrOldServers)
-	}
-	if a := l.do(request{Op: opUpdate, ID: single.ID, Spec: stream("ONE", 1)}); a.StoreMove != nil {
-		t.Errorf("an older server would never report %+v", a.StoreMove)
-	}
-
-	t.Log("an older leader does not record the stores")
-	info := l.peers["n1"].Info
-	l.state.servers["n1"].Stores = nil
-	if !l.state.records(info) {
-		t.Error("the server would never be current")
-	}
-}
-
 func TestOnlyStreamsInTieredStoresReserveNoCapacity(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "")
@@ -188,26 +160,21 @@ func TestRedirectedStreamStaysUntilAnUpdateNamesAnotherStore(t *testing.T) {
 			t.Errorf("an update that names %q leads to %q, want %q", test[0], a.Store, test[1])
 		}
 	}
-	l.state.cluster.Level = StoreLevel - 1
-	l.refuses(redirect(id, "b"), ErrInvalid)
-	l.refuses(request{Op: opStoreMove, ID: id, Revision: l.Get(id).Revision, StoreMove: new(StoreMove)}, ErrInvalid)
 }
 
 func TestServerHasAStoreIfItCanHoldTheStream(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "").withStores(map[string][]string{"n1": {"lite", "ram"}})
 	for _, test := range []struct {
-		spec  Spec
-		level int
-		want  bool
+		spec Spec
+		want bool
 	}{
-		{Spec{}, StoreLevel, true}, {Spec{Store: "lite"}, StoreLevel, true},
-		{Spec{Store: "ram"}, StoreLevel, false}, {Spec{Store: "ram", Memory: true}, StoreLevel, true},
-		{Spec{Store: "unknown"}, StoreLevel, false}, {Spec{Store: "unknown"}, StoreLevel - 1, true},
+		{Spec{}, true}, {Spec{Store: "lite"}, true},
+		{Spec{Store: "ram"}, false}, {Spec{Store: "ram", Memory: true}, true},
+		{Spec{Store: "unknown"}, false},
 	} {
-		l.state.cluster.Level = test.level
 		if got := l.HasStore(&test.spec, &l.peers["n1"].Info, new(PlacementError)); got != test.want {
-			t.Errorf("%+v at level %d: %v", test.spec, test.level, got)
+			t.Errorf("%+v: %v", test.spec, got)
 		}
 	}
 }

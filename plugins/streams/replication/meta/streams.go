@@ -37,9 +37,6 @@ func (s *step) create(spec Spec, cluster string) (*Assignment, error) {
 	if err := s.checkOffers(); err != nil {
 		return nil, err
 	}
-	if err := s.checkStoreLevel(spec.Store != "" && spec.Replicas > 1); err != nil {
-		return nil, err
-	}
 	a.Members, a.Cluster, err = s.chooseCluster(selection{spec: &spec, isNew: true, cluster: cluster})
 	if err != nil {
 		return nil, err
@@ -108,7 +105,7 @@ func (s *step) delete(id ID) (*Assignment, error) {
 	return a, nil
 }
 
-// converged ends a change. The revision is 0 in the requests of older servers.
+// converged ends a change.
 func (s *step) converged(id ID, members []string, revision uint64) (*Assignment, error) {
 	old, err := s.live(id)
 	switch {
@@ -118,7 +115,7 @@ func (s *step) converged(id ID, members []string, revision uint64) (*Assignment,
 		return nil, ErrConflict
 	case old.Change == nil:
 		return old, nil
-	case revision != 0 && revision != old.Revision: // the group may have had other members in between
+	case revision != old.Revision: // the group may have had other members in between
 		return nil, ErrConflict
 	}
 	a := old.clone()
@@ -158,9 +155,6 @@ func (s *step) replacePeer(id ID, server string, tags []string) (*Assignment, er
 		return nil, ErrNotMember
 	case old.SharedStore != "" || old.EntersSharedStore():
 		return nil, ErrSharedStore
-	}
-	if err := s.checkStoreLevel(old.Store != ""); err != nil {
-		return nil, err
 	}
 	members, err := s.choose(selection{
 		spec: &old.Spec, cluster: old.Cluster, keep: without(old.Members, server), avoid: []string{server}, tags: tags,

@@ -225,17 +225,6 @@ func TestCancellationRestoresWhatTheFirstChangeFound(t *testing.T) {
 	}
 }
 
-func TestCancellationByAnOlderServerKeepsTheStore(t *testing.T) {
-	t.Parallel()
-	l := newLeader(t, "", "").withStores(map[string][]string{"n1": {"lite"}, "n2": {"lite"}})
-	id := l.do(request{Op: opCreate, Spec: inStore(stream("S", 1), "lite")}).ID
-	l.must(func(s *step) error { return s.evacuate("n1") })
-	l.state.cluster.Level = StoreLevel - 1
-	if a := l.do(request{Op: opCancelChange, ID: id}); a.Store != "lite" || a.StoreMove != nil {
-		t.Errorf("%+v", a)
-	}
-}
-
 func TestFoundersBootstrapUntilTheyLeave(t *testing.T) {
 	t.Parallel()
 	l, id := newPair(t)
@@ -309,9 +298,6 @@ func TestPlace(t *testing.T) {
 			l.refuses(q, ErrChangeInProgress)
 		}
 	}
-	l, id := newPair(t)
-	l.state.cluster.Level = StoreLevel - 1
-	l.refuses(request{Op: opPlace, ID: id, Spec: inStore(stream("S", 2), "lite")}, ErrOldServers)
 }
 
 func TestMove(t *testing.T) {
@@ -336,19 +322,16 @@ func TestMove(t *testing.T) {
 func TestAdoptedCopyGetsItsReplicasIfTheyCanBePlaced(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
-		name  string
-		spec  Spec
-		level int
-		want  string
+		name string
+		spec Spec
+		want string
 	}{
-		{"on the servers with copies", stream("S", 2), StoreLevel, "n1 n3, scaling"},
-		{"and on others", stream("S", 3), StoreLevel, "n1 n2 n3, scaling"},
-		{"too many", stream("S", 4), StoreLevel, "n1"},
-		{"a named store", inStore(stream("S", 2), "lite"), StoreLevel, "n1 n3, scaling"},
-		{"with older servers", inStore(stream("S", 2), "lite"), StoreLevel - 1, "n1"},
+		{"on the servers with copies", stream("S", 2), "n1 n3, scaling"},
+		{"and on others", stream("S", 3), "n1 n2 n3, scaling"},
+		{"too many", stream("S", 4), "n1"},
+		{"a named store", inStore(stream("S", 2), "lite"), "n1 n3, scaling"},
 	} {
 		l := newLeader(t, "", "", "").withStores(map[string][]string{"n1": {"lite"}, "n3": {"lite"}})
-		l.state.cluster.Level = test.level
 		adoption := &Adoption{From: "n1", Compared: []string{"n3"}, Lineage: 7}
 		q := request{Op: opAdoptCopy, ID: ID{1}, Spec: test.spec, Adoption: adoption}
 		got := l.outcome(q)
@@ -480,7 +463,7 @@ func TestRoomLeavesOutWhatATieredStoreHolds(t *testing.T) {
 		spec.Account, spec.Replicas = "A", 1
 		l.do(request{Op: opCreate, Spec: spec})
 	}
-	l.applySumsLocked(l.peers["n1"], []usageSum{{File: 4000, Memory: 400}})
+	l.peers["n1"].local = LocalBytes{Memory: 400} // its 4,000 bytes in files are uploaded
 	for _, test := range []struct {
 		spec Spec
 		want []Room

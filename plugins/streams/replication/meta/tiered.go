@@ -47,15 +47,6 @@ func (s *ServerInfo) isTiered(name string) bool {
 	return false
 }
 
-func (s *ServerInfo) hasTieredStore() bool {
-	for _, store := range s.Stores {
-		if store.Tiered {
-			return true
-		}
-	}
-	return false
-}
-
 // capacityFor returns the limit in bytes that applies to a stream on the server, which is negative if there is none.
 func (s *ServerInfo) capacityFor(spec *Spec) int64 {
 	if !spec.Memory && s.isTiered(spec.Store) {

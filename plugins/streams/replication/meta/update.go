@@ -168,10 +168,7 @@ func (s *step) cancelChange(id ID, config []byte, formerStore string) (*Assignme
 		// The frontend's configuration repeats the replicas, placement and store, and only the frontend can edit it.
 		a.Config = config
 	}
-	if s.level >= StoreLevel {
-		// Below that level the request may come from an older server, which sends no store.
-		a.Store = formerStore
-	}
+	a.Store = formerStore
 	changesStore := a.Store != old.Store
 	if changesStore || old.StoreMove != nil {
 		// An operator may have taken the former store off a server since the move began.

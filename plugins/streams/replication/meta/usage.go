@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"bytes"
 	"encoding/json"
 )
 
@@ -11,8 +10,6 @@ import (
 //   - A server's local bytes are what its max_file and max_mem limit: all its copies, without uploaded messages. That
 //     server reports them, and placement uses them.
 //   - An account's bytes are the sum over its streams, each counted once. See account_usage.go.
-//
-// Servers up to release 0.11 exchange only sums; see usage_sums.go.
 
 const usageMethod = "meta.stream_usage"
 
@@ -40,7 +37,6 @@ type usageExchange struct {
 	local      func() LocalBytes // may be nil
 	localIsDue bool              // a reading was asked for before its time
 	unsent     *usageReport      // the changes since the last report; nil if there are none
-	sums       []byte            // the last report for older servers; nil if it is out of date
 }
 
 // changes returns the next report, which is then due.
@@ -89,9 +85,8 @@ func (c *Cluster) ReportStreamBytes(id ID, first int64, size func() int64) (resi
 		changes := c.exchange.changes()
 		delete(changes.Led, id)
 		changes.Resigned[id] = last
-		c.exchange.sums = nil
 		c.noteResignedLocked(id, last)
-		signal(c.wake) // an older server counts the stream twice until it has the new sums
+		signal(c.wake)
 	}
 }
 
@@ -112,7 +107,6 @@ func (c *Cluster) noteLedLocked(id ID, s *streamUsage, size int64) {
 	changes := c.exchange.changes()
 	delete(changes.Resigned, id)
 	changes.Led[id] = size
-	c.exchange.sums = nil
 }
 
 func (c *Cluster) receiveUsage(from string, body []byte) {
@@ -148,11 +142,6 @@ func (c *Cluster) exchangeUsage(isTick bool) {
 		case name == c.name:
 		case !p.member:
 			p.hasFullUsage = false // it misses these changes
-		case !p.StreamUsage:
-			sums := c.ledSumsLocked()
-			if !bytes.Equal(p.sentSums, sums) && c.network.Notify(name, sumsMethod, sums) {
-				p.sentSums = sums
-			}
 		case !p.hasFullUsage:
 			p.hasFullUsage = c.network.Notify(name, usageMethod, c.fullReportLocked())
 		case changes != nil:
@@ -187,7 +176,6 @@ func (c *Cluster) readLedStreamsLocked() {
 			c.noteLedLocked(id, s, size)
 		}
 	}
-	c.exchange.sums = nil // a stream may have another number of replicas
 }
 
 func (c *Cluster) fullReportLocked() []byte {
@@ -210,9 +198,6 @@ func (p *peer) localBytes(memory bool) int64 {
 		return 0
 	case memory:
 		return p.local.Memory
-	case !p.StreamUsage && p.Info.hasTieredStore():
-		// The sums of an older server include its uploaded messages.
-		return 0
 	}
 	return p.local.File
 }

@@ -53,78 +53,10 @@ func TestRoomIsWhatTheLocalBytesLeave(t *testing.T) {
 	})
 }
 
-func TestStreamsOfAnOlderServerCountOnce(t *testing.T) {
-	t.Parallel()
-	l := newLeader(t, "", "", "old")
-	other, older := l.peers["n2"], l.peers["n3"]
-	l.peers["n1"].StreamUsage = true
-	other.StreamUsage = true
-	l.do(request{Op: opCreate, Spec: stream("S", 3)})
-	l.do(request{Op: opCreate, Spec: stream("ONE", 1, "old")})
-	id := l.Lookup("A", "S").ID
-	expect := func(when string, replicated, single int64) {
-		t.Helper()
-		l.recountAllLocked()
-		if usage := l.UsageElsewhere("A"); usage.Bytes(3, false) != replicated || usage.Bytes(1, false) != single {
-			t.Errorf("%s: R3 has %d bytes, and R1 has %d", when, usage.Bytes(3, false), usage.Bytes(1, false))
-		}
-	}
-	l.applyUsageLocked(other, &usageReport{Led: map[ID]int64{id: 10}})
-	expect("at first", 10, 0)
-
-	l.applyUsageLocked(other, &usageReport{Resigned: map[ID]int64{id: 10}})
-	l.applySumsLocked(older, []usageSum{{Account: "A", Tier: "R3", File: 11}, {Account: "A", Tier: "R1", File: 5}})
-	expect("when the older server leads", 11, 5)
-
-	older.member = false
-	other.member = false
-	expect("without a majority", 11, 5)
-
-	other.member = true
-	l.applyUsageLocked(other, &usageReport{Led: map[ID]int64{id: 12}})
-	expect("after a failover", 12, 5)
-
-	l.ReportStreamBytes(id, 13, nil)
-	if got, want := string(l.ledSumsLocked()), `[{"account":"A","tier":"R3","file":13}]`; got != want {
-		t.Errorf("an older server gets %s, want %s", got, want)
-	}
-
-	older.member = true
-	older.StreamUsage = true
-	l.applyUsageLocked(older, &usageReport{Full: true, Led: map[ID]int64{l.Lookup("A", "ONE").ID: 6}})
-	expect("after its upgrade", 0, 6)
-}
-
-func TestOlderServerThatReturnsDoesNotCountItsFormerStreams(t *testing.T) {
-	t.Parallel()
-	l := newLeader(t, "", "", "old")
-	other, older := l.peers["n2"], l.peers["n3"]
-	other.StreamUsage = true
-	l.do(request{Op: opCreate, Spec: stream("S", 3)})
-	l.do(request{Op: opCreate, Spec: stream("ONE", 1, "old")})
-	expect := func(when string, replicated, single int64) {
-		t.Helper()
-		l.recountAllLocked()
-		if usage := l.UsageElsewhere("A"); usage.Bytes(3, false) != replicated || usage.Bytes(1, false) != single {
-			t.Errorf("%s: R3 has %d bytes, and R1 has %d", when, usage.Bytes(3, false), usage.Bytes(1, false))
-		}
-	}
-	l.applySumsLocked(older, []usageSum{{Account: "A", Tier: "R3", File: 11}, {Account: "A", Tier: "R1", File: 5}})
-	l.setMemberLocked(older, false)
-	l.applyUsageLocked(other, &usageReport{Led: map[ID]int64{l.Lookup("A", "S").ID: 12}})
-	l.setMemberLocked(older, true)
-	expect("before its first report", 12, 5)
-
-	l.applyUsageLocked(other, &usageReport{Resigned: map[ID]int64{l.Lookup("A", "S").ID: 12}})
-	l.applySumsLocked(older, []usageSum{{Account: "A", Tier: "R3", File: 13}, {Account: "A", Tier: "R1", File: 6}})
-	expect("when it leads again", 13, 6)
-}
-
 func TestStreamOnARemovedServerNoLongerCounts(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "", "", "last")
 	last := l.peers["n3"]
-	last.StreamUsage = true
 	l.do(request{Op: opCreate, Spec: stream("S", 1, "last")})
 	l.applyUsageLocked(last, &usageReport{Led: map[ID]int64{l.Lookup("A", "S").ID: 10}})
 	last.member = false

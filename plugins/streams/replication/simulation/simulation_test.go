@@ -159,8 +159,8 @@ func (s *simulation) check() {
 	s.checkDeploymentHistory()
 	lowest := slices.Min(slices.Collect(maps.Values(s.levels)))
 	s.await("the format level", 250*time.Millisecond, func() error {
-		if lowest == meta.ForwardLevel { // only the first move of a shared store raises the level further
-			lowest = meta.SharedMoveLevel - 1
+		if lowest == meta.FormatLevel { // today's servers write this level until the first move of a shared store
+			lowest = 3
 		}
 		if level := s.running()[0].meta.Level(); level != lowest {
 			return fmt.Errorf("it is %d, with the servers at %v", level, s.levels)

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
 )
@@ -28,7 +29,8 @@ type link struct {
 	wake      chan struct{}
 	removed   chan struct{} // closed when the transport has forgotten the link
 
-	incoming assembler // guarded by Transport.receiving
+	incoming assembler   // guarded by Transport.receiving
+	refused  atomic.Bool // the server's current session is shut out; written under Transport.receiving
 
 	mu             sync.Mutex
 	session        uint64
@@ -235,6 +237,8 @@ func (l *link) receive(p *packet) {
 		l.reset("a packet was lost")
 	} else if err := l.incoming.feed(p.body, l.deliver); err != nil {
 		l.reset(err.Error())
+	} else if l.refused.Load() {
+		l.reset("it is refused")
 	}
 }
 
@@ -277,6 +281,8 @@ func (l *link) handshake(p *packet) bool {
 
 func (l *link) deliver(f frame) {
 	switch t := l.transport; {
+	case l.refused.Load():
+		// The frame is in the same packet as the one that has led to the refusal.
 	case f.channel == channelCall:
 		t.calls.receive(l.name, f.data)
 	case f.channel == channelConsensus && t.onFrame != nil:

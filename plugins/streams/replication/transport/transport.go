@@ -259,6 +259,8 @@ func (t *Transport) handle(data []byte) {
 	case l == nil && p.kind == kindHello:
 		t.meet(string(p.body), p.session)
 	case l == nil:
+	case l.refused.Load():
+		l.noteHeard()
 	case p.kind == kindData:
 		l.receive(&p)
 	case !l.isUp():
@@ -289,6 +291,7 @@ func (t *Transport) meet(name string, session uint64) {
 		return
 	}
 	delete(t.duplicates, name)
+	l.refused.Store(false)
 	l.mu.Lock()
 	l.helloDue = true
 	delete(t.bySession, l.session)
