@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands"
 	"github.com/trellismq/trellis/sdk/plugin"
 	"github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/server/standard"
 )
 
 func main() {
@@ -18,5 +19,5 @@ func main() {
 	drivers := server.BuiltinDrivers()
 	drivers.Transform = append(drivers.Transform,
 		driver{"go_mask", mask}, driver{"go_validate", validate}, driver{"go_route", route})
-	commands.Main(drivers)
+	commands.MainWith(standard.With(drivers)...)
 }

@@ -17,9 +17,6 @@ import (
 	"github.com/trellismq/trellis/server/standard"
 )
 
-// Main is [MainWith] for the built-in modules and the given drivers.
-func Main(drivers daemon.Drivers) { MainWith(standard.With(drivers)...) }
-
 // MainWith runs one of the commands, or the server with the given modules, and ends the process. It is the whole of a
 // main function. The commands link the built-in modules in any case; program.Main has only those that it is given.
 func MainWith(list ...module.Module) {
@@ -51,8 +48,8 @@ func MainWith(list ...module.Module) {
 }
 
 // Run runs the command that p.Args name, such as "store", "verify", and returns its exit code. It is to the commands
-// what daemon.Run is to the server. Of p it uses Args, Stdout and Stderr; the standard input is empty.
-func Run(ctx context.Context, p daemon.Process, drivers daemon.Drivers) int {
+// what program.Run is to the server. Of p it uses Args, Stdout and Stderr; the standard input is empty.
+func Run(ctx context.Context, p program.Process, drivers daemon.Drivers) int {
 	modules, err := node.NewModules(standard.With(drivers)...)
 	if err != nil {
 		fmt.Fprintf(p.Stderr, "%s: %v\n", programName, err)

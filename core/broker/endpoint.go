@@ -7,18 +7,16 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/core/delivery/drops"
-	"github.com/trellismq/trellis/core/netio/outbox"
 )
 
 // maxSendBytes is the size at which Send ends one delivery batch and starts the next.
 const maxSendBytes = 256 << 10
 
-// endpoint is the common part of a service and a remote: one target that subscribes in any number of accounts, and a
-// source for each account that it publishes in.
+// endpoint is the part of a service that subscribes and publishes: one target for any number of accounts, and a source
+// for each account that it publishes in.
 type endpoint struct {
 	broker *Broker
 	target delivery.Target
-	origin uint64
 	echo   bool
 
 	reachesServices func(subject []byte) bool // see ServiceOptions; may be nil
@@ -32,7 +30,6 @@ type endpoint struct {
 	mu struct {
 		sync.Mutex
 		sources map[*delivery.Account]*delivery.Source
-		retired outbox.Traffic // published in accounts that have been removed
 		scratch sendScratch
 		closed  bool
 	}
@@ -67,7 +64,6 @@ func (e *endpoint) subscribe(accountName string, config delivery.SubscriptionCon
 	if err != nil {
 		return err
 	}
-	config.Origin = e.origin
 	sub := delivery.NewSubscription(&e.target, a, config)
 	e.subs.Lock()
 	defer e.subs.Unlock()
@@ -119,7 +115,6 @@ func (e *endpoint) forget(removed map[*account.Account]bool) {
 	for a, source := range e.mu.sources {
 		if removed[a.Account] {
 			source.Close()
-			e.mu.retired.Add(source.Received())
 			delete(e.mu.sources, a)
 		}
 	}
@@ -258,24 +253,11 @@ func (e *endpoint) sourceLocked(a *delivery.Account) (*delivery.Source, error) {
 func (e *endpoint) newSource(a *delivery.Account) *delivery.Source {
 	source := new(delivery.Source)
 	source.Init(e.broker.dispatcher, delivery.SourceConfig{
-		Kind: e.target.Kind(), Own: &e.target, Origin: e.origin, ReachesServices: e.reachesServices, Shared: true,
+		Kind: e.target.Kind(), Own: &e.target, ReachesServices: e.reachesServices, Shared: true,
 	})
 	source.SetEcho(e.echo)
 	source.Bind(a, nil)
 	return source
-}
-
-// traffic returns what the endpoint has published and received.
-func (e *endpoint) traffic() (in, out outbox.Traffic) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	in = e.mu.retired
-	in.Add(e.pool.published.Load())
-	for _, source := range e.mu.sources {
-		in.Add(source.Received())
-	}
-	out, _ = e.target.Outbox().Stats()
-	return in, out
 }
 
 // close removes the endpoint and drops its queue. It reports false if it was already closed.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/netio/outbox"
 )
 
 // Overview holds the server-wide statistics of /varz.
@@ -17,9 +18,8 @@ type Overview struct {
 
 	Connections int    // open client connections
 	Accepted    uint64 // client connections since the start
-	// ClientIn and ClientOut are the traffic from and to clients. In and Out add other servers, but not services.
+	// ClientIn and ClientOut are the traffic from and to clients.
 	ClientIn, ClientOut account.Traffic
-	In, Out             account.Traffic
 
 	SlowConsumers    int64
 	StaleConnections int64 // closed for not answering PING
@@ -42,9 +42,6 @@ func (b *Broker) Overview() Overview {
 		ClientIn: account.Traffic(sum.in), ClientOut: account.Traffic(sum.out),
 		SlowConsumers: b.SlowConsumers(), StaleConnections: b.nats.StaleConnections(), Stalls: b.dispatcher.Stalls(),
 	}
-	remote := b.endpoints.remoteTraffic()
-	sum.add(remote.in, remote.out)
-	o.In, o.Out = account.Traffic(sum.in), account.Traffic(sum.out)
 	for _, a := range b.dispatcher.ActiveAccounts() {
 		o.Subscriptions += a.Interest().Count()
 	}
@@ -53,3 +50,11 @@ func (b *Broker) Overview() Overview {
 
 // SlowConsumers returns the number of slow consumers since the start.
 func (b *Broker) SlowConsumers() int64 { return b.sessions.SlowConsumers() }
+
+// totals is received and sent traffic.
+type totals struct{ in, out outbox.Traffic }
+
+func (t *totals) add(in, out outbox.Traffic) {
+	t.in.Add(in)
+	t.out.Add(out)
+}

@@ -119,7 +119,7 @@ func TestObserveInterest(t *testing.T) {
 	l.wait(t, len(want)+1)
 	want = append(want, fmt.Sprint(len(want)+1, " -x.>/!"))
 
-	// Of services and remotes too, which replace what they asked for before.
+	// Of services too.
 	service, err := b.NewService(broker.ServiceOptions{Handle: func(*broker.Message) {}})
 	if err != nil {
 		t.Fatal(err)
@@ -138,14 +138,6 @@ func TestObserveInterest(t *testing.T) {
 	step(other, "", "+svc/!")
 	service.Close()
 	step(other, "", "-svc/!")
-	remote, err := b.NewRemote(broker.RemoteOptions{Kind: broker.KindRouter, Transport: newTap(1), Framer: lengthFramer{}, Origin: 1})
-	succeed(err)
-	succeed(remote.Subscribe("", "far", "q", 2, nil))
-	step(other, "", "+far/q!")
-	succeed(remote.Subscribe("", "far", "q", 5, nil))
-	step(other, "", "+far/q", "-far/q")
-	remote.Close()
-	step(other, "", "-far/q!")
 
 	cancel()
 	other.Send("SUB unseen 1\r\n")

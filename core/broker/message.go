@@ -36,7 +36,7 @@ func publicMessage(m *delivery.Message) Message {
 	}
 }
 
-// Outgoing is a message that a service or a remote sends as part of a batch.
+// Outgoing is a message that a service sends as part of a batch.
 type Outgoing struct {
 	// To, if not empty, is the subject whose subscriptions receive the message. They still see Subject, as the
 	// clients of a consumer see the subject under which a message was stored.

@@ -83,12 +83,7 @@ func receiveAll(t *testing.T, b *broker.Broker, kind broker.Kind) *tap {
 		return subscriber.tap
 	}
 	link := newTap(1)
-	remote, err := b.NewRemote(broker.RemoteOptions{Kind: kind, Transport: link, Framer: lengthFramer{}, Origin: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = remote.Subscribe("", "*", "", 1, nil)
-	if err != nil {
+	if err := b.SubscribeLink(kind, link, "*"); err != nil {
 		t.Fatal(err)
 	}
 	return link

@@ -2,7 +2,6 @@ package broker_test
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -188,85 +187,6 @@ func (p *plug) barrier(t testing.TB, n int) {
 	t.Helper()
 	p.say("PING\r\n")
 	p.wait(t, "PONG", func(b []byte) bool { return bytes.Count(b, []byte("PONG\r\n")) >= n })
-}
-
-// lengthFramer is a framer of another protocol.
-type lengthFramer struct{}
-
-func (lengthFramer) AppendFrame(dst, key []byte, m *broker.Message) []byte {
-	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(key)+len(m.Subject)+len(m.Body())))
-	return append(append(append(dst, key...), m.Subject...), m.Body()...)
-}
-
-// A transport and a framer that the broker has never heard of carry traffic.
-func TestForeignTransportAndFramer(t *testing.T) {
-	t.Parallel()
-	b := newBroker(t)
-	link := newTap(7)
-	r, err := b.NewRemote(broker.RemoteOptions{Kind: broker.KindLeaf, Transport: link, Framer: lengthFramer{}, Origin: 9})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := r.Subscribe("", "orders.>", "", 1, []byte("KEY:")); err != nil {
-		t.Fatal(err)
-	}
-	p := plugIn(t, b, 1)
-	p.say("SUB back 1\r\n")
-	p.barrier(t, 1)
-	var want []byte
-	for i := range 3000 {
-		body := bytes.Repeat([]byte{byte('a' + i%26)}, i%700)
-		p.say("PUB orders.%d %d\r\n%s\r\n", i%50, len(body), body)
-		want = lengthFramer{}.AppendFrame(want, []byte("KEY:"),
-			&broker.Message{Subject: fmt.Appendf(nil, "orders.%d", i%50), Payload: body})
-	}
-	got := link.wait(t, "all frames", func(got []byte) bool { return len(got) >= len(want) })
-	if !bytes.Equal(got, want) {
-		t.Error("the frames are not those of the messages, in order")
-	}
-	if err := r.Publish("", "back", "", nil, []byte("hello")); err != nil {
-		t.Fatal(err)
-	}
-	p.wait(t, "the remote's message", func(b []byte) bool { return bytes.Contains(b, []byte("MSG back 1 5\r\nhello\r\n")) })
-	if err := r.Publish("", "orders.1", "", nil, []byte("echo")); err != nil {
-		t.Fatal(err)
-	}
-	p.say("PUB orders.end 0\r\n\r\n")
-	link.wait(t, "the last frame", func(b []byte) bool { return bytes.HasSuffix(b, []byte("orders.end")) })
-	if got := link.wait(t, "", func([]byte) bool { return true }); bytes.Contains(got, []byte("echo")) {
-		t.Error("a message was sent back to where it came from")
-	}
-}
-
-// A remote that stands for three members gets three quarters of a queue group.
-func TestWeightedRemote(t *testing.T) {
-	t.Parallel()
-	b := newBroker(t)
-	link := newTap(3)
-	r, err := b.NewRemote(broker.RemoteOptions{Kind: broker.KindRouter, Transport: link, Framer: lengthFramer{}, Origin: 4})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := r.Subscribe("", "work", "q", 3, nil); err != nil {
-		t.Fatal(err)
-	}
-	local := plugIn(t, b, 2)
-	local.say("SUB work q 1\r\n")
-	local.barrier(t, 1)
-	p := plugIn(t, b, 4)
-	const n = 8000
-	p.say("%s", bytes.Repeat([]byte("PUB work 0\r\n\r\n"), n))
-	p.barrier(t, 1)
-	const frame = 4 + len("work")
-	got := link.wait(t, "the remote's share", func(b []byte) bool { return len(b)/frame > n/2 })
-	msgs, _ := r.Target().Sent()
-	mine, _ := local.client.Target().Sent()
-	if msgs+mine != n {
-		t.Errorf("%d and %d messages of %d", msgs, mine, n)
-	}
-	if share := float64(msgs) / n; share < 0.72 || share > 0.78 {
-		t.Errorf("the remote's share is %.3f, not 3/4 (%d bytes)", share, len(got))
-	}
 }
 
 // Each publisher's messages arrive in order and whole at every subscriber,

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +15,9 @@ import (
 	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/core/netio/outbox"
 )
+
+// messages pools the arguments of inline handlers.
+var messages = sync.Pool{New: func() any { return new(Message) }}
 
 // ServiceOptions describe a [Service]. Every message is valid only during the call that receives it.
 type ServiceOptions struct {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
-	"github.com/trellismq/trellis/core/netio/outbox"
 )
 
 // maxIdleSources is the number of pooled sources that an endpoint keeps for later sends.
@@ -20,8 +19,6 @@ type pooledSource struct {
 
 // sourcePool holds the pooled sources of one endpoint.
 type sourcePool struct {
-	published outbox.Counter
-
 	mu   sync.Mutex
 	idle []*pooledSource
 }
@@ -52,10 +49,8 @@ func (r *serviceReceiver) SendAndWait(
 		return ErrClosed
 	}
 	l := e.takeSource(a)
-	before := l.source.Received()
 	e.sendThrough(l.source, &l.scratch, batch, prepare)
-	after := l.source.Received()
-	e.returnSource(l, outbox.Traffic{Messages: after.Messages - before.Messages, Bytes: after.Bytes - before.Bytes})
+	e.returnSource(l)
 	return nil
 }
 
@@ -71,10 +66,9 @@ func (e *endpoint) takeSource(a *delivery.Account) *pooledSource {
 	return l
 }
 
-func (e *endpoint) returnSource(l *pooledSource, published outbox.Traffic) {
+func (e *endpoint) returnSource(l *pooledSource) {
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
-	e.pool.published.Add(published)
 	if len(e.pool.idle) == maxIdleSources || e.target.Closed() {
 		l.source.Close()
 		return

@@ -14,7 +14,7 @@ const (
 	KindService = Kind(delivery.KindService) // in this process, such as JetStream or the system services
 )
 
-// Transport carries the output of a client or a remote. TryWrite and Write are called by one goroutine at a time,
+// Transport carries the output of a client. TryWrite and Write are called by one goroutine at a time,
 // and must neither keep nor change bufs.
 type Transport interface {
 	// TryWrite writes as much of bufs as it can without blocking, and returns the number of bytes written. A
@@ -26,7 +26,7 @@ type Transport interface {
 	Interrupt()
 }
 
-// Target is a client, service or remote as a receiver of messages.
+// Target is a client or a service as a receiver of messages.
 type Target delivery.Target
 
 // ID returns the connection ID, which is unique in the broker and increases.
@@ -46,8 +46,3 @@ func (t *Target) Pending() int64 {
 	_, pending := (*delivery.Target)(t).Outbox().Stats()
 	return pending
 }
-
-// Source is the publishing side of a connection. It has no methods.
-//
-// Deprecated: publish through a [Service].
-type Source struct{}

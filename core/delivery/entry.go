@@ -127,7 +127,7 @@ type destination struct {
 // frameGroup is destinations that receive identical bytes.
 type frameGroup []*destination
 
-// queueGroup is the members of a queue group, ordered by rank. A broker.Remote of weight w appears w times.
+// queueGroup is the members of a queue group, ordered by rank.
 type queueGroup struct {
 	members   []destination
 	preferred int         // number of members with the lowest rank

@@ -8,8 +8,8 @@ import (
 
 // This file has the variants of a delivery for a traced message.
 
-// offerTraced is offer for a traced message. A broker.Remote, and services that take no part in traces, do not appear
-// in them and also receive trace-only messages. Only [Source.Publish] reads storedDenied, and it traces nothing.
+// offerTraced is offer for a traced message. Services that take no part in traces do not appear in them, and also
+// receive trace-only messages. Only [Source.Publish] reads storedDenied, and it traces nothing.
 func (dl *deliverer) offerTraced(d *destination, m *Message) offerResult {
 	t, target := dl.tracer.current, d.sub.target
 	if target.peer != nil {

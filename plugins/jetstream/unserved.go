@@ -12,7 +12,7 @@ import (
 
 // UnservedAccount lets tools back up and restore the streams of an account that is not enabled. Its stored streams
 // accept no messages and deliver none, and nothing in them expires.
-type UnservedAccount = Resting
+type UnservedAccount struct{ account *account }
 
 // Progress is called from time to time with how many messages of a stream are done, and how many it has.
 type Progress func(stream string, done, of uint64)

@@ -235,10 +235,10 @@ func (v *Varz) count(o broker.Overview) {
 	v.Connections = o.Connections
 	v.TotalConnections = o.Accepted
 	v.Subscriptions = uint32(o.Subscriptions)
-	v.InMsgs = o.In.Messages
-	v.InBytes = o.In.Bytes
-	v.OutMsgs = o.Out.Messages
-	v.OutBytes = o.Out.Bytes
+	v.InMsgs = o.ClientIn.Messages
+	v.InBytes = o.ClientIn.Bytes
+	v.OutMsgs = o.ClientOut.Messages
+	v.OutBytes = o.ClientOut.Bytes
 	v.InClientMsgs, v.InClientBytes = o.ClientIn.Messages, o.ClientIn.Bytes
 	v.OutClientMsgs, v.OutClientBytes = o.ClientOut.Messages, o.ClientOut.Bytes
 	v.SlowConsumers = o.SlowConsumers

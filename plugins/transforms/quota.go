@@ -3,9 +3,7 @@ package transforms
 import (
 	"context"
 	"errors"
-	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker/contract"
@@ -31,35 +29,17 @@ const (
 
 var errQuota = errors.New("CPU quota exceeded (max_cpu)")
 
-// SetCPUQuota sets the time that the transforms of one tenant may take, in percent of a core. 0 means half of all
-// cores. Tenants then have budgets of their own, without a memory limit, in place of those of the broker.
-//
-// Deprecated: configure the option budgets.
-func (t *Transforms) SetCPUQuota(percent int64) {
-	if percent == 0 {
-		percent = 50 * int64(runtime.GOMAXPROCS(0))
-	}
-	own := new(budget.Table)
-	own.SetLimits(func(string) budget.Limits { return budget.Limits{CPU: percent} })
-	t.quotas.budgets.Store(own)
-	t.rebuild()
-}
-
 // budgetOf returns the budget of a tenant, or nil for the operator.
 func (t *Transforms) budgetOf(tenant string) *budget.Account {
 	if tenant == "" {
 		return nil
-	}
-	if own := t.quotas.budgets.Load(); own != nil {
-		return own.Of(tenant)
 	}
 	return contract.Of(t.broker()).Budgets().Of(tenant)
 }
 
 // quotaTable holds what the tenants' stages share beside their budgets.
 type quotaTable struct {
-	budgets atomic.Pointer[budget.Table] // set by SetCPUQuota
-	logged  sync.Map                     // by tenant: the time.Time at which its debt was last logged
+	logged sync.Map // by tenant: the time.Time at which its debt was last logged
 }
 
 // meter makes a stage subject to the budget of an account.

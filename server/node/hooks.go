@@ -20,7 +20,7 @@ type Hooks struct {
 
 type hooksKey struct{}
 
-// WithHooks returns a context that passes hooks through daemon.Run, whose public API has no place for them.
+// WithHooks returns a context that passes hooks through program.Run, whose public API has no place for them.
 func WithHooks(ctx context.Context, h Hooks) context.Context {
 	return context.WithValue(ctx, hooksKey{}, h)
 }

@@ -436,24 +436,3 @@ func TestEvictionsAreRememberedForOnlySoManyFilters(t *testing.T) {
 		want(t, "beyond it", []uint64{count("a.2"), count("a.1")}, "[1 0]")
 	})
 }
-
-func TestFormerNamesStillWork(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		ctx := t.Context()
-		s := serverWith(t, engine.Settings{Retention: engine.WorkQueue})
-		released := false
-		s.stream.AppendHere(batchOf("a b"), func() { released = true })
-		<-s.frontend.settled
-		want(t, "released", released, true)
-		c, page := s.consumer("c", engine.ConsumerSettings{DeadLetters: true}), new(engine.Page)
-		must(t, c.Take(ctx, 2, page))
-		want(t, "settled", c.Settle(engine.Acknowledgement{Kind: engine.Term, Seq: 1}, nil).Effective, true)
-		c.Buried(1)
-		c.Repeat()
-		want(t, "unacknowledged", unacked(c), "[2:queued]")
-		must(t, s.stream.SetSourceOffsets(ctx, []engine.SourceOffset{{Name: "source", Seq: 5}}))
-		s.stream.KeepBookmarks(nil)
-		offset, err := s.stream.Bookmark(ctx, "source")
-		want(t, "offset", []any{offset.Seq, err}, "[0 <nil>]")
-	})
-}

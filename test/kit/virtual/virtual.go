@@ -15,11 +15,13 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/server/node"
+	"github.com/trellismq/trellis/server/standard"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/test/kit/enginetest"
@@ -73,9 +75,9 @@ func inProcess(clock *clocktest.Manual, o server.Options) server.Options {
 	}
 	o.InProcess = func(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int {
 		ctx := node.WithHooks(context.Background(), hooks)
-		return daemon.Run(ctx, daemon.Process{
+		return program.Run(ctx, program.Process{
 			Args: args, Environment: os.LookupEnv, Stdout: stdout, Stderr: stderr, Signals: signals,
-		}, drivers)
+		}, standard.With(drivers)...)
 	}
 	return o
 }

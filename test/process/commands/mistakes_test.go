@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/cmd/commands"
-	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/core/config/tomlconf"
@@ -404,7 +404,7 @@ func TestMistakeInACommandOrItsFlagsIsExplained(t *testing.T) {
 	drivers := embedded.BuiltinDrivers()
 	execute := func(line string) string {
 		var out strings.Builder
-		commands.Run(t.Context(), daemon.Process{Args: strings.Fields(line), Stdout: &out, Stderr: &out}, drivers)
+		commands.Run(t.Context(), program.Process{Args: strings.Fields(line), Stdout: &out, Stderr: &out}, drivers)
 		return out.String()
 	}
 	listed := func(pattern *regexp.Regexp, help string) (names []string) {

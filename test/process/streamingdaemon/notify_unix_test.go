@@ -16,10 +16,11 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 
-	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/server/node"
+	"github.com/trellismq/trellis/server/standard"
 	"github.com/trellismq/trellis/test/kit/enginetest"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/shortdir"
@@ -81,7 +82,7 @@ func TestLongRecoveryAsksTheServiceManagerToWait(t *testing.T) {
 	server.Start(t, server.Options{
 		Config: "streaming {}",
 		InProcess: func(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int {
-			p := daemon.Process{Args: args, Stdout: stdout, Stderr: stderr, Signals: signals}
+			p := program.Process{Args: args, Stdout: stdout, Stderr: stderr, Signals: signals}
 			p.Starting = func(status string) {
 				if status == "Starting: engine" {
 					report()
@@ -89,7 +90,7 @@ func TestLongRecoveryAsksTheServiceManagerToWait(t *testing.T) {
 			}
 			hooks := node.Hooks{Provide: streamhost.EngineOpener(recoverSlowly).Provide}
 			ctx := node.WithHooks(context.Background(), hooks)
-			return daemon.Run(ctx, p, testcluster.Drivers())
+			return program.Run(ctx, p, standard.With(testcluster.Drivers())...)
 		},
 	}).WaitFor(ready)
 }

@@ -9,8 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/server/standard"
 )
 
 // testedElsewhere matches the pages whose blocks other tests read. core/config compares the excerpts of the first with
@@ -62,8 +63,8 @@ func (b block) check(t *testing.T, files standIns) error {
 		return err
 	}
 	var output strings.Builder
-	process := daemon.Process{Args: []string{"-t", "-c", name}, Environment: variable, Stdout: &output, Stderr: &output}
-	if daemon.Run(t.Context(), process, server.BuiltinDrivers()) != 0 {
+	process := program.Process{Args: []string{"-t", "-c", name}, Environment: variable, Stdout: &output, Stderr: &output}
+	if program.Run(t.Context(), process, standard.With(server.BuiltinDrivers())...) != 0 {
 		return errors.New(output.String())
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 )
 
@@ -99,7 +100,7 @@ func (w *world) command(s *server, args ...string) (output string, err error) {
 	var out bytes.Buffer
 	args = append(args, "--server", "nats://admin:admin@"+s.name+":4222")
 	code := commands.Run(hostnet.WithNetwork(ctx, commandNetwork{w.network.Host(clientHost), w}),
-		daemon.Process{Args: args, Stdout: &out, Stderr: &out}, daemon.Drivers{})
+		program.Process{Args: args, Stdout: &out, Stderr: &out}, daemon.Drivers{})
 	w.tracef("trellis %s: %s", strings.Join(args, " "), &out)
 	if code != 0 {
 		return "", errors.New(out.String())

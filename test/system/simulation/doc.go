@@ -3,7 +3,7 @@
 //
 //	go test -tags simulation ./test/system/simulation -v
 //
-// Servers start from configuration text through daemon.Run. They are driven through nats.go, the Paho MQTT client,
+// Servers start from configuration text through program.Run. They are driven through nats.go, the Paho MQTT client,
 // HTTP, the commands, signals and /healthz. The network, the disks of file stores, the object service, a shared
 // database and time are simulated. Compiled-in drivers stand for scripts, and for a backend that decides on subjects.
 //

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/cmd/commands"
-	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/plugins/streams/doctor"
 )
 
@@ -58,7 +58,7 @@ func (w *world) acceptLosses(s *server) error {
 func (s *server) offline(args ...string) string {
 	var out, complaints bytes.Buffer
 	tool := &process{server: s, disks: newDisks(s)}
-	code := commands.Run(context.Background(), daemon.Process{Args: args, Stdout: &out, Stderr: &complaints},
+	code := commands.Run(context.Background(), program.Process{Args: args, Stdout: &out, Stderr: &complaints},
 		tool.drivers())
 	s.w.logf("trellis %s on %s exits with %d: %s%s", strings.Join(args, " "), s, code, &out, &complaints)
 	return out.String()

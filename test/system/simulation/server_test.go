@@ -17,11 +17,13 @@ import (
 
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/plugins/transforms/rule"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/server/node"
+	"github.com/trellismq/trellis/server/standard"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/storage-drivers/tiered"
@@ -75,10 +77,10 @@ func (s *server) supervise() {
 			continue
 		}
 		s.w.logf("%s starts", s)
-		code := daemon.Run(node.WithHooks(ctx, p.hooks()), daemon.Process{
+		code := program.Run(node.WithHooks(ctx, p.hooks()), program.Process{
 			Args: []string{"-c", s.writeConfig()}, Stdout: p, Stderr: p, Signals: p.signals,
 			Environment: func(string) (string, bool) { return "", false },
-		}, p.drivers())
+		}, standard.With(p.drivers())...)
 		s.reap(p, code)
 		if !p.stopping.Load() {
 			time.Sleep(time.Second)

@@ -9,7 +9,6 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -41,7 +40,8 @@ func (f *Found) Archive(
 			return fmt.Errorf("reading the replica in the backup: %w. Try the backup of another server", err)
 		}
 	}
-	return daemon.AtRest(ctx, optionsWith(f.Account), options, f.Account, "", func(a *jetstream.UnservedAccount) error {
+	configured := optionsWith(f.Account)
+	return jetstream.AtRest(ctx, configured, options, f.Account, "", func(a *jetstream.UnservedAccount) error {
 		reader, writer := io.Pipe()
 		exported := make(chan error, 1)
 		go func() {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/filetext"
 	"github.com/trellismq/trellis/plugins/host"
@@ -20,7 +19,7 @@ import (
 func checkStartup(
 	ctx context.Context, o *config.Options, modules node.Modules, registry *host.Registry,
 ) (failures []option.Complaint, notes []string) {
-	preflight := host.NewPreflight(registry, daemon.CacheDir())
+	preflight := host.NewPreflight(registry, node.CacheDir())
 	failures = append(complaintsOf(o.Validate()), missingModules(o, modules)...)
 	notes, err := modules.CheckDriversIn(o, preflight.Plugins)
 	failures = append(failures, complaintsOf(err)...)

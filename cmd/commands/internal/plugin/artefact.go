@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/server/node"
 	"github.com/trellismq/trellis/wasm"
 	"github.com/trellismq/trellis/wasm/script/bundle"
 )
@@ -49,7 +50,7 @@ func openPluginFile(drivers daemon.Drivers, path string, settings []byte, log *s
 			return nil, err
 		}
 		a := &artefact.Artefact{
-			Name: filepath.Base(path), Location: absolute, Settings: read, Log: log, Cache: daemon.CacheDir(),
+			Name: filepath.Base(path), Location: absolute, Settings: read, Log: log, Cache: node.CacheDir(),
 		}
 		return &pluginFile{a, runtime}, nil
 	}

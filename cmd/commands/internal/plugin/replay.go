@@ -33,6 +33,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/plugintest"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/server/node"
 )
 
 const replayCategory = "Replay"
@@ -127,7 +128,7 @@ func (r *replayer) open(
 	if err != nil {
 		return nil, err
 	}
-	plugins := host.NewPlugins(registry, processLog{log}, daemon.CacheDir())
+	plugins := host.NewPlugins(registry, processLog{log}, node.CacheDir())
 	replay, err := transforms.OpenReplay(ctx, *configured, account, plugins, log)
 	return replay, withoutPositions(err)
 }

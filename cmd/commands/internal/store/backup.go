@@ -166,7 +166,7 @@ func newTarget(opened *store.Store) (target, error) {
 // recordLocations records in the catalogue which store now holds the logs.
 func (s *storeSet) recordLocations(in *store.Store, report *transfer.Report) error {
 	for _, l := range report.Logs {
-		if err := daemon.Shelves(s).Place(l.ID, in.Name(), l.Label); err != nil {
+		if err := streamhost.NewStoreSet(s).Place(l.ID, in.Name(), l.Label); err != nil {
 			return err
 		}
 	}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
-	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/base/storedir"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/plugins/streams/headroom"
 	"github.com/trellismq/trellis/plugins/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/streams/store"
@@ -131,13 +131,13 @@ func backUpAllOnline(ctx context.Context, cmd *cli.Command, socket, _ string) er
 		return err
 	}
 	defer response.Body.Close() //nolint:errcheck // it was read
-	if response.Header.Get(daemon.BackupRecords) != "" {
+	if response.Header.Get(wiring.BackupRecords) != "" {
 		return errors.New("the server runs a release without --all: upgrade it, or stop it for the backup")
 	}
 	total, _ := strconv.ParseUint(response.Header.Get(serverbackup.SizeHeader), 10, 64) // it is only an estimate
 	return writeServerBackup(ctx, cmd, server.Disks, total, func(to io.Writer, progress *bar) error {
 		_, err := io.Copy(io.MultiWriter(to, &download{bar: progress, total: total}), response.Body)
-		if failure := response.Trailer.Get(daemon.BackupFailure); failure != "" {
+		if failure := response.Trailer.Get(wiring.BackupFailure); failure != "" {
 			return errors.New(failure)
 		}
 		return err

@@ -9,9 +9,9 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/internal/terminal"
-	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // streamImport imports the backups of one or more streams into an account: all of them, or after a failure none.
@@ -36,7 +36,7 @@ func (s *storeSet) importStreams(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	im := &streamImport{cmd: cmd}
-	stores, account := persistentOnly{daemon.Shelves(s), s}, cmd.String("account")
+	stores, account := persistentOnly{streamhost.NewStoreSet(s), s}, cmd.String("account")
 	err = s.streams(ctx, account, stores, to.store.Name(), func(a *jetstream.UnservedAccount) (err error) {
 		im.account = a
 		backups, err = im.choose(backups)

@@ -18,8 +18,8 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/internal/usage"
-	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config/configured"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/plugins/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 )
@@ -111,7 +111,7 @@ func backUpOnline(ctx context.Context, cmd *cli.Command, socket, defaultStore st
 const maxReason = 1024
 
 func requestBackup(ctx context.Context, socket, query string) (*http.Response, error) {
-	response, err := connect.Admin(ctx, socket, daemon.BackupVerb+"?"+query, nil)
+	response, err := connect.Admin(ctx, socket, wiring.BackupVerb+"?"+query, nil)
 	if err != nil {
 		return nil, fmt.Errorf("the stores are in use, and no server responds: %w", err)
 	}
@@ -126,14 +126,14 @@ func requestBackup(ctx context.Context, socket, query string) (*http.Response, e
 // receiveBackup downloads the backup of a store, and verifies it while writing.
 func receiveBackup(response *http.Response, to io.Writer, progress *bar) (*transfer.Report, error) {
 	defer progress.end()
-	records, _ := strconv.ParseUint(response.Header.Get(daemon.BackupRecords), 10, 64) // only the bar needs it
+	records, _ := strconv.ParseUint(response.Header.Get(wiring.BackupRecords), 10, 64) // only the bar needs it
 
 	file := bufio.NewWriter(to) // keeps a write error, even if the reader drops it
 	report, err := transfer.Inspect(io.TeeReader(response.Body, file), func(p transfer.Progress) {
 		p.Of = records
 		progress.show(p)
 	})
-	if failure := response.Trailer.Get(daemon.BackupFailure); failure != "" {
+	if failure := response.Trailer.Get(wiring.BackupFailure); failure != "" {
 		err = errors.New(failure)
 	}
 	return report, cmp.Or(file.Flush(), err)

@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 func reassignCommand(drivers daemon.Drivers) *cli.Command {
@@ -81,7 +82,7 @@ func reassign(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		From: from, To: to, Streams: chosen, ReplaceEmpty: cmd.Bool("replace-empty"),
 		Moved: func(about *api.RestoreRequest) { printStream(cmd, "moved", about) },
 	}
-	if err := r.Run(ctx, s.options, engine.Options{Stores: daemon.Shelves(s), Log: s.log}); err != nil {
+	if err := r.Run(ctx, s.options, engine.Options{Stores: streamhost.NewStoreSet(s), Log: s.log}); err != nil {
 		return err
 	}
 	fmt.Fprintf(cmd.Root().Writer, "moved %s from account %q to account %q\n",

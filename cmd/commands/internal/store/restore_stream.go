@@ -26,6 +26,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -238,7 +239,7 @@ func (r *streamRestore) importInto(ctx context.Context, s *storeSet, name string
 	}
 	s.announce(name)
 	r.useOneReplica()
-	stores := persistentOnly{daemon.Shelves(s), s}
+	stores := persistentOnly{streamhost.NewStoreSet(s), s}
 	return s.streams(ctx, r.Account, stores, name, func(a *jetstream.UnservedAccount) error {
 		if err := r.checkNoReplica(ctx, s); err != nil {
 			return err

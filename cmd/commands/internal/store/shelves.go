@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
-// Store implements daemon.OpenStores.
+// Store implements streamhost.OpenStores.
 func (s *storeSet) Store(name string) *store.Store {
 	for _, opened := range s.open {
 		if opened.Name() == name {
@@ -21,10 +21,10 @@ func (s *storeSet) Store(name string) *store.Store {
 	return nil
 }
 
-// Locked implements daemon.OpenStores. A command that lacks a key fails.
+// Locked implements streamhost.OpenStores. A command that lacks a key fails.
 func (*storeSet) Locked(string) bool { return false }
 
-// Statuses implements daemon.OpenStores.
+// Statuses implements streamhost.OpenStores.
 func (s *storeSet) Statuses() (all []store.Status) {
 	for _, opened := range s.open {
 		all = append(all, opened.Status())
@@ -32,7 +32,7 @@ func (s *storeSet) Statuses() (all []store.Status) {
 	return all
 }
 
-// Catalogue implements daemon.OpenStores.
+// Catalogue implements streamhost.OpenStores.
 func (s *storeSet) Catalogue() *store.Catalogue { return s.catalogue }
 
 // labels returns the labels that the catalogue has for its logs.

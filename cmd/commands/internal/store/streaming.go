@@ -9,10 +9,10 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/internal/usage"
-	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/plugins/migration/stan"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // streamingFlags are the flags of import that apply to a store of nats-streaming-server.
@@ -79,7 +79,7 @@ func (s *storeSet) importStreaming(ctx context.Context, cmd *cli.Command, from s
 		return err
 	}
 	s.announce(name)
-	e, err := engine.Open(ctx, engine.Options{Stores: daemon.Shelves(s), Log: s.log})
+	e, err := engine.Open(ctx, engine.Options{Stores: streamhost.NewStoreSet(s), Log: s.log})
 	if err != nil {
 		return err
 	}

@@ -15,12 +15,12 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/internal/terminal"
 	"github.com/trellismq/trellis/cmd/commands/internal/usage"
-	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streams/engine"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // streams opens all stores and calls do with the account's streams.
@@ -35,7 +35,7 @@ func (s *storeSet) streams(
 		return err
 	}
 	options := engine.Options{Stores: in, Log: s.log, ReplicasAsStreams: readOnly}
-	return daemon.AtRest(ctx, s.options, options, account, target, do)
+	return jetstream.AtRest(ctx, s.options, options, account, target, do)
 }
 
 // exportStream writes a stream to a new folder, and removes the folder after a failure.
@@ -51,7 +51,8 @@ func (s *storeSet) exportStream(ctx context.Context, cmd *cli.Command, account, 
 		return err
 	}
 	var about *api.RestoreRequest
-	err := s.streams(ctx, account, readOnlyStores{daemon.Shelves(s)}, "", func(r *jetstream.UnservedAccount) error {
+	stores := readOnlyStores{streamhost.NewStoreSet(s)}
+	err := s.streams(ctx, account, stores, "", func(r *jetstream.UnservedAccount) error {
 		return datafile.WriteFile(filepath.Join(dir, archiveFile), s.disks(), func(to *datafile.Output) (err error) {
 			progress := newBar(cmd.Root().ErrWriter)
 			defer progress.end()

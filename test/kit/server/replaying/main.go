@@ -6,10 +6,11 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/server/node"
+	"github.com/trellismq/trellis/server/standard"
 	"github.com/trellismq/trellis/test/kit/ballast"
 	"github.com/trellismq/trellis/test/kit/enginetest"
 )
@@ -20,8 +21,8 @@ func main() {
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	hooks := node.Hooks{Provide: streamhost.EngineOpener(enginetest.Opener).Provide}
 	ctx := node.WithHooks(context.Background(), hooks)
-	os.Exit(daemon.Run(ctx, daemon.Process{
+	os.Exit(program.Run(ctx, program.Process{
 		Program: os.Args[0], Args: os.Args[1:], Environment: os.LookupEnv,
 		Stdout: os.Stdout, Stderr: os.Stderr, Signals: signals,
-	}, server.BuiltinDrivers()))
+	}, standard.With(server.BuiltinDrivers())...))
 }
