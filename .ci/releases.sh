@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Finds and builds earlier releases. Sourced by .ci/run and .ci/unit.
+# Finds and builds the last release. Sourced by .ci/run and .ci/unit.
 # shellcheck disable=SC2154
 
 # releases prints the version and the commit of each release, the oldest first.
@@ -27,20 +27,12 @@ build_released_package() {
       -platforms host -formats deb
 }
 
-# with_release VERSION VARIABLES COMMAND... runs tests that get the program of a release in each of some variables,
-# which commas separate.
-with_release() {
-  local commit variable
-  commit=$(releases | awk -v version="$1" '$1 == version "" { print $2 }')
-  [ -n "$commit" ] || { echo "the table of releases lacks $1"; return 1; }
-  git cat-file -e "$commit" || { echo "this clone lacks release $1; run: git fetch --unshallow"; return 1; }
+# with_last_release COMMAND... runs tests that get the program of the last release in TRELLIS_TEST_RELEASED.
+with_last_release() {
+  local commit
+  commit=$(last_release)
+  git cat-file -e "$commit" || { echo "this clone lacks the last release; run: git fetch --unshallow"; return 1; }
   build_release "$commit" || return 1
-  for variable in ${2//,/ }; do local -x "TRELLIS_TEST_$variable=$tools/bin/trellis-$commit"; done
-  "${@:3}"
-}
-
-# upgrade_from VERSION VARIABLES FLAG... upgrades clusters one server at a time.
-upgrade_from() {
-  with_release "$1" "$2" \
-    go_test ./test/system/jscluster ./test/process/{console,deployments} -run ^TestRollingUpgrade "${@:3}"
+  local -x TRELLIS_TEST_RELEASED=$tools/bin/trellis-$commit
+  "$@"
 }

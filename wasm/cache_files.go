@@ -29,12 +29,6 @@ func claimCache(dir, file string) {
 		return
 	}
 	claim := fmt.Sprintf("%s%x", claimPrefix, sha256.Sum256([]byte(file)))
-	if _, err := os.Stat(filepath.Dir(dir)); err != nil {
-		renewSharedCode(filepath.Dir(filepath.Dir(dir)))
-	}
-	if _, err := os.Stat(dir); err != nil {
-		linkSharedCode(dir)
-	}
 	_ = os.MkdirAll(dir, 0o700)
 	_ = os.WriteFile(filepath.Join(dir, claim), []byte(file), 0o600)
 	now := time.Now()
@@ -51,7 +45,6 @@ func claimCache(dir, file string) {
 			_ = os.RemoveAll(other)
 		}
 	}
-	deleteSharedCode(filepath.Dir(parent))
 }
 
 func isStale(entry fs.DirEntry) bool {
@@ -75,35 +68,4 @@ func isClaimed(dir string) bool {
 		}
 	}
 	return false
-}
-
-// renewSharedCode makes the age of the code of 0.8 count from the upgrade, so that every module finds it.
-func renewSharedCode(shared string) {
-	names, _ := fs.Glob(os.DirFS(shared), "wazero-*")
-	for _, name := range names {
-		_ = os.Chtimes(filepath.Join(shared, name), time.Time{}, time.Now())
-	}
-}
-
-// linkSharedCode gives a new folder hard links to the code of 0.8, so that an upgrade compiles nothing again. Only
-// wazero knows which of the files is the module's.
-func linkSharedCode(dir string) {
-	shared := filepath.Dir(filepath.Dir(dir))
-	names, _ := fs.Glob(os.DirFS(shared), "wazero-*/*")
-	for _, name := range names {
-		link := filepath.Join(dir, name)
-		_ = os.MkdirAll(filepath.Dir(link), 0o700)
-		_ = os.Link(filepath.Join(shared, name), link)
-	}
-}
-
-// deleteSharedCode deletes the stale code that 0.8 and earlier releases keep for all files together.
-func deleteSharedCode(dir string) {
-	entries, _ := os.ReadDir(dir)
-	for _, entry := range entries {
-		isCode := strings.HasPrefix(entry.Name(), "wazero-") || strings.HasPrefix(entry.Name(), "metered-")
-		if isCode && isStale(entry) {
-			_ = os.RemoveAll(filepath.Join(dir, entry.Name()))
-		}
-	}
 }

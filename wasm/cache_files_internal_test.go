@@ -43,33 +43,14 @@ func TestCompiledCodeStaysOnlyWhileAFileNeedsIt(t *testing.T) {
 	third := load("b", "hostile")
 	expect("replaced code", first, false)
 
-	shared, longAgo := filepath.Join(cache, "wasm", "wazero-old"), time.Now().Add(-2*staleCache)
-	check(errors.Join(os.Mkdir(shared, 0o700), os.Remove(filepath.Join(dir, "b"))))
-	for _, code := range []string{second, third, shared} {
+	longAgo := time.Now().Add(-2 * staleCache)
+	check(os.Remove(filepath.Join(dir, "b")))
+	for _, code := range []string{second, third} {
 		check(os.Chtimes(code, longAgo, longAgo))
 	}
 	load("c", "stamp")
 	expect("old code of an existing file", second, true)
 	expect("old code of a deleted file", third, false)
-	expect("old code of an earlier release", shared, false)
-}
-
-func TestEveryModuleFindsTheCodeOfAnEarlierRelease(t *testing.T) {
-	t.Parallel()
-	cache, longAgo := t.TempDir(), time.Now().Add(-2*staleCache)
-	shared := filepath.Join(cache, "wazero-v1")
-	err := errors.Join(os.Mkdir(shared, 0o700), os.WriteFile(filepath.Join(shared, "key"), []byte("code"), 0o600),
-		os.Chtimes(shared, longAgo, longAgo))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, module := range []string{"first", "second"} {
-		dir := filepath.Join(cache, filesCache, module)
-		claimCache(dir, module+".wasm")
-		if code, err := os.ReadFile(filepath.Join(dir, "wazero-v1", "key")); string(code) != "code" {
-			t.Errorf("the %s module finds %q: %v", module, code, err)
-		}
-	}
 }
 
 func TestOnlyStaleCodeThatNoFileClaimsIsDeleted(t *testing.T) {
@@ -77,7 +58,7 @@ func TestOnlyStaleCodeThatNoFileClaimsIsDeleted(t *testing.T) {
 	cache, longAgo := t.TempDir(), time.Now().Add(-2*staleCache)
 	own := filepath.Join(filesCache, "own")
 	kept := map[string]bool{
-		"wazero-new": true, "wazero-old": false, "metered-old": false, "other-old": true, own: true,
+		"other-old": true, own: true,
 		filepath.Join(filesCache, "new"): true, filepath.Join(filesCache, "old"): false,
 	}
 	for name := range kept {
@@ -96,8 +77,6 @@ func TestOnlyStaleCodeThatNoFileClaimsIsDeleted(t *testing.T) {
 		_, err := os.Stat(filepath.Join(cache, name))
 		want(t, name+" is kept", err == nil, isKept)
 	}
-	_, err := os.Stat(filepath.Join(cache, own, "wazero-new"))
-	want(t, "a folder that has code gets no links", errors.Is(err, os.ErrNotExist), true)
 }
 
 func TestCodeOfADeployedModuleIsNotStaleWhileItIsUsed(t *testing.T) {

@@ -38,7 +38,7 @@ func (eb *entryBuilder) isClosed(e *matchEntry, a *Account) bool {
 		return false
 	case eb.from.isLeaf(): // it has its own configuration, and cannot show that a server has written the message
 		return true
-	case e.routed(eb.from): // a server without the option, such as 0.11, passes on whatever its clients publish
+	case e.routed(eb.from): // a server without the option, such as nats-server, passes on whatever its clients publish
 		return !eb.from.peer.peer.ClientEvents
 	}
 	return true

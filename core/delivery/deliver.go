@@ -56,7 +56,6 @@ func (dl *deliverer) deliver(e *matchEntry, m *Message) bool {
 	needsChecks = needsChecks || m.audience != peerproto.Everyone
 	needsChecks = needsChecks || m.phase != nil || m.delegated && e.checksDelegated(m)
 	needsChecks = needsChecks || len(m.queues) > 0 && e.mayNeedRerouting(dl.from, m)
-	needsChecks = needsChecks || e.rewritesHeaders && m.HeaderSize > 0
 	if needsChecks && e.shape != shapeHooked {
 		dl.output.endRun()
 		return dl.deliverEach(e, m).accepted

@@ -54,8 +54,6 @@ type matchEntry struct {
 	returned bool            // for a response that came with a reply prefix, and counts as published here
 	hasPeers bool            // a destination is another server
 
-	rewritesHeaders bool // a destination is a server of 0.11, which gets another header for a retained message
-
 	closed         bool // only servers publish here, so the entry has no receivers; see closed.go
 	command        bool // the subject is that of a command
 	reachesCommand bool // a destination gets the messages as commands

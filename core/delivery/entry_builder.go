@@ -85,7 +85,6 @@ func (eb *entryBuilder) rebuiltCopy(e *matchEntry) *matchEntry {
 
 func (eb *entryBuilder) findDestinations(e *matchEntry, a *Account) {
 	e.checked, e.hooked, e.hooks, e.hookIDs = false, false, nil, nil
-	e.rewritesHeaders = false
 	e.watchesCopies = eb.batch.egressActive()
 	e.command = isCommand(e.subject)
 	e.reachesCommand = e.command
@@ -179,7 +178,6 @@ func (eb *entryBuilder) newDestination(e *matchEntry, sub *Subscription) destina
 	e.reachesCommand = e.reachesCommand || d.command
 	if sub.target.peer != nil {
 		d.prefix, e.hasPeers = e.keepName(eb.appendPeerPrefix(e, e.names, &d, name)), true
-		e.rewritesHeaders = e.rewritesHeaders || sub.target.peer.RetainDigit
 	} else if sub.target.framer == nil {
 		d.prefix = e.keepName(protocol.AppendPrefix(e.names, name, sub.key))
 	}

@@ -31,15 +31,6 @@ func (m *Message) withBlock(block, body []byte) *Message {
 // SetHeader replaces the header block of m, which then has its own memory. An [Observer] may do so in Publishing.
 func (m *Message) SetHeader(block []byte) { *m = *m.withBlock(block, m.Body()) }
 
-// withRetainDigit returns m, or a copy of a retained message for a server of 0.11.
-func (m *Message) withRetainDigit() *Message {
-	block, changed := mqttcopy.WithRetainDigit(m.Header())
-	if !changed {
-		return m
-	}
-	return m.withBlock(block, m.Body())
-}
-
 // WithoutStoredCopy returns m, or a copy of it that MQTT clients get with QoS 0 if m announces a stored copy.
 func (m *Message) WithoutStoredCopy() *Message {
 	if !mqttcopy.Announced(m.Header()) || mqttcopy.IsInternal(m.Subject) {

@@ -25,7 +25,6 @@ type Peer struct {
 	Audiences      bool         // it exchanges stream marks, and frames that name a [peerproto.Audience]
 	Delegated      bool         // it exchanges frames with the mark of [peerproto.AppendDelegated]
 	Reroutes       bool         // it exchanges frames with a [peerproto.Trail]
-	RetainDigit    bool         // it knows only the RETAIN flag of [mqttcopy.WithRetainDigit]
 	ClientEvents   bool         // it can keep its clients from publishing client events
 	ScreensMarks   bool         // it is a leaf node that keeps its clients from marking messages as publications
 	JetStream      bool         // it may have streams that this server's stream directory does not list

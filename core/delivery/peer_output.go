@@ -109,9 +109,6 @@ func (po *peerOutput) stageForPeer(d *destination, m *Message) {
 	if m.kind == verdict.GetResponse && !d.sub.target.peer.MarkedGets {
 		m = po.egress.unmarked(m)
 	}
-	if m.HeaderSize > 0 && d.sub.target.peer.RetainDigit {
-		m = m.withRetainDigit()
-	}
 	if po.tracer.current != nil {
 		if m = po.tracer.traceHop(d, m); m == nil {
 			return

@@ -29,7 +29,7 @@ type answer struct {
 	Agrees bool `json:"agrees"`
 	// Tracks is false for a tenant that the server has not loaded, and so would not update.
 	Tracks bool `json:"tracks"`
-	// Plan is the digest of all its declarations. Release 0.7 omits it, and keeps no stream closed.
+	// Plan is the digest of all its declarations.
 	Plan string `json:"plan,omitempty"`
 }
 

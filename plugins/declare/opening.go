@@ -22,16 +22,6 @@ func (d *declaration) needsFirst(consumer *declaration) bool {
 	return skipsEarlier || d.config.Retention == api.InterestRetention
 }
 
-// awaitsUpgrade reports whether a missing stream must be created closed, and might be led by a server that would open
-// it at once. A tenant's login waits for the consumers, so only copying could precede them.
-func (r *reconciler) awaitsUpgrade(ctx context.Context, stream *object) bool {
-	if !stream.needsConsumersFirst() || r.isTenant && len(stream.config.Origins()) == 0 {
-		return false
-	}
-	p, _ := r.round.service.pollPeers(ctx, r.account, stream.declaration) // without members, the creation fails too
-	return slices.Contains(p.plans, "")
-}
-
 // intakeFields decide which messages a stream gets and keeps, or refer to their subjects.
 var intakeFields = []string{"subjects", "sources", "mirror", "subject_transform", "republish", "retention"}
 

@@ -152,9 +152,6 @@ func (r *reconciler) createMissing(ctx context.Context, o *object) {
 		o.existed = false
 	case o.existed && mode < apply:
 		o.set(missing, "it was deleted")
-	case r.awaitsUpgrade(ctx, o):
-		o.existed = false
-		o.set(waiting, "a server older than 0.8 would let it drop messages before its consumers exist")
 	case mode != inspect:
 		o.existed = false
 		config := o.over(o.defaults)

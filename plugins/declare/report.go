@@ -46,8 +46,7 @@ func (s *service) noteExistenceLocked(account string, objects []object) {
 	stream := objects[0]
 	for _, o := range objects {
 		isHidden := o.state == unknown || o.state == migrating
-		awaitsUpgrade := o.state == waiting // which failing health checks would stop
-		if o.state != closed && (o.existed || awaitsUpgrade || stream.existed && isHidden) {
+		if o.state != closed && (o.existed || stream.existed && isHidden) {
 			delete(s.awaited, account+"/"+o.name())
 		}
 	}

@@ -114,7 +114,7 @@ func (c *cluster) undoCreate(ctx context.Context, a *meta.Assignment, cause erro
 type readyRequest struct {
 	Version  uint64 `json:"version"`
 	Revision uint64 `json:"revision"`
-	// Flush makes the leader wait until all servers have its subscriptions. Releases up to 0.9 do not know it.
+	// Flush makes the leader wait until all servers have its subscriptions.
 	Flush bool `json:"flush,omitempty"`
 	// ForQueue says that a leader queue asks, whose messages must follow those that the stream keeps.
 	ForQueue bool `json:"for_queue,omitempty"`

@@ -82,7 +82,7 @@ func (c *cluster) needsClockOf(server string) bool {
 	return !known || c.js.env.Now()-last.at >= int64(clockInterval)
 }
 
-// readClock ignores a response that is too slow to tell the time. A server of an earlier release gives none.
+// readClock ignores a response that is too slow to tell the time.
 func (c *cluster) readClock(ctx context.Context, server string) {
 	ctx, cancel := context.WithTimeout(ctx, timebase.MaxSkew)
 	defer cancel()

@@ -12,8 +12,8 @@ import (
 	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 )
 
-// A stream that keeps publishes tells all servers to queue their clients' further ones. A server that misses this, or
-// runs release 0.11, goes on sending them, and the stream keeps those too.
+// A stream that keeps publishes tells all servers to queue their clients' further ones. A server that misses this
+// goes on sending them, and the stream keeps those too.
 
 const (
 	// stopRenewal is how often a stream repeats that its store has failed.

@@ -139,7 +139,7 @@ func (x *markExchange) fetch(ctx context.Context) (highwater.Marks, error) {
 		calls.Go(func() { bodies[i], errs[i] = t.Call(ctx, server, marksFetchMethod, nil) })
 	}
 	calls.Wait()
-	answered := func(err error) bool { return err == nil || errors.Is(err, transport.ErrNotSent) } // an older release
+	answered := func(err error) bool { return err == nil || errors.Is(err, transport.ErrNotSent) } // it may be starting
 	if len(peers) > 0 && !slices.ContainsFunc(errs, answered) {
 		return nil, fmt.Errorf("server %s: %w", peers[0], errs[0])
 	}

@@ -37,9 +37,6 @@ func (p pluginControl) gather(ctx context.Context, verb string, r observe.Reques
 	if err != nil {
 		return nil, err
 	}
-	for i := range reports { // a server of an older version ignores the tenant
-		reports[i].Plugins = ownedBy(r.Tenant, reports[i].Plugins)
-	}
 	reports = append(reports, own)
 	hasPlugin := func(r observe.Report) bool { return r.Found || len(r.Plugins) > 0 }
 	if r.Tenant != "" && !slices.ContainsFunc(reports, hasPlugin) { // a removed account may still have transforms
@@ -165,14 +162,11 @@ func (n *Node) serverRequester() *requester.Requester {
 
 func decodeReport(server, id string, body []byte) observe.Report {
 	var response struct {
-		Data  json.RawMessage
+		Data  observe.Report
 		Error *struct{ Description string }
 	}
-	var report observe.Report
 	err := json.Unmarshal(body, &response)
-	if err == nil {
-		report, err = observe.DecodeReport(response.Data)
-	}
+	report := response.Data
 	if err != nil {
 		report = observe.Report{Error: "invalid response: " + err.Error()}
 	} else if response.Error != nil {

@@ -14,9 +14,6 @@ func (p pluginControl) quarantineRequest(r observe.Request) observe.Request {
 		total = observe.MaxTenantQuarantineBytes
 	}
 	r.MaxBytes = total / (len(p.routedServers()) + 1)
-	if r.Name != "" {
-		r.Name = transformName(r) // a server of an older version ignores the tenant
-	}
 	return r
 }
 

@@ -20,7 +20,7 @@ const sessionTimeout = 15 * time.Second
 
 // ErrNotServed means that the server offers the user no such request.
 var ErrNotServed error = admin.NotServedError("no response: use the admin socket, a user of the system account, or " +
-	"one of an account that the deployments block lists; older servers lack this request")
+	"one of an account that the deployments block lists")
 
 // Session sends a series of requests over the admin socket, as a user of the system account, or as a tenant.
 // It is not safe for concurrent use.

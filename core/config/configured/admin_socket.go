@@ -98,9 +98,6 @@ func checkServer(ctx context.Context, file, socket string) error {
 	defer cancel()
 	var origin admin.Origin
 	err := admin.Socket(socket).Exchange(ctx, admin.AskOrigin.Name(), nil, &origin)
-	if errors.Is(err, admin.ErrOlderRelease) {
-		return nil
-	}
 	if err != nil {
 		return fmt.Errorf("asking a server for the origin of its configuration: %w", err)
 	}

@@ -63,21 +63,6 @@ func KeepQoS(announced, block []byte) []byte {
 	return Reannounce(header.AppendSet(nil, block, pubField, header.Get(announced, pubField)))
 }
 
-// WithRetainDigit returns the block of a retained message with its PUBLISH flags as a second digit after the QoS, which
-// is how 0.11 recognizes it. Any other block, and one that has the digit, is unchanged.
-func WithRetainDigit(block []byte) (result []byte, changed bool) {
-	qos := header.Get(block, pubField)
-	if len(qos) != 1 || qos[0] < '0' || qos[0] > '2' || !header.Has(block, retainField) {
-		return block, false
-	}
-	flags := '0' + ((qos[0]-'0')<<1 | 1)
-	if header.HasPrefix(block, pubStart+string(qos)) { // this exact form announces a stored copy
-		const afterQoS = len(pubStart) + 1
-		return slices.Concat(block[:afterQoS], []byte{flags}, block[afterQoS:]), true
-	}
-	return header.AppendSet(nil, block, pubField, []byte{qos[0], flags}), true
-}
-
 // QualifyID returns a stored copy's block with a domain added to the ID that nats-server gives a QoS 2 message. That
 // ID is a sequence of its own domain's stream, so the streams of other domains would take it for a duplicate.
 func QualifyID(block []byte, domain string) []byte {

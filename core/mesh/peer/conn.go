@@ -181,7 +181,6 @@ func (c *Conn) Establish(r Remote) {
 		Audiences: r.Extensions.Audiences && r.leaf == nil, Delegated: r.Extensions.Delegated,
 		Reroutes: r.Extensions.Reroutes, IsSystem: c.host.dispatcher.IsSystemName, Routes: r.Routes,
 		ClientEvents: r.Extensions.ClientEvents, ScreensMarks: r.Extensions.ScreensMarks,
-		RetainDigit: r.Extensions != (peerproto.Extensions{}) && !r.Extensions.RetainField, // nats-server has neither
 	}
 	p.Replicates.Store(r.Replicates)
 	p.SetLimits(r.Limits)

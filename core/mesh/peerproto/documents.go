@@ -87,7 +87,7 @@ type Extensions struct {
 	Audiences  bool `json:"stream_marks,omitempty"` // see Audience and ToStreamMark
 	Delegated  bool `json:"delegated,omitempty"`    // see AppendDelegated
 	Reroutes   bool `json:"reroutes,omitempty"`     // see Trail
-	// RetainField is set by a server that reads the RETAIN flag of an MQTT message from the field Nmqtt-Retain.
+	// Until 0.14. Without RetainField, release 0.12 rewrites the header of retained MQTT messages for this server.
 	RetainField bool `json:"retain_field,omitempty"`
 	// ClientEvents is set by a route or gateway that has the option client_events, and so can close their subjects.
 	ClientEvents bool `json:"client_events,omitempty"`

@@ -121,7 +121,7 @@ func FindByProcess(ctx context.Context, pid int) string {
 }
 
 // RunningOrigins describes the daemons with a configuration file that this user can reach, and that respond before ctx
-// ends. Releases before 0.9 do not report their file.
+// ends.
 func RunningOrigins(ctx context.Context) []Origin {
 	sockets := listening(ctx, clientFolders(""), func([]string) bool { return true })
 	origins := make([]Origin, len(sockets))

@@ -13,7 +13,7 @@ var AskOrigin = Define[struct{}, Origin](ConfigOrigin)
 type Origin struct {
 	// File is an absolute path, or empty.
 	File string `json:"file,omitempty"`
-	// Port is that for clients. It is 0 if the server has none, or runs a release before 0.11.
+	// Port is that for clients. It is 0 if the server has none.
 	Port int `json:"port,omitempty"`
 	// Variables has the [HashVariable] of each variable that the server has looked up.
 	Variables map[string]string `json:"variables,omitempty"`

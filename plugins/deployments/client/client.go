@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -67,10 +66,6 @@ func (c *Client) RemoveAll(ctx context.Context, owner string) ([]api.Result, err
 	response, err := c.requestJSON(ctx, api.RemoveSubject, api.Request{Owner: owner, All: true})
 	if errors.As(err, new(lostError)) {
 		return nil, &api.Error{Code: api.Unknown, Description: err.Error() + "; repeat the removal to complete it"}
-	}
-	if response.Error != nil && strings.HasPrefix(response.Error.Description, `"" is not a valid name`) {
-		text := "the server is too old to remove all transforms: upgrade it to 0.11, or connect to another one"
-		return nil, &api.Error{Code: api.Invalid, Description: text}
 	}
 	return response.Removed, err
 }

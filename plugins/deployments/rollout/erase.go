@@ -43,7 +43,7 @@ func (m *Manager) announceErasure(ctx context.Context, q Request) error {
 	c := &coordinator{Manager: m, Request: q}
 	online, _ := c.members()
 	for _, o := range c.callAll(ctx, online, c.request(stepErased)) {
-		if o.lost { // any other error is from release 0.10, which keeps the lines until its upgrade
+		if o.err != nil {
 			return o.err
 		}
 	}

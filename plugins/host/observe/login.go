@@ -69,11 +69,11 @@ type LoginTrace struct {
 	Outage  bool    `json:"outage,omitempty"`
 	// Warning says how a real connection would differ.
 	Warning string `json:"warning,omitempty"`
-	// TriesKeys is false for a server of 0.8 or earlier, which ignores nkeys, JWTs and certificates.
-	TriesKeys bool `json:"tries_keys,omitempty"`
-	// TriesOperations is false for a server of 0.10 or earlier, which ignores operations and the client ID.
-	TriesOperations bool       `json:"tries_operations,omitempty"`
-	Decisions       []Decision `json:"decisions,omitempty"`
+	// Until 0.14. TriesKeys and TriesOperations are always set, since the commands of 0.12 fail without them.
+	TriesKeys       bool `json:"tries_keys,omitempty"`
+	TriesOperations bool `json:"tries_operations,omitempty"`
+
+	Decisions []Decision `json:"decisions,omitempty"`
 }
 
 // LoginEntry is the answer of one entry of the chain.

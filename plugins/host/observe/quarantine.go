@@ -1,8 +1,6 @@
 package observe
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -63,24 +61,4 @@ func (r *Response) QuarantineWarnings() []string {
 		}
 	}
 	return warnings
-}
-
-// IsBareQuarantine reports whether the data of a response is a list of [Quarantined]. An older server responds with
-// that in any scope.
-func IsBareQuarantine(data json.RawMessage) bool {
-	return bytes.HasPrefix(bytes.TrimSpace(data), []byte("["))
-}
-
-// DecodeReport decodes the data of a response in the scope Server.
-func DecodeReport(data json.RawMessage) (r Report, err error) {
-	switch {
-	case len(data) == 0:
-	case IsBareQuarantine(data):
-		r.Found = true
-		r.Unfiltered = true
-		err = json.Unmarshal(data, &r.Quarantined)
-	default:
-		err = json.Unmarshal(data, &r)
-	}
-	return r, err
 }

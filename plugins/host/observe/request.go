@@ -94,9 +94,8 @@ type Report struct {
 	Lines   []LogLine `json:"lines,omitempty"`
 	Cursor  uint64    `json:"cursor,omitempty"`
 	Samples []Sample  `json:"samples,omitempty"`
-	// Quarantined is oldest first. Unfiltered is set if an older server has sent it, which knows no tenant's rights.
+	// Quarantined is oldest first.
 	Quarantined []Quarantined `json:"quarantined,omitempty"`
-	Unfiltered  bool          `json:"-"`
 	// Lost counts the lines that were overwritten before they were asked for, or the quarantined messages that did not
 	// fit into the report.
 	Lost uint64 `json:"lost,omitempty"`
@@ -108,9 +107,7 @@ type Report struct {
 func (r *Report) Withhold(visible func(*Sample) bool) {
 	r.Withheld += withhold(&r.Samples, visible)
 	before := len(r.Quarantined)
-	r.Quarantined = slices.DeleteFunc(r.Quarantined, func(q Quarantined) bool {
-		return r.Unfiltered || !visible(q.Sample())
-	})
+	r.Quarantined = slices.DeleteFunc(r.Quarantined, func(q Quarantined) bool { return !visible(q.Sample()) })
 	r.Withheld += before - len(r.Quarantined)
 }
 

@@ -253,12 +253,6 @@ func (w *archiveWriter) addConsumer(item *archive.Item) error {
 	// nats-server starts a consumer before the stream's first message, and silently drops a state that is behind that.
 	c.State.Delivered.Stream = max(c.State.Delivered.Stream, w.first-1)
 	c.State.AckFloor.Stream = max(c.State.AckFloor.Stream, w.first-1)
-	// A snapshot of Trellis 0.11 moves a consumer back to the stream's end if it waits for a later start. A cluster of
-	// nats-server would deliver from there on.
-	if planned.Delivered.Stream > w.stream.original.stream.State.LastSeq && c.State.Delivered.Consumer == 0 {
-		c.State.Delivered.Stream = planned.Delivered.Stream
-		c.State.AckFloor.Stream = planned.Delivered.Stream
-	}
 	maps.DeleteFunc(c.State.Pending, func(seq uint64, _ json.RawMessage) bool { return seq < w.first })
 	document, err := json.Marshal(&c)
 	if err != nil {

@@ -113,7 +113,7 @@ type Report struct {
 	UnansweredRoutes int `json:"unanswered_routes,omitempty"`
 	// Refusals are the routes whose handshake keeps failing.
 	Refusals []RouteRefusal `json:"refusals,omitempty"`
-	// Mesh is nil without a cluster block. Releases up to 0.11 set neither it nor ChecksWarnings.
+	// Mesh is nil without a cluster block. ChecksWarnings is false while the server starts.
 	Mesh           *Mesh `json:"mesh,omitempty"`
 	ChecksWarnings bool  `json:"checks_warnings,omitempty"`
 }

@@ -70,13 +70,13 @@ func (e *Evidence) missingRoutes() (findings []Finding) {
 	return findings
 }
 
-// uncheckedServers notes those that have reported, but know no warnings.
+// uncheckedServers notes those that have reported, but have not looked for warnings.
 func (e *Evidence) uncheckedServers() (findings []Finding) {
 	for _, r := range e.Reports[1:] {
 		if r.Failure == nil && !r.ChecksWarnings {
 			findings = append(findings, Finding{Name: ServerName(r.Server),
 				State:   diagnosis.Serving,
-				Summary: "was not checked for warnings: it runs an older release, or is starting"})
+				Summary: "was not checked for warnings: it is starting"})
 		}
 	}
 	return findings

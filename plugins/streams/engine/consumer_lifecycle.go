@@ -345,9 +345,6 @@ func (c *Consumer) refilterLocked() {
 	if keepsSome {
 		s.consumers.refiltered.add(c)
 	}
-	if keepsSome && interest {
-		s.documentDue = true // see streamDocument.protectCopies
-	}
 }
 
 // Reset forgets all deliveries, makes seq the next message to deliver, and returns when that is durable. seq may lie

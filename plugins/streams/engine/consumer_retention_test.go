@@ -2,12 +2,10 @@ package engine_test
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/streams/engine"
-	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // In a work queue a message goes with its acknowledgement and stays otherwise, for another consumer too.
@@ -175,8 +173,7 @@ func TestDeadLetters(t *testing.T) {
 	})
 }
 
-// Release 0.11 reads RescuedTo, and then keeps the forward. This release still removes what nobody holds.
-func TestForwardOutsideOfItsFilterIsMarkedOnlyForEarlierReleases(t *testing.T) {
+func TestForwardOutsideOfItsFilterIsKeptAcrossARestart(t *testing.T) {
 	t.Parallel()
 	h := newFixture(t, "memory", engine.Settings{Retention: engine.Interest})
 	h.consumer("volatile", engine.ConsumerSettings{Volatile: true})
@@ -186,14 +183,6 @@ func TestForwardOutsideOfItsFilterIsMarkedOnlyForEarlierReleases(t *testing.T) {
 	edited := engine.ConsumerSettings{Filters: []string{"b"}, FormerFilters: []string{"a"}}
 	if err := c.Update(t.Context(), edited, nil); err != nil {
 		t.Fatal(err)
-	}
-	var stored struct{ RescuedTo uint64 }
-	session, _ := h.stores["main"].Session()
-	err := storage.EachDocument(t.Context(), session, func(d *storage.Document) error {
-		return json.Unmarshal(d.Value, &stored)
-	})
-	if _, closing := session.Close(t.Context()); err != nil || closing != nil || stored.RescuedTo != 2 {
-		t.Errorf("the mark is %d: %v, %v", stored.RescuedTo, err, closing)
 	}
 	h.restart()
 	if h.has(1) || !h.has(2) {

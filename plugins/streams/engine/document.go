@@ -32,7 +32,7 @@ type streamDocument struct {
 	UndeclaredDrops seqset.Set     `json:",omitempty"`
 	PendingPurges   []pendingPurge `json:",omitempty"`
 	RescuedTo       uint64         `json:",omitempty"` // see Replica.markRescued
-	// TrueRescuedTo replaces RescuedTo if that was raised for earlier releases; see protectCopies.
+	// TrueRescuedTo replaces RescuedTo in the documents of release 0.12, which may have raised that. It is only read.
 	TrueRescuedTo *uint64 `json:",omitempty"`
 
 	Timeline timeline.Timeline `json:",omitzero"`
@@ -40,17 +40,7 @@ type streamDocument struct {
 	Listed   bool              `json:",omitempty"` // see fork.Service.MarkListed; a stream that serves again omits it
 }
 
-// protectCopies keeps releases up to 0.11 from removing the messages up to seq when they load or lead the stream. They
-// do not know that a consumer holds a forward or a dead letter outside of its filters. So they would remove it from an
-// interest stream, and crash if they report that before the stream has a frontend. But they spare rescued messages.
-func (d *streamDocument) protectCopies(seq uint64) {
-	if seq > d.RescuedTo {
-		d.TrueRescuedTo = new(d.RescuedTo)
-		d.RescuedTo = seq
-	}
-}
-
-// rescuedTo returns RescuedTo as it was before protectCopies.
+// rescuedTo returns the end of the rescued messages.
 func (d *streamDocument) rescuedTo() uint64 {
 	if d.TrueRescuedTo != nil {
 		return *d.TrueRescuedTo
@@ -110,7 +100,6 @@ func (s *Stream) saveDocumentLocked(wb *writeBatch) {
 		Timeline:        s.timeline,
 		Epochs:          s.epochs,
 	}
-	document.protectCopies(s.consumers.lastRefilteredCopyLocked())
 	for len(document.Epochs) > 0 && checkDocument(&s.store.limits, nil, document) != nil {
 		document.Epochs = document.Epochs[(len(document.Epochs)+1)/2:] // they must not stop the stream
 	}

@@ -52,21 +52,6 @@ func (cs *consumerSet) heldByRefilteredLocked(seq uint64) bool {
 	return false
 }
 
-// lastRefilteredCopyLocked returns the highest sequence for which heldByRefilteredLocked is true, or 0.
-func (cs *consumerSet) lastRefilteredCopyLocked() (last uint64) {
-	if cs.stream.settings.Retention != Interest {
-		return 0
-	}
-	for c := range cs.refiltered {
-		for d := range c.acks.Unacked {
-			if c.isBeingCopiedLocked(d) {
-				last = max(last, d.Seq)
-			}
-		}
-	}
-	return last
-}
-
 // holdsLocked reports whether the consumer still needs a message that its filter matches.
 func (c *Consumer) holdsLocked(m index.Message) bool {
 	if m.Seq >= c.acks.Next() {

@@ -9,7 +9,7 @@ import (
 
 // These extend the request for a backup on the admin socket.
 const (
-	// AllParameter is the query parameter that asks for the whole server. Releases before 0.9 ignore it.
+	// AllParameter is the query parameter that asks for the whole server.
 	AllParameter = "all"
 	// SizeHeader holds the approximate size of such a backup, in bytes.
 	SizeHeader = "Trellis-Size"

@@ -58,8 +58,7 @@ func (a *attempt) followed(status Status, reports []Report) Status {
 }
 
 func (r *Report) lacksMove() bool {
-	hasSource := r.HasSource || r.Contents != nil && r.Contents.Configured // release 0.7 sends only the latter
-	return hasSource && r.Status == nil
+	return r.HasSource && r.Status == nil
 }
 
 // coordinatorOf returns the first server that has both the move and its source, or nil.

@@ -21,7 +21,7 @@ type InspectRequest struct {
 type Inspection struct {
 	Stores []StoreContents `json:"stores"`
 	Failed []string        `json:"failed,omitempty"` // the configured stores that cannot be read
-	// Disks tells a command how much room the server needs. Releases before 0.10 leave it out.
+	// Disks tells a command how much room the server needs.
 	Disks headroom.Disks `json:"disks,omitempty"`
 }
 

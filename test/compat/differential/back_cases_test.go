@@ -2,7 +2,6 @@ package differential
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -639,18 +638,6 @@ func (j *wayBack) resume(id string) *mqtt.Client {
 		j.Fatalf("the session is not resumed: %v", ack)
 	}
 	return device
-}
-
-// The snapshots of 0.11 lack the position of such a consumer.
-func TestBackFromTheReleaseKeepsAStartBeyondTheEnd(t *testing.T) {
-	t.Parallel()
-	released := os.Getenv("TRELLIS_TEST_RELEASED")
-	if released == "" {
-		t.Skip("NOT TESTED: TRELLIS_TEST_RELEASED does not name the program of release 0.11")
-	}
-	c := startBeyondTheEnd(true)
-	c.program = released
-	c.run(t)
 }
 
 func TestBackNamesTheRemedyForALimitOfConsumersThatItCouldNotSee(t *testing.T) {

@@ -21,8 +21,8 @@ type backCase struct {
 	common, trellis, reference string // settings of both programs, and of each
 	toCluster                  bool   // with three replicas; its servers do not get those settings
 	fromCluster                bool   // likewise
-	program                    string // of Trellis, if it is not the one under test
-	keep                       func(j *wayBack)
+
+	keep func(j *wayBack)
 	// named has the texts with which the dry run refuses. It is empty if the dry run passes.
 	named []string
 	// remedy does what the dry run has advised. It is nil if the stream has to stay behind.
@@ -43,7 +43,7 @@ func (c backCase) start(t *testing.T) *wayBack {
 	if c.fromCluster {
 		j.old = startSites(newClusterSites(t), server.Binary(t))[0]
 	} else {
-		j.old = server.Start(t, server.Options{Program: c.program, Config: backConfig(c.common + c.trellis)})
+		j.old = server.Start(t, server.Options{Config: backConfig(c.common + c.trellis)})
 	}
 	if c.toCluster {
 		j.new = startSites(newClusterSites(t), referenceBinary)[0]

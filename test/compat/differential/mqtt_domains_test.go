@@ -2,7 +2,6 @@ package differential
 
 import (
 	"fmt"
-	"os"
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/freeport"
@@ -166,38 +165,5 @@ func TestMQTTClientsOfHubAndLeafShareOneJetStream(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-func TestMQTTStateThatTheReleaseHasStoredAcrossDomainsIsFound(t *testing.T) {
-	t.Parallel()
-	released := os.Getenv("TRELLIS_TEST_RELEASE_0_9")
-	if released == "" {
-		t.Skip("NOT TESTED: TRELLIS_TEST_RELEASE_0_9 does not name the program of release 0.9")
-	}
-	for _, c := range domainCases() {
-		if c.leafSetting != emptyDefaultDomain || c.leafJetStream == "disabled" {
-			continue
-		}
-		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			t.Parallel()
-			s := newDomainSites(t, c)
-			s.start(released, released)
-			s.store(s.inOrder()[0], "first")
-			firstDomain := map[bool]string{true: c.leafDomain, false: c.hubDomain}[c.leafFirst]
-			admitsSecond := firstDomain == ""
-			if admitsSecond {
-				s.store(s.inOrder()[1], "second")
-			}
-			s.leaf.Stop()
-			s.hub.Stop()
-
-			s.start(server.Binary(t), server.Binary(t))
-			if !admitsSecond {
-				s.store(s.inOrder()[1], "second")
-			}
-			s.find(s.inOrder()[1], "second")
-			s.find(s.inOrder()[0], "first")
-		})
 	}
 }

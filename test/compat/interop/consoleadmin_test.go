@@ -41,7 +41,7 @@ func TestConsoleOfAnAdministratorInChromium(t *testing.T) {
 	})
 }
 
-// adminSite is a cluster in the middle of an upgrade. The console is on n1, n2 runs release 0.10, and n3 is down.
+// adminSite is a cluster with troubles. The console is on n1, and n3 is down.
 type adminSite struct {
 	loginSite
 	traced []*nats.Subscription // which no message may reach
@@ -50,10 +50,6 @@ type adminSite struct {
 const slowScript = `export default (msg) => { let n = 0; for (let i = 0; i < 300000; i++) n += i; }`
 
 func prepareAdminSite(t *testing.T) *adminSite {
-	released := os.Getenv("TRELLIS_TEST_RELEASED")
-	if released == "" {
-		t.Skip("runs with the program of release 0.10 in TRELLIS_TEST_RELEASED")
-	}
 	s := &adminSite{consoleSite: &consoleSite{
 		t: t, options: map[string]server.Options{}, servers: map[string]*server.Server{}, urls: map[string]string{},
 	}}
@@ -68,9 +64,6 @@ func prepareAdminSite(t *testing.T) *adminSite {
 		s.urls[name+"-own"] = "http://" + own
 		options := server.Options{Dir: t.TempDir(), Listen: freeport.Addr(t), Config: fmt.Sprintf(adminSiteConfig,
 			name, monitor, own, route, strings.Join(routes, `", "nats://`), deadBackend, script)}
-		if name == "n2" {
-			options.Program = released
-		}
 		s.options[name] = options
 	}
 	monitor := freeport.Addr(t)

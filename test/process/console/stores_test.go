@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -137,17 +136,4 @@ func TestStoreInTroubleHasTheAdviceOfDoctor(t *testing.T) {
 	equal(t, "store", problems[0].Store, "main")
 	equal(t, "advice", problems[0].Advice, advice["store:main"])
 	admin.get(serversWithStores).ok("waits for its object store", "Check the object store")
-}
-
-func TestRollingUpgradeListsTheStoresOfUpgradedServers(t *testing.T) {
-	t.Parallel()
-	released := os.Getenv("TRELLIS_TEST_FORMAT4")
-	if released == "" {
-		t.Skip("runs with a release of format 4, which does not serve STOREZ, in TRELLIS_TEST_FORMAT4")
-	}
-	n1, _ := startPair(t, released)
-	rows := storesByServer(n1.login("admin"), 2)
-	equal(t, "stores of n1", len(rows["n1"].Stores), 2)
-	equal(t, "stores of n2", len(rows["n2"].Stores), 0)
-	equal(t, "warning", rows["n2"].Warning, "The stores are unknown: offline, or its version does not serve STOREZ")
 }

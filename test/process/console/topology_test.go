@@ -94,7 +94,7 @@ func TestEveryServerShowsTheStreamsOfASuperCluster(t *testing.T) {
 	}
 }
 
-// The responder stands in for a server of an earlier release, which refuses or ignores unknown members.
+// The responder stands in for a server such as nats-server, which refuses or ignores unknown members.
 func TestStreamsAreSearchedIfTheirServerCannotSelectNames(t *testing.T) {
 	t.Parallel()
 	s := start(t, accountsWith("", "")+loginOn)

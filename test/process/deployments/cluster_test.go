@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -387,45 +386,5 @@ func TestRollingUpgradeKeepsAndChangesDeployments(t *testing.T) {
 		expectVersion(t, fmt.Sprint(i+1), all...)
 		all[1].as("app").deploy(stamp(i+2), wasm)
 		expectVersion(t, fmt.Sprint(i+2), all...)
-	}
-}
-
-func TestRollingUpgradeAcknowledgesNoSplitThatAnEarlierVersionWouldStore(t *testing.T) {
-	t.Parallel()
-	released := os.Getenv("TRELLIS_TEST_FORMAT4")
-	if released == "" {
-		t.Skip("runs with the first release of format 4, which cannot store a split, in TRELLIS_TEST_FORMAT4")
-	}
-	all := newCluster(t, 2, jetStream+block)
-	old, upgraded := all[0], all[1]
-	old.options.Program = released
-	old.options.Config += "server_tags: [old]\n"
-	path := filepath.Join(t.TempDir(), "split.js")
-	check(t, os.WriteFile(path, script(t, "return o.map(json => ({ json }))"), 0o600))
-	upgraded.options.Config += fmt.Sprintf(`transforms: [{ name: s, script: %q, on: publish, subjects: "p.*" }]`, path)
-	start(all...)
-	awaitMembers(all...)
-	app := upgraded.as("app").conn
-	js, err := app.JetStream(nats.MaxWait(server.Patience))
-	check(t, err)
-	_, err = old.as("app").conn.Subscribe("p.service", func(m *nats.Msg) { _ = m.Respond(m.Data) })
-	check(t, err)
-	poll.Until(t, func() error {
-		placement := &nats.Placement{Tags: []string{"old"}}
-		_, err := js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"p.stored"}, Placement: placement})
-		return err
-	})
-	awaitMembers(all...)
-	for subject, want := range map[string]string{"p.stored": "cannot store them together", "p.service": "71"} {
-		poll.Until(t, func() error {
-			m, err := app.Request(subject, []byte("[71,72]"), server.Patience)
-			if err == nil && !strings.Contains(m.Header.Get("Description")+string(m.Data), want) {
-				t.Errorf("%s: got %q with %v", subject, m.Data, m.Header)
-			}
-			return err
-		})
-	}
-	if ack, err := js.Publish("p.stored", []byte("[1]")); err != nil || ack.Sequence != 1 {
-		t.Errorf("a message that is not split gets %+v, %v", ack, err)
 	}
 }

@@ -5,7 +5,6 @@ package deployments
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -127,20 +126,4 @@ func TestLargeQuarantineIsCutToItsLatestMessages(t *testing.T) {
 	}
 	all[0].expectQuarantine("sys", "APP/check", want)
 	all[0].expectQuarantine("app", "check", want[2:], "server n2: 2 left out")
-}
-
-func TestRollingUpgradeShowsNoTenantTheQuarantineOfAnOlderServer(t *testing.T) {
-	t.Parallel()
-	all := newCluster(t, 2, jetStream+block)
-	all[1].options.Program = os.Getenv("TRELLIS_TEST_RELEASED")
-	if all[1].options.Program == "" {
-		t.Skip("runs with the program of the last release in TRELLIS_TEST_RELEASED")
-	}
-	start(all...)
-	awaitMembers(all...)
-	all[0].as("app").deploy(failingRule("publish", "orders.>"), nil)
-	all[1].as("app").pass("orders.new", "no JSON")
-	all[0].expectQuarantine("sys", "APP/check", []string{"n2 orders.new no JSON"})
-	all[1].expectQuarantine("sys", "APP/check", []string{" orders.new no JSON"})
-	all[0].expectQuarantine("app", "check", nil, "server n2: ")
 }

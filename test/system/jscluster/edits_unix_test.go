@@ -3,33 +3,15 @@
 package jscluster
 
 import (
-	"os"
-	"os/exec"
-	"regexp"
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-// releaseSince011 returns the program of the last release, and skips the test for one before 0.11.
-func releaseSince011(t *testing.T) string {
-	t.Helper()
-	released := os.Getenv(releasedVariable)
-	if released == "" {
-		t.Skipf("runs with the program of the last release in %s", releasedVariable)
-	}
-	version, err := exec.Command(released, "-v").Output()
-	check(t, err)
-	if regexp.MustCompile(`trellis: v0\.(\d|10)\.`).Match(version) {
-		t.Skip("runs with release 0.11 or a later one")
-	}
-	return released
-}
-
 func TestRollingUpgradeGoesBackWithForwardsOutsideOfTheFilter(t *testing.T) {
 	t.Parallel()
-	released := releaseSince011(t)
+	released := lastRelease(t)
 	options := server.Options{Dir: t.TempDir(), Config: "jetstream { store_dir: js }\n" + accounts}
 	s := server.Start(t, options)
 	e := &editor{client: dial(t, s.URL(""), "app"), replicas: 1, prepare: func(string) {}}
@@ -45,7 +27,7 @@ func TestRollingUpgradeGoesBackWithForwardsOutsideOfTheFilter(t *testing.T) {
 // The current program makes each edit. Servers of the last release follow it, and lead the stream afterwards.
 func TestRollingUpgradeKeepsEveryMessageThroughEditsAndRestores(t *testing.T) {
 	t.Parallel()
-	all := startProgram(t, 3, releaseSince011(t))
+	all := startProgram(t, 3, lastRelease(t))
 	current, old := all[0], all[1]
 	current.Stop()
 	current.options.Program = ""

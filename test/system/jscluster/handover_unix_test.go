@@ -4,7 +4,6 @@ package jscluster
 
 import (
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
@@ -15,10 +14,7 @@ import (
 
 func TestRollingUpgradeHandsOverWithoutLossBesideAndToTheLastRelease(t *testing.T) {
 	t.Parallel()
-	released := os.Getenv(releasedVariable)
-	if released == "" {
-		t.Skipf("runs with the program of the last release in %s", releasedVariable)
-	}
+	released := lastRelease(t)
 	all := startProgram(t, 3, released)
 	for _, p := range all[:2] {
 		p.Stop()

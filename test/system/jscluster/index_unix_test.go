@@ -199,10 +199,7 @@ func TestBucketKeepsTheHistoryOfKeysInIndexPages(t *testing.T) {
 
 func TestRollingUpgradeKeepsALongStream(t *testing.T) {
 	t.Parallel()
-	released := os.Getenv(releasedVariable)
-	if released == "" {
-		t.Skipf("runs with the program of the last release in %s", releasedVariable)
-	}
+	released := lastRelease(t)
 	const current = ""
 	all := startProgram(t, 3, released)
 	app := all[2].connect("app")

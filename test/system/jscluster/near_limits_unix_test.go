@@ -5,7 +5,6 @@ package jscluster
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
@@ -74,10 +73,7 @@ func (c *client) awaitAccountFull(stream string, size int) {
 
 func TestRollingUpgradeNearLimits(t *testing.T) {
 	t.Parallel()
-	released := os.Getenv(releasedVariable)
-	if released == "" {
-		t.Skipf("runs with the program of the last release in %s", releasedVariable)
-	}
+	released := lastRelease(t)
 	for name, oldLeads := range map[string]bool{"old leader": true, "old follower": false} {
 		t.Run(name, func(t *testing.T) {
 			c := startMixed(t, released, oldLeads)

@@ -300,44 +300,6 @@ func TestDoctorLetsAStoppedMemberServeItsReplicasAlone(t *testing.T) {
 	})
 }
 
-// startWithOlderRelease starts a cluster whose last server does not know the request that compares copies.
-func (c *cluster) startWithOlderRelease() {
-	older := c.Servers[len(c.Servers)-1]
-	older.Start()
-	older.Replication().Transport.Handle("stream.unassigned", nil)
-	for _, s := range c.except(older.Name) {
-		s.Start()
-	}
-}
-
-func TestRestoredStreamWithOneReplicaDoesNotWaitForAnOlderRelease(t *testing.T) {
-	vnet.Test(t, func(t *testing.T) {
-		c := startCluster(t, 3)
-		app := connect(t, c.Servers[0], "app")
-		app.create("ONE", 1, on("n1"))
-		app.publish("ONE", 1, 3)
-		c.newMachines(3, backupOf(t, c.Servers[0]))
-		c.startWithOlderRelease()
-		doctorOf(t, c.Servers[0]).awaitWell()
-		app = connect(t, c.Servers[0], "app")
-		app.expectMessages("ONE", 3)
-		app.create("NEW", 3, "")
-	})
-}
-
-func TestRestoredReplicaNamesTheOlderReleaseThatItWaitsFor(t *testing.T) {
-	vnet.Test(t, func(t *testing.T) {
-		c, backups := backupsOfThreeAges(t)
-		c.newMachines(3, backups[:2]...)
-		c.startWithOlderRelease()
-		older := c.Servers[2]
-		doctorOf(t, c.Servers[0]).await("APP/S", "the older release on "+older.Name+" must be upgraded")
-		older.Stop()
-		older.Start()
-		c.expectRestored(8)
-	})
-}
-
 func TestDoctorOffersNoLossOfAStreamThatIsBeingRestored(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c, backups := backupsOfThreeAges(t)

@@ -4,7 +4,6 @@ package jscluster
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -128,33 +127,4 @@ func TestNATSCommandChangesTheStore(t *testing.T) {
 	app.must("INFO", "", nil) // there is a meta leader
 	first.nats(t, "app", "stream edit S --force --metadata trellis.store=default")
 	first.nats(t, "app", "stream info S --json", "moving to store 'default'")
-}
-
-func TestReplicatedStreamNamesItsStoreOnceAllServersAreUpgraded(t *testing.T) {
-	t.Parallel()
-	released := os.Getenv("TRELLIS_TEST_FORMAT3")
-	if released == "" {
-		t.Skip("runs with the release of format 3, whose replicas cannot name a store, in TRELLIS_TEST_FORMAT3")
-	}
-	all := startProgram(t, 3, released)
-	all[0].connect("app").create("S", 3, "")
-	all[0].connect("app").publish("S", 1, 5)
-	for _, p := range all {
-		app := all.except(p.name)[0].connect("app")
-		app.refused("STREAM.UPDATE.S", streamConfig("S", 3, inStore("lite")), 10052, "")
-		app.refused("STREAM.CREATE.T", streamConfig("T", 3, inStore("lite")), 10052, "")
-		p.Stop()
-		p.options.Program = ""
-		p.options.Config += liteStore
-		p.start()
-		all.awaitHealthy()
-		p.connect("sys").leadMeta(p)
-		all.awaitHealthy()
-	}
-	app := all[0].connect("app")
-	app.moveTo("S", 3, inStore("lite"))
-	app.expectMessages("S", 5)
-	for _, p := range all {
-		p.WaitFor(movedLine)
-	}
 }

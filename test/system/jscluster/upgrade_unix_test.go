@@ -5,7 +5,6 @@ package jscluster
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -18,12 +17,19 @@ import (
 // releasedVariable names the program of the last release.
 const releasedVariable = "TRELLIS_TEST_RELEASED"
 
-func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
-	t.Parallel()
+// lastRelease returns the program of the last release, and skips the test without one.
+func lastRelease(t *testing.T) string {
+	t.Helper()
 	released := os.Getenv(releasedVariable)
 	if released == "" {
 		t.Skipf("runs with the program of the last release in %s", releasedVariable)
 	}
+	return released
+}
+
+func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
+	t.Parallel()
+	released := lastRelease(t)
 	const current = ""
 	all := startProgram(t, 3, released)
 	app := all[0].connect("app")
@@ -35,9 +41,6 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 	app.must("CONSUMER.CREATE.S.W", orderedConfig("S", ""), nil)
 
 	forward, forwardBody := durableRequest("S", "up", `"deliver_policy":"new",`+forwardToT+"}")
-	version, err := exec.Command(released, "-v").Output()
-	check(t, err)
-	releaseForwards := !strings.Contains(string(version), "v0.0.0") // which releases before 0.8 print
 	var last, acked, watched uint64
 	for i, step := range []struct {
 		server  int
@@ -69,12 +72,9 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 
 		app.expectSelection("S")
 		onlyThirdIsOld := i == 1
-		if onlyThirdIsOld && releaseForwards {
+		if onlyThirdIsOld {
 			app.must(forward, forwardBody, nil)
 			app.must("CONSUMER.DELETE.S.up", "", nil)
-		} else if onlyThirdIsOld {
-			app.refused(forward, forwardBody, api.ErrConsumerCreate.Code,
-				"trellis.forward needs all servers of the cluster to be upgraded")
 		}
 
 		// Each program deletes and scales what another has created.

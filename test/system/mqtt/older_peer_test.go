@@ -4,7 +4,6 @@ package mqtt
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/freeport"
@@ -37,37 +36,6 @@ func readToPong(route *wire.Conn) (text string) {
 		text += op
 	}
 	return text
-}
-
-func TestOlderServerGetsTheRetainFlagInItsOwnForm(t *testing.T) {
-	vnet.Test(t, func(t *testing.T) {
-		s := testcluster.Start(t, testcluster.Options{}).Add(testcluster.Settings{})
-		client := wire.Ready(t, s.Addr, `"headers":true`)
-		for name, extensions := range map[string]string{"nats": ofNATSServer, "old": ofRelease011, "new": ofCurrent} {
-			route := joinRoute(t, s, name, extensions)
-			route.Send("RS+ $G " + name + "\r\n")
-			readToPong(route)
-			for sent, forOld := range map[string]string{
-				"Nmqtt-Pub:0\r\nNmqtt-Retain:1":           "Nmqtt-Pub:01\r\nNmqtt-Retain:1",
-				"Nmqtt-Retain:1\r\nNmqtt-Pub: 2":          "Nmqtt-Retain:1\r\nNmqtt-Pub: 25",
-				"Nmqtt-Pub: 13\r\nNmqtt-Retain:1":         "Nmqtt-Pub: 13\r\nNmqtt-Retain:1",
-				"A: b\r\nNmqtt-Retain: 1\r\nNmqtt-Pub: 0": "A: b\r\nNmqtt-Retain: 1\r\nNmqtt-Pub: 01",
-				"Nmqtt-Pub: 1":                            "Nmqtt-Pub: 1",
-			} {
-				want := sent
-				if name == "old" {
-					want = forOld
-				}
-				block := "NATS/1.0\r\n" + sent + "\r\n\r\n"
-				client.Send(fmt.Sprintf("HPUB %s %d %[2]d\r\n%s\r\n", name, len(block), block))
-				client.Sync()
-				got := readToPong(route)
-				if !strings.Contains(got, "NATS/1.0\r\n"+want+"\r\n\r\n") {
-					t.Errorf("%s has got %q, want the header %q", name, got, want)
-				}
-			}
-		}
-	})
 }
 
 func TestServerWithoutClientEventsCannotSendAny(t *testing.T) {

@@ -23,9 +23,7 @@ const (
 )
 
 // comparedReleases maps the name of a release to the variable with its program.
-var comparedReleases = map[string]string{
-	"the last release": "TRELLIS_TEST_RELEASED", "0.10": "TRELLIS_TEST_RELEASE_0_10",
-}
+var comparedReleases = map[string]string{"the last release": "TRELLIS_TEST_RELEASED"}
 
 // outcome is what one outage has cost.
 type outcome struct {

@@ -7,7 +7,7 @@
 //
 // The events of stores also run while clients do every kind of work that a store must keep, and so does a pause for all
 // servers. Databases also restart and fail over behind a TCP proxy, under numbered publishes that must all be stored.
-// Where this build drops work or resumes late, the cell also runs on the releases that TRELLIS_TEST_RELEASED and
-// TRELLIS_TEST_RELEASE_0_10 name. It fails if one of them does better, by the medians of up to seven runs. Where an
-// election decides what is kept, each run must also confirm the difference.
+// Where this build drops work or resumes late, the cell also runs on the release that TRELLIS_TEST_RELEASED names. It
+// fails if that does better, by the medians of up to seven runs. Where an election decides what is kept, each run must
+// also confirm the difference.
 package dependencies

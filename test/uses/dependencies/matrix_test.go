@@ -263,19 +263,3 @@ func TestUpgradeIsLoadedWhileAnotherPluginRefusesItsSettings(t *testing.T) {
 	logins.upgrade()
 	c.eventually(func() error { return logins.verifyUpgraded(c.brokers[0]) })
 }
-
-// TestPluginsThatCountTheirDriversMayBeDoubled runs plugins that number their drivers from 1 in each instance.
-func TestPluginsThatCountTheirDriversMayBeDoubled(t *testing.T) {
-	t.Parallel()
-	released := os.Getenv("TRELLIS_TEST_RELEASE_0_9")
-	if released == "" {
-		t.Skip("NOT TESTED: TRELLIS_TEST_RELEASE_0_9 does not name the program of release 0.9")
-	}
-	for driver, c := range map[string]contract{"auth/userpass": authPlugin, "storage/file": storePlugin} {
-		t.Run(driver, func(t *testing.T) {
-			t.Parallel()
-			c.command = []string{released, "plugin", "serve", driver}
-			isDoubled(t, c.asRemote(t), 3)
-		})
-	}
-}

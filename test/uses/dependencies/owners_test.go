@@ -70,7 +70,7 @@ func (b *broker) logs(text string) {
 func TestAReplacementWaitsForAnOwnerInLameDuckMode(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"postgres", "mysql", "postgres in a plugin"} {
-		for _, state := range []string{"idle", "writing", "of the last release", "writing, of 0.9"} {
+		for _, state := range []string{"idle", "writing", "of the last release"} {
 			t.Run(name+"/"+state, func(t *testing.T) {
 				t.Parallel()
 				d := stores[name](t)
@@ -79,15 +79,12 @@ func TestAReplacementWaitsForAnOwnerInLameDuckMode(t *testing.T) {
 				if state == "of the last release" {
 					d.release = programIn(t, "TRELLIS_TEST_RELEASED")
 				}
-				if state == "writing, of 0.9" {
-					d.release = programIn(t, "TRELLIS_TEST_RELEASE_0_9")
-				}
 				owner := startCluster(t, d, 1).brokers[0]
 				client := owner.connect(nats.Name("keeps the owner in lame duck mode"))
 				var publisher sync.WaitGroup
 				t.Cleanup(publisher.Wait)
 				publisher.Go(func() {
-					for strings.HasPrefix(state, "writing") && wait.Sleep(t.Context(), 100*time.Millisecond) {
+					for state == "writing" && wait.Sleep(t.Context(), 100*time.Millisecond) {
 						_ = client.Publish("ORDERS", nil) // it fails once the owner has ended
 					}
 				})
@@ -142,28 +139,11 @@ func TestASessionThatMayBeTheOwnersIsNoReasonToGiveUp(t *testing.T) {
 	second.logs(ready)
 }
 
-func TestAStoreIsNotReclaimedThroughADriverThatIgnoresClaims(t *testing.T) {
-	t.Parallel()
-	db := testdb.Start(t, dbserver.Postgres)
-	d := storeAt(programIn(t, "TRELLIS_TEST_RELEASE_0_9"), func(*broker) string { return db.DSN })
-	first := startCluster(t, d, 1).brokers[0]
-	second := startCluster(t, d, 1).brokers[0]
-	if d.work(first) == nil {
-		t.Fatal("the first server still stores messages")
-	}
-	first.logs("stop the other server, and restart this one")
-	second.cluster.recovers()
-	if strings.Contains(second.Stderr(), "taken over") {
-		t.Error(second.Stderr())
-	}
-}
-
 func TestAnOwnerThatIsCutOffHandsOverToTheServerThatIsNot(t *testing.T) {
 	t.Parallel()
 	for name, program := range map[string]func(*testing.T) string{
-		"compiled in":   func(*testing.T) string { return "" },
-		"plugin":        func(t *testing.T) string { return server.Binary(t) },
-		"plugin of 0.9": func(t *testing.T) string { return programIn(t, "TRELLIS_TEST_RELEASE_0_9") },
+		"compiled in": func(*testing.T) string { return "" },
+		"plugin":      func(t *testing.T) string { return server.Binary(t) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -223,27 +203,5 @@ func TestAnOwnerReplacesConnectionsThatHaveDiedSilently(t *testing.T) {
 				c.hasLast()
 			})
 		}
-	}
-}
-
-func TestAWaitingCopyLetsAnOwnerOfAnEarlierReleaseRestart(t *testing.T) {
-	t.Parallel()
-	for _, variable := range []string{"TRELLIS_TEST_RELEASE_0_10", "TRELLIS_TEST_RELEASE_0_9"} {
-		t.Run(variable, func(t *testing.T) { letsOwnerRestart(t, programIn(t, variable)) })
-	}
-}
-
-func letsOwnerRestart(t *testing.T, release string) {
-	t.Parallel()
-	d := postgresStore(t)
-	d.release = release
-	production := startCluster(t, d, 1).brokers[0]
-	staging := launchSecond(t, d)
-	staging.logs(waitsForOwner)
-	production.Stop()
-	time.Sleep(3 * time.Second) // in which the copy tries again
-	production.start()
-	if code := staging.Wait(); code != 78 {
-		t.Errorf("exit code %d:\n%s", code, staging.Stderr())
 	}
 }

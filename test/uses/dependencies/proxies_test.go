@@ -168,9 +168,7 @@ func pluginsOf(t *testing.T, variable string) (logins, stamps, store contract) {
 		served(storePlugin, "storage/file")
 }
 
-var pluginReleases = map[string]string{
-	"this build": "", "last release": "TRELLIS_TEST_RELEASED", "0.9": "TRELLIS_TEST_RELEASE_0_9",
-}
+var pluginReleases = map[string]string{"this build": "", "last release": "TRELLIS_TEST_RELEASED"}
 
 var interruption = regexp.MustCompile(`(?mi)^.*(plugin is down|proxy has ended|reopen).*$`)
 
@@ -178,9 +176,8 @@ func TestProxiesWithIdleLimitsOf30SecondsEndNoStream(t *testing.T) {
 	t.Parallel()
 	testsize.ExtendedOnly(t)
 	for release, variable := range pluginReleases {
-		nginx := []string{"location /", "client_body_timeout 30s; grpc_send_timeout 30s; send_timeout 30s; location /"}
-		if release != "0.9" { // whose plugins send nothing by themselves
-			nginx = append(nginx, "24d", "30s")
+		nginx := []string{
+			"location /", "client_body_timeout 30s; grpc_send_timeout 30s; send_timeout 30s; location /", "24d", "30s",
 		}
 		for _, p := range []httpProxy{{"haproxy", []string{"50s", "30s"}}, {"nginx", nginx}} {
 			t.Run(p.program+"/"+release, func(t *testing.T) {

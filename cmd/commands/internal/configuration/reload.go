@@ -58,8 +58,7 @@ func reload(ctx context.Context, cmd *cli.Command) error {
 	}
 	report, err := wiring.Reload.Ask(ctx, running.Server(cmd), struct{}{})
 	refusal, refused := errors.AsType[admin.ServerError](err)
-	unserved := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) ||
-		errors.Is(err, admin.ErrOlderRelease)
+	unserved := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)
 	switch {
 	case refused:
 		return errors.New("the reload has failed: " + printableLines(strings.Split(refusal.Error(), "\n")))

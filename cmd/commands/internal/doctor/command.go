@@ -128,7 +128,7 @@ func (s runningServer) diagnose(ctx context.Context, q doctor.Request) (doctor.R
 	}
 	if err != nil {
 		return result, fmt.Errorf("nothing was checked: %w\n"+
-			"For a stopped server, use -c FILE. A server of an older release has only /healthz", err)
+			"For a stopped server, use -c FILE", err)
 	}
 	return result, nil
 }

@@ -92,12 +92,6 @@ func run(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) error {
 	if err != nil {
 		return err
 	}
-	if !trace.TriesKeys && (login.Signature != "" || login.Certificates != nil) {
-		return errors.New("the server has an older version, which cannot try keys or certificates; use --offline")
-	}
-	if !trace.TriesOperations && (login.ClientID != "" || login.Operations != nil) {
-		return errors.New("the server has an older version, which cannot try subjects or a client ID; use --offline")
-	}
 	if trace.Warning != "" {
 		fmt.Fprintln(cmd.Root().ErrWriter, "warning:", observe.Text(trace.Warning))
 	}

@@ -2,7 +2,6 @@ package plugin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"text/tabwriter"
 
@@ -53,9 +52,6 @@ func reloadEverywhere(ctx context.Context, cmd *cli.Command) error {
 	response, err := observe.Reload.Ask(ctx, running.Server(cmd), request)
 	if err != nil {
 		return err
-	}
-	if len(response.Servers) == 0 {
-		return errors.New("the server has an older version, which has reloaded the plugin only on itself")
 	}
 	table, failed := tabwriter.NewWriter(cmd.Root().Writer, 0, 0, 2, ' ', 0), 0
 	fmt.Fprintln(table, "SERVER\tRESULT")

@@ -3,7 +3,6 @@ package plugin
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -52,18 +51,8 @@ func askQuarantine(ctx context.Context, cmd *cli.Command) (*observe.Response, er
 	if owner := cmd.String("owner"); owner != "" { // as Tenant, it would limit the operator to the tenant's view
 		request.Name = observe.TransformName(request.Name, owner)
 	}
-	data, err := admin.WithResponse[json.RawMessage](observe.Quarantine).Ask(ctx, session, request)
-	if err != nil {
-		return nil, err
-	}
-	response := new(observe.Response)
-	if !observe.IsBareQuarantine(data) {
-		return response, json.Unmarshal(data, response)
-	}
-	fmt.Fprintln(cmd.Root().ErrWriter, olderServer)
-	report, err := observe.DecodeReport(data)
-	response.Servers = []observe.Report{report}
-	return response, err
+	response, err := admin.WithResponse[observe.Response](observe.Quarantine).Ask(ctx, session, request)
+	return &response, err
 }
 
 // printQuarantine prints the messages of all servers in order of time.

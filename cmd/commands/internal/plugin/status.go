@@ -22,8 +22,6 @@ import (
 const observeHelp = connect.ServerHelp + `
 A user of an account that may deploy sees the transforms of that account.`
 
-const olderServer = "warning: the server has an older version, which reports only on itself"
-
 // observeFlags returns a command's own flags, and those of every command that observes a cluster.
 func observeFlags(own ...cli.Flag) []cli.Flag {
 	owner := &cli.StringFlag{Name: "owner", Usage: "`ACCOUNT` of a tenant, for a user of the system account"}
@@ -82,21 +80,9 @@ func askStatus(ctx context.Context, cmd *cli.Command) (*observe.Response, error)
 		return nil, err
 	}
 	defer session.Close()
-	type anyScope struct {
-		observe.Response
-		observe.Report // of a server that knows no scopes
-	}
 	request := observe.Request{Scope: observe.Cluster, Tenant: cmd.String("owner")}
-	response, err := admin.WithResponse[anyScope](observe.Status).Ask(ctx, session, request)
-	if err != nil {
-		return nil, err
-	}
-	if response.Servers == nil {
-		fmt.Fprintln(cmd.Root().ErrWriter, olderServer)
-		response.Server = response.ID
-		response.Servers = []observe.Report{response.Report}
-	}
-	return &response.Response, nil
+	response, err := admin.WithResponse[observe.Response](observe.Status).Ask(ctx, session, request)
+	return &response, err
 }
 
 // keepOnly removes the plugins with other names, and reports whether any is left.

@@ -54,7 +54,7 @@ func (r *streamRestore) noteSourcing(configs []api.StreamConfig, err error) {
 func runningConfigs(ctx context.Context, conn *nats.Conn) (configs []api.StreamConfig, _ error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	conn.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { fail(err) }) // before 0.11, it is denied
+	conn.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { fail(err) })
 	for {
 		body := fmt.Appendf(nil, `{"offset":%d}`, len(configs))
 		answer, err := request(ctx, conn, api.Subject("", "STREAM.LIST"), body, restoreTimeout)

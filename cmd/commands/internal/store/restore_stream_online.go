@@ -90,9 +90,6 @@ func connectForRestore(ctx context.Context, socket, account string) (*nats.Conn,
 	ctx, cancel := context.WithTimeout(ctx, restoreTimeout)
 	defer cancel()
 	conn, err := admin.Socket(socket).ConnectForRestore(ctx, account)
-	if errors.Is(err, admin.ErrOlderRelease) {
-		return nil, errors.New("the server runs a release without --stream: upgrade it, or stop it for the restore")
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/console/internal/history"
@@ -58,8 +57,6 @@ type connz struct {
 	Now         time.Time    `json:"now"`
 	Total       int          `json:"total"`
 	Connections []connection `json:"connections"`
-
-	incomplete bool // the console has applied a filter, and only to the first rows
 }
 
 // The values of connzOptions.State.
@@ -113,15 +110,6 @@ func (p *params) connzOptions() connzOptions {
 	return o
 }
 
-// selects applies the filters Type and Slow, as a server does.
-func (o *connzOptions) selects(c connection) bool {
-	slow := c.Pending > 0
-	if o.State == closedConnections {
-		slow = strings.HasPrefix(c.Reason, "Slow Consumer")
-	}
-	return (slow || !o.Slow) && (o.Type == "" || o.Type == cmp.Or(c.Type, "leafnode"))
-}
-
 // listConnections lists the connections of the chosen server or of all, by server unless an order is given.
 func listConnections(r *request) (any, error) {
 	offset, options := r.offset(), r.connzOptions()
@@ -170,34 +158,11 @@ func connectionsByServer(r *request, servers []serverRow, options connzOptions, 
 func askConnz(r *request, servers []serverRow, options func(i int) *connzOptions) []report[connz] {
 	return askOnline(servers, func(i int, id string) (connz, error) {
 		o := options(i)
-		switch {
-		case o == nil:
+		if o == nil {
 			return connz{}, nil
-		case (o.Type != "" || o.Slow) && !filtersConnections(r, id):
-			return filterConnections(r, id, *o)
 		}
 		return askServer[connz](r, id, "CONNZ", o)
 	})
-}
-
-// filtersConnections reports whether a server applies the filters Type and Slow. Releases up to 0.10 ignore them
-// without a word, and are also the only ones that do not respond to a request for their history.
-func filtersConnections(r *request, id string) bool {
-	_, err := askServer[struct{}](r, id, history.Read.Name(), history.Request{})
-	return !errors.Is(err, errUnserved)
-}
-
-// filterConnections is CONNZ for a server that does not apply the filters. It covers that server's first connections.
-func filterConnections(r *request, id string, o connzOptions) (connz, error) {
-	first := o
-	first.Offset = 0
-	first.Limit = maxSorted
-	z, err := askServer[connz](r, id, "CONNZ", first)
-	z.incomplete = z.Total > len(z.Connections)
-	z.Connections = slices.DeleteFunc(z.Connections, func(c connection) bool { return !o.selects(c) })
-	z.Total = len(z.Connections)
-	z.Connections = cut(z.Connections, o.Offset, o.Limit)
-	return z, err
 }
 
 func joinConnections(reports []report[connz]) list[connection] {
@@ -207,10 +172,6 @@ func joinConnections(reports []report[connz]) list[connection] {
 		for _, c := range r.data.Connections {
 			c.locate(r.server, r.data.Now)
 			page.Rows = append(page.Rows, c)
-		}
-		if r.data.incomplete {
-			page.Warnings = append(page.Warnings, "Server "+r.server.Server.Name+
-				": its version has no such filter, so only 1,000 connections were searched")
 		}
 	}
 	return page

@@ -14,9 +14,8 @@ import (
 // listAllStreams lists the streams of all accounts in the JetStream domain by name, even those whose servers are all
 // offline. The parameter "server" selects those that one server should hold, and "lag" adds their consumers' lag.
 func listAllStreams(r *request) (any, error) {
-	request := map[string]any{"offset": r.offset(), "limit": rowsPerPage, "search": r.text("search")}
-	if server := r.text("server"); server != "" { // an earlier release would refuse even an empty one
-		request["server"] = server
+	request := map[string]any{
+		"offset": r.offset(), "limit": rowsPerPage, "search": r.text("search"), "server": r.text("server"),
 	}
 	if !r.identity.System { // nobody would respond
 		r.note(errNotSystem)
@@ -82,9 +81,9 @@ type listOptions struct {
 	Sort    string `json:"sort"`
 	Offset  int    `json:"offset"`
 	Limit   int    `json:"limit"`
-	// Led leaves out the streams that another server leads. Releases up to 0.10 ignore it.
+	// Led leaves out the streams that another server leads.
 	Led bool `json:"stream_leader_only"`
-	// Consumer is an exact name. Releases up to 0.11 ignore it.
+	// Consumer is an exact name.
 	Consumer string `json:"consumer,omitempty"`
 }
 
@@ -113,7 +112,7 @@ type rowPage struct {
 	Streams   []row    `json:"streams,omitzero"`
 	Consumers []row    `json:"consumers,omitzero"`
 	Warnings  []string `json:"warnings,omitempty"`
-	// Unlisted names the servers that cannot list their streams, because they are offline or run an earlier release.
+	// Unlisted names the servers that cannot list their streams, because they are offline or do not serve the request.
 	Unlisted []string `json:"unlisted,omitempty"`
 }
 
@@ -189,8 +188,7 @@ func withJetStreamIn(domain string, servers []serverRow) []serverRow {
 }
 
 // merge joins the rows of several servers in an order. Each row gets the name and time of its server. Several servers
-// report a stream that has no leader, and an earlier release reports all that it holds; then the row that is furthest
-// ahead stays.
+// report a stream that has no leader; then the row that is furthest ahead stays.
 func (l rowList) merge(reports []report[rowPage], order string) (page rowPage) {
 	byKey := make(map[string]row)
 	progress := func(r row) float64 { return r.number("last_seq") + r.number("deliveries") }

@@ -55,8 +55,8 @@ func streamNames(r *request, prefix, search string, offset int) (list[string], e
 	return list[string]{Total: response.Total, Rows: cut(response.Streams, 0, rowsPerPage)}, err
 }
 
-// searchAllNames is streamNames for a server that refuses or ignores the members that select names: an earlier release,
-// or nats-server at the other end of a leaf node connection.
+// searchAllNames is streamNames for a server that refuses or ignores the members that select names, such as
+// nats-server at the other end of a leaf node connection.
 func searchAllNames(r *request, prefix, search string, offset int) (page list[string], err error) {
 	var request api.StreamsRequest
 	for {

@@ -44,8 +44,8 @@ func listAnyTransfers(r *request) (any, error) {
 	return askServer[json.RawMessage](r, server.Server.ID, admin.Transferz.Name(), options)
 }
 
-// checkTransfers names the first stalled transfers. A server that cannot say, such as an earlier release, gives only a
-// warning, because the other checks find one that does not respond.
+// checkTransfers names the first stalled transfers. A server that cannot say gives only a warning,
+// because the other checks find one that does not respond.
 func (h *clusterHealth) checkTransfers(r *request, online []serverRow) {
 	options := map[string]any{"sort": "status", "limit": rowsPerPage}
 	reports := askServers[transferPage](r, online, admin.Transferz.Name(), options)

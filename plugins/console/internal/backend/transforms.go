@@ -21,7 +21,7 @@ type transformz struct {
 		Driver string `json:"driver"`
 		observe.Counts
 		observe.Use
-		// VersionCallTime is missing in releases up to 0.10, whose call time covers all versions.
+		// VersionCallTime is missing until the running version has been called.
 		VersionCallTime int64 `json:"version_call_time"`
 	} `json:"transforms"`
 }

@@ -8,7 +8,7 @@ import (
 
 // A header block has the RETAIN flag in two forms. Subscribers get only the field Retain, because they expect the bare
 // QoS in Pub, as nats-server sends it. Publish transforms and stored copies also have the flags as a second digit of
-// Pub, which is the only form that the transforms and servers of 0.11 know.
+// Pub, which is the only form that older transforms and stored messages have.
 
 // RetainLine is the field Retain as servers write it.
 const RetainLine = Retain + ":1" + crlf

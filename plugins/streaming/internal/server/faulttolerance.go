@@ -21,7 +21,7 @@ const (
 	ftSilence = 1250 * time.Millisecond
 	// maxFTLogInterval bounds the growing time between the log lines about a store that cannot be opened.
 	maxFTLogInterval = time.Minute
-	// claimsStores is the RefID in the heartbeats of a server that opens stores with a claim. Release 0.9 does not.
+	// Until 0.14. Without claimsStores as the RefID of the heartbeats, a standby of 0.12 takes the store unasked.
 	claimsStores = "claims"
 )
 
@@ -128,9 +128,6 @@ func (m *ftMember) awaitSilence() bool {
 // never hears the owner of the store, but its servers hear each other try it.
 func (m *ftMember) noteActive(heartbeat wire.Control) {
 	m.standing.Succeeds = heartbeat.ServerID
-	if m.standing.Role == claim.Standby && heartbeat.RefID != claimsStores {
-		m.standing.Role = claim.Member
-	}
 }
 
 // sendHeartbeats sends heartbeats until stop is called.

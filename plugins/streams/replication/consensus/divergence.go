@@ -37,7 +37,7 @@ func (a appliedStep) hasPassedBy(b appliedStep) bool {
 	return missedEpoch || b.index <= a.index && a.precedes(b)
 }
 
-// leaderState is the body of a heartbeat. Earlier versions send none.
+// leaderState is the body of a heartbeat.
 type leaderState struct {
 	applied appliedStep
 	last    uint64 // the end of its log

@@ -27,7 +27,7 @@ type Steps = iter.Seq2[[]storage.Op, error]
 
 func encodeExtent(e *Extent) []byte { return encoder(nil).byte(format).uint(e.Stored).uint(e.Logged) }
 
-// decodeExtent returns nil for the empty answer of an earlier version.
+// decodeExtent returns nil for an empty answer.
 func decodeExtent(data []byte) *Extent {
 	d := newDecoder(data)
 	e := &Extent{Stored: d.uint(), Logged: d.uint()}

@@ -12,7 +12,7 @@ import (
 const (
 	// answerLimit applies to a server that does not answer, or has stored a replica that it has not opened yet.
 	answerLimit = 30 * time.Second
-	// refusalWait applies to a server that has no replica. Earlier versions also say that while they open one.
+	// refusalWait applies to a server that has no replica.
 	refusalWait = 4 * time.Second
 	// founderWait replaces refusalWait in a new group. A founder that misses the first election votes only once it has
 	// followed a leader, so the others give it time to create its replica.

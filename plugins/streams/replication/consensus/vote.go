@@ -19,7 +19,7 @@ type vote struct {
 	votedFor        string
 
 	left   bool // the replica was deleted by Leave
-	forked bool // see Status.Forked; releases before 0.9 ignore it
+	forked bool // see Status.Forked
 }
 
 // renewed returns the vote of a new member, which has promised nothing.

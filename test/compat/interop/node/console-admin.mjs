@@ -73,7 +73,6 @@ async function countsOnlyClients(page) {
   await seeFifty(page, ".tile", "^Messages out");
   const between = await page.getByRole("img", { name: /^Between servers/ }).getAttribute("aria-label");
   assert.ok(parseFloat(/In ([\d.]+)/.exec(between)[1]) > 55, between);
-  await see(page, "p.second", "The charts include n2 only since you opened this page");
   await choose(page, "n2");
   await see(page, ".facts", /^Namen2/);
   await seeFifty(page, ".tile", "^Messages out");
@@ -139,7 +138,7 @@ async function showsAllThatAVisitorSees(page) {
   await link(page, "Connections").click();
   for (const texts of [["checkout", "n1"], [markup, "n2"]]) await seeRow(page, ...texts);
   await picture(page, "connections");
-  await link(page, "MQTT").click(); // which 0.10 cannot select by itself
+  await link(page, "MQTT").click();
   await see(page, ".empty", "No connection matches");
   await link(page, "Slow consumers").click();
   await see(page, ".empty", "No recently closed connection was a slow consumer");

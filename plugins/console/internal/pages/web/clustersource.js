@@ -59,7 +59,7 @@ export class ClusterSource {
    */
   async each(endpoint, query = {}) {
     const { reports } = await read("cluster/each", { ...query, endpoint, server: this.#chosen });
-    // An earlier release has no history, and a program may be built without stores. Their views say what they lack.
+    // A server without a console has no history, and one may be built without stores. Their views say what they lack.
     const answered = this.#answered(reports, ["console/history", "storez", "buildz"].includes(endpoint));
     // Rates need a time. Unlike /storez, the response to STOREZ has none.
     const now = new Date().toISOString();
@@ -102,7 +102,7 @@ export class ClusterSource {
         return timed(page, page.streams ?? []);
       }
       if (query.sort !== "name") {
-        this.warnings.add(`The list is by name, because ${unlisted.join(", ")} is offline or runs an earlier release`);
+        this.warnings.add(`The list is by name, because ${unlisted.join(", ")} is offline or cannot list its streams`);
       }
     }
     const { total, rows } = await read("cluster/streams", { ...query, server, lag: "true" });

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/layout"
@@ -62,9 +61,6 @@ func (c *Copier) Repair(ctx context.Context, d Damage, replicas []Call) (receive
 			return received, fmt.Errorf("%w: %v", ErrNoCopy, failure)
 		}
 		n, err := c.repairFrom(ctx, replicas[i], askReadable, d)
-		if err != nil && strings.Contains(err.Error(), ErrMalformed.Error()) { // an earlier version lacks askReadable
-			n, err = c.repairFrom(ctx, replicas[i], askRecords, d)
-		}
 		received += n
 		if !errors.Is(err, errNoReplica) {
 			failure = cmp.Or(failure, err)

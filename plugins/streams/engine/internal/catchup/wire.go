@@ -35,8 +35,7 @@ type request struct {
 	limits storage.Limits
 }
 
-// asProof, as the field copied of askRecords or askReadable, has the source read past its caches. Earlier versions
-// ignore it.
+// asProof, as the field copied of askRecords or askReadable, has the source read past its caches.
 var asProof = [len(stateLogs)]uint64{1}
 
 // stateLogs are the logs that a copy replaces as a whole.

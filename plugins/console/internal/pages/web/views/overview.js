@@ -76,7 +76,7 @@ export async function overview(context) {
 export function historyNote({ unrecorded }) {
   const text =
     `The charts include ${unrecorded.join(", ")} only since you opened this page. ` +
-    "A server keeps no history if it runs a release up to 0.10, or has no console.";
+    "A server keeps no history if it has no console.";
   return unrecorded.length > 0 && h("p.second", { key: "unrecorded" }, text);
 }
 
