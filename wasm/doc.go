@@ -2,7 +2,7 @@
 //
 // [Runtime] loads a module as a plugin, whose drivers implement the same contracts as compiled-in ones. It owns a
 // guest's limits (memory, fuel and time) and grants, the instances of a module, and the handling of a batch when an
-// instance fails. sdk/proto/frame defines the messages between host and guest, and docs/plugins/abi.md the calling
+// instance fails. sdk/proto/frame defines the messages between host and guest, and sdk/guest/README.md the calling
 // convention.
 //
 // A guest runs as machine code on the calling goroutine, and only the fuel counter that wasm/fuel adds can interrupt

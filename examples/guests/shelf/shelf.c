@@ -167,7 +167,7 @@ static void remove_range(log_t *l, uint64_t first, uint64_t last, int erase) {
 
 enum { CREATE = 1, DROP, APPEND, REMOVE, TRUNCATE_BEFORE, TRUNCATE_AFTER, PUT, DELETE, REPAIR, ACCEPT };
 
-/* Numbers of errors (docs/plugins/abi.md). */
+/* Numbers of errors (sdk/guest/README.md). */
 enum { NO_LOG = 14, FULL = 15, LOG_EXISTS = 16, SEQUENCE = 17, REVISION = 18 };
 
 /* What operations of a batch that were looked at make of a log or a document. */

@@ -32,7 +32,7 @@ package buildinfo
 //
 //	moves of shared stores  in cluster-meta, the format level 4; to and to_shared in an assignment's store_move
 //
-// Releases before 0.9 ignore the optional fields Epochs and Listed of a stream in a cluster. Releases before 0.12
-// ignore a stream's TrueRescuedTo and a consumer's FormerFilters, and drop the source offsets whose names end in
-// " predecessors" or " restored".
+// Releases before 0.9 ignore the optional fields Epochs and Listed of a stream in a cluster. Only release 0.12 writes a
+// stream's TrueRescuedTo. Releases before 0.12 ignore it and a consumer's FormerFilters, and drop the source offsets
+// whose names end in " predecessors" or " restored".
 const StoredFormat = 6

@@ -17,7 +17,7 @@
  *
  *   clang --target=wasm32 -mbulk-memory -O2 -nostdlib -Wl,--no-entry -Wl,--strip-debug -o tagged.wasm tagged.c
  *
- * docs/plugins/abi.md specifies the binary interface between broker and guest.
+ * sdk/guest/README.md specifies the binary interface between broker and guest.
  */
 #ifndef TRELLIS_H
 #define TRELLIS_H
@@ -55,7 +55,7 @@ TRELLIS_OPTIONAL void trellis_authenticate(trellis_bytes attempt, int64_t now);
    are TRELLIS_REQUEST_.... Call trellis_decide, or nothing to ask the next authenticator. */
 TRELLIS_OPTIONAL void trellis_authorize(trellis_bytes request, int64_t now);
 
-/* Handles any other call (docs/plugins/abi.md). question holds the request's fields. Write the
+/* Handles any other call (sdk/guest/README.md). question holds the request's fields. Write the
    response's fields with trellis_text, trellis_number and trellis_begin. */
 TRELLIS_OPTIONAL void trellis_answer(uint32_t call, trellis_bytes question);
 

@@ -6,7 +6,7 @@ import (
 	"math"
 )
 
-// Version is the version of the frame format. A frame of another version is refused. docs/plugins/abi.md states the
+// Version is the version of the frame format. A frame of another version is refused. sdk/guest/README.md states the
 // compatibility guarantees, and test/compat/corpus enforces them.
 const Version = 1
 

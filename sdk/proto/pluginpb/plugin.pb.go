@@ -3938,7 +3938,7 @@ func (x *Destination) GetCluster() string {
 	return ""
 }
 
-// Frame carries high-volume data in the binary format of docs/plugins/abi.md.
+// Frame carries high-volume data in the binary format of sdk/guest/README.md.
 type Frame struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`

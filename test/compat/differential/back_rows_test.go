@@ -101,7 +101,7 @@ var backRows = map[string][]backRow{
 		withReason(ofRequests, "A client can answer `-NAK uncounted`"),
 		withReason(noDifference, "Consumers [behave as", "As in nats-server, a user's subscribe"),
 		withReason(ofMixedServers, "If the stream is on a nats-server", "`CENTRAL` now stores",
-			"If a nats-server or Trellis 0.8"),
+			"If a nats-server applies"),
 	},
 	"mqtt.md": {
 		withCases("nats-server refuses topics with a space", "MQTT topics with a space",

@@ -1,4 +1,4 @@
-/* A guest that does what the payload of a message says, by the bare rules of docs/plugins/abi.md and without a kit. */
+/* A guest that does what the payload of a message says, by the bare rules of sdk/guest/README.md and without a kit. */
 #include <stdint.h>
 
 #define EXPORT(name) __attribute__((export_name(name), used))

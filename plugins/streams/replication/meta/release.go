@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/base/version"
 )
 
 // This file is the one place that keeps servers of old releases out of the cluster. All other code may assume that
@@ -28,8 +29,10 @@ const (
 )
 
 func (s *status) admission() admission {
+	release, _ := version.Parse(s.Release)
+	oldest, _ := version.Parse(buildinfo.LastRelease)
 	switch {
-	case s.Release != "":
+	case release.Compare(oldest) >= 0:
 		return admitted
 	case s.StreamUsage:
 		// Until 0.14. Release 0.12 does not name itself, and is the first one that sets this field.

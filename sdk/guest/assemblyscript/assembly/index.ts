@@ -20,7 +20,7 @@
 // console.log, console.warn and the like write to the broker's log. A failed assertion, a throw or an index out of
 // range fails the call, and the broker logs the message, file and line.
 //
-// docs/plugins/abi.md specifies the binary interface between broker and guest.
+// sdk/guest/README.md specifies the binary interface between broker and guest.
 
 export { Answer } from "./answer";
 export { Json } from "./json";

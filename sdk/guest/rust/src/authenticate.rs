@@ -51,7 +51,7 @@ impl<'a> Attempt<'a> {
         self.0.nested(17).text(14)
     }
 
-    /// All fields, by their numbers in docs/plugins/abi.md.
+    /// All fields, by their numbers in sdk/guest/README.md.
     pub fn fields(&self) -> Fields<'a> {
         self.0
     }

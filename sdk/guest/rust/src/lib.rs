@@ -27,7 +27,7 @@
 //!
 //! The module `testing` calls a driver in a unit test.
 //!
-//! docs/plugins/abi.md specifies the binary interface between broker and guest.
+//! sdk/guest/README.md specifies the binary interface between broker and guest.
 #![no_std]
 #![warn(missing_docs)]
 

@@ -161,7 +161,7 @@ pub struct Login<'a> {
     pub password: &'a str,
     /// The token.
     pub token: &'a str,
-    /// Further fields, by their numbers in docs/plugins/abi.md.
+    /// Further fields, by their numbers in sdk/guest/README.md.
     pub fields: &'a [(u16, &'a [u8])],
     /// The broker's time in Unix nanoseconds.
     pub now: u64,
