@@ -113,7 +113,7 @@ func (c *cluster) hasLeftWithin(age time.Duration) bool {
 }
 
 // dropIfPassedOver drops publishes whose stream is deleted, or is served without them. Its server has then not reached
-// this one, or runs release 0.11. They would come after later ones, and the sequences no longer show which are stored.
+// this one. They would come after later ones, and the sequences no longer show which are stored.
 func (c *cluster) dropIfPassedOver(list *leftList) {
 	a := list.assignment
 	hasLeader := c.leaderCheck(a.Account, a.Name)

@@ -65,7 +65,7 @@ func (s *stream) announceResumed(ctx context.Context) {
 }
 
 // queuePublishesFor has all servers queue the plain publishes for the streams of a shared store that has failed, and
-// waits briefly for those that are under way. The streams become stand-ins when they resign, if all servers allow that.
+// waits briefly for those that are under way. The streams become stand-ins when they resign.
 func (c *cluster) queuePublishesFor(ctx context.Context, store string) (end func()) {
 	streams := c.servedIn(store)
 	for _, s := range streams {
@@ -74,10 +74,8 @@ func (c *cluster) queuePublishesFor(ctx context.Context, store string) (end func
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout) // a frozen server must not delay the handover for long
 	defer cancel()
 	c.awaitNotices(ctx)
-	if c.canBeRelieved(ctx, store) {
-		for _, s := range streams {
-			s.designateStandIn()
-		}
+	for _, s := range streams {
+		s.designateStandIn()
 	}
 	return func() {
 		for _, s := range streams {

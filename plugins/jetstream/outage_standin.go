@@ -49,24 +49,6 @@ type storeGrant struct {
 	Revision uint64 `json:"revision"`
 }
 
-// canBeRelieved reports whether no other owner of a store runs release 0.11, which would subscribe beside a stand-in.
-func (c *cluster) canBeRelieved(ctx context.Context, store string) bool {
-	others := c.otherOwners(store)
-	results := make(chan error, len(others))
-	for _, server := range others {
-		go func() {
-			_, err := c.calls.isLoading.Call(ctx, server, &storeGrant{Store: store})
-			results <- err
-		}()
-	}
-	for range others {
-		if errors.Is(<-results, transport.ErrNoHandler) {
-			return false
-		}
-	}
-	return true
-}
-
 // designateStandIn makes a frontend become a stand-in when it resigns.
 func (s *stream) designateStandIn() {
 	s.standsIn.Store(!s.replicated && len(s.Config().Subjects) > 0)

@@ -249,26 +249,3 @@ func (g *group) work(member *Client, pause time.Duration) {
 		}
 	}()
 }
-
-// A server of 0.11 shows only its subscription to the consumer, and drops the jobs that it may not have.
-func TestNoJobsMoveWhileAnOlderServerHasAMember(t *testing.T) {
-	const jobs = 2 * memberWindow
-	vnet.Test(t, func(t *testing.T) {
-		places := acrossALeafNode(t)
-		busy := joinJobs(t, places.near, 1, Connect{})
-		joinJobs(t, places.far, 1, Connect{})
-		consumer := (<-streamsOf(t, places.server.Connect()).Consumers("$MQTT_msgs")).Config
-		older := places.cluster.Add(places.leafSettings).Connect()
-		if _, err := older.QueueSubscribeSync(consumer.DeliverSubject, consumer.DeliverGroup); err != nil {
-			t.Fatal(err)
-		}
-		places.server.AwaitLeafs(2)
-		time.Sleep(time.Second)
-		publishNumbered(Open(t, places.near, 4, Connect{}), "jobs", jobs, 0)
-		time.Sleep(10 * time.Second)
-		equal(t, "deliveries", places.deliveries(t), jobs)
-		for i := range jobs {
-			busy.Acknowledge(busy.Receive("jobs", fmt.Sprint(i, " ")))
-		}
-	})
-}

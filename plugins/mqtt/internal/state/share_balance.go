@@ -27,12 +27,9 @@ import (
 // The waiting messages stay while the members make progress, which keeps their order. Otherwise they go back to the
 // consumer, which cannot deliver them to a paused server again.
 //
-// Two more subjects say that moved messages may be lost. No server pauses then:
-//
-//   - A server drops a message that it, or each of its members, may not have. A pause would send it the messages of
-//     the members that may have them. So it first subscribes to selectiveSubject, and stays there until it closes.
-//   - A server of 0.11 drops without that notice. Each newer server in the queue group also joins that group on
-//     balancingSubject, which shows whether there is an older one.
+// A server drops a message that it, or each of its members, may not have. A pause would send it the messages of the
+// members that may have them. So it first subscribes to selectiveSubject, and stays there until it closes. No server
+// pauses then.
 
 // shareState is the state of a shared subscription on this server.
 type shareState uint32
@@ -79,6 +76,8 @@ func (g *shareGroup) enterLocked(next shareState) {
 }
 
 // announceBalancing must cover the time in which this server is in the consumer's queue group.
+//
+// Until 0.14. A server of 0.12 does not pause while a member of that group is missing on balancingSubject.
 func (g *shareGroup) announceBalancing(isInGroup bool) {
 	a := g.account
 	switch { // as in announceRoom
@@ -92,10 +91,7 @@ func (g *shareGroup) announceBalancing(isInGroup bool) {
 
 // mayLoseMovedJobs reports whether another server might drop the messages that a pause sends to it.
 func (g *shareGroup) mayLoseMovedJobs() bool {
-	a, queue := g.account, g.config.DeliverGroup
-	hasOlderServer := a.routing != nil &&
-		a.routing.QueueSize(g.config.DeliverSubject, queue) > a.routing.QueueSize(g.balancingSubject(), queue)
-	return hasOlderServer || a.manager.config.Broker.Listens(a.name, g.selectiveSubject(), "")
+	return g.account.manager.config.Broker.Listens(g.account.name, g.selectiveSubject(), "")
 }
 
 // drop ends the delivery of a message that this server may not have, or adds its return to b if another server may
