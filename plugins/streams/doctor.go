@@ -155,7 +155,7 @@ func (p *doctorPeer) fetch(ctx context.Context) {
 func (s *doctorService) peers() (peers []doctorPeer) {
 	var linked []string
 	if r := s.Replication(); r != nil {
-		linked = r.Transport.Peers()
+		linked = slices.Concat(r.Transport.Peers(), r.Transport.Refused()) // the latter cannot be checked
 		for _, name := range linked {
 			ask := func(ctx context.Context, request []byte) ([]byte, error) {
 				return r.Transport.Call(ctx, name, doctorMethod, request)

@@ -76,7 +76,7 @@ func (e *Evidence) uncheckedServers() (findings []Finding) {
 		if r.Failure == nil && !r.ChecksWarnings {
 			findings = append(findings, Finding{Name: ServerName(r.Server),
 				State:   diagnosis.Serving,
-				Summary: "was not checked for warnings: it is starting"})
+				Summary: "was not checked for warnings: it runs an older release, or is starting"})
 		}
 	}
 	return findings
