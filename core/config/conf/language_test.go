@@ -61,7 +61,7 @@ func TestLanguage(t *testing.T) {
 			{text: "{a=1 b}", failure: onLine1("Expected a block-level value to end with a new line, comment or EOF, but got 'b' instead.")},
 			{text: "{{a=1} b=2}", failure: onLine1("Expected a block-level to end with a '}', but got 'b' instead.")},
 			{text: "{a=\n1}", failure: "Parse error on line 2: 'Expected value but found new line'"},
-			{text: "{\x00}", failure: onLine1("Unexpected EOF.")},
+			{text: "{\x00}", failure: hasNUL},
 		}},
 		{name: "spec 02 #5 JSON documents parse", rules: []rule{
 			{text: `{"a": {"b": [1.5, -2, "x", true, 3]}, "c": {}, "d": [],}`, json: `{"a":{"b":[1.5,-2,"x",true,3]},"c":{},"d":[]}`},
@@ -115,7 +115,7 @@ func TestLanguage(t *testing.T) {
 			{text: "a (\nx\n)\r\n)\n", json: `{"a":"\nx\n)\r\n"}`},
 			{text: "a (\nx\n) b", failure: "Parse error on line 3: 'Unexpected EOF processing block.'"},
 			{text: "a (x)", failure: onLine1("Unexpected EOF processing block.")},
-			{text: "a (\x00\n)\n", failure: "Parse error on line 3: 'Unexpected EOF processing block.'"},
+			{text: "a (\x00\n)\n", failure: hasNUL},
 		}},
 		{name: "spec 02 #11 booleans", rules: []rule{
 			{text: "a=[true, TRUE, yes, Yes, on, oN]", json: `{"a":[true,true,true,true,true,true]}`},
@@ -216,6 +216,9 @@ func TestLanguage(t *testing.T) {
 		t.Run(line.name, func(t *testing.T) { (files{}).check(t, line.rules) })
 	}
 }
+
+const hasNUL = "read test.conf: unreadable text encoding: it has a NUL byte, as UTF-16 without a byte-order mark and " +
+	"UTF-32 do; save the file as UTF-8"
 
 func badEscape(got string) string {
 	return onLine1("Invalid escape character '" + got + `'. Only the following escape characters are allowed: \xXX, \t, \n, \r, \", \\.`)
