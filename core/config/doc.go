@@ -12,6 +12,10 @@
 // names what a configuration asks for, with positions, and the program refuses to
 // start with a part it does not have.
 //
+// Package emptyvalue finds a token, password or other secret that is empty, and
+// empty_logins.go a block without any login. Package configured derives what the
+// core and the modules must agree on, and finds the weaknesses of a valid file.
+//
 // The package owns no running state. A reload is carried out by the owners of
 // the options through [Reload]: all prepare, then all commit or all abort.
 package config

@@ -8,7 +8,8 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// This file handles blocks that are meant to hold credentials, and have none.
+// This file handles blocks that are meant to hold credentials, and have none. A single empty value, such as a
+// token, is found by package emptyvalue.
 
 // portCredentials are the options of an authorization block that make its port ask for a login.
 var portCredentials = []string{"user", "username", "token", "nkey", "users"}

@@ -19,11 +19,13 @@
 // internal that sees the stream only through a small interface:
 //
 //	consumer, delivery   consumers; pull queues, push flow control and pacing
+//	selector             a consumer's filter, transform and order
 //	mirror               mirrors and sources
 //	batch                atomic and fast batches
 //	schedule, counter    message schedules; counter streams
 //	directget            direct gets
 //	snapshot             backup and restore
+//	importer             the copying of a stream from the files of nats-server
 //
 // They share the packages wire (formats), env (broker, clock, advisories), intake (write batches), document (stored
 // configurations), unstored, listing and nanotime. Package dispatch orders API requests.
@@ -33,7 +35,8 @@
 // The files cluster*.go are used only with [Options.Cluster]. The meta group assigns each stream to servers. On each
 // of them the replication controller keeps a local copy (cluster_copy.go), and the one that leads it builds the same
 // frontend as a single server does, for as long as it leads (cluster_serve.go). An API request is forwarded to the
-// leader that its endpoint names (cluster_route.go).
+// leader that its endpoint names (cluster_route.go). Package roster keeps the definitions of consumers in the meta
+// group, and package cutoff decides whether the owner of a shared store has lost it.
 //
 // Lock order: JetStream.enableMu, account.changeMu, localCopy.serviceMu, migration.mu, JetStream.mu, account.mu. The
 // engine's callbacks take none of them.
