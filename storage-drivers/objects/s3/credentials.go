@@ -23,9 +23,8 @@ func credentialsOf(settings *option.Settings) *credentials.Credentials {
 	if profileUsesEnvironment() {
 		sources = nil
 	}
-	profile := &profileProvider{region: regionOf(settings), caFile: caFileOption.Get(settings)}
-	sources = append(sources, source{"the shared credentials file", profile})
-	if role, found := platformRole(); found {
+	sources = append(sources, source{"the shared credentials file", &profileProvider{region: regionOf(settings)}})
+	if kind, role := platformRole(); kind != "" {
 		sources = append(sources, role)
 	}
 	return credentials.New(&chain{sources: sources})
@@ -36,20 +35,27 @@ func regionOf(settings *option.Settings) string {
 	return cmp.Or(regionOption.Get(settings), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
 }
 
-// platformRole returns the source that the library's provider of roles picks in this environment.
-func platformRole() (role source, found bool) {
+// Kinds of platformRole, as a profile's credential_source names them.
+const (
+	containerSource = "EcsContainer"
+	instanceSource  = "Ec2InstanceMetadata"
+)
+
+// platformRole returns the source that the library's provider of roles picks in this environment. kind is empty if
+// there is none.
+func platformRole() (kind string, role source) {
 	container := cmp.Or(os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
 		os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
 	switch {
 	case os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
-		return source{"the web identity", &credentials.IAM{}}, true
+		return "a web identity", source{"the web identity", &credentials.IAM{}}
 	case container != "":
-		return source{"the container's role", &credentials.IAM{}}, true
+		return containerSource, source{"the container's role", &credentials.IAM{}}
 	case strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true"):
-		return source{}, false
+		return "", source{}
 	}
 	instance := &credentials.IAM{Endpoint: os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT")}
-	return source{"the instance's role, as no other source has any", instance}, true
+	return instanceSource, source{"the instance's role, as no other source has any", instance}
 }
 
 type source struct {

@@ -218,7 +218,7 @@ func TestCredentialChain(t *testing.T) {
 		"none":      {env: map[string]string{"AWS_EC2_METADATA_DISABLED": "true"}, denied: true},
 		"missing profile": {
 			env:    map[string]string{"AWS_SHARED_CREDENTIALS_FILE": shared, "AWS_PROFILE": "other"},
-			denied: true, cause: `profile "other": it is in neither`,
+			denied: true, cause: `shared credentials file: section "other"`,
 		},
 		"half a key": {
 			env: map[string]string{"AWS_ACCESS_KEY_ID": "k"}, denied: true, cause: "its secret is missing",

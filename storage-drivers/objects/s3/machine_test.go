@@ -39,8 +39,6 @@ func newMachine(t *testing.T) machine {
 	t.Setenv("HOME", m.home)
 	t.Setenv("USERPROFILE", m.home)
 	t.Setenv("AWS_ENDPOINT_URL", aws.URL)
-	t.Setenv("AWS_ENDPOINT_URL_SSO", aws.URL)
-	t.Setenv("AWS_ENDPOINT_URL_SSO_OIDC", aws.URL)
 	t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", aws.URL)
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	return m

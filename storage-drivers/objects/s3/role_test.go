@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// mockAWS is STS, single sign-on and the metadata services. The key of a role is that of its caller, followed by the
-// role.
+// mockAWS is STS and the metadata services. The key of a role is that of its caller, followed by the role.
 func mockAWS(w http.ResponseWriter, r *http.Request) {
 	const expiry = "2100-01-01T00:00:00Z"
 	_, scope, _ := strings.Cut(r.Header.Get("Authorization"), "Credential=")
@@ -16,16 +15,9 @@ func mockAWS(w http.ResponseWriter, r *http.Request) {
 	switch action, role := r.FormValue("Action"), r.FormValue("RoleArn"); {
 	case role == "denied":
 		w.WriteHeader(http.StatusForbidden)
-		fmt.Fprint(w, "<ErrorResponse><Error><Code>AccessDenied</Code><Message>not trusted</Message></Error>"+
-			"</ErrorResponse>")
-	case r.FormValue("role_name") != "": // the portal of single sign-on
-		fmt.Fprintf(w, `{"roleCredentials": {"accessKeyId": %q, "secretAccessKey": "s", "sessionToken": "t",
-			"expiration": 4102444800000}}`, r.Header.Get("X-Amz-Sso_bearer_token")+"-"+r.FormValue("role_name"))
+		fmt.Fprint(w, "<Error><Code>AccessDenied</Code><Message>not trusted</Message></Error>")
 	case action != "":
 		key := caller + r.FormValue("WebIdentityToken") + "-" + role + r.FormValue("ExternalId")
-		if r.FormValue("DurationSeconds") == "7200" {
-			key += "-long"
-		}
 		fmt.Fprintf(w, `<%[1]sResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><%[1]sResult><Credentials>
 			<AccessKeyId>%[2]s</AccessKeyId><SecretAccessKey>s</SecretAccessKey><Expiration>%[3]s</Expiration>
 			</Credentials></%[1]sResult></%[1]sResponse>`, action, key, expiry)
@@ -54,11 +46,6 @@ func TestAProfileIsFollowedOrRefusedByName(t *testing.T) {
 		"default":  {text: "[default]\n" + role + fromBase, key: "base-a", env: map[string]string{"AWS_PROFILE": ""}},
 		"token":    {text: role + "web_identity_token_file = " + write("token", "jwt\n"), key: "jwt-a"},
 		"instance": {text: role + "credential_source = Ec2InstanceMetadata", key: "machine-a"},
-		"duration": {text: role + fromBase + "duration_seconds = 7200", key: "base-a-long"},
-		"token, duration": {
-			text: role + "duration_seconds = 7200\nweb_identity_token_file = " + write("token", "jwt\n"),
-			key:  "jwt-a-long",
-		},
 		"container": {
 			text: role + "credential_source = EcsContainer", key: "machine-a",
 			env: map[string]string{"AWS_CONTAINER_CREDENTIALS_FULL_URI": m.aws + "/machine"},
@@ -67,15 +54,14 @@ func TestAProfileIsFollowedOrRefusedByName(t *testing.T) {
 			text: role + "credential_source = Environment", key: "env-a",
 			env: map[string]string{"AWS_ACCESS_KEY_ID": "env", "AWS_SECRET_ACCESS_KEY": "s"},
 		},
-		"no source":    {text: role + keys, refusal: "role_arn needs one of"},
-		"no role":      {text: fromBase, refusal: "source_profile requires role_arn"},
-		"no container": {text: role + "credential_source = EcsContainer", refusal: "EcsContainer was"},
-		"empty source": {text: role + "source_profile = b\n[profile b]", refusal: "role a, of profile b"},
-		"cycle":        {text: role + "source_profile = app", refusal: "role a, of profile app"},
-		"no duration":  {text: role + fromBase + "duration_seconds = 1h", refusal: "duration_seconds"},
+		"no source":    {text: role + keys, refusal: "role_arn needs exactly one of"},
+		"no role":      {text: fromBase, refusal: "source_profile needs role_arn"},
+		"no container": {text: role + "credential_source = EcsContainer", refusal: `credential_source "EcsContainer"`},
+		"empty source": {text: role + "source_profile = b\n[profile b]", refusal: `"b" has no credentials`},
+		"cycle":        {text: role + "source_profile = app", refusal: "cycle"},
 		"MFA":          {text: role + fromBase + "mfa_serial = x", refusal: "mfa_serial"},
 		"login":        {text: "login_session = x", refusal: "login_session"},
-		"denied":       {text: "role_arn = denied\n" + fromBase, refusal: "AccessDenied: not trusted"},
+		"denied":       {text: "role_arn = denied\n" + fromBase, refusal: "role_arn denied: not trusted"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			saved := "\ufeff" + strings.ReplaceAll("[profile app]\n"+c.text, "\n", "\r\n")

@@ -5,8 +5,12 @@ package s3
 import (
 	"crypto/sha1"
 	"fmt"
+	"io"
+	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
 func TestSharedFilesAreFoundAsBotocoreFindsThem(t *testing.T) {
@@ -47,6 +51,7 @@ func TestProfilesAreParsedAsBotocoreParsesThem(t *testing.T) {
 		"backquote":             {"[default]\nnote = `a\nother = \"\"\"\n" + baseKeys, "base"},
 		"colons":                {"[default]\n" + strings.ReplaceAll(baseKeys, " =", ":"), "base"},
 		"text after a header":   {"[default] # mine\n" + baseKeys, "base"},
+		"inherited":             {"[DEFAULT]\n" + baseKeys + "[default]\nregion = x", "base"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMachine(t)
@@ -56,6 +61,15 @@ func TestProfilesAreParsedAsBotocoreParsesThem(t *testing.T) {
 			m.expectKey(c.key)
 		})
 	}
+}
+
+// mockPortal answers for the portal of single sign-on, without a network. The key names what was asked for.
+type mockPortal struct{}
+
+func (mockPortal) RoundTrip(r *http.Request) (*http.Response, error) {
+	body := fmt.Sprintf(`{"roleCredentials": {"accessKeyId": "%s/%s", "secretAccessKey": "s", "sessionToken": "t",
+		"expiration": 4102444800000}}`, r.URL.Host, r.URL.Query().Get("role_name"))
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(body))}, nil
 }
 
 func TestSingleSignOnReadsTheSameFiles(t *testing.T) {
@@ -71,8 +85,8 @@ func TestSingleSignOnReadsTheSameFiles(t *testing.T) {
 				`{"accessToken": "token", "expiresAt": "2100-01-01T00:00:00Z"}`)
 			t.Setenv("AWS_CONFIG_FILE", "~/aws")
 			found := m.credentials()
-			value, err := found.GetWithContext(nil)
-			if value.AccessKeyID != "token-reader" || found.IsExpired() {
+			value, err := found.GetWithContext(&credentials.CredContext{Client: &http.Client{Transport: mockPortal{}}})
+			if value.AccessKeyID != "portal.sso.eu-west-1.amazonaws.com/reader" || found.IsExpired() {
 				t.Errorf("key %q, expired %t, error %v", value.AccessKeyID, found.IsExpired(), err)
 			}
 		})

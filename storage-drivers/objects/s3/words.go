@@ -24,6 +24,7 @@ var (
 	unixWords = newWordSyntax(`"(?:\\.|[^"\\])*"|'[^']*'|\\.`, `\\(["\\])`)
 	// windowsWords has a backslash as an ordinary character, except before a double quote.
 	windowsWords = newWordSyntax(`"(?:\\"|[^"])*"|'[^']*'|\\"`, `\\(")`)
+	quotedValue  = regexp.MustCompile(`^(?:"[^"]*"|'[^']*')$`)
 )
 
 // splitWords splits text as this system's shell does, without expanding anything.
@@ -53,4 +54,12 @@ func (s wordSyntax) literal(part string) string {
 		return s.escape.ReplaceAllString(part[1:len(part)-1], "$1")
 	}
 	return part[1 : len(part)-1]
+}
+
+// unquote removes the quotes around a whole value.
+func unquote(value string) string {
+	if quotedValue.MatchString(value) {
+		return value[1 : len(value)-1]
+	}
+	return value
 }

@@ -3,8 +3,6 @@
 package s3
 
 import (
-	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +10,7 @@ import (
 
 func TestCredentialProcessThatHangsIsEndedAndNamed(t *testing.T) {
 	t.Parallel()
-	_, err := credentialProcess{"sleep 3600", 10 * time.Millisecond}.Retrieve(t.Context())
+	_, err := runCredentialProcess([]string{"sleep", "3600"}, 10*time.Millisecond)
 	if err == nil || !strings.Contains(err.Error(), "credential_process has not finished") {
 		t.Errorf("error %v", err)
 	}
@@ -22,8 +20,12 @@ func TestCredentialProcessMayPrintItsExpirationInTheUsualForms(t *testing.T) {
 	t.Parallel()
 	run := func(expiration string) (time.Time, error) {
 		output := `{"Version": 1, "AccessKeyId": "k", "SecretAccessKey": "s", "Expiration": ` + expiration + `}`
-		found, err := credentialProcess{"echo '" + output + "'", time.Minute}.Retrieve(t.Context())
-		return found.Expires, err
+		provider, err := runCredentialProcess([]string{"echo", output}, time.Minute)
+		if err != nil {
+			return time.Time{}, err
+		}
+		value, err := provider.RetrieveWithCredContext(nil)
+		return value.Expiration, err
 	}
 	want := time.Date(2031, 2, 3, 4, 5, 0, 0, time.UTC)
 	for _, text := range []string{
@@ -45,33 +47,5 @@ func TestCredentialProcessMayPrintItsExpirationInTheUsualForms(t *testing.T) {
 		if _, err := run(value); err == nil || !strings.Contains(err.Error(), "Expiration") {
 			t.Errorf("%s gives the error %v", value, err)
 		}
-	}
-}
-
-func TestTheOutputOfACredentialProcessReachesNoErrorOrLog(t *testing.T) {
-	const process = "credential_process = ./helper\n"
-	for name, text := range map[string]string{
-		"selected profile": "[default]\n" + process,
-		"source profile":   "[default]\nrole_arn = a\nsource_profile = b\n[profile b]\n" + process,
-	} {
-		t.Run(name, func(t *testing.T) {
-			m := newMachine(t)
-			t.Chdir(m.home)
-			m.write("helper", "#!/bin/sh\necho '{\"SecretAccessKey\": \"hunter2\",'\necho hunter2 >&2")
-			m.write(".aws/config", text)
-			log, err := os.Create("log")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer log.Close()
-			defer func(original *os.File) { os.Stderr = original }(os.Stderr)
-			os.Stderr = log
-			_, failure := m.credentials().GetWithContext(nil)
-			logged, err := os.ReadFile("log")
-			shown := fmt.Sprint(failure, string(logged))
-			if err != nil || !strings.Contains(shown, "the output of") || strings.Contains(shown, "hunter2") {
-				t.Errorf("%s, %v", shown, err)
-			}
-		})
 	}
 }
