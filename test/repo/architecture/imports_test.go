@@ -31,6 +31,7 @@ var importRules = []importRule{
 	{folder: "sdk/plugin", ours: []string{"sdk"}},
 	{folder: "sdk/proto", ours: []string{"sdk"}},
 	{folder: "sdk/conformance", ours: []string{"sdk"}},
+	{folder: "sdk/textfile"},
 	{folder: "sdk", standard: true},
 	{folder: "internal/base/machine", ours: []string{"internal/base"}},
 	{folder: "internal/base/namedsignal"},
