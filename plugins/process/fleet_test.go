@@ -111,7 +111,8 @@ type instance struct {
 	name     string
 	manifest artefact.Manifest
 	drivers  map[string]bool
-	old      bool // it was built without a current kit, and sends no headers
+	old      bool // it is from before release 0.10, and sends no headers
+	kitless  bool // it was not built with sdk/plugin
 	buffered bool // a proxy holds its headers back until the first response
 	frozen   bool
 	down     bool
@@ -348,6 +349,10 @@ func (f *fleet) serveOpen(in *instance, call grpc.ServerStream) error {
 		f.lastID++
 		id = strconv.Itoa(f.lastID)
 		switch {
+		case contract == "" && in.kitless:
+			opened.Failure = &pluginpb.Failure{Text: "which contract?"}
+		case contract == "":
+			opened.Failure = &pluginpb.Failure{Text: notServed}
 		case f.refusal != nil:
 			opened = f.refusal
 		case contract == proto.Storage:
@@ -363,7 +368,12 @@ func (f *fleet) serveOpen(in *instance, call grpc.ServerStream) error {
 		}
 	})
 	defer f.edit(func() { delete(in.drivers, id) })
-	f.note("open %s%s", in.name, strings.Trim(strings.Join(strings.Fields(first.GetOpen().GetSettings()), ""), "{}"))
+	if contract == "" {
+		f.note("nothing")
+	} else {
+		f.note("open %s%s", in.name,
+			strings.Trim(strings.Join(strings.Fields(first.GetOpen().GetSettings()), ""), "{}"))
+	}
 	if contract == proto.Storage {
 		var q frame.Question
 		_ = frame.ReadQuestion([]byte(metadata.ValueFromIncomingContext(call.Context(), frame.StoreContextHeader)[0]),

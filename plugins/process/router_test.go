@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-func old(in *instance)      { in.old = true }
+func old(in *instance)      { in.old, in.kitless = true, true }
 func buffered(in *instance) { in.buffered = true }
 
 // owner returns the instance that has opened the last driver.
@@ -156,15 +156,23 @@ func TestDriverIsOpenedOnlyInAnInstanceWhoseManifestFits(t *testing.T) {
 	}
 }
 
-func TestOnlyAPluginWithAKitGetsKeepalivesAtOnce(t *testing.T) {
+func TestOnlyAnOldKitIsMadeToSkipItsCountedIDs(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		kind       func(*instance)
-		keepalives int
-	}{"with a kit": {usual, 3}, "without": {old, 0}} {
+		kind        func(*instance)
+		least, most int // calls of Open without a contract
+		keepalives  int
+	}{
+		"current": {usual, 0, 0, 3},
+		"old kit": {func(in *instance) { in.old = true }, 1 + samples, samples + maxSkips, 3},
+		"no kit":  {old, 1, 1, 0},
+	} {
 		subtest(t, name, func(t *testing.T) {
 			f := newFleet(t, test.kind)
 			f.auth()
+			if skipped := len(f.seen("nothing")); skipped < test.least || skipped > test.most {
+				t.Errorf("%d IDs were skipped", skipped)
+			}
 			elapse(time.Minute)
 			want(t, "keepalives", len(f.seen("keepalive")), test.keepalives)
 		})

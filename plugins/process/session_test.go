@@ -539,6 +539,21 @@ func TestPluginBehindALoadBalancerGetsKeepalivesAfterAResetOfItsSession(t *testi
 	})
 }
 
+func TestSkippingOfCountedIDsEndsAfterItsTime(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFleet(t, usual)
+		c, err := f.connect(t.Context())
+		must(t, err)
+		defer c.close()
+		f.playOpen(func(grpc.ServerStream, *pluginpb.OpenRequest) error {
+			time.Sleep(skipTime)
+			return errGone
+		})
+		want(t, "wait", took(func() { skipCountedIDs(t.Context(), c) }), skipTime)
+		want(t, "a plugin without an answer counts as built with the kit", isFromSDK(t.Context(), c), false)
+	})
+}
+
 func TestAddressThatDoesNotAnswerFailsAfterTheStartTimeout(t *testing.T) {
 	t.Parallel()
 	r := NewAddresses()
