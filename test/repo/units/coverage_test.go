@@ -227,7 +227,7 @@ func TestTestsOfTheWholeProductNeedATag(t *testing.T) {
 	_, files := repository(t)
 	for _, f := range files {
 		ofProduct := f.module == "." && (strings.HasPrefix(f.folder, "test/") || f.isIn("examples/..."))
-		exempt := f.isIn("test/repo/...") || f.isIn("test/uses/...")
+		exempt := f.isIn("test/repo/...") || f.isIn("test/uses") || f.isIn("test/uses/dependencies")
 		if ofProduct && !exempt && f.compiles("linux") {
 			t.Errorf("%s/%s must begin with //go:build integration", f.folder, f.name)
 		}

@@ -12,5 +12,6 @@
 //
 // A seed fixes the servers and the steps, but not the scheduling, so a failure prints its history. This searches:
 //
-//	TRELLIS_SIMULATION_FIRST_SEED=1000 TRELLIS_SIMULATION_SEEDS=200 go test ./test/uses/churn
+//	TRELLIS_SIMULATION_FIRST_SEED=1000 TRELLIS_SIMULATION_SEEDS=200 \
+//		go test -tags integration ./test/uses/churn
 package churn

@@ -7,5 +7,6 @@
 //
 // TestSmallCells has a cell for each fault that has been found. TestGeneratedCells draws cells from seeds:
 //
-//	TRELLIS_SIMULATION_FIRST_SEED=1000 TRELLIS_SIMULATION_SEEDS=200 go test ./test/uses/flight -run Generated
+//	TRELLIS_SIMULATION_FIRST_SEED=1000 TRELLIS_SIMULATION_SEEDS=200 \
+//		go test -tags integration ./test/uses/flight -run Generated
 package flight
