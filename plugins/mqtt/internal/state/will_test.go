@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -116,6 +117,27 @@ func TestWillThatCannotBeStoredIsLogged(t *testing.T) {
 		s.refuseMessages(stream)
 		c.vanish()
 		s.expectLog(`Unable to publish the will on "will"`)
+	})
+}
+
+func TestRepeatedRetainedWillIsStoredAlthoughItsSessionEndsMeanwhile(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.joinCluster() // where each attempt first checks the session's record
+		request := withWill(persistent("c"), 0)
+		request.Will.Retain = true
+		c := s.open(5, request)
+		subjects := s.configOf(retained).Subjects
+		s.update(retained, func(c *api.StreamConfig) { c.Subjects = []string{"elsewhere"} })
+		s.delayCommits("$MQTT.sess.")
+		c.vanish()
+		elapse(apiTimeout + time.Second)
+		s.expectLog(`Unable to publish the will on "will"`)
+
+		s.repair() // the record of the session's end replaces the one that the repetition has loaded
+		elapse(time.Second)
+		s.update(retained, func(c *api.StreamConfig) { c.Subjects = subjects })
+		elapse(apiTimeout)
+		s.visitor().subscribe("will", 1).receive("will=gone q1 retain")
 	})
 }
 
