@@ -147,7 +147,7 @@ func TestLargeOutputsShareACallOnlyWhileTheBudgetHasRoom(t *testing.T) {
 		want(t, "portions near the limit", portions(3), "[1 1 1]")
 		output = 10
 		portions(1)
-		want(t, "portions of small outputs near the limit", portions(9), "[9]")
+		want(t, "portions of small outputs near the limit", portions(9), "[1 8]")
 	})
 }
 
@@ -166,12 +166,12 @@ func TestMessagesShareACallAgainLongAfterATrap(t *testing.T) {
 		s.portions = nil
 		_, err = try(t.Context(), module, "A", strings.Repeat("a ", singleCallsAfterFailure+5))
 		want(t, "calls", []any{len(s.portions), s.portions[len(s.portions)-1], err},
-			[]any{singleCallsAfterFailure + 1, 5, nil})
+			[]any{singleCallsAfterFailure + 2, 4, nil}) // the first call of a batch measures one message
 		s.portions = nil
 		half := payloadOf("a", callBytes/2) + " "
 		s.intercept = allocate
-		_, err = try(t.Context(), module, "A", half+half+"a "+payloadOf("a", callBytes+1)+" a a")
-		want(t, "portions by size", []any{s.portions, err}, "[[2 1 1 2] <nil>]")
+		_, err = try(t.Context(), module, "A", "a "+half+half+"a "+payloadOf("a", callBytes+1)+" a a")
+		want(t, "portions by size", []any{s.portions, err}, "[[1 2 1 1 2] <nil>]")
 	})
 }
 

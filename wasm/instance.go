@@ -28,6 +28,7 @@ type instance struct {
 	charge    charge
 	counter   api.MutableGlobal
 	reserve   api.MutableGlobal // refills the counter; nil if fuel is not sliced
+	granted   int64             // the fuel of the last refill
 	buffer    export
 	answer    export // exportCall
 	convert   export // exportTransform, with a nil Function when the guest has none
@@ -119,6 +120,7 @@ func (p *program) instantiate(s *hostState) (*instance, error) {
 
 // refill gives the guest fuel for a call.
 func (i *instance) refill(budget int64) {
+	i.granted = budget
 	if i.reserve == nil {
 		i.counter.Set(uint64(budget))
 		return

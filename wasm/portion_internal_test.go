@@ -50,7 +50,7 @@ func TestMessagesShareACallUnlessTheyAreLargeHaveEffectsOrFail(t *testing.T) {
 		restarts               int
 	}{
 		"small":                {false, "a b c", "[3]", "[a b c]", "", 0},
-		"large":                {false, strings.Repeat(large, 5), "[2 2 1]", "[a a a a a]", "", 0},
+		"large":                {false, strings.Repeat(large, 5), "[1 2 2]", "[a a a a a]", "", 0},
 		"effects":              {true, "a b c", "[1 1 1]", "[a b c]", "", 0},
 		"trap":                 {false, "a traps b", "[3 1 1 1]", "[a trap b]", "trapped", 2},
 		"trap with effects":    {true, "a traps b", "[1 1 1]", "[a trap b]", "trapped", 1},
@@ -113,4 +113,44 @@ func TestResultsOfAModuleWithTheGrantStateAreNotCachedBySubject(t *testing.T) {
 	p, _, _ := loadPuppet(t, m, `{"grants": {"state": 1000}}`)
 	d := p.Transform.Describe()
 	want(t, "dependence", []any{d.Dependence, d.Validate()}, []any{transform.OnMessage, nil})
+}
+
+func TestCallsWithALargeBudgetGetNoMoreMessagesThanFitATimeSlice(t *testing.T) {
+	t.Parallel()
+	spendAsNamed := func(p puppet, payload string) (string, error) {
+		p.spend(map[string]int64{"cheap": 1000, "fair": portionFuel / 4, "slow": 5 * portionFuel}[payload])
+		return payload, nil
+	}
+	for name, open := range map[string]func(*testing.T) (transform.Transformer, *stage){
+		"script": func(t *testing.T) (transform.Transformer, *stage) {
+			s := newStage()
+			s.message = spendAsNamed
+			script, _, err := openScript(t.Context(), t, s, "{}")
+			must(t, err)
+			return script, s
+		},
+		"module": func(t *testing.T) (transform.Transformer, *stage) {
+			return playModule(t, `{"limits": {"fuel": 1000000000}}`, spendAsNamed)
+		},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			guest, s := open(t)
+			for _, step := range []struct {
+				payload  string
+				messages int
+				portions string
+			}{
+				{"cheap", 4, "[4]"},
+				{"cheap", 200, "[1 199]"},
+				{"slow", 6, "[1 1 1 1 1 1]"}, // although the earlier messages were cheap
+				{"cheap", 200, "[1 199]"},
+				{"fair", 9, "[1 3 3 2]"},
+			} {
+				s.portions = nil
+				_, err := try(t.Context(), guest, "A", strings.Repeat(step.payload+" ", step.messages))
+				must(t, err)
+				want(t, "portions of "+step.payload+" messages", s.portions, step.portions)
+			}
+		})
+	}
 }

@@ -152,12 +152,18 @@ func (t scriptTransformer) Transform(ctx context.Context, batch *transform.Batch
 	p := t.pool(batch.Account)
 	var failures messageErrors
 	var firstFailure time.Time
+	limit := t.firstLimit(batch)
 	for answer.Answered() < len(batch.Messages) && !answer.Yield() {
 		i, err := p.take(ctx)
 		if err != nil {
 			return fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
 		}
-		usable := t.transformPortion(ctx, i, batch, answer, &failures)
+		at := answer.Answered()
+		n := t.portion(limit.of(batch.Messages[at:]))
+		usable := t.transformPortion(ctx, i, batch, n, answer, &failures)
+		if usable && answer.Answered() < len(batch.Messages) && t.mayRunLong() {
+			limit = limitAfter(i, answer.Answered()-at) // fewer than n after an exception
+		}
 		if usable && int64(len(i.linear.buffer)) <= t.plugin.script.memory {
 			p.put(i)
 		} else {
@@ -178,12 +184,11 @@ func (t scriptTransformer) Transform(ctx context.Context, batch *transform.Batch
 	return failures
 }
 
-// transformPortion makes one call for the next messages, and reports whether the instance can be used again.
+// transformPortion makes one call for the next n messages, and reports whether the instance can be used again.
 func (t scriptTransformer) transformPortion(
-	ctx context.Context, i *instance, batch *transform.Batch, answer *transform.Answer, failures *messageErrors,
+	ctx context.Context, i *instance, batch *transform.Batch, n int, answer *transform.Answer, failures *messageErrors,
 ) bool {
 	s, at := t.plugin.script, answer.Answered()
-	n := t.portion(batch.Messages[at:])
 	i.linear.refused = false
 	size := frame.MessageSize(&batch.Messages[at])
 	i.linear.limit = s.memory + s.memoryPerByte*int64(size)

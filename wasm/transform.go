@@ -132,8 +132,9 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 	}
 	var fault error
 	var firstFailure time.Time
+	limit := t.firstLimit(batch)
 	for at := 0; at < len(batch.Messages) && !answer.Yield(); {
-		n := t.portion(batch.Messages[at:])
+		n := t.portion(limit.of(batch.Messages[at:]))
 		wanted := usual
 		if n == 1 && t.large != nil && t.isLarge(&batch.Messages[at]) {
 			wanted = t.large
@@ -150,6 +151,9 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 		if err == nil {
 			t.plugin.succeeded()
 			at += n
+			if at < len(batch.Messages) && t.mayRunLong() {
+				limit = limitAfter(i, n)
+			}
 			continue
 		}
 		if reported := new(frame.FailureError); errors.As(err, &reported) {

@@ -14,8 +14,9 @@
 // A handler announces each call of a transform with [Link.Work], and a read of more than 4 KiB announces itself. The
 // work is heavy if it has over 32 items or 16 KiB, if the connection's current or last batch has taken 2 ms, or if its
 // poll batch has taken 10 ms. Heavy work leaves the poller before it begins. While connections wait for slots, only
-// single items are light. A light call yields after 2 ms, which a script can do only after a portion of messages. So a
-// poll batch lasts at most 10 ms, one such portion, and the small reads that need no transform.
+// single items are light. A light call yields after 2 ms, which a script or module can do only after a portion of
+// messages. That has the fuel of about 2 ms, judging by the batch's earlier messages, or up to four messages. So a poll
+// batch lasts at most 10 ms, one such portion, and the small reads that need no transform.
 //
 // Clients and leaf nodes then need one of as many slots as there are processors, and pass it on after 2 ms or before
 // they block. Light work, routes and gateways never wait for a slot.

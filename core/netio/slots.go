@@ -17,13 +17,13 @@ const slotTimeout = 250 * time.Millisecond
 type workSlots struct {
 	limit   int
 	epoch   time.Time    // of now
-	waiting atomic.Int32 // the length of both queues
+	waiting atomic.Int32 // the length of all queues
 
 	mu    sync.Mutex
 	taken int
 	lease uint64 // changes when the holders lose their slots
 	// The queues take turns, so that one large message does not wait behind a whole crowd that has had slots before.
-	queues    [2][]chan uint64
+	queues    [workLengths][]chan uint64
 	next      workLength    // the queue whose turn it is
 	timer     *time.Timer   // runs revoke while connections wait
 	lastGrant time.Duration // to a waiter, or when the first began to wait
@@ -33,8 +33,10 @@ type workSlots struct {
 type workLength uint8
 
 const (
-	shortWork workLength = iota // it has not used a whole time slice lately
-	longWork
+	shortWork     workLength = iota // it has not used a whole time slice lately
+	longWork                        // its last batch has used one
+	continuedWork                   // its current batch has used one
+	workLengths
 )
 
 func newWorkSlots(limit int) *workSlots { return &workSlots{limit: limit, epoch: time.Now()} }
@@ -77,7 +79,7 @@ func (s *workSlots) release(lease uint64) {
 func (s *workSlots) grantLocked() {
 	for s.taken < s.limit && s.hasWaiters() {
 		queue := &s.queues[s.next]
-		s.next = longWork - s.next
+		s.next = (s.next + 1) % workLengths
 		if len(*queue) == 0 {
 			continue
 		}

@@ -2,6 +2,7 @@ package netio
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,6 +27,34 @@ func TestShortWorkTakesTurnsWithLongWork(t *testing.T) {
 		if want := []int{3, 0, 4, 1, 2}; !slices.Equal(order, want) {
 			t.Errorf("the order is %v, want %v", order, want)
 		}
+	})
+}
+
+func TestNewWorkDoesNotWaitBehindACrowdThatIsInTheMiddleOfItsBatches(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		slots := newWorkSlots(1)
+		var links sync.WaitGroup
+		compute := func(items int, each time.Duration) {
+			l := &Link{WaitsForSlots: true}
+			l.work = work{slots: slots, state: noWork, length: longWork} // its last batch was slow
+			for range items {
+				l.Work(1)
+				time.Sleep(each)
+			}
+			l.endWork()
+		}
+		const messageTime = 10 * time.Millisecond
+		for range 60 {
+			links.Go(func() { compute(4, messageTime) })
+		}
+		time.Sleep(130 * messageTime) // all have begun
+		began := time.Now()
+		compute(1, 0)
+		if waited := time.Since(began); waited > 2*messageTime {
+			t.Errorf("the work has waited for %v", waited)
+		}
+		links.Wait()
 	})
 }
 

@@ -67,7 +67,7 @@ func (l *Link) Work(items int) {
 	case slottedWork:
 		if w.slots.hasWaiters() && w.slots.now()-w.began >= timeSlice {
 			l.endWork()
-			w.length = longWork
+			w.length = continuedWork
 			l.beginHeavyWork()
 		}
 	}
@@ -96,7 +96,7 @@ func (l *Link) weighWork(isLarge bool) {
 	if l.batch != nil && l.batch.workDeadline == 0 {
 		l.batch.workDeadline = now + maxPollTime
 	}
-	isSlow := w.length == longWork || w.spent+now-w.began >= timeSlice
+	isSlow := w.length != shortWork || w.spent+now-w.began >= timeSlice
 	pollIsLate := l.batch != nil && now >= l.batch.workDeadline
 	switch {
 	case isLarge:
@@ -114,7 +114,7 @@ func (l *Link) weighWork(isLarge bool) {
 
 // wasHeavy reports whether the last batch has run as heavy work, and was large or long indeed.
 func (w *work) wasHeavy() bool {
-	return w.weight == largeWork || w.weight == presumedHeavy && w.length == longWork
+	return w.weight == largeWork || w.weight == presumedHeavy && w.length != shortWork
 }
 
 func (l *Link) beginHeavyWork() {
