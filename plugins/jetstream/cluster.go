@@ -116,6 +116,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 	}
 	c.clocks.readings = make(map[string]clockReading)
 	c.left.byStream = make(map[meta.ID]*leftList)
+	c.left.advanced = make(map[string]bool)
 	c.standIns.byStream = make(map[*stream]standIn)
 	c.calls = c.newCalls()
 	c.orphansSuspected = make(chan struct{}, 1)

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -29,14 +30,16 @@ const (
 
 // leftPublishes has the publishes that wait for the next frontend of their stream. It is safe for concurrent use.
 type leftPublishes struct {
-	mu       sync.Mutex // guards the field below, and the lists in it
+	mu       sync.Mutex // guards the fields below, and the lists
 	byStream map[meta.ID]*leftList
+	advanced map[string]bool // the stores for which advanceLocked has run
 }
 
 type leftList struct {
 	unstored.List
 	assignment *meta.Assignment // when the list was made
 	since      time.Time
+	advance    int64 // bytes that are given away although the stream has a stand-in; see advanceLocked
 }
 
 // unstoredRequest asks for the publishes that are left for the streams of a store.
@@ -44,6 +47,13 @@ type unstoredRequest struct {
 	Store string `json:"store"`
 	// Relieves says that the caller is about to serve the streams, so that their stand-ins must end.
 	Relieves bool `json:"relieves,omitempty"`
+	// Streams limits Relieves to some streams, unless it is empty. Release 0.12 ignores it, and ends all stand-ins.
+	Streams []meta.ID `json:"streams,omitempty"`
+}
+
+// relieves reports whether the request ends the stand-in of a stream.
+func (r *unstoredRequest) relieves(id meta.ID) bool {
+	return r.Relieves && (len(r.Streams) == 0 || slices.Contains(r.Streams, id))
 }
 
 // unstoredPage is the response to an unstoredRequest.
@@ -51,7 +61,7 @@ type unstoredPage struct {
 	ByStream map[meta.ID][]unstored.Publish `json:"streams,omitempty"`
 	// IsResigning says that the server is still closing streams of the store, which may leave further publishes.
 	IsResigning bool `json:"resigning,omitempty"`
-	// HasStandIns says that the server keeps its publishes until a request relieves its stand-ins.
+	// HasStandIns says that stand-ins remain, whose publishes the server keeps until a request relieves them.
 	HasStandIns bool `json:"stand_ins,omitempty"`
 }
 
@@ -119,11 +129,18 @@ func (c *cluster) dropIfPassedOver(list *leftList) {
 	hasLeader := c.leaderCheck(a.Account, a.Name)
 	for wait.SleepOn(c.js.ctx, c.js.Clock, tickInterval) && c.isLeft(list) {
 		current := c.Meta.Get(a.ID)
-		isPassedOver := current == nil || current.Deleted || hasLeader()
+		isPassedOver := current == nil || current.Deleted || !c.isChangingOwner(a.SharedStore) && hasLeader()
 		if isPassedOver && c.isLeft(list) {
 			c.reportUnstored(a, len(c.takePublishes(a.ID)), "it was deleted, or has gone on without them")
 		}
 	}
+}
+
+// isChangingOwner reports whether this server has stand-ins for a store, or loads it. Asking for the leader of each of
+// its streams would only slow that load down.
+func (c *cluster) isChangingOwner(store string) bool {
+	revision, found := c.loading.Load(store)
+	return found && revision == c.Meta.Owner(store).Revision || c.standsInFor(store)
 }
 
 // dropLeftPublishes is called when JetStream closes.
@@ -166,14 +183,25 @@ func (c *cluster) fetchUnstored(ctx context.Context, store string) (standingIn [
 	return standingIn
 }
 
-// fetchFromStandIns ends the stand-ins of this server and of some others, and takes over their publishes.
-func (c *cluster) fetchFromStandIns(ctx context.Context, store string, servers []string) {
-	for isEnding := c.countStandIns(store) > 0; isEnding; {
-		isEnding = c.awaitResignations(ctx, store, true)
+// endOwnStandIns ends the stand-ins of this server for a store that it has got back.
+func (c *cluster) endOwnStandIns(ctx context.Context, store string) {
+	for isEnding := c.standsInFor(store); isEnding; {
+		isEnding = c.awaitResignations(ctx, &unstoredRequest{Store: store, Relieves: true})
 	}
+}
+
+// fetchFromStandIns ends stand-ins of some other servers, and takes over their publishes. It returns the servers that
+// have answered, and have further stand-ins.
+func (c *cluster) fetchFromStandIns(
+	ctx context.Context, servers []string, request *unstoredRequest,
+) (standingIn []string) {
 	for _, server := range servers {
-		c.fetchUnstoredFrom(ctx, server, &unstoredRequest{Store: store, Relieves: true})
+		last := c.fetchUnstoredFrom(ctx, server, request)
+		if last.HasStandIns {
+			standingIn = append(standingIn, server)
+		}
 	}
+	return standingIn
 }
 
 // fetchUnstoredFrom returns the last page, which has no publishes.
@@ -196,22 +224,19 @@ func (c *cluster) fetchUnstoredFrom(ctx context.Context, server string, request 
 	}
 }
 
-// awaitResignations waits briefly until this server serves no stream of a store. With relieves, it also ends the
-// stand-ins. It reports whether some streams have ended, and others remain.
-func (c *cluster) awaitResignations(ctx context.Context, store string, relieves bool) (isResigning bool) {
+// awaitResignations waits briefly until this server serves no stream of a store, and ends the stand-ins that a request
+// relieves. It reports whether some of those streams have ended, and others remain.
+func (c *cluster) awaitResignations(ctx context.Context, request *unstoredRequest) (isResigning bool) {
 	ctx, cancel := context.WithTimeout(ctx, resignationWait)
 	defer cancel()
 	remaining := func() int {
-		n := len(c.servedIn(store)) // first, since a stream becomes a stand-in before it is no longer served
-		if relieves {
-			c.relieveStandIns(store)
-			n += c.countStandIns(store)
-		}
-		return n
+		served := len(c.servedIn(request.Store)) // first, since a stream stands in before it is no longer served
+		ending := c.relieveStandIns(request)
+		return served + ending
 	}
 	before := remaining()
 	n := before
-	for n > 0 && wait.SleepOn(ctx, c.js.Clock, 10*drainPoll) {
+	for n > 0 && wait.SleepOn(ctx, c.js.Clock, 5*drainPoll) {
 		n = remaining()
 	}
 	return n > 0 && n < before
@@ -219,30 +244,52 @@ func (c *cluster) awaitResignations(ctx context.Context, store string, relieves 
 
 // giveUnstored handles the call of fetchUnstoredFrom.
 func (c *cluster) giveUnstored(ctx context.Context, request *unstoredRequest) unstoredPage {
-	store, relieves := request.Store, request.Relieves || c.isLeaving()
-	isResigning := c.awaitResignations(ctx, store, relieves)
+	isResigning := c.awaitResignations(ctx, request)
 	if ctx.Err() != nil { // the caller would not get the response
 		return unstoredPage{}
 	}
-	if !relieves && (slices.ContainsFunc(c.servedIn(store), (*stream).isStandIn) || c.countStandIns(store) > 0) {
-		// The publishes of a stream stay together, so that they keep their order if the caller fails to load it.
-		// A server that has begun to leave meanwhile cannot wait for that, so it has the caller ask again.
-		return unstoredPage{IsResigning: isResigning || c.isLeaving(), HasStandIns: true}
-	}
+	standingIn := c.standInsOf(request.Store)
+	maps.DeleteFunc(standingIn, func(id meta.ID, _ bool) bool { return request.relieves(id) })
+	advances := c.isLeaving() && !isResigning && !request.Relieves
 	c.left.mu.Lock()
 	defer c.left.mu.Unlock()
-	page := unstoredPage{ByStream: make(map[meta.ID][]unstored.Publish), IsResigning: isResigning}
+	if advances {
+		c.advanceLocked(request.Store)
+	}
+	page := unstoredPage{
+		ByStream: make(map[meta.ID][]unstored.Publish), IsResigning: isResigning, HasStandIns: len(standingIn) > 0,
+	}
 	room := int64(unstoredPageBytes)
 	for id, list := range c.left.byStream {
-		if list.assignment.SharedStore != store || room <= 0 {
+		wanted := room
+		if standingIn[id] { // its publishes stay together, to keep their order if the caller fails to load the stream
+			wanted = min(room, list.advance)
+		}
+		if list.assignment.SharedStore != request.Store || wanted <= 0 {
 			continue
 		}
-		publishes, size := list.Take(room)
+		publishes, size := list.Take(wanted)
 		page.ByStream[id] = publishes
+		list.advance -= size
 		room -= size
 		if list.Len() == 0 {
 			delete(c.left.byStream, id)
 		}
 	}
 	return page
+}
+
+// advanceLocked lets the publishes that are now left for a store go before their stand-ins are relieved, because this
+// server may have to exit before that. It does so only once. So if the caller fails to load the store, the owner after
+// it gets these publishes from the caller first, and the later ones from this server afterwards.
+func (c *cluster) advanceLocked(store string) {
+	if c.left.advanced[store] {
+		return
+	}
+	c.left.advanced[store] = true
+	for _, list := range c.left.byStream {
+		if list.assignment.SharedStore == store {
+			list.advance = list.Size()
+		}
+	}
 }

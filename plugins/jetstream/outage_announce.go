@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/plugins/streams/replication/meta"
@@ -46,7 +47,7 @@ func (s *stream) keepAnnouncingStop() (end func()) {
 	var renewals sync.WaitGroup
 	s.announce(true)
 	renewals.Go(func() {
-		for wait.SleepOn(ctx, s.Clock, stopRenewal) {
+		for awaitRenewal(ctx, s.Clock) {
 			s.announce(true)
 		}
 	})
@@ -54,6 +55,13 @@ func (s *stream) keepAnnouncingStop() (end func()) {
 		cancel()
 		renewals.Wait()
 	}
+}
+
+// awaitRenewal sleeps until the next multiple of stopRenewal, and reports false if ctx ends before. All streams then
+// wake together, so that their notices share their writes.
+func awaitRenewal(ctx context.Context, c clock.Clock) bool {
+	now := c.Now()
+	return wait.SleepOn(ctx, c, stopRenewal-now.Sub(now.Truncate(stopRenewal)))
 }
 
 // announceResumed returns when the requests have arrived that other servers have sent past their queues.

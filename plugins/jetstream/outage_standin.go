@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/streams/replication/transport"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // No queue takes the plain publishes that come through an import, from a leaf node, or from a server without JetStream.
@@ -19,28 +20,33 @@ import (
 // stop, each of its frontends resigns but stays subscribed, as a stand-in. It adds plain publishes to those that it has
 // left (cluster_unstored.go), and refuses requests like a stream without a leader.
 //
-// The next owner relieves the stand-ins when it has loaded the streams. As in a planned change of leader, all servers
-// then hold the messages until that owner is subscribed. So no message reaches both servers, or neither.
+// The next owner relieves the stand-ins in portions, when it has loaded the streams (cluster_shared.go). As in a
+// planned change of leader, all servers then hold a stream's messages until that owner is subscribed. So no message
+// reaches both servers, or neither.
 
 // maxRelief bounds that hold. It is as long as a publisher waits in an election.
 const maxRelief = 5 * time.Second
 
-// maxRelievedStreams is the size of a store up to which its streams stand in at a planned stop. The hold then covers
-// the next owner's load. With a larger store, requests would time out in the hold instead of getting "no responders".
-const maxRelievedStreams = 40
-
 // standIns has the stand-ins of one server. It is safe for concurrent use.
 type standIns struct {
-	running         atomic.Int64 // those in byStream, and those that still hold messages for the next owner
-	servedAtLeaving sync.Map     // see streamsAtLeaving
+	running atomic.Int64 // those in byStream, and those that still hold messages for the next owner
+	checks  sync.Map     // the name of a store to its *ownerCheck
 
 	mu       sync.Mutex // guards the field below
 	byStream map[*stream]standIn
 }
 
 type standIn struct {
+	stream  meta.ID
 	store   string
 	relieve context.CancelFunc
+}
+
+// ownerCheck is the latest answer of isServedElsewhere for one store.
+type ownerCheck struct {
+	mu         wait.Mutex // guards the fields below, and is held during the call
+	answeredAt time.Time
+	isServed   bool
 }
 
 // storeGrant names one time that a shared store was given to a server.
@@ -64,17 +70,13 @@ func (s *stream) passesToNextOwner() bool {
 		return false
 	}
 	held := s.js.stores.Store(a.SharedStore)
-	works := held != nil && held.Status().Phase == "online" // otherwise the shutdown would wait in vain
-	return works && c.streamsAtLeaving(a.SharedStore) <= maxRelievedStreams
-}
-
-// streamsAtLeaving returns how many streams of a store this server served before the first of them resigned.
-func (c *cluster) streamsAtLeaving(store string) int {
-	count, found := c.standIns.servedAtLeaving.Load(store)
-	if !found {
-		count, _ = c.standIns.servedAtLeaving.LoadOrStore(store, len(c.servedIn(store)))
+	if held == nil {
+		return false
 	}
-	return count.(int)
+	status := held.Status()
+	// The next owner may open the store while streams still resign here. After any other failure, the shutdown would
+	// wait in vain.
+	return status.Phase == "online" || errors.Is(status.Cause, storage.ErrFenced)
 }
 
 // isLeaving reports whether this server is about to stop. The meta group may learn of that before JetStream does.
@@ -109,8 +111,9 @@ func (c *cluster) beginStandIn(s *stream) {
 	a := s.local.Assignment()
 	ctx, relieve := context.WithCancel(c.js.ctx)
 	c.standIns.mu.Lock()
-	c.standIns.byStream[s] = standIn{a.SharedStore, relieve}
+	c.standIns.byStream[s] = standIn{a.ID, a.SharedStore, relieve}
 	c.standIns.mu.Unlock()
+	c.standIns.checks.Delete(a.SharedStore) // its answer is about an earlier owner
 	endNotices := s.keepAnnouncingStop()
 	c.standIns.running.Add(1)
 	go func() {
@@ -136,20 +139,38 @@ func (c *cluster) beginStandIn(s *stream) {
 // awaitRelief returns when ctx ends, or when nobody is going to relieve the stand-in of a stream.
 func (c *cluster) awaitRelief(ctx context.Context, a *meta.Assignment) {
 	ledAt := c.js.Clock.Now()
-	for c.isStillShared(a) && wait.SleepOn(ctx, c.js.Clock, stopRenewal) {
+	for c.isStillShared(a) && awaitRenewal(ctx, c.js.Clock) {
 		if c.Meta.Leader() != "" {
 			ledAt = c.js.Clock.Now()
 		}
 		if c.js.Clock.Now().Sub(ledAt) > leaderlessLimit { // the next owner may be out of reach
 			return
 		}
-		calling, cancel := context.WithTimeout(ctx, noticeTimeout)
-		mayServe, err := c.mayServe(calling, a.SharedStore)
-		cancel()
-		if mayServe && err == nil { // it has not reached this server
+		if c.isServedElsewhere(ctx, a.SharedStore) { // its next owner has not reached this server
 			return
 		}
 	}
+}
+
+// isServedElsewhere reports whether another server has confirmed that it no longer loads a store. The stand-ins of the
+// store share the answer of each round, since a call for each would slow a large load down.
+func (c *cluster) isServedElsewhere(ctx context.Context, store string) bool {
+	value, _ := c.standIns.checks.LoadOrStore(store, new(ownerCheck))
+	check := value.(*ownerCheck)
+	locked := check.mu.LockContext(ctx)
+	if !locked {
+		return false
+	}
+	defer check.mu.Unlock()
+	if c.js.Clock.Now().Sub(check.answeredAt) < stopRenewal/2 {
+		return check.isServed
+	}
+	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+	defer cancel()
+	mayServe, err := c.mayServe(ctx, store)
+	check.isServed = mayServe && err == nil
+	check.answeredAt = c.js.Clock.Now()
+	return check.isServed
 }
 
 // isStillShared reports whether a stream still exists in the shared store of an earlier assignment, and has its
@@ -169,7 +190,7 @@ func (c *cluster) hasNoSuccessor(ctx context.Context, a *meta.Assignment) bool {
 // with an error, if that server does not answer.
 func (c *cluster) mayServe(ctx context.Context, store string) (bool, error) {
 	grant := c.Meta.Owner(store)
-	if grant.Confirmed == 0 || grant.Owner == "" || grant.Owner == c.name {
+	if !c.isOpenElsewhere(grant) {
 		return false, nil
 	}
 	isLoading, err := c.calls.isLoading.Call(ctx, grant.Owner, &storeGrant{store, grant.Revision})
@@ -179,7 +200,12 @@ func (c *cluster) mayServe(ctx context.Context, store string) (bool, error) {
 	return !isLoading, err
 }
 
-// isLoading handles the call of mayServe. It reports whether this server has yet to serve the streams under a grant.
+// isOpenElsewhere reports whether another server has opened a store under a grant.
+func (c *cluster) isOpenElsewhere(grant meta.Ownership) bool {
+	return grant.Confirmed != 0 && grant.Owner != "" && grant.Owner != c.name
+}
+
+// isLoading handles the call of mayServe. It reports whether this server has yet to relieve stand-ins under a grant.
 func (c *cluster) isLoading(_ context.Context, grant *storeGrant) bool {
 	revision, found := c.loading.Load(grant.Store)
 	return found && revision == grant.Revision
@@ -207,15 +233,17 @@ func (c *cluster) holdForNextOwner(s *stream) (release func()) {
 	}
 }
 
-// relieveStandIns makes the stand-ins for the streams of a store end. It does not wait for them.
-func (c *cluster) relieveStandIns(store string) {
+// relieveStandIns makes the stand-ins end that a request relieves. It returns their number, and does not wait for them.
+func (c *cluster) relieveStandIns(request *unstoredRequest) (ending int) {
 	c.standIns.mu.Lock()
 	defer c.standIns.mu.Unlock()
 	for _, in := range c.standIns.byStream {
-		if in.store == store {
+		if in.store == request.Store && request.relieves(in.stream) {
 			in.relieve()
+			ending++
 		}
 	}
+	return ending
 }
 
 // hasStandIn reports whether a frontend has begun to stand in, and has not ended.
@@ -226,14 +254,37 @@ func (c *cluster) hasStandIn(s *stream) bool {
 	return found
 }
 
-// countStandIns returns the number of stand-ins for the streams of a store.
-func (c *cluster) countStandIns(store string) (n int) {
+// standsInFor reports whether a stream of a store has a stand-in on this server.
+func (c *cluster) standsInFor(store string) bool {
 	c.standIns.mu.Lock()
 	defer c.standIns.mu.Unlock()
 	for _, in := range c.standIns.byStream {
 		if in.store == store {
-			n++
+			return true
 		}
 	}
-	return n
+	return false
+}
+
+// standInsOf returns the streams of a store that have a stand-in on this server, or are about to have one.
+func (c *cluster) standInsOf(store string) map[meta.ID]bool {
+	streams := make(map[meta.ID]bool)
+	for _, s := range c.servedIn(store) { // first, since a stream stands in before it is no longer served
+		if s.isStandIn() {
+			streams[s.local.ID()] = true
+		}
+	}
+	c.standIns.mu.Lock()
+	defer c.standIns.mu.Unlock()
+	for _, in := range c.standIns.byStream {
+		if in.store == store {
+			streams[in.stream] = true
+		}
+	}
+	return streams
+}
+
+// isAboutToBeRelieved reports whether this server has stand-ins for a store that another server has opened.
+func (c *cluster) isAboutToBeRelieved(store string) bool {
+	return c.isOpenElsewhere(c.Meta.Owner(store)) && c.standsInFor(store)
 }

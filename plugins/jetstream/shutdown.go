@@ -78,19 +78,27 @@ func (sh *shutdown) HandOver(ctx context.Context) {
 }
 
 // awaitNextOwners waits until other servers serve the streams of this one's shared stores, since their stand-ins and
-// holds end with this server.
+// holds end with this server. A load may take the whole phase, but a store that nobody opens gets only maxRelief.
 func (sh *shutdown) awaitNextOwners(ctx context.Context) {
 	if sh.stores == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxRelief)
-	defer cancel()
-	c := sh.js.cluster
-	isHandingOver := func() bool {
-		return c.standIns.running.Load() > 0 && c.Meta.Leader() != "" &&
-			slices.ContainsFunc(sh.stores.Shared(), c.hasSuccessorFor)
-	}
-	for isHandingOver() && wait.SleepOn(ctx, sh.js.env.Clock, drainPoll) {
+	c, clock, stores := sh.js.cluster, sh.js.env.Clock, sh.stores.Shared()
+	loadingAt, ledAt := clock.Now(), clock.Now()
+	for c.standIns.running.Load() > 0 && slices.ContainsFunc(stores, c.hasSuccessorFor) && ctx.Err() == nil {
+		now := clock.Now()
+		if c.Meta.Leader() != "" {
+			ledAt = now
+		}
+		switch {
+		case slices.ContainsFunc(stores, c.isAboutToBeRelieved): // also during an election
+			loadingAt = now
+		case now.Sub(loadingAt) > maxRelief:
+			return
+		case now.Sub(ledAt) > handOverTimeout: // longer than this server's own step-down as the meta leader
+			return
+		}
+		wait.SleepOn(ctx, clock, 5*drainPoll)
 	}
 }
 

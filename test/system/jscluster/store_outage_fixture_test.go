@@ -30,10 +30,14 @@ const (
 	refusesRecords               // the store opens, can be read, and takes writes without records
 	isFull
 	refusesReads // refusesAll, and records cannot be read either
+	isFenced     // another server has opened the store
 )
 
 // fatalPayload makes each write fail that contains it.
 const fatalPayload = "fatal"
+
+// moveMarkers is the prefix of the documents that only a load of the streams lists.
+const moveMarkers = "m/"
 
 // restoredHost is a value of the option host at which the store has no faults.
 const restoredHost = "restored"
@@ -44,6 +48,7 @@ type fallibleStore struct {
 	fault    atomic.Int32 // a storeFault
 	delay    atomic.Int64 // a time.Duration that each opening and each listing of documents takes
 	listings atomic.Int64 // of documents, that have succeeded
+	loadTime atomic.Int64 // a time.Duration for which the next load of the streams stands still
 	// recordTime is a time.Duration for which each record of a write keeps the store busy.
 	recordTime atomic.Int64
 
@@ -147,6 +152,8 @@ func (c fallibleConnection) Submit(b *storage.Batch, done func(error)) error {
 	switch {
 	case d.has(isFull):
 		return fmt.Errorf("%w: %w", storage.ErrStopped, storage.ErrFull)
+	case d.has(isFenced):
+		return fmt.Errorf("%w: %w", storage.ErrStopped, storage.ErrFenced)
 	case d.has(losesConfirmation):
 		d.set(refusesAll)
 		return c.Store.Submit(b, func(error) { done(down) })
@@ -169,6 +176,9 @@ func (c fallibleConnection) Reopen(ctx context.Context) (storage.Opening, error)
 
 func (c fallibleConnection) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
 	time.Sleep(time.Duration(c.driver.delay.Load()))
+	if string(from) == moveMarkers {
+		time.Sleep(time.Duration(c.driver.loadTime.Swap(0)))
+	}
 	if c.driver.has(refusesAll) {
 		return nil, errDatabaseDown
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync"
 
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/streams/engine"
@@ -21,6 +22,14 @@ type sharedStores struct {
 	mu       wait.RWMutex
 	attached map[string]bool
 	unserved unservedCopies
+	// withheld maps the ID of each stream that waits for [Feed.ServeWithheld] to its store. It is not guarded by mu.
+	withheld sync.Map
+}
+
+// mayServe reports whether a stream's store is attached, and the stream is not withheld. The caller holds mu.
+func (s *sharedStores) mayServe(a *meta.Assignment) bool {
+	_, isWithheld := s.withheld.Load(a.ID)
+	return s.attached[a.SharedStore] && !isWithheld
 }
 
 // holding returns the store of a stream if that is an attached one, or "".
@@ -34,8 +43,10 @@ func (s *sharedStores) holding(e *engine.Stream) string {
 }
 
 // AttachStore loads and serves the streams of a shared store that this server has just taken over. It calls
-// loaded between the two steps.
-func (f *Feed) AttachStore(ctx context.Context, store string, loaded func()) error {
+// loaded between the two steps. The streams which that returns are not served until [Feed.ServeWithheld].
+func (f *Feed) AttachStore(
+	ctx context.Context, store string, loaded func(streams []meta.ID) (withheld []meta.ID),
+) error {
 	c := f.controller
 	c.shared.mu.Lock()
 	defer c.shared.mu.Unlock()
@@ -51,7 +62,13 @@ func (f *Feed) AttachStore(ctx context.Context, store string, loaded func()) err
 	if err := c.findUnservedCopies(ctx, store, stored); err != nil {
 		return errors.Join(err, c.options.Engine.UnloadStore(ctx, store))
 	}
-	loaded()
+	var ids []meta.ID
+	for _, plain := range streams {
+		ids = append(ids, plain.ID())
+	}
+	for _, id := range loaded(ids) {
+		c.shared.withheld.Store(id, store)
+	}
 	if c.shared.attached == nil {
 		c.shared.attached = make(map[string]bool)
 	}
@@ -67,6 +84,23 @@ func (f *Feed) AttachStore(ctx context.Context, store string, loaded func()) err
 	c.wakeAll()
 	f.poke()
 	return nil
+}
+
+// ServeWithheld lets some streams be served that AttachStore has withheld. await returns when that has been tried.
+func (f *Feed) ServeWithheld(ids []meta.ID) (await func(context.Context)) {
+	var copies []*Copy
+	for _, id := range ids {
+		f.controller.shared.withheld.Delete(id)
+		if local := f.controller.Copy(id); local != nil {
+			local.Wake()
+			copies = append(copies, local)
+		}
+	}
+	return func(ctx context.Context) {
+		for _, local := range copies {
+			_ = local.Reconcile(ctx) // the copy logs its failure, and tries again
+		}
+	}
 }
 
 // copyStatus says whether a stream's copy in a shared store counts.
@@ -89,6 +123,11 @@ func (f *Feed) DetachStore(ctx context.Context, store string) {
 	c.shared.mu.Lock()
 	defer c.shared.mu.Unlock()
 	delete(c.shared.attached, store)
+	for id, in := range c.shared.withheld.Range {
+		if in == store {
+			c.shared.withheld.Delete(id)
+		}
+	}
 	c.shared.unserved.forget(func(u UnservedCopy) bool { return u.Store == store })
 	c.mu.Lock()
 	maps.DeleteFunc(c.strays, func(_ meta.ID, s *Stray) bool { return s.SharedStore == store })
@@ -139,7 +178,7 @@ func (c *Copy) reconcileShared(ctx context.Context) error {
 		c.suspend()
 		owner.forget(c, a, c.localStray(a.SharedStore))
 		return nil
-	case !owner.shared.attached[a.SharedStore]:
+	case !owner.shared.mayServe(a):
 		c.suspend()
 		return fmt.Errorf("%w for the shared store %q", ErrWaiting, a.SharedStore)
 	default:
