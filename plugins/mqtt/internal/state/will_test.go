@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"encoding/json"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -120,7 +121,7 @@ func TestWillThatCannotBeStoredIsLogged(t *testing.T) {
 	})
 }
 
-func TestRepeatedRetainedWillIsStoredAlthoughItsSessionEndsMeanwhile(t *testing.T) {
+func TestRepeatedRetainedWillIsStoredAlthoughTheRecordOfItsEndedSessionChanges(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.joinCluster() // where each attempt first checks the session's record
 		request := withWill(persistent("c"), 0)
@@ -128,12 +129,20 @@ func TestRepeatedRetainedWillIsStoredAlthoughItsSessionEndsMeanwhile(t *testing.
 		c := s.open(5, request)
 		subjects := s.configOf(retained).Subjects
 		s.update(retained, func(c *api.StreamConfig) { c.Subjects = []string{"elsewhere"} })
-		s.delayCommits("$MQTT.sess.")
 		c.vanish()
 		elapse(apiTimeout + time.Second)
 		s.expectLog(`Unable to publish the will on "will"`)
 
-		s.repair() // the record of the session's end replaces the one that the repetition has loaded
+		// The record of the session's end lands after the repetition has loaded an earlier one.
+		var ended struct {
+			Message struct {
+				Subject string
+				Data    []byte
+			}
+		}
+		response := s.put("$JS.API.STREAM.MSG.GET."+sessions, `{"last_by_subj":"$MQTT.sess.>"}`)
+		s.check(json.Unmarshal([]byte(response), &ended))
+		s.contains(s.put(ended.Message.Subject, string(ended.Message.Data)), `"seq"`)
 		elapse(time.Second)
 		s.update(retained, func(c *api.StreamConfig) { c.Subjects = subjects })
 		elapse(apiTimeout)
