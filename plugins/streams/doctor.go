@@ -119,7 +119,9 @@ func (s *doctorService) planRescues(ctx context.Context, e *doctor.Evidence) err
 		e.Servers = r.Meta.Servers()
 		e.Retired = r.Meta.RemovedServers()
 		e.RemovedWithStreams = r.Meta.RemovedWithStreams()
-		e.Rescues, jetStreamErr = r.Meta.Rescue(ctx, false)
+		if r.Meta.Refusal() == nil { // a refused server has its replicas, and a rescue would fork their groups
+			e.Rescues, jetStreamErr = r.Meta.Rescue(ctx, false)
+		}
 	}
 	if node := s.StreamingNode(); node != nil {
 		e.StreamingRescues, streamingErr = node.Rescue(ctx, false)

@@ -343,6 +343,23 @@ func TestDoctorDoesNotCountAServerWithoutItsRequestAsWell(t *testing.T) {
 	})
 }
 
+func TestDoctorNamesTheRefusedServersAndGivesUpNothingOfTheirs(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		d := doctorOf(t, c.Servers[0])
+		for _, old := range c.Servers[1:] {
+			statusOf011 := fmt.Appendf(nil, `{"info": {"name": %q, "level": 5}}`, old.Name)
+			old.Replication().Transport.Notify("n1", "meta.status", statusOf011)
+		}
+		d.await("server:n1", "older than release 0.12: n2, n3", "Upgrade all servers to 0.12 first")
+		d.await("server:n2 was not checked")
+		time.Sleep(time.Minute) // in which a lost majority would lead to the offer of a rescue
+		if metadata := d.await("metadata"); metadata.Loss != "" {
+			t.Errorf("doctor offers to give up %s", metadata.Loss)
+		}
+	})
+}
+
 func TestDoctorExaminesTheMetadataOfAStoppedServerAndCanDiscardIt(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := stopWithStream(t)

@@ -21,8 +21,6 @@ type twoPlaces struct {
 	cluster   *testcluster.Cluster
 	server    *testcluster.Server // the near one
 	near, far string
-
-	leafSettings testcluster.Settings // for a further leaf node, if the near server is a hub
 }
 
 // link returns the link between the first two servers.
@@ -56,7 +54,7 @@ func acrossALeafNode(t *testing.T) twoPlaces {
 	remote := fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://%s" }] }`, listen)
 	c.Add(testcluster.Settings{Standalone: true, Config: config + remote})
 	hub.AwaitLeafs(1)
-	return twoPlaces{c, hub, near, far, testcluster.Settings{Standalone: true, Config: remote}}
+	return twoPlaces{c, hub, near, far}
 }
 
 func acrossAGateway(t *testing.T) twoPlaces {
