@@ -15,8 +15,7 @@ const (
 	pubField = "Nmqtt-Pub"
 	pubStart = header.VersionLine + pubField + ":"
 
-	retainField = "Nmqtt-Retain"
-	flagsField  = "Nmqtt-RFlags" // the PUBLISH flags of a retained copy
+	flagsField = "Nmqtt-RFlags" // the PUBLISH flags of a retained copy
 
 	idField     = "Nats-Msg-Id"
 	idPrefix    = "q2-"

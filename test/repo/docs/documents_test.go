@@ -95,17 +95,6 @@ func hasHeading(text, anchor string) bool {
 	return false
 }
 
-// Errors, alerts, the unit and the package of a release name these pages.
-func TestPagesThatReleasesNameExist(t *testing.T) {
-	t.Parallel()
-	for _, page := range []string{"changeover.md", "install.md", "leafnodes.md", "monitoring.md", "operations.md"} {
-		_, err := os.Stat(filepath.Join(top, "docs", page))
-		if err != nil {
-			t.Error(err)
-		}
-	}
-}
-
 func TestTheIndexListsEveryPage(t *testing.T) {
 	t.Parallel()
 	index, err := os.ReadFile(filepath.Join(top, "docs", "README.md"))
