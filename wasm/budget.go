@@ -72,7 +72,7 @@ func failureCause(err error) rejection.Cause {
 	}
 	switch {
 	case errors.Is(err, ErrFuel):
-		return rejection.Refused.Because("out of fuel")
+		return rejection.Refused.Because(rejection.OutOfFuel)
 	case errors.Is(err, ErrTrap):
 		return rejection.Refused.Because("trap")
 	case errors.Is(err, ErrTime):

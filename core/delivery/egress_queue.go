@@ -73,7 +73,7 @@ func (eg *egress) isSubstitute(d *destination, m *Message) bool {
 // publisher is then not told: the rejection would overtake the substitute's response.
 func (eg *egress) hasSubstitutes(it *egressItem) bool {
 	e := it.entry
-	rejectedAt := func(h *egressHook) bool { return it.reportAt(h).Reason != "" }
+	rejectedAt := func(h *egressHook) bool { return it.rejectionAt(h).Reason != "" }
 	rejected := func(d destination) bool { return rejectedAt(d.hook) }
 	takes := func(d destination) bool { return eg.isSubstitute(&d, &it.message) && !rejected(d) }
 	switch {

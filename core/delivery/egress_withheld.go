@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/delivery/withheld"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
@@ -11,18 +12,46 @@ import (
 
 // reportAt says why nothing is left of the message after the hook h and those before it.
 func (it *egressItem) reportAt(h *egressHook) *withheld.Report {
-	report := withheld.Report{Cause: withheld.Dropped}
-	for ; h != nil; h = h.previous {
-		o := &it.outputs[h.index]
-		for n := o.first; n < o.first+o.count; n++ {
-			if r, rejected := o.run.Rejection(n); rejected && report.Cause != withheld.Failed {
-				report = withheld.NewRejection(r.By, r.Reason, o.run.Failed(n))
-			}
-		}
+	report := it.rejectionAt(h)
+	if o := it.obstacleAt(h); o.Kind != pipeline.NoObstacle {
+		report = withheld.NewRejection(o.By, o.Reason, true)
+		report.Detail = withheld.DetailOf(o.Kind)
 	}
 	m := &it.message
 	report.Size = len(m.StoredSubject) + len(m.Reply) + len(m.Payload)
 	return &report
+}
+
+// rejectionAt returns the report for a rejection by h or a hook before it. Without one, it is that for a drop.
+func (it *egressItem) rejectionAt(h *egressHook) withheld.Report {
+	report := withheld.Report{Cause: withheld.Dropped}
+	for ; h != nil; h = h.previous {
+		o := &it.outputs[h.index]
+		for n := o.first; n < o.first+o.count; n++ {
+			r, rejected := o.run.Rejection(n)
+			if !rejected || report.Cause == withheld.Failed {
+				continue
+			}
+			report = withheld.NewRejection(r.By, r.Reason, o.run.Failed(n))
+			if report.Cause == withheld.Rejected && o.run.RejectedForSubscriber(n) {
+				report.Detail = withheld.ForThisUser
+			}
+		}
+	}
+	return report
+}
+
+// obstacleAt returns what has stopped the message, or a part of it, without judging it at h or a hook before it.
+func (it *egressItem) obstacleAt(h *egressHook) (worst pipeline.Obstacle) {
+	for ; h != nil; h = h.previous {
+		o := &it.outputs[h.index]
+		for n := o.first; n < o.first+o.count; n++ {
+			if obstacle := o.run.Obstacle(n); obstacle.Kind > worst.Kind {
+				worst = obstacle
+			}
+		}
+	}
+	return worst
 }
 
 // withholds says why d gets none of the n messages that its hooks made of a consumer's delivery, or returns nil. One
@@ -31,6 +60,7 @@ func (eg *egress) withholds(d *destination, it *egressItem, n int) *withheld.Rep
 	report := it.reportAt(d.hook)
 	switch {
 	case n == 0 || report.Cause != withheld.Dropped:
+		report.Reader = withheld.ReaderAt(eg.from.dispatcher.config.ServerName, d.hook.chain.HookPoint)
 		return report
 	case n > 1 && d.sub.target.service != nil:
 		eg.from.dispatcher.config.Log.Errorf("A mirror or source in account %q cannot copy the message on %q, "+

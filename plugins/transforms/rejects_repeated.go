@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/trellismq/trellis/internal/base/header"
@@ -42,7 +41,7 @@ func (r *repeatedRejects) seen(account, name string, m *transform.Message) bool 
 // retryID returns what all attempts to send a message have in common, or nil unless a server makes them.
 func retryID(m *transform.Message) []byte {
 	if header.HasPrefix(m.Reply, "$JS.ACK.") {
-		return sourceDeliveryID(m.Reply)
+		return deliveryID(m.Reply)
 	}
 	if id := header.Get(m.Header, "Nats-Msg-Id"); header.HasPrefix(id, "fwd.", "dead.", "scheduled.") {
 		return id
@@ -50,14 +49,22 @@ func retryID(m *transform.Message) []byte {
 	return nil
 }
 
-// sourceDeliveryID returns the reader, sequence and time in the reply subject of a delivery to a source or mirror.
-func sourceDeliveryID(reply []byte) []byte {
-	const sequenceAt, timeAt = 2, 4 // tokens after the consumer's name
+// deliveryID returns the stream, reader, sequence and time in the reply subject of a consumer's delivery.
+func deliveryID(reply []byte) []byte {
+	const shortTokens, longTokens = 9, 11
 	tokens := bytes.Split(reply, []byte("."))
-	i := slices.IndexFunc(tokens, func(token []byte) bool { return header.HasPrefix(token, "JS_SRC_", "JS_MIRROR_") })
-	if i < 0 || i+timeAt >= len(tokens) {
+	switch {
+	case len(tokens) == shortTokens:
+		tokens = tokens[2:]
+	case len(tokens) >= longTokens:
+		tokens = tokens[4:] // after the domain and the account
+	default:
 		return nil
 	}
-	reader, _, _ := bytes.Cut(tokens[i], []byte("-")) // the rest differs in each attempt
-	return fmt.Appendf(nil, "%s %s %s", reader, tokens[i+sequenceAt], tokens[i+timeAt])
+	stream, reader := tokens[0], tokens[1]
+	sequence, time := tokens[3], tokens[5]
+	if header.HasPrefix(reader, "JS_SRC_", "JS_MIRROR_") {
+		reader, _, _ = bytes.Cut(reader, []byte("-")) // the rest differs in each attempt
+	}
+	return fmt.Appendf(nil, "%s %s %s %s", stream, reader, sequence, time)
 }

@@ -71,6 +71,9 @@ type input struct {
 	first               rejection.Rejection
 	drop                Drop
 	from, to            int // its range in outputs
+
+	obstacle              Obstacle
+	rejectedForSubscriber bool // the stage of the first rejection reads the subscriber
 }
 
 // Item is a message inside a run, or one of its outputs.
@@ -357,8 +360,10 @@ func (r *Run) apply(s *Stage, item *Item, result transform.Result) {
 		r.replace(s, item, result)
 	case transform.Dropped:
 		r.inputs[item.input].drop.Merge(Drop{Kind: s.VerdictDrop(), By: s})
+		r.noteRateLimit(s, item, &result)
 	case transform.Rejected:
 		r.reject(s, item, CauseOf(&result))
+		r.noteRateLimit(s, item, &result)
 	default:
 		r.fail(s, item, CauseOf(&result))
 	}
@@ -407,6 +412,9 @@ func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
 
 // fail applies the stage's failure policy.
 func (r *Run) fail(s *Stage, item *Item, cause rejection.Cause) {
+	if s.Failure != transform.Unchanged {
+		r.noteFailure(s, item, cause)
+	}
 	switch s.Failure {
 	case transform.Unchanged:
 		r.next = append(r.next, *item)
@@ -425,5 +433,6 @@ func (r *Run) reject(s *Stage, item *Item, cause rejection.Cause) {
 	if in := &r.inputs[item.input]; !in.rejected {
 		in.rejected = true
 		in.first = cause.At(s.Name)
+		in.rejectedForSubscriber = s.Reads&transform.Subscriber != 0
 	}
 }

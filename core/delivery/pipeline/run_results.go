@@ -16,8 +16,11 @@ type Result struct {
 	// Stage is the transform that has rejected the message or a part of it, or "".
 	Stage string
 	rejection.Cause
-	// Failed means that the rejection is for lack of a result, or of memory for it.
+	// Failed means that the rejection is for lack of a result, or of memory for it. On the hook deliver, any obstacle
+	// is such a rejection, so that no reader of stored messages passes over the message.
 	Failed bool
+	// Obstacle says what has stopped the message, or a part of it, without judging it.
+	Obstacle ObstacleKind
 	// Drop says how the message, or parts of it, were dropped.
 	Drop Drop
 	// Refusal is set if the budget has no memory for the outputs.
@@ -44,6 +47,10 @@ func (r *Run) Results(inputs []transform.Message, lease *budget.Lease) iter.Seq2
 			in := &r.inputs[n]
 			result := Result{Outputs: outputs, Stage: in.first.By, Cause: in.first.Cause, Failed: in.failed}
 			result.Drop = in.drop
+			result.Obstacle = in.obstacle.Kind
+			if o := in.obstacle; o.Kind != NoObstacle && r.chain.Hook == transform.OnDeliver {
+				result = Result{Stage: o.By, Cause: o.Cause, Failed: true, Obstacle: o.Kind}
+			}
 			growth := max(messagesSize(outputs)-messagesSize(inputs[n:n+1]), 0)
 			grown += growth
 			if growth > 0 && grown > smallOutput && lease != nil {
@@ -80,7 +87,7 @@ func (r *Run) chargeCopies(result *Result, bytes int64, lease *budget.Lease) {
 	err := lease.Take(bytes)
 	if err != nil {
 		cause := rejection.Unavailable.Because(err.Error())
-		*result = Result{Stage: r.chain.stages[i].Name, Cause: cause, Failed: true, Refusal: err}
+		*result = Result{Stage: r.chain.stages[i].Name, Cause: cause, Failed: true, Obstacle: Outage, Refusal: err}
 		return
 	}
 	result.Charged = bytes

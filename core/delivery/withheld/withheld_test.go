@@ -1,8 +1,11 @@
 package withheld
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/trellismq/trellis/core/delivery/pipeline"
 )
 
 func TestReportsAreReadBack(t *testing.T) {
@@ -10,9 +13,11 @@ func TestReportsAreReadBack(t *testing.T) {
 	random := rand.New(rand.NewPCG(17, 0))
 	for range 200 {
 		r := Report{Cause: []Cause{Dropped, Rejected, Failed}[random.IntN(3)], Size: random.IntN(1 << 30)}
+		r.Detail = []Detail{"", Outage, RateLimit, ForThisUser}[random.IntN(4)]
+		r.Reader = ReaderAt(fmt.Sprint(random.Int()), pipeline.HookPoint{Subscriber: "a\r\nb"})
 		block, _ := r.Encode()
-		if cause, size, ok := Parse(block); !ok || cause != r.Cause || size != r.Size {
-			t.Fatalf("%+v is read as %q, %d, %v", r, cause, size, ok)
+		if read, ok := Parse(block); !ok || read != r {
+			t.Fatalf("%+v is read as %+v, %v", r, read, ok)
 		}
 	}
 }
@@ -21,8 +26,8 @@ func FuzzParse(f *testing.F) {
 	block, _ := (&Report{Cause: Dropped, Size: 7}).Encode()
 	f.Add(block)
 	f.Fuzz(func(t *testing.T, block []byte) {
-		if _, size, ok := Parse(block); ok && size < 0 {
-			t.Errorf("%q has the size %d", block, size)
+		if r, ok := Parse(block); ok && (r.Size < 0 || r.Reader == "" || len(r.Reader) > maxReader) {
+			t.Errorf("%q is read as %+v", block, r)
 		}
 	})
 }

@@ -58,6 +58,17 @@ func PartsLimit(parts int) string {
 	return fmt.Sprintf("a message may be split into at most %d parts", parts)
 }
 
+// The reasons, or their ends, with which a transform fails at its limit of work for one message.
+const (
+	OverCostLimit = "the expression exceeds the cost limit"
+	OutOfFuel     = "out of fuel"
+)
+
+// IsCostLimit reports whether the reason of a failure is one of those.
+func (c Cause) IsCostLimit() bool {
+	return strings.HasSuffix(c.Reason, OverCostLimit) || c.Reason == OutOfFuel
+}
+
 // IsText reports whether a text is that of a rejection.
 func IsText(text string) bool { return strings.HasPrefix(text, prefix) }
 

@@ -78,6 +78,8 @@ type ConsumerState struct {
 	Patience time.Time
 	// Evicted is what the limits have taken from the consumer. Internal use.
 	Evicted Evicted
+	// Aside counts the pending messages that are set aside. Internal use.
+	Aside int
 }
 
 // Name returns the consumer's name, which is unique in its stream.
@@ -126,7 +128,7 @@ func (c *Consumer) State() ConsumerState {
 		Scanned: c.cursor.passedLocked(), Remaining: c.remaining.getLocked() + uint64(acks.NumHeld()),
 		Pending: acks.NumPending(), Repeated: acks.NumRedelivered(), Queued: acks.NumQueued(),
 		Held: acks.NumHeld(), Skipped: acks.Skipped().Messages, Failures: acks.Skipped().Failures,
-		Evicted: c.evictions.counts,
+		Evicted: c.evictions.counts, Aside: acks.NumAside(),
 	}
 	if at := acks.LastDeadline(); at != 0 {
 		state.Patience = c.wallTimeLocked(time.Unix(0, at))
@@ -157,7 +159,7 @@ func (c *Consumer) windowLocked() int {
 	if c.settings.MaxPending <= 0 || c.settings.Ack == AckNone {
 		return math.MaxInt
 	}
-	return max(0, c.settings.MaxPending-c.acks.NumPending())
+	return max(0, c.settings.MaxPending-c.acks.NumPending()+min(c.acks.NumAside(), MaxHeld))
 }
 
 // propagateLocked must follow every change of the acknowledgement state. It releases acknowledged messages, reports

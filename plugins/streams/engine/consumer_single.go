@@ -4,22 +4,29 @@ import "slices"
 
 // AcknowledgeOnly applies an Ack or Term to one pending message. Even with AckAll it leaves earlier messages pending.
 func (c *Consumer) AcknowledgeOnly(a Acknowledgement) {
-	s := c.stream
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	settled := c.settleOnlyLocked(a)
+	if settled {
+		c.propagateLocked()
+	}
+}
+
+// settleOnlyLocked reports whether the message was pending.
+func (c *Consumer) settleOnlyLocked(a Acknowledgement) bool {
 	d, ok := c.acks.Get(a.Seq)
 	if !ok || !d.Pending() || c.frozenLocked() {
-		return
+		return false
 	}
 	if a.Kind == Term {
 		c.acks.TermOnly(a.Seq)
-		s.writer.emitLocked(Event{
+		c.stream.writer.emitLocked(Event{
 			Kind: Terminated, Consumer: c, Seq: a.Seq, Position: a.Position, Attempts: int(d.Attempts), Reason: a.Reason,
 		})
 	} else {
 		c.acks.Drop(a.Seq)
 	}
-	c.propagateLocked()
+	return true
 }
 
 // AcknowledgeBelow acknowledges the messages below seq, except those in spared, which must be sorted. It returns those

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/rejection"
 )
 
 const (
@@ -17,7 +18,7 @@ const (
 
 var (
 	// ErrCostLimit means that evaluation was stopped at the message's limit.
-	ErrCostLimit = errors.New("the expression exceeds the cost limit")
+	ErrCostLimit = errors.New(rejection.OverCostLimit)
 	// ErrOmitted means that this build cannot compile expressions.
 	ErrOmitted = errors.New(
 		"this is a slim build, without CEL expressions; install the full build, or build without -tags slim")

@@ -63,7 +63,13 @@ type limiter struct {
 }
 
 // Transform implements [transform.Transformer].
-func (l *limiter) Transform(_ context.Context, batch *transform.Batch, answer *transform.Answer) error {
+func (l *limiter) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	if batch.Hook != transform.OnPublish && budget.From[budget.Preview](ctx) {
+		for range batch.Messages {
+			answer.Keep()
+		}
+		return nil
+	}
 	now := l.now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,8 +93,11 @@ func (l *limiter) Transform(_ context.Context, batch *transform.Batch, answer *t
 		switch {
 		case admitted:
 			answer.Keep()
+		case l.action == actionDrop && cost > l.burst:
+			answer.Drop()
 		case l.action == actionDrop:
 			answer.Drop()
+			answer.MarkTemporary(answer.Answered() - 1)
 		case cost > l.burst:
 			answer.Reject(fmt.Sprintf("rate limit exceeded: %d bytes are more than the burst of %d", cost, l.burst))
 		default:

@@ -154,7 +154,7 @@ func TestConsumersPassWithheldMessages(t *testing.T) {
 				AckWait: 2 * time.Second, Metadata: map[string]string{"trellis.dead_letter": "dead." + s.name},
 			})
 			s.must(s.fetch(c, "flaky "+s.name+"|seen")[0].Ack())
-			s.awaitMessages(queue, 0)
+			s.awaitMessages(queue, 1) // the dropped job waits for another worker
 			s.awaitMessages(dead, 1)
 			dead, err := s.reader.Stream(s.ctx, s.name+"_dead")
 			s.must(err)

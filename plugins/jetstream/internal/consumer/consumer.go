@@ -81,6 +81,7 @@ type Consumer struct {
 	pausedUntil  int64  // a wall time; 0 unless paused
 	unserved     uint64 // connection of the latest pull request, until messages are next looked for; else 0
 	retryAt      int64  // earliest time to repeat a failed deletion for inactivity
+	renewAsideAt int64  // nanotime.Never unless jobs are set aside
 	unstarted    bool   // recovered or restored, and waiting for Set.Start; it takes no steps
 	stopped      bool   // deleted, being deleted or shut down
 	timer        clock.Timer
@@ -91,7 +92,7 @@ type Consumer struct {
 func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *selector.Selector) *Consumer {
 	c := &Consumer{
 		set: s, env: s.env, engine: e, name: e.Name(), created: stored.Created, hidden: stored.Config.Direct,
-		timerAt: nanotime.Never,
+		timerAt: nanotime.Never, renewAsideAt: nanotime.Never,
 	}
 	c.shortPath = s.env.Name + "." + c.name + "."
 	c.longPath = longPathPrefix(s.env) + c.shortPath
@@ -119,6 +120,9 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *sel
 	c.applySelection(&stored.Config, stored.Author, admitted)
 	if !c.takesAcks() {
 		c.demand.HoldUntil(s.holdUntil.Load())
+	}
+	if stored.Config.AckPolicy == api.AckAll {
+		c.spareUndelivered()
 	}
 	e.EnableLive()
 	return c

@@ -29,7 +29,7 @@ func (c *Consumer) step(assign assignFunc) (starved bool) {
 		c.pausedUntil = 0
 		c.advisePause(c.Config().PauseUntil)
 	}
-	next := min(c.demand.Tick(now), c.deadLetters.Load().tick(now))
+	next := min(c.demand.Tick(now), c.deadLetters.Load().tick(now), c.renewAside(now))
 	if c.selector != nil {
 		c.selector.BeginStep()
 	}
@@ -69,10 +69,14 @@ func (c *Consumer) fillOutbox(assign assignFunc, now int64) (starved bool) {
 	c.unserved = 0
 	c.awaitsBuffer = false
 	wanted := c.demand.Wanted()
-	if wanted > 0 {
+	switch {
+	case wanted > 0 && c.demand.Aside().Waiting() > 0:
+		c.assignWithAside(assign, wanted, now)
+		starved = true
+	case wanted > 0:
 		assign(wanted, now)
 		starved = true
-	} else {
+	default:
 		c.demand.CaughtUp()
 		if starved = c.demand.AwaitsBacklog(); starved {
 			c.engine.Await()
@@ -187,7 +191,7 @@ func (c *Consumer) assignOne(d *engine.Delivery, now int64) bool {
 	if !c.demand.Assign(c.out.Format(d, c.ackPrefix, c.Config().HeadersOnly), d, now) {
 		return false
 	}
-	if d.Attempts > 1 {
+	if c.failed.used.Load() { // a postponed message comes again as its first attempt
 		c.failed.redelivered(d.Seq, d.Position)
 	}
 	if d.Attempts >= loopDeliveries {
@@ -276,7 +280,7 @@ func (c *Consumer) inactiveAt(now int64) int64 {
 	}
 	c.awaitsAcks.Store(true) // before the state is read, so that no later acknowledgement goes unnoticed
 	state := c.engine.State()
-	if !state.Patience.IsZero() {
+	if !state.Patience.IsZero() && state.Pending > state.Aside {
 		deadline = max(deadline, nanotime.Add(c.env.FromWall(nanotime.From(state.Patience)), threshold))
 	}
 	// The engine reports only running ack waits, but the threshold also counts from the end of an expired one.

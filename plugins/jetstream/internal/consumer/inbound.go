@@ -84,8 +84,8 @@ func (c *Consumer) handleAck(m *broker.Message) {
 		ack.Kind = engine.Progress
 	}
 	if m.HeaderSize > 0 && !partial {
-		if cause, size, isReport := withheld.Parse(m.Header()); isReport {
-			c.settleWithheld(ack, cause, size)
+		if report, isReport := withheld.Parse(m.Header()); isReport {
+			c.settleWithheld(ack, report)
 			return
 		}
 	}

@@ -76,6 +76,7 @@ func (n *naiveConsumer) send(seq int) {
 	d.dueAt = n.now.Add(n.config.AckWait)
 	if n.failing && strings.HasPrefix(body, "fragile") {
 		d.failed = true
+		d.count-- // an outage uses up no delivery
 		d.seenAt = 0
 		return
 	}

@@ -42,7 +42,7 @@ func (c *Consumer) StuckAtAckLimit() (state engine.ConsumerState, found bool) {
 	}
 	c.belowAckLimit.Store(true) // before the count, so that a delivery during the count is not missed
 	state = c.engine.State()
-	if state.Pending < config.MaxAckPending {
+	if state.Pending-state.Aside < config.MaxAckPending {
 		return state, false
 	}
 	c.belowAckLimit.Store(false)

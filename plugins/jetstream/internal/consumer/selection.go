@@ -104,7 +104,7 @@ func (c *Consumer) applySelection(config *api.ConsumerConfig, author *selector.A
 		c.selector = nil
 	case old == nil || old.Spec != spec || old.Author != *author:
 		c.selector = selector.New(c.env, spec, *author)
-		c.selector.SkipsRejected = !c.takesAcks()
+		c.selector.WithoutAcks = !c.takesAcks()
 		c.selector.Start(func() { c.wake(time.Time{}) }, admitted, old)
 		c.engine.SetSelector(c.selector)
 		old.Close()
@@ -129,19 +129,26 @@ func (c *Consumer) stall(err error, now int64) {
 // deliver transform.
 func (c *Consumer) assignSelected(d *engine.Delivery, now int64) bool {
 	outcome, special := c.selector.Outcome(d.Seq)
-	switch {
-	case !special:
+	if !special {
 		return c.assignOne(d, now)
-	case outcome.Failed && c.Config().AckPolicy == api.AckAll:
-		c.failed.add(d.Seq)
+	}
+	ack := engine.Acknowledgement{Seq: d.Seq, Position: d.Position, Attempt: d.Attempts}
+	switch {
 	case outcome.Failed && !c.takesAcks():
 		c.demand.HoldUntil(now + int64(failurePause))
 		c.wakeAt(now + int64(failurePause))
+	case outcome.TooCostly && c.deadLetters.Load() != nil && c.Config().MaxDeliver > 0:
+		c.spare(d.Seq) // its deliveries count, so that it becomes a dead letter
+	case outcome.TooCostly:
+		c.spare(d.Seq)
+		ack.Delay = asideDelay
+		engine.SetAside(c.engine, ack)
 	case outcome.Failed:
+		c.retryFailed(ack, outcome.Detail)
 	case outcome.Rejection != "":
-		c.engine.AcknowledgeOnly(engine.Acknowledgement{
-			Kind: engine.Term, Seq: d.Seq, Position: d.Position, Reason: outcome.Rejection,
-		})
+		ack.Kind = engine.Term
+		ack.Reason = outcome.Rejection
+		engine.PassOver(c.engine, ack)
 	default:
 		return c.assignParts(*d, outcome, now)
 	}
@@ -166,6 +173,8 @@ func (c *Consumer) selectionInfo(state engine.ConsumerState) *api.SelectionInfo 
 	info := selectionCounts(state)
 	if err := cmp.Or(c.selector.Check(), c.selector.Refusal()); err != nil {
 		info.Stalled = err.Error()
+	} else if seq := c.selector.LastTooCostly(); c.isUnacked(seq) {
+		info.Stalled = selector.TooCostly(seq).Error()
 	}
 	if err := c.selector.Unfunded(); err != nil {
 		info.Slowed = metakey.Filter + " is compiled for each use: " + err.Error()
@@ -190,6 +199,12 @@ func (c *Consumer) selectionInfo(state engine.ConsumerState) *api.SelectionInfo 
 		info.OldestTime = time.Unix(0, page.Records[0].Time).UTC()
 	}
 	return info
+}
+
+// isUnacked reports whether the consumer has taken a message from the stream, and is not done with it.
+func (c *Consumer) isUnacked(seq uint64) bool {
+	next := c.engine.Unacked(seq, 1, func(engine.DeliveryStatus) bool { return true })
+	return len(next) > 0 && next[0].Seq == seq
 }
 
 // selectionCounts returns the part of the info that every replica knows.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -18,6 +19,13 @@ import (
 // failurePause is how long consumers without acknowledgements wait after a transform has failed. Their clients retry by
 // creating a new consumer, and would otherwise do so in a tight loop.
 const failurePause = time.Second
+
+// A message that a rate limit has stopped comes again after limitPause, or after limitPausePerMessage for each pending
+// message if that is longer. A consumer thus retries about 1,000 messages a second at most.
+const (
+	limitPause           = 250 * time.Millisecond
+	limitPausePerMessage = time.Millisecond
+)
 
 // takesAcks reports whether the consumer listens on its ack subjects.
 func (c *Consumer) takesAcks() bool {
@@ -39,7 +47,7 @@ func (c *Consumer) subscribeWithheld() (err error) {
 func (s *Set) handleWithheld(m *broker.Message) {
 	const trailingTokens = 7
 	tokens := bytes.Split(m.Subject, []byte{'.'})
-	cause, size, isReport := withheld.Parse(m.Header())
+	report, isReport := withheld.Parse(m.Header())
 	if !isReport || len(tokens) < trailingTokens {
 		return
 	}
@@ -49,36 +57,86 @@ func (s *Set) handleWithheld(m *broker.Message) {
 		return
 	}
 	holdUntil := s.env.Now() + int64(failurePause)
-	if cause == withheld.Failed {
+	if report.Cause == withheld.Failed {
 		s.holdUntil.Store(holdUntil)
 	}
 	c, err := s.Get(string(tokens[0]))
 	switch {
 	case err != nil || c.takesAcks():
-	case cause == withheld.Failed: // no refund: a pull request would use up the stream while a transform is down
+	case report.Cause == withheld.Failed: // no refund: a pull request would use up the stream while a transform is down
 		c.post(func() { c.demand.HoldUntil(holdUntil) })
 	case c.pull != nil:
-		c.post(func() { c.pull.Withheld(metadata.ConsumerSeq, size) })
+		c.post(func() { c.pull.Withheld(metadata.ConsumerSeq, report.Size) })
 	case c.Config().AckPolicy == api.AckFlowControl:
 		ack := acknowledgementOf(&metadata)
 		if c.probe(ack, nil).Effective {
-			c.engine.AcknowledgeOnly(ack)
+			engine.PassOver(c.engine, ack)
 		}
 	}
 }
 
-// settleWithheld applies a report that came as an acknowledgement. A failed message waits for its redelivery.
-func (c *Consumer) settleWithheld(ack engine.Acknowledgement, cause withheld.Cause, size int) {
-	if !c.probe(ack, nil).Effective {
-		return
-	}
+// settleWithheld applies a report that came as an acknowledgement.
+func (c *Consumer) settleWithheld(ack engine.Acknowledgement, report withheld.Report) {
+	var effective bool
 	switch {
-	case cause != withheld.Failed:
-		c.engine.AcknowledgeOnly(ack)
-	case c.Config().AckPolicy == api.AckAll:
-		c.failed.add(ack.Seq)
+	case report.Cause == withheld.Failed:
+		effective = c.retryFailed(ack, report.Detail)
+	case c.keepsForOthers(report):
+		c.setAside(ack, report)
+		return
+	default:
+		effective = c.probe(ack, nil).Effective
+		if effective {
+			engine.PassOver(c.engine, ack)
+		}
 	}
-	c.post(func() { c.demand.Withheld(ack.Position, size) })
+	if effective {
+		c.post(func() { c.demand.Withheld(ack.Position, report.Size) })
+	}
+}
+
+// keepsForOthers reports whether a message that was dropped or rejected is a job that another worker may take. A
+// rejection that holds for every user makes a dead letter, if the consumer has those.
+func (c *Consumer) keepsForOthers(report withheld.Report) bool {
+	if c.set.stream.Config().Retention != api.WorkQueueRetention || c.Config().AckPolicy != api.AckExplicit {
+		return false
+	}
+	return report.Cause == withheld.Dropped || report.Detail == withheld.ForThisUser || c.deadLetters.Load() == nil
+}
+
+// retryFailed leaves a message pending that has failed in a transform, and reports whether it was pending. The delivery
+// counts only if the message itself may be the cause.
+func (c *Consumer) retryFailed(ack engine.Acknowledgement, detail withheld.Detail) (pending bool) {
+	switch detail {
+	case withheld.Outage:
+		ack.Delay = c.Config().AckWait
+		pending = engine.Postpone(c.engine, ack)
+	case withheld.RateLimit:
+		ack.Delay = max(limitPause, time.Duration(c.engine.State().Pending)*limitPausePerMessage)
+		pending = engine.Postpone(c.engine, ack)
+	default:
+		pending = c.probe(ack, nil).Effective
+	}
+	if pending {
+		c.spare(ack.Seq)
+	}
+	return pending
+}
+
+// spare keeps the acknowledgements of later messages from covering one that the client has not seen.
+func (c *Consumer) spare(seq uint64) {
+	if c.Config().AckPolicy == api.AckAll {
+		c.failed.add(seq)
+	}
+}
+
+// spareUndelivered is for an AckAll consumer that has been loaded. No client has seen the messages whose deliveries
+// were all taken back.
+func (c *Consumer) spareUndelivered() {
+	undelivered := func(d engine.DeliveryStatus) bool { return d.Deliveries == 0 }
+	for _, d := range c.engine.Unacked(0, math.MaxInt, undelivered) {
+		c.failed.add(d.Seq)
+	}
 }
 
 // probe finds out whether an acknowledgement concerns a pending message of this consumer. It restarts the ack wait.
@@ -116,7 +174,8 @@ func (c *Consumer) acknowledge(ack engine.Acknowledgement, onDurable func(error)
 // failedDeliveries holds the pending messages of an AckAll consumer whose delivery failed in a transform or was given
 // back, or of which the client has acknowledged only some parts.
 type failedDeliveries struct {
-	mu sync.Mutex
+	used atomic.Bool // a message has been added at some time
+	mu   sync.Mutex
 	// retries has, by stream sequence, the consumer sequence of the redelivery, or notRetried.
 	retries map[uint64]uint64
 }
@@ -128,6 +187,7 @@ func (f *failedDeliveries) add(seq uint64) {
 	defer f.mu.Unlock()
 	if f.retries == nil {
 		f.retries = make(map[uint64]uint64)
+		f.used.Store(true)
 	}
 	f.retries[seq] = notRetried
 }

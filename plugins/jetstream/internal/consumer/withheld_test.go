@@ -55,7 +55,7 @@ func TestFailedMessageComesAgainAfterItsAckWait(t *testing.T) {
 		s.ack(out.expect("2")...)
 		s.failing.Store(false)
 		elapse(ackWait)
-		out.expect("fragile#2")
+		out.expect("fragile")
 	})
 }
 
@@ -71,7 +71,7 @@ func TestAckAllDoesNotCoverAMessageThatFailedInATransform(t *testing.T) {
 
 		s.failing.Store(false)
 		elapse(ackWait)
-		out.expect("fragile#2", "4#2", "fragile5#2")
+		out.expect("fragile", "4#2", "fragile5")
 		s.ack(early[2]) // the client has received this one before the repeated ones
 		s.expectProgress(progress{floor: 1, delivered: 5, unacked: 2})
 		s.add("6")
@@ -104,8 +104,9 @@ func TestOnlyTheLastPartAcknowledgesASplitMessage(t *testing.T) {
 }
 
 func TestConsumerWithoutAcknowledgementsPausesAfterAFailure(t *testing.T) {
-	inBothPlaces(t, func(s *stream, transformed func(config) config) {
-		s.create(transformed(pushed(api.AckNone)))
+	onStream(t, func(s *stream) {
+		s.install(transform.OnDeliver, "s.")
+		s.create(pushed(api.AckNone))
 		out := s.listen("out")
 		s.failing.Store(true)
 		s.add("fragile")
@@ -114,6 +115,21 @@ func TestConsumerWithoutAcknowledgementsPausesAfterAFailure(t *testing.T) {
 		out.expect()
 		elapse(10 * time.Millisecond)
 		out.expect("2")
+	})
+}
+
+func TestConsumerWithoutAcknowledgementsWaitsWhileItsOwnTransformIsDown(t *testing.T) {
+	onStream(t, func(s *stream) {
+		s.create(pushed(api.AckNone, metakey.Transform, "by-body"))
+		out := s.listen("out")
+		s.failing.Store(true)
+		s.add("1", "fragile", "3")
+		elapse(time.Minute)
+		out.expect("1")
+		s.contains(s.info().Selection.Stalled, "message 2")
+		s.failing.Store(false)
+		elapse(time.Second)
+		out.expect("fragile", "3")
 	})
 }
 

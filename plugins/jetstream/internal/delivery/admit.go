@@ -55,7 +55,7 @@ func (p *Pull) makeRoom(now int64) bool {
 // checkNoWait returns the status for a no_wait request that would get no message.
 func (p *Pull) checkNoWait(r *api.PullRequest, paused bool, now int64) (status string) {
 	state := p.consumer.State()
-	available := state.Remaining + uint64(state.Queued)
+	available := state.Remaining + uint64(state.Queued+p.aside.waiting)
 	switch {
 	case r.Expires == 0 && (available == 0 || paused):
 		return wire.StatusNoMessages

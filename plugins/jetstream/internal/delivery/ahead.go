@@ -7,7 +7,8 @@ import "github.com/trellismq/trellis/plugins/jetstream/api"
 
 // AllowsFetchAhead reports whether any waiting request takes any message, and waits if there is none.
 func (p *Pull) AllowsFetchAhead() bool {
-	return p.config.PriorityPolicy == api.PriorityNone && !p.pacer.active() && p.queue.noWait == 0
+	return p.config.PriorityPolicy == api.PriorityNone && !p.pacer.active() && p.queue.noWait == 0 &&
+		p.aside.waiting == 0
 }
 
 // WillAdmit reports whether a request is certain to be queued after so many earlier ones, whatever those get. It needs

@@ -27,6 +27,12 @@ type Demand interface {
 	Undeliverable(to []byte)
 	// Withheld records that transforms kept the delivery with this consumer sequence and size from its client.
 	Withheld(position uint64, size int)
+	// SetAside records that the job with this stream sequence and consumer sequence was withheld from a reader.
+	SetAside(seq, position uint64, reader string)
+	// Recall returns up to limit of the jobs that are set aside, which are to be offered again. It follows Wanted.
+	Recall(limit int, now int64) []uint64
+	// Aside returns the jobs that are set aside.
+	Aside() *Aside
 	// HoldUntil delays further deliveries.
 	HoldUntil(t int64)
 	// CaughtUp records that the consumer has no more messages for now.

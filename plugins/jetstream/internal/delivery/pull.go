@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -20,6 +21,7 @@ type Pull struct {
 	pacer pacer
 
 	history history
+	aside   Aside
 
 	lastAdmitted *request // nil if the last request was rejected
 	catchUps     uint64   // calls of CaughtUp
@@ -114,7 +116,7 @@ func (p *Pull) Wanted() int {
 		limit = p.overflowLimit(limit, b)
 	} else if p.queue.length > shortQueue {
 		state := p.consumer.State()
-		limit = int(min(uint64(limit), max(state.Remaining+uint64(state.Queued), 1)))
+		limit = int(min(uint64(limit), max(state.Remaining+uint64(state.Queued+p.aside.waiting), 1)))
 	}
 	wanted := 0
 	for r := range p.queue.all {
@@ -144,7 +146,11 @@ func (p *Pull) Assign(m broker.Outgoing, d *engine.Delivery, now int64) bool {
 	if p.config.PriorityPolicy == api.PriorityOverflow {
 		b.ackPending = p.consumer.State().Pending - 1
 	}
-	r := p.pick(size, b)
+	readers := p.aside.readersOf(d.Seq)
+	r := p.pick(size, b, readers)
+	if r == nil && len(readers) > 0 { // it would block the others if it stayed in front of the engine's queue
+		r = p.pick(size, b, nil)
+	}
 	if r == nil {
 		return false
 	}
@@ -160,23 +166,23 @@ func (p *Pull) Assign(m broker.Outgoing, d *engine.Delivery, now int64) bool {
 }
 
 // pick returns the request that gets a message of this size, or nil. It ends the requests in front of that one which
-// have lost their subscriber or have too few bytes left.
-func (p *Pull) pick(size int, b backlog) *request {
+// have lost their subscriber or have too few bytes left. It leaves out the requests of some readers.
+func (p *Pull) pick(size int, b backlog, except []string) *request {
 	for {
 		waiting := p.queue.length
-		r := p.pickFirst(size, b)
+		r := p.pickFirst(size, b, except)
 		if r != nil || p.queue.length == waiting { // a request that has ended may have been the predecessor of another
 			return r
 		}
 	}
 }
 
-func (p *Pull) pickFirst(size int, b backlog) *request {
+func (p *Pull) pickFirst(size int, b backlog, except []string) *request {
 	for r := range p.queue.all {
 		switch {
 		case !p.hasInterest(r):
 			p.queue.remove(r)
-		case !p.eligible(r, b), p.awaitsPredecessor(r):
+		case !p.eligible(r, b), p.awaitsPredecessor(r), slices.Contains(except, r.reader):
 		case r.MaxBytes > 0 && size > r.bytesLeft:
 			p.finish(r, r.statusWithRemainder(wire.StatusExceedsMaxBytes))
 		default:
@@ -238,7 +244,7 @@ func (p *Pull) blockedByAcks() bool {
 		return false
 	}
 	state := p.consumer.State()
-	return state.Pending >= p.config.MaxAckPending && state.Remaining > 0
+	return state.Pending-state.Aside >= p.config.MaxAckPending && state.Remaining > 0
 }
 
 // Stop implements [Demand].

@@ -69,7 +69,7 @@ func (q *queueTest) deliver(sizes ...int) string {
 	var to []string
 	q.generation++
 	for i, size := range sizes {
-		r := q.pick(size, backlog{uint64(len(sizes) - i), q.state.Pending})
+		r := q.pick(size, backlog{uint64(len(sizes) - i), q.state.Pending}, nil)
 		if r == nil {
 			break
 		}
@@ -252,11 +252,11 @@ func TestPullQueueOverflow(t *testing.T) {
 	q.wantDelivered(q.deliver(1, 1, 1, 1), "a a")
 	q.request("b", api.PullRequest{MinAckPending: 5})
 	q.state.Pending = 4
-	if r := q.pick(1, backlog{1, q.state.Pending}); r != nil {
+	if r := q.pick(1, backlog{1, q.state.Pending}, nil); r != nil {
 		t.Errorf("%s was served below its minimum", r.inbox)
 	}
 	q.state.Pending++
-	if r := q.pick(1, backlog{1, q.state.Pending}); r == nil || string(r.inbox) != "b" {
+	if r := q.pick(1, backlog{1, q.state.Pending}, nil); r == nil || string(r.inbox) != "b" {
 		t.Error("no request was served at the minimum")
 	}
 	q.state.Pending = 0

@@ -20,6 +20,8 @@ type Push struct {
 	heartbeatAt int64
 	flow        flowControl
 	pacer       pacer
+	aside       Aside
+	round       round
 
 	// The latest run of withheld deliveries, in consumer sequences.
 	withheldAfter, withheldTo uint64
@@ -57,7 +59,7 @@ func (p *Push) postponeHeartbeat(now int64) {
 
 // Tick implements [Demand].
 func (p *Push) Tick(now int64) int64 {
-	next := p.pacer.tick(now)
+	next := min(p.pacer.tick(now), p.tickRound(now))
 	if !p.bound || p.config.IdleHeartbeat == 0 {
 		return next
 	}

@@ -15,6 +15,7 @@ type request struct {
 	inbox []byte
 	// specific is set if the inbox had specific interest on arrival. The client has left when that ends.
 	specific bool
+	reader   string // that a report has named as its client; empty if none has
 
 	messagesLeft int
 	bytesLeft    int    // meaningful only if MaxBytes is set

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/plugins/transforms/expression"
+	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -32,6 +33,32 @@ type filterState struct {
 	// unfunded is why the budget has no memory for a stored filter. It is then compiled anew for each turn.
 	unfunded error
 	closed   bool
+
+	// tooCostly has the messages on which the filter has exceeded its cost limit, so that their retries cost nothing.
+	tooCostly     map[uint64]bool
+	lastTooCostly uint64
+}
+
+// TooCostly returns the error for a message on which the filter exceeds its cost limit.
+func TooCostly(seq uint64) error {
+	return fmt.Errorf("%s exceeds its cost limit on message %d: simplify the filter, or delete the message",
+		metakey.Filter, seq)
+}
+
+// LastTooCostly returns the latest message on which the filter has exceeded its cost limit, or 0.
+func (s *Selector) LastTooCostly() uint64 { return s.filter.lastTooCostly }
+
+// noteTooCostly remembers such a message, and logs the first.
+func (s *Selector) noteTooCostly(seq uint64) {
+	f := &s.filter
+	if f.tooCostly == nil {
+		s.env.Log.Warn("A consumer cannot deliver a message", "error", TooCostly(seq))
+	}
+	if f.tooCostly == nil || len(f.tooCostly) == engine.MaxHeld {
+		f.tooCostly = make(map[uint64]bool)
+	}
+	f.tooCostly[seq] = true
+	f.lastTooCostly = seq
 }
 
 // Admit compiles the filter of a new configuration. It fails if the account's budget has no room for that.
@@ -135,7 +162,7 @@ func (s *Selector) compileStored() *expression.Program {
 
 // applyFilter empties the views that do not match, and returns how many it has examined. All but the shortest work
 // takes a turn.
-func (s *Selector) applyFilter(verdicts []engine.Verdict) (int, error) {
+func (s *Selector) applyFilter(records []storage.Record, verdicts []engine.Verdict) (int, error) {
 	f := &s.filter
 	if s.Spec.Filter == "" {
 		return len(s.views), nil
@@ -145,7 +172,7 @@ func (s *Selector) applyFilter(verdicts []engine.Verdict) (int, error) {
 	}
 	done := 0
 	if f.program != nil && !s.unusedTurn {
-		f.account.RunIfIdle(func() { done = s.evaluate(f.program, verdicts, 0, false) })
+		f.account.RunIfIdle(func() { done = s.evaluate(f.program, records, verdicts, 0, false) })
 	}
 	if done == len(s.views) {
 		return done, nil
@@ -162,12 +189,14 @@ func (s *Selector) applyFilter(verdicts []engine.Verdict) (int, error) {
 	if program == nil {
 		return 0, s.invalid
 	}
-	return s.evaluate(program, verdicts, done, true), nil
+	return s.evaluate(program, records, verdicts, done, true), nil
 }
 
 // evaluate applies the filter to the views from first on, and returns the index of the first that it has left. A
 // message that a transform has split matches if any part does.
-func (s *Selector) evaluate(program *expression.Program, verdicts []engine.Verdict, first int, inTurn bool) int {
+func (s *Selector) evaluate(
+	program *expression.Program, records []storage.Record, verdicts []engine.Verdict, first int, inTurn bool,
+) int {
 	scope := expression.NewScope()
 	defer scope.Release()
 	cost := 0
@@ -176,7 +205,12 @@ func (s *Selector) evaluate(program *expression.Program, verdicts []engine.Verdi
 			return i
 		}
 		v := &s.views[i]
-		matches, failed := false, false
+		seq := records[i].Seq
+		matches, failed, tooCostly := false, false, false
+		if s.filter.tooCostly[seq] {
+			*v = view{failed: true, tooCostly: true}
+			continue
+		}
 		for j := 0; j < len(v.parts) && !matches; j++ {
 			scope.Bind(&v.parts[j], nil)
 			if !inTurn {
@@ -189,8 +223,14 @@ func (s *Selector) evaluate(program *expression.Program, verdicts []engine.Verdi
 			}
 			matches = holds && err == nil || err != nil && s.passesUnjudged(program, &v.parts[j])
 			failed = failed || err != nil
+			tooCostly = tooCostly || errors.Is(err, expression.ErrCostLimit)
 		}
-		if !matches {
+		switch {
+		case matches:
+		case tooCostly: // it might match
+			*v = view{failed: true, tooCostly: true}
+			s.noteTooCostly(seq)
+		default:
 			v.parts, verdicts[i].Failed = nil, failed
 		}
 	}

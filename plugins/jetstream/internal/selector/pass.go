@@ -79,7 +79,8 @@ func (p *pass) take(n int, r pipeline.Result) bool {
 
 // add appends the outputs for one of the view's former parts. It copies the bytes that transforms have written.
 func (v *view) add(in *transform.Message, r pipeline.Result) {
-	v.failed = v.failed || r.Failed
+	v.obstacle = max(v.obstacle, r.Obstacle)
+	v.failed = v.failed || r.Failed || r.Obstacle != pipeline.NoObstacle
 	if v.failed {
 		v.parts = nil
 		return

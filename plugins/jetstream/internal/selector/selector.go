@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"hash/maphash"
 
+	"github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/core/delivery/withheld"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
@@ -17,8 +19,9 @@ import (
 type Selector struct {
 	Spec   Spec
 	Author Author
-	// SkipsRejected treats a rejection as a drop, for a consumer that cannot terminate messages.
-	SkipsRejected bool
+	// WithoutAcks is for a consumer that can neither terminate a message nor deliver it again. A rejection then counts
+	// as a drop, and the consumer stops in front of a message that a limit or an outage has left unjudged.
+	WithoutAcks bool
 
 	env     *env.Stream
 	filter  filterState
@@ -32,7 +35,7 @@ type Selector struct {
 	outcomes   map[uint64]Outcome // by sequence
 
 	copies  map[string]*budget.Lease // by account; see leaseOf
-	refusal error                    // by the budget, in the last call
+	refusal error                    // why the last call has failed; see Refusal
 }
 
 // Outcome says what must happen to a selected message instead of its plain delivery.
@@ -43,6 +46,10 @@ type Outcome struct {
 	Rejection string
 	// Failed says that a transform gave no result. The message must not be sent, and awaits its redelivery.
 	Failed bool
+	// Detail narrows a failure.
+	Detail withheld.Detail
+	// TooCostly says that the failure is that of the filter, which has exceeded its cost limit.
+	TooCostly bool
 }
 
 // New returns the selector for a spec. It compiles nothing yet. If [Selector.Check] fails, the selector lets nothing be
@@ -95,7 +102,7 @@ func (s *Selector) Select(ctx context.Context, records []storage.Record, verdict
 	if err := s.load(ctx, records, s.readsContent()); err != nil {
 		return 0, err
 	}
-	n, err := s.applyFilter(verdicts)
+	n, err := s.applyFilter(records, verdicts)
 	if err != nil {
 		return 0, err
 	}
@@ -111,8 +118,13 @@ func (s *Selector) Select(ctx context.Context, records []storage.Record, verdict
 	}
 	for i := range s.views {
 		switch v := &s.views[i]; {
-		case v.failed || v.rejection != "" && !s.SkipsRejected:
-			s.outcomes[records[i].Seq] = Outcome{Rejection: v.rejection, Failed: v.failed}
+		case s.WithoutAcks && (v.tooCostly || v.obstacle != pipeline.NoObstacle):
+			return i, s.stopAt(i, records[i].Seq)
+		case v.failed:
+			detail := withheld.DetailOf(v.obstacle)
+			s.outcomes[records[i].Seq] = Outcome{Failed: true, Detail: detail, TooCostly: v.tooCostly}
+		case v.rejection != "" && !s.WithoutAcks:
+			s.outcomes[records[i].Seq] = Outcome{Rejection: v.rejection}
 		case len(v.parts) == 0 || v.rejection != "":
 			verdicts[i].Skip = true
 		case v.changed && s.Spec.Transform != "":
@@ -120,6 +132,19 @@ func (s *Selector) Select(ctx context.Context, records []storage.Record, verdict
 		}
 	}
 	return len(s.views), nil
+}
+
+// stopAt returns the error of a Select that ends in front of view i. There is none if earlier views can be delivered.
+func (s *Selector) stopAt(i int, seq uint64) error {
+	switch {
+	case i > 0:
+		return nil
+	case s.views[i].tooCostly:
+		s.refusal = TooCostly(seq)
+	default:
+		s.refusal = fmt.Errorf("message %d waits for a transform that is down or over a limit", seq)
+	}
+	return s.refusal
 }
 
 // SetKeys implements [engine.Selector].
@@ -146,7 +171,8 @@ func (s *Selector) setFirstKeys(ctx context.Context, records []storage.Record, t
 	return len(s.views), nil
 }
 
-// Refusal returns an error if the last call has failed because the budget has no memory for the outputs of transforms.
+// Refusal returns an error if the last call has failed because the budget has no memory for the outputs of transforms,
+// or because a consumer without acknowledgements has to stop in front of a message.
 func (s *Selector) Refusal() error { return s.refusal }
 
 // Outcome returns what the last Select has decided about a message, or false if that is delivered as it is stored.

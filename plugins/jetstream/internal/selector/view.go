@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
@@ -52,7 +53,9 @@ type view struct {
 	parts     []transform.Message // none if it was dropped, rejected or filtered out, or a transform has failed
 	changed   bool                // by the last pass
 	failed    bool
-	rejection string // by the consumer's transform
+	obstacle  pipeline.ObstacleKind // that has caused the failure
+	tooCostly bool                  // the failure is that of the filter
+	rejection string                // by the consumer's transform
 }
 
 // workspace holds the stored messages of one call and their views. It is pooled, so that an idle consumer keeps none.
@@ -83,6 +86,7 @@ func (s *Selector) load(ctx context.Context, records []storage.Record, transform
 	if err := s.checkAuthor(); err != nil {
 		return err
 	}
+	ctx = budget.With(ctx, budget.Preview(true))
 	if s.Author.Account != s.env.Account {
 		if err := s.passHook(ctx, transform.OnExport, s.env.Account); err != nil {
 			return err

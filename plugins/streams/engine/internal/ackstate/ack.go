@@ -64,11 +64,7 @@ func (s *State) Nak(seq, consumerSeq uint64, delay time.Duration, now int64) Res
 	case !result.Effective || consumerSeq <= s.Floor().Consumer || consumerSeq > s.delivered.Consumer:
 		result.Effective = false
 	case delay > 0:
-		s.SetClock(now)
-		for s.deferredBy(at, s.now+int64(delay)) != 0 {
-			delay++
-		}
-		s.do(opDelay, s.back(seq), uint64(delay))
+		s.Delay(seq, delay, now)
 	case s.at(at).Phase != Queued:
 		s.Retry(seq)
 	}

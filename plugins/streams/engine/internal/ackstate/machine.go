@@ -55,6 +55,7 @@ type machine struct {
 
 	pending     int
 	held        int
+	aside       int
 	peakHeld    int // since the table was last empty
 	redelivered int // entries with more than one attempt
 	skipped     Skipped
@@ -75,6 +76,7 @@ func (m *machine) reset(at Position) {
 	m.delayed = delayHeap{table: &m.table}
 	m.queue, m.pending, m.redelivered = list{}, 0, 0
 	m.held, m.peakHeld = 0, 0
+	m.aside = 0
 	m.skipped = Skipped{}
 	m.keys = nil
 }
@@ -279,6 +281,7 @@ func (m *machine) detach(s slot) {
 		m.unlink(m.awaitingList(e), s)
 	case Delayed:
 		m.delayed.remove(s)
+		m.unmarkAside(e)
 	case Queued:
 		m.unlink(&m.queue, s)
 	case Held:

@@ -9,6 +9,7 @@ type Delivery struct {
 	Time        int64  // of its last delivery or progress report, in Unix nanoseconds
 	Attempts    uint32 // number of deliveries
 	Phase       Phase
+	aside       bool // see aside.go; it is here and not in entry, where it would need eight bytes
 }
 
 // Phase says what an unacknowledged message is waiting for.
