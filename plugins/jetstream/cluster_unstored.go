@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/unstored"
 	"github.com/trellismq/trellis/plugins/streams/replication/meta"
+	"github.com/trellismq/trellis/plugins/streams/replication/transport"
 )
 
 // A frontend that resigns leaves its kept publishes with its server. The next owner of their store fetches them before
@@ -26,6 +28,10 @@ const (
 	resignationWait = 2 * time.Second
 	// unstoredTimeout bounds one call for publishes, which includes resignationWait.
 	unstoredTimeout = 3 * time.Second
+	// reliefTimeout takes its place for a server that is known to have stand-ins, and so to keep publishes.
+	reliefTimeout = 10 * time.Second
+	// relinkWait is how long a relief waits for a broken link. It is short, because that server may have exited.
+	relinkWait = 3 * time.Second
 )
 
 // leftPublishes has the publishes that wait for the next frontend of their stream. It is safe for concurrent use.
@@ -71,7 +77,7 @@ func (c *cluster) leavePublishes(a *meta.Assignment, publishes []unstored.Publis
 		return
 	}
 	queue := contract.Of(c.js.Broker).Streams().Queue(a.Account, a.ID.String())
-	if queue == nil {
+	if queue == nil || c.isDeleted(a.ID) {
 		c.reportUnstored(a, len(publishes), "it was deleted, or lost its subjects, before its store returned")
 		return
 	}
@@ -110,6 +116,12 @@ func (c *cluster) isLeft(list *leftList) bool {
 	return c.left.byStream[list.assignment.ID] == list
 }
 
+func (c *cluster) hasLeftPublishes() bool {
+	c.left.mu.Lock()
+	defer c.left.mu.Unlock()
+	return len(c.left.byStream) > 0
+}
+
 // hasLeftWithin reports whether publishes wait for their next frontend for less than age.
 func (c *cluster) hasLeftWithin(age time.Duration) bool {
 	c.left.mu.Lock()
@@ -128,12 +140,16 @@ func (c *cluster) dropIfPassedOver(list *leftList) {
 	a := list.assignment
 	hasLeader := c.leaderCheck(a.Account, a.Name)
 	for wait.SleepOn(c.js.ctx, c.js.Clock, tickInterval) && c.isLeft(list) {
-		current := c.Meta.Get(a.ID)
-		isPassedOver := current == nil || current.Deleted || !c.isChangingOwner(a.SharedStore) && hasLeader()
+		isPassedOver := c.isDeleted(a.ID) || !c.isChangingOwner(a.SharedStore) && hasLeader()
 		if isPassedOver && c.isLeft(list) {
 			c.reportUnstored(a, len(c.takePublishes(a.ID)), "it was deleted, or has gone on without them")
 		}
 	}
+}
+
+func (c *cluster) isDeleted(id meta.ID) bool {
+	a := c.Meta.Get(id)
+	return a == nil || a.Deleted
 }
 
 // isChangingOwner reports whether this server has stand-ins for a store, or loads it. Asking for the leader of each of
@@ -162,7 +178,7 @@ func (c *cluster) reportUnstored(a *meta.Assignment, publishes int, reason strin
 }
 
 // fetchUnstored takes over the publishes that other servers have left for the streams of a shared store. It returns the
-// servers that have stand-ins, and so keep their publishes until fetchFromStandIns.
+// servers that may have stand-ins, and so keep their publishes until fetchFromStandIns.
 func (c *cluster) fetchUnstored(ctx context.Context, store string) (standingIn []string) {
 	var fetches sync.WaitGroup
 	var mu sync.Mutex // guards standingIn
@@ -171,10 +187,11 @@ func (c *cluster) fetchUnstored(ctx context.Context, store string) (standingIn [
 			continue
 		}
 		fetches.Go(func() {
-			last := c.fetchUnstoredFrom(ctx, server.Name, &unstoredRequest{Store: store})
+			last, err := c.fetchUnstoredFrom(ctx, server.Name, &unstoredRequest{Store: store})
+			isOnlySlow := errors.Is(err, context.DeadlineExceeded) && c.online(server.Name)
 			mu.Lock()
 			defer mu.Unlock()
-			if last.HasStandIns {
+			if last.HasStandIns || isOnlySlow {
 				standingIn = append(standingIn, server.Name)
 			}
 		})
@@ -196,7 +213,11 @@ func (c *cluster) fetchFromStandIns(
 	ctx context.Context, servers []string, request *unstoredRequest,
 ) (standingIn []string) {
 	for _, server := range servers {
-		last := c.fetchUnstoredFrom(ctx, server, request)
+		last, err := c.fetchUnstoredFrom(ctx, server, request)
+		if err != nil && ctx.Err() == nil { // that server counts what it still has as dropped
+			c.js.Log.Warn("A former owner of a shared store has not passed on the messages that it keeps",
+				"store", request.Store, "server", server, "error", err)
+		}
 		if last.HasStandIns {
 			standingIn = append(standingIn, server)
 		}
@@ -205,21 +226,38 @@ func (c *cluster) fetchFromStandIns(
 }
 
 // fetchUnstoredFrom returns the last page, which has no publishes.
-func (c *cluster) fetchUnstoredFrom(ctx context.Context, server string, request *unstoredRequest) unstoredPage {
+func (c *cluster) fetchUnstoredFrom(
+	ctx context.Context, server string, request *unstoredRequest,
+) (unstoredPage, error) {
 	for {
-		calling, cancel := c.withTimeoutFor(ctx, []string{server}, unstoredTimeout)
-		page, err := c.calls.takeUnstored.Call(calling, server, request)
-		cancel()
-		if err != nil { // that server counts what it still has as dropped
-			c.js.Log.Debug("Failed to ask a server for unstored messages", "server", server, "error", err)
-		}
+		page, err := c.fetchPage(ctx, server, request)
 		if len(page.ByStream) == 0 && !page.IsResigning {
-			return page
+			return page, err
 		}
 		for id, publishes := range page.ByStream {
 			if a := c.Meta.Get(id); a != nil {
 				c.leavePublishes(a, publishes)
 			}
+		}
+	}
+}
+
+// fetchPage asks a server for one page. A relief waits for a slow server, and is repeated while a link is down. The
+// first request does neither, because it goes to all servers, and a frozen one must not delay the takeover for long.
+func (c *cluster) fetchPage(ctx context.Context, server string, request *unstoredRequest) (unstoredPage, error) {
+	limit := unstoredTimeout
+	if request.Relieves {
+		limit = reliefTimeout
+	}
+	ctx, cancel := c.withTimeoutFor(ctx, []string{server}, limit)
+	defer cancel()
+	for retry := c.newRetrier(); ; {
+		page, err := c.calls.takeUnstored.Call(ctx, server, request)
+		if err == nil || !request.Relieves || errors.Is(err, transport.ErrNoHandler) {
+			return page, err
+		}
+		if !retry.wait(ctx, relinkWait) {
+			return page, err
 		}
 	}
 }

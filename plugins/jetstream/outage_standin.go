@@ -88,8 +88,16 @@ func (c *cluster) isLeaving() bool {
 // hasSuccessorFor reports whether another server can take over a shared store, and is not about to stop itself.
 func (c *cluster) hasSuccessorFor(store string) bool {
 	return slices.ContainsFunc(c.Meta.Servers(), func(s meta.Server) bool {
-		return s.Name != c.name && s.Online && !s.LameDuck && slices.Contains(s.SharedStores, store)
+		return c.isStayingPeer(s) && slices.Contains(s.SharedStores, store)
 	})
+}
+
+func (c *cluster) hasStayingPeer() bool {
+	return slices.ContainsFunc(c.Meta.Servers(), c.isStayingPeer)
+}
+
+func (c *cluster) isStayingPeer(s meta.Server) bool {
+	return s.Name != c.name && s.Online && !s.LameDuck
 }
 
 // isStandIn reports whether a frontend is a stand-in, or is about to become one.
@@ -136,7 +144,7 @@ func (c *cluster) beginStandIn(s *stream) {
 	}()
 }
 
-// awaitRelief returns when ctx ends, or when nobody is going to relieve the stand-in of a stream.
+// awaitRelief returns when ctx ends, or when no server is going to relieve the stand-in of a stream.
 func (c *cluster) awaitRelief(ctx context.Context, a *meta.Assignment) {
 	ledAt := c.js.Clock.Now()
 	for c.isStillShared(a) && awaitRenewal(ctx, c.js.Clock) {

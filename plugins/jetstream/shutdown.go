@@ -40,6 +40,9 @@ func newShutdown(js *JetStream) *shutdown {
 // reloadTimeout bounds each phase when JetStream stops in a server that keeps running.
 const reloadTimeout = 30 * time.Second
 
+// maxStoreRestart covers the restart of a database, and the time for which other servers then avoid it (unusableFor).
+const maxStoreRestart = 15 * time.Second
+
 // runAlone runs the phases that concern only JetStream.
 func (sh *shutdown) runAlone() {
 	for _, phase := range []func(context.Context){sh.handOver, sh.drainInboxes, sh.awaitPeers} {
@@ -78,24 +81,27 @@ func (sh *shutdown) HandOver(ctx context.Context) {
 }
 
 // awaitNextOwners waits until other servers serve the streams of this one's shared stores, since their stand-ins and
-// holds end with this server. A load may take the whole phase, but a store that nobody opens gets only maxRelief.
+// holds end with this server. A load may take the whole phase. While there is none, the wait ends after maxRelief, or
+// after maxStoreRestart if publishes would be lost.
 func (sh *shutdown) awaitNextOwners(ctx context.Context) {
 	if sh.stores == nil {
 		return
 	}
 	c, clock, stores := sh.js.cluster, sh.js.env.Clock, sh.stores.Shared()
 	loadingAt, ledAt := clock.Now(), clock.Now()
-	for c.standIns.running.Load() > 0 && slices.ContainsFunc(stores, c.hasSuccessorFor) && ctx.Err() == nil {
+	for c.standIns.running.Load() > 0 && c.hasStayingPeer() && ctx.Err() == nil {
 		now := clock.Now()
 		if c.Meta.Leader() != "" {
 			ledAt = now
 		}
+		isOffered := slices.ContainsFunc(stores, c.hasSuccessorFor) // no server offers a store that it has failed to use
 		switch {
-		case slices.ContainsFunc(stores, c.isAboutToBeRelieved): // also during an election
+		case isOffered && slices.ContainsFunc(stores, c.isAboutToBeRelieved): // also during an election
 			loadingAt = now
-		case now.Sub(loadingAt) > maxRelief:
-			return
 		case now.Sub(ledAt) > handOverTimeout: // longer than this server's own step-down as the meta leader
+			return
+		case c.hasLeftPublishes() && now.Sub(loadingAt) <= maxStoreRestart: // the database may be restarting
+		case !isOffered, now.Sub(loadingAt) > maxRelief:
 			return
 		}
 		wait.SleepOn(ctx, clock, 5*drainPoll)

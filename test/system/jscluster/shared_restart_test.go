@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -199,6 +200,69 @@ func TestStreamsThatResignAfterTheNextOwnerHasOpenedTheirStoreLoseNoPublish(t *t
 		})
 		s.expectImportsStored()
 	})
+}
+
+func TestAnOwnerThatAnswersLateStillPassesOnItsBacklog(t *testing.T) {
+	for seed := range uint64(testsize.Pick(4, 24)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) { delayReliefUnderBacklog(t, seed) })
+		})
+	}
+}
+
+// delayReliefUnderBacklog disturbs the link between the two owners just before the next one has loaded the store.
+func delayReliefUnderBacklog(t *testing.T, seed uint64) {
+	const loadTime = 4 * time.Second
+	r := rand.New(rand.NewPCG(seed, 0))
+	s := startLargeStore(t, 0)
+	s.prolongLoad(loadTime)
+	backlog := senderOn(t, connect(t, s.others[0], "other").nc, "S.imported")
+	var stopping sync.WaitGroup
+	stopping.Go(s.owner.Stop)
+	time.Sleep(time.Second) // the next owner has made its first call
+	for range 20 {
+		backlog.burst(r, false)
+	}
+	time.Sleep(loadTime - time.Second)
+	disturb, lasts := (*vnet.Link).Stall, 4*time.Second
+	if seed%2 == 1 {
+		disturb, lasts = (*vnet.Link).Cut, time.Second
+	}
+	isLoading := func(other *testcluster.Server) bool { return s.drivers[other.Name].loadTime.Load() == 0 }
+	link := s.Link(s.owner, s.others[slices.IndexFunc(s.others, isLoading)])
+	disturb(link)
+	time.Sleep(lasts + time.Duration(r.IntN(300))*time.Millisecond)
+	link.Heal()
+	stopping.Wait()
+	s.Servers = s.others
+	s.expectStored([]*numberedSender{backlog})
+}
+
+func TestAnOutageOfTheStoreDuringAPlannedStopLosesNoPublish(t *testing.T) {
+	for seed := range uint64(testsize.Pick(3, 24)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				r := rand.New(rand.NewPCG(seed, 0))
+				s := startLargeStore(t, 10)
+				s.prolongLoad(time.Second)
+				setAll := func(f storeFault) {
+					for _, d := range s.drivers {
+						d.set(f)
+					}
+				}
+				s.stopOwner(func() {
+					var stopping sync.WaitGroup
+					stopping.Go(s.owner.Stop)
+					time.Sleep(time.Duration(int(seed%3)*600+r.IntN(600)) * time.Millisecond)
+					setAll(refusesAll)
+					time.Sleep(time.Duration(1+r.IntN(6)) * time.Second)
+					setAll(noFault)
+					stopping.Wait()
+				})
+				s.expectImportsStored()
+			})
+		})
+	}
 }
 
 func TestAnOwnerThatCannotWaitForTheLoadPassesOnItsBacklog(t *testing.T) {
