@@ -7,7 +7,7 @@ import (
 )
 
 // feedback records why messages of a source have not been delivered, for its publisher, its observer and the log of
-// drops. A publisher compares the counts before and after a delivery.
+// drops. A count that grows during a delivery tells the publisher what has happened to its message.
 type feedback struct {
 	from     *profile
 	splitter *splitter

@@ -160,7 +160,8 @@ func (p *Publisher) publishChecked(e *matchEntry, m *Message, published []byte) 
 		s.from.sender.DeniedSubject(m.Subject)
 	}
 	if p.acks && hooked { // an egress hook may still reject the message
-		if s.deliverer.output.endRun(); s.feedback.rejections == rejections {
+		s.deliverer.output.endRun()
+		if s.feedback.rejections == rejections {
 			s.from.sender.Accepted()
 		}
 	}

@@ -187,7 +187,8 @@ func (eb *entryBuilder) findStage(e *matchEntry) {
 		}
 		e.nextStage = i + 1
 		if stage.Dependence != transform.OnMessage {
-			if e.rewrite = eb.callStage(e, stage); e.rewrite == nil {
+			e.rewrite = eb.callStage(e, stage)
+			if e.rewrite == nil {
 				continue
 			}
 			if o := e.rewrite.outcomes; len(o) == 1 && len(o[0].entries) == 1 && !o[0].perMessage && inlineRewrite {

@@ -93,8 +93,8 @@ func (u *replicaUploads) tieredStore() (store uploader, isTiered bool) {
 	return u.store, u.kind == tieredStore
 }
 
-// check asks the store to try an upload, unless it was asked already. It reports whether one has worked since then, and
-// does not wait.
+// check asks the store to try an upload, unless it was asked already. It reports whether an upload has passed that
+// check, and does not wait.
 func (u *replicaUploads) check(store uploader) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
