@@ -83,6 +83,14 @@ func failureCause(err error) rejection.Cause {
 	return rejection.Refused.Because("out of memory")
 }
 
+// blameOutage returns the cause of a call's failure. If a host service was down in that call, a retry can help.
+func (i *instance) blameOutage(cause rejection.Cause) rejection.Cause {
+	if i.outage != nil {
+		cause.Kind = rejection.Unavailable
+	}
+	return cause
+}
+
 // failNext leaves the next message without a result.
 func failNext(answer *transform.Answer, cause rejection.Cause) {
 	message := answer.Answered()

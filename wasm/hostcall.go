@@ -24,6 +24,9 @@ func hostCall(i *instance, stack []uint64) {
 	if r.Failure != nil && !errors.Is(r.Failure, host.ErrNotGranted) && !isBadHash(r.Failure) {
 		i.serviceFailed = true
 	}
+	if host.IsOutage(r.Failure) {
+		i.outage = r.Failure
+	}
 	i.hostResponse = frame.AppendRuling(i.hostResponse[:0], a.Call, &r)
 	stack[0] = uint64(len(i.hostResponse))
 }

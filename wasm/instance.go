@@ -55,7 +55,9 @@ type instance struct {
 	calling      context.Context // the caller's context
 	// serviceFailed is set if a host service has been unavailable.
 	serviceFailed bool
-	announced     []host.Change // by a script, and not yet passed on
+	// outage is the latest error of a host service in this call that a retry can mend, or nil.
+	outage    error
+	announced []host.Change // by a script, and not yet passed on
 }
 
 // instanceKey is the context key under which host functions find the calling instance.
@@ -159,6 +161,7 @@ func (i *instance) begin(ctx context.Context) {
 	i.charge.refusal = nil
 	i.panicked = nil
 	i.serviceFailed = false
+	i.outage = nil
 }
 
 // makeRoom returns size bytes of the guest's memory for a request. They are valid until the guest runs.

@@ -204,7 +204,7 @@ func (t scriptTransformer) transformPortion(
 			return true
 		}
 		text, place := s.Explain(thrown.Reason)
-		cause := rejection.Refused.Because("script error at " + place)
+		cause := i.blameOutage(rejection.Refused.Because("script error at " + place))
 		if i.charge.refusal != nil {
 			cause = rejection.Unavailable.Because(i.charge.refusal.Error())
 		}
@@ -220,7 +220,7 @@ func (t scriptTransformer) transformPortion(
 	t.plugin.failed(err)
 	t.singleCalls.Store(singleCallsAfterFailure)
 	if n == 1 {
-		failures.add(answer, failureCause(err), err)
+		failures.add(answer, i.blameOutage(failureCause(err)), err)
 	}
 	return false
 }

@@ -157,6 +157,9 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 			continue
 		}
 		if reported := new(frame.FailureError); errors.As(err, &reported) {
+			if i.outage != nil { // the guest may have worded its own error
+				err = fmt.Errorf("%w, while a host service was %w", err, host.ErrNotReady)
+			}
 			if !t.effects {
 				p.put(i)
 				return err
@@ -169,6 +172,7 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 			continue
 		}
 		answer.Truncate(at)
+		cause := i.blameOutage(failureCause(err))
 		p.discard(i)
 		t.plugin.failed(err)
 		t.singleCalls.Store(singleCallsAfterFailure)
@@ -180,7 +184,7 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 		if n == 1 || t.effects {
 			fault = err
 			for range n {
-				failNext(answer, failureCause(err))
+				failNext(answer, cause)
 			}
 			at += n
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/plugins/host/hostservice"
+	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -104,6 +105,8 @@ func publicCause(err error) rejection.Cause {
 		return rejection.Unavailable.Because("plugin is not running")
 	case errors.Is(err, context.DeadlineExceeded):
 		return pipeline.TimedOut
+	case host.IsOutage(err):
+		return rejection.Unavailable.Because("internal error")
 	}
 	return rejection.Refused.Because("internal error")
 }

@@ -7,11 +7,19 @@ import (
 )
 
 // ErrNotReady is returned by a look-up while the server has no complete copy of the bucket. An authenticator also gets
-// it while the bucket does not exist, or the copy is out of date.
+// it while the bucket does not exist, or the copy is out of date. The error of a request matches it if the service
+// has no responders, or reports that it is unavailable.
 var ErrNotReady = errors.New("not ready")
 
 // ErrLimit is returned by a call that would exceed a limit of its service.
 var ErrLimit = errors.New("limit exceeded")
+
+// IsOutage reports whether a call of a host service has failed for a reason that passes, and so says nothing about the
+// message. If a transform fails with such an error, its publishers learn that a retry can help.
+func IsOutage(err error) bool {
+	return errors.Is(err, ErrNotReady) || errors.Is(err, ErrClosed) ||
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+}
 
 // Services are the host services of a driver; see [ServicesOf]. They are safe for concurrent use.
 //

@@ -17,7 +17,14 @@ import (
 )
 
 // ErrNoResponders is the error of a request that had no receiver.
-var ErrNoResponders = errors.New("no responders")
+var ErrNoResponders error = outageError("no responders")
+
+// outageError says that a service is down. It matches [host.ErrNotReady].
+type outageError string
+
+func (e outageError) Error() string { return string(e) }
+
+func (outageError) Is(target error) bool { return target == host.ErrNotReady }
 
 // Requester publishes requests in accounts and returns the replies. All requests use one broker service, which is
 // created on first use. Set the exported fields before that.
@@ -176,9 +183,7 @@ func (rq *Requester) deliver(m *broker.Message) {
 	}
 	switch status, _ := header.Status(m.Header()); {
 	case rq.FailOnServiceError && isServiceError(m.Header()):
-		// The description may quote the request.
-		code := header.Get(m.Header(), serviceErrorCode)
-		replies <- reply{err: fmt.Errorf("the service reports the error %.8q", code)}
+		replies <- reply{err: serviceError(header.Get(m.Header(), serviceErrorCode))}
 	case !rq.FailFast || len(status) == 0:
 		replies <- reply{body: slices.Clone(m.Body())}
 	case string(status) == "503":
@@ -189,6 +194,16 @@ func (rq *Requester) deliver(m *broker.Message) {
 }
 
 const serviceErrorCode = "Nats-Service-Error-Code"
+
+// serviceError leaves out the service's description, which may quote the request.
+func serviceError(code []byte) error {
+	text := fmt.Sprintf("the service reports the error %.8q", code)
+	switch string(code) {
+	case "429", "502", "503", "504":
+		return outageError(text)
+	}
+	return errors.New(text)
+}
 
 func isServiceError(block []byte) bool {
 	return header.Has(block, "Nats-Service-Error") || header.Has(block, serviceErrorCode)
