@@ -277,7 +277,8 @@ func (o options) scenarios() []scenario {
 		all = postgresScenarios(o.postgres)
 	}
 	return slices.DeleteFunc(all, func(s scenario) bool {
-		return !o.run.MatchString(s.name) || o.skip.MatchString(s.name) || o.mosquitto != "" && !s.mqtt
+		needsNATS := !s.mqtt || s.captured
+		return !o.run.MatchString(s.name) || o.skip.MatchString(s.name) || o.mosquitto != "" && needsNATS
 	})
 }
 

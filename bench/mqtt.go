@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 )
 
 // mqttScenarios are the scenarios with MQTT 3.1.1 clients.
@@ -17,6 +20,9 @@ func mqttScenarios() []scenario {
 		{name: "QoS 0, 100:1 single", counts: delivered, streams: durable, start: mqttFanIn(100, 0, 1)},
 		{name: "QoS 1, 100:1", counts: delivered, streams: durable, start: mqttFanIn(100, 1, 1)},
 		{name: "QoS 1, 100:1" + interval.name, counts: delivered, streams: interval, start: mqttFanIn(100, 1, 1)},
+		{name: "QoS 1, 1:1", counts: delivered, streams: durable, start: mqttFanIn(1, 1, 1)},
+		{name: "QoS 1, 1:1, captured", counts: delivered, streams: durable, captured: true, start: mqttCaptured(1)},
+		{name: "QoS 1, 100:1, captured", counts: delivered, streams: durable, captured: true, start: mqttCaptured(100)},
 		{name: "10,000 idle connections", counts: "connection", streams: durable, idle: idle, start: mqttIdle(idle)},
 		{name: "subscribe among 100,000 retained", counts: "subscription", streams: durable, start: mqttRetained(100_000)},
 	}
@@ -125,6 +131,20 @@ func mqttFanIn(publishers int, qos byte, burst int) func(*load, generator) error
 			return nil
 		})
 		return nil
+	}
+}
+
+// mqttCaptured is mqttFanIn with QoS 1, and with a stream of one replica that listens on the topics.
+func mqttCaptured(publishers int) func(*load, generator) error {
+	return func(l *load, g generator) error {
+		err := l.prepare(func(ctx context.Context, js jetstream.JetStream) error {
+			_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: streamName, Subjects: []string{"bench.qos1.*"}})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return mqttFanIn(publishers, 1, 1)(l, g)
 	}
 }
 

@@ -16,6 +16,7 @@ type scenario struct {
 	tls      bool          // connections are secure
 	monitor  bool          // the server is watched over HTTP
 	mqtt     bool          // the server has an MQTT listener
+	captured bool          // a stream listens on the MQTT topics, so not for mosquitto
 	ws       bool          // connections use WebSocket
 	tenants  bool          // there have to be accounts, so not for open servers
 	streams  *regime       // how streams are kept; nil for servers without any

@@ -29,6 +29,7 @@ type Account struct {
 	recent     replypath.Recent             // the subscriptions of this server, once it is tracked for gateways
 	rules      atomic.Pointer[accountRules] // of the current generation
 	imports    atomic.Pointer[imports]
+	importers  importers
 	responses  responseTable    // owed by the account's services
 	measured   measuredRequests // made by the account's requesters
 	replyToken []byte           // the second token of its services' reply subjects

@@ -190,6 +190,7 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 	d.mu.accounts[name] = a // before linking, since imports may form a cycle
 	if err := d.activateLocked(a); err != nil {
 		delete(d.mu.accounts, name)
+		a.unlistImports(a.imports.Load())
 		return nil, err
 	}
 	d.notifyLocked(a, true)
@@ -230,6 +231,7 @@ func (d *Dispatcher) RemoveAccounts(removed []*account.Account) {
 	for _, definition := range removed {
 		if a := d.mu.accounts[definition.Name()]; a != nil && a.Account == definition {
 			delete(d.mu.accounts, a.name)
+			a.unlistImports(a.imports.Load())
 			d.transforms.ForgetAccount(a.name)
 			d.notifyLocked(a, false)
 			for _, g := range d.mu.globals {

@@ -50,7 +50,7 @@
 //	tracer        records the way of a traced message              trace*.go, peer_trace.go
 //	feedback      records why a message was not delivered          feedback.go
 //
-// A [Publisher] (publisher.go, decide.go, observe.go) has two more:
+// A [Publisher] (publisher.go, decide.go, observe.go, capture*.go) has two more:
 //
 //	ingressQueue  runs publish transforms                          ingress*.go
 //	leafInput     screens the messages of a leaf node              leaf_input.go, leaf_share.go, leaf_stored.go

@@ -86,12 +86,15 @@ type matchEntry struct {
 	hooks    []*egressHook
 	hookIDs  map[egressHookID]*egressHook // only while the entry is built
 
+	importingStreams []importingStream // found together with capture
+
 	names []byte // backs the names and prefixes of destinations
 	size  int    // approximate bytes of memory
 
 	leaderless bool // stream is not subscribed to the subject
 	stopped    bool // stream is subscribed, but its store has failed
 	separable  bool // stream can get a message later than the other receivers, and none of them twice
+	capture    capture
 
 	transformsOriginal bool // stage is that of the subject which this one is an MQTT copy of
 	watchesCopies      bool // egress transforms may select a message by its origins

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/delivery/drops"
+	"github.com/trellismq/trellis/internal/base/rejection"
 )
 
 // feedback records why messages of a source have not been delivered, for its publisher, its observer and the log of
@@ -20,9 +21,18 @@ type feedback struct {
 // acksByProtocol reports whether the publisher's protocol has acknowledgements of its own.
 func (fb *feedback) acksByProtocol() bool { return fb.observer != nil || fb.from.isMQTT() }
 
-// withheld reports whether the observer keeps m from being delivered. A message that a mapping drops has no subject.
-func (fb *feedback) withheld(m *Message) bool {
-	return fb.observer != nil && len(m.Subject) > 0 && !fb.observer.Publishing(m)
+// reportRejection is reportRefusal for a publish transform. It reports whether the observer will retry the message.
+func (fb *feedback) reportRejection(r rejection.Rejection) (retries bool) {
+	o := fb.observer
+	if collector, ok := o.(*copyCollector); ok {
+		o = collector.outer
+	}
+	c, confirms := o.(Confirmer)
+	if !confirms {
+		fb.reportRefusal()
+		return false
+	}
+	return c.Rejected(r)
 }
 
 func (fb *feedback) reportRefusal() {

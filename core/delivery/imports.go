@@ -29,6 +29,7 @@ func (d *Dispatcher) linkImportsLocked(a *Account) (changed bool, err error) {
 		return false, nil
 	}
 	if definition == nil {
+		a.unlistImports(old)
 		a.imports.Store(&noImports)
 		return old != nil, nil
 	}
@@ -47,6 +48,8 @@ func (d *Dispatcher) linkImportsLocked(a *Account) (changed bool, err error) {
 		}
 		linked.services = append(linked.services, serviceImport{s, exporter})
 	}
+	a.unlistImports(old)
+	a.listImports(linked)
 	a.imports.Store(linked)
 	return true, nil
 }

@@ -188,11 +188,11 @@ func (q *ingressQueue) discard(it *ingressItem) {
 	q.head++
 	result := &q.results[it.result]
 	result.pending--
-	if it.verdict == transform.Rejected && it.stage.Rejected != nil {
-		q.passRejected(it)
-	}
 	if it.verdict == transform.Rejected && !result.rejected {
 		q.reject(result, it.Reply, it.rejectedAs.Because(it.reason).At(it.stage.Name))
+	}
+	if it.verdict == transform.Rejected && it.stage.Rejected != nil && !result.retried {
+		q.passRejected(it)
 	}
 	q.drop.Merge(pipeline.Drop{Kind: it.droppedAs, By: it.stage})
 	if result.splitBy != nil && it.droppedAs == pipeline.AnsweredDrop {
@@ -208,7 +208,10 @@ func (q *ingressQueue) discard(it *ingressItem) {
 // reject tells the sender that a transform has rejected its message.
 func (q *ingressQueue) reject(result *publishResult, reply []byte, r rejection.Rejection) {
 	result.rejected = true
-	q.publisher.source.feedback.reportRefusal()
+	result.retried = q.publisher.source.feedback.reportRejection(r)
+	if result.retried {
+		return
+	}
 	q.publisher.source.from.sender.Rejected(result.subject, reply, r)
 	if q.publisher.source.from.isLeaf() {
 		q.publisher.rejectLeafRequest(result.subject, reply, r)

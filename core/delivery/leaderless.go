@@ -14,6 +14,8 @@ func (eb *entryBuilder) findStream(e *matchEntry, a *Account, matches []*Subscri
 	e.leaderless = false
 	e.stopped = false
 	e.separable = false
+	e.capture = captureUnknown
+	e.importingStreams = nil
 	if e.closed || e.forRerouted() {
 		return
 	}

@@ -94,6 +94,14 @@ func (m *Message) withHeader(name, value string) Message {
 	return next
 }
 
+// WithHeader returns a copy of a published message, in its own memory, with another header block and no reply subject.
+func (m *Message) WithHeader(block []byte) Message {
+	next := BuildMessage(nil, m.Account, m.Subject, nil, block, m.Body())
+	next.Connection = m.Connection
+	next.delegated = m.delegated
+	return next
+}
+
 // allParts is every part of a message.
 const allParts = transform.Subject | transform.Reply | transform.Header | transform.Payload
 

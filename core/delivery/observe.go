@@ -1,7 +1,11 @@
 package delivery
 
 import (
+	"slices"
+
+	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/netio"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -17,6 +21,16 @@ type Observer interface {
 	Importing(m *Message) bool
 	// Refused is called if permissions deny the message or a publish transform rejects it.
 	Refused()
+}
+
+// Confirmer is an [Observer] whose publisher is told that a message is stored. It repeats what a retry can mend.
+type Confirmer interface {
+	// Rejected is called in place of Refused if a publish transform rejects the message or fails, so that no receiver
+	// gets it. It reports whether it will publish the message again.
+	Rejected(r rejection.Rejection) (retries bool)
+	// Capturing is called after Publishing, whatever that has returned, if a stream of the account captures m and can
+	// confirm it. It reports whether it takes over the stream's copy, for [Publisher.SendToStream].
+	Capturing(stream string, m *Message) bool
 }
 
 // PublicationHolder is an [Observer] of a message that is published later, or never, as an MQTT will is.
@@ -36,7 +50,13 @@ func (p *Publisher) PublishObserved(m *Message, o Observer) netio.Status {
 	inspect := p.inspect
 	s.feedback.observer, p.inspect = o, true
 	defer func() { s.feedback.observer, p.inspect = nil, inspect }()
-	status := p.Publish(m)
+	var status netio.Status
+	if p.isRetrier {
+		o.Mapped(m.Subject)
+		status = p.publishOrQueue(s.matcher.lookup(m.Subject), m)
+	} else {
+		status = p.Publish(m)
+	}
 	if status == netio.Parked {
 		status = p.Await()
 	}
@@ -45,6 +65,31 @@ func (p *Publisher) PublishObserved(m *Message, o Observer) netio.Status {
 	}
 	s.deliverer.output.endRun()
 	return netio.More
+}
+
+// InitRetrier is Init for a second publisher of a connection. It takes only observed messages that have passed mappings
+// and permissions on the first.
+func (p *Publisher) InitRetrier(d *Dispatcher, c SourceConfig, sender Sender) {
+	p.Init(d, c, sender)
+	p.isRetrier = true
+	p.source.listing = listedByOther
+}
+
+// observe shows a resulting message to the observer. It returns the entry with which to deliver m, or nil if the
+// observer keeps it from being delivered. A message that a mapping drops has no subject.
+func (p *Publisher) observe(e *matchEntry, m *Message) *matchEntry {
+	o := p.source.feedback.observer
+	if len(m.Subject) == 0 {
+		return e
+	}
+	delivers := o.Publishing(m)
+	if c, confirms := o.(Confirmer); confirms {
+		e = p.offerCapture(e, m, c, delivers)
+	}
+	if !delivers {
+		return nil
+	}
+	return e
 }
 
 func (p *Publisher) finishQueued() netio.Status {
@@ -59,13 +104,41 @@ func (p *Publisher) finishQueued() netio.Status {
 // Denies reports whether permissions forbid a subject after mappings, except as a response. It may wait for an
 // authorizer, and reports true if the connection closes meanwhile.
 func (p *Publisher) Denies(name []byte) bool {
+	e := p.decidedEntry(name)
+	return e == nil || e.denied
+}
+
+// Permits is the opposite of Denies, and also returns the subject after mappings, which is empty if they drop it.
+func (p *Publisher) Permits(name []byte) (mapped []byte, permitted bool) {
+	e := p.decidedEntry(name)
+	if e == nil || e.denied {
+		return nil, false
+	}
+	return slices.Clone(e.subject), true
+}
+
+// decidedEntry returns the entry of a subject after mappings and any decision, or nil if the connection has closed.
+func (p *Publisher) decidedEntry(name []byte) *matchEntry {
 	mt := &p.source.matcher
 	e := mt.lookup(name)
 	if e.mapping != nil {
 		e = mt.applyMapping(e)
 	}
-	if e.decidable && p.mustAsk(e) {
-		return p.awaitDecision(e) == netio.Closed || p.Denies(name)
+	if !e.decidable || !p.mustAsk(e) {
+		return e
 	}
-	return e.denied
+	if p.awaitDecision(e) == netio.Closed {
+		return nil
+	}
+	return p.decidedEntry(name)
+}
+
+// NeedsTransform reports whether the named publish transform selects the publisher's messages on a subject.
+func (p *Publisher) NeedsTransform(name string, subject []byte) bool {
+	s := &p.source
+	account := s.from.account.name
+	selects := func(stage *pipeline.Stage) bool {
+		return stage.Name == name && stage.Concerns(account, s.from.connType, subject)
+	}
+	return s.batch.stagesActive() && s.batch.pipeline.AnyStage(transform.OnPublish, account, selects)
 }

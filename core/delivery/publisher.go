@@ -18,6 +18,8 @@ type Publisher struct {
 	acks    bool
 	inspect bool // set whenever acks is
 
+	isRetrier bool // see InitRetrier
+
 	timeouts  pipeline.Timeouts // of its publish transforms
 	leafInput leafInput         // used only by a leaf node connection
 }
@@ -147,7 +149,13 @@ func (p *Publisher) publishChecked(e *matchEntry, m *Message, published []byte) 
 	if p.inspect {
 		s.from.sender.Received(m, published)
 	}
-	if needsAuthorization(e, m) && !p.authorize(e, m) || s.feedback.withheld(m) {
+	if needsAuthorization(e, m) && !p.authorize(e, m) {
+		return
+	}
+	if s.feedback.observer != nil {
+		e = p.observe(e, m)
+	}
+	if e == nil {
 		return
 	}
 	hooked, rejections := e.hooked, s.feedback.rejections
@@ -229,6 +237,7 @@ type publishResult struct {
 	pending     int    // messages still queued
 	outputs     int    // messages added by splitting and publishing
 	rejected    bool   // the sender has been told
+	retried     bool   // it is rejected, but the observer will publish it again
 	delivered   bool   // a message had a receiver
 	undelivered bool   // a message had none
 
@@ -244,7 +253,10 @@ func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publis
 		result.rejected = true
 		return
 	}
-	if s.feedback.withheld(m) {
+	if s.feedback.observer != nil {
+		e = p.observe(e, m)
+	}
+	if e == nil {
 		return
 	}
 	if s.from.isLeaf() && !p.leafInput.reassignShare(e, m, result.subject) {
@@ -324,11 +336,16 @@ func needsAuthorization(e *matchEntry, m *Message) bool {
 // the sender's rights to a request for a consumer.
 func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 	s := &p.source
+	denied := e.denied
+	if denied && p.isRetrier { // a response permission or an authorizer has let it in
+		m.MarkDelegated()
+		denied = false
+	}
 	switch delegated := s.publishCheck.deniedDelegation(e, m); {
 	case e.closed:
 		p.refuseClosed(e)
 		return false
-	case e.reserved, e.denied && !e.useResponse(&s.from, m):
+	case e.reserved, denied && !e.useResponse(&s.from, m):
 		s.tracer.current.Refuse(s.from.sender.DeniedSubject(m.Subject))
 	case s.publishCheck.deniesReply(m.Reply):
 		s.tracer.current.Refuse(s.from.sender.DeniedReply(m.Reply))

@@ -21,7 +21,7 @@ type Source struct {
 
 	in       outbox.Traffic // not yet added to received
 	received outbox.Counter // as of the last Flush; any goroutine may read it
-	listed   bool           // in runner.Publishers
+	listing  listing
 
 	// These find out what to do with a message.
 	matcher      matcher      // caches match entries
@@ -44,6 +44,15 @@ type Source struct {
 	tracer   tracer   // records the way of a traced message
 	feedback feedback // records refusals and drops
 }
+
+// listing says whether a source's connection is in runner.Publishers.
+type listing uint8
+
+const (
+	unlisted      listing = iota
+	listed                // by this source, until it is closed
+	listedByOther         // that is left to the connection's own source
+)
 
 // SourceConfig describes a [Source].
 type SourceConfig struct {
@@ -265,20 +274,20 @@ func (s *Source) Close() {
 
 // listPublisher adds the source's connection to the dispatcher's table, if the pipeline may look for it there.
 func (s *Source) listPublisher() {
-	if s.listed || !s.from.isConnection() || s.batch.pipeline == nil {
+	if s.listing != unlisted || !s.from.isConnection() || s.batch.pipeline == nil {
 		return
 	}
 	// NATS Streaming is a service, and runs publish transforms too.
 	reads := s.batch.pipeline.Reads(transform.OnPublish) | s.batch.pipeline.Reads(transform.OnIngest)
 	if reads&transform.Publisher != 0 {
-		s.listed = true
+		s.listing = listed
 		s.from.dispatcher.transforms.Publishers.Add(s.from.own.id, s.from.sender)
 	}
 }
 
 func (s *Source) unlistPublisher() {
-	if s.listed {
-		s.listed = false
+	if s.listing == listed {
+		s.listing = unlisted
 		s.from.dispatcher.transforms.Publishers.Close(s.from.own.id, s.from.sender.Identity())
 	}
 }

@@ -28,6 +28,21 @@ func (ss *Streams) SetDirectory(f StreamDirectory) { ss.directory.Store(&f) }
 // SetAckDirectory replaces the directory of the streams that acknowledge. nil removes it.
 func (ss *Streams) SetAckDirectory(f dropack.Directory) { ss.ackDirectory.Store(&f) }
 
+// acking returns the name of the stream that captures a subject and acknowledges its messages, or "".
+func (ss *Streams) acking(account string, subject []byte) string {
+	directory := ss.ackDirectory.Load()
+	if directory == nil || *directory == nil {
+		return ""
+	}
+	return (*directory)(account, subject).Name
+}
+
+// areServed reports whether JetStream runs on this server.
+func (ss *Streams) areServed() bool {
+	directory := ss.ackDirectory.Load()
+	return directory != nil && *directory != nil
+}
+
 // Set records the current subjects of a stream.
 func (ss *Streams) Set(c leaderqueue.Stream) {
 	d := ss.dispatcher

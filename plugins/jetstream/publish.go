@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/delivery/drops"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
@@ -337,6 +338,16 @@ func (p *publisher) keepOrWithhold(r refusal, mayRefuse bool) {
 	p.out = slices.Delete(p.out, r.index, len(p.out))
 }
 
+// neverFitsCapture reports whether MQTT would wait for ever for room for a message that even the empty stream refuses.
+func (p *publisher) neverFitsCapture(m *engine.Message) bool {
+	c, overhead := p.stream.Config(), fileOverhead+fileHeaderOverhead
+	if c.Storage == api.MemoryStorage {
+		overhead = memoryOverhead
+	}
+	size := int64(len(m.Subject) + len(m.Header) + len(m.Body) + overhead)
+	return mqttcopy.AwaitsCapture(m.Reply) && c.MaxBytes > 0 && size >= c.MaxBytes
+}
+
 // respond adds the responses to one committed message to p.out.
 func (p *publisher) respond(m *engine.Message) {
 	if err := m.Outcome.Err; err != nil {
@@ -368,6 +379,8 @@ func (p *publisher) respond(m *engine.Message) {
 		start := len(p.arena)
 		if drop, ok := m.Outcome.Err.(acknowledgedDrop); ok {
 			p.arena = append(p.arena, p.stream.dropAcks().Ack(drop.by)...)
+		} else if m.Outcome.Err == engine.ErrMaxBytes && p.neverFitsCapture(m) {
+			p.arena = p.acks.AppendError(p.arena, api.ErrStreamMessageExceedsMaximum)
 		} else if m.Outcome.Err != batch.ErrHandled { // a staged message gets an empty response
 			p.arena = p.acks.Append(p.arena, m)
 		}

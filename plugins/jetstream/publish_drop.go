@@ -5,6 +5,7 @@ import (
 	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/delivery/dropack"
 	"github.com/trellismq/trellis/core/delivery/forward"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/delivery/split"
 	"github.com/trellismq/trellis/core/subject"
@@ -26,6 +27,7 @@ func (p *publisher) answerDrop(q *queuedPublish, original *transform.Message) {
 	isCopy := forward.IsCopy(original.Header) // its consumer takes any acknowledgement for a stored copy
 	awaitsAck := len(q.reply) > 0 && !s.Config().NoAck
 	answered := awaitsAck && !isCopy && q.drop.Kind == pipeline.AnsweredDrop
+	answered = answered || awaitsAck && q.drop.By != nil && mqttcopy.AwaitsCapture(q.reply)
 	switch {
 	case q.collected: // other streams may have stored parts, so the collecting server chooses the response
 		outcome := broker.Outgoing{Subject: q.reply, Header: []byte(split.NoAck)}

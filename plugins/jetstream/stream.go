@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/netio/outbox"
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
@@ -156,12 +157,16 @@ func (c *cluster) capturing(account, subject string) *api.StreamConfig {
 	return config
 }
 
-func (a *account) capturing(subject string) *api.StreamConfig {
-	found, _ := a.page(subject, 0, 1)
-	if len(found) == 0 {
+func (a *account) capturing(name string) *api.StreamConfig {
+	if !subject.ValidSubscription(name) {
 		return nil
 	}
-	return found[0].Config()
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	for s := range a.streams.bySubject.Overlapping(name) {
+		return s.Config()
+	}
+	return nil
 }
 
 func (s *stream) stopDirectGets() {

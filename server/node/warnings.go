@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/trend"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
@@ -49,9 +50,16 @@ func (w *warnings) list() []wiring.PluginCondition {
 	rules := slices.Concat(w.clientRules(), storeRules(stores), w.pluginRules(plugins))
 	return slices.Concat(
 		w.failedChecks(), w.nearLimits(), w.crowdedAccounts(), w.omittedMetrics(), w.brokenLinks(),
-		w.missingSubscriptions(), w.deniedUsers(),
+		w.missingSubscriptions(), w.deniedUsers(), w.heldUpDevices(),
 		damagedStores(stores), w.differingPlugins(plugins.Mismatches), w.risingCounters(rules),
 	)
+}
+
+func (w *warnings) heldUpDevices() []wiring.PluginCondition {
+	if mqtt, found := module.Find[wiring.MQTT](w.host); found {
+		return mqtt.Warnings()
+	}
+	return nil
 }
 
 func (w *warnings) risingCounters(rules []counterRule) (all []wiring.PluginCondition) {

@@ -8,6 +8,12 @@ import (
 // Message is a message in transit, as a codec publishes and encodes it.
 type Message = delivery.Message
 
+// Publisher applies a connection's mappings, permissions and transforms, and delivers its messages.
+type Publisher = delivery.Publisher
+
+// Observer sees what a [Publisher] makes of one message.
+type Observer = delivery.Observer
+
 // Path says how a message reaches a client.
 type Path = delivery.Path
 

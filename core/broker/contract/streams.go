@@ -36,6 +36,25 @@ func (s Streams) SetStopped(account, id string, stopped bool) {
 	s.dispatcher.Streams().SetStopped(account, id, stopped)
 }
 
+// Handover is the result of sending a message to its stream alone.
+type Handover = delivery.Handover
+
+// The results, unless the message was sent.
+const (
+	StreamAway    = delivery.StreamAway
+	StreamMissing = delivery.StreamMissing
+)
+
+// Send sends the parts of a message to the stream that captures them, and to no other receiver. It may block.
+func (s Streams) Send(account string, parts []Message) Handover {
+	return s.dispatcher.Streams().Send(account, parts)
+}
+
+// Respond passes a stream's response on to a reply subject that a client has chosen.
+func (s Streams) Respond(account string, reply, body []byte) {
+	s.dispatcher.Streams().Respond(account, reply, body)
+}
+
 // Queue returns this server's queue for a stream, or nil if Set has recorded no subjects for it.
 func (s Streams) Queue(account, id string) *leaderqueue.Queue {
 	return s.dispatcher.Streams().LeaderQueue(account, id)

@@ -15,6 +15,7 @@ var advice = [NumCauses]string{
 	ClientEvent:    "Make the transforms, streams and subscribers of client events faster. The log names the account.",
 	APIQueueFull:   "Send fewer requests to the JetStream API at a time.",
 	NoLeader:       "Publish with acknowledgements, and repeat a message that gets none. The log names the stream.",
+	MQTTRefused:    "Correct the MQTT clients, their permissions or the transform. The log names the client.",
 	ConnectionClosed: "Check the network between the servers, unless one has just stopped. " +
 		"The log names the connection.",
 	Command: "Choose a subject that is no request to the server. The log names the sender.",

@@ -27,6 +27,7 @@ const (
 	Command
 	ClientEvent
 	PublishFailed
+	MQTTRefused
 	NumCauses
 )
 
@@ -35,7 +36,7 @@ var names = [NumCauses]string{
 	SlowConsumer: "slow_consumer", NoStall: "no_stall", TooLarge: "too_large", InvalidSubject: "invalid_subject",
 	Masked: "masked", SplitFailed: "split_failed", RejectsFull: "rejects_full", APIQueueFull: "api_queue_full",
 	NoLeader: "no_leader", ConnectionClosed: "connection_closed", Command: "command", ClientEvent: "client_event",
-	PublishFailed: "publish_failed",
+	PublishFailed: "publish_failed", MQTTRefused: "mqtt_refused",
 }
 
 // String returns the name that metrics and the log use.

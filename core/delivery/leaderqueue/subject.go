@@ -53,6 +53,12 @@ func (p *Subject) MayBeAnywhere() bool {
 	})
 }
 
+// IsAcrossLeaf reports whether a server of the stream is known to be across a leaf node connection.
+func (p *Subject) IsAcrossLeaf() bool {
+	locations := p.Queue.table.serverLocations()
+	return slices.ContainsFunc(*p.servers.Load(), func(server string) bool { return locations[server].AcrossLeaf })
+}
+
 // MayBeIn reports whether a server of the stream may be in a cluster.
 func (p *Subject) MayBeIn(cluster string) bool {
 	locations := p.Queue.table.serverLocations()

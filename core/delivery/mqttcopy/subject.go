@@ -96,3 +96,13 @@ func InExchange(name, block []byte) []byte {
 	}
 	return header.Get(block, SubjectField)
 }
+
+// CaptureKind is the token in the reply subject of a message that MQTT sends to a stream which captures it.
+const CaptureKind = "CS"
+
+// AwaitsCapture reports whether a reply subject is that of such a message. Its sender repeats it until it is answered.
+func AwaitsCapture(reply []byte) bool {
+	rest, isMQTT := bytes.CutPrefix(reply, []byte(Internal+"JSA."))
+	_, rest, _ = bytes.Cut(rest, []byte{'.'})
+	return isMQTT && header.HasPrefix(rest, CaptureKind+".")
+}

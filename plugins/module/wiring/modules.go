@@ -63,6 +63,8 @@ type MQTT interface {
 	WebSocketEndpoint(*config.Options) websocket.Endpoint
 	// LocalSubjects returns the subjects of an account that must not cross a leaf node connection.
 	LocalSubjects(account string) []string
+	// Warnings returns those about the streams and transforms that keep clients waiting.
+	Warnings() []PluginCondition
 }
 
 // MessageCounter returns, by account, the number of messages in this server's copies of the streams with a name,

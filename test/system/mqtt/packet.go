@@ -196,7 +196,7 @@ func read5(r io.Reader) (Packet, error) {
 		p.Topic, p.Payload, p.QoS, p.Retain, p.Dup = d.Topic, string(d.Payload), d.QoS, d.Retain, d.Duplicate
 		properties = d.Properties
 	case *v5.Puback:
-		p.Code = d.ReasonCode
+		p.Code, properties = d.ReasonCode, cmp.Or(d.Properties, properties)
 	case *v5.Pubrec:
 		p.Code = d.ReasonCode
 	case *v5.Pubrel:

@@ -18,6 +18,7 @@
 //
 //   - Every acknowledged message reaches every consumer, mirror, source, forward, webhook and MQTT session that should
 //     get it, unchanged or transformed as deployed. A replay has no gaps, even during faults. Each schedule fires once.
+//   - A message that MQTT has acknowledged is in the stream that captures its topic, once.
 //   - Plain publishes, a transform's publications, copies of rejected messages and client events are stored at most
 //     once, and in order. The parts of a split message are stored together.
 //   - A message passes each hook once. No client gets a rejected message, or uses a subject that the backend refuses.

@@ -14,16 +14,29 @@ import (
 	"time"
 
 	paho "github.com/eclipse/paho.mqtt.golang"
+	"github.com/nats-io/nats.go/jetstream"
 )
 
 var _ = register(&features, feature{
 	name: "mqtt", share: 0.2, start: startMQTT,
-	covers: []string{"module mqtt", "source plugins/mqtt/internal/state/account.go"},
+	covers: []string{"module mqtt", "source plugins/mqtt/internal/state/account.go", "source core/session/retrier.go"},
 	config: func(w *world, c *configuration) {
 		const block = `mqtt { listen: "NAME:1883", ack_wait: "2s", stream_replicas: %d }`
 		c.top = append(c.top, fmt.Sprintf(block, min(len(w.servers), 3)))
+		c.transforms = append(c.transforms, `{ name: busy, driver: busy, on: publish, subjects: "READINGS.*" }`)
 	},
 })
+
+// The transform "busy" is over its limit in every fifth second.
+var _ = register(&scripts, script{name: "busy", handle: func(c call) error {
+	if time.Now().Unix()%5 != 0 {
+		c.answer.Keep()
+		return nil
+	}
+	c.answer.Reject("not now")
+	c.answer.MarkTemporary(c.answer.Answered() - 1)
+	return nil
+}})
 
 // mqttClient is a device that connects to any server when it has lost its connection. One goroutine uses it.
 type mqttClient struct {
@@ -100,6 +113,45 @@ func startMQTT(w *world, d dice) {
 		err := subscriber.connect()
 		for id := range acknowledged.Range {
 			if _, ok := received.Load(id); !ok {
+				return errors.Join(err, fmt.Errorf("it lacks %s", id))
+			}
+		}
+		return err
+	}))
+	startReadings(w, d)
+}
+
+// startReadings adds a stream that captures the topics of a device, and must store each acknowledged message once.
+func startReadings(w *world, d dice) {
+	st := w.addStream(d, jetstream.StreamConfig{Name: "READINGS"})
+	device := w.newMQTTClient("sensor")
+	var acknowledged sync.Map
+	w.repeat("mqtt readings", poll, time.Second, func(d dice) {
+		defer w.activity("mqtt")()
+		if device.connect() != nil {
+			return
+		}
+		tokens := make(map[string]paho.Token)
+		for range between(d, 1, 6) {
+			m := st.newMessage(d)
+			tokens[m.ID] = device.conn.Publish(st.name+"/"+m.Key, pick[byte](d, 1, 2), false, m.payload())
+		}
+		for id, token := range tokens {
+			err := completed(token)
+			w.tracef("publish of %s: %v", id, err)
+			if err != nil { // it may fail during faults
+				return
+			}
+			acknowledged.Store(id, true)
+		}
+	})
+	w.finally(st.name+" to have the acknowledged readings", st.unlessForfeited(func() error {
+		stored := make(map[any]bool)
+		err := st.read(w.admin, func(sequence uint64, m jetstream.Msg) {
+			stored[st.received(sequence, m.Subject(), m.Data()).ID] = true
+		})
+		for id := range acknowledged.Range {
+			if !stored[id] {
 				return errors.Join(err, fmt.Errorf("it lacks %s", id))
 			}
 		}

@@ -44,6 +44,7 @@ type Connect struct {
 	MaxPacketSize            uint32 // 0 for no limit
 	TopicAliasMaximum        uint16
 	RequestResponseInfo      bool
+	DeclinesProblemInfo      bool // acknowledgements must have no reason string
 	AuthMethod               string
 	AuthData                 []byte
 }
@@ -184,6 +185,7 @@ func (c *Connect) read5(body []byte) *Error {
 	c.MaxPacketSize = valueOr(o.MaximumPacketSize, 0)
 	c.TopicAliasMaximum = valueOr(o.TopicAliasMaximum, 0)
 	c.RequestResponseInfo = valueOr(o.RequestResponseInfo, 0) == 1
+	c.DeclinesProblemInfo = valueOr(o.RequestProblemInfo, 1) == 0
 	c.AuthMethod = o.AuthMethod
 	c.AuthData = o.AuthData
 	if c.AuthMethod == "" && c.AuthData != nil {

@@ -134,3 +134,16 @@ func AppendAck(dst []byte, v Version, t Type, id uint16, code Code) []byte {
 	}
 	return append(dst, first, 3, byte(id>>8), byte(id), byte(code))
 }
+
+// MaxRefusalText is the longest reason string of [AppendRefusal] in bytes, and RefusalOverhead the rest of its packet.
+const MaxRefusalText, RefusalOverhead = 200, 11
+
+// AppendRefusal appends a PUBACK or PUBREC of MQTT 5 with a reason string, which must be valid.
+func AppendRefusal(dst []byte, t Type, id uint16, code Code, text string) []byte {
+	const reasonString = 0x1F
+	properties := binary.AppendUvarint(nil, uint64(3+len(text)))
+	properties = binary.BigEndian.AppendUint16(append(properties, reasonString), uint16(len(text)))
+	dst = binary.AppendUvarint(append(dst, byte(t)<<4), uint64(3+len(properties)+len(text)))
+	dst = append(binary.BigEndian.AppendUint16(dst, id), byte(code))
+	return append(append(dst, properties...), text...)
+}

@@ -76,6 +76,8 @@ func (c *codec) Disconnect(cause error) {
 		reason = session.DuplicateClientID
 	case errors.Is(cause, state.ErrReceiveMaximum):
 		code = packet.ReceiveMaximumExceeded
+	case errors.Is(cause, state.ErrHeldUp):
+		code = packet.QuotaExceeded
 	case errors.Is(cause, state.ErrProtocol):
 		code = packet.ProtocolError
 	}

@@ -37,6 +37,7 @@ type codec struct {
 	version        packet.Version
 	hasCredentials bool
 	maxPacket      uint32 // of the client; 0 for no limit
+	takesReasons   bool   // its acknowledgements may have a reason string
 
 	// These belong to the goroutine that serves the connection.
 	session     *state.Session // nil until CONNACK

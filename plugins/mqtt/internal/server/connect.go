@@ -32,6 +32,7 @@ func (c *codec) connect(body []byte) netio.Status {
 	p, err := packet.ReadConnect(body)
 	c.version = p.Version
 	c.maxPacket = p.MaxPacketSize
+	c.takesReasons = p.Version == packet.V5 && !p.DeclinesProblemInfo
 	c.hasCredentials = p.AuthMethod == "" && (p.User != "" || p.Password != "")
 	if !c.phase.CompareAndSwap(awaitingConnect, connecting) {
 		return netio.Closed

@@ -3,12 +3,14 @@ package server
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/core/delivery/mqttcopy"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/packet"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
@@ -204,6 +206,19 @@ func (c *codec) AppendAck(dst []byte, kind state.Ack, id uint16, reason state.Re
 		c.conn.Tracef("->> [%s pi=%d]", packet.Type(kind), id)
 	}
 	return packet.AppendAck(dst, c.version, packet.Type(kind), id, packet.Code(reason))
+}
+
+// AppendRefusal implements [state.Client].
+func (c *codec) AppendRefusal(dst []byte, kind state.Ack, id uint16, reason state.Reason, text string) []byte {
+	text = printable.Line(text)
+	text = strings.ToValidUTF8(text[:min(len(text), packet.MaxRefusalText)], "")
+	if !c.takesReasons || !c.fits(len(text)+packet.RefusalOverhead) {
+		return c.AppendAck(dst, kind, id, reason)
+	}
+	if c.traced() {
+		c.conn.Tracef("->> [%s pi=%d]", packet.Type(kind), id)
+	}
+	return packet.AppendRefusal(dst, packet.Type(kind), id, packet.Code(reason), text)
 }
 
 // heldDeliveries keeps the live messages of new filters until CONNACK, or SUBACK and the retained messages, are sent.

@@ -181,7 +181,7 @@ func (c *codec) refuse(p *packet.Publish, err *packet.Error) netio.Status {
 	c.conn.Errorf("%s", err.Text)
 	if p.QoS > 0 {
 		c.unflushed = true
-		c.session.Refuse(p.QoS, p.ID, state.Reason(err.Code))
+		c.session.Refuse(p.QoS, p.ID, state.Reason(err.Code), err.Text)
 	}
 	return netio.More
 }

@@ -43,6 +43,10 @@ type account struct {
 
 	releaseQueue string // see releasePrefix
 
+	// These make the message IDs of QoS 1 messages in the streams that capture them.
+	capturePrefix string
+	captures      atomic.Uint64
+
 	preparing semaphore
 	streams   atomic.Uint32 // a streamState
 	checks    semaphore     // held while checkStreams is running
@@ -114,6 +118,7 @@ func newAccount(m *Manager, name string) (*account, error) {
 	a.calls.open = make(semaphore, maxCalls)
 	a.steps.init()
 	a.releaseQueue = rand.Text()[:8]
+	a.capturePrefix = "mqtt-" + rand.Text()[:13]
 	a.routing = m.core.ActiveAccount(name)
 	a.js.Transport = a.transport
 	if m.config.Domain != nil {

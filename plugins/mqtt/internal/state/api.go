@@ -61,10 +61,12 @@ type Client interface {
 	AppendPublish(dst []byte, d *Delivery) []byte
 	// AppendAck appends an acknowledgement. Level 4 omits the reason.
 	AppendAck(dst []byte, kind Ack, id uint16, reason Reason) []byte
+	// AppendRefusal is AppendAck with a reason string, if the client takes one.
+	AppendRefusal(dst []byte, kind Ack, id uint16, reason Reason, text string) []byte
 	// Certificate returns the subject of the retained copy that Sparkplug B makes of a message, or nil.
 	Certificate(subject []byte) []byte
-	// Disconnect closes the connection because of ErrTakenOver, ErrProtocol, ErrReceiveMaximum or a JetStream failure.
-	// The cause has been logged.
+	// Disconnect closes the connection because of ErrTakenOver, ErrProtocol, ErrReceiveMaximum, ErrHeldUp or a
+	// JetStream failure. The cause has been logged.
 	Disconnect(cause error)
 }
 
@@ -84,12 +86,13 @@ type Reason uint8
 
 // The reason codes that this package produces.
 const (
-	Success            Reason = 0x00
-	Unspecified        Reason = 0x80
-	NotAuthorized      Reason = 0x87
-	IdentifierInUse    Reason = 0x91
-	IdentifierNotFound Reason = 0x92
-	QuotaExceeded      Reason = 0x97
+	Success                Reason = 0x00
+	Unspecified            Reason = 0x80
+	ImplementationSpecific Reason = 0x83
+	NotAuthorized          Reason = 0x87
+	IdentifierInUse        Reason = 0x91
+	IdentifierNotFound     Reason = 0x92
+	QuotaExceeded          Reason = 0x97
 )
 
 // Errors of [Manager.Connect] and [Session.Subscribe], and causes of [Client.Disconnect]. Use errors.Is. Any other
@@ -102,6 +105,7 @@ var (
 	ErrTakenOver         = errors.New("session taken over")
 	ErrProtocol          = errors.New("protocol violation")
 	ErrReceiveMaximum    = errors.New("receive maximum exceeded")
+	ErrHeldUp            = errors.New("too many messages wait for a stream or a transform")
 )
 
 // NeverExpires is the session expiry interval of a session without an end.

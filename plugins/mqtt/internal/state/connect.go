@@ -172,8 +172,10 @@ func (s *Session) finish(d Disconnection) error {
 	if out != nil {
 		out.stopListening()
 	}
+	s.in.awaitRetry()
 	s.mu.Lock()
 	s.awaitLocked(func() bool { return false })
+	s.in.endLocked()
 	next, held := s.record.clone(), s.in.mayHold
 	if s.resumable { // otherwise the held messages may not have been loaded
 		s.in.noteRepetitionsLocked(next)

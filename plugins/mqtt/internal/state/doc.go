@@ -8,8 +8,8 @@
 //
 // # Additions to the formats of nats-server
 //
-// Session records have the further keys opts, shares, expiry, resumed, release, release_queue, repeats, imports, disc,
-// will, last_pi and unacked. The record of a session that ends with its connection is written again only when its
+// Session records have the further keys opts, shares, expiry, resumed, release, release_queue, repeats, imports, owed,
+// disc, will, last_pi and unacked. The record of a session that ends with its connection is written again only if its
 // consumers change, so it may lack QoS 0 filters, and subscribing to those needs no write. A retained record may have
 // the header Nmqtt-RRenamed. That of a will may have a message ID, which a cleared record on $MQTT.fence can use up.
 //
@@ -45,7 +45,8 @@
 //
 // # Goroutines and locks
 //
-// A session has no goroutine. Each account has one service, whose goroutine handles responses and deliveries. The lock
+// A session has goroutines only while it retries messages, for a stream (capture.go) or a transform (postponed.go).
+// Each account has one service, whose goroutine handles responses and deliveries. After inbound.retrying, the lock
 // order is Session.mu, then the locks of the account, its requester and its retained index, which are never nested.
 // The lock of a share group is taken without any of these, and that of its queue before Session.mu.
 //

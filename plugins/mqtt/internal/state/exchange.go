@@ -14,12 +14,12 @@ func (s *Session) Publish(m *Message) netio.Status {
 }
 
 // Refuse acknowledges a PUBLISH that is not published, in order with the others. Level 4 sees a normal acknowledgement.
-func (s *Session) Refuse(qos uint8, id uint16, reason Reason) {
+func (s *Session) Refuse(qos uint8, id uint16, reason Reason, text string) {
 	if qos == 0 {
 		return
 	}
 	s.unsent = true
-	s.in.refuse(qos, id, reason)
+	s.in.refuse(qos, id, reason, text)
 }
 
 // Acknowledge handles a PUBACK, PUBREC, PUBREL or PUBCOMP of the client. It returns More or Closed.

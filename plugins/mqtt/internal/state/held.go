@@ -27,6 +27,7 @@ type heldMessage struct {
 
 	repeats repetition     // as earlier connections have left it
 	imports []importedCopy // of its delivery
+	owed    []string       // the capturing streams that lack it
 	release *operation     // of this connection, once it has delivered the message
 }
 
@@ -60,16 +61,24 @@ func (h *heldMessage) nextRepetition() repetition {
 	return repeatCopy
 }
 
-// noteRepetitionsLocked sets Repeats and Imports of a record.
+// noteRepetitionsLocked sets Repeats, Imports and Owed of a record.
 func (in *inbound) noteRepetitionsLocked(r *record) {
 	r.Repeats = nil
 	r.Imports = nil
+	r.Owed = nil
 	for _, h := range in.held {
 		if next := h.nextRepetition(); next != repeatAll {
 			put(&r.Repeats, h.seq, next)
 		}
 		if len(h.imports) > 0 {
 			put(&r.Imports, h.seq, h.imports)
+		}
+		owed := h.owed
+		if h.release != nil {
+			owed = h.release.owed
+		}
+		if len(owed) > 0 {
+			put(&r.Owed, h.seq, owed)
 		}
 	}
 }
@@ -85,7 +94,7 @@ func (in *inbound) hold(m *Message) netio.Status {
 	}
 	if denied && s.conn.Permissions().Responses() == nil {
 		s.conn.DenyPublish(m.Subject)
-		op.reason = NotAuthorized
+		op.refuse(NotAuthorized, notAuthorizedText)
 	}
 	storable := s.account.mayStoreExchange(anyHeldSubject, m.Subject)
 	s.mu.Lock()
@@ -98,8 +107,10 @@ func (in *inbound) hold(m *Message) netio.Status {
 	switch h := in.held[m.ID]; {
 	case h != nil && !h.foreign:
 		op.reason = Success
+		op.text = ""
 	case used:
 		op.reason = IdentifierInUse
+		op.text = ""
 	case op.reason == Success && !storable:
 		op.err = fmt.Errorf("a leaf node connection may not carry %.256q to the streams", m.Subject)
 	case op.reason == Success:
@@ -197,6 +208,7 @@ func (in *inbound) loadHeld() error {
 			defer s.mu.Unlock()
 			h := &heldMessage{seq: m.Seq, foreign: !in.hasPublished(m.Header), repeats: s.record.Repeats[m.Seq]}
 			h.imports = s.record.Imports[m.Seq]
+			h.owed = s.record.Owed[m.Seq]
 			in.addHeldLocked(id, h, m.Header, m.Data)
 		}
 		return true
@@ -223,6 +235,7 @@ func (in *inbound) release(id uint16) netio.Status {
 		op.final = true
 		op.repeats = h.repeats
 		op.imports = h.imports
+		op.owedBefore = h.owed
 		held = api.StoredMsg{Seq: h.seq, Header: h.header, Data: h.payload}
 	}
 	s.mu.Unlock()
@@ -260,22 +273,30 @@ func (in *inbound) publishHeld(held *api.StoredMsg, op *operation) (err error) {
 		s.conn.Link().Detach()
 		return errors.Join(err, a.js.DeleteMessage(heldStream, held.Seq))
 	}
+	seq := held.Seq
+	op.published = func() { in.noteReleasedLocked(op, seq) }
 	if header.Has(held.Header, fieldResponse) && !in.hasPublished(held.Header) {
 		s.conn.Errorf("Publish Violation - Subject %q was left in the session by another user", m.Subject)
-	} else if in.ingest(m, op, held.Seq) == netio.Closed {
-		return nil // a transform was interrupted; the message stays held
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		op.notePublishedLocked()
+		return nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	in.ingest(m, op, seq)
+	return nil
+}
+
+// noteReleasedLocked has a held message deleted once all its copies are stored.
+func (in *inbound) noteReleasedLocked(op *operation, seq uint64) {
+	s := in.session
 	if h := in.held[op.id]; h != nil {
-		h.seq = held.Seq
+		h.seq = seq
 		h.release = op
 		h.imports = op.imports
 	}
-	op.reason = Success // PUBCOMP cannot report a refusal
 	op.stored = func() {
 		op.waiting++
-		s.deleteLocked(heldStream, held.Seq, func(err error) {
+		s.deleteLocked(heldStream, seq, func(err error) {
 			in.removeHeldLocked(op.id)
 			if err == nil {
 				in.deleteReceiptsLocked(op.receipts)
@@ -283,5 +304,4 @@ func (in *inbound) publishHeld(held *api.StoredMsg, op *operation) (err error) {
 			in.completeLocked(op, err)
 		})
 	}
-	return nil
 }

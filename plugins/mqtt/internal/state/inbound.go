@@ -3,13 +3,18 @@ package state
 import (
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
 
+	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/base/rejection"
 )
 
 const (
-	// maxPipelined is the number of packets that may wait for JetStream before the connection stops reading.
+	// maxPipelined is the number of packets that may wait for their responses before the connection stops reading.
 	maxPipelined = 1024
 	// maxPipelinedBytes likewise bounds their payloads.
 	maxPipelinedBytes = 8 << 20
@@ -24,6 +29,13 @@ type inbound struct {
 	first, last *operation // in the order of the packets
 	count       int
 	bytes       int
+	answered    uint64    // counts the operations that have left the list
+	ended       time.Time // when the session let go of its operations; zero until then
+
+	lanes        map[string]*lane // by stream
+	postponed    postponed
+	hasPostponed atomic.Bool // spares the usual message the lock
+	retrying     sync.Mutex  // held while a postponed message is published; it precedes Session.mu
 
 	held      map[uint16]*heldMessage
 	heldBytes int
@@ -37,18 +49,37 @@ type operation struct {
 	kind    Ack // 0 for a message with QoS 0
 	id      uint16
 	reason  Reason
-	final   bool // the response ends the exchange that inbound.open has
-	waiting int  // requests
+	text    string // why the message is refused, or ""
+	final   bool   // the response ends the exchange that inbound.open has
+	waiting int    // requests
 	bytes   int
 	err     error
 	// stored, if not nil, is called once when all requests have succeeded, and may add more.
 	stored func()
+	// published, if not nil, is called with the lock once the message has passed its transforms, or is refused.
+	published func()
 
 	// These concern a released QoS 2 message.
 	receipts     []receipt
 	repeats      repetition
 	imports      []importedCopy
 	retainFailed bool
+	owedBefore   []string // the capturing streams that an earlier PUBREL has left without the message
+	owed         []string // those that have not answered this one
+}
+
+// refuse records why no retry can help. The first reason counts.
+func (op *operation) refuse(reason Reason, text string) {
+	if op.text == "" {
+		op.reason = reason
+		op.text = text
+	}
+}
+
+func (op *operation) notePublishedLocked() {
+	if op.published != nil {
+		op.published()
+	}
 }
 
 // publishStored publishes and stores a message with QoS 0 or 1.
@@ -74,9 +105,9 @@ func (in *inbound) publishStored(m *Message) netio.Status {
 	return in.endOperation(op)
 }
 
-func (in *inbound) refuse(qos uint8, id uint16, reason Reason) {
+func (in *inbound) refuse(qos uint8, id uint16, reason Reason, text string) {
 	s := in.session
-	op := &operation{kind: PubAck + Ack(qos-1), id: id, reason: reason}
+	op := &operation{kind: PubAck + Ack(qos-1), id: id, reason: reason, text: text}
 	s.mu.Lock()
 	in.awaitRoomLocked()
 	in.enqueueLocked(op)
@@ -103,13 +134,48 @@ func (in *inbound) awaitRoomLocked() {
 	}
 }
 
-// blockLocked is awaitLocked on the connection's goroutine.
+// blockLocked makes the connection's goroutine wait for a condition. A connection that is not read gets no PINGRESP,
+// and cannot acknowledge its deliveries. So it is closed if it has got no response for as long as a request may take.
 func (in *inbound) blockLocked(condition func() bool) {
 	s := in.session
 	s.mu.Unlock()
 	in.detach()
 	s.mu.Lock()
-	s.awaitLocked(condition)
+	m, patience := s.account.manager, s.account.requester.timeout()
+	patience += patience / 5 // a request that times out is the better reason
+	answered, deadline := in.answered, m.now().Add(patience)
+	for s.flushLocked(); !condition() && s.activeLocked() && m.ctx.Err() == nil; s.flushLocked() {
+		if in.answered != answered {
+			answered = in.answered
+			deadline = m.now().Add(patience)
+		}
+		left := deadline.Sub(m.now())
+		if left <= 0 && (len(in.lanes) > 0 || in.hasPostponed.Load()) {
+			s.failLocked(ErrHeldUp)
+			return
+		}
+		progress := s.nextProgressLocked()
+		s.mu.Unlock()
+		m.wait(progress, max(left, minRetryPause))
+		s.mu.Lock()
+	}
+}
+
+// awaitRetry returns when no postponed message is being published. The connection is closed, so none follows.
+func (in *inbound) awaitRetry() {
+	in.retrying.Lock()
+	defer in.retrying.Unlock()
+}
+
+// endLocked lets go of the operations that still wait for a stream, at the end of the connection. They never complete,
+// so a held message stays for the client's next PUBREL.
+func (in *inbound) endLocked() {
+	in.ended = in.session.account.manager.now()
+	for _, l := range in.lanes {
+		for _, c := range l.copies {
+			c.op = nil
+		}
+	}
 }
 
 // detach prepares the connection's goroutine for blocking.
@@ -158,6 +224,7 @@ func (in *inbound) completeLocked(op *operation, err error) {
 			in.last = nil
 		}
 		in.count--
+		in.answered++
 		in.bytes -= op.bytes
 		in.respondLocked(op)
 	}
@@ -179,5 +246,30 @@ func (in *inbound) respondLocked(op *operation) {
 	if op.final || op.kind == PubRec && op.err != nil {
 		delete(in.open, op.id)
 	}
-	s.writeAckLocked(op.kind, op.id, op.reason)
+	if op.text == "" || op.err != nil {
+		s.writeAckLocked(op.kind, op.id, op.reason)
+	} else {
+		in.writeRefusalLocked(op)
+	}
+}
+
+// writeRefusalLocked acknowledges a refused message, and counts it if the client takes that for a success. Level 4 has
+// no codes, and PUBCOMP has none for a refusal.
+func (in *inbound) writeRefusalLocked(op *operation) {
+	s := in.session
+	if s.level >= 5 && op.kind != PubComp {
+		if s.activeLocked() {
+			o := s.outputLocked()
+			o.packets = s.client.AppendRefusal(o.packets, op.kind, op.id, op.reason, op.text)
+		}
+		return
+	}
+	if op.reason != ImplementationSpecific { // a stream's refusal has been counted as such
+		a := s.account
+		a.manager.core.Drops().Report(drops.MQTTRefused, 1, s.conn.ID(), func() string {
+			reason := rejection.WithoutReason(op.text)
+			return fmt.Sprintf("MQTT client %.256q in account %q: %.256q", s.id, a.name, reason)
+		})
+	}
+	s.writeAckLocked(op.kind, op.id, Success)
 }

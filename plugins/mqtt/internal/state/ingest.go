@@ -7,33 +7,70 @@ import (
 	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
 )
 
-// ingest stores the messages that mappings and transforms make of one PUBLISH. It implements the Observer of
-// package delivery.
+const notAuthorizedText = "not authorized to publish on this topic"
+
+// ingest stores the messages that mappings and transforms make of one PUBLISH. It implements the Observer and the
+// Confirmer of package delivery.
 type ingest struct {
-	session *Session
-	op      *operation
-	sent    []byte // the subject to which permissions apply
-	heldSeq uint64 // of a QoS 2 message
-	outputs int    // the messages that Publishing has accepted
-	copies  int
-	qos     uint8
-	retain  bool
-	// certificates are published after the message, since an observer must not publish.
+	session   *Session
+	publisher *contract.Publisher // the connection's, or its retrier's
+	op        *operation
+	sent      []byte // the subject to which permissions apply
+	payload   []byte // as published
+	heldSeq   uint64 // of a QoS 2 message
+	outputs   int    // the messages that Publishing has accepted
+	copies    int
+	qos       uint8
+	retain    bool
+	notNow    rejection.Rejection // why the message has to be published again; empty if it need not
+
+	// These are sent after the message, since an observer must not publish.
 	certificates []contract.Message
+	captures     []*streamCopy
 }
 
-// ingest publishes a message through the connection, and adds the requests that store it to op.
-func (in *inbound) ingest(m *Message, op *operation, heldSeq uint64) netio.Status {
+// ingest publishes a message through the connection, and adds the requests that store it to op. If the connection
+// closes during a transform, the message is not published, and one with QoS 2 stays held.
+func (in *inbound) ingest(m *Message, op *operation, heldSeq uint64) {
 	s := in.session
-	in.observer = ingest{session: s, op: op, sent: in.observer.sent, heldSeq: heldSeq, qos: m.QoS, retain: m.Retain}
-	status := s.conn.PublishObserved(m.Subject, m.Reply, m.Header, m.Payload, &in.observer)
-	for i := range in.observer.certificates {
-		s.conn.Publisher().Source().Publish(&in.observer.certificates[i])
+	mapped, follows := in.mustFollowPostponed(m)
+	if follows {
+		in.postpone(m, mapped, op, heldSeq, rejection.Rejection{})
+		return
 	}
-	in.observer = ingest{sent: in.observer.sent[:0]}
+	ing := &in.observer
+	*ing = ingest{session: s, publisher: s.conn.Publisher(), op: op, sent: ing.sent, heldSeq: heldSeq}
+	status := ing.publish(m, s.conn.PublishObserved)
+	switch {
+	case status == netio.Closed:
+	case ing.notNow.By != "":
+		in.postpone(m, ing.sent, op, heldSeq, ing.notNow)
+	case op.published != nil:
+		s.mu.Lock()
+		op.published()
+		s.mu.Unlock()
+	}
+	*ing = ingest{sent: ing.sent[:0]}
+}
+
+// publish makes one attempt, with a method of the connection or of its retrier.
+func (ing *ingest) publish(
+	m *Message, through func(subject, reply, header, body []byte, o contract.Observer) netio.Status,
+) netio.Status {
+	ing.payload = m.Payload
+	ing.qos = m.QoS
+	ing.retain = m.Retain
+	status := through(m.Subject, m.Reply, m.Header, m.Payload, ing)
+	if len(ing.captures) > 0 {
+		ing.session.in.sendCaptures(ing.captures, ing.publisher.SendToStream)
+	}
+	for i := range ing.certificates {
+		ing.publisher.Source().Publish(&ing.certificates[i])
+	}
 	return status
 }
 
@@ -91,7 +128,19 @@ func (ing *ingest) Mapped(subject []byte) { ing.sent = append(ing.sent[:0], subj
 func (ing *ingest) Refused() {
 	ing.session.mu.Lock()
 	defer ing.session.mu.Unlock()
-	ing.op.reason = NotAuthorized
+	ing.op.refuse(NotAuthorized, notAuthorizedText)
+}
+
+// Rejected has a message with QoS 1 or 2 published again, if that can help.
+func (ing *ingest) Rejected(r rejection.Rejection) (retries bool) {
+	if r.Kind == rejection.Unavailable && ing.qos > 0 {
+		ing.notNow = r
+		return true
+	}
+	ing.session.mu.Lock()
+	defer ing.session.mu.Unlock()
+	ing.op.refuse(NotAuthorized, r.Error())
+	return false
 }
 
 // storeLocked adds the request that stores m in the message stream of a to b.

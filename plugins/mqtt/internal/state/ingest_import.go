@@ -44,7 +44,7 @@ func (ing *ingest) repeatImports(m *contract.Message) {
 		if c.Output != ing.outputs-1 || !sendable([]byte(c.Subject)) {
 			continue
 		}
-		s.conn.Link().Detach()
+		ing.publisher.Source().BeginWait()
 		a, err := s.account.manager.account(c.Account) // it may have had no MQTT client on this server
 		switch {
 		case err == nil:
@@ -63,7 +63,7 @@ func (ing *ingest) repeatImports(m *contract.Message) {
 func (ing *ingest) storeImported(a *account, m *contract.Message) {
 	s := ing.session
 	if ing.heldSeq != 0 && s.resumable {
-		if err := a.keepReceipts(s.conn.Link().Detach); err != nil {
+		if err := a.keepReceipts(ing.publisher.Source().BeginWait); err != nil {
 			ing.skipCopy(err)
 			return
 		}

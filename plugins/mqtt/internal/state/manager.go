@@ -39,6 +39,7 @@ type Manager struct {
 	time     *timebase.Clock
 	settings atomic.Pointer[Settings]
 	cleanUps semaphore // see maxServerCleanUps
+	holdUps  holdUps
 	closing  atomic.Bool
 	ctx      context.Context // ends when no more requests are answered
 	cancel   context.CancelFunc

@@ -40,6 +40,8 @@ type record struct {
 	Repeats map[uint64]repetition `json:"repeats,omitempty"`
 	// Imports has the other accounts that those deliveries have reached.
 	Imports map[uint64][]importedCopy `json:"imports,omitempty"`
+	// Owed has the capturing streams that have not confirmed those messages.
+	Owed map[uint64][]string `json:"owed,omitempty"`
 
 	// These are set while no client is connected.
 	Disconnected time.Time       `json:"disc,omitzero"`

@@ -12,7 +12,9 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -100,6 +102,20 @@ func (c *requester) request(b *batch, kind, prefix string, subject, block, body 
 	b.messages = append(b.messages, m)
 }
 
+// expect returns the ID and the reply subject of a request that the caller sends itself.
+func (c *requester) expect(kind string, done responseFunc) (id uint64, reply []byte) {
+	const maxDigits = 13
+	id = c.lastID.Add(1)
+	reply = make([]byte, 0, len(c.replyPrefix)+len(kind)+1+maxDigits)
+	reply = strconv.AppendUint(append(append(append(reply, c.replyPrefix...), kind...), '.'), id, 36)
+	deadline := c.account.manager.now().Add(c.timeout())
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.calls[id] = call{deadline, done}
+	c.armLocked()
+	return id, reply
+}
+
 // send sends and recycles a batch. The caller may hold locks that the response functions take.
 func (c *requester) send(b *batch) {
 	a := c.account
@@ -181,8 +197,14 @@ func (c *requester) handleResponse(m *broker.Message) {
 	if err != nil || isMessage && c.account.fromOtherDomain(m.Body()) {
 		return
 	}
-	if status, ok := header.Status(m.Header()); ok && len(m.Body()) == 0 {
+	switch status, hasStatus := header.Status(m.Header()); {
+	case !hasStatus || len(m.Body()) > 0:
+	case !mqttcopy.AwaitsCapture(m.Subject):
 		err = fmt.Errorf("%w: status %q", errNoResponders, status)
+	case bytes.HasPrefix(status, []byte("413")): // for the server that has the stream
+		err = api.ErrStreamMessageExceedsMaximum
+	default: // MQTT's own streams are not in doubt
+		err = errStreamAway
 	}
 	c.complete(id, m.Body(), err)
 }

@@ -194,20 +194,40 @@ func (s *Session) requestLocked(kind, prefix string, subject, block, body []byte
 // trackLocked counts a request, and returns the function that takes the lock and passes its response to done.
 func (s *Session) trackLocked(done responseFunc) responseFunc {
 	s.requests++
-	return func(body []byte, err error) {
-		if err == nil {
-			err = responseError(body)
-		}
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.requests--
-		done(body, err)
-		s.markDirtyLocked()
-		if s.progress != nil {
-			close(s.progress)
-			s.progress = nil
-		}
+	return func(body []byte, err error) { s.respond(body, err, done, 1) }
+}
+
+// relayLocked is trackLocked for a request that the end of the session does not wait for.
+func (s *Session) relayLocked(done responseFunc) responseFunc {
+	return func(body []byte, err error) { s.respond(body, err, done, 0) }
+}
+
+// respond passes a response to done. counted is what its request has added to s.requests.
+func (s *Session) respond(body []byte, err error, done responseFunc, counted int) {
+	if err == nil {
+		err = responseError(body)
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.requests -= counted
+	done(body, err)
+	s.markDirtyLocked()
+	s.noteProgressLocked()
+}
+
+func (s *Session) noteProgressLocked() {
+	if s.progress != nil {
+		close(s.progress)
+		s.progress = nil
+	}
+}
+
+// nextProgressLocked returns a channel that is closed at the next response.
+func (s *Session) nextProgressLocked() <-chan struct{} {
+	if s.progress == nil {
+		s.progress = make(chan struct{})
+	}
+	return s.progress
 }
 
 // deleteLocked adds the deletion of a stored message to the session's batch.
@@ -228,10 +248,7 @@ func (s *Session) purgeLocked(stream, filter string, done func(error)) {
 func (s *Session) awaitLocked(condition func() bool) {
 	stopped := s.account.manager.ctx
 	for s.flushLocked(); s.requests > 0 && !condition() && stopped.Err() == nil; s.flushLocked() {
-		if s.progress == nil {
-			s.progress = make(chan struct{})
-		}
-		progress := s.progress
+		progress := s.nextProgressLocked()
 		s.mu.Unlock()
 		select {
 		case <-progress:
