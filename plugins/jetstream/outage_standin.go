@@ -60,13 +60,19 @@ func (s *stream) designateStandIn() {
 	s.standsIn.Store(!s.replicated && len(s.Config().Subjects) > 0)
 }
 
-// passesToNextOwner reports whether the stream's shared store works, and goes to another server because this one stops.
+// passesToNextOwner reports whether the stream's shared store goes to another server because this one stops.
 func (s *stream) passesToNextOwner() bool {
 	if s.local == nil || s.js.stores == nil {
 		return false
 	}
 	c, a := s.js.cluster, s.local.Assignment()
-	if a.SharedStore == "" || a.Deleted || !c.isLeaving() || !c.hasSuccessorFor(a.SharedStore) {
+	if a.SharedStore == "" || a.Deleted || !c.isLeaving() {
+		return false
+	}
+	if c.standsInFor(a.SharedStore) { // the handover has begun, and the shutdown waits for it even if the store fails
+		return true
+	}
+	if !c.hasSuccessorFor(a.SharedStore) {
 		return false
 	}
 	held := s.js.stores.Store(a.SharedStore)

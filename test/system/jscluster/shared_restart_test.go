@@ -202,6 +202,21 @@ func TestStreamsThatResignAfterTheNextOwnerHasOpenedTheirStoreLoseNoPublish(t *t
 	})
 }
 
+func TestStreamsThatResignAfterTheirStoreHasFailedLoseNoPublish(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startLargeStore(t, 10)
+		s.prolongLoad(time.Second)
+		s.stopOwner(func() {
+			s.drivers[s.owner.Name].recordTime.Store(int64(20 * time.Millisecond))
+			time.Sleep(100 * time.Millisecond) // the first stream to resign then has to wait for its writes
+			time.AfterFunc(20*time.Millisecond, func() { s.set(refusesAll) })
+			time.AfterFunc(4*time.Second, func() { s.set(noFault) })
+			s.owner.Stop()
+		})
+		s.expectImportsStored()
+	})
+}
+
 func TestAnOwnerThatAnswersLateStillPassesOnItsBacklog(t *testing.T) {
 	for seed := range uint64(testsize.Pick(4, 24)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -245,18 +260,13 @@ func TestAnOutageOfTheStoreDuringAPlannedStopLosesNoPublish(t *testing.T) {
 				r := rand.New(rand.NewPCG(seed, 0))
 				s := startLargeStore(t, 10)
 				s.prolongLoad(time.Second)
-				setAll := func(f storeFault) {
-					for _, d := range s.drivers {
-						d.set(f)
-					}
-				}
 				s.stopOwner(func() {
 					var stopping sync.WaitGroup
 					stopping.Go(s.owner.Stop)
 					time.Sleep(time.Duration(int(seed%3)*600+r.IntN(600)) * time.Millisecond)
-					setAll(refusesAll)
+					s.set(refusesAll)
 					time.Sleep(time.Duration(1+r.IntN(6)) * time.Second)
-					setAll(noFault)
+					s.set(noFault)
 					stopping.Wait()
 				})
 				s.expectImportsStored()
