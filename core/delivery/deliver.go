@@ -53,7 +53,7 @@ func (dl *deliverer) deliver(e *matchEntry, m *Message) bool {
 		return dl.deliverCopy(e, m)
 	}
 	needsChecks := len(m.Payload)+len(m.Reply) > e.safeSize || dl.splitter.current != nil
-	needsChecks = needsChecks || m.audience != peerproto.Everyone
+	needsChecks = needsChecks || m.audience != peerproto.Everyone || m.anonymous // see LeafGate.Sending
 	needsChecks = needsChecks || m.phase != nil || m.delegated && e.checksDelegated(m)
 	needsChecks = needsChecks || len(m.queues) > 0 && e.mayNeedRerouting(dl.from, m)
 	if needsChecks && e.shape != shapeHooked {

@@ -52,6 +52,7 @@ type LeafGate interface {
 	MayPresent(subject []byte) bool
 	// TracksReplies reports whether Sending must see the reply subject of every request, to permit its response.
 	TracksReplies() bool
+	// Sending sees the reply subject of every consumer's delivery in any case.
 	Sending(reply []byte)
 }
 

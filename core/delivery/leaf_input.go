@@ -37,6 +37,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	s.peerInput.takeReplyPrefix(m)
 	s.batch.classify(m)
 	m.schedules = false
+	m.anonymous = false
 	if m.HeaderSize > 0 && s.publishCheck.hasForgedMark(m) {
 		*m = *m.withoutMark()
 	}

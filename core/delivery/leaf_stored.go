@@ -22,5 +22,6 @@ func (li *leafInput) checkStoredSubject(e *matchEntry, m *Message) {
 			"such messages keep their delivery subject", m.StoredSubject)
 	}
 	m.StoredSubject = nil
+	m.anonymous = true
 	li.batch.classify(m)
 }

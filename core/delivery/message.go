@@ -38,6 +38,7 @@ type Message struct {
 	kind        verdict.Kind               // set by sourceBatch.classify
 	arrival     leafshare.Arrival          // of a message from a leaf node connection
 	repeated    bool                       // a leaf node has already sent it in another of MQTT's forms
+	anonymous   bool                       // it is a delivery from a leaf node that has lost its stored subject
 	schedules   bool                       // it may define a schedule whose subjects need authorization
 	delegated   bool                       // it is sent on someone's behalf, and must not become a command
 	replyPrefix *[replypath.PrefixLen]byte // that Reply had when it came from a peer, or nil

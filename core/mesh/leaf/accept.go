@@ -282,7 +282,7 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 	}
 	extended := m.grantsExtension(c, a.Account)
 	gate, err := l.newGate(a.Account, gateRules{
-		user: g.rules, denyOutbound: unwanted, extended: extended,
+		user: g.rules, userName: id.User, denyOutbound: unwanted, extended: extended,
 		offersAPI: !c.Hub && mayAskForAPI(c.JetStream, c.Trellis, c.SharesAPI),
 	})
 	if err != nil {

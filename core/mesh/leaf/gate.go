@@ -138,6 +138,7 @@ type gate struct {
 	// userSends and userReceives are the permissions of the other side, if it has logged in here.
 	userSends, userReceives filter
 	userAcks                filter
+	acks                    ackRules
 	userRights              rights.Set // those of userSends, without what withCopies adds
 	responses               *responses // nil without allow_responses
 	// grantedSend and grantedReceive are the permissions of this side, if it has logged in there.
@@ -154,6 +155,7 @@ type gate struct {
 // gateRules are the lists from which a gate is made.
 type gateRules struct {
 	user                      *auth.Permissions // may be nil
+	userName                  string
 	imports, exports          *peerproto.Subjects
 	denyOutbound, denyInbound []string
 	extended                  bool // the connection extends the JetStream domain
@@ -178,6 +180,10 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 	user := effectivePermissions(r.user)
 	if user.Responses != nil {
 		g.responses = newResponses(l.conn, m.clock, *user.Responses)
+	}
+	g.acks = ackRules{account: a.Name(), user: r.userName}
+	if !m.options.Load().Clustered {
+		g.acks.deliveries = &m.deliveries
 	}
 	jetStream := &m.options.Load().JetStream
 	outbound, inbound := jetStream.denied(a.Name(), m.isSystem(a))
@@ -272,8 +278,12 @@ func (g *gate) MaySend(wire []byte, queue string) bool {
 func (g *gate) MayReceive(wire []byte) bool {
 	name := subject.View(wire)
 	return !strings.HasPrefix(name, "_GR_.") && g.inbound.allows(name, "") &&
-		(g.userSends.allows(name, "") || isServerReply(name) && g.userAcks.allows(name, "")) &&
-		originalsPass(name, &g.copies.receiving)
+		(g.userSends.allows(name, "") || g.needsNoPermission(name)) && originalsPass(name, &g.copies.receiving)
+}
+
+// needsNoPermission reports whether the other side may publish on a subject that its permissions do not allow.
+func (g *gate) needsNoPermission(name string) bool {
+	return isServerReply(name) && g.userAcks.allows(name, "") && g.mayAcknowledge(name)
 }
 
 // MayReceiveAll implements [delivery.LeafGate].
@@ -301,6 +311,7 @@ func (g *gate) TracksReplies() bool { return g.responses != nil }
 
 // Sending implements [delivery.LeafGate].
 func (g *gate) Sending(reply []byte) {
+	g.noteDelivery(subject.View(reply))
 	if name := subject.View(reply); g.responses != nil && subject.ValidPublish(name) && !isControlSubject(name) &&
 		g.inbound.allows(name, "") && !g.MayReceive(reply) {
 		g.responses.permit(string(reply))

@@ -32,6 +32,8 @@ type Manager struct {
 	cancel   context.CancelFunc
 	active   sync.WaitGroup // dialers and connections
 
+	deliveries deliveryLog // to the users of leaf nodes that have publish permissions
+
 	foreignLogged atomic.Bool // a nats-server in the same JetStream domain was logged
 	maskDomain    atomic.Bool // new connections mask the JetStream domain; see protectForeignCluster
 

@@ -115,13 +115,15 @@ func TestOnlyADenyEntryForAcknowledgementsStopsThem(t *testing.T) {
 
 func testOnlyADenyEntryForAcknowledgementsStopsThem(t *testing.T) {
 	t.Run("the connection stays", func(t *testing.T) {
-		config := strings.NewReplacer("jetstream: enabled,", "", `"secret.>"`, `"$JS.>", "$JS.ACK.S.>"`).Replace(guarded)
+		config := strings.NewReplacer("jetstream: enabled,", "", `"secret.>"`, `"$JS.*.T.>", "$JS.ACK.S.>"`).
+			Replace(guarded)
 		s, address := addHub(network(t, nil), config, "")
 		local, edge := leafClient(t, s), offerLeaf(t, address, login("edge"))
 		do(local, "SUB $JS.ACK.> 1\r\n")
-		edge.Send("LMSG "+ack+" 1\r\nx\r\n", "LMSG $JS.ACK.T.c.1.1.1.1.0 1\r\ny\r\n")
+		const metadata = ".c.1.1.1.1700000000000000000.0"
+		edge.Send("LMSG $JS.ACK.S"+metadata+" 1\r\nx\r\n", "LMSG $JS.ACK.T"+metadata+" 1\r\ny\r\n")
 		messages(edge)
-		local.Expect(wire.Msg("$JS.ACK.T.c.1.1.1.1.0", "1", "y"))
+		local.Expect(wire.Msg("$JS.ACK.T"+metadata, "1", "y"))
 	})
 }
 

@@ -178,7 +178,9 @@ func TestNewPermissionsOfALeafNodeInterruptOnlyWhatTheyDeny(t *testing.T) {
 
 func TestNewPermissionsOfALeafNodeApplyToItsAcknowledgements(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		const open, closed = `{allow: jobs}`, `{allow: jobs, deny: "$JS.ACK.>"}`
+		const pulls = `allow: "$JS.hub.API.CONSUMER.MSG.NEXT.S.c"`
+		const open, closed = `{` + pulls + `}`, `{` + pulls + `, deny: "$JS.ACK.>"}`
+		const ack = "$JS.ACK.S.c.1.1.1.1700000000000000000.0"
 		c := network(t, nil)
 		hub, address := addHub(c, `no_auth_user: app, authorization { users: [
 			{user: app, password: p}, {user: edge, password: p, permissions: {publish: `+open+"}}] }\n", "")

@@ -2,20 +2,46 @@ package consumer
 
 import (
 	"context"
+	"strings"
 
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
+// markFor returns the mark of a consumer's ack subjects. Only a mirror that can have a twin in another domain or
+// account needs one.
+func (s *Set) markFor(config *api.ConsumerConfig) wire.Mark {
+	mirror := s.stream.Config().Mirror
+	takesAcks := config.AckPolicy == api.AckExplicit || config.AckPolicy == api.AckAll
+	if !takesAcks || mirror == nil || mirror.External == nil && s.env.Domain == "" {
+		return 0
+	}
+	return wire.MarkOfMirror(s.env.Domain, s.env.Account)
+}
+
+// isForTwin reports whether an acknowledgement answers a consumer of the same name, on a stream with the same messages.
+func (c *Consumer) isForTwin(ackSubject []byte, m *wire.Metadata) bool {
+	if m.Mark == c.mark {
+		return false
+	}
+	isMadeUp := m.MessageTime() == 0
+	namesDomain := !strings.HasPrefix(subject.View(ackSubject[len(wire.AckPrefix):]), c.shortPath)
+	return !isMadeUp && !namesDomain
+}
+
 // AckSubject returns a subject that acknowledges the latest delivery of a message. No consumer of the same name in
-// another domain accepts it: it has the message's time, or if that cannot be read, the domain and the account.
+// another domain accepts it: it has the message's time and the consumer's mark, or if the time cannot be read, the
+// domain and the account.
 func (c *Consumer) AckSubject(ctx context.Context, seq uint64) string {
 	prefix, metadata := wire.AckPrefix+c.longPath, wire.Metadata{StreamSeq: seq}
 	var page storage.Frame
 	if _, err := c.engine.Stream().Get(ctx, &engine.Lookup{Seq: seq}, &page); err == nil {
 		prefix = c.ackPrefix
 		metadata.Timestamp = uint64(page.Records[0].Time)
+		metadata.Mark = c.mark
 	}
 	return string(metadata.Append([]byte(prefix)))
 }

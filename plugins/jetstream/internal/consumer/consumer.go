@@ -37,6 +37,7 @@ type Consumer struct {
 	shortPath, longPath string
 	// The prefixes of the reply subjects that the consumer sends.
 	ackPrefix, flowPrefix string
+	mark                  wire.Mark // of its ack subjects
 
 	config     atomic.Pointer[api.ConsumerConfig] // replaced, never modified
 	author     atomic.Pointer[selector.Author]    // see storedConfig
@@ -101,6 +102,8 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *sel
 		path = c.longPath
 	}
 	c.ackPrefix, c.flowPrefix = wire.AckPrefix+path, wire.FlowPrefix+path
+	c.mark = s.markFor(&stored.Config)
+	c.out.Mark = c.mark
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.buffer = s.env.Budget().NewBuffer(pageSize+s.stream.MaxMessageSize(), func() { c.wake(time.Time{}) })
 	c.fetchCtx = storage.WithDownloadHook(budget.With(c.pace.init(c.ctx, &s.callLimiter), c.buffer), c.awaitDownload)

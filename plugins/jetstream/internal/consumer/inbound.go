@@ -60,7 +60,7 @@ func (s *Set) Handle(m *broker.Message) {
 func (c *Consumer) handleAck(m *broker.Message) {
 	tokens := c.metadataTokens(m.Subject)
 	metadata, ok := wire.ParseMetadata(tokens)
-	if !ok {
+	if !ok || c.isForTwin(m.Subject, &metadata) {
 		return
 	}
 	kind, argument := wire.ParseAck(m.Body())

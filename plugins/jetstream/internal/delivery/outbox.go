@@ -15,7 +15,11 @@ import (
 
 // Outbox collects the deliveries and status messages that a consumer sends together, in order. It borrows its buffers
 // from a pool between Open and Close, so an idle consumer holds none.
-type Outbox struct{ *buffers }
+type Outbox struct {
+	*buffers
+	// Mark goes into the reply subject of each delivery.
+	Mark wire.Mark
+}
 
 type buffers struct {
 	// Page holds the messages read from the stream. Messages points into it.
@@ -70,7 +74,7 @@ func (o *Outbox) Format(d *engine.Delivery, ackPrefix string, headersOnly bool) 
 	start := len(o.arena)
 	metadata := wire.Metadata{
 		Deliveries: uint64(d.Attempts), StreamSeq: d.Seq, ConsumerSeq: d.Position,
-		Timestamp: uint64(d.Time), Pending: d.Remaining,
+		Timestamp: uint64(d.Time), Pending: d.Remaining, Mark: o.Mark,
 	}
 	o.arena = metadata.Append(append(o.arena, ackPrefix...))
 	m := broker.Outgoing{Subject: d.Subject, Reply: slices.Clip(o.arena[start:]), Header: d.Header, Body: d.Payload}

@@ -17,21 +17,21 @@ type Metadata struct {
 	ConsumerSeq uint64
 	Timestamp   uint64 // when the message was stored, Unix ns
 	Pending     uint64 // messages that the consumer has not delivered yet
+	Mark        Mark
 }
 
 // Append appends the five tokens.
 func (m *Metadata) Append(dst []byte) []byte {
-	for i, n := range [...]uint64{m.Deliveries, m.StreamSeq, m.ConsumerSeq, m.Timestamp, m.Pending} {
-		if i > 0 {
-			dst = append(dst, '.')
-		}
-		dst = strconv.AppendUint(dst, n, 10)
-	}
-	return dst
+	dst = m.Mark.appendNumber(dst, markInDeliveries, m.Deliveries)
+	dst = m.Mark.appendNumber(dst, markInSequence, m.StreamSeq)
+	dst = append(strconv.AppendUint(dst, m.ConsumerSeq, 10), '.')
+	dst = m.Mark.appendNumber(dst, markInTimestamp, m.Timestamp)
+	return strconv.AppendUint(dst, m.Pending, 10)
 }
 
 // ParseMetadata parses the five tokens and ignores any that follow.
 func ParseMetadata(tokens []byte) (m Metadata, ok bool) {
+	all, padded := tokens, false
 	for _, field := range [...]*uint64{&m.Deliveries, &m.StreamSeq, &m.ConsumerSeq, &m.Timestamp, &m.Pending} {
 		digits, value := 0, uint64(0)
 		for digits < len(tokens) && tokens[digits] != '.' {
@@ -45,7 +45,11 @@ func ParseMetadata(tokens []byte) (m Metadata, ok bool) {
 		if digits == 0 {
 			return Metadata{}, false
 		}
+		padded = padded || tokens[0] == '0' && digits > 1
 		*field, tokens = value, tokens[min(digits+1, len(tokens)):]
+	}
+	if padded {
+		m.Mark = markOf(all)
 	}
 	return m, true
 }
