@@ -27,6 +27,7 @@ type bucket struct {
 	name, stream            string
 	readPrefix, writePrefix string // of a key's subject; they differ in a mirror
 	direct                  bool   // the stream answers direct gets
+	isMirror                bool
 }
 
 // entry is the latest message of a key.
@@ -36,12 +37,43 @@ type entry struct {
 	value    []byte
 }
 
-// bucket looks a bucket up, once for each connection.
-func (c *client) bucket(ctx context.Context, name string) (*bucket, error) {
-	if known, ok := c.buckets.Load(name); ok {
-		return known.(*bucket), nil
+// currentBucket looks a bucket up, once for each connection. A mirror is the exception: no request fails when it is
+// promoted, so it is looked up for each operation that uses the subjects of the bucket that it mirrors.
+func (c *client) currentBucket(ctx context.Context, name string, isWrite bool) (*bucket, error) {
+	stored, isKnown := c.buckets.Load(name)
+	if !isKnown {
+		return c.lookUpBucket(ctx, name)
 	}
-	b := &bucket{client: c, name: name, stream: "KV_" + name, readPrefix: "$KV." + name + "."}
+	known := stored.(*bucket)
+	switch {
+	case known.isMirror && isWrite:
+		return c.lookUpBucket(ctx, name)
+	case known.readPrefix != keyPrefix(name):
+		return known.renewForRead(ctx)
+	}
+	return known, nil
+}
+
+// renewForRead looks a bucket up again. The known one stands if that fails: a replica answers gets without a leader.
+func (b *bucket) renewForRead(ctx context.Context) (*bucket, error) {
+	limit := confirmTimeout
+	if deadline, hasDeadline := ctx.Deadline(); hasDeadline {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	renewed, err := b.client.lookUpBucket(ctx, b.name)
+	if err == nil || hasStatus(err, http.StatusNotFound) {
+		return renewed, err
+	}
+	return b, nil
+}
+
+func keyPrefix(bucket string) string { return "$KV." + bucket + "." }
+
+// lookUpBucket reads a bucket's configuration, and remembers it.
+func (c *client) lookUpBucket(ctx context.Context, name string) (*bucket, error) {
+	b := &bucket{client: c, name: name, stream: "KV_" + name, readPrefix: keyPrefix(name)}
 	b.writePrefix = b.readPrefix
 	var info nats.StreamInfo
 	err := c.callAPI(ctx, "STREAM.INFO."+b.stream, nil, &info)
@@ -64,7 +96,8 @@ func (c *client) bucket(ctx context.Context, name string) (*bucket, error) {
 
 // followMirror directs writes to the bucket that is mirrored. Its keys keep their subjects, unless they are renamed.
 func (b *bucket) followMirror(mirror *nats.StreamSource) {
-	b.writePrefix = "$KV." + strings.TrimPrefix(mirror.Name, "KV_") + "."
+	b.isMirror = true
+	b.writePrefix = keyPrefix(strings.TrimPrefix(mirror.Name, "KV_"))
 	if len(mirror.SubjectTransforms) == 0 || mirror.SubjectTransforms[0].Destination == "" {
 		b.readPrefix = b.writePrefix
 	}

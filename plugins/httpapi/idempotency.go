@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"net/http"
 	"regexp"
 	"slices"
@@ -17,16 +19,25 @@ var (
 	unescaper    = strings.NewReplacer(`\"`, `"`, `\\`, `\`)
 )
 
-// applyMessageID gives a message the request's ID, if it has one, with a prefix. An ID that the message already has
-// must be the same, and stays as it is.
-func (c *call) applyMessageID(message nats.Header, prefix string) error {
+// idScope returns the start of the message IDs of a login's user. A stream compares the IDs of all its publishers, also
+// of those in other accounts. The scope is a hash, because the stream's readers see it.
+func (c *client) idScope() string {
+	const length = 12 // bytes
+	grant := c.grant()
+	sum := sha256.Sum256([]byte(grant.Account + "\x00" + grant.User))
+	return base64.RawURLEncoding.EncodeToString(sum[:length]) + " "
+}
+
+// applyMessageID gives a message the request's ID, if it has one, behind the user's scope and a prefix. An ID that the
+// message already has must be the same, and stays as it is.
+func (c *call) applyMessageID(from *client, message nats.Header, prefix string) error {
 	id, sent, err := c.settings.messageID(c.r.Header)
 	if err != nil || id == "" {
 		return err
 	}
 	own := message[nats.MsgIdHdr]
 	if own == nil {
-		message.Set(nats.MsgIdHdr, prefix+id)
+		message.Set(nats.MsgIdHdr, from.idScope()+prefix+id)
 		return nil
 	}
 	if slices.Contains(own, sent) {

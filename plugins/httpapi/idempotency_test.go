@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -61,10 +62,9 @@ func TestQuotesOfAnIdempotencyKeyAreSyntax(t *testing.T) {
 		s.do("app", line, "", id, test.quoted).expect(200, fmt.Sprintf(`"seq":%d}`, sequence))
 		s.do("app", line, "", id, test.bare).expect(200, `"duplicate":true`)
 		s.do("app", line, "", id, test.bare, id, test.quoted).expect(200, `"duplicate":true`)
-		s.do("app", line, "", id, test.quoted, "Nats-Header-Nats-Msg-Id", test.bare).expect(200, `"duplicate":true`)
 		m, err := stream.GetMsg(t.Context(), sequence)
 		s.check(err)
-		if got := m.Header.Get(jetstream.MsgIDHeader); got != test.bare {
+		if _, got, _ := strings.Cut(m.Header.Get(jetstream.MsgIDHeader), " "); got != test.bare {
 			t.Errorf("%s gives the ID %s", test.quoted, got)
 		}
 		for _, key := range []string{test.quoted, test.bare} {
@@ -76,4 +76,5 @@ func TestQuotesOfAnIdempotencyKeyAreSyntax(t *testing.T) {
 	s.do("app", line, "", id, `"own"`, "Nats-Header-Nats-Msg-Id", `"own"`).expect(200, `"seq":11}`)
 	s.do("app", line, "", id, `""`).expect(200, `"seq":12}`)
 	s.do("app", line, "", id, `""`).expect(200, `"seq":13}`)
+	s.do("app", line, "", id, `"bare"`, "Nats-Header-Nats-Msg-Id", "bare").expect(200, `"seq":14}`)
 }

@@ -152,9 +152,10 @@ func TestListedHeadersPassInTheSpellingOfTheOption(t *testing.T) {
 		"x-github-event", "push", "X-GitHub-Event-Other", "no", "Cookie", "private").expect(200, `"seq":1`)
 	m, err := stream.GetMsg(context.Background(), 1)
 	s.check(err)
+	scope, _, _ := strings.Cut(m.Header.Get("Nats-Msg-Id"), " ")
 	want := nats.Header{
 		"ce-id": {"7"}, "ce-source": {"/shop"}, "ce-DataSchema": {"s"}, "X-Hub-Signature-256": {"sha256=00"},
-		"X-GitHub-Event": {"push"}, "Nats-Msg-Id": {"7"},
+		"X-GitHub-Event": {"push"}, "Nats-Msg-Id": {scope + " 7"},
 	}
 	if !reflect.DeepEqual(m.Header, want) {
 		t.Errorf("headers %v, want %v", m.Header, want)
@@ -162,9 +163,9 @@ func TestListedHeadersPassInTheSpellingOfTheOption(t *testing.T) {
 	s.do("app", line, "", "ce-id", "7", "Idempotency-Key", "attempt-2").expect(200, `"duplicate":true`)
 	s.do("app", line, "", "X-GitHub-Delivery", "7").expect(200, `"duplicate":true`)
 	s.do("app", line, "", "Idempotency-Key", "7").expect(200, `"duplicate":true`)
-	s.do("app", line, "", "ce-id", "7", "Nats-Header-Nats-Msg-Id", "7").expect(200, `"duplicate":true`)
+	s.do("app", line, "", "ce-id", "7", "Nats-Header-Nats-Msg-Id", "7").expect(200, `"seq":2`) // an ID for all users
 	s.do("app", line, "", "ce-id", "7", "Nats-Header-Nats-Msg-Id", "9").expect(400, "different values")
-	s.do("app", line, "", "ce-id", "8").expect(200, `"seq":2`)
+	s.do("app", line, "", "ce-id", "8").expect(200, `"seq":3`)
 
 	for options, cause := range map[string]string{
 		`pass_headers: "*"`: "Authorization", `pass_headers: "c*"`: "Cookie", `pass_headers: "a*b"`: "no header name",

@@ -37,7 +37,8 @@ func (c *call) onKey(user *client, do func(ctx context.Context, b *bucket, key s
 		return err
 	}
 	defer cancel()
-	b, err := user.bucket(ctx, name)
+	isWrite := c.r.Method == http.MethodPut || c.r.Method == http.MethodDelete
+	b, err := user.currentBucket(ctx, name, isWrite)
 	if err != nil {
 		return err
 	}
@@ -47,7 +48,7 @@ func (c *call) onKey(user *client, do func(ctx context.Context, b *bucket, key s
 	err = do(ctx, b, key)
 	if err != nil && problemOf(err).Status >= http.StatusInternalServerError {
 		b.forget()
-		if _, lookupErr := user.bucket(ctx, name); hasStatus(lookupErr, http.StatusNotFound) {
+		if _, lookupErr := user.lookUpBucket(ctx, name); hasStatus(lookupErr, http.StatusNotFound) {
 			return lookupErr
 		}
 	}
@@ -120,7 +121,7 @@ func deleteKey(c *call, user *client) error {
 // writeKey writes a message with the request's ID and preconditions. A bucket compares the IDs of all its keys, so the
 // ID also names the operation and the key: a job that writes several keys with one ID must lose none.
 func (c *call) writeKey(ctx context.Context, b *bucket, key string, m *nats.Msg) (uint64, error) {
-	if err := c.applyMessageID(m.Header, c.r.Method+" "+c.name+" "); err != nil {
+	if err := c.applyMessageID(b.client, m.Header, c.r.Method+" "+c.name+" "); err != nil {
 		return 0, err
 	}
 	return writeIf(ctx, b, key, m, preconditionsOf(c.r))

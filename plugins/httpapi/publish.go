@@ -99,7 +99,7 @@ func store(c *call, from *client) error {
 	if err != nil {
 		return err
 	}
-	if err := c.applyMessageID(m.Header, ""); err != nil {
+	if err := c.applyMessageID(from, m.Header, ""); err != nil {
 		return err
 	}
 	ctx, cancel, err := c.withTimeout(probeDelay)

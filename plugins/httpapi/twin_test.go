@@ -135,7 +135,7 @@ func apply(ctx context.Context, js jetstream.JetStream, op operation) (string, e
 	case "publish":
 		return "", js.Conn().PublishMsg(m)
 	case "store":
-		ack, err := js.PublishMsg(ctx, m, jetstream.WithMsgID(op.id))
+		ack, err := js.PublishMsg(ctx, m, jetstream.WithMsgID(op.user+" "+op.id))
 		return fmt.Sprint(ack), err
 	case "request":
 		response, err := js.Conn().RequestMsgWithContext(ctx, m)
