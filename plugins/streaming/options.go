@@ -8,6 +8,7 @@ import (
 	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
 	"github.com/trellismq/trellis/plugins/streaming/limits"
 	"github.com/trellismq/trellis/plugins/streaming/monitoring"
+	"github.com/trellismq/trellis/plugins/streams/store"
 )
 
 // validate applies the rules of the streaming server that need no driver. active is nil at the start.
@@ -32,7 +33,7 @@ func validate(o, active *config.Options) error {
 		}
 	}
 	storeType := cmp.Or(s.Store, monitoring.StoreMemory)
-	if o.Storage != nil {
+	if o.Storage != nil || store.StreamingUsesStoreDir(o) {
 		storeType = monitoring.StoreFile // the start checks the store that has the role
 	}
 	return configuredStreamingOptions(s, storeType).Validate()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -29,15 +28,15 @@ const predecessorShutdown = 30 * time.Second
 // storeManager owns the configured stores and the private store directory.
 type storeManager struct {
 	streamhost.Host
-	stores     *store.Stores
-	reloader   *storeReloader
-	privateDir string // store directory chosen by the server; usually empty
+	stores   *store.Stores
+	reloader *storeReloader
+	private  privateDir // usually zero
 }
 
 func storesComponent(h streamhost.Host, reloader *storeReloader) module.Component {
 	m := &storeManager{Host: h, reloader: reloader}
 	module.Provide[wiring.ReloadNotes](h.Contract(), func() []string { return reloader.notes })
-	module.Provide[wiring.PrivateStoreDir](h.Contract(), func() string { return m.privateDir })
+	module.Provide[wiring.PrivateStoreDir](h.Contract(), func() string { return m.private.path })
 	module.Provide[wiring.StoreChange](h.Contract(), checkStoreChange)
 	module.Provide[wiring.Backup](h.Contract(), http.HandlerFunc(m.serveBackup))
 	return module.Component{
@@ -86,54 +85,37 @@ func (m *storeManager) start(ctx context.Context, o *config.Options) error {
 }
 
 // Prepare opens the stores. Without a configured directory it may choose a private one, which it records in
-// next.StoreDir: always for a temporary store, and otherwise when another server has locked the default directory,
-// because test harnesses start several servers with nothing but -js.
-func (m *storeManager) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
+// next.StoreDir; see privatedir.go.
+func (m *storeManager) Prepare(ctx context.Context, old, next *config.Options) (config.Change, error) {
 	ctx = storefault.WithReplaceable(ctx, m.replaceable)
-	needsStore := next.Storage != nil || configured.JetStream(next) || next.Deployments != nil
-	if m.Process().TemporaryStore && !configured.StoreDir(next) && needsStore {
-		return m.preparePrivate(ctx, next)
+	switch {
+	case configured.StoreDir(next) || !needsStore(next):
+		return m.reloader.prepare(ctx, next)
+	case m.Process().TemporaryStore:
+		return m.prepareTemporary(ctx, next)
+	case next.Storage != nil || old != nil && needsStore(old):
+		return m.reloader.prepare(ctx, next)
 	}
-	change, err := m.reloader.prepare(ctx, next)
-	if !errors.Is(err, storage.ErrLocked) || next.Storage != nil || configured.StoreDir(next) {
-		return change, err
-	}
-	shared := store.Directory(next)
-	if change, err = m.preparePrivate(ctx, next); err != nil {
-		return nil, fmt.Errorf("another server uses the default store directory %q: %w", shared, err)
-	}
-	m.Logger.Warnf("Another server uses the default store directory %q; using the private directory %q, "+
-		"which the next start will not find. Set store_dir to keep streams", shared, m.privateDir)
-	return change, nil
+	return m.prepareUnconfigured(ctx, next)
 }
 
-func (m *storeManager) preparePrivate(ctx context.Context, next *config.Options) (config.Change, error) {
-	dir, err := os.MkdirTemp("", "trellis-jetstream-")
-	if err != nil {
-		return nil, fmt.Errorf("cannot create a private store directory: %w", err)
-	}
-	next.StoreDir = dir
-	change, err := m.reloader.prepare(ctx, next)
-	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
-	}
-	m.privateDir = dir
-	return change, nil
+func needsStore(o *config.Options) bool {
+	return o.Storage != nil || configured.JetStream(o) || o.Deployments != nil
 }
 
-// stop closes the stores, and removes the private directory if it is temporary or holds no stream.
+// stop closes the stores, and removes the private directory if it is temporary, or new and still empty.
 func (m *storeManager) stop(ctx context.Context) {
 	statuses := m.stores.Statuses()
 	empty := len(statuses) > 0 && !slices.ContainsFunc(statuses, func(s store.Status) bool { return s.Logs > 0 })
 	m.stores.Close(ctx)
 	switch {
-	case m.privateDir == "":
-	case !empty && !m.Process().TemporaryStore:
-		m.Logger.Noticef("Streams remain in the private directory %q", m.privateDir)
-	default:
-		if err := os.RemoveAll(m.privateDir); err != nil {
+	case m.private.path == "":
+	case m.Process().TemporaryStore, empty && m.private.isNew && m.Options().Deployments == nil:
+		if err := m.private.remove(); err != nil {
 			m.Logger.Warnf("Cannot remove the private store directory: %v", err)
 		}
+	case !empty:
+		m.Logger.Noticef("Streams remain in the private directory %q", m.private.path)
 	}
 }
 

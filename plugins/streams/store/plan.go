@@ -195,7 +195,8 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	if o.Written != nil {
 		p.plan.configFile = o.Written.Pos().File
 	}
-	if o.Storage != nil || o.JetStream != nil && o.JetStream.Enabled || storesDeployments(o) {
+	hasJetStream := o.JetStream != nil && o.JetStream.Enabled
+	if o.Storage != nil || hasJetStream || storesDeployments(o) || StreamingUsesStoreDir(o) {
 		if o.JetStream != nil {
 			p.plan.limit = max(o.JetStream.MaxFile, 0)
 			p.plan.indexCache = o.JetStream.IndexCache

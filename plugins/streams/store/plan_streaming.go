@@ -11,6 +11,13 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
+// StreamingUsesStoreDir reports whether NATS Streaming keeps its channels in the store directory, because no option
+// names a store for it. The members of a fault tolerance group cannot share that directory.
+func StreamingUsesStoreDir(o *config.Options) bool {
+	s := o.Streaming
+	return s != nil && s.Store == "" && s.FTGroup == "" && o.Storage == nil && stateDir(o) != ""
+}
+
 // streaming chooses the store of NATS Streaming. A store that the storage block names for that role wins over the
 // options of the streaming block.
 func (p *planner) streaming(o *config.Options) {
@@ -19,7 +26,7 @@ func (p *planner) streaming(o *config.Options) {
 	persistent := s.Store == "FILE" || s.Store == "SQL"
 	isMoveSource := p.plan.moveTarget(name) != "" && s.FTGroup == ""
 	switch {
-	case p.named[Streaming] != nil || s.Store == "" && o.Storage != nil:
+	case p.named[Streaming] != nil || s.Store == "" && o.Storage != nil || StreamingUsesStoreDir(o):
 		name = p.plan.roles[Streaming]
 		if persistent && isMoveSource {
 			p.addStreamingStore(s)

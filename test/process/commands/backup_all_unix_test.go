@@ -16,6 +16,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -43,12 +44,30 @@ func backedUpSwap(t *testing.T) *swap {
 	return s
 }
 
-func TestBackupOfTheDefaultStoreNamesTheOthers(t *testing.T) {
+func TestBackupHasAllStoresUnlessOneIsNamed(t *testing.T) {
 	t.Parallel()
-	s := newSwap(t, twoStores)
-	s.store(t, "backup", "--out", "online").expect(t, succeeds, `not in this backup: store "lite"; --all`)
+	s := backedUpSwap(t)
+	both := []string{`"main": 3 logs`, `"lite": 3 logs`}
+	s.store(t, "backup", "--out", "online").expect(t, succeeds, both...)
 	s.Stop()
-	s.store(t, "backup", "--out", "offline").expect(t, succeeds, `not in this backup: store "lite"; --all`)
+	s.store(t, "backup", "--out", "offline").expect(t, succeeds, both...)
+	s.store(t, "backup", "--store", "lite", "--out", "one").expect(t, succeeds, "backed up 3 logs")
+	for _, name := range []string{"online", "offline"} {
+		fresh := storehouse{t.TempDir()}
+		fresh.write(t, "server.conf", twoStores)
+		fresh.store(t, "restore", "--from", s.path(name)).expect(t, succeeds, `store "main"`, `store "lite"`)
+	}
+}
+
+func TestBackupOfASingleStoreHasTheAccountJWTs(t *testing.T) {
+	t.Parallel()
+	operator := realm.New(t)
+	config := plainJetStream + operator.Config("{ type: full, dir: jwt }", operator.System, operator.Account("SHOP"))
+	h := storehouse{t.TempDir()}
+	s := server.Start(t, server.Options{Dir: h.dir, Config: config})
+	h.store(t, "backup", "--out", "online").expect(t, succeeds, "the account resolver: 2 files")
+	s.Stop()
+	h.store(t, "backup", "--out", "offline").expect(t, succeeds, "the account resolver: 2 files")
 }
 
 func TestBackupOfAServerFailsWhileAStoreIsOffline(t *testing.T) {

@@ -359,7 +359,7 @@ func TestLinesAndStoresGoThroughPipes(t *testing.T) {
 		return piped(t, h.dir, bytes.NewReader(stdin), nil, args...).expect(t, succeeds)
 	}
 	store(gzipped(t, []byte(orderLines)), "import --from -")
-	backup := []byte(store(nil, "backup --out -").stdout)
+	backup := []byte(store(nil, "backup --store main --out -").stdout)
 	store(backup, "repair --from -")
 	store(backup, "restore --store archive --from -")
 	if r := store(nil, "export --store archive --log ORDERS --out -"); r.stdout != orderLines {

@@ -39,8 +39,8 @@ type scopedUse struct {
 // streams are in the store "default", and the empty store "lite" is the default one.
 var scopedUses = []scopedUse{
 	{command: "store inspect", names: []string{"store default", "store lite"}},
-	{command: "store backup", args: "--out new.backup", names: []string{`"default"`, `"lite"`}, mustFail: true},
-	{command: "store backup", args: "--out new.backup", stopped: true, names: []string{`"default"`}, mustFail: true},
+	{command: "store backup", args: "--out new.backup", names: []string{`"default"`, `"lite"`}},
+	{command: "store backup", args: "--out new.backup", stopped: true, names: []string{`"default"`, `"lite"`}},
 	{command: "store verify", stopped: true, names: []string{`"default"`, `"lite"`}, mustFail: true},
 	{command: "store repair", args: "--yes", stopped: true, names: []string{`"default"`, `"lite"`}, mustFail: true},
 	{
@@ -316,13 +316,10 @@ func TestEmptyDefaultStoreIsUsedIfItIsNamed(t *testing.T) {
 	ofDevices := jetstream.StreamConfig{Name: "$MQTT_msgs", Subjects: []string{"$MQTT.msgs.>"}}
 	_, err := s.js.CreateStream(t.Context(), ofDevices)
 	s.check(err)
-	refused := s.store(t, "backup", "--out", "b").expect(t, fails, `store "default"`)
-	s.paste(t, firstRemedy(t, refused.stderr)).expect(t, succeeds, "3 logs")
+	s.store(t, "backup", "--out", "b").expect(t, succeeds, `"default": 3 logs`)
 	s.store(t, "backup", "--store", "lite", "--out", "empty").expect(t, succeeds, "0 records")
 
 	s.create("NEW")
-	s.store(t, "backup", "--out", "online").expect(t, succeeds, `store "lite"`, `not in this backup: store "default"`)
 	s.Stop()
-	s.store(t, "backup", "--out", "offline").expect(t, succeeds, `store "lite"`, `not in this backup: store "default"`)
 	s.store(t, "verify").expect(t, succeeds, `store "lite"`, `not checked: store "default"`)
 }

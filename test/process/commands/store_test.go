@@ -356,7 +356,7 @@ func TestStoreRefusals(t *testing.T) {
 	t.Parallel()
 	h := newStorehouse(t)
 	h.store(t, "import", "--from", "orders.jsonl").expect(t, succeeds)
-	h.store(t, "backup", "--out", "good.backup").expect(t, succeeds)
+	h.store(t, "backup", "--store", "main", "--out", "good.backup").expect(t, succeeds)
 	good, err := os.ReadFile(h.path("good.backup"))
 	if err != nil {
 		t.Fatal(err)

@@ -89,7 +89,7 @@ func TestStoreBars(t *testing.T) {
 	for _, subject := range []string{"$JS.API.STREAM.CREATE.S", "S"} {
 		command{args: []string{"request", "-s", s.URL(""), subject, `{"name": "S"}`}}.run(t).expect(t, succeeds)
 	}
-	shows(h, `1 of [1-9] records  js \$G/S messages`, "store", "backup", "--out", "backup")
+	shows(h, `1 of [1-9] records  js \$G/S messages`, "store", "backup", "--store", "main", "--out", "backup")
 	s.Stop()
 	shows(h, "1 of 1 records  S", "store", "export", "--stream", "S", "--out", "folder")
 	other := newStorehouse(t)

@@ -24,16 +24,17 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "backup",
 		Usage: "back up a whole server, or one store, to a file or a pipe",
-		Description: `The backup of an encrypted store is not encrypted: protect it like the key. The file gets its ` +
+		Description: `Without --store, the backup has every durable store, and the resolver's account JWTs. ` +
+			`The backup of an encrypted store is not encrypted: protect it like the key. The file gets its ` +
 			`name only when complete. A running server is backed up through its admin socket, consistently and ` +
 			`without stopping. A file that would take the server's room on its disk is refused.
 
-   trellis store backup -c server.conf --all --out server.backup
-   trellis store backup -c server.conf --all --out - | zstd >server.backup.zst
+   trellis store backup -c server.conf --out server.backup
+   trellis store backup -c server.conf --out - | zstd >server.backup.zst
    trellis store backup -c server.conf --store main --out main.backup`,
 		Flags: []cli.Flag{
 			configFlag(), hereFlag(), storeFlag(), socketFlag(),
-			&cli.BoolFlag{Name: "all", Usage: "take every durable store, and the resolver's account JWTs"},
+			&cli.BoolFlag{Name: "all", Usage: "write the archive of a whole server, even if it has a single store"},
 			&cli.StringFlag{
 				Name: "out", Required: true, TakesFile: true,
 				Usage: "`FILE` to write, which must not exist; - is standard output",
@@ -55,9 +56,12 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 	}
 }
 
+// backUpStore backs up the store that the command names. Without a name, it backs up the default store if that is all
+// that the server has, and otherwise the whole server.
 func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
-	if err := s.checkDefaultStore(ctx, cmd); err != nil {
-		return err
+	hasMore := serverbackup.Omissions(s.options, s.otherStores(s.plan.Of(store.Default))) != ""
+	if hasMore && cmd.String("store") == "" {
+		return backUpLockedServer(ctx, cmd, s)
 	}
 	opened, err := s.source(ctx, cmd.String("store"))
 	if err != nil {
@@ -91,7 +95,7 @@ func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	})
 	if err == nil {
 		announceSource(cmd, opened.Name())
-		printBackup(cmd, report, serverbackup.Omissions(s.options, s.otherStores(opened.Name())))
+		printReport(cmd, "backed up", report)
 	}
 	return err
 }
@@ -121,14 +125,6 @@ func (s *storeSet) otherStores(except string) []string {
 		p := s.plan.Find(name)
 		return name == except || p != nil && !isDurable(p)
 	})
-}
-
-// printBackup reports the backup of one store. omissions may be empty.
-func printBackup(cmd *cli.Command, report *transfer.Report, omissions string) {
-	printReport(cmd, "backed up", report)
-	if omissions != "" && cmd.String("store") == "" {
-		fmt.Fprintf(cmd.Root().ErrWriter, "not in this backup: %s; --all takes the whole server\n", omissions)
-	}
 }
 
 // target is a store that is written to.

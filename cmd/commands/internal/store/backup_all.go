@@ -32,6 +32,12 @@ func backUpAll(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	if err := s.lock(reads); err != nil {
 		return err
 	}
+	return backUpLockedServer(ctx, cmd, s)
+}
+
+// backUpLockedServer is backUpAll once the stores are locked.
+func backUpLockedServer(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+	resolver := serverbackup.ResolverDir(s.options)
 	if err := cmp.Or(s.plan.Settled(), s.workdir.Check("the resolver", resolver)); err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -41,7 +40,7 @@ func holdingOf(id storage.LogID, label string) holding {
 	return userStreams
 }
 
-// checkDefaultStore fails if a command would save or check the default store, and only others have streams.
+// checkDefaultStore fails if a command would export or check the default store, and only others have streams.
 func (s *storeSet) checkDefaultStore(ctx context.Context, cmd *cli.Command) error {
 	name := s.plan.Of(store.Default)
 	others := s.otherStores(name)
@@ -108,35 +107,13 @@ func (s *storeSet) foundIn(ctx context.Context, name string) (held holding) {
 	return held
 }
 
-// checkRunningDefaultStore is checkDefaultStore for the stores of a running server. It returns the default one's name.
-func checkRunningDefaultStore(cmd *cli.Command, stores []contents) (name string, _ error) {
+// runningDefaultStore returns the name of a running server's default store, or "" if it has none.
+func runningDefaultStore(stores []contents) string {
 	i := slices.IndexFunc(stores, func(s contents) bool { return slices.Contains(s.Roles, store.Default.String()) })
-	if i < 0 { // the server says why it has none
-		return "", nil
+	if i < 0 {
+		return ""
 	}
-	own := reportedIn(&stores[i])
-	var full []string
-	for _, s := range stores {
-		if reportedIn(&s) > own && s.Survives != storage.SurvivesNothing.String() {
-			full = append(full, s.Name)
-		}
-	}
-	return stores[i].Name, emptyDefaultStore(cmd, stores[i].Name, own, full)
-}
-
-func reportedIn(s *contents) (held holding) {
-	if s.Offline != "" {
-		return userStreams
-	}
-	held = noStreams
-	for _, l := range s.Logs {
-		id, err := hex.DecodeString(l.ID)
-		if err != nil || len(id) != len(storage.LogID{}) {
-			return userStreams
-		}
-		held = max(held, holdingOf(storage.LogID(id), l.Label))
-	}
-	return held
+	return stores[i].Name
 }
 
 // emptyDefaultStore returns the refusal of an empty default store, or nil if no other store is full.
@@ -145,9 +122,6 @@ func emptyDefaultStore(cmd *cli.Command, name string, own holding, full []string
 		return nil
 	}
 	commands := remedy.ForEach(cmd, "store", full)
-	if cmd.Name == "backup" {
-		commands = "\n  " + remedy.Command(cmd, []string{"--all"}, "store")
-	}
 	if own == noStore {
 		return fmt.Errorf("the default store %q does not exist yet, and the data is in %s. Run:%s",
 			name, storeTitles(full), commands)

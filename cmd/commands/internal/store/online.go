@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 
 	"github.com/urfave/cli/v3"
@@ -22,6 +23,7 @@ import (
 	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/plugins/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/streams/store/transfer"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // servedError means that another process has locked the stores. It holds the configuration that an online backup needs.
@@ -76,36 +78,46 @@ func orOnline(online onlineAction, offline cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
+// backUpOnline is backUpStore for a server that runs.
 func backUpOnline(ctx context.Context, cmd *cli.Command, socket, defaultStore string) error {
-	var report *transfer.Report
-	var omissions string
 	server, err := inspectIfKnown(ctx, socket)
 	if err != nil {
 		return err
 	}
-	var chosen string
-	if cmd.String("store") == "" {
-		chosen, err = checkRunningDefaultStore(cmd, server.Stores)
-		if err != nil {
-			return err
-		}
+	name, isNamed := cmd.String("store"), cmd.String("store") != ""
+	if !isNamed {
+		name = cmp.Or(defaultStore, runningDefaultStore(server.Stores))
 	}
+	isOther := func(s contents) bool { return s.Name != name && s.Survives != storage.SurvivesNothing.String() }
+	if !isNamed && slices.ContainsFunc(server.Stores, isOther) {
+		return backUpAllOnline(ctx, cmd, socket, defaultStore)
+	}
+	var report *transfer.Report
 	err = writeOut(ctx, cmd, server.Disks, func(file *datafile.Output) error {
-		response, err := requestBackup(ctx, socket, "store="+url.QueryEscape(cmp.Or(cmd.String("store"), defaultStore)))
+		response, err := requestBackup(ctx, socket, "store="+url.QueryEscape(name))
 		if err != nil {
 			return err
 		}
 		defer response.Body.Close() //nolint:errcheck // it was read
-		omissions = response.Header.Get(serverbackup.LeftOutHeader)
+		if !isNamed && response.Header.Get(serverbackup.LeftOutHeader) != "" {
+			return errServerHasMore
+		}
 		report, err = receiveBackup(response, file, newBar(cmd.Root().ErrWriter))
 		return err
 	})
+	if errors.Is(err, errServerHasMore) {
+		return backUpAllOnline(ctx, cmd, socket, defaultStore)
+	}
 	if err == nil {
-		announceSource(cmd, cmp.Or(defaultStore, chosen))
-		printBackup(cmd, report, omissions)
+		announceSource(cmd, name)
+		printReport(cmd, "backed up", report)
 	}
 	return err
 }
+
+// errServerHasMore ends a backup of the default store that has written nothing yet. Only the response to that request
+// tells of account JWTs.
+var errServerHasMore = errors.New("the server has more than its default store")
 
 // maxReason bounds the text of a refusal, in bytes.
 const maxReason = 1024
