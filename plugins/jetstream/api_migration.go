@@ -253,7 +253,9 @@ func (s *stream) storeMigratedConsumers(ctx context.Context, from *transfer.Prep
 		if from.Settled != nil && !transfer.MayHaveGivenUp(c) {
 			last = from.Settled.Floor // what lies above is kept for slower consumers
 		}
-		changes.Go(func() error { return consumer.About(c.Name, s.consumers.StoreMigrated(ctx, c, last)) })
+		changes.Go(func() error {
+			return consumer.About(c.Name, s.consumers.StoreMigrated(ctx, c, from.Unacked[c.Name], last))
+		})
 	}
 	sources := make(map[streamKey][]*api.StreamSource) // by follower
 	for i := range from.Followers {

@@ -297,6 +297,7 @@ func (m *Migration) reportResult(pause time.Duration, unverified []string) {
 		messages += c.state.Messages
 		bytes += c.state.Bytes
 		unverified = append(unverified, c.unverifiedFilters()...)
+		c.warnOfRepeats()
 	}
 	m.report("Verified counts and checksums. Streams: %d, consumers: %d, messages: %d (%s).",
 		streams, consumers, messages, bytesize.Format(bytes))

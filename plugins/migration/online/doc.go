@@ -37,8 +37,9 @@
 // taken. The lag that nats-server reports can be two messages short, so a position comes from the newest source header.
 // If that message is gone, the follower must be seen idle, and with room, after the upstream's last message.
 //
-// A consumer's info has counts, but no sequences. The new side therefore errs towards redelivering. It must not
-// keep or delete a message on a guess, so a stream whose exhausted messages cannot be told apart is refused.
+// A consumer's info has counts, but no sequences. Those of its unacknowledged messages come from a snapshot; see
+// unacked.go. Without one, the new side errs towards redelivering. It must not keep or delete a message on a guess, so
+// a stream whose exhausted messages cannot be told apart is refused.
 // TestMigratedTwin in test/compat/differential compares the result with a server that was not moved.
 //
 // # Commit point

@@ -140,7 +140,7 @@ func (c *streamCopy) readAboveFloor(ctx context.Context, i *consumerInfo, take f
 func (c *streamCopy) unverifiedFilters() []string {
 	var names []string
 	for _, i := range c.consumers {
-		if i.awaitsClientAcks() && len(i.config.Filters()) > 0 {
+		if i.awaitsClientAcks() && len(i.config.Filters()) > 0 && c.unackedOf(i) == nil {
 			names = append(names, i.Name)
 		}
 	}

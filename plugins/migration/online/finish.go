@@ -33,6 +33,9 @@ type closing struct {
 	flushed   bool
 	flushedTo uint64
 	consumers []*consumerInfo
+	// unacked has the lists of some consumers, by name. unlistable is why no further ones can be had.
+	unacked    map[string]*unackedList
+	unlistable error
 	// prepared says that the copy has consumers which cannot have moved since. The original then had preparedCount.
 	prepared      bool
 	preparedCount int

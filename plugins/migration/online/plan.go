@@ -329,7 +329,7 @@ func (a *account) checkOnTarget(
 	if err != nil {
 		return err
 	}
-	for _, group := range a.inGroups(consumers) {
+	for _, group := range a.inGroups(consumers, nil) {
 		request := transfer.CheckRequest{Config: *config, Bytes: p.Bytes, Transforms: transforms}
 		for _, info := range group {
 			if info.unsupported != nil {

@@ -32,11 +32,12 @@ func (i *consumerInfo) needsWholeCopy() bool {
 	return policy == api.DeliverLastPerSubject || policy == api.DeliverByStartTime && i.Delivered.Stream == 0
 }
 
-// inGroups divides consumers into groups that fit a request. There is at least one group.
-func (a *account) inGroups(consumers []*consumerInfo) [][]*consumerInfo {
+// inGroups divides consumers into groups that fit a request. There is at least one group. unacked has the lists that
+// go with some of them, by name.
+func (a *account) inGroups(consumers []*consumerInfo, unacked map[string]*transfer.Unacked) [][]*consumerInfo {
 	groups, size := [][]*consumerInfo{nil}, 0
 	for _, info := range consumers {
-		needed := len(info.Raw) + consumerOverhead
+		needed := len(info.Raw) + consumerOverhead + requestSize(unacked[info.Name])
 		if size > 0 && size+needed > int(a.to.conn.MaxPayload())/2 {
 			groups, size = append(groups, nil), 0
 		}
@@ -67,6 +68,7 @@ func (a *account) checkConsumers(ctx context.Context) error {
 		if err := c.checkFilters(ctx, consumers); err != nil { // too slow to repeat while writes pause
 			return err
 		}
+		c.readUnacked(ctx, consumers, a.migration.options.MaxPause)
 		return c.checkConsumers(ctx, consumers)
 	})
 }
@@ -112,17 +114,31 @@ func (c *streamCopy) prepare(ctx context.Context, links []*link) error {
 	if len(consumers)+len(request.Followers)+len(c.original.config.Sources)+c.state.Consumers == 0 {
 		return nil
 	}
+	c.readUnacked(ctx, consumers, min(rereadTime, c.account.migration.options.MaxPause/4))
+	unacked := make(map[string]*transfer.Unacked)
+	for _, info := range consumers {
+		unacked[info.Name] = c.unackedOf(info)
+	}
 	want := c.state
 	want.Consumers = len(request.Followers)
-	for _, group := range c.account.inGroups(consumers) {
+	for _, group := range c.account.inGroups(consumers, unacked) {
 		for _, info := range group {
 			if info.unsupported != nil {
 				return finalf("consumer %q: %w", info.Name, info.unsupported)
 			}
 			request.Consumers = append(request.Consumers, info.migrated())
+			if list := unacked[info.Name]; list != nil {
+				put(&request.Unacked, info.Name, list)
+			}
 		}
 		want.Consumers += len(group)
 		response, err := c.request(ctx, transfer.Prepare, request)
+		if errors.Is(err, api.ErrInvalidJSON) && request.Unacked != nil {
+			c.unacked = nil
+			c.unlistable = errors.New("the new side is older than Trellis 0.13")
+			request.Unacked = nil
+			response, err = c.request(ctx, transfer.Prepare, request)
+		}
 		if err == nil && response.State != want {
 			err = errOvertaken
 		}

@@ -92,6 +92,15 @@ type PrepareRequest struct {
 	Sourced map[string]uint64 `json:"sourced,omitempty"`
 	// Settled is set if some consumer of the stream may have given messages up at its max_deliver.
 	Settled *Settled `json:"settled,omitempty"`
+	// Unacked has, by name, what some of the consumers still wait for. Any other waits for all that it has delivered
+	// above its ack floor.
+	Unacked map[string]*Unacked `json:"unacked,omitempty"`
+}
+
+// Unacked has the sequences above a consumer's ack floor that it has passed, and that are not acknowledged.
+type Unacked struct {
+	Delivered []uint64 `json:"delivered,omitempty"`
+	Held      []uint64 `json:"held,omitempty"` // each waits for an earlier message with its key
 }
 
 // Settled sums up all consumers of a stream.

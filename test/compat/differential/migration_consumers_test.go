@@ -2,6 +2,7 @@ package differential
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -236,4 +237,71 @@ func TestRollbackUndoesACutoverOfTheFirstRelease(t *testing.T) {
 	migrate(t, "rollback", m.as("shop"), 0)
 	shop.send("b.a", "")
 	shop.requireNext("B", "reader", 1)
+}
+
+func TestCutoverKeepsTheAcknowledgementsAboveAPendingMessage(t *testing.T) {
+	t.Parallel()
+	fromBoth(t, func(t *testing.T, oldProgram string) {
+		m := newMove(t, oldProgram, "")
+		shop, _ := m.tenants("shop")
+		replies := slices.Repeat([]string{ack}, 100)
+		replies[0] = leave
+		replies[49] = leave
+		type kind struct{ stream, consumer string }
+		kinds := map[string]kind{
+			"LIMITS": {}, "ONCE": {consumer: `,"max_deliver":1`}, "INTEREST": {stream: `,"retention":"interest"`},
+		}
+		if oldProgram != referenceBinary {
+			kinds["MEMORY"] = kind{stream: `,"storage":"memory"`}
+			kinds["FILTER"] = kind{consumer: `,"metadata":{"trellis.filter":"subject != ''"}`}
+		}
+		for stream, k := range kinds {
+			shop.stream(stream, k.stream)
+			shop.consumer(stream, "worker", k.consumer)
+			shop.consumer(stream, "idle", "")
+			shop.publish(prefix(stream), 101)
+			shop.fetch(stream, "worker", replies...)
+		}
+		migrate(t, "cutover --yes", m.as("shop"), 0)
+		_, moved := m.tenants("shop")
+		for stream := range kinds {
+			moved.requireNext(stream, "worker", 1, 50, 101)
+		}
+	})
+}
+
+func TestCutoverKeepsTheMessagesThatWaitForTheirKey(t *testing.T) {
+	t.Parallel()
+	m := newMove(t, server.Binary(t), "")
+	shop, moved := m.tenants("shop")
+	shop.stream("S", "")
+	shop.consumer("S", "worker", `,"metadata":{"trellis.order_by":"subject"}`)
+	for _, key := range []string{"a", "a", "b", "c"} {
+		shop.send("s."+key, "")
+	}
+	shop.fetch("S", "worker", leave, ack, ack)
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	moved.send("s.d", "")
+	first, err := moved.nc.Request(apiPrefix+"CONSUMER.MSG.NEXT.S.worker", []byte("1"), server.Patience)
+	moved.must(err)
+	moved.requireNext("S", "worker", 5)
+	_, err = moved.nc.Request(first.Reply, []byte(ack), server.Patience)
+	moved.must(err)
+	moved.requireNext("S", "worker", 2)
+}
+
+func TestCutoverSaysWhichConsumersRepeatAcknowledgedMessages(t *testing.T) {
+	t.Parallel()
+	m := newMove(t, referenceBinary, "")
+	shop, moved := m.tenants("shop")
+	shop.stream("S", `,"storage":"memory"`)
+	shop.consumer("S", "worker", "")
+	shop.publish("s", 3)
+	shop.fetch("S", "worker", leave, ack)
+	output := migrate(t, "cutover --yes", m.as("shop"), 0)
+	if strings.Contains(output, "may deliver acknowledged messages again") { // this nats-server has no such snapshot
+		moved.requireNext("S", "worker", 1, 2, 3)
+	} else {
+		moved.requireNext("S", "worker", 1, 3)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/plugins/migration/transfer"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
@@ -81,7 +82,10 @@ func About(name string, err error) error {
 
 // StoreMigrated adds a consumer to the engine's stream, at the position that its info on another system reports. The
 // set does not serve it until [Set.Recover] adds it. It may have given up messages up to the sequence givenUpTo.
-func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo, givenUpTo uint64) error {
+// unacked is nil if that system has not told the sequences of the unacknowledged messages.
+func (s *Set) StoreMigrated(
+	ctx context.Context, from *api.ConsumerInfo, unacked *transfer.Unacked, givenUpTo uint64,
+) error {
 	config := from.Config
 	config.Name = from.Name
 	if err := ResolveMigrated(s.env.Log, config, s.stream.ConsumerRules(config.Replicas)); err != nil {
@@ -107,11 +111,16 @@ func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo, givenUp
 			return err
 		}
 	}
-	start, err := startOf(ctx, stream, from, &settings)
-	if err != nil {
-		return err
+	var state engine.ConsumerBackup
+	if unacked != nil && settings.Ack == engine.AckExplicit {
+		state = listedState(stream, from, &settings, unacked)
+	} else {
+		start, err := startOf(ctx, stream, from, &settings)
+		if err != nil {
+			return err
+		}
+		state = migratedState(stream, from, &settings, start)
 	}
-	state := migratedState(stream, from, &settings, start)
 	state.Unsettled = append(givenUp(stream, from, &settings, &state, givenUpTo), state.Unsettled...)
 	if settings.Start == engine.StartWithLastPerSubject {
 		firstNew, err := firstSequenceSince(ctx, stream, from.Created)
@@ -160,7 +169,32 @@ func (s *Set) StoreMigratedDownstream(ctx context.Context, requested *api.Consum
 	at := api.SequencePair{Stream: after}
 	return s.StoreMigrated(ctx, &api.ConsumerInfo{
 		Name: requested.Name, Created: s.env.Clock.Now(), Config: requested, Delivered: at, AckFloor: at,
-	}, 0)
+	}, nil, 0)
+}
+
+// listedState returns the acknowledgement state of a consumer whose unacknowledged messages are known. They are due at
+// once, since their clients would acknowledge them on the old side.
+func listedState(
+	stream *engine.Stream, from *api.ConsumerInfo, settings *engine.ConsumerSettings, unacked *transfer.Unacked,
+) engine.ConsumerBackup {
+	state := engine.ConsumerBackup{Delivered: engine.Position{
+		Consumer: from.Delivered.Consumer, Stream: min(from.Delivered.Stream, stream.State().Last),
+	}}
+	held := slices.Sorted(slices.Values(unacked.Held))
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(unacked.Delivered, held))))
+	for i, seq := range all {
+		m := engine.UnackedMessage{
+			Seq: seq, Position: min(from.AckFloor.Consumer+1+uint64(i), state.Delivered.Consumer), Attempts: 1,
+			Given: time.Unix(0, 0),
+		}
+		_, isHeld := slices.BinarySearch(held, seq)
+		if isHeld || settings.MaxDeliver == 1 { // a delivery that counts would be the last one
+			m.Held = true
+			m.Attempts = 0
+		}
+		state.Unsettled = append(state.Unsettled, m)
+	}
+	return state
 }
 
 // migratedState derives an acknowledgement state from an info. That has the number of unacknowledged messages but not

@@ -368,7 +368,7 @@ func TestMigratedConsumerSkipsNoMessageAndRepeatsFew(t *testing.T) {
 		c.info.Config = new(durable())
 		c.info.Config.Replicas = 3
 		c.change(c.info.Config, c.info.Created)
-		s.check(s.StoreMigrated(s.t.Context(), &c.info, 0))
+		s.check(s.StoreMigrated(s.t.Context(), &c.info, nil, 0))
 		s.restart()
 		s.add("7")
 		elapse(time.Second)
@@ -395,7 +395,7 @@ func TestMigratedConsumerHoldsWhatItMayHaveGivenUp(t *testing.T) {
 		s.check(s.StoreMigrated(s.t.Context(), &api.ConsumerInfo{
 			Name: "C", Config: &config{Durable: "C", AckPolicy: c.policy, MaxDeliver: c.maxDeliver},
 			Delivered: pair(5, 3), AckFloor: pair(4, 2), NumAckPending: 1, NumRedelivered: c.redelivered,
-		}, c.givenUpTo))
+		}, nil, c.givenUpTo))
 		var got []any
 		for _, m := range s.stored.Consumer("C").Backup(4).Unsettled {
 			got = append(got, m.Seq, map[bool]string{true: "exhausted", false: "awaits"}[m.GivenUp])
@@ -416,7 +416,7 @@ func TestMigratedConsumerWaitsADayForItsFirstClient(t *testing.T) {
 		}, 23*time.Hour + threshold},
 		"client": {func(s *stream) { s.pull(`{"no_wait":true}`) }, threshold},
 	}, func(s *stream, c wait) {
-		s.check(s.StoreMigrated(s.t.Context(), &api.ConsumerInfo{Name: "C", Config: new(expiring(durable()))}, 0))
+		s.check(s.StoreMigrated(s.t.Context(), &api.ConsumerInfo{Name: "C", Config: new(expiring(durable()))}, nil, 0))
 		s.restart()
 		elapse(time.Hour)
 		c.act(s)
