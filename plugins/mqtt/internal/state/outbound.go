@@ -109,6 +109,7 @@ type outbound struct {
 	releases      []*outgoing   // PUBREC has arrived and PUBREL is not yet written, in order
 	byID          map[uint16]*outgoing
 	byOrigin      map[origin]*outgoing
+	journaled     journaledOrigins
 	admitted      int
 	admittedBytes int
 	heldBytes     int // of the consumers' messages that are in memory
@@ -280,6 +281,7 @@ func (out *outbound) acknowledgeCopiesLocked(o *outgoing, copies []*outgoing) {
 		proceed()
 	}
 	for _, c := range copies {
+		out.journaled.add(c.origin, s.account.manager.now())
 		s.requestLocked("AK", c.ack, nil, nil, ackDone, func(_ []byte, err error) {
 			if err != nil && c.ack != "" { // without c.ack, the consumer is being deleted
 				s.failLocked(pipelineError(o.ID, err))
@@ -391,9 +393,9 @@ func (out *outbound) ackWaitLocked() time.Duration {
 	return cmp.Or(out.ackWait, out.session.account.manager.settings.Load().AckWait)
 }
 
-// armLocked starts the timer if it is stopped and a delivery is open.
+// armLocked starts the timer if it is stopped and a delivery is open or remembered.
 func (out *outbound) armLocked(after time.Duration) {
-	if !out.armed && len(out.byID)+len(out.byOrigin) > 0 {
+	if !out.armed && (len(out.byID)+len(out.byOrigin) > 0 || !out.journaled.isEmpty()) {
 		out.armed = true
 		out.session.account.manager.wheel.Arm(&out.timer, after, func(time.Time) { go out.tick() })
 	}
@@ -410,6 +412,7 @@ func (out *outbound) tick() {
 	if !s.activeLocked() {
 		return
 	}
+	out.journaled.age(now, ackWait)
 	for _, o := range out.byOrigin {
 		if o.ack != "" {
 			s.batchLocked().publish(o.ack, ackProgress)

@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
@@ -451,4 +452,44 @@ func TestJournalOutlastsTheConsumerOfItsMessage(t *testing.T) {
 		s.deleteConsumers(messages)
 		s.open(5, persistent("c")).receive("t=1 q2 dup", "s=2 q2 dup")
 	})
+}
+
+// After a pause, a consumer repeats its open messages. Such a delivery can arrive after the whole exchange.
+func TestRedeliveryThatArrivesAfterItsQoS2ExchangeIsNotSent(t *testing.T) {
+	for _, filter := range []string{"t", "$share/g/t"} {
+		t.Run(filter, func(t *testing.T) {
+			atEachLevel(t, func(s *site, level byte) {
+				var late list[broker.Outgoing]
+				tap := must(s.broker.NewService(broker.ServiceOptions{Name: "tap", Handle: func(m *broker.Message) {
+					late.add(broker.Outgoing{
+						Subject: bytes.Clone(m.Subject), Header: bytes.Clone(m.Payload[:m.HeaderSize]),
+						Body: bytes.Clone(m.Body()), Reply: bytes.Replace(m.Reply, []byte(".1."), []byte(".2."), 1),
+					})
+				}}))
+				defer tap.Close()
+				c := s.open(level, connect{ID: "c"}).subscribe(filter, 2)
+				var to string
+				for _, sub := range s.broker.InspectInterest("A", "") {
+					for _, consumer := range s.stream(messages).Consumers() {
+						if bytes.Contains(consumer.Config(), []byte(`"deliver_subject":"`+sub.Subject+`"`)) {
+							to = sub.Subject
+						}
+					}
+				}
+				s.check(tap.Subscribe("A", to, ""))
+				s.publish(message("t", "1", 2))
+				c.receive("t=1 q2")
+				repeats := late.take()
+				s.equal("deliveries", len(repeats), 1)
+				repeats[0].To = []byte(to)
+				for range 2 {
+					s.check(s.admin.Send("A", repeats))
+					c.receive()
+					elapse(ackWait / 2)
+				}
+				s.publish(message("t", "2", 2))
+				c.receive("t=2 q2")
+			})
+		})
+	}
 }

@@ -79,6 +79,10 @@ func (c *consumer) receive(m *broker.Message) {
 		}
 		return
 	}
+	if out.journaled.has(o.origin) {
+		s.batchLocked().publish(o.ack, ackDone)
+		return
+	}
 	if source := s.subs.sourceLocked(c.filter, o); source != nil && source.qos > 0 {
 		o.source = source.subject
 		o.own = s.level >= 5 && string(field(o.Header, property.Origin)) == s.hash

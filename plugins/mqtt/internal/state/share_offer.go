@@ -67,6 +67,8 @@ func (g *shareGroup) receive(m *broker.Message) {
 		g.dropJob(j)
 	case !topic.Matches(filter, name) || mqttcopy.ServedElsewhere(o.Header, g.config.Durable):
 		g.account.acknowledge(o.ack, ackDone)
+	case info.Deliveries > 1 && g.isJournaled(o.origin):
+		g.account.acknowledge(o.ack, ackDone)
 	default:
 		g.place(j)
 	}
