@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/server"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
+	"github.com/trellismq/trellis/plugins/mqtt/streamname"
 	"github.com/trellismq/trellis/plugins/mqtt/topic"
 	"github.com/trellismq/trellis/plugins/transforms"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -38,6 +39,7 @@ func (m *service) component() module.Component {
 		Enabled: configured.MQTT,
 		Start:   m.start,
 		Listen:  m.listen,
+		Ready:   func(*config.Options) { go m.state.Watch(m.accountsWithSessions) },
 		Prepare: m.prepare,
 		LameDuck: func() {
 			if m.Options().Cluster != nil {
@@ -116,6 +118,20 @@ func (m *service) listen(o *config.Options) error {
 	m.Logger.Noticef("Listening for MQTT clients on %s://%s", scheme,
 		net.JoinHostPort(host, strconv.Itoa(l.Addr().Port)))
 	return nil
+}
+
+// accountsWithSessions returns the accounts of which this server has a copy of stored sessions.
+func (m *service) accountsWithSessions() (names []string) {
+	count, found := module.Find[wiring.MessageCounter](m.Contract())
+	if !found {
+		return nil
+	}
+	for name, records := range count(streamname.Sessions) {
+		if records > 0 {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func (m *service) prepare(_ context.Context, old, next *config.Options) (config.Change, error) {

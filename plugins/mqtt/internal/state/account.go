@@ -40,6 +40,8 @@ type account struct {
 	js        jsclient.Client // sends through requester
 	retained  retainedStore
 	sweeper   sweeper
+	owners    ownerWatch
+	isWatched atomic.Bool // it is swept even without a client; see Manager.Watch
 
 	releaseQueue string // see releasePrefix
 
@@ -68,6 +70,7 @@ type account struct {
 		claimed   map[string]semaphore       // hashes that a CONNECT or the sweeper works on; closed at the end
 		takeovers map[string]time.Time       // by hash
 		silent    map[string]<-chan struct{} // by server; see noteSilent
+		repeating map[string]int             // by hash: the wills whose writes are being repeated
 		receivers map[uint32]receiver        // by tag
 		shares    map[string]*shareGroup
 		lastTag   uint32
@@ -137,6 +140,7 @@ func newAccount(m *Manager, name string) (*account, error) {
 	a.requester.init(a)
 	a.retained.init(a)
 	a.sweeper.account = a
+	a.owners.account = a
 
 	var err error
 	a.service, err = m.config.Broker.NewService(broker.ServiceOptions{
@@ -151,6 +155,10 @@ func newAccount(m *Manager, name string) (*account, error) {
 }
 
 func (a *account) delegate() runner.Delegate { return a.manager.core.Transforms().Delegate(a.name) }
+
+func (a *account) subscribeToResponses() error {
+	return a.service.SubscribeTagged(tagResponse, a.name, a.requester.replyPrefix+">", "")
+}
 
 // prepare subscribes to responses and creates or upgrades the streams, unless they are known to be in place.
 func (a *account) prepare() error {
@@ -167,7 +175,7 @@ func (a *account) prepare() error {
 		return errTimeout
 	}
 	if err := cmp.Or(
-		a.service.SubscribeTagged(tagResponse, a.name, a.requester.replyPrefix+">", ""),
+		a.subscribeToResponses(),
 		a.service.SubscribeTagged(tagSessionStored, a.name, responsePrefix+"*.SP.*.*", ""),
 		a.service.SubscribeTagged(tagShareChanged, a.name, shareChangedSubject, ""),
 		a.service.SubscribeTagged(tagRelease, a.name, releasePrefix+a.manager.node, a.releaseQueue),

@@ -49,9 +49,10 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 	a.mu.Lock()
 	a.mu.live[s.hash] = s
 	a.mu.Unlock()
+	will := s.prepareWill(req.Will)
 	var previous *record
 	for range maxConnectAttempts {
-		previous, err = s.bind(&req)
+		previous, err = s.bind(&req, will)
 		if errors.Is(err, api.ErrStreamNotFound) || errors.Is(err, errTimeout) || errors.Is(err, errNoResponders) {
 			a.doubtStreams()
 		}
@@ -75,7 +76,7 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 		req.Conn.DeferDisconnect()
 	}
 	s.resumable = previous != nil || req.Expiry > 0
-	s.will = s.prepareWill(req.Will)
+	s.will = will
 	if req.Conn.IsClosed() {
 		s.Close(Disconnection{})
 	}
@@ -90,8 +91,8 @@ func (s *Session) collisionError() error {
 	return fmt.Errorf("%w for account %q, session %q", ErrClientIDCollision, s.account.name, s.id)
 }
 
-// bind loads the stored record and replaces it. It returns the old record if the session continues.
-func (s *Session) bind(req *ConnectRequest) (previous *record, err error) {
+// bind loads the stored record and replaces it. It returns the old record if the session continues. will may be nil.
+func (s *Session) bind(req *ConnectRequest, will *storedWill) (previous *record, err error) {
 	a := s.account
 	stored, seq, err := s.loadReleasedRecord()
 	if err != nil {
@@ -111,13 +112,20 @@ func (s *Session) bind(req *ConnectRequest) (previous *record, err error) {
 		next = stored.clone()
 		next.Resumed = true
 		next.Disconnected = time.Time{}
+		next.Crashed = false
 		next.Will = nil
 		next.Unacked = nil
 	}
 	next.setExpiry(req.Expiry)
+	next.Owner = a.asOwner()
+	next.OpenWill = s.forRecord(will)
 	if !a.manager.config.Standalone {
 		next.ReleaseToken = rand.Text()
+		if will != nil {
+			next.ReleaseToken = will.ID
+		}
 		next.ReleaseQueue = a.releaseQueue
+		a.fenceOpenWill(stored)
 	}
 	seq, err = a.storeRecord(next, seq)
 	if err != nil {
@@ -199,16 +207,23 @@ func (s *Session) finish(d Disconnection) error {
 	next.Disconnected = a.manager.time.Wall().UTC()
 	next.ReleaseToken = ""
 	next.ReleaseQueue = ""
-	if will != nil && (will.delay == 0 || next.Clean) {
-		s.publishWillInTurn(will)
+	next.Owner = nil
+	next.OpenWill = nil
+	if will != nil && (will.Delay == 0 || next.Clean) {
+		isRepeating := s.publishWillInTurn(will)
+		if isRepeating && s.record.OpenWill != nil {
+			next.Owner = a.asOwner()
+			next.OpenWill = s.forRecord(will)
+		}
 		will = nil
 	}
-	if next.Clean {
+	if next.Clean && next.OpenWill == nil {
+		s.withdrawWill()
 		return s.remove(next, held)
 	}
 	if will != nil {
 		next.Will = will
-		will.Due = next.Disconnected.Add(will.delay)
+		will.Due = next.Disconnected.Add(will.Delay)
 		will.Decided = s.question(will)
 	}
 	if s.subs.membersOutdated() {
@@ -223,18 +238,34 @@ func (s *Session) finish(d Disconnection) error {
 		if will != nil {
 			a.publishWill(will, s.hash, s.seq.Load()) // early rather than never
 		}
+		a.sweeper.arm(s.hash, s.seq.Load(), sweepInterval) // the record still shows the connection, and has its will
 		return err
 	}
 	a.sweeper.schedule(next, seq)
 	return nil
 }
 
-func (s *Session) publishWillInTurn(will *storedWill) {
-	publish := func() { s.account.publishWill(will, s.hash, s.seq.Load()) }
+func (s *Session) publishWillInTurn(will *storedWill) (isRepeating bool) {
+	publish := func() { isRepeating = s.account.publishWill(will, s.hash, s.seq.Load()) }
 	if will.Retain || will.QoS > 0 {
 		s.announce(publish)
 	} else { // it needs no stream
 		publish()
+	}
+	return isRepeating
+}
+
+// withdrawWill takes a will that is published or discarded out of the record of a session that is to be removed. The
+// removal may wait until after a restart. The caller holds s.changing.
+func (s *Session) withdrawWill() {
+	if s.record.OpenWill == nil {
+		return
+	}
+	next := s.record.clone()
+	next.OpenWill = nil
+	seq, err := s.account.storeRecord(next, s.seq.Load())
+	if err == nil { // otherwise the will goes with the record
+		s.seq.Store(seq)
 	}
 }
 
@@ -268,7 +299,7 @@ func (s *Session) finishSuperseded(will *storedWill) error {
 	if will == nil || s.level < 5 {
 		return nil
 	}
-	if will.delay > 0 {
+	if will.Delay > 0 {
 		if current, _, err := s.account.loadRecord(s.hash); err != nil || current != nil && current.Resumed {
 			return err
 		}

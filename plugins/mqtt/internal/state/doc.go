@@ -9,9 +9,10 @@
 // # Additions to the formats of nats-server
 //
 // Session records have the further keys opts, shares, expiry, resumed, release, release_queue, repeats, imports, owed,
-// disc, will, last_pi and unacked. The record of a session that ends with its connection is written again only if its
-// consumers change, so it may lack QoS 0 filters, and subscribing to those needs no write. A retained record may have
-// the header Nmqtt-RRenamed. That of a will may have a message ID, which a cleared record on $MQTT.fence can use up.
+// owner, open_will, crashed, disc, will, last_pi and unacked. The record of a session that ends with its connection is
+// written again only when its consumers change or its will ends, so it may lack QoS 0 filters, and subscribing to those
+// needs no write. A retained record may have the header Nmqtt-RRenamed. That of a will may have a message ID, which a
+// cleared record on $MQTT.fence can use up.
 //
 // A page is a set of filters with one record and one consumer. The session's record lists it like a filter on
 // $MQTT.page.ID. Filters that overlap go to different pages. On a server with routes, gateways or leaf nodes, QoS 0
@@ -62,6 +63,7 @@
 //   - The deny list in a member's record: the resumption and the end of its connection, and a message that no member
 //     on the server may receive.
 //   - The index of retained messages: its consumer, and a check of the stream at most every five seconds.
+//   - That the owner of a record runs: each sweep, and each expiry of the record's timer (owner.go).
 //   - A will's permission: the end of its connection, and its publication.
 //   - Nothing renews the settings of an existing consumer, which are those of its creation.
 package state

@@ -170,6 +170,13 @@ func (a *account) fenceWill(token string) {
 	a.requester.send(b)
 }
 
+// fenceOpenWill is fenceWill for the will that a sweeper or an ended connection is storing. r may be nil.
+func (a *account) fenceOpenWill(r *record) {
+	if r != nil && !r.Disconnected.IsZero() && r.OpenWill != nil && r.OpenWill.Retain && r.OpenWill.ID != "" {
+		a.fenceWill(r.OpenWill.ID)
+	}
+}
+
 // withExpectedSequence returns a copy of a header block for a message that replaces the one with a sequence.
 func withExpectedSequence(block []byte, previous uint64) []byte {
 	return withField(block, fieldExpected, strconv.FormatUint(previous, 10))

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"maps"
@@ -34,6 +35,7 @@ var errShutdown = errors.New("server is shutting down")
 type Manager struct {
 	config   Config
 	node     string // hash of the server name
+	process  string // see owner
 	core     contract.Core
 	wheel    *clock.Wheel
 	time     *timebase.Clock
@@ -53,14 +55,14 @@ type Manager struct {
 	}
 }
 
-// New returns a manager. It does not use JetStream until the first client connects.
+// New returns a manager. It does not use JetStream until the first client connects, or Watch is called.
 func New(config Config, settings Settings) *Manager {
 	if config.Clock == nil {
 		config.Clock = clock.System()
 	}
 	m := &Manager{
 		config: config, node: Hash(config.ServerName), core: contract.Of(config.Broker),
-		wheel: clock.NewWheel(config.Clock), time: timebase.Of(config.Clock),
+		wheel: clock.NewWheel(config.Clock), time: timebase.Of(config.Clock), process: rand.Text()[:12],
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.serving, m.stopServing = context.WithCancel(m.ctx)
@@ -141,7 +143,17 @@ func (m *Manager) accounts() []*account {
 
 // account returns the state of an account, with its streams in place. It blocks.
 func (m *Manager) account(name string) (*account, error) {
+	a, err := m.accountState(name)
+	if err != nil {
+		return nil, err
+	}
+	return a, a.prepare()
+}
+
+// accountState returns the state of an account, which it creates if need be.
+func (m *Manager) accountState(name string) (*account, error) {
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	if old := m.mu.accounts[name]; old != nil && old.isOutdated() {
 		m.releaseLocked(old)
 	}
@@ -154,11 +166,7 @@ func (m *Manager) account(name string) (*account, error) {
 			m.mu.accounts[name] = a
 		}
 	}
-	m.mu.Unlock()
-	if err != nil {
-		return nil, err
-	}
-	return a, a.prepare()
+	return a, err
 }
 
 // readyAccount returns the state of an account if an MQTT client has connected to it, or nil.

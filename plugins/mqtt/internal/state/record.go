@@ -43,7 +43,13 @@ type record struct {
 	// Owed has the capturing streams that have not confirmed those messages.
 	Owed map[uint64][]string `json:"owed,omitempty"`
 
+	// Owner is set while a client is connected, or OpenWill is. That is the connection's will, or one that is being
+	// published. See owner.go.
+	Owner    *owner      `json:"owner,omitempty"`
+	OpenWill *storedWill `json:"open_will,omitempty"`
+
 	// These are set while no client is connected.
+	Crashed      bool            `json:"crashed,omitempty"` // Unacked is unknown
 	Disconnected time.Time       `json:"disc,omitzero"`
 	Will         *storedWill     `json:"will,omitempty"`
 	LastID       uint16          `json:"last_pi,omitempty"`

@@ -55,7 +55,7 @@ func (out *outbound) resume(previous *record) error {
 	s := out.session
 	r := &recovery{
 		delivered: make(map[string]uint64), missing: make(map[string]int), ids: make(map[origin]uint16),
-		complete: !previous.Disconnected.IsZero(),
+		complete: !previous.Disconnected.IsZero() && !previous.Crashed,
 	}
 	s.mu.Lock()
 	out.recovery = r

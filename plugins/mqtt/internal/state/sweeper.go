@@ -14,8 +14,9 @@ import (
 // sweepInterval is the time between two readings of new session records, and before a failed expiry is tried again.
 const sweepInterval = 30 * time.Second
 
-// sweeper publishes delayed wills and deletes expired sessions. Every server reads all records and sets its own timers,
-// so no server is needed for it. The conditional store of the record selects the one that acts.
+// sweeper publishes delayed wills and those of crashed servers, and deletes expired sessions. Every server reads all
+// records and sets its own timers, so no server is needed for it. The conditional store of the record selects the one
+// that acts.
 type sweeper struct {
 	account *account
 	timer   clock.Timer
@@ -37,11 +38,14 @@ func (w *sweeper) sweep() {
 		return
 	}
 	defer w.repeat()
-	if !a.isReady() || a.isOutdated() || a.manager.core.IsWithdrawn(a.name) {
+	if !a.isReady() && !a.isWatched.Load() || a.isOutdated() || a.manager.core.IsWithdrawn(a.name) {
 		a.manager.releaseIfUnused(a)
 		return
 	}
 	a.forgetOldTakeovers()
+	if a.owners.anyIsMissing() { // to find its records
+		w.next.Store(0)
+	}
 	err := a.js.Walk(sessionStream, a.sessions+"*", w.next.Load(), func(m *api.StoredMsg) bool {
 		w.next.Store(m.Seq + 1)
 		if r, err := decodeRecord(m.Data); err == nil {
@@ -50,8 +54,14 @@ func (w *sweeper) sweep() {
 		}
 		return true
 	})
+	if err != nil {
+		a.owners.doubt()
+	}
 	if errors.Is(err, api.ErrStreamNotFound) {
 		a.manager.releaseIfUnused(a)
+	}
+	if !a.isReady() { // the rest serves this server's clients
+		return
 	}
 	if err == nil {
 		err = a.checkConsumers()
@@ -71,14 +81,28 @@ func (w *sweeper) inspect(r *record, seq uint64) {
 	a, hash := w.account, Hash(r.ID)
 	if !a.manager.stored(r) {
 		a.noteRemoteRecord(hash, seq) // in case its announcement was lost
-	} else if r.Disconnected.IsZero() && (r.Clean || r.Expiry > 0) && a.liveSession(hash) == nil {
-		w.arm(hash, seq, 0) // this server has crashed while the client was connected
 	}
-	w.schedule(r, seq)
+	switch state := a.owners.of(r); {
+	case state == ownerRunning:
+	case state == ownerMissing:
+		w.arm(hash, seq, giveUpDelay)
+	case state == ownerGone && r.OpenWill != nil && a.manager.stored(r):
+		w.arm(hash, seq, returnDelay)
+	case state == unowned && !(r.Disconnected.IsZero() && a.manager.stored(r) && (r.Clean || r.Expiry > 0)):
+		w.schedule(r, seq)
+	case a.liveSession(hash) == nil: // the connection has ended without storing that
+		w.arm(hash, seq, 0)
+	default:
+		w.schedule(r, seq)
+	}
 }
 
 // schedule sets the timer of a record that has a pending will or an end.
 func (w *sweeper) schedule(r *record, seq uint64) {
+	if r.OpenWill != nil && !r.Disconnected.IsZero() { // its writes may be done already
+		w.arm(Hash(r.ID), seq, 0)
+		return
+	}
 	at, ok := r.endsAt()
 	if r.Will != nil && (!ok || r.Will.Due.Before(at)) {
 		at = r.Will.Due
@@ -115,6 +139,16 @@ func (w *sweeper) arm(hash string, seq uint64, after time.Duration) {
 	})
 }
 
+// hasten makes the timer of a record that has the sequence seq, or a later one, expire at once.
+func (w *sweeper) hasten(hash string, seq uint64) {
+	w.mu.Lock()
+	if timer := w.timers[hash]; timer != nil {
+		seq = max(seq, timer.seq)
+	}
+	w.mu.Unlock()
+	w.arm(hash, seq, 0)
+}
+
 func (w *sweeper) cancel(hash string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -144,30 +178,47 @@ func (w *sweeper) expire(hash string) error {
 		return nil // the end of that connection sets a new timer
 	}
 	r, seq, err := a.loadRecord(hash)
+	if err != nil {
+		a.owners.doubt()
+	}
 	if r == nil {
 		return err
 	}
+	switch state := a.owners.of(r); {
+	case state == ownerRunning:
+	case state == ownerMissing:
+		w.arm(hash, seq, giveUpDelay)
+	case state == ownedHere && a.isRepeatingWill(hash), !a.isReady() && !a.manager.hasOpenStreams(a.name):
+		w.arm(hash, seq, sweepInterval)
+	default:
+		return w.settle(r, seq, state)
+	}
+	return nil
+}
+
+// settle does what is due for a record for which no other process or goroutine has work left.
+func (w *sweeper) settle(r *record, seq uint64, state ownership) (err error) {
+	a := w.account
 	now := a.manager.time.Wall()
-	orphaned := r.Disconnected.IsZero() && a.manager.stored(r)
+	orphaned := state != unowned || r.Disconnected.IsZero() && a.manager.stored(r)
 	if orphaned {
-		r.Disconnected = now.UTC()
+		r.release(state, now)
 	}
-	will, ended := r.Will, r.expired(now)
-	if will != nil && !ended && now.Before(will.Due) {
-		will = nil
-	}
-	if orphaned || ended || will != nil {
-		r.Clean = r.Clean || ended
-		if will != nil { // a clean session is never resumed
-			r.Will = nil
+	ended := r.expired(now)
+	r.Clean = r.Clean || ended // a clean session is never resumed
+	isWillDue := r.Will != nil && (ended || !now.Before(r.Will.Due))
+	if isWillDue {
+		var isRepeating bool
+		seq, isRepeating, err = w.publishDue(r, seq)
+		if err != nil || isRepeating {
+			return err
 		}
+	}
+	if orphaned || ended || isWillDue {
 		seq, err = a.storeRecord(r, seq)
 		if err != nil {
 			return err
 		}
-	}
-	if will != nil {
-		a.publishWill(will, hash, seq)
 	}
 	if !ended {
 		w.schedule(r, seq)
@@ -177,4 +228,24 @@ func (w *sweeper) expire(hash string) error {
 		return err
 	}
 	return a.js.DeleteMessage(sessionStream, seq)
+}
+
+// publishDue takes the will out of r, and publishes it. It first stores a record that has the will and makes this
+// process its owner, and returns the sequence of that.
+func (w *sweeper) publishDue(r *record, seq uint64) (_ uint64, isRepeating bool, err error) {
+	a, will := w.account, r.Will
+	if !a.isReady() {
+		if err := a.prepare(); err != nil {
+			return 0, false, err
+		}
+	}
+	r.Will = nil
+	owned := *r
+	owned.Owner = a.asOwner()
+	owned.OpenWill = will
+	seq, err = a.storeRecord(&owned, seq)
+	if err != nil {
+		return 0, false, err
+	}
+	return seq, a.publishWill(will, Hash(r.ID), seq), nil
 }

@@ -2,6 +2,9 @@ package state
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strconv"
@@ -26,14 +29,15 @@ type storedWill struct {
 	Due      time.Time     `json:"due"`
 	// Listed is set if the configuration has its user.
 	Listed *listing `json:"listed,omitempty"`
-	// Decided is set if an authorizer has allowed a will that waits for its delay.
+	// Decided is set if an authorizer has allowed a will that is stored with its session.
 	Decided *question `json:"decided,omitempty"`
 	// Publications are sent with the will, even if no message remains of it.
 	Publications []willPublications `json:"publications,omitempty"`
+	// ID lets streams drop a second copy. It is also the release token of the will's connection, if that has one.
+	ID    string        `json:"id,omitempty"`
+	Delay time.Duration `json:"delay,omitempty"`
 
-	delay   time.Duration
 	subject []byte // after mappings and before transforms; see mayPublishWill
-	token   string // the release token of its connection, or ""
 }
 
 // listing says whose configuration has allowed a will.
@@ -80,9 +84,9 @@ func (s *Session) prepareWill(w *Will) *storedWill {
 		return nil
 	}
 	will := &storedWill{
-		QoS: w.QoS, Retain: w.Retain, Expiry: w.Expiry, User: s.user(), delay: time.Duration(w.Delay) * time.Second,
+		QoS: w.QoS, Retain: w.Retain, Expiry: w.Expiry, User: s.user(), Delay: time.Duration(w.Delay) * time.Second,
+		ID: rand.Text(),
 	}
-	will.token = s.record.ReleaseToken
 	s.conn.PublishObserved(w.Subject, w.Reply, w.Header, w.Payload, will)
 	s.limitPublications(will)
 	if len(will.Messages) == 0 && len(will.Publications) == 0 {
@@ -91,6 +95,27 @@ func (s *Session) prepareWill(w *Will) *storedWill {
 	s.conn.PinPermit(auth.Publish, string(will.subject), "")
 	will.Listed = s.listing(will)
 	return will
+}
+
+// forRecord returns a copy of a will, which may be nil, that any server can judge and publish. It returns nil if the
+// will is too large for the session's record.
+func (s *Session) forRecord(w *storedWill) *storedWill {
+	if w == nil {
+		return nil
+	}
+	stored := *w
+	stored.Decided = s.question(w)
+	a := s.account
+	if a.manager.config.Standalone {
+		return &stored
+	}
+	limit := a.manager.RecordLimit() / 4
+	if data, err := json.Marshal(&stored); err != nil || len(data) > limit {
+		a.warnf("The will on %.256q in account %q exceeds %d bytes, so a crash of this server would lose it",
+			w.subject, a.name, limit)
+		return nil
+	}
+	return &stored
 }
 
 // listing returns nil unless the configuration has the user of a will, and allows it.
@@ -155,17 +180,18 @@ func (s *Session) mayPublishWill() bool {
 }
 
 // publishWill publishes a will, and waits until its copies are stored. seq is that of the session's record as the
-// caller knows it. Once a later connection has the session, the will is published but not retained.
-func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
+// caller knows it. Once a later connection has the session, the will is published but not retained. isRepeating reports
+// that an outage has left some writes to repeatWillWrites.
+func (a *account) publishWill(w *storedWill, hash string, seq uint64) (isRepeating bool) {
 	if a.withdrawn(w) {
 		a.warnf("Discarding the will of user %q in account %q, who was removed or may no longer publish on %q",
 			w.User, a.name, w.Listed.Subject)
-		return
+		return false
 	}
 	if a.revoked(w) {
 		a.warnf("Discarding the will of user %q in account %q, who may no longer publish on %.256q",
 			w.User, a.name, w.Decided.Request.Subject)
-		return
+		return false
 	}
 	a.sendPublications(w)
 	retains := w.Retain
@@ -192,7 +218,7 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 		if w.QoS > 0 {
 			fields := a.appendMessageFields(nil, block, min(w.QoS, 2), w.Retain)
 			if w.QoS >= 2 { // a write that has failed may have been applied
-				fields = appendField(fields, fieldID, nuid.Next())
+				fields = appendField(fields, fieldID, cmp.Or(w.ID, nuid.Next())+"-"+strconv.Itoa(i))
 			}
 			stored := a.endMessageBlock(fields, name)
 			err = a.store(messagePrefix+m.Subject, stored, m.Payload)
@@ -209,8 +235,9 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) {
 		}
 	}
 	if len(failed) > 0 {
-		go a.repeatWillWrites(failed, hash, seq)
+		a.startRepeating(failed, hash, seq)
 	}
+	return len(failed) > 0
 }
 
 // retainWill stores the message of a will with an index, which has the header block, as a retained message.
@@ -225,8 +252,8 @@ func (a *account) retainWill(w *storedWill, index int, block []byte, hash string
 		from.sent = sent
 	}
 	block = a.appendRetainedBlock(nil, from, block, min(w.QoS, 2), cleared)
-	if index == 0 && w.token != "" {
-		block = withField(block, fieldID, willID(w.token))
+	if index == 0 && w.ID != "" && !a.manager.config.Standalone {
+		block = withField(block, fieldID, willID(w.ID))
 	}
 	stored, err := a.retainFenced(m.Subject, block, m.Payload, hash, seq)
 	if err == nil && from.isRenamed() {

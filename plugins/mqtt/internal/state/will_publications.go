@@ -39,7 +39,7 @@ func (w *storedWill) HoldPublications(name string, messages []transform.Publicat
 
 // limitPublications discards those of a will with a delay, if they make it too large for the session's record.
 func (s *Session) limitPublications(w *storedWill) {
-	if w.delay == 0 || len(w.Publications) == 0 {
+	if w.Delay == 0 || len(w.Publications) == 0 {
 		return
 	}
 	a := s.account

@@ -11,6 +11,7 @@ import (
 )
 
 // No client can send a will again, so the server repeats the writes of one that meets an outage of its streams.
+// Until they are done, the session's record keeps the will for the case that the server stops; see owner.go.
 
 // The first and the longest delay between two attempts.
 const firstWillDelay, maxWillDelay = 500 * time.Millisecond, 8 * time.Second
@@ -28,6 +29,34 @@ func isOutage(err error) bool {
 		return strings.HasPrefix(e.Description, "stream has stopped")
 	}
 	return e.Code >= 500
+}
+
+// startRepeating runs repeatWillWrites in the background, and then has the sweeper take the will out of the record.
+func (a *account) startRepeating(writes []willWrite, hash string, seq uint64) {
+	a.countRepeating(hash, 1)
+	go func() {
+		a.repeatWillWrites(writes, hash, seq)
+		if a.manager.ctx.Err() != nil { // the will stays for the next process
+			return
+		}
+		a.countRepeating(hash, -1)
+		a.sweeper.hasten(hash, seq)
+	}()
+}
+
+func (a *account) countRepeating(hash string, change int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	put(&a.mu.repeating, hash, a.mu.repeating[hash]+change)
+	if a.mu.repeating[hash] == 0 {
+		delete(a.mu.repeating, hash)
+	}
+}
+
+func (a *account) isRepeatingWill(hash string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.mu.repeating[hash] > 0
 }
 
 // repeatWillWrites makes the writes in order. It gives up when the server stops, and when the client has connected

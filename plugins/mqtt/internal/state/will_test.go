@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -212,5 +213,100 @@ func TestDelayedWillIsJudgedAgainByItsOwnCluster(t *testing.T) {
 		elapse(11 * time.Second)
 		s.equal("published", len(watcher.drain()) == 1, c.published)
 		s.equal("logged", len(s.log.take()) == 1, !c.published || c.unanswered)
+	})
+}
+
+func TestWillOfACrashedServerIsPublishedOnceUnlessItsClientReturns(t *testing.T) {
+	type crashed struct {
+		request   connect
+		between   func(*site) // right after the crash
+		published bool
+	}
+	nothing := func(*site) {}
+	for _, inCluster := range []bool{false, true} {
+		t.Run(fmt.Sprint("in a cluster: ", inCluster), func(t *testing.T) {
+			inEachCase(t, map[string]crashed{
+				"clean session":   {withWill(connect{ID: "c"}, 0), nothing, true},
+				"lasting session": {withWill(lasting("c", 1000), 0), nothing, true},
+				"endless session": {withWill(persistent("c"), 0), nothing, true},
+				"with a delay":    {withWill(persistent("c"), 20), nothing, true},
+				"crashed again":   {withWill(persistent("c"), 0), (*site).crash, true},
+				"resumed":         {withWill(persistent("c"), 0), func(s *site) { s.open(5, persistent("c")) }, false},
+				"clean start": {
+					withWill(connect{ID: "c"}, 0), func(s *site) { s.open(5, connect{ID: "c"}) }, false,
+				},
+			}, func(s *site, c crashed) {
+				if inCluster {
+					s.joinCluster()
+				}
+				s.open(5, persistent("watcher")).subscribe("will", 1).vanish()
+				s.open(5, c.request).subscribe("other", 1)
+				s.crash()
+				c.between(s)
+				watcher := s.open(5, persistent("watcher"))
+				elapse(time.Duration(*c.request.Will.Props.WillDelayInterval) * time.Second)
+				watcher.receive()
+				elapse(10 * time.Second)
+				if c.published {
+					watcher.receive("will=gone q1")
+				}
+				s.crash()
+				watcher = s.open(5, persistent("watcher"))
+				elapse(3 * sweep)
+				watcher.receive()
+			})
+		})
+	}
+}
+
+func TestSessionOfACrashedServerIsStoredAsDisconnected(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.open(4, persistent("c"))
+		s.crash()
+		s.visitor()
+		elapse(time.Second)
+		s.contains(s.last(sessions, "$MQTT.sess."+state.Hash("c")), `"disc"`)
+	})
+}
+
+func TestWillThatWaitsForItsStreamOutlastsARestart(t *testing.T) {
+	inEachCase(t, map[string]connect{
+		"clean session": withWill(connect{ID: "c"}, 0), "endless session": withWill(persistent("c"), 0),
+		"with a delay": withWill(persistent("c"), 1),
+	}, func(s *site, request connect) {
+		request.Will.Retain = true
+		c := s.open(5, request)
+		subjects := s.configOf(retained).Subjects
+		s.update(retained, func(c *api.StreamConfig) { c.Subjects = []string{"elsewhere"} })
+		c.vanish()
+		elapse(2 * sweep)
+		s.expectLog(`Unable to publish the will on "will"`)
+		s.restart()
+		s.update(retained, func(c *api.StreamConfig) { c.Subjects = subjects })
+		s.visitor()
+		elapse(10 * time.Second)
+		s.visitor().subscribe("will", 1).receive("will=gone q1 retain")
+	})
+}
+
+func TestWillIsNotPublishedAfterADisconnectWhoseEndWasNotStored(t *testing.T) {
+	inEachCase(t, map[string]func(*site){
+		"removal fails": func(s *site) { s.answer("STREAM.MSG.DELETE", refusal) },
+		"store fails":   func(s *site) { s.refuseMessages(sessions) },
+	}, func(s *site, fail func(*site)) {
+		watcher := s.open(5, persistent("watcher")).subscribe("will", 1)
+		clients := []*client{s.open(5, withWill(connect{ID: "a"}, 0)), s.open(5, withWill(persistent("b"), 0))}
+		fail(s)
+		for _, c := range clients {
+			c.leave()
+		}
+		elapse(time.Second)
+		s.update(sessions, func(c *api.StreamConfig) { c.MaxMsgSize = -1 })
+		elapse(2 * sweep)
+		watcher.receive()
+		s.crash()
+		watcher = s.open(5, persistent("watcher"))
+		elapse(2 * sweep)
+		watcher.receive()
 	})
 }
