@@ -211,6 +211,7 @@ func (s *Stream) RestoreConsumer(
 		c.acks.RestoreQueue(b.Queue)
 		if settings.Ack != AckNone {
 			c.acks.SetClock(now)
+			c.restoreDelaysLocked(b.Unsettled, now)
 		}
 		if end := min(b.SelectedTo, s.state.Last); end >= c.acks.Next() {
 			first, _ := slices.BinarySearch(selected, c.acks.Next())
@@ -224,6 +225,17 @@ func (s *Stream) RestoreConsumer(
 			}
 		}
 	})
+}
+
+// restoreDelaysLocked puts off the restored messages whose ack wait begins in the future, as a backup records a nak
+// with a long delay. now is the stream time.
+func (c *Consumer) restoreDelaysLocked(unsettled []UnackedMessage, now int64) {
+	wall := time.Unix(0, now-c.stream.clock.fromWall)
+	for _, m := range unsettled {
+		if m.Given.After(wall) {
+			c.acks.RestoreDelay(m.Seq, m.Given.Sub(wall))
+		}
+	}
 }
 
 func (m *UnackedMessage) phase() ackstate.Phase {

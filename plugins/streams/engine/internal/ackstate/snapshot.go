@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"time"
 )
 
 // Snapshot returns encoded changes that turn any state into this one. They depend only on the state and not on its
@@ -127,6 +128,17 @@ func (s *State) RestoreQueue(seqs []uint64) {
 			s.Retry(seq)
 		}
 	}
+}
+
+// RestoreDelay puts a restored message off as if its ack wait began after some time. It is the inverse of WaitStart,
+// and leaves out a message that awaits no acknowledgement.
+func (s *State) RestoreDelay(seq uint64, untilWait time.Duration) {
+	at := s.find(seq)
+	if at == 0 || s.at(at).Phase != AwaitingAck {
+		return
+	}
+	wait := s.ackWaitOf(s.at(at).Delivery)
+	s.Nak(seq, s.delivered.Consumer, wait+min(untilWait, math.MaxInt64-wait), s.now)
 }
 
 // restore inserts an entry in AwaitingAck above all others. See opRestore for the arguments.

@@ -37,11 +37,10 @@ func (s *State) LastDeadline() (at int64) {
 // WaitStart returns the start, in Unix nanoseconds, of an ack wait that ends when an unacknowledged message is due.
 // That is its Time, unless a nak or a timeout has ended its ack wait.
 func (s *State) WaitStart(d Delivery) int64 {
-	waits := s.policy.AckWaits
-	if len(waits) == 0 {
+	if len(s.policy.AckWaits) == 0 {
 		return d.Time
 	}
-	wait := int64(waits[min(max(int(d.Attempts), 1), len(waits))-1])
+	wait := int64(s.ackWaitOf(d))
 	switch d.Phase {
 	case Delayed:
 		return s.delayed.due(s.find(d.Seq)) - wait
@@ -49,6 +48,15 @@ func (s *State) WaitStart(d Delivery) int64 {
 		return d.Time - wait
 	}
 	return d.Time
+}
+
+// ackWaitOf returns the ack wait of a message's latest delivery, or 0 if the policy has none.
+func (s *State) ackWaitOf(d Delivery) time.Duration {
+	waits := s.policy.AckWaits
+	if len(waits) == 0 {
+		return 0
+	}
+	return waits[min(max(int(d.Attempts), 1), len(waits))-1]
 }
 
 // deadline returns the end of the entry's ack wait, saturating instead of overflowing.
