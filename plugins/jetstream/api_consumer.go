@@ -102,6 +102,9 @@ func (r *request) exchangeIdentity(s *stream) error {
 	}
 	w := header.New(nil)
 	w.Add(wire.HeaderStreamIdentity, identity)
+	if header.Has(r.header, wire.HeaderConsumerOwner) { // the request is from Trellis
+		w.AddUint(wire.HeaderStreamCreated, uint64(max(created.UnixNano(), 0)))
+	}
 	r.responseHeader = w.End()
 	return nil
 }

@@ -339,7 +339,7 @@ func restoreAfterLoss(t *testing.T, config, lost string) {
 	s.expect("OLD")
 }
 
-func TestRestoreOfAStreamNamesThoseThatSourceIt(t *testing.T) {
+func TestSourceCopiesNothingAgainAfterTheRestoreOfItsUpstream(t *testing.T) {
 	t.Parallel()
 	for _, stopped := range []bool{false, true} {
 		t.Run(fmt.Sprint("stopped ", stopped), func(t *testing.T) {
@@ -347,12 +347,16 @@ func TestRestoreOfAStreamNamesThoseThatSourceIt(t *testing.T) {
 			s := newSwap(t, plainJetStream)
 			s.store(t, "backup", "--out", "before the source").expect(t, succeeds)
 			s.source("OLD")
+			s.expectCopiedOnce(swapMessages + 1)
 			s.check(s.js.DeleteStream(t.Context(), "OLD"))
 			if stopped {
 				s.Stop()
 			}
-			s.store(t, "restore", "--from", "before the source", "--stream", "OLD").
-				expect(t, succeeds, "warning: ALL", "copies its messages again")
+			s.store(t, "restore", "--from", "before the source", "--stream", "OLD").expect(t, succeeds)
+			if stopped {
+				s.start(plainJetStream)
+			}
+			s.expectCopiedOnce(swapMessages + 2)
 		})
 	}
 }

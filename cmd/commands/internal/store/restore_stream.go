@@ -244,7 +244,7 @@ func (r *streamRestore) importInto(ctx context.Context, s *storeSet, name string
 		if err := r.checkNoReplica(ctx, s); err != nil {
 			return err
 		}
-		r.noteSourcing(s.storedConfigs(ctx, r.Account))
+		r.noteMirrors(s.storedConfigs(ctx, r.Account))
 		return r.send(ctx, func(archive io.Reader) (api.StreamState, error) {
 			return a.Import(ctx, &r.request, archive, func(string, uint64, uint64) {})
 		})

@@ -52,7 +52,7 @@ func restoreStreamOnline(ctx context.Context, cmd *cli.Command, socket, _ string
 	if cmd.String("store") == "" && name != "" {
 		r.notes = append(r.notes, fmt.Sprintf("target: store %q", name))
 	}
-	r.noteSourcing(runningConfigs(ctx, conn))
+	r.noteMirrors(runningConfigs(ctx, conn))
 	lackOfSpace := r.checkSpace(place, name)
 	if lackOfSpace == nil && r.request.Config.Replicas > 1 {
 		lackOfSpace = r.checkPeers(ctx, socket, name)

@@ -10,5 +10,6 @@
 // no other request than that for the consumer, and compares only timestamps of the upstream. A source copies such
 // messages. A mirror cannot, and stops.
 //
-// An update that changes the filters of a source replaces its worker and its consumer; see predecessor.go.
+// An update that changes the filters of a source replaces its worker and its consumer; see predecessor.go. A source
+// copies no message a second time after such an update, or after a restore of its upstream; see restored.go.
 package mirror

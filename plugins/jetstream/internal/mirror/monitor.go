@@ -9,6 +9,7 @@ import (
 func (w *worker) monitorSession(ctx context.Context, s *session) error {
 	for {
 		w.releasePredecessors(ctx, s)
+		_ = w.saveFirstCopy(ctx) // the next check tries again
 		tick, release := w.env.Clock.After(heartbeatInterval)
 		select {
 		case <-ctx.Done():

@@ -11,9 +11,10 @@ import (
 )
 
 // A source with other filters is a new source. It gets a new consumer, and starts at the upstream's beginning, where
-// messages may wait that only the new filters select. With interest or work queue retention, that needs two more steps:
+// messages may wait that only the new filters select. That needs two more steps:
 //
-//   - The old consumer is all that retains the waiting messages. It is deleted once the new ones exist.
+//   - With interest or work queue retention, the old consumer is all that retains the waiting messages. It is deleted
+//     once the new ones exist.
 //   - The upstream may still have messages that the old source has copied. The new one leaves them out.
 //
 // So each source has a list of its predecessors. The list is stored before the update, as the identity of an additional
@@ -28,7 +29,8 @@ const maxPredecessors = 16
 // maxReleaseDelay is the longest pause between attempts to delete their consumers, which a permission may forbid.
 const maxReleaseDelay = 10 * time.Minute
 
-// predecessor is a former mirror or source of the same upstream.
+// predecessor is a former mirror or source of the same upstream, or the source itself with an upstream that has since
+// been restored or recreated; see restored.go.
 type predecessor struct {
 	// Consumer is the name of its durable consumer, if it may have one. It is empty once that is deleted.
 	Consumer string `json:"consumer,omitempty"`
@@ -74,13 +76,19 @@ type copiedRange struct {
 	LastTime int64    `json:"last_time"`
 	// Exact says that LastTime is the time of a message. Otherwise it is only an upper bound.
 	Exact bool `json:"exact,omitempty"`
+	// FirstTime is the time of the first message that was copied, or 0 if that is unknown.
+	FirstTime int64 `json:"first_time,omitempty"`
 }
 
 // anyIdentity in a copiedRange matches each upstream, which only the sequences and times then tell apart.
 const anyIdentity = "*"
 
-func (r *copiedRange) contains(identity string, name []byte, at position) bool {
-	if r == nil || identity != r.Identity && r.Identity != anyIdentity {
+func (r *copiedRange) contains(s *session, name []byte, at position) bool {
+	if r == nil {
+		return false
+	}
+	isSameUpstream := r.Identity == s.identity || r.Identity == anyIdentity
+	if !isSameUpstream && !r.mayHaveRestored(s, at) {
 		return false
 	}
 	if at.seq < r.First.Seq || at.seq > r.LastSeq {
@@ -92,11 +100,10 @@ func (r *copiedRange) contains(identity string, name []byte, at position) bool {
 	return slices.ContainsFunc(r.Filters, func(filter string) bool { return subject.Matches(filter, name) })
 }
 
-// copiedByPredecessor reports whether the stream has a delivered message from a former source. With limits retention,
-// a new source copies everything again, as in nats-server.
+// copiedByPredecessor reports whether the stream has a delivered message from a former source.
 func (w *worker) copiedByPredecessor(s *session, name []byte, at position) bool {
-	return w.durable.Load() && slices.ContainsFunc(w.knownPredecessors(), func(p predecessor) bool {
-		return p.Copied.contains(s.identity, name, at)
+	return slices.ContainsFunc(w.knownPredecessors(), func(p predecessor) bool {
+		return p.Copied.contains(s, name, at)
 	})
 }
 

@@ -130,6 +130,9 @@ func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata
 		w.reportRewind(s.reached, delivered)
 		w.missed.rewind()
 	}
+	if !w.isMirror && s.reached.seq == 0 {
+		w.noteFirstCopy(s, delivered)
+	}
 	s.reached = s.reached.advance(delivered)
 	if w.batch == nil {
 		w.batch = intake.NewBatch()

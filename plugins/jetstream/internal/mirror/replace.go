@@ -170,10 +170,11 @@ func predecessorsIn(ctx context.Context, group []*worker, successors []successor
 		if isContinued(w, successors) {
 			continue
 		}
-		p := predecessor{}
-		if w.ownsConsumer() {
-			p.Consumer = w.consumerName()
+		if !w.ownsConsumer() { // the filters and the start of its consumer are unknown, and so is what it has copied
+			all = append(all, withoutCopied(w.knownPredecessors())...)
+			continue
 		}
+		p := predecessor{Consumer: w.consumerName()}
 		p.Copied, err = w.copiedRange(ctx)
 		if err != nil {
 			return nil, err
@@ -211,11 +212,8 @@ func (n successor) inherit(left []predecessor, group []*worker) []predecessor {
 	return append(list, withoutCopied(left)...)
 }
 
-// copiedRange returns what a stopped worker has copied, or nil if that is nothing or unknown.
+// copiedRange returns what a worker without a session has copied, or nil if that is nothing or unknown.
 func (w *worker) copiedRange(ctx context.Context) (*copiedRange, error) {
-	if !w.ownsConsumer() { // the filters and the start of its consumer are unknown
-		return nil, nil
-	}
 	stored, err := w.stream.Engine().SourceOffset(ctx, w.offsetName) // waits for the messages in flight
 	if err != nil {
 		return nil, err
@@ -240,5 +238,6 @@ func (w *worker) copiedRange(ctx context.Context) (*copiedRange, error) {
 	for _, f := range w.filters {
 		r.Filters = append(r.Filters, f.source)
 	}
-	return r, nil
+	r.FirstTime, err = w.firstCopyTime(ctx, r.Identity)
+	return r, err
 }

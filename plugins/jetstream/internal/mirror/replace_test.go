@@ -157,13 +157,13 @@ func TestSourceThatStaysMakesItsOwnCopies(t *testing.T) {
 	})
 }
 
-func TestNewSourceOfALimitsStreamCopiesEverythingAgain(t *testing.T) {
+func TestNewSourceOfALimitsStreamCopiesNothingAgain(t *testing.T) {
 	withRig(t, false, func(r *rig) {
 		r.update(sourcing("U.a"))
 		r.deliver("U.a", "U.a:1")
 		r.update(sourcing("U.*"))
 		r.deliver("U.*", "U.a:1", "U.b:2")
-		r.expectStored("1 1 2")
+		r.expectStored("1 2")
 		r.expectConsumers("U.*")
 	})
 }

@@ -2,9 +2,11 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -45,6 +47,7 @@ type session struct {
 	// Set before the deliver subject is subscribed to.
 	consumer string // its name
 	identity string // of the upstream, which changes if that is recreated; empty if it sends none
+	created  int64  // when the upstream got that identity, in Unix ns; 0 if it does not say
 
 	chain    engine.Chain // keeps the engine from storing a message after a rejected one
 	rejected bool         // owned by the goroutine that commits
@@ -186,8 +189,7 @@ func (w *worker) requestConsumer(ctx context.Context, s *session) (*api.Consumer
 	case result.Error != nil:
 		w.durable.Store(wasDurable)
 		if errors.Is(result.Error, api.ErrConsumerStreamIdentityMismatch) {
-			w.progress.reset(position{}, "") // the upstream was recreated, and its sequences start over
-			w.missed.rewind()
+			return nil, cmp.Or(w.startOver(ctx), error(result.Error))
 		}
 		return nil, result.Error
 	case result.ConsumerInfo == nil, result.ConsumerInfo.Config == nil:
@@ -204,6 +206,7 @@ func (w *worker) requestConsumer(ctx context.Context, s *session) (*api.Consumer
 		s.identity = string(identity)
 		w.progress.setIdentity(s.identity)
 	}
+	s.created, _ = strconv.ParseInt(string(header.Get(r.header, wire.HeaderStreamCreated)), 10, 64)
 	return result.ConsumerInfo, nil
 }
 

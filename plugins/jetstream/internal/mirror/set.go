@@ -76,12 +76,12 @@ func (s *Set) Configure(c *api.StreamConfig) error {
 	var offsets []string
 	for _, w := range next {
 		offsets = append(offsets, w.offsetName, w.offsetName+importedSuffix, w.offsetName+predecessorsSuffix,
-			w.offsetName+restoredSuffix)
+			w.offsetName+restoredSuffix, w.offsetName+firstCopySuffix)
 		if w.isMirror {
 			offsets = append(offsets, mirrorOffset)
 		}
 	}
-	s.stream.Engine().KeepSourceOffsets(append(offsets, wire.RosterOffset))
+	s.stream.Engine().KeepSourceOffsets(append(offsets, wire.RosterOffset, wire.SchedulesCheckedOffset))
 	return nil
 }
 

@@ -82,6 +82,8 @@ type worker struct {
 	missed   missedCount
 	scanned  atomic.Pointer[lastCopy] // nil unless findOffset has found the offset
 
+	unsavedFirst atomic.Pointer[engine.SourceOffset] // see noteFirstCopy; nil if nothing is to be stored
+
 	activeAt  atomic.Int64              // last contact with the upstream, Unix ns; 0 if none
 	lag       atomic.Uint64             // messages on the upstream that are not stored yet
 	openErr   atomic.Pointer[api.Error] // why the upstream has no consumer

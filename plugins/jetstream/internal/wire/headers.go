@@ -84,6 +84,8 @@ const (
 	HeaderRequestInfo = "Nats-Request-Info"
 	// HeaderStreamIdentity lets a mirror or source detect that its upstream was deleted and created again.
 	HeaderStreamIdentity = "Nats-Stream-Identity"
+	// HeaderStreamCreated tells a source when its upstream was created or restored, in Unix ns.
+	HeaderStreamCreated = "Trellis-Stream-Created"
 	// HeaderConsumerOwner has the ID of the stream whose mirror or source asks for a consumer.
 	HeaderConsumerOwner = "Trellis-Consumer-Owner"
 	// HeaderOwnerLocal is set beside HeaderConsumerOwner if the mirror or source has no external API prefix.

@@ -21,3 +21,6 @@ func NATSSourceConsumer(stream, account, domain, source string) string {
 // RosterOffset names the source offset that holds the version of a stream's recorded consumers. No stream has a dot in
 // its name.
 const RosterOffset = ".consumers"
+
+// SchedulesCheckedOffset names the source offset that says that a stream holds no copy of a schedule that has ended.
+const SchedulesCheckedOffset = ".schedules"

@@ -134,7 +134,7 @@ func (l *ledger) record(step histories.Step, seen responses, before view) {
 	case histories.EditStream:
 		l.configureStream(a.Configs[len(a.Configs)-1], before)
 		if step.Traffic != nil {
-			l.allowSecondCopies(step.Traffic, before)
+			l.allowRemovedCopies(step.Traffic, before)
 		}
 	case histories.DeleteStream:
 		delete(l.streams, a.Stream)
@@ -171,20 +171,18 @@ func (l *ledger) forgiveRepublished(p *histories.Publish) {
 	}
 }
 
-// allowSecondCopies is for a source that is edited under traffic. It begins again at the start of an upstream with
-// limits retention, so the moment of the edit decides which messages it copies twice. They are still owed once.
-func (l *ledger) allowSecondCopies(traffic *histories.Publish, before view) {
-	if l.streams[traffic.Stream].Retention != api.LimitsRetention {
+// allowRemovedCopies is for a source that is edited under traffic. It begins again at the start of its upstream, whose
+// limits may remove a message that the source has, or has not yet, reached.
+func (l *ledger) allowRemovedCopies(traffic *histories.Publish, before view) {
+	if l.streams[traffic.Stream].Retention != api.LimitsRetention || !l.hasLimits(traffic.Stream) {
 		return
 	}
 	reader := sourceReader(traffic.Stream)
 	for _, m := range traffic.Messages {
 		l.optional[receipt{reader, idOf(m)}] = true
 	}
-	if l.hasLimits(traffic.Stream) { // the traffic may remove them first
-		for _, m := range before.streams[traffic.Stream].messages {
-			l.optional[receipt{reader, m.id()}] = true
-		}
+	for _, m := range before.streams[traffic.Stream].messages {
+		l.optional[receipt{reader, m.id()}] = true
 	}
 }
 

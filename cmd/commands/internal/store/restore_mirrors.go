@@ -16,38 +16,28 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// This file names the streams that source a restored one. They take it for a new stream, as on nats-server.
+// This file names the streams that mirror a restored one. They cannot store a sequence twice.
 
-// noteSourcing adds a warning about the streams of the account that have the restored stream as a source.
-func (r *streamRestore) noteSourcing(configs []api.StreamConfig, err error) {
+// noteMirrors adds a warning about the streams of the account that mirror the restored stream.
+func (r *streamRestore) noteMirrors(configs []api.StreamConfig, err error) {
 	if err != nil {
-		r.notes = append(r.notes, fmt.Sprintf("warning: a stream that sources it copies its messages again, and "+
-			"the streams could not be listed: %v", err))
+		r.notes = append(r.notes, fmt.Sprintf("warning: a mirror of it stops if it has messages after sequence %d, "+
+			"and the streams could not be listed: %v", r.Last, err))
 		return
 	}
 	isRestored := func(source *api.StreamSource) bool { return source.Name == r.Name && source.External == nil }
-	var names, mirrors []string
+	var mirrors []string
 	for _, c := range configs {
-		if slices.ContainsFunc(c.Sources, isRestored) {
-			names = append(names, c.Name)
-		}
 		if c.Mirror != nil && isRestored(c.Mirror) {
 			mirrors = append(mirrors, c.Name)
 		}
 	}
-	slices.Sort(names)
 	slices.Sort(mirrors)
 	if len(mirrors) > 0 {
 		r.notes = append(r.notes, fmt.Sprintf("warning: %s: each mirrors %s, and stops if it has messages after "+
 			"sequence %d. `trellis doctor` then says what to do",
 			printable.List(mirrors), printable.Line(r.Name), r.Last))
 	}
-	if len(names) == 0 {
-		return
-	}
-	r.notes = append(r.notes, fmt.Sprintf("warning: %s: each has %s as a source, and copies its messages again. "+
-		"To avoid that, remove a source before the restore, and add it again with opt_start_seq %d",
-		printable.List(names), printable.Line(r.Name), r.Last+1))
 }
 
 // runningConfigs lists the streams of the connection's account.
