@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -44,7 +45,13 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 	s.account.reindex(s, old)
 	s.recallHeaders(old, c)
 	s.js.releaseExternalConsumers(s.Account, old, c)
-	return s.start()
+	if err := s.start(); err != nil {
+		return err
+	}
+	if c.AllowSchedules && !old.AllowSchedules && !s.migration.closed.Load() { // it may have copied some
+		s.scheduler.Recover(time.Unix(0, s.engine.State().LastTime))
+	}
+	return nil
 }
 
 // commitUpdate stores the configuration c in place of old. The sources and then the consumers prepare for it first. A

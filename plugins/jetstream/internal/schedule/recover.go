@@ -12,12 +12,15 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// recoverPage is how many messages recovery reads at a time.
-const recoverPage = 256
+// Recovery reads messages in pages of this size.
+const (
+	recoverPage      = 256
+	recoverPageBytes = 1 << 20
+)
 
-// Recover activates, in the background, the schedules of a stream that comes from a store or a snapshot. lastWrite is
-// the time of the stream's last message. A schedule that missed repetitions since then fires once. Earlier repetitions
-// were not missed, even if their messages are gone.
+// Recover activates, in the background, the schedules of a stream that comes from a store or a snapshot, or that an
+// update has allowed schedules. lastWrite is the time of the stream's last message. A schedule that missed repetitions
+// since then fires once. Earlier repetitions were not missed, even if their messages are gone.
 func (s *Scheduler) Recover(lastWrite time.Time) {
 	if !s.stream.Config().AllowSchedules {
 		return
@@ -25,11 +28,30 @@ func (s *Scheduler) Recover(lastWrite time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// The caller may hold a lock that Go needs, so a timer makes the call.
-	s.startLocked(&s.recoverTimer, 0, func(ctx context.Context) {
-		for name, r := range s.scan(ctx) {
-			s.add(&Entry{subject: name, seq: r.seq, due: r.pattern.skipUntil(r.due, lastWrite)})
-		}
-	})
+	s.startLocked(&s.recoverTimer, 0, func(ctx context.Context) { s.recover(ctx, lastWrite) })
+}
+
+func (s *Scheduler) recover(ctx context.Context, lastWrite time.Time) {
+	checked, err := s.stream.Engine().SourceOffset(ctx, wire.SchedulesCheckedOffset)
+	mayHaveCopies := err != nil || checked.Seq == 0
+	schedules := s.scan(ctx)
+	var ended map[string]uint64
+	if mayHaveCopies {
+		ended = s.takeEnded(ctx, schedules)
+	}
+	if s.isInterrupted(ctx) {
+		return
+	}
+	for name, r := range schedules {
+		s.add(&Entry{subject: name, seq: r.seq, due: r.pattern.skipUntil(r.due, lastWrite)})
+	}
+	if mayHaveCopies && !s.stream.Config().Sealed {
+		s.removeEnded(ctx, ended)
+	}
+}
+
+func (s *Scheduler) isInterrupted(ctx context.Context) bool {
+	return ctx.Err() != nil || s.closed.Load()
 }
 
 // recovered is a schedule found in the stream.
@@ -57,7 +79,7 @@ func (s *Scheduler) scan(ctx context.Context) map[string]*recovered {
 	found := findings{make(map[string]*recovered), make(map[string]announcement)}
 	var page storage.Frame
 	q := engine.Lookup{Select: engine.LatestOfEach, Seq: 1, Messages: recoverPage}
-	for warned := false; ctx.Err() == nil && !s.closed.Load(); {
+	for warned := false; !s.isInterrupted(ctx); {
 		_, err := s.stream.Engine().Get(ctx, &q, &page)
 		var firsts *engine.GetGroup
 		if err == nil {
