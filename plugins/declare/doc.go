@@ -10,6 +10,8 @@
 // And it names the cluster that has applied it, to which other clusters leave the updates. JetStream keeps these
 // entries, and the declared ones, when a client omits them.
 //
+// A missing stream waits while a server may still bring it, as one does that has run alone until it joins the cluster.
+//
 // Requests go through a service of the broker, because a connection would count against the account's limit.
 //
 // An idle tenant costs nothing once its objects are settled. While the servers disagree, a round examines only the

@@ -117,6 +117,7 @@ func (r *reconciler) reconcile(ctx context.Context, objects []object) {
 }
 
 func (r *reconciler) reconcileObject(ctx context.Context, o *object) {
+	arriving := r.round.service.checkArrivals() // first, since a server may bring the stream right after the request
 	found, err := r.info(ctx, o.declaration)
 	isAbsent := errors.Is(err, api.ErrConsumerNotFound) || o.consumer == "" && errors.Is(err, api.ErrStreamNotFound)
 	isOffline := errors.Is(err, api.ErrStreamOffline) || errors.Is(err, api.ErrStreamOfflineReason)
@@ -125,7 +126,7 @@ func (r *reconciler) reconcileObject(ctx context.Context, o *object) {
 	}
 	switch {
 	case isAbsent:
-		r.createMissing(ctx, o)
+		r.createMissing(ctx, o, arriving)
 	case err != nil:
 		o.fail(unknown, err)
 	default:
@@ -141,7 +142,8 @@ func (r *reconciler) modeFor(o *object) mode {
 	return inspect
 }
 
-func (r *reconciler) createMissing(ctx context.Context, o *object) {
+// createMissing takes the result of checkArrivals in arriving.
+func (r *reconciler) createMissing(ctx context.Context, o *object, arriving error) {
 	mode := r.modeFor(o)
 	isVacant, err := r.isVacant(ctx, o)
 	switch {
@@ -152,6 +154,8 @@ func (r *reconciler) createMissing(ctx context.Context, o *object) {
 		o.existed = false
 	case o.existed && mode < apply:
 		o.set(missing, "it was deleted")
+	case arriving != nil && o.consumer == "" && mode < apply: // an empty stream would take the place of the real one
+		o.set(missing, fmt.Sprintf("it may be on another server: %v. Start that server, or run `apply`", arriving))
 	case mode != inspect:
 		o.existed = false
 		config := o.over(o.defaults)

@@ -34,6 +34,8 @@ type service struct {
 	woken   chan struct{}
 	running sync.WaitGroup
 	purges  *broker.Service // nil unless a template has had declarations; only the life cycle uses it
+	// allArrived is set once the cluster has had the streams of all its servers; see checkArrivals.
+	allArrived atomic.Bool
 
 	mu       sync.Mutex
 	accounts map[string]*account
@@ -193,6 +195,19 @@ func (s *service) beforeLogin(ctx context.Context, name string) {
 		(&round{service: s, mode: login}).run(ctx, []*account{a}, isUntried)
 		s.wake()
 	}
+}
+
+// checkArrivals returns an error while another server may still bring a declared stream into the cluster. Once all have
+// arrived, a route that fails or is added holds nothing up.
+func (s *service) checkArrivals() error {
+	if s.allArrived.Load() || !s.plan.Load().isClustered() {
+		return nil
+	}
+	if err := s.host.CheckArrivals(); err != nil {
+		return err
+	}
+	s.allArrived.Store(true)
+	return nil
 }
 
 // settleAlone gives a single server time to reconcile the named accounts.

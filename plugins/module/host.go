@@ -58,6 +58,9 @@ type Host struct {
 	// cluster, and waits until ctx ends. The result has an entry for each, also if it is offline, in the order of their
 	// names. It is empty without routes. An error means that this server does not know the members, or is none.
 	AskPeers func(ctx context.Context, endpoint string, request any) ([]PeerAnswer, error)
+	// CheckArrivals returns an error while a server may still bring streams into this server's JetStream cluster, as
+	// when a configured route has never answered. Until then, a stream that is not found may exist on that server.
+	CheckArrivals func() error
 
 	// Go runs a goroutine that the shutdown waits for. It must return when Context ends.
 	Go func(func())

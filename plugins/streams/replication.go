@@ -338,3 +338,15 @@ func (s *replicationService) Members() (names []string) {
 	}
 	return names
 }
+
+// CheckArrivals implements wiring.MetaGroup.
+func (s *replicationService) CheckArrivals() error {
+	r := s.Replication()
+	switch {
+	case r != nil:
+		return r.Meta.CheckArrivals()
+	case configured.Replicated(s.Options()):
+		return errors.New("this server has not joined its cluster yet")
+	}
+	return nil
+}

@@ -53,7 +53,7 @@ func (n *Node) newHost(m module.Module) *module.Host {
 			noteResource()
 			n.background.Go(run)
 		},
-		AskPeers: n.askMembers,
+		AskPeers: n.askMembers, CheckArrivals: func() error { return n.metaGroup().CheckArrivals() },
 		Fail:     n.fail,
 		Provided: &n.provided,
 	}
@@ -148,3 +148,4 @@ type noMetaGroup struct{}
 func (noMetaGroup) Extension() leaf.Extension { return leaf.Extension{} }
 func (noMetaGroup) Discover()                 {}
 func (noMetaGroup) Members() []string         { return nil }
+func (noMetaGroup) CheckArrivals() error      { return nil }

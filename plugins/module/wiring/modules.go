@@ -55,6 +55,8 @@ type MetaGroup interface {
 	Discover()
 	// Members returns the JetStream servers of this cluster, including those that are offline.
 	Members() []string
+	// CheckArrivals implements module.Host.CheckArrivals.
+	CheckArrivals() error
 }
 
 // MQTT is what the WebSocket listener and leaf nodes need of that protocol.

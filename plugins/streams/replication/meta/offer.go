@@ -60,3 +60,26 @@ func (s *step) checkOffers() error {
 	return fmt.Errorf("%w: server %q has stopped while bringing its streams into the new cluster: start it again, "+
 		"with an empty directory if its data is lost", ErrNoLeader, s.awaited[0])
 }
+
+// CheckArrivals returns an error while a server may still bring streams that the cluster does not know. That is so if a
+// configured route leads to no server that the cluster has seen, or if a connected one has not offered its streams.
+func (c *Cluster) CheckArrivals() error {
+	topology := c.bootstrap.topology()
+	statuses := c.knownStatuses()
+	unexplained := topology.Unanswered - c.RemovedServers()
+	for _, s := range c.Servers() {
+		isOffline := s.Name != c.name && !slices.Contains(topology.Peers, s.Name)
+		if isOffline && s.Cluster == statuses[c.name].Info.Cluster {
+			unexplained--
+		}
+	}
+	if unexplained > 0 {
+		return fmt.Errorf("%d of this server's routes have not answered yet", unexplained)
+	}
+	for _, name := range append(topology.Peers, c.name) {
+		if s, isKnown := statuses[name]; !isKnown || s.Arriving {
+			return fmt.Errorf("server %q is still joining the cluster", name)
+		}
+	}
+	return nil
+}

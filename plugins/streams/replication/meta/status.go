@@ -26,6 +26,8 @@ type status struct {
 	Topology *Topology `json:"topology,omitempty"`
 	// Offering is set while a founder has streams that it has not offered for adoption yet.
 	Offering bool `json:"offering,omitempty"`
+	// Arriving is like Offering, and is also set by a server that joins an existing cluster.
+	Arriving bool `json:"arriving,omitempty"`
 	// Disconnected lists the accounts whose leaf node remotes the server cannot reach; see [Cluster.Disconnected].
 	Disconnected []string `json:"disconnected,omitempty"`
 
@@ -110,6 +112,7 @@ func (c *Cluster) classifyPeersLocked() {
 	self.Promised = c.identity.Promise.Cluster
 	self.Info.Observer = c.identity.Observer
 	self.Offering = c.offering && (id == ID{} || len(c.identity.Founders) > 0)
+	self.Arriving = c.offering
 	for name, p := range c.peers {
 		member := p.known && id != ID{} && (p.ClusterID == id || p.Promised == id)
 		if member {
