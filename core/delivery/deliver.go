@@ -30,6 +30,7 @@ type deliverer struct {
 	output   output
 	splitter splitter
 	random   randomness
+	writes   recentWrites
 }
 
 // deliver sends m to the destinations of e, and reports whether any accepted it.
@@ -37,6 +38,7 @@ func (dl *deliverer) deliver(e *matchEntry, m *Message) bool {
 	if m.audience == peerproto.StreamOnly {
 		return dl.gate.deliverToStream(e, m)
 	}
+	dl.writes.latest |= e.writesTo
 	// A part may have to follow earlier ones.
 	passesGate := e.needsAdmission() || dl.splitter.current != nil && e.stream != nil
 	if passesGate && m.audience == peerproto.Everyone && !m.phase.isDeferred() {
@@ -69,7 +71,7 @@ func (dl *deliverer) deliver(e *matchEntry, m *Message) bool {
 	case shapeQueue:
 		dl.output.endRun()
 		g := &e.queues[0]
-		d := &g.members[dl.pickMember(g)]
+		d := &g.members[dl.pickMember(g, m)]
 		if d.count == 0 && !dl.output.pin(d.sub) {
 			return dl.deliverEach(e, m).accepted
 		}
@@ -195,7 +197,13 @@ func (dl *deliverer) offerGroup(g *queueGroup, m *Message) offerResult {
 		return dl.rerouter.offerToNextServer(g, m)
 	}
 	var result offerResult
-	start := dl.pickMember(g)
+	start := dl.pickMember(g, m)
+	if start >= g.preferred { // a stream's leader, in another cluster
+		result = dl.offerMember(g, start, m)
+		if result.accepted {
+			return result
+		}
+	}
 	for i := range g.preferred {
 		result = result.merge(dl.offerMember(g, (start+i)%g.preferred, m))
 		if result.accepted {
@@ -296,8 +304,13 @@ func (dl *deliverer) sendTransformed(d *destination, m *Message) bool {
 	return true
 }
 
-// pickMember returns the index of a random preferred member, unless one takes all.
-func (dl *deliverer) pickMember(g *queueGroup) int {
+// pickMember returns the index of a random preferred member, unless one takes all, or m is for a stream's leader.
+func (dl *deliverer) pickMember(g *queueGroup, m *Message) int {
+	if dl.writes.exist() {
+		if i := dl.leaderMember(g, m); i >= 0 {
+			return i
+		}
+	}
 	if g.takesAll != nil && g.takesAll() {
 		return 0
 	}

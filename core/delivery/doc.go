@@ -62,6 +62,7 @@
 //
 //	closed.go, command.go, reader.go                  subjects on which not everybody may publish or receive
 //	audience.go, leaderless.go, stream_*.go           where a stream is, and whether it has a leader
+//	own_writes.go                                     which replica of a stream answers a direct get
 //	leaf.go, leaf_implied.go, gateway*.go, mqtt_*.go  leaf nodes, gateways, and the copies that MQTT stores
 //
 // # The state of a server

@@ -77,6 +77,7 @@ type matchEntry struct {
 	replyPath *destination         // of responses to a requester in another cluster, or nil
 	stream    *leaderqueue.Subject // of the stream in a cluster that captures the subject, or nil; see findStream
 	hold      *activeHold          // that covers the subject, or nil
+	writesTo  streamSet            // the stream in a cluster that captures the subject, also where stream is nil
 
 	plain    []destination
 	frames   []frameGroup // plain, grouped by encoding

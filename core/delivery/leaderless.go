@@ -2,15 +2,17 @@ package delivery
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/trellismq/trellis/core/delivery/leaderqueue"
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// findStream sets e.stream, e.leaderless, e.stopped and e.separable, given the plain subscriptions that match. A stream
-// that has a leader matters only to sources whose earlier messages may be in its queue.
+// findStream sets e.stream, e.writesTo, e.leaderless, e.stopped and e.separable, given the plain subscriptions that
+// match. A stream that has a leader is e.stream only for sources whose earlier messages may be in its queue.
 func (eb *entryBuilder) findStream(e *matchEntry, a *Account, matches []*Subscription) {
 	e.stream = nil
+	e.writesTo = 0
 	e.leaderless = false
 	e.stopped = false
 	e.separable = false
@@ -25,6 +27,10 @@ func (eb *entryBuilder) findStream(e *matchEntry, a *Account, matches []*Subscri
 		if e.hasPeers { // otherwise the stream's location does not matter
 			stream = e.capturingStream(a)
 		}
+		e.writesTo = streamSetOf(stream)
+		if !e.hasPeers && slices.ContainsFunc(matches, (*Subscription).takesBundles) { // a mirror may be beside it
+			e.writesTo = streamSetOf(e.capturingStream(a))
+		}
 		e.markStreamDestinations(stream, matches)
 		return
 	}
@@ -32,6 +38,7 @@ func (eb *entryBuilder) findStream(e *matchEntry, a *Account, matches []*Subscri
 	if stream == nil {
 		return
 	}
+	e.writesTo = streamSetOf(stream)
 	hasLeader := e.markStreamDestinations(stream, matches)
 	switch {
 	case !hasLeader || e.forwarded(eb.from):

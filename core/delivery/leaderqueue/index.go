@@ -16,6 +16,7 @@ type Index struct {
 	mu        sync.RWMutex // guards the fields below
 	bySubject subjectindex.Index[*Subject]
 	byID      map[string][]*Subject
+	byName    map[string][]*Subject // of the latest stream with each name
 }
 
 var lastNumber atomic.Uint64
@@ -60,10 +61,31 @@ func (x *Index) set(t *Table, c Stream) (changed []string) {
 	if len(next) == 0 {
 		delete(x.byID, c.ID)
 	}
+	x.setName(c.Name, queue, next)
 	if len(old) > 0 { // their messages are to be dropped
 		queue.wake()
 	}
 	return changed
+}
+
+// setName records the subjects of the stream with a queue under its name.
+func (x *Index) setName(name string, queue *Queue, subjects []*Subject) {
+	switch known := x.byName[name]; {
+	case len(subjects) > 0:
+		x.byName[name] = subjects
+	case len(known) > 0 && known[0].Queue == queue: // otherwise a new stream has taken the name
+		delete(x.byName, name)
+	}
+}
+
+// SubjectsOf returns the subjects of the stream with a name. The caller must not modify them. x may be nil.
+func (x *Index) SubjectsOf(name string) []*Subject {
+	if x == nil {
+		return nil
+	}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.byName[name]
 }
 
 // Find returns the stream subject that overlaps name, or nil. The subjects of an account's streams are disjoint.

@@ -77,7 +77,7 @@ func (t *Table) Set(c Stream) (changed []string) {
 	defer t.mu.Unlock()
 	index := t.byAccount[c.Account]
 	if index == nil {
-		index = &Index{byID: make(map[string][]*Subject)}
+		index = &Index{byID: make(map[string][]*Subject), byName: make(map[string][]*Subject)}
 		t.byAccount[c.Account] = index
 	}
 	changed = index.set(t, c)

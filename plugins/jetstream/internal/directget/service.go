@@ -87,7 +87,7 @@ func start(s *Service, name string) (*Service, error) {
 	}
 	service := contract.ServiceOf(s.service)
 	service.SendForOthers()
-	if s.replica.Leads != nil && name == e.Name { // a mirror lags behind its upstream
+	if name == e.Name { // a mirror lags behind its upstream, and delivery tells the two apart by this call
 		service.TakeAllWhile(s.takesAll)
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
