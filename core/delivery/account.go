@@ -41,6 +41,7 @@ type Account struct {
 	backlog       atomic.Pointer[backlog.Queue]     // nil until a message waits for a tenant's transforms
 	paused        pause.Table                       // the requests of other servers
 	streams       atomic.Pointer[leaderqueue.Index] // nil unless the account has streams in a cluster
+	leafStreams   leafStreams
 	cachedMatches atomic.Int64
 	fanout        fanoutStats
 	peerTraffic   [NumKinds]struct{ sent, received outbox.Counter }

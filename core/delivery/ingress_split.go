@@ -66,7 +66,11 @@ func (q *ingressQueue) deliverParts(result *publishResult) {
 			continue
 		}
 		stream := p.acknowledgingStream(part)
-		if stream != "" && !e.mayReachStream() {
+		isAway := stream != "" && !e.mayReachStream()
+		if stream == "" && len(part.Reply) > 0 && !p.source.from.isMQTT() {
+			isAway = p.source.matcher.missesStream(e, result.splitBy.Name)
+		}
+		if isAway {
 			result.undelivered = true // clients repeat a publish without responders
 			return
 		}
@@ -79,6 +83,7 @@ func (q *ingressQueue) deliverParts(result *publishResult) {
 	}
 	p.source.deliverer.splitter.deliverSplit(func() {
 		p.source.deliverer.splitter.current.streams = len(streams)
+		p.source.deliverer.splitter.current.splitBy = result.splitBy
 		q.answerPartialDrop(result)
 		for i := range q.parts {
 			p.deliverTransformed(p.finalEntry(q.parts[i].Subject), &q.parts[i], result)

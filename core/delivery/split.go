@@ -41,6 +41,7 @@ type splitMessage struct {
 	diverges bool             // the parts have several subjects, so a holder may have only some
 	dropped  *droppedParts    // nil unless publish transforms have dropped parts that affect the response
 	admitted []*admittedParts // by stream
+	splitBy  *pipeline.Stage  // nil unless a publish transform of this server has split it
 }
 
 // partHolder is a stream that gets parts of a message, or another server that may have one.
@@ -52,6 +53,8 @@ type partHolder struct {
 
 	bundle split.Bundle // for a stream
 	mark   split.Mark   // of the last frame, for a server
+
+	patterns []string // for a leaf node connection: its interest in the parts that have a reply subject
 }
 
 // TakeBundles makes a service get split messages as a [split.Bundle] with bundleTag, on its subscriptions that have

@@ -14,6 +14,7 @@ type ackCollector struct {
 	peer       *Target    // that waits for the outcome; nil if the response is for the publisher
 	upstream   ackAddress // where it waits
 	tally      *split.Tally
+	splitBy    string // the name of the publish transform, if this server has split the message
 }
 
 type ackAddress struct {
@@ -30,6 +31,9 @@ func (sp *splitter) newAckCollector(sm *splitMessage, outcomeTo []byte) *ackColl
 		return nil
 	}
 	c := &ackCollector{dispatcher: sp.from.dispatcher, tally: split.NewTally(sm.streams)}
+	if sm.splitBy != nil {
+		c.splitBy = sm.splitBy.Name
+	}
 	if sm.weighsDrops() {
 		c.tally.Dropped(ackAddress{sp.from.account, sm.dropped.reply}, sm.dropped.answer)
 	}
@@ -55,11 +59,15 @@ func (c *ackCollector) expect(h *partHolder) []byte {
 		dispatcher: c.dispatcher, exporter: to.account, export: &collectedExport,
 		requester: to.account, reply: to.subject,
 	}
-	fromPeer := h.to.sub.target.peer != nil
+	holder, patterns := h.to.sub.target, h.patterns
+	fromPeer := holder.peer != nil
 	r.collect = func(out *output, m *Message) {
 		first := r.release()
 		if first {
 			streams := outcome.Read(m.Header(), m.Body(), fromPeer)
+			if streams > 0 && c.splitBy != "" && len(patterns) > 0 {
+				to.account.leafStreams.note(c.splitBy, patterns, holder)
+			}
 			c.take(out, outcome, streams)
 		}
 	}

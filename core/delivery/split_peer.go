@@ -18,6 +18,10 @@ var lastSplitID atomic.Uint64
 func (sp *splitter) markedFor(d *destination, m *Message) *destination {
 	h := sp.current.holderOf(d, m)
 	h.mark.Parts++
+	mayBeStream := d.sub.target.leafLink() != nil && d.sub.queue == "" && len(m.Reply) > 0
+	if mayBeStream && !slices.Contains(h.patterns, d.sub.subject) {
+		h.patterns = append(h.patterns, d.sub.subject)
+	}
 	return d.withQueues(split.Mark{ID: h.mark.ID}.Append(bytes.Clone(d.queueList())))
 }
 
