@@ -2,7 +2,6 @@ package httpapi_test
 
 import (
 	"fmt"
-	"net/url"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -37,56 +36,6 @@ func TestIdempotencyKeyBelongsToItsUser(t *testing.T) {
 	}
 	s.do("app", "POST /v1/store/orders.new", "", "Nats-Header-Nats-Msg-Id", "shared").expect(200, `"seq":7}`)
 	s.do("ann", "POST /v1/store/orders.new", "", "Nats-Header-Nats-Msg-Id", "shared").expect(200, `"duplicate":true`)
-}
-
-func TestReaderThatResumesInARecreatedStreamGetsAGap(t *testing.T) {
-	t.Parallel()
-	for _, user := range []string{"app", "puller"} {
-		for name, query := range map[string]string{"message": "", "position": "?after=now", "gap": "?after=1"} {
-			t.Run(user+" after a "+name, func(t *testing.T) {
-				t.Parallel()
-				s := start(t, app(puller))
-				js, stream := s.createStream(jetstream.StreamConfig{})
-				s.store(js, "orders.a", "old", "old", "old")
-				oldest := map[string]uint64{"message": 3, "position": 3, "gap": 4}[name] // each event's ID is 3
-				s.check(stream.Purge(t.Context(), jetstream.WithPurgeSequence(oldest)))
-				id := s.events(user, ordersPath+query).next().id
-				s.store(js, "orders.a", "4")
-				s.events(user, ordersPath, "Last-Event-ID", id).expect("4", "4")
-
-				s.check(js.DeleteStream(t.Context(), "ORDERS"))
-				s.createStream(jetstream.StreamConfig{})
-				s.store(js, "orders.a", numbers(1, 5)...)
-				for _, reader := range []*events{
-					s.events(user, ordersPath, "Last-Event-ID", id),
-					s.events(user, ordersPath+"?after="+url.QueryEscape(id)),
-				} {
-					reader.expectGap(3, 1)
-					first := reader.expect("1", "1")
-					s.events(user, ordersPath, "Last-Event-ID", first.id).expect("2", "2")
-				}
-			})
-		}
-	}
-}
-
-// A mirror keeps the sequences and the times of messages that are older than itself, as a restored stream does.
-func TestReaderResumesInACopyOfItsStreamWithoutAGap(t *testing.T) {
-	t.Parallel()
-	s := start(t, app(puller))
-	js, _ := s.createStream(jetstream.StreamConfig{})
-	s.store(js, "orders.a", numbers(1, 2)...)
-	id := s.events("app", ordersPath).expect("1", "1").id
-	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{
-		Name: "COPY", Mirror: &jetstream.StreamSource{Name: "ORDERS"},
-	})
-	s.check(err)
-	all := s.events("app", "/v1/streams/COPY/events")
-	all.expect("1", "1")
-	all.expect("2", "2")
-	for _, user := range []string{"app", "puller"} {
-		s.events(user, "/v1/streams/COPY/events", "Last-Event-ID", id).expect("2", "2")
-	}
 }
 
 func TestPromotedMirrorOfABucketTakesItsOwnWrites(t *testing.T) {

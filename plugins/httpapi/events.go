@@ -113,18 +113,18 @@ func (s *eventStream) flush() {
 	}
 }
 
-// send writes an event. An empty id is left out.
-func (s *eventStream) send(id string, e event) {
+// send writes an event. An id of 0 is left out.
+func (s *eventStream) send(id uint64, e event) {
 	var text []byte
-	if id != "" {
-		text = fmt.Appendf(text, "id: %s\n", id)
+	if id != 0 {
+		text = fmt.Appendf(text, "id: %d\n", id)
 	}
 	s.write(fmt.Appendf(text, "data: %s\n", encode(e)))
 }
 
 // sendNamed writes an event that is no message.
-func (s *eventStream) sendNamed(name, id string, data any) {
-	s.write(fmt.Appendf(nil, "event: %s\nid: %s\ndata: %s\n", name, id, encode(data)))
+func (s *eventStream) sendNamed(name string, id uint64, data any) {
+	s.write(fmt.Appendf(nil, "event: %s\nid: %d\ndata: %s\n", name, id, encode(data)))
 }
 
 // next returns the next message of a feed. It waits for at most timeout, unless that is 0.
@@ -188,6 +188,6 @@ func subscribe(c *call, user *client) error {
 		e := eventOf(m)
 		e.Reply = m.Reply
 		c.responders.note(user, m.Reply)
-		events.send("", e)
+		events.send(0, e)
 	}
 }

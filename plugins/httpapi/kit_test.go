@@ -245,12 +245,6 @@ type event struct {
 	Detail                         string
 }
 
-// idSequence returns the sequence in the event's ID.
-func (ev event) idSequence() string {
-	sequence, _, _ := strings.Cut(ev.id, "-")
-	return sequence
-}
-
 func (s *site) events(user, path string, header ...string) *events {
 	s.t.Helper()
 	r, err := s.http.Do(s.newRequest(user, "GET "+path, "", header...))
@@ -290,7 +284,7 @@ func (e *events) next() (ev event) {
 func (e *events) expect(id, data string) event {
 	e.t.Helper()
 	ev := e.next()
-	if ev.idSequence() != id || ev.Data != data || ev.name != "" {
+	if ev.id != id || ev.Data != data || ev.name != "" {
 		e.t.Fatalf("got the event %.300v, want the ID %q and %.100q", fmt.Sprintf("%+v", ev), id, data)
 	}
 	return ev

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"net/http"
 	"strconv"
-	"strings"
-	"time"
 )
 
 // lastEventIDParameter is how polyfills of EventSource resume, since the header would need a preflight request.
@@ -25,18 +23,10 @@ type position struct {
 	anchor anchor
 	// after is the sequence of the latest complete message, or of the one before the reader's start.
 	after uint64
-	// reachedAt is a time at which the stream had stored all messages up to after. So a stream that has stored one of
-	// those sequences later is another one. It is zero if the caller has given only a sequence.
-	reachedAt time.Time
 	// scanned is a sequence up to which the consumer has reported that nothing is left for the reader.
 	scanned uint64
 	// pending is how many messages the consumer had left when it last said so.
 	pending uint64
-}
-
-// eventID returns the ID of an event after which a reader has a position: a sequence and its reachedAt.
-func eventID(sequence uint64, reachedAt time.Time) string {
-	return strconv.FormatUint(sequence, 10) + "-" + strconv.FormatInt(max(reachedAt.UnixNano(), 0), 10)
 }
 
 // positionEvent is the data of the event that tells a reader where "now" is.
@@ -44,8 +34,7 @@ type positionEvent struct {
 	After uint64 `json:"after"`
 }
 
-// gapEvent says that the stream lacks the messages between two sequences. If Next is not above After, the stream has
-// been created anew.
+// gapEvent says that the stream no longer has the messages between two sequences.
 type gapEvent struct {
 	After uint64 `json:"after"`
 	Next  uint64 `json:"next"`
@@ -65,20 +54,12 @@ func parsePosition(lastEventID, after string) (position, error) {
 	case lastEventID == "" && after == "now":
 		return position{anchor: atEnd}, nil
 	}
-	sequenceText, timeText, hasTime := strings.Cut(text, "-")
-	sequence, err := strconv.ParseUint(sequenceText, 10, 63)
-	p := position{after: sequence}
-	if err == nil && hasTime {
-		var nanoseconds uint64
-		nanoseconds, err = strconv.ParseUint(timeText, 10, 63)
-		p.reachedAt = time.Unix(0, int64(nanoseconds))
-	}
+	sequence, err := strconv.ParseUint(text, 10, 63)
 	if err != nil {
 		return position{}, failure(http.StatusBadRequest,
-			`Last-Event-ID and lastEventId take an event's ID or a sequence, and after also takes "now"; got %.100q`,
-			text)
+			`Last-Event-ID and lastEventId take a sequence, and after takes a sequence or "now"; got %.100q`, text)
 	}
-	return p, nil
+	return position{after: sequence}, nil
 }
 
 // skipsTo reports whether going on at a sequence passes others that the reader knows nothing about.

@@ -80,12 +80,8 @@ func checkPosition(t rapid.TB, text string) {
 		}
 	case err == nil:
 		digits := strings.TrimLeft(strconv.FormatUint(p.after, 10), "0")
-		sequence, _, hasTime := strings.Cut(text, "-")
-		if p.anchor != atSequence || digits != strings.TrimLeft(sequence, "0") || hasTime == p.reachedAt.IsZero() {
+		if p.anchor != atSequence || digits != strings.TrimLeft(text, "0") {
 			t.Errorf("%q is %+v", text, p)
-		}
-		if again, err := parsePosition(eventID(p.after, p.reachedAt), ""); hasTime && (err != nil || again != p) {
-			t.Errorf("%q comes back as %+v, %v", text, again, err)
 		}
 	case !hasStatus(err, 400):
 		t.Errorf("%q gives %v", text, err)

@@ -43,15 +43,14 @@ func numbers(first, last int) (payloads []string) {
 
 func (e *events) expectPosition(after uint64) {
 	e.t.Helper()
-	if ev := e.next(); ev.name != "position" || ev.After != after || ev.idSequence() != fmt.Sprint(after) {
+	if ev := e.next(); ev.name != "position" || ev.After != after || ev.id != fmt.Sprint(after) {
 		e.t.Fatalf("got %+v, want the position %d", ev, after)
 	}
 }
 
 func (e *events) expectGap(after, next uint64) {
 	e.t.Helper()
-	ev := e.next()
-	if ev.name != "gap" || ev.After != after || ev.Next != next || ev.idSequence() != fmt.Sprint(next-1) {
+	if ev := e.next(); ev.name != "gap" || ev.After != after || ev.Next != next || ev.id != fmt.Sprint(next-1) {
 		e.t.Fatalf("got %+v, want a gap between %d and %d", ev, after, next)
 	}
 }

@@ -115,37 +115,7 @@ func (r *streamReader) open(ctx context.Context) error {
 	if err := r.checkStream(ctx); err != nil {
 		return err
 	}
-	if err := r.createAtPosition(ctx); err != nil {
-		return err
-	}
-	r.delivered = 0
-	r.split = 0
-	f, err := r.client.openFeed(ctx, r.client.newInboxPattern(), "")
-	if err != nil {
-		return err
-	}
-	r.feed = f
-	return r.pull(ctx, pullMessages, pullBytes)
-}
-
-// createAtPosition creates the consumer. If the stream may have been replaced, the consumer starts at the time of the
-// position, where announceStart finds out.
-func (r *streamReader) createAtPosition(ctx context.Context) error {
-	if !r.mayBeInAnotherStream() {
-		return r.createConsumer(ctx, r.consumerConfig())
-	}
-	byTime := r.consumerConfig()
-	byTime.DeliverPolicy = nats.DeliverByStartTimePolicy
-	byTime.OptStartSeq = 0
-	byTime.OptStartTime = new(r.reachedAt.Add(time.Nanosecond).UTC())
-	if err := r.createConsumer(ctx, byTime); err != nil || r.consumer.Delivered.Stream <= r.after {
-		return err
-	}
-	r.close() // it would skip the later messages that are not younger than the position
-	return r.createConsumer(ctx, r.consumerConfig())
-}
-
-func (r *streamReader) createConsumer(ctx context.Context, config nats.ConsumerConfig) error {
+	config := r.consumerConfig()
 	body := map[string]any{"stream_name": r.stream, "config": &config}
 	created := new(nats.ConsumerInfo)
 	err := r.client.callAPI(ctx, r.createOperation(config.Name), body, created)
@@ -157,7 +127,14 @@ func (r *streamReader) createConsumer(ctx context.Context, config nats.ConsumerC
 		return err
 	}
 	r.consumer = created
-	return nil
+	r.delivered = 0
+	r.split = 0
+	f, err := r.client.openFeed(ctx, r.client.newInboxPattern(), "")
+	if err != nil {
+		return err
+	}
+	r.feed = f
+	return r.pull(ctx, pullMessages, pullBytes)
 }
 
 func (r *streamReader) consumerConfig() nats.ConsumerConfig {
@@ -321,7 +298,6 @@ func (r *streamReader) handle(events *eventStream, m *nats.Msg) error {
 	}
 	r.anchor = atSequence
 	r.after = meta.Sequence.Stream
-	r.reachedAt = meta.Timestamp
 	r.misses = 0
 	r.split = 0
 	r.received++
@@ -339,9 +315,9 @@ func sendParts(events *eventStream, parts []*nats.Msg, meta *nats.MsgMetadata, c
 		e.Sequence = meta.Sequence.Stream
 		e.Time = meta.Timestamp.UTC()
 		if continued || i < len(parts)-1 {
-			events.send("", e)
+			events.send(0, e)
 		} else {
-			events.send(eventID(e.Sequence, e.Time), e)
+			events.send(e.Sequence, e)
 		}
 	}
 }

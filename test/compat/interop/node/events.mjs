@@ -23,10 +23,7 @@ async function order(command) {
 function listen(url) {
   const seen = { events: [], errors: 0 };
   const source = new EventSource(url);
-  source.addEventListener("message", (event) => {
-    const [sequence] = event.lastEventId.split("-");
-    seen.events.push([sequence, JSON.parse(event.data).data]);
-  });
+  source.addEventListener("message", (event) => seen.events.push([event.lastEventId, JSON.parse(event.data).data]));
   source.addEventListener("error", () => seen.errors++);
   Object.assign(globalThis, { seen, source });
 }
