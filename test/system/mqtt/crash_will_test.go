@@ -3,6 +3,7 @@
 package mqtt
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,23 @@ func expectStatus(t *testing.T, addr, id, status string) {
 	c.Receive("status/"+id, status)
 }
 
+func startThreeServers(t *testing.T) (c *testcluster.Cluster, addrs []string) {
+	var routes []string
+	c = testcluster.Start(t, testcluster.Options{})
+	for range 3 {
+		routes = append(routes, c.Reserve().RouteURL())
+	}
+	for _, s := range c.Servers {
+		config, addr := mqttConfig(t, "", "")
+		addrs = append(addrs, addr)
+		s.Settings = testcluster.Settings{Config: config, Routes: routes}
+		s.Start()
+	}
+	c.AwaitMesh()
+	openWhenReady(t, func() string { return addrs[0] }, 4, Connect{}) // the others have no MQTT client
+	return c, addrs
+}
+
 func TestCrashedServerPublishesWillsWhenItReturns(t *testing.T) {
 	t.Parallel()
 	config, _ := mqttConfig(t, "", "")
@@ -57,19 +75,7 @@ func TestCrashedServerPublishesWillsWhenItReturns(t *testing.T) {
 
 func TestClusterPublishesTheWillsOfAServerThatItHasGivenUp(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		var addrs, routes []string
-		c := testcluster.Start(t, testcluster.Options{})
-		for range 3 {
-			routes = append(routes, c.Reserve().RouteURL())
-		}
-		for _, s := range c.Servers {
-			config, addr := mqttConfig(t, "", "")
-			addrs = append(addrs, addr)
-			s.Settings = testcluster.Settings{Config: config, Routes: routes}
-			s.Start()
-		}
-		c.AwaitMesh()
-		openWhenReady(t, func() string { return addrs[0] }, 4, Connect{}) // the others have no MQTT client
+		c, addrs := startThreeServers(t)
 		sub := subscribe(t, c.Servers[1].Connect(), "status.>")
 		openWithStatus(t, addrs[0], Connect{ID: "lost"})
 		equal(t, "wills of a running server", willsWithin(sub, 3*time.Minute), "")
@@ -78,5 +84,138 @@ func TestClusterPublishesTheWillsOfAServerThatItHasGivenUp(t *testing.T) {
 		c.Servers[0].Start()
 		equal(t, "wills after its return", willsWithin(sub, 2*time.Minute), "")
 		expectStatus(t, addrs[2], "lost", "offline")
+	})
+}
+
+// openWithoutID is openWithStatus for a device that gets a new client ID with each connection.
+func openWithoutID(t *testing.T, addr, name string) {
+	topic := "status/" + name
+	will := &Packet{Topic: topic, Payload: "offline", QoS: 1, Retain: true}
+	c, _ := openWhenReady(t, func() string { return addr }, 4, Connect{Will: will})
+	c.Publish(Packet{Topic: topic, Payload: "online", QoS: 1, Retain: true})
+}
+
+func TestLateWillYieldsToALaterRetainedMessage(t *testing.T) {
+	t.Parallel()
+	config, _ := mqttConfig(t, "", "")
+	s := server.Start(t, server.Options{Config: config})
+	openWithoutID(t, Addr(s), "back")
+	openWithoutID(t, Addr(s), "lost")
+	s.Kill()
+	s = server.Start(t, server.Options{Config: config})
+	nc := natsgo.Connect(t, s.URL(""))
+	sub := subscribe(t, nc, "status.lost")
+	openWithoutID(t, Addr(s), "back")
+	equal(t, "will", string(nextMessage(t, sub).Data), "offline")
+	awaitSessions(t, nc, 1)
+	expectStatus(t, Addr(s), "back", "online")
+	expectStatus(t, Addr(s), "lost", "offline")
+}
+
+// awaitSessions waits until the sessions that have ended are removed, which follows their wills.
+func awaitSessions(t *testing.T, nc *nats.Conn, remaining uint64) {
+	t.Helper()
+	js, err := nc.JetStream()
+	must(t, err)
+	eventually(t, "the removal of the ended sessions", func() bool {
+		info, err := js.StreamInfo("$MQTT_sess")
+		return err == nil && info.State.Msgs == remaining
+	})
+}
+
+func TestLateWillInAClusterYieldsToALaterRetainedMessage(t *testing.T) {
+	for name, next := range map[string]int{"on the restarted server": 0, "on another server": 2} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				c, addrs := startThreeServers(t)
+				sub := subscribe(t, c.Servers[1].Connect(), "status.>")
+				openWithoutID(t, addrs[0], "back")
+				openWithoutID(t, addrs[0], "lost")
+				equal(t, "wills of a running server", willsWithin(sub, 2*time.Minute), "")
+				c.Servers[0].Kill()
+				c.Servers[0].Start()
+				openWithoutID(t, addrs[next], "back")
+				equal(t, "wills", willsWithin(sub, 3*time.Minute), "status.lost")
+				expectStatus(t, addrs[1], "back", "online")
+				expectStatus(t, addrs[1], "lost", "offline")
+			})
+		})
+	}
+}
+
+func TestCrashRightAfterADisconnectPublishesNoWill(t *testing.T) {
+	t.Parallel()
+	config, _ := mqttConfig(t, "", "")
+	s := server.Start(t, server.Options{Config: config})
+	var devices []*Client
+	for i := range 200 {
+		devices = append(devices, openWithStatus(t, Addr(s), Connect{ID: strconv.Itoa(i)}))
+	}
+	for _, d := range devices {
+		d.Send(Packet{Type: DISCONNECT})
+	}
+	for _, d := range devices {
+		d.ExpectClosed()
+	}
+	s.Kill()
+	s = server.Start(t, server.Options{Config: config})
+	awaitSessions(t, natsgo.Connect(t, s.URL("")), 0)
+	for i := range devices {
+		expectStatus(t, Addr(s), strconv.Itoa(i), "online")
+	}
+}
+
+func TestDisconnectWithoutAQuorumDiscardsTheWill(t *testing.T) {
+	for name, restart := range map[string]func(first *testcluster.Server, startOthers func()){
+		"all start together": func(first *testcluster.Server, startOthers func()) {
+			first.Stop()
+			first.Start()
+			startOthers()
+		},
+		"its server starts last": func(first *testcluster.Server, startOthers func()) {
+			first.Stop()
+			startOthers()
+			time.Sleep(3 * time.Minute)
+			first.Start()
+		},
+		"its server stops once the others are back": func(first *testcluster.Server, startOthers func()) {
+			time.Sleep(10 * time.Second)
+			startOthers()
+			time.Sleep(15 * time.Second)
+			first.Stop()
+			time.Sleep(3 * time.Minute)
+			first.Start()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				c, addrs := startThreeServers(t)
+				clean := openWithStatus(t, addrs[0], Connect{ID: "clean"})
+				lasting := openWithStatus(t, addrs[0], persistent("lasting"))
+				c.Servers[2].Stop()
+				c.Servers[1].Stop()
+				clean.Disconnect()
+				lasting.Disconnect()
+				restart(c.Servers[0], func() {
+					c.Servers[1].Start()
+					c.Servers[2].Start()
+				})
+				time.Sleep(3 * time.Minute)
+				expectStatus(t, addrs[0], "clean", "online")
+				expectStatus(t, addrs[0], "lasting", "online")
+			})
+		})
+	}
+}
+
+func TestLateWillReplacesTheStatusFromRightBeforeTheCrash(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, addrs := startThreeServers(t)
+		sub := subscribe(t, c.Servers[1].Connect(), "status.>")
+		openWithoutID(t, addrs[0], "lost")
+		c.Servers[0].Kill()
+		c.Servers[0].Start()
+		equal(t, "wills", willsWithin(sub, 3*time.Minute), "status.lost")
+		expectStatus(t, addrs[1], "lost", "offline")
 	})
 }

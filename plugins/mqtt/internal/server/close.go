@@ -64,7 +64,22 @@ func (c *codec) disconnect(body []byte) netio.Status {
 	if p.SessionExpiry != nil {
 		d.Expiry = new(c.server.settings.limitExpiry(*p.SessionExpiry))
 	}
+	if d.DiscardWill && c.session.HasWill() {
+		return c.leave(d)
+	}
 	return c.endInOrder(ending{Disconnection: d}, session.ClientClosed)
+}
+
+// leave is endInOrder for a DISCONNECT that discards a will. The close tells the client that a crash cannot bring the
+// will back, so it waits for the store. Decode has drained the earlier packets.
+func (c *codec) leave(d state.Disconnection) netio.Status {
+	c.flushSession()
+	c.conn.Flush()
+	awaitWithdrawal := c.session.Leave(d)
+	return c.conn.Offload(func() {
+		awaitWithdrawal()
+		c.conn.Close(session.ClientClosed)
+	})
 }
 
 // Disconnect implements [state.Client].

@@ -144,9 +144,13 @@ func (s *Session) bind(req *ConnectRequest, will *storedWill) (previous *record,
 
 // Close ends the connection's use of the session, and stores its state in the background. Any goroutine may call it.
 // Only the first call counts.
-func (s *Session) Close(d Disconnection) {
+func (s *Session) Close(d Disconnection) { s.closeAfter(func() {}, d) }
+
+// closeAfter is Close with a first step, which runs in the background and holds s.changing. It reports false, and
+// leaves the step out, if the session is closed already.
+func (s *Session) closeAfter(first func(), d Disconnection) bool {
 	if s.closed.Swap(true) {
-		return
+		return false
 	}
 	a := s.account
 	if d.DiscardWill && !s.evicted.Load() {
@@ -157,6 +161,7 @@ func (s *Session) Close(d Disconnection) {
 	go func() {
 		s.changing.acquire()
 		defer s.changing.release()
+		first()
 		s.conn.ReportDeferred(s.hasMoved)
 		s.awaitEvents()
 		if s.seq.Load() != 0 {
@@ -169,6 +174,7 @@ func (s *Session) Close(d Disconnection) {
 		a.mu.Unlock()
 		close(s.finished)
 	}()
+	return true
 }
 
 // finish stops the deliveries, publishes or stores the will, and stores or deletes the session.
@@ -181,6 +187,9 @@ func (s *Session) finish(d Disconnection) error {
 		out.stopListening()
 	}
 	s.in.awaitRetry()
+	if d.DiscardWill {
+		s.withdrawWillAfterOutage()
+	}
 	s.mu.Lock()
 	s.awaitLocked(func() bool { return false })
 	s.in.endLocked()
@@ -218,7 +227,7 @@ func (s *Session) finish(d Disconnection) error {
 		will = nil
 	}
 	if next.Clean && next.OpenWill == nil {
-		s.withdrawWill()
+		_ = s.withdrawWill() // after a failure, the will goes with the record
 		return s.remove(next, held)
 	}
 	if will != nil {
@@ -253,20 +262,6 @@ func (s *Session) publishWillInTurn(will *storedWill) (isRepeating bool) {
 		publish()
 	}
 	return isRepeating
-}
-
-// withdrawWill takes a will that is published or discarded out of the record of a session that is to be removed. The
-// removal may wait until after a restart. The caller holds s.changing.
-func (s *Session) withdrawWill() {
-	if s.record.OpenWill == nil {
-		return
-	}
-	next := s.record.clone()
-	next.OpenWill = nil
-	seq, err := s.account.storeRecord(next, s.seq.Load())
-	if err == nil { // otherwise the will goes with the record
-		s.seq.Store(seq)
-	}
 }
 
 // remove deletes a session that has ended with its connection. The record goes last, because it alone says what else is

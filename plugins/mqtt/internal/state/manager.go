@@ -36,6 +36,7 @@ type Manager struct {
 	config   Config
 	node     string // hash of the server name
 	process  string // see owner
+	started  time.Time
 	core     contract.Core
 	wheel    *clock.Wheel
 	time     *timebase.Clock
@@ -63,6 +64,7 @@ func New(config Config, settings Settings) *Manager {
 	m := &Manager{
 		config: config, node: Hash(config.ServerName), core: contract.Of(config.Broker),
 		wheel: clock.NewWheel(config.Clock), time: timebase.Of(config.Clock), process: rand.Text()[:12],
+		started: config.Clock.Now(),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.serving, m.stopServing = context.WithCancel(m.ctx)

@@ -7,7 +7,8 @@ import (
 
 // A record has an owner while a process has work left for it: a connection, or a will that is not completely stored.
 // The record then has that will too. If the owner is gone, a sweeper takes the record over, ends the connection in it,
-// and publishes the will. A client that connects earlier replaces the record, and with it the will.
+// and publishes the will. A client that connects earlier replaces the record, and with it the will. See also
+// will_late.go.
 
 const (
 	// returnDelay is how long a restarted server waits for clients and subscribers until it publishes wills.
@@ -48,6 +49,7 @@ type ownerWatch struct {
 
 	mu     sync.Mutex
 	others map[owner]*watchedOwner
+	seen   map[string]time.Time // by process: the wall time at which it was last seen running
 }
 
 type watchedOwner struct {
@@ -81,6 +83,7 @@ func (w *ownerWatch) checkLocked(o owner) ownership {
 	now := a.manager.now()
 	switch {
 	case a.manager.config.Broker.Listens(a.name, releasePrefix+watched.server, o.Queue):
+		put(&w.seen, o.Process, a.manager.time.Wall())
 		watched.missingSince = time.Time{}
 		return ownerRunning
 	case watched.missingSince.IsZero():
@@ -90,6 +93,16 @@ func (w *ownerWatch) checkLocked(o owner) ownership {
 		return ownerMissing
 	}
 	return ownerGone
+}
+
+// lastKnown returns the latest time at which the owner of a loaded record is known to have run.
+func (w *ownerWatch) lastKnown(r *record) time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if seen := w.seen[r.Owner.Process]; seen.After(r.storedAt) {
+		return seen
+	}
+	return r.storedAt
 }
 
 // anyIsMissing reports whether a watched owner is missing or gone. It stops watching those that are gone.

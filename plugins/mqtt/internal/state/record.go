@@ -55,6 +55,8 @@ type record struct {
 	LastID       uint16          `json:"last_pi,omitempty"`
 	Unacked      []unackedRecord `json:"unacked,omitempty"`
 	Clock        recordClock     `json:"clock,omitzero"`
+
+	storedAt time.Time // by the stream's clock; set by loadRecord
 }
 
 // recordClock is the state of the clock that a record's deadlines were read from.
@@ -249,6 +251,7 @@ func (a *account) loadRecord(hash string) (*record, uint64, error) {
 		return nil, 0, fmt.Errorf("invalid session record %d: %w", m.Seq, err)
 	}
 	r.followJumps(a.manager.time)
+	r.storedAt = m.Time
 	return r, m.Seq, nil
 }
 

@@ -200,6 +200,23 @@ func (w *sweeper) expire(hash string) error {
 func (w *sweeper) settle(r *record, seq uint64, state ownership) (err error) {
 	a := w.account
 	now := a.manager.time.Wall()
+	verdict := publishLate
+	switch {
+	case state == ownerGone && r.OpenWill != nil:
+		verdict, err = a.judgeOpenWill(r)
+	case r.Crashed && r.Will != nil: // it has waited for its delay
+		verdict, err = a.judgeByRetained(r.Will, storedAfter(r.Disconnected))
+	}
+	switch {
+	case err != nil:
+		return err
+	case verdict == leaveToWitnesses:
+		w.arm(Hash(r.ID), seq, giveUpDelay)
+		return nil
+	case verdict == discardLate:
+		r.OpenWill = nil
+		r.Will = nil
+	}
 	orphaned := state != unowned || r.Disconnected.IsZero() && a.manager.stored(r)
 	if orphaned {
 		r.release(state, now)
@@ -214,7 +231,7 @@ func (w *sweeper) settle(r *record, seq uint64, state ownership) (err error) {
 			return err
 		}
 	}
-	if orphaned || ended || isWillDue {
+	if orphaned || ended || isWillDue || verdict == discardLate {
 		seq, err = a.storeRecord(r, seq)
 		if err != nil {
 			return err
