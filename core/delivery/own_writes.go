@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"time"
 
@@ -74,18 +75,22 @@ func (dl *deliverer) leaderMember(g *queueGroup, m *Message) int {
 	return -1
 }
 
-// leaderOf returns the subscription of a stream's leader, or else one that may lead there, or nil.
-func leaderOf(stream *leaderqueue.Subject, matches []*Subscription) (candidate *Subscription) {
+// leaderOf returns the subscription of a stream's leader, or else one that may lead there, or nil. It also returns nil
+// if two servers claim the stream. A former leader that hangs keeps its subscriptions until its routes time out.
+func leaderOf(stream *leaderqueue.Subject, matches []*Subscription) *Subscription {
+	var leader, candidate *Subscription
 	for _, sub := range matches {
 		switch {
 		case sub.shadowOf != nil:
+		case sub.leadsTo(stream) && leader != nil && leader.target != sub.target:
+			return nil
 		case sub.leadsTo(stream):
-			return sub
+			leader = sub
 		case sub.target.peer != nil && sub.subject == stream.Pattern && sub.mayLeadTo(stream):
 			candidate = sub
 		}
 	}
-	return candidate
+	return cmp.Or(leader, candidate)
 }
 
 // memberBeside returns the index of the member on the server of a stream's subscription, which may be nil, or -1.

@@ -52,6 +52,33 @@ func TestAConnectionReadsItsOwnConfirmedWrites(t *testing.T) {
 	}
 }
 
+func TestGetsOfAWriterAreAnsweredWhileAFormerLeaderHangs(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		app := connect(t, c.Servers[1], "app")
+		app.create("KV", 3, `,"allow_direct":true`)
+		app.lead("KV", "n1")
+		others := c.except("n1")
+		for _, s := range others {
+			c.Link(c.Servers[0], s).Stall()
+			defer c.Link(c.Servers[0], s).Heal()
+		}
+		time.Sleep(8 * time.Second) // for the election
+		for _, s := range others {
+			writer, answered := connect(t, s, "app"), 0
+			for range 20 {
+				writer.storeWords("KV.key", "value")
+				if _, err := writer.nc.Request("$JS.API.DIRECT.GET.KV.KV.key", nil, 100*time.Millisecond); err == nil {
+					answered++
+				}
+			}
+			if answered < 4 { // a follower spreads them over all replicas that it knows of
+				t.Errorf("%d of 20 gets through %s are answered", answered, s.Name)
+			}
+		}
+	})
+}
+
 func TestFollowersAnswerTheGetsOfAConnectionThatWritesElsewhereOrHasStoppedWriting(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := startCluster(t, 3)
