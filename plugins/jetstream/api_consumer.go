@@ -102,7 +102,9 @@ func (r *request) exchangeIdentity(s *stream) error {
 	}
 	w := header.New(nil)
 	w.Add(wire.HeaderStreamIdentity, identity)
-	if header.Has(r.header, wire.HeaderConsumerOwner) { // the request is from Trellis
+	isFromTrellis := header.Has(r.header, wire.HeaderConsumerOwner)
+	// A recreated mirror has old sequences and times too, but may have messages that the former one has filtered out.
+	if isFromTrellis && s.Config().Mirror == nil {
 		w.AddUint(wire.HeaderStreamCreated, uint64(max(created.UnixNano(), 0)))
 	}
 	r.responseHeader = w.End()

@@ -86,3 +86,21 @@ func TestSourceCopiesEachMessageOnce(t *testing.T) {
 		}
 	}
 }
+
+// A mirror has the sequences and times of its upstream, as a restored stream has, but need not have the same messages.
+func TestSourceSkipsNothingOfAMirrorThatIsRecreatedWithAWiderFilter(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		h := &sourceHistory{cluster: startCluster(t, 3)}
+		h.app = connect(t, h.Servers[0], "app")
+		h.app.create("S", 1, "")
+		h.app.createCopy("M", "n1", `"mirror":{"name":"S","filter_subject":"S.a"}`)
+		h.app.createCopy("C", "n2", `"sources":[{"name":"M"}]`)
+		for _, step := range []string{"a1", "b1", "a2"} {
+			h.do(step)
+		}
+		h.app.must("STREAM.DELETE.M", "", nil)
+		h.app.createCopy("M", "n1", `"mirror":{"name":"S"}`)
+		h.do("b2")
+		h.app.expectWords("C", "a1 a2 a1 b1 a2 b2")
+	})
+}

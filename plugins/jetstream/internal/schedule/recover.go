@@ -20,7 +20,7 @@ const (
 
 // Recover activates, in the background, the schedules of a stream that comes from a store or a snapshot, or that an
 // update has allowed schedules. lastWrite is the time of the stream's last message. A schedule that missed repetitions
-// since then fires once. Earlier repetitions were not missed, even if their messages are gone.
+// after that time fires once. Earlier repetitions were not missed, even if their messages are gone.
 func (s *Scheduler) Recover(lastWrite time.Time) {
 	if !s.stream.Config().AllowSchedules {
 		return

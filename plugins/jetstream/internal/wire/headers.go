@@ -84,7 +84,7 @@ const (
 	HeaderRequestInfo = "Nats-Request-Info"
 	// HeaderStreamIdentity lets a mirror or source detect that its upstream was deleted and created again.
 	HeaderStreamIdentity = "Nats-Stream-Identity"
-	// HeaderStreamCreated tells a source when its upstream was created or restored, in Unix ns.
+	// HeaderStreamCreated tells a source when its upstream was created or restored, in Unix ns. A mirror omits it.
 	HeaderStreamCreated = "Trellis-Stream-Created"
 	// HeaderConsumerOwner has the ID of the stream whose mirror or source asks for a consumer.
 	HeaderConsumerOwner = "Trellis-Consumer-Owner"
