@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/core/delivery/origin"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
@@ -89,6 +90,9 @@ func (s *stream) validate(c *api.StreamConfig, m *engine.Message, h *wire.Publis
 	}
 	if len(m.Header) > 0 {
 		applyHeaders(c, m, h)
+		if route == intake.Published && header.HasPrefix(m.ID, mqttcopy.CaptureIDPrefix) {
+			intake.RemoveHeader(m, wire.HeaderMsgID)
+		}
 		if err := s.scheduler.Validate(s.js.ctx, c, m, h); err != nil {
 			m.Refusals[engine.AfterSequences] = err
 		}

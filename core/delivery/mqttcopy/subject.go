@@ -100,6 +100,10 @@ func InExchange(name, block []byte) []byte {
 // CaptureKind is the token in the reply subject of a message that MQTT sends to a stream which captures it.
 const CaptureKind = "CS"
 
+// CaptureIDPrefix begins the message ID that MQTT adds to such a message. A stream remembers that ID, but does not
+// store its header. A reader's message with the same headers would otherwise be taken for a duplicate.
+const CaptureIDPrefix = "mqtt.capture."
+
 // AwaitsCapture reports whether a reply subject is that of such a message. Its sender repeats it until it is answered.
 func AwaitsCapture(reply []byte) bool {
 	rest, isMQTT := bytes.CutPrefix(reply, []byte(Internal+"JSA."))

@@ -240,6 +240,21 @@ func TestMessageThatNoRetryCanStoreIsRefusedAndCounted(t *testing.T) {
 	}
 }
 
+func TestWorkerThatPassesAReadingsHeadersOnLosesNoResult(t *testing.T) {
+	eachExchange(t, func(t *testing.T, level, qos byte) {
+		s, addr := startWithTransforms(t, "", "")
+		js := capture(t, s, nats.StreamConfig{})
+		device := Open(t, addr, level, Connect{})
+		sendReadings(device, qos, 1, 1)
+		expectAcknowledged(t, device, qos, 1, 1)
+		reading, err := js.GetMsg("TELEMETRY", 1)
+		must(t, err)
+		_, err = js.PublishMsg(&nats.Msg{Subject: "telemetry.done", Header: reading.Header, Data: []byte("result")})
+		must(t, err)
+		equal(t, "the stream", js.captured(), []string{"1", "result"})
+	})
+}
+
 func TestMessageThatJustFitsItsStreamIsStored(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		s, addr := startWithTransforms(t, "", "")

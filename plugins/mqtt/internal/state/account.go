@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/plugins/host/jsclient"
 )
@@ -121,7 +122,7 @@ func newAccount(m *Manager, name string) (*account, error) {
 	a.calls.open = make(semaphore, maxCalls)
 	a.steps.init()
 	a.releaseQueue = rand.Text()[:8]
-	a.capturePrefix = "mqtt-" + rand.Text()[:13]
+	a.capturePrefix = mqttcopy.CaptureIDPrefix + rand.Text()[:13]
 	a.routing = m.core.ActiveAccount(name)
 	a.js.Transport = a.transport
 	if m.config.Domain != nil {

@@ -102,7 +102,7 @@ func (ing *ingest) captureID(index int) []byte {
 	sum := sha256.New()
 	fmt.Fprintf(sum, "%q %q %q %d %d %d ", a.name, a.sessions, s.id, ing.heldSeq, ing.op.id, index)
 	sum.Write(ing.payload)
-	return base64.RawURLEncoding.AppendEncode([]byte("mqtt-"), sum.Sum(nil)[:15])
+	return base64.RawURLEncoding.AppendEncode([]byte(mqttcopy.CaptureIDPrefix), sum.Sum(nil)[:15])
 }
 
 // sendCaptures adds the copies of a publish to their lanes, and sends those that need not wait behind others.
