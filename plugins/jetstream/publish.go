@@ -46,6 +46,7 @@ type publisher struct {
 	// Owned by the goroutine that drains the stream's inbox: the service goroutine, or a client's during an inline
 	// publish.
 	batch   *engine.Batch // validated and not submitted; nil if empty
+	chains  intake.Chains
 	ingest  ingestQueue
 	traffic trafficStats
 	taken   int64 // messages of the inbox that handled does not count yet
@@ -126,6 +127,7 @@ func (p *publisher) add(m *broker.Message, rejection error) {
 		added.Refusals[engine.OnArrival] = rejection
 	}
 	p.stream.validate(config.StreamConfig, added, &h, intake.Published)
+	p.chains.Join(added, reply)
 	if fast {
 		p.fast.Add(added, config.NoAck)
 	}

@@ -98,6 +98,7 @@ func (p *publisher) addParts(parts []transform.Message, reply []byte) {
 		p.stream.validate(config.StreamConfig, &added[i], &headers[i], intake.Published)
 	}
 	intake.JoinParts(added)
+	p.chains.Join(&added[len(added)-1], reply)
 	if fast {
 		p.fast.Add(acked, config.NoAck)
 	}

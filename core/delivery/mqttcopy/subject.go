@@ -104,6 +104,16 @@ const CaptureKind = "CS"
 // store its header. A reader's message with the same headers would otherwise be taken for a duplicate.
 const CaptureIDPrefix = "mqtt.capture."
 
+// CaptureChain returns what the reply subjects of such messages have in common if a stream must keep their order: it
+// stores none of them after it has refused one. The sender then goes on with another chain. It returns nil for any
+// other reply subject.
+func CaptureChain(reply []byte) []byte {
+	if !AwaitsCapture(reply) {
+		return nil
+	}
+	return reply[:bytes.LastIndexByte(reply, '.')]
+}
+
 // AwaitsCapture reports whether a reply subject is that of such a message. Its sender repeats it until it is answered.
 func AwaitsCapture(reply []byte) bool {
 	rest, isMQTT := bytes.CutPrefix(reply, []byte(Internal+"JSA."))

@@ -23,7 +23,8 @@ import (
 //
 // A session has a lane for each such stream. While all goes well, the connection sends each copy itself, and waits for
 // none. After a "not now", a goroutine takes the lane over, and sends its copies one at a time to keep their order. A
-// message ID keeps the stream from storing a copy again whose response was lost.
+// message ID keeps the stream from storing a copy again whose response was lost. The copies that are on their way
+// behind a refused one are refused too, because they are in the same chain; see [mqttcopy.CaptureChain].
 
 const (
 	// trustedRun is how many copies in a row a stream must take before its lane sends several at once again.
@@ -41,6 +42,7 @@ type streamCopy struct {
 	parts  []contract.Message // several if a transform has split the message
 	reply  []byte             // the publisher's, which gets the stream's response; may be empty
 	ownID  bool               // the server has added the message ID
+	chain  string             // of the latest attempt
 	phase  copyPhase
 }
 
@@ -57,6 +59,7 @@ type lane struct {
 	session *Session
 	stream  string
 	copies  []*streamCopy
+	chain   string // the part of the reply subject that names the chain of the next attempts
 	// wake is nil unless the lane's goroutine runs. It has a token after a response.
 	wake    chan struct{}
 	failure error // of the latest attempt, until the pause after it
@@ -112,7 +115,10 @@ func (in *inbound) sendCaptures(copies []*streamCopy, send func([]contract.Messa
 		s.mu.Lock()
 		l := in.lanes[c.stream]
 		if l == nil {
-			l = &lane{session: s, stream: c.stream}
+			if in.chain == "" {
+				in.beginChainLocked()
+			}
+			l = &lane{session: s, stream: c.stream, chain: in.chain}
 			put(&in.lanes, c.stream, l)
 		}
 		l.copies = append(l.copies, c)
@@ -127,6 +133,11 @@ func (in *inbound) sendCaptures(copies []*streamCopy, send func([]contract.Messa
 	}
 }
 
+// beginChainLocked gives later lanes a chain that no stream has broken.
+func (in *inbound) beginChainLocked() {
+	in.chain = mqttcopy.CaptureKind + "." + strconv.FormatUint(in.session.account.requester.lastID.Add(1), 36)
+}
+
 // sendLocked makes one attempt. It releases the lock meanwhile, since sending may block.
 func (l *lane) sendLocked(c *streamCopy, send func([]contract.Message) contract.Handover) {
 	s := l.session
@@ -138,7 +149,8 @@ func (l *lane) sendLocked(c *streamCopy, send func([]contract.Message) contract.
 		done = s.trackLocked(done)
 	}
 	c.phase = copySent
-	id, reply := a.requester.expect(mqttcopy.CaptureKind, done)
+	c.chain = l.chain
+	id, reply := a.requester.expect(c.chain, done)
 	parts := slices.Clone(c.parts)
 	parts[0].Reply = reply
 	s.mu.Unlock()
@@ -156,8 +168,12 @@ func (l *lane) sendLocked(c *streamCopy, send func([]contract.Message) contract.
 // settleLocked takes the outcome of an attempt.
 func (l *lane) settleLocked(c *streamCopy, body []byte, err error) {
 	switch result := jsclient.ClassifyPublish(body, err); {
+	case result == jsclient.NotNow && c.chain != l.chain: // an earlier failure has ended its chain, and set the pause
+		c.phase = copyDue
 	case result == jsclient.NotNow:
 		c.phase = copyDue
+		l.session.in.beginChainLocked()
+		l.chain = l.session.in.chain
 		l.failure = err
 		l.run = 0
 	case result == jsclient.Refused && c.ownID && jsclient.IsTooLarge(err): // it may fit without the ID

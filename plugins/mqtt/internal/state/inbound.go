@@ -33,6 +33,7 @@ type inbound struct {
 	ended       time.Time // when the session let go of its operations; zero until then
 
 	lanes        map[string]*lane // by stream
+	chain        string           // with which a new lane begins; empty until the first
 	postponed    postponed
 	hasPostponed atomic.Bool // spares the usual message the lock
 	retrying     sync.Mutex  // held while a postponed message is published; it precedes Session.mu
