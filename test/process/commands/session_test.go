@@ -25,7 +25,8 @@ func TestResponseForTheOperatorOutranksAnEarlierErrorForATenant(t *testing.T) {
 	}
 	_, err = nc.Subscribe("$SYS.REQ.SERVER.*.PLUGIN.QUARANTINE", func(m *nats.Msg) {
 		if _, err := responses.NextMsg(server.Patience); err == nil { // the server has refused the tenant's request
-			_ = m.Respond([]byte(`{"data": {"servers": [{"server": "a", "quarantined": [{"reason": "trap"}]}]}}`))
+			const report = `{"server": "a", "found": true, "quarantined": [{"reason": "trap"}]}`
+			_ = m.Respond([]byte(`{"data": {"servers": [` + report + `]}}`))
 		}
 	})
 	if err := errors.Join(err, nc.FlushTimeout(server.Patience)); err != nil {
