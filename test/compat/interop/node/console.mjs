@@ -152,7 +152,7 @@ async function reportsFailures(page, open) {
   await screenshot(page, "unreachable");
   await order("start n1");
   await see(page, "[role=alert]", "The server has restarted");
-  assert.doesNotMatch(await page.innerText("main"), /unreachable|-\d+\/s|NaN/i);
+  assert.doesNotMatch(await page.innerText("main"), /unreachable|-\d+\/s|\bNaN\b/i);
   await screenshot(page, "restarted");
   await page.getByRole("button", { name: "Dismiss" }).press("Enter");
   await page.getByText("The server has restarted").waitFor({ state: "detached" });
