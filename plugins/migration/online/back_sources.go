@@ -161,6 +161,9 @@ func (s *backStream) locateSources(ctx context.Context) error {
 			return finalf("it refuses the next message of a source, and nats-server would skip messages of its "+
 				"source %q: make room in it, so that it catches up", o.Name)
 		}
+		if err := s.checkFormerCopies(ctx, o, shown.upstreamSeq, newest[formerKey(key)].upstreamSeq); err != nil {
+			return err
+		}
 		misleads, err := s.misleads(ctx, o, shown.upstreamSeq, position)
 		switch {
 		case err != nil:
@@ -183,6 +186,27 @@ func (s *backStream) locateSources(ctx context.Context) error {
 	return nil
 }
 
+// checkFormerCopies fails if a source has left out messages after its newest header, because a former source of its
+// upstream has copied them. former is the upstream sequence that the former sources have reached.
+func (s *backStream) checkFormerCopies(ctx context.Context, o *api.StreamSource, shown, former uint64) error {
+	passed := max(shown, s.original.stream.reportOn(o).Seq)
+	if former <= passed || isExternal(o) || s.original.stream.isBlockedAt(o) {
+		return nil
+	}
+	hasLeftOut, err := s.misleads(ctx, o, passed, former)
+	if err != nil || !hasLeftOut {
+		return err
+	}
+	return finalf("its source %q has copied its latest messages under another filter, and nats-server would copy "+
+		"them again: publish one more message that the source copies", o.Name)
+}
+
+// formerKey returns the key that stands for all former sources of the upstream in a source's key.
+func formerKey(key string) string {
+	label, _, _ := strings.Cut(key, " ")
+	return label
+}
+
 // wouldSkipBacklog reports whether a source of which the stream has no message loses some that are waiting. nats-server
 // starts it at the time of the stream's last message, if the stream lacks sequence 1 or the source has a start time.
 func (s *backStream) wouldSkipBacklog(o *api.StreamSource) bool {
@@ -192,7 +216,8 @@ func (s *backStream) wouldSkipBacklog(o *api.StreamSource) bool {
 }
 
 // scanSources returns the newest header of each source, and as many of the highest unused sequences as there are
-// sources. Those are ascending, and have times that keep the stream's times in order.
+// sources. Those are ascending, and have times that keep the stream's times in order. Of the former sources of an
+// upstream, it returns the header with the highest upstream sequence, under their formerKey.
 func (s *backStream) scanSources(ctx context.Context) (map[string]sourcePosition, []archive.Item, error) {
 	newest, wanted := make(map[string]sourcePosition), uint64(len(s.config.Sources))
 	for _, o := range s.config.Sources {
@@ -210,8 +235,13 @@ func (s *backStream) scanSources(ctx context.Context) (map[string]sourcePosition
 	err := s.scan(ctx, func(m *archive.Item) {
 		passTo(m.Seq, m.Time)
 		key, seq, ok := parseSourceHeader(header.Get(m.Header, sourceHeader))
-		if _, isConfigured := newest[key]; ok && isConfigured {
+		_, isConfigured := newest[key]
+		switch {
+		case !ok:
+		case isConfigured:
 			newest[key] = sourcePosition{seq: m.Seq, upstreamSeq: seq}
+		case seq > newest[formerKey(key)].upstreamSeq:
+			newest[formerKey(key)] = sourcePosition{seq: m.Seq, upstreamSeq: seq}
 		}
 	})
 	passTo(s.original.stream.State.LastSeq+1, time.Now().UnixNano())

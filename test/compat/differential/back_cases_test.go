@@ -237,6 +237,22 @@ var backCases = map[string]backCase{
 		},
 		works: func(j *wayBack) { j.requireCopied(5) },
 	},
+	"source whose filter was widened": {
+		keep: func(j *wayBack) {
+			j.shop.stream("UP", "")
+			j.shop.stream("COPY", `,"sources":[{"name":"UP","filter_subject":"up.a"}]`)
+			j.shop.publish("up", 4) // the last one is on up.a, and so is copied ahead of two earlier ones
+			j.shop.awaitLast("COPY", 2)
+			j.update("COPY", "sources", []object{{"name": "UP", "filter_subject": "up.*"}})
+			j.shop.awaitLast("COPY", 4)
+		},
+		named: []string{`"UP"`, "publish one more message"},
+		remedy: func(j *wayBack) {
+			j.shop.send("up.a", "more")
+			j.shop.awaitLast("COPY", 5)
+		},
+		works: func(j *wayBack) { j.requireCopied(6) },
+	},
 	"mirror of a recreated upstream": {
 		keep: func(j *wayBack) {
 			j.shop.stream("UP", "")

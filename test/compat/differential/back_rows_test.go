@@ -28,6 +28,7 @@ var backRows = map[string][]backRow{
 			"source with a named consumer", "mirror with a named consumer", "source with a named consumer in a cluster",
 			"source with a named consumer of a work queue", "source with a named consumer that has a filter"),
 		withCases("a source that is added", "source that was added later"),
+		withCases("a source whose filter is changed", "source whose filter was widened"),
 		withCases("`republish` into a stream |", "republished messages"),
 		withCases("`default_max_consumers` |", "1,001 consumers", "1,000 consumers in a cluster",
 			"consumers above the limit that the system account reports", "consumers within the stream's own limit"),
@@ -93,7 +94,8 @@ var backRows = map[string][]backRow{
 			"consumer that delivers into its own stream", "sealed stream above its limits"),
 		withReason("A case would need two clusters in operator mode. TestThePlanNamesAMissingTier in package online "+
 			"gives the plan their responses.", "An account JWT can have a *tier*"),
-		withReason(noDifference, "Streams [behave as", "limits | The messages on"),
+		withCases("A source with another filter", "source whose filter was widened"),
+		withReason(noDifference, "Streams [behave as"),
 		withReason(ofMixedServers, "A fast batch can pass"),
 	},
 	"consumers.md": {
