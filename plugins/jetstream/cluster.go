@@ -117,7 +117,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 	c.clocks.readings = make(map[string]clockReading)
 	c.left.byStream = make(map[meta.ID]*leftList)
 	c.left.advanced = make(map[string]bool)
-	c.standIns.byStream = make(map[*stream]standIn)
+	c.standIns.byStore = make(map[string]*standInGroup)
 	c.calls = c.newCalls()
 	c.orphansSuspected = make(chan struct{}, 1)
 	c.storage.Store(new(meta.ServerInfo))

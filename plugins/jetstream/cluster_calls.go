@@ -30,6 +30,7 @@ type calls struct {
 	holdAtSpoke   *transport.Method[*hold.Request, struct{}]
 	holdAtHubs    *transport.Method[*hold.Request, struct{}]
 	takeUnstored  *transport.Method[*unstoredRequest, unstoredPage]
+	offerUnstored *transport.Method[*unstoredOffer, struct{}]
 	isLoading     *transport.Method[*storeGrant, bool]
 	checkMove     *transport.Method[*moveCheck, string]
 }
@@ -43,6 +44,7 @@ func (c *cluster) newCalls() calls {
 		holdAtSpoke:   newCall(c, "js.hold_at_spoke", c.holdAtSpoke),
 		holdAtHubs:    newCall(c, "js.hold_at_hubs", c.holdAtHubs),
 		takeUnstored:  newCall(c, "js.take_unstored", c.giveUnstored),
+		offerUnstored: newCall(c, "js.offer_unstored", c.acceptUnstored),
 		isLoading:     newCall(c, "js.is_loading", c.isLoading),
 		checkMove:     newCall(c, "js.check_move", c.checkMove),
 	}
@@ -78,6 +80,7 @@ func (c *cluster) serveCalls() {
 	c.calls.holdAtSpoke.Serve()
 	c.calls.holdAtHubs.Serve()
 	c.calls.takeUnstored.Serve()
+	c.calls.offerUnstored.Serve()
 	c.calls.isLoading.Serve()
 	c.calls.checkMove.Serve()
 	c.Transport.OnNotify(methodStreamStopped, c.receiveStreamStopped)
@@ -98,6 +101,7 @@ func (c *cluster) stopCalls() {
 	c.calls.holdAtSpoke.Stop()
 	c.calls.holdAtHubs.Stop()
 	c.calls.takeUnstored.Stop()
+	c.calls.offerUnstored.Stop()
 	c.calls.isLoading.Stop()
 	c.calls.checkMove.Stop()
 	c.Transport.OnNotify(methodStreamStopped, nil)

@@ -8,9 +8,11 @@ import (
 )
 
 const (
-	// reliefPortion is how many stand-ins are relieved at a time. A hold then lasts for the start of that many streams,
-	// whatever the size of the store.
-	reliefPortion = 64
+	// firstPortion and maxPortion bound how many stand-ins are relieved at a time. A hold then lasts for the start of
+	// that many streams, whatever the size of the store.
+	firstPortion, maxPortion = 64, 512
+	// quickPortion is the time within which a portion must be relieved for the next one to be twice as large.
+	quickPortion = 300 * time.Millisecond
 	// maxPortionWait is how long the start of one portion may delay the relief of a later one.
 	maxPortionWait = time.Second
 )
@@ -19,10 +21,12 @@ const (
 // in a cluster.
 func (js *JetStream) AttachStore(ctx context.Context, store string) error {
 	c := js.cluster
+	c.forgetOffers(store)
 	standingIn := c.fetchUnstored(ctx, store) // before the load, which a server that stops may not outlast
 	var withheld []meta.ID
 	err := c.feed.AttachStore(ctx, store, func(loaded []meta.ID) []meta.ID {
 		c.endOwnStandIns(ctx, store)
+		standingIn = c.withoutOffering(store, standingIn)
 		if len(standingIn) == 0 {
 			c.loading.Delete(store)
 			return nil
@@ -40,8 +44,9 @@ func (js *JetStream) AttachStore(ctx context.Context, store string) error {
 // relief of one portion overlaps with the start of the one before.
 func (c *cluster) replaceStandIns(ctx context.Context, store string, withheld []meta.ID, servers []string) error {
 	awaitPrevious := func(context.Context) {}
-	for len(withheld) > reliefPortion {
-		portion := withheld[:reliefPortion]
+	for size := firstPortion; len(withheld) > size+size/2; { // a small rest joins the last portion
+		began := c.js.Clock.Now()
+		portion := withheld[:size]
 		servers = c.fetchFromStandIns(ctx, servers, &unstoredRequest{Store: store, Relieves: true, Streams: portion})
 		if ctx.Err() != nil { // the remaining stand-ins wait for the next owner
 			return ctx.Err()
@@ -50,11 +55,14 @@ func (c *cluster) replaceStandIns(ctx context.Context, store string, withheld []
 			break
 		}
 		await := c.feed.ServeWithheld(portion)
-		withheld = withheld[reliefPortion:]
+		withheld = withheld[size:]
 		waiting, cancel := context.WithTimeout(ctx, maxPortionWait)
 		awaitPrevious(waiting)
 		cancel()
 		awaitPrevious = await
+		if c.js.Clock.Now().Sub(began) < quickPortion {
+			size = min(2*size, maxPortion)
+		}
 	}
 	c.fetchFromStandIns(ctx, servers, &unstoredRequest{Store: store, Relieves: true}) // also those of unloaded streams
 	c.loading.Delete(store)

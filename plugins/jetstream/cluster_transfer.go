@@ -129,13 +129,13 @@ func (l *localCopy) interrupt(ctx context.Context, s *stream, successor, consume
 	spokes := l.cluster.spokesOfMove(successor)
 	releaseSpokes := l.holdSpokes(ctx, s, spokes)
 	releaseHubs := l.holdHubs(ctx, s, successor, spokes)
-	releaseCluster := s.holdMessages()
+	releaseCluster := l.cluster.holdMessages(s.holdRequest())
 	release := func() {
 		releaseCluster()
 		releaseHubs()
 		releaseSpokes()
 	}
-	restoreInterest := s.drain(ctx)
+	restoreInterest := l.cluster.drain(ctx, s)
 	l.awaitRequests(ctx, s)
 	relay, err := s.consumers.StartRelay()
 	if err != nil { // the broker or the account is gone
@@ -228,59 +228,84 @@ func (s *stream) holdRequest() hold.Request {
 	})
 }
 
-// holdMessages asks all servers, including this one, to hold the stream's messages until release is called.
-func (s *stream) holdMessages() (release func()) {
-	request := s.holdRequest()
-	s.sendHold(request)
-	ctx, cancel := context.WithCancel(s.js.ctx)
+// holdMessages asks all servers, including this one, to hold some messages until release is called.
+func (c *cluster) holdMessages(requests ...hold.Request) (release func()) {
+	sendAll := func() {
+		for _, r := range requests {
+			c.sendHold(r)
+		}
+	}
+	sendAll()
+	ctx, cancel := context.WithCancel(c.js.ctx)
 	var renewals sync.WaitGroup
 	renewals.Go(func() {
-		for wait.SleepOn(ctx, s.Clock, hold.Renewal) {
-			s.sendHold(request)
+		for wait.SleepOn(ctx, c.js.Clock, hold.Renewal) {
+			sendAll()
 		}
 	})
 	return func() {
 		cancel()
 		renewals.Wait()
-		s.sendHold(hold.Request{ID: request.ID, Release: true})
-	}
-}
-
-func (s *stream) sendHold(r hold.Request) {
-	err := s.Service.Publish(s.Broker.SystemAccount(), hold.Subject, "", nil, wire.MustMarshal(r))
-	if err != nil {
-		s.Log.Debug("Failed to send a request to hold messages", "error", err)
-	}
-}
-
-// drain withdraws the stream's interest, and handles the messages that are in flight.
-func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(s.js.shutdown.handoverCtx, cancel)()
-	core, target := s.core(), s.service.Target()
-	account := core.ActiveAccount(s.Account)
-	if account == nil { // it has been removed
-		return func() {}
-	}
-	core.Peers().Flush(ctx) // a server must have the hold before it loses the interest
-
-	// The messages that wait for export or import transforms still need the subscriptions.
-	s.awaitZero(ctx, contract.ServiceOf(s.service).Deferred, maxDrainStall)
-	subjects := slices.Concat(s.Config().Subjects, s.consumers.PullSubjects())
-	restoreInterest = account.Withdraw(s.service, subjects)
-	inbox := newInboxDrain(s, maxDrainStall)
-	for range maxDrainRounds {
-		before, _ := target.Sent()
-		wait.SleepOn(ctx, s.Clock, hold.SettleTime)
-		core.Peers().Flush(ctx)
-		inbox.mark()
-		emptied := inbox.await(ctx)
-		if after, _ := target.Sent(); after == before || !emptied {
-			break
+		for _, r := range requests {
+			c.sendHold(hold.Request{ID: r.ID, Release: true})
 		}
 	}
-	return restoreInterest
+}
+
+func (c *cluster) sendHold(r hold.Request) {
+	err := c.js.env.Service.Publish(c.js.Broker.SystemAccount(), hold.Subject, "", nil, wire.MustMarshal(r))
+	if err != nil {
+		c.js.Log.Debug("Failed to send a request to hold messages", "error", err)
+	}
+}
+
+// drain withdraws the interest of some streams, and handles the messages that are in flight.
+func (c *cluster) drain(ctx context.Context, streams ...*stream) (restoreInterest func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.js.shutdown.handoverCtx, cancel)()
+	core := contract.Of(c.js.Broker)
+	core.Peers().Flush(ctx) // a server must have the hold before it loses the interest
+	var restores []func()
+	var inboxes []*inboxDrain
+	for _, s := range streams {
+		account := core.ActiveAccount(s.Account)
+		if account == nil { // it has been removed
+			continue
+		}
+		// The messages that wait for export or import transforms still need the subscriptions.
+		s.awaitZero(ctx, contract.ServiceOf(s.service).Deferred, maxDrainStall)
+		subjects := slices.Concat(s.Config().Subjects, s.consumers.PullSubjects())
+		restores = append(restores, account.Withdraw(s.service, subjects))
+		inboxes = append(inboxes, newInboxDrain(s, maxDrainStall))
+	}
+	for round := 0; round < maxDrainRounds && len(inboxes) > 0; round++ {
+		inboxes = c.drainOnce(ctx, inboxes)
+	}
+	return func() {
+		for _, restore := range restores {
+			restore()
+		}
+	}
+}
+
+// drainOnce handles the messages that are on their way to some inboxes. It returns the inboxes that have got further
+// ones meanwhile, except those that have stalled.
+func (c *cluster) drainOnce(ctx context.Context, inboxes []*inboxDrain) (busy []*inboxDrain) {
+	before := make([]int64, len(inboxes))
+	for i, inbox := range inboxes {
+		before[i], _ = inbox.stream.service.Target().Sent()
+	}
+	wait.SleepOn(ctx, c.js.Clock, hold.SettleTime)
+	contract.Of(c.js.Broker).Peers().Flush(ctx)
+	for i, inbox := range inboxes {
+		inbox.mark()
+		emptied := inbox.await(ctx)
+		if after, _ := inbox.stream.service.Target().Sent(); after != before[i] && emptied {
+			busy = append(busy, inbox)
+		}
+	}
+	return busy
 }
 
 // awaitRequests waits for the API requests that would fail if the leadership ended.

@@ -40,7 +40,7 @@ func (l *localCopy) holdHubs(ctx context.Context, s *stream, successor string, s
 		})
 	}
 	calls.Wait()
-	return func() { s.sendHold(hold.Request{ID: request.ID, Release: true}) }
+	return func() { l.cluster.sendHold(hold.Request{ID: request.ID, Release: true}) }
 }
 
 // holdAtHubs is one server's part of holdHubs.

@@ -51,7 +51,7 @@ func (l *localCopy) holdSpokes(ctx context.Context, s *stream, spokes []string) 
 	return func() {
 		// A message that precedes the release of the hubs' holds would keep them from reading it.
 		wait.SleepOn(s.js.ctx, s.Clock, hold.SettleTime)
-		s.sendHold(hold.Request{ID: request.ID, Release: true})
+		l.cluster.sendHold(hold.Request{ID: request.ID, Release: true})
 	}
 }
 

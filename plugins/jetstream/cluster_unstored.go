@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -36,6 +35,9 @@ const (
 
 // leftPublishes has the publishes that wait for the next frontend of their stream. It is safe for concurrent use.
 type leftPublishes struct {
+	fetches sync.Map // the name of a server to a *wait.Mutex, which is held during a fetch from it
+	offers  sync.Map // the unstoredOffer values that were accepted since their store began to load
+
 	mu       sync.Mutex // guards the fields below, and the lists
 	byStream map[meta.ID]*leftList
 	advanced map[string]bool // the stores for which advanceLocked has run
@@ -57,9 +59,13 @@ type unstoredRequest struct {
 	Streams []meta.ID `json:"streams,omitempty"`
 }
 
-// relieves reports whether the request ends the stand-in of a stream.
-func (r *unstoredRequest) relieves(id meta.ID) bool {
-	return r.Relieves && (len(r.Streams) == 0 || slices.Contains(r.Streams, id))
+// relieved returns a function that reports whether the request ends the stand-in of a stream.
+func (r *unstoredRequest) relieved() func(meta.ID) bool {
+	named := make(map[meta.ID]bool, len(r.Streams))
+	for _, id := range r.Streams {
+		named[id] = true
+	}
+	return func(id meta.ID) bool { return r.Relieves && (len(named) == 0 || named[id]) }
 }
 
 // unstoredPage is the response to an unstoredRequest.
@@ -229,6 +235,10 @@ func (c *cluster) fetchFromStandIns(
 func (c *cluster) fetchUnstoredFrom(
 	ctx context.Context, server string, request *unstoredRequest,
 ) (unstoredPage, error) {
+	value, _ := c.left.fetches.LoadOrStore(server, new(wait.Mutex))
+	turn := value.(*wait.Mutex)
+	turn.Lock() // the pages of two fetches could be added in the wrong order
+	defer turn.Unlock()
 	for {
 		page, err := c.fetchPage(ctx, server, request)
 		if len(page.ByStream) == 0 && !page.IsResigning {
@@ -287,7 +297,8 @@ func (c *cluster) giveUnstored(ctx context.Context, request *unstoredRequest) un
 		return unstoredPage{}
 	}
 	standingIn := c.standInsOf(request.Store)
-	maps.DeleteFunc(standingIn, func(id meta.ID, _ bool) bool { return request.relieves(id) })
+	isRelieved := request.relieved()
+	maps.DeleteFunc(standingIn, func(id meta.ID, _ bool) bool { return isRelieved(id) })
 	advances := c.isLeaving() && !isResigning && !request.Relieves
 	c.left.mu.Lock()
 	defer c.left.mu.Unlock()

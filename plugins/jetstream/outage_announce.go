@@ -87,7 +87,7 @@ func (c *cluster) queuePublishesFor(ctx context.Context, store string) (end func
 	}
 	return func() {
 		for _, s := range streams {
-			if !c.hasStandIn(s) { // which goes on announcing the failure
+			if !c.hasStandIn(store, s) { // which goes on announcing the failure
 				s.announce(false)
 			}
 		}

@@ -6,9 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
-	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/streams/replication/transport"
@@ -20,33 +18,26 @@ import (
 // stop, each of its frontends resigns but stays subscribed, as a stand-in. It adds plain publishes to those that it has
 // left (cluster_unstored.go), and refuses requests like a stream without a leader.
 //
-// The next owner relieves the stand-ins in portions, when it has loaded the streams (cluster_shared.go). As in a
-// planned change of leader, all servers then hold a stream's messages until that owner is subscribed. So no message
-// reaches both servers, or neither.
-
-// maxRelief bounds that hold. It is as long as a publisher waits in an election.
-const maxRelief = 5 * time.Second
+// The next owner relieves the stand-ins when it has loaded the streams (outage_relief.go).
 
 // standIns has the stand-ins of one server. It is safe for concurrent use.
 type standIns struct {
-	running atomic.Int64 // those in byStream, and those that still hold messages for the next owner
-	checks  sync.Map     // the name of a store to its *ownerCheck
+	running atomic.Int64 // those in byStore, and those that still hold messages for the next owner
 
-	mu       sync.Mutex // guards the field below
-	byStream map[*stream]standIn
+	mu      sync.Mutex // guards the field below and the groups, and orders the notices of their members
+	byStore map[string]*standInGroup
+}
+
+// standInGroup has the stand-ins of one store, and is never empty. They share their timers and calls, since those of
+// each stream would slow a large load down.
+type standInGroup struct {
+	members map[*stream]*standIn
+	ended   context.CancelFunc
 }
 
 type standIn struct {
-	stream  meta.ID
-	store   string
-	relieve context.CancelFunc
-}
-
-// ownerCheck is the latest answer of isServedElsewhere for one store.
-type ownerCheck struct {
-	mu         wait.Mutex // guards the fields below, and is held during the call
-	answeredAt time.Time
-	isServed   bool
+	assignment *meta.Assignment // when it began
+	isEnding   bool
 }
 
 // storeGrant names one time that a shared store was given to a server.
@@ -123,68 +114,121 @@ func (s *stream) resignAsStandIn() consumer.Pulls {
 
 func (c *cluster) beginStandIn(s *stream) {
 	a := s.local.Assignment()
-	ctx, relieve := context.WithCancel(c.js.ctx)
-	c.standIns.mu.Lock()
-	c.standIns.byStream[s] = standIn{a.ID, a.SharedStore, relieve}
-	c.standIns.mu.Unlock()
-	c.standIns.checks.Delete(a.SharedStore) // its answer is about an earlier owner
-	endNotices := s.keepAnnouncingStop()
 	c.standIns.running.Add(1)
-	go func() {
-		defer c.js.tasks.Done()
-		defer c.standIns.running.Add(-1)
-		defer relieve()
-		c.awaitRelief(ctx, a)
-		isRelieved := ctx.Err() != nil && c.js.ctx.Err() == nil
-		if isRelieved {
-			defer c.holdForNextOwner(s)()
-		}
-		s.unsubscribeSubjects()
-		s.awaitEmptyInbox(context.Background())
-		s.closeIntake()
-		endNotices()
-		s.announce(false)
-		c.standIns.mu.Lock()
-		defer c.standIns.mu.Unlock()
-		delete(c.standIns.byStream, s)
-	}()
+	c.standIns.mu.Lock()
+	defer c.standIns.mu.Unlock()
+	group := c.standIns.byStore[a.SharedStore]
+	if group == nil {
+		ctx, ended := context.WithCancel(context.Background())
+		group = &standInGroup{members: make(map[*stream]*standIn), ended: ended}
+		c.standIns.byStore[a.SharedStore] = group
+		go c.renewNotices(ctx, group)
+		go c.watchStandIns(ctx, a.SharedStore, group)
+	}
+	group.members[s] = &standIn{assignment: a}
+	s.announce(true)
+	if c.js.ctx.Err() != nil { // watchStandIns may have ended the others already
+		c.abandonLocked(group, everyStandIn)
+	}
 }
 
-// awaitRelief returns when ctx ends, or when no server is going to relieve the stand-in of a stream.
-func (c *cluster) awaitRelief(ctx context.Context, a *meta.Assignment) {
+func everyStandIn(*standIn) bool { return true }
+
+// renewNotices repeats for each member of a group that its store has failed, until ctx ends.
+func (c *cluster) renewNotices(ctx context.Context, group *standInGroup) {
+	for awaitRenewal(ctx, c.js.Clock) {
+		c.standIns.mu.Lock()
+		for s := range group.members {
+			s.announce(true)
+		}
+		c.standIns.mu.Unlock()
+	}
+}
+
+// watchStandIns ends the members of a group that no server is going to relieve, and all of them when JetStream closes.
+// ctx ends with the group.
+func (c *cluster) watchStandIns(ctx context.Context, store string, group *standInGroup) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.js.ctx, cancel)()
+	defer c.abandon(group, everyStandIn)
 	ledAt := c.js.Clock.Now()
-	for c.isStillShared(a) && awaitRenewal(ctx, c.js.Clock) {
+	for awaitRenewal(ctx, c.js.Clock) {
 		if c.Meta.Leader() != "" {
 			ledAt = c.js.Clock.Now()
 		}
-		if c.js.Clock.Now().Sub(ledAt) > leaderlessLimit { // the next owner may be out of reach
-			return
-		}
-		if c.isServedElsewhere(ctx, a.SharedStore) { // its next owner has not reached this server
-			return
-		}
+		earlier := c.membersOf(group) // the answers below may be outdated for later ones
+		mayBeOutOfReach := c.js.Clock.Now().Sub(ledAt) > leaderlessLimit
+		isHopeless := mayBeOutOfReach || c.isServedElsewhere(ctx, store)
+		c.abandon(group, func(in *standIn) bool { return isHopeless && earlier[in] || !c.isStillShared(in.assignment) })
 	}
 }
 
-// isServedElsewhere reports whether another server has confirmed that it no longer loads a store. The stand-ins of the
-// store share the answer of each round, since a call for each would slow a large load down.
+func (c *cluster) membersOf(group *standInGroup) map[*standIn]bool {
+	c.standIns.mu.Lock()
+	defer c.standIns.mu.Unlock()
+	members := make(map[*standIn]bool, len(group.members))
+	for _, in := range group.members {
+		members[in] = true
+	}
+	return members
+}
+
+// abandon ends some members of a group without a hold. It does not wait for them.
+func (c *cluster) abandon(group *standInGroup, selects func(*standIn) bool) {
+	c.standIns.mu.Lock()
+	defer c.standIns.mu.Unlock()
+	c.abandonLocked(group, selects)
+}
+
+func (c *cluster) abandonLocked(group *standInGroup, selects func(*standIn) bool) {
+	for _, s := range group.markEnding(selects) {
+		go func() {
+			c.closeStandIn(group, s)
+			c.finishStandIn()
+		}()
+	}
+}
+
+// markEnding returns the selected members that were not ending yet. The caller must end them.
+func (g *standInGroup) markEnding(selects func(*standIn) bool) (marked []*stream) {
+	for s, in := range g.members {
+		if !in.isEnding && selects(in) {
+			in.isEnding = true
+			marked = append(marked, s)
+		}
+	}
+	return marked
+}
+
+// closeStandIn leaves the last publishes of a stand-in with its server, and removes it from its group.
+func (c *cluster) closeStandIn(group *standInGroup, s *stream) {
+	s.unsubscribeSubjects()
+	s.awaitEmptyInbox(context.Background())
+	s.closeIntake()
+	c.standIns.mu.Lock()
+	defer c.standIns.mu.Unlock()
+	s.announce(false)
+	store := group.members[s].assignment.SharedStore
+	delete(group.members, s)
+	if len(group.members) == 0 {
+		delete(c.standIns.byStore, store)
+		group.ended()
+	}
+}
+
+func (c *cluster) finishStandIn() {
+	c.standIns.running.Add(-1)
+	c.js.tasks.Done()
+}
+
+// isServedElsewhere reports whether another server has confirmed that it no longer loads a store. It has then not
+// reached this one.
 func (c *cluster) isServedElsewhere(ctx context.Context, store string) bool {
-	value, _ := c.standIns.checks.LoadOrStore(store, new(ownerCheck))
-	check := value.(*ownerCheck)
-	locked := check.mu.LockContext(ctx)
-	if !locked {
-		return false
-	}
-	defer check.mu.Unlock()
-	if c.js.Clock.Now().Sub(check.answeredAt) < stopRenewal/2 {
-		return check.isServed
-	}
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
 	mayServe, err := c.mayServe(ctx, store)
-	check.isServed = mayServe && err == nil
-	check.answeredAt = c.js.Clock.Now()
-	return check.isServed
+	return mayServe && err == nil
 }
 
 // isStillShared reports whether a stream still exists in the shared store of an earlier assignment, and has its
@@ -225,59 +269,19 @@ func (c *cluster) isLoading(_ context.Context, grant *storeGrant) bool {
 	return found && revision == grant.Revision
 }
 
-// holdForNextOwner has all servers hold the messages of a stand-in, and takes those that are under way. release waits
-// until the stream has a leader.
-func (c *cluster) holdForNextOwner(s *stream) (release func()) {
-	a := s.local.Assignment()
-	ctx, cancel := context.WithTimeout(c.js.ctx, noticeTimeout) // a frozen server must not delay the handover for long
-	defer cancel()
-	releaseHubs := s.local.holdHubs(ctx, s, c.Meta.Owner(a.SharedStore).Owner, nil)
-	releaseCluster := s.holdMessages()
-	s.drain(ctx)
-	return func() {
-		ctx, cancel := context.WithTimeout(c.js.ctx, maxRelief)
-		defer cancel()
-		for c.isStillShared(a) && wait.SleepOn(ctx, c.js.Clock, 10*drainPoll) {
-			if _, _, err := c.awaitStream(ctx, a); err == nil {
-				break
-			}
-		}
-		releaseCluster()
-		releaseHubs()
-	}
-}
-
-// relieveStandIns makes the stand-ins end that a request relieves. It returns their number, and does not wait for them.
-func (c *cluster) relieveStandIns(request *unstoredRequest) (ending int) {
+// hasStandIn reports whether a frontend of a store has begun to stand in, and has not ended.
+func (c *cluster) hasStandIn(store string, s *stream) bool {
 	c.standIns.mu.Lock()
 	defer c.standIns.mu.Unlock()
-	for _, in := range c.standIns.byStream {
-		if in.store == request.Store && request.relieves(in.stream) {
-			in.relieve()
-			ending++
-		}
-	}
-	return ending
-}
-
-// hasStandIn reports whether a frontend has begun to stand in, and has not ended.
-func (c *cluster) hasStandIn(s *stream) bool {
-	c.standIns.mu.Lock()
-	defer c.standIns.mu.Unlock()
-	_, found := c.standIns.byStream[s]
-	return found
+	group := c.standIns.byStore[store]
+	return group != nil && group.members[s] != nil
 }
 
 // standsInFor reports whether a stream of a store has a stand-in on this server.
 func (c *cluster) standsInFor(store string) bool {
 	c.standIns.mu.Lock()
 	defer c.standIns.mu.Unlock()
-	for _, in := range c.standIns.byStream {
-		if in.store == store {
-			return true
-		}
-	}
-	return false
+	return c.standIns.byStore[store] != nil
 }
 
 // standInsOf returns the streams of a store that have a stand-in on this server, or are about to have one.
@@ -290,9 +294,9 @@ func (c *cluster) standInsOf(store string) map[meta.ID]bool {
 	}
 	c.standIns.mu.Lock()
 	defer c.standIns.mu.Unlock()
-	for _, in := range c.standIns.byStream {
-		if in.store == store {
-			streams[in.stream] = true
+	if group := c.standIns.byStore[store]; group != nil {
+		for _, in := range group.members {
+			streams[in.assignment.ID] = true
 		}
 	}
 	return streams

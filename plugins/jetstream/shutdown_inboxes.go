@@ -18,6 +18,9 @@ const maxShutdownStall = 5 * time.Second
 // StoreInboxes also begins to probe the stores, so that AwaitPeers knows at once which of them are silent.
 func (sh *shutdown) StoreInboxes(ctx context.Context) {
 	sh.finishProbes = sh.closeSilentStores(ctx, sh.needsNoStore.Load)
+	if c := sh.js.cluster; c != nil {
+		c.passOnUnstored(ctx)
+	}
 	sh.drainInboxes(ctx)
 }
 

@@ -134,6 +134,13 @@ func (e *Engine) Streams() []*Stream {
 	return slices.Collect(maps.Values(e.streams))
 }
 
+// Find returns the stream with an ID if Streams has it, and the store of its replica if Replicas has one.
+func (e *Engine) Find(id [15]byte) (plain *Stream, replicaStore string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.streams[id], e.storedReplicas[id].Store
+}
+
 // StreamsOfKind returns the current streams of one protocol, replicated or not, in no particular order.
 func (e *Engine) StreamsOfKind(kind string) []*Stream {
 	return slices.DeleteFunc(e.allStreams(), func(s *Stream) bool { return s.name.Kind != kind })

@@ -285,8 +285,9 @@ func TestAnOwnerThatCannotWaitForTheLoadPassesOnItsBacklog(t *testing.T) {
 		stopping.Go(s.owner.Stop)
 		time.Sleep(50 * time.Millisecond) // the streams stand in, and the next owner has not opened the store
 		r := rand.New(rand.NewPCG(0, 0))
-		for range 20 {
+		for range 44 {
 			backlog.burst(r, false)
+			time.Sleep(time.Second)
 		}
 		stopping.Wait()
 		if took := time.Since(began); took < 40*time.Second || took > 50*time.Second {
@@ -294,5 +295,28 @@ func TestAnOwnerThatCannotWaitForTheLoadPassesOnItsBacklog(t *testing.T) {
 		}
 		s.Servers = s.others
 		s.expectStored([]*numberedSender{backlog})
+	})
+}
+
+func TestAnOwnerThatCannotWaitForItsStorePassesOnItsBacklog(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startLargeStore(t, 0)
+		s.prolongLoad(time.Second)
+		backlog := senderOn(t, connect(t, s.others[0], "other").nc, "S.imported")
+		var stopping sync.WaitGroup
+		stopping.Go(s.owner.Stop)
+		time.Sleep(50 * time.Millisecond) // the streams stand in, and the next owner has not opened the store
+		s.set(refusesAll)
+		r := rand.New(rand.NewPCG(0, 0))
+		for range 10 {
+			backlog.burst(r, false)
+			time.Sleep(time.Second)
+		}
+		stopping.Wait()
+		s.Servers = s.others
+		time.Sleep(time.Minute)
+		s.set(noFault)
+		s.expectStored([]*numberedSender{backlog})
+		s.expectNothingWaits(0)
 	})
 }

@@ -196,17 +196,12 @@ func (c *Copy) findData() {
 	c.replica.Store(nil)
 	c.stream.Store(nil)
 	c.replicaStore = ""
-	for _, stored := range e.Replicas() {
-		if stored.ID == c.id {
-			c.replicaStore = stored.Store
-			return
-		}
+	plain, replicaStore := e.Find(c.id)
+	if replicaStore != "" {
+		c.replicaStore = replicaStore
+		return
 	}
-	for _, plain := range e.Streams() {
-		if plain.ID() == c.id {
-			c.stream.Store(plain)
-		}
-	}
+	c.stream.Store(plain)
 }
 
 // localize turns the last replica of a stream into a plain stream.
