@@ -20,6 +20,7 @@ import (
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
 	"github.com/trellismq/trellis/plugins/mqtt/streamname"
 	"github.com/trellismq/trellis/plugins/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/transforms"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -70,6 +71,7 @@ func (m *service) start(_ context.Context, o *config.Options) error {
 		SharesAPI:  m.sharesAPI,
 		Standalone: isStandalone(o),
 		Cluster:    configuredName(o),
+		Directory:  streamhost.StateDirectory(o),
 		MaxSubject: settings.MaxSubject,
 		MaxPayload: func() int { return m.Broker().Sessions().Settings().MaxPayload },
 		Replicas:   func() int { return mqttReplicas(m.Process().Network, m.Options()) },

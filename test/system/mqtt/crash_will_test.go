@@ -3,6 +3,7 @@
 package mqtt
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
@@ -209,13 +211,49 @@ func TestDisconnectWithoutAQuorumDiscardsTheWill(t *testing.T) {
 }
 
 func TestLateWillReplacesTheStatusFromRightBeforeTheCrash(t *testing.T) {
-	vnet.Test(t, func(t *testing.T) {
-		c, addrs := startThreeServers(t)
-		sub := subscribe(t, c.Servers[1].Connect(), "status.>")
-		openWithoutID(t, addrs[0], "lost")
-		c.Servers[0].Kill()
-		c.Servers[0].Start()
-		equal(t, "wills", willsWithin(sub, 3*time.Minute), "status.lost")
-		expectStatus(t, addrs[1], "lost", "offline")
-	})
+	for _, hasOtherClient := range []bool{false, true} {
+		t.Run(fmt.Sprint("another client connects ", hasOtherClient), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				c, addrs := startThreeServers(t)
+				sub := subscribe(t, c.Servers[1].Connect(), "status.>")
+				openWithoutID(t, addrs[0], "lost")
+				c.Servers[0].Kill()
+				c.Servers[0].Start()
+				if hasOtherClient {
+					openWhenReady(t, func() string { return addrs[0] }, 4, Connect{})
+				}
+				equal(t, "wills", willsWithin(sub, 3*time.Minute), "status.lost")
+				expectStatus(t, addrs[1], "lost", "offline")
+			})
+		})
+	}
+}
+
+func TestWillsOutlastACrashOfTheWholeCluster(t *testing.T) {
+	t.Parallel()
+	routes := []string{freeport.Addr(t), freeport.Addr(t), freeport.Addr(t)}
+	var configs, addrs []string
+	for i, route := range routes {
+		config, addr := mqttConfig(t, "", "stream_replicas: 3")
+		config += fmt.Sprintf("server_name: s%d\ncluster { name: c, listen: %q, routes: [\"nats://%s\"] }\n",
+			i, route, strings.Join(routes, `", "nats://`))
+		configs = append(configs, config)
+		addrs = append(addrs, addr)
+	}
+	start := func(i int) *server.Server { return server.Start(t, server.Options{Config: configs[i]}) }
+	servers := []*server.Server{start(0), start(1), start(2)}
+	openWithoutID(t, addrs[0], "back")
+	openWithoutID(t, addrs[0], "lost")
+	for _, s := range servers {
+		s.Kill()
+	}
+	start(1)
+	nc := natsgo.Connect(t, start(2).URL(""))
+	sub := subscribe(t, nc, "status.lost")
+	openWithoutID(t, addrs[1], "back") // before its former server is back
+	start(0)
+	equal(t, "will", string(nextMessage(t, sub).Data), "offline")
+	awaitSessions(t, nc, 1)
+	expectStatus(t, addrs[1], "back", "online")
+	expectStatus(t, addrs[1], "lost", "offline")
 }

@@ -23,6 +23,8 @@ type Config struct {
 	Standalone bool
 	// Cluster names the servers that have the same users: it is the configured name of the cluster, or else the server.
 	Cluster string
+	// Directory is where the server keeps its small files, or "" if it has no such folder.
+	Directory string
 	// MaxSubject is the length in bytes of the longest text that may be part of a subject.
 	MaxSubject int
 	// MaxPayload returns the size in bytes of the largest message between servers. It is not used if Standalone is set.

@@ -29,6 +29,9 @@ const (
 	fieldFlags   = "Nmqtt-RFlags"
 	fieldNode    = "Nmqtt-ROrigin"
 	fieldUser    = "Nmqtt-RSource"
+	// fieldProcess names the process that has stored a retained message of a client with a will, unless its server is
+	// alone. Its prefix keeps servers of 0.12 from passing it on.
+	fieldProcess = "Nats-Mqtt-Process"
 	// fieldRenamed marks a retained message that its client has sent on another subject.
 	fieldRenamed = "Nmqtt-RRenamed"
 	// fieldResponse marks a held message that its user may publish only as a response.

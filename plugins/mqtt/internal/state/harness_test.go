@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -145,7 +146,7 @@ func newSite(t *testing.T) *site {
 	s.streams = newStreams(s)
 	s.config = state.Config{
 		Broker: s.broker, Clock: s.clock, Log: &s.log, Standalone: true, Cluster: "site", MaxSubject: 1000,
-		MaxPayload: func() int { return 64 << 10 }, Topic: topic.Name,
+		MaxPayload: func() int { return 64 << 10 }, Topic: topic.Name, Directory: t.TempDir(),
 		Domain: func(string) (api, sessions string) { return proxyDomain, "" },
 	}
 	s.node = s.startNode("first")
@@ -194,6 +195,8 @@ type node struct {
 func (s *site) startNode(name string) *node {
 	config := s.config
 	config.ServerName = name
+	config.Directory = filepath.Join(s.config.Directory, name)
+	s.check(os.MkdirAll(config.Directory, 0o700))
 	n := &node{site: s, manager: state.New(config, s.settings)}
 	n.server = server.NewServer(s.broker.Sessions(), n.manager, server.Settings{
 		ConnectTimeout: time.Hour, MaxSubject: 100_000, MaxShareName: 100, ShareLevel4: true,
@@ -227,8 +230,12 @@ func (s *site) restart() {
 
 // crash is restart for a server that can store nothing at its end. JetStream starts again too.
 func (s *site) crash() {
+	dir := filepath.Join(s.config.Directory, "first")
+	s.check(os.CopyFS(dir+".crashed", os.DirFS(dir)))
 	s.stopJetStream()
 	s.node.stop()
+	s.check(os.RemoveAll(dir))
+	s.check(os.Rename(dir+".crashed", dir))
 	s.startJetStream()
 	s.restart()
 	s.log.take()

@@ -207,6 +207,9 @@ func (a *account) endMessageBlock(fields, name []byte) []byte {
 func (a *account) appendRetainedBlock(dst []byte, from retainedSource, block []byte, qos uint8, cleared bool) []byte {
 	m := a.manager
 	dst = appendRetainedHeader(dst, m.config.Topic(from.subject), qos, cleared, m.node, from.user)
+	if from.hasWill && !m.config.Standalone {
+		dst = appendField(dst, fieldProcess, m.process)
+	}
 	if !cleared {
 		if from.isRenamed() {
 			dst = appendField(dst, fieldRenamed, "1")
@@ -223,7 +226,7 @@ func (a *account) appendRetainedBlock(dst []byte, from retainedSource, block []b
 func (ing *ingest) storeRetainedLocked(subject, block, payload []byte, qos uint8) {
 	s, op := ing.session, ing.op
 	a, cleared := s.account, len(payload) == 0
-	from := retainedSource{user: s.user(), subject: string(subject)}
+	from := retainedSource{user: s.user(), subject: string(subject), hasWill: s.will != nil && s.will.Retain}
 	if !cleared && !bytes.Equal(ing.sent, subject) {
 		from.sent = string(ing.sent)
 	}

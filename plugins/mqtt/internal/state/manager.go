@@ -36,6 +36,7 @@ type Manager struct {
 	config   Config
 	node     string // hash of the server name
 	process  string // see owner
+	crashes  crashLog
 	started  time.Time
 	core     contract.Core
 	wheel    *clock.Wheel
@@ -71,7 +72,17 @@ func New(config Config, settings Settings) *Manager {
 	m.cleanUps = make(semaphore, maxServerCleanUps)
 	m.mu.accounts = make(map[string]*account)
 	m.Reload(settings)
+	m.beginCrashLog()
 	return m
+}
+
+func (m *Manager) beginCrashLog() {
+	if m.config.Standalone || m.config.Directory == "" { // a single server always reaches its streams
+		return
+	}
+	if err := m.crashes.begin(m.config.Directory, m.process); err != nil {
+		m.config.Log.Warnf("Unable to record the start of MQTT, so a crash of all servers would lose wills: %v", err)
+	}
 }
 
 // Reload replaces the settings. Existing streams and consumers keep their configuration.
@@ -96,6 +107,9 @@ func (m *Manager) PruneRetained(allowed func(account, user, subject string) bool
 func (m *Manager) Close() {
 	if m.closing.Swap(true) {
 		return
+	}
+	if err := m.crashes.end(); err != nil {
+		m.config.Log.Warnf("Unable to record the stop of MQTT, so the next start will take it for a crash: %v", err)
 	}
 	m.stopServing()
 	accounts := m.accounts()

@@ -16,6 +16,7 @@ import (
 type retainedSource struct {
 	user, subject string
 	sent          string // "" unless it differs from subject
+	hasWill       bool   // a late will of its client may have to replace the message
 }
 
 func (from retainedSource) isRenamed() bool { return from.sent != "" }

@@ -29,42 +29,46 @@ func (a *account) judgeOpenWill(r *record) (lateVerdict, error) {
 	if !r.Disconnected.IsZero() { // the owner has stored that the will is due
 		return a.judgeByRetained(r.OpenWill, storedAfter(r.Disconnected))
 	}
-	isKnown, err := a.isCrashKnown(r)
+	isKnown := a.isCrashKnown(r)
 	switch {
-	case err != nil:
-		return discardLate, err
 	case !isKnown && m.now().Sub(m.started) < witnessDelay:
 		return leaveToWitnesses, nil
 	case !isKnown:
 		return discardLate, nil
-	case m.stored(r):
+	case m.config.Standalone: // no other server has taken messages, and this one may have had another name
 		return a.judgeByRetained(r.OpenWill, func(s *api.StoredMsg) bool { return !s.Time.Before(m.startedAt()) })
 	}
 	lastKnown := a.owners.lastKnown(r)
-	mayHaveReturned := m.config.Broker.Interested(a.name, releasePrefix+r.Origin) // in any queue group
 	return a.judgeByRetained(r.OpenWill, func(s *api.StoredMsg) bool {
-		isFromOwner := !mayHaveReturned && string(field(s.Header, fieldNode)) == r.Origin
-		return !isFromOwner && s.Time.After(lastKnown)
+		return s.Time.After(lastKnown) && !a.isFromOwner(s, r)
 	})
+}
+
+// isFromOwner reports whether a retained message is known to come from the process that has owned a record.
+func (a *account) isFromOwner(s *api.StoredMsg, r *record) bool {
+	m := a.manager
+	process := field(s.Header, fieldProcess)
+	switch {
+	case len(process) > 0:
+		return string(process) == r.Owner.Process
+	case string(field(s.Header, fieldNode)) != r.Origin:
+		return false
+	case m.stored(r):
+		return s.Time.Before(m.startedAt())
+	}
+	mayHaveReturned := m.config.Broker.Interested(a.name, releasePrefix+r.Origin) // in any queue group
+	return !mayHaveReturned
 }
 
 // isCrashKnown reports whether the owner of a record that shows a connection is known to have crashed. An owner that
 // stops normally leaves the same record if it cannot reach the stream, and its client may have sent DISCONNECT.
-func (a *account) isCrashKnown(r *record) (bool, error) {
+func (a *account) isCrashKnown(r *record) bool {
 	m := a.manager
-	switch {
-	case m.config.Standalone:
-		return true, nil
-	case !m.stored(r): // the owner has not ended with the whole cluster if this process has run beside it
-		return !a.owners.lastKnown(r).Before(m.startedAt()), nil
+	if m.stored(r) {
+		return m.config.Standalone || m.crashes.has(r.Owner.Process)
 	}
-	info, err := a.js.StreamInfo(sessionStream)
-	if err != nil {
-		return false, err
-	}
-	c := info.Cluster
-	isOnThisServerAlone := c != nil && c.Group == nil && c.Leader == m.config.Broker.Name()
-	return isOnThisServerAlone, nil
+	// The owner has not ended with the whole cluster if this process has run beside it.
+	return !a.owners.lastKnown(r).Before(m.startedAt())
 }
 
 // judgeByRetained discards a will if one of its topics has a later retained message with another payload. A device

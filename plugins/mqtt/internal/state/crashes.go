@@ -1,0 +1,52 @@
+package state
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/internal/base/fsync"
+)
+
+const (
+	// crashFile lists a server's processes that have started MQTT and have not stopped it, one on each line.
+	crashFile = "trellis.mqtt"
+	// maxCrashes is how many earlier processes it keeps, for a server that crashes again before it has sent the wills.
+	maxCrashes = 100
+)
+
+// crashLog tells a server's crashes from its normal stops, which can leave the same records in the stream.
+type crashLog struct {
+	path    string   // "" if the server has no folder
+	crashed []string // earlier processes
+}
+
+// begin reads the file in a folder, and adds a process that is starting.
+func (l *crashLog) begin(dir, process string) error {
+	path := filepath.Join(dir, crashFile)
+	content, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	crashed := strings.Fields(string(content))
+	l.crashed = crashed[max(len(crashed)-maxCrashes, 0):]
+	l.path = path
+	return l.write(append(slices.Clone(l.crashed), process))
+}
+
+// end removes the running process from the file.
+func (l *crashLog) end() error {
+	if l.path == "" {
+		return nil
+	}
+	return l.write(l.crashed)
+}
+
+func (l *crashLog) write(processes []string) error {
+	return fsync.WriteFile(l.path, []byte(strings.Join(processes, "\n")), 0o600)
+}
+
+func (l *crashLog) has(process string) bool { return slices.Contains(l.crashed, process) }
