@@ -198,7 +198,8 @@ func (s *backStream) checkFormerCopies(ctx context.Context, o *api.StreamSource,
 		return err
 	}
 	return finalf("its source %q has copied its latest messages under another filter, and nats-server would copy "+
-		"them again: publish one more message that the source copies", o.Name)
+		"them again: publish one more message that the source copies, on %s",
+		o.Name, strings.Join(filtersOf(o.FilterSubject, o.Transforms), " or "))
 }
 
 // formerKey returns the key that stands for all former sources of the upstream in a source's key.
