@@ -17,21 +17,30 @@ type unstoredOffer struct {
 	Server string `json:"server"`
 }
 
-// passOnUnstored ends this server's stand-ins, and offers their publishes to other servers. Those that no server takes
-// are counted as dropped when JetStream closes.
+// passOnUnstored ends this server's stand-ins, and offers all left publishes to other servers. Those that no server
+// takes are counted as dropped when JetStream closes.
 func (c *cluster) passOnUnstored(ctx context.Context) {
 	c.standIns.mu.Lock()
 	groups := maps.Clone(c.standIns.byStore)
 	c.standIns.mu.Unlock()
+	if !c.hasStayingPeer() {
+		return
+	}
+	stores := make(map[string]bool)
 	for store, group := range groups {
-		heirs := c.heirsOf(store)
-		if len(heirs) == 0 {
-			continue
-		}
+		stores[store] = true // also without publishes, so that its next owner does not wait for this server
 		c.abandon(group, everyStandIn)
 		for c.standsInFor(store) && wait.SleepOn(ctx, c.js.Clock, drainPoll) {
 		}
-		c.offerUnstored(ctx, store, heirs)
+	}
+	c.left.mu.Lock()
+	for _, list := range c.left.byStream {
+		stores[list.assignment.SharedStore] = true
+	}
+	c.left.mu.Unlock()
+	delete(stores, "") // no other server can store the publishes of a local store
+	for store := range stores {
+		c.offerUnstored(ctx, store, c.heirsOf(store))
 	}
 }
 

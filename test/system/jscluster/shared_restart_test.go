@@ -320,3 +320,22 @@ func TestAnOwnerThatCannotWaitForItsStorePassesOnItsBacklog(t *testing.T) {
 		s.expectNothingWaits(0)
 	})
 }
+
+func TestAnOwnerThatStopsDuringAnOutagePassesOnItsBacklog(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startLargeStore(t, 0)
+		backlog := senderOn(t, connect(t, s.others[0], "other").nc, "S.imported")
+		s.set(refusesAll)
+		r := rand.New(rand.NewPCG(0, 0))
+		for range 3 {
+			backlog.burst(r, false)
+			time.Sleep(time.Second)
+		}
+		s.owner.Stop()
+		s.Servers = s.others
+		time.Sleep(time.Minute)
+		s.set(noFault)
+		s.expectStored([]*numberedSender{backlog})
+		s.expectNothingWaits(0)
+	})
+}
