@@ -210,6 +210,43 @@ func TestDisconnectWithoutAQuorumDiscardsTheWill(t *testing.T) {
 	}
 }
 
+func TestDisconnectDuringAnOutageDiscardsTheWillForTheServersThatStay(t *testing.T) {
+	for _, pause := range []time.Duration{100 * time.Millisecond, 20 * time.Second} {
+		t.Run(fmt.Sprint("stop after ", pause), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				c, addrs := startThreeServers(t)
+				left := openWithStatus(t, addrs[0], Connect{ID: "left"})
+				lost := openWithStatus(t, addrs[0], Connect{ID: "lost"})
+				nc := c.Servers[1].Connect()
+				js, err := nc.JetStream()
+				must(t, err)
+				time.Sleep(2 * time.Minute) // the other servers have seen the first one run
+				// The stream stays readable, but takes no record.
+				info, err := js.StreamInfo("$MQTT_sess")
+				must(t, err)
+				_, err = js.UpdateStream(new(withMaxMsgSize(info.Config, 1)))
+				must(t, err)
+				left.Disconnect()
+				lost.Conn.Close()
+				time.Sleep(pause)
+				c.Servers[0].Stop()
+				eventually(t, "the repair of the stream", func() bool {
+					_, err := js.UpdateStream(&info.Config)
+					return err == nil
+				})
+				time.Sleep(3 * time.Minute)
+				expectStatus(t, addrs[1], "left", "online")
+				expectStatus(t, addrs[1], "lost", "offline")
+			})
+		})
+	}
+}
+
+func withMaxMsgSize(config nats.StreamConfig, size int32) nats.StreamConfig {
+	config.MaxMsgSize = size
+	return config
+}
+
 func TestLateWillReplacesTheStatusFromRightBeforeTheCrash(t *testing.T) {
 	for _, hasOtherClient := range []bool{false, true} {
 		t.Run(fmt.Sprint("another client connects ", hasOtherClient), func(t *testing.T) {

@@ -26,23 +26,25 @@ const (
 	tagSessionStored
 	tagShareChanged
 	tagRelease
+	tagWithdrawn
 	tagIgnored
 	firstDeliveryTag
 )
 
 // account is the MQTT state of one account on this server.
 type account struct {
-	manager   *Manager
-	name      string
-	routing   *contract.Account // what the broker had under the name when this state was made
-	sessions  string            // prefix of the subjects of session records
-	service   *broker.Service
-	requester requester
-	js        jsclient.Client // sends through requester
-	retained  retainedStore
-	sweeper   sweeper
-	owners    ownerWatch
-	isWatched atomic.Bool // it is swept even without a client; see Manager.Watch
+	manager     *Manager
+	name        string
+	routing     *contract.Account // what the broker had under the name when this state was made
+	sessions    string            // prefix of the subjects of session records
+	service     *broker.Service
+	requester   requester
+	js          jsclient.Client // sends through requester
+	retained    retainedStore
+	sweeper     sweeper
+	owners      ownerWatch
+	withdrawals withdrawals
+	isWatched   atomic.Bool // it is swept even without a client; see Manager.Watch
 
 	releaseQueue string // see releasePrefix
 
@@ -157,8 +159,13 @@ func newAccount(m *Manager, name string) (*account, error) {
 
 func (a *account) delegate() runner.Delegate { return a.manager.core.Transforms().Delegate(a.name) }
 
-func (a *account) subscribeToResponses() error {
-	return a.service.SubscribeTagged(tagResponse, a.name, a.requester.replyPrefix+">", "")
+// subscribeForSweeps subscribes to what a sweeper needs, even without clients.
+func (a *account) subscribeForSweeps() error {
+	err := a.service.SubscribeTagged(tagResponse, a.name, a.requester.replyPrefix+">", "")
+	if err != nil || a.manager.config.Standalone {
+		return err
+	}
+	return a.service.SubscribeTagged(tagWithdrawn, a.name, withdrawnSubject, "")
 }
 
 // prepare subscribes to responses and creates or upgrades the streams, unless they are known to be in place.
@@ -176,7 +183,7 @@ func (a *account) prepare() error {
 		return errTimeout
 	}
 	if err := cmp.Or(
-		a.subscribeToResponses(),
+		a.subscribeForSweeps(),
 		a.service.SubscribeTagged(tagSessionStored, a.name, responsePrefix+"*.SP.*.*", ""),
 		a.service.SubscribeTagged(tagShareChanged, a.name, shareChangedSubject, ""),
 		a.service.SubscribeTagged(tagRelease, a.name, releasePrefix+a.manager.node, a.releaseQueue),
@@ -211,6 +218,10 @@ func (a *account) handle(m *broker.Message) {
 	case tagRelease:
 		if m.Connection == 0 { // only servers ask
 			go a.handleRelease(string(m.Reply), string(m.Body()))
+		}
+	case tagWithdrawn:
+		if m.Connection == 0 { // only servers announce
+			a.withdrawals.note(string(m.Body()), a.manager.now())
 		}
 	case tagIgnored:
 	default:

@@ -153,6 +153,7 @@ func (s *Session) closeAfter(first func(), d Disconnection) bool {
 		return false
 	}
 	a := s.account
+	s.withdraws.Store(d.DiscardWill)
 	if d.DiscardWill && !s.evicted.Load() {
 		a.mu.Lock()
 		delete(a.mu.takeovers, s.hash)

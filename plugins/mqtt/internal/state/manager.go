@@ -118,6 +118,7 @@ func (m *Manager) Close() {
 		sessions = append(sessions, a.liveSessions()...)
 	}
 	for _, s := range sessions {
+		s.announceWithdrawal() // its write may not end in time
 		s.Close(Disconnection{})
 	}
 	m.awaitShutdown(sessions)

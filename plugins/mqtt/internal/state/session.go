@@ -32,6 +32,7 @@ type Session struct {
 	receiveMaximum uint16 // the client's limit, or 0
 
 	closed    atomic.Bool
+	withdraws atomic.Bool   // a DISCONNECT has discarded the will
 	evicted   atomic.Bool   // by another connection with the same client ID
 	seq       atomic.Uint64 // of the stored record; 0 until it is stored
 	remoteSeq atomic.Uint64 // of the latest record that another server stored

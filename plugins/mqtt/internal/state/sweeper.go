@@ -43,6 +43,7 @@ func (w *sweeper) sweep() {
 		return
 	}
 	a.forgetOldTakeovers()
+	a.withdrawals.forgetOld(a.manager.now())
 	if a.owners.anyIsMissing() { // to find its records
 		w.next.Store(0)
 	}

@@ -30,7 +30,7 @@ func (m *Manager) watch(name string) {
 	if err != nil || a.isReady() || a.isWatched.Load() {
 		return
 	}
-	if err := a.subscribeToResponses(); err != nil {
+	if err := a.subscribeForSweeps(); err != nil {
 		m.config.Log.Debugf("Unable to watch the MQTT sessions of account %q: %v", name, err)
 		return
 	}

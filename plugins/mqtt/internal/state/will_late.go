@@ -31,6 +31,8 @@ func (a *account) judgeOpenWill(r *record) (lateVerdict, error) {
 	}
 	isKnown := a.isCrashKnown(r)
 	switch {
+	case a.withdrawals.has(r.ReleaseToken):
+		return discardLate, nil
 	case !isKnown && m.now().Sub(m.started) < witnessDelay:
 		return leaveToWitnesses, nil
 	case !isKnown:

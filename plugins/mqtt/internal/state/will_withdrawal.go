@@ -1,6 +1,8 @@
 package state
 
 import (
+	"maps"
+	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/session"
@@ -13,6 +15,12 @@ const (
 	maxWithdrawalWait = 2 * time.Second
 	// withdrawalInterval is the pause between two attempts in an outage. It is shorter than shutdownTimeout.
 	withdrawalInterval = 500 * time.Millisecond
+	// withdrawnSubject announces a withdrawal that is not stored. The body is the release token of its connection.
+	withdrawnSubject = responsePrefix + "withdrawn"
+	// maxTokenSize is above the size of any release token.
+	maxTokenSize = 64
+	// withdrawalMemory is how long a server keeps an announcement. It must outlast the outage.
+	withdrawalMemory = 24 * time.Hour
 )
 
 // HasWill reports whether the connection has a will.
@@ -63,7 +71,55 @@ func (s *Session) withdrawWill() error {
 // when the client's next connection waits, which replaces the record.
 func (s *Session) withdrawWillAfterOutage() {
 	m := s.account.manager
-	for m.ctx.Err() == nil && !isClosed(s.awaited) && isOutage(s.withdrawWill()) {
+	for m.ctx.Err() == nil && !isClosed(s.awaited) {
+		err := s.withdrawWill()
+		if err != nil {
+			s.announceWithdrawal()
+		}
+		if !isOutage(err) {
+			return
+		}
 		m.wait(s.awaited, withdrawalInterval)
 	}
+}
+
+// announceWithdrawal tells the other servers of a discarded will that is still in the session's record. They would
+// publish it if this server ended now. Any goroutine may call it.
+func (s *Session) announceWithdrawal() {
+	s.mu.Lock()
+	r := s.record
+	s.mu.Unlock()
+	if !s.withdraws.Load() || r == nil || r.OpenWill == nil || r.ReleaseToken == "" {
+		return
+	}
+	a := s.account
+	_ = a.service.Publish(a.name, withdrawnSubject, "", nil, []byte(r.ReleaseToken)) // fails if the account is gone
+}
+
+// withdrawals has the announced withdrawals of an account. It is safe for concurrent use.
+type withdrawals struct {
+	mu      sync.Mutex
+	byToken map[string]time.Time // the latest announcement
+}
+
+func (w *withdrawals) note(token string, now time.Time) {
+	if token == "" || len(token) > maxTokenSize {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	put(&w.byToken, token, now)
+}
+
+func (w *withdrawals) has(token string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	_, found := w.byToken[token]
+	return found
+}
+
+func (w *withdrawals) forgetOld(now time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.DeleteFunc(w.byToken, func(_ string, at time.Time) bool { return now.Sub(at) >= withdrawalMemory })
 }
