@@ -28,6 +28,11 @@ const (
 // announce tells all servers whether the stream's store has failed.
 func (s *stream) announce(isStopped bool) {
 	s.core().Streams().SetStopped(s.Account, s.queueID(), isStopped)
+	s.announceToPeers(isStopped)
+}
+
+// announceToPeers is announce for the other servers.
+func (s *stream) announceToPeers(isStopped bool) {
 	c := s.js.cluster
 	if c == nil {
 		return

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/streams/replication/meta"
 	"github.com/trellismq/trellis/plugins/streams/replication/transport"
@@ -126,7 +127,13 @@ func (c *cluster) beginStandIn(s *stream) {
 		go c.watchStandIns(ctx, a.SharedStore, group)
 	}
 	group.members[s] = &standIn{assignment: a}
-	s.announce(true)
+	if c.isLeaving() {
+		// Its own clients' publishes go to the stand-in. A queue would end with this server, and what those clients
+		// send to their next server would overtake it.
+		s.announceToPeers(true)
+	} else {
+		s.announce(true)
+	}
 	if c.js.ctx.Err() != nil { // watchStandIns may have ended the others already
 		c.abandonLocked(group, everyStandIn)
 	}
@@ -139,7 +146,7 @@ func (c *cluster) renewNotices(ctx context.Context, group *standInGroup) {
 	for awaitRenewal(ctx, c.js.Clock) {
 		c.standIns.mu.Lock()
 		for s := range group.members {
-			s.announce(true)
+			s.announceToPeers(true)
 		}
 		c.standIns.mu.Unlock()
 	}
@@ -161,7 +168,27 @@ func (c *cluster) watchStandIns(ctx context.Context, store string, group *standI
 		mayBeOutOfReach := c.js.Clock.Now().Sub(ledAt) > leaderlessLimit
 		isHopeless := mayBeOutOfReach || c.isServedElsewhere(ctx, store)
 		c.abandon(group, func(in *standIn) bool { return isHopeless && earlier[in] || !c.isStillShared(in.assignment) })
+		c.unsubscribeRemoved(group)
 	}
+}
+
+// unsubscribeRemoved ends the subscriptions of a group to subjects that an edit has removed. Another stream may have
+// taken them.
+func (c *cluster) unsubscribeRemoved(group *standInGroup) {
+	c.standIns.mu.Lock()
+	defer c.standIns.mu.Unlock()
+	for s, in := range group.members {
+		current := c.Meta.Get(in.assignment.ID)
+		for _, name := range in.assignment.Subjects {
+			if current != nil && !hasSubject(current, name) {
+				_ = s.service.Unsubscribe(s.Account, name, "") // it may have ended already
+			}
+		}
+	}
+}
+
+func hasSubject(a *meta.Assignment, name string) bool {
+	return slices.ContainsFunc(a.Subjects, func(own string) bool { return subject.SubsetOf(name, own) })
 }
 
 func (c *cluster) membersOf(group *standInGroup) map[*standIn]bool {
@@ -231,11 +258,14 @@ func (c *cluster) isServedElsewhere(ctx context.Context, store string) bool {
 	return mayServe && err == nil
 }
 
-// isStillShared reports whether a stream still exists in the shared store of an earlier assignment, and has its
-// subjects. Otherwise another stream may have taken them.
+// isStillShared reports whether a stream still exists in the shared store of an earlier assignment, and has one
+// of its subjects.
 func (c *cluster) isStillShared(earlier *meta.Assignment) bool {
 	a := c.Meta.Get(earlier.ID)
-	return a != nil && !a.Deleted && a.SharedStore == earlier.SharedStore && slices.Equal(a.Subjects, earlier.Subjects)
+	if a == nil || a.Deleted || a.SharedStore != earlier.SharedStore {
+		return false
+	}
+	return slices.ContainsFunc(earlier.Subjects, func(name string) bool { return hasSubject(a, name) })
 }
 
 // hasNoSuccessor reports whether a stand-in's stream is certainly not served by another server.

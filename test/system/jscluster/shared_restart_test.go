@@ -339,3 +339,59 @@ func TestAnOwnerThatStopsDuringAnOutagePassesOnItsBacklog(t *testing.T) {
 		s.expectNothingWaits(0)
 	})
 }
+
+func TestAClientOfTheStoppingOwnerKeepsItsPublishesAndTheirOrder(t *testing.T) {
+	for _, loadTime := range []time.Duration{3 * time.Second, 50 * time.Second} {
+		t.Run(fmt.Sprint("a load of ", loadTime), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				s := startLargeStore(t, 0)
+				s.prolongLoad(loadTime)
+				moving := senderOn(t, connect(t, s.owner, "app").nc, "S.moving")
+				r := rand.New(rand.NewPCG(0, 0))
+				var stopping sync.WaitGroup
+				stopping.Go(s.owner.Stop)
+				for range 15 { // the client stays for a second
+					moving.burst(r, false)
+					time.Sleep(50 * time.Millisecond)
+				}
+				moving.send = senderOn(t, connect(t, s.others[0], "app").nc, moving.subject).send
+				for range 15 {
+					moving.burst(r, false)
+				}
+				stopping.Wait()
+				s.Servers = s.others
+				s.expectStored([]*numberedSender{moving})
+				s.expectNothingWaits(0)
+			})
+		})
+	}
+}
+
+func TestAStandInOutlastsAnEditThatKeepsItsSubject(t *testing.T) {
+	for name, before := range map[string]string{"added": `"S.>"`, "replaced": `"S.>","removed"`} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				s := startLargeStore(t, 0)
+				s.app.must("STREAM.UPDATE.S", `{"name":"S","subjects":[`+before+`]}`, nil)
+				s.prolongLoad(8 * time.Second)
+				imported := senderOn(t, connect(t, s.others[0], "other").nc, "S.imported")
+				var stopping sync.WaitGroup
+				stopping.Go(s.owner.Stop)
+				time.Sleep(time.Second)
+				edit := `{"name":"S","subjects":["S.>","more"]}`
+				check(t, s.app.nc.PublishRequest("$JS.API.STREAM.UPDATE.S", "responses", []byte(edit)))
+				r := rand.New(rand.NewPCG(0, 0))
+				for range 10 {
+					imported.burst(r, false)
+					time.Sleep(time.Second)
+				}
+				stopping.Wait()
+				s.Servers = s.others
+				s.expectStored([]*numberedSender{imported})
+				if got := s.app.info("S").Config.Subjects; !slices.Contains(got, "more") {
+					t.Errorf("the stream has the subjects %q", got)
+				}
+			})
+		})
+	}
+}
