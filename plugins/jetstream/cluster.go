@@ -194,7 +194,8 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 	if !a.Deleted {
 		stream.Subjects = a.Subjects
 		stream.MaxQueued = c.js.maxBuffered()
-		stream.HasLeader = c.leaderCheck(a.Account, a.Name)
+		hasLeader := c.leaderCheck(a.Account, a.Name)
+		stream.HasLeader = func() bool { return c.takesOwnQueue(a.Account, a.Name) || hasLeader() }
 		stream.AwaitStored = func() { c.awaitStoredBy(a.Account, a.Name) }
 		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
 		stream.Servers = a.Holders()

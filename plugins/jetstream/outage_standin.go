@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
@@ -34,6 +35,8 @@ type standIns struct {
 type standInGroup struct {
 	members map[*stream]*standIn
 	ended   context.CancelFunc
+	// patience is how long a shutdown waits for another server to open the store, if publishes are kept.
+	patience time.Duration
 }
 
 type standIn struct {
@@ -64,17 +67,19 @@ func (s *stream) passesToNextOwner() bool {
 	if c.standsInFor(a.SharedStore) { // the handover has begun, and the shutdown waits for it even if the store fails
 		return true
 	}
-	if !c.hasSuccessorFor(a.SharedStore) {
-		return false
-	}
-	held := s.js.stores.Store(a.SharedStore)
+	// After a failure of the store, the shutdown may wait in vain. That is worth it only for kept publishes.
+	return c.hasSuccessorFor(a.SharedStore) && (!s.js.hasFailed(a.SharedStore) || !s.publisher.outages.isReady())
+}
+
+// hasFailed reports whether an owned shared store is unusable. A fenced one is not: its next owner may open it while
+// streams still resign here.
+func (js *JetStream) hasFailed(store string) bool {
+	held := js.stores.Store(store)
 	if held == nil {
-		return false
+		return true
 	}
 	status := held.Status()
-	// The next owner may open the store while streams still resign here. After any other failure, the shutdown would
-	// wait in vain.
-	return status.Phase == "online" || errors.Is(status.Cause, storage.ErrFenced)
+	return status.Phase != "online" && !errors.Is(status.Cause, storage.ErrFenced)
 }
 
 // isLeaving reports whether this server is about to stop. The meta group may learn of that before JetStream does.
@@ -115,13 +120,17 @@ func (s *stream) resignAsStandIn() consumer.Pulls {
 
 func (c *cluster) beginStandIn(s *stream) {
 	a := s.local.Assignment()
+	patience := maxStoreRestart
+	if c.isLeaving() && c.js.hasFailed(a.SharedStore) { // as for any store that has failed before the shutdown
+		patience = maxShutdownStall
+	}
 	c.standIns.running.Add(1)
 	c.standIns.mu.Lock()
 	defer c.standIns.mu.Unlock()
 	group := c.standIns.byStore[a.SharedStore]
 	if group == nil {
 		ctx, ended := context.WithCancel(context.Background())
-		group = &standInGroup{members: make(map[*stream]*standIn), ended: ended}
+		group = &standInGroup{members: make(map[*stream]*standIn), ended: ended, patience: patience}
 		c.standIns.byStore[a.SharedStore] = group
 		go c.renewNotices(ctx, group)
 		go c.watchStandIns(ctx, a.SharedStore, group)
@@ -130,6 +139,7 @@ func (c *cluster) beginStandIn(s *stream) {
 	if c.isLeaving() {
 		// Its own clients' publishes go to the stand-in. A queue would end with this server, and what those clients
 		// send to their next server would overtake it.
+		s.core().Streams().SetStopped(s.Account, s.queueID(), false)
 		s.announceToPeers(true)
 	} else {
 		s.announce(true)
@@ -305,6 +315,22 @@ func (c *cluster) hasStandIn(store string, s *stream) bool {
 	defer c.standIns.mu.Unlock()
 	group := c.standIns.byStore[store]
 	return group != nil && group.members[s] != nil
+}
+
+// longestPatience returns the highest patience of this server's groups of stand-ins.
+func (c *cluster) longestPatience() (longest time.Duration) {
+	c.standIns.mu.Lock()
+	defer c.standIns.mu.Unlock()
+	for _, group := range c.standIns.byStore {
+		longest = max(longest, group.patience)
+	}
+	return longest
+}
+
+// takesOwnQueue reports whether this server is about to stop, and has stand-ins for the store of a stream.
+func (c *cluster) takesOwnQueue(account, name string) bool {
+	a := c.Meta.Lookup(account, name)
+	return a != nil && c.standsInFor(a.SharedStore) && c.isLeaving()
 }
 
 // standsInFor reports whether a stream of a store has a stand-in on this server.

@@ -367,6 +367,38 @@ func TestAClientOfTheStoppingOwnerKeepsItsPublishesAndTheirOrder(t *testing.T) {
 	}
 }
 
+func TestAnOutageThatBeginsBeforeAPlannedStopLosesNoPublish(t *testing.T) {
+	for seed := range uint64(testsize.Pick(2, 12)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				r := rand.New(rand.NewPCG(seed, 0))
+				s := startLargeStore(t, 0)
+				imported := senderOn(t, connect(t, s.others[0], "other").nc, "S.imported")
+				moving := senderOn(t, connect(t, s.owner, "app").nc, "S.moving")
+				send := func(d time.Duration) {
+					for range d / (100 * time.Millisecond) {
+						imported.burst(r, false)
+						moving.burst(r, false)
+						time.Sleep(100 * time.Millisecond)
+					}
+				}
+				s.set(refusesAll)
+				send(time.Duration(1+r.IntN(3)) * time.Second)
+				var stopping sync.WaitGroup
+				stopping.Go(s.owner.Stop)
+				moving.send = senderOn(t, connect(t, s.others[0], "app").nc, moving.subject).send
+				send(time.Duration(1+r.IntN(2)) * time.Second)
+				s.set(noFault)
+				send(3 * time.Second)
+				stopping.Wait()
+				s.Servers = s.others
+				s.expectStored([]*numberedSender{imported, moving})
+				s.expectNothingWaits(0)
+			})
+		})
+	}
+}
+
 func TestAStandInOutlastsAnEditThatKeepsItsSubject(t *testing.T) {
 	for name, before := range map[string]string{"added": `"S.>"`, "replaced": `"S.>","removed"`} {
 		t.Run(name, func(t *testing.T) {

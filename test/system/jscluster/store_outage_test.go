@@ -356,11 +356,11 @@ func TestAShutdownWaitsBrieflyForAStoreThatHasJustFailed(t *testing.T) {
 				if returns {
 					time.AfterFunc(2*time.Second, func() { site.set(noFault) })
 				}
-				promptly(t, 12*time.Second, "the shutdown", s.Stop)
+				promptly(t, 7*time.Second, "the shutdown", s.Stop)
 				site.set(noFault)
 				s.Start()
 				var want []string
-				if returns {
+				if returns || len(site.Servers) > 1 { // another server keeps them
 					want = []string{"1", "2", "3"}
 				}
 				connect(t, s, "app").awaitPayloads("S", want...)
