@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -106,8 +107,12 @@ func (c *cluster) start(_ context.Context, o *config.Options) error {
 
 // metDeployment stops the server, whose clients would bypass a transform among themselves even without routes.
 func (c *cluster) metDeployment(transform, module string) {
+	lack := errors.New("this server needs JetStream to run it: add a jetstream block, or make the server a leaf node")
+	if module != "" {
+		lack = buildinfo.Without(module)
+	}
 	if c.Failure() == nil {
-		c.fail(fmt.Errorf("the cluster has the deployed transform %q, but %w", transform, buildinfo.Without(module)))
+		c.fail(fmt.Errorf("the cluster has the deployed transform %q, but %w", transform, lack))
 	}
 }
 

@@ -8,10 +8,10 @@ import (
 	"github.com/trellismq/trellis/core/mesh/peerproto"
 )
 
-// A transform runs on the server of the client. So a server with deployed transforms has no route to one without
-// JetStream whose program cannot run them, and both sides check that. One that only has JetStream disabled keeps its
-// routes, and is logged. A member of the JetStream cluster keeps them too: it needs them to learn from the meta group
-// whether it may serve, and the others may need its vote.
+// A transform runs on the server of the client. So a server with deployed transforms has no route to one that is not in
+// its JetStream cluster, and cannot get them: a nats-server, or a server without JetStream. Both sides check that, if
+// they can. A member of the JetStream cluster keeps its routes even if its program cannot run them: it needs the routes
+// to learn from the meta group whether it may serve, and the others may need its vote.
 
 // deploymentModules are those with which a program runs the deployed transforms of a cluster.
 var deploymentModules = []string{"deployments", "jetstream"}
@@ -72,15 +72,20 @@ func (r *Router) deployedConflictLocked(info *peerproto.Info) string {
 	if bypasses(own, info) {
 		other, holder = own, info
 	}
-	module, deployed := LacksForDeployments(other.Missing), holder.Deployed
-	if module == "" || !bypasses(other, holder) {
+	if !bypasses(other, holder) {
 		return ""
 	}
+	module, deployed := LacksForDeployments(other.Missing), holder.Deployed
 	if other == own && (deployed.Confirmed || !r.contradictsLocked(holder)) && r.config.OnDeployed != nil {
 		r.notifyLocked(func() { r.config.OnDeployed(deployed.Transform, module) })
 	}
-	return fmt.Sprintf("Rejecting route: server %q was built without module %q, so its clients would bypass the "+
-		"deployed transform %q of server %q", other.Name, module, deployed.Transform, holder.Name)
+	const rejecting = "Rejecting route: server %q %s, so its clients would bypass the deployed transform %q of server %q"
+	if module != "" {
+		lack := fmt.Sprintf("was built without module %q", module)
+		return fmt.Sprintf(rejecting, other.Name, lack, deployed.Transform, holder.Name)
+	}
+	return fmt.Sprintf(rejecting, other.Name, "lacks the JetStream of Trellis", deployed.Transform, holder.Name) +
+		". Run Trellis with JetStream there, or connect it as a leaf node"
 }
 
 // contradictsLocked reports whether a routed server of the holder's JetStream cluster has no deployed transform.
@@ -107,22 +112,11 @@ func (rt *route) checkDeployedLocked(info *peerproto.Info) bool {
 	return false
 }
 
-// recheckDeployedLocked closes or logs the registered routes of a server if they bypass a deployed transform.
+// recheckDeployedLocked closes the registered routes of a server if they bypass a deployed transform.
 func (r *Router) recheckDeployedLocked(server *remote) {
 	if text := r.deployedConflictLocked(server.info); text != "" {
 		for rt := range server.routes() {
 			rt.conn.Fail(peer.MissingModule, text)
 		}
-		return
 	}
-	other, holder := server.info, r.deploymentSideLocked()
-	if bypasses(holder, other) {
-		other, holder = holder, other
-	}
-	bypassed := bypasses(other, holder)
-	if bypassed && !server.bypassReported {
-		r.log.Errorf("The clients of server %q bypass the deployed transform %q of server %q: every routed server "+
-			"needs the JetStream of Trellis", other.Name, holder.Deployed.Transform, holder.Name)
-	}
-	server.bypassReported = bypassed
 }

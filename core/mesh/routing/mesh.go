@@ -37,8 +37,6 @@ type remote struct {
 	awaiting bool
 	// gatewayReported is set once the log says that the remote has gateways and this server has none.
 	gatewayReported bool
-	// bypassReported is set while the log has said that one side's clients bypass the other's deployed transforms.
-	bypassReported bool
 }
 
 // routes yields the registered routes, the pool first and the retiring ones last.

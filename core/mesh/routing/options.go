@@ -33,7 +33,8 @@ type Config struct {
 	OnTopology func(Topology)
 	// Missing names the built-in modules that the program lacks.
 	Missing []string
-	// OnDeployed, if set, is called like OnTopology when the cluster has a deployed transform that needs one of them.
+	// OnDeployed, if set, is called like OnTopology when the cluster has a deployed transform that this server cannot
+	// run. module is the one of Missing that it needs, or "" if JetStream is only off.
 	OnDeployed func(transform, module string)
 }
 

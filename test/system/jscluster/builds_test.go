@@ -284,16 +284,19 @@ func TestRemovedDeploymentOfAReturningServerStopsNoOther(t *testing.T) {
 	})
 }
 
-func TestFullServerWithoutJetStreamLogsThatItBypassesTransforms(t *testing.T) {
+func TestServerWithoutJetStreamCannotJoinAClusterWithADeployedTransform(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := reserveCluster(t, 2, deploymentsBlock).start()
-		check(t, connect(t, c.Servers[0], "app").deployMask(""))
+		app := connect(t, c.Servers[0], "app")
+		check(t, app.deployMask(""))
 		plain := c.reserveRouted(nil)
 		plain.Start()
+		awaitFailure(t, plain, maskName, "needs JetStream")
+		c.Servers[0].Log.Await(`server "n3" lacks the JetStream of Trellis, so its clients would bypass the ` + maskName)
+
+		app.removeMask()
+		plain.Start()
 		c.AwaitMesh()
-		for _, s := range c.Servers {
-			s.Log.Await(`The clients of server "n3" bypass the ` + maskName)
-		}
 		check(t, plain.Node().Failure())
 	})
 }
