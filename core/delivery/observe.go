@@ -67,6 +67,64 @@ func (p *Publisher) PublishObserved(m *Message, o Observer) netio.Status {
 	return netio.More
 }
 
+// MayMask reports whether a publish transform that may remove data can get the publisher's messages on a subject.
+func (p *Publisher) MayMask(name []byte) bool {
+	s := &p.source
+	if !s.batch.stagesActive() {
+		return false
+	}
+	account := s.from.account.name
+	stages := s.batch.pipeline.For(transform.OnPublish, account)
+	if !slices.ContainsFunc(stages, func(stage pipeline.Stage) bool { return stage.MayMask() }) {
+		return false
+	}
+	if e := s.matcher.lookup(name); e.mapping != nil || e.transformsOriginal {
+		return true // a mapping may draw another subject each time
+	}
+	first := slices.IndexFunc(stages, func(stage pipeline.Stage) bool {
+		return stage.Concerns(account, s.from.connType, name)
+	})
+	// The first one may give the message the subject of a later one.
+	return first >= 0 && slices.ContainsFunc(stages[first:], func(stage pipeline.Stage) bool { return stage.MayMask() })
+}
+
+// PublishTransformed is PublishObserved for the messages that an earlier call has made of one, and that its observer
+// has kept from being delivered. They pass no mapping, permission or publish transform again. mapped is what
+// Observer.Mapped got then, and isResponse says that only allow_responses has permitted it.
+func (p *Publisher) PublishTransformed(mapped []byte, parts []Message, isResponse bool, o Observer) netio.Status {
+	if p.finishQueued() == netio.Closed {
+		return netio.Closed
+	}
+	s := &p.source
+	s.deliverer.output.endRun()
+	s.feedback.observer = o
+	defer func() { s.feedback.observer = nil }()
+	o.Mapped(mapped)
+	lookup := s.matcher.lookup
+	if s.batch.stagesActive() {
+		lookup = p.finalEntry
+	}
+	result := publishResult{subject: mapped}
+	deliver := func() {
+		for i := range parts {
+			m := &parts[i]
+			m.Account = s.from.account.name
+			m.Connection = s.from.own.id
+			if isResponse {
+				m.MarkDelegated()
+			}
+			p.deliverTransformed(lookup(m.Subject), m, &result)
+		}
+	}
+	if len(parts) > 1 {
+		s.deliverer.splitter.deliverSplit(deliver)
+	} else {
+		deliver()
+	}
+	s.deliverer.output.endRun()
+	return netio.More
+}
+
 // InitRetrier is Init for a second publisher of a connection. It takes only observed messages that have passed mappings
 // and permissions on the first.
 func (p *Publisher) InitRetrier(d *Dispatcher, c SourceConfig, sender Sender) {

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/rejection"
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // Publish validates, copies and publishes a message. reply and header may be nil. An invalid message is reported to
@@ -179,4 +180,21 @@ func (c *Conn) PublishObserved(name, reply, header, body []byte, o delivery.Obse
 	mem := c.arena.Alloc(delivery.MessageSize(name, reply, header, body))
 	m := delivery.BuildMessage(mem, "", name, reply, header, body)
 	return c.publisher.PublishObserved(&m, o)
+}
+
+// PublishTransformed copies the parts, and passes them to [delivery.Publisher.PublishTransformed].
+func (c *Conn) PublishTransformed(
+	mapped []byte, parts []transform.Message, isResponse bool, o delivery.Observer,
+) netio.Status {
+	messages := make([]delivery.Message, len(parts))
+	for i, m := range parts {
+		if !c.CheckPayload(len(m.Header) + len(m.Payload)) {
+			o.Refused()
+			return netio.More
+		}
+		mem := c.arena.Alloc(delivery.MessageSize(m.Subject, m.Reply, m.Header, m.Payload))
+		messages[i] = delivery.BuildMessage(mem, "", m.Subject, m.Reply, m.Header, m.Payload)
+	}
+	c.active = true
+	return c.publisher.PublishTransformed(mapped, messages, isResponse, o)
 }

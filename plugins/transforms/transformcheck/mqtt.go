@@ -12,13 +12,9 @@ func MQTTWarnings(mqtt *config.MQTT, name string, masks transform.Hooks) []strin
 	if mqtt == nil || mqtt.Port == 0 {
 		return nil
 	}
-	const format = "transform %q: MQTT's stored copies of %s keep the original; if it is a mask, %s"
-	onPublish := masks&transform.OnPublish != 0
-	switch {
-	case onPublish && !mqtt.RejectQoS2Publish:
-		return []string{fmt.Sprintf(format, name, "QoS 2 messages", "set reject_qos2_publish")}
-	case !onPublish && masks&transform.OnIngest != 0:
-		return []string{fmt.Sprintf(format, name, "messages", "run it on publish, with reject_qos2_publish")}
+	if masks&transform.OnPublish != 0 || masks&transform.OnIngest == 0 {
+		return nil
 	}
-	return nil
+	const format = "transform %q: MQTT's stored copies of messages keep the original; if it is a mask, run it on publish"
+	return []string{fmt.Sprintf(format, name)}
 }

@@ -4,13 +4,13 @@ package mqtt
 
 import (
 	"bytes"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
 
-	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/nats-io/nats.go"
+
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -46,8 +46,10 @@ func TestMaskOnPublishKeepsOriginalsOffTheDisk(t *testing.T) {
 		sub.Subscribe("orders/+", 1)
 		pub := Open(t, addr, 5, Connect{Will: new(retainedAt(1, "orders/will", plainOrder))})
 		equal(t, "code", pub.Publish(retainedAt(1, "orders/new", plainOrder)), 0)
+		equal(t, "code", pub.Publish(at(2, "orders/once", plainOrder)), 0)
 		must(t, pub.Conn.Close())
 		sub.Receive("orders/new", maskedOrder)
+		sub.Receive("orders/once", maskedOrder)
 		sub.Receive("orders/will", maskedOrder)
 
 		s.Stop()
@@ -71,14 +73,14 @@ func TestFilterOnIngestTakesNoMessageFromAQoS1Subscriber(t *testing.T) {
 
 func TestStartWarnsOfAFilterWhoseDroppedMessagesReachTheDisk(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		for hook, qos := range map[string]byte{"ingest": 1, "publish": 2} {
+		for hook, warnings := range map[string]int{"ingest": 1, "publish": 0} {
 			filter := `{ name: f, driver: rule, subjects: a, config: {rules: [{drop: true}]}, on: ` + hook + ` }`
 			s, addr := startWithTransforms(t, filter, "")
 			dir := s.Node().Options().JetStream.StoreDir
-			Open(t, addr, 5, Connect{}).Publish(retainedAt(qos, "a", plainOrder))
+			Open(t, addr, 5, Connect{}).Publish(retainedAt(2, "a", plainOrder))
 			s.Stop()
-			equal(t, hook+": warnings", s.Log.Count("keep the original"), 1)
-			equal(t, hook+": the original is on the disk", onDisk(t, dir, cardNumber), true)
+			equal(t, hook+": warnings", s.Log.Count("keep the original"), warnings)
+			equal(t, hook+": the original is on the disk", onDisk(t, dir, cardNumber), warnings > 0)
 		}
 	})
 }
@@ -101,21 +103,70 @@ func TestStartWarnsOfWhatIsStoredBeforeAMask(t *testing.T) {
 }
 
 func testStartWarnsOfWhatIsStoredBeforeAMask(t *testing.T) {
-	for _, c := range []struct {
-		hook, options string
-		qos2, all     int
-	}{
-		{"ingest", "", 0, 1},
-		{"ingest", "reject_qos2_publish: true", 0, 1},
-		{"publish", "", 1, 0},
-		{"publish", "reject_qos2_publish: true", 0, 0},
-		{"deliver", "", 0, 0},
-	} {
-		config, _ := mqttConfig(t, "", c.options)
-		s := testcluster.Start(t, testcluster.Options{}).Reserve()
-		startScripted(s, config+"transforms: [{ name: mask, driver: scripted, subjects: a, on: "+c.hook+" }]")
-		got := []int{s.Log.Count("copies of QoS 2 messages"), s.Log.Count("copies of messages")}
-		equal(t, fmt.Sprint("warnings for ", c), got, []int{c.qos2, c.all})
+	for hook, warnings := range map[string]int{"ingest": 1, "publish": 0, "deliver": 0} {
+		s, _ := startWithTransforms(t, "{ name: mask, driver: scripted, subjects: a, on: "+hook+" }", "")
+		equal(t, "warnings for "+hook, s.Log.Count("keep the original"), warnings)
 		s.Stop()
 	}
+}
+
+func TestHeldMessagePassesItsTransformsOnceAcrossARestart(t *testing.T) {
+	const chain = `{ name: split, driver: words, on: publish, subjects: "telemetry.>" }
+	               { name: wrap, driver: scripted, on: publish, subjects: "telemetry.>" }`
+	for payload, want := range map[string][]string{"a": {"[a]"}, "a drop b": {"[a]", "[b]"}, "drop": nil} {
+		t.Run(payload, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				s, addr := startWithTransforms(t, chain, "")
+				capture(t, s, nats.StreamConfig{})
+				session := Connect{ID: "pump", Resume: true, Props: Properties{SessionExpiryInterval: new(uint32(3600))}}
+				pump := Open(t, addr, 5, session)
+				properties := Properties{ContentType: "text/plain", User: []User{{Key: "k", Value: "v"}}}
+				pump.Send(Packet{Topic: "telemetry/a", Payload: payload, QoS: 2, ID: 1, Props: properties})
+				equal(t, "the code of PUBREC", pump.Expect(PUBREC).Code, 0)
+				s.Stop()
+				s.Start()
+
+				nc := s.Connect()
+				live := subscribe(t, nc, "telemetry.>")
+				reader := Open(t, addr, 5, Connect{})
+				reader.Subscribe("telemetry/#", 1)
+				pump = Open(t, addr, 5, session)
+				pump.Send(Packet{Type: PUBREL, ID: 1})
+				equal(t, "the code of PUBCOMP", pump.Expect(PUBCOMP).Code, 0)
+				expectOnce(t, live, want)
+				for _, part := range want {
+					p := reader.Receive("telemetry/a", part)
+					equal(t, "QoS and properties", []any{p.QoS, p.Props.ContentType, p.Props.User},
+						[]any{byte(1), properties.ContentType, properties.User})
+				}
+				js, err := nc.JetStream()
+				must(t, err)
+				name, err := js.StreamNameBySubject("telemetry.a")
+				must(t, err)
+				info, err := js.StreamInfo(name)
+				must(t, err)
+				equal(t, "stored", int(info.State.Msgs), len(want))
+			})
+		})
+	}
+}
+
+func TestMaskedMessageThatIsRefusedFreesItsIdentifier(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s, addr := startWithTransforms(t, `{ name: wrap, driver: scripted, on: publish, subjects: a }`, "")
+		live := subscribe(t, s.Connect(), "a")
+		pump := Open(t, addr, 5, Connect{})
+		pump.Send(Packet{Topic: "a", Payload: "reject", QoS: 2, ID: 1})
+		equal(t, "the code", pump.Expect(PUBREC).Code, 0x87)
+		pump.Send(Packet{Topic: "a", Payload: "1", QoS: 2, ID: 1}, Packet{Topic: "a", Payload: "1", QoS: 2, ID: 1})
+		equal(t, "the codes", []byte{pump.Expect(PUBREC).Code, pump.Expect(PUBREC).Code}, []byte{0, 0})
+		pump.Send(Packet{Type: PUBREL, ID: 1})
+		pump.Expect(PUBCOMP)
+		expectOnce(t, live, []string{"[1]"})
+
+		old := Open(t, addr, 4, Connect{})
+		old.Publish(at(2, "a", "reject"))
+		old.Publish(at(2, "a", "2"))
+		expectOnce(t, live, []string{"[2]"})
+	})
 }

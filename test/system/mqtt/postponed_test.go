@@ -67,7 +67,9 @@ func TestOutageOfAScriptsServiceHoldsUpItsReadings(t *testing.T) {
 		js := capture(t, s, nats.StreamConfig{})
 		live, alarms := subscribe(t, s.Connect(), "telemetry.>"), subscribe(t, s.Connect(), "alarms")
 		pump := Open(t, addr, level, Connect{})
-		sendReadings(pump, qos, 1, 5)
+		for id := uint16(1); id <= 5; id++ { // a script may be a mask, so even PUBREC waits for it
+			pump.Send(Packet{Topic: "telemetry/pump", Payload: fmt.Sprint(id), QoS: qos, ID: id})
+		}
 		pump.Send(Packet{Topic: "alarms", Payload: "fire", QoS: 1, ID: 6})
 		expectHeldUp(pump)
 		expectOnce(t, alarms, []string{"fire"})
@@ -75,8 +77,15 @@ func TestOutageOfAScriptsServiceHoldsUpItsReadings(t *testing.T) {
 		equal(t, "the transform in "+report, strings.Contains(report, "holds up 1 MQTT client"), true)
 
 		serveChecks(t, s, "ok")
-		expectAcknowledged(t, pump, qos, 1, 5)
-		expectAcknowledged(t, pump, 1, 6, 6)
+		if qos == 2 {
+			for range 5 {
+				pump.Send(Packet{Type: PUBREL, ID: pump.Expect(PUBREC).ID})
+			}
+			expectAcknowledged(t, pump, 1, 6, 6)
+			expectAcknowledged(t, pump, 2, 1, 5)
+		} else {
+			expectAcknowledged(t, pump, 1, 1, 6)
+		}
 		equal(t, "the stream", js.captured(), numbers(1, 5))
 		expectOnce(t, live, numbers(1, 5))
 	})
@@ -93,7 +102,8 @@ func TestExceptionWithoutAnOutageIsRefusedAndCounted(t *testing.T) {
 		equal(t, "the code", ack.Code, 0x87)
 		equal(t, "the reason in "+ack.String(), strings.Contains(ack.Props.ReasonString, "script error at"), true)
 		equal(t, "counted, of those whose client was not told", dropped(t, s, "mqtt_refused"), 1)
-		pump.Publish(at(2, "telemetry/a", "1")) // PUBCOMP has no code for a refusal
+		equal(t, "the code of PUBREC", pump.Publish(at(2, "telemetry/a", "1")), 0x87)
+		Open(t, addr, 4, Connect{}).Publish(at(2, "telemetry/a", "1"))
 		equal(t, "counted with QoS 2", dropped(t, s, "mqtt_refused"), 2)
 
 		quiet := Open(t, addr, 5, Connect{Props: Properties{RequestProblemInfo: new(byte(0))}})

@@ -97,6 +97,7 @@ func (in *inbound) hold(m *Message) netio.Status {
 		op.refuse(NotAuthorized, notAuthorizedText)
 	}
 	storable := s.account.mayStoreExchange(anyHeldSubject, m.Subject)
+	mayMask := s.conn.Publisher().MayMask(m.Subject)
 	s.mu.Lock()
 	in.awaitRoomLocked()
 	if h := in.held[m.ID]; h != nil && h.phase != heldWaiting { // its outcome decides what this packet is
@@ -115,11 +116,20 @@ func (in *inbound) hold(m *Message) netio.Status {
 		op.err = fmt.Errorf("a leaf node connection may not carry %.256q to the streams", m.Subject)
 	case op.reason == Success:
 		in.openLocked(m.ID)
-		if s.activeLocked() {
-			in.storeHeldLocked(appendHeldHeader(nil, m, s.publisher(), denied), bytes.Clone(m.Payload), op)
+		if !s.activeLocked() {
+			break
+		}
+		h = &heldMessage{phase: heldStoring}
+		if mayMask {
+			op.preparation = in.newPreparationLocked(h, m, op, denied)
+		} else {
+			in.storeHeldLocked(h, appendHeldHeader(nil, m, s.publisher(), denied), bytes.Clone(m.Payload), op)
 		}
 	}
 	s.mu.Unlock()
+	if op.preparation != nil {
+		in.prepare(m, op)
+	}
 	return in.endOperation(op)
 }
 
@@ -130,9 +140,9 @@ func (in *inbound) hasPublished(block []byte) bool {
 
 // storeHeldLocked stores a held message, in place of any that another connection has left under its identifier. That
 // one was never released, or else the client would not be sending a PUBLISH.
-func (in *inbound) storeHeldLocked(block, payload []byte, op *operation) {
+func (in *inbound) storeHeldLocked(h *heldMessage, block, payload []byte, op *operation) {
 	s := in.session
-	h, name := &heldMessage{phase: heldStoring}, in.heldSubject(op.id)
+	name := in.heldSubject(op.id)
 	in.removeHeldLocked(op.id)
 	in.addHeldLocked(op.id, h, block, payload)
 	op.waiting++
@@ -268,7 +278,7 @@ func (in *inbound) publishHeld(held *api.StoredMsg, op *operation) (err error) {
 		in.removeHeldLocked(op.id)
 		return nil
 	}
-	m, err := decodeHeld(held.Header, held.Data)
+	m, results, err := decodeHeldRecord(held.Header, held.Data)
 	if err != nil {
 		s.conn.Link().Detach()
 		return errors.Join(err, a.js.DeleteMessage(heldStream, held.Seq))
@@ -282,7 +292,11 @@ func (in *inbound) publishHeld(held *api.StoredMsg, op *operation) (err error) {
 		op.notePublishedLocked()
 		return nil
 	}
-	in.ingest(m, op, seq)
+	if results != nil {
+		in.ingestResults(m, results, op, seq)
+	} else {
+		in.ingest(m, op, seq)
+	}
 	return nil
 }
 

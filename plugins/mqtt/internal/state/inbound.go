@@ -60,6 +60,8 @@ type operation struct {
 	// published, if not nil, is called with the lock once the message has passed its transforms, or is refused.
 	published func()
 
+	preparation *preparation // of a QoS 2 message that passes its transforms before it is held; otherwise nil
+
 	// These concern a released QoS 2 message.
 	receipts     []receipt
 	repeats      repetition

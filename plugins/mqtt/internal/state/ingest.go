@@ -42,9 +42,16 @@ func (in *inbound) ingest(m *Message, op *operation, heldSeq uint64) {
 		in.postpone(m, mapped, op, heldSeq, rejection.Rejection{})
 		return
 	}
-	ing := &in.observer
+	in.ingestThrough(s.conn.PublishObserved, m, op, heldSeq)
+}
+
+// publishFunc is a method of the connection or of its retrier.
+type publishFunc func(subject, reply, header, body []byte, o contract.Observer) netio.Status
+
+func (in *inbound) ingestThrough(through publishFunc, m *Message, op *operation, heldSeq uint64) {
+	s, ing := in.session, &in.observer
 	*ing = ingest{session: s, publisher: s.conn.Publisher(), op: op, sent: ing.sent, heldSeq: heldSeq}
-	status := ing.publish(m, s.conn.PublishObserved)
+	status := ing.publish(m, through)
 	switch {
 	case status == netio.Closed:
 	case ing.notNow.By != "":
@@ -57,10 +64,8 @@ func (in *inbound) ingest(m *Message, op *operation, heldSeq uint64) {
 	*ing = ingest{sent: ing.sent[:0]}
 }
 
-// publish makes one attempt, with a method of the connection or of its retrier.
-func (ing *ingest) publish(
-	m *Message, through func(subject, reply, header, body []byte, o contract.Observer) netio.Status,
-) netio.Status {
+// publish makes one attempt.
+func (ing *ingest) publish(m *Message, through publishFunc) netio.Status {
 	ing.payload = m.Payload
 	ing.qos = m.QoS
 	ing.retain = m.Retain

@@ -101,7 +101,13 @@ func (in *inbound) retryFirst(retrier *session.Retrier) (cause rejection.Rejecti
 	first, active := q.messages[0], s.activeLocked() && s.account.manager.ctx.Err() == nil
 	s.mu.Unlock()
 	status := netio.Closed
-	if active {
+	switch p := first.op.preparation; {
+	case !active:
+	case p != nil:
+		status = p.attempt(&first.Message, retrier.Publish)
+		retrier.Publisher().End()
+		cause = p.notNow
+	default:
 		ing := &ingest{session: s, publisher: retrier.Publisher(), op: first.op, heldSeq: first.heldSeq}
 		status = ing.publish(&first.Message, retrier.Publish)
 		retrier.Publisher().End()
