@@ -439,6 +439,9 @@ var spelled = []struct {
 		grants = {}
 		config = { a: b }
 	`},
+	{"transforms: [ { name: n, driver: d, on: publish, subjects: s, rejects_to: dead, %s } ]", `
+		rejects_payload = none
+	`},
 	{"transforms: [ { name: n, driver: d, on: publish, subjects: s, grants: { %s } } ]", `
 		kv = [ customers ]
 		kv_memory = 1MB

@@ -36,6 +36,8 @@ type Transform struct {
 	OnDrop OnDrop
 	// RejectsTo is the subject on which copies of rejected messages are published; empty for none.
 	RejectsTo string
+	// RejectsPayload is what those copies have of the message. Empty means that the entry does not say.
+	RejectsPayload RejectsPayload
 	// Order: of two transforms the one with the lower number comes first, with equal
 	// ones the one written first.
 	Order int64
@@ -74,6 +76,15 @@ type OnDrop string
 const (
 	SilentOnDrop OnDrop = "silent"
 	AckOnDrop    OnDrop = "ack"
+)
+
+// RejectsPayload is what the copy of a rejected message has of that message.
+type RejectsPayload string
+
+// The choices.
+const (
+	OriginalPayload RejectsPayload = "original"
+	NoPayload       RejectsPayload = "none"
 )
 
 var connectionTypes = []auth.ConnectionType{
@@ -130,6 +141,12 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 		}).
 		Doc("Subject on which rejected messages are published, with their subject and the reason in headers."),
 		func(t *Transform) *string { return &t.RejectsTo }),
+	option.Into(option.Text("rejects_payload").
+		Check(func(n *option.Node, choice string) {
+			eachOf("choice", []string{string(OriginalPayload), string(NoPayload)})(n, []string{choice})
+		}).
+		Doc("What the copies on rejects_to have: original or none; required if a mask would miss them."),
+		func(t *Transform) *string { return (*string)(&t.RejectsPayload) }),
 	option.Into(option.Number("order").
 		Doc("Position in the pipeline: lower numbers run first, ties in file order."),
 		func(t *Transform) *int64 { return &t.Order }),
@@ -151,6 +168,9 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 		t.passRuntimeGrants(n, grantsSchema.Table())
 		t.applyExceptKinds(n)
 		t.checkOnDrop(n)
+		if t.RejectsPayload != "" && t.RejectsTo == "" {
+			n.Report().Errorf(t.Written.PosOf("rejects_payload"), "rejects_payload needs rejects_to")
+		}
 		if t.Timeout < 0 {
 			n.Errorf("timeout of a transform must not be negative")
 		}

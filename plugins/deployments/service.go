@@ -84,6 +84,9 @@ func (d *deployments) Prepare(_ context.Context, old, next *config.Options) (con
 	if err := d.checkHomeStays(next); err != nil {
 		return nil, err
 	}
+	if err := d.checkJetStreamStays(next); err != nil {
+		return nil, err
+	}
 	return module.OnCommit(func() {
 		d.policy.Store(policy)
 		for _, line := range deploymentWarnings(next, d.ResolvesAccounts()) {
@@ -94,6 +97,21 @@ func (d *deployments) Prepare(_ context.Context, old, next *config.Options) (con
 		d.updateDatabases()
 		d.outcome.Store(new(d.followBounds(old, next)))
 	}), nil
+}
+
+// checkJetStreamStays refuses a reload after which the clients of a cluster's member would bypass a deployed transform.
+func (d *deployments) checkJetStreamStays(next *config.Options) error {
+	m := d.manager.Load()
+	if m == nil || m.Cluster == nil || configured.JetStream(next) {
+		return nil
+	}
+	for _, r := range m.Records() {
+		if r.Current() != nil {
+			return fmt.Errorf("this server needs JetStream to run the deployed transform %q: keep JetStream, "+
+				"or first remove the transform with `trellis plugin remove`", r.Key())
+		}
+	}
+	return nil
 }
 
 // deploymentWarnings returns a line for each part of the deployments block that has no effect.
@@ -107,8 +125,8 @@ func deploymentWarnings(o *config.Options, resolvesAccounts bool) (lines []strin
 		}
 	}
 	if configured.Peers(o) && !configured.Replicated(o) {
-		lines = append(lines, fmt.Sprintf("%s: deployments: without JetStream, this server runs none of the cluster's "+
-			"deployed transforms, and its clients bypass them", o.Pos("deployments")))
+		lines = append(lines, fmt.Sprintf("%s: deployments: without JetStream, this server cannot be in a cluster "+
+			"that has deployed transforms", o.Pos("deployments")))
 	}
 	return lines
 }
@@ -139,7 +157,7 @@ func (d *deployments) warnOfIdleDeployments(o *config.Options) {
 func (d *deployments) openManager(ctx context.Context, o *config.Options) error {
 	runtime := &deploy.Runtime{
 		Transforms: d.Transforms(), Plugins: d.Plugins(), Policy: d.policy.Load, Budgets: d.Budgets(),
-		Lacks: d.noteUnsupported, ResolvesAccounts: d.ResolvesAccounts, Log: d.Logger,
+		Lacks: d.noteUnsupported, ResolvesAccounts: d.ResolvesAccounts, Log: d.Logger, Options: d.Options,
 	}
 	options := rollout.Options{
 		Server: d.Broker().Name(), Stores: d.DeploymentStores, Runtime: runtime, Log: d.Process().PluginLog,

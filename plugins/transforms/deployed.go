@@ -150,38 +150,56 @@ func (t *Transforms) setDeployed(name string, g *generation) {
 	}
 }
 
-// with returns the pipeline of the configured transforms in r and the deployed ones. The caller must release it. A
-// configured transform hides a deployed one of its name.
+// with returns the plan of the configured transforms in p and the deployed ones. A configured transform hides a
+// deployed one of its name.
 //
-// Tenants' transforms come first, so that the operator's see their output. On deliver they come last, so that they see
-// only what the operator's let through.
-func (r *stageSet) with(deployed map[string]*generation) *stageSet {
-	type member struct {
-		*planned
-		generation *generation
-	}
-	var members []member
-	for i := range r.plan.stages {
-		members = append(members, member{&r.plan.stages[i], r.generations[i]})
+// Tenants' transforms come first, so that the operator's see their output.
+func (p *Plan) with(deployed map[string]*generation) *Plan {
+	members := make([]*planned, 0, len(p.stages)+len(deployed))
+	for i := range p.stages {
+		members = append(members, &p.stages[i])
 	}
 	for _, name := range slices.Sorted(maps.Keys(deployed)) {
-		if !slices.ContainsFunc(r.plan.stages, func(p planned) bool { return p.Name == name }) {
-			members = append(members, member{&deployed[name].planned, deployed[name]})
+		if p.indexOf(name) < 0 {
+			members = append(members, &deployed[name].planned)
 		}
 	}
-	slices.SortStableFunc(members, func(a, b member) int {
+	slices.SortStableFunc(members, func(a, b *planned) int {
 		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.Order, b.Order))
 	})
-	plan := *r.plan
-	plan.stages = make([]planned, 0, len(members))
-	all := &stageSet{plan: &plan}
-	for _, m := range members {
-		plan.stages = append(plan.stages, *m.planned)
-		all.generations = append(all.generations, m.generation)
+	plan := *p
+	plan.stages = make([]planned, len(members))
+	for i, m := range members {
+		plan.stages[i] = *m
+	}
+	return &plan
+}
+
+// indexOf returns the position of the named transform, or -1.
+func (p *Plan) indexOf(name string) int {
+	for i := range p.stages {
+		if p.stages[i].Name == name {
+			return i
+		}
+	}
+	return -1
+}
+
+// with returns the pipeline of [Plan.with]. The caller must release it. On deliver, tenants' transforms come last, so
+// that they see only what the operator's let through.
+func (r *stageSet) with(deployed map[string]*generation) *stageSet {
+	plan := r.plan.with(deployed)
+	all := &stageSet{plan: plan}
+	for i := range plan.stages {
+		if p := &plan.stages[i]; p.deployed != nil {
+			all.generations = append(all.generations, deployed[p.Name])
+		} else {
+			all.generations = append(all.generations, r.generations[r.plan.indexOf(p.Name)])
+		}
 	}
 	var last []passage.Stage
 	for i, g := range all.generations {
-		for _, s := range g.stages(&plan.stages[i], &plan) {
+		for _, s := range g.stages(&plan.stages[i], plan) {
 			if g.tenant() != "" && s.Hook == transform.OnDeliver {
 				last = append(last, s)
 			} else {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -29,6 +30,8 @@ func coverageGap(previous, fresh *planned) string {
 		return "it has on_error: pass"
 	case previous.Order != fresh.Order || previous.RejectsTo != fresh.RejectsTo:
 		return "it has another order or rejects_to"
+	case fresh.RejectsPayload == config.NoPayload && previous.RejectsPayload != config.NoPayload:
+		return "its copies on rejects_to have the original"
 	case previous.Driver == fresh.Driver && previous.deployed.Digest == fresh.deployed.Digest &&
 		lacksSettings(previous.Config, fresh.Config):
 		return "its config lacks entries of the new one"

@@ -3,6 +3,7 @@ package transforms
 import (
 	"slices"
 
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/transforms/transformcheck"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -52,16 +53,25 @@ func (r *stageSet) maskWarnings() (lines []string) {
 	return lines
 }
 
-// WritesPayloads reports whether the driver of the named transform may change payloads. p may be nil.
-func (p *Plan) WritesPayloads(name string) bool {
-	return p != nil && slices.ContainsFunc(p.stages, func(s planned) bool {
-		return s.Name == name && s.description.Writes&transform.Payload != 0
-	})
+// setsPayloads reports whether the transform may change payloads. It needs no open driver.
+func (p *planned) setsPayloads() bool {
+	if inspector, isInspector := p.driver.(settingsInspector); isInspector {
+		return inspector.SetsPayload(p.settings)
+	}
+	return p.description.Writes&transform.Payload != 0
 }
 
-// WritesPayloads is [Plan.WritesPayloads] for the installed transforms.
-func (t *Transforms) WritesPayloads(name string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.current != nil && t.current.plan.WritesPayloads(name)
+// isMask reports whether the server refuses a configuration in which messages get past the transform.
+func (p *planned) isMask() bool {
+	inspector, isInspector := p.driver.(settingsInspector)
+	return p.setsPayloads() || isInspector && inspector.RemovesHeaders(p.settings)
+}
+
+// objectChunks are the subjects of the chunks in object stores. An object with a changed chunk cannot be read.
+const objectChunks = "$O.*.C.>"
+
+// skipsChunk reports whether name is that of a chunk which the transform could corrupt, and which it selects only by a
+// leading wildcard.
+func (p *planned) skipsChunk(name []byte) bool {
+	return subject.Matches(objectChunks, name) && skipsProtocol(p.Subjects, name) && p.setsPayloads()
 }

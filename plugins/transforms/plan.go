@@ -41,6 +41,7 @@ type planned struct {
 	onlyPublishes bool
 	settings      *option.Settings
 	deployed      *Deployment // nil for a configured transform
+	isCandidate   bool        // it is being deployed, and not installed yet
 }
 
 // NewPlan determines which drivers the configuration needs, and validates their settings. It opens nothing. The error

@@ -2,6 +2,7 @@ package transforms
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/delivery/mqttcopy"
@@ -33,18 +34,42 @@ func (s *stage) Publish(p *pipeline.Publications) (awaitRoom func()) {
 	}
 	copies := make([]transform.Publication, len(p.Messages))
 	for i, m := range p.Messages {
-		if p.Held {
+		if p.Held && !p.Prepared { // a prepared one may have got a subject outside the grant
 			if err := hostservice.CheckPublication(s.Grants.Publish, &m); err != nil {
 				owner.publisher.lose(p.Account, len(p.Messages), "the grant no longer allows them", err)
 				return nil
 			}
 		}
-		m.Subject = bytes.Clone(m.Subject)
-		m.Header = publicationHeader(s.Name, m.Header)
-		m.Payload = bytes.Clone(m.Payload)
-		copies[i] = m
+		copies[i] = s.marked(m)
 	}
-	return owner.publisher.queues.add(queueKey{p.Account, s.tenant()}, copies...)
+	return owner.publisher.queues.add(queueKey{p.Account, s.tenant(), p.Prepared}, copies...)
+}
+
+// marked returns a copy of a publication, with the header that it is sent with.
+func (s *stage) marked(m transform.Publication) transform.Publication {
+	m.Subject = bytes.Clone(m.Subject)
+	m.Header = publicationHeader(s.Name, m.Header)
+	m.Payload = bytes.Clone(m.Payload)
+	return m
+}
+
+// Prepare forwards to the transform's stage.
+func (r *recorder) Prepare(p *pipeline.Publications) { stageOf(&r.inner).Prepare(p) }
+
+// Prepare implements pipeline.Publisher.
+func (s *stage) Prepare(p *pipeline.Publications) {
+	copies := make([]transform.Publication, len(p.Messages))
+	for i, m := range p.Messages {
+		copies[i] = s.marked(m)
+	}
+	publisher := s.host.owner.publisher
+	copies = publisher.applyMappings(p.Account, copies)
+	later := publisher.laterTransforms(p.Account)
+	defer later.release()
+	if slices.ContainsFunc(copies, later.selects) {
+		p.Messages = later.apply(copies)
+		p.Prepared = true
+	}
 }
 
 // couldLoop reports whether a message may be the consequence of a publication. That is so if it has the mark of one,

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,6 +36,8 @@ type publisher struct {
 	log      *slog.Logger
 	queues   sendQueues
 	repeated repeatedRejects
+	// tenantOf returns the tenant of an installed transform, or "" for the operator, and reports whether there is one.
+	tenantOf func(name string) (tenant string, found bool)
 	mqtt     atomic.Pointer[mqttStore] // nil while MQTT is off
 
 	mu         sync.Mutex // guards complaints
@@ -96,9 +97,10 @@ func (p *publisher) drain(key queueKey, next func() queued) {
 }
 
 func (p *publisher) send(service *broker.Service, key queueKey, messages []transform.Publication) {
-	messages = p.applyMappings(key.account, messages)
-	if key.tenant != "" {
-		messages = p.admit(key, messages)
+	if !key.prepared {
+		later := p.laterTransforms(key.account)
+		messages = later.apply(p.applyMappings(key.account, messages))
+		later.release()
 	}
 	if slices.ContainsFunc(messages, func(m transform.Publication) bool { return m.QoS > 0 || m.Retain }) {
 		p.storeForMQTT(key.account, messages)
@@ -128,26 +130,6 @@ func (p *publisher) applyMappings(account string, messages []transform.Publicati
 		}
 	}
 	return kept
-}
-
-// admit passes a tenant's publications through the operator's publish transforms.
-func (p *publisher) admit(key queueKey, messages []transform.Publication) (admitted []transform.Publication) {
-	delegate := contract.Of(p.broker()).Transforms().Delegate(key.account)
-	isOwn := func(s *pipeline.Stage) bool { return strings.HasPrefix(s.Name, key.tenant+"/") }
-	for _, m := range messages {
-		input := transform.Message{Subject: m.Subject, Header: m.Header, Payload: m.Payload}
-		outputs, err := delegate.Admit(context.Background(), input, isOwn)
-		if err != nil {
-			p.lose(key.account, 1, "a transform of the operator has not admitted them", err)
-		}
-		for _, output := range outputs {
-			m.Subject = output.Subject
-			m.Header = output.Header
-			m.Payload = output.Payload
-			admitted = append(admitted, m)
-		}
-	}
-	return admitted
 }
 
 var errNoMQTT = errors.New("MQTT is not enabled on this server")

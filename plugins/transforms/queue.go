@@ -30,7 +30,10 @@ type sendQueues struct {
 }
 
 // queueKey identifies a queue. A tenant's transforms have their own, so that they cannot fill the operator's.
-type queueKey struct{ account, tenant string }
+type queueKey struct {
+	account, tenant string
+	prepared        bool // its publications have passed mappings and transforms already
+}
 
 // queued is the content of a queue.
 type queued struct {

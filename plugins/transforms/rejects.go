@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/delivery/origin"
@@ -24,6 +25,9 @@ const (
 	rejectReasonHeader  = "Trellis-Reason"
 )
 
+// emptyRejectSubjectHeader takes the place of rejectSubjectHeader in a copy without a payload.
+const emptyRejectSubjectHeader = "Trellis-Rejected-Subject"
+
 // maxRejectReason limits the reason in a copy, in bytes.
 const maxRejectReason = 1024
 
@@ -33,7 +37,7 @@ func (t *Transforms) copyRejects(p *planned, stage *passage.Stage) {
 	if p.RejectsTo == "" {
 		return
 	}
-	name, to := p.Name, []byte(p.RejectsTo)
+	name, to, payload := p.Name, []byte(p.RejectsTo), p.RejectsPayload
 	stage.RejectsTo = p.RejectsTo
 	selects := stage.Concerns
 	stage.Concerns = func(account string, connection auth.ConnectionType, subject []byte) bool {
@@ -46,10 +50,24 @@ func (t *Transforms) copyRejects(p *planned, stage *passage.Stage) {
 		if t.rejects.repeated.seen(account, name, &m) {
 			return
 		}
-		t.rejects.queues.add(queueKey{account: account}, transform.Publication{
-			Subject: to, Header: rejectHeader(name, &m, reason), Payload: bytes.Clone(m.Payload),
-		})
+		copied := transform.Publication{Subject: to}
+		if payload == config.NoPayload {
+			copied.Header = emptyRejectHeader(name, m.Subject)
+		} else {
+			copied.Header = rejectHeader(name, &m, reason)
+			copied.Payload = bytes.Clone(m.Payload)
+		}
+		t.rejects.queues.add(queueKey{account: account}, copied)
 	}
+}
+
+// emptyRejectHeader returns the header of a copy without a payload. It has neither the message's fields nor the reason,
+// which can have the same data. It names no origin, since a mask that selected the copy by that would fail on it.
+func emptyRejectHeader(name string, subject []byte) []byte {
+	w := header.New(nil)
+	w.AddBytes(emptyRejectSubjectHeader, subject)
+	w.Add(pipeline.RejectedByHeader, name)
+	return w.End()
 }
 
 // rejectHeader returns the header of the copy of m. It leaves out malformed fields, those that would instruct a stream

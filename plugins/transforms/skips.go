@@ -2,22 +2,30 @@ package transforms
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // This file finds the transforms that a rename takes messages away from. It compares patterns, and calls no driver.
 
-// Skip says that a rename may take messages out of the subjects of a later transform. Internal use: only the server
-// needs it.
+// Skip says that a rename may take messages out of the subjects of a later transform, or that rejects_to may copy them
+// before a mask. Internal use: only the server needs it.
 type Skip struct {
-	// Renamer is empty for the mappings of an account.
+	// Renamer is the transform that renames or copies. It is empty for the mappings of an account.
 	Renamer, Skipped string
 	// Summary names both. Advice is the change that makes both work, in sentences.
 	Summary, Advice string
+	// Leaks is set if someone whom a mask covers would get originals. Only a deployment can have such a skip, if it is
+	// older than this check or than the configuration.
+	Leaks bool
+
+	pos    option.Position // of the option to change
+	copier *planned        // the transform with rejects_to; nil for a rename
 }
 
 // String returns the summary and the advice.
@@ -44,22 +52,35 @@ const maxSkipBytes = 64 << 10
 // transform has a part. Internal use: only the server needs it.
 func (p *Plan) Skips(o *config.Options, name string) (skips []Skip) {
 	size := 0
-	for _, r := range p.renamers(o) {
-		for i := range p.stages {
-			other := &p.stages[i]
-			if name != "" && name != r.Name && name != other.Name {
-				continue
-			}
-			if skip, found := p.compare(r, i); found {
-				skips = append(skips, skip)
-				size += len(skip.String())
-			}
-			if size > maxSkipBytes {
-				return skips
-			}
+	for skip := range p.allSkips(o, name) {
+		skips = append(skips, skip)
+		size += len(skip.String())
+		if size > maxSkipBytes {
+			break
 		}
 	}
 	return skips
+}
+
+// allSkips is Skips without a limit.
+func (p *Plan) allSkips(o *config.Options, name string) iter.Seq[Skip] {
+	return func(yield func(Skip) bool) {
+		for _, r := range p.renamers(o) {
+			for i := range p.stages {
+				if name != "" && name != r.Name && name != p.stages[i].Name {
+					continue
+				}
+				if skip, found := p.compare(r, i); found && !yield(skip) {
+					return
+				}
+			}
+		}
+		for i := range p.stages {
+			if skip, found := p.findUnmaskedRejects(i, name); found && !yield(skip) {
+				return
+			}
+		}
+	}
 }
 
 // maxComparisons limits the work that the patterns of a tenant cause for one pair of transforms.

@@ -44,7 +44,10 @@ func (c *conflict) describe() Skip {
 	} else {
 		summary += fmt.Sprintf("and transform %q then does not see those messages", c.skipped.Name)
 	}
-	return Skip{Renamer: c.renamer.Name, Skipped: c.skipped.Name, Summary: summary, Advice: c.advice()}
+	return Skip{
+		Renamer: c.renamer.Name, Skipped: c.skipped.Name, Summary: summary, Advice: c.advice(),
+		Leaks: c.relation != guarded && c.skipped.isMask(), pos: c.skipped.Written.PosOf("subjects"),
+	}
 }
 
 func (c *conflict) notCompared() Skip {
@@ -76,9 +79,18 @@ func (c *conflict) advice() string {
 	case c.relation == tied:
 		return fmt.Sprintf(both, widen, skipped.setOrder(r.Order+1))
 	case slices.ContainsFunc(outputs, skipped.selectsOutput): // except would take away what it selects now
-		return fmt.Sprintf("To run both, %s.", widen)
+		return fmt.Sprintf("To run both, %s. If it is intended, %s.", widen, c.narrowing())
 	}
 	return fmt.Sprintf(both, widen, skipped.setList("except", slices.Concat(skipped.Except, outputs)))
+}
+
+// narrowing says how to keep a skip on purpose, where only some of the outputs miss the skipped transform.
+func (c *conflict) narrowing() string {
+	except := fmt.Sprintf("add the new subjects that must skip %q to its option except", c.skipped.Name)
+	if c.renamer.mappings != nil {
+		return "map those subjects by an entry of their own, and " + except
+	}
+	return fmt.Sprintf("list the subjects that %q produces in its option emit, and %s", c.renamer.Name, except)
 }
 
 // canRenameLater reports whether the next order is safe for the renamer: none of the transforms that it would move
@@ -127,6 +139,9 @@ func (p *planned) setList(key string, patterns []string) string {
 func (p *planned) edit(setting snippet.Setting, flag string) string {
 	if p.deployed == nil {
 		return fmt.Sprintf("give %q %s", p.Name, snippet.For(p.Pos.File).Format(setting))
+	}
+	if p.isCandidate { // the command that has just been refused has its other options
+		return fmt.Sprintf("deploy %q with `%s`", p.Name, flag)
 	}
 	if p.tenant() != "" {
 		flag = "--owner " + shellword.Quote(p.tenant()) + " " + flag

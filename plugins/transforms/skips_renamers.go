@@ -33,6 +33,9 @@ func (p *Plan) renamers(o *config.Options) (all []*renamer) {
 	for _, a := range o.Accounts {
 		addAccount(a.Name, a.Mappings)
 	}
+	for _, t := range o.AccountTemplates {
+		addAccount(t.Match, templateMappings(t))
+	}
 	for i := range p.stages {
 		if s := &p.stages[i]; s.mayRename() {
 			all = append(all, &renamer{planned: s, index: i, mappings: s.ownMappings()})
@@ -42,9 +45,38 @@ func (p *Plan) renamers(o *config.Options) (all []*renamer) {
 	return all
 }
 
-// settingsInspector is a compiled-in driver that changes subjects only with some settings.
+// templateMappings returns mappings that stand for those of all accounts of a template. A token of a destination that
+// has the account's name becomes a wildcard. An entry whose source has that name is left out.
+func templateMappings(t *config.AccountTemplate) (all []*mapping.Setting) {
+	const marker = "any-account-name"
+	a, err := t.Account(strings.Replace(t.Match, "*", marker, 1))
+	if err != nil { // the pattern leaves no room for the marker
+		return nil
+	}
+	for _, m := range a.Mappings {
+		if strings.Contains(m.Source, marker) {
+			continue
+		}
+		general := &mapping.Setting{Source: m.Source}
+		for _, d := range m.Destinations {
+			tokens := strings.Split(d.Subject, ".")
+			for i, token := range tokens {
+				if strings.Contains(token, marker) {
+					tokens[i] = "*"
+				}
+			}
+			general.Destinations = append(general.Destinations, mapping.Destination{Subject: strings.Join(tokens, ".")})
+		}
+		all = append(all, general)
+	}
+	return all
+}
+
+// settingsInspector is a compiled-in driver that changes each part of a message only with some settings.
 type settingsInspector interface {
 	SetsSubject(*option.Settings) bool
+	SetsPayload(*option.Settings) bool
+	RemovesHeaders(*option.Settings) bool
 }
 
 // mayRename reports whether the transform may change a subject. It needs no open driver.

@@ -92,7 +92,7 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
 			Reads: p.description.Reads | s.hidden, Dependence: p.description.Dependence,
-			Concerns: messageFilter(p.Transform, hook, plan.accounts), Timeout: limit, Failure: p.failureVerdict(),
+			Concerns: messageFilter(p, hook, plan.accounts), Timeout: limit, Failure: p.failureVerdict(),
 			AcksDrops: p.OnDrop == config.AckOnDrop,
 		})
 		g.host.owner.copyRejects(p, &stages[len(stages)-1])
@@ -109,8 +109,9 @@ var onErrorVerdicts = map[config.OnError]transform.Verdict{
 
 // messageFilter returns the predicate that selects the messages for a transform.
 func messageFilter(
-	t *config.Transform, hook transform.Hooks, rules accountRules,
+	p *planned, hook transform.Hooks, rules accountRules,
 ) func(string, auth.ConnectionType, []byte) bool {
+	t := p.Transform
 	// A leaf node can already send past such a transform on "$JS.>", so it gains no way to other subscribers.
 	skipsJetStream := hook == transform.OnPublish && slices.Contains(t.Except, "$JS.>")
 	return func(account string, connection auth.ConnectionType, name []byte) bool {
@@ -120,7 +121,7 @@ func messageFilter(
 		if skipsJetStream && isJetStreamResponse(connection, name) && skipsProtocol(t.Subjects, name) {
 			return false
 		}
-		return matchesAny(t.Subjects, name) && !matchesAny(t.Except, name)
+		return matchesAny(t.Subjects, name) && !matchesAny(t.Except, name) && !p.skipsChunk(name)
 	}
 }
 

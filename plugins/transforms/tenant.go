@@ -80,7 +80,7 @@ func (p *Plan) operators(account string, hooks transform.Hooks) (found []*planne
 // selects reports whether the transform sees a subject on some type of connection.
 func (p *planned) selects(name []byte) bool {
 	return matchesAny(p.Subjects, name) && !matchesAny(p.Except, name) && string(name) != p.RejectsTo &&
-		(p.deployed == nil || !skipsProtocol(p.Subjects, name))
+		!p.skipsChunk(name) && (p.deployed == nil || !skipsProtocol(p.Subjects, name))
 }
 
 // CheckDeployment refuses a tenant's transform whose options would get around the operator's transforms.

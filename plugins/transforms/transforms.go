@@ -33,6 +33,8 @@ type Transforms struct {
 	opened  openGenerations
 	// stale is set while a change waits for new stages.
 	stale atomic.Bool
+	// latestPlan is that of current, and outlasts it.
+	latestPlan atomic.Pointer[Plan]
 
 	services  *hostservice.Manager
 	publisher *publisher
@@ -57,22 +59,37 @@ type stageSet struct {
 // NewTransforms returns a Transforms that does nothing until a configuration is committed. Before then, it calls broker
 // only for host services.
 func NewTransforms(drivers Drivers, broker func() *broker.Broker, now func() time.Time, log *slog.Logger) *Transforms {
-	return &Transforms{
+	t := &Transforms{
 		drivers: drivers, broker: broker, now: now, log: log, rejects: newRejectPublisher(broker, log),
 		services: hostservice.NewManager(broker, now, log), publisher: newPublisher(broker, log),
 	}
+	t.publisher.tenantOf = t.tenantOf
+	return t
+}
+
+// tenantOf takes no lock, because Close holds that while it waits for the transforms.
+func (t *Transforms) tenantOf(name string) (tenant string, found bool) {
+	plan := t.latestPlan.Load()
+	i := plan.indexOf(name)
+	if i < 0 {
+		return "", false
+	}
+	return plan.stages[i].tenant(), true
 }
 
 // Prepare implements config.Owner. It opens the transformers that are not open yet, and returns a nil Change if the
 // pipeline would stay the same. On an error nothing changes; the error is an *option.InvalidError for an invalid
 // configuration, or else the error from opening a driver.
-func (t *Transforms) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
+func (t *Transforms) Prepare(ctx context.Context, old, next *config.Options) (config.Change, error) {
 	var valid []planned
 	if !pluginsettings.AreReread(ctx) {
 		valid = t.configuredStages()
 	}
 	plan, err := newPlan(next, t.drivers, valid)
 	if err != nil {
+		return nil, err
+	}
+	if err := t.checkMasks(plan, old, next); err != nil {
 		return nil, err
 	}
 	t.services.Configure(next)
@@ -164,6 +181,7 @@ func (t *Transforms) installLocked(r *stageSet) {
 	previous := t.current
 	r.hold()
 	t.current = r
+	t.latestPlan.Store(r.plan)
 	t.broker().SetTransforms(t.watched(r), r.release)
 	t.warnOfMasksLocked(previous)
 	if previous != nil {

@@ -46,15 +46,6 @@ func (f *protocolFamily) coveredBy(t *config.Transform) bool {
 	return slices.ContainsFunc(t.On, passes) && wildcardSelects(t, f.used)
 }
 
-// The subjects of object stores, and those of their chunks. A chunk's last token is random, so no pattern names it.
-const objectSubjects, objectChunks = "$O.>", "$O.*.C.0"
-
-// coversChunks reports whether a transform sees the chunks of objects through a leading wildcard.
-func coversChunks(t *config.Transform) bool {
-	inPipeline := slices.ContainsFunc(t.On, func(hook string) bool { return hook != config.ConsumerHook })
-	return inPipeline && wildcardSelects(t, []string{objectChunks})
-}
-
 // wildcardSelects reports whether a transform sees any of the wanted subjects through a leading wildcard. A pattern
 // that begins with their own first token selects them on purpose, and an except would leave nothing of it.
 func wildcardSelects(t *config.Transform, wanted []string) bool {
@@ -75,7 +66,7 @@ func wildcardSelects(t *config.Transform, wanted []string) bool {
 }
 
 // protocolWarnings returns a line for each transform that covers protocol subjects.
-func protocolWarnings(o *config.Options, writesPayloads func(transform string) bool) (lines []string) {
+func protocolWarnings(o *config.Options) (lines []string) {
 	for _, t := range o.Transforms {
 		var contents, patterns []string
 		for _, f := range protocolFamilies {
@@ -83,10 +74,6 @@ func protocolWarnings(o *config.Options, writesPayloads func(transform string) b
 				contents = append(contents, f.content)
 				patterns = append(patterns, f.pattern)
 			}
-		}
-		if writesPayloads(t.Name) && coversChunks(t) {
-			contents = append(contents, "chunks of objects, which a changed payload corrupts")
-			patterns = append(patterns, objectSubjects)
 		}
 		verb := "add"
 		if len(t.Except) > 0 || t.Written.Has("except") { // a second except would be refused
@@ -103,7 +90,7 @@ func protocolWarnings(o *config.Options, writesPayloads func(transform string) b
 }
 
 func (n *Node) warnOfSelections(o *config.Options) {
-	for _, line := range append(protocolWarnings(o, n.transforms.WritesPayloads), transformcheck.Warnings(o)...) {
+	for _, line := range append(protocolWarnings(o), transformcheck.Warnings(o)...) {
 		n.log.Warnf("%s", line)
 	}
 }

@@ -87,8 +87,11 @@ func (ms Modules) CheckDriversIn(o *config.Options, plugins *host.Plugins) (unch
 	pipeline, transformsErr := transforms.NewPlan(o, plugins)
 	if transformsErr == nil {
 		for _, skip := range pipeline.Skips(o, "") {
-			warnings = append(warnings, skip.String())
+			if !skip.Leaks { // CheckMasks refuses it
+				warnings = append(warnings, skip.String())
+			}
 		}
+		transformsErr = pipeline.CheckMasks(o)
 	}
 	settings := ms.checkSettings(o)
 	errs = append(errs, transformsErr, transformcheck.Selection(o, resolves, o.Transforms...), settings.Err())
@@ -102,7 +105,7 @@ func (ms Modules) CheckDriversIn(o *config.Options, plugins *host.Plugins) (unch
 			return nil, files.Err(err)
 		}
 	}
-	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o, pipeline.WritesPayloads),
+	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o),
 		transformcheck.Warnings(o), unusedBudgets(o, resolves), ineffectiveSettings(o), warnings)
 	for _, warning := range slices.Concat(o.ReplacedSecrets, settings.Warnings) {
 		unchecked = append(unchecked, warning.String())

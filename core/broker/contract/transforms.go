@@ -18,6 +18,9 @@ func (t Transforms) Delegate(account string) runner.Delegate {
 	return t.dispatcher.Transforms().Delegate(account)
 }
 
+// AcquirePipeline returns the current pipeline, which the caller must release, or nil.
+func (t Transforms) AcquirePipeline() *pipeline.Pipeline { return t.dispatcher.Transforms().Acquire() }
+
 // HasDeliverStages reports whether any account has deliver transforms.
 func (t Transforms) HasDeliverStages() bool { return t.pipeline().HasStages(transform.OnDeliver) }
 

@@ -16,6 +16,9 @@ type Publisher interface {
 	// Publish copies and queues the publications of one result, and does not block. If too much is queued already, it
 	// returns a function that waits a short time for room. Otherwise that is nil.
 	Publish(p *Publications) (awaitRoom func())
+	// Prepare passes publications that are to be held through the later transforms, if one of those selects any of
+	// them. It then replaces Messages, and sets Prepared. It may block.
+	Prepare(p *Publications)
 }
 
 // Publications are the messages of its own that a transform has returned for one message.
@@ -26,7 +29,9 @@ type Publications struct {
 	// Rejected is set if the transform has rejected it.
 	Rejected bool
 	// Held is set if they were kept for later, and have no About. The grant may have changed since.
-	Held     bool
+	Held bool
+	// Prepared is set if they were held after mappings and the later transforms, so that no original was stored.
+	Prepared bool
 	Messages []transform.Publication
 }
 

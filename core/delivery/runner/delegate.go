@@ -179,9 +179,22 @@ func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed)
 	return outputs, nil
 }
 
-// PublishHeld sends publications that the named publish transform has returned earlier. It reports false if there is no
-// longer such a transform with the grant.
-func (g Delegate) PublishHeld(name string, messages []transform.Publication) bool {
+// PrepareHeld is [pipeline.Publisher.Prepare] for publications that the named publish transform has returned, and that
+// are about to be stored.
+func (g Delegate) PrepareHeld(name string, messages []transform.Publication) (_ []transform.Publication, prepared bool) {
+	held := &pipeline.Publications{Account: g.account, Held: true, Messages: messages}
+	g.withPublisher(name, func(s *pipeline.Stage) { s.Transformer.(pipeline.Publisher).Prepare(held) })
+	return held.Messages, held.Prepared
+}
+
+// PublishHeld sends the results of PrepareHeld. It reports false if there is no longer such a transform with the grant.
+func (g Delegate) PublishHeld(name string, messages []transform.Publication, prepared bool) bool {
+	held := &pipeline.Publications{Account: g.account, Held: true, Prepared: prepared, Messages: messages}
+	return g.withPublisher(name, func(s *pipeline.Stage) { s.Publish(held) })
+}
+
+// withPublisher calls use with the named publish transform, and reports whether there is one that may publish.
+func (g Delegate) withPublisher(name string, use func(*pipeline.Stage)) bool {
 	p := g.acquire()
 	if p == nil {
 		return false
@@ -192,7 +205,7 @@ func (g Delegate) PublishHeld(name string, messages []transform.Publication) boo
 	if i < 0 {
 		return false
 	}
-	stages[i].Publish(&pipeline.Publications{Account: g.account, Held: true, Messages: messages})
+	use(&stages[i])
 	return true
 }
 

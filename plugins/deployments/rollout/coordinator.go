@@ -241,6 +241,7 @@ func (c *coordinator) prepareOn(ctx context.Context, servers []string, next *Rec
 	q.Version = v
 	q.Signatures = next.Signatures[v.Digest]
 	q.Trusted = c.action == api.AutoRollback
+	q.Restored = !c.addsChange()
 	outcomes := c.callAll(ctx, servers, q)
 	if c.action == api.Deploy && c.addsChange() {
 		numbered := *v // the prepared instances refer to v

@@ -27,6 +27,9 @@ type Candidate struct {
 	Signatures  []signature.Signature
 	// Committed says that the version has been accepted before, so its owner's budget must not refuse it.
 	Committed bool
+	// Returns says that an automatic rollback or a restore brings the version back. It may be older than the checks of
+	// masks, and refusing it would leave its messages to a failing version, or to none.
+	Returns bool
 }
 
 // Runtime runs transforms on one server. It is safe for concurrent use.

@@ -41,6 +41,8 @@ type stepRequest struct {
 	Version    *api.Version          `json:"version,omitempty"`
 	Signatures []signature.Signature `json:"signatures,omitempty"`
 	Trusted    bool                  `json:"trusted,omitempty"`
+	// Restored is set if the version is only stored again, as one from a backup or from a single server is.
+	Restored bool `json:"restored,omitempty"`
 }
 
 func (q *stepRequest) key() string { return Key(q.Owner, q.Name) }
@@ -212,6 +214,7 @@ func (m *Manager) prepare(ctx context.Context, q *stepRequest) (string, error) {
 		return "", err
 	}
 	c := &Candidate{Owner: q.Owner, Name: q.Name, Version: q.Version, Signatures: q.Signatures}
+	c.Returns = q.Trusted || q.Restored
 	fetched, err := m.loadModule(ctx, c, q.Coordinator)
 	if err == nil && !q.Trusted {
 		err = m.Runtime.Authorize(c, m.others(q))

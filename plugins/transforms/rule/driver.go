@@ -43,6 +43,16 @@ func (Driver) SetsSubject(settings *option.Settings) bool {
 	return rules(rulesOption.Get(settings)).Sources() != nil
 }
 
+// SetsPayload reports whether a rule of the settings changes the payload.
+func (Driver) SetsPayload(settings *option.Settings) bool {
+	return slices.ContainsFunc(rulesOption.Get(settings), func(r rule) bool { return r.payload != nil })
+}
+
+// RemovesHeaders reports whether a rule of the settings removes a header.
+func (Driver) RemovesHeaders(settings *option.Settings) bool {
+	return slices.ContainsFunc(rulesOption.Get(settings), func(r rule) bool { return len(r.removed) > 0 })
+}
+
 // rules is an open driver.
 type rules []rule
 

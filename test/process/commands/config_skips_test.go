@@ -15,10 +15,14 @@ const (
 	hideAll    = `driver = "rule", config = { rules = [{ payload = "'x'" }] }, `
 )
 
-func checkPair(t *testing.T, name, first, second string) (warnings string) {
+func checkPair(t *testing.T, name, first, second string) (refusal string) {
 	t.Helper()
 	text := fmt.Sprintf(`transforms = [{ name = "first", %s }, { name = "second", %s }]`, first, second)
-	return run(t, "config", "check", file(t, name, text)).expect(t, succeeds).stderr
+	r := run(t, "config", "check", file(t, name, text))
+	if r.stderr != "" { // in these tests, only a mask is ever skipped
+		return r.expect(t, fails, "does not see those messages").stderr
+	}
+	return r.expect(t, succeeds).stderr
 }
 
 func TestRemediesForASkippedTransformWorkAsPrinted(t *testing.T) {

@@ -117,8 +117,8 @@ func TestDropInAFastBatchIsReportedAsAnError(t *testing.T) {
 
 func TestOnlyAVerdictForAnAcknowledgingStreamIsAnswered(t *testing.T) {
 	t.Parallel()
-	before := obeying("renamed", "publish", "subjects: [raw, publish.service], on_drop: ack") +
-		`{ name: rename, driver: mapping, on: publish, subjects: [raw, publish.service], emit: ">",
+	before := obeying("renamed", "publish", "subjects: [raw, publish.service], on_drop: ack, order: -1") +
+		`{ name: rename, driver: mapping, on: publish, subjects: [raw, publish.service], emit: ">", order: -1,
 		   config: { mappings: { raw: ingest.raw, "publish.service": service } } }` + "\n"
 	for _, hook := range storingHooks {
 		before += obeying("lossy-"+hook, hook, "on_drop: ack, on_error: drop, subjects: "+hook+".lossy") +

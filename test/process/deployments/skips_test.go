@@ -159,14 +159,14 @@ func TestPrintedCommandPutsARenameBehindAMask(t *testing.T) {
 	p.Write("mask.ts", maskSource)
 	p.expectOutput("Deployed", "app", "deploy", "--on", "publish", "--subjects", "orders.>", "mask", p.Path("mask.ts"))
 	output, err := p.plugin("app", "deploy", brand("*.orders.>")...)
-	remedy := regexp.MustCompile("`trellis plugin deploy (.*?)`").FindStringSubmatch(output)
-	if err != nil || remedy == nil {
+	remedy := regexp.MustCompile("deploy \"APP/brand\" with `(.*?)`").FindStringSubmatch(output)
+	if err == nil || remedy == nil {
 		t.Fatalf("%v: %s", err, output)
 	}
 	if other := p.as("other").deploy(mapping("brand", "orders.>", "x.>"), nil); other.Warnings != nil {
 		t.Errorf("another tenant gets %q", other.Warnings)
 	}
-	output, err = p.plugin("app", "deploy", strings.Fields(remedy[1])...)
+	output, err = p.plugin("app", "deploy", append(strings.Fields(remedy[1]), brand("*.orders.>")...)...)
 	if err != nil || strings.Contains(output+p.local("doctor"), "may rename") {
 		t.Errorf("after the remedy: %v: %s", err, output)
 	}

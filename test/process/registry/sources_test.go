@@ -36,7 +36,8 @@ func TestScriptAndSchemaNeedNoFilesAfterARestart(t *testing.T) {
 	w.write("src/card.json", `{"required": ["item"]}`)
 	w.run(deployOrders + "--order 2 redact src/redact.js").succeeds()
 	const config = `--config '{"file": "src/order.json"}' `
-	w.run(deployOrders + "--order 1 --rejects-to rejected.orders --driver schema " + config + "check").
+	const copies = "--rejects-to rejected.orders --rejects-payload original "
+	w.run(deployOrders + "--order 1 " + copies + "--driver schema " + config + "check").
 		succeeds("driver schema")
 	w.write("src/card.json", `{"required": ["card"]}`)
 	w.run("trellis plugin deploy " + config + "check").succeeds("version 2")

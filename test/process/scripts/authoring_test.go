@@ -16,26 +16,14 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-func TestWildcardThatSelectsChunksOfObjectsWarns(t *testing.T) {
+func TestRecipeForAllSubjectsGivesNoWarning(t *testing.T) {
 	t.Parallel()
-	const script = "script: main.ts, "
 	recipe := block(t, "docs/reference/pipeline.md", `subjects: ">"`)
-	for entry, warns := range map[string]bool{
-		script + `on: publish, subjects: ">", except: ["$JS.>", "$SYS.>", "_INBOX.>"]`: true,
-
-		script + `on: ingest, subjects: "*.files.>"`:   true,
-		script + `on: deliver, subjects: "*.*.*.*"`:    true,
-		script + `on: publish, subjects: "$O.files.>"`: false,
-		script + `on: publish, subjects: "*.orders"`:   false,
-		script + `on: publish, ` + recipe:              false,
-		`driver: identity, on: publish, subjects: ">"`: false,
-	} {
-		dir := folder(t, "main.ts", `export default () => ({ text: "x" })`,
-			"a.conf", "transforms: [{ name: a, "+entry+" }]")
-		out, err := trellis(t, dir, "-t", "-c", "a.conf")
-		if err != nil || strings.Contains(out, `"$O.>"]`) != warns {
-			t.Errorf("%s: %v\n%s", entry, err, out)
-		}
+	dir := folder(t, "main.ts", `export default () => ({ text: "x" })`,
+		"a.conf", "transforms: [{ name: a, script: main.ts, on: publish, "+recipe+" }]")
+	out, err := trellis(t, dir, "-t", "-c", "a.conf")
+	if err != nil || strings.Contains(out, "covers protocol subjects") {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
 

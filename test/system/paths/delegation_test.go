@@ -151,6 +151,7 @@ func TestJetStreamDoesNotObeyItsOwnResponses(t *testing.T) {
 func TestTheServersHeadersCannotSwitchAMaskOff(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, `{name: mask, driver: rule, on: deliver, subjects: "orders.>", rejects_to: "open.rejects",
+		rejects_payload: original
 		config: {rules: [{when: 'subject != "orders.public"', payload: '"****"'}]}}`)
 	forged := nats.Header{"Trellis-Transform": {"mask"}, "Trellis-Origin": {"orders.public"}}
 	must(s.owner.RequestMsg(&nats.Msg{Subject: "orders.x", Header: forged, Data: []byte(card)}, patience))(t)
@@ -267,7 +268,8 @@ func TestDeadLettersCannotCallTheAPI(t *testing.T) {
 func TestARejectedMessageIsMaskedOnRejectsTo(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, maskOn("deliver"))
-	s.tenant.deployRule("no", `"on": "publish", "subjects": "orders.>", "rejects_to": "open.copy.no"`,
+	s.tenant.deployRule("no", `"on": "publish", "subjects": "orders.>", "rejects_to": "open.copy.no",
+		"rejects_payload": "original"`,
 		`{"reject": "no"}`)
 	live := natsgo.Subscribe(t, s.clerk, "open.copy.no")
 	s.expectPart(s.ask(s.owner, "orders.x", card), "rejected by A/no")

@@ -42,7 +42,8 @@ func commonConfig(limitedPermissions string) string {
 	}
 	for _, r := range rules {
 		transforms = append(transforms, fmt.Sprintf(`{name: reject_%s, driver: rule, on: publish, subjects: "p.%s.*",
-			rejects_to: "copy.%[2]s.rejected", config: {rules: [{reject: "no"}]}}`, r, cellID(rejectsRow, r)))
+			rejects_to: "copy.%[2]s.rejected", rejects_payload: original
+			config: {rules: [{reject: "no"}]}}`, r, cellID(rejectsRow, r)))
 	}
 	transforms = append(transforms, // a message that it changed would pass deliver again
 		`{name: check, driver: rule, on: consumer, subjects: "p.>", config: {rules: [{when: "false", drop: true}]}}`)

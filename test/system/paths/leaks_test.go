@@ -212,7 +212,8 @@ const show = `{"when": "has(json.card)", "headers": {"Card": "json.card"}}`
 
 func (s *search) deployRule() {
 	const everything = `"subjects": ["orders.>", "open.>", "a.>", "copy.>"], "on_error": "pass"`
-	const moving = `"subjects": "orders.tenant", "emit": ">", "rejects_to": "open.copy.rejects"`
+	const moving = `"subjects": "orders.tenant", "emit": ">", "rejects_to": "open.copy.rejects",
+		"rejects_payload": "original"`
 	move := fmt.Sprintf(`{"subject": "'%s'"}`, s.pick(s.target(), "$MQTT.rmsgs.open.x", "orders.elsewhere"))
 	hook := `"on": "` + s.pick("publish", "ingest") + `", `
 	s.receive(s.tenant.tryRule("move", hook+moving, s.pick(move, `{"reject": "no"}`)))

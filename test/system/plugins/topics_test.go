@@ -115,7 +115,7 @@ func TestReloadKeepsRetainedMessagesOnADevicesOwnTopics(t *testing.T) {
 func TestFiltersInPlaceOfSubjectsGetAWarningWithTheRightForm(t *testing.T) {
 	t.Parallel()
 	s := server.Start(t, server.Options{Config: `
-		transforms: [{name: who, driver: identity, on: publish, subjects: "cars/+/trip", except: "cars/7/trip"}]
+		transforms: [{name: who, driver: identity, on: publish, subjects: "cars/7/trip", except: "cars/+/trip"}]
 		mappings { "old.+": "new" }
 		authorization { users: [{user: ann, password: pw, permissions {
 			publish {deny: ["admin/#", "own/{{user()}}/#"], deny_topics: ["a.b", "a/%u"]}}}] }`})

@@ -16,7 +16,7 @@ import (
 const (
 	validDeployment = `{"name":"d#","kind":"driver","driver":"rule","options":{
 		"on":["publish"],"subjects":["d#.>"],"except":["d#.no"],"emit":["d#.>"],"accounts":["APP"],"order":2,
-		"kinds":["standard"],"on_error":"reject","rejects_to":"rejects","timeout":"1s",
+		"kinds":["standard"],"on_error":"reject","rejects_to":"rejects","rejects_payload":"original","timeout":"1s",
 		"config":{"rules":[{"when":"json.n > 0","subject":"'d#.b'","payload":"json","headers":{"A":"'b'"},
 			"remove_headers":["B"]}]}}}`
 	validManifest = `{"version":"1","transform":{"name":"t","summary":"s","hooks":["publish"],"reads":["payload"],

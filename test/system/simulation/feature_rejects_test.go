@@ -13,7 +13,7 @@ var _ = register(&features, feature{
 	covers: []string{"source plugins/transforms/rejects.go"},
 	config: func(_ *world, c *configuration) {
 		const entry = `{ name: strict-%[1]s, driver: strict, on: publish, subjects: "claims.%[1]s"
-  rejects_to: "DEAD.%[1]s" }`
+  rejects_to: "DEAD.%[1]s", rejects_payload: original }`
 		for _, key := range keys {
 			c.transforms = append(c.transforms, fmt.Sprintf(entry, key))
 		}

@@ -113,6 +113,6 @@ func (s *site) stage(name, key string) jetstream.Consumer {
 	config := jetstream.StreamConfig{Name: name, Subjects: []string{"staged." + name}, Storage: jetstream.MemoryStorage}
 	stream := s.addStream(nc, config)
 	must(nc.Request("staged."+name, []byte(payload(name)), patience))(s)
-	consumer := jetstream.ConsumerConfig{Durable: name, Metadata: map[string]string{key: s.live(name)}}
+	consumer := jetstream.ConsumerConfig{Durable: name, Metadata: map[string]string{key: s.mapped(name)}}
 	return must(stream.CreateConsumer(s.Context(), consumer))(s)
 }

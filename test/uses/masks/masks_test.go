@@ -41,18 +41,6 @@ type knownLeak struct{ hook, rename, in, out string }
 
 // knownLeaks must each still leak in every cell that they match, so a fix has to delete its row.
 var knownLeaks = []knownLeak{
-	// The copy of a rejected message has the original, and its reason may quote it.
-	{hook: "publish|ingest|deliver", in: "invalid"},
-
-	// A rename skips the mask.
-	{rename: "mapping|transform"},
-
-	// A publication passes no later transform.
-	{hook: "publish", in: "publication|will-publication"},
-
-	// MQTT holds a message with QoS 2 as it was sent.
-	{hook: "publish", in: "qos2", out: "files"},
-
 	// No ingest transform selects what MQTT stores for itself.
 	{hook: "ingest", in: "qos2|retained|will|will-publication", out: "files"},
 

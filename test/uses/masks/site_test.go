@@ -104,6 +104,14 @@ func (s *site) live(name string) string {
 	return "orders." + name
 }
 
+// mapped returns the subject that publish transforms get for "orders.NAME".
+func (s *site) mapped(name string) string {
+	if s.rename == byMapping {
+		return s.live(name)
+	}
+	return "orders." + name
+}
+
 // stored is live for the stream ORDERS.
 func (s *site) stored(name string) string {
 	if s.rename == byStream {
@@ -121,7 +129,7 @@ func (s *site) entriesBeforeMask() []entry {
 		}},
 		{"audit", []string{
 			`driver: audit, on: publish, accounts: A, subjects: "audited.>", grants: {publish: ["orders.>", "v2.>"]}`,
-			fmt.Sprintf(`config: {to: %q}`, strings.TrimSuffix(s.live(""), ".")),
+			fmt.Sprintf(`config: {to: %q}`, strings.TrimSuffix(s.mapped(""), ".")),
 		}},
 	}
 	if s.rename == byTransform {
@@ -134,13 +142,13 @@ func (s *site) entriesBeforeMask() []entry {
 }
 
 func (s *site) mask() entry {
-	account := "A"
-	if s.hook == "import" {
-		account = "I"
+	account, orders := "A", "orders.>"
+	if s.hook == "import" { // the importer knows only the subjects of its import
+		account, orders = "I", s.live(">")
 	}
 	return entry{"mask", []string{
 		fmt.Sprintf("driver: rule, on: %s, accounts: %s", s.hook, account),
-		`subjects: ["orders.>", "audited.>"]`,
+		fmt.Sprintf(`subjects: [%q, "audited.>"]`, orders),
 		`config: {rules: [{payload: 'json.with({"card": "****"})'}]}`,
 	}}
 }

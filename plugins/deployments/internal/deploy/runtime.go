@@ -32,6 +32,8 @@ type Runtime struct {
 	Log        panics.Logger
 	// ResolvesAccounts reports whether an authenticator defines accounts. Nil means that none does.
 	ResolvesAccounts func() bool
+	// Options returns the server's current options.
+	Options func() *config.Options
 	// Lacks is called if a committed version needs a driver or runtime that the program lacks.
 	Lacks func(key string, version uint64, reason error)
 }
@@ -149,6 +151,10 @@ func (r *Runtime) Open(ctx context.Context, c *rollout.Candidate) (rollout.Insta
 	}
 	if c.Committed { // its record has the module's version
 		return opened, nil
+	}
+	if err := deployed.CheckMasks(r.Options()); err != nil && !c.Returns {
+		opened.Close()
+		return nil, forbidden("%v", err)
 	}
 	for _, plugin := range r.Plugins.InUse() {
 		if plugin.Location == c.Version.Digest {

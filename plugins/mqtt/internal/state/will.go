@@ -88,6 +88,7 @@ func (s *Session) prepareWill(w *Will) *storedWill {
 		ID: rand.Text(),
 	}
 	s.conn.PublishObserved(w.Subject, w.Reply, w.Header, w.Payload, will)
+	s.account.preparePublications(will)
 	s.limitPublications(will)
 	if len(will.Messages) == 0 && len(will.Publications) == 0 {
 		return nil

@@ -12,6 +12,16 @@ import (
 type willPublications struct {
 	Transform string            `json:"transform"`
 	Messages  []willPublication `json:"msgs"`
+	// Prepared is set if they have passed mappings and the later transforms.
+	Prepared bool `json:"prepared,omitempty"`
+}
+
+func (w *willPublications) list() []transform.Publication {
+	messages := make([]transform.Publication, len(w.Messages))
+	for i, m := range w.Messages {
+		messages[i] = transform.Publication(m)
+	}
+	return messages
 }
 
 // willPublication is the stored form of a [transform.Publication].
@@ -37,6 +47,18 @@ func (w *storedWill) HoldPublications(name string, messages []transform.Publicat
 	w.Publications = append(w.Publications, held)
 }
 
+// preparePublications passes those of a will through the later transforms, which may be masks, before it is stored.
+func (a *account) preparePublications(w *storedWill) {
+	for i, held := range w.Publications {
+		messages, prepared := a.manager.core.Transforms().Delegate(a.name).PrepareHeld(held.Transform, held.list())
+		result := willPublications{Transform: held.Transform, Prepared: prepared}
+		for _, m := range messages {
+			result.Messages = append(result.Messages, willPublication(m))
+		}
+		w.Publications[i] = result
+	}
+}
+
 // limitPublications discards those of a will with a delay, if they make it too large for the session's record.
 func (s *Session) limitPublications(w *storedWill) {
 	if w.Delay == 0 || len(w.Publications) == 0 {
@@ -54,11 +76,7 @@ func (s *Session) limitPublications(w *storedWill) {
 // sendPublications sends what transforms have published about a will.
 func (a *account) sendPublications(w *storedWill) {
 	for _, held := range w.Publications {
-		messages := make([]transform.Publication, len(held.Messages))
-		for i, m := range held.Messages {
-			messages[i] = transform.Publication(m)
-		}
-		if !a.manager.core.Transforms().Delegate(a.name).PublishHeld(held.Transform, messages) {
+		if !a.manager.core.Transforms().Delegate(a.name).PublishHeld(held.Transform, held.list(), held.Prepared) {
 			a.warnf("Discarding the publications about a will in account %q: transform %.256q may not publish here",
 				a.name, held.Transform)
 		}

@@ -190,7 +190,7 @@ func TestRejectedChannelMessagesAreCopied(t *testing.T) {
 
 func testRejectedChannelMessagesAreCopied(t *testing.T) {
 	for _, hook := range []string{"publish", "ingest"} {
-		sc := withTransform(t, hook+", rejects_to: dead", "")
+		sc := withTransform(t, hook+", rejects_to: dead, rejects_payload: original", "")
 		dead := natsgo.Subscribe(t, sc.NatsConn(), "dead")
 		if err := sc.Publish("t.a", []byte("reject")); err == nil {
 			t.Fatal("the publish succeeded")
