@@ -103,7 +103,8 @@ func TestShadowComparesVersionsAndLeavesTrafficAlone(t *testing.T) {
 	})
 	s := newSetting(t, old, newFake("fake"))
 	s.use(`driver: old, on: publish, subjects: "in.>", emit: ">"`)
-	run := s.shadow(`driver: fake, on: publish, subjects: "in.>", emit: "out.>", rejects_to: bad, rejects_payload: original`)
+	run := s.shadow(`driver: fake, on: publish, subjects: "in.>", emit: "out.>", rejects_to: bad,
+		rejects_payload: original`)
 	nc, _ := s.client()
 	all := natsgo.Subscribe(t, nc, ">")
 	payloads := []string{"to out.1", "to out.2", "drop", "reject no", "fail", "panic", "to elsewhere", "to out.1"}

@@ -181,7 +181,9 @@ func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed)
 
 // PrepareHeld is [pipeline.Publisher.Prepare] for publications that the named publish transform has returned, and that
 // are about to be stored.
-func (g Delegate) PrepareHeld(name string, messages []transform.Publication) (_ []transform.Publication, prepared bool) {
+func (g Delegate) PrepareHeld(
+	name string, messages []transform.Publication,
+) (_ []transform.Publication, prepared bool) {
 	held := &pipeline.Publications{Account: g.account, Held: true, Messages: messages}
 	g.withPublisher(name, func(s *pipeline.Stage) { s.Transformer.(pipeline.Publisher).Prepare(held) })
 	return held.Messages, held.Prepared

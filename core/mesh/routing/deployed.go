@@ -79,7 +79,8 @@ func (r *Router) deployedConflictLocked(info *peerproto.Info) string {
 	if other == own && (deployed.Confirmed || !r.contradictsLocked(holder)) && r.config.OnDeployed != nil {
 		r.notifyLocked(func() { r.config.OnDeployed(deployed.Transform, module) })
 	}
-	const rejecting = "Rejecting route: server %q %s, so its clients would bypass the deployed transform %q of server %q"
+	const rejecting = "Rejecting route: server %q %s, so its clients would bypass " +
+		"the deployed transform %q of server %q"
 	if module != "" {
 		lack := fmt.Sprintf("was built without module %q", module)
 		return fmt.Sprintf(rejecting, other.Name, lack, deployed.Transform, holder.Name)

@@ -15,6 +15,7 @@ func MQTTWarnings(mqtt *config.MQTT, name string, masks transform.Hooks) []strin
 	if masks&transform.OnPublish != 0 || masks&transform.OnIngest == 0 {
 		return nil
 	}
-	const format = "transform %q: MQTT's stored copies of messages keep the original; if it is a mask, run it on publish"
+	const format = "transform %q: MQTT's stored copies of messages keep the original; " +
+		"if it is a mask, run it on publish"
 	return []string{fmt.Sprintf(format, name)}
 }

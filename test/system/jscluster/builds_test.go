@@ -292,7 +292,7 @@ func TestServerWithoutJetStreamCannotJoinAClusterWithADeployedTransform(t *testi
 		plain := c.reserveRouted(nil)
 		plain.Start()
 		awaitFailure(t, plain, maskName, "needs JetStream")
-		c.Servers[0].Log.Await(`server "n3" lacks the JetStream of Trellis, so its clients would bypass the ` + maskName)
+		c.Servers[0].Log.Await(`"n3" lacks the JetStream of Trellis, so its clients would bypass the ` + maskName)
 
 		app.removeMask()
 		plain.Start()

@@ -113,7 +113,8 @@ func (p *preparation) record() (block, payload []byte) {
 		part := p.parts[0]
 		m.Reply = part.Reply
 		m.Header = part.Header
-		return withField(appendHeldHeader(nil, &m, user, p.responseOnly), fieldResult, string(part.Subject)), part.Payload
+		block = appendHeldHeader(nil, &m, user, p.responseOnly)
+		return withField(block, fieldResult, string(part.Subject)), part.Payload
 	}
 	all := heldParts{Subject: m.Subject}
 	for _, part := range p.parts {
@@ -167,7 +168,8 @@ func decodeHeldRecord(block, payload []byte) (*Message, *heldResults, error) {
 // check refuses what no protocol line can hold.
 func (r *heldResults) check() error {
 	for _, m := range r.parts {
-		if !sendable(m.Subject) || len(m.Reply) > 0 && !sendable(m.Reply) || len(m.Header) > 0 && !header.Valid(m.Header) {
+		hasBadHeader := len(m.Header) > 0 && !header.Valid(m.Header)
+		if hasBadHeader || !sendable(m.Subject) || len(m.Reply) > 0 && !sendable(m.Reply) {
 			return errInvalidHeld
 		}
 	}
