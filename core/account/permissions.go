@@ -249,16 +249,6 @@ func (p *Permissions) HidesDollarSubjects(name, queue string) bool {
 	return p != nil && p.subscribe.lacksDollar(name, queue)
 }
 
-// EnablesStreamFilter reports whether a subscription makes the deny list apply to the stored subjects of all messages
-// that consumers send to the connection. As in nats-server, that takes a wildcard or queue subscription that overlaps
-// a deny entry of any queue; a user who subscribes only to inboxes can read denied subjects through a consumer.
-func (p *Permissions) EnablesStreamFilter(name, queue string) bool {
-	if p == nil || p.subscribe.deny == nil || queue == "" && !subject.HasWildcard(name) {
-		return false
-	}
-	return !rulesOf(p.subscribe.deny).Intersecting(name, func(rule) bool { return false })
-}
-
 // DeliveryDenied reports whether a message on name must not reach a subscription
 // in queue, empty for a plain one.
 func (p *Permissions) DeliveryDenied(name []byte, queue string) bool {

@@ -154,6 +154,11 @@ func (dl *deliverer) deliverEach(e *matchEntry, m *Message) offerResult {
 		result.accepted = dl.reportExcess(e, m, result.excess, result.accepted)
 		result.excess = ""
 	}
+	if result.denial != nil && !result.accepted {
+		dl.egress.reportDenial(m.Reply, result.denial)
+		result.accepted = true // the consumer must not take it back
+	}
+	result.denial = nil
 	return result
 }
 
@@ -238,6 +243,9 @@ func (dl *deliverer) offer(d *destination, m *Message) offerResult {
 	if reason == deliverable {
 		return dl.send(d, m)
 	}
+	if reason == skipStoredDenied {
+		return dl.withholdDenied(d, m)
+	}
 	if reason == skipCongested && d.sub.queue == "" {
 		dl.feedback.reportCongested(d)
 	}
@@ -254,6 +262,9 @@ func (dl *deliverer) send(d *destination, m *Message) offerResult {
 		return offerResult{}
 	}
 	if it := m.transformed; it != nil {
+		if it.omits(d.hook) { // its session delivers the stored copy
+			return offerResult{accepted: true}
+		}
 		if it.outputsOf(d.hook) != nil {
 			return offerResult{accepted: !d.isShortMember(m) && dl.egress.sendOutputs(d, m)}
 		}

@@ -38,7 +38,7 @@
 //	deliverer     chooses the receivers of a message               deliver.go, shadow_copy.go, trace_delivery.go
 //	gate          holds or queues it for a stream's leader         gate*.go, hold_source.go, split_queue.go
 //	egress        runs export, import and deliver transforms       egress*.go
-//	readerCheck   says whether one receiver may get it             reader_check.go, skip_reason.go
+//	readerCheck   says whether one receiver may get it             reader_*.go, skip_reason.go
 //	backlogger    leaves a tenant's transforms to its backlog      backlog*.go
 //	importer      carries it through service imports               service_import.go, response.go, requestinfo.go
 //	peerOutput    frames it for other servers                      peer_output.go, peer_limits.go

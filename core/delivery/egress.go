@@ -4,6 +4,7 @@ import (
 	"github.com/trellismq/trellis/core/delivery/getresponse"
 	"github.com/trellismq/trellis/core/delivery/internal/latency"
 	"github.com/trellismq/trellis/core/delivery/internal/renumber"
+	"github.com/trellismq/trellis/core/delivery/internal/verdict"
 	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/delivery/split"
@@ -131,8 +132,14 @@ func (eg *egress) forecast(e *matchEntry, m *Message) offerResult {
 	receives := func(d *destination) bool {
 		reason := eg.readerCheck.check(d, m)
 		result = result.merge(skipped(reason))
-		result.accepted = reason == deliverable
+		// See withholdDenied.
+		isAnswered := reason == skipStoredDenied && (m.kind == verdict.GetResponse || m.expectsAck())
+		result.accepted = reason == deliverable || isAnswered
 		return result.accepted
+	}
+	if e.takesReplyPath(eg.from, m) {
+		receives(e.replyPath)
+		return result
 	}
 	for i := range e.plain {
 		if receives(&e.plain[i]) {
@@ -160,7 +167,7 @@ func (eg *egress) forecast(e *matchEntry, m *Message) offerResult {
 func (eg *egress) deliver() {
 	b := eg.pending
 	eg.pending = nil
-	b.begin()
+	b.begin(eg.from)
 	for rest := b.items; len(rest) > 0 && !eg.returnAllToConsumer(rest); {
 		step := b.execute(eg, rest)
 		if eg.from.isConnection() && eg.from.sender.IsClosed() {
@@ -240,7 +247,7 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 		return
 	}
 	if d.sub.target.subscriber == nil {
-		eg.splitter.excludeIfRejected(it, d.hook, d.sub.account)
+		eg.splitter.excludeIfRejected(it, d.hook.beforeDeliver(), d.sub.account)
 	}
 	outputs := it.outputsOf(d.hook)
 	var ack renumber.Ack
@@ -255,8 +262,8 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 				n = 0
 			}
 		}
-		if n == 0 && eg.endsKeyListing(d, it) {
-			eg.sendEndOfListing(d, m, send)
+		if n == 0 && it.withheld.Cause != withheld.Failed && eg.endsKeyListing(d, m) {
+			send(eg.endOfListing(d, m), &pipeline.Item{})
 			return
 		}
 		remaining = n
@@ -267,7 +274,8 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 	outputs.each(func(item *pipeline.Item) {
 		it.reached = true
 		next := eg.apply(m, item)
-		if d.sub.target.framer != nil && mqttcopy.HasStoredCopy(m.Header()) && !mqttcopy.Announced(next.Header()) {
+		mayReachMQTT := d.sub.target.framer != nil || d.sub.target.peer != nil && d.hook.isDeliver()
+		if mayReachMQTT && mqttcopy.HasStoredCopy(m.Header()) && !mqttcopy.Announced(next.Header()) {
 			// Without its QoS header it would arrive twice.
 			next = eg.rebuilt(next, mqttcopy.KeepQoS(m.Header(), next.Header()), next.Body())
 		}

@@ -54,11 +54,12 @@ func (it *egressItem) storedSubject() []byte {
 	return it.message.StoredSubject
 }
 
-// hookOutputs locates what one message became at one hook: the outputs of count inputs of a run. It is zero if the
+// hookOutputs locates what one message became at one hook: the outputs of count inputs of a run. run is nil if the
 // hook did not run for the message.
 type hookOutputs struct {
 	run          *pipeline.Run
 	first, count int
+	omitted      bool // see omitUnneededHooks
 }
 
 func (o *hookOutputs) each(do func(*pipeline.Item)) {
@@ -108,7 +109,7 @@ func (it *egressItem) splitsBetweenAccounts() bool {
 }
 
 // begin gives each item the room for its outputs.
-func (b *egressBatch) begin() {
+func (b *egressBatch) begin(from *profile) {
 	total := 0
 	for i := range b.items {
 		total += len(b.items[i].entry.hooks)
@@ -119,6 +120,7 @@ func (b *egressBatch) begin() {
 		it := &b.items[i]
 		it.outputs = free[:len(it.entry.hooks)]
 		free = free[len(it.outputs):]
+		it.omitUnneededHooks(from)
 	}
 }
 
@@ -178,7 +180,7 @@ func (b *egressBatch) startRuns(eg *egress, items []egressItem, depth int) {
 	for i := range items {
 		it := &items[i]
 		for _, h := range it.entry.hooks {
-			if h.depth != depth || it.started > depth || it.skips(h) {
+			if h.depth != depth || it.started > depth || it.skips(h) || it.omits(h) {
 				continue
 			}
 			if h.chain.run == nil {

@@ -38,6 +38,17 @@ type egressHook struct {
 // isFirst reports whether no hook before h changes the messages that are published on the entry's subject.
 func (h *egressHook) isFirst() bool { return h.previous == nil || h.previous.resolved }
 
+// isDeliver reports whether h is a deliver hook. h may be nil.
+func (h *egressHook) isDeliver() bool { return h != nil && h.chain.Hook == transform.OnDeliver }
+
+// beforeDeliver returns the last export or import hook up to h, or nil. h may be nil.
+func (h *egressHook) beforeDeliver() *egressHook {
+	if h.isDeliver() {
+		return h.previous
+	}
+	return h
+}
+
 // runsForPublished reports whether h, or a hook before it, runs for each message that is published on the subject.
 func (h *egressHook) runsForPublished() bool {
 	return !h.resolved || h.previous != nil && h.previous.runsForPublished()
@@ -160,25 +171,30 @@ func (eb *entryBuilder) addSubscriberHooks(e *matchEntry, d *destination, name [
 		d.hook = eb.addAccountHook(e, transform.OnImport, d.sub.account, first, name,
 			boundary{rewriting: stream.Rewriting})
 	}
-	subscriber := d.sub.target.subscriber
 	transforms := verdict.Decide(verdict.Published, d.sub.target.receiver(), 0) == verdict.Transform
 	if !transforms || d.deferred || len(eb.batch.pipeline.At(transform.OnDeliver)) == 0 {
 		return
 	}
-	at := pipeline.HookPoint{Hook: transform.OnDeliver, Account: d.sub.account.name, Connection: subscriber.Type()}
+	at := d.hookPoint()
 	clients := eb.egress.clientsOf(at.Account)
-	if clients.ReadSubscriber(at.Connection) {
-		at.Subscriber = subscriber.User()
+	if !clients.ReadSubscriber(at.Connection) {
+		at.Subscriber = ""
 	}
 	h := egressHook{chain: eb.egress.chainAt(chainID{HookPoint: at}), previous: d.hook, name: name, local: name}
 	h.name = runner.PresentedSubject(eb.batch.transformContext(), h.chain.Chain, name)
-	if escapes {
+	link := d.sub.target.leafLink()
+	d.passesLive = link != nil && link.passesLive(eb.batch.pipeline, h.name)
+	switch {
+	case escapes:
 		h.exported = exported
-	} else if h.isFirst() {
+	case !h.isFirst():
+	case d.passesLive:
+		h.resolved = true
+	default:
 		from, resolved, done := h.chain.Resolve(eb.batch.transformContext(), h.name)
 		if h.resolved = done; !done {
 			h.startAt(from, resolved)
-		} else if !bytes.Equal(resolved, name) {
+		} else if link == nil && !bytes.Equal(resolved, name) { // the other side finds its receivers by the subject
 			d.name = resolved
 		}
 	}

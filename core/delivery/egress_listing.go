@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/trellismq/trellis/core/delivery/pipeline"
-	"github.com/trellismq/trellis/core/delivery/withheld"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // Clients list the keys of a bucket by reading header-only deliveries until one says that nothing is pending. If hooks
@@ -19,24 +16,20 @@ const (
 )
 
 // endsKeyListing reports whether a delivery that is withheld from d may be the last of a listing.
-func (eg *egress) endsKeyListing(d *destination, it *egressItem) bool {
-	m := &it.message
-	return len(m.Body()) == 0 && it.withheld.Cause != withheld.Failed && d.sub.target.service == nil &&
+func (eg *egress) endsKeyListing(d *destination, m *Message) bool {
+	return len(m.Body()) == 0 && d.sub.target.service == nil &&
 		header.HasPrefix(m.StoredSubject, keyPrefix) && header.Has(m.Header(), "Nats-Msg-Size") &&
 		bytes.HasSuffix(m.Reply, []byte(".0")) && !eg.from.account.takesAcks(m.Reply)
 }
 
-// sendEndOfListing calls send with the placeholder for m. The consumer still learns that m was withheld.
-func (eg *egress) sendEndOfListing(d *destination, m *Message, send func(*Message, *pipeline.Item)) {
+// endOfListing returns the placeholder for m. The consumer still learns that m was withheld.
+func (eg *egress) endOfListing(d *destination, m *Message) *Message {
 	bucket, _, _ := bytes.Cut(m.StoredSubject[len(keyPrefix):], []byte{'.'})
-	item := &pipeline.Item{Changed: transform.Header}
-	item.Header = []byte(purgeBlock)
-	next := eg.apply(m, item)
+	next := eg.rebuilt(m, []byte(purgeBlock), nil)
 	next.StoredSubject = slices.Concat([]byte(keyPrefix), bucket, []byte(placeholderKey))
 	ack, renumbered := eg.numberOutputs(d, m, 1)
 	if renumbered {
 		next.Reply = ack.WithSequence(ack.Sequence)
 	}
-	next.Tail = nil
-	send(next, item)
+	return next
 }

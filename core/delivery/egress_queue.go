@@ -49,7 +49,7 @@ func (eg *egress) offerToNewMembers(g *queueGroup, m *Message) (result offerResu
 	for j := 0; j < len(members) && !result.accepted; j++ {
 		d := &members[(start+j)%len(members)]
 		same := slices.IndexFunc(e.hooks, d.hook.equal)
-		if same >= 0 && d.sub.target.subscriber != nil {
+		if same >= 0 && !m.transformed.omits(e.hooks[same]) && d.sub.target.subscriber != nil {
 			d.hook = e.hooks[same]
 			result = result.merge(eg.deliverer.offer(d, m))
 		}
@@ -59,7 +59,10 @@ func (eg *egress) offerToNewMembers(g *queueGroup, m *Message) (result offerResu
 
 // leavesNothingFor reports whether the hooks of d have dropped or rejected the whole message. it may be nil.
 func (it *egressItem) leavesNothingFor(d *destination) bool {
-	outputs := it.outputsOf(d.hook)
+	if it == nil {
+		return false
+	}
+	outputs := it.outputsOf(d.hookFor(&it.message))
 	return outputs != nil && outputs.len() == 0
 }
 

@@ -1,6 +1,9 @@
 package delivery
 
-import "github.com/trellismq/trellis/core/delivery/internal/renumber"
+import (
+	"github.com/trellismq/trellis/core/delivery/internal/renumber"
+	"github.com/trellismq/trellis/sdk/transform"
+)
 
 // This file applies package renumber to the deliveries of consumers.
 
@@ -15,11 +18,20 @@ type numberedSubscription Subscription
 
 func (s *numberedSubscription) Closed() bool { return s.closed.Load() }
 
-// numbered returns the subscription under which the hooks of d renumber. If the deliver hook is deferred, the earlier
-// ones count apart from it.
-func (d *destination) numbered() *numberedSubscription {
-	if d.deferred {
+// numberedResponses are the deliveries to a subscription that one account exports as responses.
+type numberedResponses struct {
+	*numberedSubscription
+	exporter string
+}
+
+// numbered returns the subscription under which the hooks of d renumber. Hooks that run apart from the deliver hook
+// also count apart from it.
+func (d *destination) numbered() renumber.Subscription {
+	switch {
+	case d.deferred:
 		return (*numberedSubscription)(d.shadow)
+	case d.hook != nil && d.hook.chain.Hook == transform.OnExport: // an import hook follows any other
+		return numberedResponses{(*numberedSubscription)(d.sub), d.hook.chain.Account}
 	}
 	return (*numberedSubscription)(d.sub)
 }

@@ -38,7 +38,9 @@ func (eg *egress) returnToConsumer(m *Message) {
 // transform runs for them. It reports whether it has.
 func (eg *egress) returnAllToConsumer(items []egressItem) bool {
 	for i := range items {
-		if it := &items[i]; len(it.entry.queues) > 0 || !it.isUnreached() { // a group may have new members
+		it := &items[i]
+		mayFindReceiver := len(it.entry.queues) > 0 || it.entry.response // a new member, or one in another account
+		if mayFindReceiver || !it.isUnreached() {
 			return false
 		}
 	}

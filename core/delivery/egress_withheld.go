@@ -17,8 +17,7 @@ func (it *egressItem) reportAt(h *egressHook) *withheld.Report {
 		report = withheld.NewRejection(o.By, o.Reason, true)
 		report.Detail = withheld.DetailOf(o.Kind)
 	}
-	m := &it.message
-	report.Size = len(m.StoredSubject) + len(m.Reply) + len(m.Payload)
+	report.Size = it.message.deliverySize()
 	return &report
 }
 
@@ -62,9 +61,9 @@ func (eg *egress) withholds(d *destination, it *egressItem, n int) *withheld.Rep
 	case n == 0 || report.Cause != withheld.Dropped:
 		report.Reader = withheld.ReaderAt(eg.from.dispatcher.config.ServerName, d.hook.chain.HookPoint)
 		return report
-	case n > 1 && d.sub.target.service != nil:
+	case n > 1 && (d.sub.target.service != nil || d.sub.target.peer != nil && isMirrorInbox(d.hook.local)):
 		eg.from.dispatcher.config.Log.Errorf("A mirror or source in account %q cannot copy the message on %q, "+
-			"which an export or import transform has split: use a source, and split on ingest",
+			"which a transform on its way has split: use a source, and split on ingest",
 			d.sub.account.name, it.storedSubject())
 		report.Cause = withheld.Failed
 		return report
@@ -85,13 +84,25 @@ func (eg *egress) reportWithheld(items []egressItem) {
 			reporter = newServiceSource(eg.from.dispatcher, a)
 			defer reporter.Close()
 		}
-		ack := it.message.Reply
-		block, body := it.withheld.Encode()
-		reporter.Publish(new(BuildMessage(nil, a.name, ack, nil, block, body)))
-		if !a.takesAcks(ack) {
-			to := slices.Concat(ack, []byte(withheld.Suffix))
-			reporter.Publish(new(BuildMessage(nil, a.name, to, nil, block, body)))
-		}
+		reporter.publishReport(it.message.Reply, it.withheld)
+	}
+}
+
+// reportDenial tells a consumer of a delivery that deny lists have kept from all receivers on this server.
+func (eg *egress) reportDenial(ack []byte, report *withheld.Report) {
+	reporter := newServiceSource(eg.from.dispatcher, eg.from.account)
+	defer reporter.Close()
+	reporter.publishReport(ack, report)
+}
+
+// publishReport sends a report to the consumer of an ack subject.
+func (s *Source) publishReport(ack []byte, report *withheld.Report) {
+	a := s.from.account
+	block, body := report.Encode()
+	s.Publish(new(BuildMessage(nil, a.name, ack, nil, block, body)))
+	if !a.takesAcks(ack) {
+		to := slices.Concat(ack, []byte(withheld.Suffix))
+		s.Publish(new(BuildMessage(nil, a.name, to, nil, block, body)))
 	}
 }
 

@@ -87,6 +87,8 @@ type matchEntry struct {
 	hooks    []*egressHook
 	hookIDs  map[egressHookID]*egressHook // only while the entry is built
 
+	responseHook *egressHook // the export hook for the stored messages among the responses, or nil
+
 	importingStreams []importingStream // found together with capture
 
 	names []byte // backs the names and prefixes of destinations
@@ -120,6 +122,7 @@ type destination struct {
 
 	command       bool // the subject is that of a command, before or after a stream import
 	deferred      bool // its deliver hook is left to the backlog of its account
+	passesLive    bool // it is a leaf node connection whose deliver hook runs only for stored messages
 	marksCopies   bool // it is a stream that stores the messages under the subject of an import
 	leadsToStream bool // it is the stream that captures the subject, or a server on the way there
 	hasPlain      bool // its peer has plain subscribers too; set only for rerouting

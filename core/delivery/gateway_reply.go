@@ -52,7 +52,25 @@ func (eb *entryBuilder) followReplyPath(e *matchEntry, a *Account, path replypat
 		return nil
 	}
 	e.checked, e.hasPeers = true, true
-	return eb.directTo(e, target, a, append(path.Prefix[:], e.subject...))
+	d := eb.directTo(e, target, a, append(path.Prefix[:], e.subject...))
+	if toLeaf {
+		eb.addHubAsReader(e, d)
+	}
+	return d
+}
+
+// addHubAsReader prepares a reply path through a leaf node connection for stored messages, which may be withheld. They
+// are renumbered under the hub's own subscription, if that is known, since it outlasts the entry.
+func (eb *entryBuilder) addHubAsReader(e *matchEntry, d *destination) {
+	d.sub.subject = string(e.subject)
+	for _, sub := range eb.match(d.sub.account, e.subject).Plain {
+		if sub.target == d.sub.target && sub.shadowOf == nil {
+			d.sub = sub
+		}
+	}
+	if eb.batch.egressActive() {
+		eb.addSubscriberHooks(e, d, e.subject)
+	}
 }
 
 // isSharedSubject reports whether the entry's subject is no private inbox, and its messages reach the requester without

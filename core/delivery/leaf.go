@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 
 	"github.com/trellismq/trellis/core/delivery/rights"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // A leaf node connection joins two systems that share no configuration. So, unlike a route, it behaves like a client
@@ -19,6 +20,9 @@ type LeafLink struct {
 	Account       *Account
 	RemoteAccount string // the name of the account on the other side, or ""
 	Cluster       string // of the other side, or ""
+	// Type and User describe the connection to deliver transforms. User is empty if this side has logged in there.
+	Type auth.ConnectionType
+	User string
 	// Spoke is set if the other side is the hub. Its interest and its messages then stay off this server's routes.
 	Spoke bool
 	// Isolated keeps the interest of other leaf nodes from this one.
@@ -38,6 +42,10 @@ type LeafGate interface {
 	CopyGate
 	// MaySend reports whether a message may go to a subscription of the other side.
 	MaySend(subject []byte, queue string) bool
+	// HasDenyList reports whether Denies can be true.
+	HasDenyList() bool
+	// Denies reports whether a deny list keeps the messages that are stored under a subject from the other side.
+	Denies(stored []byte) bool
 	// MayReceive reports whether the other side may send a message.
 	MayReceive(subject []byte) bool
 	// MayReceiveAll is MayReceive for every subject of a pattern.

@@ -52,6 +52,20 @@ func (m *Message) parseGet() *getresponse.Response {
 	return getresponse.Parse(m.Reply, m.Header(), m.Body())
 }
 
+// storedSubject returns the subject under which a stream holds m, or nil.
+func (m *Message) storedSubject() []byte {
+	if m.kind != verdict.GetResponse {
+		return m.StoredSubject
+	}
+	if get := m.parseGet(); get != nil {
+		return get.Stored.Subject
+	}
+	return nil
+}
+
+// deliverySize returns the bytes that a consumer's delivery counts towards a pull request's max_bytes.
+func (m *Message) deliverySize() int { return len(m.StoredSubject) + len(m.Reply) + len(m.Payload) }
+
 // expectsAck reports whether a consumer waits on the reply subject. It still does after a service import has made a
 // copy of its delivery.
 func (m *Message) expectsAck() bool {

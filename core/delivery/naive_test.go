@@ -289,7 +289,9 @@ func (r *naiveRouter) offers(from *user, account, subject string, messages ...me
 				o.messages[i].header = ""
 			}
 		}
-		if !to.isService() && !to.behindLeaf {
+		// A hub runs it for a leaf node's connection. The leaf nodes have no transforms of their own.
+		fromHub := to.behindLeaf && from.server.ClusterName() != to.server.ClusterName()
+		if fromHub || !to.behindLeaf && !to.isService() {
 			o.messages = r.pass(transform.OnDeliver, account, o.messages...)
 		}
 		offers = append(offers, o)

@@ -288,6 +288,8 @@ func (g *leafGate) MaySend(name []byte, queue string) bool {
 	return !g.permissions.DeliveryDenied(name, queue)
 }
 
+func (g *leafGate) HasDenyList() bool                   { return g.permissions.NeedsDeliveryFilter(">", "") }
+func (g *leafGate) Denies(name []byte) bool             { return !g.MaySend(name, "") }
 func (g *leafGate) MayReceive(name []byte) bool         { return g.permissions.CanPublish(name) }
 func (g *leafGate) MayReceiveAll(pattern string) bool   { return g.permissions.CanPublishAll(pattern) }
 func (g *leafGate) UserRights() rights.Set              { return rights.Of(g.permissions.PublishLists()) }

@@ -1,11 +1,15 @@
 package delivery
 
+import "github.com/trellismq/trellis/core/delivery/withheld"
+
 // offerResult is the outcome of offering a message to one receiver or several.
 type offerResult struct {
 	accepted       bool   // by at least one receiver
 	storedDenied   bool   // a receiver's permissions deny the message's StoredSubject
 	refusedCommand bool   // a receiver would have got a delegated message as a command
 	excess         string // why the message exceeds the limits of a peer, or empty
+
+	denial *withheld.Report // for the consumer of a denied delivery, unless a receiver accepts that; or nil
 }
 
 // skipped returns the outcome of passing over a receiver.
@@ -20,6 +24,9 @@ func (o offerResult) merge(next offerResult) offerResult {
 	o.refusedCommand = o.refusedCommand || next.refusedCommand
 	if next.excess != "" {
 		o.excess = next.excess
+	}
+	if next.denial != nil {
+		o.denial = next.denial
 	}
 	return o
 }

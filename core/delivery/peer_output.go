@@ -4,11 +4,9 @@ import (
 	"bytes"
 
 	"github.com/trellismq/trellis/core/delivery/internal/verdict"
-	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/delivery/requestinfo"
 	"github.com/trellismq/trellis/core/delivery/split"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
-	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // peerOutput turns messages into frames for other servers, within their limits and with the marks that they know. Its
@@ -67,21 +65,15 @@ func (po *peerOutput) sendToPeer(d *destination, m *Message) {
 	}
 }
 
-// sendToLeaf sends m, or what the hooks of a stream import made of it.
+// sendToLeaf sends m, or what the hooks of d made of it.
 func (po *peerOutput) sendToLeaf(d *destination, m *Message) {
+	if m.transformed != nil && d.hookFor(m) != d.hook {
+		d = new(*d)
+		d.count = 0
+		d.hook = d.hookFor(m)
+	}
 	if m.transformed.outputsOf(d.hook) != nil {
-		po.egress.eachOutput(d, m, func(next *Message, item *pipeline.Item) {
-			to := d
-			if item.Changed&transform.Subject != 0 {
-				if m.delegated && isCommand(item.Subject) { // an import has renamed the output of a transform
-					po.feedback.reportRefusedCommand(d.sub.account.name, item.Subject)
-					return
-				}
-				to = new(*d)
-				to.count, to.prefix = 0, peerproto.AppendPrefix(nil, "", item.Subject)
-			}
-			po.stageForLeaf(to, next)
-		})
+		po.sendOutputsToLeaf(d, m)
 		return
 	}
 	if d.sub.target.shifts.Load() != nil {

@@ -46,6 +46,10 @@ func (eb *entryBuilder) findServices(e *matchEntry, a *Account) {
 	if e.share&leafshare.NoPlain != 0 {
 		e.response = false
 	}
+	e.responseHook = nil
+	if e.response && eb.batch.egressActive() {
+		eb.addResponseHook(e, a)
+	}
 	// The server where a request enters applies the imports.
 	if e.routed(eb.from) && !eb.from.isLeaf() || e.returned || e.closed || e.share&leafshare.NoImports != 0 {
 		return
@@ -245,7 +249,15 @@ func (im *importer) respond(e *matchEntry, m *Message) offerResult {
 	case r.collect != nil:
 		r.collect(im.output, m)
 		return offerResult{accepted: true}
-	case im.tracer.current != nil:
+	case e.responseHook != nil:
+		return im.exportResponse(r, e, m)
+	}
+	return im.returnResponse(r, e, m)
+}
+
+// returnResponse is sendResponse for a message that may be traced.
+func (im *importer) returnResponse(r *responseMapping, e *matchEntry, m *Message) offerResult {
+	if im.tracer.current != nil {
 		return offerResult{accepted: im.sendResponseTraced(r, e, m)}
 	}
 	return im.sendResponse(r, m)
@@ -283,7 +295,8 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	response.Account, response.Subject, response.Tail = r.requester.name, e.subject, nil
 	response.share = 0
 	response.trail = nil
-	response.MarkDelegated() // the requester has chosen this subject
+	response.transformed = nil // those are the results for the destinations of its entry
+	response.MarkDelegated()   // the requester has chosen this subject
 	var back *responseMapping
 	switch {
 	case m.expectsResponse() && m.kind != verdict.GetResponse:

@@ -139,8 +139,7 @@ func (o *output) appendFrame(dst []byte, d *destination, m *Message) []byte {
 			o.view = new(Message)
 		}
 		if t.encoder != nil {
-			path := Path{Source: o.from.id(), Own: t == o.from.own, Imported: d.shadow != nil}
-			return t.encoder.AppendDelivery(dst, d.sub.key, d.view(m, o.view), path)
+			return t.encoder.AppendDelivery(dst, d.sub.key, d.view(m, o.view), o.from.pathTo(d))
 		}
 		m.Ingest = o.batch.generation.ingest
 		return t.framer.AppendFrame(dst, d.sub.key, d.view(m, o.view))

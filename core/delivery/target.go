@@ -59,12 +59,24 @@ type Encoder interface {
 	AppendDelivery(dst, key []byte, m *Message, path Path) []byte
 }
 
+// SessionEncoder is the encoder of a client whose session delivers some messages from a stream.
+type SessionEncoder interface {
+	Encoder
+	// DeliversStoredCopy reports whether AppendDelivery would append nothing, because the client gets the stored copy
+	// of m instead. The deliver transforms run on that copy.
+	DeliversStoredCopy(key []byte, m *Message, path Path) bool
+}
+
 // Path says how a message reaches a client.
 type Path struct {
 	// Source identifies the publisher. The frames of one source reach the client in the order of their encoding.
 	Source   uint64
 	Own      bool // the client published the message
 	Imported bool // it comes through a stream import
+}
+
+func (pr *profile) pathTo(d *destination) Path {
+	return Path{Source: pr.id(), Own: d.staged.target == pr.own, Imported: d.shadow != nil}
 }
 
 // Subscriber is the client connection behind a target. Publishers call it from their own goroutines.
@@ -77,8 +89,8 @@ type Subscriber interface {
 	Account() *account.Account
 	// Denies reports whether permissions forbid a message on subject for a filtered subscription.
 	Denies(sub *Subscription, subject []byte) bool
-	// DeniesStored reports whether permissions forbid a stream's message that was stored under subject.
-	DeniesStored(sub *Subscription, subject []byte) bool
+	// HasDenyList reports whether Denies must also judge the stored subjects of a subscription's messages.
+	HasDenyList(sub *Subscription) bool
 	// TracksReplies reports whether Delivering must see every message, to permit responses.
 	TracksReplies() bool
 	// Delivering is called before a delivery, at least while TracksReplies or Target.Logged is true.

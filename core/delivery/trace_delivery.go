@@ -12,6 +12,9 @@ import (
 // receive trace-only messages. Only [Source.Publish] reads storedDenied, and it traces nothing.
 func (dl *deliverer) offerTraced(d *destination, m *Message) offerResult {
 	t, target := dl.tracer.current, d.sub.target
+	if m.kind.IsStored() && dl.readerCheck.check(d, m) == skipStoredDenied {
+		return dl.withholdDenied(d, m)
+	}
 	if target.peer != nil {
 		if reason := dl.readerCheck.check(d, m); reason != deliverable {
 			return skipped(reason)

@@ -26,8 +26,8 @@ func (r *receiver) Denies(sub *delivery.Subscription, subject []byte) bool {
 	return withholds(r.login.current().permissions, sub.Subject(), sub.Queue(), subject)
 }
 
-func (r *receiver) DeniesStored(sub *delivery.Subscription, subject []byte) bool {
-	return r.subs.filtersStored.Load() && r.Denies(sub, subject)
+func (r *receiver) HasDenyList(sub *delivery.Subscription) bool {
+	return r.login.current().permissions.NeedsDeliveryFilter(">", sub.Queue())
 }
 
 func (r *receiver) Delivering(sub *delivery.Subscription, subject []byte, m *delivery.Message) {

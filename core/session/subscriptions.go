@@ -20,9 +20,6 @@ type subscriptions struct {
 	// byID is guarded by Conn.mu. It does not change once the connection is closed.
 	byID  map[string]*delivery.Subscription
 	limit atomic.Int64 // negative for none
-	// filtersStored is set once a subscription enables the filter of stored subjects, until permissions are reviewed.
-	// See account.Permissions.EnablesStreamFilter.
-	filtersStored atomic.Bool
 	// anyMissing is set while the manager's missingLog has the connection.
 	anyMissing atomic.Bool
 }
@@ -114,9 +111,6 @@ func (s *subscriptions) authorize(
 		return violation(CodeSubscribeDenied, "Subscription to %q, too many tokens", name)
 	}
 	sub.SetFiltered(permissions != nil && needsDeliveryFilter(permissions, name, queue))
-	if permissions.EnablesStreamFilter(name, queue) {
-		s.filtersStored.Store(true)
-	}
 	return nil
 }
 
@@ -172,7 +166,6 @@ func (s *subscriptions) clear() {
 	s.conn.mu.Lock()
 	if !s.conn.mu.closed {
 		subs, s.byID = s.byID, nil
-		s.filtersStored.Store(false)
 	}
 	s.conn.mu.Unlock()
 	delivery.RemoveAll(subs)
@@ -182,7 +175,6 @@ func (s *subscriptions) clear() {
 // reviewLocked applies new permissions, and returns the subscriptions that they forbid and those that stay.
 func (s *subscriptions) reviewLocked(g *grant) (revoked, kept []*delivery.Subscription) {
 	permissions := g.permissions
-	filtersStored := false
 	for id, sub := range s.byID {
 		name, queue := sub.Subject(), sub.Queue()
 		if !g.allows(keyOf(sub)) {
@@ -192,10 +184,8 @@ func (s *subscriptions) reviewLocked(g *grant) (revoked, kept []*delivery.Subscr
 			continue
 		}
 		sub.SetFiltered(needsDeliveryFilter(permissions, name, queue))
-		filtersStored = filtersStored || permissions.EnablesStreamFilter(name, queue)
 		kept = append(kept, sub)
 	}
-	s.filtersStored.Store(filtersStored)
 	return revoked, kept
 }
 

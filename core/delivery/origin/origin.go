@@ -148,6 +148,12 @@ func Keep(old, changed []byte) []byte {
 	return w.End()
 }
 
+// IsForward reports whether the latest copy that a header block names is a forward.
+func IsForward(block []byte) bool {
+	fields := provenance(block)
+	return len(fields) > 0 && string(fields[len(fields)-2]) == forward.HopField
+}
+
 // isProvenance reports whether a header field is an origin, or names what has made a copy. The latter
 // keeps a masked copy within its account, and ends a cycle of forwards.
 func isProvenance(name []byte) bool {

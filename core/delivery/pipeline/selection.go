@@ -20,11 +20,18 @@ var clientTypes = []auth.ConnectionType{
 	auth.Standard, auth.WebSocket, auth.MQTT, auth.MQTTWS, auth.InProcess, auth.Module,
 }
 
-// Selects reports whether a transform applies to a subject for any client of an account. A stage without a name only
-// watches the messages.
+// readerTypes are those for which deliver transforms run.
+var readerTypes = append(slices.Clip(clientTypes), auth.Leafnode, auth.LeafnodeWS)
+
+// Selects reports whether a transform applies to a subject for any client of an account, or on deliver for any reader.
+// A stage without a name only watches the messages.
 func (s *Stage) Selects(account string, name []byte) bool {
+	types := clientTypes
+	if s.Hook == transform.OnDeliver {
+		types = readerTypes
+	}
 	return s.Name != "" &&
-		slices.ContainsFunc(clientTypes, func(t auth.ConnectionType) bool { return s.Concerns(account, t, name) })
+		slices.ContainsFunc(types, func(t auth.ConnectionType) bool { return s.Concerns(account, t, name) })
 }
 
 // AnyStage reports whether test holds for a stage at one of the hooks that may apply to an account.

@@ -42,6 +42,7 @@ const (
 	Outage      Detail = "outage"     // Failed: a transform is down, slow or over a quota
 	RateLimit   Detail = "rate-limit" // Failed: a rate limit has dropped or rejected the message
 	ForThisUser Detail = "user"       // Rejected: the transform may pass the message for another user
+	Denied      Detail = "denied"     // Failed: the reader's deny list covers the message
 )
 
 // DetailOf returns the detail of a failure that has met an obstacle. A cost limit has none, since a retry hardly helps.

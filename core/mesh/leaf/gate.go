@@ -273,6 +273,17 @@ func (g *gate) MaySend(wire []byte, queue string) bool {
 		(g.grantedSend.allows(name, "") || isServerReply(name)) && originalsPass(name, &g.copies.sending)
 }
 
+// HasDenyList implements [delivery.LeafGate].
+func (g *gate) HasDenyList() bool {
+	return len(g.copies.outbound.lists.Deny) > 0 || len(g.userReceives.lists.Deny) > 0
+}
+
+// Denies implements [delivery.LeafGate]. The deny list of JetStream does not apply: it keeps requests on their side, so
+// that buckets can be watched or mirrored instead.
+func (g *gate) Denies(stored []byte) bool {
+	return g.copies.outbound.compiled.DeliveryDenied(stored, "") || g.userReceives.compiled.DeliveryDenied(stored, "")
+}
+
 // MayReceive implements [delivery.LeafGate]. The caller has removed one gateway prefix. Another server would remove a
 // second one, and deliver on a subject that bypasses the permissions.
 func (g *gate) MayReceive(wire []byte) bool {

@@ -144,6 +144,10 @@ func (l *link) establish(b *binding, accepted func()) {
 	m, name := l.manager, b.Account.Name()
 	o := m.options.Load()
 	b.Gate = &b.gate
+	b.Type = l.ws.connectionType()
+	if b.login != nil {
+		b.User = b.login.identity.Load().User
+	}
 	b.compression = l.compression
 	b.remote.Headers = b.remote.Headers && o.Headers
 	if b.Spoke && o.Clustered {

@@ -46,7 +46,7 @@ var backRows = map[string][]backRow{
 			"`--tlscert` beside"),
 		withReason(ofConnections, "reply subjects in", "acknowledgements from a leaf node |",
 			"a subscriber that stops reading |", "a subscriber that stays far behind |", "message tracing |",
-			"`traceparent`"),
+			"`traceparent`", "`deny` and stored messages |"),
 		withReason(ofRequests, "an account without JetStream |", "durability |", "a get from a mirror |",
 			"unpinning a client |"),
 	},
@@ -101,7 +101,7 @@ var backRows = map[string][]backRow{
 	"consumers.md": {
 		withCases("If a consumer got `trellis.filter`", "consumer with a filter expression"),
 		withReason(ofRequests, "A client can answer `-NAK uncounted`"),
-		withReason(noDifference, "Consumers [behave as", "As in nats-server, a user's subscribe"),
+		withReason(noDifference, "Consumers [behave as"),
 		withReason(ofMixedServers, "If the stream is on a nats-server", "`CENTRAL` now stores",
 			"If a nats-server applies"),
 	},

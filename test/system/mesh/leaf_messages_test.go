@@ -230,7 +230,7 @@ func testTransformsRunOnceInEachSystem(t *testing.T) {
 	}
 	for i := range 200 {
 		natsgo.Expect(t, routed, "news", fmt.Sprint(i, " publish@n1 deliver@n2"))
-		natsgo.Expect(t, imported, "in.news", fmt.Sprint(i, " publish@n1 import@n1"))
-		natsgo.Expect(t, queued, "in.news", fmt.Sprint(i, " publish@n1 import@n1"))
+		natsgo.Expect(t, imported, "in.news", fmt.Sprint(i, " publish@n1 import@n1 deliver@n1"))
+		natsgo.Expect(t, queued, "in.news", fmt.Sprint(i, " publish@n1 import@n1 deliver@n1"))
 	}
 }

@@ -17,8 +17,6 @@ var (
 	notStored  = all(outbound, noStream)
 	mqttCopy   = all(noStream, crossing("an imported message reaches MQTT with QoS 0, and is not stored"))
 	mqttStored = all(outbound, mqttCopy)
-	fromAPI    = all(outbound, exemptions{permission: "as in nats-server, the subjects of the JetStream API decide"})
-	toLeaf     = all(notStored, exemptions{onDeliver: "it runs on the subscriber's server, which is the leaf node"})
 	noLists    = exemptions{permission: "gateways have no permissions"}
 )
 
@@ -55,7 +53,9 @@ func (n *network) paths() map[string]path {
 		return path{send: on(leafs, qos).publish, receive: v5(qos).subscribe, stream: stream, entry: leafs}
 	}
 	mqttOut := func(leafs place, qos byte) path {
-		return path{send: v5(qos).publish, receive: on(leafs, qos).subscribe, out: true, entry: n.home, exempt: toLeaf}
+		return path{
+			send: v5(qos).publish, receive: on(leafs, qos).subscribe, out: true, entry: n.home, exempt: notStored,
+		}
 	}
 	onLeaf := on(n.leafs, 1)
 	onLeaf.retain = true
@@ -101,16 +101,16 @@ func (n *network) paths() map[string]path {
 		"MQTT resumed QoS 2 out":  out(v3(2).publish, v3(2).resume, mqttStored),
 		"MQTT retained out":       out(retaining.publish, v5(1).subscribeLater, mqttStored),
 		"Sparkplug copy out":      out(node.publish, node.subscribeLater, mqttStored),
-		"direct get out":          out(publish, fromStream(n.home, get(true)), fromAPI),
-		"message get out":         out(publish, fromStream(n.home, get(false)), fromAPI),
-		"pull consumer out":       out(publish, stream, fromAPI),
-		"push consumer out":       out(publish, fromStream(n.home, push), fromAPI),
-		"leaf node out":           outTo(n.home, n.leafs, toLeaf),
-		"leaf deny list out":      outTo(n.home, n.denyingLeafs, toLeaf),
+		"direct get out":          out(publish, fromStream(n.home, get(true)), outbound),
+		"message get out":         out(publish, fromStream(n.home, get(false)), outbound),
+		"pull consumer out":       out(publish, stream, outbound),
+		"push consumer out":       out(publish, fromStream(n.home, push), outbound),
+		"leaf node out":           outTo(n.home, n.leafs, notStored),
+		"leaf deny list out":      outTo(n.home, n.denyingLeafs, notStored),
 		"MQTT leaf QoS 0 out":     mqttOut(n.leafs, 0),
 		"MQTT leaf QoS 1 out":     mqttOut(n.leafs, 1),
 		"MQTT leaf QoS 2 out":     mqttOut(n.leafs, 2),
-		"MQTT leaf retained out":  out(retaining.publish, onLeaf.subscribeLater, all(toLeaf, mqttStored)),
+		"MQTT leaf retained out":  out(retaining.publish, onLeaf.subscribeLater, mqttStored),
 		"MQTT domain QoS 1 out":   mqttOut(n.domainLeafs, 1),
 		"MQTT domain QoS 2 out":   mqttOut(n.domainLeafs, 2),
 		"route out":               outTo(n.member, n.neighbour, notStored),

@@ -57,12 +57,12 @@ func (n *network) servicePaths() map[string]path {
 			rows[prefix+name+" out"] = path{send: send, receive: receive, out: true, entry: p, exempt: exempt}
 		}
 		selecting := map[string]string{"trellis.filter": `subject != ""`, "trellis.order_by": "subject"}
-		out("filtered consumer", fromStream(p, pullWith(jetstream.ConsumerConfig{Metadata: selecting})), fromAPI)
+		out("filtered consumer", fromStream(p, pullWith(jetstream.ConsumerConfig{Metadata: selecting})), outbound)
 		checking := map[string]string{"trellis.transform": "check"}
-		out("consumer transform", fromStream(p, pullWith(jetstream.ConsumerConfig{Metadata: checking})), fromAPI)
-		out("batch get", fromStream(p, directGet(`{"seq": 1, "batch": 2}`)), fromAPI)
-		out("get of last messages", fromStream(p, directGet(`{"multi_last": ["p.>"]}`)), fromAPI)
-		out("get without headers", fromStream(p, directGet(`{"seq": 1, "no_hdr": true}`)), fromAPI)
+		out("consumer transform", fromStream(p, pullWith(jetstream.ConsumerConfig{Metadata: checking})), outbound)
+		out("batch get", fromStream(p, directGet(`{"seq": 1, "batch": 2}`)), outbound)
+		out("get of last messages", fromStream(p, directGet(`{"multi_last": ["p.>"]}`)), outbound)
+		out("get without headers", fromStream(p, directGet(`{"seq": FIRST, "no_hdr": true}`)), outbound)
 		out("mirror", mirrored(p), copied)
 		out("renaming source", renamedBySource(p), copied)
 		out("schedule source", sampled(p), all(copied, neverSent))

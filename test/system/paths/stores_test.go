@@ -22,10 +22,13 @@ func storePaths(p place) map[string]path {
 	putKey, putChunk := onPrefix(p, "$KV.%s."), onPrefix(p, "$O.%s.C.")
 	return map[string]path{
 		"key-value in":  {send: putKey, receive: watching(p), exempt: ownSubjects},
-		"key-value out": {send: putKey, receive: watching(p), out: true, exempt: all(fromAPI, ownSubjects)},
+		"key-value out": {send: putKey, receive: watching(p), out: true, exempt: all(outbound, ownSubjects)},
 		"object in":     {send: putChunk, receive: downloading(p), exempt: ownSubjects},
-		"object out":    {send: putChunk, receive: downloading(p), out: true, exempt: all(fromAPI, ownSubjects)},
-		"snapshot out":  {send: natsPublisher(p.dial), receive: fromStream(p, restored), out: true, exempt: fromAPI},
+		"object out":    {send: putChunk, receive: downloading(p), out: true, exempt: all(outbound, ownSubjects)},
+		"snapshot out": {
+			send: natsPublisher(p.dial), receive: fromStream(p, restored), out: true,
+			exempt: all(outbound, exemptions{permission: "who may take snapshots is the account's administrator"}),
+		},
 	}
 }
 

@@ -4,6 +4,7 @@ package paths
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -64,10 +65,14 @@ func push(c cell, s stream) func() string {
 	return payloads(c, sub)
 }
 
-// first waits for the stream's first message.
+// first waits for the stream's first message that its user is not denied.
 func (s stream) first(c cell) (m *jetstream.RawStreamMsg) {
+	seq := uint64(1)
 	poll.Until(c, func() (err error) {
-		m, err = s.GetMsg(c.Context(), 1)
+		m, err = s.GetMsg(c.Context(), seq)
+		if err != nil && strings.Contains(err.Error(), "Permissions Violation") {
+			seq++
+		}
 		return err
 	})
 	return m
@@ -81,13 +86,14 @@ func get(direct bool) reader {
 	}
 }
 
-// directGet reads the first response to a direct get, on a reply subject that is no inbox.
+// directGet reads the first response to a direct get, on a reply subject that is no inbox. FIRST in the
+// request stands for the sequence of [stream.first].
 func directGet(request string) reader {
 	return func(c cell, s stream) func() string {
 		sub := natsgo.Subscribe(c.T, s.nc, "reply."+c.id)
 		return func() string {
-			s.first(c)
-			c.must(s.nc.PublishRequest(fmt.Sprint("$JS.API.DIRECT.GET.", c.id), sub.Subject, []byte(request)))
+			body := strings.Replace(request, "FIRST", fmt.Sprint(s.first(c).Sequence), 1)
+			c.must(s.nc.PublishRequest(fmt.Sprint("$JS.API.DIRECT.GET.", c.id), sub.Subject, []byte(body)))
 			return payloads(c, sub)()
 		}
 	}

@@ -26,6 +26,12 @@ func CutAck(reply []byte) (ack Ack, ok bool) {
 	return Ack{reply[:dots[4]], reply[:dots[2]+1], reply[dots[1]:], int64(sequence)}, err == nil
 }
 
+// StreamSequence returns that token.
+func (a *Ack) StreamSequence() []byte {
+	tokens := a.before[:len(a.before)-1]
+	return tokens[bytes.LastIndexByte(tokens, '.')+1:]
+}
+
 // WithSequence returns the subject with another consumer sequence.
 func (a *Ack) WithSequence(n int64) []byte {
 	reply := make([]byte, 0, len(a.before)+20+len(a.after))

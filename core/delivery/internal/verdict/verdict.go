@@ -29,7 +29,7 @@ const (
 	TrustedService          // runs the transforms itself on what it passes on, as MQTT does
 	StreamImport            // leads to another account's subscriber
 	ServiceImport           // leads to another account's service
-	Leaf                    // gets originals, within its user's permissions
+	Leaf                    // stands for all readers behind its connection
 	Route                   // or gateway; that server decides for its own receivers
 	// DeniedSubject is a destination in the request of a user who may not publish there. It is judged with the request,
 	// because only the user's own server knows its permissions.
@@ -72,7 +72,7 @@ type Verdict uint8
 // The verdicts.
 const (
 	Refuse    Verdict = iota
-	Transform         // it goes on after the receiver's hooks: deliver for a client, export and import for an import
+	Transform         // it goes on after the receiver's hooks: deliver for a reader, export and import for an import
 	Pass              // it goes on as it is
 )
 
@@ -89,7 +89,7 @@ var (
 
 var rules = [numKinds][numReceivers]rule{
 	Published: {
-		Client: transform, TrustedService: pass, Leaf: pass, Route: pass,
+		Client: transform, TrustedService: pass, Leaf: transform, Route: pass,
 
 		Stream:        pass,
 		Service:       pass,
@@ -98,7 +98,7 @@ var rules = [numKinds][numReceivers]rule{
 		DeniedSubject: {Pass, ToRequest},
 	},
 	ConsumerDelivery: {
-		Client: transform, TrustedService: pass, Leaf: pass, Route: pass,
+		Client: transform, TrustedService: pass, Leaf: transform, Route: pass,
 
 		Stream:        {Pass, Masked | MissesPublish},
 		Service:       {Pass, Masked},
@@ -107,7 +107,7 @@ var rules = [numKinds][numReceivers]rule{
 		DeniedSubject: {Pass, ToRequest | ToGuarded | ToExported},
 	},
 	GetResponse: {
-		Client: transform, TrustedService: pass, Leaf: pass, Route: pass,
+		Client: transform, TrustedService: pass, Leaf: transform, Route: pass,
 
 		Stream:        {Pass, Masked | MissesPublish | ToProtocol},
 		Service:       {Pass, Masked | ToProtocol},
@@ -116,7 +116,7 @@ var rules = [numKinds][numReceivers]rule{
 		DeniedSubject: {Pass, ToRequest},
 	},
 	UserCopy: {
-		Client: transform, TrustedService: pass, Leaf: pass, Route: pass,
+		Client: transform, TrustedService: pass, Leaf: transform, Route: pass,
 
 		Stream:        pass,
 		Service:       {Pass, Masked},
@@ -125,7 +125,7 @@ var rules = [numKinds][numReceivers]rule{
 		DeniedSubject: {Pass, ToSelected | ToDeadLetters}, // nats-server allows a schedule any target
 	},
 	ConfiguredCopy: {
-		Client: transform, TrustedService: pass, Leaf: pass, Route: pass,
+		Client: transform, TrustedService: pass, Leaf: transform, Route: pass,
 
 		Stream:        pass,
 		Service:       {Pass, Masked},

@@ -13,7 +13,7 @@ func TestEveryPairOfKindAndReceiverHasItsVerdict(t *testing.T) {
 		TrustedService: {p, p, p, p, p},
 		StreamImport:   {x, x, x, x, x},
 		ServiceImport:  {x, x, p, x, x},
-		Leaf:           {p, p, p, p, p},
+		Leaf:           {x, x, x, x, x},
 		Route:          {p, p, p, p, p},
 		DeniedSubject:  {p, p, p, p, p},
 	}

@@ -27,6 +27,10 @@ const (
 	limitPausePerMessage = time.Millisecond
 )
 
+// maxDeniedAside is how many denied messages wait for another reader, unless they are jobs. A consumer with so many has
+// no such reader. It passes over the further ones, before the engine counts them towards max_ack_pending.
+const maxDeniedAside = 100_000
+
 // takesAcks reports whether the consumer listens on its ack subjects.
 func (c *Consumer) takesAcks() bool {
 	policy := c.Config().AckPolicy
@@ -57,13 +61,14 @@ func (s *Set) handleWithheld(m *broker.Message) {
 		return
 	}
 	holdUntil := s.env.Now() + int64(failurePause)
-	if report.Cause == withheld.Failed {
+	isRetried := report.Cause == withheld.Failed && report.Detail != withheld.Denied // the client sees a gap
+	if isRetried {
 		s.holdUntil.Store(holdUntil)
 	}
 	c, err := s.Get(string(tokens[0]))
 	switch {
 	case err != nil || c.takesAcks():
-	case report.Cause == withheld.Failed: // no refund: a pull request would use up the stream while a transform is down
+	case isRetried: // no refund: a pull request would use up the stream while a transform is down
 		c.post(func() { c.demand.HoldUntil(holdUntil) })
 	case c.pull != nil:
 		c.post(func() { c.pull.Withheld(metadata.ConsumerSeq, report.Size) })
@@ -78,12 +83,13 @@ func (s *Set) handleWithheld(m *broker.Message) {
 // settleWithheld applies a report that came as an acknowledgement.
 func (c *Consumer) settleWithheld(ack engine.Acknowledgement, report withheld.Report) {
 	var effective bool
+	isJob := c.set.stream.Config().Retention == api.WorkQueueRetention
 	switch {
-	case report.Cause == withheld.Failed:
-		effective = c.retryFailed(ack, report.Detail)
-	case c.keepsForOthers(report):
+	case c.keepsForOthers(report, isJob):
 		c.setAside(ack, report)
 		return
+	case report.Cause == withheld.Failed && (report.Detail != withheld.Denied || isJob):
+		effective = c.retryFailed(ack, report.Detail)
 	default:
 		effective = c.probe(ack, nil).Effective
 		if effective {
@@ -95,12 +101,17 @@ func (c *Consumer) settleWithheld(ack engine.Acknowledgement, report withheld.Re
 	}
 }
 
-// keepsForOthers reports whether a message that was dropped or rejected is a job that another worker may take. A
-// rejection that holds for every user makes a dead letter, if the consumer has those.
-func (c *Consumer) keepsForOthers(report withheld.Report) bool {
-	if c.set.stream.Config().Retention != api.WorkQueueRetention || c.Config().AckPolicy != api.AckExplicit {
+// keepsForOthers reports whether a withheld message waits for another reader of the consumer.
+func (c *Consumer) keepsForOthers(report withheld.Report, isJob bool) bool {
+	switch {
+	case c.Config().AckPolicy != api.AckExplicit:
+		return false
+	case report.Detail == withheld.Denied:
+		return isJob || c.engine.State().Aside < maxDeniedAside
+	case report.Cause == withheld.Failed || !isJob:
 		return false
 	}
+	// A rejection that holds for every user makes a dead letter, if the consumer has those.
 	return report.Cause == withheld.Dropped || report.Detail == withheld.ForThisUser || c.deadLetters.Load() == nil
 }
 

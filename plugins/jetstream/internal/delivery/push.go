@@ -101,8 +101,7 @@ func (p *Push) Assign(m broker.Outgoing, d *engine.Delivery, now int64) bool {
 	if p.stalled() || p.pacer.active() && !p.pacer.allow(d, messageSize(&m), now) {
 		return false
 	}
-	// A message that the subscriber is denied waits for its acknowledgement. Taking it back would stop the consumer.
-	m.To, m.SkipDenied = p.subject, true
+	m.To = p.subject
 	p.out.add(m, d.Seq)
 	p.postponeHeartbeat(now)
 	if p.config.FlowControl && p.flow.sent(len(p.subject)+len(m.Reply)+len(m.Header)+len(m.Body)) {

@@ -66,6 +66,12 @@ func (w *worker) subjectWithheld(seq uint64) *api.Error {
 		"the leaf node's user needs permission to publish to the subjects of the stream", seq))
 }
 
+// subjectDenied returns the error for a message that a deny list keeps from crossing a leaf node connection.
+func (w *worker) subjectDenied(seq uint64) *api.Error {
+	return w.setupError(fmt.Sprintf("message %d of the upstream is denied: remove its subject from deny_exports or "+
+		"from the subscribe deny list of the leaf node's user, or leave it out with a filter", seq))
+}
+
 // reportable makes the silence of an external upstream an error that stream info shows.
 func (w *worker) reportable(err error) error {
 	if w.isExternal() && err == errResponseTimeout {

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/delivery/withheld"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
@@ -46,7 +47,13 @@ func (w *worker) handleControl(s *session, m *broker.Message) {
 	reply := m.Reply
 	if len(reply) == 0 { // a heartbeat
 		last, ok := header.Lookup(m.Header(), wire.HeaderLastConsumer)
-		if sent := wire.ParseSequence(last); ok && sent != s.consumerSeq {
+		sent := wire.ParseSequence(last)
+		if denied := header.Get(m.Header(), withheld.DeniedField); len(denied) > 0 && sent == s.consumerSeq+1 {
+			w.blocked.Store(w.subjectDenied(wire.ParseSequence(denied)))
+			w.interrupt(s, max(w.lag.Load(), 1), w.blocked.Load())
+			return
+		}
+		if ok && sent != s.consumerSeq {
 			lag := w.lag.Load()
 			if sent != math.MaxUint64 { // it is a number
 				lag = max(lag, s.missedUpTo(sent))

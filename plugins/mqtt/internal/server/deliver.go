@@ -93,6 +93,16 @@ func (c *codec) AppendDelivery(dst, key []byte, m *contract.Message, path contra
 	return c.appendPublish(dst, s)
 }
 
+// DeliversStoredCopy implements the SessionEncoder of package delivery.
+func (c *codec) DeliversStoredCopy(key []byte, m *contract.Message, path contract.Path) bool {
+	if len(key) == 0 || path.Imported || !mqttcopy.HasStoredCopy(m.Header()) {
+		return false
+	}
+	var found match
+	isOwnFilter := c.filters.lookup(&found, key, m.Subject, path.Own, c.version == packet.V5)
+	return !isOwnFilter || c.sessionDelivers(&found) // an overlapping filter answers for itself
+}
+
 // sessionDelivers reports whether a matched message with QoS above 0 reaches the client, or its group, from a stream.
 func (c *codec) sessionDelivers(found *match) bool {
 	if found.qos > 0 || found.share == "" {
