@@ -38,6 +38,8 @@ type Transform struct {
 	RejectsTo string
 	// RejectsPayload is what those copies have of the message. Empty means that the entry does not say.
 	RejectsPayload RejectsPayload
+	// AllowSnapshots lets the users whom it covers on deliver or export take snapshots, which have the originals.
+	AllowSnapshots bool
 	// Order: of two transforms the one with the lower number comes first, with equal
 	// ones the one written first.
 	Order int64
@@ -147,6 +149,9 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 		}).
 		Doc("What the copies on rejects_to have: original or none; required if a mask would miss them."),
 		func(t *Transform) *string { return (*string)(&t.RejectsPayload) }),
+	option.Into(option.Switch("allow_snapshots").
+		Doc("Let the users whom it covers on deliver or export take snapshots, which have the originals."),
+		func(t *Transform) *bool { return &t.AllowSnapshots }),
 	option.Into(option.Number("order").
 		Doc("Position in the pipeline: lower numbers run first, ties in file order."),
 		func(t *Transform) *int64 { return &t.Order }),
@@ -171,6 +176,7 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 		if t.RejectsPayload != "" && t.RejectsTo == "" {
 			n.Report().Errorf(t.Written.PosOf("rejects_payload"), "rejects_payload needs rejects_to")
 		}
+		t.checkAllowSnapshots(n)
 		if t.Timeout < 0 {
 			n.Errorf("timeout of a transform must not be negative")
 		}
@@ -180,6 +186,15 @@ func (t *Transform) checkOnDrop(n *option.Node) {
 	canAck := slices.Contains(t.On, transform.OnPublish.String()) || slices.Contains(t.On, transform.OnIngest.String())
 	if t.OnDrop == AckOnDrop && !canAck {
 		n.Report().Errorf(t.Written.PosOf("on_drop"), "on_drop can acknowledge only on the hooks publish and ingest")
+	}
+}
+
+func (t *Transform) checkAllowSnapshots(n *option.Node) {
+	canRefuse := slices.Contains(t.On, transform.OnDeliver.String()) ||
+		slices.Contains(t.On, transform.OnExport.String())
+	if t.AllowSnapshots && !canRefuse {
+		n.Report().Errorf(t.Written.PosOf("allow_snapshots"),
+			"allow_snapshots applies only to the hooks deliver and export: remove it")
 	}
 }
 

@@ -31,9 +31,16 @@ func (r *request) snapshotStream(response *api.SnapshotResponse) error {
 	if !subject.ValidPublish(body.DeliverSubject) || reserved.NoDestination([]byte(body.DeliverSubject)) {
 		return api.ErrSnapshotDeliverSubjectInvalid
 	}
+	masks := r.snapshotMasks()
+	if err := masks.checkStream(s); err != nil {
+		return err
+	}
 	taken, err := s.takeSnapshot(r, !body.NoConsumers)
 	if err != nil {
 		return wire.ClientError(err, api.ErrStreamSnapshot)
+	}
+	if len(masks) > 0 {
+		taken.Check = masks.checkMessage
 	}
 	response.Config, response.State = s.Config(), &taken.State
 	client := r.clientInfo()

@@ -72,6 +72,17 @@ func (s *backStream) examineTransforms(ctx context.Context) error {
 				"published, without checks or masks", t.Name)
 		}
 	}
+	if slices.ContainsFunc(transforms, func(t transfer.Transform) bool { return t.OnDeliver }) {
+		return s.checkMaySnapshot(ctx)
+	}
+	return nil
+}
+
+// checkMaySnapshot fails if a transform refuses this user the stream's snapshot. The error names the option to set.
+func (s *backStream) checkMaySnapshot(ctx context.Context) error {
+	for _, err := range s.account.from.snapshot(ctx, s.name, false) {
+		return err
+	}
 	return nil
 }
 

@@ -132,7 +132,8 @@ func TestBackListsWhatNATSServerTreatsDifferently(t *testing.T) {
 	output := migrate(t, "back", m.as("shop"), 1, "nothing was changed",
 		`consumer "picky" has trellis.filter`, `consumer "keyed" has trellis.order_by`, `--ignore 'it'\''s'`,
 		`consumer "onward" has trellis.forward`, `"trellis.teleport"`, `"CACHE": it is a memory stream`,
-		`the transform "mask" runs on delivery`, `the transform "loose"`, `the webhook "billing"`, "NATS Streaming")
+		`the transform "mask" runs on delivery`, "add `allow_snapshots: true`", `the transform "loose"`,
+		`the webhook "billing"`, "NATS Streaming")
 	returned.requireNoStreams()
 	flags := m.as("shop")
 	for _, found := range regexp.MustCompile(`Accept that with --ignore ([^ ,\n]+)`).FindAllStringSubmatch(output, -1) {

@@ -37,8 +37,9 @@ const rejectsRow = "rejects_to out"
 func commonConfig(limitedPermissions string) string {
 	var transforms []string
 	for _, hook := range transform.HookNames() {
-		transforms = append(transforms,
-			fmt.Sprintf("{name: on_%s, driver: stamp, on: %[1]s, subjects: [%s]}", hook, subjectsOf(hook)))
+		transforms = append(transforms, fmt.Sprintf(
+			"{name: on_%s, driver: stamp, on: %[1]s, subjects: [%s], allow_snapshots: %t}",
+			hook, subjectsOf(hook), hook == "deliver"))
 	}
 	for _, r := range rules {
 		transforms = append(transforms, fmt.Sprintf(`{name: reject_%s, driver: rule, on: publish, subjects: "p.%s.*",

@@ -44,14 +44,8 @@ var knownLeaks = []knownLeak{
 	// No ingest transform selects what MQTT stores for itself.
 	{hook: "ingest", in: "qos2|retained|will|will-publication", out: "files"},
 
-	// Deliver transforms do not run for leaf nodes.
-	{hook: "deliver", out: "leaf .*"},
-
-	// A snapshot has the stored messages.
-	{hook: "deliver", out: "snapshot"},
-
-	// Export transforms do not see the responses of an imported JetStream API.
-	{hook: "export", out: "imported API .*"},
+	// A forward is meant for a stream behind the connection, which must store it whole. So deliver does not run for it.
+	{hook: "deliver", in: "forward", out: "leaf subscriber"},
 }
 
 func matches(pattern, name string) bool {

@@ -39,6 +39,8 @@ type Snapshot struct {
 	Subjects map[string]uint64
 	Config   *api.StreamConfig
 	Sources  mirror.Backup // read before State
+	// Check, if set, sees each message before it is written. Its error ends the snapshot.
+	Check func(subject, header []byte) error
 }
 
 // stateDocument is the first entry of an archive.
@@ -70,7 +72,7 @@ func (s *Snapshot) Write(ctx context.Context, to io.Writer, progress Progress) e
 			return err
 		}
 	}
-	out := &messageWriter{stream: s.Stream, to: w, progress: progress, next: 1}
+	out := &messageWriter{stream: s.Stream, to: w, progress: progress, check: s.Check, next: 1}
 	if err := s.writeMessages(ctx, out); err != nil {
 		return err
 	}
@@ -98,7 +100,8 @@ type messageWriter struct {
 	stream   *engine.Stream
 	to       *archive.Writer
 	progress Progress
-	next     uint64 // the lowest sequence that it has not passed
+	check    func(subject, header []byte) error // may be nil
+	next     uint64                             // the lowest sequence that it has not passed
 	page     storage.Frame
 }
 
@@ -121,6 +124,11 @@ func (w *messageWriter) writePage(ctx context.Context, last uint64, wanted func(
 		w.next = m.Seq + 1
 		if !wanted(m.Subject) {
 			continue
+		}
+		if w.check != nil {
+			if err := w.check(m.Subject, m.Header); err != nil {
+				return false, err
+			}
 		}
 		item := archive.Item{Name: string(m.Subject), Seq: m.Seq, Time: m.Time, Header: m.Header, Payload: m.Payload}
 		if err := w.to.Message(&item); err != nil {
