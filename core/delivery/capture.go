@@ -16,7 +16,7 @@ type capture uint8
 const (
 	captureUnknown capture = iota
 	captureNone            // there is no such stream, or it cannot get a message apart from the other receivers
-	captureListed          // it is matchEntry.stream
+	captureListed          // it is matchEntry.awaited
 	captureLocal           // it is subscribed on this server, which lists no streams
 )
 
@@ -57,11 +57,11 @@ func (p *Publisher) offerCapture(e *matchEntry, m *Message, c Confirmer, deliver
 func (s *Source) confirmingStream(e *matchEntry) string {
 	if e.capture == captureUnknown {
 		e.capture = s.findCapture(e)
-		e.importingStreams = s.from.account.importingStreams(e.subject)
+		e.importingStreams = s.importingStreams(e.subject)
 	}
 	switch {
-	case e.capture == captureListed && !e.stream.NoAck():
-		return e.stream.Stream
+	case e.capture == captureListed && !e.awaited.NoAck():
+		return e.awaited.Stream
 	case e.capture == captureLocal:
 		return s.from.dispatcher.streams.acking(s.from.account.name, e.subject)
 	}
@@ -69,12 +69,19 @@ func (s *Source) confirmingStream(e *matchEntry) string {
 }
 
 func (s *Source) findCapture(e *matchEntry) capture {
-	if e.stream == nil {
-		if e.markLocalStream() {
-			return captureLocal
-		}
-		return captureNone
+	if e.stream != nil {
+		e.awaited = e.stream
+		return s.findListedCapture(e)
 	}
+	isLocal := e.markLocalStream()
+	if isLocal {
+		return captureLocal
+	}
+	return s.findRemoteCapture(e)
+}
+
+// findListedCapture is findCapture for an entry with a stream.
+func (s *Source) findListedCapture(e *matchEntry) capture {
 	matches := s.builder.match(s.from.account, e.subject).Plain
 	hasNearLeader := slices.ContainsFunc(matches, func(sub *Subscription) bool { return sub.leadsTo(e.stream) })
 	switch {
@@ -175,11 +182,11 @@ func (s *Source) sendPartToStream(e *matchEntry, m Message) Handover {
 	switch {
 	case e.needsAdmission():
 		return StreamAway
-	case name == "" && !s.from.dispatcher.streams.areServed(): // JetStream has stopped, but its streams still exist
+	case name == "" && !s.from.dispatcher.streams.areKnown(): // JetStream has stopped, but its streams still exist
 		return StreamAway
 	case name == "" && e.stream == nil && s.from.dispatcher.streams.acking(s.from.account.name, e.subject) != "":
 		return StreamAway // it exists, and is between two subscriptions
-	case name == "" && (e.stream == nil || e.stream.NoAck()):
+	case name == "" && (e.awaited == nil || e.awaited.NoAck()):
 		return StreamMissing
 	}
 	m.audience = peerproto.StreamOnly

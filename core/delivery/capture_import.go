@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -55,8 +56,9 @@ type importingStream struct {
 	stream  *leaderqueue.Subject
 }
 
-// importingStreams returns the listed streams that import a subject of the account.
-func (a *Account) importingStreams(name []byte) (found []importingStream) {
+// importingStreams returns the listed streams that import a subject of the source's account.
+func (s *Source) importingStreams(name []byte) (found []importingStream) {
+	a := s.from.account
 	if subject.HasWildcard(subject.View(name)) || !subject.ValidPublish(name) { // it would be taken for a pattern
 		return nil
 	}
@@ -67,7 +69,8 @@ func (a *Account) importingStreams(name []byte) (found []importingStream) {
 		if !subject.ValidPublish(local.subject) { // a mapping function can leave nothing of a subject
 			continue
 		}
-		if stream := local.capturingStream(i.account); stream != nil {
+		stream := cmp.Or(local.capturingStream(i.account), s.from.dispatcher.streams.remoteStream(i.account, &local))
+		if stream != nil {
 			found = append(found, importingStream{i.account, local.subject, stream})
 		}
 	}

@@ -118,6 +118,7 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 	d.streams.queues.Init(ctx, leaderqueue.Config{
 		Host: queueHost{d}, Clock: config.Clock, Drops: d.drops, Pool: &d.budgets.Server().Leaderless,
 	})
+	d.streams.remote.Init(ctx, leaderqueue.Config{}) // its queues get no messages
 	d.SetLimits(limits)
 	return d
 }

@@ -89,7 +89,9 @@ type matchEntry struct {
 
 	responseHook *egressHook // the export hook for the stored messages among the responses, or nil
 
-	importingStreams []importingStream // found together with capture
+	// These are found together with capture.
+	awaited          *leaderqueue.Subject // stream, or else a remote stream, or nil
+	importingStreams []importingStream
 
 	names []byte // backs the names and prefixes of destinations
 	size  int    // approximate bytes of memory

@@ -17,6 +17,7 @@ func (eb *entryBuilder) findStream(e *matchEntry, a *Account, matches []*Subscri
 	e.stopped = false
 	e.separable = false
 	e.capture = captureUnknown
+	e.awaited = nil
 	e.importingStreams = nil
 	if e.closed || e.forRerouted() {
 		return
@@ -56,7 +57,11 @@ func (eb *entryBuilder) findStream(e *matchEntry, a *Account, matches []*Subscri
 }
 
 func (e *matchEntry) capturingStream(a *Account) *leaderqueue.Subject {
-	index := a.streams.Load()
+	return e.streamIn(a.streams.Load())
+}
+
+// streamIn returns the stream of an index, which may be nil, that captures the entry's subject, or nil.
+func (e *matchEntry) streamIn(index *leaderqueue.Index) *leaderqueue.Subject {
 	if index == nil || e.share != 0 || e.replyPath != nil || isReplySubject(e.subject) {
 		return nil
 	}

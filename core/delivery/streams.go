@@ -12,6 +12,8 @@ import (
 type Streams struct {
 	dispatcher   *Dispatcher
 	queues       leaderqueue.Table // changed under Dispatcher.mu
+	remote       leaderqueue.Table // likewise; see UseRemote
+	usesRemote   atomic.Bool
 	directory    atomic.Pointer[StreamDirectory]
 	ackDirectory atomic.Pointer[dropack.Directory]
 }
@@ -37,10 +39,10 @@ func (ss *Streams) acking(account string, subject []byte) string {
 	return (*directory)(account, subject).Name
 }
 
-// areServed reports whether JetStream runs on this server.
-func (ss *Streams) areServed() bool {
+// areKnown reports whether JetStream runs on this server, or other servers have told it their streams.
+func (ss *Streams) areKnown() bool {
 	directory := ss.ackDirectory.Load()
-	return directory != nil && *directory != nil
+	return directory != nil && *directory != nil || ss.usesRemote.Load()
 }
 
 // Set records the current subjects of a stream.
@@ -81,10 +83,13 @@ func (ss *Streams) SetServerLocations(locations map[string]leaderqueue.Location)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	changed := ss.queues.SetLocations(locations)
-	if !changed {
-		return
+	if changed {
+		ss.invalidateAllLocked()
 	}
-	for _, a := range d.mu.accounts {
+}
+
+func (ss *Streams) invalidateAllLocked() {
+	for _, a := range ss.dispatcher.mu.accounts {
 		a.interest.Invalidate()
 	}
 }

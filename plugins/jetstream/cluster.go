@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/delivery/leaderqueue"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/plugins/host/streamlist"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
 	"github.com/trellismq/trellis/plugins/streams/replication/controller"
@@ -67,6 +67,7 @@ type cluster struct {
 	controller *controller.Controller
 	feed       *controller.Feed
 	calls      calls
+	list       *streamlist.Publisher
 	clocks     peerClocks
 	barrier    sharedBarrier
 	stopped    stoppedStreams
@@ -160,6 +161,7 @@ func (c *cluster) prepare(ctx context.Context) error {
 func (c *cluster) run(ctx context.Context) {
 	for wait.SleepOn(ctx, c.js.Clock, tickInterval) {
 		c.reportStorage()
+		c.confirmList()
 		c.expireStopNotices()
 		c.scaleAdopted(ctx)
 		for _, l := range c.localCopies("") {
@@ -190,20 +192,20 @@ func (c *cluster) assigned(a *meta.Assignment) {
 
 // announceSubjects lets the dispatcher detect messages for the stream while it has no leader.
 func (c *cluster) announceSubjects(a *meta.Assignment) {
-	stream := leaderqueue.Stream{ID: a.ID.String(), Account: a.Account, Name: a.Name}
+	s := listed(a)
+	stream := leaderqueue.Stream{
+		ID: s.ID, Account: s.Account, Name: s.Name, Subjects: s.Subjects, Servers: s.Servers,
+		NoAck: s.NoAck, Dormant: s.Dormant,
+	}
 	if !a.Deleted {
-		stream.Subjects = a.Subjects
 		stream.MaxQueued = c.js.maxBuffered()
 		hasLeader := c.leaderCheck(a.Account, a.Name)
 		stream.HasLeader = func() bool { return c.takesOwnQueue(a.Account, a.Name) || hasLeader() }
 		stream.AwaitStored = func() { c.awaitStoredBy(a.Account, a.Name) }
 		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
-		stream.Servers = a.Holders()
-		mentions := func(key string) bool { return bytes.Contains(a.Config, []byte(key)) } // cheaper than decoding
-		stream.NoAck = mentions(`"no_ack":true`)
-		stream.Dormant = mentions(metakey.Origin) || mentions(metakey.Awaits)
 	}
 	contract.Of(c.js.Broker).Streams().Set(stream)
+	c.list.Changed(s)
 }
 
 // announceServers tells the dispatcher where leaders can be. Until this server has caught up, its assignments may be
@@ -219,6 +221,7 @@ func (c *cluster) announceServers() {
 		}
 	}
 	contract.Of(c.js.Broker).Streams().SetLocations(locations)
+	c.confirmList()
 }
 
 // locate returns the locations of servers by name. An observer has joined over a leaf node connection.
@@ -342,6 +345,7 @@ func (c *cluster) close(ctx context.Context) {
 	for _, stop := range c.stopWatching {
 		stop()
 	}
+	c.list.Close()
 	c.js.Broker.Sessions().SetFallbackResponder(nil)
 	contract.Of(c.js.Broker).Streams().SetDirectory(nil)
 	contract.Of(c.js.Broker).Streams().Clear()

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/clock/timebase"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/plugins/host/streamlist"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
@@ -165,6 +166,9 @@ func Start(o Options) (*JetStream, error) {
 		js.env.Service = service
 		contract.ServiceOf(service).SendForOthers()
 		err = service.SubscribeEverywhere(0, wire.APIPrefix+">", wire.DirectGetPrefix+">", wire.PullPrefix+">")
+	}
+	if err == nil && js.cluster != nil {
+		js.cluster.list, err = streamlist.NewPublisher(o.Broker, js.cluster.listAll)
 	}
 	if err != nil {
 		js.cancel()

@@ -10,9 +10,11 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/configured"
+	"github.com/trellismq/trellis/core/mesh/routing"
 	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/core/netio/websocket"
 	"github.com/trellismq/trellis/core/session"
+	"github.com/trellismq/trellis/plugins/host/streamlist"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/plugins/monitor"
@@ -30,6 +32,7 @@ type service struct {
 	wiring.Host
 	state    *state.Manager
 	server   *server.Server
+	streams  *streamlist.Subscriber
 	listener atomic.Pointer[netio.Listener]
 	tls      atomic.Pointer[session.TLS]
 }
@@ -65,6 +68,10 @@ func (m *service) start(_ context.Context, o *config.Options) error {
 	if hasTransforms {
 		awaitPublications = t.FlushAccount
 	}
+	m.streams = streamlist.NewSubscriber(streamlist.Config{
+		Broker: m.Broker(), Clock: m.Clock, Log: m.Logger, Peers: m.routePeers,
+		HasJetStream: func() bool { return configured.JetStream(m.Options()) },
+	})
 	m.state = state.New(state.Config{
 		Broker: m.Broker(), Clock: m.Clock, Log: m.Logger, ServerName: m.Broker().Name(), Topic: topic.Name,
 		Domain:     m.domains,
@@ -77,11 +84,19 @@ func (m *service) start(_ context.Context, o *config.Options) error {
 		Replicas:   func() int { return mqttReplicas(m.Process().Network, m.Options()) },
 
 		AwaitPublications: awaitPublications,
+		AwaitStreamList:   m.streams.Await,
 	}, mqttStateSettings(o))
 	m.server = server.NewServer(m.Broker().Sessions(), m.state, settings)
 	m.tls.Store(m.tlsSettings(o))
 	if hasTransforms {
 		t.SetMQTTStore(m.state.StorePublications)
+	}
+	return nil
+}
+
+func (m *service) routePeers() []routing.Server {
+	if router := m.Router(); router != nil {
+		return router.Servers()
 	}
 	return nil
 }
@@ -154,6 +169,7 @@ func (m *service) stop() {
 		conn.Close(session.ServerShutdown)
 	}
 	m.state.Close()
+	m.streams.Close()
 }
 
 func (m *service) varz() (v monitor.MQTTVarz) {

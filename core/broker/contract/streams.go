@@ -65,6 +65,17 @@ func (s Streams) SetLocations(locations map[string]leaderqueue.Location) {
 	s.dispatcher.Streams().SetServerLocations(locations)
 }
 
+// SetRemote is Set for a server without JetStream. Only MQTT's acknowledgements wait for such a stream.
+func (s Streams) SetRemote(stream leaderqueue.Stream) { s.dispatcher.Streams().SetRemote(stream) }
+
+// SetRemoteLocations is SetLocations for the streams of SetRemote.
+func (s Streams) SetRemoteLocations(locations map[string]leaderqueue.Location) {
+	s.dispatcher.Streams().SetRemoteLocations(locations)
+}
+
+// UseRemote says that SetRemote has recorded all streams. They have no effect until then.
+func (s Streams) UseRemote() { s.dispatcher.Streams().UseRemote() }
+
 // Clear forgets all streams and locations.
 func (s Streams) Clear() { s.dispatcher.Streams().Clear() }
 

@@ -20,6 +20,7 @@ const (
 	needsWASM      = "only WASM modules and scripts have it, and compiling one at each start costs more than a run"
 	needsOperator  = "it needs operator mode or account templates, and the simulation has configured accounts"
 	needsStreaming = "NATS Streaming has its own stores and its own Raft group, for which the ledger has no rules"
+	needsMember    = "it serves a member of a JetStream cluster that has no JetStream; test/system/mqtt has one"
 	needsBrowser   = "the console shows what the monitoring endpoints answer, and carries no message of a client"
 )
 
@@ -43,6 +44,8 @@ var notSimulated = map[string]string{
 	"source core/delivery/backlog_worker.go":                  "it needs a transform that a tenant has deployed",
 	"source plugins/host/hostservice/cluster.go":              "only ratelimit uses it, and its messages may be lost",
 	"source server/node/account_peers.go":                     needsOperator,
+	"source plugins/host/streamlist/publisher.go":             needsMember,
+	"source plugins/host/streamlist/subscriber.go":            needsMember,
 	"source plugins/accounts/claims.go":                       needsOperator,
 	"source plugins/console/host.go":                          needsBrowser,
 	"source plugins/declare/purge.go":                         needsOperator,

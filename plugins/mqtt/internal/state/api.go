@@ -40,6 +40,8 @@ type Config struct {
 	Topic func(subject string) string
 	// AwaitPublications waits until what transforms have published in an account is sent, or ctx ends. It may be nil.
 	AwaitPublications func(ctx context.Context, account string)
+	// AwaitStreamList waits until this server knows which subjects the cluster's streams capture. It may be nil.
+	AwaitStreamList func()
 }
 
 // Settings are the options of the mqtt block. A zero value selects the default.

@@ -20,6 +20,9 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 	if err != nil {
 		return nil, false, err
 	}
+	if m.config.AwaitStreamList != nil {
+		m.config.AwaitStreamList()
+	}
 	s = &Session{
 		account: a, conn: req.Conn, client: req.Client, id: req.ClientID, hash: Hash(req.ClientID), level: req.Level,
 		receiveMaximum: req.ReceiveMaximum,
