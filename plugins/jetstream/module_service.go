@@ -71,7 +71,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	if r := s.Replication(); r != nil {
 		replica.ExpectStored(r.Node, s.Engine())
 	}
-	settings, dir := s.settings(o), streamhost.StateDirectory(o)
+	settings, dir := s.settings(o), configured.StateDirectory(o)
 	js, err := Start(Options{
 		Broker: s.Broker(), Engine: s.Engine(), Clock: s.Clock, Log: s.Log,
 		Domain: o.JetStream.Domain, Settings: settings, LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],

@@ -12,7 +12,6 @@ import (
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/plugins/streams/replication/meta"
-	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/claim"
 )
@@ -101,7 +100,7 @@ func (s *sharedStores) start(_ context.Context, o *config.Options) error {
 	s.meta, s.owned, s.unusable = r.Meta, make(map[string]uint64), make(map[string]storeFailure)
 	s.offered = nil
 	s.epochs = make(map[string]uint64)
-	s.claims.start(s.meta, streamhost.StateDirectory(o))
+	s.claims.start(s.meta, configured.StateDirectory(o))
 	ctx, cancel := context.WithCancel(s.Context)
 	s.reach = startSharedReach(ctx, s.moduleService, r, &s.claims)
 	wake, done := make(chan struct{}, 1), make(chan struct{})

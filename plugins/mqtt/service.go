@@ -22,7 +22,6 @@ import (
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
 	"github.com/trellismq/trellis/plugins/mqtt/streamname"
 	"github.com/trellismq/trellis/plugins/mqtt/topic"
-	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/plugins/transforms"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -78,7 +77,7 @@ func (m *service) start(_ context.Context, o *config.Options) error {
 		SharesAPI:  m.sharesAPI,
 		Standalone: isStandalone(o),
 		Cluster:    configuredName(o),
-		Directory:  streamhost.StateDirectory(o),
+		Directory:  configured.StateDirectory(o),
 		MaxSubject: settings.MaxSubject,
 		MaxPayload: func() int { return m.Broker().Sessions().Settings().MaxPayload },
 		Replicas:   func() int { return mqttReplicas(m.Process().Network, m.Options()) },

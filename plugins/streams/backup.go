@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/plugins/streams/replication/deletions"
 	"github.com/trellismq/trellis/plugins/streams/serverbackup"
@@ -71,7 +72,7 @@ func (m *storeManager) backup(ctx context.Context, name string, to http.Response
 	if err != nil {
 		return err
 	}
-	content, err := deletions.ForBackup(finished, streamhost.StateDirectory(m.Options()))
+	content, err := deletions.ForBackup(finished, configured.StateDirectory(m.Options()))
 	if err != nil {
 		return err
 	}

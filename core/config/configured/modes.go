@@ -20,8 +20,14 @@ func SystemAccount(o *config.Options) string { return cmp.Or(o.System.Account, a
 func MQTT(o *config.Options) bool { return o.MQTT != nil && o.MQTT.Port != 0 }
 
 // StoreDir reports whether the configuration names a store directory.
-func StoreDir(o *config.Options) bool {
-	return o.StoreDir != "" || o.JetStream != nil && o.JetStream.StoreDir != ""
+func StoreDir(o *config.Options) bool { return StateDirectory(o) != "" }
+
+// StateDirectory returns where a server keeps the small files beside its stores, or "" if none is configured.
+func StateDirectory(o *config.Options) string {
+	if o.JetStream != nil && o.JetStream.StoreDir != "" {
+		return o.JetStream.StoreDir
+	}
+	return o.StoreDir
 }
 
 // ServerMemory returns the option server_memory in bytes. It is 0 if it is not set, and negative for no limit.

@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/plugins/deployments/rollout"
 	"github.com/trellismq/trellis/plugins/streams/replication/deletions"
 	"github.com/trellismq/trellis/plugins/streams/store"
 	"github.com/trellismq/trellis/plugins/streams/store/transfer"
-	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -93,7 +93,7 @@ func (c *Contents) Write(ctx context.Context, to io.Writer, progress func(transf
 		c.LeaveOut("NATS Streaming: its store belongs to a fault tolerance group")
 	}
 	w.manifest.LeftOut = c.leftOut
-	if origin, found := storedir.ReadWorkdir(streamhost.StateDirectory(c.Options)); found {
+	if origin, found := storedir.ReadWorkdir(configured.StateDirectory(c.Options)); found {
 		w.manifest.Origin = &origin
 	}
 	text, _ := json.Marshal(w.manifest) // strings and numbers always encode
@@ -129,7 +129,7 @@ func (w *writer) writeStore(ctx context.Context, source Source) error {
 	if waiting := len(w.Catalogue.SetAside(source.Store)); waiting > 0 {
 		w.LeaveOut("%d streams of store %q: their files were set aside; see `trellis doctor`", waiting, source.Store)
 	}
-	content, err := deletions.ForBackup(source, streamhost.StateDirectory(w.Options))
+	content, err := deletions.ForBackup(source, configured.StateDirectory(w.Options))
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/plugins/host/pluginsettings"
 	"github.com/trellismq/trellis/plugins/streams/store/seal"
@@ -191,7 +192,7 @@ func HostTable() *option.Table { return hostTable }
 // NewPlan determines which stores a configuration needs, and validates their settings. It opens nothing. The error is
 // an *option.InvalidError that lists all problems. If the configuration needs no storage, the plan has no stores.
 func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
-	p := planner{drivers: drivers, plan: &Plan{dir: stateDir(o)}}
+	p := planner{drivers: drivers, plan: &Plan{dir: configured.StateDirectory(o)}}
 	if o.Written != nil {
 		p.plan.configFile = o.Written.Pos().File
 	}
@@ -222,14 +223,6 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 // storesDeployments reports whether the options are those of a single server that takes deployments. It needs a
 // store for them even without JetStream.
 func storesDeployments(o *config.Options) bool { return o.Deployments != nil && !isLinked(o) }
-
-// stateDir is the directory of the server's own state, empty if none is configured.
-func stateDir(o *config.Options) string {
-	if o.JetStream != nil && o.JetStream.StoreDir != "" {
-		return o.JetStream.StoreDir
-	}
-	return o.StoreDir
-}
 
 // planner builds a Plan and collects configuration errors.
 type planner struct {
@@ -297,7 +290,7 @@ func jetStreamMaster(o *config.Options) *seal.Master {
 
 // Directory returns the store directory, or a default in the temporary directory if none is configured.
 func Directory(o *config.Options) string {
-	if dir := stateDir(o); dir != "" {
+	if dir := configured.StateDirectory(o); dir != "" {
 		return dir
 	}
 	return os.TempDir() + "/nats/jetstream"

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/plugins/migration/stanstore"
 	"github.com/trellismq/trellis/plugins/streams/store/seal"
 	"github.com/trellismq/trellis/sdk/option"
@@ -15,7 +16,7 @@ import (
 // names a store for it. The members of a fault tolerance group cannot share that directory.
 func StreamingUsesStoreDir(o *config.Options) bool {
 	s := o.Streaming
-	return s != nil && s.Store == "" && s.FTGroup == "" && o.Storage == nil && stateDir(o) != ""
+	return s != nil && s.Store == "" && s.FTGroup == "" && o.Storage == nil && configured.StateDirectory(o) != ""
 }
 
 // streaming chooses the store of NATS Streaming. A store that the storage block names for that role wins over the

@@ -17,7 +17,6 @@ import (
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/plugins/streams/fork"
 	"github.com/trellismq/trellis/plugins/streams/store"
-	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -72,7 +71,7 @@ func (s *stoppedServer) examineReplicas() (c diagnosis.Condition, serve remedy, 
 		return c, nil, false
 	}
 	c = doctor.WithoutCluster(lone)
-	dir := streamhost.StateDirectory(s.options)
+	dir := configured.StateDirectory(s.options)
 	if dir == "" {
 		c.Advice += " For that, run `trellis doctor` while the server runs."
 		c.Loss = ""

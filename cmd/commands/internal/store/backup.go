@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/terminal"
 	"github.com/trellismq/trellis/cmd/commands/internal/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/plugins/streams/replication/deletions"
 	"github.com/trellismq/trellis/plugins/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/streams/store"
@@ -82,7 +83,7 @@ func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	if err != nil {
 		return err
 	}
-	content, err := deletions.ForBackup(finished, streamhost.StateDirectory(s.options))
+	content, err := deletions.ForBackup(finished, configured.StateDirectory(s.options))
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/trellismq/trellis/plugins/streams/replication/deletions"
 	"github.com/trellismq/trellis/plugins/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/streams/store"
-	"github.com/trellismq/trellis/plugins/streams/streamhost"
 )
 
 // This file holds the steps that the restores of a store and of a server share.
@@ -90,7 +89,7 @@ func (s *storeSet) reportDeletedStreams(cmd *cli.Command, parts []restoredPart) 
 	if !configured.Replicated(s.options) {
 		return
 	}
-	deleted, err := deletions.Open(streamhost.StateDirectory(s.options))
+	deleted, err := deletions.Open(configured.StateDirectory(s.options))
 	if err != nil {
 		s.log.Warn("The list of deleted streams cannot be read", "error", err)
 	}

@@ -26,6 +26,9 @@ type crashLog struct {
 
 // begin reads the file in a folder, and adds a process that is starting.
 func (l *crashLog) begin(dir, process string) error {
+	if err := fsync.MkdirAll(dir, 0o700); err != nil { // a server without JetStream has not created it
+		return err
+	}
 	path := filepath.Join(dir, crashFile)
 	content, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
