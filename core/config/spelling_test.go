@@ -442,6 +442,9 @@ var spelled = []struct {
 	{"transforms: [ { name: n, driver: d, on: publish, subjects: s, rejects_to: dead, %s } ]", `
 		rejects_payload = none
 	`},
+	{"transforms: [ { name: n, driver: d, on: deliver, subjects: s, %s } ]", `
+		allow_snapshots = true
+	`},
 	{"transforms: [ { name: n, driver: d, on: publish, subjects: s, grants: { %s } } ]", `
 		kv = [ customers ]
 		kv_memory = 1MB

@@ -55,7 +55,7 @@ func TestWarningNamesTheProtocolSubjectsThatATransformCovers(t *testing.T) {
 		{"streaming {}\n", `on: publish, subjects: ">", except: ` + all, `["$JS.>", "$SYS.>", "_INBOX.>", "_STAN.>"]`},
 	} {
 		o := options(t, test.top+"transforms: [ { name: m, driver: mapping, "+test.transform+" } ]")
-		warnings := protocolWarnings(o, func(string) bool { return false })
+		warnings := protocolWarnings(o)
 		_, got, _ := strings.Cut(strings.Join(warnings, "\n"), " `except: ")
 		if strings.TrimSuffix(got, "`") != test.want {
 			t.Errorf("%s%s: suggests %q, want %q", test.top, test.transform, got, test.want)
