@@ -37,7 +37,8 @@ func (t *Transforms) copyRejects(p *planned, stage *passage.Stage) {
 	if p.RejectsTo == "" {
 		return
 	}
-	name, to, payload := p.Name, []byte(p.RejectsTo), p.RejectsPayload
+	name, to := p.Name, []byte(p.RejectsTo)
+	payload := p.RejectsPayload
 	stage.RejectsTo = p.RejectsTo
 	selects := stage.Concerns
 	stage.Concerns = func(account string, connection auth.ConnectionType, subject []byte) bool {
