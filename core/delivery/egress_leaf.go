@@ -4,9 +4,11 @@ import (
 	"bytes"
 
 	"github.com/trellismq/trellis/core/delivery/internal/verdict"
+	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/delivery/origin"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -62,6 +64,9 @@ func (po *peerOutput) sendOutputsToLeaf(d *destination, m *Message) {
 		case len(routed) > 0:
 			name = routed[0]
 			routed = routed[1:]
+		}
+		if po.tracer.onlyTraces() {
+			next = next.onlyTracedTo(string(header.Get(m.Header(), msgtrace.DestHeader)))
 		}
 		po.stageForLeafOn(d, name, next)
 	})

@@ -74,10 +74,7 @@ func (dl *deliverer) deliverTracedOutput(e *matchEntry, m *Message, published []
 		t.Mapped(e.subject)
 	}
 	if t.Only {
-		// A transform may have removed these headers, without which other servers would deliver the message.
-		addressed := m.withHeader(msgtrace.DestHeader, t.Destination)
-		only := addressed.withHeader(msgtrace.OnlyHeader, "true")
-		return dl.deliverTraceable(e, &only)
+		return dl.deliverTraceable(e, m.onlyTracedTo(t.Destination))
 	}
 	if msgtrace.Requested(m.Header()) {
 		return dl.deliverTraceable(e, m)
@@ -87,6 +84,13 @@ func (dl *deliverer) deliverTracedOutput(e *matchEntry, m *Message, published []
 		defer dl.output.endRun()
 		return dl.deliverStored(e, m).accepted
 	})
+}
+
+// onlyTracedTo returns a transform's output with the headers of a message that is only traced. The transform may have
+// removed them, and other servers would then deliver the message.
+func (m *Message) onlyTracedTo(destination string) *Message {
+	addressed := m.withHeader(msgtrace.DestHeader, destination)
+	return new(addressed.withHeader(msgtrace.OnlyHeader, "true"))
 }
 
 // forwardTraced is forward for a traced request. The trace continues only if the export allows it, and the service

@@ -20,7 +20,7 @@ func checkPair(t *testing.T, name, first, second string) (refusal string) {
 	text := fmt.Sprintf(`transforms = [{ name = "first", %s }, { name = "second", %s }]`, first, second)
 	r := run(t, "config", "check", file(t, name, text))
 	if r.stderr != "" { // in these tests, only a mask is ever skipped
-		return r.expect(t, fails, "does not see those messages").stderr
+		return r.expect(t, fails, "does not see those messages").stdout
 	}
 	return r.expect(t, succeeds).stderr
 }

@@ -63,7 +63,7 @@ func TestEveryRemedyForProtocolSubjectsIsAcceptedAndEndsTheWarning(t *testing.T)
 func protocolSelections() map[string]*selection {
 	all := make(map[string]*selection)
 	for subjects, warns := range map[string]bool{
-		`">"`: true, `"*.>"`: true, `"*.API.>"`: true, `"*.*.C.*"`: false, `"*.sess.>", "$KV.>"`: true,
+		`">"`: true, `"*.>"`: true, `"*.API.>"`: true, `"*.*.C.*"`: true, `"*.sess.>", "$KV.>"`: true,
 		`"$JS.API.STREAM.CREATE.*"`: false, `"$JS.>", "orders.>"`: false, `"$SYS.REQ.>"`: false, `"_INBOX.>"`: false,
 		`"_STAN.pub.>"`: false, `"$MQTT.>"`: false, `"$O.>"`: false,
 	} {
