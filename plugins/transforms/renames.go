@@ -16,6 +16,7 @@ type sourceLister interface{ Sources() []string }
 // inspectedScript is the driver of a script. All scripts declare that they write subjects, so their code is consulted.
 type inspectedScript interface {
 	SetsSubject() bool
+	NamesSubject() bool
 	DrawsRandom() bool
 }
 

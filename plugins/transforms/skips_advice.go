@@ -46,7 +46,8 @@ func (c *conflict) describe() Skip {
 	}
 	return Skip{
 		Renamer: c.renamer.Name, Skipped: c.skipped.Name, Summary: summary, Advice: c.advice(),
-		Leaks: c.relation != guarded && c.skipped.isMask(), pos: c.skipped.Written.PosOf("subjects"),
+		Leaks: c.relation != guarded && c.skipped.isMask() && !c.renamer.isOnlySuspected(),
+		pos:   c.skipped.Written.PosOf("subjects"),
 	}
 }
 

@@ -94,6 +94,12 @@ func (p *planned) mayRename() bool {
 	return p.description.Writes&transform.Subject != 0
 }
 
+// isOnlySuspected reports whether the renamer is a script with unknown results, but with no sign of a rename.
+func (r *renamer) isOnlySuspected() bool {
+	script, isScript := asScript(r.driver)
+	return isScript && len(r.Emit) == 0 && !script.NamesSubject()
+}
+
 // ownMappings returns the settings of the driver mapping, and nil for any other.
 func (p *planned) ownMappings() []*mapping.Setting {
 	if _, isMapping := p.driver.(mapping.Driver); !isMapping {
