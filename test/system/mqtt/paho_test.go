@@ -15,7 +15,10 @@ import (
 )
 
 const pahoUsers = `no_auth_user: paho
-authorization { users: [{user: paho, password: pw, permissions: {subscribe: {deny: ["test.nosubscribe"]}}}] }`
+authorization { users: [
+	{user: paho, password: pw, permissions: {subscribe: {deny: ["test.nosubscribe"]}}}
+	{user: admin, password: pw}
+] }`
 
 // suite is one case on a server that all cases of a protocol level use in turn.
 type suite struct {
@@ -43,7 +46,7 @@ func testPahoCases(t *testing.T) {
 
 func runSuite(t *testing.T, level byte, mqttOptions string, cases []suiteCase) {
 	b := start(t, mqttOptions, pahoUsers)
-	nc := b.nats(t, "")
+	nc := b.nats(t, "admin:pw") // a user with a deny list may not read the records of sessions
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			s := suite{b, t, streamsOf(t, nc), level}
