@@ -72,7 +72,7 @@ func obeying(name, hook, options string) string {
 func startFilterSite(t *testing.T, servers int, before string) *filterSite {
 	config := jetStream + block + "transforms: [\n" + before
 	for _, hook := range storingHooks {
-		config += obeying(hook, hook, fmt.Sprintf(`on_drop: ack, subjects: ["%s.>", "*.%[1]s.>"]`, hook))
+		config += obeying(hook, hook, fmt.Sprintf(`on_drop: ack, subjects: ["%s.>", "*.%[1]s.>", "$O.%[1]s.>"]`, hook))
 	}
 	config += "]\n"
 	s := &filterSite{http: freeport.Addr(t), mqtt: freeport.Addr(t), leaf: freeport.Addr(t)}
