@@ -35,8 +35,8 @@ type standIns struct {
 type standInGroup struct {
 	members map[*stream]*standIn
 	ended   context.CancelFunc
-	// patience is how long a shutdown waits for another server to open the store, if publishes are kept.
-	patience time.Duration
+	// maxWait is how long a shutdown waits for another server to open the store, if publishes are kept.
+	maxWait time.Duration
 }
 
 type standIn struct {
@@ -120,9 +120,9 @@ func (s *stream) resignAsStandIn() consumer.Pulls {
 
 func (c *cluster) beginStandIn(s *stream) {
 	a := s.local.Assignment()
-	patience := maxStoreRestart
+	maxWait := maxStoreRestart
 	if c.isLeaving() && c.js.hasFailed(a.SharedStore) { // as for any store that has failed before the shutdown
-		patience = maxShutdownStall
+		maxWait = maxShutdownStall
 	}
 	c.standIns.running.Add(1)
 	c.standIns.mu.Lock()
@@ -130,7 +130,7 @@ func (c *cluster) beginStandIn(s *stream) {
 	group := c.standIns.byStore[a.SharedStore]
 	if group == nil {
 		ctx, ended := context.WithCancel(context.Background())
-		group = &standInGroup{members: make(map[*stream]*standIn), ended: ended, patience: patience}
+		group = &standInGroup{members: make(map[*stream]*standIn), ended: ended, maxWait: maxWait}
 		c.standIns.byStore[a.SharedStore] = group
 		go c.renewNotices(ctx, group)
 		go c.watchStandIns(ctx, a.SharedStore, group)
@@ -317,12 +317,12 @@ func (c *cluster) hasStandIn(store string, s *stream) bool {
 	return group != nil && group.members[s] != nil
 }
 
-// longestPatience returns the highest patience of this server's groups of stand-ins.
-func (c *cluster) longestPatience() (longest time.Duration) {
+// maxWaitForOpening returns the highest maxWait of this server's groups of stand-ins.
+func (c *cluster) maxWaitForOpening() (longest time.Duration) {
 	c.standIns.mu.Lock()
 	defer c.standIns.mu.Unlock()
 	for _, group := range c.standIns.byStore {
-		longest = max(longest, group.patience)
+		longest = max(longest, group.maxWait)
 	}
 	return longest
 }

@@ -82,7 +82,7 @@ func (sh *shutdown) HandOver(ctx context.Context) {
 
 // awaitNextOwners waits until other servers serve the streams of this one's shared stores, since their stand-ins and
 // holds end with this server. A load may take the whole phase. While there is none, the wait ends after maxRelief, or
-// after the stand-ins' patience if publishes would be lost.
+// after maxWaitForOpening if publishes would be lost.
 func (sh *shutdown) awaitNextOwners(ctx context.Context) {
 	if sh.stores == nil {
 		return
@@ -100,7 +100,7 @@ func (sh *shutdown) awaitNextOwners(ctx context.Context) {
 			loadingAt = now
 		case now.Sub(ledAt) > handOverTimeout: // longer than this server's own step-down as the meta leader
 			return
-		case c.hasLeftPublishes() && now.Sub(loadingAt) <= c.longestPatience(): // the database may be restarting
+		case c.hasLeftPublishes() && now.Sub(loadingAt) <= c.maxWaitForOpening(): // the database may be restarting
 		case !isOffered, now.Sub(loadingAt) > maxRelief:
 			return
 		}
