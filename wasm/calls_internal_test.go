@@ -171,7 +171,7 @@ func TestMessagesShareACallAgainLongAfterATrap(t *testing.T) {
 		half := payloadOf("a", callBytes/2) + " "
 		s.intercept = allocate
 		_, err = try(t.Context(), module, "A", "a "+half+half+"a "+payloadOf("a", callBytes+1)+" a a")
-		want(t, "portions by size", []any{s.portions, err}, "[[1 2 1 1 2] <nil>]")
+		want(t, "portions by size", []any{s.portions, err}, "[[2 2 1 2] <nil>]")
 	})
 }
 

@@ -8,8 +8,9 @@ import "github.com/trellismq/trellis/sdk/transform"
 const (
 	// portionFuel is the target for a call with several messages: about the time slice of a connection.
 	portionFuel = 2 * slice
-	// maxUnmeasured is the largest batch that shares one call although the cost of its messages is unknown.
-	maxUnmeasured = 4
+	// maxUnmeasured is the largest batch that shares one call although the cost of its messages is unknown. A
+	// module of the compatibility corpus expects a batch of seven in one call.
+	maxUnmeasured = 8
 )
 
 // portionLimit bounds the time of the calls for one batch. It is the number of messages that the next call may get.

@@ -50,7 +50,7 @@ func TestMessagesShareACallUnlessTheyAreLargeHaveEffectsOrFail(t *testing.T) {
 		restarts               int
 	}{
 		"small":                {false, "a b c", "[3]", "[a b c]", "", 0},
-		"large":                {false, strings.Repeat(large, 5), "[1 2 2]", "[a a a a a]", "", 0},
+		"large":                {false, strings.Repeat(large, 5), "[2 2 1]", "[a a a a a]", "", 0},
 		"effects":              {true, "a b c", "[1 1 1]", "[a b c]", "", 0},
 		"trap":                 {false, "a traps b", "[3 1 1 1]", "[a trap b]", "trapped", 2},
 		"trap with effects":    {true, "a traps b", "[1 1 1]", "[a trap b]", "trapped", 1},
@@ -142,7 +142,7 @@ func TestCallsWithALargeBudgetGetNoMoreMessagesThanFitATimeSlice(t *testing.T) {
 			}{
 				{"cheap", 4, "[4]"},
 				{"cheap", 200, "[1 199]"},
-				{"slow", 6, "[1 1 1 1 1 1]"}, // although the earlier messages were cheap
+				{"slow", 9, "[1 1 1 1 1 1 1 1 1]"}, // although the earlier messages were cheap
 				{"cheap", 200, "[1 199]"},
 				{"fair", 9, "[1 3 3 2]"},
 			} {
