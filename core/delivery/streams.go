@@ -53,10 +53,8 @@ func (ss *Streams) Set(c leaderqueue.Stream) {
 	changed := ss.queues.Set(c)
 	if a := d.mu.accounts[c.Account]; a != nil {
 		a.streams.Store(ss.queues.Index(c.Account))
-		for _, pattern := range changed {
-			a.interest.InvalidateSubject(pattern)
-		}
 	}
+	ss.invalidateLocked(c.Account, changed)
 }
 
 // SetStopped records whether the store of a stream has failed.
@@ -64,9 +62,13 @@ func (ss *Streams) SetStopped(account, id string, stopped bool) {
 	d := ss.dispatcher
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	changed := ss.queues.SetStopped(account, id, stopped)
-	if a := d.mu.accounts[account]; a != nil {
-		for _, pattern := range changed {
+	ss.invalidateLocked(account, ss.queues.SetStopped(account, id, stopped))
+}
+
+// invalidateLocked has the entries of an account's subjects that match the patterns built again.
+func (ss *Streams) invalidateLocked(account string, patterns []string) {
+	if a := ss.dispatcher.mu.accounts[account]; a != nil {
+		for _, pattern := range patterns {
 			a.interest.InvalidateSubject(pattern)
 		}
 	}
@@ -79,10 +81,14 @@ func (ss *Streams) LeaderQueue(account, id string) *leaderqueue.Queue {
 
 // SetServerLocations records the locations of the JetStream servers by name. One without a location may be anywhere.
 func (ss *Streams) SetServerLocations(locations map[string]leaderqueue.Location) {
+	ss.setLocations(&ss.queues, locations)
+}
+
+func (ss *Streams) setLocations(table *leaderqueue.Table, locations map[string]leaderqueue.Location) {
 	d := ss.dispatcher
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	changed := ss.queues.SetLocations(locations)
+	changed := table.SetLocations(locations)
 	if changed {
 		ss.invalidateAllLocked()
 	}

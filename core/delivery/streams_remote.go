@@ -24,23 +24,12 @@ func (ss *Streams) SetRemote(c leaderqueue.Stream) {
 	d := ss.dispatcher
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	changed := ss.remote.Set(c)
-	if a := d.mu.accounts[c.Account]; a != nil {
-		for _, pattern := range changed {
-			a.interest.InvalidateSubject(pattern)
-		}
-	}
+	ss.invalidateLocked(c.Account, ss.remote.Set(c))
 }
 
 // SetRemoteLocations is [Streams.SetServerLocations] for the servers of remote streams.
 func (ss *Streams) SetRemoteLocations(locations map[string]leaderqueue.Location) {
-	d := ss.dispatcher
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	changed := ss.remote.SetLocations(locations)
-	if changed {
-		ss.invalidateAllLocked()
-	}
+	ss.setLocations(&ss.remote, locations)
 }
 
 // remoteStream returns the remote stream that captures the subject of an entry in an account, or nil.
