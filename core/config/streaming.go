@@ -266,6 +266,10 @@ func validStreaming(o *Options) error {
 		return nil
 	}
 	s.addMissingBlocks()
+	hasOtherStore := o.Storage != nil || o.StoreDir != "" || o.JetStream != nil && o.JetStream.StoreDir != ""
+	if s.Store == "" && s.Dir != "" && !hasOtherStore {
+		s.Store = storeFile
+	}
 	switch {
 	case s.Store == storeFile && s.Dir == "":
 		return errors.New("for FILE stores, root directory must be specified")

@@ -61,7 +61,7 @@ var streamingStoreRows = []option.Binding[*Streaming]{
 			}
 		}).
 		Flag(groupStreaming, "type", "st", "store").
-		Doc("memory, file or sql. Default: the streaming role of the storage block, else store_dir, else memory."),
+		Doc("memory, file or sql. Default: the streaming role of the storage block, else store_dir, dir or memory."),
 		func(s *Streaming) *string { return &s.Store }),
 	option.Into(streamingText("dir", "datastore").Flag(groupStreaming, "dir", "dir").
 		Doc("Directory of the file store."),

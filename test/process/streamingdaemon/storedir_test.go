@@ -17,6 +17,7 @@ func TestChannelsAreKeptInTheStoreDirectoryUnlessTheBlockAsksForMemory(t *testin
 		"with JetStream":    {"jetstream { store_dir: state }\nstreaming {}", true},
 		"without JetStream": {"store_dir: state\nstreaming {}", true},
 		"encrypted":         {"jetstream { store_dir: state }\nstreaming { encrypt: true, encryption_key: k }", true},
+		"its own directory": {"streaming { dir: channels }", true},
 		"memory":            {"jetstream { store_dir: state }\nstreaming { store: memory }", false},
 	} {
 		t.Run(name, func(t *testing.T) {
