@@ -16,6 +16,7 @@ type Permissions struct {
 	responses *auth.Responses
 
 	publishLists *lists    // a pointer keeps the type comparable
+	hidden       *[]string // see HiddenSubjects; nil without a subscribe deny list
 	onDemand     *onDemand // nil without a list authorize
 }
 
@@ -84,6 +85,9 @@ func Compile(p *auth.Permissions) (*Permissions, error) {
 		subscribe: compileSides(p.Subscribe, strings.Fields),
 	}
 	c.publishLists = &lists{allow: p.Publish.Allow, deny: p.Publish.Deny, topicWildcards: p.Publish.TopicWildcards}
+	if len(p.Subscribe.Deny) > 0 {
+		c.hidden = new(p.Subscribe.Deny)
+	}
 	if len(p.Publish.Authorize) > 0 || len(p.Subscribe.Authorize) > 0 {
 		c.onDemand = &onDemand{
 			publish:   sides{allow: compileRules(p.Publish.Authorize, undivided)},
@@ -177,6 +181,15 @@ func (p *Permissions) PublishLists() auth.Subjects {
 	}
 	l := p.publishLists
 	return auth.Subjects{Allow: l.allow, Deny: l.deny, TopicWildcards: l.topicWildcards}
+}
+
+// HiddenSubjects returns the patterns that no plain subscription may get messages of.
+func (p *Permissions) HiddenSubjects() []string {
+	if p == nil || p.hidden == nil {
+		return nil
+	}
+	hasQueue := func(entry string) bool { return len(strings.Fields(entry)) > 1 }
+	return slices.DeleteFunc(slices.Clone(*p.hidden), hasQueue)
 }
 
 // PublishDenied reports whether the deny list matches a literal subject, regardless of the allow list.

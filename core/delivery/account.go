@@ -46,9 +46,9 @@ type Account struct {
 	fanout        fanoutStats
 	peerTraffic   [NumKinds]struct{ sent, received outbox.Counter }
 
-	loggedKept                       atomic.Bool // a stored message was kept from a service
-	loggedLeafEvent                  atomic.Bool // see reportClosed
-	loggedLoop, loggedInvalidMapping atomic.Bool
+	loggedKept                                             atomic.Bool // a stored message was kept from a service
+	loggedLeafEvent                                        atomic.Bool // see reportClosed
+	loggedLoop, loggedInvalidMapping, loggedRefusedMapping atomic.Bool
 
 	deferralBudget hold.Budget // of all its services; guarded by Holds.mu
 }

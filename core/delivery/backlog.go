@@ -63,7 +63,7 @@ func (bl *backlogger) defersTo(sub *Subscription) bool {
 func (bl *backlogger) needsBacklog(d *destination, m *Message) bool {
 	t := d.sub.target
 	switch {
-	case t.backlogged.Load() > 0, m.kind.IsStored() && d.deniesStored(m):
+	case t.backlogged.Load() > 0, m.kind.IsStored() && d.deniesStored(m, bl.batch.pipeline):
 		return true
 	case !bl.batch.stagesActive():
 		return false

@@ -26,6 +26,8 @@ const (
 	createsConsumer            // its body names the subjects of deliveries, forwards and dead letters
 	pullsMessages              // its reply subject gets deliveries
 	acknowledges               // the same, if its body is "+NXT"
+	getsMessage                // its reply subject gets a stored message
+	takesSnapshot              // its response has the stored messages of any subject
 )
 
 // delegationOn returns the kind of the requests on a subject of any domain, if the source's permissions may limit them.
@@ -33,9 +35,13 @@ func (pc *publishCheck) delegationOn(name []byte) delegation {
 	isAck := header.HasPrefix(name, ackPrefix) && !header.HasPrefix(name, ackPrefix+"API.") // too frequent to search
 	has := func(part string) bool { return !isAck && bytes.Contains(name, []byte(part)) }
 	switch {
+	case !isAck && rights.IsSnapshotRequest(name) && pc.hasDenyList():
+		return takesSnapshot
 	case !pc.restricted() || !header.HasPrefix(name, "$JS."):
 	case has(".API.CONSUMER.CREATE."), has(".API.CONSUMER.DURABLE.CREATE."):
 		return createsConsumer
+	case (has(".API.DIRECT.GET.") || has(".API.STREAM.MSG.GET.")) && pc.hasDenyList():
+		return getsMessage
 	case has(".API.CONSUMER.MSG.NEXT.") && pc.batch.stagesActive():
 		return pullsMessages
 	case header.HasPrefix(name, ackPrefix) && pc.batch.stagesActive():
@@ -64,6 +70,13 @@ func (pc *publishCheck) deniedDelegation(e *matchEntry, m *Message) []byte {
 	return nil
 }
 
+// isStoredOn reports whether a stream stores what is sent to a subject, and not just to audit the traffic of others. No
+// deny list applies to the messages that it gets.
+func (pc *publishCheck) isStoredOn(name []byte) bool {
+	return len(name) > 0 && !header.HasPrefix(name, "_INBOX.") &&
+		pc.from.dispatcher.streams.acking(pc.from.account.name, name) != ""
+}
+
 func (pc *publishCheck) deniedByConsumer(body []byte) []byte {
 	deliveries, deadLetters, forwards := rights.ConsumerDestinations(body)
 	switch {
@@ -77,16 +90,17 @@ func (pc *publishCheck) deniedByConsumer(body []byte) []byte {
 	return nil
 }
 
-// deniedSchedule checks only the subjects that transforms select. nats-server checks none.
+// deniedSchedule checks only the subjects that transforms select, or that a deny list hides. nats-server checks none.
 func (pc *publishCheck) deniedSchedule(block []byte) []byte {
 	target, source := header.Get(block, scheduleTargetField), header.Get(block, scheduleSourceField)
 	isSelected := func(name []byte) bool {
-		return pc.batch.pipeline.SelectedAt(pipeline.AllHooks, pc.from.account.name, name, nil)
+		return pc.batch.stagesActive() &&
+			pc.batch.pipeline.SelectedAt(pipeline.AllHooks, pc.from.account.name, name, nil)
 	}
 	switch {
 	case pc.deniesDestination(verdict.UserCopy, target, 0):
 		return target
-	case len(source) > 0 && isSelected(source) && !pc.mayRead(source):
+	case len(source) > 0 && (pc.hides(source) || isSelected(source) && !pc.mayRead(source)):
 		return source
 	}
 	return nil

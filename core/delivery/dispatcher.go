@@ -78,6 +78,7 @@ type Dispatcher struct {
 	pauses            Pauses
 	holds             Holds
 	peers             roundtrip.Set
+	lastReleaseRoutes atomic.Int32 // see CountPeer
 	asked             askedServers
 
 	mu struct {

@@ -176,6 +176,7 @@ func (eb *entryBuilder) addSubscriberHooks(e *matchEntry, d *destination, name [
 		return
 	}
 	at := d.hookPoint()
+	d.isUnderMask = eb.batch.pipeline.HasMask(at)
 	clients := eb.egress.clientsOf(at.Account)
 	if !clients.ReadSubscriber(at.Connection) {
 		at.Subscriber = ""

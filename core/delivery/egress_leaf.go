@@ -4,9 +4,11 @@ import (
 	"bytes"
 
 	"github.com/trellismq/trellis/core/delivery/internal/verdict"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/delivery/origin"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/core/delivery/withheld"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/reserved"
@@ -14,13 +16,13 @@ import (
 )
 
 // A server cannot tell the readers behind a leaf node connection apart, so the connection counts as one reader, and the
-// deliver hook runs before it. That holds for every stored message. Three kinds of live message are on their way to a
-// stream or a server, and pass as they are:
+// deliver hook runs before it. These messages are on their way to a stream or a server, and pass as they are:
 //
 //   - A forward.
-//   - What a leaf node publishes to its hub. The hub's streams would store the results, and the leaf node's own clients
-//     would get them transformed for a second time.
+//   - What a leaf node publishes to its hub, or delivers to a mirror or source there. The hub's streams would store the
+//     results, and the leaf node's own clients would get them transformed for a second time.
 //   - The traffic of a protocol, unless a transform names its subject.
+//   - The records that a leaf node's MQTT service keeps on its hub.
 
 // passesLive reports whether the deliver hook skips all live messages on a subject for a leaf node connection.
 func (l *LeafLink) passesLive(p *pipeline.Pipeline, name []byte) bool {
@@ -35,7 +37,15 @@ func (l *LeafLink) passesLive(p *pipeline.Pipeline, name []byte) bool {
 // passesToLeaf reports whether m crosses the leaf node connection of d without the deliver hook.
 func (d *destination) passesToLeaf(m *Message) bool {
 	isForward := m.kind == verdict.UserCopy && m.expectsResponse() && origin.IsForward(m.Header())
-	return isForward || d.passesLive && !m.kind.IsStored()
+	isForHubsCopy := m.kind == verdict.ConsumerDelivery && d.sub.target.isHubLink() && isMirrorInbox(d.localSubject(m))
+	isForMQTT := mqttcopy.IsInternal(m.Subject) && m.kind.IsStored() && mqttcopy.IsSessionTraffic(m.storedSubject())
+	return isForward || isForHubsCopy || isForMQTT || d.passesLive && !m.kind.IsStored()
+}
+
+// isHubLink reports whether the target is a leaf node's connection to its hub.
+func (t *Target) isHubLink() bool {
+	link := t.leafLink()
+	return link != nil && link.Spoke
 }
 
 // hookFor returns the last hook that m must pass before d, or nil.
@@ -70,6 +80,11 @@ func (po *peerOutput) sendOutputsToLeaf(d *destination, m *Message) {
 		}
 		po.stageForLeafOn(d, name, next)
 	})
+	report := m.transformed.withheld
+	isLastingFailure := report != nil && report.Cause == withheld.Failed && report.Detail == ""
+	if isLastingFailure && isMirrorInbox(d.localSubject(m)) && !d.sub.account.takesAcks(m.Reply) {
+		po.egress.deliverer.stopCopy(d, m, withheld.FailedField)
+	}
 }
 
 // importedSubjects has an element for each output of a deliver hook: the subject that an export or import transform has

@@ -124,6 +124,7 @@ type destination struct {
 
 	command       bool // the subject is that of a command, before or after a stream import
 	deferred      bool // its deliver hook is left to the backlog of its account
+	isUnderMask   bool // a deliver transform that may remove data runs for its reader, on some subject
 	passesLive    bool // it is a leaf node connection whose deliver hook runs only for stored messages
 	marksCopies   bool // it is a stream that stores the messages under the subject of an import
 	leadsToStream bool // it is the stream that captures the subject, or a server on the way there

@@ -149,7 +149,7 @@ func (eb *entryBuilder) reaches(e *matchEntry, sub *Subscription) bool {
 		return false
 	}
 	if sub.target.peer != nil {
-		return eb.reachesPeer(e, sub)
+		return eb.reachesPeer(e, sub) && (sub.shadowOf != nil || !eb.hidesInternal(e, sub))
 	}
 	if sub.target.kind == KindService && eb.from.reachesServices != nil && !eb.from.reachesServices(e.subject) {
 		return false

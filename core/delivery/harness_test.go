@@ -685,6 +685,10 @@ func (c *client) Denies(sub *delivery.Subscription, subject []byte) bool {
 	return c.permissions.DeliveryDenied(subject, sub.Queue())
 }
 
+func (c *client) DeniesStored(sub *delivery.Subscription, subject []byte) bool {
+	return c.Denies(sub, subject)
+}
+
 func (c *client) HasDenyList(sub *delivery.Subscription) bool {
 	return c.permissions.NeedsDeliveryFilter(">", sub.Queue())
 }

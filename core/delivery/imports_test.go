@@ -289,7 +289,7 @@ func TestRequestCannotMakeTheServerSendWhereItsUserMayNot(t *testing.T) {
 			expectPassed(request, want)
 		}
 		for fields, want := range map[[2]string]int{
-			{"plain", "plain"}: 1, {"guarded", "allowed"}: 0, {"allowed", "read"}: 0,
+			{"plain", "allowed"}: 1, {"plain", "plain"}: 0, {"guarded", "allowed"}: 0, {"allowed", "read"}: 0,
 		} {
 			block := headerBlock("Nats-Schedule-Target: "+fields[0], "Nats-Schedule-Source: "+fields[1])
 			user.publish(message{subject: "schedule", header: block})

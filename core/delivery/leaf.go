@@ -46,6 +46,8 @@ type LeafGate interface {
 	HasDenyList() bool
 	// Denies reports whether a deny list keeps the messages that are stored under a subject from the other side.
 	Denies(stored []byte) bool
+	// HiddenSubjects returns the patterns for which Denies is true.
+	HiddenSubjects() []string
 	// MayReceive reports whether the other side may send a message.
 	MayReceive(subject []byte) bool
 	// MayReceiveAll is MayReceive for every subject of a pattern.

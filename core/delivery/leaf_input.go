@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/trellismq/trellis/core/delivery/errorreply"
@@ -36,7 +37,8 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	m.trail, queues = s.from.peer.peer.cutTrail(queues)
 	s.peerInput.takeReplyPrefix(m)
 	s.batch.classify(m)
-	m.schedules = false
+	m.schedules = m.HeaderSize > 0 && s.from.isHub() && !m.kind.IsStored() &&
+		bytes.Contains(m.Header(), []byte(scheduleSourceField))
 	m.anonymous = false
 	if m.HeaderSize > 0 && s.publishCheck.hasForgedMark(m) {
 		*m = *m.withoutMark()

@@ -136,7 +136,21 @@ func (eb *entryBuilder) hidesInternal(e *matchEntry, sub *Subscription) bool {
 	if sub.shadowOf != nil {
 		return !strings.HasPrefix(sub.shadowOf.stream.Remote, mqttcopy.Internal)
 	}
-	return sub.target.subscriber != nil && !strings.HasPrefix(sub.subject, mqttcopy.Internal)
+	isByName := strings.HasPrefix(sub.subject, mqttcopy.Internal)
+	if sub.target.subscriber != nil && !isByName {
+		return true
+	}
+	return mqttcopy.IsSessionTraffic(e.subject) && eb.hidesSessionTraffic(sub, isByName)
+}
+
+// hidesSessionTraffic is hidesInternal for the messages that may have any message inside them. A reader under a mask
+// gets none. A leaf node's own MQTT service subscribes to narrower subjects than "$MQTT.>".
+func (eb *entryBuilder) hidesSessionTraffic(sub *Subscription, isByName bool) bool {
+	isForService := sub.target.subscriber == nil || isOfMQTTClient(sub)
+	if sub.target.leafLink() != nil {
+		isForService = isByName && sub.subject != mqttcopy.Internal+">"
+	}
+	return !isForService && eb.batch.pipeline.HasMask((&destination{sub: sub}).hookPoint())
 }
 
 func isOfMQTTClient(sub *Subscription) bool {

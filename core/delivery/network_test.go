@@ -288,6 +288,7 @@ func (g *leafGate) MaySend(name []byte, queue string) bool {
 	return !g.permissions.DeliveryDenied(name, queue)
 }
 
+func (g *leafGate) HiddenSubjects() []string            { return g.permissions.HiddenSubjects() }
 func (g *leafGate) HasDenyList() bool                   { return g.permissions.NeedsDeliveryFilter(">", "") }
 func (g *leafGate) Denies(name []byte) bool             { return !g.MaySend(name, "") }
 func (g *leafGate) MayReceive(name []byte) bool         { return g.permissions.CanPublish(name) }

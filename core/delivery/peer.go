@@ -27,6 +27,7 @@ type Peer struct {
 	Reroutes       bool         // it exchanges frames with a [peerproto.Trail]
 	ClientEvents   bool         // it can keep its clients from publishing client events
 	ScreensMarks   bool         // it is a leaf node that keeps its clients from marking messages as publications
+	IsLastRelease  bool         // Until 0.14. It is a route to a server of 0.12.
 	JetStream      bool         // it may have streams that this server's stream directory does not list
 	Replicates     atomic.Bool  // it may have streams of this server's cluster
 	Leaf           *LeafLink    // nil unless it is a leaf node connection

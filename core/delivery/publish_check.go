@@ -108,13 +108,15 @@ func (pc *publishCheck) screenHeader(m *Message) *Message {
 	if pc.hasForgedMark(m) {
 		m = m.withoutMark()
 	}
-	if !pc.batch.stagesActive() {
-		return m
-	}
-	if origin.Present(m.Header()) && pc.mayTrustOrigins(m.Header()) {
+	hasStages := pc.batch.stagesActive()
+	if hasStages && origin.Present(m.Header()) && pc.mayTrustOrigins(m.Header()) {
 		m = m.withBlock(origin.Remove(m.Header()), m.Body())
 	}
-	if pc.permissions != nil && bytes.Contains(m.Header(), []byte(scheduleTargetField)) {
+	checkedField := scheduleSourceField // without transforms, only a deny list can matter
+	if hasStages {
+		checkedField = scheduleTargetField
+	}
+	if pc.permissions != nil && bytes.Contains(m.Header(), []byte(checkedField)) {
 		marked := *m
 		marked.schedules = true
 		return &marked

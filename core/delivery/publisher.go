@@ -333,7 +333,7 @@ func needsAuthorization(e *matchEntry, m *Message) bool {
 }
 
 // authorize decides a publish for which needsAuthorization is true, and reports a violation to the sender. It adds
-// the sender's rights to a request for a consumer.
+// the sender's rights to a request that JetStream must check against them.
 func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 	s := &p.source
 	denied := e.denied
@@ -355,6 +355,10 @@ func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 		s.tracer.current.Refuse(s.from.sender.DeniedSubject(delegated))
 	case e.delegation == createsConsumer:
 		s.publishCheck.addUserRights(m)
+		s.publishCheck.markForwardOfLeaf(m)
+		return true
+	case e.delegation == takesSnapshot, e.delegation == getsMessage && s.publishCheck.isStoredOn(m.Reply):
+		s.publishCheck.addHiddenSubjects(m)
 		return true
 	default:
 		return true

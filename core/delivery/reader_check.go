@@ -43,7 +43,7 @@ func (rc *readerCheck) check(d *destination, m *Message) skipReason {
 		return skipCongested
 	case d.sub.filtered.Load() && t.subscriber.Denies(d.sub, d.localSubject(m)):
 		return skipDenied
-	case m.kind.IsStored() && !d.deferred && d.deniesStored(m): // a backlog's worker checks it in its turn
+	case m.kind.IsStored() && !d.deferred && d.deniesStored(m, rc.batch.pipeline): // else a backlog's worker checks it
 		return skipStoredDenied
 	case m.kind != verdict.Published && rc.batch.stagesActive() && rc.refuses(d, m):
 		return skipDenied

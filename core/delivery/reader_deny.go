@@ -2,39 +2,64 @@ package delivery
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/trellismq/trellis/core/delivery/internal/renumber"
 	"github.com/trellismq/trellis/core/delivery/internal/verdict"
 	"github.com/trellismq/trellis/core/delivery/mqttcopy"
+	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/delivery/withheld"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // A reader's deny list applies to the subject under which a stream holds a message. Its allow list does not, since that
 // need only have the reader's inboxes. This file says what a reader and a consumer get in place of a denied message.
 
-// deniesStored reports whether the deny list of a client or a leaf node connection covers a stored message.
-func (d *destination) deniesStored(m *Message) bool {
-	t := d.sub.target
-	if t.subscriber != nil {
-		if !t.subscriber.HasDenyList(d.sub) {
-			return false
-		}
-		stored := m.storedSubject()
-		return stored != nil && t.subscriber.Denies(d.sub, stored)
+// deniesStored reports whether a client or a leaf node connection must not get a stored message, whatever its
+// transforms would make of it. p is nil if there are no transforms.
+func (d *destination) deniesStored(m *Message, p *pipeline.Pipeline) bool {
+	t, link := d.sub.target, d.sub.target.leafLink()
+	hasDenyList := t.subscriber != nil && t.subscriber.HasDenyList(d.sub) || link != nil && link.Gate.HasDenyList()
+	if !hasDenyList && !d.isUnderMask {
+		return false
 	}
-	link := t.leafLink()
-	return link != nil && link.Gate.HasDenyList() && link.deniesStored(m)
+	stored := m.storedSubject()
+	switch {
+	case stored == nil:
+		return false
+	case mqttcopy.IsRecord(stored) && (link == nil || !mqttcopy.IsInternal(m.Subject)) && d.deniesRecord(m, p):
+		return true // the MQTT service of a leaf node reads its records on subjects of its own
+	case !hasDenyList:
+		return false
+	case link != nil:
+		return link.deniesStored(m, stored)
+	}
+	return t.subscriber.DeniesStored(d.sub, stored)
 }
 
-func (l *LeafLink) deniesStored(m *Message) bool {
-	stored := m.storedSubject()
+// deniesRecord reports whether a record of MQTT has a message inside it that a deny list or a mask keeps from d. No
+// transform could change that message.
+func (d *destination) deniesRecord(m *Message, p *pipeline.Pipeline) bool {
+	record := transform.Message{Subject: m.StoredSubject, Header: m.Header(), Payload: m.Body()}
+	if m.kind == verdict.GetResponse {
+		record = m.parseGet().Stored
+	}
+	t, at := d.sub.target, d.hookPoint()
+	return slices.ContainsFunc(mqttcopy.InRecord(record.Subject, record.Header, record.Payload), func(name []byte) bool {
+		isMasked := d.isUnderMask && p.Masks(at, name)
+		if link := t.leafLink(); link != nil {
+			return isMasked || link.Gate.Denies(name)
+		}
+		return isMasked || t.subscriber.DeniesStored(d.sub, name)
+	})
+}
+
+func (l *LeafLink) deniesStored(m *Message, stored []byte) bool {
 	isForMQTT := mqttcopy.IsInternal(m.Subject) && mqttcopy.IsInternal(stored)
 	_, _, isCopy := mqttcopy.CutStream(stored)
 	isEmptied := isForMQTT || isCopy && !isMirrorInbox(m.Subject) || IsReaderSubject(m.Subject)
 	switch {
-	case stored == nil:
-		return false
 	case m.kind == verdict.ConsumerDelivery && isEmptied:
 		return false // copyForLeaf empties it, and the other side acknowledges that
 	case mqttcopy.AnyOriginal(stored, l.Gate.Denies):
@@ -59,12 +84,13 @@ func (dl *deliverer) withholdDenied(d *destination, m *Message) offerResult {
 	case d.sub.queue != "" || dl.from.account.takesAcks(m.Reply):
 		// Such readers expect gaps in the sequence.
 	case d.sub.target.leafLink() != nil && isMirrorInbox(name):
-		dl.stopCopy(d, m)
+		dl.stopCopy(d, m, withheld.DeniedField)
 		return offerResult{accepted: true} // the mirror asks again by itself
 	case d.sub.target.leafLink() != nil && !header.HasPrefix(name, "_INBOX", responsePrefix):
-		dl.stopCopy(d, m) // it may be a mirror with a consumer that its configuration names
+		dl.stopCopy(d, m, withheld.DeniedField) // it may be a mirror with a consumer that its configuration names
 		report.Detail = ""
-	case dl.egress.endsKeyListing(d, m):
+	case dl.egress.endsBucket(d, m) && !d.sub.hasBucketEnded.Load():
+		d.sub.hasBucketEnded.Store(true)
 		dl.sendInPlace(d, dl.egress.endOfListing(d, m))
 	default:
 		dl.egress.numberOutputs(d, m, 0)
@@ -84,13 +110,13 @@ func (dl *deliverer) refuseGet(d *destination, m *Message) {
 }
 
 // stopCopy tells a mirror or source behind a leaf node connection why it misses a delivery. It then asks for that
-// message again, and so skips none.
-func (dl *deliverer) stopCopy(d *destination, m *Message) {
+// message again, and so skips none. field is that of the [withheld.Notice].
+func (dl *deliverer) stopCopy(d *destination, m *Message, field string) {
 	ack, ok := renumber.CutAck(m.Reply)
 	if !ok {
 		return
 	}
-	notice := dl.egress.rebuilt(m, withheld.DenialNotice(ack.StreamSequence(), ack.Sequence), nil)
+	notice := dl.egress.rebuilt(m, withheld.Notice(field, ack.StreamSequence(), ack.Sequence), nil)
 	notice.kind = verdict.Published
 	notice.StoredSubject = nil
 	notice.Reply = nil

@@ -102,9 +102,47 @@ func (eb *entryBuilder) findMapping(e *matchEntry, a *Account) {
 	if !isMapping(answer) {
 		return
 	}
+	refusal := refusalOfMapping(eb.batch.pipeline, a.name, e.subject, answer)
+	if refusal != nil {
+		eb.refuseMapping(e, a, refusal)
+		return
+	}
 	e.mapping = eb.newCachedRewrite(e, answer, 0)
 	e.mapping.mappings, e.mapping.account = rules, a.name
 	eb.logInvalidMapping(e, a)
+}
+
+// refusalOfMapping returns the stage that refuses a subject of which the mappings take some share past a mask, or nil.
+func refusalOfMapping(p *pipeline.Pipeline, account string, name []byte, answer *transform.Answer) *pipeline.Stage {
+	for i := range answer.Alternatives(0) {
+		r := answer.Result(0, i)
+		if r.Verdict != transform.Replaced {
+			continue
+		}
+		refusal := p.RefusalOfMapping(account, name, r.Message(0, transform.Message{Subject: name}).Subject)
+		if refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}
+
+// refuseMapping makes the entry refuse its messages, in place of mapping them.
+func (eb *entryBuilder) refuseMapping(e *matchEntry, a *Account, refusal *pipeline.Stage) {
+	if e.scope != nil { // no publish transform runs for an imported request, so its sender gets "no responders"
+		e.mapping = &cachedRewrite{outcomes: []outcome{{upTo: transform.Whole, verdict: transform.Dropped}}}
+	} else {
+		e.stage = refusal
+		e.rewrite = eb.callStage(e, refusal)
+		e.rewritten = nil
+		e.transformsOriginal = false
+	}
+	wasLogged := a.loggedRefusedMapping.Swap(true)
+	if !wasLogged {
+		eb.from.dispatcher.config.Log.Warnf("A mapping in account %q would take %q past the transform %q; such "+
+			"messages are refused until its subjects or its except have the new subject",
+			a.name, e.subject, refusal.Name)
+	}
 }
 
 // logInvalidMapping warns, once per account, that a mapping function left an empty token. Such a subject matches no

@@ -34,6 +34,8 @@ type Subscription struct {
 	pins     atomic.Int32 // of sources that hold unwritten messages for a queue member
 	filtered atomic.Bool
 	closed   atomic.Bool
+	// hasBucketEnded is set once a placeholder has ended the initial values of its watcher.
+	hasBucketEnded atomic.Bool
 	// delivered counts the messages of finished batches. It is exact at all times once limit is set.
 	delivered atomic.Int64
 	limit     atomic.Int64 // 0 for none

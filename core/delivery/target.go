@@ -89,8 +89,10 @@ type Subscriber interface {
 	Account() *account.Account
 	// Denies reports whether permissions forbid a message on subject for a filtered subscription.
 	Denies(sub *Subscription, subject []byte) bool
-	// HasDenyList reports whether Denies must also judge the stored subjects of a subscription's messages.
+	// HasDenyList reports whether DeniesStored can be true.
 	HasDenyList(sub *Subscription) bool
+	// DeniesStored reports whether a deny list covers the subject under which a message is stored.
+	DeniesStored(sub *Subscription, subject []byte) bool
 	// TracksReplies reports whether Delivering must see every message, to permit responses.
 	TracksReplies() bool
 	// Delivering is called before a delivery, at least while TracksReplies or Target.Logged is true.

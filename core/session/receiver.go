@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/core/delivery/drops"
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/core/netio/outbox"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -24,6 +25,13 @@ func (r *receiver) Expire(sub *delivery.Subscription) { r.subs.remove(sub) }
 
 func (r *receiver) Denies(sub *delivery.Subscription, subject []byte) bool {
 	return withholds(r.login.current().permissions, sub.Subject(), sub.Queue(), subject)
+}
+
+func (r *receiver) DeniesStored(sub *delivery.Subscription, subject []byte) bool {
+	if mqttcopy.IsRecord(subject) { // the caller also asks about the messages inside it
+		return r.login.current().permissions.DeliveryDenied(subject, sub.Queue())
+	}
+	return r.Denies(sub, subject)
 }
 
 func (r *receiver) HasDenyList(sub *delivery.Subscription) bool {

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
@@ -351,7 +350,7 @@ func (d *deployments) startService(context.Context, *config.Options) error {
 // warningsOf returns the warnings about an installed transform.
 func (d *deployments) warningsOf(key string) []string {
 	o := d.Options()
-	lines := transformcheck.MQTTWarnings(o.MQTT, key, contract.Of(d.Broker()).Transforms().MaskHooks(key))
+	var lines []string
 	for _, installed := range d.Transforms().Deployments() {
 		if installed.Config.Name == key {
 			lines = append(lines, transformcheck.KindWarnings(o, installed.Config)...)

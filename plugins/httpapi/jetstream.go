@@ -49,8 +49,9 @@ func decodeResponse(m *nats.Msg, to any) error {
 	case status != 0:
 	case api.IsRejection(e.Description):
 		status = http.StatusForbidden
-	case e.Status == http.StatusBadRequest, e.Status == http.StatusNotFound, e.Status == http.StatusConflict,
-		e.Status == http.StatusTooManyRequests, e.Status == http.StatusServiceUnavailable:
+	case e.Status == http.StatusBadRequest, e.Status == http.StatusForbidden, e.Status == http.StatusNotFound,
+		e.Status == http.StatusConflict, e.Status == http.StatusTooManyRequests,
+		e.Status == http.StatusServiceUnavailable:
 		status = e.Status
 	default:
 		status = http.StatusBadGateway

@@ -50,6 +50,9 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	if err := s.resolveConsumerMetadata(&body.Config); err != nil {
 		return err
 	}
+	if err := r.checkForwardOfLeaf(s, &body.Config); err != nil {
+		return err
+	}
 	r.recordOwner(s, &body.Config)
 	created, err := s.consumers.Create(r, &body, consumer.Requester{
 		Client: r.clientInfo, Rights: rights.Read(r.header), Imports: header.Has(r.header, wire.HeaderRequestInfo),

@@ -26,6 +26,9 @@ func (r *request) getMessage(response *api.MsgGetResponse) error {
 	if err != nil {
 		return err
 	}
+	if directget.HoldsDenied(s.engine, r.header) {
+		return api.ErrStreamGeneral.With(directget.DeniedReason)
+	}
 	var page storage.Frame
 	_, err = s.engine.Get(r, directget.Lookup(&body), &page)
 	if errors.Is(err, engine.ErrNotFound) {
@@ -36,7 +39,8 @@ func (r *request) getMessage(response *api.MsgGetResponse) error {
 	}
 	m := &page.Records[0]
 	response.Message = &api.StoredMsg{
-		Subject: string(m.Subject), Seq: m.Seq, Header: m.Header, Data: m.Payload, Time: time.Unix(0, m.Time).UTC(),
+		Subject: string(m.Subject), Seq: m.Seq, Header: s.ReadHeader(m.Subject, m.Header), Data: m.Payload,
+		Time: time.Unix(0, m.Time).UTC(),
 	}
 	r.responseMark = getresponse.AppendMark(nil, getresponse.API, body.NoHeaders)
 	return nil

@@ -6,10 +6,13 @@ import (
 	"io"
 	"time"
 
+	"github.com/trellismq/trellis/core/delivery/mqttcopy"
+	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -32,6 +35,10 @@ func (r *request) snapshotStream(response *api.SnapshotResponse) error {
 		return api.ErrSnapshotDeliverSubjectInvalid
 	}
 	masks := r.snapshotMasks()
+	denied := deniedSubjects(rights.ReadHidden(r.header))
+	if directget.HoldsDenied(s.engine, r.header) {
+		return errDeniedSnapshot
+	}
 	if err := masks.checkStream(s); err != nil {
 		return err
 	}
@@ -39,8 +46,11 @@ func (r *request) snapshotStream(response *api.SnapshotResponse) error {
 	if err != nil {
 		return wire.ClientError(err, api.ErrStreamSnapshot)
 	}
-	if len(masks) > 0 {
-		taken.Check = masks.checkMessage
+	if len(masks)+len(denied) > 0 {
+		taken.Check = func(name, block, body []byte) error {
+			inside := mqttcopy.InRecord(name, block, body)
+			return cmp.Or(denied.checkMessage(name, inside), masks.checkMessage(name, block, inside))
+		}
 	}
 	response.Config, response.State = s.Config(), &taken.State
 	client := r.clientInfo()

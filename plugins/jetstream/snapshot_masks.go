@@ -42,7 +42,7 @@ func (r *request) snapshotMasks() (masks snapshotMasks) {
 	types := connectionTypesOf[client.Type]
 	add := func(hook transform.Hooks, account string) {
 		for _, t := range r.js.transformsOf(account) {
-			if refusesSnapshots(t, hook, types) {
+			if hidesMessages(t, hook, types) && !t.AllowSnapshots {
 				masks = append(masks, snapshotMask{t, localName(t, client.Account)})
 			}
 		}
@@ -59,27 +59,33 @@ func (r *request) snapshotMasks() (masks snapshotMasks) {
 	return masks
 }
 
-func refusesSnapshots(t *config.Transform, hook transform.Hooks, types []auth.ConnectionType) bool {
+// hidesMessages reports whether a transform may keep data from a reader of one of the types. nil stands for any.
+func hidesMessages(t *config.Transform, hook transform.Hooks, types []auth.ConnectionType) bool {
 	isCovered := func(own auth.ConnectionType) bool { return slices.Contains(t.Kinds, string(own)) }
 	coversType := len(t.Kinds) == 0 || types == nil || slices.ContainsFunc(types, isCovered)
-	return coversType && slices.Contains(t.On, hook.String()) && !t.AllowSnapshots &&
-		!slices.Contains(driversThatHideNothing, t.Driver)
+	return coversType && slices.Contains(t.On, hook.String()) && !slices.Contains(driversThatHideNothing, t.Driver)
 }
 
 // checkStream refuses a stream whose subjects a mask selects. checkMessage finds what the subjects do not tell.
 func (masks snapshotMasks) checkStream(s *stream) error {
 	for _, m := range masks {
-		isStored := len(m.Except) == 0 && len(s.engine.LastMatching(m.Subjects, 1, s.engine.State().Last, 1)) > 0
-		if isStored || slices.ContainsFunc(s.Config().Subjects, m.selectsSome) {
+		if m.selectsIn(s) {
 			return m.refusal()
 		}
 	}
 	return nil
 }
 
-// checkMessage refuses a message that a mask selects by its subject, or by one that it was copied from.
-func (masks snapshotMasks) checkMessage(name, block []byte) error {
-	origins := origin.Of(name, block)
+// selectsIn reports whether the subjects of a stream, or of its messages, show that the mask selects some.
+func (m snapshotMask) selectsIn(s *stream) bool {
+	isStored := len(m.Except) == 0 && len(s.engine.LastMatching(m.Subjects, 1, s.engine.State().Last, 1)) > 0
+	return isStored || slices.ContainsFunc(s.Config().Subjects, m.selectsSome)
+}
+
+// checkMessage refuses a message that a mask selects by its subject, by one that it was copied from, or by that of a
+// message inside it.
+func (masks snapshotMasks) checkMessage(name, block []byte, inside [][]byte) error {
+	origins := slices.Concat(origin.Of(name, block), inside)
 	for _, m := range masks {
 		if m.selects(name) || slices.ContainsFunc(origins, m.selects) {
 			return m.refusal()
@@ -104,10 +110,13 @@ func (m snapshotMask) selectsSome(pattern string) bool {
 }
 
 func (m snapshotMask) refusal() error {
+	return refuseSnapshot(fmt.Sprintf("it would have the messages that the transform %q hides from this user; "+
+		"to allow that, add `allow_snapshots: true` to the transform, or deploy it with --allow_snapshots", m.name))
+}
+
+func refuseSnapshot(reason string) error {
 	refusal := *api.ErrStreamSnapshot
 	refusal.Status = 400 // no retry helps
-	refusal.Description = fmt.Sprintf("snapshot failed: it would have the messages that the transform %q hides from "+
-		"this user; to allow that, add `allow_snapshots: true` to the transform, or deploy it with --allow_snapshots",
-		m.name)
+	refusal.Description = "snapshot failed: " + reason
 	return &refusal
 }

@@ -66,8 +66,6 @@ type stream struct {
 	refusedForAccount atomic.Pointer[accountRefusal]
 	refusedAsFull     atomic.Pointer[fullRefusal]
 
-	warnedOfMask atomic.Bool // the log says that subject_transform renames what a mask selects
-
 	reservedLocally int64 // the stream's part of catalog.local; guarded by account.mu
 
 	// emptyFirstSeq is reported as the first sequence while the stream has never had a message: 0, or what its snapshot
@@ -95,6 +93,7 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	js := a.js
 	s := &stream{Stream: js.env.ForStream(a.name, config.Name), js: js, account: a, engine: existing}
 	s.config.Store(compiled)
+	s.ReadHeader = s.withLateOrigin
 	s.migration.closed.Store(existing != nil && existing.Settings().Importing)
 	s.publisher = newPublisher(s)
 	options := broker.ServiceOptions{

@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -62,16 +63,27 @@ func (s *stream) applyMapping(mapping *intake.Mapping, m *engine.Message) error 
 // rename gives a message the subject under which it is stored. If a mask would then miss it, the old subject becomes
 // its origin.
 func (s *stream) rename(m *engine.Message, to []byte) {
-	if mask := s.Delegate().MissedAfterRename(m.Subject, to); mask != "" {
+	if s.Delegate().MissedAfterRename(m.Subject, to) != "" {
 		m.Header = origin.Add(m.Header, m.Subject)
-		warned := s.warnedOfMask.Swap(true)
-		if !warned {
-			s.Log.Warn("The stream's subject_transform renames messages that a transform selects. The transform "+
-				"misses those that were stored before it was added: let it select the stored subjects too",
-				"transform", mask, "published", string(m.Subject), "stored", string(to))
-		}
 	}
 	m.Subject = to
+}
+
+// withLateOrigin gives a message the origin that rename has left out, because the mask is newer than the message.
+func (s *stream) withLateOrigin(name, block []byte) []byte {
+	c := s.config.Load()
+	if c.inputMapping == nil || !s.Broker.MayWithhold() {
+		return block
+	}
+	captures := func(pattern string) bool { return subject.Matches(pattern, name) }
+	if slices.ContainsFunc(c.Subjects, captures) && !c.inputMapping.Applies(name) {
+		return block // it may have been published on this subject
+	}
+	published := c.inputMapping.Reverse(name)
+	if published == nil || origin.Present(block) || s.Delegate().MissedAfterRename(published, name) == "" {
+		return block
+	}
+	return origin.Add(block, published)
 }
 
 // validate records in a normalized message why it is rejected, and what its headers ask of the engine. Each rejection

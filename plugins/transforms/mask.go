@@ -1,62 +1,43 @@
 package transforms
 
 import (
-	"slices"
-
+	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/plugins/transforms/transformcheck"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // MayMask reports whether the driver may remove data from a message. That is unknown if it cannot be opened.
-func (s *stage) MayMask() bool {
-	switch s.driver.(type) {
+func (p *planned) MayMask() bool {
+	switch p.driver.(type) {
 	case unavailable:
 		return true
 	case signer:
 		return false
 	}
-	return s.description.Writes&(transform.Header|transform.Payload) != 0
+	return p.description.Writes&(transform.Header|transform.Payload) != 0
 }
 
 // MayMask forwards to the transform's stage.
 func (r *recorder) MayMask() bool { return stageOf(&r.inner).MayMask() }
 
-// warnOfMasksLocked logs what the masks of the current pipeline cannot cover, unless the previous one, which may be
-// nil, had the same warning.
-func (t *Transforms) warnOfMasksLocked(previous *stageSet) {
-	if t.current.plan.mqtt == nil {
-		return
-	}
-	var warned []string
-	if previous != nil {
-		warned = previous.maskWarnings()
-		slices.Sort(warned)
-	}
-	for _, line := range t.current.maskWarnings() {
-		if _, found := slices.BinarySearch(warned, line); !found {
-			t.log.Warn(line)
-		}
-	}
-}
+// MissesRenamed reports whether the transform is a mask whose options say nothing of a subject.
+func (s *stage) MissesRenamed(name []byte) bool { return !mentions(s.config, name) && s.isMask() }
 
-func (r *stageSet) maskWarnings() (lines []string) {
-	masks := make(map[string]transform.Hooks)
-	for i := range r.stages {
-		if s := &r.stages[i]; stageOf(s).MayMask() {
-			masks[s.Name] |= s.Hook
-		}
-	}
-	for _, p := range r.plan.stages {
-		lines = append(lines, transformcheck.MQTTWarnings(r.plan.mqtt, p.Name, masks[p.Name])...)
-	}
-	return lines
+// MissesRenamed forwards to the transform's stage.
+func (r *recorder) MissesRenamed(name []byte) bool { return stageOf(&r.inner).MissesRenamed(name) }
+
+// mentions reports whether a transform selects a subject, or leaves it out on purpose.
+func mentions(t *config.Transform, name []byte) bool {
+	return matchesAny(t.Subjects, name) || matchesAny(t.Except, name)
 }
 
 // setsPayloads reports whether the transform may change payloads. It needs no open driver.
 func (p *planned) setsPayloads() bool {
 	if inspector, isInspector := p.driver.(settingsInspector); isInspector {
 		return inspector.SetsPayload(p.settings)
+	}
+	if script, isScript := asScript(p.driver); isScript && !script.MakesMessages() {
+		return false
 	}
 	return p.description.Writes&transform.Payload != 0
 }

@@ -48,6 +48,9 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 		for j := range answer.Alternatives(i) {
 			answer.Read(i, j, &r)
 			err := cmp.Or(s.checkResult(&r, &valid), s.checkBypass(batch.Hook, &batch.Messages[i], &r))
+			if err == nil && s.laterMasks != nil {
+				err = s.checkUnforeseenRename(&batch.Messages[i], &r)
+			}
 			if err == nil && answer.Publishes() {
 				err = s.checkPublications(&r)
 			}
@@ -99,6 +102,8 @@ func publicCause(err error) rejection.Cause {
 		const remedy = ": the option emit of the transform does not cover the subject that it produced; " +
 			"add that to emit"
 		return rejection.Refused.Because(errInvalidSubject.Error() + remedy)
+	case errors.Is(err, errSkipsMask):
+		return rejection.Refused.Because(errInvalidSubject.Error() + ": " + errSkipsMask.Error())
 	case errors.Is(err, errReserved):
 		return rejection.Refused.Because(errInvalidSubject.Error())
 	case errors.Is(err, transform.ErrUnavailable):

@@ -27,8 +27,7 @@ type Plan struct {
 	accounts accountRules
 	// maxSubject is max_control_line: a transformer may produce no subject that a client could not publish.
 	maxSubject int
-	preloaded  []string     // see preloadedAccounts
-	mqtt       *config.MQTT // may be nil
+	preloaded  []string // see preloadedAccounts
 }
 
 // planned is one transform.
@@ -51,7 +50,7 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) { return newPlan
 // newPlan is NewPlan, except that it does not validate those of some stages again that are unchanged. A validation may
 // read the files that the settings name.
 func newPlan(o *config.Options, drivers Drivers, valid []planned) (*Plan, error) {
-	p := &Plan{mqtt: o.MQTT}
+	p := new(Plan)
 	p.accounts = accountRules{system: cmp.Or(o.System.Account, config.SystemAccount), patterns: o.AccountPatterns()}
 	p.maxSubject = cmp.Or(int(o.Limits.MaxControlLine), broker.DefaultMaxControlLine)
 	p.preloaded = preloadedAccounts(o, drivers, p.accounts.system)

@@ -119,8 +119,11 @@ func (p *publisher) send(service *broker.Service, key queueKey, messages []trans
 func (p *publisher) applyMappings(account string, messages []transform.Publication) []transform.Publication {
 	core, kept := contract.Of(p.broker()), messages[:0]
 	for _, m := range messages {
-		m.Subject = core.MapSubject(account, m.Subject)
+		var err error
+		m.Subject, err = core.MapSubject(account, m.Subject)
 		switch {
+		case err != nil:
+			p.lose(account, 1, "it would miss a mask", err)
 		case m.Subject == nil: // the mapping drops a share of its messages
 		case hostservice.IsReservedDestination(m.Subject), core.IsClosedSubject(account, m.Subject),
 			header.HasPrefix(m.Subject, mqttcopy.Certificates):

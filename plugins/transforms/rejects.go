@@ -7,7 +7,6 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/contract"
-	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/delivery/drops"
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/delivery/origin"
@@ -33,12 +32,12 @@ const maxRejectReason = 1024
 
 // copyRejects makes a stage publish copies of the messages that it rejects, if p has rejects_to. The stage skips that
 // subject, where it would reject them again.
-func (t *Transforms) copyRejects(p *planned, stage *passage.Stage) {
+func (t *Transforms) copyRejects(p *planned, plan *Plan, stage *passage.Stage) {
 	if p.RejectsTo == "" {
 		return
 	}
 	name, to := p.Name, []byte(p.RejectsTo)
-	payload := p.RejectsPayload
+	omitsPayload := plan.omitsRejectedPayload(p)
 	stage.RejectsTo = p.RejectsTo
 	selects := stage.Concerns
 	stage.Concerns = func(account string, connection auth.ConnectionType, subject []byte) bool {
@@ -52,7 +51,7 @@ func (t *Transforms) copyRejects(p *planned, stage *passage.Stage) {
 			return
 		}
 		copied := transform.Publication{Subject: to}
-		if payload == config.NoPayload {
+		if omitsPayload(account) {
 			copied.Header = emptyRejectHeader(name, m.Subject)
 		} else {
 			copied.Header = rejectHeader(name, &m, reason)

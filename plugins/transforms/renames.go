@@ -17,6 +17,7 @@ type sourceLister interface{ Sources() []string }
 type inspectedScript interface {
 	SetsSubject() bool
 	NamesSubject() bool
+	MakesMessages() bool
 	DrawsRandom() bool
 }
 

@@ -13,10 +13,10 @@ import (
 
 // This file finds the transforms that a rename takes messages away from. It compares patterns, and calls no driver.
 
-// Skip says that a rename may take messages out of the subjects of a later transform, or that rejects_to may copy them
-// before a mask. Internal use: only the server needs it.
+// Skip says that a rename may take messages out of the subjects of a later transform, or that rejects_to or MQTT may
+// copy them before a mask. Internal use: only the server needs it.
 type Skip struct {
-	// Renamer is the transform that renames or copies. It is empty for the mappings of an account.
+	// Renamer is the transform that renames or copies. It is empty for the mappings of an account, and for MQTT.
 	Renamer, Skipped string
 	// Summary names both. Advice is the change that makes both work, in sentences.
 	Summary, Advice string
@@ -79,6 +79,9 @@ func (p *Plan) allSkips(o *config.Options, name string) iter.Seq[Skip] {
 			if skip, found := p.findUnmaskedRejects(i, name); found && !yield(skip) {
 				return
 			}
+			if skip, found := p.stages[i].findMQTTCopies(o, name); found && !yield(skip) {
+				return
+			}
 		}
 	}
 }
@@ -99,6 +102,9 @@ func (p *Plan) compare(r *renamer, index int) (Skip, bool) {
 		return Skip{}, false
 	}
 	c.relation = r.relationTo(c.skipped, index)
+	if r.comesFrom != "" && !p.missesImported(r, c.skipped) {
+		c.relation = unrelated
+	}
 	if c.relation == unrelated {
 		return Skip{}, false
 	}
@@ -122,6 +128,13 @@ func (p *Plan) compare(r *renamer, index int) (Skip, bool) {
 	return c.notCompared(), true
 }
 
+// missesImported reports whether the rename of an import matters to a transform: it is a mask that the message has not
+// passed yet, and would in the account from which it comes. The hooks import and deliver follow such a rename.
+func (p *Plan) missesImported(r *renamer, other *planned) bool {
+	isOnlyOnIngest := other.hooks()&(transform.OnPublish|transform.OnIngest) == transform.OnIngest
+	return isOnlyOnIngest && coversAccount(other.Transform, p.accounts, r.comesFrom) && other.isMask()
+}
+
 // relation says why a transform gets messages only after a renamer. A later constant needs the stronger remedy.
 type relation uint8
 
@@ -135,8 +148,9 @@ const (
 // followingHooks are those at which transforms of the same account select by the subject that a hook has produced.
 var followingHooks = map[transform.Hooks]transform.Hooks{
 	transform.OnPublish: transform.OnIngest | transform.OnExport | transform.OnDeliver,
-	transform.OnIngest:  transform.OnDeliver,
-	transform.OnImport:  transform.OnDeliver,
+	transform.OnIngest:  transform.OnExport | transform.OnDeliver,
+	transform.OnExport:  transform.OnIngest,
+	transform.OnImport:  transform.OnIngest | transform.OnDeliver,
 }
 
 // relationTo returns the strongest relation over all hooks. index is the place of other in the plan.

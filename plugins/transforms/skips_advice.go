@@ -30,6 +30,9 @@ func (c *conflict) misses(output string) bool {
 }
 
 func (r *renamer) label() string {
+	if r.comesFrom != "" {
+		return fmt.Sprintf("an import between the accounts %q and %q", r.comesFrom, r.Accounts[0])
+	}
 	if r.isAccount() {
 		return fmt.Sprintf("a mapping of account %q", r.Accounts[0])
 	}

@@ -3,6 +3,7 @@ package transforms
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/snippet"
@@ -25,14 +26,41 @@ func (p *Plan) findUnmaskedRejects(index int, name string) (Skip, bool) {
 		if name != "" && name != copier.Name && name != mask.Name {
 			continue
 		}
-		if !p.shareAccount(copier, mask) || !mask.isMask() {
-			continue
-		}
-		if i == index || p.runsAfterRejection(index, i) && slices.ContainsFunc(subjects, mask.selectsOutput) {
+		if p.missesRejects(index, i, subjects) {
 			return describeUnmaskedRejects(copier, mask), true
 		}
 	}
 	return Skip{}, false
+}
+
+// omitsRejectedPayload returns a test of whether a transform's copies have no payload in an account. A tenant cannot
+// edit the operator's entry, so if that says nothing, a mask of the tenant decides it.
+func (p *Plan) omitsRejectedPayload(copier *planned) func(account string) bool {
+	if copier.RejectsPayload != "" || copier.tenant() != "" {
+		return func(string) bool { return copier.RejectsPayload == config.NoPayload }
+	}
+	masked := sync.OnceValue(func() map[string]bool {
+		index, tenants := p.indexOf(copier.Name), make(map[string]bool)
+		subjects := p.laterSubjects(index)
+		for i := range p.stages {
+			if mask := &p.stages[i]; mask.tenant() != "" && p.missesRejects(index, i, subjects) {
+				tenants[mask.tenant()] = true
+			}
+		}
+		return tenants
+	})
+	return func(account string) bool { return masked()[account] }
+}
+
+// missesRejects reports whether the transform at maskIndex is a mask that the copies of another would get past.
+// subjects are the laterSubjects of that one.
+func (p *Plan) missesRejects(copierIndex, maskIndex int, subjects []string) bool {
+	mask := &p.stages[maskIndex]
+	if !p.shareAccount(&p.stages[copierIndex], mask) || !mask.isMask() {
+		return false
+	}
+	return maskIndex == copierIndex ||
+		p.runsAfterRejection(copierIndex, maskIndex) && slices.ContainsFunc(subjects, mask.selectsOutput)
 }
 
 // laterSubjects returns the patterns of the subjects that the messages of the transform at an index have, or may get.
@@ -75,6 +103,9 @@ func describeUnmaskedRejects(copier, mask *planned) Skip {
 		summary += "as they were before its own changes"
 	} else {
 		summary += fmt.Sprintf("before transform %q has changed them", mask.Name)
+	}
+	if copier.tenant() == "" && mask.tenant() != "" {
+		summary += ", so the copies in that account have no payload"
 	}
 	choose := func(choice config.RejectsPayload) string {
 		return copier.edit(snippet.Set("rejects_payload", string(choice)), "--rejects-payload "+string(choice))

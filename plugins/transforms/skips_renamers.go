@@ -4,18 +4,22 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// renamer is a transform that may change subjects, or the mappings of an account in the form of one.
+// renamer is a transform that may change subjects, or the mappings or an import of an account in the form of one.
 type renamer struct {
 	*planned
 	index    int                // in the plan; -1 for an account
 	mappings []*mapping.Setting // nil if only emit says what it produces
+	// comesFrom is set for an import: the account in which its messages are published.
+	comesFrom string
 }
 
 func (r *renamer) isAccount() bool { return r.index < 0 }
@@ -30,8 +34,10 @@ func (p *Plan) renamers(o *config.Options) (all []*renamer) {
 		}
 	}
 	addAccount(config.DefaultAccount, o.Mappings)
+	withStreams := configured.JetStreamAccounts(o)
 	for _, a := range o.Accounts {
 		addAccount(a.Name, a.Mappings)
+		all = append(all, importRenamers(a, withStreams)...)
 	}
 	for _, t := range o.AccountTemplates {
 		addAccount(t.Match, templateMappings(t))
@@ -42,6 +48,34 @@ func (p *Plan) renamers(o *config.Options) (all []*renamer) {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b *renamer) int { return b.rank() - a.rank() })
+	return all
+}
+
+// importRenamers returns the imports of an account that rename messages on their way to an account with streams.
+func importRenamers(a *config.Account, withStreams map[string]*config.AccountJetStream) (all []*renamer) {
+	for _, i := range a.Takes() {
+		local := i.To
+		if i.Prefix != "" {
+			local = strings.TrimSuffix(i.Prefix, ".") + "." + i.Subject
+		}
+		if local == "" || local == i.Subject {
+			continue
+		}
+		from, to := i.Account, a.Name
+		source, destination := i.Subject, local
+		if i.Kind == exchange.Services { // requests go the other way
+			from, to = to, from
+			source, destination = mapPattern(i.Subject, i.Subject, local), i.Subject
+		}
+		if _, hasStreams := withStreams[to]; !hasStreams {
+			continue
+		}
+		t := &config.Transform{On: []string{"import"}, Subjects: []string{">"}, Accounts: []string{to}}
+		setting := &mapping.Setting{Source: source, Destinations: []mapping.Destination{{Subject: destination}}}
+		all = append(all, &renamer{
+			planned: &planned{Transform: t}, index: -1, mappings: []*mapping.Setting{setting}, comesFrom: from,
+		})
+	}
 	return all
 }
 

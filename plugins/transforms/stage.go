@@ -42,6 +42,8 @@ type stage struct {
 	hidden transform.Parts
 
 	neighbours neighbours // of a tenant's transform
+	// laterMasks is set for a script in whose code no rename shows, and lists the masks that a rename could skip.
+	laterMasks func() []*planned
 
 	// These are set by meter.
 	payer       string
@@ -95,7 +97,8 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 			Concerns: messageFilter(p, hook, plan.accounts), Timeout: limit, Failure: p.failureVerdict(),
 			AcksDrops: p.OnDrop == config.AckOnDrop,
 		})
-		g.host.owner.copyRejects(p, &stages[len(stages)-1])
+		s.watchForRenames(p, plan, hook)
+		g.host.owner.copyRejects(p, plan, &stages[len(stages)-1])
 		s.confine(p, plan, &stages[len(stages)-1])
 	}
 	return stages

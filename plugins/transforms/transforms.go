@@ -183,7 +183,6 @@ func (t *Transforms) installLocked(r *stageSet) {
 	t.current = r
 	t.latestPlan.Store(r.plan)
 	t.broker().SetTransforms(t.watched(r), r.release)
-	t.warnOfMasksLocked(previous)
 	if previous != nil {
 		t.stats.retireMissing(previous.plan, r.plan)
 		previous.release()

@@ -21,28 +21,31 @@ type resultTracer struct {
 	// These are traced once, since one unknown result decides for the whole script.
 	tracedValues, tracedFunctions map[variable]bool
 	depth, work                   int
+	makesMessages                 bool // some result is an object, or the message itself
 }
 
-// hasKnownResults reports whether bundled code names every property that its results can have.
-func hasKnownResults(code string) bool {
+// traceResults reports whether bundled code names every property that its results can have, and whether a result may be
+// more than a verdict.
+func traceResults(code string) (known, makesMessages bool) {
 	ts, ok := tokenize(code)
 	if !ok {
-		return false
+		return false, true
 	}
 	r := &resultTracer{
 		tokens: ts, parameters: ts.exportedParameters(),
 		tracedValues: make(map[variable]bool), tracedFunctions: make(map[variable]bool),
 	}
 	if r.parameters < 0 {
-		return false
+		return false, true
 	}
 	r.named, r.uses = ts.variables()
 	for i := range ts {
 		if ts.is(i+1, "as") && ts.is(i+2, "default") {
-			return r.trace(r.knownFunction, span{i, i + 1})
+			known = r.trace(r.knownFunction, span{i, i + 1})
+			return known, r.makesMessages || !known
 		}
 	}
-	return false
+	return false, true
 }
 
 // trace reports whether all spans pass a test within the tracer's limits.
@@ -82,6 +85,7 @@ func (r *resultTracer) knownOperand(s span) bool {
 	case r.isEnclosed(s, "("), r.isEnclosed(s, "["):
 		return r.trace(r.knownValue, r.inside(s.start))
 	case r.isEnclosed(s, "{"):
+		r.makesMessages = true
 		return r.trace(r.knownProperty, r.split(r.inside(s.start), ",")...)
 	case s.end == s.start+1:
 		return r.knownVariable(r.named[s.start])
@@ -207,6 +211,7 @@ func (r *resultTracer) knownUse(i int) bool {
 	isMethodCall := r.is(i+1, ".") && r.is(i+3, "(")
 	switch {
 	case i == r.parameters+1:
+		r.makesMessages = true
 		return true
 	case r.isAssigned(i):
 		return r.trace(r.knownValue, r.until(i+2, ",", ";"))

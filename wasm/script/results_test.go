@@ -137,3 +137,28 @@ func FuzzResults(f *testing.F) {
 	f.Add("const out = []; out.push({ ...m }); return a ? out : b.map((c) => ({ c }));")
 	f.Fuzz(checkLaterCode)
 }
+
+func hasKnownResults(code string) bool {
+	known, _ := traceResults(code)
+	return known
+}
+
+func TestOnlyAScriptThatReturnsVerdictsMakesNoMessages(t *testing.T) {
+	t.Parallel()
+	for body, want := range map[string]bool{
+		`if (!m.json().id) return ctx.reject("no ID");`:  false,
+		`return m.json().id ? void 0 : null;`:            false,
+		`ctx.publish("audit", m.data, { headers: {} });`: false,
+		`const r = null; return r;`:                      false,
+		`m.data.fill(0); return m;`:                      true,
+		`const r = m; return [r];`:                       true,
+		`return { headers: {} };`:                        true,
+		`const r = []; r.push({ text: "a" }); return r;`: true,
+		`return m.json().map((text) => ({ text }));`:     true,
+		`return m.json();`:                               true,
+	} {
+		if _, got := traceResults(strings.Replace(exporting(body), "(m)", "(m, ctx)", 1)); got != want {
+			t.Errorf("%s: makes messages: %t, want %t", body, got, want)
+		}
+	}
+}

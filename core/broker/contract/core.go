@@ -42,8 +42,9 @@ func (c Core) ActiveAccount(name string) *Account {
 	return (*Account)(c.dispatcher.ActiveAccount(name))
 }
 
-// MapSubject returns the subject that an account's mappings give one message, or nil if they drop it.
-func (c Core) MapSubject(account string, name []byte) []byte {
+// MapSubject returns the subject that an account's mappings give one message, or nil if they drop it. It fails if they
+// would lead past a mask.
+func (c Core) MapSubject(account string, name []byte) ([]byte, error) {
 	return c.dispatcher.MapSubject(account, name)
 }
 

@@ -42,9 +42,6 @@ func (t Transforms) NoteAsk(account, subject string) {
 // DeliverReadsSubscriber reports whether the result of deliver transforms may depend on the subscriber's user.
 func (t Transforms) DeliverReadsSubscriber() bool { return t.pipeline().DeliverReadsSubscriber() }
 
-// MaskHooks returns the hooks before the store at which the named transform may remove data from messages.
-func (t Transforms) MaskHooks(name string) transform.Hooks { return t.pipeline().MaskHooks(name) }
-
 // BacklogCongested reports whether an account's consumers should pause, because its deliver transforms are behind.
 func (t Transforms) BacklogCongested(account string) bool {
 	return t.dispatcher.BacklogCongested(account)

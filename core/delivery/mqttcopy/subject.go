@@ -33,7 +33,7 @@ func IsInternal(name []byte) bool { return header.HasPrefix(name, Internal) }
 // QoS 2 exchange, a consumer's delivery or a response of JetStream.
 func IsSessionTraffic(name []byte) bool {
 	return IsInternal(name) && header.HasPrefix(name,
-		Held, Outgoing, Deliveries, "$MQTT.sess.", "$MQTT.share.", "$MQTT.deliver.", "$MQTT.JSA.")
+		Held, Outgoing, Deliveries, Sessions, "$MQTT.share.", "$MQTT.deliver.", "$MQTT.JSA.")
 }
 
 // MayMatch reports whether a subscription may match a copy.

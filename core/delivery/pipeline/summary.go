@@ -44,17 +44,6 @@ func (p *Pipeline) beforeIngest() []Stage {
 	return slices.DeleteFunc(stages, func(s Stage) bool { return s.Name == "" })
 }
 
-// MaskHooks returns the hooks before the store at which the named transform may remove data from messages.
-func (p *Pipeline) MaskHooks(name string) (hooks transform.Hooks) {
-	isMask := func(s Stage) bool { return s.Name == name && s.MayMask() }
-	for _, hook := range []transform.Hooks{transform.OnPublish, transform.OnIngest} {
-		if p != nil && slices.ContainsFunc(p.At(hook), isMask) {
-			hooks |= hook
-		}
-	}
-	return hooks
-}
-
 // RenamedSubjects returns the patterns of the subjects that publish transforms may rename in an account.
 func (p *Pipeline) RenamedSubjects(account string) (patterns []string) {
 	if p == nil {

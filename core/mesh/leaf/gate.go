@@ -284,6 +284,11 @@ func (g *gate) Denies(stored []byte) bool {
 	return g.copies.outbound.compiled.DeliveryDenied(stored, "") || g.userReceives.compiled.DeliveryDenied(stored, "")
 }
 
+// HiddenSubjects implements [delivery.LeafGate].
+func (g *gate) HiddenSubjects() []string {
+	return append(g.copies.outbound.compiled.HiddenSubjects(), g.userReceives.compiled.HiddenSubjects()...)
+}
+
 // MayReceive implements [delivery.LeafGate]. The caller has removed one gateway prefix. Another server would remove a
 // second one, and deliver on a subject that bypasses the permissions.
 func (g *gate) MayReceive(wire []byte) bool {

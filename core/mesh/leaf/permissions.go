@@ -81,6 +81,7 @@ type currentGate struct{ atomic.Pointer[gate] }
 func (c *currentGate) MaySend(name []byte, queue string) bool { return c.Load().MaySend(name, queue) }
 func (c *currentGate) HasDenyList() bool                      { return c.Load().HasDenyList() }
 func (c *currentGate) Denies(stored []byte) bool              { return c.Load().Denies(stored) }
+func (c *currentGate) HiddenSubjects() []string               { return c.Load().HiddenSubjects() }
 func (c *currentGate) MayReceive(name []byte) bool            { return c.Load().MayReceive(name) }
 func (c *currentGate) MayReceiveAll(pattern string) bool      { return c.Load().MayReceiveAll(pattern) }
 func (c *currentGate) MayPublishEverything() bool             { return c.Load().MayPublishEverything() }

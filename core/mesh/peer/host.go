@@ -88,6 +88,7 @@ func (h *Host) add(c *Conn) {
 	defer h.mu.Unlock()
 	if !c.Closed() {
 		h.mu.established[c] = struct{}{}
+		h.dispatcher.CountPeer(c.target.Peer(), 1)
 		h.dispatcher.Peers().Add(c, c.target.Peer().ID, c.config.Kind != delivery.KindLeaf)
 	}
 }
@@ -95,6 +96,9 @@ func (h *Host) add(c *Conn) {
 func (h *Host) remove(c *Conn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if _, isEstablished := h.mu.established[c]; isEstablished {
+		h.dispatcher.CountPeer(c.target.Peer(), -1)
+	}
 	delete(h.mu.established, c)
 	h.dispatcher.Peers().Remove(c)
 	sent, _ := c.target.Outbox().Stats()

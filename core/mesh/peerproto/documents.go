@@ -89,6 +89,8 @@ type Extensions struct {
 	Reroutes   bool `json:"reroutes,omitempty"`     // see Trail
 	// Until 0.14. Without RetainField, release 0.12 rewrites the header of retained MQTT messages for this server.
 	RetainField bool `json:"retain_field,omitempty"`
+	// Until 0.14. HoldsResults is set by a route that can release a QoS 2 message which has passed its transforms.
+	HoldsResults bool `json:"holds_results,omitempty"`
 	// ClientEvents is set by a route or gateway that has the option client_events, and so can close their subjects.
 	ClientEvents bool `json:"client_events,omitempty"`
 	// ScreensMarks is set by a leaf node that removes the mark of a transform's publication from its clients' messages.

@@ -149,7 +149,7 @@ func (r *Router) infoLocked() *peerproto.Info {
 	info.Deployed = r.deployed
 	info.Extensions = peerproto.Extensions{
 		GroupsOnly: true, MarkedGets: true, Splits: true, Audiences: true, Delegated: true, Reroutes: true,
-		LargerPool: true, ReplacesRoutes: true, RetainField: true, ClientEvents: true,
+		LargerPool: true, ReplacesRoutes: true, RetainField: true, ClientEvents: true, HoldsResults: true,
 	}
 	info.Limits = s.Limits.Announced()
 	info.GatewayURL = r.gatewayURL

@@ -65,6 +65,9 @@ type filterSite struct {
 
 // obeying returns the entry of a transform that runs obeyPayload.
 func obeying(name, hook, options string) string {
+	if hook == "ingest" {
+		options += `, except: "$MQTT.>"`
+	}
 	return fmt.Sprintf("{ name: %s, script: obey.js, on: %s, limits { timeout: \"5m\" }, %s }\n", name, hook, options)
 }
 

@@ -218,7 +218,8 @@ func TestMessageThatNoRetryCanStoreIsRefusedAndCounted(t *testing.T) {
 			nats.StreamConfig{MaxBytes: 500, Discard: nats.DiscardNew}, "", strings.Repeat("x", 500), "exceeds maximum",
 		},
 		"rejected at ingest": {
-			nats.StreamConfig{}, `{ name: check, driver: scripted, on: ingest, subjects: "telemetry.>" }`,
+			nats.StreamConfig{},
+			`{ name: check, driver: scripted, on: ingest, subjects: "telemetry.>", except: "$MQTT.>" }`,
 			"reject", "rejected by check: as asked",
 		},
 	} {
@@ -267,7 +268,8 @@ func TestMessageThatJustFitsItsStreamIsStored(t *testing.T) {
 
 func TestStreamThatWillNeverAnswerHoldsUpNoDevice(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		s, addr := startWithTransforms(t, `{ name: t, driver: scripted, on: ingest, subjects: "telemetry.checked" }`, "")
+		s, addr := startWithTransforms(t, `{ name: t, driver: scripted, on: ingest, subjects: "telemetry.checked"
+			except: "$MQTT.>" }`, "")
 		js := capture(t, s, nats.StreamConfig{MaxMsgs: 1, Discard: nats.DiscardNew})
 		pump := Open(t, addr, 5, Connect{})
 		equal(t, "the code of a dropped message", pump.Publish(at(1, "telemetry/checked", "drop")), 0)

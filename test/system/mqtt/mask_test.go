@@ -60,7 +60,8 @@ func TestMaskOnPublishKeepsOriginalsOffTheDisk(t *testing.T) {
 
 func TestFilterOnIngestTakesNoMessageFromAQoS1Subscriber(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		_, addr := startWithTransforms(t, `{ name: filter, driver: scripted, on: ingest, subjects: a }`, "")
+		_, addr := startWithTransforms(t, `{ name: filter, driver: scripted, on: ingest, subjects: a
+			except: "$MQTT.>" }`, "")
 		sub := Open(t, addr, 5, Connect{})
 		sub.Subscribe("a", 1)
 		pub := Open(t, addr, 5, Connect{})
@@ -96,18 +97,6 @@ func testRateLimitOnIngestDoesNotCountCopies(t *testing.T) {
 		equal(t, "code", c.Publish(retainedAt(1, "a", "x")), 0)
 	}
 	equal(t, "warnings", s.Log.Count("keep the original"), 0)
-}
-
-func TestStartWarnsOfWhatIsStoredBeforeAMask(t *testing.T) {
-	vnet.Test(t, testStartWarnsOfWhatIsStoredBeforeAMask)
-}
-
-func testStartWarnsOfWhatIsStoredBeforeAMask(t *testing.T) {
-	for hook, warnings := range map[string]int{"ingest": 1, "publish": 0, "deliver": 0} {
-		s, _ := startWithTransforms(t, "{ name: mask, driver: scripted, subjects: a, on: "+hook+" }", "")
-		equal(t, "warnings for "+hook, s.Log.Count("keep the original"), warnings)
-		s.Stop()
-	}
 }
 
 func TestHeldMessagePassesItsTransformsOnceAcrossARestart(t *testing.T) {

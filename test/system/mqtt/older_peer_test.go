@@ -3,10 +3,12 @@
 package mqtt
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
@@ -16,7 +18,8 @@ import (
 const (
 	ofNATSServer = `{}`
 	ofRelease011 = `{"groups_only":true,"marked_gets":true,"splits":true,"delegated":true}`
-	ofCurrent    = `{"groups_only":true,"retain_field":true,"client_events":true}`
+	ofRelease012 = `{"groups_only":true,"retain_field":true,"client_events":true}`
+	ofCurrent    = `{"groups_only":true,"retain_field":true,"client_events":true,"holds_results":true}`
 )
 
 // joinRoute opens the route of a simulated server, and skips the interest that it is sent.
@@ -49,5 +52,31 @@ func TestServerWithoutClientEventsCannotSendAny(t *testing.T) {
 		}
 		equal(t, "sender of the first event", string(nextMessage(t, events).Data), "new")
 		s.Log.Await("with client_events, only the server publishes there")
+	})
+}
+
+// A server of 0.12 runs the transforms of every held message, so a device must be able to release its message there.
+func TestHeldMessageWaitsForItsTransformsBesideTheLastRelease(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const refusing = `{ name: r, driver: rule, on: publish, subjects: a, config: {rules: [{reject: '"no"'}]} }`
+		cluster, addrs := startWithEvents(t, nil, refusing, refusing)
+		s, pump := cluster.Servers[0], Open(t, addrs[0], 5, Connect{})
+		var id uint16
+		codeOfPubRec := func() byte {
+			id++
+			pump.Send(Packet{Topic: "a", Payload: "reject", QoS: 2, ID: id})
+			return pump.Expect(PUBREC).Code
+		}
+		joinRoute(t, s, "new", ofCurrent)
+		equal(t, "the code beside this release", codeOfPubRec(), 0x87)
+		old := joinRoute(t, s, "old", ofRelease012)
+		equal(t, "the code beside 0.12", codeOfPubRec(), 0)
+		old.Close()
+		poll.Until(t, func() error {
+			if codeOfPubRec() == 0 {
+				return errors.New("the transforms still wait for the PUBREL")
+			}
+			return nil
+		})
 	})
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 // stampOn returns a transform that stamps the messages on some subjects, and one that drops those on orders.hidden.
@@ -52,6 +54,65 @@ func TestDeliverCoversTheReadersBehindALeafNode(t *testing.T) {
 	e.expect(e.take(e.durable(js, "all"), 2), "a deliver,b deliver")
 	copied := e.fill(e.reader(leaf, owner), mirror("ORDERS", "hub"))
 	e.expect(e.stored(copied, 3), "b deliver")
+}
+
+func TestAMaskCoversWhatAStreamHasRenamedBeforeIt(t *testing.T) {
+	e := startEstate(t, "")
+	e.fill(e.owner, jetstream.StreamConfig{
+		Name: "ORDERS", Subjects: []string{"orders.>", "archive.own"}, AllowDirect: true,
+		SubjectTransform: &jetstream.SubjectTransformConfig{Source: "orders.>", Destination: "archive.>"},
+	}, "orders.a", "archive.own")
+	e.expect(e.get(e.owner, 1), "a")
+	for _, s := range []*testcluster.Server{e.near, e.far} {
+		mask := "transforms: [" + stampOn("deliver", "orders.>", "") + "]"
+		s.Settings.Config = strings.Replace(s.Settings.Config, "transforms: []", mask, 1)
+		s.Reload()
+	}
+	for _, js := range []jetstream.JetStream{e.owner, e.reader(e.far, owner)} {
+		e.expect(e.get(js, 1), "a deliver")
+		e.expect(e.inOrder(js, 2), "a deliver,own")
+	}
+	buried := e.fill(e.owner, jetstream.StreamConfig{Name: "DEAD", Subjects: []string{"dead"}})
+	worker := must(e.owner.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
+		Durable: "worker", Metadata: map[string]string{"trellis.dead_letter": "dead"},
+	}))(t)
+	must(0, must(worker.Next(jetstream.FetchMaxWait(patience)))(t).Term())(t)
+	e.expect(e.stored(buried, 1), "a deliver")
+}
+
+func TestALeafNodeGetsNoForwardOfWhatAMaskHidesFromIt(t *testing.T) {
+	e := startEstate(t, stampOn("deliver", "orders.a", ""))
+	e.addStream(jetstream.LimitsPolicy, "orders.a")
+	js := e.inDomain(e.addLeaf(owner, "", ""), "hub")
+	forward := func(filter string) error {
+		_, err := js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
+			Durable: "mine", FilterSubject: filter, Metadata: map[string]string{"trellis.forward": "mine"},
+		})
+		return err
+	}
+	for _, filter := range []string{"", "orders.a"} {
+		if err := forward(filter); err == nil || !strings.Contains(err.Error(), "except_kinds") {
+			t.Errorf("the forward of %q: %v", filter, err)
+		}
+	}
+	must(0, forward("orders.b"))(t)
+}
+
+func TestAMirrorSaysThatAMaskFailsOnItsNextMessage(t *testing.T) {
+	e := startEstate(t, `{name: mask, driver: rule, on: deliver, subjects: "orders.b"
+		config: {rules: [{payload: "json.card"}]}}`)
+	e.addStream(jetstream.LimitsPolicy, "orders.a", "orders.b", "orders.c")
+	site := e.reader(e.addLeaf(owner, "", ""), owner)
+	copied := e.fill(site, mirror("ORDERS", "hub"))
+	poll.Until(t, func() error {
+		response := must(site.Conn().Request("$JS.API.STREAM.INFO.COPY", nil, patience))(t)
+		if info := string(response.Data); !strings.Contains(info, "a transform fails on message 2") {
+			return fmt.Errorf("the copy has %s", info)
+		}
+		return nil
+	})
+	must(0, must(e.owner.Stream(t.Context(), "ORDERS"))(t).DeleteMsg(t.Context(), 2))(t)
+	e.expect(e.stored(copied, 3), "c")
 }
 
 func TestExceptKindsExemptsALeafNodeFromDeliver(t *testing.T) {
@@ -101,6 +162,7 @@ func TestALeafNodesDeliverRunsOnceForItsOwnReaders(t *testing.T) {
 
 	e.fill(e.reader(leaf, owner), jetstream.StreamConfig{Name: "SITE", Subjects: []string{"site.>"}}, "site.a")
 	e.expect(e.stored(must(e.inDomain(e.far, "edge").Stream(t.Context(), "SITE"))(t), 1), "a deliver")
+	e.expect(e.stored(e.fill(e.owner, mirror("SITE", "edge")), 1), "a")
 }
 
 func TestExportCoversReadsThroughAnImportedAPI(t *testing.T) {

@@ -347,7 +347,7 @@ func TestAConsumerCannotBorrowATransformsGrants(t *testing.T) {
 	forge("open.copy.first")
 	s.expect(textOf(s.last(s.clerk, "OPEN", "open.copy.first")), "mine")
 
-	s.reload("on: deliver", "on: ingest") // now the origins stay in the message
+	s.reload("on: deliver", "on: ingest"+othersMayStoreOriginals) // now the origins stay in the message
 	forge("open.copy.second")
 	s.addConsumer(s.clerk, "OPEN", "c",
 		`"filter_subject": "open.copy.second", "metadata": {"trellis.transform": "orders"}`)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 )
 
@@ -57,6 +58,12 @@ func TestADenyListHidesStoredMessages(t *testing.T) {
 			if !slices.Equal(listed, []string{"open"}) {
 				t.Errorf("the keys are %q", listed)
 			}
+
+			watcher := must(must(js.KeyValue(t.Context(), "B"))(t).WatchAll(t.Context(), jetstream.IgnoreDeletes()))(t)
+			e.expect(natsgo.Await(t, "the first value", watcher.Updates()).Key(), "open")
+			if entry := natsgo.Await(t, "the end of the initial values", watcher.Updates()); entry != nil {
+				t.Errorf("the watcher gets %s", entry.Key())
+			}
 		})
 	}
 }
@@ -71,6 +78,22 @@ func TestADeniedJobGoesToAnotherWorker(t *testing.T) {
 			e.expect(e.take(e.durable(e.owner, "workers"), 2), "closed,closed")
 		})
 	}
+}
+
+func TestAUserCannotHaveADeniedMessageStoredElsewhere(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, "")
+	s.call(s.owner, "orders.closed", card)
+	for i, get := range []string{"$JS.API.DIRECT.GET.ORDERS", "$JS.API.STREAM.MSG.GET.ORDERS"} {
+		to := fmt.Sprint("open.copy.", i)
+		s.must(s.clerk.PublishRequest(get, to, []byte(`{"seq": 1}`)))
+		stored := textOf(s.last(s.owner, "OPEN", to)) // a direct get has its refusal in the status
+		if stored != "" && !strings.Contains(stored, "some messages are denied") {
+			t.Errorf("%s has stored %q", get, stored)
+		}
+	}
+	s.must(s.clerk.PublishMsg(schedule("open.orders.when", "orders.closed", "open.orders.y")))
+	s.server.Log.Await(`Publish Violation - Subject "orders.closed"`)
 }
 
 func TestAnAllowListOfInboxesLetsItsUserReadStreams(t *testing.T) {

@@ -37,9 +37,11 @@ const rejectsRow = "rejects_to out"
 func commonConfig(limitedPermissions string) string {
 	var transforms []string
 	for _, hook := range transform.HookNames() {
+		options := map[string]string{
+			"deliver": "allow_snapshots: true", "ingest": `except: ["$MQTT.>", "renamed.>"]`,
+		}[hook]
 		transforms = append(transforms, fmt.Sprintf(
-			"{name: on_%s, driver: stamp, on: %[1]s, subjects: [%s], allow_snapshots: %t}",
-			hook, subjectsOf(hook), hook == "deliver"))
+			"{name: on_%s, driver: stamp, on: %[1]s, subjects: [%s], %s}", hook, subjectsOf(hook), options))
 	}
 	for _, r := range rules {
 		transforms = append(transforms, fmt.Sprintf(`{name: reject_%s, driver: rule, on: publish, subjects: "p.%s.*",

@@ -26,8 +26,14 @@ const (
 // maskOn returns the operator's mask of orders.> at a hook.
 func maskOn(hook string) string {
 	const format = `{name: mask, driver: rule, on: %s, subjects: "orders.>", config: {rules: [{payload: '%q'}]}}`
+	if hook == "ingest" {
+		hook += othersMayStoreOriginals
+	}
 	return fmt.Sprintf(format+"\n", hook, masked)
 }
+
+// othersMayStoreOriginals follows the hook of a mask on ingest. It exempts MQTT and the account D.
+const othersMayStoreOriginals = `, except: ["$MQTT.>", "a.>"]`
 
 const siteConfig = `
 	jetstream {}

@@ -82,6 +82,36 @@ func TestASnapshotIsRefusedToAnImporterWhomAMaskCovers(t *testing.T) {
 	}
 }
 
+func TestASnapshotIsRefusedToAUserWhoIsDeniedOneOfItsMessages(t *testing.T) {
+	e := startEstate(t, "")
+	e.addStream(jetstream.LimitsPolicy, "orders.a")
+	const user = `authorization { users: [{user: owner, password: p, permissions { subscribe { deny: "*.closed" } }}] }`
+	readers := []*nats.Conn{
+		e.connect(e.near, limited), e.connect(e.far, limited), e.connect(e.addLeaf(limited, "", ""), owner),
+		e.connect(e.addLeaf(owner, "", user), owner),
+	}
+	for _, nc := range readers {
+		e.expect(snapshot(t, nc, "$JS.hub.API", "ORDERS"), "")
+	}
+	must(e.owner.Publish(t.Context(), "orders.closed", nil))(t)
+	for i, nc := range readers {
+		if refusal := snapshot(t, nc, "$JS.hub.API", "ORDERS"); !strings.Contains(refusal, "deny list") {
+			t.Errorf("the snapshot of reader %d ends with %q", i, refusal)
+		}
+	}
+	e.expect(snapshot(t, e.owner.Conn(), "$JS.API", "ORDERS"), "")
+}
+
+func TestASnapshotDoesNotPassDenyExports(t *testing.T) {
+	e := startEstate(t, "")
+	site := e.reader(e.addLeaf(owner, `deny_exports: "site.closed"`, ""), owner)
+	e.fill(site, jetstream.StreamConfig{Name: "SITE", Subjects: []string{"site.>"}}, "site.closed")
+	if refusal := snapshot(t, e.connect(e.far, owner), "$JS.edge.API", "SITE"); !strings.Contains(refusal, "deny") {
+		t.Errorf("the snapshot ends with %q", refusal)
+	}
+	e.expect(snapshot(t, site.Conn(), "$JS.API", "SITE"), "")
+}
+
 func TestATenantAllowsSnapshotsInItsDeployment(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, "")

@@ -45,7 +45,13 @@ func watching(p place) receiver {
 		config := jetstream.KeyValueConfig{Bucket: c.id, Storage: jetstream.MemoryStorage, History: 2}
 		bucket := must(js.CreateKeyValue(c.Context(), config))(c)
 		watcher := must(bucket.WatchAll(c.Context(), jetstream.UpdatesOnly()))(c)
-		return func() string { return string(natsgo.Await(c.T, "a value", watcher.Updates()).Value()) }
+		return func() string {
+			entry := natsgo.Await(c.T, "a value", watcher.Updates())
+			if entry.Key() == "_withheld" { // it stands for the first denied key, and has no value
+				entry = natsgo.Await(c.T, "a value", watcher.Updates())
+			}
+			return string(entry.Value())
+		}
 	}
 }
 

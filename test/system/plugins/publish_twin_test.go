@@ -64,7 +64,7 @@ func (s *twinSite) transforms() string {
 	for _, runtime := range slices.Sorted(maps.Keys(s.places)) {
 		for _, hook := range publishHooks {
 			list = append(list, fmt.Sprintf(`{ name: %s-%s, %s, on: %[2]s, accounts: [A, B], subjects: "send.%[1]s.%[2]s"
-				grants { publish: "out.>" } }`, runtime, hook, s.places[runtime]))
+				except: "$MQTT.>", grants { publish: "out.>" } }`, runtime, hook, s.places[runtime]))
 		}
 	}
 	return "\ntransforms: [" + strings.Join(list, "\n") + "]\n"

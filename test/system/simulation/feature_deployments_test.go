@@ -20,7 +20,8 @@ var _ = register(&features, feature{
 		hook := pick(w.dice("split"), "publish", "ingest")
 		c.top = append(c.top, `deployments { rollback_window: "0s" }`)
 		// The split is configured, because only built-in drivers can be deployed.
-		c.transforms = append(c.transforms, `{ name: split, driver: split, subjects: "CARDS.*", on: `+hook+` }`)
+		c.transforms = append(c.transforms,
+			`{ name: split, driver: split, subjects: "CARDS.*", except: "$MQTT.>", on: `+hook+` }`)
 	},
 })
 
@@ -56,7 +57,7 @@ func (m *masks) deploy(d dice) error {
 	m.mu.Unlock()
 	defer m.w.operation("deploy", "mask %d", version)()
 	output, err := m.w.command(pick(d, m.w.servers...), "plugin", "deploy", "mask", "--driver", "rule",
-		"--on", "ingest", "--subjects", "CARDS.*",
+		"--on", "ingest", "--subjects", "CARDS.*", "--except", "$MQTT.>",
 		"--config", fmt.Sprintf(`{"rules": [{"payload": "json.with({'card': 'mask %d'})"}]}`, version))
 	if !strings.Contains(output, fmt.Sprintf(" on %d server", len(m.w.servers))) {
 		return cmp.Or(err, errors.New(output))

@@ -26,7 +26,7 @@ var _ = register(&features, feature{
 	config: func(w *world, c *configuration) {
 		hook := pick(w.dice("hook of services"), "publish", "ingest")
 		c.transforms = append(c.transforms, `{ name: price, driver: price, subjects: "PRICED.*", on: `+hook+`,
-  accounts: APP, grants { ask: "quotes", kv: RATES, kv_memory: 4KB, counters: true } }`)
+  except: "$MQTT.>", accounts: APP, grants { ask: "quotes", kv: RATES, kv_memory: 4KB, counters: true } }`)
 	},
 })
 

@@ -9,7 +9,8 @@ var _ = register(&features, feature{
 	covers: []string{"hook publish", "hook ingest"},
 	config: func(w *world, c *configuration) {
 		hook := pick(w.dice("hook of splits"), "publish", "publish", "ingest")
-		c.transforms = append(c.transforms, `{ name: parts, driver: split, subjects: "PARTS.*", on: `+hook+` }`)
+		c.transforms = append(c.transforms,
+			`{ name: parts, driver: split, subjects: "PARTS.*", except: "$MQTT.>", on: `+hook+` }`)
 	},
 })
 

@@ -228,6 +228,7 @@ func (s *site) transformEntry(v version) string {
 	if v.mappedTo == "call.mask" {
 		options = map[string]any{"name": "mask", "driver": "mask", "on": v.hook, "subjects": v.mappedTo}
 	}
+	s.exemptMQTT(options)
 	text, err := json.Marshal(options)
 	must(s.t, err)
 	return string(bytes.ReplaceAll(text, []byte(`\u003e`), []byte(">"))) + "\n"
@@ -282,7 +283,16 @@ func (s *site) deploy(v version) {
 	}
 	code, err := read(s.code())
 	must(s.t, err)
-	s.send("sys", request, s.options(v), code)
+	options := s.options(v)
+	s.exemptMQTT(options)
+	s.send("sys", request, options, code)
+}
+
+// exemptMQTT lets MQTT store the originals of the messages that a transform changes on ingest.
+func (s *site) exemptMQTT(options map[string]any) {
+	if s.usesMQTT() && options["on"] == "ingest" {
+		options["except"] = "$MQTT.>"
+	}
 }
 
 func (s *site) send(user string, request api.DeployRequest, options map[string]any, code []byte) {

@@ -36,12 +36,12 @@ const (
 	streamsFirst = "streams first"
 )
 
-// knownLeak is a fault that is not fixed yet. Its fields are regular expressions for whole names, and "" matches all.
-type knownLeak struct{ hook, rename, in, out string }
+// exemption names originals that the rule lets out. Its fields are regular expressions for whole names.
+type exemption struct{ hook, in, out string }
 
-// knownLeaks must each still leak in every cell that they match, so a fix has to delete its row.
-var knownLeaks = []knownLeak{
-	// No ingest transform selects what MQTT stores for itself.
+// exemptions must each apply in every cell of their hook, which shows that the search finds originals.
+var exemptions = []exemption{
+	// The server refuses this mask until its except has MQTT's stored copies. The cells paste that edit.
 	{hook: "ingest", in: "qos2|retained|will|will-publication", out: "files"},
 
 	// A forward is meant for a stream behind the connection, which must store it whole. So deliver does not run for it.
@@ -49,10 +49,10 @@ var knownLeaks = []knownLeak{
 }
 
 func matches(pattern, name string) bool {
-	return pattern == "" || regexp.MustCompile("^(?:"+pattern+")$").MatchString(name)
+	return regexp.MustCompile("^(?:" + pattern + ")$").MatchString(name)
 }
 
-func TestNobodyWhomAMaskCoversGetsTheOriginal(t *testing.T) {
+func TestNoReaderWhomAMaskCoversGetsTheOriginal(t *testing.T) {
 	t.Parallel()
 	for i, hook := range transform.HookNames() {
 		for j, rename := range []string{notRenamed, byMapping, byTransform, byStream} {
@@ -80,10 +80,8 @@ func (s *site) search() {
 	s.awaitStored(s.streamOf(s.jetStream(), "ORDERS"), len(namesTo(toHome)))
 	s.awaitStored(s.streamOf(s.jetStream(), "DEAD"), 1)
 
-	known := slices.DeleteFunc(slices.Clone(knownLeaks), func(k knownLeak) bool {
-		return !matches(k.hook, s.hook) || !matches(k.rename, s.rename)
-	})
-	seen := make(map[knownLeak]bool)
+	known := slices.DeleteFunc(slices.Clone(exemptions), func(k exemption) bool { return k.hook != s.hook })
+	seen := make(map[exemption]bool)
 	for i, out := range covered {
 		var leaked []string
 		text := reads[i]()
@@ -108,7 +106,7 @@ func (s *site) search() {
 	}
 	for _, k := range known {
 		if !seen[k] {
-			s.Errorf("%+v no longer leaks: delete its row from knownLeaks", k)
+			s.Errorf("%+v has no originals: delete its row from exemptions", k)
 		}
 	}
 }

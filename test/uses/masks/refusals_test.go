@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/deployments/api"
 	"github.com/trellismq/trellis/plugins/deployments/client"
+	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
@@ -53,10 +54,27 @@ func TestOnlyConfigurationsThatLetOriginalsPastAMaskAreRefused(t *testing.T) {
 	const (
 		copies, renames = "copies rejected messages", "does not see those messages"
 		accounts        = "accounts { A {}, B {} }\n"
-		template        = `account_templates { t { match: "c-*", mappings { "orders.>": "{{account()}}.orders.>" } } }` + "\n"
+		template        = `account_templates { t { match: "c-*", mappings { "orders.>": "{{account()}}.orders.>" } } }
+		`
+		stores    = "MQTT's stored copies"
+		requested = `{service: {account: A, subject: "in.*"}, to: "orders.$1"}`
+		prefixed  = `{stream: {account: A, subject: "orders.>"}, prefix: a}`
 	)
+	devices := func() string { return fmt.Sprintf("jetstream {}, mqtt { listen: %q }\n", freeport.Addr(t)) }
 	valid, mask := onOrders("valid", "publish", rejecting), onOrders("mask", "publish", masking)
 	maskOn := func(subjects string) string { return strings.Replace(mask, `"orders.>"`, subjects, 1) }
+	ingestOn := func(subjects string) string { return strings.Replace(maskOn(subjects), "publish", "ingest", 1) }
+	stored := chain(ingestOn(`"orders.>"`))
+	imports := func(entry string) string {
+		return `jetstream {}, accounts { A { jetstream: enabled, exports: [{stream: ">"}, {service: ">"}] }
+			B { jetstream: enabled, imports: [` + entry + "] } }\n"
+	}
+	renamedBefore := func(hook, maskHook string) string {
+		return chain(onOrders("r", hook, renaming), onOrders("mask", maskHook, masking))
+	}
+	script := func(body string) string {
+		return chain(onOrders("s", "ingest", scriptOf(t, "export default (m, ctx) => {"+body+"}")))
+	}
 	for name, c := range map[string]struct{ config, refusal string }{
 		"rejects before a mask":         {chain(valid, mask), copies},
 		"rejects of the mask":           {chain(onOrders("mask", "deliver", masking+", rejects_to: dead")), copies},
@@ -70,9 +88,12 @@ func TestOnlyConfigurationsThatLetOriginalsPastAMaskAreRefused(t *testing.T) {
 			chain(onOrders("valid", "publish", rejecting+", rejects_payload: original"), mask), "",
 		},
 		"rejects in another account": {accounts + chain(
-			onOrders("valid", "publish", rejecting+", accounts: A"), onOrders("mask", "publish", masking+", accounts: B"),
+			onOrders("valid", "publish", rejecting+", accounts: A"),
+			onOrders("mask", "publish", masking+", accounts: B"),
 		), ""},
-		"rejects_payload alone": {chain(onOrders("m", "publish", masking+", rejects_payload: none")), "needs rejects_to"},
+		"rejects_payload alone": {
+			chain(onOrders("m", "publish", masking+", rejects_payload: none")), "needs rejects_to",
+		},
 
 		"a mapping":                {mapped + chain(mask), renames},
 		"a template's mapping":     {template + chain(mask), `subjects: ["orders.>", "*.orders.>"]`},
@@ -81,10 +102,33 @@ func TestOnlyConfigurationsThatLetOriginalsPastAMaskAreRefused(t *testing.T) {
 		"a rename after the mask":  {chain(mask, onOrders("r", "publish", renaming)), ""},
 		"a mapping into the mask":  {mapped + chain(maskOn(`"v2.>"`)), ""},
 		"a mapping before no mask": {mapped + chain(onOrders("stamp", "publish", stamping)), ""},
-		"a mapping on purpose":     {mapped + chain(onOrders("mask", "publish", masking+`, except: "v2.orders.>"`)), ""},
+		"a mapping on purpose": {
+			mapped + chain(onOrders("mask", "publish", masking+`, except: "v2.orders.>"`)), "",
+		},
 		"a rename on purpose": {
 			chain(onOrders("r", "publish", renaming), onOrders("mask", "publish", masking+", order: 1")), "",
 		},
+
+		"a stream import":           {imports(prefixed) + stored, `"a.orders.>"`},
+		"a service import":          {imports(requested) + stored, `"in.*"`},
+		"an import without streams": {strings.ReplaceAll(imports(prefixed), "enabled", "disabled") + stored, ""},
+		"an import as it is":        {imports(`{stream: {account: A, subject: "orders.>"}}`) + stored, ""},
+		"an import into the mask":   {imports(`{service: {account: A, subject: "orders.*"}, to: "in.*"}`) + stored, ""},
+		"an import after a mask":    {imports(prefixed) + chain(mask), ""},
+		"a rename on import":        {renamedBefore("import", "ingest"), renames},
+		"a rename on export":        {renamedBefore("export", "ingest"), renames},
+		"a rename on ingest":        {renamedBefore("ingest", "export"), renames},
+
+		"a script that only judges": {mapped + devices() + script(`if (!m.json().id) return ctx.reject("no ID")`), ""},
+		"a script that changes":     {mapped + script(`m.data.fill(0); return m`), renames},
+
+		"ingest beside MQTT":   {devices() + chain(onOrders("mask", "ingest", masking)), stores},
+		"ingest without MQTT":  {chain(onOrders("mask", "ingest", masking)), ""},
+		"ingest after publish": {devices() + chain(onOrders("mask", "[publish, ingest]", masking)), ""},
+		"ingest on purpose":    {devices() + chain(onOrders("mask", "ingest", masking+`, except: "$MQTT.>"`)), ""},
+		"ingest of copies":     {devices() + chain(ingestOn(`"$MQTT.msgs.orders.>"`)), ""},
+		"ingest of both":       {devices() + chain(ingestOn(`["orders.>", "$MQTT.msgs.orders.>"]`)), `["$MQTT.sess.>"]`},
+		"ingest of no mask":    {devices() + chain(onOrders("stamp", "ingest", stamping)), ""},
 
 		"a topic filter":         {chain(maskOn(`"cars/+/trip"`)), `Write "cars.*.trip"`},
 		"a wildcard of MQTT":     {chain(maskOn(`"cars.#"`)), `"cars.>"`},
@@ -184,6 +228,22 @@ func TestRejectsOfATenantKeepTheOperatorFromNoMask(t *testing.T) {
 	s.Reload()
 	s.Log.Await(`transform "A/valid" copies rejected messages`)
 	expectRefusal(t, deployRule(t, s, "B", "valid", rejectRule, orders+`, "rejects_to": "dead"`), "--rejects-payload")
+}
+
+func TestMaskOfATenantEmptiesTheCopiesOfTheOperatorsRejects(t *testing.T) {
+	t.Parallel()
+	s := reserve(t, tenants(t)+chain(onOrders("valid", "publish", rejecting)))
+	s.Start()
+	check(t, deployRule(t, s, "A", "mask", maskRule, orders+`, "on": "ingest"`))
+	for user, secrets := range map[string]int{"A": 0, "B": 2} {
+		ignoreRejections := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
+		nc := s.Connect(nats.UserInfo(user, password), ignoreRejections)
+		dead := natsgo.Subscribe(t, nc, "dead")
+		natsgo.Publish(t, nc, "orders.new", `{"card":"4111"}`)
+		if text := textOf(must(dead.NextMsg(patience))(t)); strings.Count(text, "4111") != secrets {
+			t.Errorf("%s gets %s", user, text)
+		}
+	}
 }
 
 func TestLeadingWildcardSkipsOnlyTheChunksOfObjects(t *testing.T) {

@@ -201,7 +201,7 @@ func (d *deadLetters) copy(letter deadLetter, page *storage.Frame, err error) {
 func (d *deadLetters) format(letter deadLetter, m *storage.Record) ([]transform.Message, error) {
 	c := d.consumer
 	w := header.New(nil)
-	w.Copy(m.Header, isForOwnStream)
+	w.Copy(d.consumer.env.ReadHeader(m.Subject, m.Header), isForOwnStream)
 	w.Add(headerDeadStream, c.env.Name)
 	w.AddBytes(headerDeadSubject, m.Subject)
 	w.AddUint(headerDeadSequence, m.Seq)

@@ -164,7 +164,9 @@ func (c *Consumer) assignDeliveries(deliveries []engine.Delivery, now int64) (un
 		c.pull.ExpectWithheld()
 	}
 	for i := range deliveries {
-		if !assign(&deliveries[i], now) {
+		d := &deliveries[i]
+		d.Header = c.env.ReadHeader(d.Subject, d.Header)
+		if !assign(d, now) {
 			return deliveries[i:]
 		}
 	}

@@ -39,6 +39,9 @@ func (r *responder) handle(m *broker.Message) {
 		r.replica.WaitReadable(r.ctx)
 	}
 	g := parseGet(m)
+	if HoldsDenied(r.stream, m.Header()) {
+		g = get{reply: g.reply, refusal: "403 " + DeniedReason}
+	}
 	if r.needsGroup() {
 		r.addToGroup(g)
 	} else {
@@ -117,7 +120,7 @@ func (r *responder) addError(reply []byte, err error, notFound string) {
 // headerOf returns a message's stored headers plus its location. b is nil unless the message is part of a batch.
 func (r *responder) headerOf(m *storage.Record, b *batchState) []byte {
 	start := len(r.arena)
-	w := header.Extend(r.arena, m.Header)
+	w := header.Extend(r.arena, r.env.ReadHeader(m.Subject, m.Header))
 	wire.AddStoredAt(&w, r.env.Name, m.Subject, m.Seq, m.Time)
 	if b != nil {
 		w.AddUint(wire.HeaderNumPending, b.pending)

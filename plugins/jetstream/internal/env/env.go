@@ -69,11 +69,16 @@ type Stream struct {
 	Account string
 	Name    string
 	Log     *slog.Logger // adds the account and the stream to each record
+	// ReadHeader returns the header block with which a stored message leaves the stream.
+	ReadHeader func(subject, block []byte) []byte
 }
 
 // ForStream returns the environment of a stream.
 func (s *Server) ForStream(account, name string) *Stream {
-	return &Stream{Server: s, Account: account, Name: name, Log: s.Log.With("account", account, "stream", name)}
+	return &Stream{
+		Server: s, Account: account, Name: name, Log: s.Log.With("account", account, "stream", name),
+		ReadHeader: func(_, block []byte) []byte { return block },
+	}
 }
 
 // Budget returns the budget of the stream's account.

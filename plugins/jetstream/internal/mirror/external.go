@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/core/delivery/withheld"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 // An upstream in another domain is behind a leaf node connection. Its API has subscribers here only while that is up.
@@ -66,10 +69,19 @@ func (w *worker) subjectWithheld(seq uint64) *api.Error {
 		"the leaf node's user needs permission to publish to the subjects of the stream", seq))
 }
 
-// subjectDenied returns the error for a message that a deny list keeps from crossing a leaf node connection.
-func (w *worker) subjectDenied(seq uint64) *api.Error {
-	return w.setupError(fmt.Sprintf("message %d of the upstream is denied: remove its subject from deny_exports or "+
-		"from the subscribe deny list of the leaf node's user, or leave it out with a filter", seq))
+// obstacleIn returns the error for a message that a heartbeat says cannot cross a leaf node connection, or nil.
+func (w *worker) obstacleIn(block []byte) *api.Error {
+	if seq := header.Get(block, withheld.DeniedField); len(seq) > 0 {
+		return w.setupError(fmt.Sprintf("message %d of the upstream is denied: remove its subject from deny_exports "+
+			"or from the subscribe deny list of the leaf node's user, or leave it out with a filter",
+			wire.ParseSequence(seq)))
+	}
+	if seq := header.Get(block, withheld.FailedField); len(seq) > 0 {
+		return w.setupError(fmt.Sprintf("a transform fails on message %d of the upstream, or splits it, as the log "+
+			"there shows: mend the transform, exempt leaf nodes by its except_kinds, or delete that message",
+			wire.ParseSequence(seq)))
+	}
+	return nil
 }
 
 // reportable makes the silence of an external upstream an error that stream info shows.

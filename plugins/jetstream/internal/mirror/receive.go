@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/core/delivery/withheld"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
@@ -48,8 +47,8 @@ func (w *worker) handleControl(s *session, m *broker.Message) {
 	if len(reply) == 0 { // a heartbeat
 		last, ok := header.Lookup(m.Header(), wire.HeaderLastConsumer)
 		sent := wire.ParseSequence(last)
-		if denied := header.Get(m.Header(), withheld.DeniedField); len(denied) > 0 && sent == s.consumerSeq+1 {
-			w.blocked.Store(w.subjectDenied(wire.ParseSequence(denied)))
+		if obstacle := w.obstacleIn(m.Header()); obstacle != nil && sent == s.consumerSeq+1 {
+			w.blocked.Store(obstacle)
 			w.interrupt(s, max(w.lag.Load(), 1), w.blocked.Load())
 			return
 		}

@@ -40,7 +40,7 @@ type Snapshot struct {
 	Config   *api.StreamConfig
 	Sources  mirror.Backup // read before State
 	// Check, if set, sees each message before it is written. Its error ends the snapshot.
-	Check func(subject, header []byte) error
+	Check func(subject, header, payload []byte) error
 }
 
 // stateDocument is the first entry of an archive.
@@ -100,8 +100,8 @@ type messageWriter struct {
 	stream   *engine.Stream
 	to       *archive.Writer
 	progress Progress
-	check    func(subject, header []byte) error // may be nil
-	next     uint64                             // the lowest sequence that it has not passed
+	check    func(subject, header, payload []byte) error // may be nil
+	next     uint64                                      // the lowest sequence that it has not passed
 	page     storage.Frame
 }
 
@@ -126,7 +126,7 @@ func (w *messageWriter) writePage(ctx context.Context, last uint64, wanted func(
 			continue
 		}
 		if w.check != nil {
-			if err := w.check(m.Subject, m.Header); err != nil {
+			if err := w.check(m.Subject, m.Header, m.Payload); err != nil {
 				return false, err
 			}
 		}

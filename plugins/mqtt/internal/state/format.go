@@ -36,10 +36,11 @@ const (
 	fieldRenamed = "Nmqtt-RRenamed"
 	// fieldResponse marks a held message that its user may publish only as a response.
 	fieldResponse = "Nmqtt-Response-Only"
-	// fieldResult marks a held message that has passed its publish transforms, and has the subject that they have left.
-	// fieldParts marks one whose payload is a heldParts. No reader passes on a field that begins with "Nats-".
-	fieldResult = "Nats-Mqtt-Result"
-	fieldParts  = "Nats-Mqtt-Parts"
+	// fieldResult marks a held message that has passed its publish transforms, and fieldParts one whose payload is a
+	// heldParts. fieldMasks has the masks that it has passed, as a JSON array.
+	fieldResult = mqttcopy.ResultField
+	fieldParts  = mqttcopy.PartsField
+	fieldMasks  = "Nats-Mqtt-Masks"
 
 	fieldID       = "Nats-Msg-Id"
 	fieldTTL      = "Nats-TTL"

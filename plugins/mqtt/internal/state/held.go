@@ -97,7 +97,7 @@ func (in *inbound) hold(m *Message) netio.Status {
 		op.refuse(NotAuthorized, notAuthorizedText)
 	}
 	storable := s.account.mayStoreExchange(anyHeldSubject, m.Subject)
-	mayMask := s.conn.Publisher().MayMask(m.Subject)
+	mayMask := s.conn.Publisher().MayMask(m.Subject) && !s.conn.Publisher().HasLastReleaseRoute()
 	s.mu.Lock()
 	in.awaitRoomLocked()
 	if h := in.held[m.ID]; h != nil && h.phase != heldWaiting { // its outcome decides what this packet is

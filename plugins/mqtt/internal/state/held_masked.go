@@ -2,7 +2,9 @@ package state
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/trellismq/trellis/core/broker/contract"
@@ -50,6 +52,7 @@ type heldPart struct {
 // heldResults is what the transforms have made of a held message.
 type heldResults struct {
 	parts        []transform.Message
+	masks        []string // that it has passed; nil in the record of an earlier release
 	responseOnly bool
 }
 
@@ -87,6 +90,7 @@ func (p *preparation) attempt(m *Message, through publishFunc) netio.Status {
 		return status
 	}
 	block, payload := p.record()
+	block = withField(block, fieldMasks, p.masks())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	size, limit := len(block)+len(payload), s.account.manager.config.MaxPayload()
@@ -104,6 +108,17 @@ func (p *preparation) attempt(m *Message, through publishFunc) netio.Status {
 		p.in.storeHeldLocked(p.held, block, payload, p.op)
 	}
 	return status
+}
+
+// masks returns the value of fieldMasks.
+func (p *preparation) masks() string {
+	subjects := [][]byte{p.mapped}
+	for _, part := range p.parts {
+		subjects = append(subjects, part.Subject)
+	}
+	a := p.in.session.account
+	names, _ := json.Marshal(a.manager.core.Transforms().Delegate(a.name).MasksOn(subjects...)) // they are strings
+	return string(names)
 }
 
 // record returns the results as they are stored.
@@ -144,6 +159,9 @@ func isHeldUnchanged(block []byte, retain bool) bool {
 // subject as it was sent, and the payload of the record.
 func decodeHeldRecord(block, payload []byte) (*Message, *heldResults, error) {
 	results := &heldResults{responseOnly: header.Has(block, fieldResponse)}
+	if names := header.Get(block, fieldMasks); len(names) > 0 && json.Unmarshal(names, &results.masks) != nil {
+		return nil, nil, errInvalidHeld
+	}
 	if !header.Has(block, fieldParts) {
 		m, err := decodeHeld(block, payload)
 		name := header.Get(block, fieldResult)
@@ -191,8 +209,41 @@ func (in *inbound) ingestResults(m *Message, results *heldResults, op *operation
 		case len(mapped) == 0:
 			mapped = sent
 		}
-		return conn.PublishTransformed(mapped, results.parts, results.responseOnly, o)
+		parts, err := in.withNewMasks(results)
+		if err != nil {
+			o.Mapped(mapped)
+			reportFailure(o, err)
+			return netio.More
+		}
+		return conn.PublishTransformed(mapped, parts, results.responseOnly, o)
 	}, m, op, heldSeq)
+}
+
+// withNewMasks returns the results of a held message after the masks that were added since its PUBLISH.
+func (in *inbound) withNewMasks(results *heldResults) (parts []transform.Message, err error) {
+	a := in.session.account
+	delegate := a.manager.core.Transforms().Delegate(a.name)
+	for _, part := range results.parts {
+		outputs, err := delegate.AdmitHeld(context.Background(), part, results.masks)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, outputs...)
+	}
+	return parts, nil
+}
+
+// reportFailure tells an observer that publish transforms have not admitted its message.
+func reportFailure(o contract.Observer, err error) {
+	r, isRejection := errors.AsType[rejection.Rejection](err)
+	c, confirms := o.(interface {
+		Rejected(rejection.Rejection) bool
+	})
+	if isRejection && confirms {
+		c.Rejected(r)
+	} else {
+		o.Refused()
+	}
 }
 
 func (p *preparation) Mapped(subject []byte) { p.mapped = bytes.Clone(subject) }

@@ -36,6 +36,8 @@ type storedWill struct {
 	// ID lets streams drop a second copy. It is also the release token of the will's connection, if that has one.
 	ID    string        `json:"id,omitempty"`
 	Delay time.Duration `json:"delay,omitempty"`
+	// Masks are those that it has passed. It is nil in the record of an earlier release.
+	Masks []string `json:"masks,omitzero"`
 
 	subject []byte // after mappings and before transforms; see mayPublishWill
 }
@@ -88,6 +90,7 @@ func (s *Session) prepareWill(w *Will) *storedWill {
 		ID: rand.Text(),
 	}
 	s.conn.PublishObserved(w.Subject, w.Reply, w.Header, w.Payload, will)
+	s.account.noteMasks(will)
 	s.account.preparePublications(will)
 	s.limitPublications(will)
 	if len(will.Messages) == 0 && len(will.Publications) == 0 {
@@ -195,6 +198,7 @@ func (a *account) publishWill(w *storedWill, hash string, seq uint64) (isRepeati
 		return false
 	}
 	a.sendPublications(w)
+	w = a.withNewMasks(w)
 	retains := w.Retain
 	var failed []willWrite // in an outage
 	for i, m := range w.Messages {
