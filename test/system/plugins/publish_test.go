@@ -165,13 +165,20 @@ func TestBurstOfPublicationsIsStoredWhole(t *testing.T) {
 	for n := range count {
 		must(t, nc.Publish("in", []byte(strconv.Itoa(n+1))))
 	}
-	poll.Until(t, func() error {
-		last, err := js.GetMsg("S", count)
-		if err == nil && last.Header.Get("N") != strconv.Itoa(count) {
-			t.Fatalf("the last message has the header %v", last.Header)
-		}
-		return err
-	})
+	for stored := uint64(100); stored <= count; stored += 100 { // on a busy machine, the whole outlasts one wait
+		poll.Until(t, func() error {
+			info, err := js.StreamInfo("S")
+			if err == nil && info.State.LastSeq < stored {
+				return fmt.Errorf("the stream has got %d messages", info.State.LastSeq)
+			}
+			return err
+		})
+	}
+	last, err := js.GetMsg("S", count)
+	must(t, err)
+	if last.Header.Get("N") != strconv.Itoa(count) {
+		t.Fatalf("the last message has the header %v", last.Header)
+	}
 }
 
 func scriptOf(t *testing.T, source string) string {
