@@ -236,9 +236,7 @@ func (in *inbound) withNewMasks(results *heldResults) (parts []transform.Message
 // reportFailure tells an observer that publish transforms have not admitted its message.
 func reportFailure(o contract.Observer, err error) {
 	r, isRejection := errors.AsType[rejection.Rejection](err)
-	c, confirms := o.(interface {
-		Rejected(rejection.Rejection) bool
-	})
+	c, confirms := o.(*ingest)
 	if isRejection && confirms {
 		c.Rejected(r)
 	} else {

@@ -33,11 +33,11 @@ type storedWill struct {
 	Decided *question `json:"decided,omitempty"`
 	// Publications are sent with the will, even if no message remains of it.
 	Publications []willPublications `json:"publications,omitempty"`
+	// Masks are those that it has passed. It is nil in the record of an earlier release.
+	Masks []string `json:"masks,omitzero"`
 	// ID lets streams drop a second copy. It is also the release token of the will's connection, if that has one.
 	ID    string        `json:"id,omitempty"`
 	Delay time.Duration `json:"delay,omitempty"`
-	// Masks are those that it has passed. It is nil in the record of an earlier release.
-	Masks []string `json:"masks,omitzero"`
 
 	subject []byte // after mappings and before transforms; see mayPublishWill
 }
