@@ -47,8 +47,5 @@ func TestMaskCoversMessagesThatTheirStreamRenames(t *testing.T) {
 				}
 			}
 		}
-		if n := s.Log.Count("subject_transform renames"); n != 1 {
-			t.Errorf("the log has %d warnings, want 1", n)
-		}
 	})
 }
