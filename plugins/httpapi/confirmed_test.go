@@ -1,10 +1,13 @@
 package httpapi_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/test/kit/poll"
 )
 
 func TestIdempotencyKeyBelongsToItsUser(t *testing.T) {
@@ -36,6 +39,101 @@ func TestIdempotencyKeyBelongsToItsUser(t *testing.T) {
 	}
 	s.do("app", "POST /v1/store/orders.new", "", "Nats-Header-Nats-Msg-Id", "shared").expect(200, `"seq":7}`)
 	s.do("ann", "POST /v1/store/orders.new", "", "Nats-Header-Nats-Msg-Id", "shared").expect(200, `"duplicate":true`)
+}
+
+// leave closes the response, and waits until the server has noticed that.
+func (e *events) leave(stream jetstream.Stream) {
+	e.t.Helper()
+	e.check(e.body.Close())
+	poll.Until(e.t, func() error {
+		info, err := stream.Info(e.t.Context())
+		if err == nil && info.State.Consumers > 0 {
+			return errors.New("the reader's consumer still exists")
+		}
+		return err
+	})
+}
+
+func TestReaderThatResumesInARecreatedStreamGetsAGap(t *testing.T) {
+	t.Parallel()
+	for _, user := range []string{"app", "puller"} {
+		for name, query := range map[string]string{"message": "", "position": "?after=now", "gap": "?after=1"} {
+			t.Run(user+" after a "+name, func(t *testing.T) {
+				t.Parallel()
+				s := start(t, app(puller))
+				js, stream := s.createStream(jetstream.StreamConfig{})
+				s.store(js, "orders.a", "old", "old", "old")
+				oldest := map[string]uint64{"message": 3, "position": 3, "gap": 4}[name] // each event's ID is 3
+				s.check(stream.Purge(t.Context(), jetstream.WithPurgeSequence(oldest)))
+				reader := s.events(user, ordersPath+query)
+				id := reader.next().id
+				reader.leave(stream)
+				s.store(js, "orders.a", "4")
+				reader = s.events(user, ordersPath, "Last-Event-ID", id)
+				reader.expect("4", "4")
+				reader.leave(stream)
+
+				s.check(js.DeleteStream(t.Context(), "ORDERS"))
+				_, stream = s.createStream(jetstream.StreamConfig{})
+				s.store(js, "orders.a", numbers(1, 5)...)
+				s.events(user, ordersPath+"?after=4").expectGap(4, 1)
+				reader = s.events(user, ordersPath, "Last-Event-ID", id)
+				reader.expectGap(3, 1)
+				reader.expect("1", "1")
+			})
+		}
+	}
+}
+
+func TestReaderOfARecreatedStreamResumesInItWithoutAGap(t *testing.T) {
+	t.Parallel()
+	for _, user := range []string{"app", "puller"} {
+		t.Run(user, func(t *testing.T) {
+			t.Parallel()
+			s := start(t, app(puller))
+			for range 2 {
+				js, stream := s.createStream(jetstream.StreamConfig{})
+				s.store(js, "orders.a", "1")
+				reader := s.events(user, ordersPath)
+				reader.expect("1", "1")
+				reader.leave(stream)
+				s.store(js, "orders.a", "2")
+				reader = s.events(user, ordersPath, "Last-Event-ID", "1")
+				reader.expect("2", "2")
+				reader.leave(stream)
+				s.check(js.DeleteStream(t.Context(), "ORDERS"))
+			}
+		})
+	}
+}
+
+// A mirror keeps the sequences and the times of messages that are older than itself, as a restored stream does.
+func TestReaderResumesInACopyOfItsStreamWithoutAGap(t *testing.T) {
+	t.Parallel()
+	for _, user := range []string{"app", "puller"} {
+		t.Run(user, func(t *testing.T) {
+			t.Parallel()
+			const path = "/v1/streams/COPY/events"
+			s := start(t, app(puller))
+			js, _ := s.createStream(jetstream.StreamConfig{})
+			config := jetstream.StreamConfig{Name: "COPY", Mirror: &jetstream.StreamSource{Name: "ORDERS"}}
+			mirror, err := js.CreateStream(t.Context(), config)
+			s.check(err)
+			s.store(js, "orders.a", "1")
+			reader := s.events(user, path)
+			reader.expect("1", "1")
+			reader.leave(mirror)
+
+			s.check(js.DeleteStream(t.Context(), "COPY"))
+			s.store(js, "orders.a", "2")
+			_, err = js.CreateStream(t.Context(), config)
+			s.check(err)
+			all := s.events("app", path)
+			all.expect("1", "1")
+			all.expect("2", "2")
+			s.events(user, path, "Last-Event-ID", "1").expect("2", "2")
+		})
+	}
 }
 
 func TestPromotedMirrorOfABucketTakesItsOwnWrites(t *testing.T) {

@@ -11,15 +11,37 @@ import (
 func (r *streamReader) announceStart(events *eventStream) {
 	before := r.consumer.Delivered.Stream // the server moves a start before the oldest message up to that
 	r.pending = r.consumer.NumPending
+	start := position{after: before, reachedAt: r.consumer.Created}
 	switch {
+	case r.startsByTime() && before < r.after: // the stream has stored those sequences again since
+		events.sendNamed("gap", before, gapEvent{After: r.after, Next: before + 1})
+		r.after = before
+		r.scanned = 0
 	case r.anchor == atSequence:
 		r.announceGap(events, before+1)
 	case r.anchor == atEnd:
-		r.position = position{after: before}
+		r.position = start
 		events.sendNamed("position", before, positionEvent{After: before})
 	case r.pending == 0: // from now on, a removed message is one that the reader should have got
-		r.position = position{after: before}
+		r.position = start
 	}
+}
+
+// mayBeInAnotherStream reports whether the reader's position may be that of an earlier stream of the same name. A
+// stream that is younger than the position proves nothing: a restore or a migration keeps sequences and times.
+func (r *streamReader) mayBeInAnotherStream() bool {
+	switch {
+	case r.reachedAt.IsZero(), r.after == 0:
+		return false
+	case r.info == nil:
+		return true
+	}
+	state := &r.info.State
+	return r.info.Created.After(r.reachedAt) || state.FirstSeq <= r.after && state.FirstTime.After(r.reachedAt)
+}
+
+func (r *streamReader) startsByTime() bool {
+	return r.consumer.Config.DeliverPolicy == nats.DeliverByStartTimePolicy
 }
 
 // announceGap tells the caller if the stream's oldest message is beyond the reader's position, and moves that up.
@@ -27,6 +49,9 @@ func (r *streamReader) announceGap(events *eventStream, oldest uint64) {
 	neverExisted := r.info != nil && oldest <= r.info.Config.FirstSeq
 	if !r.skipsTo(oldest) || neverExisted {
 		return
+	}
+	if r.reachedAt.Before(r.consumer.Created) {
+		r.reachedAt = r.consumer.Created
 	}
 	events.sendNamed("gap", oldest-1, gapEvent{After: r.after, Next: oldest})
 	r.after = oldest - 1

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"strconv"
+	"time"
 )
 
 // lastEventIDParameter is how polyfills of EventSource resume, since the header would need a preflight request.
@@ -23,6 +24,9 @@ type position struct {
 	anchor anchor
 	// after is the sequence of the latest complete message, or of the one before the reader's start.
 	after uint64
+	// reachedAt is a time at which the stream had stored all messages up to after. So a stream that has stored one of
+	// those sequences later is another one. It is zero if no such time is known.
+	reachedAt time.Time
 	// scanned is a sequence up to which the consumer has reported that nothing is left for the reader.
 	scanned uint64
 	// pending is how many messages the consumer had left when it last said so.
@@ -34,7 +38,8 @@ type positionEvent struct {
 	After uint64 `json:"after"`
 }
 
-// gapEvent says that the stream no longer has the messages between two sequences.
+// gapEvent says that the stream lacks the messages between two sequences. If Next is not above After, the stream has
+// been created anew.
 type gapEvent struct {
 	After uint64 `json:"after"`
 	Next  uint64 `json:"next"`

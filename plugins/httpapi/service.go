@@ -35,6 +35,7 @@ type service struct {
 	logins     *logins
 	bodies     *bodyBudget
 	responders *responders
+	departures departures
 	current    atomic.Pointer[settings]
 
 	// draining ends, and with it the event streams, when the API takes no more requests.

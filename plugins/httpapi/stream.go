@@ -58,6 +58,7 @@ func streamEvents(c *call, user *client) error {
 type streamReader struct {
 	client         *client
 	stream, filter string
+	identity       readerIdentity
 	view           *subjectView // nil if client is the user's own connection
 	position
 	misses int // how many consumers have missed a delivery since the latest complete message
@@ -84,6 +85,9 @@ func newStreamReader(c *call, user *client, stream string) (*streamReader, error
 	if err := c.checkPattern(strings.TrimSuffix(stream+"."+r.filter, ".")); err != nil {
 		return nil, err
 	}
+	grant := user.grant()
+	r.identity = readerIdentity{account: grant.Account, user: grant.User, domain: user.domain}
+	r.identity.stream = strings.Clone(stream) // it is kept for longer than the request
 	var err error
 	r.position, err = parsePosition(c.lastEventID(), c.query.Get("after"))
 	return r, err
@@ -92,11 +96,14 @@ func newStreamReader(c *call, user *client, stream string) (*streamReader, error
 // serve returns an error only before it has begun the response.
 func (r *streamReader) serve(c *call) error {
 	defer r.close()
+	r.reachedAt = c.departures.reachedAt(r.identity, r.after)
 	if err := r.open(c.context()); err != nil {
 		return err
 	}
 	events := c.beginEvents()
-	events.end(r.copyTo(events))
+	err := r.copyTo(events)
+	c.departures.note(r.identity, r.position)
+	events.end(err)
 	return nil
 }
 
@@ -115,7 +122,37 @@ func (r *streamReader) open(ctx context.Context) error {
 	if err := r.checkStream(ctx); err != nil {
 		return err
 	}
-	config := r.consumerConfig()
+	if err := r.createAtPosition(ctx); err != nil {
+		return err
+	}
+	r.delivered = 0
+	r.split = 0
+	f, err := r.client.openFeed(ctx, r.client.newInboxPattern(), "")
+	if err != nil {
+		return err
+	}
+	r.feed = f
+	return r.pull(ctx, pullMessages, pullBytes)
+}
+
+// createAtPosition creates the consumer. If the stream may have been replaced, the consumer starts at the time of the
+// position, where announceStart finds out.
+func (r *streamReader) createAtPosition(ctx context.Context) error {
+	if !r.mayBeInAnotherStream() {
+		return r.createConsumer(ctx, r.consumerConfig())
+	}
+	byTime := r.consumerConfig()
+	byTime.DeliverPolicy = nats.DeliverByStartTimePolicy
+	byTime.OptStartSeq = 0
+	byTime.OptStartTime = new(r.reachedAt.Add(time.Nanosecond).UTC())
+	if err := r.createConsumer(ctx, byTime); err != nil || r.consumer.Delivered.Stream <= r.after {
+		return err
+	}
+	r.close() // it would skip the later messages that are not younger than the position
+	return r.createConsumer(ctx, r.consumerConfig())
+}
+
+func (r *streamReader) createConsumer(ctx context.Context, config nats.ConsumerConfig) error {
 	body := map[string]any{"stream_name": r.stream, "config": &config}
 	created := new(nats.ConsumerInfo)
 	err := r.client.callAPI(ctx, r.createOperation(config.Name), body, created)
@@ -127,14 +164,7 @@ func (r *streamReader) open(ctx context.Context) error {
 		return err
 	}
 	r.consumer = created
-	r.delivered = 0
-	r.split = 0
-	f, err := r.client.openFeed(ctx, r.client.newInboxPattern(), "")
-	if err != nil {
-		return err
-	}
-	r.feed = f
-	return r.pull(ctx, pullMessages, pullBytes)
+	return nil
 }
 
 func (r *streamReader) consumerConfig() nats.ConsumerConfig {
@@ -298,6 +328,7 @@ func (r *streamReader) handle(events *eventStream, m *nats.Msg) error {
 	}
 	r.anchor = atSequence
 	r.after = meta.Sequence.Stream
+	r.reachedAt = meta.Timestamp
 	r.misses = 0
 	r.split = 0
 	r.received++
