@@ -113,7 +113,7 @@ func (r *request) updateStream(response *api.StreamResponse) error {
 	if err != nil {
 		return err
 	}
-	keepDeclared(c, s.Config())
+	keepServerMetadata(c, s.Config())
 	if err := a.checkMetadata(c, s.Config().Metadata); err != nil {
 		return err
 	}

@@ -289,7 +289,7 @@ func (c *cluster) validateUpdate(
 	if err != nil {
 		return nil, nil, err
 	}
-	keepDeclared(config, old)
+	keepServerMetadata(config, old)
 	if err := account.checkMetadata(config, old.Metadata); err != nil {
 		return nil, nil, err
 	}

@@ -50,9 +50,14 @@ func withDeclaredMetadata(requested, old map[string]string) map[string]string {
 	return merged
 }
 
-// keepDeclared completes the resolved configuration of a request for a stream that exists.
-func keepDeclared(next, old *api.StreamConfig) {
+// keepServerMetadata completes the resolved configuration of a request for a stream that exists.
+func keepServerMetadata(next, old *api.StreamConfig) {
 	next.Metadata = withDeclaredMetadata(next.Metadata, old.Metadata)
+	// A former mirror still has messages with the sequences and times of its original.
+	isPromotion := old.Mirror != nil && old.Mirror.External != nil && next.Mirror == nil
+	if isPromotion || old.Metadata[metakey.Promoted] != "" {
+		next.Metadata[metakey.Promoted] = "true"
+	}
 	// No request closes an open stream, since its sender may have read the configuration just before it opened.
 	awaited, isMentioned := next.Metadata[metakey.Awaits]
 	opens := isMentioned && awaited == ""
@@ -68,7 +73,7 @@ func asksFor(requested, existing *api.StreamConfig) bool {
 	completed.Metadata = maps.Clone(requested.Metadata)
 	delete(completed.Metadata, metakey.Declared) // those of an exported configuration may be out of date
 	delete(completed.Metadata, metakey.Applied)
-	keepDeclared(&completed, existing)
+	keepServerMetadata(&completed, existing)
 	// A declaration allows direct gets by default, and client libraries do not. If neither chooses, they agree.
 	names, isDeclared := declaredIn(existing.Metadata)
 	if isDeclared && !slices.Contains(names.Fields, "allow_direct") {

@@ -44,7 +44,7 @@ var excused = map[string]string{
 
 	metakey.Declared: byDeclare, metakey.Applied: byDeclare, metakey.Awaits: byDeclare,
 	metakey.Origin: byMigration, metakey.Closed: byMigration, metakey.InactiveThreshold: byMigration,
-	metakey.SourceOwner: byMirrors,
+	metakey.SourceOwner: byMirrors, metakey.Promoted: oneAccount,
 
 	"Nmqtt-Receipt":           "only the stream of MQTT's messages reads it",
 	"Nats-Schedule-Time-Zone": "it is for cron patterns, and the time of day would decide whether one fires",

@@ -94,6 +94,48 @@ func testAckAmongMirrors(t *testing.T, policy, body string, owner, worker int) {
 	}
 }
 
+func TestPromotedMirrorAndItsOriginalKeepTheirAcksApart(t *testing.T) {
+	for owner := range 2 {
+		t.Run(fmt.Sprint("delivery of d", owner), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				config := func(i int) string {
+					return fmt.Sprintf("jetstream { domain: d%d, store_dir: %q }\n", i, t.TempDir())
+				}
+				c := network(t, nil)
+				hub, address := addHub(c, config(0), "")
+				site := addSpoke(c, config(1), remote(address, ""))
+				conns := []*nats.Conn{hub.Connect(), site.Connect()}
+				call(t, conns[0], "$JS.API.STREAM.CREATE.ORDERS", `{"name":"ORDERS","subjects":["orders"]}`)
+				has(t, call(t, conns[0], "orders", "job"), "seq", 1)
+				site.AwaitLeafInterest("$JS.d0.API.INFO", 1)
+				call(t, conns[1], "$JS.API.STREAM.CREATE.ORDERS",
+					`{"name":"ORDERS","mirror":{"name":"ORDERS","external":{"api":"$JS.d0.API"}}}`)
+				poll.Until(t, func() error {
+					_, err := must(conns[1].JetStream())(t).GetMsg("ORDERS", 1)
+					return err
+				})
+				for _, name := range []string{"promoted", "edited"} {
+					has(t, call(t, conns[1], "$JS.API.STREAM.UPDATE.ORDERS",
+						`{"name":"ORDERS","subjects":["`+name+`"]}`), "error", nil)
+				}
+				var replies []string
+				for _, nc := range conns {
+					addWorkConsumer(t, nc, "explicit")
+					job := must(nc.Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.W", nil, testcluster.Patience))(t)
+					replies = append(replies, job.Reply)
+				}
+				hub.AwaitLeafInterest("$JS.ACK.ORDERS.W.*.*.*.*.*", 1)
+				site.AwaitLeafInterest("$JS.ACK.ORDERS.W.*.*.*.*.*", 1)
+				natsgo.Publish(t, conns[owner], replies[owner], "+ACK")
+				own := ackPending(t, conns[owner], fmt.Sprint("d", owner))
+				if other := ackPending(t, conns[owner], fmt.Sprint("d", 1-owner)); own != "0" || other != "1" {
+					t.Errorf("the owner has %s unacknowledged messages, and the other has %s", own, other)
+				}
+			})
+		})
+	}
+}
+
 // leafUser is the publish permissions of a leaf node, and the messages that its acknowledgements leave of two.
 type leafUser struct{ allow, afterMadeUp, afterReal string }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/plugins/streams/engine"
@@ -12,11 +13,13 @@ import (
 )
 
 // markFor returns the mark of a consumer's ack subjects. Only a mirror that can have a twin in another domain or
-// account needs one.
+// account needs one, also after its promotion.
 func (s *Set) markFor(config *api.ConsumerConfig) wire.Mark {
-	mirror := s.stream.Config().Mirror
+	stream := s.stream.Config()
+	mayHaveTwin := stream.Mirror != nil && (stream.Mirror.External != nil || s.env.Domain != "") ||
+		stream.Metadata[metakey.Promoted] != ""
 	takesAcks := config.AckPolicy == api.AckExplicit || config.AckPolicy == api.AckAll
-	if !takesAcks || mirror == nil || mirror.External == nil && s.env.Domain == "" {
+	if !takesAcks || !mayHaveTwin {
 		return 0
 	}
 	return wire.MarkOfMirror(s.env.Domain, s.env.Account)

@@ -7,7 +7,7 @@ import (
 )
 
 // Mark tells the deliveries of a mirror from those of its original and of other mirrors, which have the same sequences
-// and times, and may have the same names. It is 0 for a stream that is no mirror.
+// and times, and may have the same names. It is 0 for a stream that has never been a mirror.
 //
 // Permissions, imports and clients rely on the tokens of an ack subject, so the mark adds none. It is written as
 // leading zeros of three numbers, which every client ignores. Of the other two, the consumer sequence may be rewritten
