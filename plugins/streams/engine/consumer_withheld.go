@@ -34,6 +34,18 @@ func (c *Consumer) takeBack(a Acknowledgement, delay func(*ackstate.State, uint6
 	return true
 }
 
+// NoteUnseen stores that no client is working on a message. Its delivery still counts, and it comes again after its ack
+// wait.
+func NoteUnseen(c *Consumer, seq uint64) {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	if c.frozenLocked() {
+		return
+	}
+	c.acks.DelayByAckWait(seq, c.nowLocked())
+	c.propagateLocked()
+}
+
 // KeepAside restarts the delays of those messages that are set aside. It returns the ones that are not even pending.
 func KeepAside(c *Consumer, seqs []uint64, delay time.Duration) (finished []uint64) {
 	c.stream.mu.Lock()

@@ -581,6 +581,9 @@ func (f byBody) Transform(_ context.Context, b *transform.Batch, answer *transfo
 			answer.Replace(withBody("first"), withBody("second"))
 		case body == "secret":
 			answer.Replace(withBody("masked"))
+		case body == "throws" && f.failing.Load():
+			answer.Skip()
+			answer.Fail(i, "exception")
 		case strings.HasPrefix(body, "fragile") && f.failing.Load():
 			answer.Skip()
 		default:

@@ -140,9 +140,9 @@ func (c *Consumer) assignSelected(d *engine.Delivery, now int64) bool {
 	case outcome.TooCostly && c.deadLetters.Load() != nil && c.Config().MaxDeliver > 0:
 		c.spare(d.Seq) // its deliveries count, so that it becomes a dead letter
 	case outcome.TooCostly:
-		c.spare(d.Seq)
 		ack.Delay = asideDelay
 		engine.SetAside(c.engine, ack)
+		c.spare(d.Seq)
 	case outcome.Failed:
 		c.retryFailed(ack, outcome.Detail)
 	case outcome.Rejection != "":

@@ -2,11 +2,7 @@ package consumer
 
 import (
 	"bytes"
-	"math"
-	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -134,105 +130,8 @@ func (c *Consumer) retryFailed(ack engine.Acknowledgement, detail withheld.Detai
 	return pending
 }
 
-// spare keeps the acknowledgements of later messages from covering one that the client has not seen.
-func (c *Consumer) spare(seq uint64) {
-	if c.Config().AckPolicy == api.AckAll {
-		c.failed.add(seq)
-	}
-}
-
-// spareUndelivered is for an AckAll consumer that has been loaded. No client has seen the messages whose deliveries
-// were all taken back.
-func (c *Consumer) spareUndelivered() {
-	undelivered := func(d engine.DeliveryStatus) bool { return d.Deliveries == 0 }
-	for _, d := range c.engine.Unacked(0, math.MaxInt, undelivered) {
-		c.failed.add(d.Seq)
-	}
-}
-
 // probe finds out whether an acknowledgement concerns a pending message of this consumer. It restarts the ack wait.
 func (c *Consumer) probe(ack engine.Acknowledgement, onDurable func(error)) engine.AckResult {
 	ack.Kind = engine.Progress
 	return c.engine.Acknowledge(ack, onDurable)
-}
-
-// acknowledge applies a client's acknowledgement. With AckAll it does not cover the messages that failed on their way.
-func (c *Consumer) acknowledge(ack engine.Acknowledgement, onDurable func(error)) engine.AckResult {
-	if ack.Uncounted && c.Config().AckPolicy == api.AckAll {
-		c.failed.add(ack.Seq) // before the nak, which may cause a redelivery at once
-		result := c.engine.Acknowledge(ack, onDurable)
-		if !result.Effective {
-			c.failed.remove([]uint64{ack.Seq})
-		}
-		return result
-	}
-	if ack.Kind != engine.Ack && ack.Kind != engine.Term || c.Config().AckPolicy != api.AckAll {
-		return c.engine.Acknowledge(ack, onDurable)
-	}
-	spared := c.failed.unseenAt(ack)
-	if len(spared) == 0 {
-		return c.engine.Acknowledge(ack, onDurable)
-	}
-	result := c.probe(ack, nil)
-	if result.Effective {
-		c.engine.AcknowledgeOnly(ack)
-		c.failed.remove(c.engine.AcknowledgeBelow(ack.Seq, spared))
-	}
-	c.probe(ack, onDurable)
-	return result
-}
-
-// failedDeliveries holds the pending messages of an AckAll consumer whose delivery failed in a transform or was given
-// back, or of which the client has acknowledged only some parts.
-type failedDeliveries struct {
-	used atomic.Bool // a message has been added at some time
-	mu   sync.Mutex
-	// retries has, by stream sequence, the consumer sequence of the redelivery, or notRetried.
-	retries map[uint64]uint64
-}
-
-const notRetried = math.MaxUint64
-
-func (f *failedDeliveries) add(seq uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.retries == nil {
-		f.retries = make(map[uint64]uint64)
-		f.used.Store(true)
-	}
-	f.retries[seq] = notRetried
-}
-
-func (f *failedDeliveries) redelivered(seq, position uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if _, found := f.retries[seq]; found {
-		f.retries[seq] = position
-	}
-}
-
-func (f *failedDeliveries) remove(seqs []uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, seq := range seqs {
-		delete(f.retries, seq)
-	}
-}
-
-// unseenAt returns, sorted, the messages below that of ack which the client cannot have seen before it. It forgets
-// those that it has seen.
-func (f *failedDeliveries) unseenAt(ack engine.Acknowledgement) (seqs []uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for seq, position := range f.retries {
-		switch {
-		case seq > ack.Seq:
-		case seq == ack.Seq || position < ack.Position:
-			delete(f.retries, seq)
-		default:
-			seqs = append(seqs, seq)
-		}
-	}
-	slices.Sort(seqs)
-	return seqs
 }

@@ -80,6 +80,40 @@ func TestAckAllDoesNotCoverAMessageThatFailedInATransform(t *testing.T) {
 	})
 }
 
+func TestAckAllDoesNotCoverAFailedMessageAfterARestart(t *testing.T) {
+	for name, wait := range map[string]time.Duration{"at once": 0, "when it is due": ackWait} {
+		t.Run(name, func(t *testing.T) {
+			inBothPlaces(t, func(s *stream, transformed func(config) config) {
+				s.create(transformed(with(durable(), func(c *config) { c.AckPolicy = api.AckAll })))
+				s.failing.Store(true)
+				s.add("throws", "2", "3")
+				got := s.pull("2").expect("2", "3")
+				elapse(wait)
+				s.restart()
+				s.failing.Store(false)
+				s.equal("confirmed", s.confirmed(got[1].reply, "+ACK"), true)
+				elapse(ackWait)
+				s.ack(s.pull("1").expect("throws#2")...)
+				if wait == 0 { // otherwise the second message was due again too
+					s.expectProgress(progress{floor: 3, delivered: 3})
+				}
+			})
+		})
+	}
+}
+
+func TestAckAllCoversDueMessagesAfterARestartWithoutTransforms(t *testing.T) {
+	onStream(t, func(s *stream) {
+		s.create(with(durable(), func(c *config) { c.AckPolicy = api.AckAll }))
+		s.add("1", "2")
+		got := s.pull("2").expect("1", "2")
+		elapse(ackWait)
+		s.restart()
+		s.ack(got[1])
+		s.expectProgress(progress{floor: 2, delivered: 2})
+	})
+}
+
 func TestDroppedMessageDoesNotAcknowledgeEarlierOnes(t *testing.T) {
 	inBothPlaces(t, func(s *stream, transformed func(config) config) {
 		s.create(transformed(pushed(api.AckAll)))

@@ -25,6 +25,13 @@ func (s *State) Delay(seq uint64, delay time.Duration, now int64) {
 	s.do(opDelay, s.back(seq), uint64(delay))
 }
 
+// DelayByAckWait replaces the running ack wait of a message by a delay of the same length.
+func (s *State) DelayByAckWait(seq uint64, now int64) {
+	if s.AwaitsAck(seq) && len(s.policy.AckWaits) > 0 {
+		s.Delay(seq, s.ackWaitOf(s.at(s.find(seq)).Delivery), now)
+	}
+}
+
 // SetAside is Delay, and marks the message.
 func (s *State) SetAside(seq uint64, delay time.Duration, now int64) {
 	s.Delay(seq, delay, now)
