@@ -78,6 +78,7 @@ func (m *service) start(_ context.Context, o *config.Options) error {
 		Standalone: isStandalone(o),
 		Cluster:    configuredName(o),
 		Directory:  configured.StateDirectory(o),
+		Address:    fixedAddress(o.MQTT),
 		MaxSubject: settings.MaxSubject,
 		MaxPayload: func() int { return m.Broker().Sessions().Settings().MaxPayload },
 		Replicas:   func() int { return mqttReplicas(m.Process().Network, m.Options()) },
@@ -91,6 +92,14 @@ func (m *service) start(_ context.Context, o *config.Options) error {
 		t.SetMQTTStore(m.state.StorePublications)
 	}
 	return nil
+}
+
+// fixedAddress returns the address of the MQTT port, or "" if each start chooses another one.
+func fixedAddress(c *config.MQTT) string {
+	if c.Port < 0 {
+		return ""
+	}
+	return net.JoinHostPort(mqttHost(c), strconv.Itoa(int(c.Port)))
 }
 
 func (m *service) routePeers() []routing.Server {

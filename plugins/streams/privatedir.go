@@ -2,7 +2,6 @@ package streams
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -44,8 +43,7 @@ func serverIdentity(o *config.Options) string {
 
 // privatePath returns one of the directories for the servers with an identity. They count from 1.
 func privatePath(identity string, number int) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %s", os.Geteuid(), identity))
-	return filepath.Join(os.TempDir(), fmt.Sprintf("trellis-jetstream-%x-%d", sum[:6], number))
+	return fmt.Sprintf("%s-%d", storedir.Private("jetstream", identity), number)
 }
 
 func hasStreams(dir string) bool {

@@ -294,3 +294,22 @@ func TestWillsOutlastACrashOfTheWholeCluster(t *testing.T) {
 	expectStatus(t, addrs[1], "back", "online")
 	expectStatus(t, addrs[1], "lost", "offline")
 }
+
+func TestLeafNodeWithoutAStoreDirPublishesWillsAfterACrash(t *testing.T) {
+	t.Parallel()
+	listen, temporary := freeport.Addr(t), t.TempDir()
+	hub := server.Start(t, server.Options{Config: fmt.Sprintf(
+		"server_name: hub, jetstream { domain: HUB, store_dir: %q }, leafnodes { listen: %q }", t.TempDir(), listen)})
+	config, addr := mqttConfig(t, "none", "js_domain: HUB")
+	config += fmt.Sprintf(`server_name: site, leafnodes { remotes: [{url: "nats://%s"}] }`, listen)
+	options := server.Options{Config: config, Env: []string{"TMPDIR=" + temporary}}
+	leaf := server.Start(t, options)
+	openWithoutID(t, addr, "lost")
+	sub := subscribe(t, natsgo.Connect(t, hub.URL("")), "status.lost")
+	leaf.Kill()
+	server.Start(t, options)
+	openWhenReady(t, func() string { return addr }, 4, Connect{})
+	for string(nextMessage(t, sub).Data) != "offline" { // the first status may have been on its way
+	}
+	expectStatus(t, addr, "lost", "offline")
+}

@@ -25,6 +25,8 @@ type Config struct {
 	Cluster string
 	// Directory is where the server keeps its small files, or "" if it has no such folder.
 	Directory string
+	// Address is that of the MQTT port, or "" if it is random. It tells servers of one name on a machine apart.
+	Address string
 	// MaxSubject is the length in bytes of the longest text that may be part of a subject.
 	MaxSubject int
 	// MaxPayload returns the size in bytes of the largest message between servers. It is not used if Standalone is set.

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/storedir"
 )
 
 const (
@@ -22,6 +24,8 @@ const (
 type crashLog struct {
 	path    string   // "" if the server has no folder
 	crashed []string // earlier processes
+	// isTemporary is set if the folder exists only for the file.
+	isTemporary bool
 }
 
 // begin reads the file in a folder, and adds a process that is starting.
@@ -40,10 +44,26 @@ func (l *crashLog) begin(dir, process string) error {
 	return l.write(append(slices.Clone(l.crashed), process))
 }
 
+// beginPrivately is begin for a server without a folder. It uses one in the temporary directory.
+func (l *crashLog) beginPrivately(identity, process string) error {
+	dir := storedir.Private("mqtt", identity)
+	if err := fsync.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := admin.CheckPrivate(dir); err != nil {
+		return err
+	}
+	l.isTemporary = true
+	return l.begin(dir, process)
+}
+
 // end removes the running process from the file.
 func (l *crashLog) end() error {
-	if l.path == "" {
+	switch {
+	case l.path == "":
 		return nil
+	case l.isTemporary && len(l.crashed) == 0:
+		return os.RemoveAll(filepath.Dir(l.path))
 	}
 	return l.write(l.crashed)
 }

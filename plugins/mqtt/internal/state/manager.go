@@ -77,10 +77,15 @@ func New(config Config, settings Settings) *Manager {
 }
 
 func (m *Manager) beginCrashLog() {
-	if m.config.Standalone || m.config.Directory == "" { // a single server always reaches its streams
-		return
+	var err error
+	switch c := &m.config; {
+	case c.Standalone: // a single server always reaches its streams
+	case c.Directory != "":
+		err = m.crashes.begin(c.Directory, m.process)
+	case c.Address != "":
+		err = m.crashes.beginPrivately(c.ServerName+" "+c.Address, m.process)
 	}
-	if err := m.crashes.begin(m.config.Directory, m.process); err != nil {
+	if err != nil {
 		m.config.Log.Warnf("Unable to record the start of MQTT, so a crash of all servers would lose wills: %v", err)
 	}
 }
