@@ -1,6 +1,9 @@
 package subject
 
-import "unsafe"
+import (
+	"encoding/binary"
+	"unsafe"
+)
 
 // Text is what the functions of this package take: a subject as a string, or as
 // the bytes that came off a connection.
@@ -56,16 +59,31 @@ func ValidPublish[S Text](s S) bool {
 }
 
 // HasEmptyToken reports whether s is empty, begins or ends with '.', or has two
-// dots in a row. Such a subject reaches nobody.
+// dots in a row. Such a subject reaches no one. Each acknowledgement has a long subject of its own, which no cache has,
+// so the search takes eight bytes at a time.
 func HasEmptyToken[S Text](s S) bool {
-	previous := byte('.')
-	for i := 0; i < len(s); i++ {
-		if (s[i]^'.')|(previous^'.') == 0 { // one predictable branch in place of two
+	if len(s) == 0 || s[0] == '.' || s[len(s)-1] == '.' {
+		return true
+	}
+	for ; len(s) >= 8; s = s[7:] { // the words overlap, so that each pair of bytes is in one
+		if hasTwoDots(binary.LittleEndian.Uint64([]byte(s[:8]))) {
 			return true
 		}
-		previous = s[i]
 	}
-	return previous == '.'
+	for i := 1; i < len(s); i++ {
+		if (s[i]^'.')|(s[i-1]^'.') == 0 { // one predictable branch in place of two
+			return true
+		}
+	}
+	return false
+}
+
+// hasTwoDots reports whether two neighbouring bytes of a word are dots.
+func hasTwoDots(word uint64) bool {
+	const ones, highs, lastByte = 0x0101010101010101, 0x8080808080808080, 0xff << 56
+	differences := word ^ ones*'.'
+	pairs := differences | differences>>8 | lastByte // has a zero byte for each pair of dots
+	return (pairs-ones)&^pairs&highs != 0
 }
 
 // HasWildcard reports whether a token of s is exactly "*" or ">".

@@ -1,6 +1,11 @@
 package subject
 
-import "testing"
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+)
 
 func TestGrammar(t *testing.T) {
 	tests := []struct {
@@ -49,6 +54,21 @@ func TestGrammar(t *testing.T) {
 				t.Errorf("TokenCount(%q) = %d, want %d", tt.subject, got, tt.tokens)
 			}
 		})
+	}
+}
+
+func TestEmptyTokenIsFoundAtEveryPosition(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 100_000 {
+		name := make([]byte, random.IntN(40))
+		for i := range name {
+			name[i] = "./-\x00\xae\xffab"[random.IntN(8)]
+		}
+		want := slices.Contains(strings.Split(string(name), "."), "")
+		if HasEmptyToken(name) != want || HasEmptyToken(string(name)) != want {
+			t.Fatalf("%q: want %v", name, want)
+		}
 	}
 }
 
