@@ -33,6 +33,9 @@ const (
 // delegationOn returns the kind of the requests on a subject of any domain, if the source's permissions may limit them.
 func (pc *publishCheck) delegationOn(name []byte) delegation {
 	isAck := header.HasPrefix(name, ackPrefix) && !header.HasPrefix(name, ackPrefix+"API.") // too frequent to search
+	if isAck && !pc.batch.stagesActive() {
+		return noDelegation
+	}
 	has := func(part string) bool { return !isAck && bytes.Contains(name, []byte(part)) }
 	switch {
 	case !isAck && rights.IsSnapshotRequest(name) && pc.hasDenyList():

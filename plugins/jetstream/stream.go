@@ -97,7 +97,7 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	s.migration.closed.Store(existing != nil && existing.Settings().Importing)
 	s.publisher = newPublisher(s)
 	options := broker.ServiceOptions{
-		Name: "stream " + config.Name, NoEcho: true, Handle: s.handle, Drained: s.publisher.drained, Trace: s.trace,
+		Name: "stream " + config.Name, NoEcho: true, Handle: s.handle, Drained: s.drained, Trace: s.trace,
 		MaxPending: js.maxBuffered(),
 		Refusal: broker.Refusal{
 			Header: header.AppendStatus(nil, "429 Too Many Requests"),
@@ -188,6 +188,12 @@ func (s *stream) handle(m *broker.Message) {
 	}
 	s.publisher.traffic.noteConsumer()
 	s.consumers.Handle(m)
+}
+
+// drained ends a batch of calls of handle.
+func (s *stream) drained() {
+	s.consumers.EndBatch()
+	s.publisher.drained()
 }
 
 // close stops serving the stream. The engine keeps it.

@@ -170,9 +170,13 @@ func (c *Consumer) applyConfig(config *api.ConsumerConfig) {
 // touch records client activity, which postpones deletion for inactivity, and returns the time.
 func (c *Consumer) touch() (now int64) {
 	now = c.env.Now()
+	c.touchAt(now)
+	return now
+}
+
+func (c *Consumer) touchAt(now int64) {
 	c.activeAt.Store(now)
 	c.noteClient()
-	return now
 }
 
 // noteClient ends the waits that hold off deletion for inactivity until a client acts: for an acknowledgement, and for

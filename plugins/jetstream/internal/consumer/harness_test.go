@@ -187,7 +187,7 @@ func (s *stream) openEngine() {
 
 func (s *stream) newSet() {
 	s.service = must(s.broker.NewService(broker.ServiceOptions{
-		Name: "stream S", NoEcho: true, Handle: s.handle,
+		Name: "stream S", NoEcho: true, Handle: s.handle, Drained: func() { s.current.Load().EndBatch() },
 	}))
 	contract.ServiceOf(s.service).SendForOthers()
 	s.Set = consumer.NewSet(consumer.Options{

@@ -56,6 +56,18 @@ func (s *Set) Handle(m *broker.Message) {
 	}
 }
 
+// ackTime returns the time of the first acknowledgement in the service's current batch. Reading the clock for each
+// would take about a tenth of its cost.
+func (s *Set) ackTime() int64 {
+	if s.batchTime == 0 {
+		s.batchTime = s.env.Now()
+	}
+	return s.batchTime
+}
+
+// EndBatch must follow each batch of calls of Handle.
+func (s *Set) EndBatch() { s.batchTime = 0 }
+
 // handleAck passes an acknowledgement to the engine. One with a reply subject is confirmed once it is durable.
 func (c *Consumer) handleAck(m *broker.Message) {
 	tokens := c.metadataTokens(m.Subject)
@@ -102,7 +114,8 @@ func (c *Consumer) handleAck(m *broker.Message) {
 	if result.Foreign { // for a consumer of the same name in another domain or account
 		return
 	}
-	now := c.touch()
+	now := c.set.ackTime()
+	c.touchAt(now)
 	if result.Ahead && (kind == wire.Nak || kind == wire.AckProgress) {
 		c.confirm(m.Reply) // the message was never delivered, but confirming these two kinds promises nothing
 	}
@@ -155,7 +168,7 @@ func (c *Consumer) recordAck(kind wire.AckKind, m *wire.Metadata, deliveredAt ti
 	case wire.Ack, wire.AckNext:
 		c.ackedAt.Store(now)
 		if rate := int(c.sampleRate.Load()); rate > 0 && rand.IntN(100) < rate {
-			c.publishAckMetric(d, time.Duration(c.env.ToWall(now)-deliveredAt.UnixNano()))
+			c.publishAckMetric(d, time.Duration(c.env.ToWall(c.env.Now())-deliveredAt.UnixNano()))
 		}
 	}
 }

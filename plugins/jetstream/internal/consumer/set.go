@@ -61,6 +61,7 @@ type Set struct {
 	longReplies  bool
 	clustered    bool
 	changed      func(name string)
+	batchTime    int64 // see ackTime; only the service goroutine uses it
 
 	forwardAcks, deadLetterAcks copyInbox
 	readerStarts                readerStarts
