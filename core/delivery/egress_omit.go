@@ -8,7 +8,7 @@ import "github.com/trellismq/trellis/core/delivery/mqttcopy"
 // omitUnneededHooks marks those hooks.
 func (it *egressItem) omitUnneededHooks(from *profile) {
 	e, m := it.entry, &it.message
-	if m.kind.IsStored() || !e.hasPeers && !mqttcopy.HasStoredCopy(m.Header()) {
+	if !e.hasPeers && (m.kind.IsStored() || !mqttcopy.HasStoredCopy(m.Header())) {
 		return
 	}
 	for i, h := range e.hooks {
@@ -32,12 +32,12 @@ func (it *egressItem) omitUnneededHooks(from *profile) {
 // omits reports whether h is omitted for the message. h may be nil.
 func (it *egressItem) omits(h *egressHook) bool { return h != nil && it.outputs[h.index].omitted }
 
-// needsDeliverHook reports whether d would get what its deliver hook makes of a live message.
+// needsDeliverHook reports whether d would get what its deliver hook makes of a message.
 func (d *destination) needsDeliverHook(from *profile, m *Message) bool {
 	t := d.sub.target
 	if t.peer != nil {
 		return !d.passesToLeaf(m)
 	}
 	session, ok := t.encoder.(SessionEncoder)
-	return !ok || !session.DeliversStoredCopy(d.sub.key, m, from.pathTo(d))
+	return !ok || m.kind.IsStored() || !session.DeliversStoredCopy(d.sub.key, m, from.pathTo(d))
 }

@@ -149,7 +149,8 @@ func (eb *entryBuilder) reaches(e *matchEntry, sub *Subscription) bool {
 		return false
 	}
 	if sub.target.peer != nil {
-		return eb.reachesPeer(e, sub) && (sub.shadowOf != nil || !eb.hidesInternal(e, sub))
+		// reachesPeer comes last, because it takes only the first plain subscription of a peer.
+		return (sub.shadowOf != nil || !eb.hidesInternal(e, sub)) && eb.reachesPeer(e, sub)
 	}
 	if sub.target.kind == KindService && eb.from.reachesServices != nil && !eb.from.reachesServices(e.subject) {
 		return false

@@ -131,27 +131,40 @@ func TestReaderUnderAMaskGetsNoTrafficOfSessions(t *testing.T) {
 }
 
 func TestHubsMaskLeavesTheRecordsOfALeafNodeAlone(t *testing.T) {
-	vnet.Test(t, func(t *testing.T) {
-		cluster := testcluster.Start(t, testcluster.Options{})
-		hubConfig, hubAddr := mqttConfig(t, "domain: HUB", "")
-		leafAddr := freeport.Addr(t)
-		hub := cluster.Reserve()
-		listen := hub.ReserveLeafAddr()
-		widen := strings.NewReplacer("on: publish", "on: deliver", `"orders.>"`, `">", except: "$JS.>"`)
-		hubConfig += fmt.Sprintf("leafnodes { listen: %q }, transforms: [%s]", listen, widen.Replace(cardMask))
-		hub.Settings = testcluster.Settings{Standalone: true, Config: hubConfig}
-		hub.Start()
-		cluster.Add(testcluster.Settings{Standalone: true, Config: fmt.Sprintf(`mqtt { listen: %q, js_domain: HUB }
-			leafnodes { remotes: [{url: "nats://%s"}] }`, leafAddr, listen)}).AwaitLeafs(1)
-		session := Connect{ID: "reader", Resume: true}
-		reader, _ := openWhenReady(t, func() string { return leafAddr }, 4, session)
-		reader.Subscribe("orders/#", 2)
-		Open(t, hubAddr, 4, Connect{}).Publish(at(2, "orders/new", plainOrder))
-		p := reader.Expect(PUBLISH)
-		equal(t, "the payload", p.Payload, maskedOrder)
-		reader.Send(Packet{Type: PUBREC, ID: p.ID})
-		reader.Expect(PUBREL)
-		must(t, reader.Conn.Close())
-		equal(t, "the repeated PUBREL", Open(t, leafAddr, 4, session).Expect(PUBREL).ID, p.ID)
-	})
+	for name, patterns := range map[string][]string{"alone": nil, "beside wide subscriptions": {"$MQTT.>", ">"}} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) { testRecordsUnderHubsMask(t, patterns) })
+		})
+	}
+}
+
+// testRecordsUnderHubsMask has clients of the leaf node subscribe to patterns before its MQTT service starts.
+func testRecordsUnderHubsMask(t *testing.T, patterns []string) {
+	cluster := testcluster.Start(t, testcluster.Options{})
+	hubConfig, hubAddr := mqttConfig(t, "domain: HUB", "")
+	leafAddr := freeport.Addr(t)
+	hub := cluster.Reserve()
+	listen := hub.ReserveLeafAddr()
+	widen := strings.NewReplacer("on: publish", "on: deliver", `"orders.>"`, `">", except: "$JS.>"`)
+	hubConfig += fmt.Sprintf("leafnodes { listen: %q }, transforms: [%s]", listen, widen.Replace(cardMask))
+	hub.Settings = testcluster.Settings{Standalone: true, Config: hubConfig}
+	hub.Start()
+	leaf := cluster.Add(testcluster.Settings{Standalone: true, Config: fmt.Sprintf(
+		`mqtt { listen: %q, js_domain: HUB }, leafnodes { remotes: [{url: "nats://%s"}] }`, leafAddr, listen)})
+	leaf.AwaitLeafs(1)
+	for _, pattern := range patterns {
+		subscribe(t, leaf.Connect(), pattern)
+		hub.AwaitLeafInterest(pattern, 1)
+	}
+	session := Connect{ID: "reader", Resume: true}
+	reader, _ := openWhenReady(t, func() string { return leafAddr }, 4, session)
+	reader.Subscribe("orders/#", 2)
+	Open(t, hubAddr, 4, Connect{}).Publish(at(2, "orders/new", plainOrder))
+	p := reader.Expect(PUBLISH)
+	equal(t, "the payload", p.Payload, maskedOrder)
+	reader.Send(Packet{Type: PUBREC, ID: p.ID})
+	reader.Expect(PUBREL)
+	must(t, reader.Conn.Close())
+	equal(t, "the repeated PUBREL", Open(t, leafAddr, 4, session).Expect(PUBREL).ID, p.ID)
+	equal(t, "failures of the mask", hub.Log.Count("transform failed"), 0)
 }
