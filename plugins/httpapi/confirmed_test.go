@@ -107,6 +107,25 @@ func TestReaderOfARecreatedStreamResumesInItWithoutAGap(t *testing.T) {
 	}
 }
 
+func TestReaderWhoseLastMessageIsGoneResumesWithoutAGap(t *testing.T) {
+	t.Parallel()
+	for _, user := range []string{"app", "puller"} {
+		t.Run(user, func(t *testing.T) {
+			t.Parallel()
+			s := start(t, app(puller))
+			js, stream := s.createStream(jetstream.StreamConfig{MaxMsgsPerSubject: 1})
+			s.store(js, "orders.a", "1")
+			s.store(js, "orders.b", "2")
+			reader := s.events(user, ordersPath)
+			reader.expect("1", "1")
+			reader.expect("2", "2")
+			reader.leave(stream)
+			s.store(js, "orders.b", "3")
+			s.events(user, ordersPath, "Last-Event-ID", "2").expect("3", "3")
+		})
+	}
+}
+
 // A mirror keeps the sequences and the times of messages that are older than itself, as a restored stream does.
 func TestReaderResumesInACopyOfItsStreamWithoutAGap(t *testing.T) {
 	t.Parallel()

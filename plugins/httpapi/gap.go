@@ -13,10 +13,6 @@ func (r *streamReader) announceStart(events *eventStream) {
 	r.pending = r.consumer.NumPending
 	start := position{after: before, reachedAt: r.consumer.Created}
 	switch {
-	case r.startsByTime() && before < r.after: // the stream has stored those sequences again since
-		events.sendNamed("gap", before, gapEvent{After: r.after, Next: before + 1})
-		r.after = before
-		r.scanned = 0
 	case r.anchor == atSequence:
 		r.announceGap(events, before+1)
 	case r.anchor == atEnd:
@@ -40,8 +36,16 @@ func (r *streamReader) mayBeInAnotherStream() bool {
 	return r.info.Created.After(r.reachedAt) || state.FirstSeq <= r.after && state.FirstTime.After(r.reachedAt)
 }
 
-func (r *streamReader) startsByTime() bool {
-	return r.consumer.Config.DeliverPolicy == nats.DeliverByStartTimePolicy
+// announceNewStream tells the caller if a message has a sequence that the reader has passed. Only a consumer that
+// starts by time delivers one, and only if the stream has stored that sequence again. Its start alone proves nothing,
+// since that is also lower if the reader's latest messages have been removed.
+func (r *streamReader) announceNewStream(events *eventStream, next uint64) {
+	if next > r.after {
+		return
+	}
+	events.sendNamed("gap", next-1, gapEvent{After: r.after, Next: next})
+	r.after = next - 1
+	r.scanned = 0
 }
 
 // announceGap tells the caller if the stream's oldest message is beyond the reader's position, and moves that up.

@@ -136,7 +136,7 @@ func (r *streamReader) open(ctx context.Context) error {
 }
 
 // createAtPosition creates the consumer. If the stream may have been replaced, the consumer starts at the time of the
-// position, where announceStart finds out.
+// position, where announceNewStream finds out.
 func (r *streamReader) createAtPosition(ctx context.Context) error {
 	if !r.mayBeInAnotherStream() {
 		return r.createConsumer(ctx, r.consumerConfig())
@@ -312,6 +312,7 @@ func (r *streamReader) handle(events *eventStream, m *nats.Msg) error {
 		return err
 	}
 	if r.split == 0 {
+		r.announceNewStream(events, meta.Sequence.Stream)
 		if err := r.advanceTo(events, meta.Sequence.Stream, meta.NumPending); err != nil {
 			return err
 		}
