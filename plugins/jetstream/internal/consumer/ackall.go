@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -35,9 +36,10 @@ func (c *Consumer) spareUndelivered() {
 
 // hasTransforms reports whether a delivery can fail on its way. Deployed transforms may be loaded after the consumer.
 func (c *Consumer) hasTransforms() bool {
-	metadata := c.Config().Metadata
-	countsFilterFailures := metadata[metakey.Filter] != "" && c.deadLetters.Load() != nil
-	return c.env.Broker.MayWithhold() || metadata[metakey.Transform] != "" || countsFilterFailures
+	config := c.Config()
+	countsFilterFailures := config.Metadata[metakey.Filter] != "" && c.deadLetters.Load() != nil
+	return config.Metadata[metakey.Transform] != "" || countsFilterFailures ||
+		c.env.Broker.MayWithhold() && c.set.stream.MayTransform(config.Filters())
 }
 
 // acknowledge applies a client's acknowledgement. With AckAll it does not cover the messages that failed on their way.
@@ -53,7 +55,10 @@ func (c *Consumer) acknowledge(ack engine.Acknowledgement, onDurable func(error)
 	if ack.Kind != engine.Ack && ack.Kind != engine.Term || c.Config().AckPolicy != api.AckAll {
 		return c.engine.Acknowledge(ack, onDurable)
 	}
-	spared := c.failed.unseenAt(ack, c.hasTransforms)
+	if c.failed.hasDoubts.Load() {
+		c.failed.settleDoubts(c.hasTransforms())
+	}
+	spared := c.failed.unseenAt(ack)
 	if len(spared) == 0 {
 		return c.engine.Acknowledge(ack, onDurable)
 	}
@@ -69,9 +74,10 @@ func (c *Consumer) acknowledge(ack engine.Acknowledgement, onDurable func(error)
 // failedDeliveries holds the pending messages of an AckAll consumer whose delivery failed in a transform or was given
 // back, or of which the client has acknowledged only some parts.
 type failedDeliveries struct {
-	used    atomic.Bool // a message has been added at some time
-	mu      sync.Mutex
-	retries map[uint64]retry // by stream sequence
+	used      atomic.Bool // a message has been added at some time
+	hasDoubts atomic.Bool // settleDoubts is due
+	mu        sync.Mutex
+	retries   map[uint64]retry // by stream sequence
 }
 
 type retry struct {
@@ -91,6 +97,19 @@ func (f *failedDeliveries) set(seq uint64, r retry) {
 		f.used.Store(true)
 	}
 	f.retries[seq] = r
+	if r.isInDoubt {
+		f.hasDoubts.Store(true)
+	}
+}
+
+// settleDoubts forgets the messages in doubt, unless they may have failed.
+func (f *failedDeliveries) settleDoubts(mayHaveFailed bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.hasDoubts.Store(false)
+	if !mayHaveFailed {
+		maps.DeleteFunc(f.retries, func(_ uint64, r retry) bool { return r.isInDoubt })
+	}
 }
 
 func (f *failedDeliveries) redelivered(seq, position uint64) {
@@ -112,13 +131,13 @@ func (f *failedDeliveries) remove(seqs []uint64) {
 
 // unseenAt returns, sorted, the messages below that of ack which the client cannot have seen before it. It forgets
 // those that it has seen.
-func (f *failedDeliveries) unseenAt(ack engine.Acknowledgement, hasTransforms func() bool) (seqs []uint64) {
+func (f *failedDeliveries) unseenAt(ack engine.Acknowledgement) (seqs []uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for seq, r := range f.retries {
 		switch {
 		case seq > ack.Seq:
-		case seq == ack.Seq, r.position < ack.Position, r.isInDoubt && !hasTransforms():
+		case seq == ack.Seq, r.position < ack.Position:
 			delete(f.retries, seq)
 		default:
 			seqs = append(seqs, seq)

@@ -313,6 +313,8 @@ func (f frontend) Happened(e engine.Event) {
 }
 
 // Capturing pretends that the account has a stream for orders.> and _INBOX.>, and one without acks for audit.>.
+func (frontend) MayTransform([]string) bool { return true }
+
 func (frontend) Capturing(subject string) *api.StreamConfig {
 	first, _, _ := strings.Cut(subject, ".")
 	return map[string]*api.StreamConfig{"orders": {}, "_INBOX": {}, "audit": {NoAck: true}}[first]

@@ -31,13 +31,16 @@ type Stream interface {
 	MaxMessageSize() int64
 	// Capturing returns the configuration of the account's stream that captures a subject, or nil.
 	Capturing(subject string) *api.StreamConfig
+	// MayTransform reports whether a transform may run between a consumer with these filters and its clients.
+	MayTransform(filters []string) bool
 }
 
 // Options are the dependencies of a [Set].
 type Options struct {
 	Env    *env.Stream
 	Stream Stream
-	// Service is the stream's service. It must pass every message whose tag is not 0 to [Set.Handle].
+	// Service is the stream's service. It must pass every message whose tag is not 0 to [Set.Handle], and then
+	// call [Set.EndBatch].
 	Service *broker.Service
 	// Interest is shared by all streams of the account.
 	Interest *Interest
