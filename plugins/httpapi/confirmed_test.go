@@ -74,7 +74,7 @@ func TestReaderThatResumesInARecreatedStreamGetsAGap(t *testing.T) {
 				reader.leave(stream)
 
 				s.check(js.DeleteStream(t.Context(), "ORDERS"))
-				_, stream = s.createStream(jetstream.StreamConfig{})
+				s.createStream(jetstream.StreamConfig{})
 				s.store(js, "orders.a", numbers(1, 5)...)
 				s.events(user, ordersPath+"?after=4").expectGap(4, 1)
 				reader = s.events(user, ordersPath, "Last-Event-ID", id)
