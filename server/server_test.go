@@ -240,7 +240,7 @@ func TestInvalidOptionsNameTheCause(t *testing.T) {
 		"Parse error on line 1":                 {Config: "a=1# c"},
 		`config:2:1: unknown field "prot"`:      {Config: "debug: true\nprot: 1"},
 		"server name cannot contain spaces":     {ServerName: "a b"},
-		"mqtt requires JetStream":               {Config: "mqtt { port: -1 }"},
+		"mqtt requires JetStream":               {Config: "mqtt { port: -1, host: 127.0.0.1 }"},
 		`unknown authenticator driver "token"`:  {Config: "authorization { token: t }", Drivers: new(server.Drivers)},
 		"cannot be higher than max_pending (1)": {Configure: func(c *config.Options) { c.Limits.MaxPending = 1 }},
 	} {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon/logging"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/core/config/filetext"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -139,7 +140,7 @@ func standsAlone(o *config.Options) bool {
 	if c == nil || c.Name != "" || len(c.Routes) > 0 {
 		return false
 	}
-	published := c.Authorization != nil && c.Authorization.Password == node.PublishedRoutePassword
+	published := c.Authorization != nil && c.Authorization.Password == configured.PublishedRoutePassword
 	restricted := clients != nil && (clients.User != "" || clients.Token != "") || o.Client.TLS != nil
 	return o.JetStream != nil && o.JetStream.Enabled || published && restricted
 }

@@ -22,7 +22,7 @@ type edit func(*option.Value) *option.Value
 // literal token, it would void a deny list.
 func replaceAccountHashes(tree *option.Value, report *option.Report) *option.Value {
 	var uses option.Report
-	refuseAccountHashes(tree, location{option: &option.Option{Table: Table()}}, &uses)
+	refuseAccountHashes(tree, topLevel(), &uses)
 	if len(uses.Errors) == 0 {
 		return tree
 	}
@@ -37,7 +37,7 @@ func replaceAccountHashes(tree *option.Value, report *option.Report) *option.Val
 	inLeafNodes := func(block *option.Value) *option.Value { return editFields(block, eachItem(inRemote), "remotes") }
 	rest := editFields(tree, hashAccounts, accountTemplatesKey)
 	rest = editFields(rest, inLeafNodes, "leafnodes", "leaf")
-	refuseAccountHashes(rest, location{option: &option.Option{Table: Table()}}, report)
+	refuseAccountHashes(rest, topLevel(), report)
 	return tree
 }
 

@@ -1,21 +1,23 @@
 package config
 
 import (
-	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/core/config/emptyvalue"
+	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// This file handles blocks that are meant to hold credentials, and have none. A single empty value, such as a
-// token, is found by package emptyvalue.
+// This file handles blocks that are meant to hold credentials, and have none. Other empty values are found by package
+// emptyvalue.
 
 // portCredentials are the options of an authorization block that make its port ask for a login.
 var portCredentials = []string{"user", "username", "token", "nkey", "users"}
 
-// checkEmptyLogins keeps a port closed if its credentials are to come from files that are missing or empty. It warns of
-// the other blocks that look like a login and are none. The options must have been read from the tree without errors.
+// checkEmptyLogins keeps a port closed if its list of users is empty. It notes as gaps the other blocks that look like
+// a login and are none. The options must have been read from the tree without errors.
 func checkEmptyLogins(o *Options, tree *option.Value, report *option.Report) {
 	for _, field := range tree.Fields {
 		known := Table().Lookup(field.Key)
@@ -25,22 +27,24 @@ func checkEmptyLogins(o *Options, tree *option.Value, report *option.Report) {
 		switch known.Name {
 		case "auth":
 			checkClientUsers(o, field, report)
+			if len(field.Value.List) == 0 {
+				o.gaps.ifOpen.Errorf(field.Pos, "%q is empty, so everyone is admitted: add an entry, or remove it",
+					field.Key)
+			}
 		case "authorization":
 			checkClientUsers(o, field, report)
-			warnOfPasswordAlone(field, report)
+			checkCredentials(field, &o.gaps.ifOpen)
+			checkEmptiedBlock(field, &o.gaps.ifOpen)
+			checkEmptyPassword(field, &o.gaps.always)
 		case "accounts":
 			checkAccountUsers(o, field, report)
 		case "leafnodes", "cluster", "gateway", "websocket", "mqtt":
-			if block := fieldNamed(field.Value, "authorization", "authentication"); block != nil {
-				checkPortLogin(o, known.Name, *block, report)
-				warnOfPasswordAlone(*block, report)
-			} else if field.Value.EmptyInclude && (known.Name == "cluster" || known.Name == "gateway") {
-				report.Warnf(field.Pos, "%q has no authorization, and one of its includes is empty", field.Key)
-			}
+			checkPort(o, known.Name, field, report)
 		}
 	}
-	if tree.EmptyInclude && !o.requiresLogin() {
-		report.Warnf(tree.Pos, "the configuration has no credentials for clients, and one of its includes is empty")
+	if tree.EmptyInclude {
+		o.gaps.ifOpen.Errorf(tree.Pos, "the configuration has no login for clients, and a file that it includes is "+
+			"missing or empty: restore that file. To admit everyone, remove its include")
 	}
 }
 
@@ -49,12 +53,12 @@ func checkAccountUsers(o *Options, accounts option.Field, report *option.Report)
 		checkClientUsers(o, accounts, report)
 		return
 	}
-	onlySystem := len(o.Accounts) == 1 && o.Accounts[0].Name == cmp.Or(o.System.Account, SystemAccount)
-	if onlySystem && o.Authorization == nil {
+	if o.hasOnlySystemAccount() && o.Authorization == nil {
 		return // the default account is open whether the system account has users or not
 	}
 	for _, account := range accounts.Value.Fields {
 		checkClientUsers(o, account, report)
+		checkOptionalInclude(account, &o.gaps.ifOpen)
 	}
 }
 
@@ -69,22 +73,29 @@ func checkClientUsers(o *Options, block option.Field, report *option.Report) {
 	case incomplete:
 		report.Warnf(block.Pos, "no client can log in: there are no users, and an include in %q is empty", block.Key)
 	case fieldNamed(block.Value, "users") != nil:
-		report.Warnf(block.Pos, `"users" is empty, so it protects nothing`)
-	case block.Value.OptionalInclude:
-		report.Warnf(block.Pos, "%q has no credentials: a file of its include may be missing", block.Key)
+		o.LoginRequired = true
+		report.Warnf(block.Pos, `no client can log in, because "users" is empty. To admit everyone, remove "users"`)
 	}
 }
 
-// checkPortLogin checks the authorization block of a port other than that of clients.
-func checkPortLogin(o *Options, port string, block option.Field, report *option.Report) {
+// checkPort checks the login of a port other than that of clients.
+func checkPort(o *Options, port string, section option.Field, report *option.Report) {
+	withoutOwnLogin := &o.gaps.ifOpen // the port then has that of clients
+	if port == "cluster" || port == "gateway" {
+		withoutOwnLogin = &o.gaps.always
+	}
+	block := fieldNamed(section.Value, "authorization", "authentication")
 	switch {
-	case isSet(block.Value, portCredentials...):
-	case !lacksIncludedUsers(block.Value):
-		if fieldNamed(block.Value, "users") != nil {
-			report.Warnf(block.Pos, `"users" is empty, so it protects nothing`)
-		} else if block.Value.OptionalInclude {
-			report.Warnf(block.Pos, "%s: %q has no credentials: a file of its include may be missing", port, block.Key)
+	case block == nil:
+		if section.Value.EmptyInclude && isSet(section.Value, "listen", "port") {
+			withoutOwnLogin.Errorf(section.Pos, "%q has no authorization, and a file that it includes is missing or "+
+				"empty: restore that file. To admit everyone, remove its include", section.Key)
 		}
+	case isSet(block.Value, portCredentials...):
+		checkEmptyPassword(*block, &o.gaps.always)
+	case !lacksIncludedUsers(block.Value):
+		checkCredentials(*block, &o.gaps.always)
+		checkEmptiedBlock(*block, withoutOwnLogin)
 	case port != "leafnodes":
 		report.Errorf(block.Pos, "%s: %q has no credentials, because its include is empty: add a file, or remove %[2]q",
 			port, block.Key)
@@ -94,21 +105,65 @@ func checkPortLogin(o *Options, port string, block option.Field, report *option.
 	}
 }
 
-func warnOfPasswordAlone(block option.Field, report *option.Report) {
+// checkCredentials reports an authorization block that names a login, given that it has none.
+func checkCredentials(block option.Field, gaps *option.Report) {
+	named := fieldNamed(block.Value, portCredentials...)
 	password := fieldNamed(block.Value, "password", "pass")
-	isCredential := password != nil && password.Value.Text != "" && !password.Referenced
-	if isCredential && !isSet(block.Value, "user", "username") {
-		report.Warnf(password.Pos, "%q has no user, so it protects nothing", password.Key)
+	switch {
+	case named != nil && emptyvalue.IsMeant(named.Value):
+	case named != nil:
+		gaps.Errorf(named.Pos, "%s, so %q asks for no login: fill it in. To do without that login, remove %s",
+			emptiness(*named), block.Key, quotedKeys(named, password))
+	case password != nil && !password.Referenced:
+		gaps.Errorf(password.Pos, "%q has no user, so %q asks for no login: add %s. To do without that login, "+
+			"remove %[1]q",
+			password.Key, block.Key, snippet.For(block.Pos.File).Format(snippet.Set("user", snippet.Elided{})))
+	default:
+		checkOptionalInclude(block, gaps)
 	}
 }
 
-func (o *Options) requiresLogin() bool { return o.LoginRequired || o.hasClientCredentials() }
+func checkOptionalInclude(block option.Field, gaps *option.Report) {
+	if block.Value.OptionalInclude {
+		gaps.Errorf(block.Pos, "%q has no login, and a file of its include may be missing: restore that file. "+
+			"To do without a login, include the other files by their names", block.Key)
+	}
+}
 
-func (o *Options) hasClientCredentials() bool {
-	a := cmp.Or(o.Authorization, new(Authorization))
-	inBlock := a.User != "" || a.Token != "" || len(a.Users) > 0 || a.Callout != nil
-	hasOperator := len(o.Operator.JWTs) > 0 || len(o.Operator.TrustedKeys) > 0
-	return inBlock || hasOperator || len(o.Auth) > 0 || o.accountsHaveUsers()
+func checkEmptiedBlock(block option.Field, gaps *option.Report) {
+	if len(block.Value.Fields) == 0 {
+		gaps.Errorf(block.Pos, "%q is empty, so everyone is admitted: add a user and a password, or remove it",
+			block.Key)
+	}
+}
+
+// checkEmptyPassword reports a single user whose password comes from an empty variable.
+func checkEmptyPassword(block option.Field, gaps *option.Report) {
+	password := fieldNamed(block.Value, "password", "pass")
+	if password == nil || isSet(block.Value, "password", "pass") || !isSet(block.Value, "user", "username") {
+		return
+	}
+	if password.Value.Variable != nil && !emptyvalue.IsMeant(password.Value) {
+		gaps.Errorf(password.Pos, "%s, so the user's name alone would log in: set the variable. "+
+			"If that is meant, write %s",
+			emptiness(*password), snippet.For(block.Pos.File).Format(snippet.Set(password.Key, "")))
+	}
+}
+
+// emptiness says that a field is empty, and names its variable.
+func emptiness(field option.Field) string {
+	if v := field.Value.Variable; v != nil {
+		return fmt.Sprintf("%q is empty, because $%s is", field.Key, v.Name)
+	}
+	return fmt.Sprintf("%q is empty", field.Key)
+}
+
+// quotedKeys names a field, and a second one unless that is nil.
+func quotedKeys(first, second *option.Field) string {
+	if second == nil {
+		return fmt.Sprintf("%q", first.Key)
+	}
+	return fmt.Sprintf("%q and %q", first.Key, second.Key)
 }
 
 // lacksIncludedUsers reports whether a block, or its list of users, has an include that has added nothing.

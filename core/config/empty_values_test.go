@@ -53,8 +53,8 @@ func TestNoProtectingOptionIsEmptiedByAVariableUnnoticed(t *testing.T) {
 				t.Errorf("%s: %s: ${E} is not refused: %v", main, format, report)
 			}
 			options, _ := s.read(t, main, fmt.Sprintf(format, bare))
-			if !strings.Contains(fmt.Sprint(options.EmptyValues), "is empty, because $E is") {
-				t.Errorf("%s: %s: no warning names $E: %v", main, format, options.EmptyValues)
+			if !strings.Contains(fmt.Sprint(options.Unprotected(), options.EmptyValues), "is empty, because $E is") {
+				t.Errorf("%s: %s: nothing names $E: %v", main, format, options.EmptyValues)
 			}
 		}
 	})
@@ -75,16 +75,16 @@ func TestEmptyValuesAreRefusedOrWarnedOf(t *testing.T) {
 		{"merge_blocks: accounts\naccounts { include? none.conf }\naccounts { A {} }", "", "no client can log in"},
 		{`leaf { authorization { users: [include? none.conf] } }`, "", "no leaf node can log in"},
 		{`authorization { users: [] }`, "", `"users" is empty`},
-		{`authorization { token: "" }`, "", `"token" is empty`},
-		{`cluster { authorization { password: x } }`, "", "has no user"},
-		{`deployments { keys: [] }`, "", `"keys" is empty`},
+		{`authorization { token: "" }`, `"token" is empty`, `"token" is empty`},
+		{`cluster { authorization { password: x } }`, "has no user", ""},
+		{`deployments { keys: [] }`, `"keys" is empty`, ""},
 		{`jetstream { key: "${E:-}", prev_key: "${E}" }`, "", ""},
 		{`accounts { A { users: [] }, B { users: [{ user: b, password: b }] } }`, "", ""},
 		{`accounts { $SYS { users: [include? none.conf] } }`, "", ""},
 		{`auth: [{ process: p, env { USER: "${E}" } }]`, "", ""},
 		{"HOST: '${E}'\nserver_name: $HOST\ninclude? none.conf\nauthorization { token: t }", "", ""},
-		{`include? none.conf`, "", "no credentials for clients"},
-		{`cluster { include? none.conf }`, "", "has no authorization"},
+		{`include? none.conf`, "no login for clients", ""},
+		{`cluster { port: 6222, include? none.conf }`, "has no authorization", ""},
 		{`authorization { user: a, include? none.conf }`, "has no password", ""},
 		{`accounts { A { users: [{ user: a, include empty.conf }] } }`, "has no password", ""},
 		{`authorization { users: [{ user: a, password: "", include? none.conf }] }`, "", `"password" is empty`},
@@ -98,7 +98,7 @@ func TestEmptyValuesAreRefusedOrWarnedOf(t *testing.T) {
 				t.Errorf("%s\n got: %v\nwant: %s", test.text, got, want)
 			}
 		}
-		check(report.Errors, test.refusal)
+		check(append(report.Errors, o.Unprotected()...), test.refusal)
 		check(o.EmptyValues, test.warning)
 		check(report.Warnings, "")
 	}

@@ -96,8 +96,9 @@ func readTree(name string, tree *option.Value, isReload bool) (*Options, *option
 	empty := emptyvalue.Check(tree)
 	options := root().Read(option.NewNode("", option.Position{File: name}, hashed, report))
 	options.Operator.reportResolverFiles(isReload, report)
+	options.gaps.always = empty.Unprotected
 	if len(report.Errors) == 0 {
-		checkEmptyLogins(options, tree, empty)
+		checkEmptyLogins(options, tree, &empty.Report)
 	}
 	report.Errors = append(empty.Errors, report.Errors...)
 	options.EmptyValues = empty.Warnings
@@ -116,10 +117,8 @@ func readTree(name string, tree *option.Value, isReload bool) (*Options, *option
 	options.Files.setAdminSocket()
 	checkMergeBlocks(options, report)
 	checkReplacedTransforms(tree, report)
-	options.ReplacedSecrets = replacedSecrets(tree, location{option: &option.Option{Table: Table()}})
-	if !options.ExpandVariables {
-		options.UnexpandedSecrets = unexpandedSecrets(tree, location{option: &option.Option{Table: Table()}}, false)
-	}
+	checkReplacedProtections(options, tree, topLevel())
+	checkMisreadTexts(options, tree, topLevel(), false)
 	options.Digest = digest.Digest(tree)
 	filetext.Files(tree.FileTexts).Report(report)
 	return options, report

@@ -29,7 +29,7 @@ var (
 // includeCheck compares the trees of two configurations.
 type includeCheck struct {
 	files     map[string]bool // those that contribute to the new tree
-	opensPort bool            // clients must log in with the old configuration, and not with the new one
+	opensPort bool            // clients must log in with the old configuration, and the new file has no login
 }
 
 // refuseLostIncludes returns an error for the first restriction that has gone together with its included file.
@@ -40,7 +40,7 @@ func refuseLostIncludes(old, next *Options) error {
 	before, after := old.Written.Written(), next.Written.Written()
 	c := includeCheck{
 		files:     map[string]bool{before.Pos.File: true},
-		opensPort: old.requiresLogin() && !next.requiresLogin(),
+		opensPort: old.requiresLogin() && (next.gaps.hasFormerLogin || !next.requiresLogin()),
 	}
 	c.addFiles(after)
 	return c.compare(nil, before, after, false)
@@ -117,7 +117,7 @@ func weakensLogin(path []string, remaining *option.Value) bool {
 	case name == "password" || name == "pass":
 		return isSet(remaining, "user", "username") && fieldNamed(remaining, "password", "pass") == nil
 	case len(path) == 3 && path[1] != "users" && slices.Contains(portCredentials, name):
-		isClosed := lacksIncludedUsers(remaining) // checkPortLogin then admits none
+		isClosed := lacksIncludedUsers(remaining) // checkPort then admits none
 		return !isClosed && !isSet(remaining, portCredentials...)
 	}
 	return false

@@ -72,7 +72,7 @@ func TestReloadLiftsNoRestrictionThatWentWithItsFile(t *testing.T) {
 	}
 }
 
-func TestCredentialThatIsLostFromAPatternFailsAReloadAndWarnsAtAStart(t *testing.T) {
+func TestCredentialThatIsLostFromAPatternFailsAReloadAndAStart(t *testing.T) {
 	t.Parallel()
 	const pattern = "include \"*.part\"\n"
 	type loss struct{ main, lost, kept string }
@@ -106,8 +106,8 @@ func TestCredentialThatIsLostFromAPatternFailsAReloadAndWarnsAtAStart(t *testing
 			t.Fatal(err)
 		}
 		next := read()
-		if refuseLostIncludes(old, next) == nil || len(old.EmptyValues) > 0 || len(next.EmptyValues) == 0 {
-			t.Errorf("%+v: error %v, warnings %v", test, refuseLostIncludes(old, next), next.EmptyValues)
+		if refuseLostIncludes(old, next) == nil || len(old.Unprotected()) > 0 || len(next.Unprotected()) == 0 {
+			t.Errorf("%+v: error %v, refusals %v", test, refuseLostIncludes(old, next), next.Unprotected())
 		}
 	}
 }

@@ -24,7 +24,8 @@ type Options struct {
 	// Auth is the explicit chain of authenticators, empty when the chain follows
 	// from the users that are configured.
 	Auth []*Authenticator
-	// LoginRequired keeps clients out even if there are no users. It is set if an include that may add some is empty.
+	// LoginRequired keeps clients out even if there are no users. It is set if their list or include is empty, and
+	// after a reload that has removed the last one.
 	LoginRequired bool
 	// Accounts holds the configured accounts in the order written, and then those of templates that other options name.
 	Accounts []*Account
@@ -72,10 +73,11 @@ type Options struct {
 	MergeBlocks []string
 	// ReloadOnChange lists the files and folders whose change causes a reload.
 	ReloadOnChange []string
-	// ReplacedSecrets warns of each entry that has replaced an earlier one with a secret. Unlike the warnings of a
-	// report, these do not fail a syntax check, because nats-server accepts such a file.
+	// ReplacedSecrets warns of each entry that has replaced an earlier one with a secret, and has lost no
+	// protection. Unlike the warnings of a report, these do not fail a syntax check.
 	ReplacedSecrets []option.Complaint
-	// EmptyValues warns of each option that is meant to protect and is empty. These fail no syntax check either.
+	// EmptyValues warns of each protecting option that is empty, and leaves nothing open that the file means to close.
+	// These fail no syntax check either.
 	EmptyValues []option.Complaint
 	// UnexpandedSecrets are taken as they are written, although they look like references.
 	UnexpandedSecrets []UnexpandedSecret
@@ -86,6 +88,8 @@ type Options struct {
 	// Digest identifies the file's contents: "sha256:" and 64 hex digits; empty
 	// without a file.
 	Digest string
+
+	gaps gaps
 }
 
 // Default returns the options that hold without file and flags.

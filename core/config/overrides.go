@@ -44,18 +44,29 @@ func (v *Overrides) Apply(o *Options) error {
 			return err
 		}
 	}
-	v.warnOfEmptyFlags(o)
+	v.checkEmptyFlags(o)
 	return nil
 }
 
-// warnOfEmptyFlags notes the protecting flags that a shell has filled from an empty variable.
-func (v *Overrides) warnOfEmptyFlags(o *Options) {
+// checkEmptyFlags notes the protecting flags that a shell has filled from an empty variable.
+func (v *Overrides) checkEmptyFlags(o *Options) {
 	for _, s := range v.settings {
-		protects := s.flag.Group == groupAuthorization || s.name == "tlscacert"
-		if protects && s.text == "" {
-			text := "the flag --" + s.name + " is empty, so it protects nothing"
-			o.EmptyValues = append(o.EmptyValues, option.Complaint{Text: text})
+		if s.text != "" {
+			continue
 		}
+		var gaps *option.Report
+		switch {
+		case s.name == "tlscacert" && o.Client.TLS != nil && o.Client.TLS.CAFile == "": // any public authority would do
+			gaps = &o.gaps.always
+		case s.flag.Group != groupAuthorization:
+			continue
+		case s.name == "pass" && o.Authorization != nil && o.Authorization.User != "" && o.Authorization.Password == "":
+			gaps = &o.gaps.always
+		default:
+			gaps = &o.gaps.ifOpen
+		}
+		gaps.Errorf(option.Position{},
+			"the flag --%s is empty, so it protects nothing: give it a value, or leave it out", s.name)
 	}
 }
 

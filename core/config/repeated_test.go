@@ -5,19 +5,24 @@ import (
 	"testing"
 )
 
-func TestReplacingASecretIsWarnedOf(t *testing.T) {
+func TestReplacingAProtectionIsRefusedAndAnotherSecretIsWarnedOf(t *testing.T) {
 	t.Parallel()
 	const user = `accounts { A { users: [{user: a, password: s3cret}] } }`
+	const key, login = "jetstream.key there is lost", `accounts.A.users."a" there is lost`
 	for text, want := range map[string]string{
-		"jetstream { key: s3cret }\njetstream { domain: a }":                 `"jetstream.key"`,
-		"JetStream { ek: s3cret }\njetstream: true":                          `"jetstream.key"`,
-		"jetstream { key: s3cret }\njetstream {}\njetstream {}":              `"jetstream.key"`,
-		"jetstream { key: s3cret }\njetstream { key: other }":                `"jetstream.key"`,
-		"authorization { token: s3cret, token: other }":                      `"authorization.token"`,
-		user + "\naccounts { B {} }":                                         `"accounts.A.users.password"`,
-		"accounts { A { users: [{user: a, password: s3cret}] }, A {} }":      `"accounts.A.users.password"`,
-		"leaf { remotes: [{url: \"nats://a:s3cret@h\"}] }\nleafnodes {}":     `"leafnodes.remotes.urls"`,
-		"storage { db { driver: postgres, dsn: s3cret } }\nstorage { a {} }": `"storage.db.dsn"`,
+		"jetstream { key: s3cret }\njetstream { domain: a }":              key,
+		"JetStream { ek: s3cret }\njetstream: true":                       key,
+		user + "\naccounts { B {} }":                                      login,
+		"accounts { A { users: [{user: a, password: s3cret}] }, A {} }":   login,
+		"mqtt { listen: '127.0.0.1:1' }\nmqtt { port: 1 }":                "the host of mqtt there is lost",
+		"storage { a { seal { key: s3cret } }, a { driver: file } }":      "storage.a.seal there is lost",
+		"leaf { remotes: [{ url: a, deny_imports: a, deny_import: b }] }": `"a" in leafnodes.remotes.deny_imports`,
+
+		"jetstream { key: s3cret }\njetstream: off":                          `the secret "jetstream.key"`,
+		"jetstream { key: s3cret }\njetstream { key: other }":                `the secret "jetstream.key"`,
+		"authorization { token: s3cret, token: other }":                      `the secret "authorization.token"`,
+		"leaf { remotes: [{url: \"nats://a:s3cret@h\"}] }\nleafnodes {}":     `the secret "leafnodes.remotes.urls"`,
+		"storage { db { driver: postgres, dsn: s3cret } }\nstorage { a {} }": `the secret "storage.db.dsn"`,
 
 		"jetstream { domain: a }\njetstream { key: s3cret }":       "",
 		"jetstream { key: \"\" }\njetstream {}":                    "",
@@ -25,12 +30,16 @@ func TestReplacingASecretIsWarnedOf(t *testing.T) {
 		"pass: a, server_name: $pass, pass: b, server_tags: $pass": "",
 	} {
 		o, _ := read(t, text)
-		if want == "" && len(o.ReplacedSecrets) == 0 {
+		found, other := o.Unprotected(), o.ReplacedSecrets
+		if strings.HasPrefix(want, "the secret") {
+			found, other = other, found
+		}
+		if want == "" && len(found)+len(other) == 0 {
 			continue
 		}
-		if want == "" || len(o.ReplacedSecrets) != 1 {
-			t.Errorf("%s\ngot %q, want %s", text, o.ReplacedSecrets, want)
-		} else if got := o.ReplacedSecrets[0].String(); !strings.Contains(got, want) || strings.Contains(got, "s3cret") {
+		if want == "" || len(found) != 1 || len(other) > 0 {
+			t.Errorf("%s\ngot %q and %q, want %s", text, found, other, want)
+		} else if got := found[0].String(); !strings.Contains(got, want) || strings.Contains(got, "s3cret") {
 			t.Errorf("%s\ngot %s, want %s and no secret", text, got, want)
 		}
 	}
@@ -43,12 +52,12 @@ func TestReplacedSecretNamesBothFiles(t *testing.T) {
 	})
 	for _, extension := range []string{".conf:", ".toml:"} {
 		o, report, err := Load("main"+strings.TrimSuffix(extension, ":"), noEnv)
-		if err != nil || !report.Clean() || len(o.ReplacedSecrets) != 1 {
+		if err != nil || !report.Clean() || len(o.Unprotected()) != 1 {
 			t.Fatalf("%s error %v, report %v, options %+v", extension, err, report, o)
 		}
-		got := o.ReplacedSecrets[0].String()
+		got := o.Unprotected()[0].String()
 		if !strings.HasPrefix(got, "main"+extension) || !strings.Contains(got, " at secret"+extension) {
-			t.Errorf("the warning is %s", got)
+			t.Errorf("the refusal is %s", got)
 		}
 	}
 }
@@ -76,7 +85,7 @@ func TestMergeBlocksMergesOnlyTheNamedBlocks(t *testing.T) {
 
 func TestMergingWarnsOfASecretThatIsOverridden(t *testing.T) {
 	t.Parallel()
-	for _, rest := range []string{"jetstream { key: b }", "jetstream { ek: b }", "jetstream: off, jetstream {}"} {
+	for _, rest := range []string{"jetstream { key: b }", "jetstream { ek: b }", "jetstream: off"} {
 		if o := valid(t, "merge_blocks: jetstream, jetstream { key: a }, "+rest); len(o.ReplacedSecrets) != 1 {
 			t.Errorf("%s: got %q", rest, o.ReplacedSecrets)
 		}

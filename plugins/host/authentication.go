@@ -175,9 +175,6 @@ func (c *change) Commit() {
 	}
 	close(old.replaced)
 	c.owner.stats.retain(c.next)
-	if len(old.links) > 0 && len(c.next.links) == 0 {
-		NewLog(c.owner.environment.Log).Warn("The reload has removed all credentials: clients no longer have to log in")
-	}
 	for _, g := range c.next.links {
 		g.host.cache.invalidate(func(*auth.Identity) bool { return true })
 	}

@@ -10,8 +10,9 @@ import (
 
 // namedUserRequirements returns the drivers for the listed users that have a name and no nkey.
 //
-// A user without a password whom a certificate can select has no other credential. It is withheld from userpass, which
-// would admit it by its name alone on the listeners that map no certificates.
+// Where a port maps certificates, a user without a password has no other credential. It is withheld from userpass,
+// which would admit it by its name alone on the other listeners. An empty password asks for that, if the user cannot
+// use a port that maps certificates.
 func namedUserRequirements(o *config.Options) []requirement {
 	mapped := configured.MappedConnectionTypes(o)
 	var all, byName []*option.Value
@@ -22,7 +23,8 @@ func namedUserRequirements(o *config.Options) []requirement {
 		}
 		entry := settingsBuilder{user.Pos}.user(account, user)
 		all = append(all, entry)
-		needsCertificate := user.Password == "" && slices.ContainsFunc(mapped, user.AllowsType)
+		canBeSelected := user.Password == "" && slices.ContainsFunc(mapped, user.AllowsType)
+		needsCertificate := canBeSelected || mapped != nil && user.OmitsPassword()
 		switch {
 		case !needsCertificate:
 			byName = append(byName, entry)

@@ -207,11 +207,20 @@ func (m *service) varz() (v monitor.MQTTVarz) {
 
 // WebSocketEndpoint returns the endpoint for MQTT, whose own tls block says whether certificates name users.
 func (m *service) WebSocketEndpoint(o *config.Options) websocket.Endpoint {
-	serve := websocket.ClientEndpoint(m.Broker().Sessions(), m.protocol(o, auth.MQTTWS))
+	sessions, own := m.Broker().Sessions(), m.protocol(o, auth.MQTTWS)
+	guarded := own
+	if port := configured.WebSocketPathLogin(o); own.Login.Authenticate == nil && port.Authenticate != nil {
+		guarded.Login = port
+	}
+	serve, serveGuarded := websocket.ClientEndpoint(sessions, own), websocket.ClientEndpoint(sessions, guarded)
 	mapUser := o.MQTT.TLS != nil && o.MQTT.TLS.VerifyAndMap
 	return func(c *websocket.Conn, u session.Upgrade) {
 		u.MapUser = mapUser
-		serve(c, u)
+		if sessions.AuthRequired() {
+			serve(c, u)
+		} else {
+			serveGuarded(c, u)
+		}
 	}
 }
 

@@ -71,7 +71,8 @@ type Value struct {
 	// keep the case they were written in.
 	Fields []Field
 	// Variable is set for a value from the environment that string options take literally, that is empty or an
-	// address without a host, or that is only a part of the variable's text.
+	// address without a host, or that is only a part of the variable's text. It is also set for a variable's name in
+	// quotes.
 	Variable *Variable
 	// Invisible is the character, such as a no-break space, that a string begins or ends with although an editor does
 	// not show it. It is 0 if there is none, or if it was written as an escape sequence.

@@ -15,6 +15,8 @@ type Variable struct {
 	SyntaxError string
 	// Truncated is set when Parsed leaves out the end of the content, such as a comment.
 	Truncated bool
+	// Quoted is set for the string "$NAME" of the NATS language, which is no reference although that variable exists.
+	Quoted bool
 }
 
 // literal returns the variable that v came from if string options take its text, and otherwise nil.

@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -18,8 +17,8 @@ import (
 // generated no_auth_user, as nats-server does. An explicit authenticator chain turns this off. A reload keeps the user
 // of the active options, which are nil at the start.
 func addAnonymousUser(o, active *config.Options) error {
-	hasLogin := o.Authorization != nil || len(o.Auth) > 0 || o.LoginRequired
-	if hasLogin || o.System.NoAuthUser != "" || !onlySystemUsers(o) {
+	hasSystemUsers := len(o.Accounts) > 0 && len(o.Accounts[0].Users) > 0
+	if !o.AdmitsAnyone() || o.System.NoAuthUser != "" || !hasSystemUsers {
 		return nil
 	}
 	if active != nil && hasAnonymousUser(active) {
@@ -83,20 +82,4 @@ func (l *logins) authenticateAnyone(ctx context.Context, a *auth.Attempt) (auth.
 	}
 	*a = next
 	return l.Keeper.Authenticate(ctx, a)
-}
-
-// onlySystemUsers reports whether the system account is the only configured account and has users.
-func onlySystemUsers(o *config.Options) bool {
-	system := o.System.Account
-	if system == "" {
-		system = account.System
-	}
-	users := 0
-	for _, a := range o.Accounts {
-		if a.Name != system {
-			return false
-		}
-		users += len(a.Users)
-	}
-	return users > 0
 }

@@ -31,9 +31,6 @@ const (
 	maxRoutePing       = 30 * time.Second
 )
 
-// PublishedRoutePassword is the default route password of the container image, and of nats-server's.
-const PublishedRoutePassword = "T0pS3cr3t"
-
 // cluster owns the route listener and the connections to the other servers.
 type cluster struct {
 	*Node
@@ -95,7 +92,7 @@ func (c *cluster) start(_ context.Context, o *config.Options) error {
 		return err
 	}
 	r.Host().Activate(c.routeActivation())
-	if a := o.Cluster.Authorization; a != nil && a.Password == PublishedRoutePassword {
+	if a := o.Cluster.Authorization; a != nil && a.Password == configured.PublishedRoutePassword {
 		c.log.Warnf("The route password is the container image's published default; set TRELLIS_ROUTE_PASSWORD")
 	}
 	name, _ := r.Name()

@@ -25,12 +25,6 @@ func ineffectiveSettings(o *config.Options) []string {
 		lines = append(lines, fmt.Sprintf("%s: jetstream: tpm has no effect and encrypts nothing; only key does",
 			o.Pos("jetstream")))
 	}
-	if o.WebSocket != nil {
-		lines = append(lines, unusedListenerLogin(o, "websocket", o.WebSocket.Authorization)...)
-	}
-	if o.MQTT != nil {
-		lines = append(lines, unusedListenerLogin(o, "mqtt", o.MQTT.Authorization)...)
-	}
 	for _, warning := range o.EmptyValues {
 		lines = append(lines, warning.String())
 	}
@@ -102,14 +96,4 @@ func unusedBudgets(o *config.Options, resolves bool) (lines []string) {
 		}
 	}
 	return lines
-}
-
-func unusedListenerLogin(o *config.Options, block string, a *config.FrontAuthorization) []string {
-	hasCredentials := a != nil && (a.User != "" || a.Token != "")
-	if !hasCredentials || configured.ListenerLogin(o, a, "").Authenticate != nil {
-		return nil
-	}
-	return []string{fmt.Sprintf(
-		"%s: %s: authorization: its user or token has no effect in operator mode or with an auth callout",
-		o.Pos(block), block)}
 }

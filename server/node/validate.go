@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/core/config/filetext"
 	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/plugins/host"
@@ -41,6 +42,7 @@ func (ms Modules) validate(o, active *config.Options) error {
 		func(o *config.Options) error { return ms.checkSettings(o).Err() },
 		(*config.Options).Validate,
 		validateGateway, validateCluster, resolveOperatorMode, validateLeafs, validateWebSocket,
+		configured.CheckProtections,
 	}
 	for _, rule := range rules {
 		if err := rule(o); err != nil {
@@ -51,6 +53,7 @@ func (ms Modules) validate(o, active *config.Options) error {
 		if err := ms.checkSettingsChange(active, o); err != nil {
 			return err
 		}
+		o.KeepLoginRequired(active)
 	}
 	for _, m := range ms.list {
 		if m.Validate == nil {
@@ -75,7 +78,7 @@ func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unch
 func (ms Modules) CheckDriversIn(o *config.Options, plugins *host.Plugins) (unchecked []string, err error) {
 	plan, authErr := plugins.Plan(o)
 	resolves := authErr == nil && plan.ResolvesAccounts()
-	errs := []error{authErr}
+	errs := []error{authErr, configured.CheckProtections(o)}
 	var warnings []string
 	for _, m := range ms.list {
 		if m.CheckDrivers != nil {

@@ -153,7 +153,7 @@ func (w *webSockets) endpoints(o *config.Options) websocket.Endpoints {
 	clients.Login = configured.ListenerLogin(o, o.WebSocket.Authorization, o.WebSocket.NoAuthUser)
 	endpoints := websocket.Endpoints{Clients: websocket.ClientEndpoint(n.broker.Sessions(), clients)}
 	if o.LeafNodes != nil && o.LeafNodes.Port != 0 {
-		endpoints.LeafNodes = n.Leafs().WebSocketEndpoint(clients.Login)
+		endpoints.LeafNodes = n.Leafs().WebSocketEndpoint(configured.WebSocketPathLogin(o))
 	}
 	if mqtt, found := module.Find[wiring.MQTT](n.host); found && configured.MQTT(o) {
 		endpoints.MQTT = mqtt.WebSocketEndpoint(o)

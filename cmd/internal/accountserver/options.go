@@ -231,7 +231,8 @@ func Load(path string, env config.Environment) (*Options, *option.Report, error)
 	if err != nil {
 		return nil, nil, err
 	}
-	report := emptyvalue.Check(tree)
+	empty := emptyvalue.Check(tree)
+	report := &option.Report{Errors: append(empty.Errors, empty.Unprotected.Errors...), Warnings: empty.Warnings}
 	conf.WarnTruncated(tree, report)
 	o := schema.Read(option.NewNode("", option.Position{File: path}, tree, report))
 	filetext.Files(tree.FileTexts).Report(report)

@@ -25,7 +25,11 @@ func (p *parser) parseQuoted(pos option.Position) (*option.Value, error) {
 		return nil, err
 	}
 	written := p.text[start+1 : p.pos-1]
-	return &option.Value{Kind: option.String, Pos: pos, Text: text, Invisible: syntax.InvisibleEdge(written)}, nil
+	value := &option.Value{Kind: option.String, Pos: pos, Text: text, Invisible: syntax.InvisibleEdge(written)}
+	if name, hasDollar := strings.CutPrefix(written, "$"); hasDollar && p.isDefined(name) {
+		value.Variable = &option.Variable{Name: name, Quoted: true}
+	}
+	return value, nil
 }
 
 // verbatim reads a string up to the quote that it begins with.

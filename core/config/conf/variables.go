@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,6 +52,18 @@ func (p *parser) resolve(name string, pos option.Position) (*option.Value, error
 	}
 	return value, nil
 }
+
+// isDefined reports whether $name would refer to something at this place of a file. It marks no key as used.
+func (p *parser) isDefined(name string) bool {
+	isFile := p.document == nil && p.world.env != nil && len(p.world.expanding) == 0
+	if !isFile || !variableName.MatchString(name) {
+		return false
+	}
+	_, isSet := p.world.env(name)
+	return isSet || slices.ContainsFunc(p.scopes, func(s *syntax.Scope) bool { return s.Has(name) })
+}
+
+var variableName = regexp.MustCompile(`^[A-Za-z_][\w-]*$`)
 
 // inEnvBlock reports whether a value in the environment of a plugin is being read. That is text, even if it looks like
 // a number, or is no value of the language.

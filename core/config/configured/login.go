@@ -42,7 +42,7 @@ func ListenerLogin(o *config.Options, a *config.FrontAuthorization, noAuthUser s
 	for _, u := range o.AccountUsers() {
 		login.NoAuthIsNKey = login.NoAuthIsNKey || u.NKey != "" && u.NKey == noAuthUser
 	}
-	if a.User == "" && a.Token == "" || OperatorMode(o) || o.Authorization != nil && o.Authorization.Callout != nil {
+	if !hasOwnLogin(a) || OperatorMode(o) || o.Authorization != nil && o.Authorization.Callout != nil {
 		return login
 	}
 	proxyRequired := o.Authorization != nil && o.Authorization.ProxyRequired
@@ -61,6 +61,22 @@ func ListenerLogin(o *config.Options, a *config.FrontAuthorization, noAuthUser s
 			return auth.Verdict{Outcome: auth.Reject, Reason: auth.ProxyRequired}
 		}
 		return auth.Verdict{Outcome: auth.Accept, Identity: id}
+	}
+	return login
+}
+
+// WebSocketPathLogin returns the login of /mqtt and /leafnode for when neither their own blocks nor the server ask for
+// one: the user or token of the websocket block. It gives the permissions that those paths have without a login.
+func WebSocketPathLogin(o *config.Options) *session.Login {
+	login := ListenerLogin(o, o.WebSocket.Authorization, o.WebSocket.NoAuthUser)
+	if authenticate := login.Authenticate; authenticate != nil {
+		login.Authenticate = func(attempt *auth.Attempt) auth.Verdict {
+			verdict := authenticate(attempt)
+			if verdict.Identity != nil {
+				verdict.Identity.Permissions = nil
+			}
+			return verdict
+		}
 	}
 	return login
 }

@@ -16,19 +16,21 @@ import (
 // of a plugin that takes any. In TOML, that happens to a line that is appended below [transforms.config].
 func misplacedProtections(o *config.Options) (found []Weakness) {
 	search := func(owner string, at *config.Place, settings *option.Value) {
+		owned := settingsOwner{o, owner}
 		// A driver with a table refuses an unknown setting, so only the blocks within its settings can be free-form.
 		hasTable := at.Script == "" && at.Required
 		for _, field := range fieldsOf(settings) {
 			switch {
+			case owned.isVariable(field.Value):
 			case at.Script != "" && restrictsListener(field):
-				found = append(found, misplaced(owner, field))
+				found = append(found, owned.misplaced(field))
 			case hasTable:
-				found = append(found, protectionsIn(owner, fieldsOf(field.Value))...)
+				found = append(found, owned.protectionsIn(fieldsOf(field.Value))...)
 			default:
-				found = append(found, protectionsIn(owner, []option.Field{field})...)
+				found = append(found, owned.protectionsIn([]option.Field{field})...)
 			}
 		}
-		found = append(found, protectionsIn(owner, fieldsOf(member(at.Beside, "env")))...)
+		found = append(found, owned.protectionsIn(fieldsOf(member(at.Beside, "env")))...)
 	}
 	for _, t := range o.Transforms {
 		search(fmt.Sprintf("transform %q", t.Name), &t.Place, t.Config)
@@ -45,27 +47,62 @@ func misplacedProtections(o *config.Options) (found []Weakness) {
 	return found
 }
 
+// settingsOwner is a plugin in a configuration.
+type settingsOwner struct {
+	options *config.Options
+	name    string
+}
+
 // protectionsIn searches settings at any depth.
-func protectionsIn(owner string, fields []option.Field) (found []Weakness) {
+func (s settingsOwner) protectionsIn(fields []option.Field) (found []Weakness) {
 	for _, field := range fields {
-		if protects(field) {
-			found = append(found, misplaced(owner, field))
-		} else {
-			found = append(found, protectionsIn(owner, fieldsOf(field.Value))...)
+		switch {
+		case s.isVariable(field.Value):
+		case protects(field):
+			found = append(found, s.misplaced(field))
+		default:
+			found = append(found, s.protectionsIn(fieldsOf(field.Value))...)
 		}
 	}
 	return found
 }
 
-func misplaced(owner string, field option.Field) Weakness {
-	advice := "If it is meant for the server, move it to the top level of the file."
-	if snippet.For(field.Pos.File) == snippet.TOML {
-		advice = "If it is meant for the server, move it above the first [table] of the file."
+// isVariable reports whether a value is that of a top-level variable, which no slip puts among a plugin's settings.
+func (s settingsOwner) isVariable(v *option.Value) bool {
+	defines := func(f option.Field) bool { return f.Referenced && option.Same(f.Value, v) }
+	return s.options.Written != nil && slices.ContainsFunc(s.options.Written.Written().Fields, defines)
+}
+
+func (s settingsOwner) misplaced(field option.Field) Weakness {
+	syntax := snippet.For(field.Pos.File)
+	move, reference := "to the top level of the file", field.Key+": $PLUGIN_SETTING"
+	if syntax == snippet.TOML {
+		move, reference = "above the first [table] of the file", field.Key+` = "$PLUGIN_SETTING"`
 	}
 	return Weakness{
-		Pos: field.Pos, Name: field.Key, Advice: advice,
-		Summary: "is a setting of " + owner + " here, and does not protect the server",
+		Pos: field.Pos, Name: field.Key, IsRefused: lacks(s.options, field.Key),
+		Summary: "is a setting of " + s.name + " here, and does not protect the server",
+		Advice: fmt.Sprintf("If it is meant for the server, move it %s. If it is meant for the plugin, begin the file "+
+			"with its value as %s, and write `%s` here.",
+			move, syntax.Format(snippet.Set("PLUGIN_SETTING", snippet.Elided{})), reference),
 	}
+}
+
+// lacks reports whether a server is without the protection that a top-level key would give it.
+func lacks(o *config.Options, key string) bool {
+	name := "include"
+	if known := config.Table().Lookup(key); known != nil {
+		name = known.Name
+	}
+	switch name {
+	case "tls":
+		return o.Client.TLS == nil
+	case "listen", "host":
+		return net.ParseIP(o.Client.Host).IsUnspecified()
+	case "transforms":
+		return true
+	}
+	return o.AdmitsAnyone()
 }
 
 // restrictsListener reports whether a field has the form of an option that binds the client port to one address. Only

@@ -14,8 +14,31 @@ import (
 // deployPrefix begins the subjects of the requests about deployed transforms.
 const deployPrefix = "$SYS.REQ.PLUGIN."
 
-// DoctorNotes returns the weaknesses, and what only doctor mentions because it is often meant.
-func DoctorNotes(o *config.Options) []Weakness { return append(Weaknesses(o), openTenants(o)...) }
+// DoctorNotes returns the weaknesses, and what the log leaves out because it is often meant.
+func DoctorNotes(o *config.Options) []Weakness {
+	return slices.Concat(Weaknesses(o), CheckNotes(o), openTenants(o))
+}
+
+// CheckNotes returns what config check mentions beside the weaknesses.
+func CheckNotes(o *config.Options) []Weakness {
+	return append(openPeerPorts(o), unusedClientEvents(o)...)
+}
+
+// unusedClientEvents finds the events of a default account that no client can use.
+func unusedClientEvents(o *config.Options) []Weakness {
+	hasUsers := o.AdmitsAnyone() || len(o.Auth) > 0 || OperatorMode(o)
+	if a := o.Authorization; a != nil {
+		hasUsers = hasUsers || a.User != "" || a.Token != "" || len(a.Users) > 0 || a.Callout != nil
+	}
+	if len(o.ClientEvents) == 0 || hasUsers {
+		return nil
+	}
+	return []Weakness{{
+		Pos: o.Pos("client_events"), Name: "client_events",
+		Summary: "is at the top level, where it covers only the default account, but all users are in other accounts",
+		Advice:  "Move it into the block of each account whose clients it should report.",
+	}}
+}
 
 // openTenants finds the tenants in which every user may deploy, and so may remove the transforms that guard messages.
 func openTenants(o *config.Options) (found []Weakness) {
@@ -42,10 +65,7 @@ func openTenants(o *config.Options) (found []Weakness) {
 // permissionsOfUsers returns the permissions of each user that the configuration gives an account. Nil ones permit
 // everything. What other authenticators give their users is not known.
 func permissionsOfUsers(o *config.Options, name string) (all []*auth.Permissions) {
-	defaults := o.DefaultPermissions()
-	if a := o.Account(name); a != nil {
-		defaults = a.DefaultPermissions
-	}
+	defaults := defaultPermissionsOf(o, name)
 	hasUsers := false
 	for home, user := range o.AccountUsers() {
 		hasUsers = true

@@ -11,12 +11,14 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Weakness is a setting that seems to protect something, and does not. It is valid, since released files have it.
+// Weakness is a setting that protects less than it seems to.
 type Weakness struct {
 	Pos     option.Position
 	Name    string // of the option or the user
 	Summary string // follows the name
 	Advice  string // in sentences
+	// IsRefused is set if the server would have less protection than the configuration asks for.
+	IsRefused bool
 }
 
 // String returns the warning for a log.
@@ -30,72 +32,80 @@ func (w Weakness) Condition() diagnosis.Condition {
 	return diagnosis.Condition{State: diagnosis.Serving, Summary: summary, Advice: w.Advice}
 }
 
-// Weaknesses returns those of a configuration. They quote no secret.
+// Weaknesses returns those with which a server runs. They quote no secret.
 func Weaknesses(o *config.Options) []Weakness {
-	return slices.Concat(unexpandedSecrets(o), usersWithoutCredentials(o), misplacedProtections(o), insecureTLS(o),
-		topicsAsSubjects(o))
+	return slices.DeleteFunc(allWeaknesses(o), func(w Weakness) bool { return w.IsRefused })
 }
 
-const escapeAdvice = `with "$${" in place of "${"`
+// CheckProtections returns an *option.InvalidError if a server would have less protection than its configuration asks
+// for. Each complaint has the edit that mends it.
+func CheckProtections(o *config.Options) error {
+	report := option.Report{Errors: o.Unprotected()}
+	for _, w := range allWeaknesses(o) {
+		if w.IsRefused {
+			report.Errorf(w.Pos, "%s %s. %s", w.Name, w.Summary, w.Advice)
+		}
+	}
+	return report.Err()
+}
+
+func allWeaknesses(o *config.Options) []Weakness {
+	return slices.Concat(unexpandedSecrets(o), usersWithoutCredentials(o), ignoredPermissions(o), replacedDefaults(o),
+		exposedPorts(o), ignoredListenerLogins(o), misplacedProtections(o), insecureTLS(o), topicsAsSubjects(o))
+}
+
+// The ways to write a text that looks like a reference.
+const (
+	escapedBraces = `with "$${" in place of "${"`
+	escapedDollar = `in double quotes, with \x24 in place of $`
+)
 
 func unexpandedSecrets(o *config.Options) (found []Weakness) {
-	if len(o.UnexpandedSecrets) == 0 {
-		return nil
-	}
-	setting := snippet.For(o.Written.Pos().File).Format(snippet.Set("expand_variables", true))
-	enable := "Set " + setting + " at the top of the main file"
-	usual := enable + ". To keep the text, write it " + escapeAdvice + "."
-	isKey := func(s config.UnexpandedSecret) bool { return keyAdvice(s.Path) != "" }
-	if i := slices.IndexFunc(o.UnexpandedSecrets, isKey); i >= 0 {
-		usual += " That also changes " + o.UnexpandedSecrets[i].Path + ", so follow its remedy at the same time."
-	}
 	for _, s := range o.UnexpandedSecrets {
-		advice := usual
-		if isKey(s) {
-			advice = "Stored data may be encrypted with that text. " + enable +
-				", and in the same edit " + keyAdvice(s.Path)
+		w := Weakness{Pos: s.Pos, Name: s.Path}
+		// The key of a transform can be a template of its own.
+		w.IsRefused = !strings.HasPrefix(s.Path, "transforms.") || !strings.HasSuffix(s.Path, ".key")
+		remedy, escape := "Remove the quotes", escapedDollar
+		w.Summary = "has the name of a variable in quotes, which is not expanded, but taken literally"
+		if !s.IsQuoted {
+			setting := snippet.For(o.Written.Pos().File).Format(snippet.Set("expand_variables", true))
+			remedy, escape = "Set "+setting+" at the top of the main file", escapedBraces
+			w.Summary = `has a "${...}" that is not expanded, but taken literally`
 		}
-		found = append(found, Weakness{
-			Pos: s.Pos, Name: s.Path, Advice: advice,
-			Summary: `has a "${...}" that is not expanded, but taken literally`,
-		})
+		if forData := keyAdvice(s.Path, escape); forData != "" {
+			w.Advice = "Stored data may be encrypted with that text. " + remedy + ", and in the same edit " + forData
+		} else if s.IsQuoted {
+			w.Advice = remedy + ". To keep the text, write it " + escape + "."
+		} else {
+			w.Advice = remedy + ". To keep the text, also write it " + escape + "." + affectedKey(o)
+		}
+		found = append(found, w)
 	}
 	return found
 }
 
+// affectedKey returns a sentence about an encryption key that expand_variables would change, or "".
+func affectedKey(o *config.Options) string {
+	for _, s := range o.UnexpandedSecrets {
+		if !s.IsQuoted && keyAdvice(s.Path, escapedBraces) != "" {
+			return " That also changes " + s.Path + ", so follow its remedy at the same time."
+		}
+	}
+	return ""
+}
+
 // keyAdvice says how to keep data readable if the option at a path is an encryption key. Otherwise it returns "".
-func keyAdvice(path string) string {
+func keyAdvice(path, escape string) string {
 	path = strings.ToLower(path)
 	name := path[strings.LastIndexByte(path, '.')+1:]
 	ofStore := strings.HasPrefix(path, "storage.")
 	switch {
 	case path == "jetstream.key":
-		return "set prev_key to the present text, " + escapeAdvice + ". Then restart."
+		return "set prev_key to the present text, " + escape + ". Then restart."
 	case ofStore && name == "key":
-		return "add the present text to previous, " + escapeAdvice + ". Then restart."
+		return "add the present text to previous, " + escape + ". Then restart."
 	case name == "prev_key", name == "previous", name == "encryption_key", name == "key":
-		return "write this text " + escapeAdvice + " for as long as data needs it."
+		return "write this text " + escape + " for as long as data needs it."
 	}
 	return ""
-}
-
-// usersWithoutCredentials finds the users that seem to need a certificate, but can use no port that asks for theirs.
-func usersWithoutCredentials(o *config.Options) (found []Weakness) {
-	mapped := MappedConnectionTypes(o)
-	if len(mapped) == 0 {
-		return nil
-	}
-	for _, user := range o.AccountUsers() {
-		if !user.OmitsPassword() || slices.ContainsFunc(mapped, user.AllowsType) || IsNoAuthUser(o, user.Name) {
-			continue
-		}
-		found = append(found, Weakness{
-			Pos: user.Pos, Name: fmt.Sprintf("user %q", user.Name),
-			Summary: "logs in by its name alone: it has no password, and its allowed_connection_types exclude every " +
-				"port with verify_and_map",
-			Advice: "Give it a password, or set verify_and_map on its port. If this is meant, add " +
-				snippet.For(user.Pos.File).Format(snippet.Set("password", "")) + ".",
-		})
-	}
-	return found
 }

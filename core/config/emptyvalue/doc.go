@@ -2,5 +2,5 @@
 // compose file passes a missing secret on as an empty variable.
 //
 // It goes by the names of options, because the tables of drivers, modules and plugins are not known while a file is
-// read. What nats-server accepts is a warning, so that its files keep working. The rest is an error.
+// read. Whether a port is left without a login depends on other options too, so package config decides that.
 package emptyvalue

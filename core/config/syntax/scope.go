@@ -58,6 +58,12 @@ func (s *Scope) Add(field option.Field) {
 	s.value.Fields = append(s.value.Fields, field)
 }
 
+// Has reports whether there is a field with key yet.
+func (s *Scope) Has(key string) bool {
+	_, ok := s.index[key]
+	return ok
+}
+
 // Refer returns the value of the field with key, if there is one yet, and marks
 // the field as used by a reference.
 func (s *Scope) Refer(key string) (value *option.Value, ok bool) {

@@ -193,7 +193,11 @@ func (l *link) authenticate(check *lease.Check, c *peerproto.LeafConnect) *login
 // it returns the error of an outage during a recheck.
 func (l *link) identify(check *lease.Check, a *auth.Attempt, proxySignature string) (*auth.Identity, error) {
 	sessions, o := l.manager.sessions, l.manager.options.Load().Listener
-	verdict, err := sessions.AuthenticateLeaf(check, a, proxySignature, o.Authenticate)
+	authenticate := o.Authenticate
+	if authenticate == nil && !sessions.AuthRequired() && l.ws != nil && l.ws.login != nil {
+		authenticate = l.ws.login.Authenticate
+	}
+	verdict, err := sessions.AuthenticateLeaf(check, a, proxySignature, authenticate)
 	if o.ProxyRequired && a.Proxy == "" && verdict.Outcome == auth.Accept {
 		verdict = auth.Verdict{Outcome: auth.Reject, Reason: auth.ProxyRequired}
 	}

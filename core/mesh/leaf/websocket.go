@@ -18,7 +18,7 @@ import (
 type webSocket struct {
 	*websocket.Conn
 	// These are set for an accepted link.
-	login   *session.Login // only its NoAuthUser applies
+	login   *session.Login // its Authenticate applies only while no other login does
 	mapUser bool
 }
 

@@ -19,12 +19,9 @@ func TestResponseForTheOperatorOutranksAnEarlierErrorForATenant(t *testing.T) {
 	run(t, "plugin", "quarantine", "-s", url, "mask").expect(t, fails, "$G")
 
 	nc := natsgo.Connect(t, url)
-	responses, err := nc.SubscribeSync("_INBOX.>")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = nc.Subscribe("$SYS.REQ.SERVER.*.PLUGIN.QUARANTINE", func(m *nats.Msg) {
-		if _, err := responses.NextMsg(server.Patience); err == nil { // the server has refused the tenant's request
+	_, err := nc.Subscribe("$SYS.REQ.SERVER.*.PLUGIN.QUARANTINE", func(m *nats.Msg) {
+		// The server refuses the tenant's requests in order, so it has then refused that of the command.
+		if _, err := nc.Request("$SYS.REQ.PLUGIN.LIST", nil, server.Patience); err == nil {
 			const report = `{"server": "a", "found": true, "quarantined": [{"reason": "trap"}]}`
 			_ = m.Respond([]byte(`{"data": {"servers": [` + report + `]}}`))
 		}

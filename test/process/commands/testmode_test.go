@@ -37,8 +37,6 @@ func TestTestModeAndConfigCheckWarnOfSettingsWithoutEffect(t *testing.T) {
 		operator + "budgets { accounts { APP { max_cpu: 1 } } }":           `"APP" is not an account's public key`,
 		"accounts { APP {} }, budgets { accounts { app { max_cpu: 1 } } }": `did you mean "APP"?`,
 		"deployments { max_cpu: 50 }":                                      "deployments: max_cpu has no effect",
-		operator + websocket:                                               "websocket: authorization: its user",
-		callout + "mqtt { authorization { user: u, password: p } }":        "mqtt: authorization: its user or token",
 	} {
 		path := file(t, "server.conf", config)
 		tested := run(t, "-t", "-c", path).expect(t, succeeds, "server.conf:", want, "is valid")
@@ -46,6 +44,11 @@ func TestTestModeAndConfigCheckWarnOfSettingsWithoutEffect(t *testing.T) {
 		if checked := run(t, "config", "check", path); checked.stderr != warnings {
 			t.Errorf("config check warns of %q, -t of %q", checked.stderr, warnings)
 		}
+	}
+	for _, config := range []string{
+		operator + websocket, callout + "mqtt { port: -1, authorization { user: u, password: p } }",
+	} {
+		run(t, "-t", "-c", file(t, "server.conf", config)).expect(t, fails, "would have no effect in operator mode")
 	}
 	for _, config := range []string{websocket, operator + "budgets { accounts { " + account + " { max_cpu: 1 } } }"} {
 		r := run(t, "-t", "-c", file(t, "server.conf", config)).expect(t, succeeds, "is valid")

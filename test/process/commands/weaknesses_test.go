@@ -30,54 +30,54 @@ func expectWeaknesses(t *testing.T, config string, texts ...string) *singleServe
 
 func TestRemedyForAnUnexpandedKeyKeepsTheData(t *testing.T) {
 	t.Parallel()
+	const variable = "KEY_OF_THIS_SERVERS_STORED_DATA"
 	for previous, config := range map[string]string{
-		"prev_key": `jetstream { store_dir: data, key: "${KEY_OF_THIS_SERVERS_STORED_DATA}" %s }`,
-		"previous": `jetstream { store_dir: data }
-			storage { main { ` + fileStore + `, seal { key: "${KEY_OF_THIS_SERVERS_STORED_DATA}" %s } } }`,
+		"prev_key": `jetstream { store_dir: data, key: %s }`,
+		"previous": `jetstream { store_dir: data }, storage { main { ` + fileStore + `, seal { key: %s } } }`,
 	} {
-		s := expectWeaknesses(t, fmt.Sprintf(config, ""), "is not expanded", previous)
+		const literal, reference = `"$${` + variable + `}"`, `"${` + variable + `}"`
+		expanding := "expand_variables: true\n" + config
+		s := &singleServer{t: t, options: server.Options{Dir: t.TempDir(), Config: fmt.Sprintf(expanding, literal)}}
+		s.start()
 		succeeded(s.js.AddStream(&nats.StreamConfig{Name: "S"}))(t)
 		succeeded(s.js.Publish("S", []byte("precious")))(t)
 		s.Stop()
-		r := s.run("doctor").expect(t, succeeds, "is not expanded")
-		if strings.Contains(r.stdout+s.Stderr(), "KEY_OF") {
-			t.Error("a warning shows the secret")
+		s.check(os.WriteFile(s.Path("own.conf"), fmt.Appendf(nil, config, reference), 0o600))
+		for _, command := range []string{"-t", "doctor"} {
+			r := s.run(command).expect(t, fails, "is not expanded", previous)
+			if strings.Contains(r.stdout+r.stderr, "KEY_OF") {
+				t.Errorf("%s shows the secret", command)
+			}
 		}
-		s.options.Env = []string{"KEY_OF_THIS_SERVERS_STORED_DATA=" + strings.Repeat("real", 10)}
-		for _, remedy := range []string{", " + previous + `: "$${KEY_OF_THIS_SERVERS_STORED_DATA}"`, ""} {
-			s.options.Config = "expand_variables: true\n" + fmt.Sprintf(config, remedy)
+		s.options.Env = []string{variable + "=" + strings.Repeat("real", 10)}
+		for _, remedy := range []string{", " + previous + ": " + literal, ""} {
+			s.options.Config = fmt.Sprintf(expanding, reference+remedy)
 			succeeded(s.start().GetMsg("S", 1))(t)
 			s.Stop()
-			if strings.Contains(s.Stderr(), "is not expanded") {
-				t.Error("the warning stays")
-			}
 		}
 	}
 }
 
-func TestCredentialsThatAreNoneGetWarnings(t *testing.T) {
+func TestUserThatCannotLogInGetsAWarning(t *testing.T) {
 	t.Parallel()
 	pair := certstest.NewAuthority(t, "root").Issue(t, certstest.Localhost())
 	s := expectWeaknesses(t, fmt.Sprintf(`no_auth_user: guest
 		websocket { listen: "127.0.0.1:-1", tls { cert_file: %q, key_file: %q, verify_and_map: true } }
-		PASSWORD: "${file:password}"
 		authorization { users: [
 			{user: bare, clients: [STANDARD]}, {user: meant, pass: "", clients: [STANDARD]}, {user: mapped}
-			{user: guest, clients: [STANDARD]}, {user: literal, pass: $PASSWORD}, {user: odd, pass: "a${b"}
-		] }`, pair.CertFile, pair.KeyFile), `user "bare"`, "authorization.users.password", "Set `expand_variables: true`")
-	for _, text := range []string{"by its name alone", "is not expanded"} {
-		if n := strings.Count(s.Stderr(), text); n != 1 {
-			t.Errorf("%d warnings say %q", n, text)
-		}
+			{user: guest, clients: [STANDARD]}, {user: odd, pass: "a${b"}
+		] }`, pair.CertFile, pair.KeyFile), `user "bare"`)
+	if n := strings.Count(s.Stderr(), "cannot log in"); n != 1 {
+		t.Errorf("%d warnings of users", n)
 	}
 }
 
-func TestProtectionAmongAPluginsSettingsGetsAWarning(t *testing.T) {
+func TestProtectionAmongAPluginsSettingsIsRefused(t *testing.T) {
 	t.Parallel()
 	script := file(t, "mask.js", "export default () => {}")
 	top := fmt.Sprintf("[[transforms]]\nname = 'mask'\non = 'publish'\nsubjects = 'a'\nscript = '%s'\n", script)
-	const warning = `is a setting of transform "mask" here, and does not protect the server`
-	for appended, warns := range map[string]bool{
+	const complaint = `is a setting of transform "mask" here, and does not protect the server`
+	for appended, isRefused := range map[string]bool{
 		"authorization = { user = 'a', password = 'SECRET' }":              true,
 		"[transforms.config.deep]\nauthorization.token = 'SECRET'":         true,
 		"accounts = { A = { users = [{ user = 'a', password = 'b' }] } }":  true,
@@ -90,13 +90,35 @@ func TestProtectionAmongAPluginsSettingsGetsAWarning(t *testing.T) {
 		"operator = 'operator.jwt'":                          true,
 		"accounts = ['A']\ntls = true\nauthorization = { type = 'object' }\noperator = '+'\nauth = 'basic'": false,
 	} {
-		r := run(t, "-t", "-c", file(t, "c.toml", top+"[transforms.config]\n"+appended)).expect(t, succeeds)
-		if strings.Contains(r.stderr, warning) != warns || strings.Contains(r.stderr, "SECRET") {
+		r := run(t, "-t", "-c", file(t, "c.toml", top+"[transforms.config]\n"+appended))
+		if isRefused {
+			r.expect(t, fails, complaint)
+		} else {
+			r.expect(t, succeeds)
+		}
+		if strings.Contains(r.stderr, complaint) != isRefused || strings.Contains(r.stderr, "SECRET") {
 			t.Errorf("%s: %s", appended, r.stderr)
 		}
 	}
-	expectWeaknesses(t, fmt.Sprintf(`transforms: [{ name: mask, on: publish, subjects: a, script: %q,
-		config { authorization { token: SECRET } } }]`, script), warning)
+	expectWeaknesses(t, fmt.Sprintf(`authorization { users: [{ user: a, password: b }] }, no_auth_user: a
+		transforms: [{ name: mask, on: publish, subjects: a, script: %q, config { authorization { token: SECRET } } }]`,
+		script), complaint)
+}
+
+func TestConfigCheckAndDoctorNameWhatIsOftenMeant(t *testing.T) {
+	t.Parallel()
+	const config = `admin_socket: admin, client_events: connect, system_account: SYS
+		accounts { SYS {}, APP { users: [{ user: a, password: b }] } }
+		cluster { name: c, listen: "127.0.0.1:-1" }, gateway { name: c, listen: "127.0.0.1:-1" }`
+	s := server.Start(t, server.Options{Config: config})
+	for _, command := range [][]string{
+		{"config", "check", s.Path("server.conf")}, {"doctor", "--socket", s.Path("admin")},
+	} {
+		r := run(t, command...).expect(t, succeeds, "client_events", "all users are in other accounts")
+		if n := strings.Count(r.stdout+r.stderr, "has a port without a login"); n != 2 {
+			t.Errorf("%s names %d ports", command[0], n)
+		}
+	}
 }
 
 func TestInsecureTLSOfPeersGetsTheWarningsOfNATSServer(t *testing.T) {

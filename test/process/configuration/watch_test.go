@@ -55,9 +55,9 @@ func TestReloadOnChangeSeesNewPermissions(t *testing.T) {
 
 func TestReplacedSecretIsLoggedAtStartAndReload(t *testing.T) {
 	t.Parallel()
-	const config = "authorization { token: s3cret }\nauthorization { timeout: 1 }\n"
+	const config = "authorization { token: s3cret }\nauthorization { token: other }\n"
 	s := server.Start(t, server.Options{Config: config})
 	s.WaitForAt("WRN", `so the secret "authorization.token" there is not used`)
-	s.Reload("authorization { user: a, password: s3cret }\nauthorization { timeout: 1 }\n")
+	s.Reload("authorization { user: a, password: s3cret }\nauthorization { user: a, password: other }\n")
 	s.WaitForAt("WRN", `so the secret "authorization.password" there is not used`)
 }

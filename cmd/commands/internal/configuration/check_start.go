@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/core/config/filetext"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/streams/store"
@@ -23,6 +24,9 @@ func checkStartup(
 	failures = append(complaintsOf(o.Validate()), missingModules(o, modules)...)
 	notes, err := modules.CheckDriversIn(o, preflight.Plugins)
 	failures = append(failures, complaintsOf(err)...)
+	for _, note := range configured.CheckNotes(o) {
+		notes = append(notes, note.String())
+	}
 	if len(failures) > 0 {
 		return failures, notes
 	}

@@ -10,11 +10,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	storecommand "github.com/trellismq/trellis/cmd/commands/internal/store"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/configured"
+	"github.com/trellismq/trellis/core/config/filetext"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/plugins/host"
@@ -131,6 +133,10 @@ func (s *stoppedServer) examineAll(ctx context.Context, catalogue *store.Catalog
 			s.remedies[name] = giveUp
 		}
 		findings = append(findings, f)
+	}
+	if err := filetext.Of(s.options.Written).Err(configured.CheckProtections(s.options)); err != nil {
+		edits := strings.TrimSpace(err.Error())
+		add("configuration", diagnosis.Wait("an edit", "keeps the server from starting", edits), nil)
 	}
 	for _, w := range configured.DoctorNotes(s.options) {
 		add("configuration:"+w.Name, w.Condition(), nil)

@@ -1,0 +1,63 @@
+package emptyvalue
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/internal/base/snippet"
+	"github.com/trellismq/trellis/sdk/option"
+)
+
+var (
+	publishSide   = []string{"publish", "pub", "import"}
+	subscribeSide = []string{"subscribe", "sub", "export"}
+)
+
+// isPermissionsBlock reports whether a key of the named block holds permissions.
+func isPermissionsBlock(block, key string) bool {
+	isOwn := key == "permissions" || key == "permission" || block == "users" && key == "authorization"
+	return isOwn || key == "default_permissions" || key == "default_permission"
+}
+
+// checkPermissions refuses the empty blocks and allow lists that permit every subject.
+func (f *Findings) checkPermissions(field option.Field) {
+	block, syntax := field.Value, snippet.For(field.Pos.File)
+	if isEmptyBlock(block) {
+		all := snippet.Block(field.Key, snippet.Set("publish", ">"), snippet.Set("subscribe", ">"))
+		f.Unprotected.Errorf(field.Pos, "%q is empty, so it permits every subject: fill it in. "+
+			"If that is meant, write %s", field.Key, syntax.Format(all))
+	}
+	responses := member(block, "allow_responses", "publish_allow_responses")
+	allowsResponses := responses != nil && (responses.Bool || responses.Kind == option.Map)
+	for _, side := range block.Fields {
+		key := strings.ToLower(side.Key)
+		switch {
+		case slices.Contains(publishSide, key) && allowsResponses: // only responses are left
+		case !slices.Contains(publishSide, key) && !slices.Contains(subscribeSide, key):
+		case isEmptyBlock(side.Value), hasVoidAllowList(side.Value):
+			f.Unprotected.Errorf(side.Pos, `%q lists no allowed subject, so it permits all that it does not deny. `+
+				`To permit none, write %s. If all are meant, put ">" into its list of allowed subjects`,
+				side.Key, syntax.Format(snippet.Block(side.Key, snippet.Set("deny", ">"))))
+		}
+	}
+}
+
+// hasVoidAllowList reports whether one side of a user's permissions has an empty list that counts as absent.
+func hasVoidAllowList(side *option.Value) bool {
+	if isEmptyList(side) {
+		return true
+	}
+	allow, deny := member(side, "allow"), member(side, "deny")
+	isAll := func(v *option.Value) bool { return v.Text == ">" }
+	deniesAll := deny != nil && (isAll(deny) || slices.ContainsFunc(deny.List, isAll))
+	return allow != nil && isEmptyList(allow) && !deniesAll && !has(side, "allow_topics", "authorize")
+}
+
+// isEmptyBlock and isEmptyList leave an empty include to checkField.
+func isEmptyBlock(v *option.Value) bool {
+	return v.Kind == option.Map && len(v.Fields) == 0 && !v.EmptyInclude
+}
+
+func isEmptyList(v *option.Value) bool {
+	return v.Kind == option.List && len(v.List) == 0 && !v.EmptyInclude
+}
