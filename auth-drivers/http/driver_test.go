@@ -47,6 +47,16 @@ func serve(t *testing.T, handler http.HandlerFunc) string {
 	return s.URL
 }
 
+const allow = `{"result": "allow"}`
+
+// allowing adds a result to a JSON object.
+func allowing(object string) string {
+	if object == "{}" {
+		return allow
+	}
+	return strings.Replace(object, "{", `{"result":"allow",`, 1)
+}
+
 func answer(status int, body string) auth.Attempt {
 	return auth.Attempt{User: strconv.Itoa(status), Password: "the-password", Name: body}
 }
@@ -60,7 +70,8 @@ func TestAServiceCanSetEveryFieldOfAnIdentity(t *testing.T) {
 	})
 	a, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"url": %q}`, url))
 	identities.CheckBackend(t, func(object string) (auth.Verdict, error) {
-		return a.Authenticate(t.Context(), &auth.Attempt{User: identities.User, Password: "the-password", Name: object})
+		attempt := auth.Attempt{User: identities.User, Password: "the-password", Name: allowing(object)}
+		return a.Authenticate(t.Context(), &attempt)
 	})
 }
 
@@ -68,9 +79,9 @@ func TestAServiceCanSetEveryFieldOfAnIdentity(t *testing.T) {
 func TestConformance(t *testing.T) {
 	none := auth.Subjects{Allow: []string{}}
 	cases := []authtest.Case{
-		{Name: "no restrictions", Attempt: answer(200, "\ufeff{}\r\n"), Outcome: auth.Accept,
+		{Name: "no restrictions", Attempt: answer(200, "\ufeff"+allow+"\r\n"), Outcome: auth.Accept,
 			Identity: &auth.Identity{User: "200", Key: "200"}},
-		{Name: "empty lists", Attempt: answer(200, `{"publish": [], "subscribe": []}`),
+		{Name: "empty lists", Attempt: answer(200, allowing(`{"publish": [], "subscribe": []}`)),
 			Outcome: auth.Accept, Identity: &auth.Identity{
 				User: "200", Key: "200", Permissions: &auth.Permissions{Publish: none, Subscribe: none},
 			}},
@@ -80,7 +91,7 @@ func TestConformance(t *testing.T) {
 			User: "ann", Key: "ann", Renamed: true, Account: "SHOP", Expires: time.Unix(4102444800, 0),
 			Permissions: &auth.Permissions{Subscribe: auth.Subjects{Allow: []string{"a.> q"}}},
 		}},
-		{Name: "token without a name", Attempt: auth.Attempt{Token: "200", Name: "{}"}, Outcome: auth.Reject},
+		{Name: "token without a name", Attempt: auth.Attempt{Token: "200", Name: allow}, Outcome: auth.Reject},
 		{Name: "a rejection that quotes the password", Outcome: auth.Reject,
 			Attempt: answer(200, `{"user": "a", "the-password": 1}`)},
 		{Name: "401", Attempt: answer(401, "{}"), Outcome: auth.Reject},
@@ -170,7 +181,7 @@ func TestUnclearResponsesAreErrorsAndMalformedRightsReject(t *testing.T) {
 		`{"expires": 1767225600000}`:                 "seconds since 1970",
 		`{"expires": "2026-01-01"}`:                  "seconds since 1970",
 	} {
-		verdict, err := a.Authenticate(t.Context(), new(answer(200, body)))
+		verdict, err := a.Authenticate(t.Context(), new(answer(200, allowing(body))))
 		if err != nil || verdict.Outcome != auth.Reject || !strings.Contains(verdict.Detail, want) {
 			t.Errorf("%s: got %+v, %v; want a rejection with %q", body, verdict, err, want)
 		}
@@ -204,7 +215,9 @@ func TestWithRequireResultOnlyAResultDecides(t *testing.T) {
 		{200, `{"result": "allow", "publish": null}`, "reject, reject"},
 		{200, `{"result": null}`, "outage, outage"},
 		{200, `<html>`, "outage, outage"},
-		{200, `{}`, "accept 200, outage"},
+		{200, `{}`, "outage, outage"},
+		{200, `{"account": "A", "publish": []}`, "outage, outage"},
+		{200, `{"user": "ann"}`, "accept ann, outage"},
 		{401, `{"result": "deny"}`, "reject, outage"},
 		{403, ``, "reject, outage"},
 		{404, ``, "not mine, outage"},
@@ -224,7 +237,7 @@ func TestATokenDoesNotVouchForTheNameBesideIt(t *testing.T) {
 		if posted.Token != "valid" && posted.Password != "of-"+posted.User {
 			w.WriteHeader(http.StatusUnauthorized)
 		}
-		fmt.Fprint(w, "{}")
+		fmt.Fprint(w, allow)
 	})
 	a, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"url": %q}`, url))
 	for _, c := range []struct{ password, token, want string }{
@@ -292,7 +305,7 @@ func TestTheRequestHasTheCredentialsAndTheSecret(t *testing.T) {
 	url := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		requests <- r.Header.Get("Authorization") + " " + r.Header.Get("Content-Type") + " " + string(body)
-		fmt.Fprint(w, "{}")
+		fmt.Fprint(w, allow)
 	})
 	a, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"url": %q, "secret": "s"}`, url))
 	attempt := auth.Attempt{User: `a"b`, Password: "p", Name: "n", Remote: netip.MustParseAddrPort("10.0.0.7:1")}
@@ -321,7 +334,7 @@ func TestBothSidesOfTLSAreVerified(t *testing.T) {
 	client := fmt.Sprintf(`"cert_file": %q, "key_file": %q`, certFile, keyFile)
 	for settings, works := range map[string]bool{ca + "," + client: true, ca: false, client: false} {
 		a, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"url": "%s/?key=url-secret", %s}`, s.URL, settings))
-		_, err := a.Authenticate(t.Context(), new(answer(200, "{}")))
+		_, err := a.Authenticate(t.Context(), new(answer(200, allow)))
 		if works != (err == nil) || strings.Contains(fmt.Sprint(err), "url-secret") {
 			t.Errorf("with %s: %v", settings, err)
 		}

@@ -104,6 +104,10 @@ func (a *authenticator) readBody(body io.Reader) (decision, error) {
 	if err != nil {
 		return malformed(members, err)
 	}
+	if members.Value("result") == nil && record.User == "" { // any service may answer that, such as a health check
+		return decision{}, errors.New(`invalid response: it has neither result nor user; to admit a client, add ` +
+			`"result": "allow"`)
+	}
 	return decision{outcome: auth.Accept, record: record}, nil
 }
 

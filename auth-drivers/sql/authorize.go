@@ -115,5 +115,5 @@ func (q *query) decide(ctx context.Context, db querier, arguments []any) (auth.D
 			decision.Outcome = auth.Accept
 		}
 	}
-	return decision, rows.Err()
+	return decision, finish(rows)
 }

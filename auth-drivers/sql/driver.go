@@ -55,10 +55,6 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	if err != nil {
 		return nil, err
 	}
-	if q != nil && q.readsRole || authorizeQuery != nil && authorizeQuery.readsRole {
-		h.Log().Warn(`In the query, user without quotes is the database role, which is the same for all clients: ` +
-			`write "user" or TABLE.user for the column`)
-	}
 	dsn := strings.TrimSpace(dsnOption.Get(settings))
 	d := dialects[databaseOption.Get(settings)]
 	notes := auth.Notes(ctx)

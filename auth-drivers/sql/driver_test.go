@@ -359,18 +359,45 @@ func TestAQueryBlocksADeviceWhoseSubjectHasAnEmailAddress(t *testing.T) {
 	}
 }
 
-func TestAnUnquotedUserOnPostgreSQLIsWarnedOf(t *testing.T) {
+func TestAnUnquotedUserOnPostgreSQLIsRefused(t *testing.T) {
 	t.Parallel()
-	for query, warns := range map[string]bool{
+	for query, isRefused := range map[string]bool{
 		`SELECT user FROM t WHERE k = :token`:                         true,
 		`SELECT a AS "b", USER AS user FROM t WHERE k = :token`:       true,
 		`SELECT password_hash FROM t WHERE user = :user`:              true,
 		`SELECT "user", 'user' FROM users WHERE user_id = :user`:      false,
 		`SELECT t.user, name AS user FROM t WHERE k = :token -- user`: false,
+		`SELECT current_user AS user FROM t WHERE k = :token`:         false,
 	} {
-		_, h := authtest.Open(t, Driver{}, settings("postgres", "postgres://127.0.0.1/unused", query))
-		if strings.Contains(h.Logged(), "database role") != warns {
-			t.Errorf("%s: logged %q", query, h.Logged())
+		_, err := parseQuery(query, dialects["postgres"])
+		if (err != nil) != isRefused || isRefused && !strings.Contains(err.Error(), "database role") {
+			t.Errorf("%s: got %v", query, err)
+		}
+	}
+}
+
+func TestWhatFollowsTheFirstResultOfAProcedureCounts(t *testing.T) {
+	t.Parallel()
+	s := testdb.Start(t, dbserver.MariaDB)
+	for name, after := range map[string]string{
+		"plain": "DO 0", "failing": "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'blocked'", "twice": "SELECT 0",
+	} {
+		err := s.Execute(t.Context(),
+			fmt.Sprintf("CREATE PROCEDURE login_%s(token TEXT) BEGIN SELECT 'ann' AS user; %s; END", name, after),
+			fmt.Sprintf("CREATE PROCEDURE decide_%s(subject TEXT) BEGIN SELECT 1; %s; END", name, after))
+		if err != nil {
+			t.Fatal(err)
+		}
+		a, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"database": "mysql", "dsn": %q, `+
+			`"query": "CALL login_%[2]s(:token)", "authorize_query": "CALL decide_%[2]s(:subject)"}`, s.DSN, name))
+		verdict, loginErr := a.Authenticate(t.Context(), &auth.Attempt{Token: "t"})
+		decision, decisionErr := a.(auth.Authorizer).Authorize(t.Context(), &auth.Request{Subject: "a"})
+		passes := name == "plain"
+		if (loginErr == nil) != passes || (verdict.Outcome == auth.Accept) != passes {
+			t.Errorf("%s: the login got %+v, %v", name, verdict, loginErr)
+		}
+		if (decisionErr == nil) != passes || (decision.Outcome == auth.Accept) != passes {
+			t.Errorf("%s: the question got %+v, %v", name, decision, decisionErr)
 		}
 	}
 }

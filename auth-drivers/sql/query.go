@@ -35,7 +35,6 @@ var (
 type query struct {
 	text       string
 	parameters []string // one for each placeholder
-	readsRole  bool     // it has the word user where that means the role of the connection
 }
 
 var (
@@ -89,8 +88,11 @@ func translate(text string, d *dialect, known []string) (*query, error) {
 			native.WriteString(" ?")
 		}
 	}
-	q := &query{text: native.String(), parameters: names, readsRole: d.reservesUser && hasRoleWord(code.String())}
-	return q, nil
+	if d.reservesUser && hasRoleWord(code.String()) {
+		return nil, errors.New(`user without quotes is the database role, which is the same for all clients: ` +
+			`write "user" or TABLE.user for the column, or current_user for the role`)
+	}
+	return &query{text: native.String(), parameters: names}, nil
 }
 
 func hasRoleWord(code string) bool {

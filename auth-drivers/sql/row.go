@@ -20,7 +20,10 @@ const (
 var knownColumns = slices.Concat([]string{hashColumn, "user", "display_name", "account", expiresColumn},
 	backend.JSONFields)
 
-var errSeveralRows = errors.New("the query returns more than one row")
+var (
+	errSeveralRows    = errors.New("the query returns more than one row")
+	errSeveralResults = errors.New("the query returns rows in more than one result")
+)
 
 // querier is a pool or one of its connections.
 type querier interface {
@@ -59,7 +62,18 @@ func (q *query) fetch(ctx context.Context, db querier, arguments []any) (found r
 			}
 		}
 	}
-	return found, slices.Contains(columns, hashColumn), rows.Err()
+	return found, slices.Contains(columns, hashColumn), finish(rows)
+}
+
+// finish reads the further results of a procedure whose first one has been read. An error may follow them, and so may
+// a row that contradicts the first.
+func finish(rows *sql.Rows) error {
+	for rows.Err() == nil && rows.NextResultSet() {
+		if rows.Next() {
+			return errSeveralResults
+		}
+	}
+	return rows.Err()
 }
 
 // columns returns the names of a result's columns. An unknown one may have been meant as a restriction.

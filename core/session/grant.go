@@ -46,7 +46,11 @@ func RulesOf(a *auth.Attempt, id *auth.Identity, in *account.Account) (*auth.Per
 // userRules returns the permissions of an identity in its account. A user whom an auth callout has put into the
 // account of a callout service can neither read nor answer the logins of others.
 func userRules(id *auth.Identity, in *account.Account) *auth.Permissions {
-	rules := in.Permits(id.Permissions)
+	own := id.Permissions
+	if id.KeepsDefaults {
+		own = withDefaults(own, in.DefaultPermissions())
+	}
+	rules := in.Permits(own)
 	if !id.Delegated || !slices.Contains(in.Permits(new(auth.Permissions)).Publish.Deny, reserved.CalloutRequest) {
 		return rules
 	}
@@ -55,6 +59,23 @@ func userRules(id *auth.Identity, in *account.Account) *auth.Permissions {
 	narrowed.Subscribe.Deny = slices.Concat(
 		rules.Subscribe.Deny, []string{reserved.CalloutRequest, reserved.CalloutResponses})
 	return &narrowed
+}
+
+// withDefaults fills in the side that a user's permissions leave out. Either argument may be nil. Permissions without
+// any side are how a plugin permits everything.
+func withDefaults(own, defaults *auth.Permissions) *auth.Permissions {
+	if own == nil || defaults == nil {
+		return own
+	}
+	isGiven := func(s auth.Subjects) bool { return s.Restricts() || s.Deny != nil || s.DenyTopics != nil }
+	hasPublish, hasSubscribe := isGiven(own.Publish) || own.Responses != nil, isGiven(own.Subscribe)
+	switch {
+	case hasPublish == hasSubscribe:
+		return own
+	case hasPublish:
+		return &auth.Permissions{Publish: own.Publish, Responses: own.Responses, Subscribe: defaults.Subscribe}
+	}
+	return &auth.Permissions{Publish: defaults.Publish, Responses: defaults.Responses, Subscribe: own.Subscribe}
 }
 
 // newGrant compiles the permissions of an identity. It reuses those of previous, which may be nil, if they are equal.

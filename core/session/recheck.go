@@ -35,6 +35,13 @@ func (m *Manager) Recheck(selects func(*auth.Identity) bool) {
 	}
 }
 
+// Recheck is [Manager.Recheck] for one connection, unless its re-check is already under way.
+func (c *Conn) Recheck() {
+	if g := c.login.grant.Load(); g != nil {
+		c.manager.leases.RenewIdle(c.holder(g.identity))
+	}
+}
+
 // AwaitRechecks waits until the connections of earlier calls of Recheck have gone through the chain once, or ctx ends.
 func (m *Manager) AwaitRechecks(ctx context.Context) {
 	for m.selecting.Load() > 0 || m.leases.HasDue() {

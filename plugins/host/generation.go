@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/core/session/decision"
 	"github.com/trellismq/trellis/core/session/lease"
 	"github.com/trellismq/trellis/core/tenure"
@@ -164,28 +163,10 @@ func (g *generation) checkVerdict(verdict auth.Verdict) (auth.Verdict, error) {
 		}, nil
 	}
 	g.warnOfTopics(&id)
+	id.Permissions = withDeniedFilters(id.Permissions)
+	id.KeepsDefaults = !slices.Contains(followNATS, g.description.Name)
 	id.Generation = g.number
 	id.Driver = g.name
 	verdict.Identity = &id
 	return verdict, nil
-}
-
-// warnOfTopics logs the first subject from the driver that looks like an MQTT topic filter.
-func (g *generation) warnOfTopics(id *auth.Identity) {
-	p := id.Permissions
-	if p == nil || g.warnedOfTopic.Load() {
-		return
-	}
-	isTopic := func(entry string) bool { return configured.TopicWarning(entry) != "" }
-	for _, list := range [...][]string{
-		p.Publish.Allow, p.Publish.Deny, p.Publish.Authorize,
-		p.Subscribe.Allow, p.Subscribe.Deny, p.Subscribe.Authorize,
-	} {
-		if i := slices.IndexFunc(list, isTopic); i >= 0 {
-			g.warnedOfTopic.Store(true)
-			g.host.log.Warn("The permission "+configured.TopicWarning(list[i])+
-				" Filters belong in allow_topics and deny_topics.", "user", id.User)
-			return
-		}
-	}
 }

@@ -11,8 +11,13 @@ import (
 	"github.com/trellismq/trellis/plugins/module"
 )
 
-// loginIdleTime is how long a login is kept after its latest request.
-const loginIdleTime = time.Minute
+const (
+	// loginIdleTime is how long a login is kept after its latest request.
+	loginIdleTime = time.Minute
+	// recheckInterval is the time between the re-checks of a kept login. Each request presents its credentials anew,
+	// so they must not work for long once their backend has revoked them.
+	recheckInterval = 30 * time.Second
+)
 
 // login is a connection that the requests of one caller share.
 type login struct {
@@ -174,4 +179,31 @@ func (ls *logins) expireUntil(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// recheckUntil has the kept logins checked again at each recheckInterval, until ctx ends.
+func (ls *logins) recheckUntil(ctx context.Context) {
+	for {
+		due, release := ls.host.Clock.After(recheckInterval)
+		select {
+		case <-due:
+		case <-ctx.Done():
+			release()
+			return
+		}
+		for _, id := range ls.connectionIDs() {
+			if conn := ls.host.Broker().Sessions().Conn(id); conn != nil {
+				conn.Recheck()
+			}
+		}
+	}
+}
+
+func (ls *logins) connectionIDs() (ids []uint64) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for _, l := range ls.kept {
+		ids = append(ids, l.client.id)
+	}
+	return ids
 }

@@ -60,6 +60,7 @@ func newService(h *module.Host, o *config.Options, setHealth func(error)) *servi
 	}
 	s.apply(o)
 	s.background.Go(func() { s.logins.expireUntil(s.draining) })
+	s.background.Go(func() { s.logins.recheckUntil(s.draining) })
 	return s
 }
 

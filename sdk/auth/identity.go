@@ -35,6 +35,8 @@ type Identity struct {
 	// Generation and Driver identify the authenticator that issued the identity. The host sets them.
 	Generation uint64
 	Driver     string
+	// KeepsDefaults is set by the host if the account's default permissions apply to a side that Permissions leave out.
+	KeepsDefaults bool `json:"-"`
 	// Lookups is the host's record of the keys that the login has read. It is opaque, and drivers leave it alone.
 	Lookups any `json:"-"`
 }
