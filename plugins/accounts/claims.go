@@ -53,6 +53,8 @@ type ServeOptions struct {
 	Interval time.Duration
 	// Others returns the number of other servers that may store documents; nil means none.
 	Others func() int
+	// ExpectsOthers is set if the server is configured to connect to others.
+	ExpectsOthers bool
 	// Timeout limits a lookup at other servers; 0 means 1.9 s.
 	Timeout time.Duration
 }

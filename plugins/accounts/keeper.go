@@ -99,6 +99,7 @@ func (k *Keeper) Close() {
 
 // Authenticate calls the chain, and loads the account of an accepted user.
 func (k *Keeper) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+	k.awaitConfirmation(ctx)
 	verdict, err := k.Chain.Authenticate(ctx, attempt)
 	if missing := verdict.Missing; err == nil && missing != "" {
 		if !k.fetch(ctx, missing) {

@@ -28,6 +28,9 @@ type peers struct {
 	timer  clock.Timer
 	// systemTimer repeats the lookup of the system account, for role Cache.
 	systemTimer clock.Timer
+	// waitEnds ends when logins no longer wait for confirmCache.
+	waitEnds context.Context
+	endWait  context.CancelFunc
 
 	mu      sync.Mutex
 	waiting map[string]*pendingLookup // pending lookups, by account
@@ -47,9 +50,14 @@ func newPeers(c *claims, b *broker.Broker) *peers {
 	if c.options.Interval == 0 {
 		c.options.Interval = defaultInterval
 	}
-	return &peers{
+	p := &peers{
 		claims: c, broker: b, inbox: "$SYS._INBOX." + rand.Text() + ".", waiting: make(map[string]*pendingLookup),
 	}
+	p.waitEnds, p.endWait = context.WithTimeout(c.ctx, firstSync)
+	if c.options.Role != Cache || !c.options.ExpectsOthers {
+		p.endWait()
+	}
+	return p
 }
 
 // join subscribes to responses and schedules the first sync.
@@ -61,6 +69,7 @@ func (p *peers) join() error {
 	p.compareAfter(min(firstSync, p.options.Interval))
 	if p.options.Role == Cache {
 		go p.fetchSystem()
+		go p.confirmCache()
 	}
 	return nil
 }
@@ -199,20 +208,26 @@ func (k *Keeper) fetchForCache(ctx context.Context, account string) bool {
 
 // ask returns the first document that another server has for an account, if any. Concurrent callers share one lookup.
 func (p *peers) ask(ctx context.Context, account string) []byte {
-	p.mu.Lock()
-	q := p.waiting[account]
-	if q == nil {
-		q = &pendingLookup{answered: make(chan struct{})}
-		p.waiting[account] = q
-		go p.inquire(account, q)
-	}
-	p.mu.Unlock()
+	q := p.lookUp(account)
 	select {
 	case <-q.answered:
 		return q.document
 	case <-ctx.Done():
 		return nil
 	}
+}
+
+// lookUp returns the pending lookup of an account, and begins one if there is none.
+func (p *peers) lookUp(account string) *pendingLookup {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q := p.waiting[account]
+	if q == nil {
+		q = &pendingLookup{answered: make(chan struct{})}
+		p.waiting[account] = q
+		go p.inquire(account, q)
+	}
+	return q
 }
 
 // inquire sends a lookup if there is a responder, and ends it after the timeout.

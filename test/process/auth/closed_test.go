@@ -92,16 +92,39 @@ func TestLeafPortWithoutIncludedUsersAdmitsNobody(t *testing.T) {
 	c.ExpectFatal(notAuthorized)
 }
 
-func TestAServerThatIsOpenByAccidentWarns(t *testing.T) {
+func TestEmptyFlagOrVariableOpensNoServer(t *testing.T) {
 	t.Parallel()
 	const config = "authorization { token: $E }"
-	s := server.Start(t, server.Options{Config: config, Env: []string{"E="}, Args: []string{"--user", ""}})
-	s.WaitForAt("WRN", `"token" is empty, because $E is`)
-	s.WaitForAt("WRN", "the flag --user is empty")
-	s.Reload("authorization { token: t }")
-	s.Reload("debug: false, include? none.conf")
-	if !strings.Contains(s.Stderr(), "clients no longer have to log in") {
-		t.Errorf("no warning of the reload:\n%s", s.Stderr())
+	for _, test := range []struct{ config, flags, want string }{
+		{config, "--name=a", `"token" is empty, because $E is`},
+		{"", "--auth=", "the flag --auth is empty"},
+		{"", "--user=a --pass=", "the flag --pass is empty"},
+	} {
+		s := server.Launch(t, server.Options{Config: test.config, Env: []string{"E="}, Args: strings.Fields(test.flags)})
+		if s.Wait() == 0 || !strings.Contains(s.Stderr(), test.want) {
+			t.Errorf("%+v: %s", test, s.Stderr())
+		}
+	}
+	s := server.Start(t, server.Options{Config: config, Env: []string{"E="}, Args: []string{"--auth=t", "--user="}})
+	refused(t, s)
+}
+
+func TestReloadThatRemovesTheLastUserAdmitsNoOne(t *testing.T) {
+	t.Parallel()
+	const system = "$SYS { users: [{ user: s, password: s }] }"
+	const config = "accounts { A { users: [{ user: a, password: b }] }, " + system + " }"
+	for _, without := range []string{"debug: false", "accounts { " + system + " }"} {
+		s := start(t, config)
+		c := accepted(t, s, password("a", "b"))
+		for range 2 {
+			s.Reload(without)
+			refused(t, s)
+			refused(t, s, password("a", "b"))
+		}
+		c.ExpectClosed()
+		s.WaitForAt("WRN", "restart the server to admit everyone")
+		s.Reload(config)
+		accepted(t, s, password("a", "b"))
 	}
 }
 

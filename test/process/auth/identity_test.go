@@ -42,7 +42,7 @@ func TestTagsAndLimitsFromABackendApplyAndFollowARecheck(t *testing.T) {
 	}
 }
 
-// The configuration's meaning would give all subjects to every user whose column allow_responses is false.
+// Taken as permissions of its own, that would give all subjects to every user whose column allow_responses is false.
 func TestRefusingResponsesInABackendLiftsNoDefaultPermission(t *testing.T) {
 	t.Parallel()
 	backend := usersInService(t)([]storedUser{
@@ -55,14 +55,13 @@ func TestRefusingResponsesInABackendLiftsNoDefaultPermission(t *testing.T) {
 			users: [
 				{ user: default, password: first }
 				{ user: requester, password: first, permissions { publish: ">" } }
-				{ user: configured, password: first, permissions { allow_responses: false } }
 			]
 		} }`)
 	requester := accepted(t, s, password("requester", "first"))
 	of := func(user string) string { return abilities(accepted(t, s, password(user, "first")), requester) }
-	got := fmt.Sprintln(of("default"), "|", of("alone"), "|", of("configured"), "|", of("with-publish"))
-	defaults, all := "pub:b sub:b queue:b replies:0", rightsTable[0].want
-	if want := fmt.Sprintln(defaults, "|", defaults, "|", all, "|", all); got != want {
+	got := fmt.Sprintln(of("default"), "|", of("alone"), "|", of("with-publish"))
+	defaults, anyPublish := "pub:b sub:b queue:b replies:0", "pub:a.x pub:a.y pub:b sub:b queue:b replies:3"
+	if want := fmt.Sprintln(defaults, "|", defaults, "|", anyPublish); got != want {
 		t.Errorf("got  %swant %s", got, want)
 	}
 }

@@ -188,6 +188,37 @@ func TestCacheFetchesTheSystemAccount(t *testing.T) {
 	enter(t, cache, r.System.UserBy(key))
 }
 
+func TestCacheLearnsWhatItHasMissedWhileItWasStopped(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	changed, deleted, kept := r.Account("CHANGED"), r.Account("DELETED"), r.Account("KEPT")
+	revoked := changed.User()
+	cached := server.Options{Config: r.Config("{ type: cache, dir: jwts }", r.System), Dir: t.TempDir()}
+	files := filepath.Join(cached.Dir, "jwts")
+	if err := os.Mkdir(files, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, a := range []*realm.Account{changed, deleted, kept} {
+		write(t, files, a.Public+".jwt", a.JWTAt(time.Now().Unix()-60))
+	}
+	alone := server.Start(t, cached)
+	enter(t, alone, kept.User()) // without an answer, it serves what it has
+	alone.Stop()
+
+	changed.Claims.Revoke(revoked.Public)
+	complete := server.Options{
+		Config: r.Config(full("allow_delete: true"), r.System, changed, deleted, kept), Dir: t.TempDir(),
+	}
+	s := server.Start(t, complete)
+	request(t, administrator(t, s, r), "$SYS.REQ.CLAIMS.DELETE", r.DeletionAt(time.Now().Unix()+1, deleted.Public))
+	s.Stop()
+
+	cache := startCluster(t, complete, cached)[1]
+	awaitRefusal(t, cache, revoked)
+	awaitRefusal(t, cache, deleted.User())
+	enter(t, cache, kept.User())
+}
+
 func TestCacheLeadsAStreamOfAnAccountThatHasNoClientThere(t *testing.T) {
 	t.Parallel()
 	r := realm.New(t)

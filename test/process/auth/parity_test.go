@@ -111,7 +111,10 @@ func usersInScript(t *testing.T) userStore {
 
 var userStores = map[string]func(*testing.T) userStore{
 	"configured": func(*testing.T) userStore {
-		return func(users []storedUser) string { return "authorization { timeout: 60, users: " + toJSON(users) + "}" }
+		return func(users []storedUser) string {
+			list := strings.ReplaceAll(toJSON(users), `,"permissions":{}`, "")
+			return "authorization { timeout: 60, users: " + list + "}"
+		}
 	},
 	"http": usersInService, "sql": usersInDatabase, "script": usersInScript,
 	"process": func(t *testing.T) userStore {

@@ -15,7 +15,7 @@ const permissions = `
 authorization {
   default_permissions: { publish: "def.>", subscribe: "def.*" }
   users: [
-    {user: admin, password: p, permissions: {}}
+    {user: admin, password: p, permissions: {publish: ">", subscribe: ">"}}
     {user: default, password: p}
     {user: allow, password: p, permissions: { publish: ["a.ok", "a.deep.>"], subscribe: ["a.ok", "a.deep.>"] } }
     {user: deny, password: p, permissions: { publish: { deny: ["b.no", "b.deep.>"] }, subscribe: { deny: ["b.no", "b.deep.>"] } } }
