@@ -20,7 +20,7 @@ var (
 			Doc("Allow the host function random, and crypto in scripts.")
 	logOption   = option.Switch("log").Doc("Allow logging, at most 100 lines per second.")
 	stateOption = option.Size("state").Unit("bytes").
-			Doc("Size of the key-value state shared by the module's instances.")
+			Doc("Size of the key-value state that the module's instances share, for all accounts together.")
 	filesOption = option.Custom("files", option.TypeTextOrList, readFileGrant).
 			Doc("Folder that the module may read and write, or a list of files that it may read.")
 	metricsOption = option.Switch("metrics").Doc("Allow up to 100 named counters, shown in /pluginz and /metrics.")
@@ -42,6 +42,7 @@ func (g *grants) applyTo(d *transform.Description) {
 		return
 	}
 	d.Effects = true
+	d.Reads |= transform.Account // each has its own state
 	if d.Dependence == transform.OnSubject {
 		d.Dependence = transform.OnMessage
 	}

@@ -45,10 +45,10 @@ type hostState struct {
 	instances  atomic.Int64
 	serving    atomic.Bool // the transform has been opened
 
-	mu     sync.Mutex // guards all below
-	state  map[string][]byte
-	size   int64     // of state
-	second time.Time // the start of the current rate limit window
+	mu     sync.Mutex                   // guards all below
+	state  map[string]map[string][]byte // by account and key
+	size   int64                        // of state
+	second time.Time                    // the start of the current rate limit window
 	lines  int
 }
 
@@ -56,7 +56,7 @@ type hostState struct {
 type shadowHost interface{ Shadow() bool }
 
 func newHostState(h host.Host, g grants) (*hostState, error) {
-	s := &hostState{host: h, grants: g, state: make(map[string][]byte)}
+	s := &hostState{host: h, grants: g, state: make(map[string]map[string][]byte)}
 	if run, ok := h.(shadowHost); ok {
 		s.shadow = run.Shadow()
 	}

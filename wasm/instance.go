@@ -53,6 +53,7 @@ type instance struct {
 	panicked     []byte          // what a transform has printed since it began to panic
 	hostResponse []byte          // the response of the last host call, not yet fetched
 	calling      context.Context // the caller's context
+	account      string          // of a transform's messages; otherwise ""
 	// serviceFailed is set if a host service has been unavailable.
 	serviceFailed bool
 	// outage is the latest error of a host service in this call that a retry can mend, or nil.
@@ -158,6 +159,7 @@ func (i *instance) begin(ctx context.Context) {
 	i.deadline = time.Time{}
 	i.guestTime = time.Time{}
 	i.calling = ctx
+	i.account = ""
 	i.charge.refusal = nil
 	i.panicked = nil
 	i.serviceFailed = false

@@ -1,8 +1,32 @@
 package wasm
 
-import "bytes"
+import (
+	"bytes"
+	"maps"
+)
 
 // State is keys and values that the instances of a guest share. It is lost when the guest is closed.
+//
+// A transform has one state for each account, and the grant limits their sum. Each begins with what the guest has put
+// outside of any account, while it was opened. An authenticator has only that.
+
+// entryOverhead is the bytes that an entry takes besides its key and value.
+const entryOverhead = 64
+
+// stateOf returns the state of an account. The caller holds mu.
+func (s *hostState) stateOf(account string) (state map[string][]byte, isOwn bool) {
+	if own := s.state[account]; own != nil {
+		return own, true
+	}
+	return s.state[""], false
+}
+
+func stateSize(state map[string][]byte) (size int64) {
+	for key, value := range state {
+		size += int64(len(key) + len(value) + entryOverhead)
+	}
+	return size
+}
 
 // absent is the result for a missing key.
 const absent = uint64(0xffffffff)
@@ -14,7 +38,8 @@ func stateGet(i *instance, stack []uint64) {
 	into := i.memoryAt(stack[2], stack[3])
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	value, ok := s.state[string(key)]
+	state, _ := s.stateOf(i.account)
+	value, ok := state[string(key)]
 	if !ok {
 		stack[0] = absent
 		return
@@ -29,40 +54,50 @@ func statePut(i *instance, stack []uint64) {
 	s := i.hostState
 	key := i.memoryAt(stack[0], stack[1])
 	value := i.memoryAt(stack[2], stack[3])
-	const overhead = 64 // bytes per entry besides its key and value
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old, had := s.state[string(key)]
+	state, isOwn := s.stateOf(i.account)
 	size := s.size
-	if had {
-		size -= int64(len(key) + len(old) + overhead)
+	if !isOwn {
+		size += stateSize(state)
 	}
-	if len(value) == 0 {
-		delete(s.state, string(key))
-		s.stateLease.Return(s.size - size)
-		s.size, stack[0] = size, 1
-		return
+	if old, had := state[string(key)]; had {
+		size -= int64(len(key) + len(old) + entryOverhead)
 	}
-	size += int64(len(key) + len(value) + overhead)
+	if len(value) > 0 {
+		size += int64(len(key) + len(value) + entryOverhead)
+	}
+	stack[0] = 0
 	if size > s.grants.state {
-		stack[0] = 0
 		return
 	}
 	refusal := s.stateLease.Take(max(size-s.size, 0))
 	if refusal != nil {
-		stack[0] = 0
 		return
 	}
 	s.stateLease.Return(max(s.size-size, 0))
-	s.state[string(key)] = bytes.Clone(value)
 	s.size, stack[0] = size, 1
+	if !isOwn {
+		initial := state
+		state = make(map[string][]byte)
+		maps.Copy(state, initial)
+		s.state[i.account] = state
+	}
+	if len(value) > 0 {
+		state[string(key)] = bytes.Clone(value)
+		return
+	}
+	delete(state, string(key))
+	if len(state) == 0 && len(s.state[""]) == 0 { // an account that has left costs nothing
+		delete(s.state, i.account)
+	}
 }
 
 // dropState frees the state of a guest that is closed.
 func (s *hostState) dropState() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.state, s.size = make(map[string][]byte), 0
+	s.state, s.size = make(map[string]map[string][]byte), 0
 	s.stateLease.Release()
 }
 

@@ -240,6 +240,7 @@ func (t *transformer) ask(
 	ctx context.Context, i *instance, batch *transform.Batch, at, n int, answer *transform.Answer,
 ) error {
 	i.begin(ctx)
+	i.account = batch.Account
 	i.shown.Hook = batch.Hook
 	i.shown.Connection = batch.Connection
 	i.shown.Messages = batch.Messages[at : at+n]

@@ -136,6 +136,11 @@ func (e *endpoint) Publish(accountName, subject, reply string, header, body []by
 }
 
 func (e *endpoint) publish(m delivery.Message) error {
+	return e.publishWith(m, func(source *delivery.Source, m *delivery.Message) { source.Publish(m) })
+}
+
+// publishWith checks a message, and has deliver pass it to the source of its account.
+func (e *endpoint) publishWith(m delivery.Message, deliver func(*delivery.Source, *delivery.Message)) error {
 	a, err := e.broker.dispatcher.Account(m.Account)
 	if err != nil {
 		return err
@@ -152,7 +157,7 @@ func (e *endpoint) publish(m delivery.Message) error {
 	}
 	source.Begin()
 	e.mu.scratch.message = m
-	source.Publish(&e.mu.scratch.message)
+	deliver(source, &e.mu.scratch.message)
 	source.End()
 	e.mu.scratch.message = delivery.Message{}
 	return nil

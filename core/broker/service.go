@@ -251,6 +251,12 @@ func (r *serviceReceiver) reportLost(account string, lost int64) {
 	})
 }
 
+// PublishTo publishes a message that only one receiver gets.
+func (r *serviceReceiver) PublishTo(t *delivery.Target, account, subject string, body []byte) error {
+	return r.publishWith(delivery.BuildMessage(nil, account, []byte(subject), nil, nil, body),
+		func(source *delivery.Source, m *delivery.Message) { source.PublishTo(t, m) })
+}
+
 func (r *serviceReceiver) Traces() bool { return r.options.Trace != nil }
 
 func (r *serviceReceiver) Trace(key []byte, m *delivery.Message) *msgtrace.Stream {

@@ -162,6 +162,22 @@ func (dl *deliverer) deliverEach(e *matchEntry, m *Message) offerResult {
 	return result
 }
 
+// deliverTo offers m to those destinations of e that belong to a target, and to one of them in each queue group.
+func (dl *deliverer) deliverTo(t *Target, e *matchEntry, m *Message) {
+	dl.output.endRun()
+	isOwn := func(d destination) bool { return d.sub.target == t }
+	for i := range e.plain {
+		if isOwn(e.plain[i]) {
+			dl.offer(&e.plain[i], m)
+		}
+	}
+	for _, g := range e.queues {
+		if i := slices.IndexFunc(g.members, isOwn); i >= 0 {
+			dl.offer(&g.members[i], m)
+		}
+	}
+}
+
 // offerAll offers m to the plain destinations and the queue groups of e.
 func (dl *deliverer) offerAll(e *matchEntry, m *Message) offerResult {
 	crossing := forward.Unaffected

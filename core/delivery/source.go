@@ -185,6 +185,16 @@ func (s *Source) Publish(m *Message) (accepted, storedDenied bool) {
 	return result.accepted, result.storedDenied
 }
 
+// PublishTo is Publish for a message that only the subscriptions of one target get. It passes no transform.
+func (s *Source) PublishTo(t *Target, m *Message) {
+	s.count(m)
+	s.batch.classify(m)
+	if s.from.sendsForOthers() {
+		m.MarkDelegated()
+	}
+	s.deliverer.deliverTo(t, s.matcher.lookup(m.Subject), m)
+}
+
 func (s *Source) count(m *Message) {
 	s.in.Messages++
 	s.in.Bytes += int64(len(m.Payload))

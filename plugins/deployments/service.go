@@ -296,6 +296,24 @@ func (d *deployments) Load(ctx context.Context) error {
 	return nil
 }
 
+// Purge implements [wiring.Deployments].
+func (d *deployments) Purge(ctx context.Context, tenant string) error {
+	m := d.manager.Load()
+	if m == nil || tenant == "" { // the operator's own have no owner
+		return nil
+	}
+	m.Refresh(ctx)
+	if !slices.ContainsFunc(m.Records(), func(r *rollout.Record) bool { return r.Owner == tenant && !r.IsTombstone() }) {
+		return nil
+	}
+	request := rollout.Request{Owner: tenant, User: "account purge", Account: d.Broker().SystemAccount()}
+	erased, err := m.EraseAll(ctx, request)
+	for _, result := range erased {
+		d.Logger.Warnf("The purge of account %q has removed its deployed transform %q", tenant, result.Name)
+	}
+	return err
+}
+
 // HoldsClients implements [wiring.Deployments].
 func (d *deployments) HoldsClients() bool { return d.clientsHeld.Load() }
 

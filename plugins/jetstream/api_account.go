@@ -47,9 +47,9 @@ func (r *request) purgeAccount() api.Answer {
 	if err == nil {
 		err = r.js.purgeAccount(r, r.arg(0))
 		r.js.env.PublishEvent(r.js.Broker.SystemAccount(), api.PurgedSubject, func() any { return r.arg(0) })
-		if r.js.purged != nil {
-			r.js.purged(r.arg(0))
-		}
+	}
+	if err == nil && r.js.purged != nil {
+		err = r.js.purged(r, r.arg(0))
 	}
 	if err != nil {
 		response.Error = wire.ClientError(err, api.ErrStreamDelete)

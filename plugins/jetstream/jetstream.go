@@ -63,8 +63,8 @@ type Options struct {
 	withdrawn *sync.Map
 	// isExpired reports whether an account has streams, and its JWT has expired. It may be nil.
 	isExpired func(account string) bool
-	// purged is called after a request to purge an account. It may be nil.
-	purged func(account string)
+	// purged completes the purge of an account whose streams are deleted. It may be nil.
+	purged func(ctx context.Context, account string) error
 	// unreachable names the accounts that the resolver failed to answer for when it was last asked. It may be nil.
 	unreachable *sync.Map
 	// deletions are the streams that a cluster is known to have deleted. It may be nil.

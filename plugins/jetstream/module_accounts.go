@@ -8,9 +8,10 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/outage"
-	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -125,18 +126,17 @@ func (js *JetStream) hasUnservedStreams(account string) bool {
 	return found
 }
 
-// warnOfTransforms implements Options.purged. The transforms stay, since the account may live on and need its mask.
-func (s *moduleService) warnOfTransforms(account string) {
-	var names []string
-	for _, d := range s.Transforms().Deployments() {
-		if d.Tenant == account {
-			names = append(names, d.Config.Name)
-		}
+// purgeTransforms implements Options.purged. The transforms would otherwise run for the next tenant of that name.
+func (s *moduleService) purgeTransforms(ctx context.Context, account string) error {
+	deployments, found := module.Find[wiring.Deployments](s.Contract())
+	if !found {
+		return nil
 	}
-	if len(names) > 0 {
-		s.Logger.Warnf("The purged account %q still has the deployed transforms %q. If the account is gone for good, "+
-			"run `trellis plugin remove --owner %s --all`", account, names, shellword.Quote(account))
+	if err := deployments.Purge(ctx, account); err != nil {
+		return api.ErrStreamGeneral.With("the streams are deleted, but not all deployed transforms; purge again: " +
+			err.Error())
 	}
+	return nil
 }
 
 // hasStreams reports whether an account has streams in the cluster, or served ones on a single server.

@@ -79,7 +79,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 		withdrawn: &s.withdrawn, unreachable: &s.unreachable, deletions: s.openDeletions(ctx, dir),
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
 		driverOf: s.driverOf, stores: s.Stores(), isExpired: s.isExpired, sharing: sharingAccounts(o),
-		purged: s.warnOfTransforms, runsStreaming: o.Streaming != nil,
+		purged: s.purgeTransforms, runsStreaming: o.Streaming != nil,
 		componentTransfers: wiring.Get[wiring.ComponentTransfers](s.Contract()), enablesAccounts: true,
 	})
 	if err != nil {

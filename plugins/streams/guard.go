@@ -188,5 +188,8 @@ func (g *deploymentGuard) Load(context.Context) error {
 	return g.fail(refusal(rollout.FindInCluster(g.group)))
 }
 
+// Purge implements [wiring.Deployments]. A cluster with this server has no deployed transforms.
+func (*deploymentGuard) Purge(context.Context, string) error { return nil }
+
 // HoldsClients implements [wiring.Deployments].
 func (g *deploymentGuard) HoldsClients() bool { return g.clientsHeld.Load() }

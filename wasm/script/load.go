@@ -33,12 +33,6 @@ func load(a *artefact.Artefact) (*artefact.Plugin, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a.Sum != (artefact.Sum{}) {
-		_, err = a.Digest()
-		if err != nil {
-			return nil, err
-		}
-	}
 	b, err := bundle.Parse(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Base(a.Location), err)
@@ -63,9 +57,19 @@ func load(a *artefact.Artefact) (*artefact.Plugin, error) {
 // this server that it imports.
 func bundleOf(a *artefact.Artefact) ([]byte, error) {
 	if a.Content != "" {
-		return []byte(a.Content), nil
+		data, _, err := a.Read()
+		return data, err
 	}
-	return bundler.Build(a.Location)
+	data, sources, err := bundler.BuildWithSources(a.Location)
+	switch {
+	case err != nil, a.Sum == artefact.Sum{}:
+	case !sources.HasImports():
+		_, err = a.Digest()
+	case sources.Sum() != a.Sum:
+		err = fmt.Errorf("%s: %w: the script and the files that it imports have the sha256 %s, expected %s",
+			a.Location, artefact.ErrSum, artefact.Sum(sources.Sum()), a.Sum)
+	}
+	return data, err
 }
 
 func describe(b *bundle.Bundle) transform.Description {

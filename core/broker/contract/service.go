@@ -56,6 +56,16 @@ func (s Service) SendAndWait(p *pipeline.WaitPolicy, account string, batch []bro
 	return s.waitingSender().SendAndWait(p, nil, account, batch)
 }
 
+// privateSender is the receiver behind the target of a [broker.Service].
+type privateSender interface {
+	PublishTo(t *delivery.Target, account, subject string, body []byte) error
+}
+
+// PublishTo publishes a message for one client of this server. No other subscriber gets it, whatever it subscribes to.
+func (s Service) PublishTo(c *broker.Client, account, subject string, body []byte) error {
+	return s.target.Service().(privateSender).PublishTo((*delivery.Target)(c.Target()), account, subject, body)
+}
+
 // Deferred returns the number of messages for the service that still wait for export or import transforms.
 func (s Service) Deferred() int64 { return s.target.Deferred() }
 

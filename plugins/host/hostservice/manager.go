@@ -24,8 +24,10 @@ type Manager struct {
 	// changes is nil unless the manager serves authenticators.
 	changes *changeLog
 
-	jetStream atomic.Bool // this server runs JetStream
-	clustered atomic.Bool
+	// reachesJetStream is set if this server runs JetStream, or may be connected to one that does.
+	reachesJetStream atomic.Bool
+	clustered        atomic.Bool
+	elsewhere        atomic.Pointer[elsewhere] // nil before Configure
 	// configured has the accounts that always exist. It is nil if no authenticator can bring others.
 	configured atomic.Pointer[map[string]bool]
 
@@ -45,7 +47,9 @@ func NewManager(broker func() *broker.Broker, now func() time.Time, log *slog.Lo
 
 // Configure applies the server's options.
 func (m *Manager) Configure(o *config.Options) {
-	m.jetStream.Store(o.JetStream != nil && o.JetStream.Enabled)
+	hasPeers := o.Cluster != nil || o.Gateway != nil || o.LeafNodes != nil
+	m.reachesJetStream.Store(o.JetStream != nil && o.JetStream.Enabled || hasPeers)
+	m.elsewhere.Store(new(accountsElsewhere(o)))
 	m.clustered.Store(o.Cluster != nil)
 	if len(o.Auth) == 0 {
 		m.configured.Store(nil)

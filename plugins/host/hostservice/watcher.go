@@ -85,6 +85,7 @@ func (w *watcher) run(ctx context.Context) {
 	w.client.Transport = func(_ jsclient.Operation, subject string, body []byte) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
+		subject = w.set.manager.inDomain(w.account, subject)
 		signed := jsclient.Check{Account: w.account, Subject: subject, Body: body}
 		check := map[string]string{jsclient.CheckHeader: jsclient.SignCheck(w.set.manager.broker(), signed)}
 		return w.requests.Request(ctx, &host.Request{Account: w.account, Subject: subject, Header: check, Body: body})
@@ -171,9 +172,11 @@ func (w *watcher) mayHaveShrunk(state *api.StreamState) bool {
 // handle updates the copy for the error of synchronize, and reports whether to try again soon.
 func (w *watcher) handle(err error) (retry bool) {
 	unreachable := errors.Is(err, requester.ErrNoResponders) || errors.Is(err, context.DeadlineExceeded)
+	_, mayBeElsewhere := w.set.manager.apiOf(w.account)
+	isDisabled := errors.Is(err, api.ErrNotEnabledForAccount) || errors.Is(err, api.ErrNotEnabled)
 	switch {
-	case errors.Is(err, api.ErrStreamNotFound), errors.Is(err, api.ErrNotEnabledForAccount),
-		errors.Is(err, api.ErrNotEnabled), errors.Is(err, api.ErrNoAccount):
+	case isDisabled && mayBeElsewhere: // this server answers in place of a hub that is away
+	case errors.Is(err, api.ErrStreamNotFound), isDisabled, errors.Is(err, api.ErrNoAccount):
 		w.copy.setMissing(err)
 		w.loaded = false
 		w.oversized = nil
@@ -188,8 +191,8 @@ func (w *watcher) handle(err error) (retry bool) {
 	case errors.Is(err, errTooLarge):
 		w.recovered()
 		return false
-	case unreachable && !w.loaded && !w.set.manager.jetStream.Load():
-		// There is no JetStream, or none yet: a route or leaf node connection may bring it.
+	case unreachable && !w.loaded && !w.set.manager.reachesJetStream.Load():
+		// No bucket can exist. With a peer, it may be on a server that is away, so look-ups fail until it is loaded.
 		w.copy.setMissing(err)
 		w.warned = true
 	}

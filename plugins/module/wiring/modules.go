@@ -82,6 +82,8 @@ type Deployments interface {
 	Load(context.Context) error
 	// HoldsClients reports whether clients still wait for the deployments.
 	HoldsClients() bool
+	// Purge removes the transforms of a tenant from all servers, with their histories.
+	Purge(ctx context.Context, tenant string) error
 }
 
 // ClusterImport is the import of the streams that a cluster of nats-server has left.

@@ -86,16 +86,37 @@ func TestTheOperatorsScriptKeepsItsInstancesUntilMemoryIsShort(t *testing.T) {
 	s.expect("c-ann", "call.any", "", "call 1")
 }
 
-func TestAPurgeKeepsTheTransformsAndNamesThem(t *testing.T) {
+func TestAPurgeRemovesTheTransformsOfItsTenantAlone(t *testing.T) {
 	t.Parallel()
 	s := start(t, fromTemplate)
 	must(t, s.deploy("c-ann", scriptPath(t, countsInVariable)))
+	must(t, s.deploy("c-bob", scriptPath(t, countsInVariable)))
 	sys := s.as("sys")
 	defer sys.Close()
-	_, err := sys.Request("$JS.API.ACCOUNT.PURGE.c-ann", nil, testcluster.Patience)
-	must(t, err)
-	s.Log.Await(`still has the deployed transforms ["c-ann/own"]`)
-	s.expect("c-ann", "call.any", "", "call 1")
+	for range 2 {
+		m, err := sys.Request("$JS.API.ACCOUNT.PURGE.c-ann", nil, testcluster.Patience)
+		must(t, err)
+		if !strings.Contains(string(m.Data), `"initiated":true`) {
+			t.Fatalf("got %s", m.Data)
+		}
+	}
+	s.expect("c-ann", "call.any", "untouched", "untouched")
+	s.expect("c-bob", "call.any", "", "call 1")
+}
+
+func TestEachAccountHasItsOwnState(t *testing.T) {
+	t.Parallel()
+	const swaps = `export default (m, ctx) => {
+		const before = ctx.state.get("last")?.text() ?? "nothing";
+		ctx.state.set("last", m.text());
+		return { text: "after " + before };
+	}`
+	s := start(t, fromTemplate+transform("swap", sandboxed("script", scriptPath(t, swaps)), "state: 1MB"))
+	s.expect("c-ann", "call.any", "ann", "after nothing")
+	s.expect("c-bob", "call.any", "bob", "after nothing")
+	s.awaitForgotten("c-ann", "c-bob")
+	s.expect("c-ann", "call.any", "", "after ann")
+	s.expect("c-bob", "call.any", "", "after bob")
 }
 
 func TestOnlyTheOperatorLearnsWhoHoldsTheMemory(t *testing.T) {

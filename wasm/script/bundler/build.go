@@ -26,7 +26,16 @@ const maxErrors = 5
 // Build returns the bundle of the script at path: it removes types, and includes the imported files and npm packages.
 // A file that already is a bundle is returned as it is. A mistake in a source is reported with its file, line and
 // column.
-func Build(path string) ([]byte, error) {
+func Build(path string) ([]byte, error) { return build(path, new(Sources)) }
+
+// BuildWithSources is [Build], and also returns the files that the bundle was made of.
+func BuildWithSources(path string) ([]byte, *Sources, error) {
+	sources := new(Sources)
+	data, err := build(path, sources)
+	return data, sources, err
+}
+
+func build(path string, sources *Sources) ([]byte, error) {
 	source, err := readSource(path)
 	if err != nil {
 		return nil, err
@@ -42,7 +51,9 @@ func Build(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	result := api.Build(buildOptions(entry))
+	options := buildOptions(entry)
+	options.Plugins = []api.Plugin{{Name: "read", Setup: sources.load}}
+	result := api.Build(options)
 	if len(result.Errors) > 0 {
 		return nil, buildError(result.Errors)
 	}
@@ -88,21 +99,7 @@ func buildOptions(entry string) api.BuildOptions {
 		SourcesContent: api.SourcesContentExclude,
 		Metafile:       true,
 		LogLevel:       api.LogLevelSilent,
-		Plugins:        []api.Plugin{{Name: "read", Setup: loadSources}},
 	}
-}
-
-// loadSources makes the bundler read files with readSource.
-func loadSources(build api.PluginBuild) {
-	options := api.OnLoadOptions{Filter: `(?i)\.([cm]?[jt]s|json)$`, Namespace: "file"}
-	build.OnLoad(options, func(args api.OnLoadArgs) (api.OnLoadResult, error) {
-		source, err := readSource(args.Path)
-		contents := string(bundle.RequireLong(source))
-		if strings.HasPrefix(contents, "#!") { // the bundler would put that line before the banner
-			contents = "//" + contents[len("#!"):]
-		}
-		return api.OnLoadResult{Contents: &contents, Loader: loaderOf(args.Path)}, err
-	})
 }
 
 func loaderOf(path string) api.Loader {

@@ -22,7 +22,7 @@ func (s *Service) serveObserve(q *request, verb string) {
 		s.respond(q.requester, api.Response{}, err)
 		return
 	}
-	s.publish(q.Account, q.reply, map[string]any{"data": data})
+	s.answerWith(q.requester, map[string]any{"data": data})
 }
 
 // visibleSamples returns the predicate for the examples that the requester may see, or nil for all.

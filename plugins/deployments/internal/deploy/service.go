@@ -206,7 +206,21 @@ func (s *Service) respond(to *requester, response api.Response, err error) {
 		response.Error = &api.Error{Code: api.Invalid, Description: err.Error()}
 	}
 	s.hideSecrets(&response)
-	s.publish(to.Account, to.reply, &response)
+	s.answerWith(to, &response)
+}
+
+// answerWith sends a response to the requester alone. It may hold a script's settings, or samples of messages, and
+// other users of the account may subscribe to every inbox.
+func (s *Service) answerWith(to *requester, document any) {
+	client, found := s.Broker.Client(to.connection)
+	if !found {
+		return
+	}
+	body, err := json.Marshal(document)
+	if err == nil {
+		err = contract.ServiceOf(s.service).PublishTo(client, to.Account, to.reply, body)
+	}
+	s.logUnsent(to.Account, to.reply, err)
 }
 
 // Announce publishes an event in the system account and in the owner's, without the config, which may hold secrets.
@@ -235,6 +249,11 @@ func (s *Service) publish(account, subject string, document any) {
 	if err == nil {
 		err = s.service.Publish(account, subject, "", nil, body)
 	}
+	s.logUnsent(account, subject, err)
+}
+
+// logUnsent logs the error of a send, which may be nil.
+func (s *Service) logUnsent(account, subject string, err error) {
 	// The account of a departed owner is usually not live.
 	if err != nil && !errors.Is(err, broker.ErrClosed) && !errors.Is(err, broker.ErrNoAccount) {
 		s.Log.Warn("A message about a deployment was not sent", "account", account, "subject", subject, "error", err)
