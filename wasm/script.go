@@ -140,12 +140,7 @@ type scriptTransformer struct{ *transformer }
 
 // ForgetAccount closes the instances of an account that the server has forgotten. They hold only caches, unlike those
 // of a stateful module.
-func (t scriptTransformer) ForgetAccount(account string) {
-	p, found := t.byAccount.LoadAndDelete(account)
-	if found {
-		t.closePool(p.(*pool))
-	}
-}
+func (t scriptTransformer) ForgetAccount(account string) { t.closeInstancesOf(account) }
 
 // Transform implements transform.Transformer.
 func (t scriptTransformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {

@@ -93,6 +93,16 @@ func statePut(i *instance, stack []uint64) {
 	}
 }
 
+// dropStateOf frees the state of one account.
+func (s *hostState) dropStateOf(account string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	freed := stateSize(s.state[account])
+	delete(s.state, account)
+	s.size -= freed
+	s.stateLease.Return(freed)
+}
+
 // dropState frees the state of a guest that is closed.
 func (s *hostState) dropState() {
 	s.mu.Lock()

@@ -122,6 +122,19 @@ func (t *transformer) pool(account string) *pool {
 	return p.(*pool)
 }
 
+// EraseAccount drops the state and the instances of an account that has been purged.
+func (t *transformer) EraseAccount(account string) {
+	t.closeInstancesOf(account)
+	t.hostState.dropStateOf(account)
+}
+
+func (t *transformer) closeInstancesOf(account string) {
+	p, found := t.byAccount.LoadAndDelete(account)
+	if found {
+		t.closePool(p.(*pool))
+	}
+}
+
 // Transform implements transform.Transformer. Only a message that ends an instance is left unanswered.
 func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	usual := t.pool(batch.Account)

@@ -44,6 +44,12 @@ func (o *Options) AdmitsAnyone() bool {
 // KeepLoginRequired keeps a server closed if a reload from the active options removes its last login.
 // Internal use: only the server needs it.
 func (o *Options) KeepLoginRequired(active *Options) {
+	if active.LeafNodes.hasOwnLogin() && o.LeafNodes != nil && !o.LeafNodes.hasOwnLogin() && o.AdmitsAnyone() {
+		// Leaf nodes would get the login of clients, which is none. With a block, the reload is refused like any other
+		// change of their users.
+		o.LeafNodes.Authorization = cmp.Or(o.LeafNodes.Authorization, new(LeafAuthorization))
+		o.LeafNodes.Authorization.LoginRequired = true
+	}
 	if active.AdmitsAnyone() || !o.AdmitsAnyone() || o.System.NoAuthUser != "" {
 		return
 	}
@@ -51,6 +57,15 @@ func (o *Options) KeepLoginRequired(active *Options) {
 	o.gaps.hasFormerLogin = true
 	o.EmptyValues = append(o.EmptyValues, option.Complaint{Text: "a reload has removed the last login for clients, " +
 		"so none can use the default account: add a user, or restart the server to admit everyone"})
+}
+
+// hasOwnLogin reports whether leaf nodes do not log in like clients. l may be nil.
+func (l *LeafNodes) hasOwnLogin() bool {
+	if l == nil || l.Authorization == nil {
+		return false
+	}
+	a := l.Authorization
+	return a.User != "" || a.NKey != "" || len(a.Users) > 0 || a.LoginRequired
 }
 
 func (o *Options) requiresLogin() bool { return o.LoginRequired || o.hasClientCredentials() }

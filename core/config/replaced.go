@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -19,6 +20,7 @@ var (
 	protectedSections = []string{
 		"authorization", "accounts", accountTemplatesKey, "auth", "tls", "leafnodes", "cluster", "gateway", "websocket",
 		"mqtt", "jetstream", "storage", "deployments", "operator", "trusted_keys", "resolver_pinned_accounts",
+		"listen", "host",
 	}
 	// protectingOptions are the options within those that protect, whatever their value.
 	protectingOptions = []string{
@@ -58,7 +60,7 @@ func checkReplacedProtections(o *Options, v *option.Value, at location) {
 
 func checkReplacement(o *Options, earlier, latest option.Field, at location) {
 	lost := without(protectionsIn(earlier.Value, at), protectionsIn(latest.Value, at))
-	isOverride := earlier.Value.Kind != option.Map && (at.name() == "listen" || at.name() == "host")
+	isOverride := (at.name() == "listen" || at.name() == "host") && hostIn(latest.Value, at) != ""
 	if lost != nil && o.uses(at) && !isOverride {
 		remedy := "write both in one place, or remove the earlier one"
 		if len(at.path) == 1 && mergingKeepsAll(earlier, latest, at) {
@@ -91,9 +93,12 @@ func without[T comparable](all, kept []T) (lost []T) {
 	return lost
 }
 
+// mergingKeepsAll reports whether merge_blocks would make a valid block that has all protections of the earlier one.
 func mergingKeepsAll(earlier, latest option.Field, at location) bool {
 	merged := mergeEntries([]option.Field{earlier, latest})
-	return without(protectionsIn(earlier.Value, at), protectionsIn(merged.Value, at)) == nil
+	var report option.Report
+	at.option.Read(option.NewNode(merged.Key, merged.Pos, merged.Value, &report))
+	return report.Err() == nil && without(protectionsIn(earlier.Value, at), protectionsIn(merged.Value, at)) == nil
 }
 
 // uses reports whether a location is in a section that can protect something, and is not switched off.
@@ -164,14 +169,19 @@ func loginsIn(list *option.Value, at location) (all []string) {
 
 // boundHost is protectionsIn for listen and host, which restrict a port unless they name every interface.
 func boundHost(v *option.Value, at location) []string {
-	host := v.Text
-	if at.name() == "listen" {
-		host, _, _ = net.SplitHostPort(v.Text) // a port alone has none
-	}
-	if host == "" || net.ParseIP(host).IsUnspecified() {
+	if host := hostIn(v, at); host == "" || net.ParseIP(host).IsUnspecified() {
 		return nil
 	}
-	return []string{"the host of " + location{path: at.path[:len(at.path)-1]}.String()}
+	return []string{"the host of " + cmp.Or(location{path: at.path[:len(at.path)-1]}.String(), "the client port")}
+}
+
+// hostIn returns the host in the value of listen or host, or "".
+func hostIn(v *option.Value, at location) string {
+	if at.name() == "host" {
+		return v.Text
+	}
+	host, _, _ := net.SplitHostPort(v.Text) // a port alone has none
+	return host
 }
 
 type secret struct{ path, value string }

@@ -65,6 +65,9 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 		g.Tenure = tenure.Begin(g.host.log, g.close)
 		t.opened.add(g)
 	}
+	if _, keepsData := g.transformer.(accountEraser); keepsData && err == nil {
+		t.watchPurges()
+	}
 	return g, err
 }
 

@@ -31,6 +31,7 @@ type Transforms struct {
 	rejects *rejectPublisher
 	taps    tapTable
 	opened  openGenerations
+	purges  purgeWatcher
 	// stale is set while a change waits for new stages.
 	stale atomic.Bool
 	// latestPlan is that of current, and outlasts it.

@@ -36,6 +36,9 @@ func (p *parser) resolve(name string, pos option.Position) (*option.Value, error
 	if value, ok := p.refer(name); ok {
 		here := *value
 		here.Pos = pos
+		if here.Kind == option.String && here.Text == "" && here.Variable == nil { // a refusal has to name the variable
+			here.Variable = &option.Variable{Name: name}
+		}
 		if p.inEnvBlock() && here.Kind == option.Int && here.Variable == nil && here.Notation == 0 {
 			return literal(name, strconv.FormatInt(here.Int, 10), &here, nil, pos), nil
 		}

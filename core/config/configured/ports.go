@@ -1,6 +1,7 @@
 package configured
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -76,7 +77,7 @@ func section(o *config.Options, name string) *option.Value {
 }
 
 func namesHost(block *option.Value) bool {
-	if member(block, "host") != nil || member(block, "net") != nil {
+	if host := cmp.Or(member(block, "host"), member(block, "net")); host != nil && host.Text != "" {
 		return true
 	}
 	listen := member(block, "listen")

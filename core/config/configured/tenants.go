@@ -26,11 +26,7 @@ func CheckNotes(o *config.Options) []Weakness {
 
 // unusedClientEvents finds the events of a default account that no client can use.
 func unusedClientEvents(o *config.Options) []Weakness {
-	hasUsers := o.AdmitsAnyone() || len(o.Auth) > 0 || OperatorMode(o)
-	if a := o.Authorization; a != nil {
-		hasUsers = hasUsers || a.User != "" || a.Token != "" || len(a.Users) > 0 || a.Callout != nil
-	}
-	if len(o.ClientEvents) == 0 || hasUsers {
+	if len(o.ClientEvents) == 0 || mayUseDefaultAccount(o) {
 		return nil
 	}
 	return []Weakness{{

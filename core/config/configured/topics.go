@@ -32,7 +32,7 @@ func TopicWarning(entry string) string {
 }
 
 // FilterSubjects returns the subjects of an entry that looks like a topic filter, and otherwise nil. hasWildcard says
-// that the entry has a level + or #.
+// that a level of the entry is a wildcard, of MQTT or of NATS.
 func FilterSubjects(entry string) (subjects []string, hasWildcard bool) {
 	if !strings.ContainsAny(entry, "/+#") {
 		return nil, false
@@ -50,7 +50,7 @@ func FilterSubjects(entry string) (subjects []string, hasWildcard bool) {
 	}
 	filter := strings.NewReplacer("*", "+", ">", "#").Replace(strings.Join(levels, "/"))
 	subjects, _ = auth.TopicSubjects(filter) // there are none if it is no valid filter either
-	return subjects, isWild(levels)
+	return subjects, isWild(strings.Split(filter, "/"))
 }
 
 // meantSubjects returns the quoted subjects of an entry that looks like a topic filter, and otherwise "".

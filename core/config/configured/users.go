@@ -1,6 +1,7 @@
 package configured
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -55,6 +56,32 @@ func ignoredPermissions(o *config.Options) []Weakness {
 		Advice: "Write that login as a user with a password in " + list + ". To permit every subject, remove the " +
 			"permissions.",
 	}}
+}
+
+// strandedDefaults finds default permissions that can apply to no one, while a user in an account has none.
+func strandedDefaults(o *config.Options) []Weakness {
+	if o.DefaultPermissions() == nil || mayUseDefaultAccount(o) {
+		return nil
+	}
+	for account, user := range o.AccountUsers() {
+		if account == SystemAccount(o) || user.Permissions != nil || defaultPermissionsOf(o, account) != nil {
+			continue
+		}
+		return []Weakness{{
+			Pos: o.Pos("authorization"), Name: "authorization", IsRefused: true,
+			Summary: fmt.Sprintf("has default permissions that would not apply to the users of account %q", account),
+			Advice: fmt.Sprintf("Move them to accounts.%s.default_permissions. To permit every subject, remove them.",
+				account),
+		}}
+	}
+	return nil
+}
+
+// mayUseDefaultAccount reports whether a client can get into the default account.
+func mayUseDefaultAccount(o *config.Options) bool {
+	a := cmp.Or(o.Authorization, new(config.Authorization))
+	hasUsers := a.User != "" || a.Token != "" || len(a.Users) > 0 || a.Callout != nil
+	return hasUsers || o.AdmitsAnyone() || len(o.Auth) > 0 || OperatorMode(o)
 }
 
 // replacedDefaults finds the users whose permissions restrict nothing, and so only lift their account's defaults.

@@ -50,8 +50,9 @@ func CheckProtections(o *config.Options) error {
 }
 
 func allWeaknesses(o *config.Options) []Weakness {
-	return slices.Concat(unexpandedSecrets(o), usersWithoutCredentials(o), ignoredPermissions(o), replacedDefaults(o),
-		exposedPorts(o), ignoredListenerLogins(o), misplacedProtections(o), insecureTLS(o), topicsAsSubjects(o))
+	return slices.Concat(unexpandedSecrets(o), usersWithoutCredentials(o), ignoredPermissions(o), strandedDefaults(o),
+		replacedDefaults(o), exposedPorts(o), ignoredListenerLogins(o), misplacedProtections(o), insecureTLS(o),
+		topicsAsSubjects(o))
 }
 
 // The ways to write a text that looks like a reference.

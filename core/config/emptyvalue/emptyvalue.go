@@ -153,7 +153,7 @@ func (f *Findings) checkField(field option.Field, strict strictness) {
 	restricts := isAllowList || slices.Contains(permissions, name)
 	hasEntries := len(v.List)+len(v.Fields) > 0
 	// An empty password is how a file asks for a login by name alone.
-	isPassword := (name == "password" || name == "pass") && isEmptyText(v)
+	isPassword := isPasswordKey(name) && isEmptyText(v)
 	isSecret := (name == "token" || slices.Contains(keys, name)) && isEmptyText(v)
 	protectsNothing := isSecret || isAllowList && (v.Kind == option.List || isEmptyText(v))
 	switch {
@@ -162,7 +162,8 @@ func (f *Findings) checkField(field option.Field, strict strictness) {
 		f.Errorf(field.Pos, "%q would restrict nothing, because its include is empty: add a file, or remove %[1]q",
 			field.Key)
 	case protectsNothing && strict == refusesAll:
-		f.Unprotected.Errorf(field.Pos, "%q is empty, so it protects nothing: fill it in, or remove it", field.Key)
+		f.Unprotected.Errorf(field.Pos, "%q is empty, so it protects nothing: fill it in. "+
+			"To do without that protection, remove it", field.Key)
 	case protectsNothing, isPassword:
 		f.Warnf(field.Pos, "%q is empty, so it protects nothing", field.Key)
 	}
@@ -196,6 +197,10 @@ func checkAddress(field option.Field, report *option.Report) {
 	}
 }
 
+func isPasswordKey(key string) bool {
+	return strings.EqualFold(key, "password") || strings.EqualFold(key, "pass")
+}
+
 func isEmptyText(v *option.Value) bool { return v.Kind == option.String && v.Text == "" }
 
 // checkReference reports a reference that has yielded nothing. It is a string with ${NAME}, or $NAME.
@@ -207,8 +212,12 @@ func (f *Findings) checkReference(field option.Field, v *option.Value, strict st
 			field.Key, reference)
 	case strict == refusesNone:
 		f.Warnf(field.Pos, "%q is empty, because $%s is, so it protects nothing", field.Key, reference)
+	case isPasswordKey(field.Key):
+		f.Unprotected.Errorf(field.Pos, "%q is empty, because $%s is, so the user's name alone would log in: "+
+			"set the variable. If that is meant, write %s",
+			field.Key, reference, snippet.For(field.Pos.File).Format(snippet.Set(field.Key, "")))
 	default:
-		f.Unprotected.Errorf(field.Pos, "%q is empty, because $%s is, so it protects nothing: "+
-			"set the variable, or remove %[1]q", field.Key, reference)
+		f.Unprotected.Errorf(field.Pos, "%q is empty, because $%s is, so it protects nothing: set the variable. "+
+			"To do without that protection, remove %[1]q", field.Key, reference)
 	}
 }

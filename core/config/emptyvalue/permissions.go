@@ -27,6 +27,10 @@ func (f *Findings) checkPermissions(field option.Field) {
 		f.Unprotected.Errorf(field.Pos, "%q is empty, so it permits every subject: fill it in. "+
 			"If that is meant, write %s", field.Key, syntax.Format(all))
 	}
+	if lacksIncludedEntries(block) {
+		f.Unprotected.Errorf(field.Pos, "%q includes a file that is missing or empty, so it may permit more than it "+
+			"should: restore that file. To do without its restrictions, remove its include", field.Key)
+	}
 	responses := member(block, "allow_responses", "publish_allow_responses")
 	allowsResponses := responses != nil && (responses.Bool || responses.Kind == option.Map)
 	for _, side := range block.Fields {
@@ -40,6 +44,12 @@ func (f *Findings) checkPermissions(field option.Field) {
 				side.Key, syntax.Format(snippet.Block(side.Key, snippet.Set("deny", ">"))))
 		}
 	}
+}
+
+// lacksIncludedEntries reports whether an include has added nothing beside other entries, at any depth.
+func lacksIncludedEntries(v *option.Value) bool {
+	inField := func(f option.Field) bool { return lacksIncludedEntries(f.Value) }
+	return v.EmptyInclude && len(v.Fields) > 0 || slices.ContainsFunc(v.Fields, inField)
 }
 
 // hasVoidAllowList reports whether one side of a user's permissions has an empty list that counts as absent.

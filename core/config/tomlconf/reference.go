@@ -61,7 +61,11 @@ func (t *table) refer(name string) (*option.Value, bool) {
 // resolve returns what name refers to in t: a key, or else an environment variable.
 func (b *builder) resolve(t *table, name string, pos option.Position) (*option.Value, error) {
 	if value, ok := t.refer(name); ok {
-		return snapshot(value, pos), nil
+		taken := snapshot(value, pos)
+		if taken.Kind == option.String && taken.Text == "" && taken.Variable == nil { // a refusal has to name it
+			taken.Variable = &option.Variable{Name: name}
+		}
+		return taken, nil
 	}
 	if b.world.env != nil {
 		if text, ok := b.world.env(name); ok {

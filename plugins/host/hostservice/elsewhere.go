@@ -21,7 +21,11 @@ func accountsElsewhere(o *config.Options) elsewhere {
 		}
 	}
 	for account, domain := range o.DefaultJSDomain {
-		if domain != "" && !configured.JetStreamFor(o, account) {
+		switch {
+		case configured.JetStreamFor(o, account):
+		case domain == "":
+			all[account] = apiPrefix
+		default:
 			all[account] = "$JS." + domain + ".API."
 		}
 	}

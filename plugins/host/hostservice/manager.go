@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/broker/requester"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/core/delivery/runner"
 )
 
@@ -24,7 +25,7 @@ type Manager struct {
 	// changes is nil unless the manager serves authenticators.
 	changes *changeLog
 
-	// reachesJetStream is set if this server runs JetStream, or may be connected to one that does.
+	// reachesJetStream is set if this server runs JetStream, or has routes or gateways to servers that may.
 	reachesJetStream atomic.Bool
 	clustered        atomic.Bool
 	elsewhere        atomic.Pointer[elsewhere] // nil before Configure
@@ -47,8 +48,7 @@ func NewManager(broker func() *broker.Broker, now func() time.Time, log *slog.Lo
 
 // Configure applies the server's options.
 func (m *Manager) Configure(o *config.Options) {
-	hasPeers := o.Cluster != nil || o.Gateway != nil || o.LeafNodes != nil
-	m.reachesJetStream.Store(o.JetStream != nil && o.JetStream.Enabled || hasPeers)
+	m.reachesJetStream.Store(o.JetStream != nil && o.JetStream.Enabled || configured.Peers(o))
 	m.elsewhere.Store(new(accountsElsewhere(o)))
 	m.clustered.Store(o.Cluster != nil)
 	if len(o.Auth) == 0 {

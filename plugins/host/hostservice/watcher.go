@@ -191,7 +191,7 @@ func (w *watcher) handle(err error) (retry bool) {
 	case errors.Is(err, errTooLarge):
 		w.recovered()
 		return false
-	case unreachable && !w.loaded && !w.set.manager.reachesJetStream.Load():
+	case unreachable && !w.loaded && !w.set.manager.reachesJetStream.Load() && !mayBeElsewhere:
 		// No bucket can exist. With a peer, it may be on a server that is away, so look-ups fail until it is loaded.
 		w.copy.setMissing(err)
 		w.warned = true

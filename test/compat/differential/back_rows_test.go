@@ -41,7 +41,8 @@ var backRows = map[string][]backRow{
 			"start beyond the end in a cluster"),
 		withCases("`ack_policy: all` |", "removed messages below pending ones"),
 		withReason(ofConfiguration, "name |", "post-quantum keys |", "other rules of 2.15.4 |",
-			"`{{account-hash()}}` |", "`-t` |", "flags |", "`--signal`", "`store_dir` |", "overlapping mappings |",
+			"`{{account-hash()}}` |", "`-t` |", "flags |", "missing protections |",
+			"`--signal`", "`store_dir` |", "overlapping mappings |",
 			"mapping functions |", "expired OCSP staple |", "OCSP modes", "`tpm` |", "`verify_and_map` |",
 			"`--tlscert` beside"),
 		withReason(ofConnections, "reply subjects in", "acknowledgements from a leaf node |",
@@ -68,7 +69,7 @@ var backRows = map[string][]backRow{
 	},
 	"websocket.md": {
 		withReason(ofConnections, "In Trellis, the handshake", "Even after a protocol error", "A compressed message",
-			"`/leafnode` without", "The `mqtt` sub-protocol"),
+			"`/leafnode` without", "The `mqtt` sub-protocol", "If the `websocket` block has the only login"),
 	},
 	"gateways.md": {
 		withReason(ofConnections, "The [limits of routes]", "Trellis implements only", "If the other side of a gateway",

@@ -87,6 +87,13 @@ var loginDifferences = []struct {
 		},
 	},
 	{
+		"where a port maps certificates, a user without a password is admitted by its name alone on no port",
+		func(c loginCase, admitted bool) bool {
+			isListed := !c.user.ofLeafBlock && slices.ContainsFunc(listenerBlocks, c.maps)
+			return !admitted && c.user.password == "" && c.sends == "name" && isListed
+		},
+	},
+	{
 		"without TLS there is no certificate to map, so users log in as they do on the WebSocket port itself",
 		func(c loginCase, admitted bool) bool {
 			hasPassword := c.user.password != "" && c.sends == "name and password" && !c.user.ofLeafBlock

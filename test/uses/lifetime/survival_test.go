@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/host/observe"
 	"github.com/trellismq/trellis/plugins/module/wiring"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
@@ -104,7 +105,7 @@ func TestAPurgeRemovesTheTransformsOfItsTenantAlone(t *testing.T) {
 	s.expect("c-bob", "call.any", "", "call 1")
 }
 
-func TestEachAccountHasItsOwnState(t *testing.T) {
+func TestEachAccountHasItsOwnStateUntilItIsPurged(t *testing.T) {
 	t.Parallel()
 	const swaps = `export default (m, ctx) => {
 		const before = ctx.state.get("last")?.text() ?? "nothing";
@@ -115,7 +116,18 @@ func TestEachAccountHasItsOwnState(t *testing.T) {
 	s.expect("c-ann", "call.any", "ann", "after nothing")
 	s.expect("c-bob", "call.any", "bob", "after nothing")
 	s.awaitForgotten("c-ann", "c-bob")
-	s.expect("c-ann", "call.any", "", "after ann")
+	s.expect("c-ann", "call.any", "ann", "after ann")
+
+	sys := s.as("sys")
+	defer sys.Close()
+	_, err := sys.Request("$JS.API.ACCOUNT.PURGE.c-ann", nil, testcluster.Patience)
+	must(t, err)
+	poll.Until(t, func() error {
+		if got := s.call("c-ann", "call.any", "ann"); !strings.Contains(got, "after nothing") {
+			return fmt.Errorf("the next tenant got %q", got)
+		}
+		return nil
+	})
 	s.expect("c-bob", "call.any", "", "after bob")
 }
 

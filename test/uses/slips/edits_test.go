@@ -35,7 +35,8 @@ var refusals = []refusal{
 		"deny_topics", 0, `deny_topics = "a/#"`,
 	},
 	{`users = [{ ` + annsLogin + `, permissions = { pub = { deny = [«"a/#"»] } } }]`, `"a.>" and "a"`, 0, `"a.>", "a"`},
-	{`users = [{ ` + annsLogin + `, «source_networks = []» }]`, "or remove it", 0, `proxy_required = false`},
+	{`users = [{ ` + annsLogin + `, «source_networks = []» }]`, "protection, remove it", 0, `proxy_required = false`},
+	{`users = [{ user = "ann", «password = "$SLIP_EMPTY"» }]`, "name alone", 1, "%s"},
 	{
 		`default_permissions = { publish = "a" }, users = [{ ` + annsLogin +
 			`, «permissions = { allow_responses = false }» }]`,
@@ -51,6 +52,8 @@ var topLevelRefusals = []refusal{
 	{"leafnodes = { «»port = -1 }", "anyone on the network", 1, "%s, "},
 	{"websocket = { «»port = -1, no_tls = true }", "anyone on the network", 1, "%s, "},
 	{tomlSyntax.file(streams) + "mqtt = { «»port = -1 }", "anyone on the network", 1, "%s, "},
+	{"leafnodes = { port = -1, «host = \"\"» }", "anyone on the network", 1, "%s"},
+	{"listen = \"127.0.0.1:-1\"\n«Listen = -1»", "the host of the client port there is lost", 0, ""},
 	{"«authorization = {}»", "or remove it", 0, ""},
 	{"«auth = []»", "or remove it", 0, ""},
 }
@@ -96,6 +99,11 @@ func TestPrintedEditMendsTheFile(t *testing.T) {
 			"«»\ntransforms = [{ name = \"a\", on = \"publish\", subjects = \"a\", script = \"@dir/noop.js\", " +
 				"config = { authorization = «{ " + annsLogin + " }» } }]", "PLUGIN_SETTING", 0, "",
 		}.checkMisplaced(t, x)
+	}
+	s := newSite(t, natsSyntax)
+	s.writeMain("authorization { token: t }\nauthorization { users: [{ " + annsLogin + " }] }")
+	if message := fmt.Sprint(s.start()); !strings.Contains(message, "is lost") || strings.Contains(message, "merge_") {
+		t.Errorf("blocks that cannot be merged: %s", message)
 	}
 	quoted := `authorization { token: «"$SLIP_FULL"» }`
 	refusal{quoted, "Remove the quotes", 0, "$SLIP_FULL"}.check(t, natsSyntax)

@@ -82,9 +82,22 @@ func TestSumOfAScriptCoversItsImports(t *testing.T) {
 	}
 }
 
+const blockScript = `export default (m, ctx) => ctx.kv("blocked").get(m.text()) ? ctx.reject("blocked") : undefined`
+
+func TestBlockListIsEmptyWhereNoServerCanHaveIt(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, `cluster { name: c }, leafnodes { listen: "@leafnodes" }
+		transforms: [{ name: block, on: publish, subjects: orders, script: "@dir/block.js", grants { kv: blocked } }]`,
+		"block.js", blockScript)
+	nc := s.connect(login{})
+	orders := natsgo.Subscribe(t, nc, "orders")
+	must(t, nc.Publish("orders", []byte("any")))
+	_, err := orders.NextMsg(natsgo.Patience)
+	must(t, err)
+}
+
 func TestBlockListOfAHubThatIsAwayPassesNothing(t *testing.T) {
 	t.Parallel()
-	const script = `export default (m, ctx) => ctx.kv("blocked").get(m.text()) ? ctx.reject("blocked") : undefined`
 	for name, own := range map[string]string{
 		"without JetStream": `default_js_domain { A: "" }`,
 		"with a domain":     `jetstream { store_dir: "@dir/data", domain: leaf }, default_js_domain { A: hub }`,
@@ -102,7 +115,7 @@ func TestBlockListOfAHubThatIsAwayPassesNothing(t *testing.T) {
 					remotes: [{ url: "nats://ann:s3cret@`+hub.ports["leafnodes"]+`", account: A }] }
 				transforms: [{ name: block, on: publish, subjects: orders
 					script: "@dir/block.js", grants { kv: blocked } }]`,
-				"block.js", script)
+				"block.js", blockScript)
 			nc := leaf.connect(ann)
 			orders := natsgo.Subscribe(t, nc, "orders")
 			must(t, nc.Publish("orders", []byte("bad")))

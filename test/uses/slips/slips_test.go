@@ -48,11 +48,24 @@ var slips = map[string]slip{
 	"no expansion":       writes("${"+full+"}", append(secrets, "deny")),
 	"empty text":         writes("", []string{"token", "user"}),
 	"topic filter":       writes("admin/#", []string{"deny"}),
-	"emptied":            emptied,
-	"repeated":           repeated,
-	"missing include":    included("include?", nil),
-	"empty include":      included("include!", slipped{"part": nil}),
-	"misplaced":          misplaced,
+	"mixed filter":       writes("admin/>", []string{"deny"}),
+	"empty variable of the file": func(p place, _ syntax) slipped {
+		if !is(p, texts...) {
+			return nil
+		}
+		return slipped{"": append(of("NOTHING", ""), p.replace(field{p.key, variable("NOTHING")})...)}
+	},
+	"defaults outside their account": func(p place, _ syntax) slipped {
+		if p.key != "default_permissions" {
+			return nil
+		}
+		return slipped{"": append(p.replace(), field{"authorization", block{p.field}})}
+	},
+	"emptied":         emptied,
+	"repeated":        repeated,
+	"missing include": included("include?", nil),
+	"empty include":   included("include!", slipped{"part": nil}),
+	"misplaced":       misplaced,
 	"defaults replaced": func(p place, _ syntax) slipped {
 		if p.path != "accounts.SHOP.users.0.password" {
 			return nil
@@ -99,10 +112,10 @@ func repeated(p place, s syntax) slipped {
 	return slipped{"": p.replace(p.field, second)}
 }
 
-// included moves a login into a file, which is then lost.
+// included moves a login or a restriction into a file, which is then lost.
 func included(directive string, others slipped) slip {
 	return func(p place, _ syntax) slipped {
-		if !is(p, logins...) && !is(p, "users", "token", "password") {
+		if !is(p, logins...) && !is(p, "users", "token", "password", "publish", "subscribe") {
 			return nil
 		}
 		result := slipped{"": p.replace(field{directive, "part"})}
@@ -223,7 +236,8 @@ func TestSlipIsRefusedAtAReloadOrLetsNoOneIn(t *testing.T) {
 		}
 		eachSlip(f, x, try)
 		for _, p := range placesOf(f.block, "", func(changed any) block { return changed.(block) }) {
-			if slices.Contains(f.doors, "client") && (is(p, logins...) || is(p, "users", "token", "SHOP")) {
+			// Without its block, a route port has no login, which a reload may ask for.
+			if f.name != "cluster" && (is(p, logins...) || is(p, "users", "token", "SHOP")) {
 				try("removed at "+p.path, slipped{"": p.replace()})
 			}
 		}
