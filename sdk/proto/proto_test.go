@@ -8,6 +8,7 @@ import (
 	"math/big"
 	"net/netip"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -71,7 +72,8 @@ func (f *filler) fill(v reflect.Value) {
 		f.fill(v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if name := v.Type().Field(i).Name; name != "Lookups" && name != "TopicWildcards" { // the broker sets them
+			setByBroker := []string{"Lookups", "TopicWildcards", "KeepsDefaults"}
+			if !slices.Contains(setByBroker, v.Type().Field(i).Name) {
 				f.fill(v.Field(i))
 			}
 		}

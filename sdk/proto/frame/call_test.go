@@ -11,6 +11,7 @@ import (
 	"math/big"
 	"net/netip"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -53,8 +54,8 @@ func (f *filler) fill(t *testing.T, v reflect.Value) {
 		f.fill(t, v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			// These stay in the broker.
-			if name := v.Type().Field(i).Name; name != "TimesOnly" && name != "Lookups" && name != "TopicWildcards" {
+			stayInBroker := []string{"TimesOnly", "Lookups", "TopicWildcards", "KeepsDefaults"}
+			if !slices.Contains(stayInBroker, v.Type().Field(i).Name) {
 				f.fill(t, v.Field(i))
 			}
 		}

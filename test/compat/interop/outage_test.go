@@ -31,7 +31,7 @@ func (c client) outlastOutage(t *testing.T, command []string) {
 		if failures.Add(-1) >= 0 {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
-		fmt.Fprint(w, "{}")
+		fmt.Fprint(w, `{"result":"allow"}`)
 	}))
 	defer service.Close()
 	options := server.Options{

@@ -276,7 +276,7 @@ func startWithService(t *testing.T, up *atomic.Bool) *site {
 		if !up.Load() {
 			w.WriteHeader(http.StatusBadGateway)
 		}
-		fmt.Fprint(w, "{}")
+		fmt.Fprint(w, `{"result":"allow"}`)
 	}))
 	t.Cleanup(service.Close)
 	return start(t, loginOn+fmt.Sprintf(`authorization { timeout: 30, users: [{ user: admin, password: pw }] }

@@ -49,6 +49,7 @@ var notSimulated = map[string]string{
 	"source plugins/accounts/claims.go":                       needsOperator,
 	"source plugins/console/host.go":                          needsBrowser,
 	"source plugins/declare/purge.go":                         needsOperator,
+	"source plugins/transforms/purge.go":                      needsWASM,
 	"source plugins/jetstream/internal/schedule/foreign.go":   "no transform renames a scheduled message",
 	"source plugins/streaming/internal/natsconn/inprocess.go": needsStreaming,
 }

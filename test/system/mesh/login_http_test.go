@@ -41,7 +41,7 @@ func (u *webUsers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer u.mu.Unlock()
 	u.running--
 	w.WriteHeader(max(http.StatusOK, u.status[""], u.status[attempt.User]))
-	fmt.Fprint(w, "{}")
+	fmt.Fprint(w, `{"result":"allow"}`)
 }
 
 func (u *webUsers) set(user string, status int) {

@@ -54,7 +54,7 @@ func webLogins(t *testing.T) *dependency {
 		if json.NewDecoder(r.Body).Decode(&posted) != nil || posted.Password != "alice-password" {
 			w.WriteHeader(http.StatusForbidden)
 		}
-		fmt.Fprint(w, "{}")
+		fmt.Fprint(w, `{"result":"allow"}`)
 	})
 	d.finding = "auth:http"
 	d.work = logInAsAlice

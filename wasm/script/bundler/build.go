@@ -26,16 +26,16 @@ const maxErrors = 5
 // Build returns the bundle of the script at path: it removes types, and includes the imported files and npm packages.
 // A file that already is a bundle is returned as it is. A mistake in a source is reported with its file, line and
 // column.
-func Build(path string) ([]byte, error) { return build(path, new(Sources)) }
+func Build(path string) ([]byte, error) { return bundleFile(path, new(Sources)) }
 
 // BuildWithSources is [Build], and also returns the files that the bundle was made of.
 func BuildWithSources(path string) ([]byte, *Sources, error) {
 	sources := new(Sources)
-	data, err := build(path, sources)
+	data, err := bundleFile(path, sources)
 	return data, sources, err
 }
 
-func build(path string, sources *Sources) ([]byte, error) {
+func bundleFile(path string, sources *Sources) ([]byte, error) {
 	source, err := readSource(path)
 	if err != nil {
 		return nil, err

@@ -40,7 +40,8 @@ var codeFile = regexp.MustCompile(`(?i)\.([cm]?[jt]s|json)$`)
 // load makes the bundler read code with readSource, and notes every file.
 func (s *Sources) load(build api.PluginBuild) {
 	s.sums = make(map[string][sha256.Size]byte)
-	build.OnLoad(api.OnLoadOptions{Filter: ".", Namespace: "file"}, func(args api.OnLoadArgs) (api.OnLoadResult, error) {
+	everyFile := api.OnLoadOptions{Filter: ".", Namespace: "file"}
+	build.OnLoad(everyFile, func(args api.OnLoadArgs) (api.OnLoadResult, error) {
 		source, err := readSource(args.Path)
 		if err == nil {
 			err = s.add(build.InitialOptions.AbsWorkingDir, args.Path, source)
