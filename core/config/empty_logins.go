@@ -16,6 +16,8 @@ import (
 // portCredentials are the options of an authorization block that make its port ask for a login.
 var portCredentials = []string{"user", "username", "token", "nkey", "users"}
 
+const withoutIncludedLogin = "To do without a login, remove its include, or write a comment into that file"
+
 // checkEmptyLogins keeps a port closed if its list of users is empty. It notes as gaps the other blocks that look like
 // a login and are none. The options must have been read from the tree without errors.
 func checkEmptyLogins(o *Options, tree *option.Value, report *option.Report) {
@@ -42,9 +44,12 @@ func checkEmptyLogins(o *Options, tree *option.Value, report *option.Report) {
 			checkPort(o, known.Name, field, report)
 		}
 	}
-	if tree.EmptyInclude {
+	switch {
+	case tree.BlankInclude:
 		o.gaps.ifOpen.Errorf(tree.Pos, "the configuration has no login for clients, and a file that it includes is "+
-			"missing or empty: restore that file. To admit everyone, remove its include")
+			"missing or empty: restore that file. "+withoutIncludedLogin)
+	case tree.EmptyInclude && !o.requiresLogin(): // a file of comments is as deliberate as the main file without a login
+		report.Warnf(tree.Pos, "the configuration has no login for clients, and one of its includes has only comments")
 	}
 }
 
@@ -87,9 +92,11 @@ func checkPort(o *Options, port string, section option.Field, report *option.Rep
 	block := fieldNamed(section.Value, "authorization", "authentication")
 	switch {
 	case block == nil:
-		if section.Value.EmptyInclude && isSet(section.Value, "listen", "port") {
+		if section.Value.BlankInclude && isSet(section.Value, "listen", "port") {
 			withoutOwnLogin.Errorf(section.Pos, "%q has no authorization, and a file that it includes is missing or "+
-				"empty: restore that file. To admit everyone, remove its include", section.Key)
+				"empty: restore that file. "+withoutIncludedLogin, section.Key)
+		} else if section.Value.EmptyInclude && (port == "cluster" || port == "gateway") {
+			report.Warnf(section.Pos, "%q has no authorization, and one of its includes has only comments", section.Key)
 		}
 	case isSet(block.Value, portCredentials...):
 		checkEmptyPassword(*block, &o.gaps.always)
@@ -132,7 +139,7 @@ func checkOptionalInclude(block option.Field, gaps *option.Report) {
 
 func checkEmptiedBlock(block option.Field, gaps *option.Report) {
 	if len(block.Value.Fields) == 0 {
-		gaps.Errorf(block.Pos, "%q is empty, so everyone is admitted: add a user and a password, or remove it",
+		gaps.Errorf(block.Pos, "%q is empty, so it asks for no login: add a user and a password, or remove it",
 			block.Key)
 	}
 }

@@ -63,6 +63,7 @@ func TestNoProtectingOptionIsEmptiedByAVariableUnnoticed(t *testing.T) {
 func TestEmptyValuesAreRefusedOrWarnedOf(t *testing.T) {
 	t.Parallel()
 	s := setup{"$E": "", "$ADDRESS": ":8222", "empty.conf": "# nothing\n", "nested.conf": "include? none.conf\n"}
+	s["blank.conf"] = "\n"
 	for _, test := range []struct{ text, refusal, warning string }{
 		{`accounts: "${E}"`, "because ${E}", ""},
 		{`auth: [{ driver: ldap, config { ca_file: "${E}" } }]`, "because ${E}", ""},
@@ -84,10 +85,19 @@ func TestEmptyValuesAreRefusedOrWarnedOf(t *testing.T) {
 		{`auth: [{ process: p, env { USER: "${E}" } }]`, "", ""},
 		{"HOST: '${E}'\nserver_name: $HOST\ninclude? none.conf\nauthorization { token: t }", "", ""},
 		{`include? none.conf`, "no login for clients", ""},
+		{`include blank.conf`, "no login for clients", ""},
+		{`include empty.conf`, "", "has only comments"},
+		{`cluster { port: 6222, include empty.conf }`, "", "has only comments"},
+		{`authorization { users: [{ user: a, password: a, include blank.conf }] }`, "may permit more", ""},
+		{`authorization { users: [{ user: a, password: a, include empty.conf }] }`, "", ""},
+		{`auth: [{ driver: oidc, config { rules: [{ account: A, include? none.conf }] } }]`, "may permit more", ""},
+		{`auth: [{ driver: oidc, config { rules: [{ claims { a: b }, claims { c: d } }] } }]`, "is lost", ""},
+		{`auth: [{ driver: ldap, config { rules: [{ groups: a }], rules: [{ account: A }] } }]`, "is lost", ""},
+		{`websocket { same_origin: true, allowed_origins: [] }`, "", ""},
 		{`cluster { port: 6222, include? none.conf }`, "has no authorization", ""},
 		{`authorization { user: a, include? none.conf }`, "has no password", ""},
 		{`accounts { A { users: [{ user: a, include empty.conf }] } }`, "has no password", ""},
-		{`authorization { users: [{ user: a, password: "", include? none.conf }] }`, "", `"password" is empty`},
+		{`authorization { users: [{ user: a, password: "", include empty.conf }] }`, "", `"password" is empty`},
 		{`http: "${E}:8222"`, "has no host, because ${E} is", ""},
 		{`cluster { listen: "${E}:${PORT:-6222}" }`, "has no host, because ${E} is", ""},
 		{`listen: "${E:-}:4222", http: "${ADDRESS}"`, "", ""},

@@ -69,3 +69,12 @@ func (l location) holdsDenials() bool {
 	isOwnOption := l.option != nil && len(l.path) > 0 // a plugin's settings may give these names any meaning
 	return isOwnOption && slices.Contains([]string{"deny", "deny_topics", "deny_imports", "deny_exports"}, l.name())
 }
+
+// holdsCondition reports whether the location is in the condition of a rule for logins.
+func (l location) holdsCondition() bool {
+	rules := slices.Index(l.path, "rules")
+	if rules < 0 || rules == len(l.path)-1 || l.path[0] != "auth" {
+		return false
+	}
+	return l.path[rules+1] == "claims" || l.path[rules+1] == "groups"
+}

@@ -80,6 +80,9 @@ func mergeEntries(entries []option.Field) option.Field {
 		if entry.Value.EmptyInclude {
 			scope.Value().EmptyInclude = true
 		}
+		if entry.Value.BlankInclude {
+			scope.Value().BlankInclude = true
+		}
 		for _, field := range entry.Value.Fields {
 			scope.Set(field)
 		}

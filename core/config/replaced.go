@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/core/config/digest"
 	"github.com/trellismq/trellis/core/config/syntax"
@@ -129,7 +130,7 @@ func protectionsIn(v *option.Value, at location) (all []string) {
 	case at.path[0] == "storage" && name == "seal":
 		return []string{at.String()}
 	case at.path[0] == "storage": // its other credentials are the server's own
-	case at.holdsDenials():
+	case at.holdsDenials(), at.holdsCondition() && v.Kind != option.Map:
 		for _, entry := range append([]*option.Value{v}, v.List...) {
 			if entry.Text != "" {
 				all = append(all, fmt.Sprintf("%q in %s", entry.Text, at))
@@ -138,6 +139,12 @@ func protectionsIn(v *option.Value, at location) (all []string) {
 		return all
 	case name == "users", name == "auth":
 		return loginsIn(v, at)
+	case name == "rules" && at.path[0] == "auth":
+		for _, rule := range v.List {
+			all = append(all, protectionsIn(rule, at)...)
+		}
+	case name == "verify_and_map": // it also verifies
+		all = []string{at.String(), strings.TrimSuffix(at.String(), "_and_map")}
 	case name == "listen", name == "host":
 		return boundHost(v, at)
 	case (name == "publish" || name == "subscribe") && v.Kind != option.Map:

@@ -71,6 +71,7 @@ func streamingBlock(tree *option.Value) (option.Field, bool) {
 func knownFields(block *option.Value, table, other *option.Table, report *option.Report) *option.Value {
 	known := &option.Value{
 		Kind: option.Map, Pos: block.Pos, EmptyInclude: block.EmptyInclude, OptionalInclude: block.OptionalInclude,
+		BlankInclude: block.BlankInclude,
 	}
 	for _, f := range block.Fields {
 		var counterpart *option.Option

@@ -59,7 +59,8 @@ func (g *generation) isOutage(attempt *auth.Attempt, err error) bool {
 	if inOwnQueue && attempt.Before != nil {
 		return true
 	}
-	return err != nil && !outage.IsInvalidVerdict(err) && !g.refusesOnFailure()
+	isRefused := g.refusesOnFailure() && attempt.Type != auth.Module // nats-server has no such clients
+	return err != nil && !outage.IsInvalidVerdict(err) && !isRefused
 }
 
 // refusesOnFailure reports whether the link is auth callout or operator mode, whose failures nats-server treats as

@@ -9,11 +9,9 @@ import (
 
 // This file keeps the permissions in a verdict from restricting less than their author means.
 
-// followNATS are the drivers whose permissions are written in a configuration file or a JWT. As in nats-server, those
+// followNATS are the drivers whose permissions are those of a configured user or a JWT. As in nats-server, those
 // replace both sides of the account's defaults.
-var followNATS = []string{
-	calloutDriver, jwtDriver, nkeyDriver, tlsmapDriver, userpassDriver, tokenDriver, "ldap", "oidc",
-}
+var followNATS = []string{calloutDriver, jwtDriver, nkeyDriver, tlsmapDriver, userpassDriver, tokenDriver}
 
 // withDeniedFilters returns permissions that also deny the subjects of each MQTT topic filter in a list deny. As a
 // subject, such a filter denies nothing. p may be nil, and is not changed.

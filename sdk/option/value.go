@@ -79,6 +79,8 @@ type Value struct {
 	Invisible rune
 	// EmptyInclude is set for a Map or List with an include that has added nothing to it.
 	EmptyInclude bool
+	// BlankInclude is set for a Map that lacks an included file, or has one without any text, not even a comment.
+	BlankInclude bool
 	// OptionalInclude is set for a Map with an include that is optional or a pattern, so that a file may be missing.
 	OptionalInclude bool
 	// FileTexts holds, by path, the texts that ${file:PATH} references have yielded. Only the root of a tree has it.

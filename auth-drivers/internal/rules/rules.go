@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -33,6 +34,9 @@ func Option[C any](condition *option.Of[C], function string) *option.Of[List[C]]
 		for _, item := range n.Items() {
 			settings := table.Read(item)
 			rule := Rule[C]{condition: condition.Get(settings), terms: auth.TermsOf(settings)}
+			if p := rule.terms.Permissions; p != nil && reflect.ValueOf(*p).IsZero() {
+				rule.terms.Permissions = nil // they name no side, so both keep the account's defaults
+			}
 			var err error
 			rule.account, err = parseAccount(rule.terms.Account, function)
 			if err != nil {

@@ -130,6 +130,7 @@ func (w surroundings) include(in syntax.Inclusion, path []string) ([]*option.Val
 		inner := w
 		inner.files = file
 		root, err := inner.parse(file.Name(), data, path)
+		syntax.NoteIfBlank(root, data)
 		roots = append(roots, root)
 		return err
 	})

@@ -23,7 +23,9 @@ func misplacedProtections(o *config.Options) (found []Weakness) {
 			switch {
 			case owned.isVariable(field.Value):
 			case at.Script != "" && restrictsListener(field):
-				found = append(found, owned.misplaced(field))
+				w := owned.misplaced(field)
+				w.IsRefused = w.IsRefused && snippet.For(field.Pos.File) == snippet.TOML // braces make it deliberate
+				found = append(found, w)
 			case hasTable:
 				found = append(found, owned.protectionsIn(fieldsOf(field.Value))...)
 			default:

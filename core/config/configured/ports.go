@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/snippet"
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -28,9 +29,9 @@ func exposedPorts(o *config.Options) (found []Weakness) {
 	default:
 		return nil
 	}
-	check := func(name, host string, isProtected bool) {
+	check := func(name, host string, isProtected bool, types ...auth.ConnectionType) {
 		block := section(o, name)
-		if isProtected || block == nil || namesHost(block) || !net.ParseIP(host).IsUnspecified() {
+		if isProtected || !admitsStrangers(o, types) || block == nil || namesHost(block) || !net.ParseIP(host).IsUnspecified() {
 			return
 		}
 		syntax := snippet.For(block.Pos.File)
@@ -44,15 +45,26 @@ func exposedPorts(o *config.Options) (found []Weakness) {
 	}
 	if m := o.MQTT; MQTT(o) {
 		needsCertificate := verifies(m.TLS) && !o.Client.AllowNonTLS
-		check("mqtt", m.Host, hasOwnLogin(m.Authorization) || m.NoAuthUser != "" || needsCertificate)
+		check("mqtt", m.Host, hasOwnLogin(m.Authorization) || m.NoAuthUser != "" || needsCertificate, auth.MQTT)
 	}
 	if w := o.WebSocket; w != nil && w.Port != 0 {
-		check("websocket", w.Host, hasOwnLogin(w.Authorization) || w.NoAuthUser != "" || verifies(w.TLS))
+		check("websocket", w.Host, hasOwnLogin(w.Authorization) || w.NoAuthUser != "" || verifies(w.TLS),
+			auth.WebSocket, auth.MQTTWS, auth.LeafnodeWS)
 	}
 	if l := o.LeafNodes; l != nil && l.Port != 0 {
-		check("leafnodes", l.Host, hasOwnUsers(l.Authorization) || verifies(l.TLS))
+		check("leafnodes", l.Host, hasOwnUsers(l.Authorization) || verifies(l.TLS), auth.Leafnode)
 	}
 	return found
+}
+
+// admitsStrangers reports whether the user that stands for clients without credentials may use one of some types.
+func admitsStrangers(o *config.Options, types []auth.ConnectionType) bool {
+	for _, user := range o.AccountUsers() {
+		if user.Name != "" && user.Name == o.System.NoAuthUser {
+			return slices.ContainsFunc(types, user.AllowsType)
+		}
+	}
+	return true
 }
 
 func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
@@ -114,7 +126,7 @@ func openPeerPorts(o *config.Options) (found []Weakness) {
 		return nil
 	}
 	check := func(name string, a *config.PeerAuthorization, t *config.TLS) {
-		hasLogin := a != nil && a.User != "" && a.Password != PublishedRoutePassword
+		hasLogin := a != nil && a.User != "" && a.Password != "" && a.Password != PublishedRoutePassword
 		if !hasLogin && t == nil { // with TLS, a peer always needs a certificate
 			found = append(found, Weakness{
 				Pos: o.Pos(name), Name: name,

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -98,13 +99,14 @@ func topicsBelow(o *config.Options, block *option.Value) (found []Weakness) {
 }
 
 // voidDenials finds the topic filters in a list of denied subjects. An entry without a wildcard may be meant as a
-// subject if the server has no MQTT port. So may any entry of a list that also has the subjects of that filter.
+// subject if the server has no MQTT port. So may any entry of a list that also denies the subjects of that filter.
 func voidDenials(o *config.Options, key string, value *option.Value) (found []Weakness) {
 	entries := append([]*option.Value{value}, value.List...)
 	for _, entry := range entries {
 		subjects, hasWildcard := FilterSubjects(entry.Text)
-		isMissing := func(subject string) bool {
-			return !slices.ContainsFunc(entries, func(other *option.Value) bool { return other.Text == subject })
+		isMissing := func(meant string) bool {
+			covers := func(other *option.Value) bool { return other.Text != "" && subject.SubsetOf(meant, other.Text) }
+			return !slices.ContainsFunc(entries, covers)
 		}
 		if !slices.ContainsFunc(subjects, isMissing) {
 			continue
@@ -112,6 +114,9 @@ func voidDenials(o *config.Options, key string, value *option.Value) (found []We
 		for _, w := range topicsIn(key, &option.Value{Pos: entry.Pos, Text: entry.Text}) {
 			w.IsRefused = hasWildcard || MQTT(o)
 			w.Summary += ", so it denies no topic"
+			if !hasWildcard {
+				w.Advice += " If it is meant as a subject, list both."
+			}
 			found = append(found, w)
 		}
 	}

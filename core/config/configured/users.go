@@ -125,13 +125,16 @@ func replacedDefaults(o *config.Options) (found []Weakness) {
 
 var driverPermissions = auth.PermissionsOption("permissions")
 
-// defaultPermissionsOf returns those of a configured account, or nil.
+// defaultPermissionsOf returns those of a configured account or of its template, or nil.
 func defaultPermissionsOf(o *config.Options, account string) *auth.Permissions {
 	if a := o.Account(account); a != nil {
 		return a.DefaultPermissions
 	}
 	if account == config.DefaultAccount {
 		return o.DefaultPermissions()
+	}
+	if t := o.AccountTemplate(account); t != nil {
+		return t.Example.DefaultPermissions
 	}
 	return nil
 }

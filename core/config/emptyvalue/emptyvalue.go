@@ -74,6 +74,9 @@ func (f *Findings) walk(name string, v *option.Value, strict strictness) {
 	if slices.Contains(logins, name) {
 		f.checkIncludedPassword(v)
 	}
+	if strict != refusesNone {
+		f.checkIncludedRestrictions(name, v)
+	}
 	if has(v, "process", "wasm", "address", "script") {
 		strict = min(strict, refusesVariables)
 	}
@@ -87,7 +90,7 @@ func (f *Findings) walk(name string, v *option.Value, strict strictness) {
 		}
 		key := strings.ToLower(field.Key)
 		inner := strict.within(name, field)
-		if protects(name, field) {
+		if protects(name, field) && !leavesOriginToHost(v, field) {
 			f.checkField(field, inner)
 		}
 		if slices.Contains(addresses, key) {
@@ -139,6 +142,13 @@ func protects(block string, field option.Field) bool {
 		return slices.Contains(passwords, name)
 	}
 	return slices.Contains(protecting, name)
+}
+
+// leavesOriginToHost reports whether a field is an empty list of origins beside same_origin, which protects without it.
+func leavesOriginToHost(block *option.Value, field option.Field) bool {
+	sameOrigin := member(block, "same_origin")
+	return strings.EqualFold(field.Key, "allowed_origins") && isEmptyList(field.Value) &&
+		sameOrigin != nil && sameOrigin.Bool
 }
 
 func (f *Findings) checkField(field option.Field, strict strictness) {

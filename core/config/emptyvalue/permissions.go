@@ -46,6 +46,18 @@ func (f *Findings) checkPermissions(field option.Field) {
 	}
 }
 
+// checkIncludedRestrictions refuses a user without permissions, or a rule of a login without them or without a
+// condition, if it lacks a file that may have held them. list is the name of the list that has the entry.
+func (f *Findings) checkIncludedRestrictions(list string, entry *option.Value) {
+	hasPermissions := has(entry, "permissions", "permission", "authorization")
+	isOpenUser := list == "users" && has(entry, "user", "username", "nkey") && !hasPermissions
+	isOpenRule := list == "rules" && (!hasPermissions || !has(entry, "claims", "groups"))
+	if entry.Kind == option.Map && entry.BlankInclude && (isOpenUser || isOpenRule) {
+		f.Unprotected.Errorf(entry.Pos, "this entry of %q includes a file that is missing or empty, so it may permit "+
+			"more than it should: restore that file. To do without its restrictions, remove its include", list)
+	}
+}
+
 // lacksIncludedEntries reports whether an include has added nothing beside other entries, at any depth.
 func lacksIncludedEntries(v *option.Value) bool {
 	inField := func(f option.Field) bool { return lacksIncludedEntries(f.Value) }

@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -129,12 +130,22 @@ func matchesName(pattern, name string) bool {
 	return name == pattern || matched && !strings.HasPrefix(name, ".")
 }
 
+// NoteIfBlank marks the root of an included file that has no text. The root may be nil.
+func NoteIfBlank(root *option.Value, data []byte) {
+	if root != nil && len(bytes.TrimSpace(data)) == 0 {
+		root.BlankInclude = true
+	}
+}
+
 // Join adds the entries of the files that one directive has matched. Two of them must not set the same key, since
 // their order comes from their names alone. They may share a block that an earlier merge_blocks of this map names.
 func (s *Scope) Join(files []*option.Value) error {
 	isIncomplete := func(file *option.Value) bool { return len(file.Fields) == 0 || file.EmptyInclude }
 	if len(files) == 0 || slices.ContainsFunc(files, isIncomplete) {
 		s.value.EmptyInclude = true
+	}
+	if len(files) == 0 || slices.ContainsFunc(files, func(file *option.Value) bool { return file.BlankInclude }) {
+		s.value.BlankInclude = true
 	}
 	seen := make(keyTree)
 	for _, file := range files {

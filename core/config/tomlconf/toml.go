@@ -117,6 +117,7 @@ func (w surroundings) include(in syntax.Inclusion) ([]*option.Value, error) {
 		inner := w
 		inner.files = file
 		root, err := inner.parseIncluded(file.Name(), data)
+		syntax.NoteIfBlank(root, data)
 		roots = append(roots, root)
 		return err
 	})

@@ -70,6 +70,18 @@ func TestOIDCClaimsGiveAccountAndPermissions(t *testing.T) {
 	}
 }
 
+func TestOIDCRuleKeepsTheDefaultOfASideThatItLeavesOut(t *testing.T) {
+	t.Parallel()
+	i := sso.StartIssuer(t)
+	for _, permissions := range []string{"", "allow_responses: false", "publish: a"} {
+		config := strings.Replace(oidcExample(t, i, ""), "OPS {}", "OPS { default_permissions { subscribe: a } }", 1)
+		config = strings.Replace(config, "account: OPS", "account: OPS, permissions { "+permissions+" }", 1)
+		c := accepted(t, start(t, config), withToken(i.Token(operatorClaims)))
+		c.Send("SUB secret 1\r\n")
+		c.ExpectErr(`Permissions Violation for Subscription to "secret"`)
+	}
+}
+
 func TestOIDCLargeTokensOnEveryListener(t *testing.T) {
 	t.Parallel()
 	i, ws, mqtt := sso.StartIssuer(t), freeport.Addr(t), freeport.Addr(t)

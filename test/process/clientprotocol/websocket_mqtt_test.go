@@ -60,10 +60,10 @@ func TestWebSocketMQTT(t *testing.T) {
 			c.write(frame(ws.OpText, true, 0, mqttConnect("\x04", "u")))
 			c.expectClose(1003, "MQTT packets must be sent in binary frames")
 		},
-		"the login of the websocket block does not apply": func(t *testing.T) {
+		"the login of the websocket block applies if it is the only one": func(t *testing.T) {
 			c := openMQTT(t, startWebSocket(t, noTLS+"authorization { user: web, password: secret }", mqttConfig))
 			c.send(mqttConnect("\x04", "anyone"))
-			c.expect(accepted)
+			c.expect("\x20\x02\x00\x05")
 		},
 		"lame duck mode sends DISCONNECT and then 1001": func(t *testing.T) {
 			s := startWebSocket(t, noTLS, mqttConfig+"lame_duck_grace_period: 1ms")

@@ -58,6 +58,34 @@ func TestRemedyForAnUnexpandedKeyKeepsTheData(t *testing.T) {
 	}
 }
 
+func TestOnlyAFileThatLacksAProtectionIsRefused(t *testing.T) {
+	t.Parallel()
+	const (
+		guest    = `host: 127.0.0.1, no_auth_user: a, websocket { port: 8080, no_tls: true }, authorization { users: [%s] }`
+		denies   = `authorization { users: [{ user: a, password: a, permissions { publish { deny: [%s] } } }] }`
+		template = `account_templates { t { match: "t-*", %s } }
+			auth: [{ driver: userpass, config { users: [
+				{ user: a, password: a, account: t-1, permissions { allow_responses: false } }] } }]`
+	)
+	script := file(t, "mask.js", "export default () => {}")
+	for text, isRefused := range map[string]bool{
+		fmt.Sprintf(guest, `{ user: a, password: a }`):                                       true,
+		fmt.Sprintf(guest, `{ user: a, password: a, allowed_connection_types: [STANDARD] }`): false,
+		fmt.Sprintf(denies, `"b.>", "a/#"`):                                                  true,
+		fmt.Sprintf(denies, `">", "a/#"`):                                                    false,
+		fmt.Sprintf(template, `default_permissions { publish: a }`):                          true,
+		fmt.Sprintf(template, ""):                                                            false,
+
+		`transforms: [{ name: m, on: publish, subjects: a, script: '` + script + `', config { host: "10.0.0.5" } }]`: false,
+	} {
+		want := succeeds
+		if isRefused {
+			want = fails
+		}
+		run(t, "-t", "-c", file(t, "c.conf", text)).expect(t, want)
+	}
+}
+
 func TestUserThatCannotLogInGetsAWarning(t *testing.T) {
 	t.Parallel()
 	pair := certstest.NewAuthority(t, "root").Issue(t, certstest.Localhost())

@@ -167,6 +167,7 @@ func (s *alertSite) diagnose() printedResult {
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		var r printedResult
 		check(s.t, doctorClient{s.sys}.ask(doctor.Check.Name(), doctor.Request{}, &r))
+		r.Findings = slices.DeleteFunc(r.Findings, func(f printedFinding) bool { return isOpenPeerPort(f.Summary) })
 		if !slices.ContainsFunc(r.Findings, catchesUp) || time.Since(began) > 5*time.Second {
 			return r
 		}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -68,11 +69,18 @@ func (d doctorClient) awaitWell() {
 	d.until(func(r doctor.Result) bool { return r.OK })
 }
 
+// isOpenPeerPort recognizes the note that every server of these tests gets, since its routes need no login.
+func isOpenPeerPort(summary string) bool {
+	return strings.HasPrefix(summary, "has a port without a login")
+}
+
 func (d doctorClient) until(ok func(doctor.Result) bool) {
 	d.t.Helper()
 	poll.Until(d.t, func() error {
 		var r doctor.Result
-		if err := d.ask(doctor.Check.Name(), doctor.Request{}, &r); err != nil || ok(r) {
+		err := d.ask(doctor.Check.Name(), doctor.Request{}, &r)
+		r.Findings = slices.DeleteFunc(r.Findings, func(f doctor.Finding) bool { return isOpenPeerPort(f.Summary) })
+		if err != nil || ok(r) {
 			return err
 		}
 		time.Sleep(200 * time.Millisecond)

@@ -151,6 +151,8 @@ func TestConcurrentConsumerCreations(t *testing.T) { vnet.Test(t, testConcurrent
 func testConcurrentConsumerCreations(t *testing.T) {
 	c := reserveCluster(t, 3, `accounts {
 		APP { jetstream: enabled, users: [{user: app, password: app}] }
+		OTHER { users: [{user: other, password: other}] }
+		SMALL { users: [{user: small, password: small}] }
 		FEW { jetstream { max_consumers: 4 }, users: [{user: few, password: few}] }
 		SYS { users: [{user: sys, password: sys}] }
 	}`).start()

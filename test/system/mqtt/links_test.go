@@ -100,7 +100,7 @@ func testLeafPermissionsCoverEveryQoS(t *testing.T) {
 	for name, c := range map[string]struct{ permissions, remote string }{
 		"deny lists of the user":   {`publish: {deny: "t.up"}, subscribe: {deny: "t.down"}`, ""},
 		"allow lists of the user":  {`publish: [` + others + `], subscribe: [` + others + `]`, ""},
-		"deny lists of the remote": {"", `deny_exports: ["t.up"], deny_imports: ["t.down"]`},
+		"deny lists of the remote": {`publish: ">"`, `deny_exports: ["t.up"], deny_imports: ["t.down"]`},
 	} {
 		for _, domain := range []string{"LEAF", ""} {
 			t.Run(fmt.Sprintf("%s with the domain %q", name, domain), func(t *testing.T) {
@@ -339,7 +339,7 @@ func testQoS2OnASubjectThatALeafNodeMayOnlyReceive(t *testing.T) {
 		"{user: leaf, password: pw, permissions: {%s}}] }"
 	for name, c := range map[string]struct{ permissions, remote string }{
 		"by its user":   {`publish: {deny: "commands"}`, ""},
-		"by its remote": {"", `deny_exports: ["commands"]`},
+		"by its remote": {`publish: ">"`, `deny_exports: ["commands"]`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			hub := startHub(t, fmt.Sprintf(users, c.permissions))

@@ -155,10 +155,12 @@ func testInvalidOptions(t *testing.T) {
 	}
 	t.Run("spec 02 #82 mqtt needs JetStream or a named cluster", func(t *testing.T) {
 		t.Run("spec 09 #46 a single server needs JetStream", func(t *testing.T) {
-			refused(t, "mqtt { port: -1 }", "mqtt requires JetStream to be enabled if running in standalone mode")
+			refused(t, "mqtt { host: 127.0.0.1, port: -1 }",
+				"mqtt requires JetStream to be enabled if running in standalone mode")
 		})
 		t.Run("spec 09 #47 a cluster needs server names", func(t *testing.T) {
-			refused(t, "mqtt { port: -1 }\ncluster { port: -1 }", "mqtt requires server name to be explicitly set")
+			refused(t, "mqtt { host: 127.0.0.1, port: -1 }\ncluster { port: -1 }",
+				"mqtt requires server name to be explicitly set")
 		})
 	})
 	t.Run("spec 09 #48 values out of range", func(t *testing.T) {
