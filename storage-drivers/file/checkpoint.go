@@ -33,7 +33,7 @@ func (s *Store) writeCheckpoint(im *image.Image, change func(*image.Mark)) error
 	}
 	capture.Free()
 	s.fitJournal(im)
-	return nil
+	return s.ring.Scrub()
 }
 
 // writeFinalCheckpoint writes the last checkpoint, and reclaims the space that needs no copying. The workers have
@@ -46,7 +46,9 @@ func (s *Store) writeFinalCheckpoint(im *image.Image) error {
 		}
 	}
 	var rotation error // the checkpoint does not depend on the journal
-	if s.journalIsLong() {
+	if s.scrubber.isDue {
+		rotation = s.leaveTaintedJournal(im)
+	} else if s.journalIsLong() {
 		s.ring.Trim(1, s.thresholds.RestingJournal)
 		_, rotation = s.rotate(im)
 	}

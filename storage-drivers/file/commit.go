@@ -31,6 +31,7 @@ type group struct {
 	callbacks  []func(error)
 	refused    error // why the last batch was refused; it has a callback but no frame
 	durable    bool  // at least one batch needs a sync
+	erases     bool  // at least one batch erases records
 	size       int   // bytes charged to the buffer
 	keys       []string
 	ended      chan struct{} // closed when the group is done; nil if no goroutine waits
@@ -120,6 +121,9 @@ func (s *Store) enqueue(batch *storage.Batch, done func(error), size int, refusa
 	s.countLarge(g, batch, len(g.buf)-before)
 	g.batches++
 	g.durable = g.durable || batch.Durability == storage.Durable
+	for i := range batch.Ops {
+		g.erases = g.erases || batch.Ops[i].Erase
+	}
 }
 
 // grownBuffer returns the capacity for a buffer of needed bytes. A buffer that fits keepBuffer does not outgrow it.
@@ -208,7 +212,13 @@ func (s *Store) commit() int {
 			s.fail(err)
 		}
 	}
+	s.scrubber.isDue = s.scrubber.isDue || g.erases
 	s.finish(g, err)
+	if err == nil {
+		if err := s.scrubIfDue(s.image.Load()); err != nil {
+			s.fail(diskError(err))
+		}
+	}
 	return n
 }
 

@@ -155,6 +155,9 @@ func (m *maintainer) maintainJournal() error {
 		return nil
 	}
 	err := errors.Join(s.dropFreedFiles(), s.rotateIfWanted(m.image))
+	if err == nil {
+		err = s.scrubIfDue(m.image)
+	}
 	next := s.ring.Position().Number
 	if err == nil && next == m.marked {
 		err = s.ring.Mark()

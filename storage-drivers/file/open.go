@@ -32,6 +32,8 @@ func (s *Store) start(ctx context.Context) (storage.Opening, error) {
 	if err != nil {
 		return storage.Opening{}, diskError(err)
 	}
+	mark := found.image.Mark()
+	s.scrubber.isDue = !mark.Closed // the process may have ended between an erasure and its scrubbing
 	opening, err := s.begin(found)
 	s.activate(found.image, opening.Epoch, err)
 	opening.Unwritable = err

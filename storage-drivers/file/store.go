@@ -67,8 +67,9 @@ type Store struct {
 	flushWanted chan chan<- error // asks syncInBackground for a sync and its result
 
 	maintainerDone chan struct{} // closed when the maintainer of this epoch has ended
-	rotationWanted atomic.Bool   // asks the holder of the commit lock to rotate the journal
-	rotated        atomic.Bool   // the journal was rotated, and no checkpoint has followed
+	scrubber       scrubber
+	rotationWanted atomic.Bool // asks the holder of the commit lock to rotate the journal
+	rotated        atomic.Bool // the journal was rotated, and no checkpoint has followed
 
 	mu           sync.Mutex
 	effective    sizes // changed only under the commit lock, whose holder may read it without mu

@@ -3,15 +3,16 @@ package image
 import "github.com/trellismq/trellis/storage-drivers/file/internal/segment"
 
 // A record that is removed without erasing leaves remnants: in its segment while that has other records, and then in
-// the spare file, whose next segment overwrites only a part of it. An erase that begins below the first record of a log
-// asks for these to be cleared too. The next capture does that.
+// the spare file, whose next segment overwrites only a part of it. A compaction leaves such a copy of a live record. So
+// each erase asks for the spare files to be cleared, and one that begins below the first record of a log also for its
+// first segment. The next capture does that.
 
 // noteRemnants is called before a log's records from a sequence on are erased.
 func (im *Image) noteRemnants(l *log, from uint64) {
 	if from < l.first() || l.records == 0 {
 		l.remnants = true
-		im.remnants = true
 	}
+	im.remnants = true
 }
 
 // clearRemnants discards all files that are not in use, and schedules the first segments of the erased logs for

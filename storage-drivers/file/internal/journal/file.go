@@ -48,6 +48,7 @@ type file struct {
 	durable atomic.Int64 // length that is known to be durable
 	written int64        // current length
 	bad     error        // a write or sync failed, so the file is not used again; guarded by Ring.mu
+	tainted bool         // see Ring.Taint; guarded by Ring.mu while the file is in one of its lists
 	lease   *lease       // of the chain that last entered the file; guarded by Ring.mu
 }
 

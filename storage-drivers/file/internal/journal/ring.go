@@ -177,7 +177,10 @@ func (r *Ring) takeFree(epoch, number uint64, length int64) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
-	if before := f.written; before > length {
+	if f.tainted {
+		err = r.scrub(f)
+	}
+	if before := f.written; err == nil && before > length {
 		err = f.shorten(length)
 		r.bytes.Add(f.written - before)
 	}
@@ -209,6 +212,7 @@ func (r *Ring) putBack(f *file, bad error) {
 	defer r.mu.Unlock()
 	f.bad = bad
 	r.free = slices.Insert(r.free, 0, f)
+	r.released.Broadcast()
 }
 
 // create adds a file to the directory.
