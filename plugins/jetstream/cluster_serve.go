@@ -218,10 +218,19 @@ func (l *localCopy) leader() *stream {
 
 // The copy is the engine's frontend for the whole life of a replica. It forwards to that of the current term.
 
-func (l *localCopy) Admit(size, held int64) error {
+func (l *localCopy) LacksRoom() error {
 	if r := l.Replica(); r != nil && r.Group().Full() {
 		return api.ErrInsufficientResources
 	}
+	return nil
+}
+
+func (l *localCopy) IsDeletion(m *engine.Message) bool {
+	s := l.served.Load()
+	return s != nil && s.IsDeletion(m)
+}
+
+func (l *localCopy) Admit(size, held int64) error {
 	if s := l.served.Load(); s != nil {
 		return s.Admit(size, held)
 	}

@@ -52,7 +52,16 @@ func withDeclaredMetadata(requested, old map[string]string) map[string]string {
 
 // keepServerMetadata completes the resolved configuration of a request for a stream that exists.
 func keepServerMetadata(next, old *api.StreamConfig) {
+	_, knowsDeclaration := next.Metadata[metakey.Applied]
 	next.Metadata = withDeclaredMetadata(next.Metadata, old.Metadata)
+	// An application that omits the store does not know of it. Only a declaration that has named it means that.
+	declared, _ := declaredIn(old.Metadata)
+	undeclaresStore := knowsDeclaration && next.Metadata[metakey.Applied] != "" &&
+		slices.Contains(declared.Metadata, metakey.Store)
+	_, namesStore := next.Metadata[metakey.Store]
+	if store, hasStore := old.Metadata[metakey.Store]; hasStore && !namesStore && !undeclaresStore {
+		next.Metadata[metakey.Store] = store
+	}
 	// A former mirror still has messages with the sequences and times of its original.
 	isPromotion := old.Mirror != nil && old.Mirror.External != nil && next.Mirror == nil
 	if isPromotion || old.Metadata[metakey.Promoted] != "" {

@@ -1,6 +1,9 @@
 package jetstream
 
 import (
+	"bytes"
+	"encoding/json"
+
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -33,6 +36,21 @@ func (s *stream) Admit(size, held int64) error {
 	return err
 }
 
+// IsDeletion reports whether a message is the marker of a deleted key, or the description of a deleted object.
+func (s *stream) IsDeletion(m *engine.Message) bool {
+	if len(m.Header)+len(m.Body) > maxDeletionSize {
+		return false
+	}
+	if operation := string(header.Get(m.Header, "KV-Operation")); operation == "DEL" || operation == "PURGE" {
+		return len(m.Body) == 0
+	}
+	var object struct{ Deleted bool }
+	return bytes.HasPrefix(m.Subject, []byte("$O.")) && json.Unmarshal(m.Body, &object) == nil && object.Deleted
+}
+
+// maxDeletionSize is the size in bytes up to which a deletion may use a store's reserve.
+const maxDeletionSize = 8 << 10
+
 // Shrunk makes the bytes of removed messages available to other streams.
 func (s *stream) Shrunk(held int64) { s.setUsage(held) }
 
@@ -40,6 +58,9 @@ func (s *stream) Shrunk(held int64) { s.setUsage(held) }
 func (s *stream) ReserveDownload(e *engine.Stream, uploaded int64) error {
 	return s.js.reserveDownload(e, s.Config().Storage, uploaded)
 }
+
+// MovingTo lets the target of a move know the server's room, as start does for the stream's present store.
+func (s *stream) MovingTo(store string) { s.js.shareRoomWith(store) }
 
 // Settled receives committed batches, in the order in which they were submitted.
 func (s *stream) Settled(batches []*engine.Batch) {
@@ -71,11 +92,16 @@ func (s *stream) Happened(e engine.Event) {
 	case e.Consumer != nil:
 		s.consumers.HandleEvent(e)
 	case e.Kind == engine.Stopped:
+		s.consumers.ExpectReload()
 		s.Log.Error("The stream cannot be written", "error", e.Err)
 	case e.Kind == engine.Resumed:
 		s.refreshUsage() // the stream was rebuilt from its store
+		s.publisher.resolveDoubts(engine.LoadedUpTo(e))
 		s.publisher.outages.noteResumed(engine.LoadedUpTo(e))
 		s.Log.Info("The stream can be written again")
+		go s.Go(s.reload) // Go needs a lock whose holder may be waiting for a commit
+	case e.Kind == engine.Deleted:
+		go s.Go(s.finishDeletion)
 	case e.Kind == engine.Marked:
 		s.refreshUsage() // a marker does not pass Admit
 		if out, _ := s.config.Load().appendRepublished(s.Delegate(), nil, nil, e.Marker); len(out) > 0 {

@@ -55,6 +55,8 @@ type publisher struct {
 	out      []broker.Outgoing
 	refusals []refusal // among out
 	arena    []byte    // subjects, headers and bodies of out; slices of it stay valid when it grows
+	// inDoubt has messages of failed writes, with the outcomes that they have if the store has applied those.
+	inDoubt []engine.Message
 }
 
 // refusal is an error response in publisher.out.
@@ -286,12 +288,9 @@ func (p *publisher) committed(batches []*engine.Batch) {
 			if tag, migrated := m.Tag.(*migration); migrated {
 				tag.committed(m.Outcome.Err)
 			} else if stored := m.Outcome.Time != 0; stored {
-				if config.republishMapping != nil {
-					p.out, p.arena = config.appendRepublished(s.Delegate(), p.out, p.arena, m)
-				}
-				if config.AllowSchedules {
-					s.scheduler.Stored(m)
-				}
+				p.out, p.arena = s.actOnStored(config, p.out, p.arena, m)
+			} else if m.Outcome.Err != nil {
+				p.noteInDoubt(config, m)
 			}
 			if config.NoAck && len(m.ID) > 0 && m.Outcome.Err == nil {
 				p.retries.Remember(m.ID, s.Now())
@@ -324,6 +323,19 @@ func (p *publisher) committed(batches []*engine.Batch) {
 	for _, b := range batches {
 		intake.Recycle(b)
 	}
+}
+
+// actOnStored passes a stored message to the scheduler, and appends its republished form as appendRepublished does.
+func (s *stream) actOnStored(
+	config *compiledConfig, out []broker.Outgoing, arena []byte, m *engine.Message,
+) ([]broker.Outgoing, []byte) {
+	if config.republishMapping != nil {
+		out, arena = config.appendRepublished(s.Delegate(), out, arena, m)
+	}
+	if config.AllowSchedules {
+		s.scheduler.Stored(m)
+	}
+	return out, arena
 }
 
 // keepOrWithhold removes the responses to a failed message from the end of p.out, unless it is certainly not stored.

@@ -51,7 +51,7 @@ func (s *stream) startRecovered(lastWrite time.Time) error {
 // configuration. It starts nothing for a closed copy, or while the stream awaits its consumers.
 func (s *stream) start() (err error) {
 	config := s.Config()
-	s.js.shareRoomWith(s.js.engineSettings(config).Store)
+	s.js.shareRoomWith(s.engine.Settings().Store)
 	if !config.AllowAtomic {
 		s.publisher.atomic.DropAll()
 	}

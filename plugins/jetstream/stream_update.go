@@ -42,6 +42,11 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 	if err != nil {
 		return err
 	}
+	return s.followUpdate(old, c)
+}
+
+// followUpdate brings what runs for the stream in line with c, which has replaced old.
+func (s *stream) followUpdate(old, c *api.StreamConfig) error {
 	s.account.reindex(s, old)
 	s.recallHeaders(old, c)
 	s.js.releaseExternalConsumers(s.Account, old, c)

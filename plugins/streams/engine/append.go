@@ -84,10 +84,10 @@ func (s *Stream) Skip(ctx context.Context, seq uint64) error {
 
 // appender checks and stores the messages of one call. It exists only while the stream is locked.
 type appender struct {
-	stream     *Stream
-	wb         *writeBatch // receives the current message
-	now        timeline.Instant
-	lowOnSpace bool // the store has no room for new messages
+	stream *Stream
+	wb     *writeBatch // receives the current message
+	now    timeline.Instant
+	noRoom error // if not nil, the store or too many replicas have only their reserve left
 }
 
 func (a *appender) appendBatch(b *Batch) {
@@ -95,7 +95,7 @@ func (a *appender) appendBatch(b *Batch) {
 	a.wb = s.writer.batchLocked()
 	if s.stopped == nil {
 		a.now = s.saveClockLocked()
-		a.lowOnSpace = s.store.gauge.Crowded()
+		a.noRoom = s.lacksRoomLocked()
 		if b.Whole {
 			a.appendAtomic(b)
 		} else {
@@ -321,7 +321,7 @@ func (a *appender) skip(m *Message, seq uint64, at int64) Outcome {
 // admit returns an error if the store, the account or the stream has no room for a message.
 func (a *appender) admit(m *Message, r *storage.Record) error {
 	s, size := a.stream, sizeOf(r)
-	if err := a.checkStoreLimits(r); err != nil {
+	if err := a.checkStoreLimits(m, r); err != nil {
 		return err
 	}
 	if err := s.frontend.Admit(s.settings.charge(size), int64(s.state.Bytes)); err != nil {
@@ -336,12 +336,33 @@ func (a *appender) admit(m *Message, r *storage.Record) error {
 	return nil
 }
 
+// lacksRoomLocked returns an error if the space that is left for the stream is reserved for deletions.
+func (s *Stream) lacksRoomLocked() error {
+	if s.store.gauge.Crowded() {
+		return errLowOnSpace
+	}
+	if f, ok := s.frontend.(replicatedFrontend); ok {
+		return f.LacksRoom()
+	}
+	return nil
+}
+
+// freesSpace reports whether a message is a deletion that takes the place of an earlier message.
+func (a *appender) freesSpace(m *Message) bool {
+	f, ok := a.stream.frontend.(reserveFrontend)
+	if !ok || !f.IsDeletion(m) {
+		return false
+	}
+	id := a.stream.index.Lookup(m.Subject)
+	return a.countOf(id) > 0 && (m.Rollup != RollupNone || a.replaces(id, subjectReservation{}))
+}
+
 // checkStoreLimits returns an error if the store is low on space or would refuse the record.
-func (a *appender) checkStoreLimits(r *storage.Record) error {
+func (a *appender) checkStoreLimits(m *Message, r *storage.Record) error {
 	exceeds := func(size, limit int) bool { return limit > 0 && size > limit }
 	switch limits := &a.stream.store.limits; {
-	case a.lowOnSpace:
-		return errLowOnSpace
+	case a.noRoom != nil && !a.freesSpace(m):
+		return a.noRoom
 	case exceeds(r.Size(), limits.Record), exceeds(r.Size(), limits.Batch/2):
 		return fmt.Errorf("%w: message of %d bytes", storage.ErrTooLarge, r.Size())
 	case exceeds(len(r.Subject), limits.Subject):

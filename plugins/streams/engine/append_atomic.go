@@ -105,7 +105,7 @@ func (a *appender) checkAtomicConditions(m *Message, check *atomicCheck) error {
 // reserve checks that there is room for the next message, and adds it to the reservation.
 func (a *appender) reserve(m *Message, check *atomicCheck) error {
 	s, r := a.stream, m.record(0, 0)
-	if err := a.checkStoreLimits(&r); err != nil {
+	if err := a.checkStoreLimits(m, &r); err != nil {
 		return err
 	}
 	if check.recordBytes += r.Size(); s.store.limits.Batch > 0 && check.recordBytes > s.store.limits.Batch/2 {

@@ -79,7 +79,10 @@ type Engine struct {
 	recovered []*Stream // by creation time, and then those of returned stores
 	offline   atomic.Pointer[offlineStreams]
 
-	arrivals arrivals
+	arrivals  arrivals
+	abandoned sync.Map // of *abandonedStream, by ID
+
+	warnedOfErasure sync.Map // has the names of stores; see noteErasureLocked
 
 	mu      sync.Mutex
 	streams map[layout.StreamID]*Stream // not replicated

@@ -31,6 +31,22 @@ type updatedFrontend interface {
 	Updated(config []byte)
 }
 
+// movingFrontend is a Frontend that prepares the target of a move.
+type movingFrontend interface{ MovingTo(store string) }
+
+// reserveFrontend is a Frontend whose clients delete by publishing.
+type reserveFrontend interface {
+	// IsDeletion reports whether a message only says that the earlier ones of its subject are deleted. It is called
+	// with the stream locked, and only while the store is low on space.
+	IsDeletion(m *Message) bool
+}
+
+// replicatedFrontend is a Frontend that knows whether the other replicas have room.
+type replicatedFrontend interface {
+	// LacksRoom returns an error if too many of them have only their reserve left. It is called with the stream locked.
+	LacksRoom() error
+}
+
 // contestedFrontend is a Frontend whose store another server may take over without notice.
 type contestedFrontend interface {
 	// Contested reports whether there are such servers. It is called with the stream locked.
@@ -54,7 +70,7 @@ type Event struct {
 	loadedUpTo uint64 // see LoadedUpTo
 }
 
-// LoadedUpTo returns, for the event Resumed, the last sequence that the store had. Internal use, as [FailedSequence].
+// LoadedUpTo returns, for the event Resumed, the last sequence that the store had. Internal use, as [FailedOutcome].
 func LoadedUpTo(e Event) uint64 { return e.loadedUpTo }
 
 // EventKind is the type of an event.
@@ -68,4 +84,5 @@ const (
 	Terminated                   // a client has terminated a message
 	Disappeared                  // a pending message was removed from the stream
 	Marked                       // a delete marker has replaced an expired message
+	Deleted                      // the store has applied a deletion of the stream that it had not confirmed
 )

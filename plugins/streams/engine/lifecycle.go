@@ -14,7 +14,15 @@ import (
 
 // Create makes a stream, and returns when it is durable. The engine stores config for the frontend without reading it.
 func (e *Engine) Create(ctx context.Context, n Name, settings Settings, config []byte, f Frontend) (*Stream, error) {
-	return e.CreateWithID(ctx, layout.NewStreamID(), n, settings, config, f)
+	if err := e.discardAbandoned(ctx, n, settings.Store); err != nil {
+		return nil, fmt.Errorf("creating stream %q: %w", n.Stream, err)
+	}
+	id := layout.NewStreamID()
+	s, err := e.CreateWithID(ctx, id, n, settings, config, f)
+	if err != nil && e.stores.Where(id.Log(layout.Messages)) != "" {
+		e.abandon(id, n, settings.Store)
+	}
+	return s, err
 }
 
 // CreateWithID is Create for a stream whose identity was chosen elsewhere. The identity must be random and unused.
@@ -185,6 +193,10 @@ func (s *Stream) Delete(ctx context.Context) error {
 		return fmt.Errorf("deleting stream %q: %w: it is replicated", s.name.Stream, errors.ErrUnsupported)
 	}
 	s.mu.Lock()
+	if s.recovery.deletion == deletionApplied {
+		s.mu.Unlock()
+		return nil
+	}
 	if s.stopped != nil {
 		defer s.mu.Unlock()
 		return s.stopped
@@ -222,6 +234,7 @@ func (s *Stream) finishDelete(err error, result chan<- error) {
 	defer s.mu.Unlock()
 	if err != nil {
 		s.stopped = nil // recovery takes over, as after any other failed batch
+		s.recovery.deletion = deletionInDoubt
 		result <- fmt.Errorf("deleting stream %q: %w", s.name.Stream, err)
 		return
 	}

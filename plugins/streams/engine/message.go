@@ -43,12 +43,20 @@ type Message struct {
 	// Outcome is valid once the batch is handed to Frontend.Settled.
 	Outcome Outcome
 
-	failedSeq uint64 // see FailedSequence
+	failed storedAt // see FailedOutcome
 }
 
-// FailedSequence returns the sequence that a message had in a write that has failed, or 0. The write may have been
-// applied all the same; see [LoadedUpTo]. Internal use: only a frontend that appends the message again needs it.
-func FailedSequence(m *Message) uint64 { return m.failedSeq }
+// storedAt has the fields of the [Outcome] of a stored message.
+type storedAt struct {
+	seq, previous uint64
+	time          int64
+}
+
+// FailedOutcome returns the outcome that a message had in a write that has failed, or the zero value. The write may
+// have been applied all the same; see [LoadedUpTo]. Internal use: only a frontend that waits for its store needs it.
+func FailedOutcome(m *Message) Outcome {
+	return Outcome{Seq: m.failed.seq, Previous: m.failed.previous, Time: m.failed.time}
+}
 
 // size returns the total length of subject, header and body.
 func (m *Message) size() int { return len(m.Subject) + len(m.Header) + len(m.Body) }
@@ -193,7 +201,7 @@ func (b *Batch) fail(err error, committed uint64, mayHaveLost bool) {
 		o := &b.Messages[i].Outcome
 		accepted := o.Err == nil && o.Seq != 0
 		if accepted && !o.Duplicate && o.Seq > committed {
-			b.Messages[i].failedSeq = o.Seq
+			b.Messages[i].failed = storedAt{seq: o.Seq, previous: o.Previous, time: o.Time}
 		}
 		if !accepted || o.Seq > committed || o.Duplicate && mayHaveLost {
 			*o = Outcome{Err: err}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -42,6 +43,8 @@ type mover struct {
 	tracking bool            // a copy is in progress, so removals are collected
 	final    bool            // the last pass has begun, so new messages stay on the local disk for the switch
 	removed  []storage.Range // since the last takeRemovalsLocked
+	erases   bool            // one of those was to be erased
+	silences int             // attempts that have ended because the target did not answer; see awaitTargetLocked
 
 	interrupt context.CancelFunc // ends the current attempt, or the pause after it; nil before the first
 	ended     chan struct{}      // closed when run returns
@@ -149,13 +152,15 @@ func (mv *mover) stopTracking() {
 	defer mv.stream.mu.Unlock()
 	mv.tracking = false
 	mv.removed = nil
+	mv.erases = false
 	mv.final = false
 }
 
 // trackRemovalsLocked records the removals of a write batch, if a copy is in progress.
-func (mv *mover) trackRemovalsLocked(removed []storage.Range) {
+func (mv *mover) trackRemovalsLocked(removed []storage.Range, erase bool) {
 	if mv.tracking {
 		mv.removed = append(mv.removed, removed...)
+		mv.erases = mv.erases || erase
 	}
 }
 
@@ -164,26 +169,31 @@ func (mv *mover) takeRemovalsLocked() (ops []storage.Op) {
 	log := mv.stream.id.Log(layout.Messages)
 	if len(mv.removed) > 0 {
 		sortRanges(mv.removed)
-		ops = append(ops, storage.Op{Kind: storage.Remove, Log: log, Ranges: mv.removed})
+		ops = append(ops, storage.Op{Kind: storage.Remove, Log: log, Ranges: mv.removed, Erase: mv.erases})
 	}
 	mv.removed = nil
+	mv.erases = false
 	return append(ops, storeio.TruncateBefore(log, mv.stream.state.First))
 }
 
 // move is one attempt to move a stream.
 type move struct {
-	stream   *Stream
-	to       string          // name of the target store
-	opened   Session         // of the target store
-	target   storeio.Session // writes to opened
-	source   storeio.Session // the stream's former session, after the switch
-	copied   uint64          // the target has the messages up to this sequence
-	compress bool
-	download download
-	shared   bool // it belongs to a SharedMove, and not to the stream's destination
+	stream     *Stream
+	to         string          // name of the target store
+	opened     Session         // of the target store
+	target     storeio.Session // writes to opened
+	source     storeio.Session // the stream's former session, after the switch
+	sourceName string          // of that store
+	copied     uint64          // the target has the messages up to this sequence
+	compress   bool
+	download   download
+	shared     bool // it belongs to a SharedMove, and not to the stream's destination
 
 	sourceMarked bool   // the marker was written to the source
 	drainSource  func() // waits for the reads that began before the switch
+
+	pages       atomic.Int64 // that have been copied
+	targetCalls wait.Group   // see awaitTargetLocked
 }
 
 // newMove opens the target. The move ends with discardTarget or discardSource.
@@ -197,8 +207,11 @@ func newMove(ctx context.Context, s *Stream, to string) (*move, error) {
 
 // discardTarget ends a move that has failed.
 func (m *move) discardTarget(ctx context.Context) error {
+	m.targetCalls.Wait()
 	m.download.release()
-	return errors.Join(m.target.DiscardAll(ctx, m.stream.id), storeio.Close(ctx, m.opened))
+	s := m.stream
+	err := s.engine.discardCopy(ctx, &m.target, s.id, m.to, s.Settings().Store)
+	return errors.Join(err, storeio.Close(ctx, m.opened))
 }
 
 // discardSource ends a move after the switch.
@@ -206,7 +219,7 @@ func (m *move) discardSource(ctx context.Context) {
 	s := m.stream
 	s.takeOverPages(ctx)
 	m.drainSource()
-	err := m.source.DiscardAll(ctx, s.id)
+	err := s.engine.discardCopy(ctx, &m.source, s.id, m.sourceName, m.to)
 	if err == nil {
 		err = m.source.Flush(ctx) // a power loss must not bring the copy back once the move counts as finished
 	}
@@ -258,6 +271,9 @@ func (m *move) copyMost(ctx context.Context) error {
 	s := m.stream
 	if err := cmp.Or(m.opened.Opening.Unwritable, m.checkTarget()); err != nil {
 		return err
+	}
+	if f, ok := s.adoptedFrontend().(movingFrontend); ok {
+		f.MovingTo(m.to)
 	}
 	m.download = s.downloadInto(&m.opened)
 	if err := m.begin(ctx); err != nil {
@@ -327,6 +343,7 @@ func (m *move) copyMessages(ctx context.Context, source storage.Reader, last uin
 		if err := m.target.Apply(ctx, op); err != nil {
 			return err
 		}
+		m.pages.Add(1)
 		return m.verify(ctx, log, page, &scratch)
 	}
 	missing := storage.Range{First: m.copied + 1, Last: last}
@@ -386,7 +403,9 @@ func (m *move) completeLocked(ctx context.Context) error {
 	if err := m.drainLocked(ctx); err != nil {
 		return err
 	}
-	return m.copyRestLocked(ctx)
+	s := m.stream
+	last, removals := s.state.Last, s.mover.takeRemovalsLocked()
+	return m.awaitTargetLocked(func() error { return m.copyRest(ctx, last, removals) })
 }
 
 // reloadSourceLocked follows a failure from writeStateLocked on, which makes the positions in the consumer and metadata
@@ -402,6 +421,7 @@ func (m *move) useTargetLocked(logs ...layout.Log) {
 	s := m.stream
 	s.settings.Store = m.to
 	m.source = s.store.Session
+	m.sourceName = s.store.name
 	m.drainSource = s.store.Switch(m.target)
 	s.store.clearUploadGate()
 	s.store.describe(s.engine, m.to, &m.opened)
@@ -435,14 +455,14 @@ func (m *move) drainLocked(ctx context.Context) error {
 	return errMoveCancelled
 }
 
-// copyRestLocked makes the target's messages equal to the source's, and compares their totals. It fails rather than
-// wait for an object store.
-func (m *move) copyRestLocked(ctx context.Context) error {
+// copyRest makes the target's messages equal to the source's, and compares their totals. It fails rather than wait for
+// an object store.
+func (m *move) copyRest(ctx context.Context, last uint64, removals []storage.Op) error {
 	s := m.stream
-	if err := m.copyMessages(withoutDownloads(ctx), &s.store, s.state.Last); err != nil {
+	if err := m.copyMessages(withoutDownloads(ctx), &s.store, last); err != nil {
 		return err
 	}
-	if err := m.target.Apply(ctx, s.mover.takeRemovalsLocked()...); err != nil {
+	if err := m.target.Apply(ctx, removals...); err != nil {
 		return err
 	}
 	log := s.id.Log(layout.Messages)
@@ -468,7 +488,6 @@ func (m *move) writeStateLocked(ctx context.Context) error {
 	s.destination = ""
 	defer func() { s.settings.Store = s.store.name }()
 	wb := newWriteBatch(s)
-	defer wb.recycle()
 	s.snapshotMetadata(&wb.metadata, 0)
 	for _, c := range s.consumers.sortedLocked() {
 		if !c.settings.Volatile {
@@ -477,12 +496,17 @@ func (m *move) writeStateLocked(ctx context.Context) error {
 	}
 	s.saveDocumentLocked(wb)
 	wb.buildLocked(s.state.First, storage.Durable)
-	err := m.target.Apply(ctx, wb.batch.Ops...)
-	if err == nil {
-		err = m.target.Flush(ctx)
-	}
+	err := m.awaitTargetLocked(func() error {
+		if err := m.target.Apply(ctx, wb.batch.Ops...); err != nil {
+			return err
+		}
+		return m.target.Flush(ctx)
+	})
 	for _, callback := range wb.callbacks {
 		callback(err)
+	}
+	if err == nil { // otherwise the target may still have the batch
+		wb.recycle()
 	}
 	return err
 }

@@ -163,7 +163,7 @@ func (e *Engine) cleanUpMove(ctx context.Context, id layout.StreamID, stores ...
 		if store == live.Store {
 			err = e.keepCopy(ctx, &session, live)
 		} else {
-			err = session.DiscardAll(ctx, id)
+			err = e.discardCopy(ctx, &session, id, store, live.Store)
 		}
 		if err := errors.Join(err, storeio.Close(ctx, opened)); err != nil {
 			failures = errors.Join(failures, fmt.Errorf("store %q: %w", store, err))

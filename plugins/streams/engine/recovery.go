@@ -30,7 +30,18 @@ type recovery struct {
 	running bool          // a goroutine is in run
 	probing bool          // a goroutine is about to run probeIndex
 	wake    chan struct{} // ends the delay before the next attempt; nil until the first recovery
+
+	deletion deletionState
 }
+
+// deletionState says what has become of a deletion of the stream whose write has failed.
+type deletionState uint8
+
+const (
+	notDeleted deletionState = iota
+	deletionInDoubt
+	deletionApplied
+)
 
 // stop marks the stream as stopped. When the last write batch in flight has failed too, it starts the recovery.
 func (r *recovery) stop() {
@@ -82,6 +93,10 @@ func (r *recovery) run(cause error) {
 			break
 		}
 		if errors.Is(err, storage.ErrClosed) { // the store was unloaded
+			return
+		}
+		if err == ErrDeleted {
+			r.finishDeletion()
 			return
 		}
 		log.Debug("Stream cannot resume yet", "error", err)
@@ -191,6 +206,7 @@ func (r *recovery) reopen(ctx context.Context) error {
 		return nil
 	}
 	s.stopped = nil
+	r.deletion = notDeleted
 	if frontend := s.frontend; frontend != nil { // before any later write, which may fail again
 		resumed := Event{Kind: Resumed, loadedUpTo: s.state.Last}
 		s.writer.batchLocked().onComplete(func(error) { frontend.Happened(resumed) })
@@ -204,6 +220,24 @@ func (r *recovery) reopen(ctx context.Context) error {
 		s.trimmer.scheduleLocked()
 	}
 	return nil
+}
+
+// finishDeletion ends a stream whose store has applied its deletion without confirming it.
+func (r *recovery) finishDeletion() {
+	s := r.stream
+	s.mu.Lock()
+	s.stopped = ErrDeleted
+	r.deletion = deletionApplied
+	for _, c := range s.consumers.byName {
+		c.closeLocked()
+	}
+	s.mu.Unlock()
+	if err := s.engine.unregister(s); err != nil {
+		s.logger().Warn("Failed to remove a deleted stream from the catalogue", "error", err)
+	}
+	if frontend := s.adoptedFrontend(); frontend != nil {
+		frontend.Happened(Event{Kind: Deleted}) // no write is left whose result could be reported meanwhile
+	}
 }
 
 // probe submits a write that changes nothing. It fails if the store has lost the stream, so that recovery also starts
@@ -258,6 +292,12 @@ func (r *recovery) recreateIfLost(ctx context.Context, session *storeio.Session)
 	}
 	if err := s.writer.drain(ctx); err != nil { // then the stored documents are up to date
 		return err
+	}
+	s.mu.Lock()
+	wasDeleted := r.deletion == deletionInDoubt
+	s.mu.Unlock()
+	if wasDeleted {
+		return ErrDeleted
 	}
 	if s.document.Load() == nil { // the stream was never created
 		return err

@@ -32,6 +32,7 @@ func (s *Stream) Remove(ctx context.Context, seq uint64, erase bool) error {
 	wb := s.writer.batchLocked()
 	if wb.erase = erase; erase {
 		s.reader.dropValuesLocked()
+		s.noteErasureLocked()
 	}
 	if exists {
 		s.removeLocked(wb, seq)

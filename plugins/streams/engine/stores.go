@@ -49,6 +49,7 @@ type streamStore struct {
 	closed     atomic.Bool
 	name       string
 	persistent bool           // its contents survive the process
+	erases     bool           // it can overwrite removed messages
 	shared     atomic.Bool    // other servers can open it
 	remote     bool           // it moves old messages to an object store
 	objects    storage.Remote // nil unless remote
@@ -80,6 +81,7 @@ func (st *streamStore) describe(e *Engine, name string, session *Session) {
 	st.name, st.limits, st.gauge = name, session.Description.Limits, session.Opening.Gauge
 	st.persistent = session.Description.Capabilities&storage.Persistent != 0 || e.treatAllPersistent
 	st.shared.Store(session.Description.Capabilities&(storage.Persistent|storage.Local) == storage.Persistent)
+	st.erases = session.Description.Capabilities&storage.Erases != 0
 	st.remote = session.Opening.Remote != nil
 	st.objects = session.Opening.Remote
 	st.batchBytes = maxBatchBytes

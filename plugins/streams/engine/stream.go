@@ -119,6 +119,14 @@ func (s *Stream) Refusing() error {
 	return err
 }
 
+// Stopped reports whether the stream refuses all changes. Its settings and consumers may then differ from its store's.
+func (s *Stream) Stopped() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, failure := s.writer.queue.Failure()
+	return s.stopped != nil || failure != nil
+}
+
 // Barrier returns when all earlier changes are committed, or with the reason why they will not be.
 func (s *Stream) Barrier(ctx context.Context) error {
 	s.mu.Lock()

@@ -141,7 +141,7 @@ func (w *writer) addDerivedLocked(wb *writeBatch) (snapshotFollows bool) {
 		wb.addOps(storeio.TruncateBefore(s.id.Log(layout.Metadata), s.metadata.lastRecord+1))
 	}
 	wb.sortRemoved(s.keptFrom())
-	s.mover.trackRemovalsLocked(wb.removed)
+	s.mover.trackRemovalsLocked(wb.removed, wb.erase)
 	if s.stopped == nil {
 		s.checkpoints.extendLocked(wb)
 	}

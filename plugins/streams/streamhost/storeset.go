@@ -54,9 +54,15 @@ func (s storeSet) Names() []string {
 	return names
 }
 
+// Sealed reports whether a store is open and encrypts what it holds.
+func (s storeSet) Sealed(store string) bool {
+	held := s.Store(store)
+	return held != nil && held.Sealed()
+}
+
 // Place implements engine.Stores.
 func (s storeSet) Place(id storage.LogID, store, label string) error {
-	if held := s.Store(store); held != nil && held.Sealed() {
+	if s.Sealed(store) {
 		label = engine.LabelHash(label)
 	}
 	return s.Catalogue().Place(id, store, label)

@@ -48,3 +48,19 @@ func TestMaxHAAssetsIsReportedAndCountsOnlyReplicatedStreams(t *testing.T) {
 		app.create("T", 3, "")
 	})
 }
+
+func TestScalingUpKeepsToMaxHAAssetsOnTheServerThatHasTheStream(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := reserveCluster(t, 3)
+		limited := c.Servers[0]
+		limited.Settings.Config = strings.Replace(limited.Settings.Config,
+			"jetstream {", "jetstream { limits { max_ha_assets: 1 },", 1)
+		app := connect(t, c.start().Servers[0], "app")
+		for _, name := range []string{"S", "T"} {
+			app.create(name, 1, on(limited.Name))
+			app.must("STREAM.UPDATE."+name, streamConfig(name, 1, ""), nil)
+		}
+		app.must("STREAM.UPDATE.S", streamConfig("S", 3, ""), nil)
+		app.refused("STREAM.UPDATE.T", streamConfig("T", 3, ""), api.ErrClusterNoPeers.Code, "")
+	})
+}

@@ -139,3 +139,20 @@ func TestMoveOutOfATieredStoreWaitsWhileItsServerHasNoRoom(t *testing.T) {
 	app.must("STREAM.PURGE.FILL", "", nil)
 	full.Log.Await("Stream was moved to another store")
 }
+
+func TestStreamOutgrowsMaxFileAfterMoveFromIntoATieredStore(t *testing.T) {
+	t.Parallel()
+	fake := s3test.NewFake(t)
+	c := startSwapCluster(t, 1, mainBlock+"default: main")
+	s := c.Servers[0]
+	s.Stop()
+	c.base[s.Name] = withMaxFile(c.base[s.Name], smallMaxFile)
+	c.configure(s, mainBlock+"default: main")
+	app := connect(t, c.start().Servers[0], "app")
+	app.create("S", 1, "")
+	app.storeTiered("S", 2)
+	c.reload(fmt.Sprintf(`%s cold { driver: tiered, move_from: main, keep_local: 1GB, object_size: 256KB,
+		local { driver: file, dir: "DIR/cold" }, objects { driver: s3, %s } }`, mainBlock, s3test.Settings(fake.URL)))
+	c.awaitMove("main", canBeRemoved)
+	app.storeTiered("S", fourTimesMaxFile)
+}

@@ -34,7 +34,6 @@ func TestADeletionOfAConsumerThatHasMetAnOutageLeavesItsNameUsable(t *testing.T)
 					t.Errorf("the new consumer delivers %q", got)
 				}
 				failDeletion()
-				check(t, site.app.DeleteConsumer(site.app.ctx, "S", "C"))
 				stream, err := site.app.Stream(site.app.ctx, "S")
 				check(t, err)
 				if n := stream.CachedInfo().State.Consumers; n != 0 {

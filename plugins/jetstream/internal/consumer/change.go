@@ -63,7 +63,14 @@ func (s *Set) lockName(name string) (unlock func()) {
 // still leads the stream. That is confirmed without the lock, so that requests for the same name share a confirmation.
 func (s *Set) change(ctx context.Context, name string, apply func() (committed bool, err error)) error {
 	unlock := s.lockName(name)
-	committed, err := apply()
+	var committed bool
+	var err error
+	if s.hasStopped.Load() {
+		err = s.reloadNamed(ctx, name)
+	}
+	if err == nil {
+		committed, err = apply()
+	}
 	unlock()
 	if !committed {
 		if err := s.stream.Engine().ConfirmLeadership(ctx); err != nil {

@@ -78,9 +78,6 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 		if err := s.checkRights(name, &config, denied); err != nil {
 			return false, err
 		}
-		if err := s.finishFailedDeletion(ctx, name); err != nil {
-			return false, err
-		}
 		existing, err := s.findTarget(name, r, rules.Stream)
 		switch {
 		case err != nil:

@@ -58,16 +58,6 @@ func (c *Consumer) delete(ctx context.Context) error {
 	return nil
 }
 
-// finishFailedDeletion frees a name whose consumer has been unusable since its deletion met an outage. It requires the
-// lock of the name.
-func (s *Set) finishFailedDeletion(ctx context.Context, name string) error {
-	c, _ := s.Get(name) // nil if there is none
-	if c == nil || !c.engine.DeletionFailed() {
-		return nil
-	}
-	return c.delete(ctx)
-}
-
 // deleteRetryDelay is the pause after a failure to delete an inactive consumer, as on a full disk.
 const deleteRetryDelay = time.Second
 

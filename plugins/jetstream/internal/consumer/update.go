@@ -72,23 +72,27 @@ func (c *Consumer) reconfigure(
 	// settings cause is handled under the old configuration.
 	c.call(func() {
 		committed, err = c.engine.UpdateIfChanged(ctx, c.nextSettings(stored), stored.encode())
-		if err != nil {
-			return
+		if err == nil {
+			c.followUpdate(old, config, author, admitted)
 		}
-		c.applyConfig(config)
-		c.applySelection(config, author, admitted)
-		if old.DeliverSubject != config.DeliverSubject {
-			c.set.interest.move(c, old.DeliverSubject, config.DeliverSubject)
-			c.engine.RedeliverPending()
-		}
-		c.activeAt.Store(c.env.Now()) // unlike touch, this goes on waiting for a migrated consumer's first client
-		c.updateBound()
 	})
 	if err != nil {
 		return false, err
 	}
 	c.set.reindex(c, old)
 	return committed, nil
+}
+
+// followUpdate replaces old with a configuration that the engine already has. It runs on the consumer's goroutine.
+func (c *Consumer) followUpdate(old, config *api.ConsumerConfig, author *selector.Author, admitted *selector.Selector) {
+	c.applyConfig(config)
+	c.applySelection(config, author, admitted)
+	if old.DeliverSubject != config.DeliverSubject {
+		c.set.interest.move(c, old.DeliverSubject, config.DeliverSubject)
+		c.engine.RedeliverPending()
+	}
+	c.activeAt.Store(c.env.Now()) // unlike touch, this goes on waiting for a migrated consumer's first client
+	c.updateBound()
 }
 
 // nextSettings returns the engine's settings for an update. It runs on the consumer's goroutine.

@@ -36,7 +36,7 @@ func Copy(parts []engine.Message) (p Publish, isPlain bool) {
 			part.Body = bytes.Clone(m.Body)
 		}
 		p.Parts = append(p.Parts, part)
-		p.Sequence = engine.FailedSequence(m)
+		p.Sequence = engine.FailedOutcome(m).Seq
 	}
 	return p, true
 }

@@ -42,6 +42,9 @@ func (s *step) update(id ID, spec Spec, leader string) (*Assignment, error) {
 	if err := s.checkGrowth(old, &spec, members); err != nil {
 		return nil, err
 	}
+	if err := s.checkGroupLimit(old, &spec, members); err != nil {
+		return nil, err
+	}
 	a.Cluster = cluster
 	a.setMembers(old, members, wanted.moves(), s.now)
 	if a.Store != old.Store {
@@ -136,6 +139,20 @@ func (s *step) checkGrowth(old *Assignment, spec *Spec, members []string) error 
 		capacity := record.capacityFor(spec)
 		if growth > 0 && capacity >= 0 && growth > capacity-s.reservedOn(&record.ServerInfo, spec.Memory) {
 			return &PlacementError{NoStorage: true}
+		}
+	}
+	return nil
+}
+
+// checkGroupLimit refuses to replicate a stream whose server has all the replicated streams that it may have. The
+// choice of the new members has checked only those.
+func (s *step) checkGroupLimit(old *Assignment, spec *Spec, members []string) error {
+	if old.Replicas > 1 || spec.Replicas <= 1 {
+		return nil
+	}
+	for _, name := range members {
+		if record := s.member(name); record != nil && record.MaxGroups > 0 && s.loads[name].groups >= record.MaxGroups {
+			return &PlacementError{TooMany: true}
 		}
 	}
 	return nil
