@@ -53,3 +53,19 @@ func TestErasingBelowTheFirstRecordClearsWhatTruncationHasLeft(t *testing.T) {
 		})
 	}
 }
+
+func TestAnErasureLeavesTheJournalItsRoom(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startSized(t, 0, map[string]any{"journal_size": 4 << 20})
+		s.add(orders, 10, 1000)
+		for seq := range uint64(3) {
+			erased := []storage.Range{{First: seq + 2, Last: seq + 2}}
+			s.must(t, storage.Op{Kind: storage.Remove, Log: orders, Ranges: erased, Erase: true})
+			time.Sleep(2 * idleTime)
+		}
+		if room, _ := s.Store.(*Store).ring.Usage(); room < 2<<20 {
+			t.Errorf("the journal has %d bytes, less than two new files", room)
+		}
+	})
+}

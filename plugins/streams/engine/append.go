@@ -347,12 +347,13 @@ func (s *Stream) lacksRoomLocked() error {
 	return nil
 }
 
-// freesSpace reports whether a message is a deletion that takes the place of an earlier message.
-func (a *appender) freesSpace(m *Message) bool {
+func (a *appender) isDeletion(m *Message) bool {
 	f, ok := a.stream.frontend.(reserveFrontend)
-	if !ok || !f.IsDeletion(m) {
-		return false
-	}
+	return ok && f.IsDeletion(m)
+}
+
+// replacesEarlier reports whether a message takes the place of one of its subject.
+func (a *appender) replacesEarlier(m *Message) bool {
 	id := a.stream.index.Lookup(m.Subject)
 	return a.countOf(id) > 0 && (m.Rollup != RollupNone || a.replaces(id, subjectReservation{}))
 }
@@ -361,8 +362,10 @@ func (a *appender) freesSpace(m *Message) bool {
 func (a *appender) checkStoreLimits(m *Message, r *storage.Record) error {
 	exceeds := func(size, limit int) bool { return limit > 0 && size > limit }
 	switch limits := &a.stream.store.limits; {
-	case a.noRoom != nil && !a.freesSpace(m):
+	case a.noRoom != nil && !a.isDeletion(m):
 		return a.noRoom
+	case a.noRoom != nil && !a.replacesEarlier(m):
+		return errMarkerFreesNothing
 	case exceeds(r.Size(), limits.Record), exceeds(r.Size(), limits.Batch/2):
 		return fmt.Errorf("%w: message of %d bytes", storage.ErrTooLarge, r.Size())
 	case exceeds(len(r.Subject), limits.Subject):

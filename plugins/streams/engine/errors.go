@@ -57,6 +57,8 @@ var (
 // errLowOnSpace refuses messages while the store is nearly full. See storage.Gauge.
 var errLowOnSpace = fmt.Errorf("%w: the remaining space is reserved for deletions", storage.ErrFull)
 
+var errMarkerFreesNothing = fmt.Errorf("%w: this delete marker would free none; purge the key instead", storage.ErrFull)
+
 // Reasons why a message is not stored.
 var (
 	ErrMaxMessages   = errors.New("maximum messages exceeded")

@@ -386,11 +386,10 @@ func (m *move) switchStores(ctx context.Context) error {
 	if err := m.completeLocked(ctx); err != nil {
 		return err
 	}
-	err = m.writeStateLocked(ctx)
-	if err == nil {
-		err = s.place(layout.Messages, m.to)
+	if err := m.writeStateLocked(ctx); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := s.place(layout.Messages, m.to); err != nil {
 		m.reloadSourceLocked(err)
 		return err
 	}
@@ -408,7 +407,7 @@ func (m *move) completeLocked(ctx context.Context) error {
 	return m.awaitTargetLocked(func() error { return m.copyRest(ctx, last, removals) })
 }
 
-// reloadSourceLocked follows a failure from writeStateLocked on, which makes the positions in the consumer and metadata
+// reloadSourceLocked follows a failure after writeStateLocked, which makes the positions in the consumer and metadata
 // logs describe the target.
 func (m *move) reloadSourceLocked(cause error) {
 	s := m.stream
@@ -482,20 +481,18 @@ func (m *move) copyRest(ctx context.Context, last uint64, removals []storage.Op)
 }
 
 // writeStateLocked writes the metadata, consumers and documents to the target in one batch, and flushes the target.
+// After an error the stream goes on in its own store.
 func (m *move) writeStateLocked(ctx context.Context) error {
 	s := m.stream
+	destination, truncationDue := s.destination, s.truncationDue
+	metadata, consumerRecord := s.metadata, s.consumers.log.lastRecord
 	s.settings.Store = m.to
 	s.destination = ""
-	defer func() { s.settings.Store = s.store.name }()
 	wb := newWriteBatch(s)
 	s.snapshotMetadata(&wb.metadata, 0)
-	for _, c := range s.consumers.sortedLocked() {
-		if !c.settings.Volatile {
-			s.consumers.log.saveLocked(wb, c)
-		}
-	}
-	s.saveDocumentLocked(wb)
+	s.saveAllLocked(wb)
 	wb.buildLocked(s.state.First, storage.Durable)
+	s.settings.Store = s.store.name
 	err := m.awaitTargetLocked(func() error {
 		if err := m.target.Apply(ctx, wb.batch.Ops...); err != nil {
 			return err
@@ -507,6 +504,21 @@ func (m *move) writeStateLocked(ctx context.Context) error {
 	}
 	if err == nil { // otherwise the target may still have the batch
 		wb.recycle()
+		return nil
 	}
+	s.destination, s.truncationDue = destination, truncationDue
+	s.metadata, s.consumers.log.lastRecord = metadata, consumerRecord
+	s.saveAllLocked(s.writer.batchLocked()) // the consumers count on the snapshots that they have just written
+	s.writer.submitLocked()
 	return err
+}
+
+// saveAllLocked adds the stream's document, and each stored consumer's document and snapshot, to a write batch.
+func (s *Stream) saveAllLocked(wb *writeBatch) {
+	for _, c := range s.consumers.sortedLocked() {
+		if !c.settings.Volatile {
+			s.consumers.log.saveLocked(wb, c)
+		}
+	}
+	s.saveDocumentLocked(wb)
 }

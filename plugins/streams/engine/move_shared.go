@@ -71,8 +71,11 @@ func (sm *SharedMove) Finish(ctx context.Context, commit func(context.Context) e
 	if err := m.completeLocked(ctx); err != nil {
 		return err
 	}
-	err := m.writeStateLocked(ctx)
-	if err == nil && m.opened.Description.Capabilities&storage.Local != 0 {
+	if err := m.writeStateLocked(ctx); err != nil {
+		return err
+	}
+	var err error
+	if m.opened.Description.Capabilities&storage.Local != 0 {
 		err = s.place(layout.Messages, m.to) // the next start must find the copy, which may count by then
 	}
 	if err == nil {

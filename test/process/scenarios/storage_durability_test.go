@@ -36,7 +36,9 @@ func TestFileStreamIsNeverPutIntoAVolatileStore(t *testing.T) {
 	}
 	s.Reload(strings.Replace(o.Config, "default: main", "default: scratch", 1))
 	s.WaitFor("The default store is volatile")
-	refused(s.js.UpdateStream(t.Context(), streamIn("ORDERS", ""))) // which would move it to the default
+	toDefault := streamIn("ORDERS", "main")
+	toDefault.Metadata["trellis.store"] = ""
+	refused(s.js.UpdateStream(t.Context(), toDefault))
 	s.Stop()
 	startStreamServer(t, o).expectMessages("ORDERS", 1)
 }

@@ -3,6 +3,7 @@
 package scenarios
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -113,7 +114,13 @@ func failoverLosesStreams(t *testing.T, db database) {
 	if m, err := consumer.Next(); err != nil || string(m.Data()) != "after" || ack.Sequence != 2 {
 		t.Errorf("sequence %d was acknowledged, and the consumer got %v: %v", ack.Sequence, m, err)
 	}
-	retry(t, func() error { return s.js.DeleteStream(t.Context(), "DELETED") })
+	retry(t, func() error {
+		err := s.js.DeleteStream(t.Context(), "DELETED")
+		if errors.Is(err, jetstream.ErrStreamNotFound) { // the attempt that has failed took effect
+			return nil
+		}
+		return err
+	})
 	s.WaitFor("Storage has lost acknowledged writes")
 	s.Stop()
 	s = startStreamServer(t, o)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -71,12 +72,27 @@ func TestATargetThatHangsAtTheEndOfAMoveDoesNotBlockTheStream(t *testing.T) {
 	letReturn := sync.OnceFunc(func() { close(target.returns) })
 	defer letReturn()
 	app.create("S", 1, "")
+	app.putDurable("worker", "")
 	app.publish("S", 1, 3)
 	app.must("STREAM.UPDATE.S", streamConfig("S", 1, inStore("far")), nil)
 	natsgo.Await(t, "the last write of the move", target.hangs)
+	_, err := app.tryPublish("S.x", "waits")
+	check(t, err)
 	app.must("STREAM.LIST", "", nil)
-	app.publish("S", 4, 6)
+	app.must("STREAM.UPDATE.S", streamConfig("S", 1, inStore("main")), nil)
+	if response := app.request("$JS.API.CONSUMER.MSG.NEXT.S.worker", ""); response == "" {
+		t.Error("the consumer has no message")
+	}
+	if s.Log.Count("Stream has stopped") > 0 {
+		t.Error("the stream has stopped")
+	}
+
 	letReturn()
-	s.Log.Await("Stream was moved to another store")
-	app.expectMessages("S", 6)
+	s.Stop()
+	app = connect(t, c.start().Servers[0], "app")
+	var info api.ConsumerInfo
+	app.must("CONSUMER.INFO.S.worker", "", &info)
+	if info.NumAckPending != 1 || info.NumPending != 3 {
+		t.Errorf("after a restart, %d messages are delivered and %d are not", info.NumAckPending, info.NumPending)
+	}
 }

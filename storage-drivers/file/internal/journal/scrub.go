@@ -40,11 +40,14 @@ func (r *Ring) popTainted() *file {
 	return f
 }
 
-// scrub leaves a file only the header of its first group, which LastEpoch reads. The file must be in neither list.
+// maxScrubbed is the most bytes that a scrubbed file keeps. Its blocks let the store remove records on a full disk.
+const maxScrubbed = 8 << 20
+
+// scrub zeroes a file after the header of its first group, which LastEpoch reads. The file must be in neither list.
 func (r *Ring) scrub(f *file) error {
 	before := f.written
 	defer func() { r.bytes.Add(f.written - before) }()
-	if err := f.shorten(min(before, 2*Page)); err != nil {
+	if err := f.shorten(min(before, maxScrubbed)); err != nil {
 		return err
 	}
 	if err := f.fill(Page+HeaderSize, f.written); err != nil {
