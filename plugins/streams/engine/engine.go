@@ -82,7 +82,7 @@ type Engine struct {
 	arrivals  arrivals
 	abandoned sync.Map // of *abandonedStream, by ID
 
-	warnedOfErasure sync.Map // has the names of stores; see noteErasureLocked
+	notedErasures sync.Map // has the names of stores; see noteErasureLocked
 
 	mu      sync.Mutex
 	streams map[layout.StreamID]*Stream // not replicated

@@ -16,15 +16,15 @@ func (e *Engine) isSealed(store string) bool {
 	return ok && stores.Sealed(store)
 }
 
-// noteErasureLocked warns, once for each store, if the bytes of an erased message stay readable there.
+// noteErasureLocked logs, once for each store, if the bytes of an erased message stay readable there.
 func (s *Stream) noteErasureLocked() {
 	e, store := s.engine, s.store.name
 	if s.store.erases || !s.store.persistent || e.isSealed(store) {
 		return
 	}
-	_, hasWarned := e.warnedOfErasure.LoadOrStore(store, true)
-	if !hasWarned {
-		s.logger().Warn("The bytes of erased messages remain in this store's own files; seal it to protect them",
+	_, hasLogged := e.notedErasures.LoadOrStore(store, true)
+	if !hasLogged {
+		s.logger().Info("The bytes of erased messages remain in this store's own files; seal it to protect them",
 			"store", store)
 	}
 }

@@ -131,7 +131,7 @@ func TestAStoreThatCannotEraseSaysSoOnce(t *testing.T) {
 		for seq, want := range []int{0, 1, 1} {
 			site.app.must("STREAM.MSG.DELETE.S", fmt.Sprintf(`{"seq":%d,"no_erase":%t}`, seq+1, seq == 0), nil)
 			if n := site.Servers[0].Log.Count("The bytes of erased messages remain"); n != want {
-				t.Errorf("%d warnings after message %d, want %d", n, seq+1, want)
+				t.Errorf("%d notices after message %d, want %d", n, seq+1, want)
 			}
 		}
 	})
