@@ -48,7 +48,8 @@ func checkEmptyLogins(o *Options, tree *option.Value, report *option.Report) {
 	case tree.BlankInclude:
 		o.gaps.ifOpen.Errorf(tree.Pos, "the configuration has no login for clients, and a file that it includes is "+
 			"missing or empty: restore that file. "+withoutIncludedLogin)
-	case tree.EmptyInclude && !o.requiresLogin(): // a file of comments is as deliberate as the main file without a login
+	case tree.EmptyInclude && !o.requiresLogin():
+		// A file of comments is as deliberate as a main file without a login.
 		report.Warnf(tree.Pos, "the configuration has no login for clients, and one of its includes has only comments")
 	}
 }

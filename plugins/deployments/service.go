@@ -303,7 +303,8 @@ func (d *deployments) Purge(ctx context.Context, tenant string) error {
 		return nil
 	}
 	m.Refresh(ctx)
-	if !slices.ContainsFunc(m.Records(), func(r *rollout.Record) bool { return r.Owner == tenant && !r.IsTombstone() }) {
+	isOwn := func(r *rollout.Record) bool { return r.Owner == tenant && !r.IsTombstone() }
+	if !slices.ContainsFunc(m.Records(), isOwn) {
 		return nil
 	}
 	request := rollout.Request{Owner: tenant, User: "account purge", Account: d.Broker().SystemAccount()}

@@ -46,7 +46,8 @@ func (n *Node) serveClaims(o *config.Options) error {
 	r := o.Operator.Resolver
 	return n.jwtAccounts.Serve(n.broker, accounts.ServeOptions{
 		Role: resolverRole(r), System: system.Name(), Interval: resolverInterval(r), Timeout: r.Timeout,
-		Others: n.otherServers, ExpectsOthers: configured.Peers(o) || o.LeafNodes != nil && len(o.LeafNodes.Remotes) > 0,
+		Others:        n.otherServers,
+		ExpectsOthers: configured.Peers(o) || o.LeafNodes != nil && len(o.LeafNodes.Remotes) > 0,
 		Server: func() any {
 			identity := newIdentity(n.broker, n.Options(), n.broker.Sessions().ClusterName())
 			return resolverServerInfo{identity, identity.JetStream, n.clock.Now().UTC()}

@@ -31,7 +31,8 @@ func exposedPorts(o *config.Options) (found []Weakness) {
 	}
 	check := func(name, host string, isProtected bool, types ...auth.ConnectionType) {
 		block := section(o, name)
-		if isProtected || !admitsStrangers(o, types) || block == nil || namesHost(block) || !net.ParseIP(host).IsUnspecified() {
+		isOpen := !isProtected && admitsStrangers(o, types)
+		if !isOpen || block == nil || namesHost(block) || !net.ParseIP(host).IsUnspecified() {
 			return
 		}
 		syntax := snippet.For(block.Pos.File)

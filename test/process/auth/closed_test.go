@@ -100,7 +100,8 @@ func TestEmptyFlagOrVariableOpensNoServer(t *testing.T) {
 		{"", "--auth=", "the flag --auth is empty"},
 		{"", "--user=a --pass=", "the flag --pass is empty"},
 	} {
-		s := server.Launch(t, server.Options{Config: test.config, Env: []string{"E="}, Args: strings.Fields(test.flags)})
+		o := server.Options{Config: test.config, Env: []string{"E="}, Args: strings.Fields(test.flags)}
+		s := server.Launch(t, o)
 		if s.Wait() == 0 || !strings.Contains(s.Stderr(), test.want) {
 			t.Errorf("%+v: %s", test, s.Stderr())
 		}

@@ -61,13 +61,14 @@ func TestRemedyForAnUnexpandedKeyKeepsTheData(t *testing.T) {
 func TestOnlyAFileThatLacksAProtectionIsRefused(t *testing.T) {
 	t.Parallel()
 	const (
-		guest    = `host: 127.0.0.1, no_auth_user: a, websocket { port: 8080, no_tls: true }, authorization { users: [%s] }`
+		guest = `host: 127.0.0.1, no_auth_user: a, websocket { port: 8080, no_tls: true }
+			authorization { users: [%s] }`
 		denies   = `authorization { users: [{ user: a, password: a, permissions { publish { deny: [%s] } } }] }`
 		template = `account_templates { t { match: "t-*", %s } }
 			auth: [{ driver: userpass, config { users: [
 				{ user: a, password: a, account: t-1, permissions { allow_responses: false } }] } }]`
 	)
-	script := file(t, "mask.js", "export default () => {}")
+	script := fmt.Sprintf("script: %q", file(t, "mask.js", "export default () => {}"))
 	for text, isRefused := range map[string]bool{
 		fmt.Sprintf(guest, `{ user: a, password: a }`):                                       true,
 		fmt.Sprintf(guest, `{ user: a, password: a, allowed_connection_types: [STANDARD] }`): false,
@@ -76,7 +77,7 @@ func TestOnlyAFileThatLacksAProtectionIsRefused(t *testing.T) {
 		fmt.Sprintf(template, `default_permissions { publish: a }`):                          true,
 		fmt.Sprintf(template, ""):                                                            false,
 
-		`transforms: [{ name: m, on: publish, subjects: a, script: '` + script + `', config { host: "10.0.0.5" } }]`: false,
+		`transforms: [{ name: m, on: publish, subjects: a, ` + script + `, config { host: "10.0.0.5" } }]`: false,
 	} {
 		want := succeeds
 		if isRefused {

@@ -38,7 +38,10 @@ func port(name string, more ...any) field {
 }
 
 var files = []protected{
-	{name: "token", block: of("authorization", of("token", secret)), doors: []door{"client"}, member: login{"", secret}},
+	{
+		name: "token", block: of("authorization", of("token", secret)),
+		doors: []door{"client"}, member: login{"", secret},
+	},
 	{name: "single user", block: of("authorization", annOnly), doors: []door{"client"}, member: ann},
 	{
 		name: "denials", block: append(of("authorization", of("users", annWith(denials))), port("websocket")),

@@ -66,7 +66,8 @@ func TestSumOfAScriptCoversItsImports(t *testing.T) {
 	s.write("main.js", script)
 	s.write("helper.js", helper)
 	pin := func(sum string) {
-		s.writeMain(`transforms: [{ name: a, on: publish, subjects: a, script: "@dir/main.js", sha256: "` + sum + `" }]`)
+		s.writeMain(`transforms: [{ name: a, on: publish, subjects: a, script: "@dir/main.js",
+			sha256: "` + sum + `" }]`)
 	}
 	pin(fmt.Sprintf("%x", sha256.Sum256([]byte(script))))
 	printed := regexp.MustCompile(`have the sha256 (\w+)`).FindStringSubmatch(fmt.Sprint(s.start()))
