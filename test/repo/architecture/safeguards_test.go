@@ -68,6 +68,10 @@ var safeguards = map[string]safeguard{
 	"plugins/streams/engine.durableFrontend":     {}, // not of a store
 	"plugins/streams/engine.contestedFrontend":   {}, // not of a store
 	"plugins/streams/engine.updatedFrontend":     {}, // not of a store
+	"plugins/streams/engine.movingFrontend":      {}, // not of a store
+	"plugins/streams/engine.reserveFrontend":     {}, // not of a store
+	"plugins/streams/engine.replicatedFrontend":  {}, // not of a store
+	"plugins/streams/engine.sealingStores":       {}, // of the store layer, which is above every runtime
 	"plugins/streams/engine.reopeningStore":      {}, // of the store layer, which is above every runtime
 	"plugins/streams/engine.outageHandler":       {}, // not of a store
 

@@ -9,9 +9,8 @@ import (
 	"strings"
 )
 
-// A value is a string, a raw, a variable, a list or a block.
+// A value is a string, a Boolean, a number, a variable, a list or a block.
 type (
-	raw      string // the same in both syntaxes
 	variable string // of the environment, without quotes
 	list     []any
 	block    []field
