@@ -92,7 +92,7 @@ func TestResponsesNameTheKeyAsTheCauseOfAnOfflineStore(t *testing.T) {
 				c.done("STREAM.CREATE.OTHER", `{"name":"OTHER"`+in("other")+`}`)
 				placements := []string{in("default")}
 				if defaultStore == "default" {
-					placements = append(placements, "")
+					placements = append(placements, in(""))
 				}
 				for _, placed := range placements {
 					c.refused("STREAM.CREATE.S", `{"name":"S"`+placed+`}`, 10049, cause)

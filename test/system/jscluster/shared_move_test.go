@@ -226,10 +226,10 @@ func testSharedMoveByMetadata(t *testing.T, block string) {
 		app.awaitOwner("S", owner.Name)
 		owner.Start()
 		c.awaitHealthy()
-		app.edit("S", "")
+		app.edit("S", inStore(""))
 		c.awaitCopies("S", "main")
 	})
-	app.moveTo("S", 3, "")
+	app.moveTo("S", 3, inStore(""))
 	app.expectMessages("S", load.last)
 }
 

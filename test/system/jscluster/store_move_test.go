@@ -237,7 +237,7 @@ func testStoreMoveWaitsForEveryServer(t *testing.T) {
 	c.expectHolders(mainToLite)
 	app.expectMessages("S", 3)
 
-	app.moveTo("S", 3, "") // an edit of the name applies again
+	app.moveTo("S", 3, inStore("")) // an edit of the name applies again
 	app.moveTo("S", 3, inStore("main"))
 	c.expectHolders(storemove.Selection{From: "main", To: "lite", Stream: "T"}, `stream "S"`)
 }

@@ -149,7 +149,7 @@ func testBucketMovesToTheDefaultStoreWhileItsKeysChange(t *testing.T) {
 	for range 3 * keys {
 		put()
 	}
-	config.Metadata = nil
+	config.Metadata["trellis.store"] = ""
 	_, err = app.UpdateKeyValue(app.ctx, config)
 	check(t, err)
 	app.awaitInfo("KV_B", "the end of the move", func(info *api.StreamInfo) bool {

@@ -154,7 +154,7 @@ func TestFiveReplicasMoveIntoAndOutOfATieredStoreWhileTheyScale(t *testing.T) {
 	app.must("STREAM.UPDATE.S", streamConfig("S", 3, inStore("cold")), nil)
 	last := app.publishDuring("S", 201, func() { app.moveTo("S", 5, inStore("cold")) })
 	awaitObjects(func(n int) bool { return n > 20 })
-	app.moveTo("S", 5, "")
+	app.moveTo("S", 5, inStore(""))
 	app.expectMessages("S", last)
 	expectOnlyIn(t, "default", c.Servers...)
 }
