@@ -3,6 +3,7 @@ package file
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -134,7 +135,10 @@ func TestCutLogs(t *testing.T) {
 }
 
 // An older copy of the checkpoint is told from the last one by the journal, and what the store does next is in an epoch that neither knows.
-func TestOlderCheckpoint(t *testing.T) {
+// It runs on virtual time, because the store scrubs the older journal a second after its start.
+func TestOlderCheckpoint(t *testing.T) { synctest.Test(t, testOlderCheckpoint) }
+
+func testOlderCheckpoint(t *testing.T) {
 	log := storage.LogID{1}
 	d := faulty.New()
 	s := start(t, d)

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"math"
 	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/internal/checkpoint"
@@ -32,8 +33,9 @@ func (s *Store) start(ctx context.Context) (storage.Opening, error) {
 	if err != nil {
 		return storage.Opening{}, diskError(err)
 	}
-	mark := found.image.Mark()
-	s.scrubber.isDue = !mark.Closed // the process may have ended between an erasure and its scrubbing
+	if !found.image.Mark().Closed { // the process may have ended between an erasure and its scrubbing
+		s.scrubber = scrubber{isDue: true, last: time.Now()} // the first writes need not wait for that
+	}
 	opening, err := s.begin(found)
 	s.activate(found.image, opening.Epoch, err)
 	opening.Unwritable = err

@@ -53,7 +53,7 @@ func TestDevicesGetTheirOwnTopicsFromEverySourceOfPermissions(t *testing.T) {
 		},
 		"http": func(t *testing.T) string {
 			service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				_, _ = io.WriteString(w, both)
+				_, _ = io.WriteString(w, `{"result": "allow", `+both[1:])
 			}))
 			t.Cleanup(service.Close)
 			return fmt.Sprintf(`auth: [{driver: http, config {url: %q}}]`, service.URL)
@@ -118,7 +118,7 @@ func TestFiltersInPlaceOfSubjectsGetAWarningWithTheRightForm(t *testing.T) {
 		transforms: [{name: who, driver: identity, on: publish, subjects: "cars/7/trip", except: "cars/+/trip"}]
 		mappings { "old.+": "new" }
 		authorization { users: [{user: ann, password: pw, permissions {
-			publish {deny: ["admin/#", "own/{{user()}}/#"], deny_topics: ["a.b", "a/%u"]}}}] }`})
+			publish {allow: ["admin/#", "own/{{user()}}/#"], allow_topics: ["a.b", "a/%u"]}}}] }`})
 	s.WaitFor("is read as a subject. Move it to allow_topics or deny_topics")
 	s.WaitFor("looks like a subject")
 	s.WaitFor("placeholder of Mosquitto")
