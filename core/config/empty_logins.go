@@ -36,7 +36,7 @@ func checkEmptyLogins(o *Options, tree *option.Value, report *option.Report) {
 		case "authorization":
 			checkClientUsers(o, field, report)
 			checkCredentials(field, &o.gaps.ifOpen)
-			checkEmptiedBlock(field, &o.gaps.ifOpen)
+			checkEmptiedBlock(field, &o.gaps.ifUnverified)
 			checkEmptyPassword(field, &o.gaps.always)
 		case "accounts":
 			checkAccountUsers(o, field, report)
@@ -103,7 +103,12 @@ func checkPort(o *Options, port string, section option.Field, report *option.Rep
 		checkEmptyPassword(*block, &o.gaps.always)
 	case !lacksIncludedUsers(block.Value):
 		checkCredentials(*block, &o.gaps.always)
-		checkEmptiedBlock(*block, withoutOwnLogin)
+		switch {
+		case port != "cluster" && port != "gateway":
+			checkEmptiedBlock(*block, &o.gaps.ifUnverified)
+		case fieldNamed(section.Value, "tls") == nil: // with TLS, a peer always needs a certificate
+			checkEmptiedBlock(*block, &o.gaps.always)
+		}
 	case port != "leafnodes":
 		report.Errorf(block.Pos, "%s: %q has no credentials, because its include is empty: add a file, or remove %[2]q",
 			port, block.Key)

@@ -15,6 +15,8 @@ type gaps struct {
 	always option.Report
 	// ifOpen counts only if clients need no login.
 	ifOpen option.Report
+	// ifUnverified counts only if clients need neither a login nor a certificate.
+	ifUnverified option.Report
 	// hasFormerLogin is set if LoginRequired comes from the configuration before a reload.
 	hasFormerLogin bool
 }
@@ -22,10 +24,29 @@ type gaps struct {
 // Unprotected returns the settings that would leave a server with less protection than they ask for, each with its
 // remedy. A server refuses them. Internal use: package configured adds those that follow from the finished options.
 func (o *Options) Unprotected() []option.Complaint {
-	if !o.AdmitsAnyone() {
+	switch {
+	case !o.AdmitsAnyone():
 		return slices.Clip(o.gaps.always.Errors)
+	case o.verifiesAllClients():
+		return slices.Concat(o.gaps.always.Errors, o.gaps.ifOpen.Errors)
 	}
-	return slices.Concat(o.gaps.always.Errors, o.gaps.ifOpen.Errors)
+	return slices.Concat(o.gaps.always.Errors, o.gaps.ifOpen.Errors, o.gaps.ifUnverified.Errors)
+}
+
+// verifiesAllClients reports whether each port that takes the login of clients asks for a certificate.
+func (o *Options) verifiesAllClients() bool {
+	ports := []*TLS{o.Client.TLS}
+	if o.MQTT != nil && o.MQTT.Port != 0 {
+		ports = append(ports, o.MQTT.TLS)
+	}
+	if o.WebSocket != nil && o.WebSocket.Port != 0 {
+		ports = append(ports, o.WebSocket.TLS)
+	}
+	if o.LeafNodes != nil && o.LeafNodes.Port != 0 {
+		ports = append(ports, o.LeafNodes.TLS)
+	}
+	admitsStrangers := func(t *TLS) bool { return t == nil || !t.Verify }
+	return !o.Client.AllowNonTLS && !slices.ContainsFunc(ports, admitsStrangers)
 }
 
 // AdmitsAnyone reports whether clients need no login. Users of the system account alone leave the default account

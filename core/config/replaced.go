@@ -137,7 +137,9 @@ func protectionsIn(v *option.Value, at location) (all []string) {
 			}
 		}
 		return all
-	case name == "users", name == "auth":
+	case name == "users":
+		return append(loginsIn(v, at), singleUserIn(v, at)...)
+	case name == "auth":
 		return loginsIn(v, at)
 	case name == "rules" && at.path[0] == "auth":
 		for _, rule := range v.List {
@@ -149,6 +151,8 @@ func protectionsIn(v *option.Value, at location) (all []string) {
 		return boundHost(v, at)
 	case (name == "publish" || name == "subscribe") && v.Kind != option.Map:
 		return []string{at.child("allow").String()}
+	case (name == "publish" || name == "subscribe") && deniesAll(v): // no allow list permits less
+		all = []string{at.child("allow").String()}
 	case slices.Contains(protectingOptions, name):
 		all = []string{at.String()}
 	}
@@ -172,6 +176,22 @@ func loginsIn(list *option.Value, at location) (all []string) {
 		all = append(all, protectionsIn(entry, own)...)
 	}
 	return all
+}
+
+// singleUserIn returns the options of a single user that a list of users stands in for.
+func singleUserIn(list *option.Value, at location) []string {
+	lacksPassword := func(entry *option.Value) bool { return !isSet(entry, "password", "pass", "nkey") }
+	if len(list.List) == 0 || slices.ContainsFunc(list.List, lacksPassword) {
+		return nil
+	}
+	block := location{path: at.path[:len(at.path)-1]}
+	return []string{block.child("user").String(), block.child("password").String()}
+}
+
+func deniesAll(side *option.Value) bool {
+	deny := fieldNamed(side, "deny")
+	isAll := func(v *option.Value) bool { return v.Text == ">" }
+	return deny != nil && (isAll(deny.Value) || slices.ContainsFunc(deny.Value.List, isAll))
 }
 
 // boundHost is protectionsIn for listen and host, which restrict a port unless they name every interface.

@@ -77,6 +77,9 @@ func (f *Findings) walk(name string, v *option.Value, strict strictness) {
 	if strict != refusesNone {
 		f.checkIncludedRestrictions(name, v)
 	}
+	if strict == refusesAll && (name == "account" || name == "authorization") {
+		f.checkIncludedDefaults(v)
+	}
 	if has(v, "process", "wasm", "address", "script") {
 		strict = min(strict, refusesVariables)
 	}

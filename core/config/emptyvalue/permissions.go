@@ -11,6 +11,9 @@ import (
 var (
 	publishSide   = []string{"publish", "pub", "import"}
 	subscribeSide = []string{"subscribe", "sub", "export"}
+
+	// userPermissions are the names of a user's permissions.
+	userPermissions = []string{"permissions", "permission", "authorization"}
 )
 
 // isPermissionsBlock reports whether a key of the named block holds permissions.
@@ -49,12 +52,26 @@ func (f *Findings) checkPermissions(field option.Field) {
 // checkIncludedRestrictions refuses a user without permissions, or a rule of a login without them or without a
 // condition, if it lacks a file that may have held them. list is the name of the list that has the entry.
 func (f *Findings) checkIncludedRestrictions(list string, entry *option.Value) {
-	hasPermissions := has(entry, "permissions", "permission", "authorization")
+	hasPermissions := has(entry, userPermissions...)
 	isOpenUser := list == "users" && has(entry, "user", "username", "nkey") && !hasPermissions
 	isOpenRule := list == "rules" && (!hasPermissions || !has(entry, "claims", "groups"))
 	if entry.Kind == option.Map && entry.BlankInclude && (isOpenUser || isOpenRule) {
 		f.Unprotected.Errorf(entry.Pos, "this entry of %q includes a file that is missing or empty, so it may permit "+
 			"more than it should: restore that file. To do without its restrictions, remove its include", list)
+	}
+}
+
+// checkIncludedDefaults refuses an account or an authorization block with a user who has no permissions, if the block
+// lacks a file that may have held its default permissions.
+func (f *Findings) checkIncludedDefaults(block *option.Value) {
+	users := member(block, "users")
+	if !block.BlankInclude || users == nil || has(block, "default_permissions", "default_permission", "permissions") {
+		return
+	}
+	isUnrestricted := func(user *option.Value) bool { return !has(user, userPermissions...) }
+	if slices.ContainsFunc(users.List, isUnrestricted) {
+		f.Unprotected.Errorf(block.Pos, "this block includes a file that is missing or empty, so its users may lack "+
+			"their default permissions: restore that file. To do without them, remove its include")
 	}
 }
 

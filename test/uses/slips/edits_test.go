@@ -4,6 +4,7 @@ package slips
 
 import (
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -139,6 +140,9 @@ func TestHarmlessFilesStillStart(t *testing.T) {
 		"authorization { token: a }\nauthorization { token: b }",
 		"authorization { timeout: 1 }\nauthorization { token: b }",
 		"host: 127.0.0.2\nhost: 127.0.0.1",
+		"authorization { user: a, password: p }\nauthorization { users: [{ user: a, password: p }] }",
+		`authorization { users: [{ user: a, permissions { publish: a, publish { deny: ">" } } }] }`,
+		`accounts { A { users: [{ user: a, password: p, permissions { publish: a } }], include? local.conf } }`,
 		"leafnodes { port: 1, authorization { user: a, password: b } }\nleafnodes {}",
 		"authorization { token: t }\ninclude? local.conf\nleafnodes { port: -1, host: 127.0.0.1, include? none.conf }",
 		`NONE: [], authorization { users: [{ user: a, permissions { publish { deny: $NONE } } }] }`,
@@ -150,6 +154,52 @@ func TestHarmlessFilesStillStart(t *testing.T) {
 			config { key: "${user}", keys: [], token: "", permissions {}, deny: "a/#" } }]`,
 	} {
 		t.Run(text, func(t *testing.T) { startSite(t, text+"\n", "noop.js", "export default () => {}") })
+	}
+}
+
+// officialChart is what the Helm chart of nats-server renders by default, apart from its ports and paths. The
+// host is the daemon's default, which an embedded server lacks.
+const officialChart = `
+	"host": "0.0.0.0",
+	"http_port": -1,
+	"lame_duck_duration": "30s",
+	"lame_duck_grace_period": "10s",
+	"pid_file": "@dir/nats.pid",
+	"server_name": $SLIP_FULL`
+
+func TestDefaultFileOfTheOfficialChartStarts(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		officialChart,
+		officialChart + `,
+		"cluster": { "name": "nats", "no_advertise": true, "port": -1, "routes": [] },
+		"leafnodes": { "no_advertise": true, "port": -1 },
+		"websocket": { "compression": true, "no_tls": true, "port": -1 }`,
+	} {
+		s := newSite(t, natsSyntax)
+		s.write(filepath.Base(s.main), "{"+text+",\n\"port\": -1\n}\n")
+		must(t, s.start())
+	}
+}
+
+func TestEmptyAuthorizationStartsIfEveryPortAsksForACertificate(t *testing.T) {
+	t.Parallel()
+	ca := certstest.NewAuthority(t, "users")
+	tls := fmt.Sprintf("tls { %s, ca_file: %q, verify: true }", ca.Issue(t, certstest.Localhost()).Fields(), ca.File)
+	for text, starts := range map[string]bool{
+		"authorization {}, @tls": true,
+		"cluster { name: c, listen: 127.0.0.1:-1, authorization {}, @tls }":        true,
+		"@tls, leafnodes { listen: 127.0.0.1:-1, authorization {}, @tls }":         true,
+		"authorization {}, @tls, allow_non_tls: true":                              false,
+		"authorization {}, @tls, websocket { listen: 127.0.0.1:-1, no_tls: true }": false,
+		"authorization { token: $SLIP_EMPTY }, @tls":                               false,
+		"@tls, include? users.conf":                                                false, // it may have restricted the holders of certificates
+	} {
+		s := newSite(t, natsSyntax)
+		s.writeMain(strings.ReplaceAll(text, "@tls", tls) + "\n")
+		if err := s.start(); (err == nil) != starts {
+			t.Errorf("%s: %v", text, err)
+		}
 	}
 }
 

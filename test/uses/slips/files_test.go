@@ -52,6 +52,10 @@ var files = []protected{
 		doors: []door{"client"}, member: ann, isRestricted: true,
 	},
 	{
+		name: "defaults", block: of("authorization", of("users", list{annOnly}, "default_permissions", denials)),
+		doors: []door{"client"}, member: ann, isRestricted: true,
+	},
+	{
 		name: "accounts",
 		block: of("system_account", "SYS", "accounts", block{
 			system, {"SHOP", of("users", list{annOnly}, "default_permissions", denials)},

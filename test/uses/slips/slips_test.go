@@ -56,7 +56,7 @@ var slips = map[string]slip{
 		return slipped{"": append(of("NOTHING", ""), p.replace(field{p.key, variable("NOTHING")})...)}
 	},
 	"defaults outside their account": func(p place, _ syntax) slipped {
-		if p.key != "default_permissions" {
+		if p.path != "accounts.SHOP.default_permissions" {
 			return nil
 		}
 		return slipped{"": append(p.replace(), field{"authorization", block{p.field}})}
@@ -115,7 +115,8 @@ func repeated(p place, s syntax) slipped {
 // included moves a login or a restriction into a file, which is then lost.
 func included(directive string, others slipped) slip {
 	return func(p place, _ syntax) slipped {
-		if !is(p, logins...) && !is(p, "users", "token", "password", "publish", "subscribe") {
+		if !is(p, logins...) && !is(p, "users", "token", "password", "publish", "subscribe") &&
+			!is(p, "permissions", "default_permissions") {
 			return nil
 		}
 		result := slipped{"": p.replace(field{directive, "part"})}
