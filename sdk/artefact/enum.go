@@ -47,7 +47,7 @@ var (
 
 	storageCapabilities = enum[storage.Capability]{
 		{"persistent", storage.Persistent}, {"exclusive", storage.Exclusive}, {"local", storage.Local},
-		{"filters", storage.Filters}, {"erases", storage.Erases},
+		{"filters", storage.Filters}, {"erases", storage.Erases}, {"relabels", storage.Relabels},
 	}
 )
 

@@ -39,7 +39,7 @@ type Op struct {
 	Kind OpKind
 	Log  LogID // all kinds except Put and Delete
 
-	Label   string   // Create
+	Label   string   // Create, Relabel
 	Records []Record // Append, Repair: in ascending order of sequence
 	// Compress, on Append, hints that the log is worth compressing, until a later Append clears it. Readers see no
 	// difference.
@@ -85,11 +85,13 @@ const (
 	Repair
 	// Accept clears [LogState.Cut], to confirm that the log's owner knows of the loss. Errors: ErrNoLog.
 	Accept
+	// Relabel replaces the label of a log. Only a driver with the capability [Relabels] gets it. Errors: ErrNoLog.
+	Relabel
 )
 
 var opNames = [...]string{
 	"unknown operation", "create", "drop", "append", "remove", "truncate before", "truncate after",
-	"put", "delete", "repair", "accept",
+	"put", "delete", "repair", "accept", "relabel",
 }
 
 // String returns the name of the kind, for error messages.

@@ -90,6 +90,8 @@ const (
 	Filters
 	// Erases means that a removal with Op.Erase overwrites the removed bytes.
 	Erases
+	// Relabels means that the driver knows the operation Relabel.
+	Relabels
 )
 
 // Limits are the largest sizes that a driver accepts. Zero means that the driver sets no limit. A batch that exceeds a

@@ -35,7 +35,7 @@ func exceeds(n, limit int) bool { return limit > 0 && n > limit }
 // refusal returns an error if the operation is malformed or exceeds a limit.
 func (op *Op) refusal(limits *Limits) error {
 	switch op.Kind {
-	case Create:
+	case Create, Relabel:
 		if exceeds(len(op.Label), limits.Label) {
 			return fmt.Errorf("%w: label of %d bytes, at most %d", ErrTooLarge, len(op.Label), limits.Label)
 		}

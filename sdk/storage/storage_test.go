@@ -28,7 +28,7 @@ func TestRefusal(t *testing.T) {
 		{"too many operations", make([]Op, 4), ErrTooLarge, -1},
 		{"too many bytes", []Op{{Kind: Append, Records: records(1, 2, 3, 4, 5, 6, 7, 8, 9, 10)}}, ErrTooLarge, -1},
 		{"no kind", []Op{{Kind: Create}, {}}, ErrMalformed, 1},
-		{"a kind too many", []Op{{Kind: Accept + 1}}, ErrMalformed, 0},
+		{"a kind too many", []Op{{Kind: Relabel + 1}}, ErrMalformed, 0},
 		{"create", []Op{{Kind: Create, Label: "abcd"}}, nil, 0},
 		{"long label", []Op{{Kind: Create, Label: "abcde"}}, ErrTooLarge, 0},
 		{"append", []Op{{Kind: Append, Records: records(1, 2, 9)}}, nil, 0},

@@ -107,7 +107,9 @@ func (s *Stream) saveDocumentLocked(wb *writeBatch) {
 }
 
 // editDocument changes the stored document of a stream that does not serve.
-func editDocument(ctx context.Context, store *storeio.Local, d *storage.Document, edit func(*streamDocument)) error {
+func editDocument(
+	ctx context.Context, store *storeio.Local, d *storage.Document, edit func(*streamDocument), with ...storage.Op,
+) error {
 	document, err := decodeDocument[streamDocument](d)
 	if err != nil {
 		return err
@@ -117,7 +119,7 @@ func editDocument(ctx context.Context, store *storeio.Local, d *storage.Document
 	if err != nil {
 		return err
 	}
-	return store.Apply(ctx, storeio.PutDocument(d.Key, value, d.Revision))
+	return store.Apply(ctx, append(with, storeio.PutDocument(d.Key, value, d.Revision))...)
 }
 
 // documentKey returns the key of the stream's document.

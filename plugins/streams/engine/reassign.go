@@ -6,11 +6,12 @@ import (
 
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/storeio"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Reassign gives streams to another account, while no engine has their store open. It changes only each stream's
-// document, atomically, and calls done after that. The labels of the logs keep the former account. Internal use: only
-// the store commands need it.
+// Reassign gives streams to another account, while no engine has their store open. It changes each stream's
+// document and labels, atomically, and calls done after that. In a store that cannot relabel, the labels keep the
+// former account. Internal use: only the store commands need it.
 func Reassign(ctx context.Context, stores Stores, store string, names []Name, account string, done func(Name)) error {
 	session, err := stores.Open(ctx, store)
 	if err != nil {
@@ -36,7 +37,12 @@ func Reassign(ctx context.Context, stores Stores, store string, names []Name, ac
 		}
 		name := document.Name
 		name.Account = account
-		if err := editDocument(ctx, local, &documents[i], func(d *streamDocument) { d.Name = name }); err != nil {
+		labels, err := relabelOps(ctx, &session, id, name)
+		if err != nil {
+			return err
+		}
+		err = editDocument(ctx, local, &documents[i], func(d *streamDocument) { d.Name = name }, labels...)
+		if err != nil {
 			return err
 		}
 		// The catalogue names the stream while its store is not configured.
@@ -46,4 +52,19 @@ func Reassign(ctx context.Context, stores Stores, store string, names []Name, ac
 		done(name)
 	}
 	return nil
+}
+
+// relabelOps returns the operations that put a name into the labels of a stream's logs, which SQL views show.
+func relabelOps(ctx context.Context, session *Session, id layout.StreamID, name Name) (ops []storage.Op, _ error) {
+	if session.Description.Capabilities&storage.Relabels == 0 {
+		return nil, nil
+	}
+	kinds := append(layout.RequiredLogs[:], layout.Checkpoints)
+	logs, err := session.Logs(ctx, id.Log(layout.Messages), len(kinds))
+	for _, kind := range kinds {
+		if slices.ContainsFunc(logs, func(l storage.LogInfo) bool { return l.ID == id.Log(kind) }) {
+			ops = append(ops, storage.Op{Kind: storage.Relabel, Log: id.Log(kind), Label: name.label(kind)})
+		}
+	}
+	return ops, err
 }

@@ -71,6 +71,8 @@ func (m *Model) operate(op *storage.Op) error {
 	switch op.Kind {
 	case storage.Drop:
 		delete(m.Logs, op.Log)
+	case storage.Relabel:
+		log.Label = op.Label
 	case storage.Append:
 		return log.append(op.Records)
 	case storage.Repair: // a model has no damaged records

@@ -218,6 +218,11 @@ var scripts = []script{
 		state:   &state{1, 3, 2}, needs: storage.Erases,
 	},
 	{
+		name:    "relabel",
+		batches: []batch{{create(logA)}, {add(logA, 1), {Kind: storage.Relabel, Log: logA, Label: "another"}}},
+		state:   &state{1, 1, 1}, needs: storage.Relabels,
+	},
+	{
 		name:    "erase what the batch appends",
 		batches: []batch{{create(logA)}, {add(logA, 1, 2, 3), erase(logA, storage.Range{First: 2, Last: 3})}},
 		state:   &state{1, 3, 1}, needs: storage.Erases,

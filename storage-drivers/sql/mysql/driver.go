@@ -34,7 +34,7 @@ func (Driver) Describe() storage.Description {
 		Name:         "mysql",
 		Summary:      "a database of MariaDB or MySQL",
 		Options:      table,
-		Capabilities: storage.Persistent,
+		Capabilities: storage.Persistent | storage.Relabels,
 		Limits:       limits(),
 	}
 }

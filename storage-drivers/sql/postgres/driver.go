@@ -24,7 +24,7 @@ func (Driver) Describe() storage.Description {
 		Name:         "postgres",
 		Summary:      "a PostgreSQL database, or one that speaks its protocol",
 		Options:      table,
-		Capabilities: storage.Persistent,
+		Capabilities: storage.Persistent | storage.Relabels,
 		Limits:       rowstore.Limits,
 	}
 }

@@ -30,7 +30,7 @@ func (Driver) Describe() storage.Description {
 		Name:         "sqlite",
 		Summary:      "a SQLite database in one file",
 		Options:      table,
-		Capabilities: storage.Persistent | storage.Exclusive | storage.Local | storage.Erases,
+		Capabilities: storage.Persistent | storage.Exclusive | storage.Local | storage.Erases | storage.Relabels,
 		Limits:       rowstore.Limits,
 	}
 }

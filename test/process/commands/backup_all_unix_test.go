@@ -30,9 +30,7 @@ const twoStores = plainJetStream + `storage {
 
 func (s *swap) moveStream(name, from, to string) {
 	s.t.Helper()
-	if r := s.store(s.t, "move", "--stream", name, "--from", from, "--to", to); r.code == fails {
-		s.t.Fatal(r)
-	}
+	s.store(s.t, "move", "--stream", name, "--from", from, "--to", to).expect(s.t, succeeds)
 }
 
 // backedUpSwap has OLD in main and SECOND in lite, and both in the file "all".

@@ -3,6 +3,7 @@
 package commands
 
 import (
+	"database/sql"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+	_ "modernc.org/sqlite"
 
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -133,6 +135,23 @@ func TestReassignedSourcesGoOnWhereTheyWere(t *testing.T) {
 	s.startAs("shop", plainJetStream+shopAccount)
 	drain(2)
 	s.expectCopiedOnce(1)
+}
+
+func TestViewShowsTheNewAccountOfAReassignedStream(t *testing.T) {
+	t.Parallel()
+	s := newSwap(t, withStores(liteStore))
+	s.Stop()
+	s.write(t, "server.conf", withStores(liteStore)+shopAccount)
+	s.store(t, "reassign", "--from", "$G", "--to", "SHOP").expect(t, succeeds)
+	db, err := sql.Open("sqlite", s.path("lite.db"))
+	s.check(err)
+	defer db.Close()
+	var accounts string
+	s.check(db.QueryRow(`SELECT group_concat(DISTINCT account) FROM
+		(SELECT account FROM messages UNION ALL SELECT account FROM log_states)`).Scan(&accounts))
+	if accounts != "SHOP" {
+		t.Errorf("the views show the accounts %s", accounts)
+	}
 }
 
 func TestReassignedStreamKeepsWhatNoSnapshotHas(t *testing.T) {

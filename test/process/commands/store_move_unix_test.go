@@ -46,7 +46,7 @@ func TestServerStartsWholeWithoutTheStoreThatWasMoved(t *testing.T) {
 	run(t, "plugin", "deploy", "-s", s.URL(""), "--on", "publish", "--subjects", "cards",
 		"--config", `{"members":["card"]}`, "redact", s.path("redact.wasm")).expect(t, succeeds)
 
-	s.move("main", "lite", "--stream", "OLD").expect(t, stillHeld, "moved 1 item", `stream "SECOND"`, "deployed")
+	s.move("main", "lite", "--stream", "OLD").expect(t, succeeds, "moved 1 item", `stream "SECOND"`, "deployed")
 	s.move("main", "lite").expect(t, stillHeld, "moved 2 items", "Do not remove", "`default`")
 	repeatRequests()
 	s.Reload(withStores(mainStore+liteStore+"default: lite") + deployments)

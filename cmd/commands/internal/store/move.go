@@ -34,7 +34,8 @@ func moveCommand() *cli.Command {
 		Description: `Moves streams, MQTT state, NATS Streaming channels, deployments and the cluster's metadata, on ` +
 			`one server at a time. No stream's configuration changes. Run it again to resume. It exits with 0 if ` +
 			`every server confirms that the old store can be removed, and with 3 if the move is done but something ` +
-			`else holds the store. ` + connect.ServerHelp + `
+			`else holds the store. With --account or --stream, it exits with 0 once those streams have moved. ` +
+			connect.ServerHelp + `
 
    trellis store move -c server.conf --from main --to lite`,
 		Flags: append(connect.ServerFlags(),
@@ -82,11 +83,12 @@ func moveStore(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	return printVerdict(display.out, selection.From, result)
+	return printVerdict(display.out, selection, result)
 }
 
 // printVerdict prints whether a store can be removed, and returns the error with the matching exit code.
-func printVerdict(out io.Writer, name string, result storemove.Result) error {
+func printVerdict(out io.Writer, selection storemove.Selection, result storemove.Result) error {
+	name := selection.From
 	for _, failure := range result.Failures {
 		fmt.Fprintln(out, "failed:", failure)
 	}
@@ -109,8 +111,11 @@ func printVerdict(out io.Writer, name string, result storemove.Result) error {
 	for _, holder := range result.Holders {
 		fmt.Fprintln(out, " ", holder)
 	}
-	if result.Incomplete {
+	switch {
+	case result.Incomplete:
 		return errors.New("the move is incomplete: run the command again to resume it")
+	case selection.Narrowed() && len(result.Staying) == 0: // the rest of the store was not asked for
+		return nil
 	}
 	return cli.Exit("", exitStillHeld)
 }

@@ -142,7 +142,7 @@ func (s *Sealer) Ops(ops []storage.Op) ([]storage.Op, error) {
 		op := &sealed[i]
 		var err error
 		switch op.Kind {
-		case storage.Create:
+		case storage.Create, storage.Relabel:
 			op.Label = ""
 		case storage.Append, storage.Repair:
 			op.Compress = false // ciphertext does not compress

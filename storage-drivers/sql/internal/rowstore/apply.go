@@ -170,6 +170,8 @@ func (g *group) operate(ctx context.Context, op *storage.Op) error {
 		return g.truncateAfter(ctx, log, op.Seq)
 	case storage.Repair:
 		return g.repair(ctx, log, op.Records)
+	case storage.Relabel:
+		return g.relabel(ctx, log, op.Label)
 	}
 	return nil // Accept: no log is ever cut
 }

@@ -75,6 +75,12 @@ func (g *group) create(op *storage.Op) error {
 	return nil
 }
 
+// relabel has a statement of its own, so that no other write of the log's row sends the label.
+func (g *group) relabel(ctx context.Context, log *logRow, label string) error {
+	log.label = []byte(label)
+	return g.writer.exec(ctx, g.store.texts.relabel, notNull(log.label), log.no)
+}
+
 func (g *group) drop(ctx context.Context, log *logRow) error {
 	if err := g.empty(ctx, log); err != nil {
 		return err

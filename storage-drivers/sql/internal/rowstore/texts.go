@@ -19,7 +19,7 @@ const (
 // texts are the statements of one store. Statements that insert are made for several numbers of rows; see bulk.
 type texts struct {
 	fence, storeRow                                  string
-	allLogs, logs, dropLog                           string
+	allLogs, logs, dropLog, relabel                  string
 	lists                                            lists
 	notices                                          noticeTexts
 	forward, backward                                selection
@@ -64,6 +64,7 @@ func (t *tables) texts() texts {
 		storeRow:    t.sql("SELECT epoch, batch_epoch, batch, holder FROM {store}"),
 		allLogs:     t.sql(selectLogs),
 		logs:        t.sql(selectLogs + " WHERE id >= ? ORDER BY id LIMIT ?"),
+		relabel:     t.sql("UPDATE {logs} SET label = ? WHERE no = ?"),
 		dropLog:     t.sql("DELETE FROM {logs} WHERE no = ?"),
 		forward:     t.selecting(between + " ORDER BY seq LIMIT ?"),
 		backward:    t.selecting(between + " ORDER BY seq DESC LIMIT ?"),
