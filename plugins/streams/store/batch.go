@@ -167,7 +167,7 @@ func (s *Store) submit(sess *Session, batch *storage.Batch, done func(error)) er
 	return nil // if the driver has stopped, the batch stays queued for recovery
 }
 
-// admitLocked returns an error if the store or the session cannot accept the batch.
+// admitLocked returns an error if the store or the session cannot accept the batch. An outage stops the session.
 func (s *Store) admitLocked(pb *pendingBatch) error {
 	err := pb.session.admitLocked(&pb.batch)
 	switch {
@@ -176,7 +176,8 @@ func (s *Store) admitLocked(pb *pendingBatch) error {
 	case s.phase == closed:
 		return storage.ErrClosed
 	case s.phase == offline:
-		return stoppedBy(s.cause)
+		pb.session.stopped = stoppedBy(s.cause)
+		return pb.session.stopped
 	case s.pendingBytes > 0 && s.pendingBytes+pb.size > s.budgetForLocked(pb):
 		return storage.ErrBusy
 	}

@@ -206,14 +206,15 @@ func (s *Store) removeRefusedLocked() []batchFailure {
 	return failures
 }
 
-// goOffline stops all sessions and fails all pending batches, because the store may be down for a long time.
+// goOffline fails all pending batches and stops their sessions, because the store may be down for a long time. A session
+// that writes nothing during the outage goes on afterwards, unless the store has lost its writes.
 func (s *Store) goOffline(cause error) {
 	s.mu.Lock()
 	s.logOutageLocked(cause)
 	s.noteFailedReopenLocked()
 	s.setPhaseLocked(offline, cause)
 	for session := range s.sessions {
-		if session.stopped == nil {
+		if session.stopped == nil && session.pending > 0 {
 			session.stopped = stoppedBy(cause)
 		}
 	}

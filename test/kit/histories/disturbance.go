@@ -8,7 +8,9 @@ import (
 
 // addDisturbed appends a step, and sometimes disturbs it.
 func (g *generator) addDisturbed(step Step) {
-	if g.oneIn(4) || step.Action == nil {
+	if g.Outages && g.oneIn(3) && !g.hasAsyncStream() {
+		step.Disturbance = &Disturbance{Kind: pick(g, Outage, InDoubt, InDoubt), Stream: g.focus.name}
+	} else if g.oneIn(4) || step.Action == nil {
 		step.Disturbance = g.disturbance(step)
 	}
 	if d := step.Disturbance; d != nil && d.Kind == Restore { // the action may need the stream
@@ -66,9 +68,11 @@ func (g *generator) losesAtRestart() bool {
 	return !g.Clustered && slices.ContainsFunc(g.streamNames(), inMemory)
 }
 
-func (g *generator) losesAtKill() bool {
+func (g *generator) losesAtKill() bool { return g.losesAtRestart() || g.hasAsyncStream() }
+
+func (g *generator) hasAsyncStream() bool {
 	isAsync := func(name string) bool { return g.streams[name].PersistMode == api.AsyncPersistMode }
-	return g.losesAtRestart() || slices.ContainsFunc(g.streamNames(), isAsync)
+	return slices.ContainsFunc(g.streamNames(), isAsync)
 }
 
 // disturbTraffic publishes during a disturbance.

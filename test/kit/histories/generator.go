@@ -14,6 +14,7 @@ type Options struct {
 	Seed      uint64
 	Steps     int // at least
 	Clustered bool
+	Outages   bool // the main store can fail
 }
 
 // Generate returns a history that begins without streams. The servers must accept each of its configurations.

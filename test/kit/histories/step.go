@@ -184,6 +184,9 @@ const (
 	Backup DisturbanceKind = "backup"
 	// Restore backs a stream up and deletes it before the step's action, and restores it afterwards.
 	Restore DisturbanceKind = "backup and restore"
+	// Outage makes the main store refuse all writes for a while. InDoubt first lets it apply one, and report a failure.
+	Outage  DisturbanceKind = "outage"
+	InDoubt DisturbanceKind = "commit in doubt"
 )
 
 // Disturbance changes how a stream has reached its state, and should not change that state.

@@ -29,6 +29,8 @@ func (tw *twin) take(step histories.Step) (seen responses) {
 		d = nil
 	}
 	switch {
+	case d != nil && (d.Kind == histories.Outage || d.Kind == histories.InDoubt):
+		seen = tw.takeInOutage(step)
 	case d != nil && d.Kind == histories.Backup:
 		awaitBackup := tw.startBackup(d.Stream)
 		seen = tw.act(step.Action)

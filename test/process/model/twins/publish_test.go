@@ -199,7 +199,11 @@ func (tw *twin) publishUntilAnswered(ack *publishAck) (err error) {
 	for deadline := time.Now().Add(natsgo.Patience); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
 		var m *nats.Msg
 		if m, err = tw.conn.RequestMsg(natsMessage(ack.message, ""), 500*time.Millisecond); err == nil {
+			ack.Error = nil
 			err = json.Unmarshal(m.Data, ack)
+			if ack.Error.isOfOutage() {
+				continue
+			}
 			ack.Duplicate = false
 			ack.Val = "" // the response to a duplicate has none
 			return err

@@ -82,7 +82,7 @@ transforms: [
 ]
 `, histories.MaxPayload, histories.ServerTag, histories.MainStore, histories.OtherStore, histories.Transform)
 
-func startTwin(t *testing.T, temper temper, servers int) *twin {
+func startTwin(t *testing.T, temper temper, servers int, hasOutages bool) *twin {
 	tw := &twin{
 		t: t, temper: temper, streams: make(map[string]*placedStream), pullers: make(map[string]*puller),
 		workers: make(map[string]*nats.Subscription), messages: make(map[string]map[uint64]*storedMessage),
@@ -98,6 +98,9 @@ func startTwin(t *testing.T, temper temper, servers int) *twin {
 		if servers > 1 {
 			o.Config += fmt.Sprintf(`cluster { name: C, listen: %q, routes: ["nats://%s"] }`,
 				routes[i], strings.Join(routes, `", "nats://`))
+		}
+		if hasOutages {
+			o.Config = withFallibleStore(o.Config, o.Dir) + "\nhttp: 127.0.0.1:-1"
 		}
 		if temper == calm {
 			o.Env[0] += "all"
@@ -176,14 +179,23 @@ func (tw *twin) query(endpoint string, request, response any) error {
 	return tw.ask(endpoint, request, response, 3*time.Second)
 }
 
-// change returns the refusal of a request, or nil. It repeats only a request that no server was ready to take.
+// change returns the refusal of a request, or nil. It repeats only a request that no server or store was ready to take.
 func (tw *twin) change(endpoint string, request, response any) (refusal *apiError) {
 	tw.t.Helper()
 	const notAvailable = 10008
+	var isInDoubt bool
 	poll.Until(tw.t, func() error {
 		refusal = nil
 		err := tw.ask(endpoint, request, response, natsgo.Patience)
 		isRefused := errors.As(err, &refusal)
+		if isInDoubt && strings.Contains(endpoint, ".DELETE.") && refusal.isGone() {
+			refusal = nil
+			return nil
+		}
+		if refusal.isOfOutage() {
+			isInDoubt = true
+			return err
+		}
 		if errors.Is(err, nats.ErrNoResponders) || isRefused && refusal.Code == notAvailable {
 			return err
 		}

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/sdk/plugin"
+	"github.com/trellismq/trellis/sdk/proto"
 	"github.com/trellismq/trellis/test/kit/histories"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -17,11 +19,23 @@ import (
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) {
+	if os.Getenv(proto.Handshake.MagicCookieKey) != "" {
+		plugin.Serve(plugin.Drivers{Storage: fallibleDriver{}})
+	}
+	os.Exit(server.Main(m))
+}
 
-func TestDisturbedServerGivesTheResultsOfItsCalmTwin(t *testing.T) { runHistories(t, 1) }
+func TestDisturbedServerGivesTheResultsOfItsCalmTwin(t *testing.T) { runHistories(t, 1, false) }
 
-func TestDisturbedClusterGivesTheResultsOfItsCalmTwin(t *testing.T) { runHistories(t, 3) }
+func TestDisturbedClusterGivesTheResultsOfItsCalmTwin(t *testing.T) { runHistories(t, 3, false) }
+
+func TestServerWithOutagesGivesTheResultsOfItsCalmTwin(t *testing.T) { runHistories(t, 1, true) }
+
+func TestClusterWithOutagesGivesTheResultsOfItsCalmTwin(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	runHistories(t, 3, true)
+}
 
 // seeds returns those of a search, or else two fixed ones.
 func seeds() []uint64 {
@@ -31,15 +45,17 @@ func seeds() []uint64 {
 	return []uint64{123, 64230001}
 }
 
-func runHistories(t *testing.T, servers int) {
+func runHistories(t *testing.T, servers int, hasOutages bool) {
 	t.Parallel()
 	for _, seed := range seeds() {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			r := &twinRun{t: t, ledger: newLedger()}
 			t.Cleanup(r.report)
-			r.twins = [2]*twin{startTwin(t, calm, 1), startTwin(t, disturbed, servers)}
-			options := histories.Options{Seed: seed, Steps: testsize.Pick(60, 150), Clustered: servers > 1}
+			r.twins = [2]*twin{startTwin(t, calm, 1, false), startTwin(t, disturbed, servers, hasOutages)}
+			options := histories.Options{
+				Seed: seed, Steps: testsize.Pick(60, 150), Clustered: servers > 1, Outages: hasOutages,
+			}
 			for _, step := range histories.Generate(options) {
 				r.take(step)
 			}
@@ -62,6 +78,10 @@ func (r *twinRun) take(step histories.Step) {
 	step.Action = r.resolve(step.Action)
 	want := r.twins[0].take(step)
 	got := r.twins[1].take(step)
+	if _, isPurge := step.Action.(histories.Purge); isPurge && step.Disturbance != nil &&
+		step.Disturbance.Kind == histories.InDoubt {
+		got.other = want.other // the attempt in doubt may have removed the messages
+	}
 	if err := difference("the responses", want.lines(), got.lines()); err != nil {
 		r.t.Fatal(err)
 	}
