@@ -12,7 +12,6 @@ import (
 	"github.com/trellismq/trellis/plugins/streams/replication/deletions"
 	"github.com/trellismq/trellis/plugins/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/streams/store"
-	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -20,10 +19,12 @@ import (
 func (m *storeManager) serveBackup(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Trailer", wiring.BackupFailure)
 	var err error
-	if query := r.URL.Query(); query.Has(serverbackup.AllParameter) {
-		err = m.backUpAll(r.Context(), w)
+	query := r.URL.Query()
+	sealing := serverbackup.RequestedSealing(query, w.Header())
+	if query.Has(serverbackup.AllParameter) {
+		err = m.backUpAll(r.Context(), sealing, w)
 	} else {
-		err = m.backup(r.Context(), cmp.Or(query.Get("store"), m.stores.NameOf(store.Default)), w)
+		err = m.backup(r.Context(), cmp.Or(query.Get("store"), m.stores.NameOf(store.Default)), sealing, w)
 	}
 	if err != nil {
 		m.Logger.Warnf("Backup failed: %v", err)
@@ -32,7 +33,9 @@ func (m *storeManager) serveBackup(w http.ResponseWriter, r *http.Request) {
 }
 
 // backup writes a snapshot of a store that stays in service.
-func (m *storeManager) backup(ctx context.Context, name string, to http.ResponseWriter) error {
+func (m *storeManager) backup(
+	ctx context.Context, name string, sealing serverbackup.Sealing, to http.ResponseWriter,
+) error {
 	chosen := m.stores.Store(name)
 	if chosen == nil {
 		return &streamhost.NoStoreError{Store: name, Locked: m.stores.Locked(name)}
@@ -78,6 +81,6 @@ func (m *storeManager) backup(ctx context.Context, name string, to http.Response
 	}
 	to.Header().Set(wiring.BackupRecords, strconv.FormatUint(records, 10))
 	to.Header().Set(serverbackup.LeftOutHeader, serverbackup.Omissions(m.Options(), m.otherStores(name)))
-	_, err = transfer.Backup(ctx, content, nil, to, nil)
+	_, err = sealing.Of(chosen).Backup(ctx, content, to, nil)
 	return err
 }

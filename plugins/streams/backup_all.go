@@ -22,16 +22,16 @@ const (
 )
 
 // backUpAll writes a snapshot of the whole server, which stays in service.
-func (m *storeManager) backUpAll(ctx context.Context, to http.ResponseWriter) error {
+func (m *storeManager) backUpAll(ctx context.Context, sealing serverbackup.Sealing, to http.ResponseWriter) error {
 	for attempt := 1; ; attempt++ {
-		err := m.tryBackUpAll(ctx, to)
+		err := m.tryBackUpAll(ctx, sealing, to)
 		if !errors.Is(err, serverbackup.ErrMoving) || attempt == captureAttempts || !wait.Sleep(ctx, capturePause) {
 			return err
 		}
 	}
 }
 
-func (m *storeManager) tryBackUpAll(ctx context.Context, to http.ResponseWriter) error {
+func (m *storeManager) tryBackUpAll(ctx context.Context, sealing serverbackup.Sealing, to http.ResponseWriter) error {
 	shared := m.stores.Shared()
 	contents := &serverbackup.Contents{Options: m.Options(), Catalogue: m.stores.Catalogue(), HasShared: shared != nil}
 	before := serverbackup.LocationsIn(contents.Catalogue)
@@ -49,11 +49,14 @@ func (m *storeManager) tryBackUpAll(ctx context.Context, to http.ResponseWriter)
 	}
 	for i, snapshot := range snapshots {
 		defer snapshot.Release()
-		if name := captured[i].Name(); i < len(durable) {
-			source := serverbackup.Source{Reader: snapshot, Store: name, Shared: slices.Contains(shared, name)}
+		name := captured[i].Name()
+		source := serverbackup.Source{
+			Reader: snapshot, Store: name, Seal: sealing.Of(captured[i]), Shared: slices.Contains(shared, name),
+		}
+		if i < len(durable) {
 			contents.Sources = append(contents.Sources, source)
 		} else {
-			contents.Metadata = snapshot
+			contents.Metadata = &source
 		}
 	}
 	if err := contents.ChooseCopies(ctx, before); err != nil {

@@ -87,7 +87,7 @@ func (s scanned) RestoreAccounts(dir string) (int, error) {
 }
 
 func verified(file []byte) (scanned, string, error) {
-	a, err := Scan(context.Background(), iotest.HalfReader(bytes.NewReader(file)), nil)
+	a, err := Scan(context.Background(), iotest.HalfReader(bytes.NewReader(file)), nil, nil)
 	if err != nil {
 		return scanned{}, "", err
 	}

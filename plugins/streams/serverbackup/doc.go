@@ -16,6 +16,8 @@
 //   - That moment is like a crash, after which the catalogue says which copy of a moving stream counts. A backup has no
 //     catalogue, so it leaves the other copy out.
 //   - A store that should be readable and is not fails the backup. A scheduler looks only at the exit code.
+//   - Each part of a sealed store is encrypted with that store's key. So a key opens no other store, and the parts of
+//     other stores need none.
 //   - A backup may come through a pipe, so Scan reads it once from start to end. An entry's size follows its content,
 //     and a message may hold any bytes. So Scan finds the end of an entry from the structure of its content, and at the
 //     end compares what it has seen with the archive's directory.

@@ -23,6 +23,25 @@ type Archive struct {
 	accounts extent
 }
 
+// LockedError is the error of [Scan] for the backup of a server that is intact, as far as it can be read. Some of its
+// parts lack their keys.
+type LockedError struct {
+	// Rest has the other parts.
+	Rest  *Archive
+	parts map[string]error
+}
+
+func (e *LockedError) Error() string {
+	var all []error
+	for _, part := range e.Rest.Parts {
+		all = append(all, e.parts[part.Store])
+	}
+	return errors.Join(all...).Error()
+}
+
+// Has reports whether the key of a store is missing.
+func (e *LockedError) Has(store string) bool { return e.parts[store] != nil }
+
 // Find returns the part of one store. The backup of a single store suits any name.
 func (a *Archive) Find(store string) (*Store, error) {
 	for _, s := range a.Stores {
@@ -39,7 +58,7 @@ type Visitors func(store string, offset int64) transfer.Visitor
 const readBufferSize = 64 << 10
 
 // Scan reads and verifies the backup of a server or a store, once from start to end. visitors may be nil.
-func Scan(ctx context.Context, from io.Reader, visitors Visitors) (*Archive, error) {
+func Scan(ctx context.Context, from io.Reader, keys transfer.Keys, visitors Visitors) (*Archive, error) {
 	if visitors == nil {
 		visitors = func(string, int64) transfer.Visitor { return transfer.Visitor{} }
 	}
@@ -51,7 +70,7 @@ func Scan(ctx context.Context, from io.Reader, visitors Visitors) (*Archive, err
 	case err != nil:
 		return nil, cutShortAtEOF(err)
 	case string(start) != entrySignature:
-		only, err := scanStore(ctx, buffered, Part{}, visitors("", 0))
+		only, err := scanStore(ctx, buffered, Part{}, keys, visitors("", 0))
 		if err != nil {
 			return nil, err
 		}
@@ -59,8 +78,8 @@ func Scan(ctx context.Context, from io.Reader, visitors Visitors) (*Archive, err
 		return &Archive{Stores: []*Store{only}}, nil
 	}
 	s := &serverScan{
-		from: buffered, entries: make(map[string]*entry), visitors: visitors,
-		stores: make(map[string]*Store), incomplete: make(map[string]error),
+		from: buffered, entries: make(map[string]*entry), keys: keys, visitors: visitors,
+		stores: make(map[string]*Store), incomplete: make(map[string]error), locked: make(map[string]error),
 	}
 	return s.run(ctx)
 }
@@ -68,10 +87,12 @@ func Scan(ctx context.Context, from io.Reader, visitors Visitors) (*Archive, err
 // serverScan is the state of Scan for the backup of a server.
 type serverScan struct {
 	splitter
+	keys     transfer.Keys
 	visitors Visitors
 	stores   map[string]*Store
 	// incomplete has the errors of the parts that end early. A store that is left out may leave such an entry.
 	incomplete map[string]error
+	locked     map[string]error // of the parts that lack their keys
 	accounts   int
 }
 
@@ -116,13 +137,17 @@ func (s *serverScan) scanEntry(ctx context.Context, e *entry) error {
 }
 
 func (s *serverScan) scanPart(ctx context.Context, e *entry, part Part) error {
-	found, err := scanStore(ctx, e, part, s.visitors(part.Store, e.offset))
+	found, err := scanStore(ctx, e, part, s.keys, s.visitors(part.Store, e.offset))
 	if err == nil {
 		found.extent = e.extent
 		s.stores[part.Store] = found
 		return nil
 	}
 	err = fmt.Errorf("%v: %w", part, err)
+	if _, lacksKey := errors.AsType[*transfer.MissingKeyError](err); lacksKey {
+		s.locked[part.Store] = err
+		return nil
+	}
 	if !e.ended || !errors.Is(err, transfer.ErrDamagedBackup) {
 		return err
 	}
@@ -144,7 +169,12 @@ func (s *serverScan) result() (*Archive, error) {
 		if err := s.incomplete[part.Store]; err != nil {
 			return nil, err
 		}
-		a.Stores = append(a.Stores, s.stores[part.Store])
+		if s.locked[part.Store] == nil {
+			a.Stores = append(a.Stores, s.stores[part.Store])
+		}
+	}
+	if len(a.Stores) < len(d.Parts) {
+		return nil, &LockedError{a, s.locked}
 	}
 	return a, nil
 }

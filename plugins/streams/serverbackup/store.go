@@ -29,15 +29,20 @@ type Store struct {
 	Logs []storage.LogInfo
 	// Streams are those of JetStream, by account and name.
 	Streams []Stream
+	// IsSealed is set if the part is encrypted. The offsets that its visitor got are then not those of the file.
+	IsSealed bool
 
 	extent extent
+	keys   transfer.Keys
 }
 
 // wholeFile is the extent of a store whose backup is not part of a server's.
 var wholeFile = extent{size: math.MaxInt64}
 
-// Reader returns the store's backup from its start. backup has what [Scan] has read.
-func (s *Store) Reader(backup io.ReaderAt) io.ReadSeeker { return s.extent.in(backup) }
+// Reader returns the clear text of the store's backup, and can only seek to its start. backup has what [Scan] has read.
+func (s *Store) Reader(backup io.ReaderAt) io.ReadSeeker {
+	return transfer.Unsealed(s.extent.in(backup), s.keys)
+}
 
 // Stream describes a stream in a backup.
 type Stream struct {
@@ -67,9 +72,15 @@ type storeScan struct {
 	consumers map[store.StreamID]int
 }
 
-func scanStore(ctx context.Context, from io.Reader, part Part, next transfer.Visitor) (*Store, error) {
+func scanStore(
+	ctx context.Context, from io.Reader, part Part, keys transfer.Keys, next transfer.Visitor,
+) (*Store, error) {
+	from, isSealed, err := transfer.Unseal(from, keys)
+	if err != nil {
+		return nil, err
+	}
 	s := &storeScan{
-		Part: part, next: next, logs: make(map[storage.LogID]int),
+		Part: part, IsSealed: isSealed, keys: keys, next: next, logs: make(map[storage.LogID]int),
 		lastTimes: make(map[storage.LogID]int64), consumers: make(map[store.StreamID]int),
 	}
 	report, err := transfer.Walk(ctx, from, transfer.Visitor{Log: s.log, Records: s.records, Document: s.document})

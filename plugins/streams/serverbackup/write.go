@@ -25,6 +25,7 @@ import (
 type Source struct {
 	storage.Reader
 	Store  string
+	Seal   transfer.Seal
 	Shared bool
 	// Unguarded is set if another server may write the store meanwhile. It is then left out if it changes.
 	Unguarded bool
@@ -36,7 +37,7 @@ type Contents struct {
 	Catalogue *store.Catalogue // may be nil
 	Sources   []Source
 	// Metadata is the store that has the cluster's metadata alone, or nil. Only its deployments are taken.
-	Metadata storage.Reader
+	Metadata *Source
 	// HasShared is set if the server has a shared store, even one that is not among the sources.
 	HasShared bool
 
@@ -134,14 +135,14 @@ func (w *writer) writeStore(ctx context.Context, source Source) error {
 		return err
 	}
 	if !source.Unguarded {
-		return w.writePart(ctx, source.Store, content)
+		return w.writePart(ctx, source.Store, source.Seal, content)
 	}
 	before, err := fingerprint(ctx, source)
 	if err != nil {
 		return err
 	}
 	listed := w.manifest.Parts
-	failure := w.writePart(ctx, source.Store, content)
+	failure := w.writePart(ctx, source.Store, source.Seal, content)
 	after, err := fingerprint(ctx, source)
 	if err != nil || after == before {
 		return cmp.Or(failure, err)
@@ -174,16 +175,16 @@ func (w *writer) writeDeployments(ctx context.Context) error {
 	if err != nil || len(records) == 0 {
 		return err
 	}
-	return w.writePart(ctx, "", deployments)
+	return w.writePart(ctx, "", w.Metadata.Seal, deployments)
 }
 
-func (w *writer) writePart(ctx context.Context, name string, content storage.Reader) error {
+func (w *writer) writePart(ctx context.Context, name string, seal transfer.Seal, content storage.Reader) error {
 	part := Part{Store: name}
 	entry, err := w.create(part.entry())
 	if err != nil {
 		return err
 	}
-	report, err := transfer.Backup(ctx, content, nil, entry, w.progress)
+	report, err := seal.Backup(ctx, content, entry, w.progress)
 	if err != nil {
 		return err
 	}

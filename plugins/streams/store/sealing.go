@@ -52,6 +52,7 @@ func (s *Store) initSealer(ctx context.Context, master *seal.Master) error {
 		return err
 	}
 	s.sealer = sealer
+	s.master = master
 	s.envelope = envelope
 	s.description.Limits = sealedLimits(s.description.Limits)
 	if rewritten == nil || errors.Is(s.opening.Unwritable, readonly.ErrRequested) {

@@ -53,6 +53,7 @@ type Store struct {
 	name        string
 	description storage.Description
 	sealer      *seal.Sealer // nil unless the store is sealed
+	master      *seal.Master // likewise
 	envelope    []byte       // of a sealed store, as the next start will find it
 	budget      int          // the usual limit of pendingBytes
 	clock       clock.Clock
@@ -218,6 +219,9 @@ func (s *Store) Description() storage.Description { return s.description }
 
 // Sealed reports whether the store is encrypted.
 func (s *Store) Sealed() bool { return s.sealer != nil }
+
+// Master returns the store's configured key, or nil unless the store is sealed.
+func (s *Store) Master() *seal.Master { return s.master }
 
 // Status is a store's state, for monitoring.
 type Status struct {

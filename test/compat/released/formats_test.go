@@ -39,7 +39,7 @@ func TestStoresOfEveryFormatOpenWhole(t *testing.T) {
 			t.Parallel()
 			database := kind.startDatabase(t)
 			for _, release := range archive.Releases(t, "testdata", 1) {
-				if kind.tiered && release.Format < 4 {
+				if kind.tiered && release.Format < 4 || kind.backup && kind.sealed && release.Format < 7 {
 					continue
 				}
 				for _, stop := range kind.stops() {

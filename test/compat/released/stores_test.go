@@ -42,6 +42,8 @@ var storeKinds = []storeKind{
 	{name: "file-sealed-aes", settings: fileSettings + `, seal { key: "fixture key", cipher: aes }`, sealed: true,
 		cleanOnly: true},
 	{name: "backup", settings: fileSettings, backup: true, cleanOnly: true},
+	{name: "backup-sealed", settings: fileSettings + `, seal { key: "fixture key" }`, sealed: true, backup: true,
+		cleanOnly: true},
 	{name: "tiered", tiered: true, settings: "driver: tiered, keep_local: 1KB, object_size: 4KB, local { " +
 		fileSettings + ` }, objects { driver: dir, dir: objects, timeout: "1h" }`},
 	{name: "sqlite", settings: "driver: sqlite, file: main.db"},

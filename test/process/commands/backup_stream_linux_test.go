@@ -290,8 +290,8 @@ func TestMisusedBackupCommandsAreRefused(t *testing.T) {
 		"restore --from one --stream=":              "needs the name",
 		"restore --stream OLD":                      "--from",
 		"restore --snapshot --stream OLD":           "no other flag",
-		"inspect --from one":                        "leave out -c",
-		"verify --from one":                         "leave out -c",
+		"inspect --from one --store main":           "leave out --here",
+		"verify --key-file key":                     "requires --from",
 	} {
 		words := strings.Fields(line)
 		s.store(t, words[0], words[1:]...).expect(t, misused, want)

@@ -3,6 +3,7 @@ package backupstream
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -19,7 +20,10 @@ import (
 )
 
 // Selection names a stream. Without an account, only one account may have that name.
-type Selection struct{ Account, Name string }
+type Selection struct {
+	Account, Name string
+	Keys          transfer.Keys
+}
 
 // Found is a stream of a verified backup.
 type Found struct {
@@ -47,8 +51,8 @@ func (f *Found) CountBefore(t time.Time) (count uint64, _ error) {
 	return count, err
 }
 
-// Find verifies a backup and returns one of its streams. That reads from the input if it is a plain file, and
-// otherwise from a spool.
+// Find verifies a backup and returns one of its streams. That reads from the input if the file has its clear
+// text, and otherwise from a spool.
 func Find(ctx context.Context, in *datafile.Input, wanted Selection, place datafile.Place) (_ *Found, err error) {
 	found := new(Found)
 	defer func() {
@@ -58,24 +62,33 @@ func Find(ctx context.Context, in *datafile.Input, wanted Selection, place dataf
 	}()
 	c := &collector{copies: make(map[copyID]*overlay), wants: wanted.mayHaveLabel}
 	var records io.ReaderAt = in.Plain()
-	if in.Plain() == nil {
+	var part *serverbackup.Store
+	var stream serverbackup.Stream
+	switch {
+	case in.Plain() != nil:
+		part, stream, err = wanted.scan(ctx, in, c.visitor)
+	case !in.IsPipe(): // another pass costs less than a copy of all logs that have no label
+		part, stream, err = wanted.scan(ctx, in, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if in.Plain() == nil || part.IsSealed {
+		if part != nil {
+			messages := stream.ID.MessageLog()
+			c.wants = func(l *storage.LogInfo) bool { return l.ID == messages }
+		}
 		found.spool, err = datafile.NewSpool(place)
 		if err != nil {
 			return nil, err
 		}
 		c.spool = found.spool
 		records = found.spool
-	}
-	if in.Plain() == nil && !in.IsPipe() { // another pass costs less than a copy of all logs that have no label
-		_, stream, err := wanted.scan(ctx, in, nil)
+		clear(c.copies)
+		part, stream, err = wanted.scan(ctx, in, c.visitor)
 		if err != nil {
 			return nil, err
 		}
-		c.wants = func(l *storage.LogInfo) bool { return l.ID == stream.ID.MessageLog() }
-	}
-	part, stream, err := wanted.scan(ctx, in, c.visitor)
-	if err != nil {
-		return nil, err
 	}
 	found.Stream = stream
 	found.store = c.copies[copyID{stream.Store, stream.ID}]
@@ -100,8 +113,13 @@ func (s Selection) scan(
 	if err != nil {
 		return nil, chosen, err
 	}
-	archive, err := serverbackup.Scan(ctx, from, visitors)
-	if err != nil {
+	archive, err := serverbackup.Scan(ctx, from, s.Keys, visitors)
+	locked, lacksKeys := errors.AsType[*serverbackup.LockedError](err)
+	if lacksKeys && s.Account != "" { // without an account, a locked store may have another stream of that name
+		archive = locked.Rest
+	} else if lacksKeys {
+		return nil, chosen, fmt.Errorf("%w.\nIf the stream is in another store, name its account with --account", err)
+	} else if err != nil {
 		return nil, chosen, err
 	}
 	var accounts []string
@@ -118,6 +136,9 @@ func (s Selection) scan(
 				chosen = stream
 			}
 		}
+	}
+	if part == nil && lacksKeys {
+		return nil, chosen, locked
 	}
 	slices.Sort(accounts)
 	return part, chosen, s.checkMatches(part != nil, slices.Compact(accounts))

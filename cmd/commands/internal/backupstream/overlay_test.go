@@ -77,7 +77,7 @@ func overlayOf(r *rapid.T, from storage.Reader) *overlay {
 		r.Fatal(err)
 	}
 	c := &collector{copies: make(map[copyID]*overlay), wants: Selection{}.mayHaveLabel}
-	archive, err := serverbackup.Scan(context.Background(), bytes.NewReader(backup.Bytes()), c.visitor)
+	archive, err := serverbackup.Scan(context.Background(), bytes.NewReader(backup.Bytes()), nil, c.visitor)
 	if err != nil {
 		r.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 		Name:  "backup",
 		Usage: "back up a whole server, or one store, to a file or a pipe",
 		Description: `Without --store, the backup has every durable store, and the resolver's account JWTs. ` +
-			`The backup of an encrypted store is not encrypted: protect it like the key. The file gets its ` +
+			`A sealed store is sealed in the backup too, with its key. The file gets its ` +
 			`name only when complete. A running server is backed up through its admin socket, consistently and ` +
 			`without stopping. A file that would take the server's room on its disk is refused.
 
@@ -36,6 +36,7 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 		Flags: []cli.Flag{
 			configFlag(), hereFlag(), storeFlag(), socketFlag(),
 			&cli.BoolFlag{Name: "all", Usage: "write the archive of a whole server, even if it has a single store"},
+			&cli.BoolFlag{Name: clearTextFlagName, Usage: "do not encrypt the data of sealed stores"},
 			&cli.StringFlag{
 				Name: "out", Required: true, TakesFile: true,
 				Usage: "`FILE` to write, which must not exist; - is standard output",
@@ -88,17 +89,25 @@ func backUpStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		return err
 	}
 	var report *transfer.Report
+	seal := sealingOf(cmd).Of(opened)
 	err = writeOut(ctx, cmd, s.disks(), func(file *datafile.Output) (err error) {
 		progress := newBar(cmd.Root().ErrWriter)
 		defer progress.end()
-		report, err = transfer.Backup(ctx, content, nil, file, progress.show)
+		report, err = seal.Backup(ctx, content, file, progress.show)
 		return err
 	})
 	if err == nil {
-		announceSource(cmd, opened.Name())
-		printReport(cmd, "backed up", report)
+		printStoreBackup(cmd, opened.Name(), report, seal.Master != nil)
 	}
 	return err
+}
+
+func printStoreBackup(cmd *cli.Command, name string, report *transfer.Report, isSealed bool) {
+	announceSource(cmd, name)
+	printReport(cmd, "backed up", report)
+	if isSealed {
+		announceSeal(reportWriter(cmd), name)
+	}
 }
 
 // localReader opens a store that is durable and not shared, and reports whether it could.

@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/plugins/streams/headroom"
 	"github.com/trellismq/trellis/plugins/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
@@ -41,7 +42,8 @@ func backUpLockedServer(ctx context.Context, cmd *cli.Command, s *storeSet) erro
 	if err := cmp.Or(s.plan.Settled(), s.workdir.Check("the resolver", resolver)); err != nil {
 		return err
 	}
-	contents, err := s.serverContents(ctx)
+	sealing := sealingOf(cmd)
+	contents, err := s.serverContents(ctx, sealing)
 	if err != nil {
 		return err
 	}
@@ -55,13 +57,13 @@ func backUpLockedServer(ctx context.Context, cmd *cli.Command, s *storeSet) erro
 	if err != nil {
 		return err
 	}
-	return writeServerBackup(ctx, cmd, s.disks(), expected, func(to io.Writer, progress *bar) error {
+	return writeServerBackup(ctx, cmd, s.disks(), expected, sealing.Keys(), func(to io.Writer, progress *bar) error {
 		return contents.Write(ctx, to, progress.show)
 	})
 }
 
 // serverContents opens all durable stores.
-func (s *storeSet) serverContents(ctx context.Context) (*serverbackup.Contents, error) {
+func (s *storeSet) serverContents(ctx context.Context, sealing serverbackup.Sealing) (*serverbackup.Contents, error) {
 	contents := &serverbackup.Contents{Options: s.options, Catalogue: s.catalogue}
 	for name := range s.catalogue.Stores() {
 		if s.plan.Find(name) == nil {
@@ -69,7 +71,7 @@ func (s *storeSet) serverContents(ctx context.Context) (*serverbackup.Contents, 
 		}
 	}
 	for _, p := range s.plan.Stores {
-		if err := s.addSource(ctx, contents, &p); err != nil {
+		if err := s.addSource(ctx, contents, &p, sealing); err != nil {
 			return nil, err
 		}
 	}
@@ -81,12 +83,15 @@ func (s *storeSet) serverContents(ctx context.Context) (*serverbackup.Contents, 
 		return nil, fmt.Errorf("opening the cluster's metadata: %w", err)
 	}
 	if metadata := s.Store(storedir.Meta); metadata != nil {
-		contents.Metadata, _ = metadata.Session()
+		session, _ := metadata.Session()
+		contents.Metadata = &serverbackup.Source{Reader: session, Seal: sealing.Of(metadata)}
 	}
 	return contents, nil
 }
 
-func (s *storeSet) addSource(ctx context.Context, contents *serverbackup.Contents, p *store.Planned) error {
+func (s *storeSet) addSource(
+	ctx context.Context, contents *serverbackup.Contents, p *store.Planned, sealing serverbackup.Sealing,
+) error {
 	if !isDurable(p) {
 		contents.LeaveOut("store %q: it is in memory", p.Name)
 		return nil
@@ -106,7 +111,7 @@ func (s *storeSet) addSource(ctx context.Context, contents *serverbackup.Content
 	case err != nil:
 		return err
 	case contents.IsCurrent(opened):
-		source := serverbackup.Source{Store: p.Name, Shared: p.IsShared(), Unguarded: p.IsShared()}
+		source := serverbackup.Source{Store: p.Name, Seal: sealing.Of(opened), Shared: p.IsShared(), Unguarded: p.IsShared()}
 		source.Reader, _ = opened.Session()
 		contents.Sources = append(contents.Sources, source)
 	}
@@ -132,7 +137,7 @@ func backUpAllOnline(ctx context.Context, cmd *cli.Command, socket, _ string) er
 	if err != nil {
 		return err
 	}
-	response, err := requestBackup(ctx, socket, serverbackup.AllParameter)
+	response, keys, err := requestBackup(ctx, cmd, socket, serverbackup.AllParameter, server.Stores)
 	if err != nil {
 		return err
 	}
@@ -141,7 +146,7 @@ func backUpAllOnline(ctx context.Context, cmd *cli.Command, socket, _ string) er
 		return errors.New("the server runs a release without --all: upgrade it, or stop it for the backup")
 	}
 	total, _ := strconv.ParseUint(response.Header.Get(serverbackup.SizeHeader), 10, 64) // it is only an estimate
-	return writeServerBackup(ctx, cmd, server.Disks, total, func(to io.Writer, progress *bar) error {
+	return writeServerBackup(ctx, cmd, server.Disks, total, keys, func(to io.Writer, progress *bar) error {
 		_, err := io.Copy(io.MultiWriter(to, &download{bar: progress, total: total}), response.Body)
 		if failure := response.Trailer.Get(wiring.BackupFailure); failure != "" {
 			return errors.New(failure)
@@ -152,7 +157,8 @@ func backUpAllOnline(ctx context.Context, cmd *cli.Command, socket, _ string) er
 
 // writeServerBackup writes a backup of about the expected size, and prints what it has and lacks.
 func writeServerBackup(
-	ctx context.Context, cmd *cli.Command, disks headroom.Disks, expected uint64, write func(io.Writer, *bar) error,
+	ctx context.Context, cmd *cli.Command, disks headroom.Disks, expected uint64, keys transfer.Keys,
+	write func(io.Writer, *bar) error,
 ) error {
 	var archive *serverbackup.Archive
 	err := writeOut(ctx, cmd, disks, func(out *datafile.Output) (err error) {
@@ -161,7 +167,7 @@ func writeServerBackup(
 		}
 		progress := newBarOrLines(cmd.Root().ErrWriter)
 		defer progress.end()
-		archive, err = verifyWhileWriting(ctx, out, func(to io.Writer) error { return write(to, progress) })
+		archive, err = verifyWhileWriting(ctx, out, keys, func(to io.Writer) error { return write(to, progress) })
 		if err == nil && len(archive.Parts) == 0 && archive.Accounts == 0 {
 			return errors.New("the server has no durable store of its own, and no account JWTs")
 		}
@@ -171,6 +177,11 @@ func writeServerBackup(
 		return err
 	}
 	printParts(reportWriter(cmd), "backed up", archive)
+	for _, part := range archive.Stores {
+		if part.IsSealed && part.Store != "" {
+			announceSeal(reportWriter(cmd), part.Store)
+		}
+	}
 	if name := cmd.String("out"); name != datafile.Standard {
 		fmt.Fprintln(cmd.Root().Writer, "wrote", stopped.Absolute(name))
 	}
@@ -179,14 +190,14 @@ func writeServerBackup(
 
 // verifyWhileWriting passes the backup that write produces to out, and verifies it on the way.
 func verifyWhileWriting(
-	ctx context.Context, out io.Writer, write func(io.Writer) error,
+	ctx context.Context, out io.Writer, keys transfer.Keys, write func(io.Writer) error,
 ) (*serverbackup.Archive, error) {
 	reader, writer := io.Pipe()
 	var archive *serverbackup.Archive
 	var damage error
 	var verifying sync.WaitGroup
 	verifying.Go(func() {
-		archive, damage = serverbackup.Scan(ctx, reader, nil)
+		archive, damage = serverbackup.Scan(ctx, reader, keys, nil)
 		_ = reader.CloseWithError(damage) // never fails
 	})
 	err := write(io.MultiWriter(out, writer))

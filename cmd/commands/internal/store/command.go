@@ -17,8 +17,8 @@ func Command(drivers daemon.Drivers) *cli.Command {
 
    trellis store inspect -c server.conf`,
 		Commands: []*cli.Command{
-			orBackup(inspectCommand(drivers), printListing),
-			orBackup(verifyCommand(drivers), printVerified),
+			orBackup(inspectCommand(drivers), drivers, printListing),
+			orBackup(verifyCommand(drivers), drivers, printVerified),
 			repairCommand(drivers),
 			declareLostCommand(),
 			backupCommand(drivers),

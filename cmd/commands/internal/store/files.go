@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/plugins/streams/headroom"
 	"github.com/trellismq/trellis/plugins/streams/serverbackup"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 )
 
 // This file opens what the command line names. That belongs to the command's user, who need not be the server's.
@@ -38,14 +40,16 @@ func (s *storeSet) openTwice(ctx context.Context, cmd *cli.Command, name string)
 }
 
 // verifyBackup reads a whole backup.
-func verifyBackup(ctx context.Context, in *datafile.Input, progress *bar) (*serverbackup.Archive, error) {
+func verifyBackup(
+	ctx context.Context, in *datafile.Input, keys transfer.Keys, progress *bar,
+) (*serverbackup.Archive, error) {
 	defer progress.end()
 	in.Progress = progress.check
 	from, err := in.Reader()
 	if err != nil {
 		return nil, err
 	}
-	return serverbackup.Scan(ctx, from, nil)
+	return serverbackup.Scan(ctx, from, keys, nil)
 }
 
 // storeBackup is the verified backup of one store.
@@ -57,8 +61,10 @@ type storeBackup struct {
 func (b storeBackup) content() io.ReadSeeker { return b.Reader(b.file) }
 
 // verifyStoreBackup reads the backup of a store, or its part of the backup of a server. In a plain file, the other
-// parts may be damaged.
-func verifyStoreBackup(ctx context.Context, in *datafile.Input, name string, progress *bar) (storeBackup, error) {
+// parts may be damaged. Their keys are never needed.
+func (s *storeSet) verifyStoreBackup(
+	ctx context.Context, in *datafile.Input, name string, progress *bar,
+) (storeBackup, error) {
 	if file := in.Plain(); file != nil && serverbackup.Is(file) {
 		part, err := serverbackup.FindPart(file, file.Size(), name)
 		if err != nil {
@@ -66,8 +72,10 @@ func verifyStoreBackup(ctx context.Context, in *datafile.Input, name string, pro
 		}
 		in = datafile.Section(part)
 	}
-	archive, err := verifyBackup(ctx, in, progress)
-	if err != nil {
+	archive, err := verifyBackup(ctx, in, s.keys, progress)
+	if locked, ok := errors.AsType[*serverbackup.LockedError](err); ok && !locked.Has(name) {
+		archive = locked.Rest
+	} else if err != nil {
 		return storeBackup{}, err
 	}
 	part, err := archive.Find(name)

@@ -15,14 +15,19 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/terminal"
 	"github.com/trellismq/trellis/cmd/commands/internal/usage"
+	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/plugins/streams/serverbackup"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 )
 
 // This file lets inspect and verify work on a backup.
 
-// orBackup gives a command the flag --from, with which it verifies a backup and prints it, and needs no configuration.
-func orBackup(command *cli.Command, print func(*cli.Command, *serverbackup.Archive) error) *cli.Command {
+// orBackup gives a command the flag --from, with which it verifies a backup and prints it. A configuration then only
+// gives it keys.
+func orBackup(
+	command *cli.Command, drivers daemon.Drivers, print func(*cli.Command, *serverbackup.Archive) error,
+) *cli.Command {
 	for _, flag := range command.Flags {
 		if text, ok := flag.(*cli.StringFlag); ok && text.Name == "c" {
 			text.Required = false
@@ -30,17 +35,21 @@ func orBackup(command *cli.Command, print func(*cli.Command, *serverbackup.Archi
 	}
 	command.Flags = append(command.Flags, &cli.StringFlag{
 		Name: "from", TakesFile: true, Usage: "backup `FILE` to read in place of the stores; - is standard input",
-	})
+	}, keyFileFlag())
 	command.Description += fmt.Sprintf("\n   trellis store %s --from server.backup", command.Name)
 	onStores := command.Action
 	command.Action = func(ctx context.Context, cmd *cli.Command) error {
-		if !cmd.IsSet("from") && cmd.IsSet("c") {
+		if !cmd.IsSet("from") && cmd.IsSet("c") && !cmd.IsSet(keyFileFlagName) {
 			return onStores(ctx, cmd)
 		}
 		if err := checkBackupFlags(cmd); err != nil {
 			return err
 		}
-		archive, err := readBackup(ctx, cmd, cmd.String("from"))
+		keys, err := backupKeys(cmd, drivers)
+		if err != nil {
+			return err
+		}
+		archive, err := readBackup(ctx, cmd, cmd.String("from"), keys)
 		if err != nil {
 			return err
 		}
@@ -53,22 +62,24 @@ func checkBackupFlags(cmd *cli.Command) error {
 	switch {
 	case cmd.Args().Present():
 		return usage.Errorf("unexpected argument %q", cmd.Args().First())
+	case cmd.String("from") == "" && cmd.IsSet(keyFileFlagName):
+		return usage.Errorf("--key-file requires --from")
 	case cmd.String("from") == "":
 		return usage.Errorf(`Required flag "c" not set: give -c for the stores of a server, or --from for a backup`)
-	case slices.ContainsFunc([]string{"c", "here", "socket", "store"}, cmd.IsSet):
-		return usage.Errorf("--from reads a whole backup, and no server: leave out -c, --here, --socket and --store")
+	case slices.ContainsFunc([]string{"here", "socket", "store"}, cmd.IsSet):
+		return usage.Errorf("--from reads a whole backup, and no server: leave out --here, --socket and --store")
 	}
 	return nil
 }
 
 // readBackup verifies a backup in one pass.
-func readBackup(ctx context.Context, cmd *cli.Command, name string) (*serverbackup.Archive, error) {
+func readBackup(ctx context.Context, cmd *cli.Command, name string, keys transfer.Keys) (*serverbackup.Archive, error) {
 	in, err := datafile.Open(ctx, name, cmd.Root().Reader)
 	if err != nil {
 		return nil, err
 	}
 	defer in.Close()
-	archive, err := verifyBackup(ctx, in, newBarOrLines(cmd.Root().ErrWriter))
+	archive, err := verifyBackup(ctx, in, keys, newBarOrLines(cmd.Root().ErrWriter))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", datafile.Title(name), err)
 	}
@@ -118,6 +129,7 @@ type storeListing struct {
 	Records   uint64 `json:"records"`
 	Bytes     uint64 `json:"bytes"`
 	Documents uint64 `json:"documents"`
+	Sealed    bool   `json:"sealed,omitempty"`
 }
 
 func listBackup(archive *serverbackup.Archive) backupListing {
@@ -130,7 +142,7 @@ func listBackup(archive *serverbackup.Archive) backupListing {
 	}
 	for _, part := range archive.Stores {
 		r := part.Report
-		l.Stores = append(l.Stores, storeListing{part.Store, len(r.Logs), r.Records, r.Bytes, r.Documents})
+		l.Stores = append(l.Stores, storeListing{part.Store, len(r.Logs), r.Records, r.Bytes, r.Documents, part.IsSealed})
 		l.Streams = append(l.Streams, part.Streams...)
 	}
 	slices.SortStableFunc(l.Streams, func(a, b serverbackup.Stream) int {

@@ -93,8 +93,11 @@ func backUpOnline(ctx context.Context, cmd *cli.Command, socket, defaultStore st
 		return backUpAllOnline(ctx, cmd, socket, defaultStore)
 	}
 	var report *transfer.Report
+	var isSealed bool
+	isAnother := func(s contents) bool { return s.Name != name }
+	source := slices.DeleteFunc(server.Stores, isAnother)
 	err = writeOut(ctx, cmd, server.Disks, func(file *datafile.Output) error {
-		response, err := requestBackup(ctx, socket, "store="+url.QueryEscape(name))
+		response, keys, err := requestBackup(ctx, cmd, socket, "store="+url.QueryEscape(name), source)
 		if err != nil {
 			return err
 		}
@@ -102,15 +105,14 @@ func backUpOnline(ctx context.Context, cmd *cli.Command, socket, defaultStore st
 		if !isNamed && response.Header.Get(serverbackup.LeftOutHeader) != "" {
 			return errServerHasMore
 		}
-		report, err = receiveBackup(response, file, newBar(cmd.Root().ErrWriter))
+		report, isSealed, err = receiveBackup(response, keys, file, newBar(cmd.Root().ErrWriter))
 		return err
 	})
 	if errors.Is(err, errServerHasMore) {
 		return backUpAllOnline(ctx, cmd, socket, defaultStore)
 	}
 	if err == nil {
-		announceSource(cmd, name)
-		printReport(cmd, "backed up", report)
+		printStoreBackup(cmd, name, report, isSealed)
 	}
 	return err
 }
@@ -122,31 +124,50 @@ var errServerHasMore = errors.New("the server has more than its default store")
 // maxReason bounds the text of a refusal, in bytes.
 const maxReason = 1024
 
-func requestBackup(ctx context.Context, socket, query string) (*http.Response, error) {
+// requestBackup asks for the backup of some stores, and returns the keys that open it.
+func requestBackup(
+	ctx context.Context, cmd *cli.Command, socket, query string, sources []contents,
+) (*http.Response, transfer.Keys, error) {
+	clearText := cmd.Bool(clearTextFlagName)
+	if clearText {
+		query += "&" + serverbackup.ClearTextParameter
+	}
 	response, err := connect.Admin(ctx, socket, wiring.BackupVerb+"?"+query, nil)
 	if err != nil {
-		return nil, fmt.Errorf("the stores are in use, and no server responds: %w", err)
+		return nil, nil, fmt.Errorf("the stores are in use, and no server responds: %w", err)
 	}
-	if response.StatusCode == http.StatusOK {
-		return response, nil
+	verifier := response.Header.Get(serverbackup.VerifierHeader)
+	needsSeal := !clearText && slices.ContainsFunc(sources, func(s contents) bool { return s.Sealed })
+	switch {
+	case response.StatusCode != http.StatusOK:
+		reason, _ := io.ReadAll(io.LimitReader(response.Body, maxReason)) // the status stands without it
+		err = fmt.Errorf("%s: %s: %s", socket, response.Status, bytes.TrimSpace(reason))
+	case needsSeal && verifier == "":
+		err = errCannotSeal
+	default:
+		return response, transfer.KeysOf([]byte(verifier)), nil
 	}
-	defer response.Body.Close()                                       //nolint:errcheck // it was read
-	reason, _ := io.ReadAll(io.LimitReader(response.Body, maxReason)) // the status stands without it
-	return nil, fmt.Errorf("%s: %s: %s", socket, response.Status, bytes.TrimSpace(reason))
+	_ = response.Body.Close() // it is only read
+	return nil, nil, err
 }
 
 // receiveBackup downloads the backup of a store, and verifies it while writing.
-func receiveBackup(response *http.Response, to io.Writer, progress *bar) (*transfer.Report, error) {
+func receiveBackup(
+	response *http.Response, keys transfer.Keys, to io.Writer, progress *bar,
+) (report *transfer.Report, isSealed bool, _ error) {
 	defer progress.end()
 	records, _ := strconv.ParseUint(response.Header.Get(wiring.BackupRecords), 10, 64) // only the bar needs it
 
 	file := bufio.NewWriter(to) // keeps a write error, even if the reader drops it
-	report, err := transfer.Inspect(io.TeeReader(response.Body, file), func(p transfer.Progress) {
-		p.Of = records
-		progress.show(p)
-	})
+	clear, isSealed, err := transfer.Unseal(io.TeeReader(response.Body, file), keys)
+	if err == nil {
+		report, err = transfer.Inspect(clear, func(p transfer.Progress) {
+			p.Of = records
+			progress.show(p)
+		})
+	}
 	if failure := response.Trailer.Get(wiring.BackupFailure); failure != "" {
 		err = errors.New(failure)
 	}
-	return report, cmp.Or(file.Flush(), err)
+	return report, isSealed, cmp.Or(file.Flush(), err)
 }

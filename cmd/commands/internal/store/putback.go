@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/plugins/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/streams/store"
 	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -91,7 +92,7 @@ func (s *storeSet) putBack(ctx context.Context, cmd *cli.Command, p *store.Plann
 	defer file.Close()
 	to, err := s.target(ctx, p.Name)
 	if err == nil {
-		err = s.restoreNewer(ctx, cmd, file, to)
+		err = s.restoreNewer(ctx, cmd, transfer.Unsealed(file, s.keys), to)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", backup, err)
@@ -102,7 +103,7 @@ func (s *storeSet) putBack(ctx context.Context, cmd *cli.Command, p *store.Plann
 func (s *storeSet) backUpAndClose(ctx context.Context, opened *store.Store, path string) error {
 	session, _ := opened.Session()
 	err := datafile.WriteFile(path, nil, func(file *datafile.Output) error {
-		_, err := transfer.Backup(ctx, session, nil, file, func(transfer.Progress) {})
+		_, err := serverbackup.Sealing{}.Of(opened).Backup(ctx, session, file, nil)
 		return err
 	})
 	return errors.Join(err, s.closeStore(ctx, opened))

@@ -35,7 +35,7 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 
    trellis store repair -c server.conf --store main --from main.backup --yes`,
 		Flags: []cli.Flag{
-			configFlag(), hereFlag(), storeFlag(),
+			configFlag(), hereFlag(), storeFlag(), keyFileFlag(),
 			&cli.StringFlag{
 				Name: "from", TakesFile: true, Usage: "backup `FILE` to take damaged records from; - is standard input",
 			},
@@ -87,7 +87,7 @@ func repairStore(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 	out := cmd.Root().Writer
 	printFindings(out, found)
 	if !found.Damaged() {
-		return drainUnused(ctx, cmd)
+		return s.drainUnused(ctx, cmd)
 	}
 	r := repair{store: opened, found: found, out: out}
 	if cmd.String("from") != "" {
@@ -187,11 +187,11 @@ type repair struct {
 }
 
 // drainUnused reads a backup on standard input that is not needed. The program that writes it would fail otherwise.
-func drainUnused(ctx context.Context, cmd *cli.Command) error {
+func (s *storeSet) drainUnused(ctx context.Context, cmd *cli.Command) error {
 	if cmd.String("from") != datafile.Standard {
 		return nil
 	}
-	_, err := readBackup(ctx, cmd, datafile.Standard)
+	_, err := readBackup(ctx, cmd, datafile.Standard, s.keys)
 	return err
 }
 
@@ -202,7 +202,7 @@ func (s *storeSet) searchBackup(ctx context.Context, cmd *cli.Command, r *repair
 		return err
 	}
 	defer in.Close()
-	backup, err := verifyStoreBackup(ctx, in, r.store.Name(), newBar(s.notes))
+	backup, err := s.verifyStoreBackup(ctx, in, r.store.Name(), newBar(s.notes))
 	if err == nil {
 		err = r.search(backup.content())
 	}

@@ -23,7 +23,8 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 		Name:  "restore",
 		Usage: "restore a server, a store or a stream from a backup, or announce a restored snapshot",
 		Description: `The whole backup is verified before anything is written. It may be compressed with gzip or ` +
-			`zstd. Of a server's backup, --store takes only that store. --stream takes one stream with its ` +
+			`zstd. A sealed backup needs its key, in the configuration or in --key-file. ` +
+			`Of a server's backup, --store takes only that store. --stream takes one stream with its ` +
 			`consumers, touches nothing else, and also works while the server runs; --store then says where it goes. ` +
 			`--keep-set-aside is for a damaged store whose repaired files are back in place: it ` +
 			`restores the store that had replaced them, except for the replicas that waited for them and the ` +
@@ -35,7 +36,7 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
    trellis store restore -c server.conf --store main --from main.backup
    trellis store restore -c server.conf --snapshot`,
 		Flags: []cli.Flag{
-			configFlag(), hereFlag(), storeFlag(), socketFlag(),
+			configFlag(), hereFlag(), storeFlag(), socketFlag(), keyFileFlag(),
 			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "backup `FILE`; - is standard input"},
 			&cli.StringFlag{Name: "stream", OnlyOnce: true, Usage: "`NAME` of the only stream to restore"},
 			&cli.StringFlag{Name: "account", OnlyOnce: true, Usage: "`ACCOUNT` of that stream, if several have it"},
@@ -121,7 +122,7 @@ func (s *storeSet) restoreStore(ctx context.Context, cmd *cli.Command, in *dataf
 		return err
 	}
 	progress := newBar(s.notes)
-	backup, err := verifyStoreBackup(ctx, in, name, progress)
+	backup, err := s.verifyStoreBackup(ctx, in, name, progress)
 	if err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ type serverRestore struct {
 
 func (s *storeSet) restoreServer(ctx context.Context, cmd *cli.Command, in *datafile.Input) (err error) {
 	r := &serverRestore{restoration: s.newRestoration(cmd), file: in.ReaderAt(), progress: newBarOrLines(s.notes)}
-	r.archive, err = verifyBackup(ctx, in, r.progress)
+	r.archive, err = verifyBackup(ctx, in, s.keys, r.progress)
 	if err != nil {
 		return err
 	}

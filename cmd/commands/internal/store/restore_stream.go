@@ -26,6 +26,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 	"github.com/trellismq/trellis/plugins/streams/streamhost"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -47,7 +48,14 @@ func restoreStream(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers
 	if os.Getenv("GOGC") == "" {
 		defer debug.SetGCPercent(debug.SetGCPercent(streamRestoreGCPercent))
 	}
-	return orOnline(restoreStreamOnline, unlockedAction(drivers, restoreStreamStopped))(ctx, cmd)
+	keys, err := backupKeys(cmd, drivers)
+	if err != nil {
+		return err
+	}
+	online := func(ctx context.Context, cmd *cli.Command, socket, _ string) error {
+		return restoreStreamOnline(ctx, cmd, socket, keys)
+	}
+	return orOnline(online, unlockedAction(drivers, restoreStreamStopped))(ctx, cmd)
 }
 
 // streamRestore restores one stream of a backup.
@@ -62,7 +70,9 @@ type streamRestore struct {
 }
 
 // findStream verifies the backup, and finds the stream that the flags name. The caller closes the result.
-func findStream(ctx context.Context, cmd *cli.Command, place datafile.Place) (*streamRestore, error) {
+func findStream(
+	ctx context.Context, cmd *cli.Command, keys transfer.Keys, place datafile.Place,
+) (*streamRestore, error) {
 	name := cmd.String("from")
 	in, err := datafile.Open(ctx, name, cmd.Root().Reader)
 	if err != nil {
@@ -71,7 +81,7 @@ func findStream(ctx context.Context, cmd *cli.Command, place datafile.Place) (*s
 	r := &streamRestore{cmd: cmd, input: in, progress: newBarOrLines(cmd.Root().ErrWriter)}
 	defer r.progress.end()
 	in.Progress = r.progress.check
-	wanted := backupstream.Selection{Account: cmd.String("account"), Name: cmd.String("stream")}
+	wanted := backupstream.Selection{Account: cmd.String("account"), Name: cmd.String("stream"), Keys: keys}
 	r.Found, err = backupstream.Find(ctx, in, wanted, place)
 	if err == nil {
 		r.request.Config, err = r.StreamConfig()
@@ -212,7 +222,7 @@ func restoreStreamStopped(ctx context.Context, cmd *cli.Command, s *storeSet) er
 			"start the server, and run this command again")
 	}
 	place := datafile.Place{Disks: s.disks()}
-	r, err := findStream(ctx, cmd, place)
+	r, err := findStream(ctx, cmd, s.keys, place)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 )
 
 const (
@@ -29,13 +30,13 @@ const (
 )
 
 // restoreStreamOnline restores a stream through JetStream's API, on a connection of the admin socket.
-func restoreStreamOnline(ctx context.Context, cmd *cli.Command, socket, _ string) error {
+func restoreStreamOnline(ctx context.Context, cmd *cli.Command, socket string, keys transfer.Keys) error {
 	server, err := inspectRunning(ctx, socket)
 	if err != nil {
 		return fmt.Errorf("asking the running server: %w", err)
 	}
 	place := datafile.Place{Disks: server.Disks, Running: true}
-	r, err := findStream(ctx, cmd, place)
+	r, err := findStream(ctx, cmd, keys, place)
 	if err != nil {
 		return err
 	}

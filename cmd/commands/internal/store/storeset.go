@@ -21,6 +21,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/plugins/streams/serverbackup"
 	"github.com/trellismq/trellis/plugins/streams/store"
+	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
@@ -50,6 +51,7 @@ type storeSet struct {
 	workdir stopped.Workdir
 	notes   io.Writer
 	log     *slog.Logger
+	keys    transfer.Keys // for backups
 
 	// These are set by lock.
 	catalogue   *store.Catalogue
@@ -107,7 +109,12 @@ func loadStoreSet(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers)
 	if err != nil {
 		return nil, err
 	}
+	given, err := keysOfFlag(cmd)
+	if err != nil {
+		return nil, err
+	}
 	s := &storeSet{
+		keys: transfer.KeysOf(slices.Concat(given, plan.Keys())...),
 		file: file, options: o, drivers: drivers, plan: plan, notes: notes, lost: make(map[storage.LogID]bool),
 		log: slog.New(slog.NewTextHandler(notes, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}

@@ -14,7 +14,7 @@ type Selection func(*storage.LogInfo) bool
 func (s Selection) has(l *storage.LogInfo) bool { return s == nil || s(l) }
 
 // Backup writes the selected logs in the format that [Restore] reads. If selected is nil, it also writes the documents.
-// The backup is not encrypted, even if the store is sealed. progress may be nil.
+// It writes clear text, unlike [Seal.Backup]. progress may be nil.
 func Backup(
 	ctx context.Context, from storage.Reader, selected Selection, to io.Writer, progress func(Progress),
 ) (*Report, error) {

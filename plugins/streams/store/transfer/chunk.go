@@ -30,6 +30,7 @@ const (
 
 const (
 	chunkHeaderSize = 9
+	readBufferSize  = 1 << 16
 	chunkTargetSize = 1 << 20   // bytes after which a chunk is written
 	maxChunkSize    = 256 << 20 // bytes; a larger one is damage
 )
@@ -85,7 +86,7 @@ type chunkReader struct {
 
 // newChunkReader reads the magic line.
 func newChunkReader(from io.Reader) (*chunkReader, error) {
-	r := &chunkReader{from: bufio.NewReaderSize(from, 1<<16), next: int64(len(magic))}
+	r := &chunkReader{from: bufio.NewReaderSize(from, readBufferSize), next: int64(len(magic))}
 	line := make([]byte, len(magic))
 	if n, err := io.ReadFull(r.from, line); n < len(line) && !isTruncated(err) {
 		return nil, err
