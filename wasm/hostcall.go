@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/password"
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 )
@@ -62,7 +63,7 @@ func (i *instance) serveHostCall(a *frame.Appeal, r *frame.Ruling) (err error) {
 		r.Data, r.Found, err = host.ServicesOf(h).Lookup(i.calling, a.Bucket, a.Key)
 	case frame.Increment:
 		r.Count, err = host.ServicesOf(h).Increment(i.calling, a.Key, a.Delta, a.TTL)
-	case frame.SHA256, frame.HMAC, frame.VerifyPassword:
+	case frame.SHA256, frame.HMAC, frame.VerifyPassword, frame.TopicLevel, frame.KeyToken:
 		err = i.compute(a, r)
 	default:
 		err = fmt.Errorf("unknown host call %s", a.Call)
@@ -73,7 +74,7 @@ func (i *instance) serveHostCall(a *frame.Appeal, r *frame.Ruling) (err error) {
 // The fuel of a digest, which takes about as long as that much of the guest's own code.
 const digestFuel, digestFuelPerByte = 5000, 20
 
-// compute does a guest's cryptography. A transform, which a tenant may own, pays for a digest with fuel. It cannot
+// compute does a guest's cryptography and encodings. A transform, which a tenant may own, pays with fuel. It cannot
 // verify a password, whose cost is not known in advance.
 func (i *instance) compute(a *frame.Appeal, r *frame.Ruling) (err error) {
 	if i.hostState.contract != frame.Auth {
@@ -90,6 +91,10 @@ func (i *instance) compute(a *frame.Appeal, r *frame.Ruling) (err error) {
 		mac := hmac.New(sha256.New, []byte(a.Key))
 		mac.Write(a.Data)
 		r.Data = mac.Sum(nil)
+	case frame.TopicLevel:
+		r.Data = []byte(auth.TopicLevel(string(a.Data)))
+	case frame.KeyToken:
+		r.Data = []byte(auth.KeyToken(string(a.Data)))
 	default:
 		r.Found, err = password.VerifyContext(i.calling, a.Key, string(a.Data))
 	}

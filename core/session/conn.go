@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/delivery"
+	"github.com/trellismq/trellis/core/delivery/clientevent"
 	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/core/netio/buffer"
 	"github.com/trellismq/trellis/core/netio/outbox"
@@ -58,6 +59,7 @@ type Conn struct {
 		closed   bool
 		presence presence
 		eventsIn *delivery.Account // nil while presence is notConnected
+		cause    clientevent.Cause // from NoteCause, or empty
 		deferred bool              // see DeferDisconnect
 		reason   Reason
 		stopped  time.Time

@@ -96,11 +96,43 @@ func (c *Conn) reportDisconnectLocked(reason Reason) {
 
 func (c *Conn) reportEndLocked(reason Reason, replaced bool) {
 	if c.reportsLocked(clientevent.Disconnect) {
-		c.report(&clientevent.Event{Type: clientevent.Disconnect, Reason: string(reason), Replaced: replaced})
+		cause := c.causeLocked(reason, replaced)
+		c.report(&clientevent.Event{
+			Type: clientevent.Disconnect, Reason: string(reason), Cause: cause, Replaced: replaced,
+		})
 	}
 	if c.mu.presence == connected {
 		c.mu.presence = disconnected
 	}
+}
+
+// NoteCause says how a client leaves, where the reason of the close that follows does not show that.
+func (c *Conn) NoteCause(cause clientevent.Cause) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.mu.closed {
+		c.mu.cause = cause
+	}
+}
+
+func (c *Conn) causeLocked(reason Reason, replaced bool) clientevent.Cause {
+	switch {
+	case c.mu.cause != "":
+		return c.mu.cause
+	case c.Withdrawn():
+		return clientevent.UserRemoved
+	case replaced:
+		return clientevent.TakenOver
+	}
+	switch reason {
+	case ClientClosed, ReadError, WriteError:
+		return clientevent.SocketClosed
+	case StaleConnection:
+		return clientevent.KeepAlive
+	case ServerShutdown:
+		return clientevent.Shutdown
+	}
+	return clientevent.ClosedByServer
 }
 
 // reportSubscriptionLocked reports that a subscription has been added or removed, unless the codec does that.
@@ -131,17 +163,45 @@ func (c *Conn) reportsLocked(t clientevent.Types) bool {
 
 // report describes the client in an event, and queues that. The caller holds mu, which keeps the events in order.
 func (c *Conn) report(e *clientevent.Event) {
-	d := c.manager.config.Dispatcher
-	who := (*sender)(c).Identity()
 	e.Time = c.manager.clock.Now().UTC()
-	e.Server = d.ServerName()
-	e.Account = c.mu.eventsIn.Name()
-	e.User = who.User
-	e.Address = who.Address
-	e.ConnectionType = string(c.connType)
-	e.ConnectionID = c.ID()
-	e.ClientID = who.ClientID
-	d.ClientEvents().Add(e)
+	e.Client = c.clientIn(c.mu.eventsIn)
+	c.manager.config.Dispatcher.ClientEvents().Add(e)
+}
+
+func (c *Conn) clientIn(a *delivery.Account) clientevent.Client {
+	who := (*sender)(c).Identity()
+	client := clientevent.Client{
+		Server: c.manager.config.Dispatcher.ServerName(), Account: a.Name(), User: who.User, Address: who.Address,
+		ConnectionType: string(c.connType), ConnectionID: c.ID(), ClientID: who.ClientID,
+	}
+	if who.ClientID == "" { // the name of an MQTT client is its client ID
+		client.Name = c.describe().name
+	}
+	return client
+}
+
+// DisconnectingClient describes the client as its disconnect event would, or returns nil if its account has none.
+func (c *Conn) DisconnectingClient() *clientevent.Client {
+	a := c.source().Account()
+	if a.EventTypes()&clientevent.Disconnect == 0 {
+		return nil
+	}
+	return new(c.clientIn(a))
+}
+
+// serverLost is the reason of the disconnect event for a client of a process that has ended.
+const serverLost Reason = "Server Lost"
+
+// ReportLost reports the disconnect of a client that another process has held, if its account still has such events.
+func (m *Manager) ReportLost(client clientevent.Client) {
+	d := m.config.Dispatcher
+	if a := d.ActiveAccount(client.Account); a == nil || a.EventTypes()&clientevent.Disconnect == 0 {
+		return
+	}
+	d.ClientEvents().Add(&clientevent.Event{
+		Type: clientevent.Disconnect, Time: m.clock.Now().UTC(), Client: client,
+		Reason: string(serverLost), Cause: clientevent.ServerLost,
+	})
 }
 
 // HasEvents reports whether the connection is the subject of client events. Any goroutine may call it.
@@ -151,15 +211,17 @@ func (c *Conn) HasEvents() bool {
 	return c.mu.presence != notConnected && c.mu.eventsIn.EventTypes() != 0
 }
 
-// AwaitEvents waits until the connection's events so far are published, or ctx ends. Any goroutine may call it.
-func (c *Conn) AwaitEvents(ctx context.Context) {
-	published := c.manager.config.Dispatcher.ClientEvents().Published(c.Account().Name())
+// AwaitEvents waits until an account's events so far are published. It reports false if ctx ends before that.
+func (m *Manager) AwaitEvents(ctx context.Context, account string) bool {
+	published := m.config.Dispatcher.ClientEvents().Published(account)
 	if published == nil {
-		return
+		return true
 	}
 	select {
 	case <-published:
+		return true
 	case <-ctx.Done():
+		return false
 	}
 }
 

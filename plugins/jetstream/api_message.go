@@ -3,6 +3,7 @@ package jetstream
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/delivery/getresponse"
@@ -96,6 +97,9 @@ func (r *request) deleteMessage(response *api.SuccessResponse) error {
 	err = s.engine.Remove(r, body.Seq, !body.NoErase)
 	if errors.Is(err, engine.ErrNotFound) {
 		return noMessageToDelete(c.Storage, body.Seq, before)
+	}
+	if strings.HasPrefix(c.Name, "KV_") && c.MaxPerSubject != 1 { // also after an error, which may be in doubt
+		s.revisionDeleted.Store(new(s.Time.Wall().UTC()))
 	}
 	if err != nil {
 		return wire.ClientError(err, api.ErrStreamMsgDeleteFailed)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"golang.org/x/sync/errgroup"
+	"time"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -154,6 +155,9 @@ func (s *stream) detailedInfo() *api.StreamInfo {
 	delete(metadata, api.MovingKey) // an earlier release stores it if a client sends the info back
 	if move := s.describeMove(); move != "" {
 		metadata[api.MovingKey] = move
+	}
+	if at := s.revisionDeleted.Load(); at != nil {
+		metadata[api.DeletedKey] = at.Format(time.RFC3339Nano)
 	}
 	info.Config.Metadata = metadata
 	return info

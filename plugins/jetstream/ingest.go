@@ -184,15 +184,13 @@ func (s *stream) ingestBatch(
 	g runner.Delegate, in *engine.Batch, route intake.Route, selected func(*engine.Message) bool,
 ) *engine.Batch {
 	var inputs []transform.Message
-	var indexes []int  // of the inputs in the batch
-	var repeated []int // of the inputs that were rejected before
+	var indexes []int // of the inputs in the batch
+	var retries []runner.Retry
 	for i := range in.Messages {
 		if m := &in.Messages[i]; selected(m) {
 			inputs = append(inputs, transform.Message{Subject: m.Subject, Header: m.Header, Payload: m.Body})
 			indexes = append(indexes, i)
-			if retriedOf(in.Messages[i:]).WasRejected() {
-				repeated = append(repeated, len(inputs)-1)
-			}
+			retries = append(retries, retriedOf(in.Messages[i:]))
 			if route != intake.Scheduled && len(m.Body) == 0 && marker.Deletes(m.Header) { // under any new subject
 				inputs[len(inputs)-1].Reply = []byte(marker.Reply)
 			}
@@ -219,7 +217,7 @@ func (s *stream) ingestBatch(
 			out, unsubmitted = new(engine.Batch), 0
 		}
 	}
-	err := g.Ingest(inputs, repeated, take)
+	err := g.Ingest(inputs, retries, take)
 	if errors.Is(err, runner.ErrIngestCancelled) { // the messages are declined, and so copied or scheduled again
 		s.publisher.window.Close()
 	}

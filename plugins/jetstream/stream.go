@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/contract"
@@ -65,6 +66,8 @@ type stream struct {
 	// These are the latest refusals for lack of room, or nil.
 	refusedForAccount atomic.Pointer[accountRefusal]
 	refusedAsFull     atomic.Pointer[fullRefusal]
+
+	revisionDeleted atomic.Pointer[time.Time] // see api.DeletedKey; nil before the first
 
 	reservedLocally int64 // the stream's part of catalog.local; guarded by account.mu
 

@@ -29,8 +29,8 @@ type Plugin struct {
 	Instances int       `json:"instances"`
 	Restarts  uint64    `json:"restarts"`
 	Memory    uint64    `json:"memory,omitempty"` // bytes
-	// Figures are the plugin's custom counters.
-	Figures map[string]uint64 `json:"figures,omitempty"`
+	// Figures are the plugin's custom counters. A script can also count down.
+	Figures map[string]int64 `json:"figures,omitempty"`
 }
 
 // Grant is a capability of a plugin.

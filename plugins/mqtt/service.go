@@ -42,7 +42,7 @@ func (m *service) component() module.Component {
 		Enabled: configured.MQTT,
 		Start:   m.start,
 		Listen:  m.listen,
-		Ready:   func(*config.Options) { go m.state.Watch(m.accountsWithSessions) },
+		Ready:   m.ready,
 		Prepare: m.prepare,
 		LameDuck: func() {
 			if m.Options().Cluster != nil {
@@ -63,7 +63,7 @@ func (m *service) component() module.Component {
 func (m *service) start(_ context.Context, o *config.Options) error {
 	settings := mqttSettings(o)
 	t, hasTransforms := module.Find[*transforms.Transforms](m.Contract())
-	var awaitPublications func(context.Context, string)
+	var awaitPublications func(context.Context, string) bool
 	if hasTransforms {
 		awaitPublications = t.FlushAccount
 	}
@@ -92,6 +92,17 @@ func (m *service) start(_ context.Context, o *config.Options) error {
 		t.SetMQTTStore(m.state.StorePublications)
 	}
 	return nil
+}
+
+func (m *service) ready(*config.Options) {
+	go m.state.Watch(m.accountsWithSessions)
+	if router := m.Router(); router != nil { // the router's own stop ends this
+		router.Observe(func(_ routing.Server, joined bool) {
+			if joined {
+				m.state.Rejoined()
+			}
+		})
+	}
 }
 
 // fixedAddress returns the address of the MQTT port, or "" if each start chooses another one.

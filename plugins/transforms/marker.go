@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -195,14 +196,19 @@ func (s *stage) answerWithoutPayload(
 		use.guards = 0
 	}
 	var r transform.Result
-	if (use.guards != 0 || use.writes != 0 && !delivery) && (!s.description.Effects || s.onlyPublishes) {
-		standIn := *m
-		standIn.Payload = []byte("{}")
-		err := s.callWithMarker(ctx, batch, &standIn, result)
+	mayRepeatCall := !s.description.Effects || s.onlyPublishes
+	switch {
+	case mayRepeatCall && (use.guards != 0 || use.writes != 0 && !delivery):
+		err := s.callWithStandIn(ctx, batch, m, result)
 		r = result.Result(0, 0)
 		if delivery && err != nil && strings.Contains(errorOf(err, 0).Error(), "TypeError") {
 			use.guards = 0 // a script has missed a member, which is no refusal of the reader
 		}
+	case mayRepeatCall && !delivery && s.MayPublish(): // only to learn what it would publish
+		_ = s.callWithStandIn(ctx, batch, m, result)
+	}
+	if !delivery && s.MayPublish() && !s.couldLoop(m) {
+		s.reportDiscarded(batch, result.Result(0, 0), mayRepeatCall)
 	}
 	switch {
 	case use.guards != 0 && !accepts(r), !delivery && !marker.EndsBatch(m.Reply, m.Header) && reroutes(m, r):
@@ -214,6 +220,26 @@ func (s *stage) answerWithoutPayload(
 	default: // it might have masked a header
 		answer.Replace(transform.Change{}.WithHeader(marker.WithFields(m.Header, nil)))
 	}
+}
+
+func (s *stage) callWithStandIn(
+	ctx context.Context, batch *transform.Batch, m *transform.Message, result *transform.Answer,
+) error {
+	standIn := *m
+	standIn.Payload = []byte("{}")
+	return s.callWithMarker(ctx, batch, &standIn, result)
+}
+
+// reportDiscarded counts and logs the publications about a marker whose payload the driver needs. isComplete says that
+// the result is that for a stand-in payload. Otherwise the driver may have stopped before it has published.
+func (s *stage) reportDiscarded(batch *transform.Batch, r transform.Result, isComplete bool) {
+	count := len(r.Publications())
+	if count == 0 && isComplete {
+		return
+	}
+	why := fmt.Sprintf("transform %q reads the payload of a marker, such as the deletion of a key, which has none. "+
+		"Let it handle markers first", s.Name)
+	s.host.owner.publisher.lose(batch.Account, count, why, nil)
 }
 
 // changeMarker applies the subjects and the application's headers of a result. Each subject gets one marker.

@@ -29,7 +29,11 @@ func (r *recorder) Publish(p *pipeline.Publications) func() { return stageOf(&r.
 // Publish implements pipeline.Publisher.
 func (s *stage) Publish(p *pipeline.Publications) (awaitRoom func()) {
 	owner := s.host.owner
-	if s.couldLoop(&p.About) || p.Rejected && owner.publisher.repeated.seen(p.Account, s.Name, &p.About) {
+	if s.couldLoop(&p.About) {
+		return nil
+	}
+	isRepeat := owner.publisher.retries.repeats(p.Account, s.Name, attemptsID(p), &p.About, p.Verdict)
+	if isRepeat {
 		return nil
 	}
 	copies := make([]transform.Publication, len(p.Messages))

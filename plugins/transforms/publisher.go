@@ -32,10 +32,10 @@ const (
 
 // publisher sends the publications of all transforms.
 type publisher struct {
-	broker   func() *broker.Broker
-	log      *slog.Logger
-	queues   sendQueues
-	repeated repeatedRejects
+	broker  func() *broker.Broker
+	log     *slog.Logger
+	queues  sendQueues
+	retries retries
 	// tenantOf returns the tenant of an installed transform, or "" for the operator, and reports whether there is one.
 	tenantOf func(name string) (tenant string, found bool)
 	mqtt     atomic.Pointer[mqttStore] // nil while MQTT is off
@@ -66,9 +66,9 @@ func (t *Transforms) Flush(ctx context.Context) {
 	t.publisher.queues.flush(ctx, func(queueKey) bool { return true })
 }
 
-// FlushAccount is Flush for the messages in one account. Internal use.
-func (t *Transforms) FlushAccount(ctx context.Context, account string) {
-	t.publisher.queues.flush(ctx, func(key queueKey) bool { return key.account == account })
+// FlushAccount is Flush for the messages in one account, and reports whether they are sent. Internal use.
+func (t *Transforms) FlushAccount(ctx context.Context, account string) bool {
+	return t.publisher.queues.flush(ctx, func(key queueKey) bool { return key.account == account })
 }
 
 // drain sends the publications of a queue in order, until there are none.

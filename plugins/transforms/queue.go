@@ -113,17 +113,19 @@ func (s *sendQueues) take(key queueKey) queued {
 	return content
 }
 
-// flush waits until the messages that are now in the selected queues have been sent, or ctx ends.
-func (s *sendQueues) flush(ctx context.Context, selects func(queueKey) bool) {
+// flush waits until the messages that are now in the selected queues have been sent. It reports false if ctx ends
+// before that.
+func (s *sendQueues) flush(ctx context.Context, selects func(queueKey) bool) bool {
 	for range 2 { // the first round sees them taken, and the second sent
 		for _, taken := range s.nextTakes(selects) {
 			select {
 			case <-taken:
 			case <-ctx.Done():
-				return
+				return false
 			}
 		}
 	}
+	return true
 }
 
 func (s *sendQueues) nextTakes(selects func(queueKey) bool) (all []chan struct{}) {

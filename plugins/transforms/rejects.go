@@ -47,7 +47,7 @@ func (t *Transforms) copyRejects(p *planned, plan *Plan, stage *passage.Stage) {
 		if msgtrace.MayRequest(m.Header, false) && msgtrace.ParseHeaders(m.Header).TraceOnly() {
 			return
 		}
-		if t.rejects.repeated.seen(account, name, &m) {
+		if t.rejects.retries.repeats(account, name, retryID(&m), &m, transform.Rejected) {
 			return
 		}
 		copied := transform.Publication{Subject: to}
@@ -103,10 +103,10 @@ func keepsField(name string) bool {
 
 // rejectPublisher publishes the copies of rejected messages.
 type rejectPublisher struct {
-	broker   func() *broker.Broker
-	log      *slog.Logger
-	repeated repeatedRejects
-	queues   sendQueues
+	broker  func() *broker.Broker
+	log     *slog.Logger
+	retries retries
+	queues  sendQueues
 }
 
 func newRejectPublisher(b func() *broker.Broker, log *slog.Logger) *rejectPublisher {

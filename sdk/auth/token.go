@@ -25,3 +25,22 @@ func SubjectToken(name string) string {
 	}
 	return b.String()
 }
+
+// TopicLevel turns any name into the subject token that MQTT clients see as one level with that name. It is what
+// {{client_id()}} stands for in a topic filter: "AA:BB" stays, and "v1.2" becomes "v1//2". A name that cannot be one
+// level, such as "site/1", becomes its [SubjectToken].
+func TopicLevel(name string) string {
+	if CheckTopicLevel(name, false) != nil {
+		return SubjectToken(name)
+	}
+	return levelToken(name)
+}
+
+// KeyToken turns any name into one token of a key that the stock clients accept for a key-value bucket. Different names
+// give different tokens.
+//
+// ASCII letters, digits, '-' and '_' stay, and every other byte becomes '=' and two hexadecimal digits: "AA:BB" becomes
+// "AA=3ABB". A leading '_' is encoded too, since the clients reserve "_kv". The empty name becomes "=".
+func KeyToken(name string) string { return keyEscapes.Replace(SubjectToken(name)) }
+
+var keyEscapes = strings.NewReplacer("%", "=", "@", "=40")

@@ -40,7 +40,7 @@ func TopicSubjects(filter string) ([]string, error) {
 		case hasSubjectWildcard(level):
 			return nil, errors.New(`a topic filter has the wildcards + and #, as in "a/+/b/#", and not * or >`)
 		default:
-			tokens[i] = strings.ReplaceAll(strings.ReplaceAll(level, ".", "//"), " ", "/%20")
+			tokens[i] = levelToken(level)
 		}
 	}
 	subject := strings.Join(tokens, ".")
@@ -48,6 +48,11 @@ func TopicSubjects(filter string) ([]string, error) {
 		return []string{subject, parent}, nil
 	}
 	return []string{subject}, nil
+}
+
+// levelToken returns the subject token of a literal level.
+func levelToken(level string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(level, ".", "//"), " ", "/%20")
 }
 
 // hasSubjectWildcard reports whether a level would become a wildcard, or is a subject such as "a.>" by mistake.

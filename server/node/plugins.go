@@ -92,7 +92,7 @@ func (p pluginControl) stats() []monitor.Plugin {
 			Name: plugin.Name, Driver: driverName(plugin), Version: plugin.Version(), Runtime: plugin.Runtime,
 			Location: plugin.Location, Optional: plugin.Optional,
 			State: status.State.String(), Since: status.Since.UTC(), PID: status.PID, Instances: status.Instances,
-			Restarts: status.Restarts, Memory: status.Memory, Figures: status.Figures,
+			Restarts: status.Restarts, Memory: status.Memory, Figures: signedFigures(status.Figures),
 		}
 		if sum := plugin.Digest(); sum != (artefact.Sum{}) {
 			stats.SHA256 = sum.String()
@@ -126,4 +126,13 @@ func driverName(p *host.Plugin) string {
 		storage = p.Manifest.Storage.Name
 	}
 	return cmp.Or(auth, transform, storage)
+}
+
+// signedFigures reads a plugin's counters as signed numbers, since adding a negative one wraps around.
+func signedFigures(figures map[string]uint64) map[string]int64 {
+	signed := make(map[string]int64, len(figures))
+	for name, count := range figures {
+		signed[name] = int64(count)
+	}
+	return signed
 }

@@ -9,6 +9,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func TestTransformComputesDigestsAndSubjectTokens(t *testing.T) {
@@ -29,6 +34,27 @@ func TestTransformComputesDigestsAndSubjectTokens(t *testing.T) {
 	}
 	costly := `const data = new Uint8Array(5e5); for (let i = 0; i < 110; i++) ctx.sha256(data); "free"`
 	expectFailure(t, o.run(text(costly))[0], "out of fuel")
+}
+
+func TestScriptsEncodeNamesAsGoDoes(t *testing.T) {
+	t.Parallel()
+	o := open(t, `export default (m, ctx) => ({ text: ctx.topicLevel(m.text()) + " " + ctx.keyToken(m.text()) })`, "{}")
+	part := rapid.SampledFrom([]string{
+		"a", "B7", ":", "/", "+", "#", ".", " ", "*", ">", "_", "@", "=", "%", "é", "\u00a0", "\u0085", "\u200b", "\n",
+	})
+	key := regexp.MustCompile(`^[-=a-zA-Z0-9][-_=a-zA-Z0-9]*$`)
+	proptest.Check(t, func(r *rapid.T) {
+		name := strings.Join(rapid.SliceOfN(part, 0, 4).Draw(r, "parts"), "")
+		level := auth.TopicLevel(name)
+		expect(t, o.run(text(name)), "payload="+level+" "+auth.KeyToken(name))
+		if !key.MatchString(auth.KeyToken(name)) || strings.ContainsAny(level, ". \n") || level == "*" || level == ">" {
+			r.Fatalf("%q gives %q and %q", name, level, auth.KeyToken(name))
+		}
+		own := &auth.Permissions{Publish: auth.Subjects{AllowTopics: []string{"a/{{client_id()}}"}}}
+		if resolved, err := own.ResolveTopics("ann", name); err == nil && resolved.Publish.Allow[0] != "a."+level {
+			r.Fatalf("%q gives %q, and in a permission %q", name, level, resolved.Publish.Allow)
+		}
+	})
 }
 
 // serviceTable returns the rows of the manual's table of services, as cells by the heading of their column.

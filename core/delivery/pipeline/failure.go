@@ -15,7 +15,7 @@ var (
 	Unanswered = rejection.Unavailable.Because(NoResult)
 	TimedOut   = rejection.Unavailable.Because("timeout")
 	// ExcessOutput is for a result with a message that is too large.
-	ExcessOutput = rejection.Refused.Because(NoResult)
+	ExcessOutput = rejection.Refused.Because(NoResult + ": a message of the transform exceeds max_payload")
 	// TooManyParts is for a result that makes more than MaxOutputs of a message.
 	TooManyParts = rejection.Refused.Because(NoResult + ": " + rejection.PartsLimit(MaxOutputs))
 	// OversizedSplit is for a result of which [IsOversizedSplit] is true.

@@ -1,8 +1,10 @@
 package pipeline
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/rejection"
@@ -26,8 +28,11 @@ type Publications struct {
 	Account string
 	// About is that message with all its parts, as it has entered the stage.
 	About transform.Message
-	// Rejected is set if the transform has rejected it.
-	Rejected bool
+	Hook  transform.Hooks
+	// Verdict is the transform's on that message.
+	Verdict transform.Verdict
+	// Attempts is the same for all attempts to store a message that this server retries, and otherwise nil.
+	Attempts fmt.Stringer
 	// Held is set if they were kept for later, and have no About. The grant may have changed since.
 	Held bool
 	// Prepared is set if they were held after mappings and the later transforms, so that no original was stored.
@@ -57,7 +62,7 @@ func (s *Stage) TakePublications(
 ) (Publications, error) {
 	result := answer.Result(n, 0)
 	p := Publications{
-		Account: account, About: about, Rejected: result.Verdict == transform.Rejected, Messages: result.Publications(),
+		Account: account, About: about, Hook: s.Hook, Verdict: result.Verdict, Messages: result.Publications(),
 	}
 	if len(p.Messages) == 0 {
 		return p, nil
@@ -67,7 +72,39 @@ func (s *Stage) TakePublications(
 		Fail(answer, n, cause)
 		return Publications{}, err
 	}
+	if hasInstructions(about.Header) {
+		p.Messages = slices.Clone(p.Messages)
+		for i := range p.Messages {
+			p.Messages[i].Header = withoutInstructionsOf(about.Header, p.Messages[i].Header)
+		}
+	}
 	return p, nil
+}
+
+// isInstruction reports whether a header field is about the state of the stream that stores its message.
+func isInstruction(name []byte) bool {
+	return header.HasPrefix(name, "Nats-Expected-", "Nats-Batch-") || string(name) == "Nats-Rollup"
+}
+
+func hasInstructions(block []byte) bool {
+	for name := range header.Fields(block) {
+		if isInstruction(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// withoutInstructionsOf removes the instructions that a publication has copied from its original. They would make
+// another stream refuse it, or erase earlier messages there.
+func withoutInstructionsOf(original, block []byte) []byte {
+	if len(block) == 0 {
+		return block
+	}
+	return header.AppendWithout(nil, block, func(name []byte) bool {
+		copied, found := header.Lookup(original, string(name))
+		return isInstruction(name) && found && bytes.Equal(copied, header.Get(block, string(name)))
+	})
 }
 
 // checkPublications applies the limits of a split to the publications and the parts of a result together.
@@ -126,6 +163,7 @@ func (r *Run) publish(s *Stage, items []int, answer *transform.Answer) {
 			r.owner.Report(s.Name, err)
 		}
 		in.maxOutputs -= len(p.Messages)
+		p.Attempts = in.attempts
 		if len(p.Messages) > 0 && !r.withholds {
 			awaitRoom = s.Publish(&p)
 		}

@@ -65,7 +65,8 @@ type Run struct {
 type input struct {
 	publisher           *transform.Identity // nil if unknown
 	maxOutputs, outputs int
-	repeated            bool // see MarkRepeated
+	attempts            fmt.Stringer // see SetAttempts
+	repeated            bool         // see MarkRepeated
 	rejected            bool
 	failed              bool // a rejection is the failure policy's, and not a transform's verdict
 	first               rejection.Rejection
@@ -125,6 +126,9 @@ func (r *Run) SetPublisher(p *transform.Identity) { r.publisher = p }
 
 // MarkRepeated says that an input is the retry of a rejected message. Its rejection is not copied again.
 func (r *Run) MarkRepeated(input int) { r.inputs[input].repeated = true }
+
+// SetAttempts gives an input what all attempts to store it have in common. A retry then repeats no publication.
+func (r *Run) SetAttempts(input int, attempts fmt.Stringer) { r.inputs[input].attempts = attempts }
 
 // Add adds a message and returns its index. changed is the parts that earlier transforms changed, and firstStage the
 // index at which it enters the chain; see [Chain.Resolve].

@@ -19,11 +19,11 @@ import (
 //
 // The user's permissions are checked where its request enters the cluster, since no other server knows them.
 type Delegate struct {
-	runner    *Runner
-	account   string
-	repeating bool
-	fixed     bool // it runs pipeline, even if that is nil, instead of the current one
-	pipeline  *pipeline.Pipeline
+	runner   *Runner
+	account  string
+	retry    Retry // of the message that it admits; may be nil
+	fixed    bool  // it runs pipeline, even if that is nil, instead of the current one
+	pipeline *pipeline.Pipeline
 }
 
 // Delegate returns the delegate of an account.
@@ -57,16 +57,30 @@ func (g Delegate) Ingests() bool {
 	return g.runner.Current().HasStages(transform.OnIngest)
 }
 
-// Repeating returns the delegate that admits the retry of a rejected message. rejects_to gets no second copy of it.
-func (g Delegate) Repeating() Delegate {
-	g.repeating = true
+// Retry is a message that the server offers again until it is stored.
+type Retry interface {
+	// String returns what all attempts have in common, and no other message of the account has.
+	fmt.Stringer
+	// WasRejected reports whether a transform has rejected an earlier attempt. rejects_to then gets no second copy.
+	WasRejected() bool
+}
+
+func markRetry(run *pipeline.Run, input int, r Retry) {
+	run.SetAttempts(input, r)
+	if r.WasRejected() {
+		run.MarkRepeated(input)
+	}
+}
+
+// Retrying returns the delegate that admits one attempt of a message.
+func (g Delegate) Retrying(r Retry) Delegate {
+	g.retry = r
 	return g
 }
 
-// Ingest runs the ingest transforms on copied or scheduled messages. repeated has the indexes of those that are retried
-// after a rejection, of which rejects_to gets no second copy.
-func (g Delegate) Ingest(batch []transform.Message, repeated []int, result IngestResult) error {
-	return g.ingest(Published{Messages: batch}, repeated, result)
+// Ingest runs the ingest transforms on copied or scheduled messages. retries has an element for each of them.
+func (g Delegate) Ingest(batch []transform.Message, retries []Retry, result IngestResult) error {
+	return g.ingest(Published{Messages: batch}, retries, result)
 }
 
 // Published is messages that a stream is about to store.
@@ -155,8 +169,8 @@ func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed)
 	run := pipeline.NewRun(chain, &ingestOwner{runner: g.runner, account: a})
 	defer run.Release()
 	run.Add(m, 0, 0, pipeline.MaxOutputs)
-	if g.repeating {
-		run.MarkRepeated(0)
+	if g.retry != nil {
+		markRetry(run, 0, g.retry)
 	}
 	run.Execute(ctx)
 	if r, rejected := run.Rejection(0); rejected {

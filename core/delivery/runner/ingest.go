@@ -26,8 +26,8 @@ var forgedEvent = rejection.Refused.Because(ErrClosedSubject.Error()).At("client
 // CancelIngest ends all present and later calls of ingest transforms, so that the streams can close.
 func (r *Runner) CancelIngest() { r.cancelIngest() }
 
-// ingest runs the ingest transforms. repeated has the indexes of the messages that have been rejected before.
-func (g Delegate) ingest(published Published, repeated []int, result IngestResult) error {
+// ingest runs the ingest transforms. retries is empty for the messages of clients.
+func (g Delegate) ingest(published Published, retries []Retry, result IngestResult) error {
 	r, batch := g.runner, published.Messages
 	p := g.acquire()
 	if p != nil {
@@ -55,8 +55,8 @@ func (g Delegate) ingest(published Published, repeated []int, result IngestResul
 		run.SetPublisher(r.publisherAt(p.Reads(transform.OnIngest), published.Connections, n))
 		run.Add(m, 0, 0, pipeline.MaxOutputs)
 	}
-	for _, n := range repeated {
-		run.MarkRepeated(n)
+	for n, retry := range retries {
+		markRetry(run, n, retry)
 	}
 	ctx := r.ingestCtx
 	if p.TenantHooks(a.Name)&transform.OnIngest != 0 {

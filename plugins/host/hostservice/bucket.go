@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,7 +22,6 @@ const firstLoadWait = time.Second
 // bucketSetKey identifies the copies that transforms can share.
 type bucketSetKey struct {
 	bucket string
-	limit  int64           // bytes of each copy
 	payer  *budget.Account // of a tenant; otherwise nil
 }
 
@@ -29,7 +29,8 @@ type bucketSetKey struct {
 type bucketSet struct {
 	bucketSetKey
 	manager *Manager
-	users   int // guarded by Manager.mu
+	limits  []int64      // the kv_memory of each user; guarded by Manager.mu
+	highest atomic.Int64 // of limits
 
 	ctx      context.Context // ends with close
 	cancel   context.CancelFunc
@@ -45,6 +46,24 @@ func newBucketSet(m *Manager, key bucketSetKey) *bucketSet {
 	return set
 }
 
+// limit returns the bytes that each copy may have. One copy serves all limits, so raising one needs no new load.
+func (set *bucketSet) limit() int64 { return set.highest.Load() }
+
+// setLimitsLocked replaces the limits, of which there must be one. The caller holds Manager.mu.
+func (set *bucketSet) setLimitsLocked(limits []int64) {
+	set.limits = limits
+	before := set.highest.Swap(slices.Max(limits))
+	if set.limit() <= before {
+		return
+	}
+	for account, c := range set.copies.Range {
+		if c := c.(*bucketCopy); c.isOversized() { // the next look-up starts another copy, and waits for it
+			set.copies.CompareAndDelete(account, c)
+			c.stop()
+		}
+	}
+}
+
 // copyFor returns the copy for an account, and starts it if necessary. It may return nil once the set is closed.
 func (set *bucketSet) copyFor(account string) *bucketCopy {
 	if c, ok := set.copies.Load(account); ok {
@@ -55,7 +74,8 @@ func (set *bucketSet) copyFor(account string) *bucketCopy {
 	if set.ctx.Err() != nil {
 		return nil
 	}
-	c := &bucketCopy{now: set.manager.now, settled: make(chan struct{})}
+	ctx, stop := context.WithCancel(set.ctx)
+	c := &bucketCopy{now: set.manager.now, settled: make(chan struct{}), stop: stop}
 	c.err = fmt.Errorf("%w: the bucket %q is still being loaded", host.ErrNotReady, set.bucket)
 	if log := set.manager.changes; log != nil {
 		c.reporter = &reporter{log: log, account: account, bucket: set.bucket}
@@ -63,11 +83,13 @@ func (set *bucketSet) copyFor(account string) *bucketCopy {
 	}
 	other, exists := set.copies.LoadOrStore(account, c)
 	if exists {
+		stop()
 		return other.(*bucketCopy)
 	}
 	set.watchers.Go(func() {
-		newWatcher(set, account, c).run(set.ctx)
-		set.copies.Delete(account)
+		defer stop()
+		newWatcher(set, account, c).run(ctx)
+		set.copies.CompareAndDelete(account, c)
 		c.free()
 		c.settle()
 	})
@@ -84,6 +106,7 @@ func (set *bucketSet) close() {
 // bucketCopy is what look-ups see of one bucket in one account. Only its watcher changes it.
 type bucketCopy struct {
 	now      func() time.Time
+	stop     func()    // ends its watcher
 	reporter *reporter // nil unless the copy is for authenticators
 	catchUp  *catchUp  // likewise
 	// settled is closed when the first load has ended, or look-ups have waited for it for long enough.

@@ -117,6 +117,12 @@ func (f *feed) open() error {
 		AckPolicy: api.AckNone, FlowControl: true, IdleHeartbeat: heartbeatInterval, InactiveThreshold: consumerLinger,
 		Replicas: 1, MemoryStorage: true,
 	}
+	if f.info.Config.ConsumerLimits.MaxAckPending > 0 { // as a default, it would conflict with the ack policy
+		f.config.MaxAckPending = -1
+	}
+	if limit := f.info.Config.ConsumerLimits.InactiveThreshold; limit > 0 {
+		f.config.InactiveThreshold = min(consumerLinger, limit)
+	}
 	consumer, err := f.client.CreateConsumer(f.stream, f.config)
 	if err != nil {
 		return err
@@ -145,7 +151,7 @@ func (f *feed) close(ctx context.Context, cause error) {
 // reserve refuses a copy that cannot fit before it is loaded, or each attempt would fill the heap with garbage.
 func (f *feed) reserve() error {
 	state := &f.info.State
-	f.table.reserved = min(loadingSize(state), f.set.limit)
+	f.table.reserved = min(loadingSize(state), f.set.limit())
 	err := f.table.charge()
 	mayBeMarkers := state.Bytes <= state.Messages*maxMarkerSize
 	if err != nil && mayBeMarkers && time.Now().After(f.nextTrial) { // only a load shows how many keys are live
@@ -258,10 +264,10 @@ func (f *feed) apply(m *broker.Message) error {
 	f.copy.mu.Lock()
 	defer f.copy.mu.Unlock()
 	f.table.put(key, e)
-	if f.table.bytes > f.set.limit && f.expiring {
+	if f.table.bytes > f.set.limit() && f.expiring {
 		f.table.removeBefore(0, f.copy.now().UnixNano())
 	}
-	if f.table.bytes > f.set.limit {
+	if f.table.bytes > f.set.limit() {
 		return errTooLarge
 	}
 	return f.chargeLocked()
@@ -302,14 +308,20 @@ func timeToLive(c *api.StreamConfig, block []byte) time.Duration {
 	if strings.EqualFold(text, "never") {
 		return 0
 	}
-	ttl, err := time.ParseDuration(text)
-	if err != nil {
-		ttl, _ = time.ParseDuration(text + "s")
-	}
+	ttl, _ := parseTimeToLive(text) // the stream has refused an invalid one
 	if ttl <= 0 || c.MaxAge > 0 && c.MaxAge < ttl {
 		return c.MaxAge
 	}
 	return ttl
+}
+
+// parseTimeToLive reads a duration or a number of seconds.
+func parseTimeToLive(text string) (time.Duration, error) {
+	ttl, err := time.ParseDuration(text)
+	if err != nil {
+		return time.ParseDuration(text + "s")
+	}
+	return ttl, nil
 }
 
 // control answers flow control, and checks that a heartbeat follows the last delivery.
@@ -369,6 +381,12 @@ func (f *feed) compareWith(info *api.StreamInfo) error {
 	was, is := &f.info.Config, &info.Config
 	if !info.Created.Equal(f.info.Created) || is.MaxAge != was.MaxAge || is.AllowMsgTTL != was.AllowMsgTTL {
 		return errChanged
+	}
+	if is.Metadata[api.DeletedKey] != was.Metadata[api.DeletedKey] { // an earlier revision may be the last one now
+		return errChanged
+	}
+	if f.table.bytes > f.set.limit() { // it has been lowered
+		return errTooLarge
 	}
 	state := &info.State
 	if f.table.subjects() <= state.NumSubjects {

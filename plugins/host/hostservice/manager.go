@@ -2,6 +2,7 @@ package hostservice
 
 import (
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -91,7 +92,7 @@ func (m *Manager) delegate(account string) runner.Delegate {
 	return contract.Of(m.broker()).Transforms().Delegate(account)
 }
 
-func (m *Manager) holdBucket(key bucketSetKey) *bucketSet {
+func (m *Manager) holdBucket(key bucketSetKey, limit int64) *bucketSet {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	set := m.buckets[key]
@@ -99,16 +100,18 @@ func (m *Manager) holdBucket(key bucketSetKey) *bucketSet {
 		set = newBucketSet(m, key)
 		m.buckets[key] = set
 	}
-	set.users++
+	set.setLimitsLocked(append(set.limits, limit))
 	return set
 }
 
-func (m *Manager) releaseBucket(set *bucketSet) {
+func (m *Manager) releaseBucket(set *bucketSet, limit int64) {
 	m.mu.Lock()
-	set.users--
-	unused := set.users == 0
+	unused := len(set.limits) == 1
 	if unused {
 		delete(m.buckets, set.bucketSetKey)
+	} else {
+		i := slices.Index(set.limits, limit)
+		set.setLimitsLocked(slices.Delete(set.limits, i, i+1))
 	}
 	m.mu.Unlock()
 	if unused {

@@ -79,7 +79,7 @@ func (f *feed) dropMarkersLocked() {
 func (f *feed) chargeLocked() error {
 	t := f.table
 	t.compact()
-	if len(t.markers.kept) > minMarkers+f.extraMarkers || t.bytes+t.markers.bytes > f.set.limit {
+	if len(t.markers.kept) > minMarkers+f.extraMarkers || t.bytes+t.markers.bytes > f.set.limit() {
 		f.dropMarkersLocked()
 	}
 	err := t.charge()
@@ -135,7 +135,7 @@ func (f *feed) resolveSurplus(surplus int, state *api.StreamState) error {
 	}
 	v.requests += len(f.table.entries)
 	loadIsCheaper := state.NumSubjects <= v.requests*deliveriesPerRequest
-	if loadIsCheaper && min(loadingSize(state), f.set.limit) <= f.set.payer.Spare() {
+	if loadIsCheaper && min(loadingSize(state), f.set.limit()) <= f.set.payer.Spare() {
 		f.extraMarkers = 2 * state.NumSubjects
 		return errSurplus
 	}
@@ -146,7 +146,7 @@ func (f *feed) resolveSurplus(surplus int, state *api.StreamState) error {
 // markersFit estimates whether kv_memory has room for all markers of the stream, beside the live keys.
 func (f *feed) markersFit(state *api.StreamState) bool {
 	markers := int64(state.NumSubjects - len(f.table.entries))
-	return f.table.bytes+markers*f.table.markers.meanSize() <= f.set.limit
+	return f.table.bytes+markers*f.table.markers.meanSize() <= f.set.limit()
 }
 
 // beginVerification verifies the live keys on other goroutines, so that the feed goes on applying changes.

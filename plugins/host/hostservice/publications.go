@@ -3,6 +3,8 @@ package hostservice
 import (
 	"errors"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/internal/base/header"
@@ -31,6 +33,10 @@ func CheckPublication(granted []string, p *transform.Publication) error {
 		switch string(name) {
 		case "Nats-Schedule-Source":
 			return fmt.Errorf("%w: the header %s would read another message", host.ErrNotGranted, name)
+		case "Nats-TTL":
+			if (p.QoS > 0 || p.Retain) && !isTimeToLive(string(value)) {
+				return fmt.Errorf(`the header %s is %.40q: want at least one second, or "never"`, name, value)
+			}
 		case "Nats-Schedule-Target":
 			if err := checkDestination(granted, value); err != nil {
 				return fmt.Errorf("the header %s: %w", name, err)
@@ -38,6 +44,12 @@ func CheckPublication(granted []string, p *transform.Publication) error {
 		}
 	}
 	return nil
+}
+
+// isTimeToLive reports whether a text is a valid value of Nats-TTL, where 0 stands for none.
+func isTimeToLive(text string) bool {
+	ttl, err := parseTimeToLive(text)
+	return strings.EqualFold(text, "never") || err == nil && (ttl == 0 || ttl >= time.Second)
 }
 
 func checkDestination(granted []string, name []byte) error {

@@ -57,7 +57,7 @@ func (m *Manager) Open(transform string, grants *config.Grants, shadow bool, pay
 	s.preloaded = make(map[string][]*bucketCopy)
 	for _, name := range grants.KV {
 		if s.buckets[name] == nil {
-			s.buckets[name] = m.holdBucket(bucketSetKey{name, grants.KVMemory, payer})
+			s.buckets[name] = m.holdBucket(bucketSetKey{name, payer}, grants.KVMemory)
 		}
 	}
 	switch {
@@ -135,7 +135,7 @@ func (s *Services) Close() {
 		t.service.Close()
 	}
 	for _, set := range s.buckets {
-		s.manager.releaseBucket(set)
+		s.manager.releaseBucket(set, s.grants.KVMemory)
 	}
 	switch {
 	case s.counters != nil && s.shadow:
@@ -179,7 +179,11 @@ func (s *Services) Lookup(ctx context.Context, bucket, key string) (value []byte
 	if c == nil {
 		return nil, false, host.ErrClosed
 	}
-	return c.lookup(ctx, key)
+	value, found, err = c.lookup(ctx, key)
+	if own := s.grants.KVMemory; err == nil && own < set.limit() && c.size() > own { // another user allows more
+		return nil, false, oversized(bucket, own)
+	}
+	return value, found, err
 }
 
 // Increment implements [host.Services].

@@ -1,19 +1,25 @@
 package hostservice
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/trellismq/trellis/sdk/host"
 )
 
 // BucketUsage calls visit for each copy that has keys, with the part of kv_memory that they take. That is 1 for a
 // bucket that does not fit.
 func (m *Manager) BucketUsage(visit func(account, bucket string, ratio float64)) {
 	m.mu.Lock()
-	sets := slices.Collect(maps.Values(m.buckets))
+	lowest := make(map[*bucketSet]int64)
+	for set := range maps.Values(m.buckets) {
+		lowest[set] = slices.Min(set.limits)
+	}
 	m.mu.Unlock()
-	for _, set := range sets {
+	for set, limit := range lowest {
 		for account, c := range set.copies.Range {
-			if ratio := c.(*bucketCopy).usage(set.limit); ratio > 0 {
+			if ratio := c.(*bucketCopy).usage(limit); ratio > 0 {
 				visit(account.(string), set.bucket, ratio)
 			}
 		}
@@ -25,14 +31,31 @@ type oversizedError struct{ error }
 
 func (e oversizedError) Unwrap() error { return e.error }
 
-func (c *bucketCopy) usage(limit int64) float64 {
+func oversized(bucket string, limit int64) error {
+	return oversizedError{fmt.Errorf("%w: the bucket %q needs more than the %d bytes of grants.kv_memory",
+		host.ErrLimit, bucket, limit)}
+}
+
+func (c *bucketCopy) isOversized() bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	if _, isOversized := c.err.(oversizedError); isOversized {
-		return 1
-	}
+	_, isOversized := c.err.(oversizedError)
+	return isOversized
+}
+
+// size returns the bytes of the live keys.
+func (c *bucketCopy) size() int64 {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
 	if c.table == nil {
 		return 0
 	}
-	return min(float64(c.table.bytes)/float64(limit), 1)
+	return c.table.bytes
+}
+
+func (c *bucketCopy) usage(limit int64) float64 {
+	if c.isOversized() {
+		return 1
+	}
+	return min(float64(c.size())/float64(limit), 1)
 }

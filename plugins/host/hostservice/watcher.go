@@ -219,10 +219,9 @@ func (w *watcher) recovered() {
 // giveUp releases the table of a bucket that does not fit. It is loaded again once it may have shrunk.
 func (w *watcher) giveUp(state *api.StreamState) {
 	if w.oversized == nil {
-		w.log.Error("A key-value bucket does not fit into grants.kv_memory; look-ups fail", "limit", w.set.limit)
+		w.log.Error("A key-value bucket does not fit into grants.kv_memory; look-ups fail", "limit", w.set.limit())
 	}
 	w.oversized = state
 	w.loaded = true
-	w.copy.set(nil, oversizedError{fmt.Errorf("%w: the bucket %q needs more than the %d bytes of grants.kv_memory",
-		host.ErrLimit, w.set.bucket, w.set.limit)})
+	w.copy.set(nil, oversized(w.set.bucket, w.set.limit()))
 }

@@ -18,6 +18,10 @@ const RefusingKey = "_trellis.refusing"
 // MovingKey is the metadata key that describes a stream's unfinished move to another store. It is never stored.
 const MovingKey = "_trellis.moving"
 
+// DeletedKey is the metadata key for the time at which a bucket's leader last deleted a single revision. No message
+// tells a copy of the bucket that. It is never stored.
+const DeletedKey = "_trellis.revision_deleted"
+
 // UnavailableKey is the metadata key for the reason why messages currently cannot be read. It is never stored.
 const UnavailableKey = "_trellis.unavailable"
 
@@ -48,6 +52,7 @@ func stampedMetadata(metadata map[string]string, required int) map[string]string
 	delete(stamped, metadataLevel)
 	delete(stamped, RefusingKey)
 	delete(stamped, MovingKey)
+	delete(stamped, DeletedKey)
 	delete(stamped, UnavailableKey)
 	stamped[RequiredLevelKey] = strconv.Itoa(required)
 	return stamped

@@ -796,6 +796,18 @@ static inline trellis_result trellis_verify_password(trellis_bytes hash, trellis
     return trellis_compute(TRELLIS_CALL_VERIFY_PASSWORD, hash, password);
 }
 
+enum { TRELLIS_CALL_TOPIC_LEVEL = 75, TRELLIS_CALL_KEY_TOKEN = 76 };
+
+/* Turns any name into the subject token that MQTT clients see as one level of a topic, as {{client_id()}} does. */
+static inline trellis_result trellis_topic_level(trellis_bytes name) {
+    return trellis_compute(TRELLIS_CALL_TOPIC_LEVEL, (trellis_bytes){0, 0}, name);
+}
+
+/* Turns any name into one token of a key that the stock clients accept: "AA:BB" becomes "AA=3ABB". */
+static inline trellis_result trellis_key_token(trellis_bytes name) {
+    return trellis_compute(TRELLIS_CALL_KEY_TOKEN, (trellis_bytes){0, 0}, name);
+}
+
 /* Fails the current message, so that on_error applies to it. Return from trellis_message after it. */
 static inline void trellis_fail(trellis_bytes reason) {
     trellis_item(255);

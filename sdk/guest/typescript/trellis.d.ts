@@ -96,6 +96,10 @@ declare module "trellis" {
     ): void;
     /** Turns any name into one subject token that no other name gives: "ann.lee" becomes "ann%2Elee". */
     subjectToken(name: string): string;
+    /** Turns any name into the token that MQTT clients see as one level of a topic, as {{client_id()}} does. */
+    topicLevel(name: string): string;
+    /** Turns any name into one token of a key that the stock clients accept: "AA:BB" becomes "AA=3ABB". */
+    keyToken(name: string): string;
     /** The digest, in lower-case hexadecimal. */
     sha256(data: Bytes): string;
     /** The HMAC with SHA-256, in lower-case hexadecimal. */
@@ -198,7 +202,9 @@ declare module "trellis" {
 
   export type Bytes = string | ArrayBuffer | ArrayBufferView;
 
-  type SharedMember = "config" | "log" | "now" | "count" | "state" | "increment" | "subjectToken" | "sha256" | "hmac";
+  type SharedMember =
+    | "config" | "log" | "now" | "count" | "state" | "increment"
+    | "subjectToken" | "topicLevel" | "keyToken" | "sha256" | "hmac";
 
   export interface AuthContext<Config = any> extends Pick<Context<Config>, SharedMember> {
     /** Rejects the attempt, whatever the script then returns. Only the log gets the reason. */

@@ -26,6 +26,8 @@ const (
 	SHA256         Call = 72 + iota // Data -> Data
 	HMAC                            // Data, Key -> Data, with SHA-256
 	VerifyPassword                  // Data (the password), Key (the hash) -> Found, if they match
+	TopicLevel                      // Data -> Data; see auth.TopicLevel
+	KeyToken                        // Data -> Data; see auth.KeyToken
 )
 
 // Appeal is a request from a guest to the broker.

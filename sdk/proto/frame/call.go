@@ -68,6 +68,7 @@ var callNames = map[Call]string{
 	AnnounceShutdown: "announce shutdown",
 	Announce:         "announce", Server: "server", Ask: "ask", Sign: "sign", Seal: "seal", Unseal: "unseal",
 	Lookup: "lookup", Increment: "increment", SHA256: "sha256", HMAC: "hmac", VerifyPassword: "verify password",
+	TopicLevel: "topic level", KeyToken: "key token",
 }
 
 // Contract identifies a kind of driver that a plugin can serve.

@@ -66,7 +66,7 @@ func TestCookbookRecipesForDevices(t *testing.T) {
 	nc := s.Connect(nats.UserInfo("ann", "secret"))
 	js, err := nc.JetStream()
 	must(t, err)
-	for _, name := range []string{"KV_settings", "AUDIT", "CLIENTS", "LATER"} {
+	for _, name := range []string{"KV_settings", "ORDERS", "AUDIT", "CLIENTS", "LATER"} {
 		poll.Until(t, func() error {
 			_, err := js.StreamInfo(name)
 			return err
@@ -90,10 +90,30 @@ func TestCookbookRecipesForDevices(t *testing.T) {
 		poll.Until(t, func() error {
 			m, err := js.GetMsg("AUDIT", 2)
 			if err == nil {
-				equal(t, "note", string(m.Data), `{"subject":"$KV.settings.mode","user":"ann"}`)
+				equal(t, "note", string(m.Data),
+					`{"subject":"$KV.settings.mode","operation":"PUT","value":"off","user":"ann"}`)
 			}
 			return err
 		})
+		notes := subscribe(t, nc, "audit.settings")
+		must(t, kv.Delete("mode"))
+		must(t, kv.Purge("mode"))
+		for _, operation := range []string{"DEL", "PURGE"} {
+			equal(t, "note", string(nextMessage(t, notes).Data),
+				`{"subject":"$KV.settings.mode","operation":"`+operation+`","user":"ann"}`)
+		}
+	})
+	t.Run("each stored order has one note", func(t *testing.T) {
+		for _, id := range []string{"a", "a", "b"} {
+			_, err := js.Publish("orders.new", []byte(id), nats.MsgId(id))
+			must(t, err)
+		}
+		if _, err := js.Publish("orders.new", nil, nats.ExpectLastSequence(1)); err == nil {
+			t.Error("a stale order is stored")
+		}
+		info, err := js.StreamInfo("ORDERS", &nats.StreamInfoRequest{SubjectsFilter: ">"})
+		must(t, err)
+		equal(t, "messages", info.State.Subjects, map[string]uint64{"orders.new": 2, "notes.orders": 2})
 	})
 	t.Run("a webhook gets the client events", func(t *testing.T) {
 		open(t, "hooked").Disconnect()
@@ -113,7 +133,7 @@ func TestCookbookRecipesForDevices(t *testing.T) {
 		equal(t, "QoS", open(t, "pump1").Receive("commands/pump1", "stop").QoS, 1)
 	})
 	t.Run("the online list survives a takeover, and a shutdown empties it", func(t *testing.T) {
-		changes := subscribe(t, nc, "online.lamp%2E1")
+		changes := subscribe(t, nc, "online.lamp//1")
 		open(t, "lamp.1")
 		open(t, "lamp.1")
 		for range 2 {
@@ -122,12 +142,12 @@ func TestCookbookRecipesForDevices(t *testing.T) {
 			}
 		}
 		watcher := open(t, "watcher")
-		watcher.Subscribe("online/lamp%2E1", 0)
+		watcher.Subscribe("online/lamp.1", 0)
 		equal(t, "retained", watcher.Expect(PUBLISH).Retain, true)
 		s.Stop()
 		s.Start()
 		watcher = open(t, "next watcher")
-		watcher.Subscribe("online/lamp%2E1", 0)
+		watcher.Subscribe("online/lamp.1", 0)
 		watcher.Ping() // which fails if a retained message precedes its answer
 	})
 }

@@ -179,6 +179,51 @@ func TestLookupsFollowTheBucket(t *testing.T) {
 		ann.Await("lookup", "b", "missing")
 		ann.Expect("lookup", "a", "a")
 	})
+	t.Run("when a revision is deleted, and consumers may not linger", func(t *testing.T) {
+		_, ann := start(t, "kv: customers")
+		js := manage(t, ann)
+		_, err := js.AddStream(&nats.StreamConfig{
+			Name: "KV_customers", Subjects: []string{"$KV.customers.>"}, MaxMsgsPerSubject: 5,
+			ConsumerLimits: nats.StreamConsumerLimits{InactiveThreshold: 5 * time.Second, MaxAckPending: 10},
+		})
+		must(t, err)
+		for _, value := range []string{"first", "second"} {
+			_, err := js.Publish("$KV.customers.a", []byte(value))
+			must(t, err)
+			ann.Await("lookup", "a", value)
+		}
+		must(t, js.DeleteMsg("KV_customers", 2))
+		ann.Await("lookup", "a", "first")
+	})
+	t.Run("through changes of the memory limit", func(t *testing.T) {
+		s, ann := start(t, "kv: customers, kv_memory: 10KB")
+		base, _, _ := strings.Cut(s.Settings.Config, "\ntransforms")
+		limit := func(size string) {
+			s.Settings.Config = base + probeWith("driver: probe", "kv: customers, kv_memory: "+size)
+			s.Reload()
+		}
+		kv := ann.Bucket(nats.KeyValueConfig{})
+		ann.Put(kv, "small", "fits")
+		ann.Put(kv, "large", strings.Repeat("x", 20_000))
+		ann.Await("lookup", "small", "rejected: needs more than")
+		limit("1MB")
+		ann.Await("lookup", "small", "fits")
+		consumers := func() (names []string) {
+			for name := range manage(t, ann).ConsumerNames("KV_customers") {
+				names = append(names, name)
+			}
+			return names
+		}
+		before := consumers()
+		limit("2MB")
+		ann.Expect("lookup", "small", "fits")
+		isNew := func(name string) bool { return !slices.Contains(before, name) }
+		if after := consumers(); slices.ContainsFunc(after, isNew) {
+			t.Errorf("the bucket is loaded again: consumers %q, and then %q", before, after)
+		}
+		limit("10KB")
+		ann.Await("lookup", "small", "rejected: needs more than")
+	})
 	t.Run("when keys expire", func(t *testing.T) {
 		_, ann := start(t, "kv: customers")
 		kv := ann.Bucket(nats.KeyValueConfig{TTL: 3 * time.Second}) // a busy machine needs time to see the key

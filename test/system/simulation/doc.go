@@ -21,6 +21,8 @@
 //   - A message that MQTT has acknowledged is in the stream that captures its topic, once.
 //   - Plain publishes, a transform's publications, copies of rejected messages and client events are stored at most
 //     once, and in order. The parts of a split message are stored together.
+//   - Each stored order has exactly one note from a split. When the faults have ended, the retained list of devices has
+//     those that are connected.
 //   - A message passes each hook once. No client gets a rejected message, or uses a subject that the backend refuses.
 //   - A publish that got an error or "no responders" is in no stream, also after a pause longer than an election.
 //   - No sequence is given twice, and no message ID is stored twice.

@@ -5,6 +5,8 @@ package simulation
 import (
 	"bytes"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -17,6 +19,12 @@ var _ = register(&features,
 		config: func(_ *world, c *configuration) {
 			c.transforms = append(c.transforms,
 				`{ name: audit, driver: audit, on: publish, subjects: "orders.*", grants { publish: "AUDIT.*" } }`)
+		},
+	},
+	feature{
+		name: "audit by split", share: 0.2, start: startNotedOrders,
+		config: func(_ *world, c *configuration) {
+			c.transforms = append(c.transforms, `{ name: noted, driver: split, on: publish, subjects: "NOTED.*" }`)
 		},
 	},
 	// The queues for leaders, and the inboxes of streams, are so small that they fill up.
@@ -35,3 +43,12 @@ var _ = register(&scripts, script{name: "audit", handle: func(c call) error {
 
 // startAudit adds a stream that stores a transform's note about each order.
 func startAudit(w *world, d dice) { w.addCopyStream(d, "AUDIT").startPlainPublishers(d, "orders") }
+
+// startNotedOrders adds a stream in which each stored order must have exactly one note, which is its second part. The
+// publisher waits for acknowledgements, and repeats orders.
+func startNotedOrders(w *world, d dice) {
+	st := w.addStream(d, jetstream.StreamConfig{Name: "NOTED"})
+	st.parts = 2
+	st.startPublisher(d)
+	st.startReplays(d)
+}

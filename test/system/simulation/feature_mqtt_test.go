@@ -119,6 +119,9 @@ func startMQTT(w *world, d dice) {
 		return err
 	}))
 	startReadings(w, d)
+	if w.uses("devices") {
+		startDevices(w, l)
+	}
 }
 
 // startReadings adds a stream that captures the topics of a device, and must store each acknowledged message once.

@@ -56,7 +56,7 @@ func (p *copier) admitCopy(m transform.Message, original []byte) ([]transform.Me
 	if mqttcopy.Announced(m.Header) { // MQTT has stored nothing for the subscribers of the new subject
 		mqttcopy.ClearQoS(m.Header)
 	}
-	delegate := p.generation.Delegate(c.env.Account)
+	delegate := p.generation.Delegate(c.env.Account).Retrying(copyRetry(header.Get(m.Header, wire.HeaderMsgID)))
 	parts, err := delegate.Admit(c.ctx, m, delegate.PassedOn(original))
 	r, isRejection := errors.AsType[rejection.Rejection](err)
 	switch {
@@ -73,6 +73,12 @@ func (p *copier) admitCopy(m transform.Message, original []byte) ([]transform.Me
 	}
 	return parts, nil
 }
+
+// copyRetry is the message ID of a copy, as a [runner.Retry]. rejects_to recognizes a retry by that ID itself.
+type copyRetry []byte
+
+func (id copyRetry) String() string { return string(id) }
+func (copyRetry) WasRejected() bool { return false }
 
 // separateIDs numbers the parts that repeat a message ID. They are published one by one, so a stream would take them
 // for duplicates.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 )
@@ -44,10 +45,10 @@ func (Offline) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
 func (Offline) Ready(*engine.Consumer)            {}
 func (Offline) Happened(engine.Event)             {}
 
-// Retried is the tag of a message that the server offers again after a transform has rejected it. Its methods are
+// Retried is the tag of a message that the server offers again until it is stored. Its methods are
 // called by the goroutine that appends the message.
 type Retried interface {
-	// WasRejected reports whether NoteRejected was called in an earlier attempt.
-	WasRejected() bool
+	runner.Retry
+	// NoteRejected makes WasRejected true for the later attempts.
 	NoteRejected()
 }

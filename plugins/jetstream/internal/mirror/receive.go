@@ -3,6 +3,7 @@ package mirror
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"math"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -206,6 +207,11 @@ type Tag struct {
 func needsIngest(m *engine.Message) bool {
 	t := m.Tag.(*Tag)
 	return t.mapped || t.worker.upstream.External != nil
+}
+
+// String implements [intake.Retried].
+func (t *Tag) String() string {
+	return fmt.Sprintf("copy %d %d %d", t.worker.number, t.offset.Seq, t.offset.Time)
 }
 
 // WasRejected implements [intake.Retried].

@@ -52,6 +52,7 @@ var (
 
 // worker copies one upstream. Its run goroutine opens sessions, and its service goroutine receives the messages.
 type worker struct {
+	number   uint64 // from workers
 	set      *Set
 	env      *env.Stream
 	stream   Stream
@@ -114,6 +115,8 @@ type worker struct {
 // startWorker requires s.mu.
 func (s *Set) startWorker(upstream *api.StreamSource, n naming) (*worker, error) {
 	w := &worker{
+		number: workers.Add(1),
+
 		set: s, env: s.env, stream: s.stream, upstream: upstream, isMirror: n == byStream, naming: n,
 		done: make(chan struct{}),
 	}
@@ -319,3 +322,6 @@ func (w *worker) info() *api.SourceInfo {
 	}
 	return info
 }
+
+// workers numbers those of all streams. A stream that is created again must not pass for a retry of the old one.
+var workers atomic.Uint64

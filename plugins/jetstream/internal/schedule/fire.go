@@ -91,6 +91,7 @@ func (s *Scheduler) produce(
 	}
 	if e.firing.due.IsZero() { // this is the first attempt
 		e.firing.due = e.due
+		e.firing.id = firings.Add(1)
 	}
 	parts, err := s.admit(ctx, g, e, content, []byte(d.target), d.producedHeader(e.subject, content.Header, e.next))
 	if err != nil {
@@ -136,10 +137,7 @@ func (s *Scheduler) content(ctx context.Context, source string, own *storage.Rec
 func (s *Scheduler) admit(
 	ctx context.Context, g contract.Generation, e *Entry, content *storage.Record, to, block []byte,
 ) ([]transform.Message, error) {
-	delegate := g.Delegate(s.env.Account)
-	if e.WasRejected() {
-		delegate = delegate.Repeating()
-	}
+	delegate := g.Delegate(s.env.Account).Retrying(e)
 	m := transform.Message{Subject: to, Header: delegate.MarkCopy(block, content.Subject, to), Payload: content.Payload}
 	parts, err := delegate.Admit(ctx, m, delegate.PassedOn(content.Subject))
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,10 +65,17 @@ type Entry struct {
 
 // firing is what the attempts to store one message of a schedule share.
 type firing struct {
+	id        uint64    // from firings
 	due       time.Time // of the first attempt
 	published int       // parts that have gone to subjects outside the stream
 	rejected  bool      // by a transform
 }
+
+// firings numbers those of all streams.
+var firings atomic.Uint64
+
+// String implements [intake.Retried].
+func (e *Entry) String() string { return "firing " + strconv.FormatUint(e.firing.id, 10) }
 
 // WasRejected implements [intake.Retried].
 func (e *Entry) WasRejected() bool { return e.firing.rejected }

@@ -230,6 +230,15 @@ func (s *Set) addEncoded(field []byte) {
 	}
 }
 
+// WithExpiry returns a header block in which a Nats-TTL also has the form of an expiry, which stored copies keep.
+func WithExpiry(block []byte, now time.Time) []byte {
+	seconds, ok := parseTTL(string(header.Get(block, ttl)))
+	if !ok {
+		return block
+	}
+	return header.AppendSet(nil, block, Expires, strconv.AppendInt(nil, now.Unix()+int64(seconds), 10))
+}
+
 // parseTTL reads a duration or a number of seconds.
 func parseTTL(text string) (seconds uint32, ok bool) {
 	n, err := strconv.ParseInt(text, 10, 64)

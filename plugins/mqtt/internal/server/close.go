@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/delivery/clientevent"
 	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/packet"
@@ -60,6 +61,7 @@ func (c *codec) disconnect(body []byte) netio.Status {
 	if c.traced() {
 		c.conn.Tracef("<<- [DISCONNECT rc=%d]", p.Code)
 	}
+	c.conn.NoteCause(clientevent.Goodbye)
 	d := state.Disconnection{DiscardWill: p.Code == packet.Success}
 	if p.SessionExpiry != nil {
 		d.Expiry = new(c.server.settings.limitExpiry(*p.SessionExpiry))
@@ -143,6 +145,7 @@ func (c *codec) startKeepAlive(seconds uint16) {
 			return
 		}
 		c.conn.Debugf("Keep alive of %d seconds has expired", seconds)
+		c.conn.NoteCause(clientevent.KeepAlive)
 		c.end(ending{code: packet.KeepAliveTimeout}, reason)
 	}
 	c.lastInput.Store(c.server.time.Steady())

@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/contract"
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/delivery/mqttcopy"
 	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/plugins/host/jsclient"
@@ -46,6 +47,9 @@ type account struct {
 	withdrawals withdrawals
 	isWatched   atomic.Bool // it is swept even without a client; see Manager.Watch
 
+	lateRetained lateRetained
+	rejoinTimer  clock.Timer // see Manager.Rejoined
+
 	releaseQueue string // see releasePrefix
 
 	// These make the message IDs of QoS 1 messages in the streams that capture them.
@@ -74,6 +78,7 @@ type account struct {
 		takeovers map[string]time.Time       // by hash
 		silent    map[string]<-chan struct{} // by server; see noteSilent
 		repeating map[string]int             // by hash: the wills whose writes are being repeated
+		reporting map[string]int             // by hash: the calls of reportLost
 		receivers map[uint32]receiver        // by tag
 		shares    map[string]*shareGroup
 		lastTag   uint32

@@ -40,8 +40,9 @@ type Config struct {
 	Replicas func() int
 	// Topic returns the MQTT topic of a subject.
 	Topic func(subject string) string
-	// AwaitPublications waits until what transforms have published in an account is sent, or ctx ends. It may be nil.
-	AwaitPublications func(ctx context.Context, account string)
+	// AwaitPublications waits until what transforms have published in an account is sent. It reports false if ctx ends
+	// before that. It may be nil.
+	AwaitPublications func(ctx context.Context, account string) bool
 	// AwaitStreamList waits until this server knows which subjects the cluster's streams capture. It may be nil.
 	AwaitStreamList func()
 }

@@ -122,6 +122,10 @@ func (s *Session) bind(req *ConnectRequest, will *storedWill) (previous *record,
 	next.setExpiry(req.Expiry)
 	next.Owner = a.asOwner()
 	next.OpenWill = s.forRecord(will)
+	next.Client = s.conn.DisconnectingClient()
+	if next.Client != nil {
+		next.Client.ClientID = ""
+	}
 	if !a.manager.config.Standalone {
 		next.ReleaseToken = rand.Text()
 		if will != nil {
@@ -167,9 +171,9 @@ func (s *Session) closeAfter(first func(), d Disconnection) bool {
 		defer s.changing.release()
 		first()
 		s.conn.ReportDeferred(s.hasMoved)
-		s.awaitEvents()
+		isReported := a.manager.config.Standalone || s.awaitEvents(a.manager.serving)
 		if s.seq.Load() != 0 {
-			if err := s.finish(d); err != nil {
+			if err := s.finish(d, isReported); err != nil {
 				a.warnf("Unable to store the end of MQTT session %q in account %q: %v", s.id, a.name, err)
 			}
 		}
@@ -181,8 +185,9 @@ func (s *Session) closeAfter(first func(), d Disconnection) bool {
 	return true
 }
 
-// finish stops the deliveries, publishes or stores the will, and stores or deletes the session.
-func (s *Session) finish(d Disconnection) error {
+// finish stops the deliveries, publishes or stores the will, and stores or deletes the session. isReported is the
+// result of awaitEvents, or true on a server without peers, which waits only after the will.
+func (s *Session) finish(d Disconnection, isReported bool) error {
 	a := s.account
 	s.mu.Lock()
 	out := s.out
@@ -230,7 +235,15 @@ func (s *Session) finish(d Disconnection) error {
 		}
 		will = nil
 	}
-	if next.Clean && next.OpenWill == nil {
+	if a.manager.config.Standalone {
+		isReported = s.awaitEventsAlone()
+	}
+	if isReported {
+		next.Client = nil
+	} else if next.Client != nil {
+		a.ownForReport(next)
+	}
+	if next.Clean && next.OpenWill == nil && next.Client == nil {
 		_ = s.withdrawWill() // after a failure, the will goes with the record
 		return s.remove(next, held)
 	}

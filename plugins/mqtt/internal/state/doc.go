@@ -9,10 +9,10 @@
 // # Additions to the formats of nats-server
 //
 // Session records have the further keys opts, shares, expiry, resumed, release, release_queue, repeats, imports, owed,
-// owner, open_will, crashed, disc, will, last_pi and unacked. The record of a session that ends with its connection is
-// written again only when its consumers change or its will ends, so it may lack QoS 0 filters, and subscribing to those
-// needs no write. A retained record may have the header Nmqtt-RRenamed. That of a will may have a message ID, which a
-// cleared record on $MQTT.fence can use up.
+// owner, open_will, client, crashed, disc, will, last_pi and unacked. The record of a session that ends with its
+// connection is written again only when its consumers change or its will ends, so it may lack QoS 0 filters, and
+// subscribing to those needs no write. A retained record may have the headers Nmqtt-RRenamed and Nats-Mqtt-Published.
+// That of a will may have a message ID, which a cleared record on $MQTT.fence can use up.
 //
 // A page is a set of filters with one record and one consumer. The session's record lists it like a filter on
 // $MQTT.page.ID. Filters that overlap go to different pages. On a server with routes, gateways or leaf nodes, QoS 0
@@ -58,7 +58,8 @@
 //   - That the streams exist: a request that misses one (recreate.go).
 //   - That a session's consumers exist: its resumption, each sweep, and the recreation of their stream.
 //   - That a connection still has its session: a request to release it, the announcement of a later record, each sweep,
-//     and each conditional store (takeover.go). What it deletes at its end is limited by a fence (fence.go).
+//     each conditional store (takeover.go), and a new route (rejoin.go). What it deletes at its end is limited by a
+//     fence (fence.go).
 //   - The consumer of a shared subscription, and its window: an announcement, a joining member, and each sweep.
 //   - The deny list in a member's record: the resumption and the end of its connection, and a message that no member
 //     on the server may receive.

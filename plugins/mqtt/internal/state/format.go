@@ -32,6 +32,8 @@ const (
 	// fieldProcess names the process that has stored a retained message of a client with a will, unless its server is
 	// alone. Its prefix keeps servers of 0.12 from passing it on.
 	fieldProcess = "Nats-Mqtt-Process"
+	// fieldPublished has the time of a retained publication that was stored after an outage, in Unix nanoseconds.
+	fieldPublished = "Nats-Mqtt-Published"
 	// fieldRenamed marks a retained message that its client has sent on another subject.
 	fieldRenamed = "Nmqtt-RRenamed"
 	// fieldResponse marks a held message that its user may publish only as a response.

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// A record has an owner while a process has work left for it: a connection, or a will that is not completely stored.
-// The record then has that will too. If the owner is gone, a sweeper takes the record over, ends the connection in it,
-// and publishes the will. A client that connects earlier replaces the record, and with it the will. See also
-// will_late.go.
+// A record has an owner while a process has work left for it: a connection, its disconnect event, or a will that is not
+// completely stored. The record then has that will too. If the owner is gone, a sweeper takes the record over, ends the
+// connection in it, and publishes the event and the will. A client that connects earlier replaces the record, and with
+// it both of those. See also will_late.go and events.go.
 
 const (
 	// returnDelay is how long a restarted server waits for clients and subscribers until it publishes wills.

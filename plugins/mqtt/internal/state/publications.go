@@ -20,22 +20,36 @@ type storeRequest struct {
 
 // StorePublications stores those messages of transforms that have QoS 1 or are retained, and waits for that. It gives
 // them the headers for their live delivery. If a message cannot be stored, that delivery has QoS 0, which reaches all
-// connected subscribers. The error is that of the first such message.
+// connected subscribers. The error is that of the first such message. A retained one is stored after an outage.
 func (m *Manager) StorePublications(account string, messages []transform.Publication) error {
-	a, err := m.account(account)
+	published := m.time.Wall()
+	a, err := m.accountState(account)
 	if err != nil {
 		return err
 	}
+	unprepared := a.prepare()
 	var requests []storeRequest
 	for i := range messages {
-		requests = a.appendStoreRequests(requests, &messages[i])
+		if p := &messages[i]; p.QoS > 0 || p.Retain {
+			p.Header = property.WithExpiry(p.Header, published)
+			requests = a.appendStoreRequests(requests, p)
+		}
 	}
-	a.retained.beginWrite()
-	a.storeInOrder(requests)
-	a.retained.endWrite()
+	if unprepared == nil {
+		a.retained.beginWrite()
+		a.storeInOrder(requests)
+		a.retained.endWrite()
+	}
 	for _, r := range requests {
-		err = cmp.Or(err, r.err)
-		if r.err != nil && r.prefix == messagePrefix {
+		failure := cmp.Or(unprepared, r.err)
+		if r.prefix == retainedPrefix && isOutage(failure) {
+			isPostponed := a.postponeRetained(&r, published)
+			if isPostponed {
+				continue
+			}
+		}
+		err = cmp.Or(err, failure)
+		if failure != nil && r.prefix == messagePrefix {
 			r.message.QoS = 0
 		}
 	}

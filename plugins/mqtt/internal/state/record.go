@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock/timebase"
+	"github.com/trellismq/trellis/core/delivery/clientevent"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/plugins/host/jsclient"
@@ -47,6 +48,8 @@ type record struct {
 	// published. See owner.go.
 	Owner    *owner      `json:"owner,omitempty"`
 	OpenWill *storedWill `json:"open_will,omitempty"`
+	// Client is set with Owner while a disconnect event is owed. It lacks the client ID. See events.go.
+	Client *clientevent.Client `json:"client,omitempty"`
 
 	// These are set while no client is connected.
 	Crashed      bool            `json:"crashed,omitempty"` // Unacked is unknown

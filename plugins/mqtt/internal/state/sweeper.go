@@ -14,6 +14,9 @@ import (
 // sweepInterval is the time between two readings of new session records, and before a failed expiry is tried again.
 const sweepInterval = 30 * time.Second
 
+// reportInterval is the time between two looks at a disconnect that is not complete.
+const reportInterval = 5 * time.Second
+
 // sweeper publishes delayed wills and those of crashed servers, and deletes expired sessions. Every server reads all
 // records and sets its own timers, so no server is needed for it. The conditional store of the record selects the one
 // that acts.
@@ -87,7 +90,7 @@ func (w *sweeper) inspect(r *record, seq uint64) {
 	case state == ownerRunning:
 	case state == ownerMissing:
 		w.arm(hash, seq, giveUpDelay)
-	case state == ownerGone && r.OpenWill != nil && a.manager.stored(r):
+	case state == ownerGone && (r.OpenWill != nil || r.Client != nil) && a.manager.stored(r):
 		w.arm(hash, seq, returnDelay)
 	case state == unowned && !(r.Disconnected.IsZero() && a.manager.stored(r) && (r.Clean || r.Expiry > 0)):
 		w.schedule(r, seq)
@@ -100,7 +103,7 @@ func (w *sweeper) inspect(r *record, seq uint64) {
 
 // schedule sets the timer of a record that has a pending will or an end.
 func (w *sweeper) schedule(r *record, seq uint64) {
-	if r.OpenWill != nil && !r.Disconnected.IsZero() { // its writes may be done already
+	if (r.OpenWill != nil || r.Client != nil) && !r.Disconnected.IsZero() { // its writes may be done already
 		w.arm(Hash(r.ID), seq, 0)
 		return
 	}
@@ -191,6 +194,8 @@ func (w *sweeper) expire(hash string) error {
 		w.arm(hash, seq, giveUpDelay)
 	case state == ownedHere && a.isRepeatingWill(hash), !a.isReady() && !a.manager.hasOpenStreams(a.name):
 		w.arm(hash, seq, sweepInterval)
+	case state == ownedHere && r.Client != nil && !a.awaitEvents(a.manager.serving):
+		w.arm(hash, seq, reportInterval)
 	default:
 		return w.settle(r, seq, state)
 	}
@@ -218,10 +223,24 @@ func (w *sweeper) settle(r *record, seq uint64, state ownership) (err error) {
 		r.OpenWill = nil
 		r.Will = nil
 	}
+	wasTakenOver := r.Crashed
 	orphaned := state != unowned || r.Disconnected.IsZero() && a.manager.stored(r)
 	if orphaned {
 		r.release(state, now)
 	}
+	// If this process has taken the record over earlier, that write may have been in doubt, and no event has followed.
+	if r.Client != nil && (state == ownerGone || wasTakenOver) {
+		var isComplete bool
+		seq, isComplete, err = a.reportLost(r, seq)
+		if err != nil {
+			return err
+		}
+		if !isComplete {
+			w.arm(Hash(r.ID), seq, reportInterval)
+			return nil
+		}
+	}
+	r.Client = nil
 	ended := r.expired(now)
 	r.Clean = r.Clean || ended // a clean session is never resumed
 	isWillDue := r.Will != nil && (ended || !now.Before(r.Will.Due))

@@ -86,13 +86,14 @@ func (s *Session) evict() {
 func (s *Session) loadReleasedRecord() (*record, uint64, error) {
 	a := s.account
 	stored, seq, err := a.loadRecord(s.hash)
-	if stored == nil || stored.ID != s.id || a.manager.stored(stored) || !stored.Disconnected.IsZero() {
+	if stored == nil || stored.ID != s.id || a.manager.stored(stored) {
 		return stored, seq, err
 	}
-	if !a.takesRelease(stored) {
+	isConnected := stored.Disconnected.IsZero()
+	if !isConnected && stored.Client == nil || !a.takesRelease(stored) {
 		return stored, seq, nil
 	}
-	s.displaces = true
+	s.displaces = isConnected
 	deadline := a.manager.now().Add(session.MaxTakeoverWait + 2*a.requester.timeout())
 	answer := a.requestRelease(stored)
 	for answer == releaseBusy {
@@ -101,7 +102,7 @@ func (s *Session) loadReleasedRecord() (*record, uint64, error) {
 		}
 		answer = a.requestRelease(stored)
 	}
-	if answer != releaseDone {
+	if answer != releaseDone && isConnected {
 		a.fenceWill(stored.ReleaseToken)
 	}
 	return a.loadRecord(s.hash)
@@ -182,6 +183,9 @@ func (a *account) handleRelease(reply, body string) {
 		if !a.manager.wait(s.finished, releaseProgress) {
 			answer = releaseBusy
 		}
+	} else if a.isReporting(request.hash) {
+		a.manager.sleep(releaseProgress)
+		answer = releaseBusy
 	}
 	a.acknowledge(reply, []byte(answer))
 }

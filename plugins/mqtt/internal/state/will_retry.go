@@ -44,12 +44,15 @@ func (a *account) startRepeating(writes []willWrite, hash string, seq uint64) {
 	}()
 }
 
-func (a *account) countRepeating(hash string, change int) {
+func (a *account) countRepeating(hash string, change int) { a.count(&a.mu.repeating, hash, change) }
+
+// count changes a number in one of the maps below a.mu, which keep no zeros.
+func (a *account) count(counts *map[string]int, hash string, change int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	put(&a.mu.repeating, hash, a.mu.repeating[hash]+change)
-	if a.mu.repeating[hash] == 0 {
-		delete(a.mu.repeating, hash)
+	put(counts, hash, (*counts)[hash]+change)
+	if (*counts)[hash] == 0 {
+		delete(*counts, hash)
 	}
 }
 

@@ -27,4 +27,4 @@ export { Json } from "./json";
 export { Message, Slice } from "./message";
 export { Transform, serve, trellis_abi_1, trellis_buffer, trellis_call, trellis_transform } from "./guest";
 export { Publisher, publisher } from "./publisher";
-export { Result, ask, increment, lookup } from "./services";
+export { Result, ask, increment, keyToken, lookup, topicLevel } from "./services";

@@ -10,6 +10,8 @@ const KIND_FIELDS: u32 = 4;
 const CALL_ASK: u32 = 66;
 const CALL_LOOKUP: u32 = 70;
 const CALL_INCREMENT: u32 = 71;
+const CALL_TOPIC_LEVEL: u32 = 75;
+const CALL_KEY_TOKEN: u32 = 76;
 
 /** The result of a host service. Its data is valid until the next call of one. */
 export class Result {
@@ -49,6 +51,20 @@ export function ask(subject: string, body: ArrayBuffer): Result {
   textArgument(request, 4, subject);
   bytesArgument(request, 6, body);
   return send(request, CALL_ASK);
+}
+
+/** Turns any name into the subject token that MQTT clients see as one level of a topic, as {{client_id()}} does. */
+export function topicLevel(name: string): Result {
+  const request = begin();
+  textArgument(request, 7, name);
+  return send(request, CALL_TOPIC_LEVEL);
+}
+
+/** Turns any name into one token of a key that the stock clients accept: "AA:BB" becomes "AA=3ABB". */
+export function keyToken(name: string): Result {
+  const request = begin();
+  textArgument(request, 7, name);
+  return send(request, CALL_KEY_TOKEN);
 }
 
 let requests: Output | null = null;

@@ -28,6 +28,8 @@ const CALL_INCREMENT: u16 = 71;
 const CALL_SHA256: u16 = 72;
 const CALL_HMAC: u16 = 73;
 const CALL_VERIFY_PASSWORD: u16 = 74;
+const CALL_TOPIC_LEVEL: u16 = 75;
+const CALL_KEY_TOKEN: u16 = 76;
 const FIELD_FAILURE: u16 = 1;
 const FIELD_DATA: u16 = 2;
 const FIELD_FOUND: u16 = 10;
@@ -101,6 +103,18 @@ pub fn hmac(key: &[u8], data: &[u8]) -> Result<Vec<u8>, Error> {
 pub fn verify_password(hash: &str, password: &[u8]) -> Result<bool, Error> {
     let response = compute(CALL_VERIFY_PASSWORD, hash.as_bytes(), password)?;
     Ok(Fields::new(&response[HEADER..]).number(FIELD_FOUND) != 0)
+}
+
+/// Turns any name into the subject token that MQTT clients see as one level of a topic, as `{{client_id()}}` does.
+pub fn topic_level(name: &[u8]) -> Result<Vec<u8>, Error> {
+    let response = compute(CALL_TOPIC_LEVEL, &[], name)?;
+    Ok(Fields::new(&response[HEADER..]).bytes(FIELD_DATA).to_vec())
+}
+
+/// Turns any name into one token of a key that the stock clients accept: `AA:BB` becomes `AA=3ABB`.
+pub fn key_token(name: &[u8]) -> Result<Vec<u8>, Error> {
+    let response = compute(CALL_KEY_TOKEN, &[], name)?;
+    Ok(Fields::new(&response[HEADER..]).bytes(FIELD_DATA).to_vec())
 }
 
 fn compute(number: u16, key: &[u8], data: &[u8]) -> Result<Vec<u8>, Error> {

@@ -226,9 +226,9 @@ function loginFunctions(native, { context, typeName, valueOf }) {
     throw new TypeError(`authorize must return true, false or undefined, not ${typeName(result)}`);
   }
 
-  const { config, log, now, ask, count, state, increment, sha256, hmac, subjectToken } = context;
+  const { config, log, now, ask, count, state, increment, sha256, hmac, subjectToken, topicLevel, keyToken } = context;
   const loginContext = {
-    config, log, now, ask, count, state, increment, sha256, hmac, subjectToken,
+    config, log, now, ask, count, state, increment, sha256, hmac, subjectToken, topicLevel, keyToken,
     reject(reason = "rejected") {
       rejection = `${reason}`.toWellFormed();
     },

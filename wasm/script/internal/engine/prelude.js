@@ -337,6 +337,16 @@ function (native, messagePrototype, optionsText) {
     return encodeURIComponent(name).replace(/^_|[.!~*'()]/g, percent).replaceAll("%40", "@") || "%";
   }
 
+  /** Encodes a name as auth.TopicLevel does in Go. @param {string} name */
+  function topicLevel(name) {
+    const token = subjectToken(name);
+    const isNoLevel = /^$|[/+#\p{Cc}]|[^\P{White_Space} ]|(^|\.)[*>](\.|$)/u.test(name);
+    return isNoLevel ? token : name.replaceAll(".", "//").replaceAll(" ", "/%20");
+  }
+
+  /** Encodes a name as auth.KeyToken does in Go. @param {string} name */
+  const keyToken = (name) => subjectToken(name).replaceAll("%", "=").replaceAll("@", "=40");
+
   const digestCalls = { sha256: 72, hmac: 73 };
   const content = (/** @type {unknown} */ data) => (typeof data === "string" ? data : toBytes(data));
 
@@ -352,6 +362,8 @@ function (native, messagePrototype, optionsText) {
     log: Object.assign(logger(0), levels),
     now: () => Date.now(),
     subjectToken,
+    topicLevel,
+    keyToken,
     /** @param {unknown} data */
     sha256: (data) => native.compute(digestCalls.sha256, "", content(data)),
     /** @param {unknown} key @param {unknown} data */
