@@ -20,6 +20,11 @@ func (s *Set) Reload(ctx context.Context) {
 	names := make(map[string]bool)
 	for _, c := range s.All() {
 		names[c.name] = true
+		c.post(func() {
+			if f := c.activeForwarder(); f != nil { // the engine may lack the acknowledgements of stored copies
+				f.restart()
+			}
+		})
 		c.wake(time.Time{}) // its last fetch may have failed
 	}
 	for _, e := range s.stream.Engine().Consumers() {

@@ -29,7 +29,7 @@ func (tw *twin) take(step histories.Step) (seen responses) {
 		d = nil
 	}
 	switch {
-	case d != nil && (d.Kind == histories.Outage || d.Kind == histories.InDoubt):
+	case isOutage(d):
 		seen = tw.takeInOutage(step)
 	case d != nil && d.Kind == histories.Backup:
 		awaitBackup := tw.startBackup(d.Stream)

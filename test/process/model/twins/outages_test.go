@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/test/kit/histories"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/web"
 )
@@ -28,7 +29,8 @@ const (
 	downFile  = "down"
 	doubtFile = "doubt" // becomes downFile at the next write
 
-	outageTime = 200 * time.Millisecond
+	outageTime     = 200 * time.Millisecond
+	outagePatience = 5 * time.Second
 )
 
 var errDown = errors.New("the test has taken the store down")
@@ -108,6 +110,10 @@ func (tw *twin) beginOutage(d *histories.Disturbance) (await func()) {
 	return func() { <-ended }
 }
 
+func isOutage(d *histories.Disturbance) bool {
+	return d != nil && (d.Kind == histories.Outage || d.Kind == histories.InDoubt)
+}
+
 // isRepeatable reports whether an action has the same result if its client repeats what has failed. A delivery counts
 // as an attempt, and not each publish has an ID. Such actions come just before an outage.
 func isRepeatable(action any) bool {
@@ -125,7 +131,9 @@ func (tw *twin) takeInOutage(step histories.Step) (seen responses) {
 	}
 	awaitOutage := tw.beginOutage(step.Disturbance)
 	if isRepeatable(step.Action) {
+		tw.patience = outagePatience
 		seen = tw.act(step.Action)
+		tw.patience = natsgo.Patience
 	}
 	awaitOutage()
 	seen.acks = append(seen.acks, awaitTraffic()...)

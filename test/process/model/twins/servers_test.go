@@ -41,6 +41,8 @@ type twin struct {
 	servers []*server.Server
 	ended   []*server.Server
 	conn    *nats.Conn
+	// patience is how long a request that changes something waits for its response.
+	patience time.Duration
 
 	streams  map[string]*placedStream
 	pullers  map[string]*puller
@@ -86,7 +88,7 @@ func startTwin(t *testing.T, temper temper, servers int, hasOutages bool) *twin 
 	tw := &twin{
 		t: t, temper: temper, streams: make(map[string]*placedStream), pullers: make(map[string]*puller),
 		workers: make(map[string]*nats.Subscription), messages: make(map[string]map[uint64]*storedMessage),
-		pushed: make(map[string]map[string]bool),
+		pushed: make(map[string]map[string]bool), patience: natsgo.Patience,
 	}
 	var routes, urls []string
 	for range servers {
@@ -186,17 +188,21 @@ func (tw *twin) change(endpoint string, request, response any) (refusal *apiErro
 	var isInDoubt bool
 	poll.Until(tw.t, func() error {
 		refusal = nil
-		err := tw.ask(endpoint, request, response, natsgo.Patience)
+		err := tw.ask(endpoint, request, response, tw.patience)
+		if errors.Is(err, nats.ErrTimeout) && tw.patience == outagePatience { // its leader has stepped down
+			isInDoubt = true
+			return err
+		}
 		isRefused := errors.As(err, &refusal)
 		if isInDoubt && strings.Contains(endpoint, ".DELETE.") && refusal.isGone() {
 			refusal = nil
 			return nil
 		}
-		if refusal.isOfOutage() {
+		if refusal.isOfOutage() || isRefused && refusal.Code == notAvailable {
 			isInDoubt = true
 			return err
 		}
-		if errors.Is(err, nats.ErrNoResponders) || isRefused && refusal.Code == notAvailable {
+		if errors.Is(err, nats.ErrNoResponders) {
 			return err
 		}
 		if !isRefused {

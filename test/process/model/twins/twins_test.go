@@ -78,8 +78,7 @@ func (r *twinRun) take(step histories.Step) {
 	step.Action = r.resolve(step.Action)
 	want := r.twins[0].take(step)
 	got := r.twins[1].take(step)
-	if _, isPurge := step.Action.(histories.Purge); isPurge && step.Disturbance != nil &&
-		step.Disturbance.Kind == histories.InDoubt {
+	if _, isPurge := step.Action.(histories.Purge); isPurge && isOutage(step.Disturbance) {
 		got.other = want.other // the attempt in doubt may have removed the messages
 	}
 	if err := difference("the responses", want.lines(), got.lines()); err != nil {
