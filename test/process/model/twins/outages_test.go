@@ -37,8 +37,9 @@ var errDown = errors.New("the test has taken the store down")
 
 // withFallibleStore lets the plugin serve the main store of a configuration.
 func withFallibleStore(config, dir string) string {
+	program, _ := os.Executable() // after a failure, the server refuses the empty path
 	return strings.Replace(config, "driver: file, dir: "+histories.MainStore, fmt.Sprintf(
-		"process: %q, config { dir: %q }", os.Args[0], filepath.Join(dir, histories.MainStore)), 1)
+		"process: %q, config { dir: %q }", program, filepath.Join(dir, histories.MainStore)), 1)
 }
 
 // fallibleDriver is the file driver with outages.
