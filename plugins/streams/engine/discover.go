@@ -33,6 +33,9 @@ func (e *Engine) discover(ctx context.Context) error {
 		if err := found.scan(ctx, e.stores, store); err != nil {
 			return fmt.Errorf("listing the streams of store %q: %w", store, err)
 		}
+		if err := found.mendLabels(ctx, e.stores, store); err != nil {
+			e.log.Warn("Failed to update the labels of reassigned streams", "store", store, "error", err)
+		}
 	}
 	for id, marked := range found.moving {
 		if err := e.placeNewestCopy(ctx, id, marked); err != nil {

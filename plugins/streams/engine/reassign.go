@@ -11,7 +11,7 @@ import (
 
 // Reassign gives streams to another account, while no engine has their store open. It changes each stream's
 // document and labels, atomically, and calls done after that. In a store that cannot relabel, the labels keep the
-// former account. Internal use: only the store commands need it.
+// former account, until mendLabels finds them in one that can. Internal use: only the store commands need it.
 func Reassign(ctx context.Context, stores Stores, store string, names []Name, account string, done func(Name)) error {
 	session, err := stores.Open(ctx, store)
 	if err != nil {
@@ -67,4 +67,34 @@ func relabelOps(ctx context.Context, session *Session, id layout.StreamID, name 
 		}
 	}
 	return ops, err
+}
+
+// mendLabels relabels the streams of a store whose labels have a former account. They were reassigned in a store that
+// cannot relabel, or by an earlier release.
+func (inv *inventory) mendLabels(ctx context.Context, stores Stores, store string) error {
+	session, err := stores.Open(ctx, store)
+	if err != nil {
+		return err
+	}
+	defer storeio.Close(ctx, session) //nolint:errcheck // its writes were durable
+	if session.Description.Capabilities&storage.Relabels == 0 {
+		return nil
+	}
+	local := storeio.NewLocal(numbered(&session))
+	return storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
+		id := layout.StreamID(l.ID[:len(layout.StreamID{})])
+		stored := inv.copies[id][store]
+		if stored == nil || l.ID != id.Log(layout.Messages) || l.Label == "" { // a sealed store has no labels
+			return nil
+		}
+		document, err := decodeDocument[streamDocument](stored)
+		if err != nil || document.Name.label(layout.Messages) == l.Label {
+			return nil // loading the stream reports an error
+		}
+		ops, err := relabelOps(ctx, &session, id, document.Name)
+		if err != nil {
+			return err
+		}
+		return local.Apply(ctx, ops...)
+	})
 }

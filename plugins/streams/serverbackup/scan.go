@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 
 	"github.com/trellismq/trellis/plugins/streams/store/transfer"
 )
@@ -33,8 +35,16 @@ type LockedError struct {
 
 func (e *LockedError) Error() string {
 	var all []error
+	var readable []string
 	for _, part := range e.Rest.Parts {
 		all = append(all, e.parts[part.Store])
+		if e.parts[part.Store] == nil && part.Store != "" {
+			readable = append(readable, strconv.Quote(part.Store))
+		}
+	}
+	if len(readable) > 0 {
+		all = append(all, fmt.Errorf("without that key, `trellis store restore --store NAME` still restores each of: %s",
+			strings.Join(readable, ", ")))
 	}
 	return errors.Join(all...).Error()
 }

@@ -29,8 +29,8 @@ type Store struct {
 	Logs []storage.LogInfo
 	// Streams are those of JetStream, by account and name.
 	Streams []Stream
-	// IsSealed is set if the part is encrypted. The offsets that its visitor got are then not those of the file.
-	IsSealed bool
+	// If the part is sealed, the offsets that its visitor got are not those of the file.
+	transfer.Origin
 
 	extent extent
 	keys   transfer.Keys
@@ -75,12 +75,12 @@ type storeScan struct {
 func scanStore(
 	ctx context.Context, from io.Reader, part Part, keys transfer.Keys, next transfer.Visitor,
 ) (*Store, error) {
-	from, isSealed, err := transfer.Unseal(from, keys)
+	from, origin, err := transfer.Unseal(from, keys)
 	if err != nil {
 		return nil, err
 	}
 	s := &storeScan{
-		Part: part, IsSealed: isSealed, keys: keys, next: next, logs: make(map[storage.LogID]int),
+		Part: part, Origin: origin, keys: keys, next: next, logs: make(map[storage.LogID]int),
 		lastTimes: make(map[storage.LogID]int64), consumers: make(map[store.StreamID]int),
 	}
 	report, err := transfer.Walk(ctx, from, transfer.Visitor{Log: s.log, Records: s.records, Document: s.document})

@@ -34,6 +34,7 @@ func (s *Server) contents(ctx context.Context, q Selection) (*Contents, error) {
 			c.Matches++
 		}
 	}
+	c.Elsewhere = elsewhere(inv, q)
 	c.Holders = s.holders(inv, q.From)
 	var copied listing
 	if len(inv.logs) > 0 { // a finished move is checked again and again, and its target may be large
@@ -58,6 +59,16 @@ func (s *Server) contents(ctx context.Context, q Selection) (*Contents, error) {
 	c.Room = s.room(target)
 	c.Notes = append(c.Notes, notesOn(inv, source, target)...)
 	return c, nil
+}
+
+// elsewhere describes the named stream if a third store has it. An account's streams there are not asked for.
+func elsewhere(inv *inventory, q Selection) string {
+	for _, s := range inv.all {
+		if q.Stream != "" && s.selectedBy(q) && s.store != "" && !s.holds(q.From) && !s.holds(q.To) {
+			return fmt.Sprintf("%s is in store %q, and not in %q", s, s.store, q.From)
+		}
+	}
+	return ""
 }
 
 // measure counts what is still to move.
@@ -129,7 +140,8 @@ func notesOn(inv *inventory, source, target *store.Store) (notes []string) {
 	if source.Sealed() && !target.Sealed() {
 		notes = append(notes, fmt.Sprintf("store %q is encrypted, but store %q is not", source.Name(), target.Name()))
 	}
-	if !source.Sealed() && target.Sealed() && source.Description().Capabilities&storage.Persistent != 0 {
+	keepsRemovedBytes := source.Description().Capabilities&(storage.Persistent|storage.Erases) == storage.Persistent
+	if !source.Sealed() && target.Sealed() && (keepsRemovedBytes || source.Name() == store.Implicit) {
 		notes = append(notes, noteOnPlainText(source))
 	}
 	if inv.stale > 0 {

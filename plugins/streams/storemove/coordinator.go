@@ -231,6 +231,13 @@ func (c *Coordinator) checkSelection(reports []Report) error {
 		return fmt.Errorf("no server has a store %q open", c.From)
 	case c.Narrowed() && !slices.ContainsFunc(reports, matches):
 		return errors.New("no stream matches --account and --stream")
+	case slices.ContainsFunc(reports, func(r Report) bool { return r.Contents.Items > 0 }):
+		return nil
+	}
+	for _, r := range reports {
+		if r.Contents.Elsewhere != "" {
+			return fmt.Errorf("%s: nothing has moved. Name its store with --from", r.Contents.Elsewhere)
+		}
 	}
 	return nil
 }

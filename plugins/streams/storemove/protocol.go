@@ -71,6 +71,8 @@ type Contents struct {
 	Refusal string `json:"refusal,omitempty"`
 	// Matches counts the selected streams in all stores.
 	Matches int `json:"matches,omitempty"`
+	// Elsewhere describes the stream that the selection names, if it is in neither the source nor the target.
+	Elsewhere string `json:"elsewhere,omitempty"`
 	// Items counts the selected streams and other things that are still to move, and Bytes what the target lacks of
 	// them.
 	Items int    `json:"items,omitempty"`

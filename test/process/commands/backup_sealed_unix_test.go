@@ -102,6 +102,7 @@ func TestLostKeyLeavesTheOtherStoresOfABackup(t *testing.T) {
 	s.compress("b")
 	s.loseData()
 	s.write(t, "server.conf", withVault("key: new"))
+	s.store(t, "restore", "--from", "b").expect(t, fails, namesVault, `still restores each of: "lite"`)
 	s.store(t, "restore", "--from", "b", "--store", "vault").expect(t, fails, namesVault)
 	s.store(t, "restore", "--from", "b", "--store", "lite").expect(t, succeeds)
 	s.start(withVault("key: new"))
@@ -123,4 +124,42 @@ func TestRunningServerSealsABackupWithoutTheCommandsKey(t *testing.T) {
 	s.store(t, "verify", "--from", "b").expect(t, fails, namesVault)
 	s.write(t, "server.conf", config)
 	s.store(t, "verify", "--from", "b").expect(t, succeeds)
+}
+
+func TestSealedBackupIsRestoredInClearTextOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	const refusal = "would keep it in clear text"
+	config := withStores("default: lite, vault { driver: file, dir: vault, seal { key: k } }, " + liteStore)
+	s := newSwap(t, config)
+	move := []string{"--from", "lite", "--to", "vault", "--stream", "OLD"}
+	s.store(t, "move", move...).expect(t, succeeds)
+	s.store(t, "backup", "--store", "vault", "--out", "b").expect(t, succeeds)
+	s.store(t, "backup", "--all", "--out", "all").expect(t, succeeds)
+	s.check(s.js.DeleteStream(t.Context(), "OLD"))
+	s.store(t, "restore", "--from", "b", "--stream", "OLD", "--store", "lite").expect(t, fails, refusal)
+	s.store(t, "restore", "--from", "b", "--stream", "OLD").expect(t, succeeds, `store "vault"`)
+
+	s.loseData()
+	s.store(t, "restore", "--from", "b", "--store", "lite").expect(t, fails, refusal)
+	s.store(t, "restore", "--from", "b").expect(t, succeeds)
+	s.start(config)
+	s.expect("OLD")
+	if files := s.plainFiles(); len(files) > 0 {
+		t.Fatalf("clear text in %v", files)
+	}
+
+	s.loseData()
+	s.write(t, "server.conf", strings.Replace(config, ", seal { key: k }", "", 1))
+	s.write(t, "k.key", "k")
+	s.store(t, "restore", "--from", "all", "--key-file", "k.key").expect(t, fails, refusal)
+	s.store(t, "restore", "--from", "all", "--key-file", "k.key", "--clear-text").expect(t, succeeds)
+}
+
+func TestMoveOfAStreamThatIsInAThirdStoreFails(t *testing.T) {
+	t.Parallel()
+	s := newSwap(t, withStores("default: lite, a { driver: file, dir: a }, b { driver: file, dir: b }, "+liteStore))
+	s.store(t, "move", "--from", "a", "--to", "b", "--stream", "OLD").expect(t, fails, `is in store "lite"`)
+	for range 2 {
+		s.store(t, "move", "--from", "lite", "--to", "b", "--stream", "OLD").expect(t, succeeds)
+	}
 }

@@ -143,14 +143,32 @@ func TestViewShowsTheNewAccountOfAReassignedStream(t *testing.T) {
 	s.Stop()
 	s.write(t, "server.conf", withStores(liteStore)+shopAccount)
 	s.store(t, "reassign", "--from", "$G", "--to", "SHOP").expect(t, succeeds)
+	s.expectAccountInViews("SHOP")
+}
+
+func TestViewShowsTheAccountOfAStreamThatWasReassignedInAnotherStore(t *testing.T) {
+	t.Parallel()
+	s := newSwap(t, withStores("main { driver: file, dir: main }"))
+	s.Stop()
+	s.write(t, "server.conf", withStores("main { driver: file, dir: main }")+shopAccount)
+	s.store(t, "reassign", "--from", "$G", "--to", "SHOP").expect(t, succeeds)
+	s.store(t, "backup", "--store", "main", "--out", "b").expect(t, succeeds)
+	s.check(os.RemoveAll(s.path("data")))
+	s.write(t, "server.conf", withStores(liteStore)+shopAccount)
+	s.store(t, "restore", "--from", "b").expect(t, succeeds)
+	server.Start(t, server.Options{Config: withStores(liteStore) + shopAccount, Dir: s.dir}).Stop()
+	s.expectAccountInViews("SHOP")
+}
+
+func (s *swap) expectAccountInViews(want string) {
 	db, err := sql.Open("sqlite", s.path("lite.db"))
 	s.check(err)
 	defer db.Close()
 	var accounts string
 	s.check(db.QueryRow(`SELECT group_concat(DISTINCT account) FROM
 		(SELECT account FROM messages UNION ALL SELECT account FROM log_states)`).Scan(&accounts))
-	if accounts != "SHOP" {
-		t.Errorf("the views show the accounts %s", accounts)
+	if accounts != want {
+		s.t.Errorf("the views show the accounts %s", accounts)
 	}
 }
 

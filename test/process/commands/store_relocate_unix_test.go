@@ -41,7 +41,6 @@ func sealAsAdvised(t *testing.T, plain, keyed string) (s *swap, config string) {
 	refused.Wait()
 	config = advisedConfig(t, refused.Stderr())
 	s.start(config)
-	s.WaitFor("keep unencrypted copies")
 	s.WaitFor(`has moved to store "sealed"`)
 	return s, config
 }

@@ -27,6 +27,7 @@ type Selection struct {
 
 // Found is a stream of a verified backup.
 type Found struct {
+	transfer.Origin
 	serverbackup.Stream
 	store *overlay
 	spool *datafile.Spool // may be nil
@@ -91,6 +92,7 @@ func Find(ctx context.Context, in *datafile.Input, wanted Selection, place dataf
 		}
 	}
 	found.Stream = stream
+	found.Origin = part.Origin
 	found.store = c.copies[copyID{stream.Store, stream.ID}]
 	if found.store == nil {
 		return nil, fmt.Errorf("the label of stream %q does not match its name", stream.Name)

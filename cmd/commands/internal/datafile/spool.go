@@ -113,7 +113,7 @@ func (s *Spool) Write(p []byte) (int, error) {
 	}
 	if err != nil {
 		return 0, fmt.Errorf("keeping a temporary copy in %s: %w. Set TMPDIR to a folder with more space, "+
-			"or give --from an uncompressed file", s.folder, err)
+			"or give --from a file that is neither compressed nor sealed", s.folder, err)
 	}
 	s.size += int64(len(p))
 	return len(p), nil

@@ -74,3 +74,12 @@ var errCannotSeal = errors.New("the server runs a release that cannot seal a bac
 func announceSeal(out io.Writer, name string) {
 	fmt.Fprintf(out, "sealed with the key of store %q: keep that key as long as this backup\n", name)
 }
+
+// checkStaysSealed refuses to restore what was sealed into a store that is not, unless the command asks for that.
+func checkStaysSealed(cmd *cli.Command, from transfer.Origin, into string, isSealed bool) error {
+	if !from.IsSealed || isSealed || cmd.Bool(clearTextFlagName) {
+		return nil
+	}
+	return fmt.Errorf("its data was sealed, but store %q would keep it in clear text: "+
+		"restore it into a store with a seal, or add --%s", into, clearTextFlagName)
+}

@@ -159,7 +159,7 @@ func receiveBackup(
 	records, _ := strconv.ParseUint(response.Header.Get(wiring.BackupRecords), 10, 64) // only the bar needs it
 
 	file := bufio.NewWriter(to) // keeps a write error, even if the reader drops it
-	clear, isSealed, err := transfer.Unseal(io.TeeReader(response.Body, file), keys)
+	clear, origin, err := transfer.Unseal(io.TeeReader(response.Body, file), keys)
 	if err == nil {
 		report, err = transfer.Inspect(clear, func(p transfer.Progress) {
 			p.Of = records
@@ -169,5 +169,5 @@ func receiveBackup(
 	if failure := response.Trailer.Get(wiring.BackupFailure); failure != "" {
 		err = errors.New(failure)
 	}
-	return report, isSealed, cmp.Or(file.Flush(), err)
+	return report, origin.IsSealed, cmp.Or(file.Flush(), err)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/datafile"
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/internal/terminal"
+	"github.com/trellismq/trellis/cmd/commands/internal/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/plugins/streams/store"
 	"github.com/trellismq/trellis/plugins/streams/store/transfer"
@@ -42,6 +43,9 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 			&cli.BoolFlag{Name: "yes", Usage: "do it"},
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
+			if cmd.IsSet(keyFileFlagName) && cmd.String("from") == "" {
+				return usage.Errorf("--key-file requires --from")
+			}
 			if cmd.Bool("yes") {
 				return action(drivers, changes, repairStore)(ctx, cmd)
 			}

@@ -23,7 +23,7 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 		Name:  "restore",
 		Usage: "restore a server, a store or a stream from a backup, or announce a restored snapshot",
 		Description: `The whole backup is verified before anything is written. It may be compressed with gzip or ` +
-			`zstd. A sealed backup needs its key, in the configuration or in --key-file. ` +
+			`zstd. A sealed backup needs its key, in the configuration or in --key-file, and a sealed store to go to. ` +
 			`Of a server's backup, --store takes only that store. --stream takes one stream with its ` +
 			`consumers, touches nothing else, and also works while the server runs; --store then says where it goes. ` +
 			`--keep-set-aside is for a damaged store whose repaired files are back in place: it ` +
@@ -41,6 +41,7 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 			&cli.StringFlag{Name: "stream", OnlyOnce: true, Usage: "`NAME` of the only stream to restore"},
 			&cli.StringFlag{Name: "account", OnlyOnce: true, Usage: "`ACCOUNT` of that stream, if several have it"},
 			&cli.BoolFlag{Name: "snapshot", Usage: "mark all stores as restored from a snapshot, in place of --from"},
+			&cli.BoolFlag{Name: clearTextFlagName, Usage: "allow a sealed backup into a store that is not sealed"},
 			&cli.BoolFlag{Name: "replace", Usage: "replace existing logs and documents"},
 			&cli.BoolFlag{Name: "keep-set-aside", Usage: "like --replace, but keep the replicas that were set aside"},
 		},
@@ -126,12 +127,20 @@ func (s *storeSet) restoreStore(ctx context.Context, cmd *cli.Command, in *dataf
 	if err != nil {
 		return err
 	}
+	chosen := cmd.String("store")
+	if former := s.plan.Find(backup.SealedStore); chosen == "" && backup.IsSealed && former != nil {
+		chosen = former.Name
+		into = former
+	}
+	if err := checkStaysSealed(cmd, backup.Origin, into.Name, into.Master != nil); err != nil {
+		return err
+	}
 	parts := []restoredPart{{backup, into}}
 	var space restoreSpace
 	if err := space.checkIfAllNew(ctx, s, parts); err != nil {
 		return err
 	}
-	to, err := s.lockTarget(ctx, cmd)
+	to, err := s.lockTarget(ctx, cmd, chosen)
 	if err != nil {
 		return err
 	}
@@ -167,8 +176,8 @@ func (s *storeSet) restoreStore(ctx context.Context, cmd *cli.Command, in *dataf
 	return clearRestoreMark(ctx, to.store) // an operator may finish the restore of a server store by store
 }
 
-// lockTarget locks the state directory, and opens the store that the command names.
-func (s *storeSet) lockTarget(ctx context.Context, cmd *cli.Command) (target, error) {
+// lockTarget locks the state directory, and opens the named store, or else the default one.
+func (s *storeSet) lockTarget(ctx context.Context, cmd *cli.Command, name string) (target, error) {
 	dir := s.plan.Dir()
 	isGuess := dir != "" && !filepath.IsAbs(dir) && stopped.IsUnused(dir) && !cmd.Bool("here")
 	if err := s.lock(creates); err != nil {
@@ -178,5 +187,5 @@ func (s *storeSet) lockTarget(ctx context.Context, cmd *cli.Command) (target, er
 		fmt.Fprintf(s.notes, "warning: store_dir %s is new: only a server that runs in this folder, without -sd, "+
 			"will find it\n", stopped.Absolute(dir))
 	}
-	return s.target(ctx, cmd.String("store"))
+	return s.target(ctx, name)
 }

@@ -57,6 +57,9 @@ func (s *storeSet) restoreServer(ctx context.Context, cmd *cli.Command, in *data
 		return err
 	}
 	r.stayInImplicitStore()
+	if err := r.checkSeals(cmd); err != nil {
+		return err
+	}
 	if err := r.openExisting(ctx); err != nil {
 		return err
 	}
@@ -73,6 +76,19 @@ func (s *storeSet) restoreServer(ctx context.Context, cmd *cli.Command, in *data
 		return err
 	}
 	s.reportDeletedStreams(cmd, r.parts)
+	return nil
+}
+
+// checkSeals leaves out the deployments, which a running server keeps in any store too.
+func (r *serverRestore) checkSeals(cmd *cli.Command) error {
+	for _, part := range r.parts {
+		if part.Part.Store == "" || len(part.Logs) == 0 {
+			continue
+		}
+		if err := checkStaysSealed(cmd, part.Origin, part.into.Name, part.into.Master != nil); err != nil {
+			return fmt.Errorf("%v: %w", part.Part, err)
+		}
+	}
 	return nil
 }
 

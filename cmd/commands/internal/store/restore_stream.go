@@ -117,7 +117,7 @@ func (r *streamRestore) close() {
 func (r *streamRestore) chooseStore(defaultStore string, exists func(string) bool) (string, error) {
 	config := &r.request.Config
 	flag, named := r.cmd.String("store"), config.Metadata[metakey.Store]
-	usual := cmp.Or(named, defaultStore)
+	usual, former := cmp.Or(named, defaultStore), cmp.Or(r.Store, r.SealedStore)
 	chosen := usual
 	switch {
 	case flag != "" && !exists(flag):
@@ -127,8 +127,8 @@ func (r *streamRestore) chooseStore(defaultStore string, exists func(string) boo
 	case named != "" && !exists(named):
 		return "", fmt.Errorf("%s belongs into store %q, which this server lacks: choose another with --store",
 			streamTitle(r.Stream), named)
-	case named == "" && r.Store != store.Implicit && exists(r.Store):
-		chosen = r.Store
+	case named == "" && former != store.Implicit && exists(former):
+		chosen = former
 	}
 	if chosen != usual {
 		metadata := map[string]string{}
@@ -233,6 +233,9 @@ func restoreStreamStopped(ctx context.Context, cmd *cli.Command, s *storeSet) er
 	name, err := r.chooseStore(s.plan.Of(store.Default), func(name string) bool { return s.plan.Find(name) != nil })
 	if err != nil {
 		return err
+	}
+	if err := checkStaysSealed(cmd, r.Origin, name, s.plan.Find(name).Master != nil); err != nil {
+		return fmt.Errorf("%s: %w", streamTitle(r.Stream), err)
 	}
 	if err := r.checkSpace(place, name); err != nil {
 		return err

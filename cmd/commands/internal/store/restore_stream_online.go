@@ -45,6 +45,10 @@ func restoreStreamOnline(ctx context.Context, cmd *cli.Command, socket string, k
 	if err != nil {
 		return err
 	}
+	isClear := func(s contents) bool { return s.Name == name && !s.Sealed }
+	if err := checkStaysSealed(cmd, r.Origin, name, !slices.ContainsFunc(server.Stores, isClear)); err != nil {
+		return fmt.Errorf("%s: %w", streamTitle(r.Stream), err)
+	}
 	conn, err := connectForRestore(ctx, socket, r.Account)
 	if err != nil {
 		return fmt.Errorf("%s: %w", streamTitle(r.Stream), err)

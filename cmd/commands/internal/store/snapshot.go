@@ -19,7 +19,9 @@ import (
 )
 
 func restoreSnapshot(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) error {
-	others := []string{"from", "store", "replace", "keep-set-aside", "stream", "account", "socket", keyFileFlagName}
+	others := []string{
+		"from", "store", "replace", "keep-set-aside", "stream", "account", "socket", keyFileFlagName, clearTextFlagName,
+	}
 	if slices.ContainsFunc(others, cmd.IsSet) {
 		return usage.Errorf("--snapshot applies to all stores as they are, and takes no other flag than -c and --here")
 	}

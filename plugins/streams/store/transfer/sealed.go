@@ -41,7 +41,7 @@ type MissingKeyError struct {
 
 func (e *MissingKeyError) Error() string {
 	return fmt.Sprintf("it needs the key that store %.80q had at %s: give that key with --key-file FILE, "+
-		"or as `previous` in a seal of the file that -c names", e.Store, e.Time.Format(time.RFC3339))
+		"or as `previous` or `prev_key` in the file that -c names", e.Store, e.Time.Format(time.RFC3339))
 }
 
 // Seal says how a backup is encrypted.
@@ -125,27 +125,34 @@ type Keys func() ([][]byte, error)
 // KeysOf returns fixed keys.
 func KeysOf(keys ...[]byte) Keys { return func() ([][]byte, error) { return keys, nil } }
 
-// Unseal returns the clear text of the backup of a store, and whether that was sealed. It fails with a
-// [*MissingKeyError] if no key fits.
-func Unseal(from io.Reader, keys Keys) (_ io.Reader, isSealed bool, _ error) {
+// Origin says whether a backup is sealed.
+type Origin struct {
+	IsSealed bool
+	// SealedStore is the store whose key has sealed it.
+	SealedStore string
+}
+
+// Unseal returns the clear text of the backup of a store. It fails with a [*MissingKeyError] if no key fits.
+func Unseal(from io.Reader, keys Keys) (io.Reader, Origin, error) {
 	buffered := bufio.NewReaderSize(from, readBufferSize)
 	line, err := buffered.Peek(len(sealedMagic))
 	if err != nil && !isTruncated(err) {
-		return nil, false, err
+		return nil, Origin{}, err
 	}
 	if string(line) != sealedMagic {
-		return buffered, false, nil
+		return buffered, Origin{}, nil
 	}
 	_, _ = buffered.Discard(len(sealedMagic)) // it is buffered
 	r := &unsealingReader{in: chunkReader{from: buffered, next: int64(len(sealedMagic))}}
 	if err := r.readKey(keys); err != nil {
-		return nil, true, err
+		return nil, Origin{}, err
 	}
-	return r, true, nil
+	return r, Origin{true, r.store}, nil
 }
 
 type unsealingReader struct {
 	in     chunkReader
+	store  string
 	key    *seal.FileKey
 	pieces uint64
 	clear  []byte // the unread rest of the current piece
@@ -173,6 +180,7 @@ func (r *unsealingReader) readKey(keys Keys) error {
 		return missing
 	}
 	r.key = key
+	r.store = header.Store
 	return nil
 }
 
