@@ -5,6 +5,8 @@ import (
 	"maps"
 	"regexp"
 	"sync"
+
+	"github.com/trellismq/trellis/internal/base/standin"
 )
 
 // figures are a module's custom counters for monitoring.
@@ -57,7 +59,7 @@ func (f *figures) all() map[string]uint64 {
 func count(i *instance, stack []uint64) {
 	var err error
 	name := i.memoryAt(stack[0], stack[1])
-	if !i.hostState.shadow {
+	if !i.hostState.shadow && !standin.Is(i.calling) {
 		err = i.program.figures.add(name, stack[2])
 	}
 	isLeftOut := errors.Is(err, errFigureLimit)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/tetratelabs/wazero/api"
+
+	"github.com/trellismq/trellis/internal/base/standin"
 )
 
 // function is a host function that guests can import.
@@ -58,6 +60,9 @@ var functions = map[string]function{
 	"host":       {"", types{i32, i32}, types{i32}, hostCall},
 	"host_fetch": {"", types{i32}, nil, fetch},
 	"log": {"log", types{i32, i32, i32}, nil, func(i *instance, stack []uint64) {
+		if standin.Is(i.calling) {
+			return
+		}
 		level := slog.Level(int32(stack[0]))
 		i.hostState.log(min(max(level, slog.LevelDebug), slog.LevelError), i.memoryAt(stack[1], stack[2]))
 	}},

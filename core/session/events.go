@@ -68,20 +68,28 @@ func (c *Conn) DeferDisconnect() {
 	c.mu.deferred = true
 }
 
-// ReportDeferred ends [Conn.DeferDisconnect]. It calls isReplaced, which may block, only if an event is due.
-func (c *Conn) ReportDeferred(isReplaced func() bool) {
+// ReportDeferred ends [Conn.DeferDisconnect]. It calls isReplaced, which may block, only if an event is due. If that
+// fails, nothing is reported, and the caller can try again.
+func (c *Conn) ReportDeferred(isReplaced func() (bool, error)) (err error) {
 	c.mu.Lock()
 	c.mu.deferred = false
 	closed := c.mu.closed
 	isDue := c.reportsLocked(clientevent.Disconnect)
 	c.mu.Unlock()
 	if !closed { // Close reports it
-		return
+		return nil
 	}
-	replaced := isDue && isReplaced()
+	replaced := false
+	if isDue {
+		replaced, err = isReplaced()
+	}
+	if err != nil {
+		return err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.reportEndLocked(c.mu.reason, replaced)
+	return nil
 }
 
 func (c *Conn) reportCloseLocked() {

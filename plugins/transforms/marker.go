@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/delivery/marker"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/internal/base/standin"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -227,7 +228,7 @@ func (s *stage) callWithStandIn(
 ) error {
 	standIn := *m
 	standIn.Payload = []byte("{}")
-	return s.callWithMarker(ctx, batch, &standIn, result)
+	return s.callWithMarker(standin.With(ctx), batch, &standIn, result)
 }
 
 // reportDiscarded counts and logs the publications about a marker whose payload the driver needs. isComplete says that

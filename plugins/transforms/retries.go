@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -62,7 +63,9 @@ func attemptsID(p *pipeline.Publications) []byte {
 	switch m := &p.About; {
 	case p.Attempts != nil:
 		id = []byte(p.Attempts.String())
-	case p.Verdict == transform.Rejected, p.Hook == transform.OnIngest:
+	case p.Verdict == transform.Rejected:
+		id = retryID(m)
+	case p.Hook == transform.OnIngest && reserved.StreamInbox.Covers(m.Reply): // a client can choose such an ID too
 		id = retryID(m)
 	case p.Hook != transform.OnPublish && header.HasPrefix(m.Reply, "$JS.ACK."):
 		delivery := deliveryID(m.Reply)

@@ -385,6 +385,9 @@ func (f *feed) compareWith(info *api.StreamInfo) error {
 	if is.Metadata[api.DeletedKey] != was.Metadata[api.DeletedKey] { // an earlier revision may be the last one now
 		return errChanged
 	}
+	if is.MaxPerSubject != 1 && !leaderSince(info).Equal(leaderSince(f.info)) { // only a leader knows its deletions
+		return errChanged
+	}
 	if f.table.bytes > f.set.limit() { // it has been lowered
 		return errTooLarge
 	}
@@ -411,4 +414,12 @@ func (f *feed) oversizedState() *api.StreamState {
 	}
 	state.LastSeq = max(f.info.State.LastSeq, f.complete)
 	return &state
+}
+
+// leaderSince returns when a replicated stream has got its leader, and otherwise the zero time.
+func leaderSince(info *api.StreamInfo) time.Time {
+	if info.Cluster == nil || info.Cluster.Group == nil {
+		return time.Time{}
+	}
+	return info.Cluster.LeaderSince
 }

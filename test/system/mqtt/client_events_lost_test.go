@@ -197,3 +197,33 @@ func TestPublicationWithATimeToLiveExpiresForAnOfflineDevice(t *testing.T) {
 		}
 	})
 }
+
+func TestDeviceThatMovesDuringAPartitionStaysListed(t *testing.T) {
+	for _, length := range []time.Duration{15 * time.Second, 25 * time.Second, settleTime} {
+		t.Run(length.String(), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				cluster, addrs := startWithList(t, 3)
+				devices := openDevices(t, addrs[0])
+				time.Sleep(time.Second)
+				var links []*vnet.Link
+				for _, other := range cluster.Servers[1:] {
+					links = append(links, cluster.Link(cluster.Servers[0], other))
+				}
+				for _, l := range links {
+					l.Cut()
+				}
+				healing := time.After(length)
+				for _, device := range devices {
+					device.Conn.Close()
+				}
+				openWhenReady(t, func() string { return addrs[1] }, 4, Connect{ID: "device:returning"})
+				<-healing
+				for _, l := range links {
+					l.Heal()
+				}
+				time.Sleep(settleTime)
+				equal(t, "the list", listed(t, addrs[2]), map[string]bool{"online/device:returning": true})
+			})
+		})
+	}
+}

@@ -3,6 +3,7 @@
 package mqtt
 
 import (
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -90,8 +91,9 @@ func TestCookbookRecipesForDevices(t *testing.T) {
 		poll.Until(t, func() error {
 			m, err := js.GetMsg("AUDIT", 2)
 			if err == nil {
-				equal(t, "note", string(m.Data),
-					`{"subject":"$KV.settings.mode","operation":"PUT","value":"off","user":"ann"}`)
+				equal(t, "note", string(m.Data), fmt.Sprintf(
+					`{"subject":"$KV.settings.mode","operation":"PUT","sha256":"%x","user":"ann"}`,
+					sha256.Sum256([]byte("off"))))
 			}
 			return err
 		})
@@ -102,6 +104,11 @@ func TestCookbookRecipesForDevices(t *testing.T) {
 			equal(t, "note", string(nextMessage(t, notes).Data),
 				`{"subject":"$KV.settings.mode","operation":"`+operation+`","user":"ann"}`)
 		}
+		for _, value := range [][]byte{[]byte("caf\xe9"), make([]byte, 900<<10)} {
+			_, err := kv.Put("odd", value)
+			must(t, err)
+			nextMessage(t, notes)
+		}
 	})
 	t.Run("each stored order has one note", func(t *testing.T) {
 		for _, id := range []string{"a", "a", "b"} {
@@ -111,9 +118,14 @@ func TestCookbookRecipesForDevices(t *testing.T) {
 		if _, err := js.Publish("orders.new", nil, nats.ExpectLastSequence(1)); err == nil {
 			t.Error("a stale order is stored")
 		}
+		for _, subject := range []string{"orders.1", "orders.2"} {
+			_, err := js.Publish(subject, nil, nats.ExpectLastSequencePerSubject(0))
+			must(t, err)
+		}
 		info, err := js.StreamInfo("ORDERS", &nats.StreamInfoRequest{SubjectsFilter: ">"})
 		must(t, err)
-		equal(t, "messages", info.State.Subjects, map[string]uint64{"orders.new": 2, "notes.orders": 2})
+		equal(t, "messages", info.State.Subjects,
+			map[string]uint64{"orders.new": 2, "orders.1": 1, "orders.2": 1, "notes.orders": 4})
 	})
 	t.Run("a webhook gets the client events", func(t *testing.T) {
 		open(t, "hooked").Disconnect()

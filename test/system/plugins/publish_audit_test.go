@@ -84,6 +84,19 @@ func TestDiscardedPublicationAboutAMarkerIsLogged(t *testing.T) {
 	}
 }
 
+func TestScriptLogsAMarkerOnce(t *testing.T) {
+	t.Parallel()
+	s, nc := startAudit(t, "publish", "$KV.b.>", `ctx.log("I was called"); ctx.publish("audit", msg.text())`)
+	js, err := nc.JetStream(nats.MaxWait(testcluster.Patience))
+	must(t, err)
+	bucket, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "b"})
+	must(t, err)
+	must(t, bucket.Delete("key"))
+	if got := s.Log.Count("I was called"); got != 1 {
+		t.Errorf("%d lines in %q", got, s.Log.Lines())
+	}
+}
+
 func TestOversizedPublicationNamesTheLimit(t *testing.T) {
 	t.Parallel()
 	_, nc := startAudit(t, "publish", "in", `ctx.publish("audit", "x".repeat(Number(msg.text())))`)
@@ -196,4 +209,21 @@ func TestEachFiringOfASchedulePublishes(t *testing.T) {
 			t.Errorf("%d notes about 3 firings", got)
 		}
 	})
+}
+
+func TestMessageIDOfAClientSuppressesNoPublication(t *testing.T) {
+	t.Parallel()
+	_, nc := startAudit(t, "ingest", "in", `ctx.publish("audit", "note")`)
+	js, err := nc.JetStream(nats.MaxWait(testcluster.Patience))
+	must(t, err)
+	_, err = js.AddStream(&nats.StreamConfig{Name: "IN", Subjects: []string{"in"}})
+	must(t, err)
+	notes, err := nc.SubscribeSync("audit")
+	must(t, err)
+	for _, id := range []string{"scheduled.1", "scheduled.1", "fwd.1", "fwd.1"} {
+		_, err := js.Publish("in", nil, nats.MsgId(id))
+		must(t, err)
+		_, err = notes.NextMsg(testcluster.Patience)
+		must(t, err)
+	}
 }

@@ -170,8 +170,7 @@ func (s *Session) closeAfter(first func(), d Disconnection) bool {
 		s.changing.acquire()
 		defer s.changing.release()
 		first()
-		s.conn.ReportDeferred(s.hasMoved)
-		isReported := a.manager.config.Standalone || s.awaitEvents(a.manager.serving)
+		isReported := s.reportDisconnect()
 		if s.seq.Load() != 0 {
 			if err := s.finish(d, isReported); err != nil {
 				a.warnf("Unable to store the end of MQTT session %q in account %q: %v", s.id, a.name, err)

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // The client events of a device must say whether it is online, also if its connections are on different servers.
@@ -25,19 +27,73 @@ func (s *Session) reportFailedTakeover(err error) {
 	}
 }
 
-// hasMoved reports whether another connection has stored the session's record. A server that has hung may see the end
-// of its connection before it learns of that. If the record cannot be read, the device counts as offline.
-func (s *Session) hasMoved() bool {
-	if s.superseded() {
-		return true
-	}
-	if s.account.manager.closing.Load() { // the remaining time is for storing the session
+// reportDisconnect publishes the connection's disconnect, and reports whether that is complete.
+func (s *Session) reportDisconnect() (isComplete bool) {
+	m := s.account.manager
+	err := s.conn.ReportDeferred(s.hasMoved)
+	if err != nil {
+		s.account.countReporting(s.hash, 1)
+		go s.reportAfterOutage()
 		return false
 	}
+	return m.config.Standalone || s.awaitEvents(m.serving)
+}
+
+// hasMoved reports whether another connection has stored the session's record. A server that has hung may see the end
+// of its connection before it learns of that. It fails during an outage, which may be a partition with the device on
+// the other side.
+func (s *Session) hasMoved() (bool, error) {
+	m := s.account.manager
+	if s.superseded() {
+		return true, nil
+	}
+	if m.closing.Load() { // the remaining time is for storing the session
+		return false, nil
+	}
 	var stored *record
-	s.announce(func() { stored, _, _ = s.account.loadRecord(s.hash) })
-	return stored != nil && stored.ReleaseToken != "" && stored.Disconnected.IsZero() &&
-		!s.hasStoredToken(stored.ReleaseToken)
+	var err error
+	s.announce(func() { stored, _, err = s.account.loadRecord(s.hash) })
+	if isOutage(err) && !m.config.Standalone {
+		return false, err
+	}
+	return s.isOfAnotherConnection(stored), nil
+}
+
+// isOfAnotherConnection reports whether another client is connected with a record, which may be nil.
+func (s *Session) isOfAnotherConnection(r *record) bool {
+	return r != nil && r.ReleaseToken != "" && r.Disconnected.IsZero() && !s.hasStoredToken(r.ReleaseToken)
+}
+
+// reportAfterOutage publishes the disconnect once the record shows whether the device has connected elsewhere. If this
+// process ends before that, the record still owes the event.
+func (s *Session) reportAfterOutage() {
+	a, m := s.account, s.account.manager
+	defer a.countReporting(s.hash, -1)
+	backoff := wait.Backoff{First: firstWillDelay, Limit: maxWillDelay}
+	for m.ctx.Err() == nil && m.holds(a) {
+		m.sleep(backoff.Next())
+		if err := s.reportUnderClaim(); err == nil {
+			return
+		}
+	}
+}
+
+// reportUnderClaim keeps a new connection to this server from coming between the check and the event.
+func (s *Session) reportUnderClaim() error {
+	a := s.account
+	if _, _, err := a.loadRecord(s.hash); isOutage(err) { // a CONNECT must not wait for this
+		return err
+	}
+	release, ok := a.claim(s.hash, a.requester.timeout())
+	if !ok {
+		return ErrBusy
+	}
+	defer release()
+	err := s.conn.ReportDeferred(s.hasMoved)
+	if err == nil {
+		s.awaitEvents(a.manager.serving) // the sweeper completes the record
+	}
+	return err
 }
 
 // awaitEvents waits a limited time for the connection's events, and for what transforms publish about them. The next

@@ -194,7 +194,7 @@ func (w *sweeper) expire(hash string) error {
 		w.arm(hash, seq, giveUpDelay)
 	case state == ownedHere && a.isRepeatingWill(hash), !a.isReady() && !a.manager.hasOpenStreams(a.name):
 		w.arm(hash, seq, sweepInterval)
-	case state == ownedHere && r.Client != nil && !a.awaitEvents(a.manager.serving):
+	case state == ownedHere && r.Client != nil && (a.isReporting(hash) || !a.awaitEvents(a.manager.serving)):
 		w.arm(hash, seq, reportInterval)
 	default:
 		return w.settle(r, seq, state)
