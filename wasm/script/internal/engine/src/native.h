@@ -67,10 +67,19 @@ NATIVE(publisher) {
     return JS_NewObjectFromStr(js, COUNT_OF(names), names, values);
 }
 
+/* Notes that the result rests on a service. A call without its grant fails for every message, like a throw. */
+static void note_service(trellis_bytes error) {
+    static const char denied[] = "not granted", grant[] = " grants.";
+    bool lacks_grant = error.at && memmem(error.at, error.size, denied, strlen(denied)) &&
+                       memmem(error.at, error.size, grant, strlen(grant));
+    if (!lacks_grant)
+        current.read_other = true;
+}
+
 NATIVE(lookup) {
-    current.read_other = true;
     trellis_bytes bucket = text_of(arguments[0]), key = text_of(arguments[1]);
     trellis_result r = trellis_lookup(bucket, key);
+    note_service(r.error);
     free_text(bucket);
     free_text(key);
     if (r.error.at)
@@ -79,20 +88,20 @@ NATIVE(lookup) {
 }
 
 NATIVE(increment) {
-    current.read_other = true;
     trellis_bytes key = text_of(arguments[0]);
     trellis_result r = trellis_increment(key, integer_of(arguments[1]), integer_of(arguments[2]));
+    note_service(r.error);
     free_text(key);
     return r.error.at ? throw_failure(r.error) : JS_NewInt64(js, r.count);
 }
 
 NATIVE(ask) {
-    current.read_other = true;
     trellis_bytes body = bytes_of(arguments[1]);
     if (!body.at)
         return JS_EXCEPTION;
     trellis_bytes subject = text_of(arguments[0]);
     trellis_result r = trellis_ask(subject, body);
+    note_service(r.error);
     free_text(subject);
     return r.error.at ? throw_failure(r.error) : new_array(r.data);
 }
