@@ -21,6 +21,7 @@ type StreamTrace struct {
 	Subject    string `json:"subject,omitempty"`    // as stored; empty with Error
 	NoInterest bool   `json:"nointerest,omitempty"` // no consumer of an interest stream wants it
 	Error      string `json:"error,omitempty"`      // why the stream refuses it
+	Duplicate  uint64 `json:"duplicate,omitempty"`  // the sequence of a stored message with the same ID
 }
 
 // TraceTo sets the function that publishes trace events. It is called on the publisher's goroutine. With nil, which

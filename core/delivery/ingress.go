@@ -236,14 +236,14 @@ func (q *ingressQueue) passRejected(it *ingressItem) {
 func (q *ingressQueue) rewriteHead(e *matchEntry, choice int) {
 	it, o := q.items[q.head], &e.rewrite.outcomes[choice]
 	it.stage, it.nextStage = e.stage, e.nextStage
-	q.publisher.source.tracer.traceOutcome(e.stage, o)
+	q.publisher.source.tracer.traceOutcome(e, o)
 	switch {
 	case o.perMessage:
 		var r transform.Result
 		if answer := q.publisher.source.batch.callPublishStage(e.stage, e.subject); choice < answer.Alternatives(0) {
 			answer.Read(0, choice, &r)
 		}
-		q.publisher.source.tracer.traceResult(e.stage, &r)
+		q.publisher.source.tracer.traceResult(e.stage, &Message{Subject: e.subject}, &r)
 		q.expand(&it, &r)
 	case o.verdict != transform.Unchanged && o.verdict != transform.Replaced:
 		it.stop(o.verdict, o.cause)

@@ -61,6 +61,9 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 	if q.isMarker(&q.items[q.head]) {
 		stage = q.stageForMarkers(stage, n)
 	}
+	if s.tracer.onlyTraces() {
+		stage = stage.ForTraces()
+	}
 	q.freeFinished()
 	q.fillBatch(stage, n)
 	if stage.Timeout == 0 {
@@ -140,7 +143,7 @@ func (q *ingressQueue) applyAnswer(n int) {
 	if s := &q.publisher.source; s.tracer.current != nil {
 		for i := range items {
 			q.io.answer.Read(i, 0, &r)
-			s.tracer.traceResult(items[i].stage, &r)
+			s.tracer.traceResult(items[i].stage, &items[i].Message, &r)
 		}
 	}
 	for i := range items {

@@ -1,6 +1,9 @@
 package delivery
 
 import (
+	"bytes"
+	"slices"
+
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/netio"
@@ -44,11 +47,6 @@ func (p *Publisher) publishTraced(e *matchEntry, m *Message) netio.Status {
 	return status
 }
 
-// traceStage records a stage's verdict. subject is the new subject, or nil.
-func (tr *tracer) traceStage(stage *pipeline.Stage, verdict transform.Verdict, reason string, subject []byte) {
-	tr.traceTransform(stage, verdictEvent(verdict, reason, subject))
-}
-
 func verdictEvent(verdict transform.Verdict, reason string, subject []byte) msgtrace.Transform {
 	name := verdict.String()
 	if verdict == transform.Unanswered {
@@ -67,7 +65,7 @@ func (tr *tracer) traceTransform(stage *pipeline.Stage, event msgtrace.Transform
 }
 
 // traceResult records the result of a publish transform, if a message is being traced.
-func (tr *tracer) traceResult(stage *pipeline.Stage, r *transform.Result) {
+func (tr *tracer) traceResult(stage *pipeline.Stage, input *Message, r *transform.Result) {
 	if tr.current == nil {
 		return
 	}
@@ -76,14 +74,28 @@ func (tr *tracer) traceResult(stage *pipeline.Stage, r *transform.Result) {
 		subject = r.Message(0, transform.Message{}).Subject
 	}
 	event := verdictEvent(r.Verdict, string(r.Reason()), subject)
+	event.Input = string(input.Subject)
+	event.Same = r.Verdict == transform.Replaced && returnsInput(r, input)
 	for _, p := range r.Publications() {
 		event.AddPublication(string(p.Subject))
 	}
 	tr.traceTransform(stage, event)
 }
 
+// returnsInput reports whether a result has one message, which equals the input apart from the trace's own headers.
+func returnsInput(r *transform.Result, input *Message) bool {
+	if r.Messages != 1 {
+		return false
+	}
+	var in transform.Message
+	input.exportParts(allParts, &in)
+	out := r.Message(0, in)
+	return bytes.Equal(out.Subject, in.Subject) && bytes.Equal(out.Payload, in.Payload) &&
+		slices.Equal(msgtrace.OwnFields(out.Header), msgtrace.OwnFields(in.Header))
+}
+
 // traceOutcome is traceResult for a cached result.
-func (tr *tracer) traceOutcome(stage *pipeline.Stage, o *outcome) {
+func (tr *tracer) traceOutcome(e *matchEntry, o *outcome) {
 	if tr.current == nil || o.perMessage {
 		return
 	}
@@ -91,7 +103,10 @@ func (tr *tracer) traceOutcome(stage *pipeline.Stage, o *outcome) {
 	if o.verdict == transform.Replaced && len(o.entries) == 1 {
 		subject = o.entries[0].subject
 	}
-	tr.traceStage(stage, o.verdict, o.cause.Reason, subject)
+	event := verdictEvent(o.verdict, o.cause.Reason, subject)
+	event.Input = string(e.subject)
+	event.Same = o.verdict == transform.Replaced && bytes.Equal(subject, e.subject)
+	tr.traceTransform(e.stage, event)
 }
 
 // traceRun makes a run of egress transforms record their verdicts. Those of other accounts stay hidden.
@@ -116,7 +131,7 @@ func (tr *tracer) traceIngest(account string, subject []byte) {
 	stages := tr.batch.pipeline.At(transform.OnIngest)
 	for i := range stages {
 		if stages[i].Concerns(account, "", subject) {
-			tr.traceTransform(&stages[i], msgtrace.Transform{Verdict: "pending"})
+			tr.traceTransform(&stages[i], msgtrace.Transform{Verdict: "pending", Same: stages[i].KeepsMessages()})
 		}
 	}
 }

@@ -128,6 +128,16 @@ func (c *Conn) Target() *delivery.Target { return &c.target }
 // Remote returns the client's address, which is invalid for an in-process connection.
 func (c *Conn) Remote() netip.AddrPort { return *c.remote.Load() }
 
+// NextMaxPayload returns what MaxPayload becomes with the client's next input, which differs after a reload. Any
+// goroutine may call it once the client has logged in.
+func (c *Conn) NextMaxPayload() int64 {
+	g := c.login.grant.Load()
+	if g == nil {
+		return c.MaxPayload()
+	}
+	return c.manager.settings.Load().payloadLimit(g.account.Limits(), g.identity)
+}
+
 // MaxPayload returns the effective payload limit in bytes, negative for none.
 func (c *Conn) MaxPayload() int64 { return c.maxPayload.Load() }
 

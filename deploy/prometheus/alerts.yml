@@ -158,6 +158,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The store {{ $labels.store }} on {{ $labels.instance }} has damaged data."
+      - alert: TrellisReloadRefused
+        expr: gnatsd_config_last_reload_successful == 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has refused a reload, and its next start may fail; run trellis doctor."
       - alert: TrellisPluginDown
         expr: gnatsd_pluginz_running == 0
         for: 2m

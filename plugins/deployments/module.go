@@ -25,6 +25,7 @@ func Module() module.Module {
 		New: func(h *module.Host) []module.Component {
 			d := &deployments{Host: streamhost.HostOf(h)}
 			module.Provide[wiring.Deployments](h, d)
+			module.Provide[wiring.DeploymentWarnings](h, d.failingVersions)
 			module.Provide[streamhost.DeploymentLoader](h, d.loadFrom)
 			return d.components()
 		},

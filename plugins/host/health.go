@@ -50,6 +50,22 @@ func (a *Authentication) Outages() (all []Outage) {
 	return all
 }
 
+// LoginTimes calls report for each authenticator of the current chain. failed is its latest failure since its last
+// verdict, and recovered the latest verdict that has ended failures. Either may be zero. Internal use: only the server
+// needs it.
+func (a *Authentication) LoginTimes(report func(name string, failed, recovered time.Time)) {
+	c := a.current.Load()
+	if c == nil {
+		return
+	}
+	for _, g := range c.links {
+		g.health.mu.Lock()
+		failed, recovered := g.health.failures.last, g.health.recovered
+		g.health.mu.Unlock()
+		report(g.name, failed, recovered)
+	}
+}
+
 // degradable is a compiled-in authenticator that can work with a second choice of backend.
 type degradable interface {
 	// Degradation returns what is amiss although logins work, and the remedy. Both are "" if there is nothing.
@@ -87,6 +103,7 @@ type linkHealth struct {
 	mu          sync.Mutex
 	accepted    [1024]uint64 // fingerprints of recently accepted attempts, by their remainder
 	hasAnswered bool
+	recovered   time.Time // of the latest verdict that has ended failures
 	failures    failureSeries
 }
 
@@ -126,6 +143,9 @@ func (h *linkHealth) record(attempt *auth.Attempt, res *result, now func() time.
 		h.failures.add(attempt, res.err, now())
 		h.failures.blameless = h.failures.blameless || *slot == input || outage.IsUnreachable(res.err)
 		return
+	}
+	if h.failures.cause != nil {
+		h.recovered = now()
 	}
 	h.failures = failureSeries{}
 	h.hasAnswered = true

@@ -120,6 +120,12 @@ func (c *client) grant() (grant broker.Grant) {
 	return grant
 }
 
+// isOutdated reports whether max_payload has changed since the login. nats.go enforces the limit of that time.
+func (c *client) isOutdated() bool {
+	conn := c.host.Broker().Sessions().Conn(c.id)
+	return conn != nil && conn.NextMaxPayload() != c.nc.MaxPayload()
+}
+
 // awaitRemoval waits briefly until the server no longer counts a closed connection.
 func (c *client) awaitRemoval() {
 	for range 1000 {

@@ -61,8 +61,12 @@ func (ls *logins) join(key loginKey) (l *login, first bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	l = ls.kept[key]
-	if l == nil || l.client.alive.Err() != nil {
+	if l != nil && (l.client.alive.Err() != nil || l.client.isOutdated()) {
 		delete(ls.kept, key)
+		ls.closeIfReplacedLocked(l)
+		l = nil
+	}
+	if l == nil {
 		l = ls.pending[key]
 	}
 	if l == nil {
@@ -93,9 +97,16 @@ func (ls *logins) release(l *login) {
 	spent := l.requests == 0 && errors.Is(l.client.nc.LastError(), nats.ErrMaxSubscriptionsExceeded)
 	if spent && ls.kept[l.key] == l {
 		delete(ls.kept, l.key)
+	}
+	ls.closeIfReplacedLocked(l)
+	ls.trimLocked()
+}
+
+// closeIfReplacedLocked closes a login that is no longer kept, once its requests have ended.
+func (ls *logins) closeIfReplacedLocked(l *login) {
+	if l.requests == 0 && ls.kept[l.key] != l {
 		l.client.close()
 	}
-	ls.trimLocked()
 }
 
 // connect opens a new connection.

@@ -20,7 +20,7 @@ func Module() module.Module {
 			module.Provide[wiring.AccountObserver](h, s.accountChanged)
 			module.Provide[wiring.AccountUse](h, s.usesAccount)
 			module.Provide[wiring.SharedStoreConditions](h, func() []wiring.PluginCondition {
-				return s.outages.conditions(s.Stores().Shared())
+				return s.trials.amend(s.outages.conditions(s.Stores().Shared()))
 			})
 			guard := &importGuard{Host: s.Host}
 			return append(guard.components(), s.component(), sharedStoresComponent(s))

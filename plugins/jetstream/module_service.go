@@ -32,6 +32,7 @@ type moduleService struct {
 	retryRound  atomic.Uint64 // counts the retries that loadOwners has started; only the latest goes on
 
 	outages sharedOutages
+	trials  standbyTrials
 }
 
 func (s *moduleService) component() module.Component {

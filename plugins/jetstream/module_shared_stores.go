@@ -87,7 +87,10 @@ func sharedStoresComponent(service *moduleService) module.Component {
 		Name: "shared stores", Enabled: configured.Replicated, NeedsStreams: true, NeedsTransforms: true,
 		Start: s.start, Stop: s.close, Findings: s.claims.findings,
 		Prepare: func(context.Context, *config.Options, *config.Options) (config.Change, error) {
-			return module.OnCommit(s.claims.refusals.Clear), nil
+			return module.OnCommit(func() {
+				s.claims.refusals.Clear()
+				s.trials.restart()
+			}), nil
 		},
 	}
 }
@@ -164,6 +167,7 @@ func (s *sharedStores) run(ctx context.Context, wake <-chan struct{}) {
 		for _, name := range s.Stores().Shared() {
 			s.claims.observe(s.meta.Owner(name))
 		}
+		s.trials.startDue(s.reach)
 		usable := s.offer()
 		if len(usable)+len(s.owned) > 0 {
 			// The control lock keeps reloads from changing the stores meanwhile. It fails only when the server stops.

@@ -25,7 +25,10 @@ func (s *stream) trace(m *broker.Message) *broker.StreamTrace {
 	if err != nil {
 		return &broker.StreamTrace{Stream: s.Name, Error: wire.PublishError(err).Description}
 	}
-	return &broker.StreamTrace{Stream: s.Name, Subject: string(candidate.Subject), NoInterest: !wanted}
+	return &broker.StreamTrace{
+		Stream: s.Name, Subject: string(candidate.Subject), NoInterest: !wanted,
+		Duplicate: s.engine.DuplicateOf(candidate),
+	}
 }
 
 // traceAPI adds no event to a trace. Having it keeps the API from executing trace-only requests.

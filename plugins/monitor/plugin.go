@@ -88,7 +88,7 @@ func (s *Source) authenticators() []Authenticator {
 // pluginMetrics are the metrics of a plugin.
 var pluginMetrics = []metric[*Plugin]{
 	{"running", "1 if the plugin is responding, 0 otherwise.", gauge, func(p *Plugin) float64 {
-		return boolValue(p.State == pluginRunning)
+		return boolValue(p.State == pluginRunning || p.State == pluginFailing) // one message can make a call fail
 	}},
 	{"instances", "Processes, or instances of a module.", gauge, func(p *Plugin) float64 {
 		return float64(p.Instances)

@@ -21,6 +21,19 @@ type Transform struct {
 	CallTime, MessageTime time.Duration
 	// VersionCallTime is CallTime for the running version alone.
 	VersionCallTime time.Duration
+	Recent          Recent
+}
+
+// Recent describes the latest messages of a transform's running version, of which there are at most 64.
+type Recent struct {
+	Messages uint64 `json:"messages"`
+	Refused  uint64 `json:"refused"` // dropped or rejected
+}
+
+// Rejection is a transform's rejection of a message.
+type Rejection struct {
+	Time   time.Time `json:"time"`
+	Reason string    `json:"reason"`
 }
 
 // Verdicts counts messages by a transform's verdict. Failed messages got none.

@@ -51,6 +51,9 @@ type TransformInfo struct {
 	VersionCallTime int64 `json:"version_call_time,omitempty"`
 
 	Verdicts Verdicts `json:"verdicts"`
+	Recent   Recent   `json:"recent,omitzero"`
+	// Rejection is the latest one among those messages. The monitoring port leaves it out, since it may quote one.
+	Rejection *Rejection `json:"rejection,omitempty"`
 }
 
 func (t *Transform) info() TransformInfo {
@@ -73,6 +76,7 @@ func (t *Transform) info() TransformInfo {
 		MessageTime: t.MessageTime.Nanoseconds(),
 
 		VersionCallTime: t.VersionCallTime.Nanoseconds(),
+		Recent:          t.Recent,
 	}
 }
 

@@ -95,7 +95,7 @@ func mqttStateSettings(o *config.Options) state.Settings {
 		AckWait: c.AckWait, APITimeout: c.JSAPITimeout, MaxAckPending: int(c.MaxAckPending),
 		StreamReplicas: int(c.Replicas), ConsumerMemoryStorage: c.ConsumerMemoryStorage,
 		ConsumerInactiveThreshold: c.ConsumerInactiveThreshold, RejectQoS2: c.RejectQoS2Publish,
-		Allows: mayPublish(o),
+		MaxSessionExpiry: mqttSettings(o).MaxSessionExpiry, Allows: mayPublish(o),
 	}
 }
 

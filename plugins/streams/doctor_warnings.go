@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/module/wiring"
@@ -75,15 +76,32 @@ func (s *doctorService) streamWarnings(ctx context.Context) []wiring.PluginCondi
 	}
 }
 
-// addMesh lets the server that was asked find the routes that are missing between the others.
+// addMesh lets the server that was asked find missing routes and differing settings among the others.
 func (s *doctorService) addMesh(r *doctor.Report) {
 	router := s.Router()
 	if router == nil {
 		return
 	}
-	r.Mesh = new(doctor.Mesh)
+	r.Mesh = &doctor.Mesh{Sections: configured.SectionDigests(s.Options())}
 	r.Mesh.Cluster, _ = router.Name()
 	for _, name := range s.RoutedServers() {
 		r.Mesh.Routes = append(r.Mesh.Routes, name)
 	}
+}
+
+// addBackends gives ages in place of times, since the clocks of the servers may differ.
+func (s *doctorService) addBackends(r *doctor.Report) {
+	now := s.Clock.Now()
+	age := func(t time.Time) time.Duration {
+		if t.IsZero() {
+			return 0
+		}
+		return max(now.Sub(t), 1)
+	}
+	r.Backends = make(map[string]doctor.Backend)
+	wiring.Get[wiring.LoginTimes](s.Contract())(func(name string, failed, recovered time.Time) {
+		if !failed.IsZero() || !recovered.IsZero() {
+			r.Backends[name] = doctor.Backend{Failed: age(failed), Recovered: age(recovered)}
+		}
+	})
 }

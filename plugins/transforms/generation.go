@@ -21,6 +21,7 @@ type generation struct {
 	host        *driverHost
 	transformer transform.Transformer
 	verdicts    verdictCounters
+	recent      recentRefusals
 	timing      timing
 	history     history
 	pace        pace

@@ -54,15 +54,22 @@ type provenance struct {
 // quarantine keeps a message that made the transformer fail. The log line identifies it by its digest, and omits its
 // header and payload.
 func (s *stage) quarantine(b *transform.Batch, m *transform.Message, why error) {
+	if s.onlyTraces {
+		return
+	}
+	kept := s.keep(b, m, why)
+	s.stats.quarantine(s.host.log, s.host.Now(), kept, s.logReasonWithHint(why))
+}
+
+// keep copies a message, without a header that the driver has not read.
+func (s *stage) keep(b *transform.Batch, m *transform.Message, why error) keptMessage {
 	from := provenance{
 		tenant: s.tenant(), forConsumer: s.forConsumer, readsHeader: s.description.Reads&transform.Header != 0,
 	}
 	if s.hidden&transform.Header != 0 {
 		m = new(m.Only(^transform.Header))
 	}
-	now := s.host.Now()
-	kept := keptMessage{newQuarantined(now, b, m, why), from}
-	s.stats.quarantine(s.host.log, now, kept, s.logReasonWithHint(why))
+	return keptMessage{newQuarantined(s.host.Now(), b, m, why), from}
 }
 
 func newQuarantined(now time.Time, b *transform.Batch, m *transform.Message, why error) Quarantined {

@@ -33,6 +33,7 @@ type stage struct {
 	accounts   accountRules
 	timeout    time.Duration // limit for one call of the driver; see evaluateInPortions
 	markers    bool          // it gets only markers; see ForMarkers
+	onlyTraces bool          // its messages are not delivered; see ForTraces
 	// forConsumer is set if it runs for the consumers that name it.
 	forConsumer bool
 	renames     pipeline.Renames
@@ -88,8 +89,9 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 			s.renames = s.findRenames()
 			s.checksRenames = s.needsRenameCheck()
 		}
+		s.hidden = transform.Subject &^ p.description.Reads
 		if p.mayAsk() {
-			s.hidden = transform.Header &^ p.description.Reads
+			s.hidden |= transform.Header &^ p.description.Reads
 		}
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
@@ -146,13 +148,15 @@ func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *t
 	}
 	defer s.Release()
 	err := s.evaluateMetered(ctx, batch, answer)
-	s.recordResults(batch, answer)
+	if !s.onlyTraces {
+		s.recordResults(batch, answer)
+	}
 	return err
 }
 
 // recordResults counts and samples the results for real messages.
 func (s *stage) recordResults(batch *transform.Batch, answer *transform.Answer) {
-	s.countVerdicts(answer, pipeline.Handled(answer, len(batch.Messages)))
+	s.countVerdicts(batch, answer, pipeline.Handled(answer, len(batch.Messages)))
 	if s.checksRenames && !s.markers {
 		s.checkRenames(batch, answer)
 	}

@@ -32,10 +32,6 @@ func (s *stage) confine(p *planned, plan *Plan, public *passage.Stage) {
 		s.host.log.Warn("Rejected messages are not copied", "error", err)
 	}
 	s.neighbours = plan.neighboursOf(p, public.Hook)
-	if public.Reads&transform.Subject == 0 {
-		s.hidden |= transform.Subject
-		public.Reads |= transform.Subject
-	}
 	s.meter(p.tenant(), public)
 }
 

@@ -29,6 +29,8 @@ type Usage struct {
 	CallTime, MessageTime time.Duration
 	// VersionCallTime and VersionMessageTime cover the installed generation alone. Only [Transforms.Usage] sets them.
 	VersionCallTime, VersionMessageTime time.Duration
+	// Recent covers the installed generation's latest messages. Only [Transforms.Usage] sets it.
+	Recent observe.Recent
 }
 
 // stats holds the counters and the quarantined messages of one transform.
@@ -118,6 +120,7 @@ func (t *Transforms) Usage() []Usage {
 		p := &t.current.plan.stages[i]
 		u := t.stats.of(p.Name).usage(p)
 		u.VersionCallTime, u.VersionMessageTime = t.current.generations[i].timing.means()
+		u.Recent = t.current.generations[i].recentCounts()
 		all = append(all, u)
 	}
 	return all

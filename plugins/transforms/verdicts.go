@@ -19,12 +19,25 @@ func (c *verdictCounters) load() observe.Verdicts {
 }
 
 // countVerdicts counts the results for a batch of n messages, for the transform and for its generation.
-func (s *stage) countVerdicts(answer *transform.Answer, n int) {
+func (s *stage) countVerdicts(batch *transform.Batch, answer *transform.Answer, n int) {
 	var counts [len(verdictCounters{})]uint64
 	var r transform.Result
+	var refusals uint64 // as in recentRefusals
+	lastRejected := -1
 	for i := range n {
 		answer.Read(i, 0, &r)
 		counts[r.Verdict]++
+		refusals <<= 1
+		if r.Verdict == transform.Rejected || r.Verdict == transform.Dropped {
+			refusals |= 1
+		}
+		if r.Verdict == transform.Rejected {
+			lastRejected = i
+		}
+	}
+	s.recent.add(refusals, n)
+	if lastRejected >= 0 {
+		s.noteRejection(batch, answer, lastRejected)
 	}
 	for verdict, count := range counts {
 		if count > 0 {

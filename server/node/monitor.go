@@ -33,6 +33,7 @@ func monitorComponent(n *Node) module.Component {
 			n.monitor.AddCollector(&moduleMetrics{Node: n})
 			n.monitor.AddCollector(dependencyMetric{pluginControl{n}})
 			n.monitor.AddCollector(grantMetric{pluginControl{n}})
+			n.monitor.AddCollector(reloadMetric{n})
 			n.monitor.AddHealthCheck(n.moduleHealth)
 			n.monitor.SetTransfers(n.monitoredTransfers)
 			module.Provide[wiring.ServerWarnings](n.host, (&warnings{Node: n, source: &source}).list)

@@ -115,7 +115,8 @@ type Node struct {
 
 	unmet [wiring.NeedsTransforms + 1]atomic.Bool // by need: the components that have it wait
 
-	willResolveAccounts atomic.Bool // an authenticator of the latest prepared reload defines accounts
+	willResolveAccounts atomic.Bool                   // an authenticator of the latest prepared reload defines accounts
+	refusedReload       atomic.Pointer[refusedReload] // nil unless the latest reload has failed
 
 	pluginLines observe.Logs
 	// upgradeErrors has, by name, why a plugin that has come back with another manifest could not be loaded.
@@ -179,6 +180,7 @@ func New(ctx context.Context, c Config) *Node {
 	module.Provide[wiring.Control](n.host, control{n})
 	module.Provide[wiring.Findings](n.host, n.findings)
 	module.Provide[wiring.PluginConditions](n.host, pluginControl{n}.conditions)
+	module.Provide[wiring.LoginTimes](n.host, pluginControl{n}.loginTimes)
 	module.Provide[wiring.ComponentTransfers](n.host, n.componentTransfers)
 	module.Provide[wiring.Transfers](n.host, n.transfers)
 	if c.Provide != nil {

@@ -107,6 +107,11 @@ func (p pluginControl) authenticatorConditions() map[string]diagnosis.Condition 
 	return byName
 }
 
+// loginTimes implements [wiring.LoginTimes].
+func (p pluginControl) loginTimes(report func(name string, failed, recovered time.Time)) {
+	p.auth.LoginTimes(report)
+}
+
 // findingName returns the name by which doctor knows a plugin.
 func findingName(plugin string) string {
 	contract, name, _ := strings.Cut(plugin, "/")

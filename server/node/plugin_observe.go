@@ -109,12 +109,12 @@ func (p pluginControl) status(tenant string) []observe.Plugin {
 	}
 	slices.SortStableFunc(all, func(a, b observe.Plugin) int { return strings.Compare(a.Name, b.Name) })
 	all = ownedBy(tenant, all)
-	p.addCounts(all)
+	p.addCounts(all, tenant)
 	return all
 }
 
 // addCounts adds the times of the transforms among some plugins, and the counts of the deployed ones.
-func (p pluginControl) addCounts(plugins []observe.Plugin) {
+func (p pluginControl) addCounts(plugins []observe.Plugin, tenant string) {
 	byName := make(map[string][]*observe.Plugin)
 	for i := range plugins {
 		byName[plugins[i].Name] = append(byName[plugins[i].Name], &plugins[i])
@@ -123,18 +123,21 @@ func (p pluginControl) addCounts(plugins []observe.Plugin) {
 	for _, u := range p.transforms.Usage() {
 		for _, plugin := range byName[transformPrefix+u.Name] {
 			position++
-			p.addUsage(plugin, u, position)
+			p.addUsage(plugin, u, position, tenant)
 		}
 	}
 }
 
-func (p pluginControl) addUsage(plugin *observe.Plugin, u transforms.Usage, position int) {
+func (p pluginControl) addUsage(plugin *observe.Plugin, u transforms.Usage, position int, tenant string) {
 	plugin.MessageTime = u.VersionMessageTime.Nanoseconds()
 	if plugin.Deployed == 0 {
 		return
 	}
 	running, _ := p.transforms.InstalledVerdicts(u.Name) // none if it has been removed meanwhile
-	plugin.Counts = &observe.Counts{Quarantined: u.Quarantined, Verdicts: u.Verdicts, VersionFailures: running.Failed}
+	plugin.Counts = &observe.Counts{
+		Quarantined: u.Quarantined, Verdicts: u.Verdicts, VersionFailures: running.Failed, Recent: u.Recent,
+		Rejection: (*observe.Quarantined)(p.transforms.LatestRejection(u.Name, tenant)),
+	}
 	plugin.Use = &observe.Use{
 		Hooks: strings.Fields(u.Hooks), Subjects: strings.Fields(u.Subjects), Position: position,
 		CallTime: u.VersionCallTime.Nanoseconds(),

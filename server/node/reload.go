@@ -26,7 +26,7 @@ var (
 // error says so, and the next reload tries again.
 func (n *Node) Reload(ctx context.Context) error {
 	return n.whileServing(ctx, func() error {
-		_, err := n.reload(n.load)
+		_, err := n.reloadFile()
 		return err
 	})
 }
@@ -55,6 +55,7 @@ func (n *Node) reload(load Loader) (*config.Options, error) {
 		return next, err
 	}
 	n.load = load
+	n.refusedReload.Store(nil)
 	n.log.Noticef("Reloaded server configuration (%s)", next.Digest)
 	return next, err
 }

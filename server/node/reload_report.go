@@ -24,7 +24,7 @@ func (n *Node) reloadAndReport(struct{}) (report wiring.ReloadReport, _ error) {
 		old := n.Options()
 		oldDigests := pluginDigests(n.plugins)
 		oldAbsent := n.plugins.Absent()
-		next, err := n.reload(n.load)
+		next, err := n.reloadFile()
 		if err != nil {
 			return errors.New(withPosition(err) + refusedAt(err, next))
 		}

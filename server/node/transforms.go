@@ -104,7 +104,7 @@ func transformStats(u transforms.Usage) monitor.Transform {
 		Name: u.Name, Driver: u.Driver, Calls: u.Calls, Messages: u.Messages, Failures: u.Failures,
 		Quarantined: u.Quarantined, CallTime: u.CallTime, MessageTime: u.MessageTime,
 		Verdicts: monitor.Verdicts(u.Verdicts), Hooks: u.Hooks, Subjects: u.Subjects,
-		VersionCallTime: u.VersionCallTime,
+		VersionCallTime: u.VersionCallTime, Recent: monitor.Recent(u.Recent),
 	}
 }
 

@@ -22,9 +22,17 @@ func (n *Node) checkAccountName(name string) error {
 // transformz answers the operator. It refuses an unknown account, and names those that the default one leaves out.
 func (n *Node) transformz(o monitor.TransformzOptions) (*monitor.Transformz, error) {
 	z, err := n.monitor.Transformz(o)
+	if err != nil {
+		return nil, err
+	}
+	for i := range z.Transforms {
+		if r := n.transforms.LatestRejection(z.Transforms[i].Name, ""); r != nil {
+			z.Transforms[i].Rejection = &monitor.Rejection{Time: r.Time, Reason: r.Reason}
+		}
+	}
 	switch {
-	case err != nil || o.Subject == "":
-		return z, err
+	case o.Subject == "":
+		return z, nil
 	case o.Account != "":
 		return z, n.checkAccountName(o.Account)
 	}

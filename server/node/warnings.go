@@ -50,7 +50,7 @@ func (w *warnings) list() []wiring.PluginCondition {
 	rules := slices.Concat(w.clientRules(), storeRules(stores), w.pluginRules(plugins))
 	return slices.Concat(
 		w.failedChecks(), w.nearLimits(), w.crowdedAccounts(), w.omittedMetrics(), w.brokenLinks(),
-		w.missingSubscriptions(), w.deniedUsers(), w.heldUpDevices(),
+		w.missingSubscriptions(), w.deniedUsers(), w.heldUpDevices(), w.refusedReloads(), w.failingDeployments(),
 		damagedStores(stores), w.differingPlugins(plugins.Mismatches), w.risingCounters(rules),
 	)
 }
@@ -58,6 +58,13 @@ func (w *warnings) list() []wiring.PluginCondition {
 func (w *warnings) heldUpDevices() []wiring.PluginCondition {
 	if mqtt, found := module.Find[wiring.MQTT](w.host); found {
 		return mqtt.Warnings()
+	}
+	return nil
+}
+
+func (w *warnings) failingDeployments() []wiring.PluginCondition {
+	if list, found := module.Find[wiring.DeploymentWarnings](w.host); found {
+		return list()
 	}
 	return nil
 }

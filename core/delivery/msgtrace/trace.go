@@ -147,6 +147,7 @@ type Stream struct {
 	Subject    string `json:"subject,omitempty"`
 	NoInterest bool   `json:"nointerest,omitempty"`
 	Error      string `json:"error,omitempty"`
+	Duplicate  uint64 `json:"duplicate,omitempty"`
 }
 
 // Stream records that the message reaches a stream.

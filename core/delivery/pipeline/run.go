@@ -267,6 +267,9 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 	if r.isMarker(items[0]) {
 		s = s.ForMarkers()
 	}
+	if r.withholds {
+		s = s.ForTraces()
+	}
 	if r.usedCalls == len(r.calls) {
 		r.calls = append(r.calls, new(call))
 	}

@@ -202,8 +202,8 @@ func (m *Manager) Prepare(o Options) (commit func(), err error) {
 	}, nil
 }
 
-// ReviewJetStream closes the connections of the accounts that share the API and have gained or lost JetStream here.
-// The handshake has decided which side answers their requests, so both would otherwise execute them.
+// ReviewJetStream closes the connections of the accounts that share or offer the API, and have gained or lost JetStream
+// here. The handshake has decided which side answers their requests, so otherwise both would execute them, or neither.
 func (m *Manager) ReviewJetStream() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -213,7 +213,8 @@ func (m *Manager) ReviewJetStream() {
 			continue
 		}
 		name := b.Account.Name()
-		if m.options.Load().JetStream.shares(name) && m.config.HasJetStream(name) != b.hasJetStream {
+		carriesAPI := m.options.Load().JetStream.shares(name) || b.gate.Load().offersAPI
+		if carriesAPI && m.config.HasJetStream(name) != b.hasJetStream {
 			l.conn.Noticef("Closing the leafnode connection, whose account has gained or lost JetStream")
 			l.conn.Close(peer.PeerClosed)
 		}

@@ -54,6 +54,14 @@ type Version struct {
 	InheritedSecrets []string `json:"inherited_secrets,omitempty"`
 	// Signed is set if the server verified a signature.
 	Signed bool `json:"signed,omitempty"`
+	// Project is set if this version or an earlier one was deployed from a project's folder.
+	Project *Project `json:"project,omitempty"`
+}
+
+// Project records the file of a project at its latest deployment.
+type Project struct {
+	// Digests are those of the file's settings. Responses leave them out, since a setting may be a secret.
+	Digests map[string]string `json:"digests,omitempty"`
 }
 
 // Change is one entry in the history of a transform.

@@ -36,6 +36,9 @@ type DeployRequest struct {
 	// Options replace those of the current version, and the others are kept. The members of limits and grants are
 	// replaced one by one. A null removes an option or a member.
 	Options Options `json:"options,omitempty"`
+	// Project has the options in the file of the module's project. Those that have changed there since the current
+	// version's deployment apply too, unless Options name them.
+	Project Options `json:"project,omitzero"`
 	// Shadow is how long the new version runs beside the old one first; 0 for not at all.
 	Shadow time.Duration `json:"shadow,omitempty"`
 	// MaxFailures is the share of shadowed messages, from 0 to 1, on which the new version may fail.
@@ -54,6 +57,10 @@ type Result struct {
 	Unchanged bool `json:"unchanged,omitempty"`
 	// Restored is set beside Unchanged if the current version could not be loaded before this deployment.
 	Restored bool `json:"restored,omitempty"`
+	// DryRun is set if nothing was deployed. Current is then the version that would run, and Servers could open it.
+	DryRun bool `json:"dry_run,omitempty"`
+	// Project says what has become of the request's project options.
+	Project *ProjectResult `json:"project,omitempty"`
 	// Servers have applied the change. Offline ones apply it when they return, before they accept clients.
 	Servers []string `json:"servers,omitempty"`
 	Offline []string `json:"offline,omitempty"`
@@ -63,6 +70,14 @@ type Result struct {
 	Namesakes []string `json:"namesakes,omitempty"`
 	// Shadow is the report of all servers, if a shadow run was requested.
 	Shadow *observe.ShadowReport `json:"shadow,omitempty"`
+}
+
+// ProjectResult lists settings of a project's file, such as subjects or grants.log.
+type ProjectResult struct {
+	// Applied have changed in the file.
+	Applied []string `json:"applied,omitempty"`
+	// Differing keep their running value, although the file has another.
+	Differing []string `json:"differing,omitempty"`
 }
 
 // Response is the reply to any request.

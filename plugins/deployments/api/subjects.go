@@ -5,9 +5,10 @@ import "strconv"
 // Prefix begins the subjects of all requests.
 const Prefix = "$SYS.REQ.PLUGIN."
 
-// The subjects of requests. The body of the first is a [DeployRequest], and that of the others a [Request].
+// The subjects of requests. The body of the first two is a [DeployRequest], and that of the others a [Request].
 const (
 	DeploySubject   = Prefix + "DEPLOY"
+	DryRunSubject   = Prefix + "DRYRUN" // not a member of the request, which an earlier release would ignore
 	RollbackSubject = Prefix + "ROLLBACK"
 	RemoveSubject   = Prefix + "REMOVE"
 	HistorySubject  = Prefix + "HISTORY"

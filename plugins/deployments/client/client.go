@@ -39,6 +39,17 @@ func New(conn *nats.Conn) *Client { return &Client{conn: conn} }
 // Deploy uploads a module or bundled script, unless that is nil, and deploys it. It fills in an empty Digest. The
 // result may accompany an error.
 func (c *Client) Deploy(ctx context.Context, request api.DeployRequest, module []byte) (*api.Result, error) {
+	return c.uploadAndChange(ctx, api.DeploySubject, request, module)
+}
+
+// DryRun is like Deploy, with its checks and its shadow run, but deploys nothing.
+func (c *Client) DryRun(ctx context.Context, request api.DeployRequest, module []byte) (*api.Result, error) {
+	return c.uploadAndChange(ctx, api.DryRunSubject, request, module)
+}
+
+func (c *Client) uploadAndChange(
+	ctx context.Context, subject string, request api.DeployRequest, module []byte,
+) (*api.Result, error) {
 	if module != nil {
 		if request.Digest == "" {
 			request.Digest = api.Digest(module)
@@ -47,7 +58,7 @@ func (c *Client) Deploy(ctx context.Context, request api.DeployRequest, module [
 			return nil, err
 		}
 	}
-	return c.change(ctx, api.DeploySubject, request)
+	return c.change(ctx, subject, request)
 }
 
 // Rollback returns a transform to an earlier version.
@@ -105,7 +116,7 @@ func (c *Client) upload(ctx context.Context, module []byte) error {
 
 func (c *Client) change(ctx context.Context, subject string, request any) (*api.Result, error) {
 	response, err := c.requestJSON(ctx, subject, request)
-	if errors.As(err, new(lostError)) {
+	if errors.As(err, new(lostError)) && subject != api.DryRunSubject {
 		text := fmt.Sprintf("%v; either all servers apply the change or none does, and the history shows which", err)
 		return nil, &api.Error{Code: api.Unknown, Description: text}
 	}

@@ -31,6 +31,8 @@ type Deployment struct {
 	// Shadow and MaxFailures are as in api.DeployRequest.
 	Shadow      time.Duration
 	MaxFailures float64
+	// DryRun ends the change before its commit.
+	DryRun bool
 	// Visible says which examples of the shadow run the requester may see. Nil means all.
 	Visible func(*observe.Sample) bool
 }
@@ -47,7 +49,7 @@ func (m *Manager) Deploy(ctx context.Context, q Request, d Deployment) (*api.Res
 		if identical(v, base.Current()) {
 			c.result.Unchanged = true
 			c.result.Restored = m.Unloaded()[base.Key()] != nil
-			return base.withSignatures(d.Signatures), nil
+			return base.withProject(v.Project).withSignatures(d.Signatures), nil
 		}
 		if base == nil || base.IsTombstone() {
 			base = &Record{Owner: q.Owner, Name: q.Name}

@@ -86,8 +86,15 @@ func (c *coordinator) run(ctx context.Context, build func(base *Record) (*Record
 	}
 	defer leave()
 	defer c.begin()()
-	c.result = api.Result{Name: c.Name, Owner: c.Owner}
+	c.result = api.Result{Name: c.Name, Owner: c.Owner, DryRun: c.deployment.DryRun}
 	next, err := c.prepareAll(ctx, build)
+	if err == nil && c.deployment.DryRun {
+		c.abort()
+		c.result.Current = next.Current()
+		c.result.Servers = slices.Sorted(slices.Values(c.servers))
+		c.result.Restored = false
+		return &c.result, nil
+	}
 	if err == nil {
 		err = c.commit(next)
 	}

@@ -130,6 +130,7 @@ type Manager struct {
 	// applying is a lock that is held while entries change, and while modules are collected.
 	applying chan struct{}
 	copies   sharedCopies
+	staying  sync.Map // a key to its *stayingVersion
 	// advertising orders the calls of Cluster.Advertise.
 	advertising sync.Mutex
 

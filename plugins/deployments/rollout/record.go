@@ -126,6 +126,20 @@ func (r Record) after(change api.Change, signatures []signature.Signature) *Reco
 	return r.withSignatures(signatures)
 }
 
+// withProject returns the record in which the current version has another record of its project. That changes nothing
+// that runs.
+func (r Record) withProject(p *api.Project) *Record {
+	v := *r.Current()
+	v.Project = p
+	r.History = slices.Clone(r.History)
+	for i, c := range r.History {
+		if c.Version != nil && c.Version.Number == v.Number {
+			r.History[i].Version = &v
+		}
+	}
+	return &r
+}
+
 // withSignatures returns the record within its limits. Any signatures replace those of the current module.
 func (r Record) withSignatures(signatures []signature.Signature) *Record {
 	known := r.Signatures

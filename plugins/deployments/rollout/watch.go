@@ -78,6 +78,7 @@ func (m *Manager) watch() {
 			}
 		}
 		watched = fresh
+		m.forgetReplaced()
 		var next <-chan time.Time
 		if len(watched) > 0 {
 			next = time.After(watchInterval)
@@ -189,6 +190,7 @@ func (m *Manager) alert(e *entry, p *probation, failure, obstacle string) {
 	p.alerted = true
 	reason := failure + "; " + obstacle
 	m.Log.Error("A deployed transform is failing, and is not rolled back", "transform", e.Key(), "reason", reason)
+	m.staying.Store(e.Key(), &stayingVersion{e.instance, reason, e.instance.Verdicts()})
 	change := api.Change{
 		Action: api.Failing, Time: time.Now().UTC(), Server: m.Server, Reason: reason, Version: e.Current(),
 	}

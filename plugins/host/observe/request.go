@@ -109,6 +109,11 @@ func (r *Report) Withhold(visible func(*Sample) bool) {
 	before := len(r.Quarantined)
 	r.Quarantined = slices.DeleteFunc(r.Quarantined, func(q Quarantined) bool { return !visible(q.Sample()) })
 	r.Withheld += before - len(r.Quarantined)
+	for _, p := range r.Plugins {
+		if p.Counts != nil && p.Counts.Rejection != nil && !visible(p.Counts.Rejection.Sample()) {
+			p.Counts.Rejection = nil
+		}
+	}
 }
 
 // withhold removes the samples that are not visible, and returns their number.

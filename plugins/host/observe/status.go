@@ -47,6 +47,9 @@ type Counts struct {
 	Verdicts    Verdicts `json:"verdicts"`
 	// VersionFailures counts the failed messages of the running version alone.
 	VersionFailures uint64 `json:"version_failures"`
+	Recent          Recent `json:"recent,omitzero"`
+	// Rejection is the latest rejected message, without its payload, if the requester may see it.
+	Rejection *Quarantined `json:"rejection,omitempty"`
 }
 
 // shortDigest is the number of hexadecimal digits that name a digest in a warning.

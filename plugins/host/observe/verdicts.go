@@ -38,6 +38,12 @@ func (v *Verdicts) Count(verdict string) uint64 {
 	return *count
 }
 
+// Recent describes the latest messages of a transform's running version, of which there are at most 64.
+type Recent struct {
+	Messages uint64 `json:"messages"`
+	Refused  uint64 `json:"refused"` // dropped or rejected
+}
+
 // Comparison is what the previous version of a transform makes of samples of a fresh version's messages.
 type Comparison struct {
 	// Replayed counts the fresh version's sampled failures, and Regressions those that the previous one transforms.

@@ -6,6 +6,10 @@ package wiring
 // ServerWarnings returns those about connections, links, stores and plugins. The core provides it.
 type ServerWarnings func() []PluginCondition
 
+// DeploymentWarnings returns the part of those that is about failing versions which are not rolled back. The module
+// deployments provides it.
+type DeploymentWarnings func() []PluginCondition
+
 // StreamWarnings returns those about storage limits and consumers. It may wait for a store. It is provided while
 // JetStream runs.
 type StreamWarnings func() []PluginCondition

@@ -19,6 +19,8 @@ const maxWarnings = 20
 type Mesh struct {
 	Cluster string   `json:"cluster"`
 	Routes  []string `json:"routes,omitempty"` // the names of the servers that they lead to
+	// Sections has the digests of the parts of the configuration that should be the same, by name.
+	Sections map[string]string `json:"sections,omitempty"`
 }
 
 // AddWarnings adds the first warnings of each kind, and the number of the others.

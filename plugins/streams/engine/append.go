@@ -65,6 +65,18 @@ func (s *Stream) Preview(m *Message) (wanted bool, err error) {
 	return true, cmp.Or(m.Refusals[AfterInterest], a.checkStreamLimits(m, sizeOf(&r), &reservation{}))
 }
 
+// DuplicateOf returns the sequence of the message in the duplicate window that has the ID of m, or 0. Internal use.
+func (s *Stream) DuplicateOf(m *Message) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := appender{stream: s}
+	if s.stopped != nil || !a.deduplicates(m) {
+		return 0
+	}
+	s.duplicates.Expire(s.windowStart(s.nowLocked()))
+	return s.duplicates.Find(s.duplicates.Hash(m.ID))
+}
+
 // Skip advances the last sequence to seq without storing messages, and returns when that is durable. It does nothing
 // if the stream has already reached seq.
 func (s *Stream) Skip(ctx context.Context, seq uint64) error {

@@ -46,6 +46,7 @@ type Consumer struct {
 	uncounted seqset.Set // the consumer sequences of the latest uncounted naks; not stored
 
 	missed      missedMessages
+	reasons     terminationReasons
 	inOrder     bool  // see DeliverInOrder
 	unavailable error // why the last read has failed
 }
@@ -166,8 +167,8 @@ func (c *Consumer) windowLocked() int {
 // exhausted ones, schedules the write of the changes, wakes the frontend and arms the timer.
 func (c *Consumer) propagateLocked() {
 	s, acks := c.stream, c.acks
-	if c.missed.unsaved {
-		c.saveMissedLocked()
+	if c.missed.unsaved || c.owesReasonsLocked() {
+		c.saveWithChangesLocked()
 	}
 	for _, seq := range acks.Acked {
 		s.consumers.releaseLocked(seq)
@@ -197,12 +198,13 @@ func (c *Consumer) propagateLocked() {
 // emitLocked reports an event about a delivery to the frontend.
 func (c *Consumer) emitLocked(kind EventKind, d ackstate.Delivery) {
 	c.stream.writer.emitLocked(Event{
-		Kind: kind, Consumer: c, Seq: d.Seq, Position: d.ConsumerSeq, Attempts: int(d.Attempts),
+		Kind: kind, Consumer: c, Seq: d.Seq, Position: d.ConsumerSeq, Attempts: int(d.Attempts), Reason: c.reasons.of(d),
 	})
 }
 
 // dropRemovedLocked ends the delivery of a message that has left the stream, and reports whether there was one.
 func (c *Consumer) dropRemovedLocked(seq uint64) bool {
+	c.reasons.remove(seq)
 	d, ok := c.acks.Get(seq)
 	if !ok {
 		return false

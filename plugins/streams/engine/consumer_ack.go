@@ -111,7 +111,6 @@ func HoldsPlainAck(s *Stream) bool {
 
 // applyLocked passes an acknowledgement to the state.
 func (c *Consumer) applyLocked(a *Acknowledgement) (r ackstate.Result) {
-	s := c.stream
 	switch a.Kind {
 	case Ack:
 		r = c.acks.Ack(a.Seq)
@@ -125,9 +124,7 @@ func (c *Consumer) applyLocked(a *Acknowledgement) (r ackstate.Result) {
 	case Term:
 		r = c.acks.Term(a.Seq)
 		if r.Effective {
-			s.writer.emitLocked(Event{
-				Kind: Terminated, Consumer: c, Seq: a.Seq, Position: a.Position, Attempts: r.Attempts, Reason: a.Reason,
-			})
+			c.noteTerminatedLocked(a, r.Attempts)
 		}
 	}
 	if r.Effective && r.Attempts > 0 && !c.inOrder && !c.acks.Holds(a.Seq) { // it may have been lost since its delivery
@@ -264,6 +261,7 @@ func (c *Consumer) DeadLettered(seq uint64) {
 	defer c.stream.mu.Unlock()
 	if d, ok := c.acks.Get(seq); ok && d.DeadLetterPending() && c.usableLocked() == nil {
 		c.acks.Drop(seq)
+		c.reasons.remove(seq)
 		c.propagateLocked()
 	}
 }

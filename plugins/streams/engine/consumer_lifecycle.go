@@ -148,6 +148,7 @@ type UnackedMessage struct {
 	// DeadLetter says that a message which was given up waits to be stored as a dead letter, and Terminated that a
 	// client has caused that. Internal use.
 	DeadLetter, Terminated bool
+	Reason                 string // that the client has given. Internal use.
 }
 
 // Backup returns the acknowledgement state, as if the stream ended at the sequence last.
@@ -172,6 +173,7 @@ func (c *Consumer) Backup(last uint64) ConsumerBackup {
 			Given:   c.wallTimeLocked(time.Unix(0, c.acks.WaitStart(d))),
 			GivenUp: !d.Pending() && d.Phase != ackstate.Held, Held: d.Phase == ackstate.Held,
 			DeadLetter: d.DeadLetterPending(), Terminated: d.Phase == ackstate.DeadLetterTerminated,
+			Reason: c.reasons.of(d),
 		})
 	}
 	for seq := range c.acks.Queue {
@@ -193,6 +195,9 @@ func (s *Stream) RestoreConsumer(
 		for _, m := range b.Unsettled {
 			if !s.index.Contains(m.Seq) || m.Attempts == 0 && !m.Held || uint64(m.Attempts) > math.MaxUint32 {
 				continue
+			}
+			if m.Terminated {
+				c.reasons.add(m.Seq, m.Reason, c.roomForReasonsLocked())
 			}
 			unacked = append(unacked, ackstate.Delivery{
 				Seq: m.Seq, ConsumerSeq: m.Position, Attempts: uint32(m.Attempts),

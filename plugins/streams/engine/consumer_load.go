@@ -101,6 +101,7 @@ func (cs *consumerSet) loadDocumentLocked(d *storage.Document, previous map[stri
 	c.remaining.valid = false
 	c.acks = ackstate.New(c.settings.policy(), 1)
 	c.missed = missedMessages{set: document.Missed}
+	c.reasons = terminationReasons{bySequences: document.Reasons}
 	st := &c.stored
 	st.id, st.revision, st.changes, st.dirty = document.ID, d.Revision, ackstate.Changes{}, false
 	st.hasDelivered = false

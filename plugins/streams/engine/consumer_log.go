@@ -162,10 +162,14 @@ func (l *consumerLog) noteSnapshotLocked(c *Consumer, record, bytes uint64) {
 func (l *consumerLog) saveLocked(wb *writeBatch, c *Consumer) {
 	c.setImpliedSelectionLocked(c.impliedSelectionLocked())
 	l.snapshotLocked(wb, c)
+	c.reasons.prune(c.acks)
 	st := &c.stored
 	st.revision++
-	document := consumerDocument{st.id, st.record, c.created, c.settings, c.config, st.selectedTo, c.missed.stored()}
+	document := consumerDocument{
+		st.id, st.record, c.created, c.settings, c.config, st.selectedTo, c.missed.stored(), c.reasons.bySequences,
+	}
 	c.missed.unsaved = false
+	c.reasons.unsaved = false
 	wb.putDocument(l.stream.id.ConsumerKey(c.name), document, st.revision, &st.document)
 }
 

@@ -278,8 +278,8 @@ func (c *Consumer) deliveredMissedLocked(seq uint64) {
 	}
 }
 
-// saveMissedLocked writes the missed messages in the same batch as the changes that pass over them.
-func (c *Consumer) saveMissedLocked() {
+// saveWithChangesLocked writes the missed messages and the reasons in the same batch as the changes that cause them.
+func (c *Consumer) saveWithChangesLocked() {
 	s := c.stream
 	if !c.settings.Volatile && c.usableLocked() == nil {
 		s.consumers.log.saveLocked(s.writer.batchLocked(), c)

@@ -20,9 +20,7 @@ func (c *Consumer) settleOnlyLocked(a Acknowledgement) bool {
 	}
 	if a.Kind == Term {
 		c.acks.TermOnly(a.Seq)
-		c.stream.writer.emitLocked(Event{
-			Kind: Terminated, Consumer: c, Seq: a.Seq, Position: a.Position, Attempts: int(d.Attempts), Reason: a.Reason,
-		})
+		c.noteTerminatedLocked(&a, int(d.Attempts))
 	} else {
 		c.acks.Drop(a.Seq)
 	}

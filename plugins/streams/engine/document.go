@@ -59,6 +59,8 @@ type consumerDocument struct {
 	// also delivers the messages that were not selected.
 	SelectedTo uint64     `json:",omitempty"`
 	Missed     seqset.Set `json:",omitempty"` // see missedMessages
+	// Reasons is described at terminationReasons.
+	Reasons map[string]seqset.Set `json:",omitempty"`
 }
 
 // storedDocument is the last committed document of a stream or consumer, or nil. Recovery needs it, because the
@@ -214,7 +216,7 @@ func (cs *consumerSet) checkSettingsLocked(name string, settings ConsumerSetting
 		return nil
 	}
 	s := cs.stream
-	longest := consumerDocument{math.MaxUint64, math.MaxUint64, s.engine.clock.Now(), settings, config, 0, nil}
+	longest := consumerDocument{math.MaxUint64, math.MaxUint64, s.engine.clock.Now(), settings, config, 0, nil, nil}
 	if settings.Ordered {
 		longest.SelectedTo = math.MaxUint64
 	}

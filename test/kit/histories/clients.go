@@ -75,6 +75,9 @@ type ReceiverOutage struct {
 // PauseReader stops the HTTP reader during more events than its connection can buffer, and then purges them.
 type PauseReader struct{ Keep uint64 }
 
+// RestoreRetained backs up the retained messages, replaces one, and restores them.
+type RestoreRetained struct{ Topic int }
+
 // PublishEvents publishes to Events.
 type PublishEvents struct{ Count int }
 
@@ -106,7 +109,7 @@ func (g *generator) clientStep(events *api.StreamConfig) Step {
 		PublishMQTT{Count: 1 + g.IntN(40), Size: 10, QoS: pick[byte](g, 1, 2), Stall: g.stall(), Server: g.IntN(3)},
 		PublishMQTT{Count: pick(g, 5, 120), Size: 100_000, QoS: pick[byte](g, 1, 2)},
 		PublishJobs{pick(g, 10, 300)},
-		Retain{g.IntN(3)},
+		Retain{g.IntN(3)}, RestoreRetained{g.IntN(3)},
 		ConnectOncePerMessage{Servers: g.servers(), Retain: g.oneIn(2)},
 		g.reconnect(Device), g.reconnect(Worker), g.reconnect(pick(g, Device, Worker, Subscriber, Publisher)),
 		ChangeOption{-1},

@@ -150,7 +150,7 @@ type Subscribe struct {
 const (
 	Ack        = "+ACK"
 	Nak        = "-NAK"
-	Term       = "+TERM"
+	Term       = "+TERM with a reason"
 	InProgress = "+WPI" // the client holds the message until an AnswerHeld
 )
 

@@ -76,7 +76,7 @@ func TestDeployBuildsAProjectsFolder(t *testing.T) {
 	deploy(c.path).expect(t, fails, "nothing was deployed")
 }
 
-func TestOnlyAFirstDeploymentTakesTheProjectsOptions(t *testing.T) {
+func TestDeploymentTakesTheOptionsThatHaveChangedInTheProject(t *testing.T) {
 	t.Parallel()
 	s := server.Start(t, server.Options{Config: `jetstream { store_dir: state }
 		accounts { APP { users: [{ user: ci, password: pw }] } }, deployments { accounts: [APP] }`})
@@ -105,8 +105,26 @@ func TestOnlyAFirstDeploymentTakesTheProjectsOptions(t *testing.T) {
 	plugin("remove", "geo").expect(t, succeeds)
 	plugin("deploy", "--emit", "*.orders.>", "--config", `{"tenant":"live"}`, "geo", p.path).expect(t, succeeds)
 	expectSubject("LIVE.orders.new")
-	plugin("deploy", "geo", p.path).expect(t, succeeds, "Unchanged", "takes no options from")
+	plugin("deploy", "geo", p.path).expect(t, succeeds, "Unchanged", "config.tenant stays")
 	expectSubject("LIVE.orders.new")
+
+	wider := strings.Replace(original, `subjects: "orders.>"`, `subjects: ["orders.>", "more.>"]`, 1)
+	p.write("geo.conf", wider)
+	const applied = `geo.conf: subjects ["orders.>","more.>"]`
+	plugin("deploy", "--dry-run", "geo", p.path).expect(t, succeeds, "Dry run", applied)
+	plugin("deploy", "geo", p.path).expect(t, succeeds, "Deployed", applied)
+	expectSubject("LIVE.orders.new")
+	plugin("rollback", "geo").expect(t, succeeds)
+	plugin("deploy", "geo", p.path).expect(t, succeeds, "Deployed", applied)
+	if r := plugin("history", "--json", "geo").expect(t, succeeds); strings.Contains(r.stdout, "digests") {
+		t.Errorf("the history shows the digests of settings:\n%s", r.stdout)
+	}
+
+	p.write("geo.conf", original)
+	plugin("deploy", "--subjects", "orders.*", "geo", p.path).expect(t, succeeds, "Deployed")
+	plugin("deploy", "geo", p.path).expect(t, succeeds, "Unchanged", `subjects ["orders.*"] stays`)
+	p.write("geo.conf", "transforms: [")
+	plugin("deploy", "geo", p.path).expect(t, fails, "instead of the folder")
 }
 
 func TestSecondValueOfAFlagOverridesTheFirstWithAWarning(t *testing.T) {

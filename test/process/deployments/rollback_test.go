@@ -15,7 +15,7 @@ import (
 )
 
 func script(t *testing.T, body string) []byte {
-	return scriptOf(t, "export default (m) => { const o = m.json(); "+body+" }")
+	return scriptOf(t, "export default (m, ctx) => { const o = m.json(); "+body+" }")
 }
 
 func scriptOf(t *testing.T, source string) []byte {
@@ -69,6 +69,7 @@ func TestRollbackNeedsFailuresThatNoPublisherHasChosen(t *testing.T) {
 		"prepared":  {mask, crafted, optional, api.Failing, "may have chosen", strict},
 		"throws":    {mask, "", `throw new Error("bug")`, api.AutoRollback, "", lax},
 		"validator": {"", "", `throw new Error("bug")`, api.AutoRollback, "", good},
+		"denied":    {"", "", `ctx.kv("prices").get("tea")`, api.AutoRollback, "", good},
 		"misspelt":  {mask, good, `return { text: o.crad.slice(1) }`, api.AutoRollback, "", lax},
 	} {
 		request := api.DeployRequest{

@@ -122,6 +122,8 @@ type alertSite struct {
 	sys, app     *client // app is connected to the last server
 	faults       faults  // of the last server
 	failsHealthz bool
+	// comparesFiles keeps the warnings of differing sections. Most troubles are configured on one server.
+	comparesFiles bool
 	// meanwhile runs before each request to doctor, unless it is nil.
 	meanwhile func()
 	addr      string // that configure has chosen
@@ -167,7 +169,9 @@ func (s *alertSite) diagnose() printedResult {
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		var r printedResult
 		check(s.t, doctorClient{s.sys}.ask(doctor.Check.Name(), doctor.Request{}, &r))
-		r.Findings = slices.DeleteFunc(r.Findings, func(f printedFinding) bool { return isOpenPeerPort(f.Summary) })
+		r.Findings = slices.DeleteFunc(r.Findings, func(f printedFinding) bool {
+			return isOpenPeerPort(f.Summary) || !s.comparesFiles && strings.HasPrefix(f.Summary, "differs between")
+		})
 		if !slices.ContainsFunc(r.Findings, catchesUp) || time.Since(began) > 5*time.Second {
 			return r
 		}

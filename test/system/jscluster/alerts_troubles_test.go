@@ -63,6 +63,16 @@ func serverTroubles() map[string]trouble {
 			plant:   stopService,
 			finding: "server:LAST fails its health check: module probe: its queue is away", step: "Remove that cause",
 		},
+		"TrellisReloadRefused": {
+			plant: func(s *alertSite) func() {
+				s.add("max_payload: many")
+				if s.last.TryReload() == nil {
+					s.t.Fatal("the reload has succeeded")
+				}
+				return func() { s.reload("max_payload: many", "") }
+			},
+			finding: "server:LAST has refused the reload", step: "next start may fail",
+		},
 		"TrellisSlowConsumers": {
 			configure: func(s *alertSite) { s.add("max_pending: 128KB, max_payload: 64KB, write_deadline: 1s") },
 			plant: func(s *alertSite) func() {

@@ -117,3 +117,31 @@ func TestSpokeThatGainsJetStreamNoLongerReachesTheAPIOfItsHub(t *testing.T) {
 		}
 	})
 }
+
+func TestSpokeReachesAHubWhoseAccountGainsJetStream(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const accounts = `accounts { A { users: [{user: a, password: p}], jetstream: %s } }`
+		c, addr := network(t, nil), freeport.Addr(t)
+		config := func(jetStream string) string {
+			return fmt.Sprintf("jetstream { domain: hub }, leafnodes { listen: %q }, "+accounts, addr, jetStream)
+		}
+		hub := c.Add(settings{Standalone: true, Config: config("disabled")})
+		for _, domain := range []string{"", "hub"} {
+			hub.Settings.Config = config("disabled")
+			hub.Reload()
+			spoke := c.Add(settings{Standalone: true, Config: fmt.Sprintf(`default_js_domain { A: %q }
+				leafnodes { remotes: [{url: "nats://a:p@%s", account: A}] }, `+accounts, domain, addr, "disabled")})
+			near := spoke.Connect(nats.UserInfo("a", "p"))
+			time.Sleep(5 * time.Second)
+			hub.Settings.Config = config("enabled")
+			hub.Reload()
+			poll.Until(t, func() error {
+				m, err := near.Request("$JS.API.STREAM.NAMES", nil, testcluster.Patience)
+				if err == nil && strings.Contains(string(m.Data), "error") {
+					err = errors.New(string(m.Data))
+				}
+				return err
+			})
+		}
+	})
+}

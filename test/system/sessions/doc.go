@@ -7,10 +7,10 @@
 //   - After each step, a ledger finds every confirmed message at each client that should have it, and nothing that a
 //     purge or a later message has replaced.
 //   - At the end, the clients get the same for some further messages as new clients of a single new server with the
-//     final configuration.
+//     final configuration. A device that has been away since the start has a session on both, or on neither.
 //
-// A search changes each option of the three modules, and the certificates and passwords too. The clients follow to new
-// addresses and logins. A new option fails a test until it has a change, or a reason why it has none.
+// A search changes each option of the three modules, and max_payload, the certificates and the passwords. The clients
+// follow to new addresses and logins. A new option fails a test until it has a change, or a reason why it has none.
 //
 // The servers run on virtual time. A seed fixes the steps, but not the scheduling, so a failure prints its history.
 // This searches:

@@ -4,6 +4,7 @@ package sessions
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -96,6 +97,26 @@ func (r *reader) check(seq uint64, mayBeGone bool) error {
 	if r.got[seq] != 1 {
 		return fmt.Errorf("the HTTP reader has got event %d %d times; gaps %v, latest problem: %v",
 			seq, r.got[seq], r.gaps, r.problem)
+	}
+	return nil
+}
+
+// checkPayloadLimit has the caller that all steps share publish a message of exactly max_payload.
+func (s *site) checkPayloadLimit() error {
+	access, size := s.reader.access.Load(), choose(s.setup, maxPayload, 256<<10, 384<<10)
+	request, err := http.NewRequest(http.MethodPost, access.url+"/v1/publish/large", bytes.NewReader(make([]byte, size)))
+	if err != nil {
+		return err
+	}
+	request.Header = access.header
+	response, err := access.client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode >= http.StatusMultipleChoices {
+		body, _ := io.ReadAll(response.Body)
+		return fmt.Errorf("a publish of %d bytes: %s: %s", size, response.Status, body)
 	}
 	return nil
 }

@@ -34,6 +34,7 @@ var (
 	mqttTLS        = &change{"mqtt", nil, values{"tls": `{ <pair>, ca_file: "<ca>", verify: true }`}, true}
 	mqttAnonymous  = &change{"mqtt", nil, values{"no_auth_user": "app"}, true}
 	rejectQoS2     = &change{"mqtt", nil, values{"reject_qos2_publish": "true"}, true}
+	sessionExpiry  = &change{"mqtt", nil, values{"max_session_expiry": `"4m"`}, true}
 	downgradeQoS2  = &change{"mqtt", nil, values{"downgrade_qos2_subscribe": "true"}, true}
 
 	httpAddress = &change{"httpapi", values{"listen": `"<http>"`}, values{"listen": `"<second http>"`}, false}
@@ -48,9 +49,10 @@ var (
 		"url": `"https://<secure receiver>/"`, "ca_file": `"<ca>"`, "cert_file": `"<cert>"`, "key_file": `"<key>"`,
 	}, false}
 
-	// The HTTP API has the TLS options and the users of the whole server.
-	serverTLS = &change{"server", nil, values{"tls": "{ <pair> }"}, true}
-	password  = &change{"user", values{"password": oldPassword}, values{"password": newPassword}, false}
+	// The HTTP API has the limits, the TLS options and the users of the whole server.
+	maxPayload = &change{"server", values{"max_payload": "256KB"}, values{"max_payload": "384KB"}, false}
+	serverTLS  = &change{"server", nil, values{"tls": "{ <pair> }"}, true}
+	password   = &change{"user", values{"password": oldPassword}, values{"password": newPassword}, false}
 	// authority gives the servers, the clients and the receiver certificates of another authority, in other files.
 	authority = &change{}
 )
@@ -58,6 +60,7 @@ var (
 // changes are numbered for package histories. One that is listed twice is undone later, because the ledger cannot
 // demand that messages arrive exactly once while it applies.
 var changes = []*change{
+	maxPayload,
 	{"mqtt", nil, values{"ack_wait": `"4s"`}, false},
 	{"mqtt", values{"max_ack_pending": "64"}, values{"max_ack_pending": "32"}, false},
 	streamReplicas,
@@ -67,9 +70,8 @@ var changes = []*change{
 		"js_api_timeout": `"8s"`, "connect_timeout": `"20s"`, "strict_client_id": "true",
 		"authorization": "{ timeout: 10 }", // a user or token in this block excludes the users of accounts
 	}, true},
-	{"mqtt", nil, values{
-		"share_level4": "false", "suback_generic_failure": "true", "max_session_expiry": `"48h"`,
-	}, true},
+	{"mqtt", nil, values{"share_level4": "false", "suback_generic_failure": "true"}, true},
+	sessionExpiry,
 	{"mqtt", nil, values{"max_keep_alive": `"18h"`, "receive_maximum": "500", "topic_alias_maximum": "4"}, true},
 	{"mqtt", nil, values{"server_topic_alias_maximum": "4", "response_bridge": "false", "response_timeout": "5"}, true},
 	mqttDomain, mqttAddress, mqttTLS, mqttAnonymous, rejectQoS2, rejectQoS2, downgradeQoS2, downgradeQoS2,
@@ -165,7 +167,7 @@ func (s *site) config(server int) string {
 		jetstream { store_dir: "%s/%d"
 			%s
 		}
-		max_payload: 256KB, max_pending: 4MB, write_deadline: "60s"
+		max_pending: 4MB, write_deadline: "60s"
 		accounts { APP { jetstream: enabled, users: [
 			{ user: app, %s }
 			{ user: sensor, password: pw, permissions: { publish: "raw.>" } }

@@ -14,16 +14,26 @@ import (
 	"github.com/trellismq/trellis/test/kit/histories"
 	"github.com/trellismq/trellis/test/kit/simkit"
 	"github.com/trellismq/trellis/test/kit/vnet"
+	"github.com/trellismq/trellis/test/system/mqtt"
 )
 
 func TestClientsThatStaySeeWhatNewOnesSee(t *testing.T) {
-	seeds, steps, options := []uint64{1, 2}, 15, 5 // these options need no restart
+	seeds, steps, options := []uint64{1, 2}, 15, 6 // these options need no restart
 	if os.Getenv("TRELLIS_SIMULATION_FIRST_SEED") != "" {
 		seeds, steps, options = simkit.Seeds(1), 50, len(changes)
 	}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runSeed(t, seed, steps, options) })
 	}
+}
+
+func TestSubscribersGetTheRetainedMessagesOfARestore(t *testing.T) {
+	history := histories.GenerateForClients(histories.Options{Seed: 1, Clustered: true}, 0)
+	history = append(history, histories.Step{Action: histories.Retain{}})
+	for range 3 { // the ledger asks another server each time
+		history = append(history, histories.Step{Action: histories.RestoreRetained{}})
+	}
+	vnet.Test(t, func(t *testing.T) { runHistory(t, setup{changed: make(map[*change]bool)}, history) })
 }
 
 func TestClientsStayThroughAChangeOfEachOption(t *testing.T) { runSeed(t, 1, 0, len(changes)) }
@@ -68,7 +78,7 @@ func (s *site) finalView() map[string]int {
 	s.take(histories.Step{Action: histories.PublishMQTT{Count: 3, QoS: 1}})
 	time.Sleep(40 * time.Second) // for repeats
 	s.awaitRest()
-	view := make(map[string]int)
+	view := map[string]int{"sessions of the absent device": s.sessionsOfAbsent()}
 	for _, m := range s.messages[first:] {
 		for name, c := range s.clients {
 			if copies := c.count(m.name); copies > 0 && name != healthy && name != hung { // either may get a job
@@ -77,4 +87,31 @@ func (s *site) finalView() map[string]int {
 		}
 	}
 	return view
+}
+
+// absent is a device that has left at the start, and has a session without an end of its own.
+var absent = mqtt.Connect{ID: "absent", Resume: true}
+
+// visitAsAbsent reports whether the device has had a session.
+func (s *site) visitAsAbsent() (present bool) {
+	s.await(func() error {
+		conn, found, err := s.dial(0, 4, absent)
+		if err == nil {
+			present = found
+			conn.Disconnect()
+		}
+		return err
+	})
+	return present
+}
+
+func (s *site) sessionsOfAbsent() int {
+	if s.changed[sessionExpiry] {
+		time.Sleep(5 * time.Minute)
+		s.awaitRest()
+	}
+	if s.visitAsAbsent() {
+		return 1
+	}
+	return 0
 }

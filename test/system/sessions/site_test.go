@@ -83,6 +83,7 @@ func startSite(t *testing.T, servers int, u setup, events api.StreamConfig) *sit
 	go s.reader.run(ctx)
 	s.addClients()
 	s.awaitRest()
+	s.visitAsAbsent()
 	return s
 }
 

@@ -5,6 +5,7 @@ package sessions
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,7 +22,7 @@ const flapTime = 1100 * time.Millisecond
 func (s *site) take(step histories.Step) {
 	switch a := step.Action.(type) {
 	case nil:
-		s.backUpAndRestore(step.Disturbance.Stream)
+		s.backUpAndRestore(step.Disturbance.Stream, func() {})
 	case histories.PublishMQTT:
 		s.publishMessages(a)
 	case histories.PublishJobs:
@@ -32,6 +33,8 @@ func (s *site) take(step histories.Step) {
 		topic, payload := fmt.Sprint("raw/", a.Topic), s.newPayload(0)
 		s.retained["state/"+topic] = payload
 		s.clients[sensor].publish(mqtt.Packet{Topic: topic, Payload: payload, QoS: 1, Retain: true})
+	case histories.RestoreRetained:
+		s.restoreRetained(a.Topic)
 	case histories.ConnectOncePerMessage:
 		s.connectOncePerMessage(a)
 	case histories.Reconnect:
@@ -64,6 +67,7 @@ func (s *site) probe() {
 	}
 	s.publishEvents(1)
 	s.awaitRest()
+	s.await(s.checkPayloadLimit)
 }
 
 func (s *site) publishMessages(a histories.PublishMQTT) {
@@ -214,7 +218,14 @@ func (s *site) pauseReader(keep uint64) {
 	s.mustCall("STREAM.PURGE."+histories.Events, api.PurgeRequest{Keep: keep}, nil)
 }
 
-func (s *site) backUpAndRestore(stream string) {
+func (s *site) restoreRetained(topic int) {
+	before := maps.Clone(s.retained)
+	s.backUpAndRestore("$MQTT_rmsgs", func() { s.take(histories.Step{Action: histories.Retain{Topic: topic}}) })
+	s.retained = before
+}
+
+// backUpAndRestore calls between after the backup.
+func (s *site) backUpAndRestore(stream string, between func()) {
 	time.Sleep(time.Second) // for the last acknowledgements
 	chunks, err := s.admin.SubscribeSync(nats.NewInbox())
 	s.must(err)
@@ -235,6 +246,7 @@ func (s *site) backUpAndRestore(stream string) {
 			s.must(m.Respond(nil))
 		}
 	}
+	between()
 	s.mustCall("STREAM.DELETE."+stream, nil, nil)
 	var started api.RestoreResponse
 	s.mustCall("STREAM.RESTORE."+stream, backup, &started)

@@ -22,6 +22,7 @@ func deployCommand(drivers host.Drivers, build Builder) *cli.Command {
 			Usage: "`FILE` from cosign sign-blob; default: MODULE" + strings.Join(signatureSuffixes, ", ")},
 		&cli.DurationFlag{Name: "shadow", HideDefault: true,
 			Usage: "first run the new version beside the old one for this `DURATION`, and discard its output"},
+		&cli.BoolFlag{Name: "dry-run", Usage: "check the version, and shadow it with --shadow, but deploy nothing"},
 		&cli.StringFlag{Name: "max-failures", Value: "0%",
 			Usage: "`PERCENTAGE` of the shadowed messages on which the new version may fail"},
 	}
@@ -34,6 +35,7 @@ or the folder of a project, which is built first.
 The command returns when all online servers run it; if one cannot load it, none does.
 A first deployment needs --on and --subjects. That of a project takes the options which no flag names from the
 project's configuration. An upgrade keeps the options that it does not name, and without MODULE also the module.
+That of a project applies the settings which have changed in its configuration since its last deployment.
 Deploying what already runs changes nothing. Flags for lists take commas, or can be repeated.
 
    trellis plugin deploy --on publish --subjects 'orders.>' --config '{"members":["card"]}' redact redact.wasm
@@ -95,7 +97,14 @@ func runDeploy(ctx context.Context, cmd *cli.Command, options transformOptions, 
 	if err := inlineFiles(ctx, c, &request); err != nil {
 		return nil, err
 	}
-	result, err := deploySigned(ctx, c, request, content)
+	send := c.Deploy
+	if cmd.Bool("dry-run") {
+		send = c.DryRun
+	}
+	result, err := deploySigned(ctx, send, request, content)
+	if err == nil {
+		project.printOutcome(cmd.Root().ErrWriter, request.Project, result)
+	}
 	return newChange(api.Deploy, result, err)
 }
 

@@ -109,6 +109,8 @@ func (c change) summary() string {
 	switch {
 	case c.Current == nil:
 		return fmt.Sprintf("Removed %s from %s", name, servers)
+	case c.DryRun && !c.Unchanged:
+		return fmt.Sprintf("Dry run: nothing was deployed. %s %s would run on %s", name, describe(c.Current), servers)
 	case c.Unchanged && c.action == api.Rollback:
 		return fmt.Sprintf("Unchanged: %s was already rolled back automatically, and %s runs on %s\n"+
 			"To go back further, run this command again, or give --to.", name, describe(c.Current), servers)

@@ -1,7 +1,9 @@
 package deployment
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -29,50 +31,95 @@ type Project struct {
 // Builder builds the project in a folder. The compiler's messages go to output.
 type Builder func(ctx context.Context, folder string, output io.Writer) (Project, error)
 
-// completeRequest gives a first deployment the options of the project's configuration that no flag names. An upgrade
-// takes none, because that file is for development, and must not undo the options of a running transform.
+// completeRequest adds the options of the project's configuration. A first deployment gets those that no flag names.
+// For an upgrade, the server finds out which have changed.
 func (p Project) completeRequest(
 	ctx context.Context, c *client.Client, request *api.DeployRequest, notes io.Writer,
 ) error {
 	if p.Configuration == "" {
 		return nil
 	}
-	deployed, err := isDeployed(ctx, c, request)
+	running, err := runningVersion(ctx, c, request)
 	if err != nil {
 		return err
 	}
-	if deployed {
-		fmt.Fprintf(notes, "note: an upgrade takes no options from %s; change them with flags\n", p.Configuration)
+	request.Project, err = p.options(request.Name)
+	switch {
+	case err != nil && running != nil && running.Project == nil: // this transform has never followed the file
+		fmt.Fprintf(notes, "note: the running options stay, and are not compared: %v\n", err)
+		return nil
+	case err != nil:
+		return fmt.Errorf("%w\nTo deploy without the project's options, name %s instead of the folder", err, p.Module)
+	case running != nil:
 		return nil
 	}
-	configured, err := p.options(request.Name)
-	if err != nil {
-		return fmt.Errorf("%w\nTo deploy without the project's options, name %s instead of the folder", err, p.Module)
-	}
-	for _, name := range slices.Sorted(maps.Keys(configured)) {
+	for _, name := range slices.Sorted(maps.Keys(request.Project)) {
 		if _, named := request.Options[name]; named {
 			continue
 		}
-		request.Options[name] = configured[name]
-		shown := name
-		if name != configOption { // the settings may hold secrets
-			shown += " " + strings.Join(strings.Fields(string(configured[name])), " ")
-		}
-		fmt.Fprintf(notes, "From %s: %s\n", p.Configuration, printable.Line(shown))
+		request.Options[name] = request.Project[name]
+		fmt.Fprintf(notes, "From %s: %s\n", p.Configuration, showSetting(request.Project, name))
 	}
 	return nil
 }
 
-// isDeployed reports whether a request upgrades a running transform.
-func isDeployed(ctx context.Context, c *client.Client, request *api.DeployRequest) (bool, error) {
+// runningVersion returns the version that a request upgrades, or nil.
+func runningVersion(ctx context.Context, c *client.Client, request *api.DeployRequest) (*api.Version, error) {
 	deployment, err := c.History(ctx, api.Request{Name: request.Name, Owner: request.Owner})
 	if refusal, refused := errors.AsType[*api.Error](err); refused && refusal.Code == api.NotFound {
-		return false, nil
+		return nil, nil
 	}
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	return deployment.Current != nil, nil
+	return deployment.Current, nil
+}
+
+// printOutcome says what an upgrade has done with the settings of the configuration, which are nil if it has sent none.
+func (p Project) printOutcome(notes io.Writer, configured api.Options, result *api.Result) {
+	switch {
+	case configured == nil || result.Previous == nil:
+		return
+	case result.Project == nil:
+		fmt.Fprintf(notes, "note: the server's release takes no options from %s in an upgrade; change them with flags\n",
+			p.Configuration)
+		return
+	}
+	for _, setting := range result.Project.Applied {
+		fmt.Fprintf(notes, "From %s: %s\n", p.Configuration, showSetting(configured, setting))
+	}
+	for _, setting := range result.Project.Differing {
+		fmt.Fprintf(notes, "note: %s stays, although %s has %s; change it with a flag\n",
+			showSetting(result.Current.Options, setting), p.Configuration, showOther(configured, setting))
+	}
+}
+
+// showSetting returns a setting such as grants.log with its value, except for the config, which may hold secrets.
+func showSetting(options api.Options, setting string) string {
+	name, member, isMember := strings.Cut(setting, ".")
+	if name == configOption {
+		return printable.Line(setting)
+	}
+	value := options[name]
+	if isMember {
+		var members api.Options
+		_ = json.Unmarshal(value, &members) // it may be absent
+		value = members[member]
+	}
+	v, err := option.ParseJSON(setting, value)
+	if err != nil {
+		return printable.Line(setting + " (not set)")
+	}
+	var shown bytes.Buffer
+	_ = json.Compact(&shown, option.WriteJSON(v).Text) // it is valid
+	return printable.Line(setting + " " + shown.String())
+}
+
+func showOther(options api.Options, setting string) string {
+	if strings.HasPrefix(setting, configOption) {
+		return "another value"
+	}
+	return showSetting(options, setting)
 }
 
 // options returns the options with which the configuration runs the project's module. If several transforms run it,

@@ -8,20 +8,20 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/signature"
 	"github.com/trellismq/trellis/plugins/deployments/api"
-	"github.com/trellismq/trellis/plugins/deployments/client"
 )
+
+// sender is a client's Deploy or DryRun.
+type sender func(context.Context, api.DeployRequest, []byte) (*api.Result, error)
 
 // deploySigned deploys a module with any number of signatures. Only the server knows which keys it trusts, and a
 // request holds few signatures, so they are offered in groups, the last ones first.
-func deploySigned(
-	ctx context.Context, c *client.Client, request api.DeployRequest, content []byte,
-) (*api.Result, error) {
+func deploySigned(ctx context.Context, send sender, request api.DeployRequest, content []byte) (*api.Result, error) {
 	remaining := request.Signatures
 	for {
 		first := lastGroup(remaining)
 		request.Signatures = remaining[first:]
 		remaining = remaining[:first]
-		result, err := c.Deploy(ctx, request, content)
+		result, err := send(ctx, request, content)
 		refusal, refused := errors.AsType[*api.Error](err)
 		if len(remaining) == 0 || !refused || !strings.Contains(refusal.Description, api.OnlySigned) {
 			return result, err

@@ -13,7 +13,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/plugins/console/internal/backend/userconn"
 	deploy "github.com/trellismq/trellis/plugins/deployments/api"
 	"github.com/trellismq/trellis/plugins/deployments/client"
@@ -108,9 +107,13 @@ func storeIn(r *request, stream string, m *nats.Msg) (string, error) {
 	m.Header.Set(nats.ExpectedStreamHdr, stream)
 	ack, err := store(r, m)
 	if ack.Duplicate {
-		return fmt.Sprintf("Not stored again: stream %s already has it as message %d.", stream, ack.Seq), err
+		return describeDuplicate(stream, ack.Seq), err
 	}
 	return fmt.Sprintf("Stored as message %d of stream %s.", ack.Seq, stream), err
+}
+
+func describeDuplicate(stream string, seq uint64) string {
+	return fmt.Sprintf("Not stored again: stream %s already has it as message %d.", stream, seq)
 }
 
 func putKey(r *request, a *actionRequest) (string, error) {
@@ -204,38 +207,6 @@ func setPause(r *request, a *actionRequest, until time.Time) (response api.Consu
 	request := api.ConsumerPauseRequest{PauseUntil: until}
 	err = r.conn.JetStream(r, "CONSUMER.PAUSE."+a.Stream+"."+a.Consumer, request, &response)
 	return response, err
-}
-
-// resend publishes a dead letter to its original subject and stream. Its message ID makes a repetition harmless.
-func resend(r *request, a *actionRequest) (string, error) {
-	dead, err := getMessage(r, a.Stream, a.Seq)
-	if err != nil {
-		return "", err
-	}
-	stream, subject := lastHeader(dead.Header, deadStreamHeader), lastHeader(dead.Header, deadSubjectHeader)
-	if stream == "" || subject != a.Subject {
-		return "", invalid("message %d of stream %s is not a dead letter from %.100q", a.Seq, a.Stream, a.Subject)
-	}
-	if err := checkLiteral("subject", subject); err != nil {
-		return "", err
-	}
-	if !a.DespiteMask && r.mayBeMasked(dead) {
-		return "", failure(http.StatusConflict, "a transform may mask this dead letter, so this could store the "+
-			"mask; nothing was sent. Load the page again")
-	}
-	m := &nats.Msg{Subject: subject, Header: nats.Header{}, Data: dead.Data}
-	for name, value := range header.Fields(dead.Header) {
-		switch string(name) {
-		case deadStreamHeader, deadSubjectHeader, deadSequenceHeader, deadConsumerHeader, deadDeliveriesHeader,
-			deadReasonHeader:
-		default:
-			if !header.HasPrefix(name, "Nats-") {
-				m.Header.Add(string(name), string(value))
-			}
-		}
-	}
-	m.Header.Set(nats.MsgIdHdr, fmt.Sprintf("resend.%s.%d.%d", a.Stream, a.Seq, dead.Time.UnixNano()))
-	return storeIn(r, stream, m)
 }
 
 func purge(r *request, a *actionRequest) (string, error) {

@@ -60,6 +60,7 @@ type Backend struct {
 	mux      *http.ServeMux
 	sessions *sessionTable
 	logins   *logins
+	resent   resentLetters
 }
 
 // New returns a backend without sessions. It adds their traffic to a count.
@@ -111,6 +112,7 @@ func documents() map[string]func(*request) (any, error) {
 		"/unacked":             listUnacked,
 		"/dead-letters":        listDeadLetters,
 		"/keys":                listKeys,
+		"/object":              describeObject,
 		"/objects":             listObjects,
 		"/mqtt/sessions":       listMQTTSessions,
 		"/mqtt/retained":       listRetained,
@@ -162,8 +164,9 @@ type request struct {
 	context.Context
 	*session
 	params
-	http *http.Request
-	host Host
+	http   *http.Request
+	host   Host
+	resent *resentLetters
 }
 
 // inSession returns a handler that requires a session, and its CSRF token for anything but reading.
@@ -180,7 +183,7 @@ func (b *Backend) inSession(serve func(http.ResponseWriter, *request) error) han
 		defer cancel(nil)
 		defer context.AfterFunc(s.conn.Context(), func() { cancel(errNoSession) })()
 		query := params{values: r.URL.Query()}
-		return serve(w, &request{Context: ctx, session: s, params: query, http: r, host: b.host})
+		return serve(w, &request{Context: ctx, session: s, params: query, http: r, host: b.host, resent: &b.resent})
 	}
 }
 

@@ -118,6 +118,8 @@ type deadLetter struct {
 	OriginalSeq     string `json:"original_seq"`
 	Deliveries      string `json:"deliveries"`
 	Reason          string `json:"reason"`
+	// SentAgain is when this server's console has last done that.
+	SentAgain time.Time `json:"sent_again,omitzero"`
 }
 
 // listDeadLetters lists those of one consumer. Others may share its dead-letter subject.
@@ -158,7 +160,7 @@ func listDeadLetters(r *request) (any, error) {
 		return &deadLetter{
 			message: shown, Stream: holders.Streams[0], Reason: field(deadReasonHeader),
 			OriginalSubject: field(deadSubjectHeader), OriginalSeq: field(deadSequenceHeader),
-			Deliveries: field(deadDeliveriesHeader),
+			Deliveries: field(deadDeliveriesHeader), SentAgain: r.resent.at(r.resentKey(holders.Streams[0], m)),
 		}, nil
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/trellismq/trellis/core/delivery/marker"
 	"github.com/trellismq/trellis/plugins/console/internal/backend/browse"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -45,4 +46,44 @@ func listKeys(r *request) (any, error) {
 		}
 		return newMessage(m, previewSize), nil
 	})
+}
+
+// A stream does not know which of its subjects end with a deletion, so a count of keys reads the bucket.
+const maxCountedMessages, maxCountedBytes = 500, 4 << 20
+
+// keyCount is the number of keys at one state of a bucket.
+type keyCount struct {
+	state bucketState
+	keys  *int
+}
+
+type bucketState struct {
+	created        int64
+	last, messages uint64
+}
+
+// countKeys returns the number of keys that have a value, or nil if it cannot tell.
+func countKeys(r *request, s *browse.Stream) *int {
+	info := s.Info
+	if info.State.Messages > maxCountedMessages || info.State.Bytes > maxCountedBytes {
+		return nil
+	}
+	state := bucketState{info.Created.UnixNano(), info.State.LastSeq, info.State.Messages}
+	if known, found := r.keyCounts.Load(info.Config.Name); found && known.(keyCount).state == state {
+		return known.(keyCount).keys
+	}
+	live := make(map[string]bool)
+	page, err := browse.Scan(r, s, browse.Query{Oldest: true, Limit: 1}, func(m *api.StoredMsg) (*struct{}, error) {
+		live[m.Subject] = true
+		if marker.Deletes(m.Header) {
+			delete(live, m.Subject)
+		}
+		return nil, nil
+	})
+	count := keyCount{state: state}
+	if err == nil && page.Next == 0 && page.Unreadable == "" && uint64(page.Examined) >= state.messages {
+		count.keys = new(len(live))
+	}
+	r.keyCounts.Store(info.Config.Name, count)
+	return count.keys
 }

@@ -104,16 +104,31 @@ func openObject(r *request, bucket, name string) (*object, error) {
 	return &object{info, s, bucket}, nil
 }
 
+// openNamedObject opens the object that the parameters name, or the one that it links to.
+func openNamedObject(r *request) (*object, error) {
+	o, err := openObject(r, r.name("bucket"), r.text("name"))
+	if err == nil && o.Options.Link != nil {
+		return openObject(r, o.Options.Link.Bucket, o.Options.Link.Name)
+	}
+	return o, err
+}
+
+// describeObject lets the page show why a download would fail, which a browser does not.
+func describeObject(r *request) (any, error) {
+	o, err := openNamedObject(r)
+	if err != nil {
+		return nil, err
+	}
+	return objectRow{Name: o.Name, Size: o.Size}, nil
+}
+
 // downloadObject sends one chunk at a time, so its memory does not depend on the object or on the browser's speed.
 func downloadObject(w http.ResponseWriter, r *request) error {
 	if err := r.beginTransfer(); err != nil {
 		return err
 	}
 	defer r.transfers.release()
-	o, err := openObject(r, r.name("bucket"), r.text("name"))
-	if err == nil && o.Options.Link != nil {
-		o, err = openObject(r, o.Options.Link.Bucket, o.Options.Link.Name)
-	}
+	o, err := openNamedObject(r)
 	if err != nil {
 		return err
 	}

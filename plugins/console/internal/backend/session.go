@@ -56,6 +56,7 @@ type session struct {
 	idleTimeout      time.Duration
 	slots, transfers semaphore
 	roster           roster
+	keyCounts        sync.Map // a stream's name to its keyCount
 
 	lastUsed time.Time // guarded by sessionTable.mu
 }

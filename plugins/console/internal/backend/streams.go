@@ -17,6 +17,8 @@ type streamRow struct {
 	Name  string          `json:"name"`
 	Info  *api.StreamInfo `json:"info,omitempty"`
 	Error string          `json:"error,omitempty"`
+	// Keys is the number of a bucket's keys that have a value, unless the bucket is too large to count them.
+	Keys *int `json:"keys,omitempty"`
 }
 
 func listStreams(r *request) (any, error) {
@@ -34,10 +36,14 @@ func listStreams(r *request) (any, error) {
 	}
 	rows := inParallel(len(names.Rows), func(i int) streamRow {
 		row := streamRow{Name: names.Rows[i]}
-		if s, err := openStream(r, row.Name); err != nil {
+		s, err := openStream(r, row.Name)
+		if err != nil {
 			row.Error = err.Error()
-		} else {
-			row.Info = s.Info
+			return row
+		}
+		row.Info = s.Info
+		if prefix == kvStreamPrefix {
+			row.Keys = countKeys(r, s)
 		}
 		return row
 	})

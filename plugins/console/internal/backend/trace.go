@@ -36,13 +36,23 @@ func trace(r *request, a *actionRequest) (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
-	if err := checkTraceable(r, m); err != nil {
+	document, expected, err := runTrace(r, m)
+	if document == nil {
 		return outcome{}, err
+	}
+	result := fmt.Sprintf("Servers that have reported: %d of %d.", len(document.Events), expected)
+	return outcome{Result: result, Trace: document}, err
+}
+
+// runTrace also returns how many servers should have reported. The document is nil if the trace has not begun.
+func runTrace(r *request, m *nats.Msg) (_ *traceDocument, expected int, err error) {
+	if err := checkTraceable(r, m); err != nil {
+		return nil, 0, err
 	}
 	ctx, cancel := context.WithCancel(r)
 	defer cancel()
 	var document traceDocument
-	expected := 1
+	expected = 1
 	err = r.conn.Trace(ctx, m, func(data []byte) bool {
 		event, ok := parseTraceEvent(data)
 		if !ok { // another client has published on the inbox
@@ -58,8 +68,7 @@ func trace(r *request, a *actionRequest) (outcome, error) {
 	if errors.Is(err, context.Canceled) && r.Err() == nil {
 		err = nil
 	}
-	result := fmt.Sprintf("Servers that have reported: %d of %d.", len(document.Events), expected)
-	return outcome{Result: result, Trace: &document}, err
+	return &document, expected, err
 }
 
 // isComplete reports whether all servers have reported. Events arrive in any order, so the count alone could be reached

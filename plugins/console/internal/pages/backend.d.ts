@@ -5,6 +5,7 @@ import type { Connection, Consumer, Endpoints, Peer, Plugin, Stream, Transfer } 
 /** The document of each path. */
 export interface Paths {
   session: SessionDocument;
+  object: StoredObject;
   "cluster/servers": List<ListedServer> & {
     online: number;
     connections: number;
@@ -171,6 +172,9 @@ export interface TraceStep {
   on?: string;
   verdict?: string;
   error?: string;
+  duplicate?: number;
+  publications?: number;
+  published_on?: string[];
   /** The page sets it if the step's subject is not that of a mapping alone. */
   final?: boolean;
 }
@@ -246,6 +250,7 @@ export interface StreamRow {
   name: string;
   info?: StreamInfo;
   error?: string;
+  keys?: number;
 }
 
 export interface DirectoryEntry {
@@ -300,6 +305,7 @@ export interface DeadLetter extends Message {
   original_seq: string;
   deliveries: string;
   reason: string;
+  sent_again?: string;
 }
 
 export interface StoredObject {
@@ -354,6 +360,8 @@ export interface Deployment {
 export interface Counts {
   quarantined: number;
   verdicts: Record<string, number | undefined>;
+  recent?: { messages: number; refused: number };
+  rejection?: { time: string; reason: string };
 }
 
 export interface TransformRow {

@@ -27,6 +27,11 @@ type request struct {
 	progress func(status string)
 }
 
+// deploys reports whether the request brings a new version.
+func (q *request) deploys() bool {
+	return q.subject == api.DeploySubject || q.subject == api.DryRunSubject
+}
+
 func (s *Service) answer(ctx context.Context, q *request) (response api.Response, err error) {
 	manager, err := s.Manager()
 	if err != nil {
@@ -37,7 +42,7 @@ func (s *Service) answer(ctx context.Context, q *request) (response api.Response
 		return response, invalid("the request is not valid JSON: %v", err)
 	}
 	owner, err := s.ownerOf(q, named.Owner)
-	if err == nil && q.system && owner != "" && q.subject != api.DeploySubject { // the policy judges a deployment
+	if err == nil && q.system && owner != "" && !q.deploys() { // the policy judges a deployment
 		err = s.checkOwner(ctx, manager, owner)
 	}
 	if err == nil && named.All {
@@ -51,7 +56,7 @@ func (s *Service) answer(ctx context.Context, q *request) (response api.Response
 	}
 	change := rollout.Request{Owner: owner, Name: named.Name, User: q.User, Account: q.Account, Progress: q.progress}
 	switch q.subject {
-	case api.DeploySubject:
+	case api.DeploySubject, api.DryRunSubject:
 		response.Result, err = s.deploy(ctx, manager, q, change)
 	case api.RollbackSubject:
 		response.Result, err = manager.Rollback(ctx, change, named.To)
@@ -64,7 +69,7 @@ func (s *Service) answer(ctx context.Context, q *request) (response api.Response
 	default:
 		err = invalid("unknown request %.100q", q.subject)
 	}
-	if err == nil && response.Result != nil {
+	if err == nil && response.Result != nil && !response.Result.DryRun {
 		changed := rollout.Record{Owner: owner, Name: named.Name}
 		response.Result.Warnings = s.Warnings(changed.Key())
 	}
@@ -156,30 +161,41 @@ func (s *Service) deploy(
 		return nil, err
 	}
 	verified := len(s.Policy().keys) > 0
-	return manager.Deploy(ctx, change, rollout.Deployment{
+	var project *api.ProjectResult
+	result, err := manager.Deploy(ctx, change, rollout.Deployment{
 		Module: q.module, Signatures: d.Signatures, Shadow: d.Shadow, MaxFailures: d.MaxFailures,
-		Visible: q.visibleSamples(),
+		Visible: q.visibleSamples(), DryRun: q.subject == api.DryRunSubject,
 		Version: func(current *api.Version) (_ *api.Version, err error) {
 			defer panics.Recover(panics.Slog(s.Log), &err)
-			v, err := nextVersion(current, &d, int64(len(q.module)))
+			completed := d
+			completed.Options, project = applyProject(current, d.Options, d.Project)
+			v, err := nextVersion(current, &completed, int64(len(q.module)))
 			if err != nil {
 				return nil, err
 			}
+			v.Project = recordProject(current, d.Project)
 			v.Signed = verified
 			v.InheritedSecrets = s.inheritedSecrets(current, v, d.Options[configKey])
 			_, err = configOf(&rollout.Candidate{Owner: change.Owner, Name: change.Name, Version: v})
 			return v, err
 		},
 	})
+	if result != nil {
+		result.Project = project
+	}
+	return result, err
 }
 
 func checkRequest(d *api.DeployRequest, module []byte) error {
 	signatures, _ := json.Marshal(d.Signatures) // they were decoded from JSON
+	project, _ := json.Marshal(d.Project)
 	switch {
 	case d.Shadow < 0 || d.Shadow > maxShadow:
 		return invalid("the shadow run must last from 0 to %v, got %v", maxShadow, d.Shadow)
 	case d.MaxFailures < 0 || d.MaxFailures > 1:
 		return invalid("the share of failures must be from 0 to 1, got %v", d.MaxFailures)
+	case len(project) > maxOptionBytes || len(settingsOf(d.Project)) > maxProjectSettings:
+		return invalid("the project's options have more than %d bytes or %d settings", maxOptionBytes, maxProjectSettings)
 	case len(d.Source) > maxSourceBytes:
 		return invalid("the module's source has more than %d bytes", maxSourceBytes)
 	case len(signatures) > maxSignatureBytes:

@@ -38,6 +38,7 @@ func (s *Service) hideSecrets(response *api.Response) {
 
 // withoutSecrets hides the secret settings of a version, or its whole config if it is unknown which those are.
 func (s *Service) withoutSecrets(v *api.Version) *api.Version {
+	v = withoutDigests(v)
 	if v == nil || v.Options[configKey] == nil {
 		return v
 	}

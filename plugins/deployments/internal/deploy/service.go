@@ -123,7 +123,7 @@ func (s *Service) handle(m *broker.Message) {
 		return
 	}
 	q := &request{requester: from, subject: subject, body: bytes.Clone(m.Body())}
-	if subject == api.DeploySubject {
+	if q.deploys() {
 		q.module = s.uploads.take(from.connection)
 	}
 	if err := s.begin(q); err != nil {
@@ -239,7 +239,7 @@ func withoutConfig(v *api.Version) *api.Version {
 	if v == nil {
 		return nil
 	}
-	bare := *v
+	bare := *withoutDigests(v)
 	bare.Options, _ = mergeMembers(v.Options, api.Options{configKey: nil}, false) // the key is valid
 	return &bare
 }

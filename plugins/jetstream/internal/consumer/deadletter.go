@@ -35,7 +35,6 @@ const (
 
 const (
 	deadLetterWindow = 64
-	maxReasonLength  = 1024 // bytes of a client's +TERM reason that a dead letter keeps
 )
 
 // deadLetters publishes the messages that reached max_deliver or were terminated to the dead-letter subject. The engine
@@ -102,7 +101,7 @@ func (d *deadLetters) resume() {
 		if !m.DeadLetter {
 			continue
 		}
-		e := engine.Event{Kind: engine.Exhausted, Seq: m.Seq, Attempts: m.Attempts}
+		e := engine.Event{Kind: engine.Exhausted, Seq: m.Seq, Attempts: m.Attempts, Reason: m.Reason}
 		if m.Terminated {
 			e.Kind = engine.Terminated
 		}
@@ -234,5 +233,5 @@ func deadLetterReason(e engine.Event) string {
 	default:
 		return "terminated"
 	}
-	return printable.Line(strings.ToValidUTF8(e.Reason[:min(len(e.Reason), maxReasonLength)], ""))
+	return printable.Line(strings.ToValidUTF8(e.Reason[:min(len(e.Reason), engine.MaxReason)], ""))
 }

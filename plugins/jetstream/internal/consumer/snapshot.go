@@ -54,8 +54,9 @@ type snapshotState struct {
 }
 
 type snapshotDeadLetter struct {
-	Deliveries int  `json:"deliveries"`
-	Terminated bool `json:"terminated,omitempty"`
+	Deliveries int    `json:"deliveries"`
+	Terminated bool   `json:"terminated,omitempty"`
+	Reason     string `json:"reason,omitempty"`
 }
 
 type snapshotPosition struct {
@@ -161,6 +162,7 @@ func markDeadLetters(unsettled []engine.UnackedMessage, listed map[uint64]snapsh
 		m.DeadLetter = m.GivenUp && (isListed || listed == nil)
 		if m.DeadLetter && isListed {
 			m.Terminated = letter.Terminated
+			m.Reason = letter.Reason
 			m.Attempts = max(letter.Deliveries, 1)
 		}
 	}
@@ -181,7 +183,7 @@ func exportState(b engine.ConsumerBackup, settings engine.ConsumerSettings) snap
 	}
 	for _, m := range b.Unsettled {
 		if m.DeadLetter && settings.DeadLetters {
-			state.DeadLetters[m.Seq] = snapshotDeadLetter{m.Attempts, m.Terminated}
+			state.DeadLetters[m.Seq] = snapshotDeadLetter{m.Attempts, m.Terminated, m.Reason}
 		}
 		if !m.GivenUp {
 			state.Pending[m.Seq] = snapshotPending{m.Position, m.Given.UnixNano()}

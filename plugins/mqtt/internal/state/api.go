@@ -56,6 +56,7 @@ type Settings struct {
 	ConsumerMemoryStorage     bool
 	ConsumerInactiveThreshold time.Duration
 	RejectQoS2                bool
+	MaxSessionExpiry          uint32 // seconds; 0 for no limit
 	// Allows reports whether the configuration has a user who may publish on a subject. Nil means that it has no users.
 	Allows func(account, user, subject string) bool
 }

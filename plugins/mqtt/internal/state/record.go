@@ -230,6 +230,15 @@ func (r *record) setExpiry(seconds uint32) {
 	}
 }
 
+// bringUpToDate applies what has changed since a record was stored: the clock, and max_session_expiry.
+func (m *Manager) bringUpToDate(r *record) {
+	r.followJumps(m.time)
+	limit := m.settings.Load().MaxSessionExpiry
+	if limit > 0 && !r.Clean && (r.Expiry == 0 || r.Expiry > limit) {
+		r.setExpiry(limit)
+	}
+}
+
 // endsAt returns the end of a session without a connection, if it has one.
 func (r *record) endsAt() (at time.Time, ok bool) {
 	if r.Disconnected.IsZero() || !r.Clean && r.Expiry == 0 {
@@ -253,7 +262,7 @@ func (a *account) loadRecord(hash string) (*record, uint64, error) {
 	if err != nil {
 		return nil, 0, fmt.Errorf("invalid session record %d: %w", m.Seq, err)
 	}
-	r.followJumps(a.manager.time)
+	a.manager.bringUpToDate(r)
 	r.storedAt = m.Time
 	return r, m.Seq, nil
 }

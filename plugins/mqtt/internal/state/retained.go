@@ -47,6 +47,8 @@ type retainedFeed struct {
 	store  *retainedStore
 	config *api.ConsumerConfig
 	tag    uint32
+	// created tells the consumer from the one that a restore of its stream puts in its place.
+	created time.Time
 
 	index    indexNode
 	messages uint64
@@ -117,10 +119,12 @@ func (r *retainedStore) restart(old *retainedFeed) (feed *retainedFeed, err erro
 	if err != nil {
 		return nil, err
 	}
-	if _, err := a.js.CreateConsumer(retainedStream, feed.config); err != nil {
+	info, err := a.js.CreateConsumer(retainedStream, feed.config)
+	if err != nil {
 		a.unlisten(feed.tag, feed.config.DeliverSubject, "")
 		return nil, err
 	}
+	feed.created = info.Created
 	r.mu.Lock()
 	r.feed = feed
 	r.audited = a.manager.now()
@@ -172,7 +176,7 @@ func (f *retainedFeed) catchUp() bool {
 	var previous uint64
 	for progressed := m.now(); m.now().Sub(progressed) < feedStall; {
 		info, _ := r.account.js.ConsumerInfo(retainedStream, f.config.Name)
-		if info == nil {
+		if info == nil || !info.Created.Equal(f.created) {
 			return false
 		}
 		var received uint64

@@ -53,7 +53,7 @@ func (w *sweeper) sweep() {
 	err := a.js.Walk(sessionStream, a.sessions+"*", w.next.Load(), func(m *api.StoredMsg) bool {
 		w.next.Store(m.Seq + 1)
 		if r, err := decodeRecord(m.Data); err == nil {
-			r.followJumps(a.manager.time)
+			a.manager.bringUpToDate(r)
 			w.inspect(r, m.Seq)
 		}
 		return true

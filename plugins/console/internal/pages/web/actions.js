@@ -257,7 +257,8 @@ export function resend({ stream, seq, original_subject: subject, reason, may_be_
     confirmation: () => ({
       body: { stream, seq, subject, despite_mask: masked },
       facts: [["Dead letter", `${seq} of ${stream}`], ["To", code(subject)], ["Reason", reason]],
-      effect: `${warning}It is published as you see it, for all consumers of its subject. The dead letter stays.`,
+      effect: `${warning}It is published as you see it, for all consumers of its subject, unless a transform would ` +
+        "change it. The dead letter stays.",
     }),
   });
 }

@@ -76,6 +76,16 @@ export function needsAttention(f) {
 }
 
 /**
+ * Reports whether doctor has found that an authenticator's outage on a server is over.
+ * @param {string} name
+ * @param {string} server
+ */
+export function isMended(name, server) {
+  const mended = (/** @type {Finding} */ f) => f.state === "serving" && f.summary?.startsWith("answers again");
+  return Boolean(doctor.current?.rows.some((f) => f.name === name && f.server === server && mended(f)));
+}
+
+/**
  * Returns what doctor says of one thing, such as "store:main", unless that serves.
  * @param {string} name
  * @param {string} server

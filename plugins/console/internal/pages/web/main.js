@@ -167,16 +167,27 @@ async function refresh() {
   } finally {
     running = false;
     if (repeat) timer = setTimeout(refresh);
-    else if (!paused) timer = setTimeout(refresh, document.hidden ? hiddenMilliseconds : refreshMilliseconds);
+    else schedule();
   }
+}
+
+/** A paused page still asks for its session, so that it shows nothing after a logout. */
+function schedule() {
+  clearTimeout(timer);
+  timer = setTimeout(paused ? watchSession : refresh, document.hidden ? hiddenMilliseconds : refreshMilliseconds);
+}
+
+async function watchSession() {
+  await login.poll();
+  if (paused) schedule();
 }
 
 function togglePause() {
   paused = !paused;
   loader.paused = paused;
-  clearTimeout(timer);
   draw();
-  if (!paused) void refresh();
+  if (paused) schedule();
+  else void refresh();
 }
 
 function dismissRestart() {
@@ -231,7 +242,7 @@ page.addEventListener("login", () => {
 });
 
 document.addEventListener("visibilitychange", () => {
-  if (!document.hidden && !paused) void refresh();
+  if (!document.hidden) void (paused ? watchSession() : refresh());
 });
 
 addEventListener("keydown", (event) => {

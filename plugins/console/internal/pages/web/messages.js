@@ -1,7 +1,7 @@
 // Lists of messages. A row opens to show its headers and payload.
 
-import { urlOf } from "./backend.js";
 import { h } from "./dom.js";
+import { downloadButton } from "./download.js";
 import { bytes, date, moment } from "./format.js";
 import { redraw } from "./page.js";
 import { fromBase64, payloadLines, payloadSummary } from "./payload.js";
@@ -104,7 +104,7 @@ export function messageBody(message, actions) {
  * @param {Message} message
  */
 export function downloadLink(stream, { seq }) {
-  return h("a.button", { href: urlOf("download/message", { stream, seq }), download: "" }, "Download payload");
+  return downloadButton("message", { stream, seq }, "Download payload");
 }
 
 /** @param {Row} row */

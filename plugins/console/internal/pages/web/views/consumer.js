@@ -125,7 +125,7 @@ function deadLetters(context, { stream_name: stream, name: consumer }) {
         message: letter,
         stream: letter.stream,
         title: letter.original_subject,
-        badges: badge(letter.reason, "bad"),
+        badges: [badge(letter.reason, "bad"), letter.sent_again && badge(`sent again ${moment(letter.sent_again)}`)],
         actions: button("Send again…", () => resend(letter)),
       }));
       return messageList("Dead letters", rows);

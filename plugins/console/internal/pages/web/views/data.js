@@ -97,6 +97,15 @@ export const accountStreams = listOf({
   ],
 });
 
+/**
+ * A large bucket is not counted, and its subjects include the deleted keys.
+ * @param {StreamRow} row
+ */
+function keyCount({ info, keys }) {
+  if (keys !== undefined) return count(keys);
+  return info ? `at most ${count(info.state.num_subjects ?? 0)}` : unknown;
+}
+
 export const keyBuckets = listOf({
   kind: "kv",
   noun: "bucket",
@@ -104,7 +113,7 @@ export const keyBuckets = listOf({
   link: (bucket) => linkTo("bucket", { bucket }),
   columns: [
     replicas,
-    column("Keys", (s) => count(s.state.num_subjects ?? 0)),
+    { title: "Keys", numeric: true, cell: keyCount },
     column("History", (s) => count(s.config.max_msgs_per_subject), optionalFigure),
     size,
     changed,

@@ -1,5 +1,5 @@
-import { urlOf } from "../backend.js";
 import { h } from "../dom.js";
+import { downloadButton } from "../download.js";
 import { bytes, moment } from "../format.js";
 import { field, queryForm } from "../forms.js";
 import { linkTo } from "../route.js";
@@ -22,8 +22,7 @@ export async function objectBucket(context) {
   /** @param {StoredObject} o */
   const action = ({ name: object, link }) => {
     if (link && !link.name) return h("a.button", { href: linkTo("object-bucket", { bucket: link.bucket }) }, "Open");
-    const href = urlOf("download/object", { bucket, name: object });
-    return h("a.button", { href, download: "", "aria-label": `Download ${object}` }, "Download");
+    return downloadButton("object", { bucket, name: object }, "Download", `Download ${object}`);
   };
   /** @type {Column<StoredObject>[]} */
   const columns = [

@@ -3,14 +3,14 @@
 import { read } from "../backend.js";
 import { h } from "../dom.js";
 import { bytes, compact, count, duration, percent, rate, sum, unknown } from "../format.js";
-import { troubleOf } from "../health.js";
+import { isMended, troubleOf } from "../health.js";
 import { login } from "../login.js";
 import { Rates } from "../rates.js";
 import { linkTo } from "../route.js";
 import { pageOf, searchBox, table } from "../table.js";
 import { badge, card, empty, faults, name, stack, warnings } from "../widgets.js";
 
-/** @import {TransformRow} from "../../backend.js" */
+/** @import {Counts, TransformRow} from "../../backend.js" */
 /** @import {Endpoints, Mismatch, Plugin} from "../../documents.js" */
 /** @import {Child} from "../dom.js" */
 /** @import {Report} from "../source.js" */
@@ -27,6 +27,8 @@ import { badge, card, empty, faults, name, stack, warnings } from "../widgets.js
  * @property {Partial<Plugin> | undefined} plugin undefined if its driver is compiled in
  * @property {{state: string, reason?: string} | undefined} fault
  * @property {number} [refused] logins that it has rejected, or messages that it has dropped or rejected
+ * @property {Counts["recent"]} [recent] the latest messages of a transform
+ * @property {Counts["rejection"]} [rejection] the latest of those that it has rejected
  */
 
 /**
@@ -93,7 +95,8 @@ function authenticators(reports, rates) {
   const instances = reports.flatMap(({ server, data }) =>
     data.authenticators.map((a) => {
       const plugin = find(server, `auth/${a.name}`);
-      const fault = faultOf(`auth:${a.name}`, server, plugin, a.failing ? { state: "failing" } : undefined);
+      const failing = a.failing && !isMended(`auth:${a.name}`, server);
+      const fault = faultOf(`auth:${a.name}`, server, plugin, failing ? { state: "failing" } : undefined);
       const perSecond = rates.of(`${server} auth/${a.name}`, a.asked, data.now);
       return { ...a, server, plugin, fault, total: a.asked, rate: perSecond, time: a.call_time, refused: a.rejected };
     }),
@@ -135,7 +138,9 @@ function transforms(rows, find, rates) {
       const plugin = reported ?? find(server, `transform/${full}`);
       const fault = faultOf(`transform:${full}`, server, plugin, undefined);
       const figures = { total, failures: failed, refused: dropped + rejected, time: use?.call_time };
-      return { server, plugin, fault, ...figures, rate: rates.of(`${server} transform/${full}`, total, now) };
+      const latest = { recent: counts?.recent, rejection: counts?.rejection };
+      const perSecond = rates.of(`${server} transform/${full}`, total, now);
+      return { server, plugin, fault, ...figures, ...latest, rate: perSecond };
     });
     const use = (servers.find((s) => s.use?.hooks) ?? servers[0])?.use; // a server of 0.10 does not tell the hooks
     const { system, tenant } = login.identity ?? {};
@@ -193,14 +198,31 @@ function refusedShare(instances) {
 }
 
 /**
+ * Judges a transform by the latest messages on each server, so that its past hides neither a fault nor a repair. An
+ * authenticator has only its totals.
+ * @param {Instance[]} instances
+ */
+function passesFew(instances) {
+  if (!instances.some((i) => "recent" in i)) return refusedShare(instances) >= notable.refusedShare;
+  return instances.some(({ recent }) => recent && recent.refused / recent.messages >= notable.refusedShare);
+}
+
+/** @param {Instance[]} instances */
+function latestReason(instances) {
+  const rejections = instances.flatMap((i) => i.rejection ?? []);
+  return rejections.toSorted((a, b) => Date.parse(b.time) - Date.parse(a.time))[0]?.reason;
+}
+
+/**
  * Says which figures stand out, or returns "".
  * @param {Instance[]} instances
  * @param {number} slow nanoseconds
  */
 function remarkOn(instances, slow) {
+  const reason = latestReason(instances);
   const remarks = [
     instances.some((i) => (i.time ?? 0) >= slow) && "slow",
-    refusedShare(instances) >= notable.refusedShare && "passes few",
+    passesFew(instances) && (reason ? `passes few: ${reason}` : "passes few"),
   ];
   return remarks.filter(Boolean).join(", ");
 }
@@ -217,7 +239,7 @@ function state({ instances, deployed }, slow) {
   const faulty = instances.filter((i) => i.fault);
   const fault = faulty[0]?.fault;
   const remark = remarkOn(instances, slow);
-  if (!fault) return stack(badge("running", "ok"), [remark && h("div.remark", {}, remark), note]);
+  if (!fault) return stack(badge("running", "ok"), [remark && h("div.remark.wrap", {}, h("bdi", {}, remark)), note]);
   const where = instances.length > 1 ? `On ${faulty.map((i) => i.server).join(", ")}` : "";
   const text = h("span.wrap.reason", {}, [where, fault.reason].filter(Boolean).join(": "));
   return stack(badge(fault.state, fault.state === "starting" ? "warn" : "bad"), [text, note]);
@@ -236,7 +258,7 @@ function refused({ instances }) {
   const share = refusedShare(instances);
   if (Number.isNaN(share)) return unknown;
   const n = sum(instances, (i) => i.refused ?? 0);
-  return stack(h("span", { class: share >= notable.refusedShare && "notable" }, percent(100 * share)), count(n));
+  return stack(h("span", { class: passesFew(instances) && "notable" }, percent(100 * share)), count(n));
 }
 
 /**

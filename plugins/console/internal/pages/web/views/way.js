@@ -40,9 +40,12 @@ function node(kind, title, outcome, ...details) {
 }
 
 /** @param {TraceStep} step */
-function transformNode({ transform = "", on, verdict = "", sub, error }) {
+function transformNode({ transform = "", on, verdict = "", sub, error, publications = 0, published_on: subjects }) {
   const outcome = verdict === "pending" ? badge("runs when it is stored") : badge(verdict, verdictTones[verdict]);
-  return node(`Transform on ${on}`, transform, outcome, sub && `to ${sub}`, error);
+  const more = subjects && subjects.length < publications ? ", …" : "";
+  const where = subjects ? ` on ${subjects.join(", ")}${more}` : "";
+  const published = publications > 0 && `would publish ${plural(publications, "message")}${where}`;
+  return node(`Transform on ${on}`, transform, outcome, sub && `to ${sub}`, published, error);
 }
 
 /**
@@ -60,6 +63,9 @@ function stepNode(step) {
   if (type === "sm") return node("Mapping", step.to || "no destination", !step.to && badge("dropped", "warn"));
   if (type === "se") return node("Exported as", step.to ?? "", null, `to ${account}`);
   if (type === "si") return node("Service import", step.to ?? "", null, `of ${account}`);
+  if (type === "js" && step.duplicate) {
+    return node("Stream", step.stream ?? "", badge("duplicate", "warn"), `it has this ID in message ${step.duplicate}`);
+  }
   if (type === "js") {
     const outcome = step.nointerest ? badge("no consumer wants it", "warn") : badge("accepts it", "ok");
     return node("Stream", step.stream ?? "", refusal || outcome, step.subject && `as ${step.subject}`, error);
@@ -133,13 +139,17 @@ function hiddenEnd(branch) {
 
 /**
  * A mapping applies before the publish transforms. But its step comes after them, and has the final subject. So if a
- * transform has changed the subject, that step says only where the message goes in the end.
+ * transform has changed the subject, that step says only where the message goes in the end, and the first transform's
+ * input shows the mapping.
  * @param {TraceStep[]} trunk
  * @returns {TraceStep[]}
  */
 function inRunningOrder(trunk) {
-  if (trunk.some((step) => step.transform && step.sub)) return trunk.map((step) => ({ ...step, final: true }));
-  return [...trunk.filter((step) => !step.transform), ...trunk.filter((step) => step.transform)];
+  const transforms = trunk.filter((step) => step.transform);
+  if (!transforms.some((step) => step.sub)) return [...trunk.filter((step) => !step.transform), ...transforms];
+  const [arrival, ...later] = trunk.map((step) => ({ ...step, final: true }));
+  const to = transforms[0].subj;
+  return to && to !== arrival.subj ? [arrival, { type: "sm", to }, ...later] : [arrival, ...later];
 }
 
 /**
@@ -181,7 +191,7 @@ function serverBox(event, all) {
 /** @param {TraceEvent[]} events */
 export function picture(events) {
   const steps = events.flatMap((e) => e.events).filter((s) => !s.error && !s.transform);
-  const streams = steps.filter((s) => s.type === "js" && !s.nointerest).length;
+  const streams = steps.filter((s) => s.type === "js" && !s.nointerest && !s.duplicate).length;
   const subscribers = steps.filter((s) => s.type === "eg" && !links.has(s.kind ?? 0)).length;
   const summary = `It would reach ${plural(streams, "stream")} and ${plural(subscribers, "subscriber")}.`;
   const hops = new Set(events.flatMap((e) => e.events.map((s) => s.hop)));
