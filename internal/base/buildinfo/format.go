@@ -32,7 +32,14 @@ package buildinfo
 //
 //	moves of shared stores  in cluster-meta, the format level 4; to and to_shared in an assignment's store_move
 //
+// Format 7 stores this beyond format 6:
+//
+//	backups of sealed stores  the first line "trellis backup 2", and then an ordinary backup in encrypted pieces
+//
+// The releases of format 6 ignore the member "client" of an MQTT session, the header Nats-Mqtt-Published of a retained
+// message, a consumer's Reasons, and the member "project" of a deployed version.
+//
 // Releases before 0.9 ignore the optional fields Epochs and Listed of a stream in a cluster. Only release 0.12 writes a
 // stream's TrueRescuedTo. Releases before 0.12 ignore it and a consumer's FormerFilters, and drop the source offsets
 // whose names end in " predecessors" or " restored".
-const StoredFormat = 6
+const StoredFormat = 7

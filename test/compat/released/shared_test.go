@@ -50,12 +50,11 @@ func writeSharedFixture(t *testing.T, database *databaseServer, format, stop str
 
 // moveShop moves the streams of one account into the database. The other's keep the file stores in use.
 func moveShop(t *testing.T, dir string) {
-	const movedWithStoreInUse = 3
 	move := exec.Command(server.Binary(t), "store", "move", "--socket", adminSocket,
 		"--from", "main", "--to", "pg", "--account", "SHOP")
 	move.Dir = dir
 	out, err := move.CombinedOutput()
-	if move.ProcessState.ExitCode() != movedWithStoreInUse {
+	if err != nil {
 		t.Fatalf("%v: %v\n%s", move, err, out)
 	}
 }

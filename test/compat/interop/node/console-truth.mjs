@@ -59,7 +59,7 @@ async function explainsAFailedDownload(page) {
 async function judgesRecentMessages(page) {
   await see(page, ".badge", "All is well");
   await order("publish -1");
-  const hint = page.locator(".notice", { hasText: "cents (passes few: a negative total)" });
+  const hint = page.locator(".notice", { hasText: /cents .*passes few: a negative total/ });
   await hint.waitFor();
   await order("publish 1");
   await hint.waitFor({ state: "detached" });
