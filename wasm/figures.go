@@ -59,7 +59,8 @@ func (f *figures) all() map[string]uint64 {
 func count(i *instance, stack []uint64) {
 	var err error
 	name := i.memoryAt(stack[0], stack[1])
-	if !i.hostState.shadow && !standin.Is(i.calling) {
+	isNew := standin.Admit(i.calling)
+	if isNew && !i.hostState.shadow {
 		err = i.program.figures.add(name, stack[2])
 	}
 	isLeftOut := errors.Is(err, errFigureLimit)

@@ -60,7 +60,8 @@ var functions = map[string]function{
 	"host":       {"", types{i32, i32}, types{i32}, hostCall},
 	"host_fetch": {"", types{i32}, nil, fetch},
 	"log": {"log", types{i32, i32, i32}, nil, func(i *instance, stack []uint64) {
-		if standin.Is(i.calling) {
+		isNew := standin.Admit(i.calling)
+		if !isNew {
 			return
 		}
 		level := slog.Level(int32(stack[0]))

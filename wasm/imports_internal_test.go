@@ -45,7 +45,7 @@ func newCaller(t *testing.T, g grants) *caller {
 	c.bytes = memory.Bytes
 	copy(c.bytes, bytes.Repeat([]byte{0xff}, pageSize))
 	module := &guest{grants: g, limits: limits{memory: 4000}, figures: new(figures)}
-	c.instance = &instance{program: &program{guest: module}, hostState: s, memory: memory}
+	c.instance = &instance{program: &program{guest: module}, hostState: s, memory: memory, calling: t.Context()}
 	return c
 }
 

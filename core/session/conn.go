@@ -61,9 +61,11 @@ type Conn struct {
 		eventsIn *delivery.Account // nil while presence is notConnected
 		cause    clientevent.Cause // from NoteCause, or empty
 		deferred bool              // see DeferDisconnect
-		reason   Reason
-		stopped  time.Time
-		done     chan struct{} // nil until requested
+		// isReplaced is the argument of DeferDisconnect.
+		isReplaced func() (bool, error)
+		reason     Reason
+		stopped    time.Time
+		done       chan struct{} // nil until requested
 	}
 }
 

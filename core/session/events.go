@@ -1,10 +1,14 @@
 package session
 
 import (
+	"cmp"
 	"context"
+	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/core/delivery/clientevent"
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // Reporting says who reports the client events of a protocol's connections.
@@ -61,11 +65,12 @@ func (c *Conn) reportDisconnect(reason Reason) {
 }
 
 // DeferDisconnect leaves the disconnect event to [Conn.ReportDeferred], unless the reason of the close says whether
-// the client has been replaced.
-func (c *Conn) DeferDisconnect() {
+// the client has been replaced. [Manager.ReportShutdown] calls isReplaced, which may block.
+func (c *Conn) DeferDisconnect(isReplaced func() (bool, error)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.deferred = true
+	c.mu.isReplaced = isReplaced
 }
 
 // ReportDeferred ends [Conn.DeferDisconnect]. It calls isReplaced, which may block, only if an event is due. If that
@@ -93,7 +98,7 @@ func (c *Conn) ReportDeferred(isReplaced func() (bool, error)) (err error) {
 }
 
 func (c *Conn) reportCloseLocked() {
-	if reason := c.mu.reason; !c.mu.deferred || reason == DuplicateClientID || reason == ServerShutdown {
+	if reason := c.mu.reason; !c.mu.deferred || reason == DuplicateClientID {
 		c.reportDisconnectLocked(reason)
 	}
 }
@@ -172,6 +177,9 @@ func (c *Conn) reportsLocked(t clientevent.Types) bool {
 // report describes the client in an event, and queues that. The caller holds mu, which keeps the events in order.
 func (c *Conn) report(e *clientevent.Event) {
 	e.Time = c.manager.clock.Now().UTC()
+	if e.Type == clientevent.Disconnect && c.mu.closed { // the event may have been deferred
+		e.Time = c.mu.stopped.UTC()
+	}
 	e.Client = c.clientIn(c.mu.eventsIn)
 	c.manager.config.Dispatcher.ClientEvents().Add(e)
 }
@@ -237,8 +245,39 @@ func (m *Manager) AwaitEvents(ctx context.Context, account string) bool {
 // more. It waits for the events until ctx ends.
 func (m *Manager) ReportShutdown(ctx context.Context) {
 	m.reportedShutdown.Store(true)
+	var checks sync.WaitGroup
 	for _, c := range m.Conns() {
-		c.reportDisconnect(ServerShutdown)
+		c.reportShutdown(&checks)
 	}
+	checked, cancel := context.WithCancel(ctx)
+	go func() {
+		checks.Wait()
+		cancel()
+	}()
+	wait.SleepOn(checked, m.clock, maxReplacementCheck)
 	m.config.Dispatcher.ClientEvents().Flush(ctx)
+}
+
+// maxReplacementCheck is how long a shutdown waits to learn which clients have been replaced.
+const maxReplacementCheck = 2 * time.Second
+
+// reportShutdown reports the disconnect of an open connection. A deferred one may be what a partition has left behind,
+// so it is checked first. If that fails, the event remains for [Conn.ReportDeferred].
+func (c *Conn) reportShutdown(checks *sync.WaitGroup) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	isReplaced := c.mu.isReplaced
+	if !c.mu.deferred || !c.reportsLocked(clientevent.Disconnect) {
+		c.reportDisconnectLocked(ServerShutdown)
+		return
+	}
+	checks.Go(func() {
+		replaced, err := isReplaced()
+		if err != nil {
+			return
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.reportEndLocked(cmp.Or(c.mu.reason, ServerShutdown), replaced)
+	})
 }

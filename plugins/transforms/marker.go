@@ -95,6 +95,7 @@ func (s *stage) callWithMarker(
 func (s *stage) answerMarker(
 	ctx context.Context, batch *transform.Batch, m *transform.Message, result, answer *transform.Answer,
 ) error {
+	ctx = standin.First(ctx)
 	err := s.callWithMarker(ctx, batch, m, result)
 	if blamesNoMessage(err) || ctx.Err() != nil {
 		return cmp.Or(err, ctx.Err())
@@ -200,13 +201,13 @@ func (s *stage) answerWithoutPayload(
 	mayRepeatCall := !s.description.Effects || s.onlyPublishes
 	switch {
 	case mayRepeatCall && (use.guards != 0 || use.writes != 0 && !delivery):
-		err := s.callWithStandIn(ctx, batch, m, result)
+		err := s.callWithStandIn(standin.Second(ctx), batch, m, result)
 		r = result.Result(0, 0)
 		if delivery && err != nil && strings.Contains(errorOf(err, 0).Error(), "TypeError") {
 			use.guards = 0 // a script has missed a member, which is no refusal of the reader
 		}
 	case mayRepeatCall && !delivery && s.MayPublish(): // only to learn what it would publish
-		_ = s.callWithStandIn(ctx, batch, m, result)
+		_ = s.callWithStandIn(standin.Silent(ctx), batch, m, result)
 	}
 	if !delivery && s.MayPublish() && !s.couldLoop(m) {
 		s.reportDiscarded(batch, result.Result(0, 0), mayRepeatCall)
@@ -228,7 +229,7 @@ func (s *stage) callWithStandIn(
 ) error {
 	standIn := *m
 	standIn.Payload = []byte("{}")
-	return s.callWithMarker(standin.With(ctx), batch, &standIn, result)
+	return s.callWithMarker(ctx, batch, &standIn, result)
 }
 
 // reportDiscarded counts and logs the publications about a marker whose payload the driver needs. isComplete says that

@@ -65,7 +65,7 @@ func attemptsID(p *pipeline.Publications) []byte {
 		id = []byte(p.Attempts.String())
 	case p.Verdict == transform.Rejected:
 		id = retryID(m)
-	case p.Hook == transform.OnIngest && reserved.StreamInbox.Covers(m.Reply): // a client can choose such an ID too
+	case p.Hook == transform.OnIngest && isServersReply(m.Reply): // a client can choose such an ID too
 		id = retryID(m)
 	case p.Hook != transform.OnPublish && header.HasPrefix(m.Reply, "$JS.ACK."):
 		delivery := deliveryID(m.Reply)
@@ -89,6 +89,11 @@ func retryID(m *transform.Message) []byte {
 		return bytes.Clone(id)
 	}
 	return nil
+}
+
+// isServersReply reports whether no client can have chosen a reply subject at which a stream's response is awaited.
+func isServersReply(reply []byte) bool {
+	return reserved.StreamInbox.Covers(reply) && reserved.NoReply.Covers(reply)
 }
 
 // isCopier reports whether a consumer's name is that of a source or a mirror.

@@ -66,8 +66,8 @@ var table = []Row{
 	{Prefix: "$JS.SNAPSHOT.", Rules: []Rule{NoStoredSubject, Command}},
 	{Prefix: "$JS.EVENT.", Rules: []Rule{Command}},
 
-	// A message here confirms that a forwarded message is stored.
-	{Prefix: "$FWD.", Rules: []Rule{NoDelegation, NoEmit, StreamInbox}},
+	// A message here confirms that a forwarded message is stored. Transforms know its retries by this reply subject.
+	{Prefix: "$FWD.", Rules: []Rule{NoReply, NoDelegation, NoEmit, StreamInbox}},
 
 	// Buckets hold the data of applications, so users and transforms may send there.
 	{Prefix: "$KV.", Rules: []Rule{NoStoredSubject}},

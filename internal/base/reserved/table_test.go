@@ -23,7 +23,7 @@ func TestSubjectHasTheRulesOfAllItsRows(t *testing.T) {
 		"$NRG.x":           {SystemOnly, NoAck, NoDelegation, NoEmit, NoStoredSubject, NoWildcard},
 		"$SYS.REQ.x":       {NoAck, NoDelegation, NoEmit, NoStoredSubject, NoWildcard, Request, Command},
 		"$CLIENT.CONNECT":  {ClientEvents, NoWildcard},
-		"$FWD.x":           {NoDelegation, NoEmit, NoWildcard, StreamInbox},
+		"$FWD.x":           {NoReply, NoDelegation, NoEmit, NoWildcard, StreamInbox},
 		"$LDS.x":           {NoDelegation, NoEmit, NoWildcard},
 		"_GR_.x":           {NoPublish, NoReply, NoDelegation, NoEmit, NoWildcard},
 		"_GR_.":            nil,

@@ -227,3 +227,24 @@ func TestDeviceThatMovesDuringAPartitionStaysListed(t *testing.T) {
 		})
 	}
 }
+
+func TestServerThatStopsAfterAPartitionRemovesNoDeviceThatHasMoved(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		cluster, addrs := startWithList(t, 3)
+		openDevices(t, addrs[0])
+		time.Sleep(time.Second)
+		first := cluster.Servers[0]
+		links := []*vnet.Link{cluster.Link(first, cluster.Servers[1]), cluster.Link(first, cluster.Servers[2])}
+		for _, l := range links {
+			l.Cut()
+		}
+		openWhenReady(t, func() string { return addrs[1] }, 4, Connect{ID: "device:returning"})
+		for _, l := range links {
+			time.AfterFunc(500*time.Millisecond, l.Heal)
+		}
+		first.Stop()
+		first.Start()
+		time.Sleep(settleTime)
+		equal(t, "the list", listed(t, addrs[2]), map[string]bool{"online/device:returning": true})
+	})
+}

@@ -76,7 +76,7 @@ func (m *Manager) Connect(req ConnectRequest) (s *Session, present bool, err err
 	}
 	req.Conn.ReportConnect() // only now, since the disconnect of a refused client would pass for that of the session
 	if !m.config.Standalone {
-		req.Conn.DeferDisconnect()
+		req.Conn.DeferDisconnect(s.hasMoved)
 	}
 	s.resumable = previous != nil || req.Expiry > 0
 	s.will = will

@@ -47,13 +47,11 @@ func (s *Session) hasMoved() (bool, error) {
 	if s.superseded() {
 		return true, nil
 	}
-	if m.closing.Load() { // the remaining time is for storing the session
-		return false, nil
-	}
 	var stored *record
 	var err error
 	s.announce(func() { stored, _, err = s.account.loadRecord(s.hash) })
-	if isOutage(err) && !m.config.Standalone {
+	isUnknown := isOutage(err) || err != nil && m.closing.Load()
+	if isUnknown && !m.config.Standalone {
 		return false, err
 	}
 	return s.isOfAnotherConnection(stored), nil
@@ -130,9 +128,9 @@ func (a *account) awaitEvents(ctx context.Context) (isComplete bool) {
 	return arePublished && areSent && a.lateRetained.isEmpty()
 }
 
-// reportLost publishes the disconnect of a connection whose owner is gone. r has been released. It first stores a record
-// that makes this process the owner, so that one server reports, and a new connection waits for it as for a release. It
-// returns the sequence of that record.
+// reportLost publishes the disconnect of a connection whose owner is gone. r has been released. It first stores a
+// record that makes this process the owner, so that one server reports, and a new connection waits for it as for a
+// release. It returns the sequence of that record.
 func (a *account) reportLost(r *record, seq uint64) (_ uint64, isComplete bool, err error) {
 	hash, owned := Hash(r.ID), *r
 	a.ownForReport(&owned)

@@ -12,8 +12,8 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// A retained publication describes a state, such as that of a device, and no transform will send it again. So the server
-// stores the latest one of each subject after an outage, unless another server has stored a later one meanwhile.
+// A retained publication describes a state, such as that of a device, and no transform will send it again. So the
+// server stores the latest one of each subject after an outage, unless another has stored a later one meanwhile.
 
 // maxLateRetained is the most bytes that wait in one account.
 const maxLateRetained = 32 << 20

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -107,7 +108,9 @@ func TestIndexThatFallsBehindForASecondIsReadAgain(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.publish(retain(message("t", "1", 0)))
 		stalled := s.consumers(retained)[0]
-		s.answer("CONSUMER.INFO."+retained+"."+stalled, `{"name":"x","config":{},"num_pending":5}`)
+		info := s.put("$JS.API.CONSUMER.INFO."+retained+"."+stalled, "")
+		created := regexp.MustCompile(`"created":"[^"]+"`).FindString(info)
+		s.answer("CONSUMER.INFO."+retained+"."+stalled, `{"name":"x","config":{},"num_pending":5,`+created+`}`)
 		c := s.visitor()
 		c.send(packet{Type: mqtt.SUBSCRIBE, ID: 1, Filters: []filter{{Topic: "t"}}})
 		elapse(900 * time.Millisecond)
