@@ -95,8 +95,8 @@ func TestTraceBehindTransform(t *testing.T) {
 	p := plugIn(t, b, 1)
 	p.say("SUB moved.in.* 1\r\n%s%s%s", hpub("in.a", "Nats-Trace-Dest", "t", "1"), hpub("in.a", "Nats-Trace-Dest", "t", "7"), hpub("in.a", "Nats-Trace-Dest", "t", "8"))
 	p.barrier(t, 1)
-	r.expect(t, "$G t in:in.a eg:test:replaced:moved.in.a sm:moved.in.a eg:moved.in.*",
-		"$G t in:in.a eg:test:dropped", "$G t in:in.a eg:test:unchanged")
+	r.expect(t, "$G t in:in.a eg:test:replaced:in.a:moved.in.a sm:moved.in.a eg:moved.in.*",
+		"$G t in:in.a eg:test:dropped:in.a", "$G t in:in.a eg:test:unchanged:in.a")
 }
 
 type headerStripper struct{ transform.Transformer }
@@ -118,7 +118,7 @@ func TestTraceOnlyMessageIsNotDeliveredWhenATransformRemovesItsHeaders(t *testin
 	if want := "MSG in.b 1 1\r\n2\r\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	r.expect(t, "$G t in:in.a eg:test:replaced eg:in.*", "$G t in:in.b eg:test:replaced")
+	r.expect(t, "$G t in:in.a eg:test:replaced:in.a eg:in.*", "$G t in:in.b eg:test:replaced:in.b")
 }
 
 func TestTraceShowsBlockingTransformsInOrderWithOtherMessages(t *testing.T) {
@@ -137,7 +137,7 @@ func TestTraceShowsBlockingTransformsInOrderWithOtherMessages(t *testing.T) {
 	if want := "MSG moved.in.a 1 1\r\n1\r\nMSG moved.in.c 1 1\r\n3\r\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	r.expect(t, "$G t in:in.b eg:test:replaced:moved.in.b sm:moved.in.b eg:last:failed eg:moved.>")
+	r.expect(t, "$G t in:in.b eg:test:replaced:in.b:moved.in.b sm:moved.in.b eg:last:failed eg:moved.>")
 }
 
 // A subscription that has had its messages is out of the trace, too, as is what is a

@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
@@ -82,7 +81,7 @@ func (tr *tracer) traceResult(stage *pipeline.Stage, input *Message, r *transfor
 	tr.traceTransform(stage, event)
 }
 
-// returnsInput reports whether a result has one message, which equals the input apart from the trace's own headers.
+// returnsInput reports whether a result has one message, with the subject and the payload of the input.
 func returnsInput(r *transform.Result, input *Message) bool {
 	if r.Messages != 1 {
 		return false
@@ -90,8 +89,7 @@ func returnsInput(r *transform.Result, input *Message) bool {
 	var in transform.Message
 	input.exportParts(allParts, &in)
 	out := r.Message(0, in)
-	return bytes.Equal(out.Subject, in.Subject) && bytes.Equal(out.Payload, in.Payload) &&
-		slices.Equal(msgtrace.OwnFields(out.Header), msgtrace.OwnFields(in.Header))
+	return bytes.Equal(out.Subject, in.Subject) && bytes.Equal(out.Payload, in.Payload)
 }
 
 // traceOutcome is traceResult for a cached result.
@@ -112,7 +110,7 @@ func (tr *tracer) traceOutcome(e *matchEntry, o *outcome) {
 // traceRun makes a run of egress transforms record their verdicts. Those of other accounts stay hidden.
 func (tr *tracer) traceRun(run *pipeline.Run, chain *pipeline.Chain) {
 	if tr.onlyTraces() {
-		run.WithholdPublications()
+		run.OnlyTrace(tr.current.OnlyChanges())
 	}
 	if tr.current != nil && tr.current.Account == chain.Account {
 		run.Trace(func(stage *pipeline.Stage, r transform.Result) {

@@ -61,7 +61,7 @@ func (t *standbyTrials) run(r *sharedReach, name string, trial *standbyTrial) {
 	ctx, cancel := context.WithTimeout(r.ctx, standbyTimeout)
 	defer cancel()
 	err := r.probe(ctx, storeProbe{Store: name})
-	if errors.Is(err, storefault.ErrMayTakeOver) { // such a driver cannot be tried without harm
+	if provesNothing(err) {
 		err = nil
 	}
 	t.mu.Lock()
@@ -72,6 +72,20 @@ func (t *standbyTrials) run(r *sharedReach, name string, trial *standbyTrial) {
 	if err != nil {
 		trial.due = time.Now().Add(standbyRetry)
 	}
+}
+
+// sqlError is an error of PostgreSQL.
+type sqlError interface {
+	error
+	SQLState() string
+}
+
+// provesNothing reports whether a trial has failed for a reason that a takeover does not have: the driver cannot be
+// tried without harm, or the owner has all connections that the database allows.
+func provesNothing(err error) bool {
+	const tooManyConnections = "53300"
+	refusal, isSQL := errors.AsType[sqlError](err)
+	return errors.Is(err, storefault.ErrMayTakeOver) || isSQL && refusal.SQLState() == tooManyConnections
 }
 
 // restart follows a reload, which may have changed the settings.
@@ -92,7 +106,7 @@ func (t *standbyTrials) amend(conditions []wiring.PluginCondition) []wiring.Plug
 		if i >= 0 && trial.failure != nil {
 			conditions[i].Condition = diagnosis.Wait("its database",
 				fmt.Sprintf("could not be taken over by this server, if its owner stopped: %.300v", trial.failure),
-				diagnosis.StoreAdvice(trial.failure, "Correct this server's settings of the store, or its network."))
+				diagnosis.StoreAdvice(trial.failure, "If its database is up, check this server's settings."))
 		}
 	}
 	return conditions

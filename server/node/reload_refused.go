@@ -32,12 +32,14 @@ func (w *warnings) refusedReloads() []wiring.PluginCondition {
 	if refused == nil {
 		return nil
 	}
-	summary := fmt.Sprintf("has refused the reload at %s, and runs with its earlier configuration: %.300s",
-		refused.at.UTC().Format(time.RFC3339), strings.Join(strings.Fields(withPosition(refused.err)), " "))
+	cause := strings.Join(strings.Fields(withPosition(refused.err)), " ")
 	advice := "Its next start may fail for the same reason. Correct the file, and run `trellis config reload`."
-	if _, needsRestart := errors.AsType[*config.RefusedError](refused.err); needsRestart {
+	if change, needsRestart := errors.AsType[*config.RefusedError](refused.err); needsRestart {
+		cause = "a change of " + change.Difference.Path + " needs a restart"
 		advice = "Restart the server to apply the file, or undo that edit and run `trellis config reload`."
 	}
+	summary := fmt.Sprintf("has refused the reload at %s, and runs with its earlier configuration: %.300s",
+		refused.at.UTC().Format(time.RFC3339), cause)
 	return []wiring.PluginCondition{warning(w.ownName(), summary, advice)}
 }
 

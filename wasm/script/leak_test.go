@@ -45,7 +45,7 @@ func TestAnInstanceDoesNotGrow(t *testing.T) {
 			o.run(slices.Repeat([]transform.Message{m}, 17)...)
 		}
 	}
-	rounds(400)
+	rounds(1500) // the heap reaches its size
 	before := o.status().Memory
 	rounds(testsize.Pick(1000, 20_000))
 	if after := o.status(); after.Memory != before || after.Restarts != 0 {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/sdk/option"
@@ -27,12 +28,15 @@ func SectionDigests(o *config.Options) map[string]string {
 	if o.Written == nil {
 		return nil
 	}
-	bySection := map[string][]string{"stores": storeLines(o.Storage)}
+	bySection := make(map[string][]string)
+	if JetStream(o) {
+		bySection["stores"] = storeLines(o.Storage)
+	}
 	for section, names := range sectionOptions {
 		bySection[section] = nil
 		for _, field := range o.Written.Written().Fields {
 			if row := config.Table().Lookup(field.Key); row != nil && slices.Contains(names, row.Name) {
-				bySection[section] = appendLines(bySection[section], row.Name, field.Value)
+				bySection[section] = appendLines(bySection[section], row.Name, row.Table, field.Value)
 			}
 		}
 	}
@@ -45,30 +49,49 @@ func SectionDigests(o *config.Options) map[string]string {
 	return digests
 }
 
-// appendLines appends one line for each value within v. A list of one value equals that value.
-func appendLines(lines []string, path string, v *option.Value) []string {
+// appendLines appends one line for each value within v. A list of one value equals that value. The table, which may be
+// nil, has the options of v or of its named entries.
+func appendLines(lines []string, path string, table *option.Table, v *option.Value) []string {
 	key := path[strings.LastIndexByte(path, '.')+1:]
 	switch {
 	case v.Kind == option.Map:
 		for _, field := range v.Fields {
-			lines = appendLines(lines, path+"."+strings.ToLower(field.Key), field.Value)
+			if row := table.Lookup(field.Key); row != nil {
+				lines = appendLines(lines, path+"."+row.Name, row.Table, field.Value)
+			} else { // a name, in which case counts
+				lines = appendLines(lines, path+"."+field.Key, table, field.Value)
+			}
 		}
 	case v.Kind == option.List && len(v.List) == 1:
-		return appendLines(lines, path, v.List[0])
+		return appendLines(lines, path, table, v.List[0])
 	case v.Kind == option.List:
 		for i, item := range v.List {
-			own := slices.Sorted(slices.Values(appendLines(nil, key, item)))
+			own := slices.Sorted(slices.Values(appendLines(nil, key, table, item)))
 			if isOrdered(key) {
 				own = append(own, fmt.Sprint(i))
 			}
 			lines = append(lines, fmt.Sprintf("%s %x", path, sha256.Sum256([]byte(strings.Join(own, "\n")))))
 		}
-	case v.Kind == option.String && namesFile(key):
-		return append(lines, fmt.Sprintf("%s %q", path, filepath.Base(v.Text)))
 	default:
-		return append(lines, fmt.Sprintf("%s %s", path, option.WriteJSON(v).Text))
+		return append(lines, fmt.Sprintf("%s %q", path, usualSpelling(key, v)))
 	}
 	return lines
+}
+
+// usualSpelling returns one text for the ways to write a value.
+func usualSpelling(key string, v *option.Value) string {
+	duration, err := time.ParseDuration(v.Text)
+	switch {
+	case v.Kind != option.String:
+		return string(option.WriteJSON(v).Text)
+	case namesFile(key):
+		return filepath.Base(v.Text)
+	case key == "jetstream":
+		return fmt.Sprint(strings.HasPrefix(strings.ToLower(v.Text), "enable"))
+	case err == nil:
+		return fmt.Sprint(duration.Seconds())
+	}
+	return v.Text
 }
 
 func isOrdered(key string) bool {
@@ -86,14 +109,14 @@ func storeLines(storage *option.Value) (lines []string) {
 	}
 	for _, entry := range storage.Fields {
 		if entry.Value.Kind != option.Map {
-			lines = appendLines(lines, strings.ToLower(entry.Key), entry.Value)
+			lines = appendLines(lines, strings.ToLower(entry.Key), nil, entry.Value)
 			continue
 		}
 		lines = append(lines, entry.Key)
 		for _, field := range entry.Value.Fields {
 			switch key := strings.ToLower(field.Key); key {
 			case "driver":
-				lines = appendLines(lines, entry.Key+"."+key, field.Value)
+				lines = appendLines(lines, entry.Key+"."+key, nil, field.Value)
 			case "seal":
 				lines = append(lines, entry.Key+"."+key)
 			}

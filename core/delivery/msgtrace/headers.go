@@ -14,7 +14,10 @@ const (
 	OriginHeader = "Nats-Trace-Origin-Account"
 	HopHeader    = "Nats-Trace-Hop"
 	OnlyHeader   = "Nats-Trace-Only"
-	acceptHeader = "Accept-Encoding"
+	// ChangesHeader makes a message that is only traced skip the transforms that keep subject and payload, whose state
+	// it would change. Since those may be guards, the trace then shows no subscriber.
+	ChangesHeader = "Nats-Trace-Changes"
+	acceptHeader  = "Accept-Encoding"
 )
 
 // Disabled is the value of DestHeader in a message that no server may trace.

@@ -27,6 +27,9 @@ func New(account string, h Headers, size int, now func() time.Time) *Trace {
 	}
 }
 
+// OnlyChanges reports whether the message is only traced, and has [ChangesHeader].
+func (t *Trace) OnlyChanges() bool { return t.Only && t.request.Header.Get(ChangesHeader) != "" }
+
 // MarshalJSON implements [json.Marshaler].
 func (t *Trace) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
@@ -132,6 +135,9 @@ type Egress struct {
 
 // Egress records a delivery.
 func (t *Trace) Egress(e Egress) {
+	if e.Hop == "" && t.OnlyChanges() {
+		return
+	}
 	if e.Account == t.Account {
 		e.Account = ""
 	}

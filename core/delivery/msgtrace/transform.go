@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/printable"
 )
 
@@ -25,7 +24,7 @@ type Transform struct {
 	Reason  string `json:"error,omitempty"` // of a rejection or a failure
 	// Input is the subject that a publish transform has got.
 	Input string `json:"subj,omitempty"`
-	// Same is set if a replaced message equals the input, or if a pending transform keeps subject and payload.
+	// Same is set if a replaced message has the subject and payload of the input, or a pending transform keeps both.
 	Same bool `json:"same,omitempty"`
 	// Publications is the number of messages that the transform publishes, and PublishedOn has the subjects of the first
 	// ones, if they are shown.
@@ -70,15 +69,4 @@ func (t *Trace) HasMapping() bool {
 // Requested reports whether a header block asks for a trace by naming a destination.
 func Requested(block []byte) bool {
 	return cmp.Or(ParseHeaders(block).Get(DestHeader), Disabled) != Disabled
-}
-
-// OwnFields returns the fields of a header block without the instructions to servers, as sorted lines.
-func OwnFields(block []byte) (lines []string) {
-	for name, value := range header.Fields(block) {
-		if !header.HasPrefix(name, "Nats-") {
-			lines = append(lines, string(name)+": "+string(value))
-		}
-	}
-	slices.Sort(lines)
-	return lines
 }

@@ -148,9 +148,6 @@ func (s *Stage) Publish(p *Publications) (awaitRoom func()) {
 	return s.Transformer.(Publisher).Publish(p)
 }
 
-// WithholdPublications makes the run send none of them, as for a message that is only traced.
-func (r *Run) WithholdPublications() { r.withholds = true }
-
 // publish sends the publications in a stage's answer for some items.
 func (r *Run) publish(s *Stage, items []int, answer *transform.Answer) {
 	var awaitRoom func()
@@ -164,7 +161,7 @@ func (r *Run) publish(s *Stage, items []int, answer *transform.Answer) {
 		}
 		in.maxOutputs -= len(p.Messages)
 		p.Attempts = in.attempts
-		if len(p.Messages) > 0 && !r.withholds {
+		if len(p.Messages) > 0 && r.purpose == delivering {
 			awaitRoom = s.Publish(&p)
 		}
 	}

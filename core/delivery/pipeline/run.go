@@ -41,8 +41,7 @@ type Run struct {
 	trace func(*Stage, transform.Result) // nil unless a message is traced
 	// scheduler is nil unless the run shares its processor with other connections.
 	scheduler Scheduler
-	// withholds is set by WithholdPublications.
-	withholds bool
+	purpose   purpose
 
 	publisher *transform.Identity // of the messages that are added next
 
@@ -267,8 +266,8 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 	if r.isMarker(items[0]) {
 		s = s.ForMarkers()
 	}
-	if r.withholds {
-		s = s.ForTraces()
+	if r.purpose != delivering {
+		s = s.ForTraces(r.purpose == tracingChanges)
 	}
 	if r.usedCalls == len(r.calls) {
 		r.calls = append(r.calls, new(call))

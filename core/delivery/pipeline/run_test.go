@@ -128,7 +128,10 @@ func TestPassage(t *testing.T) {
 	})
 	o := &owner{most: 50}
 	got := along(t, o, []pipeline.Stage{double, large}, "a=1", "x=2", "a=drop", "a=reject", "a=keep", "a=fail", "a=3")
-	want := []string{"large rejected: no answer", "x=2", "", "double rejected: why", "a=keep", "double rejected: no answer", "double rejected: no answer"}
+	want := []string{
+		"large rejected: no answer: a message of the transform exceeds max_payload", "x=2", "", "double rejected: why",
+		"a=keep", "double rejected: no answer", "double rejected: no answer",
+	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%q, want\n%q", got, want)
 	}

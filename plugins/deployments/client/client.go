@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -44,7 +45,11 @@ func (c *Client) Deploy(ctx context.Context, request api.DeployRequest, module [
 
 // DryRun is like Deploy, with its checks and its shadow run, but deploys nothing.
 func (c *Client) DryRun(ctx context.Context, request api.DeployRequest, module []byte) (*api.Result, error) {
-	return c.uploadAndChange(ctx, api.DryRunSubject, request, module)
+	result, err := c.uploadAndChange(ctx, api.DryRunSubject, request, module)
+	if refusal, ok := errors.AsType[*api.Error](err); ok && strings.HasPrefix(refusal.Description, "unknown request") {
+		refusal.Description = "the server's release has no dry run, and nothing was deployed: upgrade it first"
+	}
+	return result, err
 }
 
 func (c *Client) uploadAndChange(

@@ -2,7 +2,7 @@ package rollout
 
 import "github.com/trellismq/trellis/plugins/host/observe"
 
-// recoveryMessages is the number of messages in which a version that stays must fail rarely, until it counts as healthy.
+// recoveryMessages is the number of messages with few failures after which a version counts as healthy.
 const recoveryMessages = 100
 
 // stayingVersion is a failing version that is not rolled back.

@@ -34,7 +34,8 @@ func TestCountersAreChargedWhatTheyUse(t *testing.T) {
 
 // loadedFeed returns a feed that has received so many values of one size.
 func loadedFeed(payer *budget.Account, keys, size int) (*feed, error) {
-	set := &bucketSet{limit: 1 << 20}
+	set := new(bucketSet)
+	set.highest.Store(1 << 20)
 	f := &feed{
 		watcher: &watcher{set: set, copy: &bucketCopy{now: time.Now}}, info: new(api.StreamInfo),
 		table: &table{entries: make(map[string]entry), lease: payer.NewLease()},

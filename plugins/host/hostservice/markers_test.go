@@ -35,7 +35,8 @@ type modelMessage struct {
 
 func newModelBucket(t *testing.T, limit int64) *modelBucket {
 	b := &modelBucket{t: t, last: make(map[string]modelMessage)}
-	w := &watcher{set: &bucketSet{limit: limit}, copy: &bucketCopy{now: time.Now}}
+	w := &watcher{set: new(bucketSet), copy: &bucketCopy{now: time.Now}}
+	w.set.highest.Store(int64(limit))
 	w.client.Transport = b.info
 	b.load(w)
 	return b

@@ -198,7 +198,8 @@ func (c *Consumer) propagateLocked() {
 // emitLocked reports an event about a delivery to the frontend.
 func (c *Consumer) emitLocked(kind EventKind, d ackstate.Delivery) {
 	c.stream.writer.emitLocked(Event{
-		Kind: kind, Consumer: c, Seq: d.Seq, Position: d.ConsumerSeq, Attempts: int(d.Attempts), Reason: c.reasons.of(d),
+		Kind: kind, Consumer: c, Seq: d.Seq, Position: d.ConsumerSeq, Attempts: int(d.Attempts),
+		Reason: c.reasons.of(d),
 	})
 }
 

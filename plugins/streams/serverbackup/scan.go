@@ -43,7 +43,7 @@ func (e *LockedError) Error() string {
 		}
 	}
 	if len(readable) > 0 {
-		all = append(all, fmt.Errorf("without that key, `trellis store restore --store NAME` still restores each of: %s",
+		all = append(all, fmt.Errorf("without that key, `restore --store NAME` still restores each of: %s",
 			strings.Join(readable, ", ")))
 	}
 	return errors.Join(all...).Error()

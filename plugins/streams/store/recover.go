@@ -206,8 +206,8 @@ func (s *Store) removeRefusedLocked() []batchFailure {
 	return failures
 }
 
-// goOffline fails all pending batches and stops their sessions, because the store may be down for a long time. A session
-// that writes nothing during the outage goes on afterwards, unless the store has lost its writes.
+// goOffline fails all pending batches and stops their sessions, because the store may be down for a long time. A
+// session that writes nothing during the outage goes on afterwards, unless the store has lost its writes.
 func (s *Store) goOffline(cause error) {
 	s.mu.Lock()
 	s.logOutageLocked(cause)

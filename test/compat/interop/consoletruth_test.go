@@ -66,7 +66,8 @@ func TestConsoleSaysWhatHappensInChromium(t *testing.T) {
 			database.Stop()
 		case "login":
 			for _, user := range []string{"ann", "bob"} {
-				if _, err := nats.Connect(s.servers[argument].URL(user+":pw"), nats.Timeout(server.Patience)); err == nil {
+				_, err := nats.Connect(s.servers[argument].URL(user+":pw"), nats.Timeout(server.Patience))
+				if err == nil {
 					t.Errorf("%s has logged in", user)
 				}
 			}
@@ -84,7 +85,8 @@ func (s *loginSite) addTruthData() jetstream.ObjectStore {
 	}
 	for _, stream := range []string{"ORDERS", "JOBS"} {
 		for id := range 2 {
-			_, err = js.Publish(ctx, strings.ToLower(stream)+".new", []byte(`{"total":5}`), jetstream.WithMsgID(fmt.Sprint(id)))
+			subject := strings.ToLower(stream) + ".new"
+			_, err = js.Publish(ctx, subject, []byte(`{"total":5}`), jetstream.WithMsgID(fmt.Sprint(id)))
 			s.must(err)
 		}
 		s.addStuckConsumer(stream, "worker", "declined", 0)

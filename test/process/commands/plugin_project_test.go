@@ -5,6 +5,7 @@ package commands
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -123,6 +124,8 @@ func TestDeploymentTakesTheOptionsThatHaveChangedInTheProject(t *testing.T) {
 	p.write("geo.conf", original)
 	plugin("deploy", "--subjects", "orders.*", "geo", p.path).expect(t, succeeds, "Deployed")
 	plugin("deploy", "geo", p.path).expect(t, succeeds, "Unchanged", `subjects ["orders.*"] stays`)
+	p.write("geo.conf", regexp.MustCompile(`tenant: *"?\w+"?`).ReplaceAllLiteralString(original, "tenant: $PATH"))
+	plugin("deploy", "geo", p.path).expect(t, succeeds, "Unchanged", "config.tenant stays")
 	p.write("geo.conf", "transforms: [")
 	plugin("deploy", "geo", p.path).expect(t, fails, "instead of the folder")
 }

@@ -17,14 +17,18 @@ import (
 func TestDeadLetterIsSentAgainOnlyIfItArrivesUnchanged(t *testing.T) {
 	t.Parallel()
 	rule := func(hook, rule string) string {
-		return fmt.Sprintf(`transforms: [{name: t, driver: rule, on: %s, subjects: "s.>", config {rules: [%s]}}]`, hook, rule)
+		return fmt.Sprintf(`transforms: [{name: t, driver: rule, on: %s, subjects: "s.>", config {rules: [%s]}}]`,
+			hook, rule)
 	}
 	const plain, twice = `"subjects": ["s.*"]`, `{payload: 'json * 100.0'}`
 	for name, c := range map[string]struct{ config, stream, refusal string }{
 		"a mask that is applied already": {rule("publish", `{payload: '"****"'}`), plain, ""},
 		"a check on ingest":              {rule("ingest", `{when: 'false', reject: no}`), plain, ""},
-		"a change on publish":            {rule("publish", twice), plain, "would change the message a second time"},
-		"a change on ingest":             {rule("ingest", twice), plain, "may change the message a second time"},
+		"a new header":                   {rule("publish", `{headers: {By: 'publisher.user + subject'}}`), plain, ""},
+		"a limit with one token": {`transforms: [{name: t, driver: ratelimit, on: publish, subjects: "s.>"
+			config {rate: 1, burst: 1, per: user}}]`, plain, ""},
+		"a change on publish": {rule("publish", twice), plain, "would change the message a second time"},
+		"a change on ingest":  {rule("ingest", twice), plain, "may change the message a second time"},
 		"a subject transform": {
 			"", plain + `, "subject_transform": {"src": "s.*", "dest": "stored.{{wildcard(1)}}"}`, "does not reach",
 		},
@@ -32,8 +36,8 @@ func TestDeadLetterIsSentAgainOnlyIfItArrivesUnchanged(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := start(t, accounts("")+loginOn+c.config)
-			b, nc := s.login("app"), s.client("app")
+			s := start(t, accounts("{user: oncall, password: pw}")+loginOn+c.config)
+			b, nc := s.login("oncall"), s.client("app")
 			if strings.Contains(c.stream, "ORIGIN") {
 				addStream(t, nc, "ORIGIN", plain)
 			}
@@ -71,8 +75,8 @@ func TestOnlyThoseWhoMaySeeAMessageSeeItsRejection(t *testing.T) {
 		"deployments { accounts: [SHOP] }")
 	nc := s.client("app")
 	nc.SetErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
-	request(t, nc, "$SYS.REQ.PLUGIN.DEPLOY", `{"name": "t", "kind": "driver", "driver": "rule", "options": {"on": "publish",
-		"subjects": "orders", "config": {"rules": [{"when": "json.bad", "reject": "card 4111"}]}}}`)
+	request(t, nc, "$SYS.REQ.PLUGIN.DEPLOY", `{"name": "t", "kind": "driver", "driver": "rule", "options": {
+		"on": "publish", "subjects": "orders", "config": {"rules": [{"when": "json.bad", "reject": "card 4111"}]}}}`)
 	app := s.login("app")
 	app.eventually("transforms", `"verdicts"`)
 	publish := func(n int, payload string) {

@@ -14,7 +14,9 @@ func TestDryRunDeploysNothing(t *testing.T) {
 	t.Parallel()
 	all := startCluster(t, block)
 	p := all[0]
-	first := []string{"--on", "publish", "--subjects", "orders.>", "--config", `{"version": 1}`, "stamp", modulePath("stamp")}
+	first := []string{
+		"--on", "publish", "--subjects", "orders.>", "--config", `{"version": 1}`, "stamp", modulePath("stamp"),
+	}
 	p.expectOutput("Dry run: nothing was deployed", "app", "deploy", append([]string{"--dry-run"}, first...)...)
 	if output, err := p.plugin("app", "history", "stamp"); err == nil {
 		t.Fatalf("there is a history:\n%s", output)
@@ -33,7 +35,9 @@ func TestDoctorNamesAVersionThatIsNotRolledBack(t *testing.T) {
 	t.Parallel()
 	p := startSingle(t, jetStream+block)
 	app := p.as("app")
-	request := api.DeployRequest{Name: "m", Kind: api.Script, Options: options(`"on": "publish", "subjects": "orders.m"`)}
+	request := api.DeployRequest{
+		Name: "m", Kind: api.Script, Options: options(`"on": "publish", "subjects": "orders.m"`),
+	}
 	app.deploy(request, script(t, `return { json: { ...o, card: "*" } }`))
 	app.deploy(request, script(t, `if (o.vip) ctx.kv("prices").get("tea"); return { json: { card: "*" } }`))
 	expectOutcome(t, p, "m", `{"vip": true}`, api.Failing, "")

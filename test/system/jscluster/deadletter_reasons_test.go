@@ -44,7 +44,8 @@ func TestWaitingDeadLettersKeepTheirReasons(t *testing.T) {
 				for seq := range uint64(letters) {
 					m, err := js.GetMsg("DEAD", seq+1)
 					check(t, err)
-					if got, want := m.Header.Get("Trellis-Reason"), reason(m.Header.Get("Trellis-Sequence")); got != want {
+					got, want := m.Header.Get("Trellis-Reason"), reason(m.Header.Get("Trellis-Sequence"))
+					if got != want {
 						t.Fatalf("the reason is %q, want %q", got, want)
 					}
 				}

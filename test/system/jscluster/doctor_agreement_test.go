@@ -29,7 +29,8 @@ func (r printedResult) count(text string) int {
 
 func TestDoctorNamesTheSectionsInWhichServersDiffer(t *testing.T) {
 	const (
-		mask     = `transforms: [{name: m, driver: rule, on: publish, subjects: %s, config {rules: [{payload: '"*"'}]}}]`
+		mask = `transforms: [{name: m, driver: rule, on: publish, subjects: %s
+			config {rules: [{payload: '"*"'}]}}]`
 		stores   = "storage { default: main, main { driver: file, dir: %q } %s }"
 		accounts = "mappings { from: %s }"
 	)
@@ -39,7 +40,7 @@ func TestDoctorNamesTheSectionsInWhichServersDiffer(t *testing.T) {
 			"auth: [{driver: userpass}]", "AUTH = [{driver = userpass}]",
 			`auth: [{driver: userpass}, {driver: http, config {url: "http://127.0.0.1:1/secret"}}]`,
 		},
-		"accounts": {fmt.Sprintf(accounts, "to"), fmt.Sprintf(accounts, `"to"`), fmt.Sprintf(accounts, "secret")},
+		"accounts": {fmt.Sprintf(accounts, "to"), fmt.Sprintf(accounts, `"to"`), "mappings { From: to }"},
 		"stores":   {},
 	} {
 		t.Run(section, func(t *testing.T) {
@@ -74,7 +75,8 @@ func TestOutageOfABackendEndsWithALoginOnAnyServer(t *testing.T) {
 		s := startAlertSite(t, 3, func(s *alertSite) {
 			url := s.serveHTTP()
 			for _, server := range s.Servers {
-				server.Settings.Config += fmt.Sprintf("\nauth: [{driver: userpass}, {driver: http, config: {url: %q}}]", url)
+				const chain = "\nauth: [{driver: userpass}, {driver: http, config: {url: %q}}]"
+				server.Settings.Config += fmt.Sprintf(chain, url)
 			}
 		})
 		logIn := func(server int) {

@@ -86,14 +86,20 @@ func TestDiscardedPublicationAboutAMarkerIsLogged(t *testing.T) {
 
 func TestScriptLogsAMarkerOnce(t *testing.T) {
 	t.Parallel()
-	s, nc := startAudit(t, "publish", "$KV.b.>", `ctx.log("I was called"); ctx.publish("audit", msg.text())`)
-	js, err := nc.JetStream(nats.MaxWait(testcluster.Patience))
-	must(t, err)
-	bucket, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "b"})
-	must(t, err)
-	must(t, bucket.Delete("key"))
-	if got := s.Log.Count("I was called"); got != 1 {
-		t.Errorf("%d lines in %q", got, s.Log.Lines())
+	for _, body := range []string{
+		`ctx.log("I was called"); ctx.publish("audit", msg.text())`,
+		`ctx.log("I was called"); if (msg.json().public || ctx.publisher.user) return`,
+		`if (msg.json().public || ctx.publisher.user) ctx.log("I was called")`,
+	} {
+		s, nc := startAudit(t, "publish", "$KV.b.>", body)
+		js, err := nc.JetStream(nats.MaxWait(testcluster.Patience))
+		must(t, err)
+		bucket, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "b"})
+		must(t, err)
+		must(t, bucket.Delete("key"))
+		if got := s.Log.Count("I was called"); got != 1 {
+			t.Errorf("%s: %d lines in %q", body, got, s.Log.Lines())
+		}
 	}
 }
 

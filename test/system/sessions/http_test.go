@@ -104,7 +104,8 @@ func (r *reader) check(seq uint64, mayBeGone bool) error {
 // checkPayloadLimit has the caller that all steps share publish a message of exactly max_payload.
 func (s *site) checkPayloadLimit() error {
 	access, size := s.reader.access.Load(), choose(s.setup, maxPayload, 256<<10, 384<<10)
-	request, err := http.NewRequest(http.MethodPost, access.url+"/v1/publish/large", bytes.NewReader(make([]byte, size)))
+	payload := bytes.NewReader(make([]byte, size))
+	request, err := http.NewRequest(http.MethodPost, access.url+"/v1/publish/large", payload)
 	if err != nil {
 		return err
 	}

@@ -193,7 +193,7 @@ func TestEmptyAuthorizationStartsIfEveryPortAsksForACertificate(t *testing.T) {
 		"authorization {}, @tls, allow_non_tls: true":                              false,
 		"authorization {}, @tls, websocket { listen: 127.0.0.1:-1, no_tls: true }": false,
 		"authorization { token: $SLIP_EMPTY }, @tls":                               false,
-		"@tls, include? users.conf":                                                false, // it may have restricted the holders of certificates
+		"@tls, include? users.conf":                                                false, // it may restrict users
 	} {
 		s := newSite(t, natsSyntax)
 		s.writeMain(strings.ReplaceAll(text, "@tls", tls) + "\n")

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/plugins/deployments/api"
 	"github.com/trellismq/trellis/plugins/deployments/client"
@@ -43,7 +44,13 @@ func (p Project) completeRequest(
 	if err != nil {
 		return err
 	}
-	request.Project, err = p.options(request.Name)
+	var values []string
+	request.Project, err = p.options(request.Name, func(name string) (string, bool) {
+		value, found := os.LookupEnv(name)
+		values = append(values, value)
+		return value, found
+	})
+	request.Variable = settingsWith(request.Project, values)
 	switch {
 	case err != nil && running != nil && running.Project == nil: // this transform has never followed the file
 		fmt.Fprintf(notes, "note: the running options stay, and are not compared: %v\n", err)
@@ -61,6 +68,37 @@ func (p Project) completeRequest(
 		fmt.Fprintf(notes, "From %s: %s\n", p.Configuration, showSetting(request.Project, name))
 	}
 	return nil
+}
+
+// settingsWith returns the options and members that contain one of the values of some variables.
+func settingsWith(options api.Options, values []string) (settings []string) {
+	for name, text := range options {
+		v, err := option.ParseJSON(name, text)
+		if err != nil {
+			continue // the server reports it
+		}
+		if hasValue(v, values) {
+			settings = append(settings, name)
+		}
+		for _, member := range v.Fields {
+			if hasValue(member.Value, values) {
+				settings = append(settings, name+"."+member.Key)
+			}
+		}
+	}
+	return settings
+}
+
+// hasValue looks for a variable's text in a string, and for its parsed value anywhere.
+func hasValue(v *option.Value, values []string) bool {
+	isFrom := func(value string) bool {
+		parsed, err := conf.ParseValue("variable", value, os.LookupEnv, option.Position{})
+		return v.Kind == option.String && value != "" && strings.Contains(v.Text, value) ||
+			err == nil && bytes.Equal(option.WriteJSON(parsed).Text, option.WriteJSON(v).Text)
+	}
+	return slices.ContainsFunc(values, isFrom) ||
+		slices.ContainsFunc(v.List, func(item *option.Value) bool { return hasValue(item, values) }) ||
+		slices.ContainsFunc(v.Fields, func(f option.Field) bool { return hasValue(f.Value, values) })
 }
 
 // runningVersion returns the version that a request upgrades, or nil.
@@ -81,7 +119,7 @@ func (p Project) printOutcome(notes io.Writer, configured api.Options, result *a
 	case configured == nil || result.Previous == nil:
 		return
 	case result.Project == nil:
-		fmt.Fprintf(notes, "note: the server's release takes no options from %s in an upgrade; change them with flags\n",
+		fmt.Fprintf(notes, "note: the server's release takes no edits of %s; change options with flags\n",
 			p.Configuration)
 		return
 	}
@@ -97,9 +135,6 @@ func (p Project) printOutcome(notes io.Writer, configured api.Options, result *a
 // showSetting returns a setting such as grants.log with its value, except for the config, which may hold secrets.
 func showSetting(options api.Options, setting string) string {
 	name, member, isMember := strings.Cut(setting, ".")
-	if name == configOption {
-		return printable.Line(setting)
-	}
 	value := options[name]
 	if isMember {
 		var members api.Options
@@ -109,6 +144,9 @@ func showSetting(options api.Options, setting string) string {
 	v, err := option.ParseJSON(setting, value)
 	if err != nil {
 		return printable.Line(setting + " (not set)")
+	}
+	if name == configOption {
+		return printable.Line(setting)
 	}
 	var shown bytes.Buffer
 	_ = json.Compact(&shown, option.WriteJSON(v).Text) // it is valid
@@ -124,8 +162,8 @@ func showOther(options api.Options, setting string) string {
 
 // options returns the options with which the configuration runs the project's module. If several transforms run it,
 // name selects one.
-func (p Project) options(name string) (api.Options, error) {
-	o, report, err := config.Load(p.Configuration, os.LookupEnv)
+func (p Project) options(name string, lookupEnv func(string) (string, bool)) (api.Options, error) {
+	o, report, err := config.Load(p.Configuration, lookupEnv)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Configuration, err)
 	}

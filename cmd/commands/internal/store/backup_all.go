@@ -111,7 +111,9 @@ func (s *storeSet) addSource(
 	case err != nil:
 		return err
 	case contents.IsCurrent(opened):
-		source := serverbackup.Source{Store: p.Name, Seal: sealing.Of(opened), Shared: p.IsShared(), Unguarded: p.IsShared()}
+		source := serverbackup.Source{
+			Store: p.Name, Seal: sealing.Of(opened), Shared: p.IsShared(), Unguarded: p.IsShared(),
+		}
 		source.Reader, _ = opened.Session()
 		contents.Sources = append(contents.Sources, source)
 	}

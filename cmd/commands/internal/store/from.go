@@ -142,7 +142,8 @@ func listBackup(archive *serverbackup.Archive) backupListing {
 	}
 	for _, part := range archive.Stores {
 		r := part.Report
-		l.Stores = append(l.Stores, storeListing{part.Store, len(r.Logs), r.Records, r.Bytes, r.Documents, part.IsSealed})
+		listing := storeListing{part.Store, len(r.Logs), r.Records, r.Bytes, r.Documents, part.IsSealed}
+		l.Stores = append(l.Stores, listing)
 		l.Streams = append(l.Streams, part.Streams...)
 	}
 	slices.SortStableFunc(l.Streams, func(a, b serverbackup.Stream) int {

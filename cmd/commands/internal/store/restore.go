@@ -23,7 +23,7 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 		Name:  "restore",
 		Usage: "restore a server, a store or a stream from a backup, or announce a restored snapshot",
 		Description: `The whole backup is verified before anything is written. It may be compressed with gzip or ` +
-			`zstd. A sealed backup needs its key, in the configuration or in --key-file, and a sealed store to go to. ` +
+			`zstd. A sealed backup needs its key, in the configuration or in --key-file, and a sealed store. ` +
 			`Of a server's backup, --store takes only that store. --stream takes one stream with its ` +
 			`consumers, touches nothing else, and also works while the server runs; --store then says where it goes. ` +
 			`--keep-set-aside is for a damaged store whose repaired files are back in place: it ` +

@@ -2,10 +2,8 @@ package backend
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -67,76 +65,6 @@ func originalHeader(dead *api.StoredMsg) nats.Header {
 
 func resendID(stream string, dead *api.StoredMsg) string {
 	return fmt.Sprintf("resend.%s.%d.%d", stream, dead.Seq, dead.Time.UnixNano())
-}
-
-// traceStep has the members of a trace's step that a forecast needs.
-type traceStep struct {
-	Type      string `json:"type"`
-	Error     string `json:"error"`
-	Stream    string `json:"stream"`
-	Subject   string `json:"subject"`
-	Duplicate uint64 `json:"duplicate"`
-	Transform string `json:"transform"`
-	On        string `json:"on"`
-	Verdict   string `json:"verdict"`
-	Same      bool   `json:"same"`
-}
-
-// forecast traces a message, and returns the step of a stream if the message would arrive there unchanged. A dead
-// letter has passed the transforms once, and no publish can skip them.
-func forecast(r *request, m *nats.Msg, stream string) (arrival traceStep, _ error) {
-	document, _, err := runTrace(r, m)
-	if err != nil {
-		return arrival, err
-	}
-	for _, event := range document.Events {
-		var branch string // the stream that the ingest steps belong to
-		for _, raw := range event.Steps {
-			var step traceStep
-			if err := json.Unmarshal(raw, &step); err != nil {
-				return arrival, failure(http.StatusBadGateway, "the trace cannot be read: %v", err)
-			}
-			if step.Type == "js" {
-				branch = step.Stream
-			}
-			if step.Type == "js" && branch == stream {
-				arrival = step
-			}
-			if step.Type == "in" || step.On == "publish" || step.On == "ingest" && branch == stream {
-				err = cmp.Or(err, step.checkUnchanged())
-			}
-		}
-	}
-	return arrival, cmp.Or(err, arrival.checkArrival(m.Subject, stream))
-}
-
-func (s *traceStep) checkUnchanged() error {
-	switch {
-	case s.Type == "in" && s.Error != "":
-		return failure(http.StatusForbidden, "%s", s.Error)
-	case s.Type == "in", s.Verdict == "unchanged", s.Same:
-		return nil
-	case s.Verdict == "replaced":
-		return failure(http.StatusConflict, "the transform %q would change the message a second time", s.Transform)
-	case s.Verdict == "pending":
-		return failure(http.StatusConflict, "the transform %q on ingest may change the message a second time",
-			s.Transform)
-	}
-	return failure(http.StatusConflict, "the transform %q has %s the message in a trial: %s",
-		s.Transform, strings.Replace(s.Verdict, "failed", "failed on", 1), cmp.Or(s.Error, "it gives no reason"))
-}
-
-func (s *traceStep) checkArrival(subject, stream string) error {
-	switch {
-	case s.Stream == "":
-		return failure(http.StatusConflict, "a message on %q does not reach stream %s. The stream may have got it from "+
-			"a source or under another subject, or may be unavailable", subject, stream)
-	case s.Error != "":
-		return failure(http.StatusConflict, "stream %s would refuse it: %s", stream, s.Error)
-	case s.Subject != subject:
-		return failure(http.StatusConflict, "stream %s would store it under the subject %q", stream, s.Subject)
-	}
-	return nil
 }
 
 // maxResent is the least number of dead letters that a server remembers as sent again.

@@ -30,25 +30,25 @@ type traceEvent struct {
 	Steps []json.RawMessage `json:"events"`
 }
 
+// parentHop returns the hop by which a message has reached the server that has made a hop.
+func parentHop(hop string) string { return hop[:max(strings.LastIndexByte(hop, '.'), 0)] }
+
 // trace follows a message without delivering it. Transforms do run, which makes this an action.
 func trace(r *request, a *actionRequest) (outcome, error) {
 	m, err := messageOf(a)
 	if err != nil {
 		return outcome{}, err
 	}
-	document, expected, err := runTrace(r, m)
-	if document == nil {
+	if err := checkTraceable(r, m); err != nil {
 		return outcome{}, err
 	}
+	document, expected, err := runTrace(r, m, func(*traceDocument) bool { return false })
 	result := fmt.Sprintf("Servers that have reported: %d of %d.", len(document.Events), expected)
 	return outcome{Result: result, Trace: document}, err
 }
 
-// runTrace also returns how many servers should have reported. The document is nil if the trace has not begun.
-func runTrace(r *request, m *nats.Msg) (_ *traceDocument, expected int, err error) {
-	if err := checkTraceable(r, m); err != nil {
-		return nil, 0, err
-	}
+// runTrace also returns how many servers should have reported. It ends early once the events suffice.
+func runTrace(r *request, m *nats.Msg, suffice func(*traceDocument) bool) (_ *traceDocument, expected int, err error) {
 	ctx, cancel := context.WithCancel(r)
 	defer cancel()
 	var document traceDocument
@@ -63,7 +63,7 @@ func runTrace(r *request, m *nats.Msg) (_ *traceDocument, expected int, err erro
 		}
 		document.Events = append(document.Events, event)
 		expected += event.Hops
-		return !document.isComplete(expected)
+		return !document.isComplete(expected) && !suffice(&document)
 	})
 	if errors.Is(err, context.Canceled) && r.Err() == nil {
 		err = nil
@@ -79,7 +79,7 @@ func (d *traceDocument) isComplete(expected int) bool {
 		reported[e.Hop] = true
 	}
 	for hop := range reported {
-		if parent := hop[:max(strings.LastIndexByte(hop, '.'), 0)]; !reported[parent] {
+		if !reported[parentHop(hop)] {
 			return false
 		}
 	}

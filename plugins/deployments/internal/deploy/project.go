@@ -75,7 +75,8 @@ func recordProject(current *api.Version, file api.Options) *api.Project {
 }
 
 // applyProject returns the options of an upgrade, with the settings that have changed in the file and are not given.
-func applyProject(current *api.Version, given, file api.Options) (api.Options, *api.ProjectResult) {
+func applyProject(current *api.Version, d *api.DeployRequest) (api.Options, *api.ProjectResult) {
+	given, file := d.Options, d.Project
 	if file == nil || current == nil { // the sender completes a first deployment
 		return given, nil
 	}
@@ -88,10 +89,10 @@ func applyProject(current *api.Version, given, file api.Options) (api.Options, *
 	}
 	flags := maps.Clone(options)
 	for _, setting := range slices.Compact(names) {
-		digest := digestOf(setting, inFile[setting])
+		digest, runningDigest := digestOf(setting, inFile[setting]), digestOf(setting, running[setting])
 		switch {
-		case isGiven(flags, setting), digest == digestOf(setting, running[setting]):
-		case current.Project == nil, digest == current.Project.Digests[setting]:
+		case isGiven(flags, setting), digest == runningDigest:
+		case slices.Contains(d.Variable, setting), !isEdit(current.Project, setting, digest, runningDigest):
 			result.Differing = append(result.Differing, setting)
 		default:
 			result.Applied = append(result.Applied, setting)
@@ -99,6 +100,14 @@ func applyProject(current *api.Version, given, file api.Options) (api.Options, *
 		}
 	}
 	return options, result
+}
+
+// isEdit reports whether a setting has changed in the file. Its removal there leaves a value that an operator has set.
+func isEdit(record *api.Project, setting, digest, runningDigest string) bool {
+	if record == nil || digest == record.Digests[setting] {
+		return false
+	}
+	return digest != "" || runningDigest == record.Digests[setting]
 }
 
 // isGiven reports whether a request sets or removes a setting. Its config replaces all members.

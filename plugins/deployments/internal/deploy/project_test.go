@@ -3,6 +3,7 @@ package deploy
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,19 +47,23 @@ func TestUpgradeTakesFlagsThenEditsThenWhatRuns(t *testing.T) {
 		if hasRecord {
 			current.Project = recordProject(nil, before.nested())
 		}
+		variable := rapid.SliceOfN(rapid.SampledFrom(someSettings), 0, 1).Draw(r, "variable")
 		want, differing := maps.Clone(running), 0
 		for _, setting := range someSettings {
 			switch {
 			case flags[setting] != 0:
 				want[setting] = flags[setting]
-			case hasRecord && file[setting] != before[setting]:
+			case hasRecord && file[setting] != before[setting] && !slices.Contains(variable, setting) &&
+				(file[setting] != 0 || running[setting] == before[setting]):
 				want[setting] = file[setting]
 			case file[setting] != running[setting]:
 				differing++
 			}
 		}
 		maps.DeleteFunc(want, func(_ string, value int) bool { return value == 0 })
-		request, result := applyProject(current, flags.nested(), file.nested())
+		request, result := applyProject(current, &api.DeployRequest{
+			Options: flags.nested(), Project: file.nested(), Variable: variable,
+		})
 		merged, err := mergeOptions(current.Options, request)
 		got := flatOptions{}
 		for setting, v := range settingsOf(merged) {

@@ -168,7 +168,7 @@ func (s *Service) deploy(
 		Version: func(current *api.Version) (_ *api.Version, err error) {
 			defer panics.Recover(panics.Slog(s.Log), &err)
 			completed := d
-			completed.Options, project = applyProject(current, d.Options, d.Project)
+			completed.Options, project = applyProject(current, &d)
 			v, err := nextVersion(current, &completed, int64(len(q.module)))
 			if err != nil {
 				return nil, err
@@ -195,7 +195,7 @@ func checkRequest(d *api.DeployRequest, module []byte) error {
 	case d.MaxFailures < 0 || d.MaxFailures > 1:
 		return invalid("the share of failures must be from 0 to 1, got %v", d.MaxFailures)
 	case len(project) > maxOptionBytes || len(settingsOf(d.Project)) > maxProjectSettings:
-		return invalid("the project's options have more than %d bytes or %d settings", maxOptionBytes, maxProjectSettings)
+		return invalid("the project's options have over %d bytes or %d settings", maxOptionBytes, maxProjectSettings)
 	case len(d.Source) > maxSourceBytes:
 		return invalid("the module's source has more than %d bytes", maxSourceBytes)
 	case len(signatures) > maxSignatureBytes:
