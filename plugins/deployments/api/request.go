@@ -39,9 +39,9 @@ type DeployRequest struct {
 	// Project has the options in the file of the module's project. Those that have changed there since the current
 	// version's deployment apply too, unless Options name them.
 	Project Options `json:"project,omitzero"`
-	// Variable lists those of the project's settings, such as config.key, whose value may come from the environment.
-	// A new value there is no edit of the file.
-	Variable []string `json:"variable,omitempty"`
+	// Unexpanded is Project with a fixed text for each environment variable, whose new value is no edit of the file.
+	// Without it, every new value in Project is an edit.
+	Unexpanded Options `json:"unexpanded,omitempty"`
 	// Shadow is how long the new version runs beside the old one first; 0 for not at all.
 	Shadow time.Duration `json:"shadow,omitempty"`
 	// MaxFailures is the share of shadowed messages, from 0 to 1, on which the new version may fail.

@@ -124,8 +124,18 @@ func TestDeploymentTakesTheOptionsThatHaveChangedInTheProject(t *testing.T) {
 	p.write("geo.conf", original)
 	plugin("deploy", "--subjects", "orders.*", "geo", p.path).expect(t, succeeds, "Deployed")
 	plugin("deploy", "geo", p.path).expect(t, succeeds, "Unchanged", `subjects ["orders.*"] stays`)
-	p.write("geo.conf", regexp.MustCompile(`tenant: *"?\w+"?`).ReplaceAllLiteralString(original, "tenant: $PATH"))
-	plugin("deploy", "geo", p.path).expect(t, succeeds, "Unchanged", "config.tenant stays")
+	variable := regexp.MustCompile(`tenant: *"?\w+"?`).ReplaceAllLiteralString(original, "tenant: $STAGE")
+	deployAt := func(stage string, want ...string) {
+		t.Helper()
+		args := []string{"plugin", "deploy", "--server", s.URL("ci:pw"), "geo", p.path}
+		command{args: args}.withEnv("STAGE="+stage).run(t).expect(t, succeeds, want...)
+	}
+	p.write("geo.conf", variable)
+	deployAt("mo", "Deployed", "geo.conf: config.tenant")
+	deployAt("other", "Unchanged", "config.tenant stays")
+	p.write("geo.conf", strings.Replace(variable, `subjects: "orders.>"`, `subjects: ["orders.>", "more.>"]`, 1))
+	deployAt("more", "Deployed", applied, "config.tenant stays")
+	expectSubject("MO.orders.new")
 	p.write("geo.conf", "transforms: [")
 	plugin("deploy", "geo", p.path).expect(t, fails, "instead of the folder")
 }

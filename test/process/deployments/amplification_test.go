@@ -159,26 +159,28 @@ func TestRemovedTransformsLeaveNoStateOnTheHeap(t *testing.T) {
 func TestCopiesOfBucketsAreCharged(t *testing.T) {
 	t.Parallel()
 	p := startSingle(t, jetStream+"budgets { max_memory: 16MB }\n"+
-		"deployments { accounts: [APP], rollback_window: 0s, max_grants { kv: [K] } }")
+		"deployments { accounts: [APP], rollback_window: 0s, max_grants { kv: [K0, K1] } }")
 	app := p.as("app")
-	bucket, err := app.jetStream().CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "K"})
-	check(t, err)
 	script := scriptOf(t, `export default (m, ctx) => {
-		try { return { text: ctx.kv("K").get("small")?.text() ?? "" }; } catch (e) { return { text: e.message }; }
+		try { return { text: ctx.kv("K" + m.subject.at(-1)).get("small")?.text() ?? "" }; }
+		catch (e) { return { text: e.message }; }
 	}`)
-	for n := range 2 { // different limits make different copies
+	for n := range 2 { // one copy fits
+		name := fmt.Sprint("K", n)
+		bucket, err := app.jetStream().CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: name})
+		check(t, err)
 		request := with(scriptOn("publish", fmt.Sprint("orders.", n)),
-			fmt.Sprintf(`"grants": {"kv": ["K"], "kv_memory": %d}`, 20_000_000+n))
+			fmt.Sprintf(`"grants": {"kv": [%q], "kv_memory": 20000000}`, name))
 		request.Name = fmt.Sprint("copy", n)
 		app.deploy(request, script)
 		app.pass(fmt.Sprint("orders.", n), "x")
-	}
-	for n := range 12 { // one copy fits
-		_, err = bucket.Put(t.Context(), fmt.Sprint(n), make([]byte, 500_000))
+		for key := range 12 {
+			_, err = bucket.Put(t.Context(), fmt.Sprint(key), make([]byte, 500_000))
+			check(t, err)
+		}
+		_, err = bucket.PutString(t.Context(), "small", "found")
 		check(t, err)
 	}
-	_, err = bucket.PutString(t.Context(), "small", "found")
-	check(t, err)
 	awaitLookUp := func(want string, subjects ...string) {
 		t.Helper()
 		poll.Until(t, func() error {
@@ -192,8 +194,8 @@ func TestCopiesOfBucketsAreCharged(t *testing.T) {
 			return nil
 		})
 	}
-	awaitLookUp(`the copy of the bucket "K": account "APP" exceeds budgets.max_memory`, "orders.0", "orders.1")
-	_, err = app.Remove(t.Context(), api.Request{Name: "copy0"})
+	awaitLookUp(`": account "APP" exceeds budgets.max_memory`, "orders.0", "orders.1")
+	_, err := app.Remove(t.Context(), api.Request{Name: "copy0"})
 	check(t, err)
 	awaitLookUp("found", "orders.1")
 	_, err = app.Remove(t.Context(), api.Request{Name: "copy1"})

@@ -63,7 +63,8 @@ func TestSingleServerKeepsDeploymentsWithoutJetStream(t *testing.T) {
 
 func TestSealedStoreHidesDeploymentsAndItsBackupFoundsACluster(t *testing.T) {
 	t.Parallel()
-	p := startSingle(t, "jetstream { store_dir: js, key: 0123456789abcdef0123456789abcdef }\n"+block)
+	const sealed = "jetstream { store_dir: js, key: 0123456789abcdef0123456789abcdef }\n"
+	p := startSingle(t, sealed+block)
 	p.as("app").deploy(stamp(987654321), module(t, "stamp"))
 	p.Stop()
 	check(t, filepath.WalkDir(p.Path("js"), func(path string, entry fs.DirEntry, err error) error {
@@ -81,7 +82,7 @@ func TestSealedStoreHidesDeploymentsAndItsBackupFoundsACluster(t *testing.T) {
 	p.Stop()
 	p.store("backup", "--store", "default", "--out", "all.backup")
 
-	all := newCluster(t, 3, jetStream+block)
+	all := newCluster(t, 3, sealed+block)
 	all[1].store("restore", "--store", "default", "--from", p.Path("all.backup"))
 	start(all...)
 	expectVersion(t, "987654321", all[1])

@@ -2,7 +2,9 @@ package deployment
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,7 +16,6 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/plugins/deployments/api"
 	"github.com/trellismq/trellis/plugins/deployments/client"
@@ -44,15 +45,14 @@ func (p Project) completeRequest(
 	if err != nil {
 		return err
 	}
-	var values []string
-	request.Project, err = p.options(request.Name, func(name string) (string, bool) {
-		value, found := os.LookupEnv(name)
-		values = append(values, value)
-		return value, found
-	})
-	request.Variable = settingsWith(request.Project, values)
+	transform, err := p.transform(request.Name)
+	if err == nil {
+		request.Project = writtenOptions(transform, func(v *option.Value) *option.Value { return v })
+		request.Unexpanded, err = p.unexpandedOptions(transform)
+	}
 	switch {
 	case err != nil && running != nil && running.Project == nil: // this transform has never followed the file
+		request.Project = nil
 		fmt.Fprintf(notes, "note: the running options stay, and are not compared: %v\n", err)
 		return nil
 	case err != nil:
@@ -70,35 +70,32 @@ func (p Project) completeRequest(
 	return nil
 }
 
-// settingsWith returns the options and members that contain one of the values of some variables.
-func settingsWith(options api.Options, values []string) (settings []string) {
-	for name, text := range options {
-		v, err := option.ParseJSON(name, text)
-		if err != nil {
-			continue // the server reports it
-		}
-		if hasValue(v, values) {
-			settings = append(settings, name)
-		}
-		for _, member := range v.Fields {
-			if hasValue(member.Value, values) {
-				settings = append(settings, name+"."+member.Key)
-			}
-		}
+// unexpandedOptions returns the options of a transform with the name of each environment variable as its value.
+func (p Project) unexpandedOptions(t *config.Transform) (api.Options, error) {
+	tree, err := config.Parse(p.Configuration, func(name string) (string, bool) {
+		_, isSet := os.LookupEnv(name)
+		return "variable_" + hex.EncodeToString([]byte(name)), isSet
+	})
+	if err != nil {
+		return nil, err
 	}
-	return settings
+	return writtenOptions(t, func(v *option.Value) *option.Value {
+		return cmp.Or(fieldAt(tree, v.Pos), v) // the whole transform may be the value of a variable
+	}), nil
 }
 
-// hasValue looks for a variable's text in a string, and for its parsed value anywhere.
-func hasValue(v *option.Value, values []string) bool {
-	isFrom := func(value string) bool {
-		parsed, err := conf.ParseValue("variable", value, os.LookupEnv, option.Position{})
-		return v.Kind == option.String && value != "" && strings.Contains(v.Text, value) ||
-			err == nil && bytes.Equal(option.WriteJSON(parsed).Text, option.WriteJSON(v).Text)
+// fieldAt returns the value of the field whose key has a position, or nil.
+func fieldAt(tree *option.Value, pos option.Position) (found *option.Value) {
+	for _, item := range tree.List {
+		found = cmp.Or(found, fieldAt(item, pos))
 	}
-	return slices.ContainsFunc(values, isFrom) ||
-		slices.ContainsFunc(v.List, func(item *option.Value) bool { return hasValue(item, values) }) ||
-		slices.ContainsFunc(v.Fields, func(f option.Field) bool { return hasValue(f.Value, values) })
+	for _, field := range tree.Fields {
+		if field.Value.Pos == pos {
+			return field.Value
+		}
+		found = cmp.Or(found, fieldAt(field.Value, pos))
+	}
+	return found
 }
 
 // runningVersion returns the version that a request upgrades, or nil.
@@ -160,10 +157,9 @@ func showOther(options api.Options, setting string) string {
 	return showSetting(options, setting)
 }
 
-// options returns the options with which the configuration runs the project's module. If several transforms run it,
-// name selects one.
-func (p Project) options(name string, lookupEnv func(string) (string, bool)) (api.Options, error) {
-	o, report, err := config.Load(p.Configuration, lookupEnv)
+// transform returns the configured transform that runs the project's module. If there are several, name selects one.
+func (p Project) transform(name string) (*config.Transform, error) {
+	o, report, err := config.Load(p.Configuration, os.LookupEnv)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Configuration, err)
 	}
@@ -176,7 +172,7 @@ func (p Project) options(name string, lookupEnv func(string) (string, bool)) (ap
 			continue
 		}
 		if t.Name == name {
-			return writtenOptions(t), nil
+			return t, nil
 		}
 		candidates = append(candidates, t)
 	}
@@ -184,7 +180,7 @@ func (p Project) options(name string, lookupEnv func(string) (string, bool)) (ap
 	case 0:
 		return nil, fmt.Errorf("%s has no transform that runs the project's module", p.Configuration)
 	case 1:
-		return writtenOptions(candidates[0]), nil
+		return candidates[0], nil
 	}
 	return nil, fmt.Errorf("%s has %d transforms that run the project's module, and none is named %q",
 		p.Configuration, len(candidates), name)
@@ -201,13 +197,13 @@ func (p Project) isModule(place *config.Place) bool {
 	return configuredErr == nil && builtErr == nil && os.SameFile(configured, built)
 }
 
-// writtenOptions returns the options of a configured transform as a request has them.
-func writtenOptions(t *config.Transform) api.Options {
+// writtenOptions returns the options of a configured transform as a request has them. substitute may replace a value.
+func writtenOptions(t *config.Transform, substitute func(*option.Value) *option.Value) api.Options {
 	options := api.Options{}
 	for _, field := range t.Written.Written().Fields {
 		name := strings.ToLower(field.Key)
 		if !slices.Contains(notOptions, name) {
-			options[name] = option.WriteJSON(field.Value).Text
+			options[name] = option.WriteJSON(substitute(field.Value)).Text
 		}
 	}
 	return options

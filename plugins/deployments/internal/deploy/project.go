@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -59,19 +60,25 @@ func digestOf(setting string, v *option.Value) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// recordProject returns the record for a new version. file is nil for a deployment that is not from a folder.
-func recordProject(current *api.Version, file api.Options) *api.Project {
+// fileDigests returns the digest of each setting as the project's file spells it.
+func fileDigests(d *api.DeployRequest) map[string]string {
+	digests, unexpanded := make(map[string]string), settingsOf(d.Unexpanded)
+	for setting, v := range settingsOf(d.Project) {
+		block, _, _ := strings.Cut(setting, ".") // a variable may hold all its members
+		digests[setting] = digestOf(setting, cmp.Or(unexpanded[setting], unexpanded[block], v))
+	}
+	return digests
+}
+
+// recordProject returns the record for a new version. A deployment that is not from a folder has no Project.
+func recordProject(current *api.Version, d *api.DeployRequest) *api.Project {
 	switch {
-	case file == nil && current == nil:
+	case d.Project == nil && current == nil:
 		return nil
-	case file == nil:
+	case d.Project == nil:
 		return current.Project
 	}
-	record := &api.Project{Digests: make(map[string]string)}
-	for setting, v := range settingsOf(file) {
-		record.Digests[setting] = digestOf(setting, v)
-	}
-	return record
+	return &api.Project{Digests: fileDigests(d)}
 }
 
 // applyProject returns the options of an upgrade, with the settings that have changed in the file and are not given.
@@ -87,12 +94,12 @@ func applyProject(current *api.Version, d *api.DeployRequest) (api.Options, *api
 	for name, value := range given {
 		options[strings.ToLower(name)] = value
 	}
-	flags := maps.Clone(options)
+	flags, spelled := maps.Clone(options), fileDigests(d)
 	for _, setting := range slices.Compact(names) {
 		digest, runningDigest := digestOf(setting, inFile[setting]), digestOf(setting, running[setting])
 		switch {
 		case isGiven(flags, setting), digest == runningDigest:
-		case slices.Contains(d.Variable, setting), !isEdit(current.Project, setting, digest, runningDigest):
+		case !isEdit(current.Project, setting, spelled[setting], runningDigest):
 			result.Differing = append(result.Differing, setting)
 		default:
 			result.Applied = append(result.Applied, setting)

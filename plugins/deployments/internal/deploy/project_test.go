@@ -38,23 +38,34 @@ func (f flatOptions) nested() api.Options {
 	return options
 }
 
+// withVariables returns options in which some values are the names of variables, which are negative numbers here.
+func withVariables(r *rapid.T, options flatOptions) flatOptions {
+	spelled := maps.Clone(options)
+	for _, setting := range slices.Sorted(maps.Keys(options)) {
+		spelled[setting] = rapid.SampledFrom([]int{options[setting], -1, -2}).Draw(r, "spelling")
+	}
+	return spelled
+}
+
 func TestUpgradeTakesFlagsThenEditsThenWhatRuns(t *testing.T) {
 	t.Parallel()
 	proptest.Check(t, func(r *rapid.T) {
 		running, before := drawOptions(r, "running", someSettings), drawOptions(r, "before", someSettings)
 		file, flags := drawOptions(r, "file", someSettings), drawOptions(r, "flags", someSettings[:4])
 		current, hasRecord := &api.Version{Options: running.nested()}, rapid.Bool().Draw(r, "record")
+		spelledBefore, spelled := withVariables(r, before), withVariables(r, file)
 		if hasRecord {
-			current.Project = recordProject(nil, before.nested())
+			current.Project = recordProject(nil, &api.DeployRequest{
+				Project: before.nested(), Unexpanded: spelledBefore.nested(),
+			})
 		}
-		variable := rapid.SliceOfN(rapid.SampledFrom(someSettings), 0, 1).Draw(r, "variable")
 		want, differing := maps.Clone(running), 0
 		for _, setting := range someSettings {
 			switch {
 			case flags[setting] != 0:
 				want[setting] = flags[setting]
-			case hasRecord && file[setting] != before[setting] && !slices.Contains(variable, setting) &&
-				(file[setting] != 0 || running[setting] == before[setting]):
+			case hasRecord && spelled[setting] != spelledBefore[setting] &&
+				(file[setting] != 0 || running[setting] == spelledBefore[setting]):
 				want[setting] = file[setting]
 			case file[setting] != running[setting]:
 				differing++
@@ -62,7 +73,7 @@ func TestUpgradeTakesFlagsThenEditsThenWhatRuns(t *testing.T) {
 		}
 		maps.DeleteFunc(want, func(_ string, value int) bool { return value == 0 })
 		request, result := applyProject(current, &api.DeployRequest{
-			Options: flags.nested(), Project: file.nested(), Variable: variable,
+			Options: flags.nested(), Project: file.nested(), Unexpanded: spelled.nested(),
 		})
 		merged, err := mergeOptions(current.Options, request)
 		got := flatOptions{}

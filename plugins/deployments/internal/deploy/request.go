@@ -173,7 +173,7 @@ func (s *Service) deploy(
 			if err != nil {
 				return nil, err
 			}
-			v.Project = recordProject(current, d.Project)
+			v.Project = recordProject(current, &d)
 			v.Signed = verified
 			v.InheritedSecrets = s.inheritedSecrets(current, v, d.Options[configKey])
 			_, err = configOf(&rollout.Candidate{Owner: change.Owner, Name: change.Name, Version: v})

@@ -29,8 +29,8 @@ const (
 	downFile  = "down"
 	doubtFile = "doubt" // becomes downFile at the next write
 
-	outageTime     = 200 * time.Millisecond
-	outagePatience = 5 * time.Second
+	outageTime    = 200 * time.Millisecond
+	outageTimeout = 5 * time.Second
 )
 
 var errDown = errors.New("the test has taken the store down")
@@ -132,9 +132,9 @@ func (tw *twin) takeInOutage(step histories.Step) (seen responses) {
 	}
 	awaitOutage := tw.beginOutage(step.Disturbance)
 	if isRepeatable(step.Action) {
-		tw.patience = outagePatience
+		tw.timeout = outageTimeout
 		seen = tw.act(step.Action)
-		tw.patience = natsgo.Patience
+		tw.timeout = natsgo.Patience
 	}
 	awaitOutage()
 	seen.acks = append(seen.acks, awaitTraffic()...)

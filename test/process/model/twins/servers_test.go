@@ -41,8 +41,8 @@ type twin struct {
 	servers []*server.Server
 	ended   []*server.Server
 	conn    *nats.Conn
-	// patience is how long a request that changes something waits for its response.
-	patience time.Duration
+	// timeout is how long a request that changes something waits for its response.
+	timeout time.Duration
 
 	streams  map[string]*placedStream
 	pullers  map[string]*puller
@@ -88,7 +88,7 @@ func startTwin(t *testing.T, temper temper, servers int, hasOutages bool) *twin 
 	tw := &twin{
 		t: t, temper: temper, streams: make(map[string]*placedStream), pullers: make(map[string]*puller),
 		workers: make(map[string]*nats.Subscription), messages: make(map[string]map[uint64]*storedMessage),
-		pushed: make(map[string]map[string]bool), patience: natsgo.Patience,
+		pushed: make(map[string]map[string]bool), timeout: natsgo.Patience,
 	}
 	var routes, urls []string
 	for range servers {
@@ -165,8 +165,8 @@ func decode(text []byte, into any) error {
 	return json.Unmarshal(text, into)
 }
 
-func (tw *twin) ask(endpoint string, request, response any, patience time.Duration) error {
-	m, err := tw.conn.Request("$JS.API."+endpoint, encode(request), patience)
+func (tw *twin) ask(endpoint string, request, response any, timeout time.Duration) error {
+	m, err := tw.conn.Request("$JS.API."+endpoint, encode(request), timeout)
 	if err == nil {
 		err = decode(m.Data, response)
 	}
@@ -188,8 +188,8 @@ func (tw *twin) change(endpoint string, request, response any) (refusal *apiErro
 	var isInDoubt bool
 	poll.Until(tw.t, func() error {
 		refusal = nil
-		err := tw.ask(endpoint, request, response, tw.patience)
-		if errors.Is(err, nats.ErrTimeout) && tw.patience == outagePatience { // its leader has stepped down
+		err := tw.ask(endpoint, request, response, tw.timeout)
+		if errors.Is(err, nats.ErrTimeout) && tw.timeout == outageTimeout { // its leader has stepped down
 			isInDoubt = true
 			return err
 		}
