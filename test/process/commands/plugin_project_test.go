@@ -47,7 +47,8 @@ func (p projectFolder) write(name, text string) {
 func TestDeployBuildsAProjectsFolder(t *testing.T) {
 	t.Parallel()
 	s := server.Start(t, server.Options{Config: `jetstream { store_dir: state }
-		accounts { APP { users: [{ user: ci, password: pw }] } }, deployments { accounts: [APP] }`})
+		accounts { APP { users: [{ user: ci, password: pw }] } }
+		deployments { accounts: [APP], max_grants { log: true } }`}) // the C project's file has that grant
 	deploy := func(folder string) result {
 		return run(t, "plugin", "deploy", "--server", s.URL("ci:pw"), "--json", "--on", "publish",
 			"--subjects", "orders.>", "--emit", "*.orders.>", "--config", `{"tenant":"acme"}`, "geo", folder)
