@@ -56,7 +56,7 @@ const herdSize = 5_000
 func scenarios() []scenario {
 	return slices.Concat(deliveryScenarios(), clusterScenarios(), leafScenarios(), gatewayScenarios(), streamScenarios(),
 		replicatedScenarios(), mqttScenarios(), webSocketScenarios(), loginScenarios(), httpScenarios(),
-		webhookScenarios(), forwardScenarios())
+		webhookScenarios(), forwardScenarios(), crowdScenarios())
 }
 
 // deliveryScenarios are those without streams.

@@ -13,11 +13,16 @@ import (
 // an HTTP client's goroutines, and its garbage, would disturb the other agents of
 // this process more than the server does.
 func watch(addr address, query string, times *recorder) (agent, error) {
+	return watchPage(addr, "/connz?"+query, times)
+}
+
+// watchPage is watch for any page of the monitor.
+func watchPage(addr address, page string, times *recorder) (agent, error) {
 	c, err := openRaw(address{AddrPort: addr.monitor})
 	if err != nil {
 		return nil, fmt.Errorf("watcher: %w", err)
 	}
-	question := fmt.Appendf(nil, "GET /connz?%s HTTP/1.1\r\nHost: %v\r\n\r\n", query, addr.monitor)
+	question := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %v\r\n\r\n", page, addr.monitor)
 	a := &rawAgent{conn: c, listens: true}
 	return a.spawn(func() error { return a.askAgain(question, times) }), nil
 }

@@ -120,7 +120,7 @@ func (c *matchCache) evict() {
 func (c *matchCache) dropStale() {
 	c.last = nil
 	for key, e := range c.entries {
-		if !e.stamp.Fresh() {
+		if !e.hasCurrentInterest() {
 			c.remove(key, e)
 		}
 	}

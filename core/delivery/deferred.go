@@ -240,13 +240,16 @@ func (g *queueGroup) anyMember(test func(*destination) bool) bool {
 
 // leadsToAny reports whether the deferred queue has messages for a receiver of e. t may be nil.
 func (t *deferredQueue) leadsToAny(e *matchEntry) bool {
-	if t == nil || t.delivered.Load() == t.added {
+	if t.isDrained() {
 		return false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return e.anyDestination(t.leadsToLocked)
 }
+
+// isDrained reports whether all messages of the deferred queue are delivered. t may be nil.
+func (t *deferredQueue) isDrained() bool { return t == nil || t.delivered.Load() == t.added }
 
 func (t *deferredQueue) leadsToLocked(d *destination) bool {
 	return d.canBeDeferred() && t.mu.byTarget[d.sub.target] > 0

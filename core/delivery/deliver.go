@@ -165,15 +165,15 @@ func (dl *deliverer) deliverEach(e *matchEntry, m *Message) offerResult {
 // deliverTo offers m to those destinations of e that belong to a target, and to one of them in each queue group.
 func (dl *deliverer) deliverTo(t *Target, e *matchEntry, m *Message) {
 	dl.output.endRun()
-	isOwn := func(d destination) bool { return d.sub.target == t }
+	isOwn := func(d destination) bool { return d.leadsTo(t) }
 	for i := range e.plain {
 		if isOwn(e.plain[i]) {
-			dl.offer(&e.plain[i], m)
+			dl.offer(e.plain[i].narrowedTo(t), m)
 		}
 	}
 	for _, g := range e.queues {
 		if i := slices.IndexFunc(g.members, isOwn); i >= 0 {
-			dl.offer(&g.members[i], m)
+			dl.offer(g.members[i].narrowedTo(t), m)
 		}
 	}
 }
@@ -252,6 +252,9 @@ func (dl *deliverer) offerGroup(g *queueGroup, m *Message) offerResult {
 
 // offer delivers m to d if nothing prevents that.
 func (dl *deliverer) offer(d *destination, m *Message) offerResult {
+	if d.crowd != nil {
+		return dl.offerCrowd(d, m)
+	}
 	if dl.tracer.current != nil {
 		return dl.offerTraced(d, m)
 	}

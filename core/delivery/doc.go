@@ -30,12 +30,13 @@
 //	cacheGuard    visits by other goroutines between batches       cache_guard.go, sweep.go, peer_selector.go
 //
 //	matcher       caches match entries                             matcher.go, cache.go, entry.go
-//	entryBuilder  computes them                                    entry_builder.go, entry_peers.go, rewrite.go
+//	entryBuilder  computes them                                    entry_builder.go, entry_peers.go, rewrite.go, crowd.go
 //	publishCheck  says what the source may publish                 publish_check.go, delegate_*.go
 //	peerInput     reads the marks in frames of other servers       peer_input.go
 //
 //	deferrer      leaves slow egress hooks to another goroutine    deferred*.go
-//	deliverer     chooses the receivers of a message               deliver.go, shadow_copy.go, trace_delivery.go
+//	deliverer     chooses the receivers of a message               deliver.go, shadow_copy.go, trace_delivery.go,
+//	                                                               crowd_delivery.go
 //	gate          holds or queues it for a stream's leader         gate*.go, hold_source.go, split_queue.go
 //	egress        runs export, import and deliver transforms       egress*.go
 //	readerCheck   says whether one receiver may get it             reader_*.go, skip_reason.go
@@ -120,7 +121,9 @@
 //     distinct sid, so subscribers share the bytes.
 //   - Caches are private, over a locked trie. A shared cache costs 224 ns per lookup once it overflows, against 13 ns,
 //     and a copy-on-write trie 1 ms per update on wide levels. Each bucket of subjects has its own generation, or every
-//     SUB would invalidate every cache.
+//     SUB would invalidate every cache. A change of a wildcard invalidates only the subjects that it matches.
+//   - A destination for each of many subscribers would make a new subject slow, and need memory for every pair of
+//     clients. So an entry has one destination for a crowd, which all sources share; see crowd.go.
 //   - The caches share the cache_memory budget. A source keeps 64 subjects, and more only for subjects that it has used
 //     before, so one-off reply subjects do not fill it.
 //   - Stream imports are shadow subscriptions in the exporter's account, as in nats-server. They are then ordinary

@@ -36,7 +36,7 @@ func (dl *deliverer) offerMember(g *queueGroup, i int, m *Message) offerResult {
 // offerToNewMembers offers m to those who have joined its group while it was in the hooks, if these have run for them.
 func (eg *egress) offerToNewMembers(g *queueGroup, m *Message) (result offerResult) {
 	e := m.transformed.entry
-	if eg.from.sendsFor == forBacklog || e.stamp.Fresh() { // a backlog's entries are not matched
+	if eg.from.sendsFor == forBacklog || e.hasCurrentInterest() { // a backlog's entries are not matched
 		return result
 	}
 	current := eg.builder.rebuiltCopy(e)

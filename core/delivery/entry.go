@@ -120,6 +120,7 @@ type destination struct {
 	frame  *peerFrame // shared with other destinations on the same server, or nil
 	name   []byte     // the subject that the receiver sees; nil if unchanged
 	prefix []byte     // of MSG lines; see protocol.AppendPrefix
+	crowd  *crowd     // whose members the destination stands for, or nil
 	count  int64      // messages not yet added to sub.delivered
 
 	command       bool // the subject is that of a command, before or after a stream import
@@ -139,15 +140,18 @@ type frameGroup []*destination
 type queueGroup struct {
 	members   []destination
 	preferred int         // number of members with the lowest rank
-	weights   []uint64    // cumulative, of the preferred members; empty unless a peer is among them
+	weights   []uint64    // cumulative, of the preferred members; empty unless a peer or a crowd is among them
 	takesAll  func() bool // of the first member, or nil
 	announced bool        // this server announces a member; set only for rerouting
 	served    bool        // scratch: the current message needs no rerouting for the group
 }
 
 func (e *matchEntry) fresh(batch *sourceBatch) bool {
-	return e.policy == batch.policy && e.stamp.Fresh()
+	return e.policy == batch.policy && e.hasCurrentInterest()
 }
+
+// hasCurrentInterest reports whether no subscription for the entry's subject has changed since it was built.
+func (e *matchEntry) hasCurrentInterest() bool { return e.stamp.Fresh() || e.stamp.Renew(e.subject) }
 
 // final returns the entry that delivers every message on the subject, or nil if that takes a call of a transform.
 func (e *matchEntry) final(batch *sourceBatch) *matchEntry {

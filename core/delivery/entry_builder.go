@@ -21,6 +21,9 @@ type entryBuilder struct {
 	egress       *egress
 	gate         *gate
 	backlogger   *backlogger
+	deferrer     *deferrer
+
+	hasCrowds bool // an entry has referred to a crowd since the caches were dropped
 
 	entrySubjects []string // the patterns for which the hub is known to choose an entry server
 	exported      []byte   // of the backlog entry for which a match entry is being built; see exportedTo
@@ -99,7 +102,9 @@ func (eb *entryBuilder) findDestinations(e *matchEntry, a *Account) {
 	}
 	e.hold = nil
 	e.hasOwnMember = false
-	for _, sub := range found.Plain {
+	e.size = 0
+	plain, crowd := eb.splitPlain(e, found.Plain)
+	for _, sub := range plain {
 		if sub.target.hold != nil {
 			eb.addHold(e, sub)
 		} else if eb.isShadowOfOtherGeneration(sub) {
@@ -108,6 +113,7 @@ func (eb *entryBuilder) findDestinations(e *matchEntry, a *Account) {
 			e.plain = append(e.plain, eb.newDestination(e, sub))
 		}
 	}
+	e.markStandIn(e.plain, crowd)
 	for i := range found.Queues {
 		eb.addQueueGroup(e, found.Queues[i].Members)
 	}
@@ -121,11 +127,11 @@ func (eb *entryBuilder) findDestinations(e *matchEntry, a *Account) {
 	}
 	e.findSafeSize()
 	eb.findStream(e, a, found.Plain)
-	a.fanout.add(len(e.plain) + len(e.queues))
+	a.fanout.add(len(e.plain) + crowd.omitted() + len(e.queues))
 	if len(e.plain) > 1 {
 		e.groupFrames()
 	}
-	e.size = entrySize + len(e.subject) + cap(e.names) + len(e.plain)*destinationSize + len(e.hooks)*egressHookSize
+	e.size += entrySize + len(e.subject) + cap(e.names) + len(e.plain)*destinationSize + len(e.hooks)*egressHookSize
 	for i := range e.queues {
 		e.size += len(e.queues[i].members) * destinationSize
 	}
@@ -190,6 +196,7 @@ func (eb *entryBuilder) newDestination(e *matchEntry, sub *Subscription) destina
 }
 
 func (eb *entryBuilder) addQueueGroup(e *matchEntry, subs []*Subscription) {
+	subs, crowd := eb.splitGroup(e, subs)
 	subs = withoutHidden(subs)
 	var g queueGroup
 	if n := len(e.queues); n < cap(e.queues) {
@@ -206,6 +213,7 @@ func (eb *entryBuilder) addQueueGroup(e *matchEntry, subs []*Subscription) {
 			g.preferred = len(g.members)
 		}
 	}
+	e.markStandIn(g.members, crowd)
 	g.pinEntryGroup(eb.from)
 	if eb.from.dispatcher.gateways.Load() != nil {
 		eb.addGatewayMembers(e, &g, subs)
@@ -215,11 +223,11 @@ func (eb *entryBuilder) addQueueGroup(e *matchEntry, subs []*Subscription) {
 		if e.share&leafshare.Rerouting != 0 {
 			eb.prepareRerouting(&g, subs)
 		}
-		isOwn := func(d destination) bool { return d.sub.target == eb.from.own }
+		isOwn := func(d destination) bool { return d.leadsTo(eb.from.own) }
 		if !eb.from.echo && slices.ContainsFunc(g.members, isOwn) {
 			e.hasOwnMember = true
 		}
-		if e.hasPeers {
+		if e.hasPeers || crowd != nil {
 			g.weigh()
 		}
 		e.queues = append(e.queues, g)
@@ -239,4 +247,7 @@ func (eb *entryBuilder) match(a *Account, name []byte) *sublist.Result[*Subscrip
 	return &eb.result
 }
 
-func (eb *entryBuilder) dropCaches() { eb.result = sublist.Result[*Subscription]{} }
+func (eb *entryBuilder) dropCaches() {
+	eb.result = sublist.Result[*Subscription]{}
+	eb.hasCrowds = false
+}

@@ -141,15 +141,15 @@ func (e *matchEntry) mergePeers() {
 	}
 }
 
-// weigh computes the cumulative weights of the preferred members, if a peer is among them.
+// weigh computes the cumulative weights of the preferred members, if a peer or a crowd is among them.
 func (g *queueGroup) weigh() {
 	preferred := g.members[:g.preferred]
-	if !slices.ContainsFunc(preferred, func(d destination) bool { return d.sub.target.peer != nil }) {
+	if !slices.ContainsFunc(preferred, func(d destination) bool { return d.sub.target.peer != nil || d.crowd != nil }) {
 		return
 	}
 	total := uint64(0)
 	for i := range preferred {
-		total += uint64(max(preferred[i].sub.peerWeight.Load(), 1))
+		total += uint64(max(preferred[i].sub.peerWeight.Load(), 1)) + uint64(preferred[i].crowd.omitted())
 		g.weights = append(g.weights, total)
 	}
 }

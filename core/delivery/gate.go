@@ -143,7 +143,7 @@ func (g *gate) sender() admission.Sender {
 func (g *gate) check(e *matchEntry, m *Message, f *admission.Facts) *matchEntry {
 	f.Queue = g.queueState(e)
 	// That may have waited, so the entry is checked after it. The parts of a message must keep theirs.
-	for e.stream != nil && !e.stamp.Fresh() && g.splitter.current == nil {
+	for e.stream != nil && !e.hasCurrentInterest() && g.splitter.current == nil {
 		e = g.awaitRelease(g.builder.rebuiltCopy(e))
 		f.Queue = g.queueState(e)
 	}

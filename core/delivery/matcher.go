@@ -50,7 +50,8 @@ func (mt *matcher) lookupIn(c *matchCache, firstStage int, subject []byte) *matc
 	if e == nil || string(e.subject) != string(subject) {
 		e = c.find(subject)
 	}
-	if e != nil && e.fresh(mt.batch) {
+	// The compiler does not inline fresh, so the usual case is spelled out.
+	if e != nil && (e.policy == mt.batch.policy && e.stamp.Fresh() || e.fresh(mt.batch)) {
 		return e
 	}
 	return mt.build(c, firstStage, e, subject)

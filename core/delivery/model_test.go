@@ -68,6 +68,9 @@ func forEachSeed(t *testing.T, build func(*model)) {
 				}()
 				m.drawRules()
 				build(m)
+				for _, s := range m.servers {
+					s.SetMinCrowd(int(seed % 3)) // 0 is the default
+				}
 				m.run()
 			})
 		})

@@ -40,6 +40,7 @@ type output struct {
 	pinned   []*Subscription // the queue members with output in this batch
 	size     int             // bytes staged for all targets
 	run      fanoutRun
+	crowds   crowdOutput
 
 	deferred outbox.Deferred
 	// borrowedBatch is set while a service replies inline; small writes wait until that batch ends.
@@ -90,6 +91,7 @@ func (o *output) flush() {
 	o.writeAll()
 	o.unpinAll()
 	o.size = 0
+	o.crowds.messages = 0
 	o.pacing.EndFlush()
 }
 
@@ -286,4 +288,5 @@ func (o *output) dropCaches() {
 	o.byTarget = nil
 	o.view = nil
 	o.renamed = destination{}
+	o.crowds = crowdOutput{}
 }

@@ -11,7 +11,7 @@ func (s *Source) connect() {
 	s.matcher = matcher{from: from, batch: batch, builder: &s.builder, random: random, output: out}
 	s.builder = entryBuilder{
 		from: from, batch: batch, guard: &s.guard, publishCheck: &s.publishCheck, output: out, egress: &s.egress,
-		gate: &s.gate, backlogger: &s.backlogger,
+		gate: &s.gate, backlogger: &s.backlogger, deferrer: &s.deferrer,
 	}
 	s.publishCheck = publishCheck{from: from, batch: batch, readerCheck: &s.readerCheck}
 	s.peerInput = peerInput{from: from, builder: &s.builder, output: out, splitter: splits}

@@ -27,6 +27,8 @@ type sweeper struct {
 	timer clock.Timer
 	armed atomic.Bool
 
+	crowds crowdTable // emptied by each sweep
+
 	mu      sync.Mutex // guards the fields below
 	sources map[*cacheGuard]struct{}
 	closed  int // targets since the last sweep
@@ -61,6 +63,7 @@ func (w *sweeper) targetClosed() {
 }
 
 func (w *sweeper) sweep() {
+	w.crowds.clear()
 	w.mu.Lock()
 	sources := slices.Collect(maps.Keys(w.sources))
 	w.closed = 0
@@ -73,7 +76,8 @@ func (w *sweeper) sweep() {
 
 // hasCaches reports whether the source refers to transforms or receivers.
 func (s *Source) hasCaches() bool {
-	return s.batch.pipeline != nil || s.deliverer.output.byTarget != nil || s.matcher.cache.entries != nil
+	return s.batch.pipeline != nil || s.deliverer.output.byTarget != nil || s.matcher.cache.entries != nil ||
+		s.builder.hasCrowds
 }
 
 // prune frees what the caches need not keep. The caller holds inUse, outside a batch.
@@ -87,9 +91,10 @@ func (s *Source) prune() {
 	}
 }
 
-// refersToEnded reports whether the caches may refer to a closed target or a replaced pipeline.
+// refersToEnded reports whether the caches may refer to a closed target or a replaced pipeline. Crowds are not
+// searched for that, since they are quickly found again.
 func (s *Source) refersToEnded() bool {
-	return s.batch.hasReplacedPipeline() || s.deliverer.output.refersToClosed()
+	return s.builder.hasCrowds || s.batch.hasReplacedPipeline() || s.deliverer.output.refersToClosed()
 }
 
 // dropCaches forgets all receivers and transforms. The caller holds inUse, outside a batch.

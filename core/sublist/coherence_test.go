@@ -31,7 +31,7 @@ func (w *worker) lookup(name string) *Result[*interest] {
 	if a == nil {
 		a = &answer{}
 		w.cache[name] = a
-	} else if a.stamp.Fresh() {
+	} else if a.stamp.Renew([]byte(name)) {
 		return &a.result
 	}
 	a.stamp = w.list.Stamp([]byte(name))
@@ -175,5 +175,41 @@ func TestStamps(t *testing.T) {
 				t.Errorf("fresh: %v and %v", a.Fresh(), b.Fresh())
 			}
 		})
+	}
+}
+
+func TestStampIsRenewedUnlessAChangeMatchesItsSubject(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(300) {
+		random := rand.New(rand.NewPCG(seed, 174))
+		l := newList(t)
+		for range random.IntN(3 * maxRecent) {
+			l.InvalidateSubject("earlier.*")
+		}
+		name := randomSubject(random)
+		stamp := l.Stamp([]byte(name))
+		for isCurrent := true; isCurrent; {
+			others := random.IntN(maxRecent + maxRecent/8)
+			pattern := randomEntry(random).subject + ".>"[:2*random.IntN(2)]
+			if !subject.ValidSubscription(pattern) || !subject.HasWildcard(pattern) {
+				continue
+			}
+			at := random.IntN(others + 1)
+			for i := range others + 1 {
+				if i == at {
+					l.InvalidateSubject(pattern)
+				} else {
+					l.InvalidateSubject(fmt.Sprintf("unrelated%d.1.2.3.4.5.6.7.8.*", i))
+				}
+			}
+			isCurrent = stamp.Renew([]byte(name))
+			if isCurrent && subject.Matches(pattern, name) {
+				t.Fatalf("seed %d: the stamp of %q has outlived a change of %q", seed, name, pattern)
+			}
+			isUnaffected := others < maxRecent && !subject.Intersects(pattern, name) && !subject.HasWildcard(name)
+			if !isCurrent && isUnaffected || stamp.Fresh() != isCurrent {
+				t.Fatalf("seed %d: the stamp of %q is stale after a change of %q", seed, name, pattern)
+			}
+		}
 	}
 }

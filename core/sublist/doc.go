@@ -5,7 +5,8 @@
 // entries, and a result may contain one that was removed concurrently.
 //
 // Publishers cache the results of Match. A [Stamp], taken before matching, validates a cached result with two atomic
-// loads. All lists of a broker share the [Generations] behind it.
+// loads. All lists of a broker share the [Generations] behind it. After a change of a wildcard, such as the inbox of a
+// new requester, [Stamp.Renew] keeps the results for the subjects that the wildcard does not match.
 //
 // core/broker owns one List per account. Routing and services observe it.
 package sublist
