@@ -128,9 +128,7 @@ type events struct {
 	watchesMu sync.Mutex // serializes updates
 	watches   atomic.Pointer[[]*Watch]
 
-	// These are guarded by the session registry's lock; see session.Manager.Snapshot.
-	closed closedRing
-	past   totals
+	closed closedRing // guarded by the session registry's lock; see session.Manager.Snapshot
 }
 
 // updateWatches replaces the list with the result of update, which receives a copy.
@@ -187,7 +185,6 @@ func (ev *events) Disconnected(c *session.Conn) (removed func()) {
 	}
 	last := (*Client)(c).detachedSnapshot()
 	return func() {
-		ev.past.add((*Client)(c).traffic())
 		ev.closed.add(last)
 		for _, w := range watches {
 			w.add(e)

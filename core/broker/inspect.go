@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/core/netio/outbox"
 )
 
 // Overview holds the server-wide statistics of /varz.
@@ -29,17 +28,13 @@ type Overview struct {
 
 // Overview returns the current statistics. It delays no connection.
 func (b *Broker) Overview() Overview {
-	var sum totals
-	conns := b.sessions.Snapshot(func() { sum = b.events.past })
-	for _, c := range conns {
-		sum.add((*Client)(c).traffic())
-	}
+	in, out := b.sessions.Traffic()
 	info := b.nats.Info()
 	o := Overview{
 		Start: b.started, Host: b.options.Host, Port: b.nats.Port(),
 		ConnectURLs: info.ConnectURLs, AuthRequired: info.AuthRequired,
-		Connections: len(conns), Accepted: b.sessions.Accepted(),
-		ClientIn: account.Traffic(sum.in), ClientOut: account.Traffic(sum.out),
+		Connections: b.sessions.Len(), Accepted: b.sessions.Accepted(),
+		ClientIn: account.Traffic(in), ClientOut: account.Traffic(out),
 		SlowConsumers: b.SlowConsumers(), StaleConnections: b.nats.StaleConnections(), Stalls: b.dispatcher.Stalls(),
 	}
 	for _, a := range b.dispatcher.ActiveAccounts() {
@@ -50,11 +45,3 @@ func (b *Broker) Overview() Overview {
 
 // SlowConsumers returns the number of slow consumers since the start.
 func (b *Broker) SlowConsumers() int64 { return b.sessions.SlowConsumers() }
-
-// totals is received and sent traffic.
-type totals struct{ in, out outbox.Traffic }
-
-func (t *totals) add(in, out outbox.Traffic) {
-	t.in.Add(in)
-	t.out.Add(out)
-}

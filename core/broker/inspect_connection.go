@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/core/netio/outbox"
 	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -173,9 +172,4 @@ func (c *Client) interest() []Interested {
 		list[i] = inspectSubscription(sub)
 	}
 	return list
-}
-
-func (c *Client) traffic() (in, out outbox.Traffic) {
-	out, _ = c.conn().Target().Outbox().Stats()
-	return c.conn().Publisher().Source().Received(), out
 }

@@ -19,8 +19,9 @@ type Source struct {
 	batch sourceBatch // the configuration of the current batch
 	guard cacheGuard  // lets sweeps and changes of routes find the source
 
-	in       outbox.Traffic // not yet added to received
-	received outbox.Counter // as of the last Flush; any goroutine may read it
+	in       outbox.Traffic  // not yet added to received
+	received outbox.Counter  // as of the last Flush; any goroutine may read it
+	total    *outbox.Counter // see AlsoCountIn; may be nil
 	listing  listing
 
 	// These find out what to do with a message.
@@ -135,6 +136,9 @@ func (s *Source) Invalidate() { s.batch.invalidate() }
 // Received returns the traffic of all finished batches.
 func (s *Source) Received() outbox.Traffic { return s.received.Load() }
 
+// AlsoCountIn adds that traffic to a total that other sources may share. It must precede the first batch.
+func (s *Source) AlsoCountIn(total *outbox.Counter) { s.total = total }
+
 // Stalls returns how often the source was stalled by a congested receiver.
 func (s *Source) Stalls() int64 { return s.deliverer.output.stalls.Load() }
 
@@ -216,6 +220,9 @@ func (s *Source) Sync() { s.deliverer.output.flushCounts() }
 func (s *Source) Flush() {
 	if s.in.Messages > 0 {
 		s.received.Add(s.in)
+		if s.total != nil {
+			s.total.Add(s.in)
+		}
 		// Accounts count only the traffic of connections.
 		if s.from.kind != KindService && s.from.sendsFor != forEvents {
 			s.from.account.AddReceived(s.in.Messages, s.in.Bytes)

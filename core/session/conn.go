@@ -92,6 +92,7 @@ func (m *Manager) newConn(p *Protocol, t outbox.Transport, remote netip.AddrPort
 	c.link.Outbox.KeepReading() // see finishInput
 	c.publisher.Init(d, delivery.SourceConfig{Kind: delivery.KindClient, Own: &c.target, Type: p.Type, Link: &c.link},
 		(*sender)(c))
+	m.countTraffic(c)
 	c.source().Bind(m.defaultAccount, nil)
 	c.login.applyLimits()
 	c.SetOptions(Options{Echo: true})

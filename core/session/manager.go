@@ -61,6 +61,7 @@ type Manager struct {
 	missing        missingLog
 	crowded        crowdedAccounts
 	compiler       account.Compiler
+	traffic        [trafficStripes]trafficStripe
 
 	settings         atomic.Pointer[Settings]
 	fallback         atomic.Pointer[FallbackResponder]

@@ -21,6 +21,7 @@ type Outbox struct {
 	gated     atomic.Bool  // mirrors mu.gate != nil
 	inbox     *inboxState  // nil without Limits.Refuse and Limits.Pool
 	excess    budget.Share // of Limits.SlowPool
+	total     *Counter     // see AlsoCountIn; may be nil
 
 	mu struct {
 		sync.Mutex
@@ -130,7 +131,7 @@ func (o *Outbox) sendAndUnlock(bufs [][]byte, n Traffic, offer *Offer, allowance
 		return o.enqueueAndUnlock(bufs, n, offer, allowance)
 	}
 	o.mu.writing = true
-	o.mu.sent.Add(n)
+	o.countLocked(n)
 	o.mu.Unlock()
 
 	taken, err := o.transport.TryWrite(bufs)
@@ -250,7 +251,17 @@ func (o *Outbox) Release() {
 func (o *Outbox) Count(n Traffic) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.countLocked(n)
+}
+
+// AlsoCountIn adds all traffic to a total that other outboxes may share. It must precede the first output.
+func (o *Outbox) AlsoCountIn(total *Counter) { o.total = total }
+
+func (o *Outbox) countLocked(n Traffic) {
 	o.mu.sent.Add(n)
+	if o.total != nil && n.Messages > 0 {
+		o.total.Add(n)
+	}
 }
 
 // Unwritten returns the number of messages that are queued, or were dropped from the queue. It may include up to one

@@ -32,7 +32,7 @@ func (o *Outbox) enqueueAndUnlock(bufs [][]byte, n Traffic, offer *Offer, allowa
 		o.owner.Overflow()
 		return Dropped
 	}
-	o.mu.sent.Add(n)
+	o.countLocked(n)
 	o.appendLocked(bufs, n.Messages, offer)
 	o.mu.Unlock()
 	return Sent
