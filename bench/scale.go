@@ -46,7 +46,7 @@ func (s state) rowName(p probe) string { return s.name + ": " + p.name }
 
 // states returns the states with the probes that were asked for.
 func (o options) states() (chosen []state) {
-	for _, s := range slices.Concat(cpuStates(), spaceStates()) {
+	for _, s := range slices.Concat(cpuStates(), getStates(), spaceStates()) {
 		s.probes = slices.DeleteFunc(s.probes, func(p probe) bool {
 			return !o.run.MatchString(s.rowName(p)) || o.skip.MatchString(s.rowName(p))
 		})

@@ -90,7 +90,7 @@ func (q *Lookup) pageFull(messages, bytes int) bool {
 
 func (q *Lookup) findFrom(x *index.Index, f *index.Filter) (seqs []uint64, result LookupResult) {
 	bytes := 0
-	for m := range x.Messages(q.Seq, f) {
+	for m := range x.FirstMessages(q.Seq, f) {
 		seqs = append(seqs, m.Seq)
 		if bytes += m.Size.Bytes(); q.pageFull(len(seqs), bytes) {
 			break

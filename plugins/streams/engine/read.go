@@ -156,6 +156,7 @@ type reader struct {
 	values    *cache.Values // nil until needed
 	walks     *walks        // nil until needed
 	pager     latestPager
+	marks     timeMarks
 	first     messageTime   // see timeOfFirst
 	slowReads atomic.Int32  // see ReadsSlowly
 	lateFinds atomic.Uint64 // see GetGroup.catchUp
@@ -230,14 +231,14 @@ func (r *reader) resolveTimes(ctx context.Context, q *Lookup) (*Lookup, error) {
 	}
 	resolved := *q
 	if !q.Since.IsZero() {
-		seq, err := r.firstSince(ctx, q.Since)
+		seq, err := r.firstSinceForGet(ctx, q.Since)
 		if err != nil {
 			return nil, err
 		}
 		resolved.Seq = seq
 	}
 	if !q.Before.IsZero() {
-		seq, err := r.firstSince(ctx, q.Before)
+		seq, err := r.firstSinceForGet(ctx, q.Before)
 		if err != nil {
 			return nil, err
 		}
@@ -328,14 +329,15 @@ func (r *reader) extendTail(group commitGroup) {
 	s.writer.flushLaterLocked()
 }
 
-// ageLocked drops what the pager and the tail cache no longer need. The tail stays if live consumers may not have had
-// time to read its end.
+// ageLocked drops what the pager, the time marks and the tail cache no longer need. The tail stays if live consumers
+// may not have had time to read its end.
 func (r *reader) ageLocked() {
 	keepTail := r.tailGrew && r.stream.consumers.live.Load() > 0
 	if r.tailGrew = false; !keepTail {
 		r.tail.Clear()
 	}
-	if r.pager.age() || keepTail {
+	keepsPage, keepsMarks := r.pager.age(), r.marks.age()
+	if keepsPage || keepsMarks || keepTail {
 		r.stream.writer.flushLaterLocked()
 	}
 }

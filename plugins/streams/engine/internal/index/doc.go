@@ -38,6 +38,7 @@
 //     Only 16 tokens are indexed, and streams with up to 256 subjects have no term index. It is maintained eagerly, or
 //     the first watcher of a large bucket would pay for all keys.
 //   - Filters are lazy and shared. One that matches all keys, or only sees new messages, never lists its subjects.
+//     Nor does that of a get, as a rule: it searches among the subjects of its rarest token.
 //   - Message counts are not kept per token, which would slow every publish. So the first pending count of a filter
 //     that matches many subjects, but not all, visits each of them.
 //   - Tests count the entries visited at two sizes, so they check these costs without timing.

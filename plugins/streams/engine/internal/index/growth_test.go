@@ -105,6 +105,26 @@ func TestWorkDoesNotGrowWithTheIndex(t *testing.T) {
 	}
 }
 
+func TestFirstMessageOfManySubjectsLeavesTheFilterUnresolved(t *testing.T) {
+	t.Parallel()
+	x := New(nil)
+	for i := range 40_000 {
+		x.Add(uint64(i+1), fmt.Appendf(nil, "s.%d.e%d", i/100, i%100), 100)
+	}
+	for _, from := range []uint64{1, 3, 20_003, 39_903} {
+		f := x.NewFilter("s.*.e1")
+		var got uint64
+		for m := range x.FirstMessages(from, f) {
+			got = m.Seq
+			break
+		}
+		if want := ((from+97)/100*100 + 2) % 40_002; got != want || f.resolved {
+			t.Errorf("from %d: got %d, want %d; resolved: %v", from, got, want, f.resolved)
+		}
+		f.Release()
+	}
+}
+
 func TestNewSubjectVisitsOnlyMatchingFilters(t *testing.T) {
 	t.Parallel()
 	x := New(nil)

@@ -198,6 +198,13 @@ func (r *modelRun) checkFilter(patterns []string) {
 		}
 		return slices.Equal(seqs, want[rank:].seqs())
 	}, true)
+	check("FirstMessages", func(f *Filter) any {
+		var seqs []uint64
+		for m := range x.FirstMessages(seq, f) {
+			seqs = append(seqs, m.Seq)
+		}
+		return slices.Equal(seqs, want[rank:].seqs())
+	}, true)
 	check("Next", func(f *Filter) any { return x.Next(seq, f) }, want.at(rank))
 	check("Count", func(f *Filter) any { return x.Count(seq, f) }, len(want)-rank)
 	upTo := want.rank(seq + 1)
