@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/core/delivery/drops"
+	"github.com/trellismq/trellis/core/netio/buffer"
 )
 
 // maxSendBytes is the size at which Send ends one delivery batch and starts the next.
@@ -207,10 +208,17 @@ func (e *endpoint) sendThrough(
 
 // sendPart delivers and flushes messages that need size bytes in all.
 func (e *endpoint) sendPart(source *delivery.Source, scratch *sendScratch, batch []Outgoing, size int) {
-	if cap(scratch.memory) < size {
-		scratch.memory = make([]byte, 0, size)
+	mem := scratch.memory[:0]
+	switch {
+	case size > maxSendBytes: // too large to keep, as is every full part
+		pooled := buffer.New(size)
+		defer pooled.Free()
+		mem = pooled.B
+	case size > cap(mem):
+		mem = make([]byte, 0, size)
+		scratch.memory = mem
 	}
-	mem, m, accountName := scratch.memory[:0], &scratch.message, source.Account().Name()
+	m, accountName := &scratch.message, source.Account().Name()
 	for i := range batch {
 		o := &batch[i]
 		to, unchecked := o.To, []byte(nil) // the reply of a stored message is built from validated names
@@ -233,9 +241,6 @@ func (e *endpoint) sendPart(source *delivery.Source, scratch *sendScratch, batch
 	}
 	source.Flush()
 	*m = delivery.Message{}
-	if cap(scratch.memory) > maxSendBytes {
-		scratch.memory = nil
-	}
 }
 
 // size returns the bytes of scratch memory that sending the message takes.
