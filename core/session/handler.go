@@ -1,6 +1,9 @@
 package session
 
-import "github.com/trellismq/trellis/core/netio"
+import (
+	"github.com/trellismq/trellis/core/netio"
+	"github.com/trellismq/trellis/internal/base/stack"
+)
 
 // Ingest implements [netio.Handler].
 func (c *Conn) Ingest(p []byte) (n int, status netio.Status) {
@@ -49,6 +52,7 @@ func (c *Conn) Offload(work func()) netio.Status {
 	c.offloaded = done
 	go func() {
 		defer close(done)
+		stack.Reserve()
 		work()
 	}()
 	return netio.Parked

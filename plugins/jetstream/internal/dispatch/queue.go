@@ -5,6 +5,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/stack"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -73,6 +74,7 @@ func (q *Queue) add(t task) {
 
 // work runs jobs until none is waiting.
 func (q *Queue) work() {
+	stack.Reserve()
 	q.mu.Lock()
 	for len(q.waiting) > 0 {
 		t := q.waiting[0]

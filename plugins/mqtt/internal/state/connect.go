@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/stack"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -118,6 +119,7 @@ func (s *Session) bind(req *ConnectRequest, will *storedWill) (previous *record,
 		next.Crashed = false
 		next.Will = nil
 		next.Unacked = nil
+		next.NoneHeld = false
 	}
 	next.setExpiry(req.Expiry)
 	next.Owner = a.asOwner()
@@ -167,6 +169,7 @@ func (s *Session) closeAfter(first func(), d Disconnection) bool {
 		a.mu.Unlock()
 	}
 	go func() {
+		stack.Reserve()
 		s.changing.acquire()
 		defer s.changing.release()
 		first()
@@ -204,6 +207,7 @@ func (s *Session) finish(d Disconnection, isReported bool) error {
 	next, held := s.record.clone(), s.in.mayHold
 	if s.resumable { // otherwise the held messages may not have been loaded
 		s.in.noteRepetitionsLocked(next)
+		next.NoneHeld = !held
 	}
 	if s.out != nil {
 		s.out.copies.Release()

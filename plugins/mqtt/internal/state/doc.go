@@ -9,10 +9,13 @@
 // # Additions to the formats of nats-server
 //
 // Session records have the further keys opts, shares, expiry, resumed, release, release_queue, repeats, imports, owed,
-// owner, open_will, client, crashed, disc, will, last_pi and unacked. The record of a session that ends with its
-// connection is written again only when its consumers change or its will ends, so it may lack QoS 0 filters, and
+// owner, open_will, client, crashed, disc, will, last_pi, unacked and none_held. The record of a session that ends with
+// its connection is written again only when its consumers change or its will ends, so it may lack QoS 0 filters, and
 // subscribing to those needs no write. A retained record may have the headers Nmqtt-RRenamed and Nats-Mqtt-Published.
 // That of a will may have a message ID, which a cleared record on $MQTT.fence can use up.
+//
+// none_held spares the next connection a search for held QoS 2 messages. A server that does not know the key drops it,
+// because every connection begins by storing the record.
 //
 // A page is a set of filters with one record and one consumer. The session's record lists it like a filter on
 // $MQTT.page.ID. Filters that overlap go to different pages. On a server with routes, gateways or leaf nodes, QoS 0

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -152,6 +153,34 @@ func TestQoS2MessageIsPublishedOnceAtItsRelease(t *testing.T) {
 		props := s.open(5, persistent("reader")).receive("t=1 q2", "t=2 q2")[0].Props
 		s.equal("properties", []any{props.ResponseTopic, props.User}, []any{"reply", m.Props.User})
 		s.equal("left", []int{s.count(held), s.count(messages), s.count(retained)}, "[0 0 1]")
+	})
+}
+
+func TestHeldMessagesAreSearchedForOnlyIfTheSessionMayHaveOne(t *testing.T) {
+	onSite(t, func(s *site) {
+		var searches atomic.Int64
+		s.open(5, persistent("c")).leave()
+		s.intercept(func(subject, _ string) string {
+			if subject == "$JS.API.STREAM.MSG.GET.$MQTT_qos2in" {
+				searches.Add(1)
+			}
+			return pass
+		})
+		c := s.open(5, persistent("c"))
+		s.equal("searches after a connection without QoS 2", searches.Load(), 0)
+		c.send(message("t", "1", 2))
+		c.expect("PUBREC 1")
+		c.leave()
+		s.open(5, persistent("c")).leave() // which must not forget the message
+		c = s.open(5, persistent("c"))
+		c.send(ack(mqtt.PUBREL, 1))
+		c.expect("PUBCOMP 1")
+		s.equal("held messages", s.count("$MQTT_qos2in"), 0)
+		c.leave()
+		s.open(5, persistent("c")).leave()
+		searches.Store(0)
+		s.open(5, persistent("c"))
+		s.equal("searches after the release", searches.Load(), 0)
 	})
 }
 

@@ -57,6 +57,7 @@ type record struct {
 	Will         *storedWill     `json:"will,omitempty"`
 	LastID       uint16          `json:"last_pi,omitempty"`
 	Unacked      []unackedRecord `json:"unacked,omitempty"`
+	NoneHeld     bool            `json:"none_held,omitempty"` // the held stream has no message of the session
 	Clock        recordClock     `json:"clock,omitzero"`
 
 	storedAt time.Time // by the stream's clock; set by loadRecord

@@ -75,6 +75,6 @@ func TestSessionRecordHasOnlyWhatItsStateNeeds(t *testing.T) {
 		expectRecord(`,"subs":{"t":0},"resumed":true,"owner":{P}`)
 		c.leave()
 		disconnected := time.Now().UTC().Format(time.RFC3339Nano)
-		expectRecord(`,"subs":{"t":0},"resumed":true,"disc":"` + disconnected + `"`)
+		expectRecord(`,"subs":{"t":0},"resumed":true,"disc":"` + disconnected + `","none_held":true`)
 	})
 }

@@ -35,8 +35,10 @@ type recovery struct {
 
 // resume restores the exchanges and the consumers of a stored session.
 func (s *Session) resume(previous *record) error {
-	if err := s.account.withStreams(s.in.loadHeld); err != nil {
-		return fmt.Errorf("loading held messages of session %q: %w", s.id, err)
+	if !previous.NoneHeld {
+		if err := s.account.withStreams(s.in.loadHeld); err != nil {
+			return fmt.Errorf("loading held messages of session %q: %w", s.id, err)
+		}
 	}
 	if err := s.account.withStreams(func() error { return s.subs.loadFilters(previous) }); err != nil {
 		return fmt.Errorf("loading filters of session %q: %w", s.id, err)
