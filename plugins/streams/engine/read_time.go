@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"math/bits"
+	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -13,10 +14,12 @@ import (
 
 const (
 	// maxTimeMarks bounds the probes that a stream remembers.
-	maxTimeMarks = 2048
+	maxTimeMarks = 4096
 	// The range at the end of a search has at most so many messages, and about so many bytes.
-	maxTimeRangeMessages, timeRangeBytes = 256, 32 << 10
+	maxTimeRangeMessages, timeRangeBytes = 128, 16 << 10
 )
+
+var timeFrames = sync.Pool{New: func() any { return new(storage.Frame) }}
 
 // timeMarks has the results of recent probes, by the sequence from which they read. The messages may be gone.
 type timeMarks struct {
@@ -51,11 +54,12 @@ func (r *reader) searchMarks(ctx context.Context, t time.Time) (seq uint64, foun
 	averageSize := s.state.Bytes/max(s.state.Messages, 1) + 1
 	s.mu.Unlock()
 	isOlder := func(unixNano int64) bool { return time.Unix(0, unixNano).Before(t) } // t may be beyond UnixNano
-	var f storage.Frame
+	f := timeFrames.Get().(*storage.Frame)
+	defer timeFrames.Put(f)
 	low := first
 	for span := min(timeRangeBytes/averageSize+1, maxTimeRangeMessages); low+span < high; {
 		middle := roundMiddle(low, high)
-		mark, ok, err := r.markFrom(ctx, middle, high-1, &f)
+		mark, ok, err := r.markFrom(ctx, middle, high-1, f)
 		switch {
 		case err != nil:
 			return 0, false
@@ -73,7 +77,7 @@ func (r *reader) searchMarks(ctx context.Context, t time.Time) (seq uint64, foun
 		return first, true
 	}
 	q := storage.Query{From: from, To: high - 1, MaxRecords: maxTimeRangeMessages + 1, TimesOnly: true}
-	err := r.readRange(ctx, q, &f)
+	err := r.readRange(ctx, q, f)
 	if err != nil || f.More {
 		return 0, false
 	}
