@@ -41,7 +41,7 @@ var (
 		"conformance", "conformance/authtest", "conformance/storagetest", "conformance/transformtest",
 		"internal/testreport",
 	}
-	testModules = []string{"github.com/nats-io/nkeys v0.4.18", "pgregory.net/rapid v1.3.0"}
+	testModules = []string{"github.com/nats-io/nkeys v0.5.1", "pgregory.net/rapid v1.3.0"}
 )
 
 // The third-party modules that a process needs, and their go.sum. vendor.sh writes both.
