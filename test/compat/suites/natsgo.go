@@ -8,6 +8,27 @@ import (
 	"strings"
 )
 
+// serviceModule starts the servers for the tests of nats.go.
+const serviceModule = "github.com/synadia-io/orbit.go/ntf"
+
+// assembleService makes a module with that path from our package ntf, and from the packages of the original that its
+// client imports.
+func assembleService(folder string) error {
+	if err := os.CopyFS(folder, os.DirFS("ntf")); err != nil {
+		return err
+	}
+	for _, name := range []string{"api", "events"} {
+		out, err := exec.Command("go", "-C", "ntf", "list", "-find", "-f", "{{.Dir}}", serviceModule+"/"+name).Output()
+		if err != nil {
+			return err
+		}
+		if err := os.CopyFS(filepath.Join(folder, name), os.DirFS(strings.TrimSpace(string(out)))); err != nil {
+			return err
+		}
+	}
+	return command(folder, "go", "mod", "edit", "-module", serviceModule, "-droprequire", serviceModule).Run()
+}
+
 // natsGo runs the tests in the module of nats.go, in the version that trellis is tested with. They are run as its makers run them, except that the
 // module which starts their servers is replaced by the one in the folder ntf.
 func natsGo(folder, run string, packages []string) (bool, error) {
@@ -23,11 +44,11 @@ func natsGo(folder, run string, packages []string) (bool, error) {
 	if err := os.CopyFS(client, os.DirFS(strings.TrimSpace(string(out)))); err != nil {
 		return false, err
 	}
-	service, err := filepath.Abs("ntf")
-	if err != nil {
-		return false, err
+	service := filepath.Join(folder, "ntf")
+	if err := assembleService(service); err != nil {
+		return false, fmt.Errorf("replacing %s: %w", serviceModule, err)
 	}
-	if err := command(client, "go", "mod", "edit", "-replace", "github.com/synadia-io/orbit.go/ntf="+service, "go_test.mod").Run(); err != nil {
+	if err := command(client, "go", "mod", "edit", "-replace", serviceModule+"="+service, "go_test.mod").Run(); err != nil {
 		return false, err
 	}
 	args := []string{"test", "-json", "-mod=mod", "-modfile=go_test.mod", "-tags=internal_testing", "-trimpath", "-vet=off", "-p=1", "-count=1", "-timeout=60m", "-run", run}

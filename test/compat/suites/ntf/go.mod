@@ -1,16 +1,16 @@
-module github.com/synadia-io/orbit.go/ntf
+module github.com/trellismq/trellis/test/compat/suites/ntf
 
 go 1.27.0
 
 require (
-	github.com/nats-io/nats.go v1.55.0
-	github.com/synadia-io/orbit.go/ntf-client v0.0.3
+	github.com/nats-io/nats.go v1.56.0
+	github.com/synadia-io/orbit.go/ntf v0.0.4
 )
 
 require (
-	github.com/klauspost/compress v1.20.0 // indirect
-	github.com/nats-io/nkeys v0.4.16 // indirect
+	github.com/klauspost/compress v1.21.1 // indirect
+	github.com/nats-io/nkeys v0.5.1 // indirect
 	github.com/nats-io/nuid v1.0.1 // indirect
-	golang.org/x/crypto v0.57.0 // indirect
-	golang.org/x/sys v0.48.0 // indirect
+	golang.org/x/crypto v0.62.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 )

@@ -13,7 +13,7 @@ import (
 	"sync"
 
 	"github.com/nats-io/nats.go"
-	"github.com/synadia-io/orbit.go/ntf-client/api"
+	"github.com/synadia-io/orbit.go/ntf/api"
 )
 
 // Options is what the tests of nats.go say when they start the service.
