@@ -46,7 +46,7 @@ var identityRows = option.Within(func(o *Options) *Identity { return &o.Identity
 		Doc("Free-form data about the server, shown in monitoring."),
 		func(i *Identity) *map[string]string { return &i.Metadata }),
 	option.Into(option.Custom("feature_flags", "map of booleans", readFeatureFlags).
-		Refused("FeatureFlags").
+		Reloaded("Reloaded: feature_flags = %v").
 		Doc("Named switches for behaviour that changes between versions."),
 		func(i *Identity) *map[string]bool { return &i.FeatureFlags }),
 )

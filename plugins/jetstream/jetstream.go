@@ -52,8 +52,6 @@ type Options struct {
 	Domain string
 	// sharing names the accounts that share the API with their leaf node connections.
 	sharing []string
-	// LongReplies puts the domain and the account hash into the reply subjects of deliveries and flow control.
-	LongReplies bool
 	// StaticAccounts says that an unknown account does not exist. Its streams are then leftovers, which health checks
 	// report as a warning. Otherwise the account may be one whose JWT has not arrived.
 	StaticAccounts bool
@@ -80,6 +78,8 @@ type Options struct {
 type Settings struct {
 	// Lax accepts API requests with unknown fields.
 	Lax bool
+	// LongReplies puts the domain and the account hash into the reply subjects of deliveries and flow control.
+	LongReplies bool
 	// MaxMemory and MaxFile limit the bytes in all streams of a storage type. A negative value means no limit.
 	MaxMemory, MaxFile int64
 	// MaxWindow limits a stream's duplicate window. 0 means no limit.

@@ -75,7 +75,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	settings, dir := s.settings(o), configured.StateDirectory(o)
 	js, err := Start(Options{
 		Broker: s.Broker(), Engine: s.Engine(), Clock: s.Clock, Log: s.Log,
-		Domain: o.JetStream.Domain, Settings: settings, LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
+		Domain: o.JetStream.Domain, Settings: settings,
 		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(),
 		withdrawn: &s.withdrawn, unreachable: &s.unreachable, deletions: s.openDeletions(ctx, dir),
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,

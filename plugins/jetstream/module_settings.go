@@ -20,6 +20,7 @@ func configuredSettings(o *config.Options) Settings {
 	j := o.JetStream
 	settings := Settings{
 		Lax: !j.Strict, MaxConsumers: defaultMaxConsumers, MaxBuffered: j.MaxBufferedSize,
+		LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
 	}
 	settings.MaxRequests = int(cmp.Or(j.RequestQueueLimit, defaultMaxRequests))
 	settings.MaxInfos = cmp.Or(int(j.InfoQueueLimit), settings.MaxRequests)

@@ -167,7 +167,6 @@ func refusedOptions(t *testing.T) {
 		{"", `host: "127.0.0.2"`, "Host: old=127.0.0.1, new=127.0.0.2"},
 		{"", `listen: "127.0.0.1:4999"`, "Port: old=-1, new=4999"},
 		{"", `server_name: x`, "ServerName: old=, new=x"},
-		{"", `feature_flags {a: true}`, "FeatureFlags: old=map[], new=map[a:true]"},
 		{"", `max_subs: 5`, "MaxSubs: old=0, new=5"},
 		{"", `max_sub_tokens: 5`, "MaxSubTokens: old=0, new=5"},
 		{"", `max_pending: 100MB`, "MaxPending: old=67108864, new=104857600"},

@@ -12,6 +12,19 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
+// ackPrefix returns the start of the ack subjects that the consumer sends now. A reload can change it.
+func (c *Consumer) ackPrefix() string {
+	if c.set.longReplies() {
+		return c.longAck
+	}
+	return c.shortAck
+}
+
+// flowPrefix is ackPrefix for flow control.
+func (c *Consumer) flowPrefix() string {
+	return wire.FlowPrefix + strings.TrimPrefix(c.ackPrefix(), wire.AckPrefix)
+}
+
 // markFor returns the mark of a consumer's ack subjects. Only a mirror that can have a twin in another domain or
 // account needs one, also after its promotion.
 func (s *Set) markFor(config *api.ConsumerConfig) wire.Mark {
@@ -39,10 +52,10 @@ func (c *Consumer) isForTwin(ackSubject []byte, m *wire.Metadata) bool {
 // another domain accepts it: it has the message's time and the consumer's mark, or if the time cannot be read, the
 // domain and the account.
 func (c *Consumer) AckSubject(ctx context.Context, seq uint64) string {
-	prefix, metadata := wire.AckPrefix+c.longPath, wire.Metadata{StreamSeq: seq}
+	prefix, metadata := c.longAck, wire.Metadata{StreamSeq: seq}
 	var page storage.Frame
 	if _, err := c.engine.Stream().Get(ctx, &engine.Lookup{Seq: seq}, &page); err == nil {
-		prefix = c.ackPrefix
+		prefix = c.ackPrefix()
 		metadata.Timestamp = uint64(page.Records[0].Time)
 		metadata.Mark = c.mark
 	}

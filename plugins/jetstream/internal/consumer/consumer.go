@@ -35,9 +35,9 @@ type Consumer struct {
 	// The tokens that name the consumer in ack and flow control subjects, each with a final dot. shortPath is
 	// "<stream>.<consumer>."; longPath is "<domain>.<account hash>." and shortPath. Both are always accepted.
 	shortPath, longPath string
-	// The prefixes of the reply subjects that the consumer sends.
-	ackPrefix, flowPrefix string
-	mark                  wire.Mark // of its ack subjects
+	// The prefixes of the ack subjects that the consumer sends; see ackPrefix.
+	shortAck, longAck string
+	mark              wire.Mark // of its ack subjects
 
 	config     atomic.Pointer[api.ConsumerConfig] // replaced, never modified
 	author     atomic.Pointer[selector.Author]    // see storedConfig
@@ -97,11 +97,7 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *sel
 	}
 	c.shortPath = s.env.Name + "." + c.name + "."
 	c.longPath = longPathPrefix(s.env) + c.shortPath
-	path := c.shortPath
-	if s.longReplies {
-		path = c.longPath
-	}
-	c.ackPrefix, c.flowPrefix = wire.AckPrefix+path, wire.FlowPrefix+path
+	c.shortAck, c.longAck = wire.AckPrefix+c.shortPath, wire.AckPrefix+c.longPath
 	c.mark = s.markFor(&stored.Config)
 	c.out.Mark = c.mark
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -265,7 +261,7 @@ func (o demandOwner) Pinned(id string)            { o.c.advisePinned(id) }
 func (o demandOwner) Unpinned(reason string)      { o.c.adviseUnpinned(reason) }
 func (o demandOwner) MaxMessageSize() int64       { return o.c.set.stream.MaxMessageSize() }
 func (o demandOwner) Unavailable() error          { return o.c.engine.Unavailable() }
-func (o demandOwner) NewFlowSubject() string      { return o.c.flowPrefix + wire.RandomName()[:4] }
+func (o demandOwner) NewFlowSubject() string      { return o.c.flowPrefix() + wire.RandomName()[:4] }
 
 func (o demandOwner) HasInterest(inbox []byte) bool {
 	return o.c.env.Broker.Interested(o.c.env.Account, subject.View(inbox))

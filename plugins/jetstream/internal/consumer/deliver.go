@@ -190,7 +190,7 @@ func (c *Consumer) endPage(page *engine.Page, now int64) {
 
 // assignOne addresses a message to a client, and reports whether one could take it.
 func (c *Consumer) assignOne(d *engine.Delivery, now int64) bool {
-	if !c.demand.Assign(c.out.Format(d, c.ackPrefix, c.Config().HeadersOnly), d, now) {
+	if !c.demand.Assign(c.out.Format(d, c.ackPrefix(), c.Config().HeadersOnly), d, now) {
 		return false
 	}
 	if c.failed.used.Load() { // a postponed message comes again as its first attempt

@@ -192,7 +192,8 @@ func (s *stream) newSet() {
 	contract.ServiceOf(s.service).SendForOthers()
 	s.Set = consumer.NewSet(consumer.Options{
 		Env: s.env.ForStream(account, "S"), Stream: frontend{s}, Service: s.service, Interest: &s.interest,
-		AccountTotal: &s.total, LongReplies: s.longReplies, Clustered: s.replicated, Changed: s.changed.add,
+		AccountTotal: &s.total, Clustered: s.replicated, Changed: s.changed.add,
+		LongReplies: func() bool { return s.longReplies },
 	})
 	s.current.Store(s.Set)
 }

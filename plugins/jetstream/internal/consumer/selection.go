@@ -163,7 +163,7 @@ func (c *Consumer) assignParts(d engine.Delivery, outcome selector.Outcome, now 
 	}
 	for _, part := range outcome.Parts[1:] {
 		d.Header, d.Payload = part.Header, part.Payload
-		c.out.AddPart(c.out.Format(&d, c.ackPrefix, c.Config().HeadersOnly))
+		c.out.AddPart(c.out.Format(&d, c.ackPrefix(), c.Config().HeadersOnly))
 	}
 	return true
 }

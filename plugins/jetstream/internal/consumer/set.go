@@ -46,8 +46,8 @@ type Options struct {
 	Interest *Interest
 	// AccountTotal counts the visible consumers of all streams of the account.
 	AccountTotal *atomic.Int64
-	// LongReplies puts the domain and the account hash into ack and flow control subjects.
-	LongReplies bool
+	// LongReplies reports whether ack and flow control subjects now have the domain and the account hash.
+	LongReplies func() bool
 	// Clustered stores the state of all visible consumers with the stream, so that it can be replicated or moved.
 	Clustered bool
 	// Changed, if set, is called when a consumer may have been created, updated or deleted.
@@ -61,7 +61,7 @@ type Set struct {
 	service      *broker.Service
 	interest     *Interest
 	accountTotal *atomic.Int64
-	longReplies  bool
+	longReplies  func() bool
 	clustered    bool
 	changed      func(name string)
 	batchTime    int64 // see ackTime; only the service goroutine uses it

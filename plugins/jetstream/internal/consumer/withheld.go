@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"bytes"
+	"errors"
 	"strings"
 	"time"
 
@@ -37,8 +38,10 @@ func (c *Consumer) takesAcks() bool {
 func (c *Consumer) subscribeWithheld() (err error) {
 	s := c.set
 	s.withheldOnce.Do(func() {
-		reports := strings.TrimSuffix(c.ackPrefix, c.name+".") + "*.*.*.*.*.*" + withheld.Suffix
-		err = s.service.SubscribeTagged(tagWithheld, c.env.Account, reports, "")
+		for _, prefix := range []string{c.shortAck, c.longAck} {
+			reports := strings.TrimSuffix(prefix, c.name+".") + "*.*.*.*.*.*" + withheld.Suffix
+			err = errors.Join(err, s.service.SubscribeTagged(tagWithheld, c.env.Account, reports, ""))
+		}
 	})
 	return err
 }
