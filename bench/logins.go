@@ -33,12 +33,14 @@ type userSource int
 const (
 	inWebService userSource = iota + 1
 	inBucket
+	inJWTs
 )
 
 func loginScenarios() []scenario {
 	return []scenario{
 		{name: "login, http", counts: "login", rawOnly: true, tenants: true, users: inWebService},
 		{name: "login, script", counts: "login", rawOnly: true, tenants: true, users: inBucket, streams: inMemory},
+		{name: "login, operator", counts: "login", rawOnly: true, tenants: true, users: inJWTs},
 	}
 }
 
@@ -58,12 +60,15 @@ func recordOf(user string) userRecord {
 type loginBackend struct {
 	source  userSource
 	service *httptest.Server
-	issuer  nkeys.KeyPair // of the callout; nil for Trellis
+	issuer  nkeys.KeyPair // of the users' JWTs; nil if Trellis looks the users up
 	conns   []*nats.Conn
 }
 
 // prepare adds the backend to a program's configuration. The caller must close it, even after an error.
 func (b *loginBackend) prepare(p *program, dir string) (err error) {
+	if b.source == inJWTs {
+		return b.prepareOperator(p)
+	}
 	entry := ""
 	if b.source == inWebService {
 		b.service = httptest.NewServer(http.HandlerFunc(serveUser))
@@ -98,6 +103,9 @@ func serveUser(w http.ResponseWriter, r *http.Request) {
 
 // start fills the bucket, starts the callout service if one is needed, and lets the clients log in.
 func (b *loginBackend) start(ctx context.Context, l *load) error {
+	if b.source == inJWTs {
+		return b.startJWTUsers(ctx, l)
+	}
 	users := numbered("user-%d", loginClients)
 	var find lookUp
 	var err error

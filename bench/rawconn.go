@@ -19,6 +19,10 @@ func (a address) connectLine() string {
 	if a.open {
 		credentials = ""
 	}
+	return connectWith(credentials)
+}
+
+func connectWith(credentials string) string {
 	return `CONNECT {"verbose":false,"pedantic":false,` + credentials +
 		`"lang":"raw","version":"1","protocol":1,"headers":true,"no_responders":true}` + "\r\n"
 }
@@ -47,7 +51,16 @@ func dialRaw(addr address) (rawConn, error) {
 			return rawConn{}, err
 		}
 	}
-	if err := c.confirm([]byte(addr.connectLine())); err != nil {
+	line := addr.connectLine()
+	if u := addr.jwtUser; u != nil {
+		signature, err := u.sign(c)
+		if err != nil {
+			c.close()
+			return rawConn{}, err
+		}
+		line = connectWith(`"jwt":"` + u.token + `","sig":"` + signature + `",`)
+	}
+	if err := c.confirm([]byte(line)); err != nil {
 		c.close()
 		return rawConn{}, err
 	}

@@ -91,6 +91,8 @@ type address struct {
 	user string      // who connects, benchUser when empty
 	// token is sent in place of a user and a password, unless it is empty.
 	token string
+	// jwtUser logs in with dialRaw in place of all those, unless it is nil.
+	jwtUser *jwtUser
 	// monitor is where the server is watched, the zero value for nowhere.
 	monitor netip.AddrPort
 	mqtt    netip.AddrPort // the zero value without an MQTT listener
