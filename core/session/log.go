@@ -49,6 +49,27 @@ func newDescription(a *auth.Attempt, id *auth.Identity) *description {
 	return d
 }
 
+// describeStranger describes a client that has not logged in yet.
+func describeStranger(a *auth.Attempt) *description {
+	d := newDescription(a, anonymous.identity)
+	for _, text := range []*string{&d.name, &d.lang, &d.version, &d.user} {
+		*text = Abridged(*text)
+	}
+	return d
+}
+
+// maxStrangerText is how many bytes of each text are logged and remembered of a client that has not logged in.
+const maxStrangerText = 256
+
+// Abridged returns the start of a text from such a client. The list of closed connections keeps thousands of those, and
+// a login may be long.
+func Abridged(text string) string {
+	if len(text) <= maxStrangerText {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxStrangerText], "") + "..."
+}
+
 // describe describes a client after its login.
 func (g *grant) describe(authRequired bool) *description {
 	d := newDescription(g.attempt, g.identity)

@@ -64,7 +64,7 @@ func (c *Conn) Authenticate(credentials auth.Attempt, proxySignature string) boo
 		c.subs.clear() // a subscription may have crossed the reload that turned logins on
 	}
 	c.SetRTT(m.clock.Now().Sub(c.started))
-	c.description.Store(newDescription(&credentials, anonymous.identity))
+	c.description.Store(describeStranger(&credentials))
 	for {
 		began, check := m.authChanges.latest(), m.leases.Login()
 		if !l.tryAuthenticate(check, credentials, proxySignature) {
@@ -252,9 +252,9 @@ func redactedCredentials(a *auth.Attempt) string {
 	case a == nil || a.Default:
 		return ""
 	case a.NKey != "":
-		return fmt.Sprintf(" - Nkey %q", a.NKey)
+		return fmt.Sprintf(" - Nkey %q", Abridged(a.NKey))
 	case a.User != "":
-		return fmt.Sprintf(" - User %q", a.User)
+		return fmt.Sprintf(" - User %q", Abridged(a.User))
 	case a.Token != "":
 		return fmt.Sprintf(" - Token %q", redacted)
 	}

@@ -123,7 +123,7 @@ func (l *link) Connect(document []byte) {
 		l.conn.Fail(peer.ProtocolViolation, fmt.Sprintf("invalid CONNECT: %v", err))
 		return
 	}
-	l.caller.Store(&caller{connect.Name, connect.Version})
+	l.caller.Store(&caller{session.Abridged(connect.Name), session.Abridged(connect.Version)})
 	check, established := m.sessions.BeginLeafLogin(l)
 	g := l.authenticate(check, connect)
 	if g == nil || !l.checkConnect(connect) {
